@@ -60,7 +60,7 @@ func New(c Config) http.Handler {
 	a.read("/healthz/live", a.live)
 	a.read("/healthz/ready", a.ready)
 	a.read("/v1/cluster", a.cluster)
-	a.mux.HandleFunc("DELETE /v1/cluster/members/{node}", a.remove)
+	a.mux.HandleFunc("DELETE /v1/cluster/members/{node}", withoutOptions(a.remove))
 	a.read("/metrics", promhttp.HandlerFor(newRegistry(c), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}).ServeHTTP)
 	a.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, "not_found", fmt.Sprintf("there is nothing at %.200q; GET / names the endpoints", r.URL.Path))

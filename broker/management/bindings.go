@@ -175,7 +175,7 @@ func (c *call) bind() error {
 	if err != nil {
 		return err
 	}
-	b, err := c.body()
+	b, err := c.declaration("routing_key", "arguments")
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package management
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
@@ -17,6 +16,9 @@ type body map[string]any
 
 // body reads the request's; nothing at all is an empty object.
 func (c *call) body() (body, error) {
+	if c.parsed != nil {
+		return c.parsed, nil
+	}
 	text, err := io.ReadAll(c.r.Body)
 	if err != nil {
 		var large *http.MaxBytesError
@@ -25,15 +27,14 @@ func (c *call) body() (body, error) {
 		}
 		return nil, badRequest("the body could not be read")
 	}
-	if text = bytes.TrimSpace(text); len(text) == 0 {
-		return body{}, nil
+	b, err := parseBody(text)
+	if err != nil {
+		return nil, err
 	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	var b body
-	if err := d.Decode(&b); err != nil || b == nil || d.More() {
-		return nil, badRequest("not_json")
+	if b == nil && c.r.Method != http.MethodDelete { // some clients encode an absent body as null
+		return nil, notJSON("the body must be a JSON object")
 	}
+	c.parsed = b
 	return b, nil
 }
 
@@ -45,11 +46,8 @@ func (b body) flag(name string) (bool, error) {
 	case bool:
 		return v, nil
 	case string:
-		switch v {
-		case "true":
-			return true, nil
-		case "false", "":
-			return false, nil
+		if value, ok := parseBool(v); ok || v == "" {
+			return value, nil
 		}
 	}
 	return false, badRequest("%s is true or false, not %.60v", name, b[name])

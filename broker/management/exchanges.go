@@ -70,7 +70,7 @@ func (c *call) putExchange() error {
 	if err != nil {
 		return err
 	}
-	b, err := c.body()
+	b, err := c.declaration("type", "durable", "auto_delete", "internal", "arguments")
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (c *call) deleteExchange() error {
 		return err
 	}
 	return c.operate(v.Name, func(s *broker.Session) error {
-		if err := s.DeleteExchange(c.context, x.Name, c.r.URL.Query().Get("if-unused") == "true"); err != nil {
+		if err := s.DeleteExchange(c.context, x.Name, queryFlag(c.r.URL.Query(), "if-unused")); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)

@@ -55,6 +55,7 @@ type call struct {
 	context context.Context
 	args    []string // what the path has in place of a pattern's {}
 	user    string
+	parsed  body               // set by the first call of body
 	in      *broker.Inspection // nil for endpoints that are about this node only
 }
 
@@ -143,6 +144,10 @@ func badRequest(format string, args ...any) error {
 
 // refuse answers an error.
 func (a *api) refuse(w http.ResponseWriter, err error) {
+	if malformed, ok := errors.AsType[*malformedJSON](err); ok {
+		answer(w, http.StatusBadRequest, malformed)
+		return
+	}
 	var f *failure
 	if !errors.As(err, &f) {
 		f = fromBroker(broker.AsError(err))

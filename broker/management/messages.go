@@ -100,6 +100,11 @@ func (c *call) getMessages() error {
 	default:
 		return badRequest("ackmode is ack_requeue_true, ack_requeue_false, reject_requeue_true or reject_requeue_false, not %.40q", mode)
 	}
+	if kind != fsm.Return {
+		if err := checkDestructiveGet(c.r.URL.RawQuery, b); err != nil {
+			return err
+		}
+	}
 	if encoding != "auto" && encoding != "base64" {
 		return badRequest("encoding is auto or base64, not %.40q", encoding)
 	}
@@ -135,6 +140,19 @@ func (c *call) getMessages() error {
 		}
 		return c.ok(items)
 	})
+}
+
+// checkDestructiveGet checks the options of a get that does not requeue. Clients that support old
+// versions of RabbitMQ send requeue as well as ackmode; the two must agree.
+func checkDestructiveGet(rawQuery string, b body) error {
+	requeue, err := b.flag("requeue")
+	if err != nil {
+		return err
+	}
+	if requeue {
+		return badRequest("requeue is true, but ackmode %s removes the messages", b["ackmode"])
+	}
+	return getOptions.check(rawQuery, b)
 }
 
 // settle settles the deliveries from a tag to another and waits until that is applied. When that cannot be known, the messages are
@@ -278,6 +296,12 @@ func (b body) move(m *broker.Move) (err error) {
 			return err
 		}
 	}
+	if m.To != "" && m.Target != broker.TargetQueue && m.Target != broker.TargetExchange {
+		return badRequest("to does not apply to target %s", target)
+	}
+	if m.Key != "" && m.Target != broker.TargetExchange {
+		return badRequest("to_key does not apply to target %s", target)
+	}
 	if m.Target == broker.TargetExchange {
 		m.To = exchangeName(m.To)
 	}
@@ -300,6 +324,9 @@ func (b body) move(m *broker.Move) (err error) {
 	}
 	m.Filter = filterOf(key, headers)
 	for name, to := range map[string]*bool{"restore": &m.Restore, "dry_run": &m.DryRun} {
+		if b[name] == "" {
+			return badRequest("%s is true or false, not an empty string", name)
+		}
 		if *to, err = b.flag(name); err != nil {
 			return err
 		}

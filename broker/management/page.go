@@ -31,7 +31,7 @@ func (c *call) list(items []object) error {
 	}
 	if field := q.Get("sort"); field != "" {
 		slices.SortStableFunc(items, func(a, b object) int { return compare(at(a, field), at(b, field)) })
-		if q.Get("sort_reverse") == "true" {
+		if queryFlag(q, "sort_reverse") {
 			slices.Reverse(items)
 		}
 	}
@@ -73,7 +73,7 @@ func pageOf(q url.Values) (p paging, err error) {
 	if len(name) > maxPattern {
 		return p, badRequest("name has at most %d bytes", maxPattern)
 	}
-	if name != "" && q.Get("use_regex") == "true" {
+	if name != "" && queryFlag(q, "use_regex") {
 		re, err := regexp.Compile("(?i)" + name)
 		if err != nil {
 			return p, badRequest("name is no regular expression: %v", err)

@@ -18,7 +18,9 @@ func policyEndpoints(base string, operator bool) []endpoint {
 	return []endpoint{
 		{pattern: base, methods: get(as((*call).policies))},
 		{pattern: base + "/{}", methods: get(as((*call).vhostPolicies))},
-		{pattern: base + "/{}/{}", methods: get(as((*call).policy)).and(http.MethodPut, as((*call).putPolicy)).and(http.MethodDelete, as((*call).deletePolicy))},
+		{pattern: base + "/{}/{}", methods: get(as((*call).policy)).
+			and(http.MethodPut, putPolicyOptions.guard(as((*call).putPolicy))).
+			and(http.MethodDelete, deletePolicyOptions.guard(as((*call).deletePolicy)))},
 	}
 }
 

@@ -20,8 +20,8 @@ func (c *call) queueObject(q *broker.QueueRow) object {
 		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition),
 		"exclusive_consumer_tag": nil, "single_active_consumer_tag": nil}
 	query := c.r.URL.Query()
-	bare := query.Get("disable_stats") == "true"
-	if !bare || query.Get("enable_queue_totals") == "true" {
+	bare := queryFlag(query, "disable_stats")
+	if !bare || queryFlag(query, "enable_queue_totals") {
 		unacked := min(q.Held, q.Messages)
 		o["messages"], o["messages_ready"], o["messages_unacknowledged"] = q.Messages, q.Messages-unacked, unacked
 	}
@@ -91,7 +91,7 @@ func (c *call) putQueue() error {
 	if err != nil {
 		return err
 	}
-	b, err := c.body()
+	b, err := c.declaration("durable", "auto_delete", "arguments")
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (c *call) deleteQueue() error {
 	}
 	query := c.r.URL.Query()
 	return c.operate(v.Name, func(s *broker.Session) error {
-		if _, err := s.DeleteQueue(c.context, q.Name, query.Get("if-unused") == "true", query.Get("if-empty") == "true"); err != nil {
+		if _, err := s.DeleteQueue(c.context, q.Name, queryFlag(query, "if-unused"), queryFlag(query, "if-empty")); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)

@@ -13,10 +13,10 @@ func limitEndpoints() []endpoint {
 	return []endpoint{
 		{pattern: "vhost-limits", methods: get((*call).vhostLimits)},
 		{pattern: "vhost-limits/{}", methods: get((*call).oneVhostLimits)},
-		{pattern: "vhost-limits/{}/{}", methods: methods{put: (*call).putVhostLimit, del: (*call).deleteVhostLimit}},
+		{pattern: "vhost-limits/{}/{}", methods: methods{put: putLimitOptions.guard((*call).putVhostLimit), del: deleteLimitOptions.guard((*call).deleteVhostLimit)}},
 		{pattern: "user-limits", methods: get((*call).userLimits)},
 		{pattern: "user-limits/{}", methods: get((*call).oneUserLimits)},
-		{pattern: "user-limits/{}/{}", methods: methods{put: (*call).putUserLimit, del: (*call).deleteUserLimit}},
+		{pattern: "user-limits/{}/{}", methods: methods{put: putLimitOptions.guard((*call).putUserLimit), del: deleteLimitOptions.guard((*call).deleteUserLimit)}},
 	}
 }
 

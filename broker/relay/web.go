@@ -49,7 +49,11 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	}
 	w := &Web{broker: b, node: n, local: local, queue: newStreamListener()}
 	w.proxy = &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) { r.Out.Header.Set(peerHeader, r.In.RemoteAddr) },
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)
+			// ReverseProxy drops unparsable parameters, which would make a conditional delete unconditional.
+			r.Out.URL.RawQuery = r.In.URL.RawQuery
+		},
 		Transport: &http.Transport{DialContext: w.dial, MaxConnsPerHost: webConnections, MaxIdleConnsPerHost: webConnections,
 			IdleConnTimeout: webIdleLimit, ResponseHeaderTimeout: webAnswerLimit, DisableCompression: true},
 		ErrorHandler: func(rw http.ResponseWriter, _ *http.Request, err error) {

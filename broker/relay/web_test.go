@@ -15,7 +15,7 @@ func (n *town) startWeb(t *testing.T, name string) *httptest.Server {
 	r := &resident{n, name}
 	w := NewWeb(r, r, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		_, _ = io.WriteString(rw, strings.Join([]string{name, r.Method, r.URL.EscapedPath(), r.Header.Get("Authorization"),
+		_, _ = io.WriteString(rw, strings.Join([]string{name, r.Method, r.URL.RequestURI(), r.Header.Get("Authorization"),
 			r.RemoteAddr, r.Header.Get(peerHeader), string(body)}, " "))
 	}), nil)
 	s := httptest.NewServer(w)

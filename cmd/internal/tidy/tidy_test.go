@@ -49,7 +49,7 @@ var arrows = map[string][]string{
 	"broker/amqp/amqptest": {"protocol/amqp091"},
 	"broker/native":        {"broker", "fsm", "cluster/strangers", "protocol/native"},
 	"broker/httpapi":       {"broker", "fsm", "cluster", "cluster/strangers", "protocol/...", "github.com/prometheus/client_golang/..."},
-	"broker/management":    {"broker", "fsm", "protocol/..."},
+	"broker/management":    {"broker", "fsm", "protocol/...", "golang.org/x/text/..."},
 	"broker/relay":         {"broker", "cluster", "cluster/strangers", "protocol/amqp091"},
 	"broker/server":        {"broker/...", "fsm/...", "cluster", "protocol/..."},
 	"broker/brokertest":    {"broker/...", "fsm/...", "cluster/...", "protocol/...", "client"},

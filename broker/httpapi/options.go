@@ -1,0 +1,34 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+)
+
+// maxEmptyBody is how many bytes of a body are read to find out that it holds no option.
+const maxEmptyBody = 1 << 10
+
+// withoutOptions guards a destructive handler that takes no options. A request with one is refused,
+// because the client may have meant it as a condition or a dry run.
+func withoutOptions(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEmptyBody))
+		switch {
+		case r.URL.RawQuery != "":
+			refuse(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("this request takes no options, but has the query %.200q", r.URL.RawQuery))
+		case err != nil || !isEmpty(body):
+			refuse(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("this request takes no options, but has the body %.200q", body))
+		default:
+			next(w, r)
+		}
+	}
+}
+
+// isEmpty reports whether a body is blank, null or a JSON object without keys.
+func isEmpty(body []byte) bool {
+	var keys map[string]json.RawMessage
+	return len(bytes.TrimSpace(body)) == 0 || json.Unmarshal(body, &keys) == nil && len(keys) == 0
+}

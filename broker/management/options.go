@@ -1,0 +1,152 @@
+package management
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// options lists everything that a destructive request may carry. Anything else is refused, because
+// the client may have meant it to restrict what is destroyed.
+type options struct {
+	flags     []string // boolean query parameters
+	keys      []string // body keys, which must not be null
+	nullable  []string // body keys for which null selects the default
+	redundant []string // body keys that clients add and that have no effect, besides vhost and name
+	mode      string   // the value of the body key "mode" that RabbitMQ's web UI sends here
+}
+
+var (
+	deleteQueueOptions    = options{flags: []string{"if-empty", "if-unused"}, redundant: []string{"queue"}, mode: "delete"}
+	purgeOptions          = options{redundant: []string{"queue"}, mode: "purge"}
+	deleteExchangeOptions = options{flags: []string{"if-unused"}, redundant: []string{"exchange"}}
+	closeOptions          = options{redundant: []string{"reason", "username"}}
+	deletePolicyOptions   = options{redundant: []string{"component"}}
+	deleteLimitOptions    = options{redundant: []string{"user", "username"}}
+	putLimitOptions       = options{keys: []string{"value"}, redundant: []string{"user", "username", "kind"}}
+
+	// A policy is destructive: its length limit or TTL drops messages that are already queued.
+	putPolicyOptions = options{keys: []string{"pattern", "definition", "apply-to"}, nullable: []string{"priority"}}
+
+	unbindOptions = options{
+		redundant: []string{"source", "destination", "destination_type", "properties_key", "routing_key", "arguments"},
+	}
+	getOptions = options{
+		keys:      []string{"count", "ackmode"},
+		nullable:  []string{"encoding", "truncate", "requeue"},
+		redundant: []string{"queue", "payload_file"},
+	}
+	moveOptions = options{
+		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto"},
+		redundant: []string{"matched", "moved", "held", "kept", "reason"}, // merged in from the previous answer
+	}
+)
+
+// guard returns a handler that runs next only if the request passes check.
+func (o options) guard(next func(*call) error) func(*call) error {
+	return func(c *call) error {
+		b, err := c.body()
+		if err != nil {
+			return err
+		}
+		if err := o.check(c.r.URL.RawQuery, b); err != nil {
+			return err
+		}
+		return next(c)
+	}
+}
+
+// check refuses unknown, contradictory and null options. Handlers check the types of body values.
+func (o options) check(rawQuery string, b body) error {
+	if err := o.checkQuery(rawQuery); err != nil {
+		return err
+	}
+	for _, key := range slices.Sorted(maps.Keys(b)) {
+		switch {
+		case slices.Contains(o.keys, key):
+			if b[key] == nil {
+				return badRequest("%s is null: give it a value or leave it out", key)
+			}
+		case key == "mode" && o.mode != "":
+			if b[key] != o.mode {
+				return badRequest("mode must be %s at this path, not %.60v", o.mode, b[key])
+			}
+		case key == "vhost", key == "name", slices.Contains(o.nullable, key), slices.Contains(o.redundant, key):
+		default:
+			return badRequest("unknown key %.60q in the body; this request takes %s", key, o.describe())
+		}
+	}
+	return nil
+}
+
+func (o options) checkQuery(raw string) error {
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return badRequest("cannot parse the query %.200q: %v", raw, err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if !slices.Contains(o.flags, name) {
+			return badRequest("unknown query parameter %.60q; this request takes %s", name, o.describe())
+		}
+		for _, text := range query[name] {
+			value, ok := parseBool(text)
+			if !ok {
+				return badRequest("%s is true or false, not %.60q", name, text)
+			}
+			if value != queryFlag(query, name) {
+				return badRequest("%s is given as both true and false", name)
+			}
+		}
+	}
+	return nil
+}
+
+func (o options) describe() string {
+	switch {
+	case len(o.flags) > 0:
+		return "these query parameters: " + strings.Join(o.flags, ", ")
+	case len(o.keys) > 0:
+		return "these body keys: " + strings.Join(slices.Concat(o.keys, o.nullable), ", ")
+	}
+	return "no options"
+}
+
+// parseBool accepts the same spellings as the command line.
+func parseBool(text string) (value, ok bool) {
+	switch strings.ToLower(text) {
+	case "true", "1", "yes":
+		return true, true
+	case "false", "0", "no":
+		return false, true
+	}
+	return false, false
+}
+
+// queryFlag reports whether a query parameter is present and true.
+func queryFlag(query url.Values, name string) bool {
+	value, _ := parseBool(query.Get(name))
+	return value
+}
+
+var separators = strings.NewReplacer("-", "", "_", "", " ", "")
+
+// declaration returns the body of a request that only creates something. Unknown keys are ignored,
+// as in RabbitMQ, unless they differ from a missing known key only in case or separators.
+func (c *call) declaration(known ...string) (body, error) {
+	b, err := c.body()
+	if err != nil {
+		return nil, err
+	}
+	for _, want := range known {
+		if _, given := b[want]; given {
+			continue
+		}
+		for key := range b {
+			if strings.EqualFold(separators.Replace(key), separators.Replace(want)) {
+				return nil, badRequest("unknown key %.60q in the body; write %s", key, want)
+			}
+		}
+	}
+	return b, nil
+}
