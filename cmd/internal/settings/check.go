@@ -30,6 +30,26 @@ const noUsers = "none"
 
 var nodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
+// AfterApply is Kong's hook after all values are set. It lower-cases keywords, and trims the white
+// space around keywords and list items.
+func (s *Serve) AfterApply() error {
+	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.LogLevel, &s.LogFormat} {
+		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
+	}
+	if s.LogLevel == "warning" {
+		s.LogLevel = "warn"
+	}
+	for _, items := range [][]string{s.Join, s.LoopbackUsers} {
+		for i := range items {
+			items[i] = strings.TrimSpace(items[i])
+		}
+	}
+	return nil
+}
+
+// Warnings describes input that looks like a setting but is ignored, one sentence each.
+func (s *Serve) Warnings() []string { return s.warnings }
+
 // Problems returns everything that is wrong with the settings, one sentence each; none when they can be used.
 func (s *Serve) Problems() []string {
 	c := &check{problems: slices.Clone(s.problems)}

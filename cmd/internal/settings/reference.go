@@ -21,7 +21,18 @@ Written by ` + "`go generate ./cmd/internal/settings`" + ` from the struct that 
 
 Every setting is a flag, an environment variable and a key of a TOML or YAML file (` + "`--config`" + `), under the flag's name
 without the dashes in front. A flag wins over the environment, the environment over the file, the file over the default.
-Unknown keys and wrong values are refused, all at once. Sizes are written like ` + "`64MiB`" + `, times like ` + "`500ms`" + ` or ` + "`1h`" + `.
+Unknown keys and wrong values are refused, all at once. Unknown WARREN_ variables, other than those that Kubernetes injects,
+and YAML documents after the first are ignored with a warning at start.
+
+| value | how to write it |
+|---|---|
+| size | 4096, 64MiB, 2Gi, 1.5GB. KB, MB, GB and TB are powers of 1000; K, Ki, KiB and their like are powers of 1024. auto selects the default. |
+| duration | 500ms, 10s, 30min, 1h30m, 1d (24 hours), 1w |
+| number | decimal, also with leading zeros |
+| text | In YAML it is kept as typed, even if it looks like a number. In TOML, put it in quotes. |
+
+Units, keywords, keys and the file extension may be in any letter case, and keys may have underscores for dashes. A file has at most
+1 MiB, in UTF-8 or, with a byte order mark, UTF-16.
 
 ` + "```toml" + `
 node-id = "n1"

@@ -51,4 +51,5 @@ type Serve struct {
 	CloseWithin Span   `env:"WARREN_CLOSE_WITHIN" default:"10s" group:"Operation" help:"Bound of a graceful stop (SIGTERM or SIGINT): hand leadership over, tell the clients, leave. A second signal ends the process at once."`
 
 	problems []string // found while the file was read
+	warnings []string // about ignored input
 }

@@ -1,11 +1,14 @@
 package settings
 
 import (
-	"fmt"
-	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/cmd/internal/units"
 )
 
 // The value types below never fail to decode: what is wrong with them is kept and told by Problems together with all
@@ -18,36 +21,29 @@ type Size struct {
 	problem string
 }
 
-var sizeUnits = []struct {
-	suffix string
-	bytes  float64
-}{ // longer suffixes first
-	{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", 1 << 40},
-	{"kB", 1e3}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12},
-	{"K", 1 << 10}, {"M", 1 << 20}, {"G", 1 << 30}, {"T", 1 << 40}, {"B", 1}, {"", 1},
+// Decode reads the value of a flag, for which auto selects the flag's default.
+func (s *Size) Decode(ctx *kong.DecodeContext) error {
+	var text string
+	if err := ctx.Scan.PopValueInto("size", &text); err != nil {
+		return err
+	}
+	if isAuto(text) {
+		text = ctx.Value.Default
+	}
+	return s.UnmarshalText([]byte(text))
 }
+
+func isAuto(text string) bool { return strings.EqualFold(strings.TrimSpace(text), "auto") }
 
 // UnmarshalText reads a size. It returns no error.
 func (s *Size) UnmarshalText(text []byte) error {
-	*s = Size{}
-	word := strings.TrimSpace(string(text))
-	if word == "auto" {
-		s.Auto = true
+	if *s = (Size{Auto: isAuto(string(text))}); s.Auto {
 		return nil
 	}
-	for _, u := range sizeUnits {
-		number, found := strings.CutSuffix(word, u.suffix)
-		if !found {
-			continue
-		}
-		n, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
-		if err != nil || !(n >= 0) || n*u.bytes > math.MaxInt64/2 {
-			break
-		}
-		s.Bytes = int64(n * u.bytes)
-		return nil
+	var err error
+	if s.Bytes, err = units.Size(string(text)); err != nil {
+		s.problem = err.Error()
 	}
-	s.problem = fmt.Sprintf("%q is no size; write one like 64MiB", word)
 	return nil
 }
 
@@ -60,9 +56,9 @@ type Span struct {
 // UnmarshalText reads a span. It returns no error.
 func (s *Span) UnmarshalText(text []byte) error {
 	*s = Span{}
-	d, err := time.ParseDuration(strings.TrimSpace(string(text)))
-	if err != nil || d < 0 {
-		s.problem = fmt.Sprintf("%q is no length of time; write one like 500ms, 10s or 1h", text)
+	d, err := units.Duration(string(text))
+	if err != nil {
+		s.problem = err.Error()
 		return nil
 	}
 	s.Duration = d
@@ -75,12 +71,19 @@ type Count struct {
 	problem string
 }
 
+// thousands matches a number like 2.000, whose dot may or may not be a decimal point.
+var thousands = regexp.MustCompile(`\.\d{3}$`)
+
 // UnmarshalText reads a count. It returns no error.
 func (c *Count) UnmarshalText(text []byte) error {
 	*c = Count{}
-	n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 31)
+	word := string(text)
+	if x, err := strconv.ParseFloat(word, 64); err == nil && !thousands.MatchString(word) { // templates write 1e+06
+		word = strconv.FormatFloat(x, 'f', -1, 64)
+	}
+	n, err := units.Uint(word, 31)
 	if err != nil {
-		c.problem = fmt.Sprintf("%q is no whole number from 0 on", text)
+		c.problem = err.Error()
 		return nil
 	}
 	c.N = int(n)

@@ -63,6 +63,7 @@ var arrows = map[string][]string{
 	"cmd/internal/failover": {}, // tests only
 	"cmd/internal/script":   {}, // tests only
 	"cmd/internal/ledger":   {},
+	"cmd/internal/units":    {"github.com/dustin/go-humanize", "github.com/xhit/go-str2duration/v2"},
 	"cmd/internal/usage":    {},
 	"cmd/internal/nodes":    {"client", "cluster/loopback", "protocol/native"},
 	"cmd/internal/bench": {"client", "cmd/internal/ledger", "cmd/internal/usage", "github.com/HdrHistogram/hdrhistogram-go",
@@ -76,6 +77,7 @@ var arrows = map[string][]string{
 	"cmd/internal/demo":             {"client", "cmd/internal/bench", "cmd/internal/nodes"},
 	"cmd/internal/systems":          {"client", "cluster/loopback", "cmd/internal/bench", "cmd/internal/nodes"},
 	"cmd/internal/settings": {"broker/server", "cluster", "github.com/alecthomas/kong", "github.com/BurntSushi/toml", "go.yaml.in/yaml/v3",
+		"cmd/internal/units", "github.com/agnivade/levenshtein", "golang.org/x/text/...",
 		"golang.org/x/sys/unix"},
 	"cmd/internal/tools": {"broker/server", "client", "protocol/native", "cmd/internal/...", "github.com/alecthomas/kong"},
 	"cmd/warren":         {"cmd/internal/tools"},

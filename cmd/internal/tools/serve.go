@@ -52,11 +52,14 @@ func run(ctx context.Context, node *server.Server) error {
 
 // open starts the node that the settings, and then change, describe.
 func (s *serve) open(std Streams, change func(*server.Config)) (*server.Server, error) {
+	log := s.Logger(std.Err)
+	for _, warning := range s.Warnings() {
+		log.Warn("ignored configuration", "detail", warning)
+	}
 	if problems := s.Problems(); len(problems) > 0 {
 		return nil, coded{exitConfig, errors.New("these settings are wrong:\n  " + strings.Join(problems, "\n  "))}
 	}
 	s.LimitMemory()
-	log := s.Logger(std.Err)
 	if err := settings.RelaxTimers(); err != nil {
 		log.Warn("going on with exact timers, which take more processor time", "error", err)
 	}
