@@ -19,6 +19,11 @@ type slow struct {
 
 func (s *slow) Propose(_ []byte, done func(error)) { s.entries <- done }
 
+func (s *slow) ProposeTracked(entry []byte, accepted func(), done func(error)) {
+	accepted()
+	s.Propose(entry, done)
+}
+
 // TestRule06ResultsComeFromApply confirms what was applied, whatever becomes of Raft's own answers, and tells the rest
 // apart: an entry on its way has an unknown outcome, a command that is in none was not written.
 func TestRule06ResultsComeFromApply(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -55,10 +56,21 @@ type flight struct {
 	applied   fsm.Applied // set when it lands
 }
 
+// trackingNode is a Node that reports when Raft accepts an entry. With any other Node, only one
+// entry is in flight at a time.
+type trackingNode interface {
+	ProposeTracked(entry []byte, accepted func(), done func(error))
+}
+
+var _ trackingNode = (*cluster.Node)(nil)
+
 // proposer packs the commands of all lanes into entries, taking from the lanes in turn. One entry is on its way at a time: each has every node sync and
 // wakes a dozen goroutines, so what comes meanwhile is better off together in the next one. What somebody waits for goes out at once when none is. A full one of
 // large messages leaves beside another: the disks work while it is on its way to the followers. Not where messages are consumed: what is
 // acknowledged would wait for both, and snapshots write more bodies.
+//
+// An entry is proposed only after Raft has accepted the previous one. Raft could otherwise refuse
+// the first and commit the second, and resent publishes would end up behind later ones.
 type proposer struct {
 	leadership *leadership
 	stats      *counters
@@ -71,6 +83,7 @@ type proposer struct {
 	paused  bool          // nothing is cut, for leadership is being handed over; guarded by mu
 	landing chan struct{} // closed and replaced when a flight ends; guarded by mu
 	number  uint64        // of the last batch; guarded by mu
+	indexed uint64        // number of the last batch that Raft accepted; guarded by mu
 	spare   []*flight     // those before, for their memory; guarded by mu
 	bytes   int           // of all lanes; guarded by mu
 	uncut   int           // of these, not cut yet; guarded by mu
@@ -125,7 +138,8 @@ func (p *proposer) due() bool {
 	default:
 	}
 	if len(p.flying) > 0 {
-		return len(p.flying) < maxFlying && p.uncut >= p.full && p.allowed == maxEntryCommands && (p.leadership.broker.config.Overlap || time.Since(p.settled) > windowMemory)
+		return len(p.flying) < maxFlying && p.indexed == p.number && p.uncut >= p.full && p.allowed == maxEntryCommands &&
+			(p.leadership.broker.config.Overlap || time.Since(p.settled) > windowMemory)
 	}
 	return p.awaited > 0 || p.over || p.uncut >= worthEntryBytes || p.paced()
 }
@@ -204,11 +218,27 @@ func (p *proposer) propose(f *flight, cut []submission) {
 	p.stats.entries.Add(1)
 	p.stats.commands.Add(uint64(len(cut)))
 	p.stats.entryBytes.Add(uint64(len(entry)))
-	p.leadership.broker.node.Propose(entry, func(err error) {
+	done := func(err error) {
 		if err != nil {
 			p.leadership.fail(err)
 		}
-	})
+	}
+	if node, ok := p.leadership.broker.node.(trackingNode); ok {
+		number := f.number
+		node.ProposeTracked(entry, func() { p.accepted(number) }, done)
+	} else {
+		p.leadership.broker.node.Propose(entry, done)
+	}
+}
+
+// accepted records that Raft assigned a log index to a batch, so that the next one may overlap it.
+func (p *proposer) accepted(number uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.indexed = number
+	if p.due() {
+		p.ready.Signal()
+	}
 }
 
 // recycle keeps the memory of a flight that is over and that nobody looks at any more.
@@ -230,7 +260,7 @@ func (p *proposer) applied(a fsm.Applied) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := slices.IndexFunc(p.flying, func(f *flight) bool { return !f.hasLanded })
-	if i < 0 || p.flying[i].number != a.Number || p.closed { // or the one before it was refused: then nobody hears that this one is there
+	if i < 0 || p.flying[i].number != a.Number || p.closed {
 		return false
 	}
 	f := p.flying[i]

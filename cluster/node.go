@@ -56,6 +56,7 @@ type Node struct {
 
 	proposals chan proposal
 	pending   chan pending // closed by hand
+	accepting acceptances
 	inFlight  atomic.Int64
 	calls     atomic.Int64  // of raft that somebody waits for, or waited for
 	awaited   chan struct{} // closed by await at its end
@@ -211,7 +212,7 @@ func (n *Node) startRaft(snapshots raft.SnapshotStore) (err error) {
 			err = fmt.Errorf("read the raft log: %v", p)
 		}
 	}()
-	n.raft, err = raft.NewRaft(n.raftConfig(), n.machine, n.stores.log, n.stores.stable, snapshots, n.transport)
+	n.raft, err = raft.NewRaft(n.raftConfig(), n.machine, acceptanceLog{n.stores.log, &n.accepting}, n.stores.stable, snapshots, n.transport)
 	n.running.Store(n.raft)
 	n.stores.watchdog.Run()
 	return err

@@ -17,19 +17,32 @@ type proposal struct {
 }
 
 type pending struct {
+	proposal
 	future raft.ApplyFuture
-	done   func(error)
 }
 
 // Propose appends an entry to the log. It returns at once; done is called exactly once, from another goroutine,
 // unless the node shuts down: with nil when the entry was committed and applied here, an error wrapping
 // ErrNotWritten when it certainly was not written, and one wrapping ErrOutcomeUnknown otherwise. Entries proposed by one
 // goroutine are appended in that order. Results travel through the state machine's observer, not through done.
-func (n *Node) Propose(entry []byte, done func(error)) {
+//
+// Raft may refuse one entry and commit the next in the same term, when a leadership transfer fails
+// between the two. To rule out such a gap, wait for done or use ProposeTracked.
+func (n *Node) Propose(entry []byte, done func(error)) { n.ProposeTracked(entry, nil, done) }
+
+// ProposeTracked is like Propose, and also calls accepted when Raft assigns the entry its index,
+// before the entry is written or replicated. From then on, no later entry of the same term can be
+// committed without it. accepted is not called for a refused or empty entry. It may be nil, and
+// must not block. Entries in flight must not share memory.
+func (n *Node) ProposeTracked(entry []byte, accepted func(), done func(error)) {
+	if accepted != nil {
+		n.accepting.add(entry, accepted)
+	}
 	n.inFlight.Add(1)
 	select {
 	case n.proposals <- proposal{entry, done}:
 	case <-n.stopping:
+		n.accepting.take(entry)
 		n.inFlight.Add(-1)
 	}
 }
@@ -44,7 +57,7 @@ func (n *Node) hand() {
 			future := n.raft.Apply(p.entry, 0)
 			endWith(future, n.ended)
 			select {
-			case n.pending <- pending{future, p.done}:
+			case n.pending <- pending{p, future}:
 			case <-n.ctx.Done():
 				return
 			}
@@ -63,6 +76,7 @@ func (n *Node) await() {
 			err = errHalted
 		}
 		err = outcome(err)
+		n.accepting.take(p.entry) // still registered if Raft refused it
 		n.inFlight.Add(-1)
 		p.done(err)
 	}
