@@ -60,6 +60,7 @@ var arrows = map[string][]string{
 
 	"client": {"protocol/native"},
 
+	"cmd/internal/compat":   {}, // tests only
 	"cmd/internal/failover": {}, // tests only
 	"cmd/internal/script":   {}, // tests only
 	"cmd/internal/ledger":   {},

@@ -1,0 +1,153 @@
+package compat
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/clustertest"
+)
+
+var (
+	binaryFlag = flag.String("binary", "", "absolute `path` of a Warren binary with which to add a fixture")
+	nameFlag   = flag.String("name", "", "`name` of the fixture to add")
+)
+
+// level0Fixture is the only fixture written at feature level 0.
+const level0Fixture = "a4ee144"
+
+func TestStoredDataOpensWhole(t *testing.T) {
+	if *binaryFlag != "" || *nameFlag != "" {
+		addFixture(t, *binaryFlag, *nameFlag)
+	}
+	fixtures, err := os.ReadDir("testdata")
+	check(t, err)
+	for _, fixture := range fixtures {
+		if !fixture.IsDir() {
+			continue
+		}
+		for _, v := range variants {
+			t.Run(fixture.Name()+"/"+v.name, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) { testFixture(t, fixture.Name(), v) })
+			})
+		}
+	}
+}
+
+func testFixture(t *testing.T, name string, v variant) {
+	archive, err := os.ReadFile(v.path(name))
+	check(t, err)
+	root := unpack(t, archive)
+	encoded, err := os.ReadFile(filepath.Join(root, recordFile))
+	check(t, err)
+	var r record
+	check(t, json.Unmarshal(encoded, &r))
+	level0 := name == level0Fixture
+
+	// Virtual time starts in 2000, so the fixture has the given age whatever the real date is.
+	openAt := func(age time.Duration) *node {
+		time.Sleep(time.Until(r.Written.Add(age)))
+		return open(t, filepath.Join(root, dataDir), v)
+	}
+
+	n := openAt(time.Minute)
+	checkReplay(t, n, r)
+	checkStateAtCrash(t, n.Machine(), level0)
+	n.serve()
+	observe(t, n.endpoint).expect(t, "after opening", r.Objects)
+	n.inEachVhost(t, func(s *session) { checkContents(s, level0) })
+	check(t, n.Node().Snapshot())
+	n.stop()
+
+	n = openAt(50 * time.Minute)
+	if index, end := n.Node().Stats().SnapshotIndex, r.Checkpoints[len(r.Checkpoints)-1].Index; index <= end {
+		t.Fatalf("restarted from snapshot %d, want one after index %d", index, end)
+	}
+	n.serve()
+	observe(t, n.endpoint).expect(t, "after a new snapshot and a restart", r.Objects)
+	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
+	n.stop()
+
+	n = openAt(61 * time.Minute)
+	n.serve()
+	n.inEachVhost(t, checkTimersFired)
+}
+
+// checkReplay compares the state hashes with those that the fixture's binary reported.
+func checkReplay(t *testing.T, n *node, r record) {
+	if got := n.Node().Stats().SnapshotIndex; got != r.SnapshotIndex {
+		t.Fatalf("restored snapshot %d, want %d", got, r.SnapshotIndex)
+	}
+	for _, c := range r.Checkpoints {
+		await(t, "the log to be replayed", func() bool {
+			check(t, n.Node().Err())
+			index, _ := n.Machine().Applied()
+			return index >= c.Index
+		})
+		if hash, known := n.Machine().HashAt(c.Index); fmt.Sprintf("%016x", hash) != c.Hash {
+			t.Fatalf("after step %q (index %d) the state hash is %016x (known: %t), want %s", c.Step, c.Index, hash, known, c.Hash)
+		}
+	}
+	if got := n.Node().ClusterID(); got != r.ClusterID {
+		t.Errorf("the cluster id is %q, want %q", got, r.ClusterID)
+	}
+}
+
+// node is this version of Warren on real files and an in-memory network. Until serve is called it
+// replays its log and proposes no commands.
+type node struct {
+	*server.Server
+	endpoint    endpoint
+	serve, stop func()
+}
+
+func open(t *testing.T, dir string, v variant) *node {
+	network := clustertest.NewNetwork()
+	s, err := server.New(server.Config{
+		NativeAddr: "n1:5670",
+		Logger:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Broker:     broker.Config{LoopbackUsers: []string{}},
+		Cluster: cluster.Config{DataDir: dir, LogStore: v.logStore, SegmentBytes: 1 << 20, BootstrapExpect: 1,
+			RaftAddr: "n1:5680", Network: network.Machine("n1"), Discovery: clustertest.NewDirectory().Join},
+	})
+	check(t, err)
+	n := &node{Server: s, endpoint: endpoint{native: s.NativeAddr(), dial: network.Machine("client").Dial}}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	n.serve = sync.OnceFunc(func() {
+		running.Go(func() {
+			if err := s.Run(ctx); err != nil {
+				t.Errorf("the node failed: %v", err)
+			}
+		})
+	})
+	n.stop = func() {
+		cancel()
+		n.serve() // only Run closes a server
+		running.Wait()
+	}
+	t.Cleanup(n.stop)
+	return n
+}
+
+func (n *node) inEachVhost(t *testing.T, checks ...func(*session)) {
+	for _, vhost := range []string{earlyVhost, lateVhost} {
+		s := n.endpoint.connect(t, vhost)
+		for _, run := range checks {
+			run(s)
+		}
+		s.close()
+	}
+}
