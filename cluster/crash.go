@@ -3,10 +3,8 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -169,7 +167,7 @@ func (n *Node) dialRefused(ctx context.Context, server string) bool {
 			_ = c.Close()
 			return false
 		}
-		if !errors.Is(err, syscall.ECONNREFUSED) {
+		if !isRefused(err) {
 			return false
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -69,7 +70,7 @@ func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, e
 		return nil, false, fmt.Errorf("make the data directory: %w; choose another --data-dir, or let this user write there", err)
 	}
 	// An error only means that this system does not sync directories that one may not read.
-	if err := files.SyncDir(path.Dir(path.Clean(dir))); err != nil && !errors.Is(err, fs.ErrPermission) {
+	if err := files.SyncDir(filepath.ToSlash(filepath.Dir(filepath.Clean(dir)))); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return nil, false, fmt.Errorf("sync the parent of the data directory: %w", err)
 	}
 	id = &identity{files: files, dir: dir}

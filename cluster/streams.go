@@ -283,7 +283,7 @@ func (s *streams) left(server string) {
 	}
 }
 
-// open dials a server once and shakes hands. The error of a refused dial wraps syscall.ECONNREFUSED.
+// open dials a server once and shakes hands. The error of a refused dial satisfies isRefused.
 func (s *streams) open(ctx context.Context, server string, kind StreamKind) (net.Conn, error) {
 	m, ok := s.n.book.find(server)
 	if !ok || m.Raft == "" {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -201,7 +200,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args
 func (t *transport) alive(call func() error) error {
 	for kept := maxPool; ; kept-- {
 		err := call()
-		dead := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe)
+		dead := errors.Is(err, io.EOF) || isReset(err) || errors.Is(err, io.ErrClosedPipe)
 		if !dead || kept == 0 || t.streams.n.ctx.Err() != nil {
 			return err
 		}

@@ -1,10 +1,8 @@
 package relay
 
 import (
-	"io"
 	"net"
 	"sync"
-	"syscall"
 )
 
 // Sizes of a direction's buffer, in bytes: a connection that waits holds idleBuffer each way; while more has come than
@@ -39,46 +37,6 @@ func (b *buffer) read() ([]byte, error) {
 	b.held += n
 	b.shrink() // it may take long to pass on
 	return b.space()[:b.held], err
-}
-
-// readerOf reads from a socket as its Read does, but has the large buffer only while something is there to be read. It is nil for
-// connections that are no sockets.
-func (b *buffer) readerOf(from net.Conn) func() (int, error) {
-	socket, ok := from.(syscall.Conn)
-	if !ok {
-		return nil
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return nil
-	}
-	var n int
-	var failed error
-	try := func(fd uintptr) (done bool) {
-		b.grow()
-		for {
-			n, failed = syscall.Read(int(fd), b.busy[b.held:])
-			if failed != syscall.EINTR {
-				break
-			}
-		}
-		if failed == syscall.EAGAIN { // called again when something has come
-			b.shrink()
-			return false
-		}
-		return true
-	}
-	return func() (int, error) {
-		switch err := raw.Read(try); {
-		case err != nil:
-			return 0, err
-		case failed != nil:
-			return 0, failed
-		case n == 0:
-			return 0, io.EOF
-		}
-		return n, nil
-	}
 }
 
 // plainReader reads from connections that do not tell when something has come. How large the buffer must be is guessed: more waits, most

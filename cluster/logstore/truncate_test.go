@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -66,19 +65,6 @@ func TestReadersDuringTruncation(t *testing.T) {
 	}
 	close(stop)
 	readers.Wait()
-}
-
-func onDisk(t *testing.T, name string) int64 {
-	t.Helper()
-	info, err := os.Stat(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	st, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		t.Skip("this system does not tell a file's blocks")
-	}
-	return st.Blocks * 512
 }
 
 // A segment that the log leaves, because its end was cut or because the next group did not fit, keeps no space behind

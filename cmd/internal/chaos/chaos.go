@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 )
 
@@ -27,6 +28,9 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	}
 	if o.Target != nil {
 		return runAgainst(ctx, o)
+	}
+	if runtime.GOOS == "windows" {
+		return report, errors.New("chaos cannot run its own cluster on Windows: it stops and pauses nodes with Unix signals")
 	}
 	r, err := open(ctx, o)
 	if err != nil {

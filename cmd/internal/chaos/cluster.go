@@ -174,12 +174,12 @@ func (c *cluster) stopped(i int) error {
 // pause stops a node where it is, resume lets it go on.
 func (c *cluster) pause(i int) error {
 	c.nodes[i].paused = true
-	return c.nodes[i].Signal(syscall.SIGSTOP)
+	return c.nodes[i].Signal(nodes.PauseSignal)
 }
 
 func (c *cluster) resume(i int) error {
 	c.nodes[i].paused = false
-	return c.nodes[i].Signal(syscall.SIGCONT)
+	return c.nodes[i].Signal(nodes.ResumeSignal)
 }
 
 // close ends what still runs and takes the network down. With keep all data is then in the nodes' folders.
@@ -187,7 +187,7 @@ func (c *cluster) close(keep bool) (err error) {
 	var all []*nodes.Process
 	for _, n := range c.nodes {
 		if n.paused {
-			_ = n.Signal(syscall.SIGCONT)
+			_ = n.Signal(nodes.ResumeSignal)
 		}
 		all = append(all, &n.Process)
 	}

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
@@ -66,8 +65,7 @@ func (h *hooked) run(ctx context.Context, command string, node int) error {
 	defer output.Close()
 	c := exec.CommandContext(ctx, "sh", "-c", command)
 	c.Stdout, c.Stderr = output, output
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) } // the whole group
+	setProcessGroup(c)
 	if err := c.Run(); err != nil {
 		said := make([]byte, 500)
 		n, _ := output.ReadAt(said, 0)

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 const (
@@ -197,29 +197,12 @@ func outOfDisk(t *testing.T) {
 	c.publishBatch(c.Dial(), 1, 10)
 }
 
-// mount gives a node that was never started a small disk for its data directory.
-func (n *node) mount(size int) {
-	n.t.Helper()
-	if err := os.MkdirAll(n.dir, 0o755); err != nil {
-		n.t.Fatal(err)
-	}
-	if err := syscall.Mount("tmpfs", n.dir, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
-		n.t.Fatalf("mount a small disk (this test must run as root): %v", err)
-	}
-	n.t.Cleanup(func() {
-		n.Kill()
-		if err := syscall.Unmount(n.dir, syscall.MNT_DETACH); err != nil {
-			n.t.Error(err)
-		}
-	})
-}
-
 func (n *node) diskFree() uint64 {
-	var s syscall.Statfs_t
-	if err := syscall.Statfs(n.dir, &s); err != nil {
+	free, err := vfs.Free(n.dir)
+	if err != nil {
 		n.t.Fatal(err)
 	}
-	return s.Bavail * uint64(s.Bsize)
+	return free
 }
 
 // filling is another program that takes whatever is free on a node's disk.

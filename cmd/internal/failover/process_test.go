@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/loopback"
+	"github.com/warrenmq/warren/cmd/internal/nodes"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -75,7 +76,7 @@ func (n *node) Start() {
 	}
 	n.cmd = exec.Command(warren, args...)
 	n.cmd.Stdout, n.cmd.Stderr = log, log
-	n.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	n.cmd.SysProcAttr = childAttributes()
 	if err := n.cmd.Start(); err != nil {
 		n.t.Fatalf("start %s: %v", n.id, err)
 	}
@@ -115,8 +116,8 @@ func (n *node) Stop() {
 }
 
 // Pause and Resume stop and continue the process where it is.
-func (n *node) Pause()  { n.signal(syscall.SIGSTOP) }
-func (n *node) Resume() { n.signal(syscall.SIGCONT) }
+func (n *node) Pause()  { n.signal(nodes.PauseSignal) }
+func (n *node) Resume() { n.signal(nodes.ResumeSignal) }
 
 func (n *node) signal(s os.Signal) {
 	n.t.Helper()

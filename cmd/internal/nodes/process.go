@@ -84,8 +84,8 @@ const stopWithin = 15 * time.Second
 // Stop stops processes gracefully, all at the same time, and kills those that do not stop.
 func Stop(all ...*Process) {
 	for _, p := range all {
-		if p.running != nil {
-			_ = p.running.Process.Signal(syscall.SIGTERM)
+		if p.running != nil && p.running.Process.Signal(syscall.SIGTERM) != nil {
+			_ = p.running.Process.Kill() // Windows cannot send SIGTERM
 		}
 	}
 	limit := time.NewTimer(stopWithin)

@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime/debug"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // memoryPercent of what the machine or its control groups allow is the budget unless one is set.
@@ -55,9 +54,8 @@ func (s *Serve) checkMemory(c *check) {
 // process is in, and who sets it. 0 is unknown. root is / but in tests.
 func allowedMemory(root string) (allowed uint64, where string) {
 	allowed, where = math.MaxUint64, ""
-	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) == nil {
-		allowed, where = uint64(info.Totalram)*uint64(info.Unit), "the machine"
+	if total, err := physicalMemory(); err == nil {
+		allowed, where = total, "the machine"
 	}
 	for _, file := range limitFiles(root) {
 		text, err := os.ReadFile(file)
@@ -86,10 +84,10 @@ func limitFiles(root string) (files []string) {
 		group := "/"
 		for _, line := range strings.Split(string(groups), "\n") { // number:controllers:path; version 2 names none
 			if parts := strings.SplitN(line, ":", 3); len(parts) == 3 && (d.mount == "sys/fs/cgroup" && parts[1] == "" || hasController(parts[1])) {
-				group = filepath.Clean("/" + parts[2])
+				group = path.Clean("/" + parts[2])
 			}
 		}
-		for ; ; group = filepath.Dir(group) {
+		for ; ; group = path.Dir(group) {
 			for _, name := range d.names {
 				files = append(files, filepath.Join(root, d.mount, group, name))
 			}

@@ -28,7 +28,7 @@ var arrows = map[string][]string{
 	"protocol/amqp091/generate": {},
 	"protocol/native":           {"protocol/amqp091", "github.com/vmihailenco/msgpack/v5"},
 
-	"fsm/store/vfs":         {"golang.org/x/sys/unix"},
+	"fsm/store/vfs":         {"golang.org/x/sys/..."},
 	"fsm/store/vfs/vfstest": {"fsm/store/vfs"},
 	"fsm/store":             {"fsm/store/vfs"},
 	"fsm":                   {"fsm/store/...", "github.com/vmihailenco/msgpack/v5", "github.com/cespare/xxhash/v2", "github.com/hashicorp/raft"},
@@ -79,7 +79,7 @@ var arrows = map[string][]string{
 	"cmd/internal/systems":          {"client", "cluster/loopback", "cmd/internal/bench", "cmd/internal/nodes"},
 	"cmd/internal/settings": {"broker/server", "cluster", "github.com/alecthomas/kong", "github.com/BurntSushi/toml", "go.yaml.in/yaml/v3",
 		"cmd/internal/units", "github.com/agnivade/levenshtein", "golang.org/x/text/...",
-		"golang.org/x/sys/unix"},
+		"golang.org/x/sys/..."},
 	"cmd/internal/tools": {"broker/server", "client", "protocol/native", "cmd/internal/...", "github.com/alecthomas/kong"},
 	"cmd/warren":         {"cmd/internal/tools"},
 }

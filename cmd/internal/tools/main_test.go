@@ -26,7 +26,7 @@ const openFiles = "TEST_OPEN_FILES"
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		if n, err := strconv.ParseUint(os.Getenv(openFiles), 10, 64); err == nil {
-			if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: n, Max: n}); err != nil {
+			if err := limitOpenFiles(n); err != nil {
 				panic(err)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 var _ Locker = OS{}
 
-// Lock implements Locker with flock. Elsewhere OS is no Locker.
+// Lock implements Locker with flock.
 func (OS) Lock(name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

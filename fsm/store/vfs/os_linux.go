@@ -28,10 +28,3 @@ func allocate(f *os.File, size int64) error {
 		return wrap("fallocate", f, err)
 	}
 }
-
-func wrap(op string, f *os.File, err error) error {
-	if err == nil {
-		return nil
-	}
-	return &os.PathError{Op: op, Path: f.Name(), Err: err}
-}

@@ -4,14 +4,10 @@ import (
 	"context"
 	"os"
 	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/warrenmq/warren/broker/server"
 )
-
-// HandOverNow is the signal at which a node gives leadership to another one and stays.
-const HandOverNow = syscall.SIGUSR1
 
 // handWithin bounds it.
 const handWithin = 5 * time.Second

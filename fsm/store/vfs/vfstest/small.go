@@ -53,10 +53,11 @@ func (s *Small) look() {
 	used := int64(0)
 	seen := map[uint64]bool{}
 	_ = filepath.WalkDir(s.dir, func(name string, d fs.DirEntry, err error) error {
-		var stat syscall.Stat_t
-		if err == nil && d.Type().IsRegular() && syscall.Lstat(name, &stat) == nil && !seen[stat.Ino] {
-			seen[stat.Ino] = true
-			used += max(stat.Blocks*512, stat.Size) // what was written may not have its blocks yet
+		if err == nil && d.Type().IsRegular() {
+			if id, bytes, err := fileUsage(name); err == nil && !seen[id] {
+				seen[id] = true
+				used += bytes
+			}
 		}
 		return nil // files come and go meanwhile
 	})
@@ -93,10 +94,7 @@ type smallFile struct {
 func (f *smallFile) room(off int64, size int) int {
 	have := int64(0)
 	if info, err := f.File.Stat(); err == nil {
-		have = info.Size()
-		if stat, ok := info.Sys().(*syscall.Stat_t); ok {
-			have = max(have, stat.Blocks*512)
-		}
+		have = occupied(info)
 	}
 	more := off + int64(size) - max(have, off)
 	if more <= 0 {

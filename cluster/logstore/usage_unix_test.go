@@ -1,0 +1,22 @@
+//go:build unix
+
+package logstore
+
+import (
+	"os"
+	"syscall"
+	"testing"
+)
+
+func onDisk(t *testing.T, name string) int64 {
+	t.Helper()
+	info, err := os.Stat(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	st, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		t.Skip("this system does not tell a file's blocks")
+	}
+	return st.Blocks * 512
+}

@@ -1,0 +1,6 @@
+package conditions
+
+import "syscall"
+
+// HandOverNow is never delivered: Windows has no user-defined signals.
+const HandOverNow = syscall.Signal(-1)

@@ -1,0 +1,27 @@
+package failover
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// childAttributes makes a node exit with the test process.
+func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+
+// mount gives a node that was never started a small disk for its data directory.
+func (n *node) mount(size int) {
+	n.t.Helper()
+	if err := os.MkdirAll(n.dir, 0o755); err != nil {
+		n.t.Fatal(err)
+	}
+	if err := syscall.Mount("tmpfs", n.dir, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
+		n.t.Fatalf("mount a small disk (this test must run as root): %v", err)
+	}
+	n.t.Cleanup(func() {
+		n.Kill()
+		if err := syscall.Unmount(n.dir, syscall.MNT_DETACH); err != nil {
+			n.t.Error(err)
+		}
+	})
+}

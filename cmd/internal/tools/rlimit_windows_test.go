@@ -1,0 +1,5 @@
+package tools
+
+import "errors"
+
+func limitOpenFiles(uint64) error { return errors.ErrUnsupported }
