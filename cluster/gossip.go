@@ -48,16 +48,9 @@ type gossip struct {
 }
 
 func newGossip(c Config, self Member, logger *slog.Logger) (*gossip, error) {
-	meta, err := encodeMember(self)
+	meta, err := gossipMeta(self)
 	if err != nil {
 		return nil, err
-	}
-	grown := len(meta)
-	if self.ClusterID == "" {
-		grown += clusterIDBytes // it must fit when the node has joined, too
-	}
-	if grown > maxGossipMeta {
-		return nil, fmt.Errorf("what this node gossips takes %d bytes of %d: use shorter ids and addresses", grown, maxGossipMeta)
 	}
 	g := &gossip{log: logger.With("from", "gossip"), join: c.Join, expect: c.BootstrapExpect, meta: meta, changed: make(chan struct{}, 1),
 		stop: make(chan struct{}), alive: map[string]Member{}}
@@ -85,6 +78,27 @@ func newGossip(c Config, self Member, logger *slog.Logger) (*gossip, error) {
 	g.done.Add(1)
 	go g.keepJoining()
 	return g, nil
+}
+
+// gossipMeta encodes a member within memberlist's size limit. It omits a version that does not fit:
+// the version is only displayed, and handshakes and status reports carry it too.
+func gossipMeta(self Member) ([]byte, error) {
+	meta, err := encodeMember(self)
+	if err != nil {
+		return nil, err
+	}
+	size := len(meta)
+	if self.ClusterID == "" {
+		size += clusterIDBytes // it must fit when the node has joined, too
+	}
+	switch {
+	case size <= maxGossipMeta:
+		return meta, nil
+	case self.Version != "":
+		self.Version = ""
+		return gossipMeta(self)
+	}
+	return nil, fmt.Errorf("what this node gossips takes %d bytes of %d: use shorter ids and addresses", size, maxGossipMeta)
 }
 
 // splitHost resolves the host, for memberlist takes only IP addresses.
@@ -182,12 +196,9 @@ func (g *gossip) Members() []Member {
 func (g *gossip) Changed() <-chan struct{} { return g.changed }
 
 func (g *gossip) Update(self Member) error {
-	meta, err := encodeMember(self)
+	meta, err := gossipMeta(self)
 	if err != nil {
 		return err
-	}
-	if len(meta) > maxGossipMeta {
-		return fmt.Errorf("what this node gossips takes %d bytes of %d", len(meta), maxGossipMeta)
 	}
 	g.mu.Lock()
 	g.meta = meta

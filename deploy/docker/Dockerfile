@@ -7,7 +7,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=devel
+# Without VERSION the binary reports the tag or commit of the checkout.
+ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/warrenmq/warren/cmd/internal/tools.Version=${VERSION}" -o /warren ./cmd/warren \
  && mkdir /data && chown 65532:65532 /data
 

@@ -8,15 +8,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strings"
 	"syscall"
 
 	"github.com/alecthomas/kong"
 )
-
-// Version is the program's version, set at build time with -ldflags "-X …tools.Version=…".
-var Version = ""
 
 // Streams are the program's standard streams.
 type Streams struct {
@@ -136,32 +132,3 @@ func (c coded) Error() string { return c.err.Error() }
 func wrong(format string, args ...any) error { return coded{2, fmt.Errorf(format, args...)} }
 
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
-
-// versionText is what version and nodes tell.
-func versionText() string {
-	if Version != "" {
-		return Version
-	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "unknown"
-	}
-	text := "devel"
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			text += "-" + s.Value[:12]
-		}
-		if s.Key == "vcs.modified" && s.Value == "true" {
-			text += "-changed"
-		}
-	}
-	return text
-}
-
-type version struct{}
-
-// Run prints the version.
-func (version) Run(std Streams) error {
-	_, err := fmt.Fprintln(std.Out, "warren", versionText())
-	return err
-}
