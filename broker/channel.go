@@ -28,7 +28,7 @@ type Receiver interface {
 	// Writable reports whether the outgoing buffer has room; when it has room again the front end calls
 	// Session.Drained.
 	Writable() bool
-	// Full reports whether so much waits to be written that even direct replies are dropped.
+	// Full reports whether so much waits to be written that gets must wait.
 	Full() bool
 	// Cancelled says that the broker ended a consumer. Nothing is delivered to it afterwards and its tag is free.
 	Cancelled(c Cancellation)
@@ -68,6 +68,9 @@ type Channel struct {
 	limit     uint32        // of the whole channel; 0: none
 	shortest  time.Duration // acknowledgement timeout that any consumer has had; 0: none
 	mode      Mode
+
+	shares        map[*view]*creditShare // of the limited queues that it consumes from
+	creditChanged map[*view]struct{}     // those whose share changed since unlockAndClaim
 }
 
 // deliver gives a message to a consumer; false when the consumer is gone or has no credit. The caller holds the view's lock.
@@ -98,12 +101,13 @@ func (ch *Channel) deliver(c *consumer, v *view, m *fsm.Message) bool {
 // Qos bounds unacknowledged deliveries: of each consumer started from now on, or of the whole channel.
 func (ch *Channel) Qos(count uint32, perChannel bool) {
 	ch.mu.Lock()
-	defer ch.mu.Unlock()
+	defer ch.unlockAndClaim()
 	if !perChannel {
 		ch.prefetch = count
 		return
 	}
 	ch.limit = count
+	ch.updateShares()
 	ch.unpark()
 }
 

@@ -120,7 +120,7 @@ func TestTheNextActiveConsumerOfALimitedQueue(t *testing.T) {
 	v := a.broker.current.Load().existingView(info.Number)
 	a.gate.Lock()
 	check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false))
-	eventually(t, "a claim is on its way", func() bool { v.mu.Lock(); defer v.mu.Unlock(); return len(v.claims.waiting) > 0 })
+	eventually(t, "a claim is on its way", func() bool { v.mu.Lock(); defer v.mu.Unlock(); return v.claims.adding > 0 })
 	one.session.Close()
 	a.gate.Unlock()
 	for _, body := range []string{"2", "3", "4"} {

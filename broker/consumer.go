@@ -46,10 +46,11 @@ type consumer struct {
 	priority  int64
 	timeout   time.Duration // within which its deliveries must be settled; 0: none
 	arguments []byte
-	prefetch  uint32      // 0: no bound
-	unacked   uint32      // guarded by the channel's mu
-	cancelled bool        // guarded by the channel's mu
-	parked    atomic.Bool // it was found to take nothing, and what changes that has not come; written with the channel's mu held
+	prefetch  uint32       // 0: no bound
+	unacked   uint32       // guarded by the channel's mu
+	cancelled bool         // guarded by the channel's mu
+	share     *creditShare // nil unless a limited queue counts its credit; guarded by the channel's mu
+	parked    atomic.Bool  // it was found to take nothing, and what changes that has not come; written with the channel's mu held
 }
 
 // ready reports whether the consumer can take another message now. If not it is parked: passed over, at no cost, until
@@ -83,6 +84,7 @@ func (c *consumer) unpark() {
 func (c *consumer) use() {
 	c.unacked++
 	c.channel.used++
+	c.addCredit(-1)
 }
 
 // release gives the credit of a delivery back, to the other consumers too when the channel's was used up. The caller
@@ -91,6 +93,7 @@ func (c *consumer) release() {
 	ch := c.channel
 	c.unacked--
 	ch.used--
+	c.addCredit(1)
 	c.unpark()
 	if ch.limit > 0 && uint32(ch.used) == ch.limit-1 {
 		ch.unpark()
@@ -136,7 +139,6 @@ func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 	if c.exclusive {
 		v.exclusive = c
 	}
-	come := v.expect(c)
 	v.joining++
 	if !v.present {
 		v.present = true
@@ -149,12 +151,10 @@ func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 	_, err := v.leadership.system.call(ctx, fsm.MemberBoots{})
 	v.mu.Lock()
 	v.joining--
-	come()
 	if err == nil && v.closed {
 		err = v.notFound()
 	}
 	if err != nil {
-		v.balance()
 		if v.left(c) {
 			v.announce(false)
 		}
@@ -163,6 +163,8 @@ func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 	}
 	v.expireUnwanted()
 	v.turns.add(c)
+	v.countCredit(c)
+	v.balance()
 	started()
 	if !v.running {
 		v.running = true
@@ -192,6 +194,7 @@ func (v *view) leave(c *consumer) (gone, consumed uint64) {
 	if v.single {
 		v.wake() // another one's turn, or the active one need not give way any more
 	}
+	c.leavePool()
 	v.balance()
 	v.leadership.broker.stats.consumers.Add(-1)
 	switch {

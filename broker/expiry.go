@@ -177,12 +177,6 @@ func (v *view) retime() {
 		v.putBack(sequence)
 	}
 	v.passed = passed{}
-	if v.claims != nil {
-		for i := range v.claims.waiting {
-			m := &v.claims.waiting[i]
-			m.Expires = machine.ExpiryOf(v.queue.Number, m.Sequence)
-		}
-	}
 }
 
 // expireUnwanted makes what lives for no time and waits now unavailable, unless somebody is there who is about to get it. The caller holds mu.

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/fsm"
@@ -13,6 +14,7 @@ import (
 type lane struct {
 	proposer *proposer
 	share    *share // of a session; nil for the broker's own
+	first    bool   // its commands are cut before those of all other lanes
 	queue    []submission
 	head     int           // of queue: those before it are cut
 	peak     int           // of queue's length since trim looked last
@@ -105,12 +107,25 @@ func (l *lane) submit(ctx context.Context, wait bool, subs ...submission) error 
 	l.waiting += len(subs)
 	if !l.active && len(subs) > 0 {
 		l.active = true
-		p.active = append(p.active, l)
+		if l.first {
+			p.active = slices.Insert(p.active, 0, l)
+		} else {
+			p.active = append(p.active, l)
+		}
 	}
 	if p.due() {
 		p.ready.Signal()
 	}
 	return nil
+}
+
+// flush proposes the lane's waiting commands without further delay.
+func (l *lane) flush() {
+	l.proposer.mu.Lock()
+	defer l.proposer.mu.Unlock()
+	if l.active {
+		l.proposer.hurry()
+	}
 }
 
 // makeRoom moves what waits to where the commands that were cut lay, before the queue grows: one that never runs empty keeps memory

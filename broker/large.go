@@ -38,14 +38,6 @@ func (a *allowance) reserve(bytes int) bool {
 
 func (a *allowance) release(bytes int) { a.large.Add(-a.excess(bytes)) }
 
-// atOnce returns how much a connection takes before its consumers wait: it is no use to have more ready for them.
-func (a *allowance) atOnce() int {
-	if a.bytes.Load() >= a.most {
-		return outgoingLeast
-	}
-	return outgoingHigh
-}
-
 // waitInTurn waits until there may be room for a large message, after reserve was refused.
 func (l *leadership) waitInTurn(ctx context.Context) error {
 	select {
@@ -89,14 +81,6 @@ func (l *leadership) readInTurn(ctx context.Context, q fsm.QueueInfo, from, upto
 		l.broker.outgoing.release(reserved)
 	}
 	return kept, next, reserved, err
-}
-
-// nextSize returns how many bytes have to be reserved for the next message that is handed out. The caller holds mu.
-func (v *view) nextSize() int {
-	if v.claims != nil { // it was read when it was claimed, and counts since then
-		return 0
-	}
-	return v.unreadSize()
 }
 
 // unreadSize returns how large the next message that is read from the queue is, or is likely to be; 0 when there is none. The caller holds mu.

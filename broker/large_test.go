@@ -94,11 +94,6 @@ func TestLargeMessagesTakeTurns(t *testing.T) {
 				}
 				synctest.Wait()
 				waiting := int(a.broker.outgoing.bytes.Load())
-				for _, v := range a.broker.current.Load().views {
-					if v.claims != nil {
-						waiting += v.claims.bytes()
-					}
-				}
 				if waiting > clients/2*size { // nine or ten, and one more for each second that this took
 					t.Errorf("%d messages wait to be written", waiting/size)
 				}
@@ -194,7 +189,7 @@ func TestAConsumerHasFewLargeMessagesClaimed(t *testing.T) {
 	info, _ := a.machine.Queue(1, "q")
 	v, most := a.broker.current.Load().view(info.Number), 0
 	s := a.sluggish()
-	s.before = func() { most = max(most, v.claims.bytes()) }
+	s.before = func() { most = max(most, len(v.ahead)*size+int(a.broker.outgoing.bytes.Load())) }
 	s.consume(s.channel(1), Consumer{Queue: "q", AutoAck: true})
 	body := make([]byte, size)
 	for i := range messages {
@@ -207,7 +202,7 @@ func TestAConsumerHasFewLargeMessagesClaimed(t *testing.T) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if most > 2*size {
-		t.Errorf("%d MiB were claimed at a time", most>>20)
+		t.Errorf("%d MiB were in memory at a time", most>>20)
 	}
 }
 

@@ -23,6 +23,7 @@ type leadership struct {
 	nobody   time.Duration // for how long nobody led before
 	proposer *proposer
 	system   *lane // commands of the broker itself
+	claims   *lane // claims on limited queues, which precede all other commands of an entry
 	ready    atomic.Bool
 	context  context.Context // ends with the leadership
 	cancel   context.CancelFunc
@@ -75,6 +76,8 @@ func newLeadership(b *Broker, term uint64) *leadership {
 	l.proposer = newProposer(l, batch, &b.stats)
 	l.system = l.proposer.newLane()
 	l.system.share = nil
+	l.claims = l.proposer.newLane()
+	l.claims.share, l.claims.first = nil, true
 	return l
 }
 

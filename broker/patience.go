@@ -30,7 +30,7 @@ type patience struct {
 
 // patient reports whether nobody waits for a submission.
 func (s *submission) patient() bool {
-	return s.flowing || s.settling != nil && s.settling.kind == fsm.Acknowledge
+	return s.flowing || s.lazy || s.settling != nil && s.settling.kind == fsm.Acknowledge
 }
 
 // settles reports whether a consumer says with it, or may in a transaction, what became of messages.

@@ -48,7 +48,8 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 		all = append(all, submission{size: 512, prepare: func() fsm.Command { return &fsm.Claim{Queue: v.queue.Number, Runs: v.inHand()} }})
 	}
 	done := make(chan fsm.Result, 1)
-	all = append(all, submission{command: c, size: fsm.Size(c), done: CompleterFunc(func(r fsm.Result) {
+	// The consumers' credit is claimed in the next entry, so no publish may follow in this one.
+	all = append(all, submission{command: c, size: fsm.Size(c), last: len(frozen) > 0, done: CompleterFunc(func(r fsm.Result) {
 		thaw()
 		for _, v := range served { // their messages may live longer now
 			v.wake()

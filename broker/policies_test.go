@@ -54,6 +54,12 @@ func TestAPolicySavesWhatAConsumerPassedOver(t *testing.T) {
 				check(t, ch.SettleTag(fsm.Acknowledge, held.Tag, false))
 				check(t, w.session.Settled(within(t)))
 				time.Sleep(50 * time.Millisecond) // the consumer has passed it over
+				if name == "limited" {            // such a queue removes the message at once
+					if q, _ := a.machine.Queue(1, "q"); q.Messages != 0 {
+						t.Errorf("%d expired messages are left", q.Messages)
+					}
+					return
+				}
 				check(t, w.session.DeletePolicy(within(t), false, "p"))
 				w.next("t", "saved")
 			})

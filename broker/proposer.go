@@ -34,6 +34,8 @@ type submission struct {
 	token    uint64
 	since    time.Time // submitted; set on the first of each call of submit
 	flowing  bool      // a publish whose client goes on without its confirm
+	lazy     bool      // it may wait for other commands, as acknowledgements do
+	last     bool      // it ends its entry
 }
 
 func (s *submission) isPublish() bool { return s.command == nil && s.prepare == nil }
@@ -146,12 +148,12 @@ func (p *proposer) due() bool {
 
 // cut takes submissions from the lanes in turn until the entry is full. The caller holds mu.
 func (p *proposer) cut(into []submission, f *flight) []submission {
-	bytes, turns := 0, 0
+	bytes, turns, allowed := 0, 0, p.allowed
 filling:
-	for turns < len(p.active) && len(into) < p.allowed {
+	for turns < len(p.active) && len(into) < allowed {
 		l := p.active[turns]
 		turn := 0
-		for l.head < len(l.queue) && turn < laneTurnBytes && len(into) < p.allowed {
+		for l.head < len(l.queue) && (l.first || turn < laneTurnBytes) && len(into) < allowed {
 			s := &l.queue[l.head]
 			if s.settling != nil {
 				s.size = s.settling.size()
@@ -170,8 +172,14 @@ filling:
 			if l.open != nil && l.open == s.settling {
 				l.open = nil
 			}
+			if s.last {
+				allowed = len(into)
+			}
 			*s = submission{}
 			l.head++
+		}
+		if l.first && l.head < len(l.queue) { // it stays in front
+			break
 		}
 		turns++
 		if l.head < len(l.queue) {

@@ -118,42 +118,43 @@ func (v *view) hasRead() bool {
 	return false
 }
 
-// isDrained reports whether all that was read was handed out. The caller holds mu.
-func (v *view) isDrained() bool {
-	if v.levels != nil {
-		for _, r := range v.levels.others {
-			if len(r.ahead)+len(r.returned) > 0 {
-				return false
-			}
-		}
-	}
-	return len(v.ahead)+len(v.returned) == 0
-}
+// readStatus is the outcome of reading the front of a queue.
+type readStatus uint8
 
-// front removes the first live message from the view, of the highest level that has one, and says whether it was handed
-// out before. The caller holds mu.
-func (v *view) front() (m fsm.Message, returned, ok bool) {
+const (
+	readOK        readStatus = iota
+	readEmpty                // there is no message
+	readWait                 // the first message cannot be delivered yet
+	readUnclaimed            // the first message needs a claim
+)
+
+// front removes the first live message from the view, of the highest level that has one. With
+// claimedOnly it skips levels whose first message needs a claim. The caller holds mu.
+func (v *view) front(claimedOnly bool) (m fsm.Message, status readStatus) {
 	v.retime()
 	if v.levels == nil {
-		m, returned, ok, _ = v.frontOf(&v.reading, 0)
-		return m, returned, ok
+		return v.frontOf(&v.reading, 0, claimedOnly)
 	}
+	unclaimed := false
 	v.levels.levels = v.leadership.broker.machine.Levels(v.queue.Number, v.levels.levels[:0])
 	for _, l := range v.levels.levels {
 		r := v.readingOf(l.Code)
 		if len(r.ahead)+len(r.returned) == 0 && r.cursor > l.Last {
 			continue
 		}
-		var wait bool
-		if m, returned, ok, wait = v.frontOf(r, l.Code); ok || wait {
-			return m, returned, ok
+		if m, status = v.frontOf(r, l.Code, claimedOnly); status == readOK || status == readWait {
+			return m, status
 		}
+		unclaimed = unclaimed || status == readUnclaimed
+	}
+	if unclaimed {
+		return m, readUnclaimed
 	}
 	v.forget()
 	for _, r := range v.levels.others {
 		r.forget()
 	}
-	return m, false, false
+	return m, readEmpty
 }
 
 // forget drops what was read or came back of a level in which nothing is live any more: nobody looks at it there, and it would seem that there is
@@ -163,8 +164,8 @@ func (r *reading) forget() {
 	r.returned = r.returned[:0]
 }
 
-// frontOf is front of one level. wait says that there is a message which may not be handed out yet. The caller holds mu.
-func (v *view) frontOf(r *reading, code uint8) (m fsm.Message, returned, ok, wait bool) {
+// frontOf is front of one level. The caller holds mu.
+func (v *view) frontOf(r *reading, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
 	machine, number := v.leadership.broker.machine, v.queue.Number
 	for len(r.returned) > 0 && (len(r.ahead) == 0 || r.returned[0] < r.ahead[0].Sequence) {
 		sequence := heap.Pop(&r.returned).(uint64)
@@ -172,10 +173,14 @@ func (v *view) frontOf(r *reading, code uint8) (m fsm.Message, returned, ok, wai
 		if err != nil {
 			heap.Push(&r.returned, sequence)
 			v.damaged(err)
-			return m, false, false, true
+			return m, readWait
+		}
+		if live && claimedOnly && v.needsClaim(&m) {
+			heap.Push(&r.returned, sequence)
+			return m, readUnclaimed
 		}
 		if live {
-			return m, true, true, false
+			return m, readOK
 		}
 	}
 	if len(r.ahead) == 0 {
@@ -195,22 +200,25 @@ func (v *view) frontOf(r *reading, code uint8) (m fsm.Message, returned, ok, wai
 		}
 		if err != nil {
 			v.damaged(err)
-			return m, false, false, true
+			return m, readWait
 		}
 		if len(r.ahead) == 0 {
-			return m, false, false, false
+			return m, readEmpty
 		}
 	}
-	m, v.took = r.ahead[0], r
+	m = r.ahead[0]
 	v.reserve(m.Sequence)
 	if m.Sequence > v.mark {
-		return m, false, false, true
+		return m, readWait
+	}
+	if claimedOnly && v.needsClaim(&m) {
+		return m, readUnclaimed
 	}
 	r.ahead[0] = fsm.Message{}
 	if r.ahead = r.ahead[1:]; len(r.ahead) == 0 {
 		r.giveRoomBack()
 	}
-	return m, false, true, false
+	return m, readOK
 }
 
 // sequenceHeap is a min-heap of sequence numbers.

@@ -183,7 +183,7 @@ func credits(kind fsm.SettleKind) bool { return kind != fsm.Return }
 
 // SettleTag acknowledges, rejects or returns a delivery, and with multiple all outstanding ones up to it; tag 0 with
 // multiple is all there are and always allowed. A tag that is not outstanding is a PreconditionFailed and settles
-// nothing. It does not block: Session.Settled waits until it is applied. It costs what it settles.
+// nothing. It does not wait for the log: Session.Settled waits until it is applied. It costs what it settles.
 func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error {
 	if !multiple {
 		return ch.settleOne(kind, tag)
@@ -195,7 +195,7 @@ func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) err
 	if credits(kind) {
 		t.release()
 	}
-	ch.mu.Unlock()
+	ch.unlockAndClaim()
 	if err == nil {
 		ch.settle(kind, t)
 	}
@@ -216,7 +216,7 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 	} else if c != nil {
 		later = []*consumer{c}
 	}
-	ch.mu.Unlock()
+	ch.unlockAndClaim()
 	ch.session.leadership.broker.stats.settled(kind, 1)
 	ch.session.lane.submitSettle(found.view, kind, later, found.sequence)
 	return nil
@@ -253,7 +253,7 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 	if credits(kind) {
 		t.release()
 	}
-	ch.mu.Unlock()
+	ch.unlockAndClaim()
 	outcome := fsm.Result{}
 	if err != nil {
 		outcome = fsm.Result{Code: AsError(err).Code, Message: err.Error()}

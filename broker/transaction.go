@@ -182,6 +182,10 @@ func (ch *Channel) committed(t *transaction) {
 		ch.session.leadership.broker.stats.settled(t.kinds[i], t.settled[i].n)
 		for _, p := range t.settled[i].list {
 			p.view.settled(t.kinds[i], p.sequences(), p.consumers())
+			if p.view.isLimited() { // takes the view's lock, so the credit has been released
+				ch.mu.Lock()
+				ch.unlockAndClaim()
+			}
 		}
 	}
 }

@@ -35,17 +35,30 @@ func (l *leadership) limitsChanged(number uint64) {
 		return
 	}
 	v.mu.Do(func() {
-		if v.claims != nil {
-			return
-		}
-		v.claims = &claiming{seen: info.Next - 1}
-		if runs := v.held.runs(&v.back); len(runs) > 0 {
-			for _, r := range runs {
-				for sequence := r.From; sequence <= r.To; sequence++ {
-					v.claims.early.add(sequence)
-				}
-			}
-			v.submitClaim(&fsm.Claim{Queue: number, Runs: runs}, nil)
+		if v.claims == nil {
+			v.startClaiming()
 		}
 	})
+}
+
+// startClaiming claims the held messages and the consumers' credit. The caller holds mu.
+func (v *view) startClaiming() {
+	machine, number := v.leadership.broker.machine, v.queue.Number
+	v.claims = newClaiming()
+	if runs := v.held.runs(&v.back); len(runs) > 0 {
+		for _, r := range runs {
+			for s := r.From; s <= r.To; s++ {
+				v.claims.hold(s, machine.NextSize(number, machine.LevelOf(number, s), s))
+			}
+		}
+		v.submitClaims(v.claimCommand(&fsm.Claim{Queue: number, Runs: runs}, func(int) {}))
+	}
+	for _, s := range v.passed.sequences { // see expireRead
+		v.putBack(s)
+	}
+	v.passed = passed{}
+	for _, c := range v.turns.all() {
+		v.countCredit(c)
+	}
+	v.balance()
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/fsm"
@@ -31,7 +30,6 @@ type view struct {
 
 	reading
 	levels       *readings     // of a queue with priorities; nil otherwise
-	took         *reading      // where front looked last for a message that was not handed out before
 	deferred     deferredHeap  // live again and not deliverable yet
 	deferredMost int           // of them before those that are gone are dropped
 	held         runSet        // handed out, and not settled in the truth yet
@@ -60,7 +58,7 @@ type view struct {
 func newView(l *leadership, q fsm.QueueInfo) *view {
 	v := &view{leadership: l, queue: q, single: q.SingleActiveConsumer(), quorum: q.Quorum(), signal: make(chan struct{}, 1), reading: reading{cursor: q.FirstLive}, mark: q.Mark, asked: q.Mark, unwanted: q.Next - 1}
 	if q.Limited {
-		v.claims = &claiming{seen: q.FirstLive - 1}
+		v.claims = newClaiming()
 	}
 	if q.Prioritized() {
 		v.levels = &readings{}
@@ -107,7 +105,6 @@ func (v *view) deliverAll() bool {
 		v.mu.Lock()
 		if v.closed || v.turns.n == 0 {
 			v.running = false
-			v.balance()
 			v.mu.Unlock()
 			return false
 		}
@@ -125,8 +122,8 @@ func (v *view) deliverSome() (more bool) {
 	var m fsm.Message // one for all: it is on the heap
 	outgoing := &v.leadership.broker.outgoing
 	v.undefer() // also when nobody can take it: else its time would seem to come again and again
-	if v.claims != nil && v.frozen == 0 {
-		v.claim()
+	if v.claims != nil {
+		v.claims.blocked = false
 	}
 	for range readAheadCount {
 		c := v.pick()
@@ -134,7 +131,7 @@ func (v *view) deliverSome() (more bool) {
 			more = false
 			break
 		}
-		size := v.nextSize()
+		size := v.unreadSize()
 		if !outgoing.reserve(size) {
 			v.crowded, more = true, false
 			break
@@ -159,11 +156,9 @@ func (v *view) deliverSome() (more bool) {
 		outgoing.release(size)
 		if !delivered { // closed or out of credit meanwhile: it was not handed out
 			if v.claims != nil {
-				v.held.remove(m.Sequence)
-				v.notTaken(&m)
-			} else {
-				v.notHeld(m.Sequence, fsm.Return)
+				v.claims.reserved++
 			}
+			v.notHeld(m.Sequence, fsm.Return)
 			continue
 		}
 		if c.autoAck {
@@ -171,8 +166,7 @@ func (v *view) deliverSome() (more bool) {
 		}
 	}
 	if v.claims != nil {
-		v.balance()
-		more = more || v.frozen == 0 && v.claims.full && len(v.claims.waiting) == 0 // there is room for the next ones now
+		v.claimForDelivery()
 	}
 	if len(removed) > 0 { // with mu held: a consumer that leaves knows what to wait for
 		v.leadership.system.submitSettle(v, fsm.Acknowledge, nil, removed...)
@@ -197,8 +191,8 @@ func (v *view) handOut(ctx context.Context) error {
 			}
 			v.mu.Lock()
 		}
-		waiting := v.turns.n == 0 && (v.claims.holds() || v.claims != nil && v.claims.reducing) ||
-			(v.hasRead() && v.asked > v.mark || v.claims != nil && len(v.claims.waiting)+v.claims.calling > 0) && v.pick() != nil
+		k := v.claims
+		waiting := k != nil && k.removing > 0 || (v.hasRead() && v.asked > v.mark || k != nil && k.blocked) && v.pick() != nil
 		v.mu.Unlock()
 		if !waiting {
 			return nil
@@ -222,20 +216,30 @@ func (v *view) pick() *consumer {
 	return v.turns.pick()
 }
 
-// pickActive returns the active consumer if it can take a message. One of a higher priority takes its place as soon
-// as it holds nothing any more, and until then nobody receives. The caller holds mu.
+// pickActive returns the active consumer if it can take a message. The caller holds mu.
 func (v *view) pickActive() *consumer {
-	first := v.turns.first()
-	if first == nil || v.active == nil && (v.back.n > 0 || v.claims.holds()) { // what the last one held comes before what lies behind it
+	next := v.nextActive()
+	if next == nil || v.active == nil && v.back.n > 0 { // the previous consumer's messages come first
 		return nil
 	}
-	if v.active == nil || first.priority > v.active.priority && v.active.idle() {
-		v.active = first
-	}
-	if first.priority > v.active.priority || !v.active.ready() {
+	if v.active = next; !next.ready() {
 		return nil
 	}
-	return v.active
+	return next
+}
+
+// nextActive returns the consumer that gets the next message. One of a higher priority replaces
+// the active one as soon as that holds nothing; until then the result is nil. The caller holds mu.
+func (v *view) nextActive() *consumer {
+	switch first := v.turns.first(); {
+	case first == nil || v.active == nil:
+		return first
+	case first.priority <= v.active.priority:
+		return v.active
+	case v.active.idle():
+		return first
+	}
+	return nil
 }
 
 // take removes the first ready message from the view; ok is false when there is none that may be handed out now.
@@ -245,13 +249,13 @@ func (v *view) take() (m fsm.Message, ok bool) {
 		return m, false
 	}
 	if v.claims != nil {
-		return v.claimedFront()
+		return v.takeClaimed()
 	}
 	v.undefer()
 	for {
-		m, _, ok := v.front()
-		if !ok || !v.isUntimely(&m) {
-			return m, ok
+		m, status := v.front(false)
+		if status != readOK || !v.isUntimely(&m) {
+			return m, status == readOK
 		}
 	}
 }
@@ -263,11 +267,6 @@ func (v *view) resting() bool {
 	}
 	v.damage = nil
 	return false
-}
-
-// notTaken has a claimed message back that was not handed out after all. The caller holds mu.
-func (v *view) notTaken(m *fsm.Message) {
-	v.claims.waiting = slices.Insert(v.claims.waiting, 0, claimed{Message: *m, granted: true})
 }
 
 func (v *view) damaged(err error) {
@@ -348,10 +347,10 @@ func (v *view) settled(kind fsm.SettleKind, sequences []uint64, consumers []*con
 			v.notHeld(q, kind)
 		}
 		release(consumers)
-		if kind == fsm.Unclaim {
-			v.released(sequences)
+		if kind == fsm.Return {
+			v.balance()
 		}
-		if kind == fsm.Return || kind == fsm.Unclaim || v.groups != nil {
+		if kind == fsm.Return || v.groups != nil {
 			v.wake()
 		}
 	})
@@ -360,6 +359,9 @@ func (v *view) settled(kind fsm.SettleKind, sequences []uint64, consumers []*con
 // notHeld lets go of a message that was handed out, or has it back. The caller holds mu.
 func (v *view) notHeld(sequence uint64, kind fsm.SettleKind) {
 	v.held.remove(sequence)
+	if v.claims != nil {
+		v.claims.unhold(sequence)
+	}
 	if kind == fsm.Return {
 		v.back.remove(sequence)
 	}
@@ -391,9 +393,6 @@ func (v *view) thaw() {
 	v.mu.Do(func() {
 		v.frozen--
 		v.thaws++
-		if !v.running || v.turns.n == 0 {
-			v.balance()
-		}
 		v.wake()
 	})
 }
@@ -422,10 +421,10 @@ func (v *view) close(gone bool) {
 		consumers := v.turns.all()
 		v.turns, v.active = turns{}, nil
 		v.leadership.broker.stats.consumers.Add(-int64(len(consumers)))
-		v.balance()
 		v.wake()
 		if gone {
 			for _, c := range consumers {
+				c.leavePool()
 				c.channel.cancelled(c)
 			}
 		}

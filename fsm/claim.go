@@ -8,7 +8,7 @@ package fsm
 // how many were. More is for consumers that wait: so many messages more are claimed, first those that are there from the
 // sequence From on and could be delivered now, in the order in which a queue gives them, and the others as they come, until
 // a later Less takes that back; then Result.Messages is how many of them had not come. So what comes while the command is on its
-// way takes none of the room that the limits leave. A command has Runs, More or both, or Less.
+// way takes none of the room that the limits leave. Runs, More and Less take effect in that order.
 type Claim struct {
 	Queue      uint64
 	Runs       []Run
@@ -64,7 +64,11 @@ func (q *queue) claimNow(from, most uint64, now int64) (n uint64) {
 	m := &q.messages
 	var room [256]uint8
 	for _, code := range m.codes(q.rules.plain, room[:0]) {
-		for at, ok := m.nextIn(code, from); ok && n < most; at, ok = m.nextIn(code, at+1) {
+		first, ok := m.firstReady(code) // skips the claimed messages in front
+		if !ok {
+			continue
+		}
+		for at, ok := m.nextIn(code, max(from, first)); ok && n < most; at, ok = m.nextIn(code, at+1) {
 			where, position, _ := m.at(at)
 			c := m.chunks[where]
 			if e := m.expiry(c, position); (e <= 0 || e > now) && c.notBefore(position) <= now && m.claim(at) {

@@ -242,6 +242,22 @@ func (m *Machine) Overfull() (numbers []uint64) {
 	return numbers
 }
 
+// Occupancy is the size of a queue and the number of its claims that wait for a message.
+type Occupancy struct {
+	Messages, Bytes uint64 // live messages, claimed or not, and the size of their bodies
+	Awaited         uint64
+}
+
+// Occupancy returns a queue's Occupancy, which is zero if the queue does not exist.
+func (m *Machine) Occupancy(queue uint64) Occupancy {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.state.queues[queue]; q != nil {
+		return Occupancy{Messages: q.messages.count, Bytes: q.messages.bytes, Awaited: q.awaited}
+	}
+	return Occupancy{}
+}
+
 // ClaimedRuns returns what is claimed of a queue as ascending, disjoint runs.
 func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	m.mu.RLock()
