@@ -96,8 +96,6 @@ type wire struct {
 	session   *Session
 	delivered chan Delivery // copies
 	cancelled chan Cancellation
-	mu        sync.Mutex
-	full      bool
 }
 
 func (a *alone) connect() *wire {
@@ -117,11 +115,7 @@ func (w *wire) Deliver(d Delivery) {
 }
 func (w *wire) Writable() bool           { return true }
 func (w *wire) Cancelled(c Cancellation) { w.cancelled <- c }
-func (w *wire) Full() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.full
-}
+func (w *wire) Full() bool               { return false }
 
 func (w *wire) channel(id uint32) *Channel {
 	w.t.Helper()

@@ -54,6 +54,9 @@ type Config struct {
 	// MaxInFlight bounds the bytes of all connections' commands that are not applied yet, beside them those of all that wait to be made, and
 	// those that consumers have not read; each connection may always have a little. Default 256 MiB.
 	MaxInFlight int
+	// ReplyMemory bounds the bytes of direct replies that wait for slow requesters, over all
+	// connections. The default is MaxInFlight.
+	ReplyMemory int
 	// EntryBytes is when a log entry is full; a larger single command goes alone. Default 1000 KiB. Another one is for tests.
 	EntryBytes int
 	// Overlap lets a full entry leave beside another where messages are consumed, too. It is for tests.
@@ -89,6 +92,9 @@ type Broker struct {
 	waiting  allowance // requests
 	outgoing allowance // what is to be written
 
+	replyBacklog allowance // direct replies that wait for their requesters
+	replyDrops   strangers.Warning
+
 	node    Node
 	machine *fsm.Machine
 
@@ -121,6 +127,9 @@ func New(c Config) *Broker {
 	if c.MaxInFlight <= 0 {
 		c.MaxInFlight = defaultInFlight
 	}
+	if c.ReplyMemory <= 0 {
+		c.ReplyMemory = c.MaxInFlight
+	}
 	if c.EntryBytes <= 0 {
 		c.EntryBytes = defaultEntryBytes
 	}
@@ -133,7 +142,8 @@ func New(c Config) *Broker {
 	if c.LoopbackUsers == nil {
 		c.LoopbackUsers = []string{"guest"}
 	}
-	return &Broker{config: c, log: c.Logger, silent: strangers.NewConnections(maxSilent), refused: strangers.Warning{Most: 10}, waiting: allowance{most: int64(c.MaxInFlight)}, outgoing: allowance{most: int64(c.MaxInFlight)}, clock: clock{wrong: c.ClockError}, flow: newFlow(), alarms: newAlarms(), changed: make(chan struct{}), suspects: make(chan fsm.Audit, 1), unreadable: make(chan chan struct{})}
+	return &Broker{config: c, log: c.Logger, silent: strangers.NewConnections(maxSilent), refused: strangers.Warning{Most: 10}, waiting: allowance{most: int64(c.MaxInFlight)}, outgoing: allowance{most: int64(c.MaxInFlight)},
+		replyBacklog: allowance{most: int64(c.ReplyMemory)}, clock: clock{wrong: c.ClockError}, flow: newFlow(), alarms: newAlarms(), changed: make(chan struct{}), suspects: make(chan fsm.Audit, 1), unreadable: make(chan chan struct{})}
 }
 
 // Attach gives the broker its node and machine. It is called once, before Run and before any front end starts.

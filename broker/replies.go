@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"bytes"
+	"context"
 	"strings"
 	"sync"
 
@@ -43,7 +45,16 @@ func (r *replies) remove(address string) {
 }
 
 // replyConsumer is a channel's subscription to its replies.
-type replyConsumer struct{ tag, address string } // address is empty without one
+type replyConsumer struct {
+	tag, address string         // address is empty without one
+	backlog      []*fsm.Message // replies waiting for the socket, charged to the session's replyBudget
+}
+
+// replySize is the approximate memory that a waiting reply takes, in bytes.
+func replySize(m *fsm.Message) int64 {
+	const overhead = 256
+	return int64(overhead + len(m.Properties) + len(m.Body))
+}
 
 // ConsumeReplies makes the channel a consumer of replies and returns the address at which they reach it, which nobody
 // can guess. An empty tag is made up. started is called with the tag before the first reply. A channel is one such
@@ -73,8 +84,18 @@ func (ch *Channel) ReplyAddress() string {
 	return ch.replies.address
 }
 
-// endReplies ends the channel's subscription to replies. The caller holds mu.
+// endReplies ends the channel's subscription to replies. Waiting replies are delivered first, or
+// dropped if the channel is closed. The caller holds mu.
 func (ch *Channel) endReplies() {
+	if n := len(ch.replies.backlog); n > 0 && ch.closed {
+		ch.session.droppedReplies(n, "the requester's channel closed")
+	}
+	for _, m := range ch.replies.backlog {
+		if !ch.closed {
+			ch.deliverReply(m)
+		}
+		ch.session.replyBudget.release(replySize(m))
+	}
 	if ch.replies.address != "" {
 		ch.session.leadership.replies.remove(ch.replies.address)
 		ch.replies = replyConsumer{}
@@ -95,26 +116,65 @@ func IsReply(exchange, key string) bool { return exchange == "" && isReply(key) 
 
 func (p *Publication) isReply() bool { return IsReply(p.Exchange, p.RoutingKey) }
 
-// reply delivers a message straight to the channel that waits for it and returns how many that reached: 1, or 0 when
-// nobody is there, the message is an upload, or the client has left too much unread. Nothing is kept.
-func (s *Session) reply(p *Publication) uint32 {
+// reply passes a message to the channel that consumes its address, bypassing the log. Routed is 0
+// if there is no such channel or the message is an upload. reply blocks while the requester's
+// backlog is full, and fails with QueueFull if the requester has stopped reading.
+func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
 	if p.Upload != 0 {
 		s.DropUpload(p.Upload)
-		return 0
 	}
-	l := s.leadership
-	ch := l.replies.get(p.RoutingKey)
+	ch := s.leadership.replies.get(p.RoutingKey)
 	if ch == nil {
-		return 0
+		return fsm.Result{}
+	}
+	requester := ch.session
+	if p.Upload != 0 {
+		requester.droppedReplies(1, "the responder had too many incomplete messages")
+		return fsm.Result{}
+	}
+	m := &fsm.Message{Properties: p.Properties, Body: p.Body}
+	if !requester.replyBudget.acquire(ctx, s.ended, replySize(m)) {
+		requester.droppedReplies(1, "the requester's backlog is full")
+		return fsm.Result{Code: fsm.QueueFull, Message: "QUEUE_FULL - the requester is not reading its direct replies"}
 	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	if ch.closed || ch.replies.address != p.RoutingKey || ch.session.receiver.Full() {
-		return 0
+	if ch.replies.address != p.RoutingKey {
+		requester.replyBudget.release(replySize(m))
+		return fsm.Result{}
 	}
+	m.RoutingKey = ch.replies.address
+	ch.replies.backlog = append(ch.replies.backlog, m)
+	if ch.flushReplies(); len(ch.replies.backlog) > 0 { // the publisher may reuse its buffers
+		m.Properties, m.Body = bytes.Clone(m.Properties), bytes.Clone(m.Body)
+	}
+	return fsm.Result{Routed: 1}
+}
+
+// flushReplies delivers waiting replies while the connection takes them. The caller holds mu.
+func (ch *Channel) flushReplies() {
+	r := &ch.replies
+	for len(r.backlog) > 0 && ch.session.receiver.Writable() {
+		m := r.backlog[0]
+		r.backlog[0] = nil
+		if r.backlog = r.backlog[1:]; len(r.backlog) == 0 {
+			r.backlog = nil
+		}
+		ch.deliverReply(m)
+		ch.session.replyBudget.release(replySize(m))
+	}
+}
+
+// deliverReply writes a reply to the connection. The caller holds mu.
+func (ch *Channel) deliverReply(m *fsm.Message) {
 	ch.lastTag++
-	l.broker.stats.deliveries.Add(1)
-	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: ch.replies.tag, Tag: ch.lastTag, Queue: ReplyQueue,
-		Message: &fsm.Message{RoutingKey: p.RoutingKey, Properties: p.Properties, Body: p.Body}})
-	return 1
+	ch.session.leadership.broker.stats.deliveries.Add(1)
+	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: ch.replies.tag, Tag: ch.lastTag, Queue: ReplyQueue, Message: m})
+}
+
+// droppedReplies counts and logs replies that were addressed to this session.
+func (s *Session) droppedReplies(n int, reason string) {
+	b := s.leadership.broker
+	b.stats.repliesDropped.Add(uint64(n))
+	b.replyDrops.Write(b.log, "dropped direct replies", "count", n, "reason", reason, "requester", s.Client.Peer, "vhost", s.Vhost.Name)
 }

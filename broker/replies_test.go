@@ -48,12 +48,6 @@ func TestRow225To229DirectReplies(t *testing.T) {
 	}
 	asks.next("r", "in a transaction")
 
-	asks.mu.Lock()
-	asks.full = true
-	asks.mu.Unlock()
-	if n := answers.send(address, "too much"); n != 0 {
-		t.Fatal("a client that reads nothing got one more")
-	}
 	check(t, ch.Cancel(within(t), "r"))
 	if answers.send(address, "late") != 0 || answers.session.ReplyAlive(address) || ch.ReplyAddress() != "" {
 		t.Fatal("a cancelled reply consumer is there")

@@ -48,7 +48,8 @@ type Session struct {
 	consuming atomic.Int64  // consumers of all channels
 	moved     atomic.Uint64 // large bodies that were moved
 
-	unfinished unfinished
+	unfinished  unfinished
+	replyBudget replyBudget
 
 	mu       sync.Mutex
 	closed   bool                // guarded by mu
@@ -69,7 +70,7 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 	if l == nil {
 		return nil, b.refusal()
 	}
-	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r,
+	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r, replyBudget: replyBudget{all: &b.replyBacklog},
 		lane: l.proposer.newLane(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,7 +175,13 @@ func (s *Session) forget(ch *Channel) {
 
 // Drained tells the broker that the receiver is writable again.
 func (s *Session) Drained() {
-	for _, ch := range s.list() {
+	channels := s.list()
+	for _, ch := range channels { // first, because responders may be blocked on them
+		ch.mu.Lock()
+		ch.flushReplies()
+		ch.mu.Unlock()
+	}
+	for _, ch := range channels {
 		ch.mu.Lock()
 		ch.unpark()
 		ch.mu.Unlock()
@@ -287,7 +294,8 @@ var submissions = sync.Pool{New: func() any { return new([]submission) }}
 // Publish submits messages, in order; done hears of each. It blocks while the session has too much in flight. The
 // slices must not change until done was called. A message for a reply consumer (exchange "", its address as the key)
 // goes straight to that, and done hears of it before Publish returns, on the caller's goroutine: routed to 1, or to 0
-// when nobody is there. After an error nothing was submitted and done hears of nothing.
+// when nobody is there. Publish blocks while that consumer has too many unread replies, and done
+// gets QueueFull if it has stopped reading. After an error nothing was submitted and done hears of nothing.
 func (s *Session) Publish(ctx context.Context, messages []Publication, done Completer) error {
 	if err := s.waitForFlow(ctx); err != nil {
 		return err
@@ -329,7 +337,7 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 	}
 	for i := range messages {
 		if m := &messages[i]; m.isReply() {
-			done.Complete(m.Token, fsm.Result{Routed: s.reply(m)})
+			done.Complete(m.Token, s.reply(ctx, m))
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ type Stats struct {
 	Deliveries, Redeliveries, Acks, Nacks uint64
 	Entries, Commands, EntryBytes         uint64 // log entries cut by the proposer
 	Refused                               uint64 // requests answered with an error
+	RepliesDropped                        uint64 // direct replies that were addressed to a live requester and not delivered
 	ConnectionsOpened, ConnectionsRefused uint64
 	Commit                                Histogram // entry handed to Raft → applied here, seconds
 	Apply                                 Histogram // one log entry applied to the state machine, on any node, seconds
@@ -61,6 +62,7 @@ type counters struct {
 	connections, channels, consumers                                              atomic.Int64
 	publishes, confirms, returned, deliveries, redeliveries, acks, nacks          atomic.Uint64
 	entries, commands, entryBytes, refused, connectionsOpened, connectionsRefused atomic.Uint64
+	repliesDropped                                                                atomic.Uint64
 	commit, wait, apply                                                           latency
 }
 
@@ -82,7 +84,8 @@ func (b *Broker) Stats() Stats {
 		Deliveries: c.deliveries.Load(), Redeliveries: c.redeliveries.Load(), Acks: c.acks.Load(), Nacks: c.nacks.Load(),
 		Entries: c.entries.Load(), Commands: c.commands.Load(), EntryBytes: c.entryBytes.Load(), Refused: c.refused.Load(),
 		ConnectionsOpened: c.connectionsOpened.Load(), ConnectionsRefused: c.connectionsRefused.Load(),
-		Commit: c.commit.snapshot(), Wait: c.wait.snapshot(), Apply: c.apply.snapshot(),
+		RepliesDropped: c.repliesDropped.Load(),
+		Commit:         c.commit.snapshot(), Wait: c.wait.snapshot(), Apply: c.apply.snapshot(),
 	}
 	s.Blocked = b.flow.blocked.Load()
 	if l := b.current.Load(); l != nil {

@@ -117,7 +117,7 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	for i, first := range t.first {
 		switch o := &operations[i]; {
 		case first < 0:
-			parts[i].Routed = s.reply(&o.Publication)
+			parts[i].Routed = s.reply(ctx, &o.Publication).Routed
 		case first < len(r.Parts):
 			parts[i] = r.Parts[first]
 		}

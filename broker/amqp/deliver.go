@@ -37,7 +37,7 @@ func properties(d *broker.Delivery) amqp091.PropertyBytes {
 // Writable reports whether the connection takes more deliveries.
 func (n *connection) Writable() bool { return n.out.Writable() }
 
-// Full reports whether the connection takes no more direct replies either.
+// Full reports whether the connection takes no more answers to gets either.
 func (n *connection) Full() bool { return n.out.Full() }
 
 // Cancelled says that the broker ended a consumer. Its channel is still open: after the call the number may be another one's.

@@ -136,6 +136,7 @@ var (
 		counter("publishes_total", "Messages that clients of this node published.", func(s *broker.Stats) float64 { return float64(s.Publishes) }),
 		counter("confirms_total", "Messages confirmed to clients of this node.", func(s *broker.Stats) float64 { return float64(s.Confirms) }),
 		counter("unroutable_total", "Messages returned to their publishers as unroutable.", func(s *broker.Stats) float64 { return float64(s.Returned) }),
+		counter("direct_replies_dropped_total", "Direct replies dropped because the requester stopped reading or closed its channel before reading them.", func(s *broker.Stats) float64 { return float64(s.RepliesDropped) }),
 		counter("deliveries_total", "Messages delivered, redeliveries included.", func(s *broker.Stats) float64 { return float64(s.Deliveries) }),
 		counter("redeliveries_total", "Messages delivered again.", func(s *broker.Stats) float64 { return float64(s.Redeliveries) }),
 		counter("acks_total", "Messages acknowledged by clients of this node.", func(s *broker.Stats) float64 { return float64(s.Acks) }),

@@ -139,7 +139,7 @@ func refuseAll(err error, list []broker.Publication, done broker.Completer) {
 // Writable reports whether the connection takes more deliveries (broker.Receiver).
 func (n *connection) Writable() bool { return n.out.Writable() }
 
-// Full reports whether the connection takes no replies either (broker.Receiver).
+// Full reports whether the connection takes no answers to gets either (broker.Receiver).
 func (n *connection) Full() bool { return n.out.Full() }
 
 // Cancelled says that the broker ended a consumer (broker.Receiver).

@@ -128,6 +128,9 @@ func (s *Server) open() (err error) {
 	if c.Broker.Watermarks.MemoryUsed == nil {
 		c.Broker.Watermarks = s.watermarks()
 	}
+	if c.Broker.ReplyMemory == 0 {
+		c.Broker.ReplyMemory = int(c.Memory.InFlight)
+	}
 	if c.Broker.MaxInFlight == 0 {
 		c.Broker.MaxInFlight = int(c.Memory.InFlight)
 	}
