@@ -32,8 +32,11 @@ func StatusOf(ctx context.Context, server string, opts ...Option) (native.Cluste
 		return native.ClusterStatus{}, err
 	}
 	frames := native.NewReader(conn, native.DefaultFrameMax)
-	for {
+	for first := true; ; first = false {
 		t, payload, err := frames.Next()
+		if err != nil && first {
+			return native.ClusterStatus{}, firstFrameError(server, t, err)
+		}
 		if err != nil {
 			return native.ClusterStatus{}, err
 		}

@@ -61,7 +61,8 @@ type Connection struct {
 }
 
 // Dial returns a connection once the leader is found, restored by itself from then on until Close. It tries the
-// servers (host:port) and the members they tell of until ctx ends; a refused login or vhost ends it at once.
+// servers (host:port) and the members they tell of until ctx ends; a refused login or vhost ends it at once,
+// and so does a list that has only URLs or AMQP ports.
 func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("dial: no servers given")
@@ -318,7 +319,7 @@ func (c *Connection) find(ctx context.Context, first bool) (*link, error) {
 			return l, nil
 		}
 		var refused *Error
-		if first && errors.As(err, &refused) {
+		if first && (errors.As(err, &refused) || errors.Is(err, errNotNative)) {
 			return nil, err
 		}
 		c.mu.Lock()
@@ -384,7 +385,8 @@ func (c *Connection) round(ctx context.Context, settle time.Duration) (*link, er
 	}
 	var found *link
 	var lastErr error
-	var refused *Error // only who leads knows the vhosts and the limits: what it refuses counts, whoever else answered
+	var notNative error // reported only if every address has this fault
+	var refused *Error  // only who leads knows the vhosts and the limits: what it refuses counts, whoever else answered
 	var over <-chan time.Time
 	for got := 0; got < len(asked); {
 		select {
@@ -413,6 +415,8 @@ func (c *Connection) round(ctx context.Context, settle time.Duration) (*link, er
 					}
 				}
 			case errors.As(a.err, &refused):
+			case errors.Is(a.err, errNotNative):
+				notNative = a.err
 			case lastErr == nil || ctx.Err() == nil && !errors.As(lastErr, &f): // a node's answer tells more than a failed dial
 				lastErr = a.err
 			}
@@ -421,6 +425,9 @@ func (c *Connection) round(ctx context.Context, settle time.Duration) (*link, er
 	cancel()
 	if refused != nil {
 		lastErr = refused
+	}
+	if lastErr == nil {
+		lastErr = notNative
 	}
 	return found, lastErr
 }

@@ -89,6 +89,9 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 	ctx, cancel := context.WithTimeout(ctx, o.connectTimeout)
 	defer cancel()
 	conn, err := o.dial(ctx, addr)
+	if errors.Is(err, errNotNative) {
+		return nil, err
+	}
 	if err != nil {
 		var failed *net.OpError // which says the address once more
 		if errors.As(err, &failed) {
@@ -112,8 +115,11 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 	if _, err := conn.Write(hello); err != nil {
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
-	for {
+	for first := true; ; first = false {
 		t, payload, err := l.frames.Next()
+		if err != nil && first {
+			return nil, firstFrameError(addr, t, err)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: waiting for hello: %w", addr, err)
 		}

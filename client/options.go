@@ -38,10 +38,9 @@ const (
 )
 
 func defaults() options {
-	var d net.Dialer
 	return options{
 		vhost: "/", mechanism: "ANONYMOUS", heartbeat: DefaultHeartbeat,
-		dial:        func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) },
+		dial:        dialTCP,
 		log:         slog.New(slog.DiscardHandler),
 		windowCount: DefaultWindowCount, windowBytes: DefaultWindowBytes,
 		backoffMin: DefaultBackoffMin, backoffMax: DefaultBackoffMax, jitter: 0.3,

@@ -1,0 +1,40 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// errNotNative marks an address at which another try cannot succeed.
+var errNotNative = errors.New("give the native address as HOST:PORT (port 5670 by default)")
+
+// The first four bytes of other protocols' answers, read as a frame type.
+const (
+	amqpGreeting native.Type = 'A'<<24 | 'M'<<16 | 'Q'<<8 | 'P'
+	httpGreeting native.Type = 'H'<<24 | 'T'<<16 | 'T'<<8 | 'P'
+)
+
+// dialTCP is the default dialer. Its error does not repeat a URL, which may hold a password.
+func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	if scheme, _, isURL := strings.Cut(addr, "://"); isURL {
+		return nil, fmt.Errorf("%s:// URLs are not accepted; %w", scheme, errNotNative)
+	}
+	var d net.Dialer
+	return d.DialContext(ctx, "tcp", addr)
+}
+
+// firstFrameError explains why the first frame from addr, of type t if known, could not be read.
+func firstFrameError(addr string, t native.Type, err error) error {
+	switch t {
+	case amqpGreeting:
+		return fmt.Errorf("%s is an AMQP port; %w", addr, errNotNative)
+	case httpGreeting:
+		return fmt.Errorf("%s is an HTTP port; %w", addr, errNotNative)
+	}
+	return fmt.Errorf("%s: waiting for hello: %w; if this port serves another protocol, give the native address", addr, err)
+}
