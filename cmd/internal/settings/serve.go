@@ -30,7 +30,7 @@ type Serve struct {
 	AdvertiseGossip string `env:"WARREN_ADVERTISE_GOSSIP" placeholder:"HOST:PORT" group:"Addresses" help:"The same for gossip."`
 
 	DefaultUser     string   `env:"WARREN_DEFAULT_USER" default:"guest" placeholder:"NAME" group:"Clients" help:"The one user there is so far. Say the same on every node."`
-	DefaultPassword string   `env:"WARREN_DEFAULT_PASSWORD" default:"guest" placeholder:"TEXT" group:"Clients" help:"That user's password. Better in the environment or the file than as a flag, which every process on the host can read."`
+	DefaultPassword string   `env:"WARREN_DEFAULT_PASSWORD" binary:"" default:"guest" placeholder:"TEXT" group:"Clients" help:"That user's password. Better in the environment or the file than as a flag, which every process on the host can read."`
 	LoopbackUsers   []string `env:"WARREN_LOOPBACK_USERS" sep:"," default:"guest" placeholder:"NAME" group:"Clients" help:"Users who may log in from this host only, comma-separated. none lets everybody log in from anywhere."`
 	ConsumerTimeout Span     `env:"WARREN_CONSUMER_TIMEOUT" default:"0s" group:"Clients" help:"How long a delivery may stay unacknowledged: then it returns to its queue and its consumer is cancelled. A consumer's own x-consumer-timeout and its queue's go before it. 0s is for ever."`
 

@@ -80,7 +80,7 @@ var arrows = map[string][]string{
 	"cmd/internal/settings": {"broker/server", "cluster", "github.com/alecthomas/kong", "github.com/BurntSushi/toml", "go.yaml.in/yaml/v3",
 		"cmd/internal/units", "github.com/agnivade/levenshtein", "golang.org/x/text/...",
 		"golang.org/x/sys/..."},
-	"cmd/internal/tools": {"broker/server", "client", "protocol/native", "cmd/internal/...", "github.com/alecthomas/kong"},
+	"cmd/internal/tools": {"broker/server", "client", "protocol/native", "cmd/internal/...", "github.com/alecthomas/kong", "golang.org/x/text/..."},
 	"cmd/warren":         {"cmd/internal/tools"},
 }
 

@@ -28,7 +28,7 @@ type bench struct {
 	Publishers int           `placeholder:"4" help:"Publishers, each with a connection of its own."`
 	Consumers  int           `placeholder:"0" help:"Consumers, each with a connection of its own."`
 	Queues     int           `placeholder:"1" help:"Queues that publishers and consumers are dealt out to."`
-	Size       int           `placeholder:"256" help:"Bytes of a body."`
+	Size       int           `type:"size" placeholder:"256" help:"Bytes of a body."`
 	Window     int           `placeholder:"1000" help:"Unconfirmed publishes of each publisher."`
 	Duration   time.Duration `default:"5s" help:"How long to publish."`
 	Rate       float64       `placeholder:"N" help:"Publishes a second, all publishers together; latency then counts from when a message should have left. Without it, as fast as confirms come."`
@@ -229,7 +229,7 @@ func (b *bench) protocol() (benching.Protocol, []string, error) {
 		if slices.Equal(b.Servers, []string{"127.0.0.1:5670"}) { // the default
 			b.Servers = []string{"127.0.0.1:5672"}
 		}
-		servers, err := b.addresses("5672")
+		servers, err := b.addresses("AMQP", "5672")
 		if err != nil {
 			return nil, nil, err
 		}

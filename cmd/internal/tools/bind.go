@@ -2,7 +2,6 @@ package tools
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/warrenmq/warren/client"
 )
@@ -29,8 +28,7 @@ func (b *bind) Run(ctx context.Context, std Streams) error {
 		if err := do(ctx, b.Exchange, b.Destination, b.Key, b.table()); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "%s is bound to %s with key %q\n", b.Destination, b.Exchange, b.Key)
-		return err
+		return printLine(std.Out, "%s is bound to %s with key %q", b.Destination, b.Exchange, b.Key)
 	})
 }
 
@@ -46,7 +44,6 @@ func (b *unbind) Run(ctx context.Context, std Streams) error {
 		if err := do(ctx, b.Exchange, b.Destination, b.Key, b.table()); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "%s is no longer bound to %s with key %q\n", b.Destination, b.Exchange, b.Key)
-		return err
+		return printLine(std.Out, "%s is no longer bound to %s with key %q", b.Destination, b.Exchange, b.Key)
 	})
 }

@@ -16,10 +16,10 @@ import (
 // target is what every tool that talks to a cluster can be told.
 type target struct {
 	Servers  []string      `env:"WARREN_SERVERS" sep:"," default:"127.0.0.1:5670" placeholder:"HOST:PORT" help:"Native addresses of some nodes; the leader is found from them."`
-	Vhost    string        `env:"WARREN_VHOST" default:"/" help:"Virtual host."`
-	User     string        `env:"WARREN_USER" help:"User name; anonymous without it."`
-	Password string        `env:"WARREN_PASSWORD" help:"Password of the user; the environment is the better place for it."`
-	Timeout  time.Duration `default:"10s" help:"How long to wait for a leader, or for the answer to one request."`
+	Vhost    string        `env:"WARREN_VHOST" default:"/" overridable:"" help:"Virtual host."`
+	User     string        `env:"WARREN_USER" overridable:"" help:"User name; anonymous without it."`
+	Password string        `env:"WARREN_PASSWORD" binary:"" overridable:"" help:"Password of the user; the environment is the better place for it."`
+	Timeout  time.Duration `default:"10s" overridable:"" help:"How long to wait for a leader, or for the answer to one request."`
 }
 
 // with dials, runs do with a context that ends after the timeout, and closes the connection.
@@ -86,14 +86,17 @@ func (t *target) options() []client.Option {
 }
 
 // servers returns the native addresses to dial.
-func (t *target) servers() ([]string, error) { return t.addresses("5670") }
+func (t *target) servers() ([]string, error) { return t.addresses("native", "5670") }
 
 // addresses returns those of --servers, or what is wrong with one: that would not get better while the client tries.
 // port is the usual one of the protocol.
-func (t *target) addresses(port string) (list []string, err error) {
+func (t *target) addresses(protocol, port string) (list []string, err error) {
 	for _, s := range t.Servers {
 		if s = strings.TrimSpace(s); s == "" {
 			continue
+		}
+		if u, isURL := asURL(s); isURL {
+			return nil, wrong("--servers takes no URL: give the %s address as HOST:PORT, for example %s", protocol, withPort(u.Hostname(), port))
 		}
 		_, given, err := net.SplitHostPort(s)
 		if err != nil {
@@ -108,6 +111,15 @@ func (t *target) addresses(port string) (list []string, err error) {
 		return nil, wrong("--servers names no node")
 	}
 	return list, nil
+}
+
+// asURL reports whether an address was written as a URL. A malformed one gets a placeholder host.
+func asURL(address string) (u *url.URL, isURL bool) {
+	u, err := url.Parse(address)
+	if err != nil || u.Host == "" {
+		u = &url.URL{Host: "HOST"}
+	}
+	return u, strings.Contains(address, "://")
 }
 
 // withPort makes an address of a host whose port is missing.

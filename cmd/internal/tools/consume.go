@@ -43,7 +43,7 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 		if err != nil {
 			return c.explain(err)
 		}
-		out := &printed{printing: c.printing, w: bufio.NewWriter(std.Out), ack: !c.NoAck && !c.Requeue}
+		out := &printed{printing: c.printing, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out), ack: !c.NoAck && !c.Requeue}
 		err = c.receive(ctx, consumer, out)
 		if failed := out.flush(); err == nil {
 			err = failed
@@ -135,7 +135,7 @@ func (g *get) Run(ctx context.Context, std Streams) error {
 		if d == nil {
 			return fmt.Errorf("queue %s is empty", g.Queue)
 		}
-		out := &printed{printing: g.printing, w: bufio.NewWriter(std.Out)}
+		out := &printed{printing: g.printing, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out)}
 		if err := out.print(d); err != nil {
 			return err
 		}

@@ -2,8 +2,6 @@ package tools
 
 import (
 	"context"
-	"fmt"
-	"strconv"
 
 	"github.com/warrenmq/warren/client"
 )
@@ -12,36 +10,6 @@ type declare struct {
 	Exchange declareExchange `cmd:"" help:"Declare an exchange."`
 	Queue    declareQueue    `cmd:"" help:"Declare a queue."`
 	Vhost    declareVhost    `cmd:"" help:"Create a virtual host."`
-}
-
-// arguments are AMQP arguments on the command line.
-type arguments struct {
-	Argument map[string]string `placeholder:"KEY=VALUE" mapsep:"none" help:"An argument, repeatable. Whole numbers, true and false are taken as such; everything else is text, and so is what stands in quotes."`
-}
-
-func (a arguments) table() map[string]any {
-	if len(a.Argument) == 0 {
-		return nil
-	}
-	t := map[string]any{}
-	for k, word := range a.Argument {
-		t[k] = typed(word)
-	}
-	return t
-}
-
-// typed gives a word of the command line its AMQP type.
-func typed(word string) any {
-	if n, err := strconv.ParseInt(word, 10, 64); err == nil {
-		return n
-	}
-	if word == "true" || word == "false" {
-		return word == "true"
-	}
-	if text, err := strconv.Unquote(word); err == nil {
-		return text
-	}
-	return word
 }
 
 type declareExchange struct {
@@ -56,14 +24,14 @@ type declareExchange struct {
 
 // Run declares the exchange.
 func (d *declareExchange) Run(ctx context.Context, std Streams) error {
+	args := d.definition()
 	return d.channel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		err := ch.DeclareExchange(ctx, client.Exchange{Name: d.Name, Kind: d.Type, Durable: d.Durable, AutoDelete: d.AutoDelete,
-			Internal: d.Internal, Arguments: d.table()})
-		if err != nil {
+			Internal: d.Internal, Arguments: args.table})
+		if err := args.explain(err, std.Err); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(std.Out, "exchange %s is declared\n", d.Name)
-		return err
+		return printLine(std.Out, "exchange %s is declared", d.Name)
 	})
 }
 
@@ -77,13 +45,13 @@ type declareQueue struct {
 
 // Run declares the queue.
 func (d *declareQueue) Run(ctx context.Context, std Streams) error {
+	args := d.definition()
 	return d.channel(ctx, func(ctx context.Context, ch *client.Channel) error {
-		q, err := ch.DeclareQueue(ctx, client.Queue{Name: d.Name, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: d.table()})
-		if err != nil {
+		q, err := ch.DeclareQueue(ctx, client.Queue{Name: d.Name, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: args.table})
+		if err := args.explain(err, std.Err); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(std.Out, "queue %s is declared: %d messages ready, %d consumers\n", q.Name, q.Messages, q.Consumers)
-		return err
+		return printLine(std.Out, "queue %s is declared: %d messages ready, %d consumers", q.Name, q.Messages, q.Consumers)
 	})
 }
 
@@ -98,7 +66,6 @@ func (d *declareVhost) Run(ctx context.Context, std Streams) error {
 		if err := conn.PutVhost(ctx, d.Name); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "virtual host %s is there\n", d.Name)
-		return err
+		return printLine(std.Out, "virtual host %s is there", d.Name)
 	})
 }

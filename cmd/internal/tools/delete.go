@@ -2,7 +2,6 @@ package tools
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/warrenmq/warren/client"
 )
@@ -28,8 +27,7 @@ func (d *deleteExchange) Run(ctx context.Context, std Streams) error {
 		if err := ch.DeleteExchange(ctx, d.Name, d.IfUnused); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "exchange %s is deleted\n", d.Name)
-		return err
+		return printLine(std.Out, "exchange %s is deleted", d.Name)
 	})
 }
 
@@ -47,8 +45,7 @@ func (d *deleteQueue) Run(ctx context.Context, std Streams) error {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(std.Out, "queue %s is deleted with %d ready messages\n", d.Name, n)
-		return err
+		return printLine(std.Out, "queue %s is deleted with %d ready messages", d.Name, n)
 	})
 }
 
@@ -63,8 +60,7 @@ func (d *deleteVhost) Run(ctx context.Context, std Streams) error {
 		if err := conn.DeleteVhost(ctx, d.Name); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "virtual host %s is deleted\n", d.Name)
-		return err
+		return printLine(std.Out, "virtual host %s is deleted", d.Name)
 	})
 }
 
@@ -80,7 +76,6 @@ func (p *purge) Run(ctx context.Context, std Streams) error {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(std.Out, "%d messages are purged from queue %s\n", n, p.Queue)
-		return err
+		return printLine(std.Out, "%d messages are purged from queue %s", n, p.Queue)
 	})
 }

@@ -1,14 +1,15 @@
 package tools
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 )
 
@@ -22,6 +23,9 @@ type health struct {
 func (h *health) Run(ctx context.Context, std Streams) error {
 	if h.Timeout <= 0 {
 		return wrong("--timeout %v: it must be above zero", h.Timeout)
+	}
+	if u, isURL := asURL(h.HTTP); isURL {
+		return wrong("--http takes no URL: give HOST:PORT, for example %s", withPort(u.Hostname(), cmp.Or(u.Port(), "15672")))
 	}
 	if _, _, err := net.SplitHostPort(h.HTTP); err != nil {
 		return wrong("--http %s: it must be HOST:PORT, for example %s", h.HTTP, withPort(h.HTTP, "15672"))
@@ -45,9 +49,10 @@ func (h *health) Run(ctx context.Context, std Streams) error {
 		return fmt.Errorf("no answer from the node at %s: %w", h.HTTP, err)
 	}
 	defer answer.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(answer.Body, 4<<10))
 	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("node at %s is not %s: %s: %s", h.HTTP, kind, answer.Status, strings.TrimSpace(string(text)))
+		var refusal struct{ Message string }
+		_ = json.NewDecoder(io.LimitReader(answer.Body, 4<<10)).Decode(&refusal) // without it the status is shown
+		return fmt.Errorf("node at %s is not %s: %s", h.HTTP, kind, cmp.Or(refusal.Message, answer.Status))
 	}
 	_, err = fmt.Fprintln(std.Out, kind)
 	return err

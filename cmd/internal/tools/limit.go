@@ -2,15 +2,15 @@ package tools
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/units"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
 // limited says whose a limit is.
 type limited struct {
-	ForUser string `placeholder:"NAME" help:"A limit of this user, on all virtual hosts; without it the virtual host's."`
+	ForUser string `nonempty:"" placeholder:"NAME" help:"A limit of this user, on all virtual hosts; without it the virtual host's."`
 }
 
 func (l *limited) of(vhost string) string {
@@ -24,20 +24,26 @@ type setLimit struct {
 	target
 	limited
 	Name  string `arg:"" help:"max-connections, max-queues, max-bytes or max-publish-rate; of a user max-connections, max-channels or max-publish-rate."`
-	Value int64  `arg:"" help:"How many there may be."`
+	Value string `arg:"" help:"The limit: a whole number, or for max-bytes a size like 1GB."`
 }
 
 // Run sets the limit.
 func (s *setLimit) Run(ctx context.Context, std Streams) error {
-	if s.Value < 0 {
-		return wrong("%d: a limit is at least 0; warren delete limit takes one away", s.Value)
+	value, err := units.Int(s.Value, 64)
+	if err != nil && s.Name == "max-bytes" {
+		value, err = units.Size(s.Value)
+	}
+	if err != nil {
+		return wrong("%s: %w", s.Name, err)
+	}
+	if value < 0 {
+		return wrong("%d: a limit is at least 0; warren delete limit takes one away", value)
 	}
 	return s.with(ctx, func(ctx context.Context, conn *client.Connection) error {
-		if err := conn.PutLimit(ctx, client.Limit{User: s.ForUser, Name: s.Name, Value: s.Value}); err != nil {
+		if err := conn.PutLimit(ctx, client.Limit{User: s.ForUser, Name: s.Name, Value: value}); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "%s of %s is %d\n", s.Name, s.of(s.Vhost), s.Value)
-		return err
+		return printLine(std.Out, "%s of %s is %d", s.Name, s.of(s.Vhost), value)
 	})
 }
 
@@ -53,8 +59,7 @@ func (d *deleteLimit) Run(ctx context.Context, std Streams) error {
 		if err := conn.DeleteLimit(ctx, d.ForUser, d.Name); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "%s has no %s\n", d.of(d.Vhost), d.Name)
-		return err
+		return printLine(std.Out, "%s has no %s", d.of(d.Vhost), d.Name)
 	})
 }
 

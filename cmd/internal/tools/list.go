@@ -155,9 +155,12 @@ func argumentText(encoded []byte) string {
 }
 
 func printJSON(out io.Writer, v any) error {
-	e := json.NewEncoder(out)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
+	encoded, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	_, err = out.Write(append(escapeJSON(encoded), '\n'))
+	return err
 }
 
 // table is an aligned table. Control characters in a cell are shown escaped, so that a name cannot break it.
@@ -181,7 +184,7 @@ func newTable(out io.Writer, head ...string) *table {
 func (t *table) row(cells ...any) {
 	for i, c := range cells {
 		text := fmt.Sprint(c)
-		if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f }) {
+		if escape(text, "") != text {
 			text = fmt.Sprintf("%q", text)
 		}
 		if i > 0 {

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/cmd/internal/settings"
 )
 
 // Streams are the program's standard streams.
@@ -22,19 +24,19 @@ type Streams struct {
 
 type commands struct {
 	Serve   serve   `cmd:"" help:"Run a node."`
-	Cluster cluster `cmd:"" help:"See the state of the cluster, or take a dead node out of it."`
+	Cluster cluster `cmd:"" destructive:"" help:"See the state of the cluster, or take a dead node out of it."`
 	Declare declare `cmd:"" help:"Create an exchange, a queue or a virtual host; an equal one may be there already."`
-	Set     set     `cmd:"" help:"Set a policy or a limit."`
-	Delete  remove  `cmd:"" help:"Delete an exchange, a queue, messages of a queue, a policy, a limit or a virtual host."`
+	Set     set     `cmd:"" destructive:"" help:"Set a policy or a limit."`
+	Delete  remove  `cmd:"" destructive:"" help:"Delete an exchange, a queue, messages of a queue, a policy, a limit or a virtual host."`
 	Bind    bind    `cmd:"" help:"Bind a queue (or an exchange) to an exchange."`
-	Unbind  unbind  `cmd:"" help:"Remove a binding."`
+	Unbind  unbind  `cmd:"" destructive:"" help:"Remove a binding."`
 	Publish publish `cmd:"" help:"Publish messages; ends with success only when all are confirmed."`
-	Consume consume `cmd:"" help:"Print the messages of a queue as they come, and acknowledge them."`
-	Get     get     `cmd:"" help:"Take one message of a queue."`
-	Purge   purge   `cmd:"" help:"Remove the ready messages of a queue."`
+	Consume consume `cmd:"" destructive:"" help:"Print the messages of a queue as they come, and acknowledge them."`
+	Get     get     `cmd:"" destructive:"" help:"Take one message of a queue."`
+	Purge   purge   `cmd:"" destructive:"" help:"Remove the ready messages of a queue."`
 	Peek    peek    `cmd:"" help:"Look at the messages of a queue and leave them as they are."`
-	Move    move    `cmd:"" help:"Move messages of a queue to another queue or to an exchange."`
-	Redrive redrive `cmd:"" help:"Move dead letters back to where they died first."`
+	Move    move    `cmd:"" destructive:"" help:"Move messages of a queue to another queue or to an exchange."`
+	Redrive redrive `cmd:"" destructive:"" help:"Move dead letters back to where they died first."`
 	List    list    `cmd:"" help:"List what there is."`
 	Health  health  `cmd:"" help:"Ask a node over HTTP whether it is ready."`
 	Demo    demoing `cmd:"" name:"demo" help:"Start three nodes, kill the leader in the middle of it, and count."`
@@ -69,11 +71,11 @@ func Main(args []string, std Streams) (status int) {
 		signal.Ignore(syscall.SIGPIPE) // else the node would end with whoever reads its log
 	}
 	var c commands
-	parser, err := kong.New(&c, kong.Name("warren"), kong.Description("A replicated message broker, and its tools."),
+	parser, err := kong.New(&c, append(valueMappers(), kong.Name("warren"), kong.Description("A replicated message broker, and its tools."),
 		kong.Writers(std.Out, std.Err), kong.Exit(func(code int) { panic(exit(code)) }),
 		kong.WithHyphenPrefixedParameters(true), // --count -1 is a number, to be refused as one; --body -x is a body
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
-		kong.Vars{"workloads": workloadNames()}, kong.Bind(std))
+		kong.Vars{"workloads": workloadNames()}, kong.Bind(std))...)
 	if err != nil {
 		fmt.Fprintln(std.Err, "warren:", err)
 		return 2
@@ -96,17 +98,34 @@ func Main(args []string, std Streams) (status int) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	command.BindTo(ctx, (*context.Context)(nil))
-	err = command.Run()
+	err = runCommand(command, std)
 	var code coded
 	switch {
 	case err == nil:
 		return 0
 	case errors.As(err, &code):
-		fmt.Fprintln(std.Err, "warren:", code.err)
+		fmt.Fprintln(std.Err, "warren:", escape(code.err.Error(), "\n"))
 		return code.status
 	}
 	fmt.Fprintln(std.Err, "warren:", oneLine(err))
 	return 1
+}
+
+// runCommand checks a parsed command for input that would be ignored, and runs it.
+func runCommand(command *kong.Context, std Streams) error {
+	if isDestructive(command.Selected()) {
+		if err := checkNoFlagIsLost(command); err != nil {
+			return err
+		}
+	}
+	if command.Command() != "serve" { // a node logs its own warnings
+		for _, v := range settings.UnknownVariables(command, os.Environ()) {
+			if v.Similar != "" {
+				warn(std.Err, v.String())
+			}
+		}
+	}
+	return command.Run()
 }
 
 // meant returns as much of the command as a wrong command line got right: its help says what is missing.
@@ -129,6 +148,8 @@ type coded struct {
 func (c coded) Error() string { return c.err.Error() }
 
 // wrong is the error of a command line that cannot be meant.
-func wrong(format string, args ...any) error { return coded{2, fmt.Errorf(format, args...)} }
+func wrong(format string, args ...any) error {
+	return coded{2, errors.New(oneLine(fmt.Errorf(format, args...)))}
+}
 
-func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
+func oneLine(err error) string { return escape(strings.ReplaceAll(err.Error(), "\n", "; "), "") }

@@ -17,13 +17,16 @@ const (
 // moving is what all commands that move messages can be told.
 type moving struct {
 	target
-	Limit  uint64 `placeholder:"N" help:"At most so many messages; without it all that are in the queue when it begins."`
-	DryRun bool   `help:"Only count the messages, and show some."`
+	Limit  *uint64 `placeholder:"N" help:"At most so many messages; without it all that are in the queue when it begins."`
+	DryRun bool    `help:"Only count the messages, and show some."`
 }
 
 // run moves messages, says on standard error how far it is, and in the end what it did.
 func (m *moving) run(ctx context.Context, std Streams, want client.Move, did, would string) error {
-	want.Limit, want.DryRun = m.Limit, m.DryRun
+	want.DryRun = m.DryRun
+	if m.Limit != nil {
+		want.Limit = *m.Limit
+	}
 	return m.dialed(ctx, func(conn *client.Connection) error {
 		steps, alive, stop := m.alive(ctx)
 		defer stop()
@@ -32,7 +35,7 @@ func (m *moving) run(ctx context.Context, std Streams, want client.Move, did, wo
 			alive()
 			if !m.DryRun && time.Since(shown) >= progressEvery {
 				shown = time.Now()
-				fmt.Fprintf(std.Err, "%d messages are %s so far\n", t.Moved, did)
+				_ = printLine(std.Err, "%d messages are %s so far", t.Moved, did)
 			}
 		})
 		if err != nil {
@@ -49,8 +52,8 @@ func (m *moving) run(ctx context.Context, std Streams, want client.Move, did, wo
 		}
 		t := newPeekTable(std)
 		limit := uint64(sample)
-		if m.Limit > 0 {
-			limit = min(limit, m.Limit)
+		if want.Limit > 0 {
+			limit = min(limit, want.Limit)
 		}
 		if err := conn.Peek(steps, want.Queue, client.Peek{Limit: limit, Truncate: 4 * shownBody, Filter: want.Filter}, func(p *client.Peeked) error {
 			t.message(p)
@@ -70,8 +73,7 @@ func report(std Streams, t client.Tally, did string) error {
 	if t.Kept > 0 {
 		line += fmt.Sprintf("; %d are left, since they would reach no queue: %s", t.Kept, t.Reason)
 	}
-	_, err := fmt.Fprintln(std.Out, line)
-	return err
+	return printLine(std.Out, "%s", line)
 }
 
 type move struct {
@@ -103,7 +105,7 @@ type redrive struct {
 	moving
 	filter
 	Queue    string `arg:"" help:"Name of the queue that the dead letters are in."`
-	To       string `xor:"to" placeholder:"QUEUE" help:"The queue that they go to, instead of the one in which each died first."`
+	To       string `xor:"to" nonempty:"" placeholder:"QUEUE" help:"The queue that they go to, instead of the one in which each died first."`
 	Original bool   `xor:"to" help:"Publish each again to the exchange and with the key that it was published with first: other queues may get it once more."`
 }
 
@@ -129,7 +131,13 @@ type deleteMessages struct {
 
 // Run deletes messages.
 func (d *deleteMessages) Run(ctx context.Context, std Streams) error {
-	if len(d.Header) == 0 && d.Key == "" && d.Limit == 0 && !d.All {
+	if d.Limit != nil && *d.Limit == 0 && !d.All {
+		return wrong("--limit 0 would delete without a limit: give a number from 1, or leave the flag out")
+	}
+	if d.Key != nil && *d.Key == "" && !d.All {
+		return wrong("--key is empty and would match every message: give a pattern, or leave the flag out")
+	}
+	if len(d.Header) == 0 && d.Key == nil && d.Limit == nil && !d.All {
 		return wrong("delete messages needs --header, --key, --limit or --all: which messages are meant?")
 	}
 	return d.run(ctx, std, client.Move{Queue: d.Queue, Target: native.MoveToNowhere, Filter: d.filter.filter()},

@@ -15,11 +15,14 @@ import (
 // filter says which messages of a queue are meant.
 type filter struct {
 	Header []string `sep:"none" placeholder:"KEY=VALUE" help:"Only messages with this header, repeatable; KEY alone is any value."`
-	Key    string   `placeholder:"PATTERN" help:"Only messages with this routing key; * is a word of it, # any number of words."`
+	Key    *string  `placeholder:"PATTERN" help:"Only messages with this routing key; * is a word of it, # any number of words."`
 }
 
 func (f *filter) filter() client.Filter {
-	out := client.Filter{Key: f.Key}
+	var out client.Filter
+	if f.Key != nil {
+		out.Key = *f.Key
+	}
 	for _, h := range f.Header {
 		name, value, given := strings.Cut(h, "=")
 		out.Headers = append(out.Headers, client.HeaderFilter{Name: name, Value: value, Exists: !given})
@@ -36,7 +39,7 @@ type peek struct {
 	Queue    string `arg:"" help:"Name of the queue."`
 	Offset   uint64 `help:"How many of the messages to leave out."`
 	Limit    uint64 `default:"20" help:"At most so many messages; 0 shows all."`
-	Truncate uint32 `default:"65536" help:"Bytes of each body to show with --json."`
+	Truncate uint32 `type:"size" default:"65536" help:"Bytes of each body to show with --json."`
 	JSON     bool   `name:"json" help:"One JSON object a line with everything about the message, instead of a table."`
 }
 
@@ -59,7 +62,7 @@ func (p *peek) Run(ctx context.Context, std Streams) error {
 			alive()
 			b, err := json.Marshal(describePeeked(p.Queue, m))
 			if err == nil {
-				_, err = out.Write(append(b, '\n'))
+				_, err = out.Write(append(escapeJSON(b), '\n'))
 			}
 			return err
 		}))

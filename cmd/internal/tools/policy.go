@@ -2,7 +2,6 @@ package tools
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"
@@ -25,13 +24,14 @@ type setPolicy struct {
 
 // Run sets the policy.
 func (s *setPolicy) Run(ctx context.Context, std Streams) error {
+	settings := policyDefinition(s.Settings)
 	return s.with(ctx, func(ctx context.Context, conn *client.Connection) error {
-		if err := conn.PutPolicy(ctx, client.Policy{Name: s.Name, Operator: s.Operator, Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority,
-			Definition: arguments{s.Settings}.table()}); err != nil {
+		err := conn.PutPolicy(ctx, client.Policy{Name: s.Name, Operator: s.Operator, Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority,
+			Definition: settings.table})
+		if err := settings.explain(err, std.Err); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "policy %s is set\n", s.Name)
-		return err
+		return printLine(std.Out, "policy %s is set", s.Name)
 	})
 }
 
@@ -47,8 +47,7 @@ func (d *deletePolicy) Run(ctx context.Context, std Streams) error {
 		if err := conn.DeletePolicy(ctx, d.Operator, d.Name); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(std.Out, "policy %s is deleted\n", d.Name)
-		return err
+		return printLine(std.Out, "policy %s is deleted", d.Name)
 	})
 }
 

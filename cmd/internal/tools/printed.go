@@ -21,9 +21,10 @@ const ackEvery = 64
 // printed prints deliveries and acknowledges them once they are written out: what was not seen is not gone.
 type printed struct {
 	printing
-	w       *bufio.Writer
-	ack     bool
-	pending []*client.Delivery
+	w        *bufio.Writer
+	terminal bool // w is a terminal, so control characters in bodies are escaped
+	ack      bool
+	pending  []*client.Delivery
 }
 
 func (p *printed) print(d *client.Delivery) error {
@@ -32,7 +33,9 @@ func (p *printed) print(d *client.Delivery) error {
 		if err != nil {
 			return fmt.Errorf("message %s: %w", d.MessageID, err)
 		}
-		p.w.Write(b)
+		p.w.Write(escapeJSON(b))
+	} else if p.terminal {
+		p.w.WriteString(escape(string(d.Body), "\n\t"))
 	} else {
 		p.w.Write(d.Body)
 	}

@@ -1,11 +1,10 @@
 package tools
 
 import (
-	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,21 +13,21 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// Bounds of publish: messages whose confirm is awaited, and one line of standard input.
 const (
-	publishWindow = 4_096
-	maxLine       = 16 << 20
+	publishWindow = 4_096 // messages whose confirm is awaited
+	delayHeader   = "x-delay"
+	maxDelay      = 10 * 365 * 24 * time.Hour // the broker ignores a longer one
 )
 
 type publish struct {
 	target
 	Exchange   string            `arg:"" help:"Name of the exchange; an empty name is the default exchange, whose routing keys are queue names."`
 	RoutingKey string            `arg:"" optional:"" help:"Routing key."`
-	Body       *string           `xor:"source" help:"The body. Without --body and --file, each line of standard input is a message."`
-	File       string            `xor:"source" type:"existingfile" placeholder:"FILE" help:"A file whose content is the body."`
+	Body       *string           `xor:"source" binary:"" help:"The body. Without --body and --file, each line of standard input is a message of at most 16 MiB."`
+	File       string            `xor:"source" type:"existingfile" placeholder:"FILE" help:"A file whose content is the body, or - for all of standard input. At most 512 MiB; AMQP clients can publish at most 128 MiB."`
 	Count      int               `default:"1" help:"How often to publish it (not with standard input)."`
 	Property   map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"A message property, repeatable: content-type, content-encoding, priority, correlation-id, reply-to, expiration, message-id, timestamp, type, user-id, app-id."`
-	Header     map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"A header, repeatable. Whole numbers, true and false are taken as such."`
+	Header     map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"A header, repeatable. true, false and whole numbers without a leading 0 or + get their type; anything else is text. x-delay takes milliseconds or a duration like 5s."`
 	Transient  bool              `help:"The message may be lost when the whole cluster has been down."`
 	Mandatory  bool              `help:"It is an error when a message reaches no queue."`
 }
@@ -39,6 +38,11 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 	if err != nil {
 		return err
 	}
+	bodies, err := p.bodies(std.In)
+	if err != nil {
+		return err
+	}
+	p.warnOfIgnoredFlags(std.Err, m)
 	var sum confirms
 	err = p.dialed(ctx, func(conn *client.Connection) error {
 		opening, cancel := context.WithTimeout(ctx, p.Timeout)
@@ -47,9 +51,9 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 		if err != nil {
 			return p.explain(err)
 		}
-		for body, err := range p.bodies(std.In) {
+		for body, err := range bodies {
 			if err != nil {
-				return err
+				return errors.Join(err, sum.wait(ctx, p, 0)) // so that the confirmed count is complete
 			}
 			m.Body = body
 			if err := p.send(ctx, ch, m, &sum); err != nil {
@@ -83,36 +87,19 @@ func (p *publish) send(ctx context.Context, ch *client.Channel, m client.Message
 	return sum.wait(ctx, p, publishWindow)
 }
 
-// bodies yields the bodies to publish, in order.
-func (p *publish) bodies(in io.Reader) func(func([]byte, error) bool) {
-	return func(yield func([]byte, error) bool) {
-		if p.Body == nil && p.File == "" {
-			lines := bufio.NewScanner(in)
-			lines.Buffer(nil, maxLine)
-			for lines.Scan() {
-				if !yield(lines.Bytes(), nil) {
-					return
-				}
-			}
-			if err := lines.Err(); err != nil {
-				yield(nil, fmt.Errorf("standard input: %w", err))
-			}
-			return
+// warnOfIgnoredFlags names the flags that will have no effect on m.
+func (p *publish) warnOfIgnoredFlags(w io.Writer, m client.Message) {
+	if p.Count > 1 && p.Body == nil && p.File == "" {
+		warn(w, "--count needs --body or --file; each line of standard input is published once")
+	}
+	for name, value := range m.Headers {
+		if !strings.EqualFold(strings.ReplaceAll(name, "_", "-"), delayHeader) {
+			continue
 		}
-		var body []byte
-		if p.Body != nil {
-			body = []byte(*p.Body)
-		} else {
-			var err error
-			if body, err = os.ReadFile(p.File); err != nil {
-				yield(nil, err)
-				return
-			}
-		}
-		for range p.Count {
-			if !yield(body, nil) {
-				return
-			}
+		ms, err := strconv.ParseInt(fmt.Sprint(value), 10, 64)
+		if name != delayHeader || err != nil || ms < 0 || ms > maxDelay.Milliseconds() {
+			warn(w, fmt.Sprintf("--header %s=%s does not delay the message: write x-delay=5000 (milliseconds) or x-delay=5s, up to ten years",
+				name, p.Header[name]))
 		}
 	}
 }
@@ -152,6 +139,9 @@ func (p *publish) message() (client.Message, error) {
 	for k, v := range p.Header {
 		m.Headers[k] = typed(v)
 	}
+	if ms, ok := parseMilliseconds(p.Header[delayHeader]); ok {
+		m.Headers[delayHeader] = ms
+	}
 	texts := map[string]*string{"content-type": &m.ContentType, "content-encoding": &m.ContentEncoding, "correlation-id": &m.CorrelationID,
 		"reply-to": &m.ReplyTo, "expiration": &m.Expiration, "message-id": &m.MessageID, "type": &m.Type, "user-id": &m.UserID, "app-id": &m.AppID}
 	for k, v := range p.Property {
@@ -181,6 +171,9 @@ func (p *publish) message() (client.Message, error) {
 			slices.Sort(names)
 			return m, wrong("--property %s=%s: there is no such property; there are %s (headers have --header)", k, v, strings.Join(names, ", "))
 		}
+	}
+	if ms, ok := parseMilliseconds(m.Expiration); ok {
+		m.Expiration = strconv.FormatInt(ms, 10)
 	}
 	return m, nil
 }
