@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -62,6 +63,12 @@ func (b body) text(name, missing string) (string, error) {
 		return v, nil
 	}
 	return "", badRequest("%s is a string, not %.60v", name, b[name])
+}
+
+// keyword is like text for one of a fixed set of words, which may be in any letter case.
+func (b body) keyword(name, missing string) (string, error) {
+	text, err := b.text(name, missing)
+	return strings.ToLower(strings.TrimSpace(text)), err
 }
 
 // arguments returns the object of that name as a field table's bytes.

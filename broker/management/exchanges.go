@@ -75,7 +75,7 @@ func (c *call) putExchange() error {
 		return err
 	}
 	x := broker.Exchange{Name: exchangeName(c.args[1])}
-	if x.Kind, err = b.text("type", "direct"); err != nil {
+	if x.Kind, err = b.keyword("type", "direct"); err != nil {
 		return err
 	}
 	for name, to := range map[string]*bool{"durable": &x.Durable, "auto_delete": &x.AutoDelete, "internal": &x.Internal} {

@@ -81,11 +81,11 @@ func (c *call) getMessages() error {
 	if err != nil {
 		return err
 	}
-	mode, err := b.text("ackmode", "")
+	mode, err := b.keyword("ackmode", "")
 	if err != nil {
 		return err
 	}
-	encoding, err := b.text("encoding", "auto")
+	encoding, err := b.keyword("encoding", "auto")
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (b body) number(name string, missing, most int) (int, error) {
 	case nil:
 		return missing, nil
 	case json.Number:
-		text = v.String()
+		text = strings.TrimSuffix(v.String(), ".0")
 	case string:
 		text = v
 	}
@@ -282,7 +282,7 @@ var targets = map[string]broker.Target{"queue": broker.TargetQueue, "exchange": 
 
 // move fills in what a body says of a move.
 func (b body) move(m *broker.Move) (err error) {
-	target, err := b.text("target", "")
+	target, err := b.keyword("target", "")
 	if err != nil {
 		return err
 	}

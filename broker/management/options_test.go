@@ -87,15 +87,15 @@ func TestRedundantKeysOfRabbitMQToolsAreAccepted(t *testing.T) {
 	})
 }
 
-func TestBooleansIgnoreCase(t *testing.T) {
+func TestBooleansAndKeywordsIgnoreCase(t *testing.T) {
 	n := start(t)
 	n.fill("q", "one")
 	n.steps([]step{
-		{"PUT", "/api/exchanges/%2F/x", `{"durable":"True"}`, 201, ""},
+		{"PUT", "/api/exchanges/%2F/x", `{"durable":"True","type":"Topic"}`, 201, ""},
 		{"POST", "/api/bindings/%2F/e/x/q/q", "", 201, ""},
 		{"DELETE", "/api/exchanges/%2F/x?if-unused=True", "", 400, "in use"},
 		{"GET", "/api/exchanges?sort=name&sort_reverse=True&columns=name,durable", "", 200, `[{"durable":true,"name":"x"}`},
-		{"POST", queuePath + "/move", `{"target":"nowhere","dry_run":"TRUE"}`, 200, `"matched":1`},
+		{"POST", queuePath + "/move", `{"target":"Nowhere","dry_run":"TRUE","limit":3.0}`, 200, `"limit":2,"matched":1`},
 		{"GET", queuePath, "", 200, `"messages":1`},
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
@@ -89,7 +90,7 @@ func (c *call) putPolicy(operator bool) error {
 	if p.Pattern, err = b.text("pattern", ""); err != nil {
 		return err
 	}
-	if p.ApplyTo, err = b.text("apply-to", "all"); err != nil {
+	if p.ApplyTo, err = b.keyword("apply-to", "all"); err != nil {
 		return err
 	}
 	if p.Priority, err = b.integer("priority"); err != nil {
@@ -139,7 +140,7 @@ func (b body) integer(name string) (int64, error) {
 	case nil:
 		return 0, nil
 	case json.Number:
-		text = v.String()
+		text = strings.TrimSuffix(v.String(), ".0")
 	case string:
 		text = v
 	}

@@ -79,12 +79,17 @@ func readFile(path string) (document, error) {
 	if err != nil {
 		return document{}, fmt.Errorf("%s: %w", path, err)
 	}
+	if len(source) == 0 {
+		d.warnings = append(d.warnings, "the file is empty")
+	}
 	return d, nil
 }
 
 // asText returns a value as it would be written for the flag.
 func asText(v fileValue, f *kong.Flag) (string, error) {
 	switch {
+	case v.kind == null:
+		return "", errors.New("has no value; if there is text after the colon, put it in quotes")
 	case v.kind == list && f.IsSlice():
 		if slices.ContainsFunc(v.items, func(item string) bool { return strings.Contains(item, ",") }) {
 			return "", errors.New("must be a list whose items contain no comma")

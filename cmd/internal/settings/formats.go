@@ -30,10 +30,11 @@ type fileValue struct {
 type valueKind int
 
 const (
-	unsupported valueKind = iota // null, a table, a TOML date, a custom YAML tag
+	unsupported valueKind = iota // a table, a TOML date, a custom YAML tag
 	scalar                       // text is what the file has
 	reformatted                  // text is the same number as in the file, spelled differently
 	list
+	null
 )
 
 // listOf returns a list if all elements are scalars.
@@ -88,6 +89,8 @@ func yamlValue(node *yaml.Node) fileValue {
 // yamlScalar decodes into a string, which keeps 012345 and 1.10 as they were typed.
 func yamlScalar(node *yaml.Node) fileValue {
 	switch node.ShortTag() {
+	case "!!null":
+		return fileValue{kind: null}
 	case "!!str", "!!int", "!!float", "!!bool", "!!timestamp", "!!binary":
 		if v := (fileValue{kind: scalar}); node.Decode(&v.text) == nil {
 			return v

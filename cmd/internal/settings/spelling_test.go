@@ -51,10 +51,13 @@ func TestFileSpellings(t *testing.T) {
 			t.Errorf("%s: %+v", name, s)
 		}
 	}
-	parseValid(t, "--config", write(t, "empty.yaml", "# nothing\n"))
+	if empty := write(t, "a.yaml", ""); !slices.Contains(parseValid(t, "--config", empty).Warnings(), empty+": the file is empty") {
+		t.Error("no warning of an empty file")
+	}
 	for content, want := range map[string]string{
 		"node-id: a\nnode_id: b":            "more than once",
 		"node-id: a\nnode-id: b":            "already defined",
+		"default-password: #x":              "has no value",
 		"collect-records: 2.000":            "not a whole number",
 		strings.Repeat("#", maxFileBytes+1): "limit of 1 MiB",
 	} {
