@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strconv"
 	"sync"
 
 	"github.com/warrenmq/warren/protocol/native"
@@ -24,6 +25,10 @@ type ConsumeOptions struct {
 const autoAckBuffer = 4_096
 
 // Delivery is a message that was delivered.
+//
+// If the publisher set no MessageID, it holds an id assigned by the broker, which is unique in the
+// cluster and stable across redelivery, failover and restart. Copies of one publish in several
+// queues share the id; a dead-lettered or moved message gets a new one.
 type Delivery struct {
 	Message
 	ConsumerTag string
@@ -46,7 +51,16 @@ func newDelivery(ch *Channel, epoch uint64, d *native.Delivery, body []byte) (*D
 	if out.Message, err = message(d.Properties, body); err != nil {
 		return nil, err
 	}
+	if out.MessageID == "" && d.ID != [2]uint64{} {
+		out.MessageID = formatID(d.ID)
+	}
 	return out, nil
+}
+
+// formatID formats a broker-assigned id as `warren peek` and the management API do.
+func formatID(id [2]uint64) string {
+	b := strconv.AppendUint(make([]byte, 0, 48), id[0], 10)
+	return string(strconv.AppendUint(append(b, '-'), id[1], 10))
 }
 
 func message(properties, body []byte) (Message, error) {

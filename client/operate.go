@@ -49,7 +49,7 @@ type Holder struct {
 type Peeked struct {
 	Message
 	Sequence    uint64    // its number in the queue
-	ID          [2]uint64 // unique in the cluster
+	ID          [2]uint64 // unique in the cluster; as "%d-%d", the MessageID that a Delivery gets if it has none
 	State       string    // StateReady and so on
 	Reason      string    // why it died, when it is dying
 	Holder      *Holder   // nil when nobody holds it, or whoever does is settling it

@@ -21,7 +21,7 @@ func (n *connection) Deliver(d broker.Delivery) {
 
 func delivery(d *broker.Delivery) native.Delivery {
 	return native.Delivery{ConsumerTag: d.ConsumerTag, DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: d.Message.Exchange,
-		RoutingKey: d.Message.RoutingKey, Queue: d.Queue, Properties: d.Message.Properties, Body: d.Message.Body}
+		RoutingKey: d.Message.RoutingKey, Queue: d.Queue, Properties: d.Message.Properties, Body: d.Message.Body, ID: d.Message.ID}
 }
 
 // deliver writes the frame of a delivery, and its body in parts in front of it when they do not go together. A message

@@ -88,6 +88,8 @@ type Delivery struct {
 	Properties  []byte
 	Body        []byte
 	Upload      uint64
+	// ID is the broker's id for the message, as in PeekRow. Older brokers send none; it is then zero.
+	ID [2]uint64
 }
 
 func (f *Delivery) fields(c *codec) {
@@ -99,6 +101,18 @@ func (f *Delivery) fields(c *codec) {
 	c.string(&f.Queue)
 	c.bytes(&f.Properties)
 	c.body(&f.Body, &f.Upload)
+	if !c.encoding || f.idElements() > 0 {
+		c.uint64(&f.ID[0])
+		c.uint64(&f.ID[1])
+	}
+}
+
+// idElements returns how many trailing array elements encode ID. A zero ID is omitted.
+func (f *Delivery) idElements() int {
+	if f.ID == [2]uint64{} {
+		return 0
+	}
+	return len(f.ID)
 }
 
 // Deliver is the push of a message to a consumer.
@@ -111,7 +125,7 @@ type Deliver struct {
 func (*Deliver) FrameType() Type { return TypeDeliver }
 
 func (f *Deliver) fields(c *codec) {
-	c.begin(10)
+	c.begin(10 + f.idElements())
 	f.Head.fields(c)
 	f.Delivery.fields(c)
 	c.end()
@@ -161,7 +175,7 @@ type GetOK struct {
 func (*GetOK) FrameType() Type { return TypeGet.Response() }
 
 func (f *GetOK) fields(c *codec) {
-	c.begin(13)
+	c.begin(13 + f.idElements())
 	f.reply(c)
 	c.bool(&f.Found)
 	f.Delivery.fields(c)
