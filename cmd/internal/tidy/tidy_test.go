@@ -52,7 +52,7 @@ var arrows = map[string][]string{
 	"broker/management":    {"broker", "fsm", "protocol/...", "golang.org/x/text/..."},
 	"broker/relay":         {"broker", "cluster", "cluster/strangers", "protocol/amqp091"},
 	"broker/server":        {"broker/...", "fsm/...", "cluster", "protocol/..."},
-	"broker/brokertest":    {"broker/...", "fsm/...", "cluster/...", "protocol/...", "client"},
+	"broker/brokertest":    {"broker/server", "cluster"},
 
 	"broker/faults":     {}, // tests only
 	"broker/history":    {},
