@@ -35,7 +35,7 @@ type Connection struct {
 	producer []byte
 	ctx      context.Context // ends with Close
 	cancel   context.CancelCauseFunc
-	wg       sync.WaitGroup // the supervisor
+	wg       sync.WaitGroup // the supervisor, and consumers being released
 
 	mu       sync.Mutex // guards all below
 	closing  bool       // nothing more is published

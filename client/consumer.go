@@ -42,6 +42,9 @@ type Delivery struct {
 	epoch uint64
 	lost  <-chan struct{} // closed when the link that it came over has ended
 	auto  bool            // acknowledged without its user
+
+	handled    bool        // Handle settles it, unless the handler does
+	settlement *settlement // of a handled delivery, once requested; guarded by conn.mu
 }
 
 func newDelivery(ch *Channel, epoch uint64, d *native.Delivery, body []byte) (*Delivery, error) {
@@ -92,6 +95,10 @@ type Consumer struct {
 
 // Consume starts a consumer. Deliveries wait in memory up to the channel's prefetch, with AutoAck up to 4,096.
 func (ch *Channel) Consume(ctx context.Context, queue string, o ConsumeOptions) (*Consumer, error) {
+	return ch.consume(ctx, queue, o, 0)
+}
+
+func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, minPrefetch uint32) (*Consumer, error) {
 	args, err := native.EncodeTable(nil, o.Arguments)
 	if err != nil {
 		return nil, err
@@ -114,7 +121,7 @@ func (ch *Channel) Consume(ctx context.Context, queue string, o ConsumeOptions) 
 		s.arrived, s.deliveries = make(chan *Delivery, autoAckBuffer), make(chan *Delivery)
 		s.handing.Go(s.handOver)
 	} else {
-		s.arrived = make(chan *Delivery, ch.prefetch)
+		s.arrived = make(chan *Delivery, max(ch.prefetch, minPrefetch))
 		s.deliveries = s.arrived
 	}
 	ch.consumers[o.Tag] = s // before the answer: deliveries may be right behind it
@@ -203,6 +210,47 @@ func (s *Consumer) Cancel(ctx context.Context) error {
 	}
 	s.end(nil)
 	return err
+}
+
+// release cancels the consumer and requeues its buffered deliveries. The returned channel is closed
+// when the broker has confirmed both or the link has ended.
+func (s *Consumer) release() <-chan struct{} {
+	c, done := s.ch.conn, make(chan struct{})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		close(done)
+		return done
+	}
+	c.wg.Go(func() {
+		defer close(done)
+		s.unsubscribe()
+		var requeues []*settlement
+		for d := range s.deliveries {
+			if r, err := d.enqueue(requeue); err == nil { // otherwise the broker requeues it anyway
+				requeues = append(requeues, r)
+			}
+		}
+		for _, r := range requeues {
+			<-r.settled
+		}
+	})
+	return done
+}
+
+// unsubscribe is Cancel without waiting for a reconnection: a consumer ends with its link anyway.
+func (s *Consumer) unsubscribe() {
+	c := s.ch.conn
+	k := &call{once: true, after: func(*call) { s.leave() }}
+	_ = c.doBytes(context.Background(), k, func(b []byte, rid uint64) []byte {
+		if c.ready == nil || s.ch.consumers[s.Tag()] != s {
+			return nil
+		}
+		k.over = c.epoch
+		return native.Append(b, &native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()})
+	})
+	s.giveUp()
+	s.end(nil)
 }
 
 func (s *Consumer) remove() {

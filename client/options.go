@@ -37,11 +37,14 @@ const (
 	DefaultConnectTimeout = 2 * time.Second
 )
 
+// noLogger is the logger of a connection without WithLogger.
+var noLogger = slog.New(slog.DiscardHandler)
+
 func defaults() options {
 	return options{
 		vhost: "/", mechanism: "ANONYMOUS", heartbeat: DefaultHeartbeat,
 		dial:        dialTCP,
-		log:         slog.New(slog.DiscardHandler),
+		log:         noLogger,
 		windowCount: DefaultWindowCount, windowBytes: DefaultWindowBytes,
 		backoffMin: DefaultBackoffMin, backoffMax: DefaultBackoffMax, jitter: 0.3,
 		deduplicate: true, connectTimeout: DefaultConnectTimeout,
@@ -70,7 +73,7 @@ func WithDialer(dial func(ctx context.Context, addr string) (net.Conn, error)) O
 	return func(o *options) { o.dial = dial }
 }
 
-// WithLogger makes the client tell of reconnections and of what it could not restore.
+// WithLogger sets the logger for reconnections, topology that could not be restored, and handler failures.
 func WithLogger(log *slog.Logger) Option { return func(o *options) { o.log = log } }
 
 // WithName is the client's name in the broker's lists.

@@ -67,6 +67,22 @@ func (d *Delivery) settle(ctx context.Context, how int) error {
 	if err != nil || s == nil {
 		return err
 	}
+	return d.await(ctx, s)
+}
+
+// settleOnce settles a handled delivery unless that has been requested already. Either way it waits for
+// the broker's answer or the end of the link.
+func (d *Delivery) settleOnce(how int) error {
+	d.ch.conn.mu.Lock()
+	s := d.settlement
+	d.ch.conn.mu.Unlock()
+	if s != nil {
+		return d.await(context.Background(), s)
+	}
+	return d.settle(context.Background(), how)
+}
+
+func (d *Delivery) await(ctx context.Context, s *settlement) error {
 	select {
 	case <-s.settled:
 		if s.err == nil && slices.ContainsFunc(s.unknown, func(r native.Range) bool { return r.From <= d.DeliveryTag && d.DeliveryTag <= r.To }) {
@@ -114,6 +130,9 @@ func (d *Delivery) gather(how int) (*settlement, error) {
 		d.ch.batches[how] = s
 	}
 	s.tags = append(s.tags, d.DeliveryTag)
+	if d.handled {
+		d.settlement = s
+	}
 	if !d.ch.isDirty {
 		d.ch.isDirty = true
 		c.dirty = append(c.dirty, d.ch)
