@@ -72,9 +72,15 @@ func (s *state) next(d *decoder, ring *hashRing) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if a, ok := c.(*Audit); ok {
-			s.audit(a, ring)
+		if r := checkLevel(c, s.featureLevel); r.Code != OK {
+			return r, nil
+		}
+		switch c := c.(type) {
+		case *Audit:
+			s.audit(c, ring)
 			return Result{}, nil
+		case *RaiseFeatureLevel:
+			return Result{}, s.applyRaiseFeatureLevel(c)
 		}
 		return s.dispatch(c), nil
 	}
@@ -82,7 +88,7 @@ func (s *state) next(d *decoder, ring *hashRing) (Result, error) {
 
 // audit compares a stated hash with this node's own. What is not known gives no verdict (rule 15).
 func (s *state) audit(a *Audit, ring *hashRing) {
-	if own, ok := ring.audit(a.Index); ok && a.Version == HashVersion && own != a.Hash {
+	if own, ok := ring.audit(a.Index); ok && a.Version == s.hashVersion() && own != a.Hash {
 		s.suspect = a
 	}
 }

@@ -40,6 +40,8 @@ const (
 	OpPutPolicy        Opcode = 64
 	OpDeletePolicy     Opcode = 65
 	OpPutLimit         Opcode = 66
+
+	OpRaiseFeatureLevel Opcode = 60
 )
 
 // Command is one change of state, a struct of this package. A Batch carries commands; the machine applies each of
@@ -88,7 +90,8 @@ type DeleteExchange struct {
 }
 
 // PutQueue declares a queue. The name is never empty: the broker makes names. Result.Queue, Name, Messages and
-// Created are set. Finding one that expires when unused is a use of it, unless it is declared as a quorum queue. An exclusive queue belongs to Owner; another session gets ResourceLocked.
+// Created are set. Finding an existing queue renews its x-expires lease (a quorum queue's only from feature
+// level 1). An exclusive queue belongs to Owner; another session gets ResourceLocked.
 type PutQueue struct {
 	Vhost      uint64
 	Name       string
@@ -266,7 +269,7 @@ type DeleteUnused struct {
 	Since int64
 }
 
-// UseQueue says that somebody has got from a queue without consumers: it counts as unused from now on only.
+// UseQueue renews the x-expires lease of a queue without consumers, after a get or a passive declare.
 type UseQueue struct{ Queue uint64 }
 
 // BodyPart is a piece of a body above 1 MiB (rule 7). Parts of an upload arrive in order of Offset.

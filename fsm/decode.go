@@ -211,6 +211,8 @@ func (d *decoder) command(op Opcode) (Command, error) {
 	case OpPutLimit:
 		d.want(4)
 		c = &PutLimit{Vhost: d.uint(), User: d.string(), Name: d.string(), Value: int64(d.uint())}
+	case OpRaiseFeatureLevel:
+		c = d.decodeRaiseFeatureLevel()
 	case OpFoundCluster:
 		d.want(1)
 		c = &FoundCluster{ID: d.string()}

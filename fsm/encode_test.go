@@ -33,6 +33,7 @@ func samples() []Command {
 		&BodyPart{s, 5, 10, 20, []byte("part")}, &DropUpload{s, 5},
 		&Mark{9, 4096}, &Audit{77, 1, 1 << 63}, &FoundCluster{"id"},
 		&PutPolicy{1, true, "p", "^q", "queues", -7, []byte{4}}, &DeletePolicy{1, true, "p"}, &PutLimit{1, "", "max-queues", -1},
+		&RaiseFeatureLevel{1},
 	}
 }
 

@@ -2,7 +2,8 @@ package fsm
 
 import "github.com/cespare/xxhash/v2"
 
-// HashVersion numbers the definition of the state hash. A change of what it covers, or how, changes the number.
+// HashVersion is the version of the state hash at feature level 0. A change to what the hash covers
+// needs a new level with a new version; Machine.HashVersion returns the one in use.
 const HashVersion = 3
 
 // How many (index, hash) pairs a machine remembers (rule 15): those of the last entries, and those that the last audits
@@ -104,6 +105,12 @@ func (s *state) hash() uint64 {
 	h = mix(mix(mix(mix(h, s.lastNumber), s.lastStamp), s.cursor.queue), s.cursor.sequence)
 	for _, n := range s.counters.all() {
 		h = mix(h, *n)
+	}
+	if s.featureLevel > 0 {
+		h = mix(h, uint64(s.featureLevel))
+		for _, number := range s.strategyExempt {
+			h = mix(h, number)
+		}
 	}
 	return h + s.sum
 }

@@ -177,6 +177,8 @@ type Machine struct {
 	hashes   hashRing
 	failed   error // why nothing is applied any more
 
+	featureLevel atomic.Uint32 // a copy of the state's, written with mu held
+
 	exchanges atomic.Uint64 // see ExchangesVersion
 	lifetimes atomic.Uint64 // see LifetimesVersion
 	results   sync.Pool     // of *[]Result that were given back: see Recycle
@@ -242,6 +244,7 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	}
 	h, results, err := s.apply(index, term, entry, &m.hashes, m.room())
 	m.failed = err
+	m.featureLevel.Store(uint32(s.featureLevel))
 	if s.rerouted {
 		s.rerouted = false
 		m.exchanges.Add(1)

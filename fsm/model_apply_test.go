@@ -223,7 +223,7 @@ func (m *model) putQueue(c *PutQueue) Result {
 		case !q.exclusive && q.durable != c.Durable || q.autoDelete != c.AutoDelete || !bytes.Equal(plain(q.arguments), plain(c.Arguments)):
 			return Result{Code: PreconditionFailed}
 		}
-		if q.expires > 0 && !q.keepAll && !q.inUse {
+		if q.expires > 0 && (!q.keepAll || m.featureLevel > 0) && !q.inUse {
 			q.since = m.clock
 		}
 		return Result{Queue: q.number, Messages: uint64(len(q.live))}
@@ -373,6 +373,9 @@ func (m *model) applyLife(c Command) Result {
 		return m.deleteMessages(c)
 	case *Release:
 		return m.release(c)
+	case *RaiseFeatureLevel:
+		m.featureLevel = c.Level
+		m.obey()
 	case *UseQueue:
 		if q := m.numbered(c.Queue); q != nil && !q.inUse {
 			q.since = m.clock

@@ -290,6 +290,9 @@ func (d drawer) command() Command {
 	case 33:
 		return &Mark{Queue: d.queue(), Upto: rapid.Uint64Range(0, 60).Draw(d.T, "upto")}
 	case 34:
+		if d.bool("raise") {
+			return &RaiseFeatureLevel{Level: 1}
+		}
 		return &FoundCluster{ID: drawOf(d, "cluster", "c1", "c2")}
 	case 35, 36, 37:
 		return d.settle()

@@ -138,6 +138,9 @@ func (m *model) obeyQueue(q *modelQueue) {
 		}
 		for _, d := range drawnPolicies {
 			if string(d.definition) == string(p.Definition) {
+				if m.featureLevel > 0 && strings.Contains(string(q.arguments), "classic") {
+					d.limit = -1
+				}
 				q.ttl, q.limit, q.expires = smaller(q.ttl, d.ttl), smaller(q.limit, d.limit), smaller(q.expires, d.expires)
 				q.dead = q.dead || d.dead != ""
 			}
@@ -172,8 +175,9 @@ func (m *model) obeyExchange(e *modelExchange) {
 func checkRules(t *rapid.T, s *state) {
 	for _, q := range s.queues {
 		g := q.vhost.govern(q.governed())
-		set := &settings{policy: g.fields()}
+		set := &settings{}
 		set.arguments, _ = parseTable(q.arguments, nil)
+		set.policy = s.policyFields(q, set.arguments)
 		if !reflect.DeepEqual(q.policies, g) || q.rules != set.rules() || (s.expiring[q.number] == q) != (q.rules.expires > 0) {
 			t.Fatalf("queue %s has %+v, %+v; from scratch %+v, %+v", q.name, q.policies, q.rules, g, set.rules())
 		}

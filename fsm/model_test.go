@@ -12,6 +12,7 @@ type model struct {
 	term            uint64
 	clock           int64
 	cluster, leader string
+	featureLevel    uint16
 	number          uint64
 	vhosts          []*modelVhost
 	exchanges       []*modelExchange // ascending by number

@@ -112,6 +112,7 @@ func (s *state) setRules(q *queue) {
 	if q.inAll != nil {
 		before = q.rules.limits
 	}
+	s.setPolicyDefinition(q)
 	set := q.settings()
 	expires := q.rules.expires
 	q.rules = set.rules()
@@ -137,7 +138,8 @@ func (s *state) setRules(q *queue) {
 
 func (q *queue) settings() *settings {
 	arguments, _ := parseTable(q.arguments, nil)
-	set := &settings{arguments: arguments, policy: q.policies.fields()}
+	policy, _ := parseTable(q.policyDefinition, nil)
+	set := &settings{arguments: arguments, policy: policy}
 	if q.lingers { // nothing else means anything any more
 		foreign := func(f field) bool {
 			name := strings.TrimPrefix(f.name, "x-")

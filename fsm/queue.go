@@ -96,7 +96,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 		return r
 	}
 	if q != nil {
-		if q.rules.expires > 0 && !q.keepAll {
+		if q.rules.expires > 0 && (!q.keepAll || s.featureLevel >= levelDeclareRenews) {
 			s.renew(q)
 		}
 		return Result{Queue: q.number, Messages: q.messages.count}

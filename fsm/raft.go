@@ -63,6 +63,7 @@ func (f raftFSM) Reset() error {
 	defer f.m.mu.Unlock()
 	old := f.m.files
 	f.m.state, f.m.files, f.m.hashes, f.m.failed = genesis(), nil, hashRing{}, nil
+	f.m.featureLevel.Store(0)
 	f.m.exchanges.Add(1)
 	if f.m.root != nil {
 		f.m.files, f.m.failed = f.m.root.make()

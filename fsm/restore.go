@@ -36,6 +36,9 @@ func readSnapshot(r io.Reader, root *messageRoot, p *progress, own func(uint64, 
 	if err != nil {
 		return nil, err
 	}
+	if err := refuseNewerImage(manifest.State); err != nil { // before any file is linked or removed
+		return nil, err
+	}
 	p.begin(manifest)
 	out := &restored{state: manifest.State, queues: make(map[uint64]*messages, len(manifest.Queues)), progress: p, own: own, stored: source != nil}
 	if root != nil {

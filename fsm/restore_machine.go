@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
@@ -9,7 +10,13 @@ import (
 
 // restore reads a snapshot or an export, builds its state aside and swaps. On an error the old state stays and what
 // was made is removed. A repair takes neither a state that cannot be brought up to the present one nor one that is damaged itself.
-func (m *Machine) restore(r io.Reader, repair bool) error {
+func (m *Machine) restore(r io.Reader, repair bool) (err error) {
+	defer func() {
+		// Retrying cannot help, and the entries after such a state could not be applied either.
+		if errors.Is(err, store.ErrNewerFormat) && m.options.OnFatal != nil {
+			m.options.OnFatal(err)
+		}
+	}()
 	read, err := readSnapshot(r, m.root, &m.progress, m.ownRecord)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -40,7 +47,7 @@ func (r *restored) machineState() (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	if got := s.hash(); got != i.Hash && i.HashVersion == HashVersion && len(r.damaged) == 0 {
+	if got := s.hash(); got != i.Hash && i.HashVersion == s.hashVersion() && len(r.damaged) == 0 {
 		return nil, fmt.Errorf("%w: the state at index %d has hash %x, it was written with %x", store.ErrManifest, i.Index, got, i.Hash)
 	}
 	return s, nil
@@ -67,6 +74,7 @@ func (m *Machine) swap(next *state, read *restored, repair bool) error {
 	}
 	old := m.files
 	m.state, m.files, m.hashes, m.failed = next, read.files, hashRing{}, nil
+	m.featureLevel.Store(uint32(next.featureLevel))
 	m.exchanges.Add(1)
 	m.hashes.put(next.index, next.hash())
 	m.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 func (i *image) state(queues map[uint64]*messages) (*state, error) {
 	s := newState()
 	s.index, s.term, s.clock, s.cluster, s.leader = i.Index, i.Term, i.Clock, i.Cluster, i.Leader
+	s.featureLevel, s.strategyExempt = i.v3.FeatureLevel, i.v3.StrategyExempt
 	s.lastNumber, s.lastStamp = i.LastNumber, i.LastStamp
 	s.cursor = dropCursor{i.Cursor[0], i.Cursor[1]}
 	for at, n := range s.counters.all() {

@@ -11,11 +11,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// imageVersion numbers the encoding of a state in a snapshot.
-const imageVersion = 2
-
-// image is a state without its messages, as a snapshot keeps it. Fields are encoded in this order and without their
-// names: new ones go to the end of their struct.
+// image is a state without its messages, as a snapshot keeps it. The encoded fields of the structs
+// in this file are frozen: see snapshot_versions.go.
 type image struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
@@ -41,6 +38,8 @@ type image struct {
 	Windows     []windowImage
 	Policies    []policyImage
 	Users       []userImage // with limits
+
+	v3 sectionV3 // encoded separately
 }
 
 type bootImage struct {
@@ -168,10 +167,12 @@ type stateView struct {
 // view takes references to what never changes and copies what does, queues above all; the machine's lock is held.
 func (s *state) view() *stateView {
 	v := &stateView{exchanges: s.exchanges.view(), bindings: s.bindings.view(), producers: s.producers.rows.view()}
-	v.image = image{Version: imageVersion, HashVersion: HashVersion, Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
+	v.image = image{Version: featureLevels[s.featureLevel].imageVersion, HashVersion: s.hashVersion(),
+		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
 		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.lastStamp,
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
 	i := &v.image
+	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}
@@ -269,20 +270,8 @@ func (i *image) encode() []byte {
 	b := bytes.NewBuffer(make([]byte, 0, bodies)) // or it would be copied as it grows, and be twice as large in the end
 	e := msgpack.NewEncoder(b)
 	e.UseCompactInts(true)
-	if err := e.Encode(i); err != nil {
+	if err := i.eachSection(i.Version, e.Encode); err != nil {
 		panic(fmt.Sprintf("a state cannot be encoded: %v", err)) // into memory, of plain values
 	}
 	return b.Bytes()
-}
-
-// decodeImage is the inverse of encode.
-func decodeImage(b []byte) (*image, error) {
-	i := new(image)
-	if err := msgpack.Unmarshal(b, i); err != nil {
-		return nil, fmt.Errorf("decode state: %w", err)
-	}
-	if i.Version != imageVersion {
-		return nil, fmt.Errorf("decode state: its format is version %d, this release reads version %d", i.Version, imageVersion)
-	}
-	return i, nil
 }

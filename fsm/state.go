@@ -16,6 +16,9 @@ type state struct {
 	cursor      dropCursor   // where DropTransient goes on
 	counters    counters
 
+	featureLevel   uint16   // see feature_level.go
+	strategyExempt []uint64 // queue numbers, ascending; set once, by migrateToTypedPolicies
+
 	producers producers
 	windows   map[uint64]*window // of exchanges and queues that let a message through once, by their numbers
 
@@ -162,6 +165,8 @@ type queue struct {
 	messages    messages
 
 	// derived
+	policyDefinition []byte // the settings of policies that act on this queue
+
 	policies     *governing
 	rules        queueRules
 	window       *window // nil unless it deduplicates

@@ -40,12 +40,18 @@ const changeHasTime = 1 << 32
 const (
 	manifestMagic = "WRNMAN\x00\x01" // the last byte is the format's version
 	manifestHead  = 20               // magic, length of the body, its checksum
+	// maxManifestVersion is the highest version reserved for later releases. A higher byte is corrupt.
+	maxManifestVersion = 15
 	// maxManifest bounds what a manifest's length field may say.
 	maxManifest = 8 << 30
 )
 
 // ErrManifest says that bytes are not a whole manifest.
 var ErrManifest = errors.New("snapshot manifest is damaged")
+
+// ErrNewerFormat marks intact data that only a later release can read. It is not corruption:
+// nothing may be moved aside or repaired because of it.
+var ErrNewerFormat = errors.New("the data was written by a newer release of Warren; upgrade this node")
 
 // Write writes the manifest. It makes no copy of the state, which may have large bodies in it.
 func (m *Manifest) Write(w io.Writer) error {
@@ -108,6 +114,15 @@ func ReadManifest(r io.Reader) (*Manifest, error) {
 	head := make([]byte, manifestHead)
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, fmt.Errorf("%w: read its head: %w", ErrManifest, err)
+	}
+	version, known := head[7], manifestMagic[7]
+	if string(head[:7]) == manifestMagic[:7] && version > known && version <= maxManifestVersion {
+		// The manifest's checksum does not cover its version. The snapshot store's does, and is
+		// verified at the end of the stream.
+		if _, err := io.Copy(io.Discard, r); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrManifest, err)
+		}
+		return nil, fmt.Errorf("manifest version is %d, this release reads %d: %w", version, known, ErrNewerFormat)
 	}
 	if string(head[:8]) != manifestMagic {
 		return nil, fmt.Errorf("%w: it begins with %q, expected %q", ErrManifest, head[:8], manifestMagic)

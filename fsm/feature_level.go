@@ -1,0 +1,115 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// The feature level is replicated state. It decides which commands may be proposed, what they
+// mean, and which formats are written. It starts at 0 and rises only when every member supports
+// the next level, so different releases can share a cluster and old entries replay unchanged.
+
+// MaxFeatureLevel returns the highest feature level that this release supports.
+func MaxFeatureLevel() uint16 { return uint16(len(featureLevels) - 1) }
+
+// featureLevel describes what one level introduces. A released level never changes.
+type featureLevel struct {
+	imageVersion uint16       // of snapshots and exports written at this level
+	hashVersion  uint16       // of the state hash at this level
+	opcodes      []Opcode     // commands that are refused below this level
+	migrate      func(*state) // runs in apply when the state reaches this level; may be nil
+}
+
+var featureLevels = []featureLevel{
+	0: {imageVersion: 2, hashVersion: HashVersion},
+	1: {imageVersion: 3, hashVersion: 4, migrate: (*state).migrateToTypedPolicies},
+}
+
+// Changes to the meaning of existing commands, and the level at which each takes effect.
+const (
+	// levelTypedPolicies: a classic queue ignores the policy keys of quorum queues.
+	levelTypedPolicies = 1
+	// levelDeclareRenews: PutQueue renews the x-expires lease of a quorum queue too.
+	levelDeclareRenews = 1
+)
+
+// requiredLevel returns the lowest feature level at which c may be proposed.
+func requiredLevel(c Command) uint16 {
+	switch c := c.(type) {
+	case RaiseFeatureLevel:
+		return max(c.Level, 1) - 1
+	case *RaiseFeatureLevel:
+		return requiredLevel(*c)
+	}
+	for level := MaxFeatureLevel(); level > 0; level-- {
+		if slices.Contains(featureLevels[level].opcodes, c.opcode()) {
+			return level
+		}
+	}
+	return 0
+}
+
+// CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The
+// leader must call it before proposing: an older member stops at a command that it cannot decode.
+func (m *Machine) CheckFeatureLevel(c Command) Result {
+	if requiredLevel(c) == 0 {
+		return Result{} // without waiting for apply's lock
+	}
+	return checkLevel(c, m.FeatureLevel())
+}
+
+func checkLevel(c Command, level uint16) Result {
+	if required := requiredLevel(c); required > level {
+		return refuse(PreconditionFailed, "the request needs feature level %d, but the cluster is at "+
+			"level %d: upgrade every node and unset --max-feature-level", required, level)
+	}
+	return Result{}
+}
+
+// FeatureLevel returns the feature level as of the last applied entry. It does not block.
+func (m *Machine) FeatureLevel() uint16 { return uint16(m.featureLevel.Load()) }
+
+// HashVersion returns the version of the state hash at the current feature level.
+func (m *Machine) HashVersion() uint16 { return featureLevels[m.FeatureLevel()].hashVersion }
+
+func (s *state) hashVersion() uint16 { return featureLevels[s.featureLevel].hashVersion }
+
+// RaiseFeatureLevel raises the feature level by one, to Level. It has no effect at or above that
+// level. The leader proposes it only when every member supports Level.
+type RaiseFeatureLevel struct{ Level uint16 }
+
+func (RaiseFeatureLevel) opcode() Opcode { return OpRaiseFeatureLevel }
+
+func (c RaiseFeatureLevel) appendTo(b []byte) []byte {
+	return appendUint(appendArray(b, 1), uint64(c.Level))
+}
+
+func (d *decoder) decodeRaiseFeatureLevel() *RaiseFeatureLevel {
+	d.want(1)
+	level := d.uint()
+	if level != uint64(uint16(level)) {
+		d.fail()
+	}
+	return &RaiseFeatureLevel{Level: uint16(level)}
+}
+
+// applyRaiseFeatureLevel returns an error, which stops the node, for an unsupported level.
+func (s *state) applyRaiseFeatureLevel(c *RaiseFeatureLevel) error {
+	if c.Level > MaxFeatureLevel() {
+		return fmt.Errorf("%w: %w", ErrEntry, unsupportedLevel(c.Level))
+	}
+	if c.Level > s.featureLevel {
+		s.featureLevel = c.Level
+		if migrate := featureLevels[c.Level].migrate; migrate != nil {
+			migrate(s)
+		}
+	}
+	return nil
+}
+
+func unsupportedLevel(level uint16) error {
+	return fmt.Errorf("feature level is %d, this release supports up to %d: %w",
+		level, MaxFeatureLevel(), store.ErrNewerFormat)
+}

@@ -1,0 +1,128 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// firstReleaseOpcodes are the commands of feature level 0. This list never changes.
+var firstReleaseOpcodes = []Opcode{1, 2, 3, 4, 5, 6, 7, 8, 9, 16, 17, 18, 19, 20, 21, 22, 23, 24, 26,
+	32, 33, 34, 35, 36, 37, 38, 48, 49, 56, 57, 58, 59, 64, 65, 66}
+
+func TestEveryNewOpcodeHasAFeatureLevel(t *testing.T) {
+	listed := append(slices.Clone(firstReleaseOpcodes), OpRaiseFeatureLevel)
+	for _, level := range featureLevels[1:] {
+		listed = append(listed, level.opcodes...)
+	}
+	for op := range 256 {
+		_, err := new(decoder).command(Opcode(op))
+		if known := !strings.Contains(err.Error(), "unknown"); known != slices.Contains(listed, Opcode(op)) {
+			t.Errorf("opcode %d: known to the decoder is %t, listed in featureLevels is %t", op, known, !known)
+		}
+	}
+}
+
+func TestCommandIsRefusedBelowItsFeatureLevel(t *testing.T) {
+	original := featureLevels[1].opcodes
+	featureLevels[1].opcodes = []Opcode{OpPutVhost}
+	defer func() { featureLevels[1].opcodes = original }()
+
+	w, c := newWorld(t), PutVhost{Name: "v"}
+	w.is("check at level 0", w.CheckFeatureLevel(c).Code, PreconditionFailed)
+	w.is("apply at level 0", w.one(c).Code, PreconditionFailed)
+	w.do(RaiseFeatureLevel{Level: 1})
+	w.is("check at level 1", w.CheckFeatureLevel(c).Code, OK)
+	w.is("apply at level 1", w.one(c).Created, true)
+}
+
+func (w *world) manifest() *store.Manifest {
+	w.Helper()
+	var b bytes.Buffer
+	if _, err := w.Export(&b); err != nil {
+		w.Fatal(err)
+	}
+	m, err := store.ReadManifest(&b)
+	if err != nil {
+		w.Fatal(err)
+	}
+	return m
+}
+
+func TestFormatsFollowTheFeatureLevel(t *testing.T) {
+	w := newWorld(t)
+	var hashes []uint64
+	for level, want := range [][2]uint16{{2, 3}, {3, 4}} {
+		w.do(RaiseFeatureLevel{Level: uint16(level)})
+		w.swapped()
+		w.is("level after a restore", w.FeatureLevel(), uint16(level))
+		image, err := decodeImage(w.manifest().State)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.is("image and hash versions", [2]uint16{image.Version, image.HashVersion}, want)
+		hashes = append(hashes, image.Hash)
+	}
+	w.is("the hash covers the level", hashes[0] != hashes[1], true)
+	w.do(RaiseFeatureLevel{Level: 0})
+	w.is("level after an attempt to lower it", w.FeatureLevel(), uint16(1))
+}
+
+func TestUnsupportedFeatureLevelStopsApply(t *testing.T) {
+	var b Batch
+	b.Begin(1, 1, 1, 0)
+	for level := range MaxFeatureLevel() + 1 {
+		b.Append(RaiseFeatureLevel{Level: level + 1})
+	}
+	if _, err := New(Options{}).Apply(1, 1, b.Finish()); !errors.Is(err, store.ErrNewerFormat) {
+		t.Fatalf("got %v, want ErrNewerFormat", err)
+	}
+}
+
+func TestNewerSnapshotIsRefusedAndIsNotCorruption(t *testing.T) {
+	stream := func(state []byte) []byte {
+		var b bytes.Buffer
+		if err := (&store.Manifest{State: state}).Write(&b); err != nil {
+			t.Fatal(err)
+		}
+		return b.Bytes()
+	}
+	newerManifest := stream(genesis().view().encode())
+	newerManifest[7]++
+	newerLevel := image{Version: 3, v3: sectionV3{FeatureLevel: MaxFeatureLevel() + 1}}
+	for name, b := range map[string][]byte{
+		"manifest":                  newerManifest,
+		"image with another layout": stream([]byte{0x92, 99, 0xc0}),
+		"feature level":             stream(newerLevel.encode()),
+	} {
+		var fatal error
+		m := New(Options{OnFatal: func(err error) { fatal = err }})
+		err := m.FSM().Restore(io.NopCloser(bytes.NewReader(b)))
+		if !errors.Is(err, store.ErrNewerFormat) || Unreadable(err) || fatal == nil {
+			t.Errorf("%s: error %v, unreadable %t, fatal %v", name, err, Unreadable(err), fatal)
+		}
+	}
+
+	corrupt := io.MultiReader(bytes.NewReader(newerManifest), iotest.ErrReader(errors.New("bad checksum")))
+	if err := New(Options{}).FSM().Restore(io.NopCloser(corrupt)); !Unreadable(err) {
+		t.Errorf("a corrupt version byte: got %v, want corruption", err)
+	}
+}
+
+func TestRedeclareRenewsAQuorumQueueFromLevel1(t *testing.T) {
+	for level, since := range []int64{1000, 1400} {
+		w := newWorld(t)
+		declare := PutQueue{Vhost: 1, Name: "q", Durable: true,
+			Arguments: table("x-queue-type", "quorum", "x-expires", int32(500))}
+		q := w.do(declare, RaiseFeatureLevel{Level: uint16(level)})[0].Queue
+		w.now = 1400
+		w.do(declare)
+		w.is("unused", w.UnusedQueues(5000, 1), []UnusedQueue{{q, since}})
+	}
+}

@@ -1,0 +1,64 @@
+package fsm
+
+import "slices"
+
+// policyFields returns the policy settings that act on q. From levelTypedPolicies on, it omits
+// the keys that q's declared type refuses as arguments.
+func (s *state) policyFields(q *queue, arguments []field) []field {
+	fields := q.policies.fields()
+	if s.featureLevel < levelTypedPolicies || typesIn(arguments) != classic {
+		return fields
+	}
+	return slices.DeleteFunc(fields, func(f field) bool {
+		switch f.name {
+		case "consumer-timeout": // RabbitMQ 3.12 to 4.2 apply it to classic queues
+			return false
+		case "dead-letter-strategy":
+			if _, exempt := slices.BinarySearch(s.strategyExempt, q.number); exempt {
+				return false
+			}
+		}
+		return slices.ContainsFunc(queueArguments, func(a queueArgument) bool {
+			return a.types&classic == 0 && a.name[len("x-"):] == f.name
+		})
+	})
+}
+
+// migrateToTypedPolicies applies levelTypedPolicies to existing queues. A classic queue that is
+// retaining dead letters keeps following dead-letter-strategy: ignoring it would discard them.
+func (s *state) migrateToTypedPolicies() {
+	for _, q := range sortedQueues(s.queues) {
+		arguments, _ := parseTable(q.arguments, nil)
+		if q.policies == nil || typesIn(arguments) != classic {
+			continue
+		}
+		if q.rules.keepDead && q.messages.dying.count > 0 {
+			s.strategyExempt = append(s.strategyExempt, q.number)
+		}
+		s.setRules(q)
+	}
+}
+
+// policyInfo describes the policies of q, with only the settings that act on it.
+func (q *queue) policyInfo() Governed {
+	info := q.policies.info()
+	info.Definition = q.policyDefinition
+	return info
+}
+
+// setPolicyDefinition derives q.policyDefinition. Queues that ignore no key share the policy's bytes.
+func (s *state) setPolicyDefinition(q *queue) {
+	q.policyDefinition = nil
+	if q.policies == nil {
+		return
+	}
+	arguments, _ := parseTable(q.arguments, nil)
+	fields := s.policyFields(q, arguments)
+	if len(fields) == len(q.policies.fields()) {
+		q.policyDefinition = q.policies.definition
+		return
+	}
+	for i := range fields {
+		q.policyDefinition = fields[i].append(q.policyDefinition)
+	}
+}

@@ -1,0 +1,65 @@
+package fsm
+
+import "testing"
+
+func (w *world) typedQueue(name, kind string) uint64 {
+	c := PutQueue{Vhost: 1, Name: name, Durable: true}
+	if kind != "" {
+		c.Arguments = table("x-queue-type", kind)
+	}
+	return w.one(c).Queue
+}
+
+func catchAll(definition []byte) PutPolicy {
+	return PutPolicy{Vhost: 1, Name: "all", Pattern: ".*", ApplyTo: "queues", Definition: definition}
+}
+
+func TestDeliveryLimitPolicySparesClassicQueuesFromLevel1(t *testing.T) {
+	for _, tc := range []struct {
+		level      uint16
+		kind, want string
+	}{{0, "classic", ""}, {1, "classic", "m!"}, {1, "quorum", ""}, {1, "", ""}} {
+		for _, operator := range []bool{false, true} {
+			w := newWorld(t)
+			policy := catchAll(table("delivery-limit", int32(2)))
+			policy.Operator = operator
+			q := w.typedQueue("q", tc.kind)
+			w.publish("q", "m")
+			w.do(policy, RaiseFeatureLevel{Level: tc.level})
+			for range 6 {
+				w.do(Settle{Queue: q, Kind: Return, Runs: []Run{{1, 1}}})
+			}
+			if got := w.bodies(q); got != tc.want {
+				t.Errorf("%+v, operator policy %t: the queue holds %q", tc, operator, got)
+			}
+		}
+	}
+}
+
+func TestClassicQueueIgnoresOnlyQuorumPolicyKeys(t *testing.T) {
+	w := newWorld(t)
+	w.do(RaiseFeatureLevel{Level: 1}, catchAll(table("consumer-timeout", int32(7), "max-length", int32(9),
+		"dead-letter-strategy", "at-least-once", "delayed-retry-min", int32(500), "delivery-limit", int32(2))))
+	q := w.typedQueue("q", "classic")
+	w.swapped()
+	info, _ := w.QueueByNumber(q)
+	w.is("effective policy", info.Definition, table("consumer-timeout", int32(7), "max-length", int32(9)))
+	w.is("retry", w.state.queues[q].rules.retry, retry{})
+	w.is("max length", w.state.queues[q].rules.length, int64(9))
+}
+
+func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
+	w := newWorld(t)
+	w.do(catchAll(table("dead-letter-exchange", "missing", "dead-letter-strategy", "at-least-once",
+		"overflow", "reject-publish")))
+	retaining, empty := w.typedQueue("retaining", "classic"), w.typedQueue("empty", "classic")
+	w.publish("retaining", "m")
+	w.do(Settle{Queue: retaining, Kind: Reject, Runs: []Run{{1, 1}}}, RaiseFeatureLevel{Level: 1})
+	for range 2 {
+		w.do(&DeadLetter{Queue: retaining, Sequence: 1,
+			Message: Publish{RoutingKey: "retaining", Properties: properties(nil, 2), Body: []byte("m")}})
+		w.is("retained dead letters", w.state.queues[retaining].messages.dying.count, uint64(1))
+		w.is("the other queue retains", w.state.queues[empty].rules.keepDead, false)
+		w.swapped()
+	}
+}

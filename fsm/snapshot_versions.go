@@ -1,0 +1,70 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// An encoded state is a sequence of msgpack arrays: the base image, whose first field is the
+// version, then one section for each version above 2. Released arrays are frozen, because msgpack
+// requires their exact field count. New state goes into a new section with a new version.
+
+const oldestImageVersion = 2
+
+// sectionV3 is the state that image version 3 adds.
+type sectionV3 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	FeatureLevel   uint16
+	StrategyExempt []uint64
+}
+
+// eachSection passes the arrays of an image of the given version to an encoder or a decoder.
+func (i *image) eachSection(version uint16, code func(section any) error) error {
+	if err := code(i); err != nil || version < 3 {
+		return err
+	}
+	return code(&i.v3)
+}
+
+// refuseNewerImage returns an error if the encoded state has a version that is too new to read.
+func refuseNewerImage(b []byte) error {
+	newest := featureLevels[MaxFeatureLevel()].imageVersion
+	if version, err := readImageVersion(b); err == nil && version > uint64(newest) {
+		return fmt.Errorf("snapshot image version is %d, this release reads up to %d: %w",
+			version, newest, store.ErrNewerFormat)
+	}
+	return nil
+}
+
+// decodeImage is the inverse of encode, for an image that refuseNewerImage has accepted.
+func decodeImage(b []byte) (*image, error) {
+	version, err := readImageVersion(b)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("decode state: %w", err)
+	case version < oldestImageVersion:
+		return nil, fmt.Errorf("snapshot image version %d predates the first release", version)
+	}
+	i := new(image)
+	if err := i.eachSection(uint16(version), msgpack.NewDecoder(bytes.NewReader(b)).Decode); err != nil {
+		return nil, fmt.Errorf("decode state: %w", err)
+	}
+	if i.v3.FeatureLevel > MaxFeatureLevel() {
+		return nil, unsupportedLevel(i.v3.FeatureLevel)
+	}
+	return i, nil
+}
+
+func readImageVersion(b []byte) (uint64, error) {
+	d := msgpack.NewDecoder(bytes.NewReader(b))
+	if _, err := d.DecodeArrayLen(); err != nil {
+		return 0, err
+	}
+	return d.DecodeUint64()
+}
