@@ -135,12 +135,15 @@ func (s *Session) replyState(name string) (QueueState, error) {
 	return QueueState{Name: name, Consumers: 1}, nil
 }
 
-// QueueExists answers a passive declare.
+// QueueExists answers a passive declare, which counts as a use of the queue.
 func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, error) {
 	if strings.HasPrefix(name, ReplyQueue) {
 		return s.replyState(name)
 	}
 	if err := s.lane.show(ctx); err != nil {
+		return QueueState{}, err
+	}
+	if err := s.renewLease(ctx, name); err != nil {
 		return QueueState{}, err
 	}
 	s.buried(ctx)
@@ -160,6 +163,17 @@ func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, err
 		}
 	}
 	return s.state(name, q.Number, q.Messages), nil
+}
+
+// renewLease restarts the x-expires period of a queue, if it has one. It waits for the result, so
+// a queue that is found afterwards lasts for a full period.
+func (s *Session) renewLease(ctx context.Context, name string) error {
+	q, err := s.queue(name)
+	if err != nil || q.InUse || !s.leadership.broker.machine.Expires(q.Number) {
+		return nil // the caller reports a missing or locked queue, after verifying leadership
+	}
+	_, err = s.lane.call(ctx, fsm.UseQueue{Queue: q.Number})
+	return err
 }
 
 // DeleteQueue removes a queue and returns how many messages were ready. One that does not exist is no error.

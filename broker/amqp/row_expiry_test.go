@@ -2,6 +2,7 @@ package amqp_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -26,18 +27,24 @@ func TestRow203QueueExpires(t *testing.T) {
 		ch.Declare(expiring(t, quorum, 100, amqp091.Map{"x-queue-type": "quorum"}))
 		ch.Bind(left, "amq.direct", left, nil)
 		ch.Put("", left, "lost")
-		ch.ExpectGone(quorum)
-		for ch.Exists(left) { // a look is no use, a get is
+		for range 6 {
+			ch.Nothing(time.Second)
 			if ch.Get(got, true) != nil {
 				t.Fatal("a message from nowhere")
 			}
+		}
+		if ch.Exists(quorum) || ch.Exists(left) { // asked only once: a passive declare is a use
+			t.Fatal("an unused queue did not expire")
 		}
 		ch.Put("amq.direct", left, "nobody's")
 		if !ch.Exists(consumed) || !ch.Exists(got) {
 			t.Fatal("a queue in use expired")
 		}
 		other.Leave()
-		ch.ExpectGone(consumed)
+		ch.Nothing(3 * time.Second)
+		if ch.Exists(consumed) {
+			t.Fatal("the queue did not expire after its consumer left")
+		}
 		ch.Put("", got, "there")
 		if d := ch.MustGet(got); d.Text() != "there" {
 			t.Fatalf("got %q", d.Text())

@@ -103,10 +103,12 @@ func (ch *Channel) Exists(queue string) bool {
 // ExpectGone waits until a queue does not exist.
 func (ch *Channel) ExpectGone(queue string) {
 	ch.T.Helper()
-	for until := time.Now().Add(Patience); ch.Exists(queue); {
+	// Each passive declare renews an x-expires lease, so the pauses grow until one outlasts it.
+	for until, pause := time.Now().Add(Patience), time.Millisecond; ch.Exists(queue); pause *= 2 {
 		if time.Now().After(until) {
 			ch.T.Fatalf("queue %s is still there", queue)
 		}
+		time.Sleep(pause)
 	}
 }
 
