@@ -20,8 +20,13 @@ type Config struct {
 	NodeID  string // stable name of the node; "" takes the one on disk, or makes one
 	DataDir string
 	Version string // of the program, shown to operators
-	// Commands is the highest command version that the state machine understands; gossiped.
+	// Commands is the highest feature level that the state machine supports; gossiped.
 	Commands uint16
+	// FeatureLevel returns the state machine's current level; nil means 0. Peers that do not support
+	// it are refused. It must not block.
+	FeatureLevel func() uint16
+	// MaxFeatureLevel, if set, keeps the cluster from rising above that level. It never lowers it.
+	MaxFeatureLevel *uint16
 
 	RaftAddr        string // listens here, "127.0.0.1:5680"
 	RaftAdvertise   string // others dial here; "" is the listener's address
@@ -124,7 +129,7 @@ type Member struct {
 	Gossip    string
 	Clients   Addresses
 	Version   string
-	// Commands is the highest command version it understands.
+	// Commands is the highest feature level that its release supports.
 	Commands uint16
 	Empty    bool   // it has no Raft state yet and waits to be taken in
 	Boots    uint64 // how often its data directory was started, and counted as started; the higher of two reports is the newer

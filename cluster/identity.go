@@ -54,6 +54,8 @@ type identityRecord struct {
 	Log string `json:",omitempty"`
 	// Quarantined says why this node must not vote, "" when it may (rule 18).
 	Quarantined string `json:",omitempty"`
+	// FeatureLevel is the highest level that this node has applied: see CheckDataDir.
+	FeatureLevel uint16 `json:",omitempty"`
 	// Peers holds the latest start seen of each server (rule 18).
 	Peers map[string]peerStart `json:",omitempty"`
 }
@@ -93,7 +95,8 @@ func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, e
 			return nil, false, fmt.Errorf("%s: %w; move the data directory aside and start again, the node then joins as new", path.Join(dir, identityFile), err)
 		}
 		if nodeID != "" && nodeID != v.NodeID {
-			return nil, false, fmt.Errorf("data directory %s belongs to node %q, not %q: give each node its own directory", dir, v.NodeID, nodeID)
+			return nil, false, fmt.Errorf("data directory %s belongs to node %q, not %q: a node keeps its id, so start it "+
+				"with --node-id %s or without --node-id; a different node needs its own directory", dir, v.NodeID, nodeID, v.NodeID)
 		}
 	}
 	id.record.Store(&v)

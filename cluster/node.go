@@ -44,6 +44,8 @@ type Node struct {
 	fixed    Member // of Self, what never changes in this process
 	empty    atomic.Bool
 
+	restarted bool // the data directory held Raft state at Open
+
 	stores    *stores
 	streams   *streams
 	transport *transport
@@ -129,7 +131,10 @@ func Open(c Config) (*Node, error) {
 
 func (n *Node) open() error {
 	c := n.config
-	var err error
+	err := CheckDataDir(c.Files, c.DataDir, c.Commands)
+	if err != nil {
+		return err
+	}
 	if n.identity, _, err = openIdentity(c.Files, c.DataDir, c.NodeID); err != nil {
 		return err
 	}
@@ -161,6 +166,7 @@ func (n *Node) open() error {
 	if used && id.Boots == 1 {
 		return fmt.Errorf("%s holds a raft log but its identity file is gone: restore that file, or move the whole directory aside to join as new", c.DataDir)
 	}
+	n.restarted = used
 	n.empty.Store(!used && n.identity.get().Quarantined == "")
 
 	listener, err := c.Network.Listen(c.RaftAddr)
@@ -354,6 +360,7 @@ func (n *Node) close(ctx context.Context) error {
 			cancel()
 		}
 		settle(ctx, &n.inFlight)
+		n.flushFeatureLevel(ctx)
 		if err := n.discovery.Leave(200 * time.Millisecond); err != nil {
 			n.log.Debug("leaving gossip", "error", err)
 		}

@@ -68,7 +68,7 @@ func FuzzPreface(f *testing.F) {
 		_, _ = readPreface(bytes.NewReader(data), &w)
 		_, _ = decodeMember(data)
 		var r reply
-		_ = readMessage(bytes.NewReader(data), &r)
+		_ = readMessage(bytes.NewReader(data), &r, &r.extension)
 		_, _ = decodeIdentity(data)
 	})
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -12,7 +13,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// A stream of kind 2 carries one request and its reply, each a length (4 bytes) and msgpack.
+// A stream of kind 2 carries one request and its reply, each a length (4 bytes) and msgpack. The
+// arrays are frozen, because msgpack requires their exact field count: see replyExtension.
 
 type requestOp uint8
 
@@ -55,6 +57,15 @@ type reply struct {
 	Gone               bool   // opLeaderGone
 	Resources          wireResources
 	Disowned           bool // who asks is no member, says the leader
+
+	extension replyExtension // encoded after the array
+}
+
+// replyExtension holds the fields added to a reply since the first release, which neither sends
+// nor reads it. It is a msgpack map, so fields can be added; a missing one is zero.
+type replyExtension struct {
+	MaxFeatureLevel uint16 `msgpack:"max_level,omitempty"`
+	Incomplete      bool   `msgpack:"incomplete,omitempty"` // messages are missing from the state
 }
 
 type wireResources struct {
@@ -64,11 +75,14 @@ type wireResources struct {
 	DiskFree, MinDiskFree uint64
 }
 
-func writeMessage(w io.Writer, v any) error {
-	b, err := msgpack.Marshal(v)
+// writeMessage writes one message made of consecutive msgpack values.
+func writeMessage(w io.Writer, values ...any) error {
+	var body bytes.Buffer
+	err := msgpack.NewEncoder(&body).EncodeMulti(values...)
 	if err != nil {
 		return err
 	}
+	b := body.Bytes()
 	if len(b) > maxRequest {
 		return fmt.Errorf("message of %d bytes exceeds %d", len(b), maxRequest)
 	}
@@ -76,7 +90,8 @@ func writeMessage(w io.Writer, v any) error {
 	return err
 }
 
-func readMessage(r io.Reader, v any) error {
+// readMessage reads one message into v, and into as many of the optional values as it holds.
+func readMessage(r io.Reader, v any, optional ...any) error {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return err
@@ -89,7 +104,13 @@ func readMessage(r io.Reader, v any) error {
 	if _, err := io.ReadFull(r, b); err != nil {
 		return err
 	}
-	return msgpack.Unmarshal(b, v)
+	body := bytes.NewReader(b)
+	d := msgpack.NewDecoder(body)
+	err := d.Decode(v)
+	for ; err == nil && len(optional) > 0 && body.Len() > 0; optional = optional[1:] {
+		err = d.Decode(optional[0])
+	}
+	return err
 }
 
 // ask sends one request to a server.
@@ -107,7 +128,7 @@ func (n *Node) ask(ctx context.Context, server string, q request) (r reply, err 
 	if err := writeMessage(c, &q); err != nil {
 		return r, err
 	}
-	if err := readMessage(c, &r); err != nil {
+	if err := readMessage(c, &r, &r.extension); err != nil {
 		return r, err
 	}
 	if r.Error != "" {
@@ -150,5 +171,5 @@ func (n *Node) answer(from Member, c net.Conn) {
 	default:
 		r.Error = fmt.Sprintf("request %d is not known here", q.Op)
 	}
-	_ = writeMessage(c, &r)
+	_ = writeMessage(c, &r, &r.extension)
 }

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,6 +23,8 @@ const (
 
 // snapshotting is when the last snapshot was taken and what it cost.
 type snapshotting struct {
+	outdated atomic.Bool // a snapshot is due because the feature level rose
+
 	mu    sync.Mutex // guards what follows
 	index uint64
 	at    time.Time
@@ -44,6 +48,9 @@ func (n *Node) keepSnapshots() {
 			return
 		}
 		n.endFollowUps()
+		if err := n.recordFeatureLevel(); err != nil { // on a full disk; retried at the next tick
+			n.log.Debug("failed to store the feature level", "error", err)
+		}
 		bytes := n.machine.bytes.Load()
 		if !failed && !n.snapshotDue(bytes) || time.Now().Before(again) {
 			continue
@@ -77,7 +84,7 @@ func (n *Node) snapshotDue(bytes int64) bool {
 	defer n.snap.mu.Unlock()
 	since := time.Since(n.snap.at)
 	switch {
-	case state.SnapshotDue && bytes > 0:
+	case n.snap.outdated.Load(), state.SnapshotDue && bytes > 0:
 		return true
 	case bytes >= n.config.SnapshotBytes, bytes > 0 && since >= n.config.SnapshotAge:
 		return true
@@ -96,9 +103,14 @@ func (n *Node) stateReport() Report {
 }
 
 // Snapshot takes a snapshot now.
-func (n *Node) Snapshot() error {
+func (n *Node) Snapshot() error { return n.snapshot(n.ctx) }
+
+func (n *Node) snapshot(ctx context.Context) (err error) {
+	if n.snap.outdated.Load() {
+		defer func() { n.snap.outdated.Store(err != nil) }()
+	}
 	began, held := time.Now(), n.stateReport().Bytes
-	err := n.wait(n.ctx, func() raft.Future { return n.raft.Snapshot() })
+	err = n.wait(ctx, func() raft.Future { return n.raft.Snapshot() })
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}

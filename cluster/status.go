@@ -94,6 +94,9 @@ type MemberStatus struct {
 	StateHash    uint64
 	HashIndex    uint64
 	Quarantined  string // why this node may not vote, "" when it may
+	Incomplete   bool   // messages are missing from its state: it votes, but cannot serve clients
+	// MaxFeatureLevel is the highest level that the member supports and its settings allow.
+	MaxFeatureLevel uint16
 	Resources
 }
 
@@ -118,6 +121,7 @@ func (n *Node) report() reply {
 		AppliedIndex: n.machine.applied.Load(), CommitIndex: n.raft.CommitIndex(),
 		Quarantined: n.identity.get().Quarantined, KnowsLeader: l.Server != "", Heard: n.transport.heardTerm.Load() > 0 || l.Local}
 	r.LastTerm, r.LastIndex = n.lastLog()
+	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.transport.incomplete.Load()}
 	if n.config.Report != nil {
 		s := n.config.Report()
 		r.AppliedIndex, r.StateHash, r.HashIndex = s.AppliedIndex, s.StateHash, s.HashIndex
@@ -155,6 +159,7 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 			s := &out[i]
 			s.Reachable, s.Quarantined = true, r.Quarantined
 			s.AppliedIndex, s.CommitIndex, s.LastIndex, s.StateHash, s.HashIndex = r.AppliedIndex, r.CommitIndex, r.LastIndex, r.StateHash, r.HashIndex
+			s.MaxFeatureLevel, s.Incomplete = r.extension.MaxFeatureLevel, r.extension.Incomplete
 			s.Version, s.Commands = r.Member.Version, r.Member.Commands
 			s.Resources = Resources{r.Resources.Alarm, r.Resources.Short, r.Resources.DiskFree, r.Resources.MinDiskFree}
 		})

@@ -190,6 +190,9 @@ func (s *streams) admit(kind StreamKind, from Member, h hello) (handler func(Mem
 	if !belongs {
 		return nil, fmt.Sprintf("it belongs to cluster %s, this node to cluster %s; two clusters never merge", from.ClusterID, n.ClusterID())
 	}
+	if err := n.checkPeerLevel(from); err != nil {
+		return nil, err.Error()
+	}
 	if adopted {
 		n.log.Info("joined the cluster", "cluster", from.ClusterID, "through", from.NodeID)
 		n.wake()
@@ -333,6 +336,11 @@ func (s *streams) shake(c net.Conn, server string, kind StreamKind, self Member)
 	}
 	if w.From.ClusterID != s.n.ClusterID() {
 		return w, &RefusedError{Server: server, Reason: "it answers for cluster " + w.From.ClusterID}
+	}
+	// Not a RefusedError: Dial keeps trying, and reaches the peer as soon as it is upgraded.
+	if err := s.n.checkPeerLevel(w.From.member()); err != nil {
+		s.logRefusal(c, w.From.member(), err.Error())
+		return w, err
 	}
 	return w, c.SetDeadline(time.Time{})
 }

@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+// CheckDataDir returns an error if the data directory needs a feature level above supported. It
+// only reads, so call it before anything writes there. Corruption is left for Open to report.
+func CheckDataDir(files vfs.FS, dir string, supported uint16) error {
+	data, err := readFile(files, path.Join(dir, identityFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("read the node's identity: %w", err)
+	}
+	if record, err := decodeIdentity(data); err == nil && record.FeatureLevel > supported {
+		return fmt.Errorf("data directory %s is at feature level %d, this release supports up to %d: it was "+
+			"written by a newer release of Warren and is unchanged; upgrade this node", dir, record.FeatureLevel, supported)
+	}
+	return nil
+}
+
+// featureLevel returns the highest feature level that this node knows its cluster has reached.
+// The identity file supplies it while the log is still being replayed.
+func (n *Node) featureLevel() uint16 {
+	level := n.identity.get().FeatureLevel
+	if n.config.FeatureLevel != nil {
+		level = max(level, n.config.FeatureLevel())
+	}
+	return level
+}
+
+// recordFeatureLevel stores a raised level in the identity file, where CheckDataDir finds it.
+//
+// The first release ignores that field, but refuses a newer snapshot. A node that started with
+// existing data, and so may have run that release, therefore also takes a snapshot.
+func (n *Node) recordFeatureLevel() error {
+	level := n.featureLevel()
+	if level == n.identity.get().FeatureLevel {
+		return nil
+	}
+	n.snap.outdated.Store(n.restarted)
+	err := n.identity.change(func(v *identityRecord) { v.FeatureLevel = max(v.FeatureLevel, level) })
+	if err != nil {
+		return fmt.Errorf("record feature level %d: %w", level, err)
+	}
+	return nil
+}
+
+// flushFeatureLevel finishes recording a level that rose just before the node stops.
+func (n *Node) flushFeatureLevel(ctx context.Context) {
+	err := n.recordFeatureLevel()
+	if err == nil && n.snap.outdated.Load() {
+		err = n.snapshot(ctx)
+	}
+	if err != nil {
+		n.log.Warn("failed to store the feature level before stopping", "error", err)
+	}
+}
+
+// checkPeerLevel refuses a peer whose release cannot apply this cluster's log.
+func (n *Node) checkPeerLevel(peer Member) error {
+	if level := n.featureLevel(); peer.Commands < level {
+		return fmt.Errorf("the cluster is at feature level %d, which the node's release does not "+
+			"support: upgrade the node and keep its data directory", level)
+	}
+	return nil
+}
+
+// maxFeatureLevel returns the highest level that this node lets the cluster rise to.
+func (n *Node) maxFeatureLevel() uint16 {
+	if limit := n.config.MaxFeatureLevel; limit != nil {
+		return min(*limit, n.config.Commands)
+	}
+	return n.config.Commands
+}

@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// Ready returns nil if this node is a healthy voter that has applied everything confirmed before
+// the call, so that it counts towards the majority when another node stops. Otherwise the error
+// says what it is waiting for.
+func (n *Node) Ready(ctx context.Context) error {
+	if err := n.readyLocally(); err != nil || n.Leadership().Local {
+		return err
+	}
+	// The commit index that a follower has heard can be stale, so ask the leader.
+	if err := n.Barrier(ctx); err != nil {
+		return fmt.Errorf("this node is still catching up, or cannot reach the leader: %w", err)
+	}
+	return n.readyLocally() // the handshake may have revealed an outdated data directory
+}
+
+func (n *Node) readyLocally() error {
+	switch quarantine := n.quarantineReason(); {
+	case n.Err() != nil:
+		return n.Err()
+	case n.Removed():
+		return errors.New("this node was removed from the cluster, or replaced: stop it, or move its " +
+			"data directory aside and start it again to join as new")
+	case n.Leadership().Server == "":
+		return errors.New("no leader is known: wait for an election, or check that a majority of the " +
+			"nodes runs and can be reached")
+	case quarantine != "" && len(n.Voters()) != 1: // the only voter keeps serving
+		return fmt.Errorf("this node is quarantined until it has recovered from the others: %s", quarantine)
+	case !n.CaughtUp():
+		return errors.New("this node is still catching up with the leader's log")
+	case !n.isVoter(n.server):
+		return errors.New("this node is still joining and does not vote yet")
+	}
+	return nil
+}
+
+// quarantineReason says why this node cannot take over as leader, or "" if it can.
+func (n *Node) quarantineReason() string {
+	switch {
+	case n.transport.quarantined.Load():
+		return or(n.identity.get().Quarantined, "its log may be incomplete")
+	case n.transport.incomplete.Load():
+		return "messages are missing from its state"
+	}
+	return ""
+}
