@@ -50,9 +50,13 @@ func (l *lane) wake() {
 }
 
 // submit queues commands in order; it takes them over. With wait it first waits until the lane has room. It returns
-// an error, and has taken none, when the leadership is over, the context ends or, with wait, the lane is sealed.
+// an error, and has taken none, when the feature level is too low for one, the leadership is over,
+// the context ends or, with wait, the lane is sealed.
 func (l *lane) submit(ctx context.Context, wait bool, subs ...submission) error {
 	p := l.proposer
+	if err := checkFeatureLevel(p.leadership.broker.machine, subs); err != nil {
+		return err
+	}
 	p.mu.Lock()
 	for wait && !p.closed && !l.sealed && !l.room() {
 		l.watched++

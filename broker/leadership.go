@@ -101,6 +101,7 @@ func (l *leadership) run() {
 	l.start(func() { l.routeDeadLetters(l.context) })
 	l.start(func() { l.releaseDelayed(l.context) })
 	l.start(func() { l.trimQueues(l.context) })
+	l.start(func() { l.watchFeatureLevel(l.context) })
 	l.upkeep(l.context)
 }
 
@@ -122,6 +123,13 @@ func (l *leadership) begin(ctx context.Context) error {
 		}
 	} else {
 		b.clock.goOn(b.machine.Clock())
+	}
+	// A new cluster or a single node serves its first client at the newest level. Other clusters
+	// rise in the background, so that a failover does not wait for an unreachable member.
+	if b.machine.ClusterID() == "" || len(b.node.Members()) == 1 {
+		if err := l.raiseFeatureLevel(ctx); err != nil {
+			return err
+		}
 	}
 	if id := b.node.ClusterID(); b.machine.ClusterID() == "" && id != "" {
 		if _, err := l.system.call(ctx, fsm.FoundCluster{ID: id}); err != nil {

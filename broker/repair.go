@@ -240,7 +240,7 @@ func (b *Broker) serveHash(_ cluster.Member, c net.Conn) {
 	}
 	var answer [9]byte
 	if hash, ok := b.hashAt(binary.BigEndian.Uint64(q[:])); ok {
-		answer[0] = fsm.HashVersion
+		answer[0] = byte(b.machine.HashVersion())
 		binary.BigEndian.PutUint64(answer[1:], hash)
 	}
 	_, _ = c.Write(answer[:])
@@ -262,7 +262,7 @@ func (b *Broker) askHash(ctx context.Context, server string, index uint64) (uint
 	if _, err := io.ReadFull(c, answer[:]); err != nil {
 		return 0, err
 	}
-	if answer[0] != fsm.HashVersion { // while nodes are upgraded one after the other
+	if answer[0] != byte(b.machine.HashVersion()) { // one of the two has yet to apply a level change
 		return 0, errors.New("the hash at that index is not known any more, or another one")
 	}
 	return binary.BigEndian.Uint64(answer[1:]), nil

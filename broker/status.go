@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -18,23 +19,35 @@ func (b *Broker) Status(ctx context.Context) (native.ClusterStatus, error) {
 	at := b.node.Leadership()
 	s := native.ClusterStatus{ClusterID: b.node.ClusterID(), NodeID: b.node.Self().NodeID, Leader: at.Leader.NodeID, Term: at.Term}
 	for _, m := range b.node.Status(ctx) {
-		state := native.StateNonvoter
-		switch {
-		case !m.Reachable:
-			state = native.StateUnreachable
-		case m.Leader:
-			state = native.StateLeader
-		case m.Voter:
-			state = native.StateFollower
-		}
-		row := native.MemberStatus{ID: m.NodeID, State: state, Native: m.Clients.Native, AMQP: m.Clients.AMQP, HTTP: m.Clients.HTTP,
-			Raft: m.Raft, Gossip: m.Gossip, Version: m.Version}
-		if m.Reachable {
-			row.AppliedIndex, row.CommitIndex, row.StateHashIndex = m.AppliedIndex, m.CommitIndex, m.HashIndex
-			row.StateHash = fmt.Sprintf("%016x", m.StateHash)
-			row.Alarm, row.Short, row.DiskFree, row.MinDiskFree = m.Alarm, m.Short, m.DiskFree, m.MinDiskFree
-		}
-		s.Members = append(s.Members, row)
+		s.Members = append(s.Members, memberStatus(m))
 	}
+	s.FeatureLevel = b.machine.FeatureLevel()
 	return s, nil
+}
+
+func memberStatus(m cluster.MemberStatus) native.MemberStatus {
+	row := native.MemberStatus{ID: m.NodeID, State: native.StateUnreachable,
+		Native: m.Clients.Native, AMQP: m.Clients.AMQP, HTTP: m.Clients.HTTP, Raft: m.Raft, Gossip: m.Gossip,
+		Version: m.Version, SupportedFeatureLevel: m.Commands}
+	if !m.Reachable {
+		return row
+	}
+	row.AppliedIndex, row.CommitIndex, row.StateHashIndex = m.AppliedIndex, m.CommitIndex, m.HashIndex
+	row.StateHash = fmt.Sprintf("%016x", m.StateHash)
+	row.Alarm, row.Short, row.DiskFree, row.MinDiskFree = m.Alarm, m.Short, m.DiskFree, m.MinDiskFree
+	row.MaxFeatureLevel = m.MaxFeatureLevel
+	if row.Quarantine = m.Quarantined; m.Incomplete && m.Quarantined == "" {
+		row.Quarantine = "messages are missing from its state"
+	}
+	switch {
+	case m.Leader:
+		row.State = native.StateLeader
+	case !m.Voter:
+		row.State = native.StateNonvoter
+	case row.Quarantine != "":
+		row.State = native.StateQuarantined
+	default:
+		row.State = native.StateFollower
+	}
+	return row
 }

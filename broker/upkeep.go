@@ -46,7 +46,7 @@ func (l *leadership) upkeep(ctx context.Context) {
 			index, hash := l.broker.machine.Hash()
 			if index > audited+1 { // an audit is an entry too: none follows upon itself
 				audited = index + 1
-				stated = fsm.Audit{Index: index, Version: fsm.HashVersion, Hash: hash}
+				stated = fsm.Audit{Index: index, Version: l.broker.machine.HashVersion(), Hash: hash}
 				l.send(stated)
 			}
 		} else if stated.Index > 0 { // what this node states never contradicts it, so it asks the others itself

@@ -27,7 +27,8 @@ import (
 
 // Config is what a node is started with.
 type Config struct {
-	// Cluster configures the Raft node. FSM, Unreadable, Incomplete, DamagedFile, Restoring, ObserveApply, Report and Clients are filled in by New.
+	// Cluster configures the Raft node. FSM, Unreadable, Incomplete, DamagedFile, Restoring, ObserveApply,
+	// Report, Commands, FeatureLevel and Clients are filled in by New.
 	Cluster cluster.Config
 
 	NativeAddr, AMQPAddr, HTTPAddr                string // listeners; "" leaves one out
@@ -113,6 +114,10 @@ func (s *Server) open() (err error) {
 	if err = s.lockDirectory(); err != nil { // before anything in it is read, counted or tidied up
 		return err
 	}
+	c.Cluster.Commands = fsm.MaxFeatureLevel()
+	if err = cluster.CheckDataDir(s.watch, c.Cluster.DataDir, c.Cluster.Commands); err != nil {
+		return err
+	}
 	if c.Cluster.Files, err = s.openDisk(s.watch); err != nil {
 		return fmt.Errorf("open the disk reserve: %w", err)
 	}
@@ -147,6 +152,7 @@ func (s *Server) open() (err error) {
 		Dir: filepath.Join(c.Cluster.DataDir, "messages"), BodyMemory: c.Memory.Bodies, Memory: c.Memory.Stored, CollectRecords: c.CollectRecords, Room: s.disk.room, Free: s.disk.free,
 		IndexMemoryMessages: c.IndexMemoryMessages, End: s.endNow})
 	c.Cluster.FSM, c.Cluster.Unreadable = s.machine.FSM(), fsm.Unreadable
+	c.Cluster.FeatureLevel = s.machine.FeatureLevel
 	c.Cluster.Incomplete = s.machine.Incomplete
 	c.Cluster.DamagedFile = s.machine.FoundDamage
 	c.Cluster.Restoring = func() cluster.Progress { return cluster.Progress(s.machine.Restoring()) }

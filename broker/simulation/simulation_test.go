@@ -32,7 +32,11 @@ func TestSeeds(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
-			r := simulate(t, seed, nil)
+			var prepare func(*Cluster)
+			if seed%4 == 2 { // the feature level rises during the faults
+				prepare = holdLevelUntilRestart
+			}
+			r := simulate(t, seed, prepare)
 			t.Logf("seed %d: %v of virtual time in %v; %+v; %v", seed, r.Virtual.Round(time.Millisecond), time.Since(began).Round(time.Millisecond), r.Counts, r.Did)
 			if len(r.Violations) > 0 {
 				t.Errorf("seed %d, violations:\n%s\nagain: go test ./broker/simulation -run TestSeeds -seeds 1 -seed %d -count 10",

@@ -20,10 +20,14 @@ func (s *ClusterStatus) Lag(m MemberStatus) uint64 {
 // Trouble says what is wrong with a member; "" when nothing is.
 func (s *ClusterStatus) Trouble(m MemberStatus) string {
 	switch lag := s.Lag(m); {
+	case s.tooOld(m):
+		return fmt.Sprintf("is refused: its release does not support feature level %d", s.FeatureLevel)
 	case m.State == StateUnreachable:
 		return "does not answer"
 	case m.Alarm != "":
 		return fmt.Sprintf("%s (%d MiB are free)", m.Alarm, m.DiskFree>>20)
+	case m.Quarantine != "":
+		return "is quarantined until it has recovered from the others: " + m.Quarantine
 	case m.State == StateNonvoter:
 		return "is catching up, and does not count towards the majority yet"
 	case lag > farBehind:
@@ -32,13 +36,21 @@ func (s *ClusterStatus) Trouble(m MemberStatus) string {
 	return ""
 }
 
+// tooOld reports whether the member last ran a release that the cluster refuses.
+func (s *ClusterStatus) tooOld(m MemberStatus) bool {
+	return m.Version != "" && m.SupportedFeatureLevel < s.FeatureLevel
+}
+
 // Advice says in one sentence what is wrong with the cluster and what to do; "" when all is well.
 func (s *ClusterStatus) Advice() string {
-	var missing, short, behind []string
+	var missing, short, behind, old []string
 	voters := 0
 	for _, m := range s.Members {
 		if m.State != StateNonvoter {
 			voters++
+		}
+		if s.tooOld(m) {
+			old = append(old, m.ID)
 		}
 		switch trouble := s.Trouble(m); {
 		case m.State == StateUnreachable:
@@ -54,6 +66,9 @@ func (s *ClusterStatus) Advice() string {
 	switch {
 	case len(s.Members) == 0:
 		return fmt.Sprintf("node %s belongs to no cluster yet: start those that it is to form one with, and check its --join and --bootstrap-expect", s.NodeID)
+	case len(old) > 0:
+		return fmt.Sprintf("the cluster is at feature level %d and refuses older releases: upgrade %s, keeping the data directory",
+			s.FeatureLevel, strings.Join(old, ", "))
 	case s.Leader == "" && len(missing) > bearable:
 		return fmt.Sprintf("nobody can lead, since a majority of the nodes does not answer: start at least %d of %s, or mend the network to them",
 			len(missing)-bearable, names)

@@ -82,8 +82,9 @@ var golden = []struct {
 	{&MoveOK{Reply{Head: head}, 5, 4, 1, 2, "r", 8, 9}, "9b 07 01 00 a0 05 04 01 02 a172 08 09"},
 	{&ClusterStatusOK{Reply{Head: head}, ClusterStatus{"c", "n", "l", 2, []MemberStatus{{ID: "n", State: "leader",
 		Native: "a", AMQP: "b", HTTP: "h", Raft: "r", Gossip: "g", AppliedIndex: 3, CommitIndex: 4, StateHash: "ff",
-		StateHashIndex: 3, Version: "v", Alarm: "x", Short: "y", DiskFree: 5, MinDiskFree: 6}}}},
-		"99 07 01 00 a0 a163 a16e a16c 02 91 dc0010a16ea66c6561646572a161a162a168a172a1670304a2666603a176a178a1790506"},
+		StateHashIndex: 3, Version: "v", Alarm: "x", Short: "y", DiskFree: 5, MinDiskFree: 6,
+		SupportedFeatureLevel: 9, MaxFeatureLevel: 8, Quarantine: "q"}}, 7}},
+		"9a 07 01 00 a0 a163 a16e a16c 02 91 dc0013a16ea66c6561646572a161a162a168a172a1670304a2666603a176a178a1790506 09 08 a171 07"},
 }
 
 func unhex(t testing.TB, s string) []byte {

@@ -5,6 +5,7 @@ const (
 	StateLeader      = "leader"
 	StateFollower    = "follower"
 	StateNonvoter    = "nonvoter"
+	StateQuarantined = "quarantined" // a voter that is recovering lost data from the others
 	StateUnreachable = "unreachable"
 )
 
@@ -15,6 +16,8 @@ type ClusterStatus struct {
 	Leader    string         `json:"leader" msgpack:"leader"`   // node id; empty when there is none now
 	Term      uint64         `json:"term" msgpack:"term"`
 	Members   []MemberStatus `json:"members" msgpack:"members"`
+	// FeatureLevel is the level that the answering node has applied.
+	FeatureLevel uint16 `json:"feature_level" msgpack:"feature_level"`
 }
 
 // MemberStatus is a member as the answering node knows it.
@@ -35,10 +38,16 @@ type MemberStatus struct {
 	Short          string `json:"short,omitempty" msgpack:"short"` // of what: "low on memory", "low on disk", "low on memory & disk"
 	DiskFree       uint64 `json:"disk_free" msgpack:"disk_free"`   // bytes
 	MinDiskFree    uint64 `json:"min_disk_free" msgpack:"min_disk_free"`
+	// SupportedFeatureLevel is the highest level of the member's release.
+	SupportedFeatureLevel uint16 `json:"supported_feature_level" msgpack:"supported_feature_level"`
+	// MaxFeatureLevel is the highest level that the member lets the cluster rise to; 0 if unreachable.
+	MaxFeatureLevel uint16 `json:"max_feature_level" msgpack:"max_feature_level"`
+	// Quarantine says why the member cannot take over as leader; empty if it can.
+	Quarantine string `json:"quarantine,omitempty" msgpack:"quarantine"`
 }
 
 func (m *MemberStatus) fields(c *codec) {
-	outer, ok := c.inner(16)
+	outer, ok := c.inner(19)
 	if !ok {
 		return
 	}
@@ -58,6 +67,9 @@ func (m *MemberStatus) fields(c *codec) {
 	c.string(&m.Short)
 	c.uint64(&m.DiskFree)
 	c.uint64(&m.MinDiskFree)
+	c.uint16(&m.SupportedFeatureLevel)
+	c.uint16(&m.MaxFeatureLevel)
+	c.string(&m.Quarantine)
 	c.outer(outer)
 }
 
@@ -79,7 +91,7 @@ type ClusterStatusOK struct {
 func (*ClusterStatusOK) FrameType() Type { return TypeClusterStatus.Response() }
 
 func (f *ClusterStatusOK) fields(c *codec) {
-	c.begin(9)
+	c.begin(10)
 	f.reply(c)
 	c.string(&f.ClusterID)
 	c.string(&f.NodeID)
@@ -93,5 +105,6 @@ func (f *ClusterStatusOK) fields(c *codec) {
 		f.Members[i].fields(c)
 	}
 	c.outer(outer)
+	c.uint16(&f.FeatureLevel)
 	c.end()
 }

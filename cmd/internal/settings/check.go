@@ -63,6 +63,9 @@ func (s *Serve) Problems() []string {
 	s.checkAddresses(c)
 	s.checkForming(c)
 	s.checkClients(c)
+	if problem := s.MaxFeatureLevel.problem; problem != "" {
+		c.add("max-feature-level", "%s", problem)
+	}
 	c.oneOf("timing", s.Timing, "default", "fast")
 	c.oneOf("log-store", s.LogStore, "segments", "bolt")
 	c.oneOf("log-level", s.LogLevel, "debug", "info", "warn", "error")

@@ -16,6 +16,7 @@ type Serve struct {
 	BootstrapExpect Count    `env:"WARREN_BOOTSTRAP_EXPECT" default:"1" group:"Cluster" help:"How many nodes the cluster begins with. The first full set forms it, once ever; say the same at every later start. 1 is a cluster of this node alone."`
 	Join            []string `env:"WARREN_JOIN" sep:"," placeholder:"HOST:PORT" group:"Cluster" help:"Gossip addresses of the nodes, comma-separated. This node's own may be among them, so that all nodes can have the same list."`
 	Timing          string   `env:"WARREN_TIMING" default:"default" group:"Cluster" help:"How soon a leader that fell silent is replaced: default (about 1 s) or fast (about 0.5 s, for hosts that are never overloaded). A leader whose process died is replaced in milliseconds either way."`
+	MaxFeatureLevel Level    `env:"WARREN_MAX_FEATURE_LEVEL" default:"auto" group:"Cluster" help:"Keep the cluster's feature level from rising above this number, so that an upgrade can be rolled back. Setting it on one node is enough; it never lowers the level. With auto, the level rises once every node supports it."`
 
 	NativeAddr string `env:"WARREN_NATIVE_ADDR" default:"127.0.0.1:5670" group:"Addresses" help:"Where the native protocol listens: clients and tools."`
 	AMQPAddr   string `name:"amqp-addr" env:"WARREN_AMQP_ADDR" default:"127.0.0.1:5672" group:"Addresses" help:"Where AMQP 0-9-1 listens. On a follower its clients are relayed to the leader."`

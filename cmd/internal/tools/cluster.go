@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,7 +58,9 @@ func (s *clusterStatus) Run(ctx context.Context, std Streams) error {
 }
 
 func printStatus(out io.Writer, status native.ClusterStatus) error {
-	fmt.Fprintf(out, "cluster %s: %s leads in term %d\n\n", status.ClusterID, cmp.Or(status.Leader, "nobody"), status.Term)
+	_ = printLine(out, "cluster %s: %s leads in term %d at %s", status.ClusterID, cmp.Or(status.Leader, "nobody"),
+		status.Term, describeFeatureLevel(status)) // flush reports a failing writer
+	fmt.Fprintln(out)
 	t := newTable(out, "NODE", "STATE", "NATIVE", "APPLIED", "LAG", "STATE HASH", "VERSION")
 	for _, m := range status.Members {
 		if m.State == native.StateUnreachable {
@@ -74,9 +77,34 @@ func printStatus(out io.Writer, status native.ClusterStatus) error {
 		return err
 	}
 	if advice := status.Advice(); advice != "" && status.Leader != "" { // else it is the error
-		fmt.Fprintf(out, "\n%s\n", advice)
+		fmt.Fprintln(out)
+		return printLine(out, "%s", advice)
 	}
 	return nil
+}
+
+// describeFeatureLevel states the cluster's feature level and names the members that keep it there.
+func describeFeatureLevel(status native.ClusterStatus) string {
+	level, newest := status.FeatureLevel, status.FeatureLevel
+	var blockers []string
+	for _, m := range status.Members {
+		newest = max(newest, m.SupportedFeatureLevel)
+		switch {
+		case m.State == native.StateUnreachable:
+			blockers = append(blockers, m.ID+" is unreachable")
+		case m.SupportedFeatureLevel <= level:
+			blockers = append(blockers, m.ID+" is not upgraded")
+		case m.MaxFeatureLevel <= level:
+			blockers = append(blockers, m.ID+" has --max-feature-level set")
+		}
+	}
+	switch {
+	case newest == level:
+		return fmt.Sprintf("feature level %d", level)
+	case len(blockers) == 0:
+		return fmt.Sprintf("feature level %d of %d: about to rise", level, newest)
+	}
+	return fmt.Sprintf("feature level %d of %d: %s", level, newest, strings.Join(blockers, ", "))
 }
 
 // known puts together what the nodes know that answer. A node that the others do not reach speaks for itself.
@@ -144,7 +172,6 @@ func (r *clusterRemove) Run(ctx context.Context, std Streams) error {
 			}
 			return errors.New(refused.Message)
 		}
-		fmt.Fprintf(std.Out, "node %s is removed\n", r.Node)
-		return nil
+		return printLine(std.Out, "node %s is removed", r.Node)
 	})
 }
