@@ -97,7 +97,7 @@ dt{font-family:monospace}
 <p>As {{or .Status.NodeID "this node"}} knows it, version {{.Version}}. The page renews itself.
 <dl>
 <dt><a href="/healthz/live">/healthz/live</a><dd>200 while this process should be kept
-<dt><a href="/healthz/ready">/healthz/ready</a><dd>200 when this node knows a leader and has caught up, otherwise 503 and why
+<dt><a href="/healthz/ready">/healthz/ready</a><dd>200 when this node is a healthy voter and has caught up, otherwise 503 and why
 <dt><a href="/v1/cluster">/v1/cluster</a><dd>members, leader, term, indexes and state hashes, as JSON
 <dt><a href="/metrics">/metrics</a><dd>figures for Prometheus
 <dt><a href="/api/overview">/api</a><dd>RabbitMQ's management API, in part; needs a login

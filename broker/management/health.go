@@ -3,8 +3,6 @@ package management
 import (
 	"net/http"
 	"strings"
-
-	"github.com/warrenmq/warren/protocol/native"
 )
 
 // Local reports whether a path is about the node that is asked, and not for the leader to answer.
@@ -62,30 +60,4 @@ func (c *call) alarmed(reason string, list []object) error {
 		return c.healthy()
 	}
 	return c.unhealthy(reason, object{"alarms": list})
-}
-
-// quorumCritical says whether the cluster would be without a majority if this node stopped.
-func (c *call) quorumCritical() error {
-	status, err := c.Status(c.context)
-	if err != nil {
-		return err
-	}
-	self, _ := c.Broker.Self()
-	voters, others := 0, 0
-	for _, m := range status.Members {
-		if m.State == native.StateNonvoter {
-			continue
-		}
-		voters++
-		if m.State != native.StateUnreachable && m.ID != self.NodeID {
-			others++
-		}
-	}
-	switch {
-	case voters <= 1:
-		return c.ok(object{"status": "ok", "reason": "single node cluster"})
-	case others > voters/2:
-		return c.healthy()
-	}
-	return c.unhealthy("without this node the cluster has no majority", object{"queues": []object{}})
 }

@@ -32,20 +32,13 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	})), leader
 }
 
-// ready says what this node still waits for before it is of use to clients.
-func (s *Server) ready(context.Context) error {
-	at := s.node.Leadership()
-	switch {
-	case s.node.Err() != nil:
-		return s.node.Err()
-	case s.node.Removed():
-		return errors.New("this node was removed from the cluster, or replaced: stop it, or move its data directory aside and start it again to join as new")
-	case at.Server == "":
-		return errors.New("no leader is known: wait for an election, or check that a majority of the nodes runs and can be reached")
-	case at.Local && !s.broker.Where().Serving:
+// ready returns nil when this node can serve clients and counts towards the majority.
+func (s *Server) ready(ctx context.Context) error {
+	if err := s.node.Ready(ctx); err != nil {
+		return err
+	}
+	if s.node.Leadership().Local && !s.broker.Where().Serving {
 		return errors.New("this node leads and is still taking over")
-	case !s.node.CaughtUp():
-		return errors.New("this node is still catching up with the leader's log")
 	}
 	return nil
 }

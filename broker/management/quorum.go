@@ -1,0 +1,92 @@
+package management
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// Under load every follower trails the leader, so the quorum check gives followers this long to
+// apply what was applied elsewhere when the check began.
+const (
+	catchUpTimeout = time.Second
+	catchUpPoll    = 50 * time.Millisecond
+)
+
+// quorumCritical succeeds if this node may be stopped: the other voters that are healthy and
+// caught up form a majority.
+func (c *call) quorumCritical() error {
+	self, _ := c.Broker.Self()
+	status, err := c.Status(c.context)
+	if err != nil {
+		return err
+	}
+	var target uint64 // StateHashIndex is the last command applied, or 0 while messages are missing
+	for _, m := range status.Members {
+		target = max(target, m.StateHashIndex)
+	}
+	for deadline := time.Now().Add(catchUpTimeout); ; {
+		q := quorumWithout(self.NodeID, status, target)
+		switch {
+		case q.voters == 1 && q.selfVotes:
+			return c.ok(object{"status": "ok", "reason": "single node cluster"})
+		case status.Leader == "":
+			return c.critical(append(q.problems, "no leader is known"))
+		case q.healthy > q.voters/2:
+			return c.healthy()
+		case q.healthy+q.behind <= q.voters/2 || time.Now().After(deadline):
+			return c.critical(q.problems)
+		}
+		select {
+		case <-time.After(catchUpPoll):
+		case <-c.context.Done():
+			return c.context.Err()
+		}
+		if status, err = c.Status(c.context); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *call) critical(problems []string) error {
+	reason := "without this node the cluster has no majority"
+	if len(problems) > 0 {
+		reason += ": " + strings.Join(problems, ", ")
+	}
+	return c.unhealthy(reason, object{"queues": []object{}})
+}
+
+// quorum counts the voters of a cluster as seen by a node that is about to stop.
+type quorum struct {
+	voters    int // including that node
+	selfVotes bool
+	healthy   int // other voters that could take over
+	behind    int // other voters that only have to catch up
+	problems  []string
+}
+
+// quorumWithout classifies the voters other than self. One that has applied target is caught up.
+func quorumWithout(self string, status native.ClusterStatus, target uint64) (q quorum) {
+	for _, m := range status.Members {
+		if m.State == native.StateNonvoter {
+			continue
+		}
+		q.voters++
+		switch {
+		case m.ID == self:
+			q.selfVotes = true
+		case m.State == native.StateUnreachable:
+			q.problems = append(q.problems, m.ID+" is unreachable")
+		case m.Quarantine != "":
+			q.problems = append(q.problems, m.ID+" is quarantined")
+		case m.StateHashIndex < target:
+			q.behind++
+			q.problems = append(q.problems, fmt.Sprintf("%s is %d entries behind", m.ID, target-m.StateHashIndex))
+		default:
+			q.healthy++
+		}
+	}
+	return q
+}
