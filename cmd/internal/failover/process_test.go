@@ -2,6 +2,7 @@ package failover
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -37,6 +38,8 @@ type node struct {
 	args []string // beside those that every node has
 	addr addresses
 	join []string // gossip addresses
+
+	binary string // "" is the program under test
 
 	cmd  *exec.Cmd
 	done chan struct{} // closed once the process has ended
@@ -74,7 +77,7 @@ func (n *node) Start() {
 	if len(n.join) > 0 {
 		args = append(args, "--join", strings.Join(n.join, ","))
 	}
-	n.cmd = exec.Command(warren, args...)
+	n.cmd = exec.Command(cmp.Or(n.binary, warren), args...)
 	n.cmd.Stdout, n.cmd.Stderr = log, log
 	n.cmd.SysProcAttr = childAttributes()
 	if err := n.cmd.Start(); err != nil {

@@ -1,0 +1,256 @@
+package failover
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/fsm"
+)
+
+var released = flag.String("released", "", "binary of release a4ee144, for the upgrade tests")
+
+// upgrade is a cluster that began on the released binary, under confirmed load.
+type upgrade struct {
+	*cluster
+	flags   []string // common to both releases
+	load    *load
+	counter *counter
+}
+
+func startReleased(t *testing.T) *upgrade {
+	if *released == "" {
+		t.Skip("needs -released; .ci/upgrade builds that binary from git and runs this test")
+	}
+	c := layCluster(t, 3, "--snapshot-log-bytes", "1MiB", "--segment-size", "1MiB")
+	for _, n := range c.nodes {
+		n.binary = *released
+	}
+	c.Start(c.nodes...)
+	c.Ready()
+	c.fanout()
+	c.Declare("filler")
+	return &upgrade{c, c.nodes[0].args, c.startLoad("all", "", 2, 300, 2), c.startCounter("live")}
+}
+
+// stop stops a node once the quorum check allows it.
+func (u *upgrade) stop(n *node) {
+	u.t.Helper()
+	n.wait(patience, "the quorum check", func() error {
+		r, err := web.Get("http://guest:guest@" + n.addr.http + "/api/health/checks/node-is-quorum-critical")
+		if err != nil {
+			return err
+		}
+		if r.Body.Close(); r.StatusCode != http.StatusOK {
+			return errors.New(r.Status)
+		}
+		return nil
+	})
+	n.Stop()
+}
+
+// restart runs a node on the given binary and waits until it is ready and the load has advanced.
+func (u *upgrade) restart(n *node, binary string, flags ...string) {
+	u.t.Helper()
+	if n.Running() {
+		u.stop(n)
+	}
+	n.binary, n.args = binary, slices.Concat(u.flags, flags)
+	n.Start()
+	n.Ready()
+	u.load.AwaitConfirms(100, patience)
+}
+
+// electUpgraded restarts leaders that run the released binary until an upgraded node leads.
+func (u *upgrade) electUpgraded() {
+	u.t.Helper()
+	for leader := u.Leader(); leader.binary == *released; leader = u.Leader() {
+		u.restart(leader, *released)
+	}
+}
+
+// outrun stops a node and writes until the others have truncated the log that it would need.
+func (u *upgrade) outrun(n *node) {
+	u.t.Helper()
+	u.stop(n)
+	ch := u.Channel()
+	for range 4 { // the log is kept back to the older of two snapshots
+		applied := u.Leader().Metric("warren_raft_applied_index")
+		await(u.t, patience, "a snapshot on the other nodes", func() error {
+			_, err := ch.Publish(u.t.Context(), "", "filler", client.Message{Body: make([]byte, 128<<10)})
+			u.check(err)
+			for _, other := range u.running() {
+				if other.Metric("warren_snapshot_index") <= applied {
+					return errors.New("none on " + other.id)
+				}
+			}
+			return nil
+		})
+		_, err := ch.Purge(u.t.Context(), "filler")
+		u.check(err)
+	}
+}
+
+// restartFromSnapshot restarts a node that has to install a snapshot from the leader.
+func (u *upgrade) restartFromSnapshot(n *node, binary string) {
+	u.t.Helper()
+	u.outrun(n)
+	u.restart(n, binary, "--log-level", "debug")
+	u.awaitLog(n, "installed remote snapshot")
+}
+
+func (u *upgrade) awaitLog(n *node, words ...string) {
+	u.t.Helper()
+	await(u.t, patience, "a log line of "+n.id, func() error {
+		if !n.Logged(words...) {
+			return fmt.Errorf("no line has %q", words)
+		}
+		return nil
+	})
+}
+
+func (u *upgrade) awaitLevel(want uint16) {
+	u.t.Helper()
+	for _, n := range u.running() {
+		n.wait(patience, "the feature level", func() error {
+			s, err := n.Status()
+			if err == nil && s.FeatureLevel != want {
+				err = fmt.Errorf("got level %d, want %d", s.FeatureLevel, want)
+			}
+			return err
+		})
+	}
+}
+
+// awaitStatus waits until `cluster status` of the given binary prints want.
+func (u *upgrade) awaitStatus(binary, want string) {
+	u.t.Helper()
+	await(u.t, patience, "cluster status with "+want, func() error {
+		out, err := exec.Command(binary, "cluster", "status", "--servers", strings.Join(u.Servers(), ",")).CombinedOutput()
+		if err != nil || !strings.Contains(string(out), want) {
+			return fmt.Errorf("error %v, output:\n%s", err, out)
+		}
+		return nil
+	})
+}
+
+// verify checks that every confirmed message arrived, in order, and that no state ever diverged.
+func (u *upgrade) verify() {
+	u.t.Helper()
+	published := u.load.Stop()
+	u.counter.Expect(published, patience)
+	u.counter.Stop()
+	hash := u.Agree().Members[0].StateHash
+	u.ExpectKept("kept", published)
+	for _, n := range u.nodes {
+		if n.Logged("state", "differ") || n.Logged("damaged") {
+			u.t.Errorf("%s reported a diverged or corrupt state", n.id)
+		}
+	}
+	u.t.Logf("%d confirmed messages, none lost; state hash %s on all nodes", len(published), hash)
+}
+
+func TestUpgradeUnderAnOldLeader(t *testing.T) {
+	u := startReleased(t)
+	leader := u.Leader()
+	followers := slices.DeleteFunc(u.running(), func(n *node) bool { return n == leader })
+	u.restartFromSnapshot(followers[0], warren) // the snapshot comes from the released binary
+	u.restart(followers[1], warren)
+	u.awaitLevel(0)
+	u.awaitStatus(warren, "feature level 0")
+	u.restart(leader, warren)
+	u.awaitLevel(fsm.MaxFeatureLevel())
+	u.awaitStatus(*released, "leads in term")
+	u.verify()
+}
+
+func TestUpgradeUnderANewLeader(t *testing.T) {
+	u := startReleased(t)
+	u.restart(u.nodes[0], warren)
+	u.electUpgraded()
+	u.restart(u.nodes[1], warren)
+	u.restartFromSnapshot(u.nodes[2], *released) // the snapshot comes from the new binary
+	u.awaitLevel(0)
+	u.restart(u.nodes[2], warren)
+	u.awaitLevel(fsm.MaxFeatureLevel())
+	u.verify()
+}
+
+func TestUpgradeIsRolledBackWhileTheLevelIsHeld(t *testing.T) {
+	u := startReleased(t)
+	u.restart(u.nodes[0], warren, "--max-feature-level", "0")
+	u.restart(u.nodes[1], warren)
+	u.restart(u.nodes[2], warren)
+	u.awaitStatus(warren, "n1 has --max-feature-level set")
+	u.outrun(u.nodes[2]) // the released binary has to open snapshots written by the new one
+	for _, n := range slices.Backward(u.nodes) {
+		u.restart(n, *released)
+	}
+	u.restart(u.nodes[0], warren) // the final hashes then compare the two releases
+	u.awaitLevel(0)
+	u.verify()
+}
+
+func TestUpgradedClusterRefusesTheOldRelease(t *testing.T) {
+	u := startReleased(t)
+	for _, n := range u.nodes {
+		u.restart(n, warren)
+	}
+	u.awaitLevel(fsm.MaxFeatureLevel())
+
+	n := u.nodes[2]
+	u.stop(n)
+	before := n.checksums()
+	n.binary = *released
+	n.Start()
+	u.awaitLog(n, "its format is version 3, this release reads version 2")
+	<-n.done
+	n.Kill()
+	if after := n.checksums(); len(before) == 0 || !maps.Equal(before, after) {
+		t.Errorf("the released binary changed the stored data:\nbefore: %v\nafter: %v", before, after)
+	}
+	u.restart(n, warren)
+
+	dir := t.TempDir()
+	joiner := &node{t: t, id: "n4", dir: filepath.Join(dir, "data"), logs: filepath.Join(dir, "log"),
+		args: u.flags, addr: freshAddresses(t), join: n.join, binary: *released}
+	joiner.Start()
+	defer joiner.Kill()
+	await(t, patience, "a refusal of n4", func() error {
+		if !u.Leader().Logged("refused", "n4", "feature level") {
+			return errors.New("the leader has logged none")
+		}
+		return nil
+	})
+	u.verify() // with three members
+}
+
+// checksums covers the files of a stopped node's log, votes and snapshots.
+func (n *node) checksums() map[string]uint32 {
+	sums, data := map[string]uint32{}, os.DirFS(n.dir)
+	for _, dir := range []string{"log", "stable", "snapshots"} {
+		err := fs.WalkDir(data, dir, func(name string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() {
+				return err
+			}
+			b, err := fs.ReadFile(data, name)
+			sums[name] = crc32.ChecksumIEEE(b)
+			return err
+		})
+		if err != nil {
+			n.t.Fatal(err)
+		}
+	}
+	return sums
+}
