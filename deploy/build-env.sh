@@ -1,0 +1,7 @@
+# shellcheck shell=bash disable=SC2034
+# Sourced by deploy/release and the CI scripts, which share the Go build cache because they use the
+# same flags. -trimpath also makes cache entries independent of the checkout's location.
+export CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false' GOWORK=off
+
+module=github.com/warrenmq/warren
+platforms=(linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64)

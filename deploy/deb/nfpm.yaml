@@ -1,0 +1,34 @@
+# Read by deploy/release, which sets the variables.
+name: warren
+arch: ${ARCH}
+version: ${VERSION}
+version_schema: none
+section: net
+priority: optional
+maintainer: Warren maintainers
+description: |-
+  Raft-replicated AMQP message broker
+  One static binary with the server and its command-line tools.
+umask: 0o022
+contents:
+  - src: ${STAGE}/warren
+    dst: /usr/bin/warren
+    expand: true
+  - src: ${STAGE}/warren.service
+    dst: /usr/lib/systemd/system/warren.service
+    expand: true
+  - src: deploy/deb/warren.toml
+    dst: /etc/warren/warren.toml
+    type: config|noreplace
+    file_info: {mode: 0o644}
+  - src: deploy/deb/warren.env
+    dst: /etc/warren/warren.env
+    type: config|noreplace
+    file_info: {mode: 0o600}
+  - src: docs/
+    dst: /usr/share/doc/warren/
+    file_info: {mode: 0o644}
+scripts:
+  postinstall: deploy/deb/postinst
+  preremove: deploy/deb/prerm
+  postremove: deploy/deb/postrm
