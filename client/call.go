@@ -225,6 +225,9 @@ func (c *Connection) unawaited(l *link, t native.Type, r *native.Reply, payload 
 	if t == native.TypeBodyPart.Response() {
 		c.arrived(native.PartBytes)
 	}
+	if t == native.TypeCancel.Response() {
+		l.cancelAnswered(r.RID)
+	}
 	if t != native.TypeGet.Response() || r.Code != native.OK {
 		return nil
 	}

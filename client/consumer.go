@@ -269,7 +269,9 @@ func (s *Consumer) giveUp() {
 	}
 	s.leave()
 	if l := c.link; l != nil {
-		l.out = native.Append(l.out, &native.Cancel{Head: s.ch.head(c.rid()), ConsumerTag: s.Tag()})
+		rid := c.rid()
+		l.abandoned = append(l.abandoned, &abandonedConsumer{ch: s.ch, tag: s.Tag(), cancelRID: rid})
+		l.out = native.Append(l.out, &native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()})
 		l.signal()
 	}
 }
@@ -384,11 +386,11 @@ func (c *Connection) deliver(l *link, f *native.Deliver) error {
 	body := l.body(&f.Delivery)
 	c.mu.Lock()
 	ch, s := c.addressee(f.Channel, f.ConsumerTag)
+	if ch != nil && s == nil {
+		l.requeueUnwanted(ch, f.ConsumerTag, f.DeliveryTag)
+	}
 	c.mu.Unlock()
-	if s == nil { // cancelled or given up meanwhile: the message is for others
-		if ch != nil {
-			_, _ = (&Delivery{DeliveryTag: f.DeliveryTag, ch: ch, epoch: l.epoch}).enqueue(requeue)
-		}
+	if s == nil {
 		return nil
 	}
 	d, err := newDelivery(ch, l.epoch, &f.Delivery, body)

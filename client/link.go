@@ -32,6 +32,8 @@ type link struct {
 	uploads map[uint64][]byte
 	held    int // bytes in uploads; reader only
 
+	abandoned []*abandonedConsumer // guarded by the Connection's mu
+
 	once  sync.Once
 	dead  chan struct{} // closed by fail
 	cause error         // set before dead is closed
