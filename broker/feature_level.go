@@ -63,8 +63,7 @@ func commonFeatureLevel(reports []cluster.MemberStatus, members []cluster.Member
 	return level
 }
 
-// checkFeatureLevel refuses submissions that the cluster's feature level does not allow. A
-// submission whose prepare builds a gated command must also set command to one of that kind.
+// checkFeatureLevel refuses submissions that the cluster's feature level does not allow.
 func checkFeatureLevel(machine *fsm.Machine, subs []submission) error {
 	for i := range subs {
 		if c := subs[i].command; c != nil {

@@ -22,8 +22,9 @@ type CompleterFunc func(fsm.Result)
 // Complete calls the function.
 func (f CompleterFunc) Complete(_ uint64, r fsm.Result) { f(r) }
 
-// submission is one command on its way into an entry. Exactly one of publish (when command and prepare are nil),
-// command and prepare names it; prepare is called when the batch is cut.
+// submission is one command waiting for an entry: publish if command and prepare are nil, else
+// command. prepare, if set, replaces command when the batch is cut. The feature level is checked
+// before that, so a prepare that builds a gated command needs one of the same kind in command.
 type submission struct {
 	publish  fsm.Publish
 	command  fsm.Command
