@@ -13,7 +13,7 @@ import (
 // They also exercise the state that clients cannot list.
 
 // checkStateAtCrash checks the state that a node removes or resets when it starts to serve.
-func checkStateAtCrash(t *testing.T, m *fsm.Machine, level0 bool) {
+func checkStateAtCrash(t *testing.T, m *fsm.Machine) {
 	vhost, _ := m.Vhost(lateVhost)
 	queue := func(name string) fsm.QueueInfo {
 		q, ok := m.Queue(vhost.Number, name)
@@ -39,12 +39,14 @@ func checkStateAtCrash(t *testing.T, m *fsm.Machine, level0 bool) {
 	if !queue("auto-delete").InUse {
 		t.Error("the auto-delete queue has no consumer after replay")
 	}
-	if renewed := queue("redeclared").UnusedSince > queue("marker").UnusedSince; renewed == level0 {
-		t.Errorf("redeclaring the quorum queue counted as a use: %t, want %t", renewed, !level0)
+	renewed := queue("redeclared").UnusedSince > queue("marker").UnusedSince
+	if want := m.FeatureLevel() >= 1; renewed != want {
+		t.Errorf("redeclaring the quorum queue counted as a use: %t, want %t", renewed, want)
 	}
 }
 
-func checkContents(s *session, level0 bool) {
+// checkContents checks the queues of a fixture that was written at the given feature level.
+func checkContents(s *session, level uint16) {
 	for queue, ids := range map[string]string{
 		"amended":            "a d e f",
 		"bodies":             "large empty properties",
@@ -69,7 +71,7 @@ func checkContents(s *session, level0 bool) {
 	} {
 		s.expectIDs(queue, ids)
 	}
-	if level0 {
+	if level == 0 {
 		s.expectIDs("classic", "b")
 	} else {
 		s.expectIDs("classic", "past-limit b")

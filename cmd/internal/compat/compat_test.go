@@ -17,15 +17,13 @@ import (
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/clustertest"
+	"github.com/warrenmq/warren/fsm"
 )
 
 var (
 	binaryFlag = flag.String("binary", "", "absolute `path` of a Warren binary with which to add a fixture")
 	nameFlag   = flag.String("name", "", "`name` of the fixture to add")
 )
-
-// level0Fixture is the only fixture written at feature level 0.
-const level0Fixture = "a4ee144"
 
 func TestStoredDataOpensWhole(t *testing.T) {
 	if *binaryFlag != "" || *nameFlag != "" {
@@ -54,7 +52,6 @@ func testFixture(t *testing.T, name string, v variant) {
 	check(t, err)
 	var r record
 	check(t, json.Unmarshal(encoded, &r))
-	level0 := name == level0Fixture
 
 	// Virtual time starts in 2000, so the fixture has the given age whatever the real date is.
 	openAt := func(age time.Duration) *node {
@@ -64,10 +61,12 @@ func testFixture(t *testing.T, name string, v variant) {
 
 	n := openAt(time.Minute)
 	checkReplay(t, n, r)
-	checkStateAtCrash(t, n.Machine(), level0)
+	level := n.Machine().FeatureLevel() // the fixture's, as the hashes have shown
+	checkStateAtCrash(t, n.Machine())
 	n.serve()
+	await(t, "the newest feature level", func() bool { return n.Machine().FeatureLevel() == fsm.MaxFeatureLevel() })
 	observe(t, n.endpoint).expect(t, "after opening", r.Objects)
-	n.inEachVhost(t, func(s *session) { checkContents(s, level0) })
+	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
 	check(t, n.Node().Snapshot())
 	n.stop()
 
