@@ -36,8 +36,8 @@ func (n *Node) examineLeader(l Leadership) {
 	others := slices.DeleteFunc(n.Voters(), func(s string) bool { return s == l.Server })
 	slices.SortFunc(others, func(a, b string) int { return cmp.Compare(a, b) })
 	place := slices.Index(others, n.server)
-	if place < 0 {
-		return
+	if place < 0 || n.crashLimited(l.Term) {
+		return // leave it to the heartbeats
 	}
 	for began := time.Now(); time.Since(began) < time.Duration(n.inLine(others[:place], l.Term))*standInLine; {
 		select {
@@ -50,28 +50,19 @@ func (n *Node) examineLeader(l Leadership) {
 		if now := n.lookAtRaft(); try == crashTries || now.Term != l.Term || n.streams.connected(l.Server) {
 			return
 		}
-		pause := 2 * secondDial
+		pause, grants := 2*secondDial, n.candidaciesGranted()
 		if n.transport.mayLead() == nil && n.dialRefused(ctx, l.Server) && n.confirmed(ctx, l, others) && n.mayReplace(l) { // who is asked lets this one go first
-			if pause = n.crashTurn(); pause <= 0 {
+			wait := n.crashTurn()
+			if wait <= 0 && n.claimCandidacy(l, grants) {
 				break
 			}
+			pause = max(pause, wait)
 		}
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}
-	}
-	n.crashMu.Lock()
-	usual := l.Term <= n.crashTerm || len(n.crashTimes) == 2 && time.Since(n.crashTimes[0]) < 2*crashEvery
-	if !usual {
-		n.crashTerm = l.Term
-		n.crashTimes = append(n.crashTimes, time.Now())
-		n.crashTimes = n.crashTimes[max(0, len(n.crashTimes)-2):]
-	}
-	n.crashMu.Unlock()
-	if usual {
-		return // leave it to the heartbeats
 	}
 	n.log.Warn("the leader's process is gone, standing for election", "leader", nodeIDOf(l.Server), "term", l.Term)
 	n.transport.standForElection(n.ctx.Done())
@@ -97,15 +88,48 @@ func (n *Node) inLine(before []string, term uint64) (count int) {
 	return count
 }
 
-// letGoFirst notes that a server earlier in line was told that the leader is gone: it is about to stand, and two
-// candidates at once would split the votes.
-func (n *Node) letGoFirst(server string) {
-	if server >= n.server {
-		return
-	}
+// crashLimited reports whether this node has stood for election in this term already, or too often.
+func (n *Node) crashLimited(term uint64) bool {
 	n.crashMu.Lock()
-	n.crashOther = time.Now()
-	n.crashMu.Unlock()
+	defer n.crashMu.Unlock()
+	return term <= n.crashTerm || len(n.crashTimes) == 2 && time.Since(n.crashTimes[0]) < 2*crashEvery
+}
+
+// grantCandidacy reports whether server may stand in place of a crashed leader. It may not if this node
+// stands itself, however long the fsync of the new term takes: two candidates would split the vote.
+// A server earlier in line also gets time to go first.
+func (n *Node) grantCandidacy(server, leader string) bool {
+	n.crashMu.Lock()
+	defer n.crashMu.Unlock()
+	if leader == n.crashLeader && n.raft.CurrentTerm() <= n.crashTerm+1 {
+		return false
+	}
+	n.crashGrants++
+	if server < n.server {
+		n.crashOther = time.Now()
+	}
+	return true
+}
+
+func (n *Node) candidaciesGranted() uint64 {
+	n.crashMu.Lock()
+	defer n.crashMu.Unlock()
+	return n.crashGrants
+}
+
+// claimCandidacy records that this node stands in place of l. grants is candidaciesGranted from before
+// it asked the other voters. The claim fails after a later grant, so of two nodes that ask each other at
+// most one stands.
+func (n *Node) claimCandidacy(l Leadership, grants uint64) bool {
+	n.crashMu.Lock()
+	defer n.crashMu.Unlock()
+	if grants != n.crashGrants || l.Term <= n.crashTerm {
+		return false
+	}
+	n.crashTerm, n.crashLeader = l.Term, l.Server
+	n.crashTimes = append(n.crashTimes, time.Now())
+	n.crashTimes = n.crashTimes[max(0, len(n.crashTimes)-2):]
+	return true
 }
 
 // crashTurn is how long this node still leaves the election to one earlier in line, whose votes may be slow to come.

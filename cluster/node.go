@@ -76,8 +76,10 @@ type Node struct {
 	leader        Leadership // without Leader
 	leaderChanged chan struct{}
 
-	crashMu     sync.Mutex // guards the four that follow
+	crashMu     sync.Mutex // guards the crash fields
 	crashTerm   uint64     // the last term that this node ended by itself
+	crashLeader string     // the leader of that term
+	crashGrants uint64     // how often this node has confirmed to another that the leader is gone
 	crashTimes  []time.Time
 	crashOther  time.Time         // when a server earlier in line was last told that the leader is gone
 	crashBehind map[string]uint64 // servers that have less of the log, with the term whose leader they would replace; made by Open

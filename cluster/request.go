@@ -161,11 +161,8 @@ func (n *Node) answer(from Member, c net.Conn) {
 		// Who has more of the log would not vote for who asks, and has to stand itself (Raft, section 5.4.1).
 		term, index := n.lastLog()
 		less := q.LastTerm < term || q.LastTerm == term && q.LastIndex < index
-		r.Gone = !less && !n.streams.connected(q.Server) && n.dialRefused(ctx, q.Server)
-		switch l := n.Leadership(); {
-		case r.Gone:
-			n.letGoFirst(from.Server)
-		case less && l.Server == q.Server: // who asks too late says nothing about the next leader
+		r.Gone = !less && !n.streams.connected(q.Server) && n.dialRefused(ctx, q.Server) && n.grantCandidacy(from.Server, q.Server)
+		if l := n.Leadership(); less && l.Server == q.Server { // who asks too late says nothing about the next leader
 			n.fallsBehind(from.Server, l.Term)
 		}
 	default:

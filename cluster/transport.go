@@ -200,11 +200,19 @@ func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args
 func (t *transport) alive(call func() error) error {
 	for kept := maxPool; ; kept-- {
 		err := call()
-		dead := errors.Is(err, io.EOF) || isReset(err) || errors.Is(err, io.ErrClosedPipe)
-		if !dead || kept == 0 || t.streams.n.ctx.Err() != nil {
+		if !isDeadConnection(err) || kept == 0 || t.streams.n.ctx.Err() != nil {
 			return err
 		}
 	}
+}
+
+// isDeadConnection reports whether a call failed because the peer had closed the connection.
+func isDeadConnection(err error) bool {
+	var codecError interface{ Cause() error } // go-msgpack's errors have no Unwrap
+	if errors.As(err, &codecError) {
+		return isDeadConnection(codecError.Cause())
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || isReset(err)
 }
 
 func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {

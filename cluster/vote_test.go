@@ -1,0 +1,89 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/hashicorp/go-msgpack/v2/codec"
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/stablestore"
+)
+
+// slowTerms delays each write of the current term.
+type slowTerms struct {
+	raft.StableStore
+	delay *atomic.Int64 // nanoseconds
+}
+
+func (s slowTerms) SetUint64(key []byte, value uint64) error {
+	if string(key) == "CurrentTerm" {
+		time.Sleep(time.Duration(s.delay.Load()))
+	}
+	return s.StableStore.SetUint64(key, value)
+}
+
+// The second follower in line must not become a candidate while the first writes its new term.
+func TestASlowFsyncDoesNotSplitTheVoteAfterACrash(t *testing.T) {
+	for _, fsync := range []time.Duration{standInLine, 3 * standInLine, 3 * time.Second} {
+		t.Run(fmt.Sprint(fsync), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, configs []Config) {
+				var delay atomic.Int64
+				for i := range configs {
+					configs[i].Timing.Heartbeat = 20 * time.Second
+					configs[i].Stable = slowTerms{stablestore.NewMem(), &delay}
+				}
+				nodes := startThree(t, configs)
+				leader := leaderOf(t, nodes)
+				proposeMany(t, leader, 0, 1)
+				time.Sleep(time.Second) // the followers apply the entry
+				term, began := leader.Leadership().Term, time.Now()
+				delay.Store(int64(fsync))
+				leader.fail(errors.New("killed"))
+				next := leaderOf(t, without(nodes, leader)).Leadership().Term
+				if took := time.Since(began); next != term+1 || took > 2*fsync+standInLine {
+					t.Errorf("a new leader took %d elections and %v", next-term, took)
+				}
+			})
+		})
+	}
+}
+
+func TestAVoteRequestIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
+	tr := &transport{streams: &streams{n: &Node{ctx: t.Context()}}}
+	for cause, want := range map[error]int{syscall.ECONNRESET: 1 + maxPool, syscall.EPIPE: 1 + maxPool, syscall.ETIMEDOUT: 1} {
+		calls := 0
+		err := tr.alive(func() error {
+			calls++
+			conn := iotest.ErrReader(&net.OpError{Op: "read", Err: cause})
+			return codec.NewDecoder(conn, &codec.MsgpackHandle{}).Decode(new(string))
+		})
+		if err == nil || calls != want {
+			t.Errorf("%v: %d calls, want %d; error %v", cause, calls, want, err)
+		}
+	}
+}
+
+func TestFollowersThatAskEachOtherDoNotBothStand(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		nodes := startThree(t, configs)
+		leader := leaderOf(t, nodes)
+		l, rest := leader.Leadership(), without(nodes, leader)
+		a, b := rest[0], rest[1]
+		aAsked := a.candidaciesGranted()
+		b.grantCandidacy(a.server, l.Server) // a stalls before it reads the answer
+		bAsked := b.candidaciesGranted()
+		if !a.grantCandidacy(b.server, l.Server) || !b.claimCandidacy(l, bAsked) {
+			t.Error("the second follower cannot take over from the stalled one")
+		}
+		if a.claimCandidacy(l, aAsked) || b.grantCandidacy(a.server, l.Server) {
+			t.Error("the stalled follower may stand as well")
+		}
+	})
+}
