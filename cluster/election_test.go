@@ -10,7 +10,7 @@ import (
 func TestAnElectionAfterAFollowerWasRestarted(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		var sum, worst time.Duration
-		const runs = 5
+		runs := scaled(1, 5)
 		for range runs {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSimulation(t)
@@ -44,7 +44,8 @@ func TestAnElectionAfterAFollowerWasRestarted(t *testing.T) {
 				sum, worst = sum+took, max(worst, took)
 			})
 		}
-		if t.Logf("restarted %t: mean %v, worst %v", restart, sum/runs, worst); sum/runs > 200*time.Millisecond {
+		mean := sum / time.Duration(runs)
+		if t.Logf("restarted %t: mean %v, worst %v", restart, mean, worst); mean > 200*time.Millisecond {
 			t.Error("nobody led for long")
 		}
 	}

@@ -14,25 +14,26 @@ import (
 func TestANodeWhoseLogOrVoteIsGoneIsQuarantined(t *testing.T) {
 	for _, gone := range [][]string{{"log"}, {"stable"}, {"log", "stable", "snapshots"}} {
 		t.Run(filepath.Join(gone...), func(t *testing.T) {
-			configs := threeConfigs(t)
-			nodes := startThree(t, configs)
-			leader := leaderOf(t, nodes)
-			proposeMany(t, leader, 0, 20)
-			hurt := without(nodes, leader)[0]
-			if err := hurt.Barrier(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			hurt.stop(t)
-			for _, name := range gone {
-				if err := os.RemoveAll(filepath.Join(hurt.config.DataDir, name)); err != nil {
+			inVirtualTime(t, func(t *testing.T, configs []Config) {
+				nodes := startThree(t, configs)
+				leader := leaderOf(t, nodes)
+				proposeMany(t, leader, 0, 20)
+				hurt := without(nodes, leader)[0]
+				if err := hurt.Barrier(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-			}
-			back := start(t, hurt.config)
-			if !back.transport.quarantined.Load() {
-				t.Error("it votes, and has forgotten what it acknowledged")
-			}
-			caughtUp(t, back, leader)
+				hurt.stop(t)
+				for _, name := range gone {
+					if err := os.RemoveAll(filepath.Join(hurt.config.DataDir, name)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				back := start(t, hurt.config)
+				if !back.transport.quarantined.Load() {
+					t.Error("it votes, and has forgotten what it acknowledged")
+				}
+				caughtUp(t, back, leader)
+			})
 		})
 	}
 }
@@ -80,15 +81,16 @@ func TestANodeThatWasDamagedBeforeThereWasAClusterBeginsAnew(t *testing.T) {
 		}},
 	} {
 		t.Run(damage.what, func(t *testing.T) {
-			configs := threeConfigs(t)
-			first := start(t, configs[0])
-			first.stop(t)
-			if err := damage.do(configs[0].DataDir); err != nil {
-				t.Fatal(err)
-			}
-			nodes := startThree(t, configs)
-			eventually(t, "a cluster of all three", func() bool { return len(nodes[0].Voters()) == 3 })
-			leaderOf(t, nodes)
+			inVirtualTime(t, func(t *testing.T, configs []Config) {
+				first := start(t, configs[0])
+				first.stop(t)
+				if err := damage.do(configs[0].DataDir); err != nil {
+					t.Fatal(err)
+				}
+				nodes := startThree(t, configs)
+				eventually(t, "a cluster of all three", func() bool { return len(nodes[0].Voters()) == 3 })
+				leaderOf(t, nodes)
+			})
 		})
 	}
 }

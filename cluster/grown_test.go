@@ -9,21 +9,22 @@ import (
 
 // A cluster may begin with one node, whose settings name no others for ever.
 func TestTheFirstNodeOfAGrownClusterIsMendedByTheOthers(t *testing.T) {
-	configs := threeConfigs(t)
-	configs[0].BootstrapExpect, configs[0].Join = 1, nil
-	first := start(t, configs[0])
-	eventually(t, "leadership", func() bool { return first.Leadership().Local })
-	nodes := []*testNode{first, start(t, configs[1]), start(t, configs[2])}
-	eventually(t, "three voters", func() bool { return len(nodes[2].Voters()) == 3 })
-	proposeMany(t, leaderOf(t, nodes), 0, 20)
-	first.stop(t)
-	segments, err := filepath.Glob(filepath.Join(first.config.DataDir, "log", "seg-*"))
-	if err != nil || len(segments) == 0 {
-		t.Fatal(err, "no segments")
-	}
-	if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
-		t.Fatal(err)
-	}
-	back := start(t, first.config)
-	caughtUp(t, back, leaderOf(t, []*testNode{back, nodes[1], nodes[2]}))
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		configs[0].BootstrapExpect, configs[0].Join = 1, nil
+		first := start(t, configs[0])
+		eventually(t, "leadership", func() bool { return first.Leadership().Local })
+		nodes := []*testNode{first, start(t, configs[1]), start(t, configs[2])}
+		eventually(t, "three voters", func() bool { return len(nodes[2].Voters()) == 3 })
+		proposeMany(t, leaderOf(t, nodes), 0, 20)
+		first.stop(t)
+		segments, err := filepath.Glob(filepath.Join(first.config.DataDir, "log", "seg-*"))
+		if err != nil || len(segments) == 0 {
+			t.Fatal(err, "no segments")
+		}
+		if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
+			t.Fatal(err)
+		}
+		back := start(t, first.config)
+		caughtUp(t, back, leaderOf(t, []*testNode{back, nodes[1], nodes[2]}))
+	})
 }

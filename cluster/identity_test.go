@@ -40,7 +40,7 @@ func TestNobodyWaitsForTheIdentityToBeWritten(t *testing.T) {
 	}()
 	select {
 	case <-read:
-	case <-time.After(20 * time.Second):
+	case <-time.After(patience):
 		t.Error("they wait")
 	}
 	close(answer)

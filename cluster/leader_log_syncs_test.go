@@ -17,7 +17,7 @@ func TestLeaderLogSyncs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer segments.Close()
-	dog := watchdog.New(watchdog.Options{})
+	dog := watchdog.New(watchdog.Options{Limit: patience})
 	defer dog.Close()
 	leads := false
 	log := &leaderLog{LogStore: dog.Log(segments), segments: segments, watchdog: dog, leads: func() bool { return leads }, written: make(chan struct{}, 1)}

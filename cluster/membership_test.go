@@ -129,74 +129,78 @@ func TestAnEmptiedNodeReplacesItsFormerSelf(t *testing.T) {
 // A disk that is slower than a majority's has never synced what that has just committed. The node must vote all the same: else
 // who replaces a node under load has no spare one until the load ends.
 func TestANewNodeWithASlowerDiskVotesUnderLoad(t *testing.T) {
-	configs := threeConfigs(t)
-	nodes := startThree(t, configs)
-	leader := leaderOf(t, nodes)
-	var load sync.WaitGroup
-	defer load.Wait()
-	stop := make(chan struct{})
-	defer close(stop)
-	load.Go(func() {
-		tick := time.NewTicker(time.Millisecond)
-		defer tick.Stop()
-		for {
-			select {
-			case <-stop:
-				return
-			case <-tick.C:
-				leader.Propose([]byte("load"), func(error) {})
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		nodes := startThree(t, configs)
+		leader := leaderOf(t, nodes)
+		var load sync.WaitGroup
+		defer load.Wait()
+		stop := make(chan struct{})
+		defer close(stop)
+		load.Go(func() {
+			tick := time.NewTicker(5 * time.Millisecond)
+			defer tick.Stop()
+			for {
+				select {
+				case <-stop:
+					return
+				case <-tick.C:
+					leader.Propose([]byte("load"), func(error) {})
+				}
+			}
+		})
+		slow := vfs.Hook(vfs.OS{}, func(op vfs.Op, name string, size int, call func(int) error) error {
+			if op == vfs.OpSync && strings.Contains(name, "seg-") {
+				<-time.After(20 * time.Millisecond)
+			}
+			return call(size)
+		})
+		c := joining(t, "n4", configs[0])
+		c.Files = slow
+		fourth := start(t, c)
+		eventually(t, "it to vote", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
+		behind := 0
+		for range 100 {
+			<-time.After(5 * time.Millisecond)
+			if !fourth.CaughtUp() {
+				behind++
 			}
 		}
-	})
-	slow := vfs.Hook(vfs.OS{}, func(op vfs.Op, _ string, size int, call func(int) error) error {
-		if op == vfs.OpSync {
-			<-time.After(20 * time.Millisecond)
+		if behind > 80 {
+			t.Errorf("it says that it has not caught up, %d of 100 times", behind)
 		}
-		return call(size)
 	})
-	fourth := start(t, Config{NodeID: "n4", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 3, Join: configs[0].Join, Files: slow})
-	eventually(t, "it to vote", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
-	behind := 0
-	for range 100 {
-		<-time.After(5 * time.Millisecond)
-		if !fourth.CaughtUp() {
-			behind++
-		}
-	}
-	if behind > 80 { // it was always, and a stall of the machine accounts for half of the time
-		t.Errorf("it says that it has not caught up, %d of 100 times", behind)
-	}
 }
 
 func TestAFourthNodeJoinsAndIsRemoved(t *testing.T) {
-	configs := threeConfigs(t)
-	nodes := startThree(t, configs)
-	leader := leaderOf(t, nodes)
-	fourth := start(t, Config{NodeID: "n4", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 3, Join: configs[0].Join})
-	eventually(t, "four voters", func() bool { return len(leader.Voters()) == 4 })
-	if err := leader.Remove(t.Context(), "n4"); err != nil {
-		t.Fatal(err)
-	}
-	for range 4 { // it must not come back by itself
-		<-time.After(membershipTick)
-		if len(leader.Members()) != 3 {
-			t.Fatalf("members %v", leader.Members())
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		nodes := startThree(t, configs)
+		leader := leaderOf(t, nodes)
+		fourth := start(t, joining(t, "n4", configs[0]))
+		eventually(t, "four voters", func() bool { return len(leader.Voters()) == 4 })
+		if err := leader.Remove(t.Context(), "n4"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	for _, m := range leader.Status(t.Context()) {
-		if m.AppliedIndex != m.CommitIndex {
-			t.Errorf("%s has applied %d of %d, though nothing is left to apply", m.NodeID, m.AppliedIndex, m.CommitIndex)
+		for range 4 { // it must not come back by itself
+			<-time.After(membershipTick)
+			if len(leader.Members()) != 3 {
+				t.Fatalf("members %v", leader.Members())
+			}
 		}
-	}
-	if err := leader.Remove(t.Context(), "nobody"); err == nil {
-		t.Error("a stranger was removed")
-	}
-	eventually(t, "it to know that it was removed", fourth.Removed)
-	for _, n := range nodes {
-		if n.Removed() {
-			t.Errorf("%s takes itself for removed", n.fixed.NodeID)
+		for _, m := range leader.Status(t.Context()) {
+			if m.AppliedIndex != m.CommitIndex {
+				t.Errorf("%s has applied %d of %d, though nothing is left to apply", m.NodeID, m.AppliedIndex, m.CommitIndex)
+			}
 		}
-	}
+		if err := leader.Remove(t.Context(), "nobody"); err == nil {
+			t.Error("a stranger was removed")
+		}
+		eventually(t, "it to know that it was removed", fourth.Removed)
+		for _, n := range nodes {
+			if n.Removed() {
+				t.Errorf("%s takes itself for removed", n.fixed.NodeID)
+			}
+		}
+	})
 }
 
 // TestASecondNodeOfAnIDIsRemoved, and not the first, which the operator wants to keep.
@@ -205,7 +209,7 @@ func TestASecondNodeOfAnIDIsRemoved(t *testing.T) {
 	leader := leaderOf(t, startThree(t, configs))
 	voters := leader.Voters()
 	for _, id := range []string{"n1", "n2"} { // one of them may lead
-		c := Config{NodeID: id, DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 3, Join: configs[0].Join}
+		c := joining(t, id, configs[0])
 		second := start(t, c)
 		eventually(t, "it to be taken in", func() bool { return leader.isMember(second.server) })
 		if err := leader.Remove(t.Context(), id); err != nil {

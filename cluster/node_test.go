@@ -169,14 +169,15 @@ func freeAddresses(t *testing.T, n int) []string {
 	return out
 }
 
-// threeConfigs are those of a cluster of three. The test runs beside others of its kind.
+// threeConfigs configures three nodes for a parallel test that needs real sockets or gossip; others use
+// inVirtualTime. The long heartbeat keeps the leader in place on a busy machine.
 func threeConfigs(t *testing.T) []Config {
 	t.Parallel()
 	gossip := freeAddresses(t, 3)
 	var out []Config
 	for i := range 3 {
 		out = append(out, Config{NodeID: fmt.Sprintf("n%d", i+1), DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: gossip[i],
-			BootstrapExpect: 3, Join: gossip, Version: "test"})
+			BootstrapExpect: 3, Join: gossip, Version: "test", Timing: Timing{Heartbeat: 5 * time.Second, Lease: 5 * time.Second}})
 	}
 	return out
 }

@@ -64,7 +64,7 @@ func oldCopyOfTheSameStart(t *testing.T, again bool) (lost bool) {
 func TestAnOldCopyOfTheSameStart(t *testing.T) {
 	for _, again := range []bool{true, false} {
 		t.Run(fmt.Sprintf("started again=%t", again), func(t *testing.T) {
-			lost, runs := 0, 5
+			lost, runs := 0, scaled(1, 5)
 			for range runs {
 				synctest.Test(t, func(t *testing.T) {
 					if oldCopyOfTheSameStart(t, again) {

@@ -30,7 +30,7 @@ func TestASnapshotThatAnInstallHasOvertaken(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		<-time.After(time.Second)
+		<-time.After(time.Minute) // until the leader has given up on an older snapshot that it was sending when the last one was taken
 		s.net.Heal()
 		for end := time.Now().Add(time.Minute); !installing(behind); <-time.After(time.Millisecond) {
 			if time.Now().After(end) {
@@ -41,15 +41,14 @@ func TestASnapshotThatAnInstallHasOvertaken(t *testing.T) {
 		go func() { taken <- behind.node.Snapshot() }()
 		s.crash(third)
 		<-taken                       // it may be refused
-		<-time.After(5 * time.Second) // until the install is done
-		if err := s.put(leader, "last"); err != nil {
+		<-time.After(5 * time.Second) // until the install is done; the leader may have lost its lease by then
+		if err := s.put(s.leader(), "last"); err != nil {
 			t.Fatal(err)
 		}
 		s.crash(leader)
 		s.start(third)
-		next := s.leader()
 		<-time.After(5 * time.Second)
-		if err := s.put(next, "again"); err != nil {
+		if err := s.put(s.leader(), "again"); err != nil {
 			t.Errorf("two of three nodes are there, and nothing is committed: %v", err)
 		}
 	})

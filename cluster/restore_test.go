@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -43,11 +42,9 @@ func cutLog(t *testing.T, leader, n *testNode) {
 	})
 }
 
-// smallThree makes snapshots happen within a test, and elections not even on a busy machine.
-func smallThree(t *testing.T) []Config {
-	configs := threeConfigs(t)
+// small makes snapshots happen within a test.
+func small(configs []Config) []Config {
 	for i := range configs {
-		configs[i].Timing = Timing{Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 3 * time.Second}
 		configs[i].SnapshotBytes, configs[i].SegmentBytes = 16<<10, 8<<10
 	}
 	return configs
@@ -75,74 +72,80 @@ func caughtUp(t *testing.T, back, leader *testNode) {
 func TestRule18ANodeThatCanRestoreNoSnapshotFetchesTheState(t *testing.T) {
 	for _, c := range []struct{ log, file string }{{"segments", "stream"}, {"segments", "meta"}, {"bolt", "layout"}} {
 		t.Run(c.log+"/"+c.file, func(t *testing.T) {
-			configs := smallThree(t)
-			for i := range configs {
-				configs[i].LogStore = c.log
-			}
-			nodes := startThree(t, configs)
-			leader := leaderOf(t, nodes)
-			hurt := without(nodes, leader)[0]
-			cutLog(t, leader, hurt)
-			hurt.stop(t)
-			damageSnapshots(t, hurt, c.file, keptSnapshots)
-			back := start(t, hurt.config)
-			if s, l := asides(t, back); s != keptSnapshots || l != 1 {
-				t.Errorf("%d snapshots and %d logs were moved aside", s, l)
-			}
-			caughtUp(t, back, leader)
+			inVirtualTime(t, func(t *testing.T, configs []Config) {
+				configs = small(configs)
+				for i := range configs {
+					configs[i].LogStore = c.log
+				}
+				nodes := startThree(t, configs)
+				leader := leaderOf(t, nodes)
+				hurt := without(nodes, leader)[0]
+				cutLog(t, leader, hurt)
+				hurt.stop(t)
+				damageSnapshots(t, hurt, c.file, keptSnapshots)
+				back := start(t, hurt.config)
+				if s, l := asides(t, back); s != keptSnapshots || l != 1 {
+					t.Errorf("%d snapshots and %d logs were moved aside", s, l)
+				}
+				caughtUp(t, back, leader)
+			})
 		})
 	}
 }
 
 func TestANodeWhoseNewestSnapshotIsDamagedTakesTheOlderAndItsLog(t *testing.T) {
-	configs := smallThree(t)
-	nodes := startThree(t, configs)
-	leader := leaderOf(t, nodes)
-	hurt := without(nodes, leader)[0]
-	cutLog(t, leader, hurt)
-	hurt.stop(t)
-	damageSnapshots(t, hurt, "stream", 1)
-	back := start(t, hurt.config)
-	if back.transport.quarantined.Load() {
-		t.Error("it is quarantined, though nothing is missing")
-	}
-	if s, l := asides(t, back); s != 1 || l != 0 {
-		t.Errorf("%d snapshots and %d logs were moved aside", s, l)
-	}
-	caughtUp(t, back, leader)
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		configs = small(configs)
+		nodes := startThree(t, configs)
+		leader := leaderOf(t, nodes)
+		hurt := without(nodes, leader)[0]
+		cutLog(t, leader, hurt)
+		hurt.stop(t)
+		damageSnapshots(t, hurt, "stream", 1)
+		back := start(t, hurt.config)
+		if back.transport.quarantined.Load() {
+			t.Error("it is quarantined, though nothing is missing")
+		}
+		if s, l := asides(t, back); s != 1 || l != 0 {
+			t.Errorf("%d snapshots and %d logs were moved aside", s, l)
+		}
+		caughtUp(t, back, leader)
+	})
 }
 
 // After an install the log is empty and the older snapshot's successors are nowhere: the node must not vote with it.
 func TestRule18AnOlderSnapshotWithoutItsLogIsNotVotedWith(t *testing.T) {
-	nodes := startThree(t, smallThree(t))
-	leader := leaderOf(t, nodes)
-	hurt := without(nodes, leader)[0]
-	cutLog(t, leader, hurt)
-	last, _ := hurt.stores.log.LastIndex()
-	hurt.stop(t)
-	eventually(t, "the leader's log to begin behind the other's", func() bool {
-		proposeMany(t, leader, 0, 30)
-		_ = leader.Snapshot()
-		first, _ := leader.stores.log.FirstIndex()
-		return first > last+1
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		nodes := startThree(t, small(configs))
+		leader := leaderOf(t, nodes)
+		hurt := without(nodes, leader)[0]
+		cutLog(t, leader, hurt)
+		last, _ := hurt.stores.log.LastIndex()
+		hurt.stop(t)
+		eventually(t, "the leader's log to begin behind the other's", func() bool {
+			proposeMany(t, leader, 0, 30)
+			_ = leader.Snapshot()
+			first, _ := leader.stores.log.FirstIndex()
+			return first > last+1
+		})
+		hurt.config.SnapshotBytes = 1 << 30 // no snapshot of its own
+		hurt = start(t, hurt.config)
+		if err := hurt.Barrier(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		hurt.stop(t)
+		list, _ := hurt.stores.snapshots.List()
+		if len(list) < 2 || list[0].Index <= last || list[1].Index > last {
+			t.Fatalf("of %d snapshots the newest is at %d and the oldest at %d, expected them on both sides of %d", len(list), list[0].Index,
+				list[len(list)-1].Index, last)
+		}
+		damageSnapshots(t, hurt, "stream", 1)
+		back := start(t, hurt.config)
+		if s, l := asides(t, back); s != 1 || l != 1 {
+			t.Errorf("%d snapshots and %d logs were moved aside", s, l)
+		}
+		caughtUp(t, back, leader)
 	})
-	hurt.config.SnapshotBytes = 1 << 30 // no snapshot of its own
-	hurt = start(t, hurt.config)
-	if err := hurt.Barrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	hurt.stop(t)
-	list, _ := hurt.stores.snapshots.List()
-	if len(list) < 2 || list[0].Index <= last || list[1].Index > last {
-		t.Fatalf("of %d snapshots the newest is at %d and the oldest at %d, expected them on both sides of %d", len(list), list[0].Index,
-			list[len(list)-1].Index, last)
-	}
-	damageSnapshots(t, hurt, "stream", 1)
-	back := start(t, hurt.config)
-	if s, l := asides(t, back); s != 1 || l != 1 {
-		t.Errorf("%d snapshots and %d logs were moved aside", s, l)
-	}
-	caughtUp(t, back, leader)
 }
 
 func soloConfig(t *testing.T) Config {
@@ -217,26 +220,27 @@ func TestALoneNodeWithAWholeLogNeedsNoSnapshot(t *testing.T) {
 
 // A node that lacks messages and a leader that is gone for good must not keep the third from leading.
 func TestANodeThatLacksMessagesVotesAndDoesNotLead(t *testing.T) {
-	var lacks [3]atomic.Bool
-	configs := threeConfigs(t)
-	for i := range configs {
-		configs[i].Incomplete = func() error {
-			if lacks[i].Load() {
-				return errors.New("a message file is damaged")
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		var lacks [3]atomic.Bool
+		for i := range configs {
+			configs[i].Incomplete = func() error {
+				if lacks[i].Load() {
+					return errors.New("a message file is damaged")
+				}
+				return nil
 			}
-			return nil
 		}
-	}
-	nodes := startThree(t, configs)
-	leader := leaderOf(t, nodes)
-	hurt, whole := without(nodes, leader)[0], without(nodes, leader)[1]
-	lacks[slices.Index(nodes, hurt)].Store(true)
-	hurt.restoredState()
-	leader.stop(t)
-	eventually(t, "the whole node to lead", func() bool { return whole.Leadership().Local })
-	if err := whole.TransferLeadership(t.Context()); err == nil {
-		t.Error("a node that lacks messages took leadership over")
-	}
-	lacks[slices.Index(nodes, hurt)].Store(false)
-	eventually(t, "the other to be allowed to lead", func() bool { return !hurt.Quarantined() })
+		nodes := startThree(t, configs)
+		leader := leaderOf(t, nodes)
+		hurt, whole := without(nodes, leader)[0], without(nodes, leader)[1]
+		lacks[slices.Index(nodes, hurt)].Store(true)
+		hurt.restoredState()
+		leader.stop(t)
+		eventually(t, "the whole node to lead", func() bool { return whole.Leadership().Local })
+		if err := whole.TransferLeadership(t.Context()); err == nil {
+			t.Error("a node that lacks messages took leadership over")
+		}
+		lacks[slices.Index(nodes, hurt)].Store(false)
+		eventually(t, "the other to be allowed to lead", func() bool { return !hurt.Quarantined() })
+	})
 }

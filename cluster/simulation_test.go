@@ -194,7 +194,7 @@ func (s *simulation) close() {
 
 // Every entry whose commit was reported is there at the end, on all nodes, in one order, whatever was cut and killed.
 func TestSeededPartitionsAndCrashesLoseNothingCommitted(t *testing.T) {
-	seeds := 8
+	seeds := scaled(2, 8)
 	if testing.Short() {
 		seeds = 2
 	}

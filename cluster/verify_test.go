@@ -14,7 +14,7 @@ import (
 // stalling is a network on which what a node dialled for brings no answers while it is stalled, and takes nothing once it is
 // cut.
 type stalling struct {
-	tcp
+	Network
 	stalled atomic.Pointer[chan struct{}] // closed when the answers may go on
 	waiting atomic.Int32                  // connections whose answer has come and is held
 	cut     atomic.Bool
@@ -26,7 +26,7 @@ type stallingConn struct {
 }
 
 func (n *stalling) Dial(ctx context.Context, address string) (net.Conn, error) {
-	c, err := n.tcp.Dial(ctx, address)
+	c, err := n.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
@@ -52,29 +52,31 @@ func (c *stallingConn) Write(b []byte) (int, error) {
 
 // Answers that the followers gave before the call say nothing of the time after it.
 func TestRule10OldAnswersDoNotVerifyALeader(t *testing.T) {
-	var nodes []*testNode
-	networks := map[*testNode]*stalling{}
-	for _, c := range threeConfigs(t) {
-		network := &stalling{}
-		c.Network, c.Timing = network, Timing{Heartbeat: time.Second}
-		n := start(t, c)
-		nodes, networks[n] = append(nodes, n), network
-	}
-	leader := leaderOf(t, nodes)
-	if err := leader.VerifyLeader(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	network, goOn := networks[leader], make(chan struct{})
-	network.stalled.Store(&goOn)
-	eventually(t, "answers of both followers", func() bool { return network.waiting.Load() >= 2 })
-	network.cut.Store(true)
-	verified := make(chan error, 1)
-	go func() { verified <- leader.VerifyLeader(context.Background()) }()
-	<-time.After(50 * time.Millisecond) // raft's main goroutine has taken it up, or else there is nothing to see
-	close(goOn)
-	if err := <-verified; !errors.Is(err, ErrNotWritten) {
-		t.Errorf("a leader that is cut off was verified: %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		var nodes []*testNode
+		networks := map[*testNode]*stalling{}
+		for _, c := range configs {
+			network := &stalling{Network: c.Network}
+			c.Network, c.Timing = network, Timing{Heartbeat: time.Second}
+			n := start(t, c)
+			nodes, networks[n] = append(nodes, n), network
+		}
+		leader := leaderOf(t, nodes)
+		if err := leader.VerifyLeader(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		network, goOn := networks[leader], make(chan struct{})
+		network.stalled.Store(&goOn)
+		eventually(t, "answers of both followers", func() bool { return network.waiting.Load() >= 2 })
+		network.cut.Store(true)
+		verified := make(chan error, 1)
+		go func() { verified <- leader.VerifyLeader(context.Background()) }()
+		<-time.After(50 * time.Millisecond) // raft's main goroutine has taken it up, or else there is nothing to see
+		close(goOn)
+		if err := <-verified; !errors.Is(err, ErrNotWritten) {
+			t.Errorf("a leader that is cut off was verified: %v", err)
+		}
+	})
 }
 
 // What raft has not answered at its shutdown it never answers.
