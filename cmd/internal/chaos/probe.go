@@ -81,8 +81,8 @@ func (a *agent) firstDelivery(s clients.Session, name string) {
 		return
 	}
 	began := time.Now()
-	d := a.next(c, servedWithin)
-	if d == nil && time.Since(began) >= servedWithin && a.patience.Err() == nil {
+	d, overdue := a.awaitServed(c)
+	if overdue {
 		if a.quiet.since(began) { // looked at now, for the next harm is never far
 			a.history.Violation("%s: a message that was ready had not come %v after the consumer was there", name, servedWithin)
 		}
@@ -96,6 +96,22 @@ func (a *agent) firstDelivery(s clients.Session, name string) {
 	if a.quiet.since(began) {
 		a.waits.add(time.Since(began))
 	}
+}
+
+// awaitServed waits for a delivery until it is overdue or the session ends. Under load, only time in
+// which other clients get confirms counts towards servedWithin: a stalled machine is not a forgotten
+// consumer. Without confirms the limit is maxStandstill.
+func (a *agent) awaitServed(c clients.Consumer) (d *clients.Delivery, overdue bool) {
+	for waited, served := time.Duration(0), time.Duration(0); served < servedWithin && waited < maxStandstill; waited += lookEvery {
+		began, confirmed := time.Now(), a.confirmed.Load()
+		if d = a.next(c, lookEvery); d != nil || time.Since(began) < lookEvery || a.patience.Err() != nil {
+			return d, false
+		}
+		if a.rate < 1 || a.confirmed.Load() != confirmed {
+			served += lookEvery
+		}
+	}
+	return nil, true
 }
 
 // next waits some time for a delivery; nil when none came, or the session has ended.

@@ -40,3 +40,22 @@ func TestAForgottenConsumerIsFound(t *testing.T) {
 		})
 	}
 }
+
+func TestAStallDoesNotCountAgainstANewConsumer(t *testing.T) {
+	for stall, want := range map[time.Duration]time.Duration{0: servedWithin, 3 * time.Second: 3*time.Second + servedWithin, time.Hour: maxStandstill} {
+		synctest.Test(t, func(t *testing.T) {
+			a := &agent{workload: &workload{history: history.New(), rate: 500}}
+			a.begin(t.Context())
+			defer a.phases.end()
+			go func() {
+				for pause(t.Context(), stall); pause(t.Context(), time.Millisecond); {
+					a.confirmed.Add(1)
+				}
+			}()
+			began := time.Now()
+			if _, overdue := a.awaitServed(forgotten{}); !overdue || time.Since(began) != want {
+				t.Errorf("stall of %v: overdue %t after %v, want %v", stall, overdue, time.Since(began), want)
+			}
+		})
+	}
+}

@@ -37,7 +37,7 @@ func TestWhatAHookBeganIsUndone(t *testing.T) {
 
 // target starts a broker and returns where it serves AMQP.
 func target(t *testing.T) (address string) {
-	node, err := server.New(server.Config{AMQPAddr: "127.0.0.1:0", Cluster: raft.Config{DataDir: t.TempDir(), BootstrapExpect: 1,
+	node, err := server.New(server.Config{AMQPAddr: "127.0.0.1:0", Cluster: raft.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, BootstrapExpect: 1,
 		RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
 	if err != nil {
 		t.Fatal(err)

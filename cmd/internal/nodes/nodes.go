@@ -27,6 +27,10 @@ type node struct {
 	native, amqp string
 }
 
+// diskTimeout replaces the default of 2 s. The nodes share one disk, so a stall would stop all of them,
+// and no service manager would restart them.
+const diskTimeout = "30s"
+
 // New plans a cluster of some size in a folder, on free ports. flags are further ones of each node.
 func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 	addresses, err := loopback.Addresses(5 * size)
@@ -52,7 +56,7 @@ func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 			Dir: nodeDir, Args: append([]string{"serve", "--node-id", id,
 				"--data-dir", filepath.Join(nodeDir, "data"), "--bootstrap-expect", fmt.Sprint(size), "--join", strings.Join(join, ","),
 				"--native-addr", address(i, 0), "--amqp-addr", address(i, 1), "--http-addr", address(i, 2), "--raft-addr", address(i, 3),
-				"--gossip-addr", address(i, 4)}, flags...)}})
+				"--gossip-addr", address(i, 4), "--disk-timeout", diskTimeout}, flags...)}})
 	}
 	return n, nil
 }

@@ -14,7 +14,7 @@ import (
 
 // startNode runs a node until the test ends.
 func startNode(t *testing.T) *server.Server {
-	node, err := server.New(server.Config{NativeAddr: "127.0.0.1:0", AMQPAddr: "127.0.0.1:0", Cluster: cluster.Config{DataDir: t.TempDir(), BootstrapExpect: 1,
+	node, err := server.New(server.Config{NativeAddr: "127.0.0.1:0", AMQPAddr: "127.0.0.1:0", Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, BootstrapExpect: 1,
 		RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func startNode(t *testing.T) *server.Server {
 
 // TestAnAMQPRefusalIsNoLostConnection: the broker can only close the channel.
 func TestAnAMQPRefusalIsNoLostConnection(t *testing.T) {
-	a := &AMQP{Dial: new(net.Dialer).DialContext, URLs: []string{"amqp://guest:guest@" + startNode(t).AMQPAddr() + "/"}, Heartbeat: time.Second}
+	a := &AMQP{Dial: new(net.Dialer).DialContext, URLs: []string{"amqp://guest:guest@" + startNode(t).AMQPAddr() + "/"}, Heartbeat: time.Minute}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	s, err := a.Open(ctx, "c", nil)
