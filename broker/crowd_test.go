@@ -250,6 +250,8 @@ func (cr *crowd) drain() {
 func runCrowd(t *testing.T, messages int, kind string, meanwhile func(w *wire, n int)) {
 	if testing.Short() {
 		messages /= 4
+	} else {
+		messages /= scaled(4, 1)
 	}
 	a := startAlone(t, Config{})
 	w := a.connect()

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/binary"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,19 +38,20 @@ func TestDelayedMessagesHoldUpNoOtherVhosts(t *testing.T) {
 		publish(calm, 100*time.Millisecond)
 		check(t, calm.session.Settled(within(t)))
 		began := time.Now()
+		var slow sync.WaitGroup
 		for range 2 { // each entry takes its time
-			go func() {
+			slow.Go(func() {
 				for time.Since(began) < 2*time.Second {
 					written := make(chan struct{})
 					a.queue <- func() { time.Sleep(5 * time.Millisecond); close(written) }
 					<-written
 				}
-			}()
+			})
 		}
 		calm.next("c", "")
 		if took := time.Since(began); took > 300*time.Millisecond {
 			t.Errorf("a message that was due after 100 ms came after %v", took)
 		}
-		time.Sleep(3 * time.Second)
+		slow.Wait()
 	})
 }

@@ -73,8 +73,8 @@ func TestAMemoryAlarmIsNoneOfTheDisk(t *testing.T) {
 		if look(2<<30, time.Second); b.ShortOf() != lowMemory {
 			t.Errorf("memory is short: %q", b.ShortOf())
 		}
-		if reason := look(0, 24*time.Hour); reason != "" {
-			t.Errorf("memory has been free again for a day, the disk was never short, and publishes are held up: %s", reason)
+		if reason := look(0, scaled(time.Minute, time.Hour)); reason != "" {
+			t.Errorf("memory has long been free again, the disk was never short, and publishes are held up: %s", reason)
 		}
 		cancel()
 		synctest.Wait()

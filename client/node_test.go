@@ -4,6 +4,7 @@ import (
 	"context"
 	"log"
 	"os"
+	"time"
 
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
@@ -15,7 +16,7 @@ func startNode() (address string, stop func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	node, err := server.New(server.Config{NativeAddr: "127.0.0.1:0", Cluster: cluster.Config{DataDir: dir, BootstrapExpect: 1,
+	node, err := server.New(server.Config{NativeAddr: "127.0.0.1:0", Cluster: cluster.Config{DataDir: dir, DiskTimeout: time.Minute, BootstrapExpect: 1,
 		RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
 	if err != nil {
 		log.Fatal(err)

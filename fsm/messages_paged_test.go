@@ -155,7 +155,7 @@ func TestTheIndexOfALongQueueIsPaged(t *testing.T) {
 	}
 	again.apply(Purge{Queue: p.queue})
 	again.snapshot()
-	for end := time.Now().Add(10 * time.Second); ; runtime.Gosched() {
+	for end := time.Now().Add(time.Minute); ; runtime.Gosched() {
 		runtime.GC()
 		if paged := again.Totals().IndexPagedBytes; paged == 0 {
 			break

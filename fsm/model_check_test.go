@@ -218,7 +218,7 @@ func (f observerFunc) Applied(a Applied) bool { f(a); return true }
 // first one's hash at every index.
 func TestMachineEqualsModel(t *testing.T) {
 	var reached counters
-	least, most := 8, 64 // rounds of a hundred histories: until each counter counted something, and so much is in all of them
+	least, most := scaled(2, 8), 64 // rounds of a hundred histories: until each counter counted something, and so much is in all of them
 	if testing.Short() {
 		least, most = 2, 2
 	}

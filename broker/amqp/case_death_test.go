@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -50,27 +51,28 @@ func TestCaseTimeToLiveBehindOneWithout(t *testing.T) {
 }
 
 func TestCaseDifferentTimesToLive(t *testing.T) {
-	_, ch := begin(t)
-	dead := declared(ch, "dead", nil)
-	q := declared(ch, "q", letters(dead, nil))
-	began := time.Now()
-	times := map[string]time.Duration{"a": 300 * time.Millisecond, "b": 600 * time.Millisecond, "c": 100 * time.Millisecond}
-	for _, body := range []string{"a", "b", "c"} {
-		ch.PutWith("", q, body, lasting(times[body]))
-	}
-	for range times {
-		if d := await(ch, dead); time.Since(began) < times[d.Text()] {
-			t.Errorf("%q died after %v", d.Text(), time.Since(began))
+	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		dead := declared(ch, "dead", nil)
+		q := declared(ch, "q", letters(dead, nil))
+		began := time.Now()
+		times := map[string]time.Duration{"a": 300 * time.Millisecond, "b": 600 * time.Millisecond, "c": 100 * time.Millisecond}
+		for _, body := range []string{"a", "b", "c"} {
+			ch.PutWith("", q, body, lasting(times[body]))
 		}
-	}
-	ch.Confirm()
-	ch.PutWith("", q, "long", lasting(time.Minute))
-	ch.PutWith("", q, "short", lasting(50*time.Millisecond))
-	ch.Settled(1, 2) // its time begins when it is in the queue
-	ch.Nothing(100 * time.Millisecond)
-	if got := ch.Drain(q); !slices.Equal(got, []string{"long"}) {
-		t.Errorf("got %q", got)
-	}
+		for range times {
+			if d := await(ch, dead); time.Since(began) < times[d.Text()] {
+				t.Errorf("%q died after %v", d.Text(), time.Since(began))
+			}
+		}
+		ch.Confirm()
+		ch.PutWith("", q, "long", lasting(time.Minute))
+		ch.PutWith("", q, "short", lasting(50*time.Millisecond))
+		ch.Settled(1, 2) // its time begins when it is in the queue
+		ch.Nothing(100 * time.Millisecond)
+		if got := ch.Drain(q); !slices.Equal(got, []string{"long"}) {
+			t.Errorf("got %q", got)
+		}
+	})
 }
 
 // Each hop drops another message, so that no cycle shows in x-death.
@@ -108,10 +110,11 @@ func TestCaseExpiryWithoutConsumer(t *testing.T) {
 }
 
 func TestCaseQueueExpiresWithoutDeadLetters(t *testing.T) {
-	_, ch := begin(t)
-	dead := declared(ch, "dead", nil)
-	q := declared(ch, "q", letters(dead, amqp091.Map{"x-expires": int32(200), "x-queue-type": "quorum"}))
-	ch.Put("", q, "m")
-	ch.ExpectGone(q)
-	ch.ExpectDepth(dead, 0)
+	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		dead := declared(ch, "dead", nil)
+		q := declared(ch, "q", letters(dead, amqp091.Map{"x-expires": int32(200), "x-queue-type": "quorum"}))
+		ch.Put("", q, "m")
+		ch.ExpectGone(q)
+		ch.ExpectDepth(dead, 0)
+	})
 }

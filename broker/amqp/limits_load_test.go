@@ -78,6 +78,9 @@ func TestFiftyPublishersAtALimit(t *testing.T) {
 			for look() > 0 || take(100*time.Millisecond) {
 				take(time.Millisecond)
 			}
+			for end := time.Now().Add(amqptest.Patience); overflow == "reject-publish" && len(seen) < len(taken) && time.Now().Before(end); {
+				take(time.Millisecond) // deliveries that are still in flight
+			}
 			for body, times := range seen {
 				if times != 1 || !taken[body] {
 					t.Errorf("%s came %d times; its publisher was told that it was taken: %v", body, times, taken[body])

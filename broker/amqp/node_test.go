@@ -72,6 +72,7 @@ type node struct {
 func launch(config server.Config) (*node, error) {
 	config.AMQPAddr = "127.0.0.1:0"
 	config.Cluster.RaftAddr, config.Cluster.GossipAddr, config.Cluster.BootstrapExpect = "127.0.0.1:0", "127.0.0.1:0", 1
+	config.Cluster.DiskTimeout = amqptest.Patience
 	s, err := server.New(config)
 	if err != nil {
 		return nil, err

@@ -436,22 +436,26 @@ func TestRow198GetOnSAC(t *testing.T) {
 
 // TestWhoDiesWhileItGets holds nothing any longer than others.
 func TestWhoDiesWhileItGets(t *testing.T) {
-	t.Parallel()
-	node := startAlarming(t) // of its own: others keep the common one busy
-	_, ch := node.dial(t, nil)
-	q := ch.Queue("q")
-	for range 20 {
-		began := time.Now()
-		holder, lost := node.dial(t, nil)
-		lost.Put("", q, "held")
-		lost.MustGet(q)
-		lost.Send(&amqp091.BasicGet{Queue: q}, &amqp091.BasicGet{Queue: q})
-		holder.Cut()
-		ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, ConsumerTag: "t", NoAck: true})
-		ch.ExpectBodies("held")
-		ch.Call(&amqp091.BasicCancel{ConsumerTag: "t"})
-		if took := time.Since(began); took > 9*time.Second { // then it is given up in any case
-			t.Fatalf("it took %v", took)
+	inVirtualTime(t, func(t *testing.T, connect func() *amqptest.Conn) {
+		c := connect()
+		c.Open(amqptest.Options{})
+		ch := c.Channel(1)
+		q := ch.Queue("q")
+		for range 20 {
+			began := time.Now()
+			holder := connect()
+			holder.Open(amqptest.Options{})
+			lost := holder.Channel(1)
+			lost.Put("", q, "held")
+			lost.MustGet(q)
+			lost.Send(&amqp091.BasicGet{Queue: q}, &amqp091.BasicGet{Queue: q})
+			holder.Cut()
+			ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, ConsumerTag: "t", NoAck: true})
+			ch.ExpectBodies("held")
+			ch.Call(&amqp091.BasicCancel{ConsumerTag: "t"})
+			if took := time.Since(began); took > 9*time.Second { // then it is given up in any case
+				t.Fatalf("it took %v", took)
+			}
 		}
-	}
+	})
 }

@@ -256,24 +256,25 @@ func TestRow218DeliveryLimit(t *testing.T) {
 }
 
 func TestRow219WhatIsNoDeath(t *testing.T) {
-	_, ch := begin(t)
-	dead := declared(ch, "dead", nil)
-	arguments := amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
-	purged, deleted := declared(ch, "purged", arguments), declared(ch, "deleted", arguments)
-	arguments["x-expires"] = int32(50)
-	gone := declared(ch, "gone", arguments)
-	for _, q := range []string{purged, deleted, gone} {
-		ch.Put("", q, "m")
-	}
-	ch.Call(&amqp091.QueuePurge{Queue: purged})
-	ch.Call(&amqp091.QueueDelete{Queue: deleted})
-	ch.ExpectGone(gone)
-	marker := declared(ch, "marker", amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
-	ch.Put("", marker, "marker")
-	reject(ch, marker)
-	if d := await(ch, dead); d.Text() != "marker" {
-		t.Fatalf("in came %q", d.Text())
-	}
+	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		dead := declared(ch, "dead", nil)
+		arguments := amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
+		purged, deleted := declared(ch, "purged", arguments), declared(ch, "deleted", arguments)
+		arguments["x-expires"] = int32(50)
+		gone := declared(ch, "gone", arguments)
+		for _, q := range []string{purged, deleted, gone} {
+			ch.Put("", q, "m")
+		}
+		ch.Call(&amqp091.QueuePurge{Queue: purged})
+		ch.Call(&amqp091.QueueDelete{Queue: deleted})
+		ch.ExpectGone(gone)
+		marker := declared(ch, "marker", amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
+		ch.Put("", marker, "marker")
+		reject(ch, marker)
+		if d := await(ch, dead); d.Text() != "marker" {
+			t.Fatalf("in came %q", d.Text())
+		}
+	})
 }
 
 func TestDeadLettersKeepOrderAndLargeBodies(t *testing.T) {

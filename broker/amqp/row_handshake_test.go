@@ -42,27 +42,29 @@ func TestRow03OtherHeaders(t *testing.T) {
 }
 
 func TestRow04NothingSent(t *testing.T) {
-	t.Parallel()
-	each(t, map[string]string{"nothing": "", "half a header": "AMQP"}, func(t *testing.T, sent string) {
-		began := time.Now()
-		c := amqptest.Connect(t, address(t))
-		c.Raw([]byte(sent))
-		c.ExpectClosed(amqptest.Patience)
-		if d := time.Since(began); d < 8*time.Second {
-			t.Fatalf("closed after %v", d)
+	inVirtualTime(t, func(t *testing.T, connect func() *amqptest.Conn) {
+		for _, sent := range []string{"", "AMQP"} {
+			began := time.Now()
+			c := connect()
+			c.Raw([]byte(sent))
+			c.ExpectClosed(amqptest.Patience)
+			if d := time.Since(began); d < 8*time.Second {
+				t.Fatalf("closed after %v", d)
+			}
 		}
 	})
 }
 
 func TestRow05HeaderOnly(t *testing.T) {
-	t.Parallel()
-	began := time.Now()
-	c := amqptest.Connect(t, address(t))
-	c.Start()
-	c.ExpectClosed(amqptest.Patience)
-	if d := time.Since(began); d < 8*time.Second {
-		t.Fatalf("closed after %v", d)
-	}
+	inVirtualTime(t, func(t *testing.T, connect func() *amqptest.Conn) {
+		began := time.Now()
+		c := connect()
+		c.Start()
+		c.ExpectClosed(amqptest.Patience)
+		if d := time.Since(began); d < 8*time.Second {
+			t.Fatalf("closed after %v", d)
+		}
+	})
 }
 
 func TestRow05TrickledHandshake(t *testing.T) {

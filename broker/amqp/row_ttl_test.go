@@ -20,34 +20,32 @@ func lasting(d time.Duration) amqp091.Properties {
 }
 
 func TestRow199ExpiredMessages(t *testing.T) {
-	c, ch := begin(t)
-	for suffix, arguments := range map[string]amqp091.Map{"K": {}, "Q": {"x-queue-type": "quorum"}} {
-		q := declared(ch, suffix, arguments)
-		ch.PutWith("", q, "first", lasting(time.Hour))
-		ch.PutWith("", q, "short", lasting(50*time.Millisecond))
-		ch.Put("", q, "last")
-		ch.ExpectDepth(q, 2) // behind one that lives on, too
-		ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, ConsumerTag: suffix, NoAck: true})
-		ch.ExpectBodies("first", "last")
+	beginInVirtualTime(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		for suffix, arguments := range map[string]amqp091.Map{"K": {}, "Q": {"x-queue-type": "quorum"}} {
+			q := declared(ch, suffix, arguments)
+			ch.PutWith("", q, "first", lasting(time.Hour))
+			ch.PutWith("", q, "short", lasting(50*time.Millisecond))
+			ch.Put("", q, "last")
+			ch.ExpectDepth(q, 2) // behind one that lives on, too
+			ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, ConsumerTag: suffix, NoAck: true})
+			ch.ExpectBodies("first", "last")
 
-		// What a consumer holds does not expire; given back, it does.
-		other := c.Channel(2)
-		held := declared(ch, suffix+"held", arguments)
-		var d *amqptest.Delivery
-		for d == nil { // on a busy machine it may be gone before the get
+			// What a consumer holds does not expire; given back, it does.
+			other := c.Channel(2)
+			held := declared(ch, suffix+"held", arguments)
 			ch.PutWith("", held, "held", lasting(200*time.Millisecond))
-			d = other.Get(held, false)
+			d := other.MustGet(held)
+			ch.PutWith("", held, "marker", lasting(300*time.Millisecond))
+			ch.ExpectDepth(held, 0)
+			other.Nack(d.Tag, false, true)
+			ch.ExpectDepth(held, 0)
+			other.Quiet()
+			if d := ch.Get(held, true); d != nil {
+				t.Fatalf("got %q after its time", d.Text())
+			}
+			other.Leave()
 		}
-		ch.PutWith("", held, "marker", lasting(300*time.Millisecond))
-		ch.ExpectDepth(held, 0)
-		other.Nack(d.Tag, false, true)
-		ch.ExpectDepth(held, 0)
-		other.Quiet()
-		if d := ch.Get(held, true); d != nil {
-			t.Fatalf("got %q after its time", d.Text())
-		}
-		other.Leave()
-	}
+	})
 }
 
 func TestRow200ShorterOfTwo(t *testing.T) {
@@ -65,28 +63,29 @@ func TestRow200ShorterOfTwo(t *testing.T) {
 }
 
 func TestRow201TimeToLiveZero(t *testing.T) {
-	_, ch := begin(t)
-	q, own := declared(ch, "queue", amqp091.Map{"x-message-ttl": int32(0)}), ch.Queue(name(t, "own"))
-	ch.Put("", q, "nobody's")
-	ch.PutWith("", own, "nobody's", lasting(0))
-	for _, queue := range []string{q, own} {
-		if d := ch.Get(queue, true); d != nil {
-			t.Fatalf("got %q", d.Text())
-		}
-		ch.ConsumeWith(&amqp091.BasicConsume{Queue: queue, ConsumerTag: queue, NoAck: false})
-		for range 100 {
-			ch.PutWith("", queue, "somebody's", lasting(0))
-			d := ch.Deliver()
-			if d.Text() != "somebody's" {
-				t.Fatalf("delivered was %q", d.Text())
+	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		q, own := declared(ch, "queue", amqp091.Map{"x-message-ttl": int32(0)}), ch.Queue(name(t, "own"))
+		ch.Put("", q, "nobody's")
+		ch.PutWith("", own, "nobody's", lasting(0))
+		for _, queue := range []string{q, own} {
+			if d := ch.Get(queue, true); d != nil {
+				t.Fatalf("got %q", d.Text())
 			}
-			ch.Ack(d.Tag, false)
+			ch.ConsumeWith(&amqp091.BasicConsume{Queue: queue, ConsumerTag: queue, NoAck: false})
+			for range 100 {
+				ch.PutWith("", queue, "somebody's", lasting(0))
+				d := ch.Deliver()
+				if d.Text() != "somebody's" {
+					t.Fatalf("delivered was %q", d.Text())
+				}
+				ch.Ack(d.Tag, false)
+			}
+			ch.PutWith("", queue, "returned", lasting(0))
+			ch.Nack(ch.Deliver().Tag, false, true)
+			ch.ExpectDepth(queue, 0)
+			ch.Quiet()
 		}
-		ch.PutWith("", queue, "returned", lasting(0))
-		ch.Nack(ch.Deliver().Tag, false, true)
-		ch.ExpectDepth(queue, 0)
-		ch.Quiet()
-	}
+	})
 }
 
 func TestRow202RequeueKeepsExpiry(t *testing.T) {

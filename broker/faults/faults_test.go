@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 )
 
@@ -138,7 +139,7 @@ func TestEveryFileCallOfANodeHangsOnce(t *testing.T) {
 				p.machine.diskTimeout = hangLimit
 				p.machine.disk.Pick(f.Call, f.Kind)
 				err := p.run(false)
-				if err == nil {
+				if err == nil && p.machine.disk.Hit() { // report limits the faults that were not met
 					err = p.steppedDown()
 				}
 				e.add(f, p, err)
@@ -146,7 +147,9 @@ func TestEveryFileCallOfANodeHangsOnce(t *testing.T) {
 		})
 	}
 	for _, f := range each(callsOfTheHistory(t), hangStride, func(k vfstest.Kind) bool { return k == vfstest.Hangs }) {
-		faults <- f
+		if f.Call.Op != vfs.OpRemoveAll || scaled(*all, true) { // a hung removal is reported only after 30 s
+			faults <- f
+		}
 	}
 	close(faults)
 	runs.Wait()

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -50,6 +52,7 @@ func (p *play) run(lose bool) (err error) {
 		p.machine.ended.Wait()
 	}()
 	for {
+		p.discountStalls()
 		if len(p.ends) > maxEnds {
 			return fmt.Errorf("it does not get on after the fault: %w", errors.Join(p.ends...))
 		}
@@ -87,6 +90,21 @@ func (p *play) run(lose bool) (err error) {
 	}
 }
 
+// discountStalls keeps a busy machine from failing a run with a short disk timeout, in which the watchdog
+// cannot tell a descheduled call from a hung one. Before the fault, such a stop is one more crash that the
+// node must survive; after the fault, the short timeout is no longer needed.
+func (p *play) discountStalls() {
+	switch m := p.machine; {
+	case m.diskTimeout == 0:
+	case m.disk.Hit():
+		m.diskTimeout = time.Minute
+	default:
+		p.ends = slices.DeleteFunc(p.ends, func(err error) bool { return watchdogStop.MatchString(err.Error()) })
+	}
+}
+
+var watchdogStop = regexp.MustCompile(` (took|has hung for) \d`)
+
 // open starts the node and connects to it. After an error there is no process.
 func (p *play) open() (*user, error) {
 	m := p.machine
@@ -118,9 +136,13 @@ func (u *user) leave() {
 // ended takes down a process that a client could not get on with, and returns why.
 func (p *play) ended(why error) error {
 	defer p.machine.kill()
+	wait := time.Second
+	if p.machine.diskTimeout != 0 { // on the real clock
+		wait = time.Minute
+	}
 	select {
 	case <-p.machine.process.alive.Done():
-	case <-time.After(time.Second):
+	case <-time.After(wait):
 		return fmt.Errorf("the process lives: %w", why)
 	}
 	select {

@@ -30,7 +30,7 @@ type node struct {
 func start(t *testing.T, configure ...func(*server.Config)) *node {
 	t.Helper()
 	c := server.Config{NativeAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", Cluster: cluster.Config{NodeID: "n1",
-		DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1}}
+		DataDir: t.TempDir(), DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1}}
 	for _, f := range configure {
 		f(&c)
 	}

@@ -11,7 +11,7 @@ import (
 
 // The first entry of a leadership is enough to be seen in the histogram of apply.
 func TestApplyIsMeasured(t *testing.T) {
-	s, err := server.New(server.Config{Cluster: cluster.Config{DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
+	s, err := server.New(server.Config{Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
 		BootstrapExpect: 1}})
 	if err != nil {
 		t.Fatal(err)

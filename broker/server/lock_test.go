@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
@@ -16,7 +17,7 @@ import (
 // A second process on a data directory is refused before it has changed anything there.
 func TestDataDirectoryIsUsedOnce(t *testing.T) {
 	dir := t.TempDir()
-	config := server.Config{Cluster: cluster.Config{DataDir: dir, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}, NativeAddr: "127.0.0.1:0"}
+	config := server.Config{Cluster: cluster.Config{DataDir: dir, DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}, NativeAddr: "127.0.0.1:0"}
 	open := func() *server.Server {
 		s, err := server.New(config)
 		if err != nil {

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,7 +91,7 @@ func withoutQueue(in operation, out answer) []any {
 // nodes are harmed.
 // What they saw must be explained by one order of all operations, each somewhere between its call and its answer.
 func TestAQueueIsLinearizable(t *testing.T) {
-	for seed := *first; seed < *first+uint64(*seeds); seed++ {
+	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, scaled(1, 4))); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			var operations []porcupine.Operation

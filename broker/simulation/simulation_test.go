@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -28,7 +29,11 @@ func simulate(t *testing.T, seed uint64, prepare func(*Cluster)) (r Report) {
 // TestSeeds runs the simulation for some seeds: see the flags. A seed fixes what is done and when; how goroutines
 // interleave is the scheduler's, so a failure may need a few runs to come again.
 func TestSeeds(t *testing.T) {
-	for seed := *first; seed < *first+uint64(*seeds); seed++ {
+	count := scaled(1, 200) // about a second of CPU time each
+	if testing.Short() {
+		count = scaled(1, 4)
+	}
+	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, count)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			began := time.Now()

@@ -62,7 +62,7 @@ func TestPages(t *testing.T) {
 	}
 	runtime.KeepAlive(page)
 	part, page = nil, nil
-	for end := time.Now().Add(10 * time.Second); p.Bytes() > 0; runtime.Gosched() {
+	for end := time.Now().Add(time.Minute); p.Bytes() > 0; runtime.Gosched() {
 		if runtime.GC(); time.Now().After(end) {
 			t.Fatal("the page is still there")
 		}

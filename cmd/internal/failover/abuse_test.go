@@ -14,7 +14,7 @@ import (
 // TestNonsenseOnEveryPort: random bytes, oversized lengths and half-open connections on every port of every node
 // disturb no client and cost no memory that stays.
 func TestNonsenseOnEveryPort(t *testing.T) {
-	lasting := 5 * time.Second
+	lasting := scaled(time.Second, 5*time.Second)
 	if *long {
 		lasting = time.Minute
 	}

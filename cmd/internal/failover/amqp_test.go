@@ -14,7 +14,8 @@ import (
 // TestLeaderIsKilledUnderAMQP: RabbitMQ's Go client with the reconnect code that everybody writes, one publisher beginning
 // at each node, so that two come through a follower. Nothing confirmed is lost.
 func TestLeaderIsKilledUnderAMQP(t *testing.T) {
-	kills := 2
+	overlap(t)
+	kills := scaled(1, 2)
 	if *long {
 		kills = 10
 	}

@@ -18,7 +18,7 @@ func TestBacklogDisk(t *testing.T) {
 	// and what snapshots found on its way through the queue: sixteen times the bytes of log between two snapshots. What is
 	// written while those two snapshots are made comes on top, and the reserve, a quarter of --min-disk-free.
 	const size, times, meanwhile, reserve = 32 << 10, 16, 96 << 20, 50 << 20
-	every, megabytes, args := int64(8<<20), 600, []string{"--snapshot-log-bytes", "8MiB", "--segment-size", "8MiB"}
+	every, megabytes, args := int64(8<<20), scaled(400, 600), []string{"--snapshot-log-bytes", "8MiB", "--segment-size", "8MiB"}
 	if *long {
 		every, megabytes, args = 64<<20, 20_000, nil
 	}

@@ -16,6 +16,7 @@ import (
 // TestBacklogIdle: what a node with many queues or many messages costs while nobody uses them: memory, processor time,
 // snapshots, a start after kill -9.
 func TestBacklogIdle(t *testing.T) {
+	overlap(t)
 	type shape struct{ queues, each, deep int } // deep: messages in one more queue
 	shapes := []shape{{100, 10, 20_000}}
 	if *long {
@@ -27,7 +28,7 @@ func TestBacklogIdle(t *testing.T) {
 			c := layCluster(t, 1)
 			n := c.nodes[0]
 			usual := n.args
-			n.args = append(usual, "--snapshot-age", "2s")
+			n.args = append(usual, "--snapshot-age", "1s")
 			n.Start()
 			n.Ready()
 			ctx, stop := n.lifetime()

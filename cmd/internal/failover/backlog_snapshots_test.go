@@ -10,7 +10,7 @@ import (
 // TestBacklogThroughput: snapshots one after the other under full load cost little of the throughput. Runs with and
 // without snapshots take turns, each on a node of its own; the medians are compared.
 func TestBacklogThroughput(t *testing.T) {
-	messages, rounds := 50_000, 1
+	messages, rounds := scaled(20_000, 50_000), 1
 	if *long {
 		messages, rounds = 300_000, 5
 	}

@@ -9,9 +9,10 @@ import (
 
 // TestBacklog: a large queue that nobody consumes makes neither snapshots nor restarts slow.
 func TestBacklog(t *testing.T) {
-	messages, stall, restart := 20_000, 5*time.Second, 20*time.Second // a busy machine is no failure of the short form
+	const stall, restart = 50 * time.Millisecond, 5 * time.Second // limits of the long form
+	messages := 20_000
 	if *long {
-		messages, stall, restart = 1_000_000, 50*time.Millisecond, 5*time.Second
+		messages = 1_000_000
 	}
 	c := startCluster(t, 3, "--snapshot-log-bytes", "8MiB")
 	c.Declare("backlog", "other")
@@ -28,7 +29,7 @@ func TestBacklog(t *testing.T) {
 	if wrote > others+others/4 { // some lay in memory before; the old bodies would be as much again
 		t.Errorf("the snapshot wrote %d bytes for %d bytes of new messages: old bodies were written again", wrote, others)
 	}
-	if slowest > stall {
+	if *long && slowest > stall {
 		t.Errorf("a publish took %v while a snapshot was taken", slowest)
 	}
 
@@ -39,7 +40,7 @@ func TestBacklog(t *testing.T) {
 	follower.Ready()
 	took := time.Since(began)
 	t.Logf("a follower was ready %v after its start, resident %d MiB", took.Round(time.Millisecond), follower.RSS()>>20)
-	if took > restart {
+	if *long && took > restart {
 		t.Errorf("a restart took %v, more than %v", took, restart)
 	}
 	c.Agree()

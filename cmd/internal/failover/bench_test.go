@@ -28,7 +28,7 @@ func TestBenchOutlivesTheLeader(t *testing.T) {
 			before := published()
 			var out, failure bytes.Buffer
 			run := exec.Command(warren, "bench", "--protocol", protocol, "--servers", strings.Join(servers, ","), "--publishers", "2", "--consumers", "2",
-				"--rate", "1000", "--duration", "4s", "--timeout", "20s", "--json")
+				"--rate", "1000", "--duration", "4s", "--timeout", "1m", "--json")
 			run.Stdout, run.Stderr = &out, &failure
 			c.check(run.Start())
 			ended := make(chan error, 1)

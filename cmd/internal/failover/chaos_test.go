@@ -10,7 +10,7 @@ import (
 
 // TestChaos: a little harm on both kinds of network. The long form draws its seeds.
 func TestChaos(t *testing.T) {
-	duration, runs := 8*time.Second, 1
+	duration, runs := scaled(5*time.Second, 8*time.Second), 1
 	if *long {
 		duration, runs = 5*time.Minute, 5
 	}

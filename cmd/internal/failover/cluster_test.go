@@ -52,6 +52,13 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
+// overlap runs a mostly idle test in parallel with others. The long forms measure speed and run alone.
+func overlap(t *testing.T) {
+	if !*long {
+		t.Parallel()
+	}
+}
+
 // cluster is a set of nodes that know of each other. It belongs to the goroutine of its test.
 type cluster struct {
 	t     *testing.T
@@ -70,7 +77,7 @@ func layCluster(t *testing.T, size int, args ...string) *cluster {
 	for i := range size {
 		id := "n" + strconv.Itoa(i+1)
 		c.nodes = append(c.nodes, &node{t: t, id: id, dir: filepath.Join(dir, id), logs: filepath.Join(dir, id+".log"),
-			args: append([]string{"--bootstrap-expect", strconv.Itoa(size)}, args...)})
+			args: append([]string{"--bootstrap-expect", strconv.Itoa(size), "--disk-timeout", patience.String()}, args...)})
 	}
 	c.Readdress()
 	t.Cleanup(c.end)

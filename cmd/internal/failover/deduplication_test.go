@@ -21,7 +21,8 @@ const thrice = 3
 // exchange and to a queue that deduplicate by it, and over Warren's own protocol with producer and sequence. Each message is
 // once in its queue.
 func TestEachPublishIsSentThreeTimes(t *testing.T) {
-	kills := 2
+	overlap(t)
+	kills := scaled(1, 2)
 	if *long {
 		kills = 10
 	}

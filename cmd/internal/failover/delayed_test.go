@@ -89,10 +89,11 @@ func (d *delayedMessages) consume(ctx context.Context, t *testing.T, consumer *c
 // TestDelayedMessagesWhileLeadersAreKilled: a million delayed messages with random delays (long form) while the leader is
 // killed five times. None is lost, early, or later than a second after it is due, or after there is a leader again.
 func TestDelayedMessagesWhileLeadersAreKilled(t *testing.T) {
+	overlap(t)
 	const publishers = 4
-	n, least, most := 5000, time.Second, 16*time.Second
+	n, kills, least, most := 5000, scaled(1, 5), time.Second, scaled(4*time.Second, 16*time.Second)
 	if *long {
-		n, least, most = 1_000_000, 90*time.Second, 330*time.Second
+		n, kills, least, most = 1_000_000, 5, 90*time.Second, 330*time.Second
 	}
 	c := startCluster(t, 3)
 	ch := c.Channel()
@@ -119,8 +120,8 @@ func TestDelayedMessagesWhileLeadersAreKilled(t *testing.T) {
 		t.Logf("%d messages published in %v; memory %v MiB", n, time.Since(d.began).Round(time.Millisecond), mebibytes(c.memory()))
 	}
 	var gaps [][2]int64 // from a kill until there is a leader
-	for kill := range 5 {
-		until := least + (most-least)*time.Duration(2*kill+1)/11
+	for kill := range kills {
+		until := least + (most-least)*time.Duration(2*kill+1)/time.Duration(2*kills+1)
 		await(t, most, "the time of a kill", func() error {
 			if left := until - time.Since(d.began); left > 0 {
 				return fmt.Errorf("it is in %v", left)
@@ -177,11 +178,7 @@ func (d *delayedMessages) check(t *testing.T, gaps [][2]int64) {
 	at := func(part float64) int64 { return late[int(part*float64(len(late)-1))] }
 	t.Logf("%d messages, again %d; late by ms: half %d, 99 %% %d, 99.9 %% %d, most %d, of those due without a leader %d; earliest %d; without a leader %v",
 		len(late), d.again.Load(), at(0.5), at(0.99), at(0.999), at(1), lateBehindGap, earliest, gaps)
-	tolerable := int64(5000) // a busy machine is no failure of the short form; TestDelaysOverAFailover of broker/amqp has none
-	if *long {
-		tolerable = 1000
-	}
-	if at(1) > tolerable {
+	if *long && at(1) > 1000 { // TestDelaysOverAFailover of broker/amqp checks this in virtual time
 		t.Errorf("a message came %d ms late", at(1))
 	}
 	if earliest < -clockTolerance {

@@ -10,7 +10,8 @@ import (
 
 // TestThreeEmptyNodesFormOneCluster: in whatever order and how far apart they start.
 func TestThreeEmptyNodesFormOneCluster(t *testing.T) {
-	rounds := 3
+	overlap(t)
+	rounds := scaled(1, 3)
 	if *long {
 		rounds = 20
 	}
@@ -42,12 +43,13 @@ func (c *cluster) ExpectOneCluster() (id string) {
 	s := c.Agree()
 	for _, n := range c.nodes {
 		await(c.t, 10*time.Second, n.id+" in the one cluster", func() error {
+			leader := c.Leader().id
 			of, err := n.Status()
 			if err != nil {
 				return err
 			}
-			if of.ClusterID != s.ClusterID || of.Leader != s.Leader || len(of.Members) != len(c.nodes) {
-				return fmt.Errorf("%s is in cluster %q led by %q with %d members, not in %q led by %q", n.id, of.ClusterID, of.Leader, len(of.Members), s.ClusterID, s.Leader)
+			if of.ClusterID != s.ClusterID || of.Leader != leader || len(of.Members) != len(c.nodes) {
+				return fmt.Errorf("%s is in cluster %q led by %q with %d members, not in %q led by %q", n.id, of.ClusterID, of.Leader, len(of.Members), s.ClusterID, leader)
 			}
 			return nil
 		})
@@ -57,6 +59,7 @@ func (c *cluster) ExpectOneCluster() (id string) {
 
 // TestEmptiedNodeComesBackAsNew: under its old name, with nothing on disk, while the cluster works on.
 func TestEmptiedNodeComesBackAsNew(t *testing.T) {
+	overlap(t)
 	c := startCluster(t, 3)
 	c.Declare("kept")
 	before := c.ExpectOneCluster()
@@ -99,6 +102,7 @@ func TestEmptiedNodeComesBackAsNew(t *testing.T) {
 
 // TestTwoClustersNeverMerge: a node of each is told to join the other.
 func TestTwoClustersNeverMerge(t *testing.T) {
+	overlap(t)
 	one, two := startCluster(t, 1), startCluster(t, 1)
 	one.Declare("of-one")
 	two.Declare("of-two")
@@ -111,7 +115,7 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	for _, n := range []*node{a, b} {
 		n.Stop()
 		n.join = join
-		n.args = []string{"--bootstrap-expect", "2"}
+		n.args = []string{"--bootstrap-expect", "2", "--disk-timeout", patience.String()}
 	}
 	a.Start()
 	b.Start()

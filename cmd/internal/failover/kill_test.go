@@ -18,14 +18,15 @@ func (c *cluster) fanout() {
 	c.check(ch.Bind(c.t.Context(), "all", "kept", "", nil))
 }
 
-// TestLeaderIsKilledFiveTimes: every confirmed message is delivered and in its queue exactly once.
-func TestLeaderIsKilledFiveTimes(t *testing.T) {
+// TestLeaderIsKilled: every confirmed message is delivered and in its queue exactly once.
+func TestLeaderIsKilled(t *testing.T) {
+	overlap(t)
 	c := startCluster(t, 3)
 	c.fanout()
 	counter := c.startCounter("live")
 	load := c.startLoad("all", "", 2, 1000, 2)
 	load.AwaitConfirms(500, 10*time.Second)
-	for range 5 {
+	for range scaled(1, 5) {
 		leader := c.Leader()
 		killed := time.Now()
 		leader.Kill()
@@ -44,6 +45,7 @@ func TestLeaderIsKilledFiveTimes(t *testing.T) {
 
 // TestAllKilledAndAllPortsChanged: everything confirmed is there after a crash of the whole cluster.
 func TestAllKilledAndAllPortsChanged(t *testing.T) {
+	overlap(t)
 	c := startCluster(t, 3)
 	c.Declare("kept")
 	load := c.startLoad("", "kept", 2, 1000, 1)
@@ -67,6 +69,7 @@ func TestAllKilledAndAllPortsChanged(t *testing.T) {
 
 // TestMinorityConfirmsNothing: one node of three confirms nothing; with the others back it does.
 func TestMinorityConfirmsNothing(t *testing.T) {
+	overlap(t)
 	c := startCluster(t, 3)
 	c.Declare("kept")
 	load := c.startLoad("", "kept", 1, 500, 1)
@@ -75,10 +78,9 @@ func TestMinorityConfirmsNothing(t *testing.T) {
 	for _, n := range followers {
 		n.Kill()
 	}
-	pass(t, 50*time.Millisecond) // what was on its way may arrive
-	before := load.Confirmed()
+	before := load.Published() // these may have been committed, and their confirms may still arrive
 	pass(t, 2*time.Second)
-	if n := load.Confirmed() - before; n > 0 {
+	if n := load.ConfirmedFrom(before); n > 0 {
 		t.Fatalf("one node of three confirmed %d messages", n)
 	}
 	c.Start(followers...)

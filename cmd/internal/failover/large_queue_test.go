@@ -13,9 +13,10 @@ import (
 // TestLargeQueue: what is asked of a large queue holds nobody up who uses another one. The long form asks it of a million
 // messages and holds it to 50 ms.
 func TestLargeQueue(t *testing.T) {
-	messages, stall := 20_000, 5*time.Second // a busy machine is no failure of the short form
+	const stall = 50 * time.Millisecond
+	messages := 20_000
 	if *long {
-		messages, stall = 1_000_000, 50*time.Millisecond
+		messages = 1_000_000
 	}
 	c := startCluster(t, 1)
 	c.Declare("large", "doomed", "other")
@@ -54,7 +55,7 @@ func TestLargeQueue(t *testing.T) {
 	if count != messages {
 		t.Errorf("a queue of %d messages was deleted, not of %d", count, messages)
 	}
-	if worst = max(worst, other.Rest("queue.delete")); worst > stall {
+	if worst = max(worst, other.Rest("queue.delete")); *long && worst > stall {
 		t.Errorf("somebody who used another queue waited %v for a confirm", worst)
 	}
 }

@@ -155,6 +155,25 @@ func (l *load) Confirmed() int {
 	return len(l.confirms)
 }
 
+// Published is how many publishes have begun.
+func (l *load) Published() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.published)
+}
+
+// ConfirmedFrom counts the confirmed messages whose number is first or higher.
+func (l *load) ConfirmedFrom(first int) (count int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for m, confirmed := range l.published {
+		if confirmed && int(m.number) >= first {
+			count++
+		}
+	}
+	return count
+}
+
 // AwaitConfirms waits for more confirms.
 func (l *load) AwaitConfirms(more int, within time.Duration) {
 	l.t.Helper()
@@ -290,6 +309,7 @@ func (k *counter) Expect(published map[message]bool, within time.Duration) {
 func (c *cluster) ExpectKept(queue string, published map[message]bool) {
 	c.t.Helper()
 	var order []message
+	drained := map[message]bool{}
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	ch := c.Channel()
@@ -303,8 +323,15 @@ func (c *cluster) ExpectKept(queue string, published map[message]bool) {
 		}
 		m, err := messageOf(d.Body)
 		c.check(err)
-		order = append(order, m)
-		c.check(d.AckAsync())
+		if err := d.AckAsync(); !errors.Is(err, client.ErrStaleDelivery) {
+			c.check(err)
+		}
+		// An election during the drain redelivers messages. A second copy in the queue is still
+		// detected, because the drain then never reaches the queue's depth.
+		if d.Redelivered && drained[m] {
+			continue
+		}
+		order, drained[m] = append(order, m), true
 		if uint64(len(order)) == depth {
 			break
 		}

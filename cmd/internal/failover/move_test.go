@@ -53,8 +53,15 @@ func TestLeaderIsKilledInTheMiddleOfAMove(t *testing.T) {
 	}
 	c.expectEachOnce("to")
 
+	steps := 0
 	moving, stop := context.WithCancel(t.Context())
-	tally, err = conn.Move(moving, client.Move{Queue: "to", Target: native.MoveToQueue, To: "from"}, func(client.Tally) { time.AfterFunc(time.Millisecond, stop) })
+	tally, err = conn.Move(moving, client.Move{Queue: "to", Target: native.MoveToQueue, To: "from"}, func(client.Tally) {
+		if steps++; steps == 1 {
+			time.AfterFunc(time.Millisecond, stop) // during the next step
+			return
+		}
+		<-moving.Done() // a late timer must not let the move finish
+	})
 	if !errors.Is(err, context.Canceled) || tally.Moved == 0 || tally.Moved == moveCount {
 		t.Fatalf("a move that was stopped after %d messages: %v", tally.Moved, err)
 	}

@@ -7,6 +7,7 @@ import (
 
 // TestLeaderIsPaused: a leader that hangs is replaced, and causes no harm when it goes on.
 func TestLeaderIsPaused(t *testing.T) {
+	overlap(t)
 	c := startCluster(t, 3)
 	c.fanout()
 	counter := c.startCounter("live")
@@ -33,6 +34,7 @@ func TestLeaderIsPaused(t *testing.T) {
 
 // TestRollingRestart: SIGTERM and start, one node after the other, loses nothing and is hardly felt.
 func TestRollingRestart(t *testing.T) {
+	overlap(t)
 	c := startCluster(t, 3)
 	c.fanout()
 	counter := c.startCounter("live")

@@ -211,7 +211,7 @@ func (n *node) bytesUnder(folder string) (total int64) {
 	return total
 }
 
-var web = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+var web = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
 
 func (n *node) get(path string) ([]byte, error) {
 	r, err := web.Get("http://" + n.addr.http + path)

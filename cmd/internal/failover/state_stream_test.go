@@ -5,27 +5,20 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 )
 
 // TestTheLeaderServesWhileItSendsTheState: a follower needs the whole state, is killed in the middle of it and gets it anew.
 // Meanwhile confirms go on and nobody stands for election; the rate that is set is kept.
+// A busy machine causes elections, so only the long form checks for them here;
+// TestAStateThatBreaksOffInTheMiddleComesAgain of package cluster does so in virtual time.
 func TestTheLeaderServesWhileItSendsTheState(t *testing.T) {
-	for try := 1; !servesWhileItSendsTheState(t); try++ {
-		if try == 5 {
-			t.Fatal("the machine is too busy for a leader to stay")
-		}
-	}
-}
-
-// servesWhileItSendsTheState returns false when there was an election and the machine may have been the reason.
-func servesWhileItSendsTheState(t *testing.T) (conclusive bool) {
+	overlap(t)
 	const size = 8 << 10
-	messages, rate, stall := 1500, int64(4<<20), 5*time.Second // a busy machine is no failure of the short form
+	messages, rate := 1500, int64(4<<20)
 	if *long {
-		messages, rate, stall = 50_000, 32<<20, 500*time.Millisecond
+		messages, rate = 50_000, 32<<20
 	}
 	messages = messagesOr(messages)
 	c := startCluster(t, 3, "--snapshot-log-bytes", "2MiB", "--segment-size", "1MiB", "--snapshot-rate", fmt.Sprint(rate))
@@ -35,7 +28,7 @@ func servesWhileItSendsTheState(t *testing.T) (conclusive bool) {
 	c.fill("backlog", messages, size)
 	leader := c.Leader()
 	c.snapshots(leader, 3) // the log begins behind what the other has
-	term, longest := leader.Metric("warren_raft_term"), watchProcessor(t)
+	term := leader.Metric("warren_raft_term")
 
 	l := c.startLoad("", "load", 1, 500, 1)
 	l.AwaitConfirms(100, 10*time.Second)
@@ -55,51 +48,23 @@ func servesWhileItSendsTheState(t *testing.T) (conclusive bool) {
 		}
 		return nil
 	})
+	away.Ready() // an election may have restarted the stream
 	took, least := time.Since(again), time.Duration(float64(messages*size)/float64(rate)*0.9*float64(time.Second))
 	gap := l.Gap(began)
 	published := l.Stop()
-	if gap > stall {
+	if *long && gap > 500*time.Millisecond {
 		t.Errorf("no confirm came for %v", gap)
 	}
 	if took < least {
 		t.Errorf("%d MiB came in %v, faster than %d MiB a second", messages*size>>20, took, rate>>20)
 	}
-	if now, stalled := leader.Metric("warren_raft_term"), longest(); now != term {
-		if stalled > 100*time.Millisecond { // a node may have had to wait longer
-			t.Logf("there was an election, and this process got no processor for %v", stalled)
-			c.end()
-			return false
-		}
+	if now := leader.Metric("warren_raft_term"); *long && now != term {
 		t.Errorf("there was an election: the term was %v and is %v", term, now)
 	}
-	away.Ready()
 	c.Agree()
 	t.Logf("%d MiB came in %v at %d MiB a second; the longest time without a confirm was %v, %d messages were confirmed meanwhile",
 		messages*size>>20, took.Round(10*time.Millisecond), rate>>20, gap.Round(time.Millisecond), len(published))
 	c.ExpectKept("load", published)
-	return true
-}
-
-// watchProcessor returns a function that ends the watch and says how much too late this process, which has little to do, was
-// woken at most.
-func watchProcessor(t *testing.T) (longest func() time.Duration) {
-	quit, late := make(chan struct{}), make(chan time.Duration, 1)
-	go func() {
-		most := time.Duration(0)
-		for {
-			due := time.Now().Add(10 * time.Millisecond)
-			select {
-			case <-time.After(time.Until(due)):
-				most = max(most, time.Since(due))
-			case <-quit:
-				late <- most
-				return
-			}
-		}
-	}()
-	end := sync.OnceValue(func() time.Duration { close(quit); return <-late })
-	t.Cleanup(func() { end() })
-	return end
 }
 
 // receiving returns the snapshot that a node is being sent, "" for none.

@@ -132,7 +132,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	node, err := server.New(server.Config{NativeAddr: "127.0.0.1:0", AMQPAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0",
-		Cluster: cluster.Config{DataDir: t.TempDir(), BootstrapExpect: 1, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
+		Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, BootstrapExpect: 1, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -121,7 +121,7 @@ func (p *process) stop() int {
 }
 
 func anyPorts(dir string) []string {
-	args := []string{"--data-dir", dir, "--log-level", "warn"}
+	args := []string{"--data-dir", dir, "--log-level", "warn", "--disk-timeout", "1m"}
 	for _, kind := range []string{"native", "amqp", "http", "raft", "gossip"} {
 		args = append(args, fmt.Sprintf("--%s-addr=127.0.0.1:0", kind))
 	}
