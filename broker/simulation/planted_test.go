@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -101,10 +102,37 @@ func (s *stale) VerifyLeader(context.Context) error { return nil }
 // TestPlantedStaleLeader finds a leader that delivers though another one has taken over.
 func TestPlantedStaleLeader(t *testing.T) {
 	found(t, "was known", func(c *Cluster) {
+		c.Harm = scaled(deposeLeaders, nil) // random faults can take dozens of seeds to expose it
 		c.Configure = func(s *server.Config) {
 			s.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node { return &stale{Node: n} }
 		}
 	})
+}
+
+// deposeLeaders partitions one leader after the other. It keeps the leader's visitor away until a backlog
+// has built up and the next leader has delivered from it.
+func deposeLeaders(ctx context.Context, n *Nemesis) {
+	const maxVisits = 500 // each visit comes from a new host
+	names := n.cluster.Names()
+	for ctx.Err() == nil {
+		pause(ctx, 2*time.Second)
+		leader := n.cluster.Leader()
+		if leader < 0 {
+			continue
+		}
+		peers := []string{names[(leader+1)%Nodes], names[(leader+2)%Nodes]}
+		var visitors []string
+		for visit := range maxVisits {
+			visitors = append(visitors, fmt.Sprintf("v%d-%d", leader+1, visit))
+		}
+		for _, hosts := range [][]string{visitors, append(peers, visitors...), peers} {
+			for _, host := range hosts {
+				n.cutBoth(names[leader], host)
+			}
+			pause(ctx, staleFor/2)
+			n.cluster.Net.Heal()
+		}
+	}
 }
 
 func found(t *testing.T, what string, plant func(*Cluster)) {
