@@ -24,7 +24,7 @@ type slowTerms struct {
 
 func (s slowTerms) SetUint64(key []byte, value uint64) error {
 	if string(key) == "CurrentTerm" {
-		time.Sleep(time.Duration(s.delay.Load()))
+		<-time.After(time.Duration(s.delay.Load()))
 	}
 	return s.StableStore.SetUint64(key, value)
 }
@@ -42,7 +42,7 @@ func TestASlowFsyncDoesNotSplitTheVoteAfterACrash(t *testing.T) {
 				nodes := startThree(t, configs)
 				leader := leaderOf(t, nodes)
 				proposeMany(t, leader, 0, 1)
-				time.Sleep(time.Second) // the followers apply the entry
+				<-time.After(time.Second) // the followers apply the entry
 				term, began := leader.Leadership().Term, time.Now()
 				delay.Store(int64(fsync))
 				leader.fail(errors.New("killed"))
