@@ -99,6 +99,7 @@ func TestClaimsFollowCredit(t *testing.T) {
 func walkLimitedQueue(t *testing.T, random *rand.Rand) {
 	a := startAlone(t, Config{})
 	w := a.connect()
+	w.session.leadership.send(fsm.RaiseFeatureLevel{Level: uint16(random.IntN(2))})
 	single := random.IntN(4) == 0
 	arguments := amqp091.Map{"x-max-length": random.Int64N(12), "x-single-active-consumer": single,
 		"x-overflow": []string{"drop-head", "reject-publish"}[random.IntN(2)]}

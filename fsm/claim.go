@@ -79,7 +79,7 @@ func (q *queue) claimNow(from, most uint64, now int64) (n uint64) {
 	return n
 }
 
-// claimNext claims a message that has just come if a consumer waits for it.
+// claimNext claims a message that has just arrived or been requeued if a consumer waits for it.
 func (q *queue) claimNext(sequence uint64) {
 	if q.awaited > 0 {
 		q.awaited--

@@ -33,6 +33,9 @@ const (
 	levelTypedPolicies = 1
 	// levelDeclareRenews: PutQueue renews the x-expires lease of a quorum queue too.
 	levelDeclareRenews = 1
+	// levelClaimsExempt: a requeued message takes a waiting claim, and the messages of a
+	// transaction that take claims do not count towards x-max-length-bytes.
+	levelClaimsExempt = 1
 )
 
 // requiredLevel returns the lowest feature level at which c may be proposed.

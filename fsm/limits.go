@@ -197,6 +197,9 @@ func (s *state) fullFor(c *Transaction) *queue {
 			}
 			n := needs[q]
 			n.messages, n.bytes = n.messages+1, n.bytes+body
+			if n.messages <= q.awaited && s.featureLevel >= levelClaimsExempt {
+				n.bytes = 0
+			}
 			if needs[q] = n; !q.hasRoom(n.messages, n.bytes) {
 				full = older(full, q)
 			}

@@ -107,6 +107,9 @@ func (m *model) roomFor(c *Transaction) bool {
 				continue
 			}
 			messages[q], size[q] = messages[q]+1, size[q]+body
+			if m.featureLevel >= 1 && messages[q] <= int(q.awaited) {
+				size[q] = 0
+			}
 			if !q.hasRoom(messages[q], size[q]) {
 				return false
 			}

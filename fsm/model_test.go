@@ -387,6 +387,9 @@ func (m *model) settle(c *Settle) Result {
 				x.claimed = false
 				if x.DeliveryCount++; q.retry && (q.limit < 0 || int64(x.DeliveryCount) <= q.limit) {
 					x.NotBefore = max(m.clock, 1) + min(int64(10)<<min(x.DeliveryCount-1, 10), 70)
+				} else if m.featureLevel >= 1 && q.awaited > 0 && (q.limit < 0 || int64(x.DeliveryCount) <= q.limit) {
+					q.awaited--
+					x.claimed = true
 				}
 				n++
 			}

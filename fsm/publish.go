@@ -228,6 +228,8 @@ func (s *state) applySettle(c *Settle) Result {
 					s.counters.overDeliveryLimit++
 				} else if wait := q.rules.retry.wait(int64(q.messages.deliveries(at))); wait > 0 {
 					q.messages.postpone(at, max(s.clock, 1)+wait)
+				} else if s.featureLevel >= levelClaimsExempt {
+					q.claimNext(at)
 				}
 				n++
 			}

@@ -353,3 +353,41 @@ func TestLimitCountsTheCreditOfNativeConsumers(t *testing.T) {
 		q.expectCredit(nil, 0)
 	})
 }
+
+func TestLimitCountsOnlyTheUnclaimedPartOfATransaction(t *testing.T) {
+	forEachLimit(t, func(q *limitedQueue, limit amqp091.Map) {
+		const prefetch = 10
+		q.declare(limit)
+		q.consume(prefetch, "c")
+		tx := q.channel()
+		begin := func(n int) {
+			tx.Call(&amqp091.TxSelect{})
+			for i := range n {
+				tx.Put("", q.name, q.body(i))
+			}
+		}
+		if q.refuses {
+			begin(prefetch + q.limit + 1)
+			tx.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "partial tx completion: nothing was published: "+
+				"QUEUE_FULL - queue '"+q.name+"' in vhost '/' has no room for what the transaction publishes")
+		}
+		begin(prefetch + q.limit)
+		tx.Call(&amqp091.TxCommit{})
+		q.receive(0, prefetch)
+		tx.ExpectDepth(q.name, uint32(q.limit))
+	})
+}
+
+func TestLimitSparesRequeuedMessagesForAnIdleConsumer(t *testing.T) {
+	forEachLimit(t, func(q *limitedQueue, limit amqp091.Map) {
+		q.declare(limit)
+		q.consume(10, "leaves")
+		q.expectDelivered(10)
+		leaves := q.consumer
+		q.consumer = q.channel()
+		q.consume(15, "stays")
+		leaves.Leave()
+		q.receive(0, 10)
+		q.expectCredit(nil, 5)
+	})
+}
