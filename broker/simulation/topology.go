@@ -54,6 +54,7 @@ var features = []plan{
 	{name: "rolling", got: true, limit: maxReady, Rules: history.Rules{Dead: dead}, arguments: dying(map[string]any{"x-max-length": maxReady})},
 	{name: "retried", consumed: true, Rules: history.Rules{Dead: dead}, arguments: dying(map[string]any{"x-delayed-retry-min": 50, "x-delayed-retry-max": 500, "x-delivery-limit": 4})},
 	{name: full, limit: maxReady, Rules: history.Rules{Refuses: true, Lossy: true}, arguments: map[string]any{"x-max-length": maxReady, "x-overflow": "reject-publish"}},
+	{name: "capped", consumed: true, got: true, Rules: history.Rules{Dead: dead}, arguments: dying(map[string]any{"x-max-length": maxReady})},
 	{name: late, consumed: true, Rules: history.Rules{Unordered: true}},
 	{name: once, Rules: history.Rules{Once: true, Unordered: true}, arguments: map[string]any{"x-deduplication-header": "id"}},
 	{name: ranked, consumed: true, got: true, arguments: map[string]any{"x-max-priority": topLevel}},
