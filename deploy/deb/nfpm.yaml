@@ -26,7 +26,7 @@ contents:
     type: config|noreplace
     file_info: {mode: 0o600}
   - src: docs/
-    dst: /usr/share/doc/warren/
+    dst: /usr/share/doc/warren
     file_info: {mode: 0o644}
 scripts:
   postinstall: deploy/deb/postinst
