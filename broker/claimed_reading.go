@@ -55,6 +55,7 @@ func (v *view) needsClaim(m *fsm.Message) bool {
 // calls expireRead before releasing it.
 func (v *view) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
 	k := v.claims
+	k.urgent = 0
 	v.undefer()
 	for len(k.expired)+k.expiring < expireStep {
 		m, status := v.front(claimedOnly)
@@ -104,11 +105,22 @@ func (v *view) claimForDelivery() {
 		// The next message became ready without taking a claim: it was requeued, or the queue's
 		// limit was removed.
 		n := k.reserved
-		if requeued := v.requeued(); requeued > 0 {
+		if k.urgent > 0 {
+			n = min(n, k.urgent)
+		} else if requeued := v.requeued(); requeued > 0 {
 			n = min(n, requeued)
 		}
 		v.replaceClaims(n, n)
 	}
+}
+
+// urgentIn returns how many messages of a level must be claimed before lower levels are served:
+// requeued ones, and new ones if credit is renewed only in batches. The caller holds mu.
+func (v *view) urgentIn(r *reading) int {
+	if len(r.returned) == 0 && v.claims.credit.unbounded.Load() > 0 {
+		return len(r.ahead)
+	}
+	return len(r.returned)
 }
 
 // requeued returns the number of messages that were put back and not read again. The caller holds mu.

@@ -21,6 +21,8 @@ type claiming struct {
 	open     *openClaim // the last command submitted, if it only adds claims
 	adding   int        // commands in flight that add claims
 	removing int        // commands in flight that remove claims
+	purging  int        // purges in progress, during which claims are not balanced
+	urgent   int        // unclaimed messages that the last read would not pass for a lower priority
 	blocked  bool       // the last read stopped at an unclaimed message
 
 	releasing runSet   // messages whose release is in flight
@@ -91,7 +93,7 @@ func (v *view) capacity() (bounded, unbounded int) {
 // submitted later. The caller holds mu.
 func (v *view) balance() {
 	k := v.claims
-	if k == nil || v.closed {
+	if k == nil || v.closed || k.purging > 0 {
 		return
 	}
 	bounded, unbounded := v.capacity()
@@ -172,6 +174,41 @@ func (v *view) releaseClaims(n int) {
 	}
 	for batch := range slices.Chunk(sequences, trimStep) {
 		v.submitClaims(v.unclaim(batch, len(batch)))
+	}
+}
+
+// releaseForPurge makes all undelivered messages ready, because a purge skips claimed ones. Nothing
+// is delivered or claimed until resume is called.
+func (v *view) releaseForPurge() (resume func()) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	k := v.claims
+	if k == nil {
+		return func() {}
+	}
+	k.purging++
+	v.frozen++
+	v.releaseClaims(k.reserved)
+	return func() {
+		v.mu.Lock()
+		k.purging--
+		v.balance()
+		v.mu.Unlock()
+		v.thaw()
+	}
+}
+
+// expireClaimed removes those of the due messages that are claimed, which Expire alone would skip.
+// The caller holds mu.
+func (v *view) expireClaimed(due []uint64) {
+	k := v.claims
+	claimed := slices.DeleteFunc(v.leadership.broker.machine.Claimed(v.queue.Number, due), func(s uint64) bool {
+		return k.releasing.has(s) || k.aside.has(s)
+	})
+	if len(claimed) > 0 {
+		expire := &fsm.Expire{Queue: v.queue.Number, Runs: toRuns(claimed)}
+		v.submitClaims(v.unclaim(claimed, len(claimed)), v.claimCommand(expire, func(int) {}))
+		v.balance()
 	}
 }
 

@@ -120,6 +120,9 @@ func (e *expiry) due(number, last uint64, thaws int) func() fsm.Command {
 			}
 		}
 	}
+	if v.claims != nil {
+		v.expireClaimed(due)
+	}
 	return func() fsm.Command {
 		if machine.LifetimesVersion() != lifetimes {
 			due = nil

@@ -129,7 +129,8 @@ const (
 )
 
 // front removes the first live message from the view, of the highest level that has one. With
-// claimedOnly it skips levels whose first message needs a claim. The caller holds mu.
+// claimedOnly it skips levels whose first message needs a claim, unless it is urgent (see
+// urgentIn). The caller holds mu.
 func (v *view) front(claimedOnly bool) (m fsm.Message, status readStatus) {
 	v.retime()
 	if v.levels == nil {
@@ -137,13 +138,18 @@ func (v *view) front(claimedOnly bool) (m fsm.Message, status readStatus) {
 	}
 	unclaimed := false
 	v.levels.levels = v.leadership.broker.machine.Levels(v.queue.Number, v.levels.levels[:0])
-	for _, l := range v.levels.levels {
+	for i, l := range v.levels.levels {
 		r := v.readingOf(l.Code)
 		if len(r.ahead)+len(r.returned) == 0 && r.cursor > l.Last {
 			continue
 		}
 		if m, status = v.frontOf(r, l.Code, claimedOnly); status == readOK || status == readWait {
 			return m, status
+		}
+		if status == readUnclaimed && i < len(v.levels.levels)-1 {
+			if v.claims.urgent = v.urgentIn(r); v.claims.urgent > 0 {
+				return m, status
+			}
 		}
 		unclaimed = unclaimed || status == readUnclaimed
 	}

@@ -220,6 +220,8 @@ func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
 	if err := v.handOut(ctx); err != nil {
 		return 0, err
 	}
+	resume := v.releaseForPurge()
+	defer resume()
 	return s.remove(ctx, v, func(held []fsm.Run) fsm.Command { return fsm.Purge{Queue: info.Number, Held: held} })
 }
 
