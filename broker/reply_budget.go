@@ -9,6 +9,8 @@ import (
 const (
 	// maxReplyBacklog bounds the bytes of direct replies that wait for one connection's socket.
 	maxReplyBacklog = 64 << 20
+	// minReplyBacklog may wait for each connection, even if others have used the shared budget.
+	minReplyBacklog = outgoingMax - outgoingHigh
 	// replyStallTimeout is how long a responder waits for a requester that makes no progress.
 	replyStallTimeout = 10 * time.Second
 )
@@ -23,13 +25,13 @@ type replyBudget struct {
 	freed   chan struct{} // closed by release; nil while no responder waits
 }
 
-// acquire waits until a reply of the given size fits; a connection's only reply always does. It
+// acquire waits until a reply of the given size fits; below minReplyBacklog it always does. It
 // fails if the context ends, done is closed, or nothing is released for replyStallTimeout. After a
 // timeout it does not wait again until something is released.
 func (b *replyBudget) acquire(ctx context.Context, done <-chan struct{}, size int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.bytes > 0 && (b.bytes+size > maxReplyBacklog || b.all.bytes.Load()+size > b.all.most) {
+	for b.bytes >= minReplyBacklog && (b.bytes+size > maxReplyBacklog || b.all.bytes.Load()+size > b.all.most) {
 		if b.stalled {
 			return false
 		}

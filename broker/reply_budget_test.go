@@ -57,7 +57,7 @@ func (r *slowRequester) read(n int, pause time.Duration) {
 
 func TestSlowRequesterThrottlesItsResponder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const replies, budget = 20, 4 * testReplyBytes
+		const replies, budget = 20, 10 * testReplyBytes
 		a := startAlone(t, Config{ReplyMemory: budget})
 		r := a.slowRequester()
 		confirmed := make(chan int, 1)
