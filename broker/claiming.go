@@ -25,6 +25,10 @@ type claiming struct {
 	urgent   int        // unclaimed messages that the last read would not pass for a lower priority
 	blocked  bool       // the last read stopped at an unclaimed message
 
+	// Messages below floor may have been requeued, unclaimed, as the limit was set. Until that is
+	// applied they must not take a claim, which the requeue would remove.
+	floor uint64
+
 	releasing runSet   // messages whose release is in flight
 	aside     runSet   // messages being claimed for gets
 	expired   []uint64 // read and found expired; see expireRead
@@ -136,6 +140,10 @@ func (o *openClaim) cut() fsm.Command {
 // that a delivery depends on it. The caller holds mu.
 func (v *view) addClaims(n int) {
 	k, from := v.claims, v.firstUnread()
+	if v.back.n == 0 {
+		k.floor = 0
+	}
+	from = max(from, k.floor)
 	k.reserved += n
 	if k.open != nil && k.open.extend(uint64(n), from) {
 		return

@@ -45,6 +45,9 @@ func (l *leadership) limitsChanged(number uint64) {
 func (v *view) startClaiming() {
 	machine, number := v.leadership.broker.machine, v.queue.Number
 	v.claims = newClaiming()
+	if back := v.back.runs(&runSet{}); len(back) > 0 {
+		v.claims.floor = back[len(back)-1].To + 1
+	}
 	if runs := v.held.runs(&v.back); len(runs) > 0 {
 		for _, r := range runs {
 			for s := r.From; s <= r.To; s++ {
