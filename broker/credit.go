@@ -16,6 +16,7 @@ type creditShare struct {
 	prefetch  int64 // unused credit of the consumers that have a prefetch count
 	unlimited int64 // consumers that acknowledge and have no prefetch count
 	autoAck   int64 // consumers that do not acknowledge
+	unacked   int   // deliveries that the consumers hold
 
 	bounded, unbounded int64 // what the pool currently includes for this share
 }
@@ -23,6 +24,7 @@ type creditShare struct {
 // count adds (sign 1) or subtracts (sign -1) a consumer's credit.
 func (s *creditShare) count(c *consumer, sign int64) {
 	s.consumers += int(sign)
+	s.unacked += int(sign) * int(c.unacked)
 	switch {
 	case c.autoAck:
 		s.autoAck += sign
@@ -68,7 +70,10 @@ func (c *consumer) joinPool(pool *creditPool) {
 		ch.shares[c.view] = c.share
 	}
 	c.share.count(c, 1)
-	c.share.update(ch.limit, ch.used)
+	c.share.update(ch.limit, ch.usedFor(c.share))
+	if len(ch.shares) == maxCoupledQueues+1 {
+		ch.updateShares()
+	}
 }
 
 // leavePool undoes joinPool, if that was called.
@@ -80,25 +85,47 @@ func (c *consumer) leavePool() {
 		return
 	}
 	c.share.count(c, -1)
-	c.share.update(ch.limit, ch.used)
+	c.share.update(ch.limit, ch.usedFor(c.share))
 	if c.share.consumers == 0 {
 		delete(ch.shares, c.view)
 		delete(ch.creditChanged, c.view)
 	}
 	c.share = nil
+	if len(ch.shares) == maxCoupledQueues {
+		ch.updateShares()
+	}
 }
 
 // addCredit updates the pools after the consumer used (-1) or regained (1) the credit for one
 // delivery. The caller holds the channel's mu.
 func (c *consumer) addCredit(n int64) {
 	ch := c.channel
-	if c.share != nil && c.prefetch > 0 {
-		c.share.prefetch += n
-		ch.updateShare(c.view, c.share)
+	if s := c.share; s != nil {
+		s.unacked -= int(n)
+		if c.prefetch > 0 {
+			s.prefetch += n
+		}
+		if ch.updateShare(c.view, s) && ch.limit > 0 {
+			c.view.wake()
+		}
 	}
-	if ch.limit > 0 {
+	if ch.limit > 0 && len(ch.shares) <= maxCoupledQueues {
 		ch.updateShares()
 	}
+}
+
+// maxCoupledQueues is the number of limited queues up to which a channel-wide prefetch count is
+// shared exactly. That costs each of them a command per delivery, so with more, each queue counts
+// only its own deliveries and may exceed its limit by the prefetch count.
+const maxCoupledQueues = 4
+
+// usedFor returns how much of the channel-wide prefetch count a share regards as used. The caller
+// holds mu.
+func (ch *Channel) usedFor(s *creditShare) int {
+	if len(ch.shares) > maxCoupledQueues {
+		return s.unacked
+	}
+	return ch.used
 }
 
 // updateShares updates the pools of all limited queues that the channel consumes from. The caller
@@ -112,7 +139,7 @@ func (ch *Channel) updateShares() {
 }
 
 func (ch *Channel) updateShare(v *view, s *creditShare) (changed bool) {
-	if changed = s.update(ch.limit, ch.used); changed {
+	if changed = s.update(ch.limit, ch.usedFor(s)); changed {
 		if ch.creditChanged == nil {
 			ch.creditChanged = map[*view]struct{}{}
 		}
