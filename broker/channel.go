@@ -314,7 +314,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 				}
 				ready := uint64(0)
 				if now, there := s.leadership.broker.machine.QueueByNumber(info.Number); there {
-					ready = now.Messages - min(now.Messages, max(uint64(v.held.n), now.Claimed))
+					ready = now.Messages - min(now.Messages, s.leadership.reportedHeld(now, uint64(v.held.n)))
 				}
 				s.leadership.broker.stats.deliveries.Add(1)
 				answer(&Delivery{Channel: ch.ID, Tag: ch.lastTag, Queue: v.queue.Name, Quorum: v.quorum, Redelivered: m.Redelivered, Message: &m}, ready)

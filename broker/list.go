@@ -58,7 +58,7 @@ func (l *leadership) queueRow(q fsm.QueueInfo) QueueRow {
 	row := QueueRow{QueueInfo: q}
 	if v := l.existingView(q.Number); v != nil {
 		row.Held, row.Consumers = v.counts()
-		row.Held = max(row.Held, q.Claimed)
+		row.Held = l.reportedHeld(q, row.Held)
 	}
 	return row
 }
@@ -72,4 +72,18 @@ func (s *Session) Bindings(ctx context.Context, filter string) ([]fsm.BindingInf
 	return slices.DeleteFunc(list, func(b fsm.BindingInfo) bool {
 		return !contains(b.Source, filter) && !contains(b.Destination, filter) && !contains(b.Key, filter)
 	}), nil
+}
+
+// reportedHeld returns how many messages of q to report as unacknowledged, given how many were
+// delivered. Claimed messages that await delivery are a backlog, so they are reported as ready as
+// far as the queue's length limit has room for them.
+func (l *leadership) reportedHeld(q fsm.QueueInfo, delivered uint64) uint64 {
+	if q.Claimed <= delivered {
+		return delivered
+	}
+	limit := l.broker.machine.Occupancy(q.Number).MaxLength
+	if limit < 0 || q.Messages <= uint64(limit) {
+		return delivered
+	}
+	return max(delivered, min(q.Claimed, q.Messages-uint64(limit)))
 }

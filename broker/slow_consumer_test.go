@@ -110,3 +110,17 @@ func TestHighPriorityOvertakesTheBacklogOfASlowConsumer(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklogOfASlowConsumerIsReportedAsReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := startSlowQueue(t, amqp091.Map{})
+		q.publish(500, 0)
+		state, err := q.publisher.session.QueueExists(within(t), "q")
+		check(t, err)
+		rows, err := q.publisher.session.Queues(within(t), "q")
+		check(t, err)
+		if want, listed := q.undelivered(), rows[0].Messages-rows[0].Held; want == 0 || state.Ready != want || listed != want {
+			t.Errorf("declare reports %d ready messages and the list %d, want %d", state.Ready, listed, want)
+		}
+	})
+}

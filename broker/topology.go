@@ -119,7 +119,7 @@ func (s *Session) state(name string, number, messages uint64) QueueState {
 	if v := s.leadership.existingView(number); v != nil {
 		held, consumers := v.counts()
 		if q, ok := s.leadership.broker.machine.QueueByNumber(number); ok && q.Limited {
-			messages, held = q.Messages, max(held, q.Claimed)
+			messages, held = q.Messages, s.leadership.reportedHeld(q, held)
 		}
 		out.Ready = messages - min(messages, held)
 		out.Consumers = uint32(consumers)

@@ -249,6 +249,7 @@ func (m *Machine) Overfull() (numbers []uint64) {
 type Occupancy struct {
 	Messages, Bytes uint64 // live messages, claimed or not, and the size of their bodies
 	Awaited         uint64
+	MaxLength       int64 // the limit on ready messages; -1 if there is none
 }
 
 // Occupancy returns a queue's Occupancy, which is zero if the queue does not exist.
@@ -256,7 +257,7 @@ func (m *Machine) Occupancy(queue uint64) Occupancy {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return Occupancy{Messages: q.messages.count, Bytes: q.messages.bytes, Awaited: q.awaited}
+		return Occupancy{Messages: q.messages.count, Bytes: q.messages.bytes, Awaited: q.awaited, MaxLength: q.rules.length}
 	}
 	return Occupancy{}
 }
