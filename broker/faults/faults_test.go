@@ -18,8 +18,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // Without -all, a test passes over this many faults for one that it tries.
 const (
-	stride     = 29
-	hangStride = 47
+	stride      = 29
+	quickStride = 83 // in place of stride without TEST_FULL
+	hangStride  = 47
 )
 
 // Hangs are tried on the real clock: who waits for a lock that a hung call holds would stop a virtual one.
@@ -116,7 +117,7 @@ func TestEveryFileCallOfANodeFailsOnce(t *testing.T) {
 	calls := callsOfTheHistory(t)
 	t.Logf("%d calls", len(calls))
 	e := newEnds()
-	for _, f := range each(calls, stride, func(k vfstest.Kind) bool { return k != vfstest.Hangs }) {
+	for _, f := range each(calls, scaled(quickStride, stride), func(k vfstest.Kind) bool { return k != vfstest.Hangs }) {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPlay()
 			p.machine.disk.Pick(f.Call, f.Kind)

@@ -16,7 +16,7 @@ import (
 )
 
 // wholeFile is how many bytes of a file are damaged, each in a run of its own; with -all wholeFileAll, and without it only
-// one of rotStride damages.
+// one of rotStride damages, or a third of those without TEST_FULL.
 const (
 	wholeFile    = 3
 	wholeFileAll = 400
@@ -64,7 +64,7 @@ func TestEveryByteOfANodeIsGuarded(t *testing.T) {
 			if !*all {
 				var some []vfstest.Rot
 				for i := range rots {
-					if i%rotStride == 0 {
+					if i%scaled(3*rotStride, rotStride) == 0 {
 						some = append(some, rots[i])
 					}
 				}

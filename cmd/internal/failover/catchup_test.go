@@ -10,6 +10,7 @@ import (
 
 // TestFollowerWhoseLogPositionIsGone: it comes back by the stream of a snapshot and holds the same state.
 func TestFollowerWhoseLogPositionIsGone(t *testing.T) {
+	overlap(t)
 	c := startCluster(t, 3, "--snapshot-log-bytes", "2MiB", "--segment-size", "1MiB")
 	c.Declare("kept", "churned")
 	away := c.Followers()[0]

@@ -19,6 +19,7 @@ const moveCount = 10_000
 // TestLeaderIsKilledInTheMiddleOfAMove: every message is in exactly one place afterwards, in its order; going on moves the
 // rest. To stop a move by hand is no different.
 func TestLeaderIsKilledInTheMiddleOfAMove(t *testing.T) {
+	overlap(t)
 	c := startCluster(t, 3)
 	c.Declare("from", "to")
 	c.publishNumbered("from", moveCount, 1000)
