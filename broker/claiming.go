@@ -81,7 +81,11 @@ func (v *view) capacity() (bounded, unbounded int) {
 			}
 		}
 	}
-	bounded = int(min(k.credit.bounded.Load(), maxClaims))
+	credit := k.credit.bounded.Load()
+	if v.turns.n > 0 { // a requeue in flight frees the credit for its own redelivery
+		credit += int64(v.back.n)
+	}
+	bounded = int(min(credit, maxClaims))
 	if k.credit.unbounded.Load() == 0 {
 		return bounded, 0
 	}

@@ -100,4 +100,5 @@ func (v *view) returning(kind fsm.SettleKind, sequences []uint64, by int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	note()
+	v.balance()
 }

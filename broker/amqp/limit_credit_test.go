@@ -391,3 +391,14 @@ func TestLimitSparesRequeuedMessagesForAnIdleConsumer(t *testing.T) {
 		q.expectCredit(nil, 5)
 	})
 }
+
+func TestLimitSparesMessagesRequeuedAtFullPrefetch(t *testing.T) {
+	forEachLimit(t, func(q *limitedQueue, limit amqp091.Map) {
+		q.declare(limit)
+		q.consume(100, "c")
+		q.expectDelivered(100)
+		q.consumer.Send(&amqp091.BasicNack{Multiple: true, Requeue: true})
+		q.receive(0, 100)
+		q.expectCredit(nil, 0)
+	})
+}
