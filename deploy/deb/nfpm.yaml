@@ -26,7 +26,16 @@ contents:
     type: config|noreplace
     file_info: {mode: 0o600}
   - src: docs/
-    dst: /usr/share/doc/warren
+    dst: /usr/share/doc/warren/docs
+    file_info: {mode: 0o644}
+  - src: README.md
+    dst: /usr/share/doc/warren/README.md
+    file_info: {mode: 0o644}
+  - src: CHANGELOG.md
+    dst: /usr/share/doc/warren/CHANGELOG.md
+    file_info: {mode: 0o644}
+  - src: deploy/systemd/warren.service
+    dst: /usr/share/doc/warren/deploy/systemd/warren.service
     file_info: {mode: 0o644}
 scripts:
   postinstall: deploy/deb/postinst
