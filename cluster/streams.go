@@ -166,7 +166,7 @@ func (s *streams) logRefusal(c net.Conn, from Member, reason string) {
 	}
 	s.mu.Unlock()
 	if !quiet {
-		s.n.log.Warn("refused a node's connection", "node", from.NodeID, "remote", c.RemoteAddr(), "reason", reason)
+		s.n.log.Warn("refused a node's connection", "peer", from.NodeID, "remote", c.RemoteAddr(), "reason", reason)
 	}
 }
 
