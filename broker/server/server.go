@@ -267,12 +267,23 @@ func (s *Server) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case <-s.node.Failed():
+		if len(s.fatal) > 0 { // a state machine failure is reported first, and then fails the node
+			return s.stateFailure(<-s.fatal)
+		}
 		return &failure{ExitDisk, s.fullDisk(s.node.Err())}
 	case <-s.watch.Hung():
 		return &failure{ExitDisk, s.watch.Err()}
 	case err := <-s.fatal:
-		return &failure{ExitState, err}
+		return s.stateFailure(err)
 	}
+}
+
+// stateFailure gives an error of the state machine the exit status of its cause.
+func (s *Server) stateFailure(err error) error {
+	if ExitCode(err) == ExitDisk {
+		return &failure{ExitDisk, s.fullDisk(err)}
+	}
+	return &failure{ExitState, err}
 }
 
 func (s *Server) closeListeners() {
@@ -325,7 +336,7 @@ func ExitCode(err error) int {
 		return 0
 	case errors.As(err, &f):
 		return f.code
-	case errors.Is(err, syscall.EIO), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EROFS): // while starting
+	case errors.Is(err, syscall.EIO), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EROFS):
 		return ExitDisk
 	}
 	return 1

@@ -1,0 +1,21 @@
+package server
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+func TestExitStatusOfAStateMachineFailureFollowsItsCause(t *testing.T) {
+	for cause, want := range map[error]int{syscall.ENOSPC: ExitDisk, syscall.EIO: ExitDisk, fsm.ErrEntry: ExitState} {
+		s := &Server{node: new(cluster.Node), watch: new(vfs.Watch), fatal: make(chan error, 1)}
+		s.stateFailed(fmt.Errorf("the last restore failed: %w", cause))
+		if got := ExitCode(s.wait(t.Context())); got != want {
+			t.Errorf("%v: got exit status %d, want %d", cause, got, want)
+		}
+	}
+}
