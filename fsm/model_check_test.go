@@ -3,12 +3,14 @@ package fsm
 import (
 	"bytes"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
 	"path"
 	"reflect"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -218,19 +220,38 @@ func (f observerFunc) Applied(a Applied) bool { f(a); return true }
 // first one's hash at every index.
 func TestMachineEqualsModel(t *testing.T) {
 	var reached counters
-	least, most := scaled(2, 8), 64 // rounds of a hundred histories: until each counter counted something, and so much is in all of them
+	// A round is 100 histories. Rounds continue past the minimum until every counter has changed.
+	minRounds, maxRounds := scaled(2, 8), 64
 	if testing.Short() {
-		least, most = 2, 2
+		minRounds, maxRounds = 2, 2
 	}
 	missing := func() int {
 		return slices.IndexFunc(reached.all(), func(n *uint64) bool { return *n == 0 })
 	}
-	for round := 0; round < least || round < most && missing() >= 0; round++ {
+	for round := 0; round < minRounds || round < maxRounds && missing() >= 0; round++ {
 		rapid.Check(t, func(t *rapid.T) { playAgainstModel(t, &reached) })
+		advanceSeed(t)
 	}
-	if i := missing(); i >= 0 && !testing.Short() {
-		t.Errorf("no history counts anything in %d of the counters: what it is about was not tested", i)
+	if missing() >= 0 && !testing.Short() {
+		t.Errorf("no history exercised the counters that are zero: %+v", reached)
 	}
+}
+
+// advanceSeed makes the next rapid.Check of this test draw new cases; with a fixed seed, every call
+// would draw the same ones. The seed is global, so the test must not be parallel.
+func advanceSeed(t *testing.T) {
+	option := flag.Lookup("rapid.seed").Value
+	seed := option.(flag.Getter).Get().(uint64)
+	if seed == 0 { // rapid picks a random seed for each call
+		return
+	}
+	set := func(seed uint64) {
+		if err := option.Set(strconv.FormatUint(seed, 10)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Cleanup(func() { set(seed) })
+	set(seed + 1<<32)
 }
 
 func playAgainstModel(t *rapid.T, reached *counters) {
