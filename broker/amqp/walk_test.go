@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	walkSeed = flag.Uint64("seed", 0, "of the random walk; 0 draws one")
+	walkSeed = flag.Uint64("seed", 1, "seed of the random walk; 0 picks a random one")
 	walkTime = flag.Duration("walk", 2*time.Second, "how long the random walk takes")
 )
 
