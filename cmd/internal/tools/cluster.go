@@ -107,7 +107,7 @@ func describeFeatureLevel(status native.ClusterStatus) string {
 	return fmt.Sprintf("feature level %d of %d: %s", level, newest, strings.Join(blockers, ", "))
 }
 
-// known puts together what the nodes know that answer. A node that the others do not reach speaks for itself.
+// known asks each server for its view of the cluster and merges the answers.
 func (s *clusterStatus) known(ctx context.Context) native.ClusterStatus {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -118,8 +118,15 @@ func (s *clusterStatus) known(ctx context.Context) native.ClusterStatus {
 		asking.Go(func() { answers[i], _ = client.StatusOf(ctx, server, s.options()...) })
 	}
 	asking.Wait()
+	return mergeStatuses(answers)
+}
+
+// mergeStatuses returns the most recent view, with each unreachable member's own report filled in.
+func mergeStatuses(answers []native.ClusterStatus) native.ClusterStatus {
 	all := slices.MaxFunc(answers, func(a, b native.ClusterStatus) int {
-		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.NodeID, b.NodeID))
+		// The level comes first: the cluster refuses a node below it, whatever that node's term.
+		return cmp.Or(cmp.Compare(a.FeatureLevel, b.FeatureLevel), cmp.Compare(a.Term, b.Term),
+			cmp.Compare(a.NodeID, b.NodeID))
 	})
 	for _, a := range answers {
 		for _, own := range a.Members {
