@@ -20,8 +20,9 @@ func (b *Broker) Status(ctx context.Context) (native.ClusterStatus, error) {
 	s := native.ClusterStatus{ClusterID: b.node.ClusterID(), NodeID: b.node.Self().NodeID, Leader: at.Leader.NodeID, Term: at.Term}
 	for _, m := range b.node.Status(ctx) {
 		s.Members = append(s.Members, memberStatus(m))
+		s.FeatureLevel = max(s.FeatureLevel, m.FeatureLevel)
 	}
-	s.FeatureLevel = b.machine.FeatureLevel()
+	s.FeatureLevel = max(s.FeatureLevel, b.machine.FeatureLevel()) // this node may be no member
 	return s, nil
 }
 

@@ -97,6 +97,9 @@ type MemberStatus struct {
 	Incomplete   bool   // messages are missing from its state: it votes, but cannot serve clients
 	// MaxFeatureLevel is the highest level that the member supports and its settings allow.
 	MaxFeatureLevel uint16
+	// FeatureLevel is the highest level that the cluster is known to have reached, even before the
+	// log is replayed. It is set only for the local node.
+	FeatureLevel uint16
 	Resources
 }
 
@@ -148,6 +151,9 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 	var wg sync.WaitGroup
 	for i, m := range members {
 		out[i].Member = m
+		if m.Server == n.server {
+			out[i].FeatureLevel = n.featureLevel()
+		}
 		wg.Go(func() {
 			r, err := n.report(), error(nil)
 			if m.Server != n.server {

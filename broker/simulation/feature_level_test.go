@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -81,5 +82,22 @@ func TestLevelRisesOnlyWhenEveryMemberAllowsIt(t *testing.T) {
 		holdLevelUntilRestart(c)
 		c.replace(t, 0)
 		expect("after an empty node joined with a lower limit", fsm.MaxFeatureLevel())
+	})
+}
+
+func TestStatusKeepsTheLevelUntilTheLogIsReplayed(t *testing.T) {
+	withCluster(t, func(*Cluster) {}, func(t *testing.T, c *Cluster) {
+		time.Sleep(10 * time.Second)
+		for i := range Nodes {
+			c.Crash(i, 0)
+		}
+		c.mustStart(t, 0) // without a majority, nothing is known to be committed
+		status, err := c.Server(0).Broker().Status(t.Context())
+		if err != nil || status.FeatureLevel != fsm.MaxFeatureLevel() {
+			t.Errorf("got level %d, error %v; want level %d", status.FeatureLevel, err, fsm.MaxFeatureLevel())
+		}
+		if advice := status.Advice(); !strings.Contains(advice, "start at least 1 of n2, n3") {
+			t.Errorf("got the advice %q", advice)
+		}
 	})
 }
