@@ -36,8 +36,10 @@ func (c *call) quorumCritical() error {
 			return c.critical(append(q.problems, "no leader is known"))
 		case q.healthy > q.voters/2:
 			return c.healthy()
-		case q.healthy+q.behind <= q.voters/2 || time.Now().After(deadline):
+		case q.healthy+len(q.behind) <= q.voters/2:
 			return c.critical(q.problems)
+		case time.Now().After(deadline):
+			return c.critical(append(q.problems, q.behind...))
 		}
 		select {
 		case <-time.After(catchUpPoll):
@@ -62,9 +64,9 @@ func (c *call) critical(problems []string) error {
 type quorum struct {
 	voters    int // including that node
 	selfVotes bool
-	healthy   int // other voters that could take over
-	behind    int // other voters that only have to catch up
-	problems  []string
+	healthy   int      // other voters that could take over
+	behind    []string // one description per voter that only has to catch up
+	problems  []string // one description per voter that is unreachable or quarantined
 }
 
 // quorumWithout classifies the voters other than self. One that has applied target is caught up.
@@ -82,8 +84,7 @@ func quorumWithout(self string, status native.ClusterStatus, target uint64) (q q
 		case m.Quarantine != "":
 			q.problems = append(q.problems, m.ID+" is quarantined")
 		case m.StateHashIndex < target:
-			q.behind++
-			q.problems = append(q.problems, fmt.Sprintf("%s is %d entries behind", m.ID, target-m.StateHashIndex))
+			q.behind = append(q.behind, fmt.Sprintf("%s has applied entry %d of %d", m.ID, m.StateHashIndex, target))
 		default:
 			q.healthy++
 		}
