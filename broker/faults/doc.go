@@ -1,4 +1,4 @@
-// Package faults has the tests in which a whole node meets every fault of its disk: each file call of a scripted
-// history fails once in each way, and each byte of the data directory rots once. It runs in virtual time, on disks in
-// memory.
+// Package faults is empty. It exists because its import path was released.
+//
+// Deprecated: The disk fault tests are in cmd/internal/test/faults.
 package faults

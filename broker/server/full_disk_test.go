@@ -21,7 +21,7 @@ const (
 
 // TestFullDisk: the disk of one node, or of a follower, becomes full: publishers wait and are told, consumers go on even when
 // nothing at all is left, and publishers go on by themselves when there is room. (Over real disks: TestFullDisk of
-// cmd/internal/failover.)
+// cmd/internal/test/failover.)
 func TestFullDisk(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) { inVirtualTime(t, func(t *testing.T) { fullDisk(t, size) }) })

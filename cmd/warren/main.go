@@ -4,9 +4,9 @@ package main
 import (
 	"os"
 
-	"github.com/warrenmq/warren/cmd/internal/tools"
+	"github.com/warrenmq/warren/cmd/internal/cli"
 )
 
 func main() {
-	os.Exit(tools.Main(os.Args[1:], tools.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
+	os.Exit(cli.Main(os.Args[1:], cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
 }

@@ -14,8 +14,8 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/warrenmq/warren/cmd/internal/bench/usage"
 	"github.com/warrenmq/warren/cmd/internal/ledger"
-	"github.com/warrenmq/warren/cmd/internal/usage"
 )
 
 // What both protocols allow.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/warrenmq/warren/cmd/internal/bench/usage"
 	"github.com/warrenmq/warren/cmd/internal/ledger"
-	"github.com/warrenmq/warren/cmd/internal/usage"
 )
 
 // Percentiles of latencies, in milliseconds.

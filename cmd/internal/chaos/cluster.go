@@ -16,7 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/internal/chaos/conditions"
 	"github.com/warrenmq/warren/cmd/internal/chaos/network"
-	"github.com/warrenmq/warren/cmd/internal/nodes"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -40,7 +40,7 @@ type cluster struct {
 }
 
 type node struct {
-	nodes.Process
+	localcluster.Process
 	id     string
 	data   string // its data directory
 	paused bool
@@ -83,7 +83,7 @@ func newCluster(executable, dir string, loopback bool) (*cluster, error) {
 		if err := os.MkdirAll(filepath.Dir(n.data), 0o755); err != nil {
 			return nil, errors.Join(err, net.Close())
 		}
-		n.Process = nodes.Process{Name: "node " + id, Dir: filepath.Dir(n.data)}
+		n.Process = localcluster.Process{Name: "node " + id, Dir: filepath.Dir(n.data)}
 		n.conditions = conditions.File(filepath.Join(n.Dir, "conditions"))
 		timeout := diskTimeout
 		if i == size-1 {
@@ -174,24 +174,24 @@ func (c *cluster) stopped(i int) error {
 // pause stops a node where it is, resume lets it go on.
 func (c *cluster) pause(i int) error {
 	c.nodes[i].paused = true
-	return c.nodes[i].Signal(nodes.PauseSignal)
+	return c.nodes[i].Signal(localcluster.PauseSignal)
 }
 
 func (c *cluster) resume(i int) error {
 	c.nodes[i].paused = false
-	return c.nodes[i].Signal(nodes.ResumeSignal)
+	return c.nodes[i].Signal(localcluster.ResumeSignal)
 }
 
 // close ends what still runs and takes the network down. With keep all data is then in the nodes' folders.
 func (c *cluster) close(keep bool) (err error) {
-	var all []*nodes.Process
+	var all []*localcluster.Process
 	for _, n := range c.nodes {
 		if n.paused {
-			_ = n.Signal(nodes.ResumeSignal)
+			_ = n.Signal(localcluster.ResumeSignal)
 		}
 		all = append(all, &n.Process)
 	}
-	nodes.Stop(all...)
+	localcluster.Stop(all...)
 	for _, n := range c.nodes {
 		if n.disk == nil {
 			continue

@@ -9,7 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/cmd/internal/chaos/network"
-	"github.com/warrenmq/warren/cmd/internal/nodes"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
 // backWithin bounds how long a node that was started is waited for.
@@ -69,7 +69,7 @@ func (h *harm) faults() []fault {
 // survived looks, after a fault, who ended by itself, which is a violation, and undoes whatever was done then. That may have been
 // before the fault, which then failed in some way of its own.
 func (h *harm) survived(err error) error {
-	ended := errors.Is(err, nodes.ErrEnded)
+	ended := errors.Is(err, localcluster.ErrEnded)
 	if ended {
 		h.history.Violation("%v", err)
 	}

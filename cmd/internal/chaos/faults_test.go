@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/cmd/internal/chaos/conditions"
 	"github.com/warrenmq/warren/cmd/internal/chaos/network"
-	"github.com/warrenmq/warren/cmd/internal/nodes"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
 // dummies are a cluster whose nodes are shell commands.
@@ -29,7 +29,7 @@ func dummies(t *testing.T, commands ...string) *cluster {
 	t.Cleanup(func() { _ = c.close(false) })
 	for i, command := range commands {
 		dir := t.TempDir()
-		c.nodes = append(c.nodes, &node{Process: nodes.Process{Name: "node", Path: "sh", Args: []string{"-c", command}, Dir: dir}, conditions: conditions.File(dir + "/conditions")})
+		c.nodes = append(c.nodes, &node{Process: localcluster.Process{Name: "node", Path: "sh", Args: []string{"-c", command}, Dir: dir}, conditions: conditions.File(dir + "/conditions")})
 		if err := c.start(i); err != nil {
 			t.Fatal(err)
 		}

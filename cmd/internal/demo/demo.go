@@ -14,7 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/cmd/internal/nodes"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
 // Bounds of a demo's steps.
@@ -58,7 +58,7 @@ func Run(ctx context.Context, o Options) (err error) {
 			}
 		}()
 	}
-	cluster, err := nodes.New(o.Executable, dir, 3)
+	cluster, err := localcluster.New(o.Executable, dir, 3)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func Run(ctx context.Context, o Options) (err error) {
 
 type demo struct {
 	Options
-	nodes   *nodes.Nodes
+	nodes   *localcluster.Nodes
 	begin   time.Time
 	control *client.Connection
 

@@ -1,0 +1,155 @@
+package systems
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/warrenmq/warren/cluster/loopback"
+	"github.com/warrenmq/warren/cmd/internal/bench"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
+)
+
+// debianScripts has RabbitMQ's own scripts in Debian's package; those in PATH there change the user first.
+const debianScripts = "/usr/lib/rabbitmq/bin/"
+
+// RabbitMQ is a cluster with default settings and without plugins. Its queues are to be declared as quorum queues.
+func RabbitMQ() (System, error) {
+	server, found := program(debianScripts+"rabbitmq-server", "rabbitmq-server")
+	control, ok := program(debianScripts+"rabbitmqctl", "rabbitmqctl")
+	epmd, also := program("epmd")
+	if !found || !ok || !also {
+		return System{}, errors.New("RabbitMQ is not installed: apt-get install rabbitmq-server")
+	}
+	return System{"rabbitmq", func(ctx context.Context) (*Cluster, error) {
+		c, err := newCluster("rabbitmq")
+		if err != nil {
+			return nil, err
+		}
+		r := &rabbitMQ{Cluster: c, server: server, control: control, epmd: epmd}
+		ctx, cancel := context.WithTimeout(ctx, startWithin)
+		defer cancel()
+		if err := r.start(ctx); err != nil {
+			c.Stop()
+			return nil, fmt.Errorf("start RabbitMQ: %w", err)
+		}
+		return c, nil
+	}}, nil
+}
+
+type rabbitMQ struct {
+	*Cluster
+	server, control, epmd string // programs
+	env                   []string
+}
+
+func (r *rabbitMQ) start(ctx context.Context) error {
+	addresses, err := loopback.Addresses(2*Size + 1)
+	if err != nil {
+		return err
+	}
+	_, epmdPort, _ := net.SplitHostPort(addresses[2*Size])
+	// Erlang takes the secret that its nodes share from HOME, and starts a daemon for their names unless one is there.
+	if err := os.WriteFile(filepath.Join(r.dir, ".erlang.cookie"), []byte("warren-bench"), 0o400); err != nil {
+		return err
+	}
+	r.env = []string{"HOME=" + r.dir, "ERL_EPMD_PORT=" + epmdPort, "ERL_EPMD_ADDRESS=127.0.0.1", "RABBITMQ_CONF_ENV_FILE=" + filepath.Join(r.dir, "none")}
+	names, err := r.node("epmd", r.epmd, nil, r.env, nil)
+	if err != nil {
+		return err
+	}
+	r.behind = append(r.behind, names)
+	if err := names.Start(); err != nil {
+		return err
+	}
+	if err := serving(ctx, names, addresses[2*Size]); err != nil {
+		return err
+	}
+	protocol := &bench.AMQP{Quorum: true}
+	var clients []string
+	for i := range Size {
+		if err := r.plan(i, addresses[2*i], addresses[2*i+1]); err != nil {
+			return err
+		}
+		clients = append(clients, addresses[2*i])
+		protocol.URLs = append(protocol.URLs, "amqp://guest:guest@"+addresses[2*i]+"/")
+	}
+	r.Protocol, r.leader = protocol, r.leads
+	return r.form(ctx, clients)
+}
+
+// plan prepares a node.
+func (r *rabbitMQ) plan(i int, amqp, distribution string) error {
+	name := fmt.Sprintf("rabbit%d", i+1)
+	_, port, _ := net.SplitHostPort(distribution)
+	config := "listeners.tcp.1 = " + amqp + "\ncluster_formation.peer_discovery_backend = classic_config\n"
+	for n := range Size {
+		config += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = rabbit%d@localhost\n", n+1, n+1)
+	}
+	dir := filepath.Join(r.dir, name)
+	p, err := r.node(name, r.server, nil, append([]string{
+		"detached=1", // the script becomes the server instead of waiting for it, so that the server is our child
+		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_DIST_PORT=" + port, "RABBITMQ_MNESIA_BASE=" + dir, "RABBITMQ_LOG_BASE=" + dir,
+		"RABBITMQ_CONFIG_FILE=" + filepath.Join(dir, "rabbitmq.conf"), "RABBITMQ_GENERATED_CONFIG_DIR=" + dir,
+		"RABBITMQ_ENABLED_PLUGINS_FILE=" + filepath.Join(dir, "plugins"), "RABBITMQ_PID_FILE=" + filepath.Join(dir, "pid"),
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1}"}, r.env...),
+		map[string]string{"rabbitmq.conf": config, "plugins": "[]."})
+	r.nodes = append(r.nodes, p)
+	return err
+}
+
+// form starts the first node, then the others, which join it before they listen for clients.
+func (r *rabbitMQ) form(ctx context.Context, clients []string) error {
+	for i, p := range r.nodes {
+		if err := p.Start(); err != nil {
+			return err
+		}
+		if i == 0 {
+			if err := serving(ctx, p, clients[0]); err != nil {
+				return err
+			}
+		}
+	}
+	for i, p := range r.nodes {
+		if err := serving(ctx, p, clients[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ctl asks any node that runs.
+func (r *rabbitMQ) ctl(ctx context.Context, args ...string) ([]byte, error) {
+	c := exec.CommandContext(ctx, r.control, append([]string{"--quiet", "--node", "rabbit1@localhost"}, args...)...)
+	c.Env = append(os.Environ(), r.env...)
+	out, err := c.Output()
+	var failed *exec.ExitError
+	if errors.As(err, &failed) {
+		err = fmt.Errorf("rabbitmqctl %s: %w: %s", args[0], err, strings.TrimSpace(string(failed.Stderr)))
+	}
+	return out, err
+}
+
+// leads returns the node with the leader of a quorum queue.
+func (r *rabbitMQ) leads(ctx context.Context, queue string) (*localcluster.Process, error) {
+	out, err := r.ctl(ctx, "--formatter", "json", "list_queues", "name", "leader")
+	if err != nil {
+		return nil, err
+	}
+	var queues []struct{ Name, Leader string }
+	if err := json.Unmarshal(out, &queues); err != nil {
+		return nil, fmt.Errorf("%w in %s", err, out)
+	}
+	for _, q := range queues {
+		if q.Name == queue {
+			return r.named(strings.TrimSuffix(q.Leader, "@localhost"))
+		}
+	}
+	return nil, fmt.Errorf("it is not in %s", out)
+}

@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+
+	benching "github.com/warrenmq/warren/cmd/internal/bench"
+)
+
+// printResult shows one run to a person.
+func printResult(out io.Writer, w benching.Workload, r benching.Result) error {
+	if w.Name != "" {
+		fmt.Fprintf(out, "%s: %s\n", w.Name, w.About)
+	}
+	t := newTable(out, "", "MSG/S", "P50 MS", "P99 MS", "P99.9 MS", "MAX MS")
+	line := func(name string, rate float64, p benching.Percentiles) {
+		t.row(name, fmt.Sprintf("%.0f", rate), fmt.Sprintf("%.2f", p.P50), fmt.Sprintf("%.2f", p.P99), fmt.Sprintf("%.2f", p.P999), fmt.Sprintf("%.2f", p.Max))
+	}
+	line("confirmed", r.ConfirmedPerSecond, r.ConfirmMS)
+	switch {
+	case r.Load.Restart:
+	case r.Load.Backlog > 0:
+		t.row("drained", fmt.Sprintf("%.0f", r.ConsumedPerSecond), "-", "-", "-", "-")
+	case r.Load.Consumers > 0:
+		line("end to end", r.ConsumedPerSecond, r.EndToEndMS)
+	}
+	if err := t.flush(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(out, "\npublished %d, confirmed %d, errors %d, longest gap between confirms %.0f ms\n", r.Published, r.Confirmed, r.Errors, r.GapMS)
+	if r.Load.Consumers > 0 && err == nil {
+		_, err = fmt.Fprintf(out, "delivered %d, lost %d, duplicated %d (%d of them unmarked)\n", r.Delivered, r.Lost, r.Duplicated, r.Unmarked)
+	}
+	if r.Load.KillLeader && err == nil {
+		_, err = fmt.Fprintf(out, "longest time of one publisher without a confirm %.0f ms\n", r.PublisherGapMS)
+	}
+	if r.Load.Restart && err == nil {
+		_, err = fmt.Fprintf(out, "first message %.0f ms after the start of all nodes\n", r.RestartMS)
+	}
+	if s := r.Servers; s != nil && err == nil {
+		_, err = fmt.Fprintf(out, "servers (%d): %.1f µs of processor time a message, %.2f cores busy, %.1f bytes written a payload byte, %.0f MiB resident\n",
+			s.Processes, s.CPUPerMessage, s.Cores, s.WrittenRatio, s.ResidentMiB)
+	}
+	if w.Name != "" && err == nil {
+		_, err = fmt.Fprintln(out)
+	}
+	return err
+}

@@ -1,0 +1,5 @@
+package cli
+
+import "errors"
+
+func limitOpenFiles(uint64) error { return errors.ErrUnsupported }

@@ -1,0 +1,140 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+const maxFileBytes = 1 << 20
+
+// BeforeResolve is Kong's hook after the flags and the environment were read: it adds what the file says. Whatever is
+// wrong with the file becomes a problem, told with the others.
+func (s *Serve) BeforeResolve(ctx *kong.Context) error {
+	s.problems, s.warnings = nil, nil
+	for _, v := range UnknownVariables(ctx, os.Environ()) {
+		s.warnings = append(s.warnings, v.String())
+	}
+	flags := map[string]*kong.Flag{}
+	for _, f := range ctx.Flags() {
+		flags[f.Name] = f
+	}
+	path, _ := ctx.FlagValue(flags["config"]).(string)
+	if path == "" {
+		return nil
+	}
+	file, err := readFile(path)
+	if err != nil {
+		s.problems = append(s.problems, fmt.Sprintf("--config: %v", err))
+		return nil
+	}
+	for _, warning := range file.warnings {
+		s.warnings = append(s.warnings, path+": "+warning)
+	}
+	delete(flags, "help")
+	delete(flags, "config")
+	values := fileValues{}
+	for _, key := range slices.Sorted(maps.Keys(file.values)) {
+		if err := values.add(flags, key, file.values[key]); err != nil {
+			s.problems = append(s.problems, fmt.Sprintf("%s: %v", path, err))
+		}
+	}
+	ctx.AddResolver(values)
+	return nil
+}
+
+func readFile(path string) (document, error) {
+	var parse func([]byte) (document, error)
+	switch strings.ToLower(filepath.Ext(path)) {
+	case ".toml":
+		parse = parseTOML
+	case ".yaml", ".yml":
+		parse = parseYAML
+	default:
+		return document{}, fmt.Errorf("%s: the name must end in .toml, .yaml or .yml", path)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return document{}, err
+	}
+	defer f.Close()
+	source, err := io.ReadAll(io.LimitReader(transform.NewReader(f, unicode.BOMOverride(transform.Nop)), maxFileBytes+1))
+	if err != nil {
+		return document{}, err
+	}
+	if len(source) > maxFileBytes {
+		return document{}, fmt.Errorf("%s is larger than the limit of %d MiB", path, maxFileBytes>>20)
+	}
+	d, err := parse(source)
+	if err != nil {
+		return document{}, fmt.Errorf("%s: %w", path, err)
+	}
+	if len(source) == 0 {
+		d.warnings = append(d.warnings, "the file is empty")
+	}
+	return d, nil
+}
+
+// asText returns a value as it would be written for the flag.
+func asText(v fileValue, f *kong.Flag) (string, error) {
+	switch {
+	case v.kind == null:
+		return "", errors.New("has no value; if there is text after the colon, put it in quotes")
+	case v.kind == list && f.IsSlice():
+		if slices.ContainsFunc(v.items, func(item string) bool { return strings.Contains(item, ",") }) {
+			return "", errors.New("must be a list whose items contain no comma")
+		}
+		return strings.Join(v.items, ","), nil
+	case v.kind == unsupported && f.IsSlice():
+		return "", errors.New("must be a list of strings")
+	case v.kind == unsupported || v.kind == list:
+		return "", errors.New("must be one string or number; if it is meant as text, put it in quotes")
+	case v.kind == reformatted && (f.IsSlice() || f.Target.Kind() == reflect.String):
+		return "", errors.New("would be read as a number and change; put it in quotes")
+	}
+	return v.text, nil
+}
+
+// fileValues resolves flags from a file, unless the environment has said something already (Kong would let the file win).
+type fileValues map[string]string
+
+// add records the value of a key, which may be in any letter case and have underscores for dashes.
+func (v fileValues) add(flags map[string]*kong.Flag, key string, value fileValue) error {
+	f := flags[strings.ReplaceAll(strings.ToLower(key), "_", "-")]
+	if f == nil {
+		return fmt.Errorf("there is no setting %q", key)
+	}
+	if _, repeated := v[f.Name]; repeated {
+		return fmt.Errorf("%s is set more than once", f.Name)
+	}
+	text, err := asText(value, f)
+	if err != nil {
+		return fmt.Errorf("%s %w", key, err)
+	}
+	v[f.Name] = text
+	return nil
+}
+
+func (fileValues) Validate(*kong.Application) error { return nil }
+
+func (v fileValues) Resolve(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
+	for _, name := range f.Envs {
+		if _, set := os.LookupEnv(name); set {
+			return nil, nil
+		}
+	}
+	if text, ok := v[f.Name]; ok {
+		return text, nil
+	}
+	return nil, nil
+}

@@ -1,9 +1,0 @@
-package nodes
-
-import "syscall"
-
-// Windows has no signals that suspend and resume a process. Sending these returns an error.
-const (
-	PauseSignal  = syscall.Signal(-1)
-	ResumeSignal = syscall.Signal(-1)
-)

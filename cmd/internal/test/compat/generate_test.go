@@ -1,0 +1,181 @@
+package compat
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cluster/snapshotstore"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
+)
+
+// variant is one of the data directories of a fixture.
+type variant struct {
+	name, logStore string
+	snapshots      bool
+}
+
+var variants = []variant{
+	{"segments", "segments", true},
+	{"bolt", "bolt", true},
+	{"log-only", "segments", false},
+}
+
+func (v variant) path(fixture string) string {
+	return filepath.Join("testdata", fixture, v.name+".tar.gz")
+}
+
+// addFixture writes all variants with a Warren binary. It never replaces a fixture.
+func addFixture(t *testing.T, binary, name string) {
+	if !filepath.IsAbs(binary) || name != filepath.Base(name) {
+		t.Fatal("adding a fixture needs -binary with an absolute path and -name with a directory name")
+	}
+	dir := filepath.Join("testdata", name)
+	if _, err := os.Stat(dir); err == nil {
+		t.Fatalf("%s already exists", dir)
+	}
+	archives := map[variant][]byte{}
+	for _, v := range variants {
+		archives[v] = generate(t, binary, v)
+	}
+	check(t, os.MkdirAll(dir, 0o755))
+	for v, archive := range archives {
+		check(t, os.WriteFile(v.path(name), archive, 0o644))
+	}
+}
+
+// generate runs the scenario on a single node, kills the node and returns the fixture's archive.
+func generate(t *testing.T, binary string, v variant) []byte {
+	w := startWriter(t, binary, v)
+	defer w.nodes.StopAll()
+	var r record
+
+	early := w.connect(earlyVhost)
+	for _, step := range scenario {
+		step.write(early)
+	}
+	if v.snapshots {
+		w.snapshot(early)
+	}
+	amend(early, "e")
+	if v.snapshots {
+		r.SnapshotIndex = w.snapshot(early)
+	}
+	w.kill()
+
+	check(t, w.nodes.StartAll()) // puts the commands of a cold start into the log
+	early = w.connect(earlyVhost)
+	early.consume("auto-delete")
+	amend(early, "f")
+	r.Checkpoints = append(r.Checkpoints, takeCheckpoint(early, "restart"))
+	late := w.connect(lateVhost)
+	for _, step := range scenario {
+		step.write(late)
+		r.Checkpoints = append(r.Checkpoints, takeCheckpoint(late, step.name))
+	}
+	amend(late, "e")
+	amend(late, "f")
+	idle := takeCheckpoint(late, "amendments")
+	await(t, "an audit entry", func() bool { return takeCheckpoint(late, "").Index > idle.Index })
+	r.Checkpoints = append(r.Checkpoints, idle, takeCheckpoint(late, "audit"))
+	status, err := late.conn.ClusterStatus(late.ctx)
+	check(t, err)
+	w.kill()
+	r.ClusterID, r.Written = status.ClusterID, time.Now().UTC()
+	if w.snapshotIndex() != r.SnapshotIndex {
+		t.Fatal("the scenario triggered a snapshot; raise --snapshot-log-bytes in startWriter")
+	}
+
+	fixture := t.TempDir()
+	check(t, os.Rename(unpack(t, pack(t, w.dir)), filepath.Join(fixture, dataDir)))
+	check(t, w.nodes.StartAll())
+	r.Objects = observe(t, w.endpoint)
+	encoded, err := json.MarshalIndent(r, "", "\t")
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(fixture, recordFile), encoded, 0o644))
+	return pack(t, fixture)
+}
+
+func takeCheckpoint(s *session, step string) checkpoint {
+	status, err := s.conn.ClusterStatus(s.ctx)
+	check(s.t, err)
+	return checkpoint{step, status.Members[0].StateHashIndex, status.Members[0].StateHash}
+}
+
+// writer is the process that writes a data directory.
+type writer struct {
+	t        *testing.T
+	nodes    *localcluster.Nodes
+	dir      string
+	endpoint endpoint
+	sessions []*session
+}
+
+func startWriter(t *testing.T, binary string, v variant) *writer {
+	snapshotBytes := "64MiB"
+	if v.snapshots {
+		snapshotBytes = "3MiB" // more than one run of the scenario writes
+	}
+	dir := t.TempDir()
+	n, err := localcluster.New(binary, dir, 1, "--log-store", v.logStore, "--snapshot-log-bytes", snapshotBytes,
+		"--segment-size", "1MiB", "--min-disk-free", "0", "--disk-timeout", "1m")
+	check(t, err)
+	check(t, n.StartAll())
+	t.Cleanup(func() {
+		if log, err := os.ReadFile(n.Processes()[0].Log()); err == nil && t.Failed() {
+			t.Logf("log of the node that wrote %s:\n%s", v.name, log)
+		}
+	})
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	return &writer{t: t, nodes: n, dir: filepath.Join(dir, "n1", "data"), endpoint: endpoint{n.Servers()[0], n.AMQP()[0], dial}}
+}
+
+// connect creates a virtual host and returns a session that lasts until kill.
+func (w *writer) connect(vhost string) *session {
+	admin := w.endpoint.connect(w.t, "/")
+	defer admin.close()
+	check(w.t, admin.conn.PutVhost(admin.ctx, vhost))
+	s := w.endpoint.connect(w.t, vhost)
+	w.sessions = append(w.sessions, s)
+	return s
+}
+
+// kill ends the node before its clients, so that their state stays in the data directory.
+func (w *writer) kill() {
+	check(w.t, w.nodes.Kill("n1"))
+	for _, s := range w.sessions {
+		s.close()
+	}
+	w.sessions = nil
+}
+
+// snapshot fills the log with unroutable messages until the node has taken a snapshot of
+// everything before them, and returns the snapshot's index.
+func (w *writer) snapshot(s *session) uint64 {
+	index := takeCheckpoint(s, "").Index
+	await(w.t, "a snapshot", func() bool {
+		s.publish("", "unroutable", client.Message{Body: make([]byte, 128<<10)})
+		<-time.After(300 * time.Millisecond) // keeps the filler after the snapshot small
+		return w.snapshotIndex() >= index
+	})
+	return w.snapshotIndex()
+}
+
+func (w *writer) snapshotIndex() (newest uint64) {
+	entries, err := os.ReadDir(filepath.Join(w.dir, "snapshots"))
+	check(w.t, err)
+	for _, entry := range entries {
+		if !strings.HasSuffix(entry.Name(), ".tmp") {
+			newest = max(newest, snapshotstore.IndexOf(entry.Name()))
+		}
+	}
+	return newest
+}

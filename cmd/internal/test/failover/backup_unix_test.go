@@ -1,0 +1,67 @@
+//go:build unix
+
+package failover
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// backupCommands returns the shell commands in the manual's backup section.
+func backupCommands(t *testing.T) string {
+	page, err := os.ReadFile("../../../../docs/operating-nodes.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	block := regexp.MustCompile("(?s)## Backup\n.*?```\n(.*?)```").FindSubmatch(page)
+	if block == nil {
+		t.Fatal("the manual has no backup commands")
+	}
+	return string(block[1])
+}
+
+// The documented commands work on a host that has no backup directory yet, and their copies restore
+// messages that were purged afterwards.
+func TestDocumentedBackupRestoresTheCluster(t *testing.T) {
+	overlap(t)
+	c := startCluster(t, 3)
+	c.Declare("q")
+	load := c.startLoad("", "q", 1, 500, 1)
+	load.AwaitConfirms(50, patience)
+	published := load.Stop()
+
+	stopAll := func() {
+		for _, n := range c.nodes {
+			n.Stop()
+		}
+	}
+	stopAll()
+	paths := strings.NewReplacer("/backup", `"$parent"`, "/var/lib/warren", `"$data"`)
+	script := "systemctl() { :; }\n" + paths.Replace(backupCommands(t)) + `printf %s "$backup"`
+	backups := map[*node]string{}
+	for _, n := range c.nodes {
+		shell := exec.Command("sh", "-euc", script)
+		shell.Env = append(os.Environ(), "parent="+filepath.Join(t.TempDir(), "missing"), "data="+n.dir)
+		shell.Stderr = t.Output()
+		dir, err := shell.Output()
+		c.check(err)
+		backups[n] = string(dir)
+	}
+
+	c.Start(c.nodes...)
+	c.Ready()
+	_, err := c.Channel().Purge(t.Context(), "q")
+	c.check(err)
+	stopAll()
+
+	for n, dir := range backups {
+		n.dir = dir
+	}
+	c.Start(c.nodes...)
+	c.Ready()
+	c.ExpectKept("q", published)
+}

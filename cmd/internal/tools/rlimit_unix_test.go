@@ -1,9 +1,0 @@
-//go:build unix
-
-package tools
-
-import "syscall"
-
-func limitOpenFiles(n uint64) error {
-	return syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: n, Max: n})
-}

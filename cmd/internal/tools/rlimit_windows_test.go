@@ -1,5 +1,0 @@
-package tools
-
-import "errors"
-
-func limitOpenFiles(uint64) error { return errors.ErrUnsupported }
