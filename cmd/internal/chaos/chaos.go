@@ -1,5 +1,3 @@
-// Package chaos tests a cluster of real processes: clients of both protocols work on it while nodes are killed, paused and
-// cut off, and what they saw is checked against what Warren promises.
 package chaos
 
 import (
@@ -10,24 +8,25 @@ import (
 	"time"
 )
 
-// minDuration leaves time for a few faults.
+// minDuration is the shortest run that leaves time for a few faults.
 const minDuration = 5 * time.Second
 
-// How many publish, take single messages, and have queues come and go.
+// The number of clients that publish, that poll with basic.get, and that create and delete queues.
 const (
-	publishers = 4
-	getters    = 4
-	churners   = 2
+	numPublishers = 4
+	numGetters    = 4
+	numChurners   = 2
 )
 
-// Run does harm for some time, then heals, drains and checks. An error means that it could not; what it found is in the
-// report. All processes have ended when it returns.
+// Run injects faults for o.Duration, then heals the cluster, drains its queues and checks the
+// history. Violations are listed in the report; an error means that the run could not be completed.
+// All node processes that Run started have exited when it returns.
 func Run(ctx context.Context, o Options) (report Report, err error) {
 	if o.Duration < minDuration || o.Rate <= 0 {
-		return report, fmt.Errorf("a run takes at least %v, and publishes", minDuration)
+		return report, fmt.Errorf("the duration must be at least %v and the rate must be above zero", minDuration)
 	}
 	if o.Target != nil {
-		return runAgainst(ctx, o)
+		return runTarget(ctx, o)
 	}
 	if runtime.GOOS == "windows" {
 		return report, errors.New("chaos cannot run its own cluster on Windows: it stops and pauses nodes with Unix signals")
@@ -44,70 +43,71 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	if err := r.declare(ctx); err != nil {
 		return report, fmt.Errorf("declare queues: %w", err)
 	}
-	if err := r.work(ctx, r.harm.nemesis, func(ctx context.Context) error { _, err := r.cluster.whole(ctx, drainWithin); return err }); err != nil {
+	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error { _, err := r.cluster.awaitHealthy(ctx, drainTimeout); return err }); err != nil {
 		return report, err
 	}
-	r.note("", r.released(ctx, before))
-	report = r.report(r.harm.nemesis)
-	report.Standstill = r.harm.standstills.spread()
+	r.reportError("", r.awaitResourcesReleased(ctx, before))
+	report = r.report(r.injector.nemesis)
+	report.Standstill = r.injector.stalls.summary()
 	return report, ctx.Err()
 }
 
 func (r *run) report(n *nemesis) Report {
-	return Report{Finding: r.finding(), Faults: n.did, FirstDelivery: r.waits.spread()}
+	return Report{Finding: r.finish(), Faults: n.counts, FirstDelivery: r.firstDeliveries.summary()}
 }
 
-// work lets clients work while the nemesis does harm, waits until the cluster is whole and drains it. No client is connected
-// when it returns.
-func (r *run) work(ctx context.Context, n *nemesis, whole func(context.Context) error) error {
+// runWorkload runs the clients while the nemesis injects faults, waits until the cluster is healthy
+// and drains the queues. All clients have disconnected when it returns.
+func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(context.Context) error) error {
 	r.phases.begin(ctx)
 	defer r.phases.end()
-	for i := range publishers {
+	for i := range numPublishers {
 		r.start(&r.publishers, "publisher", i, (*agent).publish)
 	}
-	consumed := those(r.plans, func(p plan) bool { return p.consumed })
-	for i, queue := range append(consumed, r.plain()...) {
+	consumed := queueNames(r.queues, func(p queueSpec) bool { return p.consumed })
+	for i, queue := range append(consumed, r.plainQueues()...) {
 		r.start(&r.consumers, "consumer", i, func(a *agent) { a.consume(queue) })
 	}
-	for i := range getters {
+	for i := range numGetters {
 		r.start(&r.publishers, "getter", i, (*agent).get)
 	}
-	for i := range churners {
-		if !r.foreign {
+	for i := range numChurners {
+		if !r.external {
 			r.start(&r.publishers, "churner", i, (*agent).churn)
 		}
 	}
 	r.start(&r.publishers, "prober", 1, (*agent).probe)
 
-	harming, cancel := context.WithTimeout(ctx, r.Duration)
+	faultCtx, cancel := context.WithTimeout(ctx, r.Duration)
 	defer cancel()
-	n.run(harming)
+	n.run(faultCtx)
 	if n.err != nil || ctx.Err() != nil {
 		return errors.Join(n.err, ctx.Err())
 	}
-	r.say("all is healed; %d messages are confirmed so far", r.confirmed.Load())
-	r.note("after the heal: ", whole(ctx))
-	r.stopProducing()
-	if !ends(&r.publishers, drainWithin) {
-		r.history.Violation("publishes had no outcome %v after the heal", drainWithin)
+	r.logf("all faults healed; %d messages confirmed so far", r.confirmed.Load())
+	r.reportError("after healing: ", awaitHealthy(ctx))
+	r.stopPublishing()
+	if !waitWithTimeout(&r.publishers, drainTimeout) {
+		r.history.Violation("some publishes were still unanswered %v after healing", drainTimeout)
 	}
 	r.drain(ctx)
 	return ctx.Err()
 }
 
-// drain consumes everything and checks that nothing is left, and that the nodes agree.
+// drain consumes all remaining messages, then checks that the queues are empty and that the nodes
+// have the same state.
 func (r *run) drain(ctx context.Context) {
-	r.calmDown()
-	for i, queue := range those(r.plans, func(p plan) bool { return !p.consumed }) {
+	r.stopDisrupting()
+	for i, queue := range queueNames(r.queues, func(p queueSpec) bool { return !p.consumed }) {
 		r.start(&r.consumers, "keeper", i, func(a *agent) { a.consume(queue) })
 	}
-	r.note("", r.drained(ctx))
-	if !r.foreign {
-		r.note("", r.cleared(ctx))
+	r.reportError("", r.awaitDrained(ctx))
+	if !r.external {
+		r.reportError("", r.awaitTemporaryQueuesDeleted(ctx))
 	}
 	r.stopConsuming()
 	r.consumers.Wait()
-	if !r.foreign {
-		r.note("", r.agree(ctx))
+	if !r.external {
+		r.reportError("", r.compareStateHashes(ctx))
 	}
 }

@@ -15,31 +15,31 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// drainWithin bounds how long everything may take to be delivered, and states to be equal, once all is well.
-const drainWithin = 60 * time.Second
+// drainTimeout limits each wait after healing, such as for empty queues or for equal state hashes.
+const drainTimeout = 60 * time.Second
 
-// session opens one for a check; an error when no node serves in time.
-func (r *run) session(ctx context.Context, name string) (clients.Session, error) {
-	within, cancel := context.WithTimeout(ctx, drainWithin)
+// openSession opens a session for a check. It fails if no node accepts one within drainTimeout.
+func (r *run) openSession(ctx context.Context, name string) (clients.Session, error) {
+	openCtx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	s, err := r.protocols[0].Open(within, name, nil)
+	s, err := r.protocols[0].Open(openCtx, name, nil)
 	if err != nil {
-		return nil, fmt.Errorf("no node serves: %w", err)
+		return nil, fmt.Errorf("no node accepts clients: %w", err)
 	}
 	return s, nil
 }
 
-// drained waits until queues are empty and everything confirmed was delivered from them.
-func (r *run) drained(ctx context.Context) error {
-	s, err := r.session(ctx, "drain")
+// awaitDrained waits until the queues are empty and every confirmed message has been delivered.
+func (r *run) awaitDrained(ctx context.Context) error {
+	s, err := r.openSession(ctx, "drain")
 	if err != nil {
 		return err
 	}
 	defer func() { s.Close(ctx) }()
-	return await(ctx, drainWithin, "all queues are drained", func(ctx context.Context) error {
-		for _, p := range r.plans {
+	return await(ctx, drainTimeout, "all queues to be drained", func(ctx context.Context) error {
+		for _, p := range r.queues {
 			left, done, err := s.DeclareQueue(ctx, clients.Queue{Name: p.name, Arguments: p.arguments})
-			if err == nil && !done { // the session may have ended
+			if err == nil && !done { // the connection may have been lost
 				if next, err := r.protocols[0].Open(ctx, "drain", nil); err == nil {
 					s.Close(ctx)
 					s = next
@@ -56,13 +56,14 @@ func (r *run) drained(ctx context.Context) error {
 	})
 }
 
-// agree waits until all nodes have applied the same and compares the hashes of their states.
-func (r *run) agree(ctx context.Context) error {
-	var differ error
-	err := await(ctx, drainWithin, "all nodes are at the same index", func(ctx context.Context) error {
+// compareStateHashes waits until all nodes have applied the same index and compares their state
+// hashes.
+func (r *run) compareStateHashes(ctx context.Context) error {
+	var mismatch error
+	err := await(ctx, drainTimeout, "all nodes to reach the same index", func(ctx context.Context) error {
 		leader := r.cluster.leader(ctx)
 		if leader < 0 {
-			return errors.New("nobody leads")
+			return errors.New("no leader")
 		}
 		s, err := r.cluster.status(ctx, leader)
 		if err != nil {
@@ -71,22 +72,23 @@ func (r *run) agree(ctx context.Context) error {
 		first := s.Members[0]
 		for _, m := range s.Members {
 			if m.StateHashIndex != first.StateHashIndex || m.StateHashIndex == 0 {
-				return fmt.Errorf("%s is at %d, %s at %d", first.ID, first.StateHashIndex, m.ID, m.StateHashIndex)
+				return fmt.Errorf("%s is at index %d, %s at index %d", first.ID, first.StateHashIndex, m.ID, m.StateHashIndex)
 			}
 			if m.StateHash != first.StateHash {
-				differ = fmt.Errorf("at index %d, %s has the state hash %s and %s has %s", m.StateHashIndex, first.ID, first.StateHash, m.ID, m.StateHash)
+				mismatch = fmt.Errorf("state hashes differ at index %d: %s has %s, %s has %s", m.StateHashIndex, first.ID, first.StateHash, m.ID, m.StateHash)
 			}
 		}
 		return nil
 	})
-	return errors.Join(differ, err)
+	return errors.Join(mismatch, err)
 }
 
-// differ is a line with which a node says that states differ (broker/repair.go).
-var differ = regexp.MustCompile(`level=ERROR msg="[^"]*\bdiffer`)
+// divergenceLine matches the log line with which a node reports that replicas have diverged.
+var divergenceLine = regexp.MustCompile(`level=ERROR msg="[^"]*\bdiffer`)
 
-// differed looks into the nodes' logs for states that differed for a while. Nodes mend that, so it is not seen at the end.
-func (r *run) differed() error {
+// checkLogsForDivergence reports each divergence in the nodes' logs as a violation. Nodes repair a
+// diverged state, so the final comparison of hashes would miss it.
+func (r *run) checkLogsForDivergence() error {
 	for _, n := range r.cluster.nodes {
 		f, err := os.Open(n.Log())
 		if err != nil {
@@ -95,9 +97,9 @@ func (r *run) differed() error {
 		defer f.Close()
 		lines := bufio.NewReader(f)
 		for err == nil {
-			var line []byte // or a piece of a very long one
-			if line, _, err = lines.ReadLine(); differ.Match(line) {
-				r.history.Violation("%s said: %s", n.Name, line)
+			var line []byte // a whole line, or a fragment of a very long one
+			if line, _, err = lines.ReadLine(); divergenceLine.Match(line) {
+				r.history.Violation("%s logged: %s", n.Name, line)
 			}
 		}
 		if !errors.Is(err, io.EOF) {
@@ -107,12 +109,13 @@ func (r *run) differed() error {
 	return nil
 }
 
-// resources are what a node holds.
+// resources is a node's number of goroutines and open files, and its resident memory in bytes.
 type resources struct{ goroutines, files, memory float64 }
 
-// What a node may hold more in the end than in the beginning, without clients both times. The queues that keep their messages have up to 32
-// small files each: every start of a node begins new ones.
-var slack = resources{goroutines: 40, files: 40 + 4*32, memory: memoryFactor * 300 << 20}
+// leakTolerance is how far a node's resource use may grow over a run, measured without clients at
+// both ends. Each queue that retains messages has up to 32 small files, because every restart of a
+// node starts new ones.
+var leakTolerance = resources{goroutines: 40, files: 40 + 4*32, memory: memoryFactor * 300 << 20}
 
 func (c *cluster) resources(ctx context.Context, i int) (r resources, err error) {
 	body, err := c.get(ctx, i, "/metrics")
@@ -132,16 +135,16 @@ func (c *cluster) resources(ctx context.Context, i int) (r resources, err error)
 	return r, nil
 }
 
-// released waits until no node holds much more than one did in the beginning.
-func (r *run) released(ctx context.Context, before resources) error {
-	return await(ctx, drainWithin, "goroutines, files and memory are back to the start", func(ctx context.Context) error {
+// awaitResourcesReleased waits until every node's resource use is within leakTolerance of before.
+func (r *run) awaitResourcesReleased(ctx context.Context, before resources) error {
+	return await(ctx, drainTimeout, "goroutines, open files and memory to return to their initial levels", func(ctx context.Context) error {
 		for i, n := range r.cluster.nodes {
 			now, err := r.cluster.resources(ctx, i)
 			if err != nil {
 				return err
 			}
-			if now.goroutines > before.goroutines+slack.goroutines || now.files > before.files+slack.files || now.memory > before.memory+slack.memory {
-				return fmt.Errorf("%s has %.0f goroutines (%.0f before), %.0f files (%.0f) and %.0f MiB of memory (%.0f)", n.id,
+			if now.goroutines > before.goroutines+leakTolerance.goroutines || now.files > before.files+leakTolerance.files || now.memory > before.memory+leakTolerance.memory {
+				return fmt.Errorf("%s has %.0f goroutines (was %.0f), %.0f open files (was %.0f) and %.0f MiB of memory (was %.0f)", n.id,
 					now.goroutines, before.goroutines, now.files, before.files, now.memory/(1<<20), before.memory/(1<<20))
 			}
 		}

@@ -7,32 +7,34 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/conditions"
 )
 
-// jumpClock has a node's wall clock be wrong by a second to some hours from now on, whatever else happens.
-func (h *harm) jumpClock(_ context.Context, node int) error {
-	m := h.cluster.nodes[node]
-	m.clock = time.Second << h.rand.IntN(16)
-	if h.rand.IntN(2) == 0 {
-		m.clock = -m.clock
+// jumpClock offsets a node's wall clock by between one second and about nine hours, in either
+// direction. The offset persists during later faults.
+func (inj *injector) jumpClock(_ context.Context, node int) error {
+	m := inj.cluster.nodes[node]
+	m.clockOffset = time.Second << inj.rand.IntN(16)
+	if inj.rand.IntN(2) == 0 {
+		m.clockOffset = -m.clockOffset
 	}
-	h.say("  it is wrong by %v", m.clock)
-	return m.live(conditions.Conditions{})
+	inj.logf("  clock offset by %v", m.clockOffset)
+	return m.setConditions(conditions.Conditions{})
 }
 
-// rightClocks is for a time when all nodes are down: the first that leads then goes by its wall clock (rule 14). Where
-// the cluster's clock was behind, after a change of leader or for a wrong wall clock, what waits has its time sooner.
-func (h *harm) rightClocks() error {
-	for _, m := range h.cluster.nodes {
-		m.clock = 0
-		if err := m.live(conditions.Conditions{}); err != nil {
+// resetClocks removes all clock offsets. It is called while all nodes are down, because the first
+// leader after a cold start takes the time from its wall clock (rule 14). If the cluster's clock
+// was behind, it then jumps forward and timers fire early, so the reset is recorded in the history.
+func (inj *injector) resetClocks() error {
+	for _, m := range inj.cluster.nodes {
+		m.clockOffset = 0
+		if err := m.setConditions(conditions.Conditions{}); err != nil {
 			return err
 		}
 	}
-	h.history.ClockSet()
+	inj.history.ClockSet()
 	return nil
 }
 
-// live sets the conditions of a node, beside those that last.
-func (n *node) live(c conditions.Conditions) error {
-	c.Slow, c.Clock = n.slow, n.clock
+// setConditions applies c to the node, together with its persistent disk delay and clock offset.
+func (n *node) setConditions(c conditions.Conditions) error {
+	c.Slow, c.Clock = n.diskDelay, n.clockOffset
 	return n.conditions.Set(c)
 }

@@ -20,63 +20,66 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// size is how many nodes are started.
-const size = 3
+// clusterSize is the number of nodes that a run starts.
+const clusterSize = 3
 
-// Bounds of what nodes may take.
+// Timeouts for the nodes, and the interval at which conditions are polled.
 const (
-	formWithin = 60 * time.Second
-	stopWithin = 15 * time.Second // more than the program's own bound
-	askWithin  = 5 * time.Second
-	lookEvery  = 50 * time.Millisecond
+	formTimeout    = 60 * time.Second
+	stopTimeout    = 15 * time.Second // longer than the node's own shutdown timeout
+	requestTimeout = 5 * time.Second
+	pollInterval   = 50 * time.Millisecond
 )
 
-// cluster is the nodes that are started here, as processes on a network that can be cut. Used by one goroutine, but for
-// what asks nodes.
+// cluster is a set of node processes on a network that can be partitioned. Only the methods that
+// query nodes over HTTP are safe for concurrent use.
 type cluster struct {
-	net   network.Network
-	nodes []*node
-	web   *http.Client
+	net        network.Network
+	nodes      []*node
+	httpClient *http.Client
 }
 
 type node struct {
 	localcluster.Process
 	id     string
-	data   string // its data directory
+	data   string // data directory
 	paused bool
-	disk   *smallDisk // where the data is; nil for a folder like any other
+	disk   *smallDisk // holds the data directory; nil for an ordinary directory
 
-	conditions conditions.File
-	slow       time.Duration // what its disk takes longer for a write
-	clock      time.Duration // how far its wall clock is ahead
+	conditions  conditions.File
+	diskDelay   time.Duration // extra latency of each write and fsync
+	clockOffset time.Duration // how far the wall clock is ahead
 }
 
-// smallDiskBytes is the size of the last node's disk, which can be filled up. Ten times less is used.
+// smallDiskBytes is the size of the last node's disk, which the "full disk" fault fills. A run
+// normally uses a tenth of it.
 const smallDiskBytes = 512 << 20
 
-// A disk that others are busy with is none that hangs; one in memory is nobody else's.
+// Values of --disk-timeout. A shared disk gets a long timeout, so that load from other processes is
+// not mistaken for a hang. The small disk is a private tmpfs and is never slow.
 const (
 	diskTimeout      = "30s"
 	smallDiskTimeout = "2s"
 )
 
-// tight are settings with which a short run has many snapshots, segments and collected files.
-var tight = []string{"--snapshot-log-bytes", "2MiB", "--segment-size", "1MiB", "--collect-records", "200", "--index-memory-messages", "1000",
+// stressFlags make even a short run take many snapshots, roll log segments and compact message
+// files.
+var stressFlags = []string{"--snapshot-log-bytes", "2MiB", "--segment-size", "1MiB", "--collect-records", "200", "--index-memory-messages", "1000",
 	"--memory", "512MiB", "--min-disk-free", "16MiB", "--loopback-users", "none"}
 
-// newCluster plans a cluster in a folder.
+// newCluster lays out a cluster in dir without starting its nodes.
 func newCluster(executable, dir string, loopback bool) (*cluster, error) {
-	net, err := network.Open(size, loopback)
+	net, err := network.Open(clusterSize, loopback)
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{net: net}
-	c.web = &http.Client{Timeout: askWithin, Transport: &http.Transport{DisableKeepAlives: true, DialContext: net.Dial}}
+	c.httpClient = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{DisableKeepAlives: true, DialContext: net.Dial}}
 	var join []string
-	for i := range size {
+	for i := range clusterSize {
 		join = append(join, net.Reach(i).Gossip)
 	}
-	for i := range size {
+	for i := range clusterSize {
 		listen, reach := net.Listen(i), net.Reach(i)
 		id := fmt.Sprintf("n%d", i+1)
 		n := &node{id: id, data: filepath.Join(dir, id, "data")}
@@ -86,22 +89,23 @@ func newCluster(executable, dir string, loopback bool) (*cluster, error) {
 		n.Process = localcluster.Process{Name: "node " + id, Dir: filepath.Dir(n.data)}
 		n.conditions = conditions.File(filepath.Join(n.Dir, "conditions"))
 		timeout := diskTimeout
-		if i == size-1 {
-			if n.disk, err = newSmallDisk(smallDiskBytes); err == nil { // else nobody's disk gets full
+		if i == clusterSize-1 {
+			// Without a small disk, the "full disk" fault is skipped.
+			if n.disk, err = newSmallDisk(smallDiskBytes); err == nil {
 				n.data, timeout = n.disk.path()+"/data", smallDiskTimeout
 			}
 		}
-		args := append([]string{"serve-badly", "--conditions", string(n.conditions), "--disk-timeout", timeout, "--node-id", id, "--data-dir", n.data, "--bootstrap-expect", fmt.Sprint(size), "--join", strings.Join(join, ","),
+		args := append([]string{"serve-badly", "--conditions", string(n.conditions), "--disk-timeout", timeout, "--node-id", id, "--data-dir", n.data, "--bootstrap-expect", fmt.Sprint(clusterSize), "--join", strings.Join(join, ","),
 			"--native-addr", listen.Native, "--amqp-addr", listen.AMQP, "--http-addr", listen.HTTP, "--raft-addr", listen.Raft, "--gossip-addr", listen.Gossip,
 			"--advertise-native", reach.Native, "--advertise-amqp", reach.AMQP, "--advertise-http", reach.HTTP, "--advertise-raft", reach.Raft,
-			"--advertise-gossip", reach.Gossip}, tight...)
+			"--advertise-gossip", reach.Gossip}, stressFlags...)
 		n.Path, n.Args = net.Command(i, executable, args)
 		c.nodes = append(c.nodes, n)
 	}
 	return c, nil
 }
 
-// servers returns the native addresses, urls those of AMQP.
+// servers returns the nodes' addresses for the native protocol.
 func (c *cluster) servers() (all []string) {
 	for i := range c.nodes {
 		all = append(all, c.net.Reach(i).Native)
@@ -109,6 +113,7 @@ func (c *cluster) servers() (all []string) {
 	return all
 }
 
+// urls returns the nodes' AMQP URLs.
 func (c *cluster) urls() (all []string) {
 	for i := range c.nodes {
 		all = append(all, "amqp://guest:guest@"+c.net.Reach(i).AMQP+"/")
@@ -123,55 +128,55 @@ func (c *cluster) start(i int) error {
 	return c.nodes[i].Start()
 }
 
-// kill ends a node as kill -9 does.
+// kill terminates a node with SIGKILL.
 func (c *cluster) kill(i int) error {
 	c.net.Down(i)
 	c.nodes[i].paused = false
 	return c.nodes[i].Kill()
 }
 
-// stop ends a node in order.
+// stop shuts a node down gracefully with SIGTERM.
 func (c *cluster) stop(i int) error {
 	n := c.nodes[i]
 	if n.Ended() {
-		return c.kill(i) // which says so
+		return c.kill(i) // returns the error for the unexpected exit
 	}
 	if err := n.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	return c.stopped(i)
+	return c.awaitStopped(i)
 }
 
-// stopAll ends all nodes in order, at the same time.
+// stopAll shuts all nodes down gracefully at the same time.
 func (c *cluster) stopAll() (err error) {
-	var told []int
+	var signalled []int
 	for i, n := range c.nodes {
 		if n.Ended() {
 			err = errors.Join(err, c.kill(i))
 		} else if e := n.Signal(syscall.SIGTERM); e != nil {
 			err = errors.Join(err, e)
 		} else {
-			told = append(told, i)
+			signalled = append(signalled, i)
 		}
 	}
-	for _, i := range told {
-		err = errors.Join(err, c.stopped(i))
+	for _, i := range signalled {
+		err = errors.Join(err, c.awaitStopped(i))
 	}
 	return err
 }
 
-// stopped waits for the end of a node that was told to stop.
-func (c *cluster) stopped(i int) error {
+// awaitStopped waits for a node to exit after SIGTERM.
+func (c *cluster) awaitStopped(i int) error {
 	n := c.nodes[i]
-	status, err := n.Await(stopWithin)
+	status, err := n.Await(stopTimeout)
 	c.net.Down(i)
 	if err == nil && status != 0 {
-		err = fmt.Errorf("%s stopped with status %d", n.Name, status)
+		err = fmt.Errorf("%s exited with status %d", n.Name, status)
 	}
 	return err
 }
 
-// pause stops a node where it is, resume lets it go on.
+// pause suspends a node's process until resume is called.
 func (c *cluster) pause(i int) error {
 	c.nodes[i].paused = true
 	return c.nodes[i].Signal(localcluster.PauseSignal)
@@ -182,7 +187,8 @@ func (c *cluster) resume(i int) error {
 	return c.nodes[i].Signal(localcluster.ResumeSignal)
 }
 
-// close ends what still runs and takes the network down. With keep all data is then in the nodes' folders.
+// close stops the remaining nodes and tears down the network. If keep is set, it first copies the
+// data on the small disk into that node's directory.
 func (c *cluster) close(keep bool) (err error) {
 	var all []*localcluster.Process
 	for _, n := range c.nodes {
@@ -204,25 +210,25 @@ func (c *cluster) close(keep bool) (err error) {
 	return errors.Join(err, c.net.Close())
 }
 
-// get asks a node over HTTP.
+// get sends an HTTP GET request to a node and returns the response body.
 func (c *cluster) get(ctx context.Context, i int, path string) ([]byte, error) {
-	return c.ask(ctx, i, http.MethodGet, path)
+	return c.request(ctx, i, http.MethodGet, path)
 }
 
-func (c *cluster) ask(ctx context.Context, i int, method, path string) ([]byte, error) {
+func (c *cluster) request(ctx context.Context, i int, method, path string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+c.net.Reach(i).HTTP+path, nil)
 	if err != nil {
 		return nil, err
 	}
 	request.SetBasicAuth("guest", "guest")
-	r, err := c.web.Do(request)
+	r, err := c.httpClient.Do(request)
 	if err != nil {
 		return nil, err
 	}
 	defer r.Body.Close()
 	body, err := io.ReadAll(r.Body)
 	if err == nil && r.StatusCode/100 != 2 {
-		err = fmt.Errorf("%s answers %s: %.200s", c.nodes[i].id, r.Status, body)
+		err = fmt.Errorf("%s returned %s: %.200s", c.nodes[i].id, r.Status, body)
 	}
 	return body, err
 }
@@ -256,7 +262,7 @@ func (c *cluster) queues(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// leader returns who says of itself that it leads, or -1.
+// leader returns the index of a node that reports itself as the leader, or -1.
 func (c *cluster) leader(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -278,12 +284,13 @@ func (c *cluster) leader(ctx context.Context) int {
 	return -1
 }
 
-// whole waits until every node is ready and a leader tells that all are voters, and returns what it tells.
-func (c *cluster) whole(ctx context.Context, within time.Duration) (s native.ClusterStatus, err error) {
-	err = await(ctx, within, "all nodes are well", func(ctx context.Context) error {
+// awaitHealthy waits until every node is ready and the leader reports all nodes as voters. It
+// returns the leader's view of the cluster.
+func (c *cluster) awaitHealthy(ctx context.Context, timeout time.Duration) (s native.ClusterStatus, err error) {
+	err = await(ctx, timeout, "all nodes to be healthy", func(ctx context.Context) error {
 		leader := c.leader(ctx)
 		if leader < 0 {
-			return errors.New("nobody leads")
+			return errors.New("no leader")
 		}
 		if s, err = c.status(ctx, leader); err != nil {
 			return err
@@ -304,30 +311,31 @@ func (c *cluster) whole(ctx context.Context, within time.Duration) (s native.Clu
 	return s, err
 }
 
-// await waits for a condition and returns its last error when it does not come true in time.
-func await(ctx context.Context, within time.Duration, what string, condition func(context.Context) error) error {
-	limit, cancel := context.WithTimeout(ctx, within)
+// await polls condition until it returns nil. On timeout, the error names what was awaited and
+// wraps the condition's last error.
+func await(ctx context.Context, timeout time.Duration, what string, condition func(context.Context) error) error {
+	deadline, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var last error
 	for {
-		err := condition(limit)
+		err := condition(deadline)
 		if err == nil {
 			return nil
 		}
-		if limit.Err() == nil || last == nil {
+		if deadline.Err() == nil || last == nil {
 			last = err
 		}
-		if !pause(limit, lookEvery) {
+		if !sleep(deadline, pollInterval) {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			return fmt.Errorf("not within %v: %s: %w", within, what, last)
+			return fmt.Errorf("timed out after %v waiting for %s: %w", timeout, what, last)
 		}
 	}
 }
 
-// pause lets time go by; false when the context ended first.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -12,16 +12,17 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// spared are files of a data directory that are not damaged: a node without its identity refuses to start, and says so.
-var spared = []string{"identity", "lock", "reserve"}
+// protectedFiles are the files in a data directory that corruptFile leaves alone. For example, a
+// node refuses to start without a valid identity file.
+var protectedFiles = []string{"identity", "lock", "reserve"}
 
-// rot flips bits in a file of a node, or cuts its end off: the node must find that out, and be whole again with what others
-// have.
-func (h *harm) rot(ctx context.Context, node int) error {
-	return h.replace(ctx, node, func(data string) error {
+// corruptFile truncates one of a node's files or flips a bit in it. The node must detect the
+// corruption and repair it from its peers.
+func (inj *injector) corruptFile(ctx context.Context, node int) error {
+	return inj.alterData(ctx, node, func(data string) error {
 		var files []string
 		err := filepath.WalkDir(data, func(name string, d fs.DirEntry, err error) error {
-			if err == nil && d.Type().IsRegular() && !slices.Contains(spared, filepath.Base(name)) {
+			if err == nil && d.Type().IsRegular() && !slices.Contains(protectedFiles, filepath.Base(name)) {
 				if info, err := d.Info(); err == nil && info.Size() > 0 {
 					files = append(files, name)
 				}
@@ -31,104 +32,108 @@ func (h *harm) rot(ctx context.Context, node int) error {
 		if err != nil || len(files) == 0 {
 			return err
 		}
-		file := files[h.rand.IntN(len(files))]
+		file := files[inj.rand.IntN(len(files))]
 		info, err := os.Stat(file)
 		if err != nil {
 			return err
 		}
-		place := h.rand.Int64N(info.Size())
-		short, _ := filepath.Rel(data, file)
-		if h.rand.IntN(3) == 0 {
-			h.say("  %s is cut off at %d of %d bytes", short, place, info.Size())
-			return os.Truncate(file, place)
+		offset := inj.rand.Int64N(info.Size())
+		relative, _ := filepath.Rel(data, file)
+		if inj.rand.IntN(3) == 0 {
+			inj.logf("  truncating %s at byte %d of %d", relative, offset, info.Size())
+			return os.Truncate(file, offset)
 		}
-		h.say("  a bit of %s is flipped at %d of %d bytes", short, place, info.Size())
-		return vfs.FlipBit(vfs.OS{}, file, 8*place+h.rand.Int64N(8))
+		inj.logf("  flipping a bit in %s at byte %d of %d", relative, offset, info.Size())
+		return vfs.FlipBit(vfs.OS{}, file, 8*offset+inj.rand.Int64N(8))
 	})
 }
 
-// small returns the node whose disk can be filled up, or -1.
-func (c *cluster) small() int {
+// smallDiskNode returns the index of the node that has the small disk, or -1.
+func (c *cluster) smallDiskNode() int {
 	return slices.IndexFunc(c.nodes, func(n *node) bool { return n.disk != nil })
 }
 
-// fillDisk leaves the node with the small disk no byte for a while: publishers wait, and everything goes on when there is room again. A node that
-// has used up its reserve may end and say so; started again, it goes on too.
-func (h *harm) fillDisk(ctx context.Context, node int) error {
-	m := h.cluster.nodes[node]
+// fillDisk fills the small disk completely for a while. Publishers must block and then resume when
+// space is freed. A node that exhausts its reserve may exit with exitDisk, and must then recover
+// after a restart.
+func (inj *injector) fillDisk(ctx context.Context, node int) error {
+	m := inj.cluster.nodes[node]
 	release, err := m.disk.fill()
 	if err != nil {
 		return err
 	}
-	h.hold(ctx, 5*time.Second)
+	inj.hold(ctx, 5*time.Second)
 	if err := release(); err != nil || !m.Ended() {
 		return err
 	}
-	if status, err := m.Await(stopWithin); err != nil || status != exitDisk {
-		h.history.Violation("%s ended with status %d on a full disk; see its log", m.Name, status)
+	if status, err := m.Await(stopTimeout); err != nil || status != exitDisk {
+		inj.history.Violation("%s exited with status %d on a full disk; see its log", m.Name, status)
 	}
-	h.say("  %s had ended; it is started again", m.id)
-	h.cluster.net.Down(node)
-	return h.bring(ctx, node)
+	inj.logf("  %s exited; restarting it", m.id)
+	inj.cluster.net.Down(node)
+	return inj.rejoin(ctx, node)
 }
 
 // exitDisk is the exit status of a node whose disk failed.
 const exitDisk = 74
 
-// endWithin bounds how long a node may go on with a disk that fails or hangs.
-const endWithin = 20 * time.Second
+// diskExitTimeout is how long a node may keep running on a failing or hung disk.
+const diskExitTimeout = 20 * time.Second
 
-// failDisk has writes or syncs of a node fail: it must end when its log is struck, and go on when only snapshots are.
-func (h *harm) failDisk(ctx context.Context, node int) error {
-	m := h.cluster.nodes[node]
-	bad := conditions.Conditions{Fails: []vfs.Op{vfs.OpWrite, vfs.OpSync}[h.rand.IntN(2)], In: []string{"/log/", "/messages/", "/snapshots/"}[h.rand.IntN(3)]}
-	h.say("  every %s in %s fails", bad.Fails, bad.In)
-	if err := m.live(bad); err != nil {
+// failDisk makes the writes or fsyncs in one of a node's directories fail. The node must exit if
+// its log is affected, and keep running if only snapshots or message files are.
+func (inj *injector) failDisk(ctx context.Context, node int) error {
+	m := inj.cluster.nodes[node]
+	bad := conditions.Conditions{Fails: []vfs.Op{vfs.OpWrite, vfs.OpSync}[inj.rand.IntN(2)], In: []string{"/log/", "/messages/", "/snapshots/"}[inj.rand.IntN(3)]}
+	inj.logf("  every %s in %s fails", bad.Fails, bad.In)
+	if err := m.setConditions(bad); err != nil {
 		return err
 	}
 	if bad.In == "/log/" {
-		return h.endsOfDisk(ctx, node)
+		return inj.awaitDiskExit(ctx, node)
 	}
-	h.hold(ctx, 5*time.Second)
-	return m.live(conditions.Conditions{})
+	inj.hold(ctx, 5*time.Second)
+	return m.setConditions(conditions.Conditions{})
 }
 
-// hangDisk has no call of a node's disk return for a while. The node with the disk in memory, which is never slow by itself,
-// does not wait for that: it must end.
-func (h *harm) hangDisk(ctx context.Context, node int) error {
-	m := h.cluster.nodes[node]
-	if err := m.live(conditions.Conditions{Hangs: true}); err != nil {
+// hangDisk blocks all of a node's file operations for a while. The node on the small disk has a
+// short disk timeout and must exit instead of waiting.
+func (inj *injector) hangDisk(ctx context.Context, node int) error {
+	m := inj.cluster.nodes[node]
+	if err := m.setConditions(conditions.Conditions{Hangs: true}); err != nil {
 		return err
 	}
 	if m.disk != nil {
-		return h.endsOfDisk(ctx, node)
+		return inj.awaitDiskExit(ctx, node)
 	}
-	h.hold(ctx, 5*time.Second)
-	return m.live(conditions.Conditions{})
+	inj.hold(ctx, 5*time.Second)
+	return m.setConditions(conditions.Conditions{})
 }
 
-// endsOfDisk waits for the end of a node whose disk is bad, and starts it again with a good one.
-func (h *harm) endsOfDisk(ctx context.Context, node int) error {
-	m := h.cluster.nodes[node]
-	if status, err := m.Await(endWithin); err != nil || status != exitDisk {
-		h.history.Violation("%s went on with a bad disk, or ended with status %d (%v)", m.Name, status, err)
+// awaitDiskExit waits for a node to exit because of a disk fault, then restarts it with a healthy
+// disk.
+func (inj *injector) awaitDiskExit(ctx context.Context, node int) error {
+	m := inj.cluster.nodes[node]
+	if status, err := m.Await(diskExitTimeout); err != nil || status != exitDisk {
+		inj.history.Violation("%s did not exit with the disk failure status: got status %d (%v)", m.Name, status, err)
 	}
-	h.cluster.net.Down(node)
-	h.hold(ctx, time.Second)
-	if err := m.live(conditions.Conditions{}); err != nil {
+	inj.cluster.net.Down(node)
+	inj.hold(ctx, time.Second)
+	if err := m.setConditions(conditions.Conditions{}); err != nil {
 		return err
 	}
-	return h.bring(ctx, node)
+	return inj.rejoin(ctx, node)
 }
 
-// slowDisk has what a node writes take longer from now on, whatever else happens, until another disk is slow instead.
-func (h *harm) slowDisk(_ context.Context, node int) error {
-	for i, m := range h.cluster.nodes {
-		m.slow = 0
+// slowDisk adds latency to a node's writes and fsyncs. The latency persists during later faults,
+// until slowDisk picks another node.
+func (inj *injector) slowDisk(_ context.Context, node int) error {
+	for i, m := range inj.cluster.nodes {
+		m.diskDelay = 0
 		if i == node {
-			m.slow = h.between(time.Millisecond, 10*time.Millisecond)
+			m.diskDelay = inj.randomDuration(time.Millisecond, 10*time.Millisecond)
 		}
-		if err := m.live(conditions.Conditions{}); err != nil {
+		if err := m.setConditions(conditions.Conditions{}); err != nil {
 			return err
 		}
 	}

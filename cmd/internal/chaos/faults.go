@@ -12,270 +12,280 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// backWithin bounds how long a node that was started is waited for.
-const backWithin = 10 * time.Second
+// rejoinTimeout is how long rejoin waits for a restarted node to find a leader.
+const rejoinTimeout = 10 * time.Second
 
-// catchUpWithin bounds how long a node that lost data may take to be whole again.
-const catchUpWithin = 60 * time.Second
+// catchUpTimeout is how long a node that lost data may take to become a healthy voter again.
+const catchUpTimeout = 60 * time.Second
 
-// harm is what can be done to a cluster whose processes are this one's children.
-type harm struct {
+// injector implements the faults for a cluster whose nodes are child processes.
+type injector struct {
 	*nemesis
-	cluster *cluster
-	history *history.History
-	work    *workload
+	cluster  *cluster
+	history  *history.History
+	workload *workload
 
-	standstills times // while a majority was well and connected, the longest of each fault
+	stalls durations // the longest gap between confirms in each minority fault
 }
 
-// faults are all of them. One node has a bad disk: damage that nobody has read yet is there for long, so another node may not
-// lose data in the same run.
-func (h *harm) faults() []fault {
-	bad := 1 + h.rand.IntN(len(h.nodes))
+// faults returns all faults that this machine supports. Faults that destroy data are restricted to
+// one node per run, because corruption can stay undetected for long and the other replicas must be
+// intact meanwhile.
+func (inj *injector) faults() []fault {
+	victim := 1 + inj.rand.IntN(len(inj.nodes))
 	faults := []fault{
-		{"kill", 6, h.kill, 0},
-		{"kill all", 2, h.killAll, 0},
-		{"pause", 4, h.pause, 0},
-		{"restart", 3, h.restart, 0},
-		{"partition", 4, h.partition, 0},
-		{"isolation", 3, h.isolation, 0},
-		{"one-way loss", 3, h.oneWay, 0},
-		{"bridge", 2, h.bridge, 0},
-		{"flapping", 2, h.flapping, 0},
-		{"slow link", 2, h.slow, 0},
-		{"slow disk", 2, h.slowDisk, 0},
-		{"hung disk", 2, h.hangDisk, 0},
-		{"failing disk", 3, h.failDisk, 0},
-		{"clock jump", 4, h.jumpClock, 0},
-		{"transfer", 3, h.transfer, 0},
-		{"rolling restart", 1, h.roll, 0},
-		{"wipe", 1, h.wipe, bad},
-		{"removal", 1, h.remove, bad},
-		{"old data", 1, h.oldData, bad},
-		{"rot", 2, h.rot, bad},
+		{"kill", 6, inj.kill, 0},
+		{"kill all", 2, inj.killAll, 0},
+		{"pause", 4, inj.pause, 0},
+		{"restart", 3, inj.restart, 0},
+		{"partition", 4, inj.partition, 0},
+		{"isolation", 3, inj.isolate, 0},
+		{"one-way loss", 3, inj.cutOneWay, 0},
+		{"bridge", 2, inj.bridge, 0},
+		{"flapping", 2, inj.flap, 0},
+		{"slow link", 2, inj.slowLink, 0},
+		{"slow disk", 2, inj.slowDisk, 0},
+		{"hung disk", 2, inj.hangDisk, 0},
+		{"failing disk", 3, inj.failDisk, 0},
+		{"clock jump", 4, inj.jumpClock, 0},
+		{"transfer", 3, inj.transfer, 0},
+		{"rolling restart", 1, inj.rollingRestart, 0},
+		{"wipe", 1, inj.wipe, victim},
+		{"removal", 1, inj.remove, victim},
+		{"old data", 1, inj.restoreOldData, victim},
+		{"rot", 2, inj.corruptFile, victim},
 	}
-	if small := h.cluster.small(); small >= 0 {
-		faults = append(faults, fault{"full disk", 2, h.fillDisk, small + 1})
+	if small := inj.cluster.smallDiskNode(); small >= 0 {
+		faults = append(faults, fault{"full disk", 2, inj.fillDisk, small + 1})
 	}
-	if h.cluster.net.CanLose() {
-		faults = append(faults, fault{"packet loss", 3, h.lose, 0})
+	if inj.cluster.net.CanLose() {
+		faults = append(faults, fault{"packet loss", 3, inj.dropPackets, 0})
 	}
 	for i, f := range faults {
-		faults[i].do = func(ctx context.Context, node int) error { return h.survived(f.do(ctx, node)) }
+		faults[i].inject = func(ctx context.Context, node int) error { return inj.checkCrashes(f.inject(ctx, node)) }
 	}
 	return faults
 }
 
-// survived looks, after a fault, who ended by itself, which is a violation, and undoes whatever was done then. That may have been
-// before the fault, which then failed in some way of its own.
-func (h *harm) survived(err error) error {
+// checkCrashes runs after each fault and takes the fault's error. A node that exited on its own is
+// a violation. In that case checkCrashes heals the network, restarts the nodes and drops the error,
+// which the crash may have caused.
+func (inj *injector) checkCrashes(err error) error {
 	ended := errors.Is(err, localcluster.ErrEnded)
 	if ended {
-		h.history.Violation("%v", err)
+		inj.history.Violation("%v", err)
 	}
-	for i, m := range h.cluster.nodes {
+	for i, m := range inj.cluster.nodes {
 		if m.Ended() {
 			ended = true
-			h.history.Violation("%v", h.cluster.kill(i))
+			inj.history.Violation("%v", inj.cluster.kill(i))
 		}
 	}
 	if !ended {
 		return err
 	}
-	err = h.cluster.net.Heal()
-	for i, m := range h.cluster.nodes {
+	err = inj.cluster.net.Heal()
+	for i, m := range inj.cluster.nodes {
 		if m.paused {
-			err = errors.Join(err, h.cluster.resume(i))
+			err = errors.Join(err, inj.cluster.resume(i))
 		}
 		if !m.Running() {
-			err = errors.Join(err, h.cluster.start(i))
+			err = errors.Join(err, inj.cluster.start(i))
 		}
 	}
 	return err
 }
 
-func (h *harm) kill(ctx context.Context, node int) error {
-	return h.outlived(ctx, 3*time.Second, func() error { return h.cluster.kill(node) }, func() error { return h.bring(ctx, node) })
+func (inj *injector) kill(ctx context.Context, node int) error {
+	return inj.runMinorityFault(ctx, 3*time.Second, func() error { return inj.cluster.kill(node) }, func() error { return inj.rejoin(ctx, node) })
 }
 
-// bring starts a node and waits until it has a leader. It is one of those that are down until then: were another one killed meanwhile, the
-// cluster might take it for a start of all nodes, and go by the wall clock of the next leader.
-func (h *harm) bring(ctx context.Context, node int) error {
-	if err := h.cluster.start(node); err != nil {
+// rejoin starts a node and waits until it knows a leader. Until then the node counts as down: if
+// another node were killed meanwhile, the cluster could see a cold start and take its time from the
+// next leader's wall clock.
+func (inj *injector) rejoin(ctx context.Context, node int) error {
+	if err := inj.cluster.start(node); err != nil {
 		return err
 	}
-	_ = await(ctx, backWithin, "the node is back", func(ctx context.Context) error { // if not, the checks at the end tell
-		s, err := h.cluster.status(ctx, node)
+	// A timeout is ignored, because the final checks report a node that never rejoins.
+	_ = await(ctx, rejoinTimeout, "the node to rejoin", func(ctx context.Context) error {
+		s, err := inj.cluster.status(ctx, node)
 		if err == nil && s.Leader == "" {
-			err = errors.New("it has no leader")
+			err = errors.New("no leader")
 		}
 		return err
 	})
 	return nil
 }
 
-// killAll is a power cut without the loss of what the disks had not written: the kernel lives on.
-func (h *harm) killAll(ctx context.Context, _ int) error {
-	for _, i := range h.rand.Perm(len(h.cluster.nodes)) {
-		if err := h.cluster.kill(i); err != nil {
+// killAll kills and restarts all nodes. Unlike a power failure, it does not lose unsynced writes,
+// because the kernel keeps running.
+func (inj *injector) killAll(ctx context.Context, _ int) error {
+	for _, i := range inj.rand.Perm(len(inj.cluster.nodes)) {
+		if err := inj.cluster.kill(i); err != nil {
 			return err
 		}
 	}
-	h.hold(ctx, time.Second)
-	if err := h.rightClocks(); err != nil {
+	inj.hold(ctx, time.Second)
+	if err := inj.resetClocks(); err != nil {
 		return err
 	}
-	for _, i := range h.rand.Perm(len(h.cluster.nodes)) {
-		if err := h.cluster.start(i); err != nil {
+	for _, i := range inj.rand.Perm(len(inj.cluster.nodes)) {
+		if err := inj.cluster.start(i); err != nil {
 			return err
 		}
-		h.hold(ctx, 300*time.Millisecond)
+		inj.hold(ctx, 300*time.Millisecond)
 	}
 	return nil
 }
 
-func (h *harm) pause(ctx context.Context, node int) error {
-	if err := h.cluster.pause(node); err != nil {
+func (inj *injector) pause(ctx context.Context, node int) error {
+	if err := inj.cluster.pause(node); err != nil {
 		return err
 	}
-	h.hold(ctx, 5*time.Second)
-	return h.cluster.resume(node)
+	inj.hold(ctx, 5*time.Second)
+	return inj.cluster.resume(node)
 }
 
-// restart stops a node in order: a leader hands leadership over first.
-func (h *harm) restart(ctx context.Context, node int) error {
-	if err := h.cluster.stop(node); err != nil {
-		h.history.Violation("%v", err)
+// restart shuts a node down gracefully and starts it again. A leader transfers leadership before it
+// exits.
+func (inj *injector) restart(ctx context.Context, node int) error {
+	if err := inj.cluster.stop(node); err != nil {
+		inj.history.Violation("%v", err)
 	}
-	h.hold(ctx, time.Second)
-	return h.bring(ctx, node)
+	inj.hold(ctx, time.Second)
+	return inj.rejoin(ctx, node)
 }
 
-// cut loses what goes some ways for a while. Two nodes still reach each other.
-func (h *harm) cut(ctx context.Context, ways ...network.Way) error {
-	return h.outlived(ctx, 5*time.Second, func() error { return h.cluster.net.Cut(ways...) }, h.cluster.net.Heal)
+// cut drops all traffic on the given routes for a while. The routes must leave two nodes connected.
+func (inj *injector) cut(ctx context.Context, routes ...network.Route) error {
+	return inj.runMinorityFault(ctx, 5*time.Second, func() error { return inj.cluster.net.Cut(routes...) }, inj.cluster.net.Heal)
 }
 
-// around returns the ways between a node and the others, both directions.
-func (h *harm) around(node int) (ways []network.Way) {
-	for other := range h.cluster.nodes {
+// routesOf returns the routes between a node and its peers, in both directions.
+func (inj *injector) routesOf(node int) (routes []network.Route) {
+	for other := range inj.cluster.nodes {
 		if other != node {
-			ways = append(ways, network.Way{From: node, To: other}, network.Way{From: other, To: node})
+			routes = append(routes, network.Route{From: node, To: other}, network.Route{From: other, To: node})
 		}
 	}
-	return ways
+	return routes
 }
 
-// partition cuts a node off from the others; clients still reach it.
-func (h *harm) partition(ctx context.Context, node int) error {
-	return h.cut(ctx, h.around(node)...)
+// partition disconnects a node from its peers. Clients can still reach it.
+func (inj *injector) partition(ctx context.Context, node int) error {
+	return inj.cut(ctx, inj.routesOf(node)...)
 }
 
-// isolation cuts a node off from everybody.
-func (h *harm) isolation(ctx context.Context, node int) error {
-	return h.cut(ctx, append(h.around(node), network.Way{From: node, To: network.Clients}, network.Way{From: network.Clients, To: node})...)
+// isolate disconnects a node from its peers and from the clients.
+func (inj *injector) isolate(ctx context.Context, node int) error {
+	return inj.cut(ctx, append(inj.routesOf(node), network.Route{From: node, To: network.Clients}, network.Route{From: network.Clients, To: node})...)
 }
 
-// oneWay loses what a node sends to, or hears from, the others.
-func (h *harm) oneWay(ctx context.Context, node int) error {
-	var ways []network.Way
-	hears := h.rand.IntN(2) == 0
-	for _, w := range h.around(node) {
-		if (w.To == node) == hears {
-			ways = append(ways, w)
+// cutOneWay drops either the traffic from a node to its peers or the traffic in the other
+// direction.
+func (inj *injector) cutOneWay(ctx context.Context, node int) error {
+	var routes []network.Route
+	inbound := inj.rand.IntN(2) == 0
+	for _, w := range inj.routesOf(node) {
+		if (w.To == node) == inbound {
+			routes = append(routes, w)
 		}
 	}
-	return h.cut(ctx, ways...)
+	return inj.cut(ctx, routes...)
 }
 
-// bridge lets a node reach both others, which do not reach each other.
-func (h *harm) bridge(ctx context.Context, node int) error {
-	one := (node + 1) % len(h.cluster.nodes)
-	other := (node + 2) % len(h.cluster.nodes)
-	return h.cut(ctx, network.Way{From: one, To: other}, network.Way{From: other, To: one})
+// bridge disconnects the other two nodes from each other. Both can still reach the given node.
+func (inj *injector) bridge(ctx context.Context, node int) error {
+	one := (node + 1) % len(inj.cluster.nodes)
+	other := (node + 2) % len(inj.cluster.nodes)
+	return inj.cut(ctx, network.Route{From: one, To: other}, network.Route{From: other, To: one})
 }
 
-// flapping cuts a node off and lets it back in, again and again.
-func (h *harm) flapping(ctx context.Context, node int) error {
-	for range 3 + h.rand.IntN(8) {
-		if err := h.cluster.net.Cut(h.around(node)...); err != nil {
+// flap partitions and reconnects a node several times.
+func (inj *injector) flap(ctx context.Context, node int) error {
+	for range 3 + inj.rand.IntN(8) {
+		if err := inj.cluster.net.Cut(inj.routesOf(node)...); err != nil {
 			return err
 		}
-		h.hold(ctx, 700*time.Millisecond)
-		if err := h.cluster.net.Heal(); err != nil {
+		inj.hold(ctx, 700*time.Millisecond)
+		if err := inj.cluster.net.Heal(); err != nil {
 			return err
 		}
-		h.hold(ctx, 700*time.Millisecond)
+		inj.hold(ctx, 700*time.Millisecond)
 	}
 	return nil
 }
 
-// slow makes what a node sends late, or little at a time.
-func (h *harm) slow(ctx context.Context, node int) error {
-	link := network.Link{Rate: 200_000 << h.rand.IntN(5)}
-	if h.cluster.net.CanDelay() && h.rand.IntN(2) == 0 {
-		link = network.Link{Delay: h.between(time.Millisecond, 100*time.Millisecond)}
+// slowLink delays a node's outgoing traffic or limits its bandwidth.
+func (inj *injector) slowLink(ctx context.Context, node int) error {
+	link := network.Impairment{Rate: 200_000 << inj.rand.IntN(5)}
+	if inj.cluster.net.CanDelay() && inj.rand.IntN(2) == 0 {
+		link = network.Impairment{Delay: inj.randomDuration(time.Millisecond, 100*time.Millisecond)}
 	}
-	if err := h.cluster.net.Slow(node, link); err != nil {
+	if err := inj.cluster.net.Slow(node, link); err != nil {
 		return err
 	}
-	h.hold(ctx, 5*time.Second)
-	return h.cluster.net.Heal()
+	inj.hold(ctx, 5*time.Second)
+	return inj.cluster.net.Heal()
 }
 
-// lose loses some of the packets that reach a node.
-func (h *harm) lose(ctx context.Context, node int) error {
-	if err := h.cluster.net.Slow(node, network.Link{Loss: 1 + h.rand.IntN(20)}); err != nil {
+// dropPackets drops up to 20% of a node's incoming packets.
+func (inj *injector) dropPackets(ctx context.Context, node int) error {
+	if err := inj.cluster.net.Slow(node, network.Impairment{Loss: 1 + inj.rand.IntN(20)}); err != nil {
 		return err
 	}
-	h.hold(ctx, 5*time.Second)
-	return h.cluster.net.Heal()
+	inj.hold(ctx, 5*time.Second)
+	return inj.cluster.net.Heal()
 }
 
-// wipe takes a node's data: it joins as a new server. Only when it is a voter again may another one fail.
-func (h *harm) wipe(ctx context.Context, node int) error {
-	return h.replace(ctx, node, func(data string) error { return os.RemoveAll(data) })
+// wipe deletes a node's data directory, so that the node rejoins as a new Raft server. The next
+// fault waits until the node is a voter again.
+func (inj *injector) wipe(ctx context.Context, node int) error {
+	return inj.alterData(ctx, node, func(data string) error { return os.RemoveAll(data) })
 }
 
-// oldData brings back the data directory that a node had a while ago.
-func (h *harm) oldData(ctx context.Context, node int) error {
-	data := h.cluster.nodes[node].data
+// restoreOldData replaces a node's data directory with a copy taken a few seconds earlier.
+func (inj *injector) restoreOldData(ctx context.Context, node int) error {
+	data := inj.cluster.nodes[node].data
 	old := data + ".old"
-	if err := h.cluster.kill(node); err != nil {
+	if err := inj.cluster.kill(node); err != nil {
 		return err
 	}
-	if err := errors.Join(os.RemoveAll(old), os.CopyFS(old, os.DirFS(data)), h.cluster.start(node)); err != nil {
+	if err := errors.Join(os.RemoveAll(old), os.CopyFS(old, os.DirFS(data)), inj.cluster.start(node)); err != nil {
 		return err
 	}
-	h.hold(ctx, 5*time.Second)
-	return h.replace(ctx, node, func(data string) error { return errors.Join(os.RemoveAll(data), os.Rename(old, data)) })
+	inj.hold(ctx, 5*time.Second)
+	return inj.alterData(ctx, node, func(data string) error { return errors.Join(os.RemoveAll(data), os.Rename(old, data)) })
 }
 
-// replace kills a node, does something to its data, starts it and waits until the cluster is whole.
-func (h *harm) replace(ctx context.Context, node int, change func(data string) error) error {
-	if _, err := h.cluster.whole(ctx, catchUpWithin); err != nil { // else others may be behind
-		h.notWhole(ctx, "before "+h.cluster.nodes[node].id+" lost data", err)
+// alterData kills a node, calls change on its data directory, restarts the node and waits until the
+// cluster is healthy.
+func (inj *injector) alterData(ctx context.Context, node int, change func(data string) error) error {
+	if _, err := inj.cluster.awaitHealthy(ctx, catchUpTimeout); err != nil { // the other nodes must be caught up
+		inj.reportUnhealthy(ctx, "before "+inj.cluster.nodes[node].id+" lost data", err)
 		return nil
 	}
-	if err := h.cluster.kill(node); err != nil {
+	if err := inj.cluster.kill(node); err != nil {
 		return err
 	}
-	if err := change(h.cluster.nodes[node].data); err != nil {
-		return fmt.Errorf("change the data of %s: %w", h.cluster.nodes[node].id, err)
+	if err := change(inj.cluster.nodes[node].data); err != nil {
+		return fmt.Errorf("change the data of %s: %w", inj.cluster.nodes[node].id, err)
 	}
-	h.hold(ctx, time.Second)
-	if err := h.cluster.start(node); err != nil {
+	inj.hold(ctx, time.Second)
+	if err := inj.cluster.start(node); err != nil {
 		return err
 	}
-	_, err := h.cluster.whole(context.WithoutCancel(ctx), catchUpWithin)
-	h.notWhole(ctx, "after "+h.cluster.nodes[node].id+" lost data", err)
+	_, err := inj.cluster.awaitHealthy(context.WithoutCancel(ctx), catchUpTimeout)
+	inj.reportUnhealthy(ctx, "after "+inj.cluster.nodes[node].id+" lost data", err)
 	return nil
 }
 
-// notWhole notes that a cluster without a fault did not come together, also when the time for harm is over meanwhile; but not
-// when nobody waited for it so long, or the run was interrupted.
-func (h *harm) notWhole(ctx context.Context, when string, err error) {
+// reportUnhealthy records a violation if err shows that the cluster failed to recover with no fault
+// active, even if the fault phase has ended meanwhile. It ignores a wait that ctx cut short and a
+// run that was interrupted.
+func (inj *injector) reportUnhealthy(ctx context.Context, when string, err error) {
 	if err != nil && err != ctx.Err() && ctx.Err() != context.Canceled {
-		h.history.Violation("%s: %v", when, err)
+		inj.history.Violation("%s: %v", when, err)
 	}
 }

@@ -19,13 +19,13 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// dummies are a cluster whose nodes are shell commands.
-func dummies(t *testing.T, commands ...string) *cluster {
+// shellCluster starts a cluster whose nodes are shell commands.
+func shellCluster(t *testing.T, commands ...string) *cluster {
 	net, err := network.Open(len(commands), true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{net: net, web: http.DefaultClient}
+	c := &cluster{net: net, httpClient: http.DefaultClient}
 	t.Cleanup(func() { _ = c.close(false) })
 	for i, command := range commands {
 		dir := t.TempDir()
@@ -37,10 +37,10 @@ func dummies(t *testing.T, commands ...string) *cluster {
 	return c
 }
 
-func becomes(t *testing.T, what string, true func() bool) {
+func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	if err := await(t.Context(), time.Minute, what, func(context.Context) error {
-		if !true() {
+		if !condition() {
 			return errors.New("not yet")
 		}
 		return nil
@@ -49,56 +49,57 @@ func becomes(t *testing.T, what string, true func() bool) {
 	}
 }
 
-// TestANodeThatDoesNotStopInOrderIsFound at the end of a run.
-func TestANodeThatDoesNotStopInOrderIsFound(t *testing.T) {
-	c := dummies(t, "exec sleep 60", "trap 'exit 3' TERM; touch listens; while :; do sleep 0.01; done", "exit 5")
-	becomes(t, "one listens to signals", func() bool { _, err := os.Stat(c.nodes[1].Dir + "/listens"); return err == nil })
-	becomes(t, "one ends", c.nodes[2].Ended)
+// The final shutdown reports nodes that exit with an error or have already exited.
+func TestUncleanShutdownIsAViolation(t *testing.T) {
+	c := shellCluster(t, "exec sleep 60", "trap 'exit 3' TERM; touch listens; while :; do sleep 0.01; done", "exit 5")
+	eventually(t, "the signal handler to be installed", func() bool { _, err := os.Stat(c.nodes[1].Dir + "/listens"); return err == nil })
+	eventually(t, "the third node to exit", c.nodes[2].Ended)
 	r := newRun(Options{Rate: 1, Log: io.Discard})
 	r.cluster = c
-	if found := strings.Join(r.finding().Violations, ""); !strings.Contains(found, "status 3") || !strings.Contains(found, "ended by itself") || strings.Contains(found, "status 0") {
-		t.Errorf("found %q", found)
+	if found := strings.Join(r.finish().Violations, ""); !strings.Contains(found, "status 3") || !strings.Contains(found, "ended by itself") || strings.Contains(found, "status 0") {
+		t.Errorf("got violations %q", found)
 	}
 }
 
-// TestStatesThatDifferedAreFound although a node has taken the others' state since.
-func TestStatesThatDifferedAreFound(t *testing.T) {
-	c := dummies(t, "exec sleep 60", "exec sleep 60")
+// A logged divergence is a violation even if the node has repaired its state since.
+func TestLoggedDivergenceIsAViolation(t *testing.T) {
+	c := shellCluster(t, "exec sleep 60", "exec sleep 60")
 	log, err := os.OpenFile(c.nodes[1].Log(), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	says := slog.New(slog.NewTextHandler(log, nil))
-	says.Error("could not fetch the state", "error", "the clusters differ")
-	says.Error("this node's state differs from the majority's; taking theirs", "index", 7)
+	logger := slog.New(slog.NewTextHandler(log, nil))
+	logger.Error("could not fetch the state", "error", "the clusters differ")
+	logger.Error("this node's state differs from the majority's; taking theirs", "index", 7)
 	r := newRun(Options{Rate: 1, Log: io.Discard})
 	r.cluster = c
-	if found := r.finding().Violations; len(found) != 1 || !strings.Contains(found[0], "taking theirs") || !strings.Contains(found[0], "index=7") {
-		t.Errorf("found %q", found)
+	if found := r.finish().Violations; len(found) != 1 || !strings.Contains(found[0], "taking theirs") || !strings.Contains(found[0], "index=7") {
+		t.Errorf("got violations %q, want only the divergence", found)
 	}
 }
 
-// TestANodeThatEndedBetweenTwoFaultsIsFound: the next fault meets a process that is not there any more.
-func TestANodeThatEndedBetweenTwoFaultsIsFound(t *testing.T) {
-	c := dummies(t, "exec sleep 60", "exec sleep 60", "exec sleep 60")
-	over, cancel := context.WithCancel(t.Context()) // nothing lasts
+// A node that crashed between two faults is reported once and restarted, whichever fault comes
+// next.
+func TestCrashBetweenFaultsIsAViolation(t *testing.T) {
+	c := shellCluster(t, "exec sleep 60", "exec sleep 60", "exec sleep 60")
+	cancelled, cancel := context.WithCancel(t.Context()) // cancelled, so that faults end immediately
 	cancel()
 	for _, what := range []string{"kill", "pause", "restart", "partition", "failing disk"} {
-		h := &harm{cluster: c, history: history.New(), work: &workload{rate: 1}, nemesis: &nemesis{rand: rand.New(rand.NewPCG(1, 1)), say: t.Logf, nodes: c.names()}}
+		inj := &injector{cluster: c, history: history.New(), workload: &workload{rate: 1}, nemesis: &nemesis{rand: rand.New(rand.NewPCG(1, 1)), logf: t.Logf, nodes: c.names()}}
 		if err := c.nodes[0].Signal(syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		becomes(t, "it ends", c.nodes[0].Ended)
+		eventually(t, "the node to exit", c.nodes[0].Ended)
 		var err error
-		for _, f := range h.faults() {
+		for _, f := range inj.faults() {
 			if f.name == what {
-				err = f.do(over, 0)
+				err = f.inject(cancelled, 0)
 			}
 		}
-		found, _ := h.history.Finish(nil)
+		found, _ := inj.history.Finish(nil)
 		if err != nil || len(found) != 1 || !strings.Contains(found[0], "ended") || !c.nodes[0].Running() || c.nodes[0].Ended() {
-			t.Errorf("%s: %v; found %q", what, err, found)
+			t.Errorf("%s: got error %v and violations %q", what, err, found)
 		}
 	}
 }

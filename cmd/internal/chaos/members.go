@@ -13,57 +13,59 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// remove takes a node that is down out of the cluster for good, and adds it again, emptied.
-func (h *harm) remove(ctx context.Context, node int) error {
-	return h.replace(ctx, node, func(data string) error {
-		err := await(context.WithoutCancel(ctx), catchUpWithin, "it is removed", func(ctx context.Context) error { return h.cluster.remove(ctx, node) })
-		h.notWhole(ctx, "while "+h.cluster.nodes[node].id+" was down", err)
-		h.hold(ctx, 2*time.Second)
+// remove kills a node, removes it from the cluster and lets it join again with an empty data
+// directory.
+func (inj *injector) remove(ctx context.Context, node int) error {
+	return inj.alterData(ctx, node, func(data string) error {
+		err := await(context.WithoutCancel(ctx), catchUpTimeout, "the node to be removed", func(ctx context.Context) error { return inj.cluster.remove(ctx, node) })
+		inj.reportUnhealthy(ctx, "while "+inj.cluster.nodes[node].id+" was down", err)
+		inj.hold(ctx, 2*time.Second)
 		return os.RemoveAll(data)
 	})
 }
 
-// remove has the leader take a node out; an error while it still is a member.
+// remove asks the leader to remove a node. It returns nil only once the node is no longer a member.
 func (c *cluster) remove(ctx context.Context, node int) error {
 	leader := c.leader(ctx)
 	if leader < 0 {
-		return errors.New("nobody leads")
+		return errors.New("no leader")
 	}
 	s, err := c.status(ctx, leader)
 	id := c.nodes[node].id
 	if err != nil || !slices.ContainsFunc(s.Members, func(m native.MemberStatus) bool { return m.ID == id }) {
 		return err
 	}
-	if _, err = c.ask(ctx, leader, http.MethodDelete, "/v1/cluster/members/"+id); err != nil {
+	if _, err = c.request(ctx, leader, http.MethodDelete, "/v1/cluster/members/"+id); err != nil {
 		return err
 	}
 	return fmt.Errorf("%s is still a member", id)
 }
 
-// roll restarts all nodes in order, as for a new release, each when the one before it is well.
-func (h *harm) roll(ctx context.Context, first int) error {
-	for i := range h.cluster.nodes {
+// rollingRestart restarts each node gracefully, as in an upgrade, and waits for a healthy cluster
+// in between.
+func (inj *injector) rollingRestart(ctx context.Context, first int) error {
+	for i := range inj.cluster.nodes {
 		if ctx.Err() != nil {
 			break
 		}
-		if err := h.restart(ctx, (first+i)%len(h.cluster.nodes)); err != nil {
+		if err := inj.restart(ctx, (first+i)%len(inj.cluster.nodes)); err != nil {
 			return err
 		}
-		_, err := h.cluster.whole(ctx, catchUpWithin)
-		h.notWhole(ctx, "while nodes were restarted one by one", err)
+		_, err := inj.cluster.awaitHealthy(ctx, catchUpTimeout)
+		inj.reportUnhealthy(ctx, "during a rolling restart", err)
 	}
 	return nil
 }
 
-// transfer has the leader hand leadership over and go on as a follower.
-func (h *harm) transfer(ctx context.Context, _ int) error {
-	leader := h.cluster.leader(ctx)
+// transfer makes the leader transfer leadership and continue as a follower.
+func (inj *injector) transfer(ctx context.Context, _ int) error {
+	leader := inj.cluster.leader(ctx)
 	if leader < 0 {
 		return nil
 	}
-	if err := h.cluster.nodes[leader].Signal(conditions.HandOverNow); err != nil {
+	if err := inj.cluster.nodes[leader].Signal(conditions.TransferSignal); err != nil {
 		return err
 	}
-	h.hold(ctx, time.Second)
+	inj.hold(ctx, time.Second)
 	return nil
 }

@@ -9,40 +9,42 @@ import (
 	"time"
 )
 
-// nemesis does harm to a cluster, from a seed. Nodes that are down, cut off or behind since they lost data are together a
-// minority at any time; only when all are killed, all are down at once (rule 25).
+// nemesis injects a seeded random sequence of faults, one at a time. The nodes that are down,
+// partitioned or recovering lost data always form a minority, except when all nodes are killed
+// (rule 25).
 type nemesis struct {
-	rand   *rand.Rand
-	say    func(format string, args ...any)
-	quiet  *quiet                        // is told
-	nodes  []string                      // their names
-	leader func(ctx context.Context) int // -1 when nobody leads or that is not known
-	faults []fault
-	did    map[string]int
-	err    error // of the harm itself, which then says nothing about the cluster
+	rand     *rand.Rand
+	logf     func(format string, args ...any)
+	activity *faultActivity                // updated when a fault starts or ends
+	nodes    []string                      // node names
+	leader   func(ctx context.Context) int // returns -1 if no leader is known
+	faults   []fault
+	counts   map[string]int
+	err      error // a failure to inject a fault, which is not a violation
 }
 
-// fault is something that a nemesis can do to one node. It undoes what it did before it returns.
+// fault is one kind of failure. Its inject function undoes the failure before it returns, except
+// for a clock offset or a slow disk.
 type fault struct {
-	name   string
-	weight int
-	do     func(ctx context.Context, node int) error
-	on     int // the one node that it befalls, from 1; 0: any
+	name     string
+	weight   int
+	inject   func(ctx context.Context, node int) error
+	onlyNode int // the only node it may affect, counted from 1; 0 means any
 }
 
-func (r *run) nemesis(nodes []string, leader func(context.Context) int) *nemesis {
-	return &nemesis{rand: rand.New(rand.NewPCG(r.Seed, 0)), say: r.say, quiet: &r.quiet, nodes: nodes, leader: leader, did: map[string]int{}}
+func (r *run) newNemesis(nodes []string, leader func(context.Context) int) *nemesis {
+	return &nemesis{rand: rand.New(rand.NewPCG(r.Seed, 0)), logf: r.logf, activity: &r.activity, nodes: nodes, leader: leader, counts: map[string]int{}}
 }
 
-// only leaves those faults that have one of the names; without names all.
-func (n *nemesis) only(names []string) error {
+// restrict keeps only the named faults. An empty list keeps all of them.
+func (n *nemesis) restrict(names []string) error {
 	var all []string
 	for _, f := range n.faults {
 		all = append(all, f.name)
 	}
 	for _, name := range names {
 		if !slices.Contains(all, name) {
-			return fmt.Errorf("there is no harm %q; there are %s", name, strings.Join(all, ", "))
+			return fmt.Errorf("unknown fault %q; valid faults are %s", name, strings.Join(all, ", "))
 		}
 	}
 	if len(names) > 0 {
@@ -51,52 +53,52 @@ func (n *nemesis) only(names []string) error {
 	return nil
 }
 
-// run does one thing after the other until the context ends.
+// run injects faults, chosen by weight, until ctx is done or an injection fails.
 func (n *nemesis) run(ctx context.Context) {
 	total := 0
 	for _, f := range n.faults {
 		total += f.weight
 	}
-	if total == 0 { // somebody else does harm, or nobody
+	if total == 0 { // a target without hooks: any faults come from outside
 		<-ctx.Done()
 		return
 	}
-	for pause(ctx, n.between(50*time.Millisecond, 2*time.Second)) && n.err == nil {
+	for sleep(ctx, n.randomDuration(50*time.Millisecond, 2*time.Second)) && n.err == nil {
 		pick := n.rand.IntN(total)
 		for _, f := range n.faults {
 			if pick -= f.weight; pick < 0 {
-				n.harm(ctx, f)
+				n.injectOne(ctx, f)
 				break
 			}
 		}
 	}
 }
 
-// harm does one thing, to the leader half of the time.
-func (n *nemesis) harm(ctx context.Context, f fault) {
+// injectOne injects f into the leader half of the time, and otherwise into a random node.
+func (n *nemesis) injectOne(ctx context.Context, f fault) {
 	node, leader := n.rand.IntN(len(n.nodes)), n.leader(ctx)
 	if n.rand.IntN(2) == 0 && leader >= 0 {
 		node = leader
 	}
-	if f.on > 0 {
-		node = f.on - 1
+	if f.onlyNode > 0 {
+		node = f.onlyNode - 1
 	}
-	who := n.nodes[node]
+	label := n.nodes[node]
 	if node == leader {
-		who += ", which leads"
+		label += " (leader)"
 	}
-	n.say("%s: %s", f.name, who)
-	n.did[f.name]++
-	n.quiet.set(true)
-	defer n.quiet.set(false)
-	n.err = f.do(ctx, node)
+	n.logf("%s: %s", f.name, label)
+	n.counts[f.name]++
+	n.activity.set(true)
+	defer n.activity.set(false)
+	n.err = f.inject(ctx, node)
 }
 
-func (n *nemesis) between(least, most time.Duration) time.Duration {
-	return least + time.Duration(n.rand.Int64N(int64(most-least)))
+func (n *nemesis) randomDuration(lo, hi time.Duration) time.Duration {
+	return lo + time.Duration(n.rand.Int64N(int64(hi-lo)))
 }
 
-// hold lets a fault last.
-func (n *nemesis) hold(ctx context.Context, most time.Duration) {
-	pause(ctx, n.between(50*time.Millisecond, most))
+// hold keeps the current fault active for a random time below limit.
+func (n *nemesis) hold(ctx context.Context, limit time.Duration) {
+	sleep(ctx, n.randomDuration(50*time.Millisecond, limit))
 }

@@ -6,44 +6,44 @@ import (
 	"time"
 )
 
-// phases are the times of a run, each a context that ends with it, and who works until then.
+// phases holds one context for each phase of a run, and the clients that run in those phases.
 type phases struct {
-	producing context.Context // ends when nobody is to publish any more
-	consuming context.Context // ends when nobody is to consume any more
-	calm      context.Context // ends when consumers are to keep nothing back and stay
-	patience  context.Context // ends when answers that are still missing will not come any more
+	publishing context.Context // done when publishers must stop
+	consuming  context.Context // done when consumers must stop
+	disrupting context.Context // done when consumers must stay connected and acknowledge everything
+	waiting    context.Context // done when clients must stop waiting for replies
 
-	stopProducing, stopConsuming, calmDown, giveUp context.CancelFunc
+	stopPublishing, stopConsuming, stopDisrupting, stopWaiting context.CancelFunc
 
 	publishers sync.WaitGroup
 	consumers  sync.WaitGroup
 }
 
 func (p *phases) begin(ctx context.Context) {
-	p.producing, p.stopProducing = context.WithCancel(ctx)
+	p.publishing, p.stopPublishing = context.WithCancel(ctx)
 	p.consuming, p.stopConsuming = context.WithCancel(ctx)
-	p.calm, p.calmDown = context.WithCancel(ctx)
-	p.patience, p.giveUp = context.WithCancel(ctx)
+	p.disrupting, p.stopDisrupting = context.WithCancel(ctx)
+	p.waiting, p.stopWaiting = context.WithCancel(ctx)
 }
 
-// end ends what has not ended, and waits for everybody.
+// end ends all remaining phases and waits for the clients to return.
 func (p *phases) end() {
-	p.stopProducing()
-	p.calmDown()
+	p.stopPublishing()
+	p.stopDisrupting()
 	p.stopConsuming()
-	p.giveUp()
+	p.stopWaiting()
 	p.publishers.Wait()
 	p.consumers.Wait()
 }
 
-// ends waits for the end of a group; false when it takes longer.
-func ends(group *sync.WaitGroup, within time.Duration) bool {
+// waitWithTimeout waits for group and returns false if the timeout expires first.
+func waitWithTimeout(group *sync.WaitGroup, timeout time.Duration) bool {
 	ended := make(chan struct{})
 	go func() { group.Wait(); close(ended) }()
 	select {
 	case <-ended:
 		return true
-	case <-time.After(within):
+	case <-time.After(timeout):
 		return false
 	}
 }

@@ -10,115 +10,118 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// servedWithin is how soon a new consumer gets a message that is ready, when nothing is being harmed.
-const servedWithin = time.Second
+// firstDeliveryTimeout is how soon a new consumer must receive a ready message when no fault is
+// active.
+const firstDeliveryTimeout = time.Second
 
-// quiet knows when harm was done.
-type quiet struct {
-	mu      sync.Mutex // guards what follows
-	harming bool
-	ended   time.Time // the last harm
+// faultActivity tracks whether a fault is active.
+type faultActivity struct {
+	mu      sync.Mutex // guards the fields below
+	active  bool
+	changed time.Time // when a fault last started or ended
 }
 
-func (q *quiet) set(harming bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.harming, q.ended = harming, time.Now()
+func (f *faultActivity) set(active bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.active, f.changed = active, time.Now()
 }
 
-// since reports whether nothing was harmed since a time.
-func (q *quiet) since(t time.Time) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return !q.harming && q.ended.Before(t)
+// idleSince reports whether no fault has been active since t.
+func (f *faultActivity) idleSince(t time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.active && f.changed.Before(t)
 }
 
-// probe publishes a message and looks how long a new consumer waits for it, again and again, and whether queues keep their
-// limits. It speaks AMQP, where another leader means another connection.
+// probe repeatedly checks the queue length limits, publishes a message and measures how long a new
+// consumer waits for it. It uses AMQP, where a leader change closes the connection and so ends the
+// measurement.
 func (a *agent) probe() {
-	for life := 1; a.producing.Err() == nil; life++ {
-		name := fmt.Sprintf("%s-%d", a.name, life)
-		s, err := a.protocol.Open(a.producing, name, a.settled)
+	for generation := 1; a.publishing.Err() == nil; generation++ {
+		name := fmt.Sprintf("%s-%d", a.name, generation)
+		s, err := a.protocol.Open(a.publishing, name, a.recordSettlement)
 		if err != nil {
-			return // producing has ended
+			return // the publishing phase is over
 		}
-		a.lookAtLimits(s)
-		id := a.history.Publishing(name, 1, probed)
-		if pending, ok := s.Publish(a.patience, clients.Publish{Key: probed, ID: id, Body: history.Small(id, 10)}); ok {
-			if outcome, _ := pending.Wait(a.patience); outcome == clients.Confirmed {
+		a.checkLimits(s)
+		id := a.history.Publishing(name, 1, probeQueue)
+		if pending, ok := s.Publish(a.waiting, clients.Publish{Key: probeQueue, ID: id, Body: history.Small(id, 10)}); ok {
+			if outcome, _ := pending.Wait(a.waiting); outcome == clients.Confirmed {
 				a.confirmed.Add(1)
 				a.history.Confirmed(id)
-				a.firstDelivery(s, name)
+				a.measureFirstDelivery(s, name)
 			}
 		}
-		a.part(s)
-		pause(a.producing, a.between(0, 200*time.Millisecond))
+		a.disconnect(s)
+		sleep(a.publishing, a.randomDuration(0, 200*time.Millisecond))
 	}
 }
 
-func (a *agent) lookAtLimits(s clients.Session) {
-	for _, p := range a.plans {
+func (a *agent) checkLimits(s clients.Session) {
+	for _, p := range a.queues {
 		if p.limit == 0 {
 			continue
 		}
-		ready, done, err := s.DeclareQueue(a.patience, clients.Queue{Name: p.name, Arguments: p.arguments})
-		a.refused("declaring queue "+p.name, err)
+		ready, done, err := s.DeclareQueue(a.waiting, clients.Queue{Name: p.name, Arguments: p.arguments})
+		a.reportUnexpected("declaring queue "+p.name, err)
 		if done && ready > p.limit {
-			a.history.Violation("queue %s has %d ready messages, its limit is %d", p.name, ready, p.limit)
+			a.history.Violation("queue %s has %d ready messages, above its limit of %d", p.name, ready, p.limit)
 		}
 	}
-	if !a.foreign {
-		_, err := s.Purge(a.patience, full)
-		a.refused("purging queue "+full, err)
+	if !a.external {
+		_, err := s.Purge(a.waiting, rejectingQueue)
+		a.reportUnexpected("purging queue "+rejectingQueue, err)
 	}
 }
 
-// firstDelivery waits for the first delivery to a new consumer.
-func (a *agent) firstDelivery(s clients.Session, name string) {
-	c, err := s.Consume(a.patience, probed, 1)
-	a.refused("consuming queue "+probed, err)
+// measureFirstDelivery starts a consumer and records how long its first delivery takes. A late
+// delivery is a violation if no fault was active.
+func (a *agent) measureFirstDelivery(s clients.Session, name string) {
+	c, err := s.Consume(a.waiting, probeQueue, 1)
+	a.reportUnexpected("consuming from queue "+probeQueue, err)
 	if c == nil {
 		return
 	}
 	began := time.Now()
-	d, overdue := a.awaitServed(c)
+	d, overdue := a.awaitDelivery(c)
 	if overdue {
-		if a.quiet.since(began) { // looked at now, for the next harm is never far
-			a.history.Violation("%s: a message that was ready had not come %v after the consumer was there", name, servedWithin)
+		if a.activity.idleSince(began) { // checked now, before the next fault starts
+			a.history.Violation("%s: a ready message was not delivered within %v of subscribing", name, firstDeliveryTimeout)
 		}
-		d = a.next(c, 10*servedWithin)
+		d = a.next(c, 10*firstDeliveryTimeout)
 	}
 	if d == nil {
 		return
 	}
-	a.took(name, d)
-	a.end(s, d, clients.Ack)
-	if a.quiet.since(began) {
-		a.waits.add(time.Since(began))
+	a.recordDelivery(name, d)
+	a.settleAndRecord(s, d, clients.Ack)
+	if a.activity.idleSince(began) {
+		a.firstDeliveries.add(time.Since(began))
 	}
 }
 
-// awaitServed waits for a delivery until it is overdue or the session ends. Under load, only time in
-// which other clients get confirms counts towards servedWithin: a stalled machine is not a forgotten
-// consumer. Without confirms the limit is maxStandstill.
-func (a *agent) awaitServed(c clients.Consumer) (d *clients.Delivery, overdue bool) {
-	for waited, served := time.Duration(0), time.Duration(0); served < servedWithin && waited < maxStandstill; waited += lookEvery {
+// awaitDelivery waits for a delivery until it is overdue or the session ends. Under load, only time
+// in which other clients get confirms counts towards firstDeliveryTimeout, so that a stalled
+// machine is not mistaken for a starved consumer. Without confirms the limit is maxStall.
+func (a *agent) awaitDelivery(c clients.Consumer) (d *clients.Delivery, overdue bool) {
+	for waited, served := time.Duration(0), time.Duration(0); served < firstDeliveryTimeout && waited < maxStall; waited += pollInterval {
 		began, confirmed := time.Now(), a.confirmed.Load()
-		if d = a.next(c, lookEvery); d != nil || time.Since(began) < lookEvery || a.patience.Err() != nil {
+		if d = a.next(c, pollInterval); d != nil || time.Since(began) < pollInterval || a.waiting.Err() != nil {
 			return d, false
 		}
 		if a.rate < 1 || a.confirmed.Load() != confirmed {
-			served += lookEvery
+			served += pollInterval
 		}
 	}
 	return nil, true
 }
 
-// next waits some time for a delivery; nil when none came, or the session has ended.
-func (a *agent) next(c clients.Consumer, within time.Duration) *clients.Delivery {
-	ctx, cancel := context.WithTimeout(a.patience, within)
+// next returns the next delivery, or nil if the timeout expires or the session ends.
+func (a *agent) next(c clients.Consumer, timeout time.Duration) *clients.Delivery {
+	ctx, cancel := context.WithTimeout(a.waiting, timeout)
 	defer cancel()
 	d, err := c.Next(ctx)
-	a.refused("going on with queue "+probed, err)
+	a.reportUnexpected("receiving from queue "+probeQueue, err)
 	return d
 }

@@ -11,49 +11,51 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// forgotten is a session whose consumers get nothing, though it lives.
-type forgotten struct{ clients.Session }
+// starvedSession is a live session whose consumers never receive a message.
+type starvedSession struct{ clients.Session }
 
-func (s forgotten) Consume(context.Context, string, int) (clients.Consumer, error) { return s, nil }
+func (s starvedSession) Consume(context.Context, string, int) (clients.Consumer, error) {
+	return s, nil
+}
 
-func (forgotten) Next(ctx context.Context) (*clients.Delivery, error) {
+func (starvedSession) Next(ctx context.Context) (*clients.Delivery, error) {
 	<-ctx.Done()
 	return nil, nil
 }
 
-// TestAForgottenConsumerIsFound although the next harm begins long before anybody would give up.
-func TestAForgottenConsumerIsFound(t *testing.T) {
+// A starved consumer is a violation unless a fault starts before its delivery is overdue.
+func TestStarvedConsumerIsAViolation(t *testing.T) {
 	for _, c := range []struct {
-		harmed time.Duration // after the consumer is there
-		finds  bool
+		nextFault     time.Duration // time from subscribing to the next fault
+		wantViolation bool
 	}{{1500 * time.Millisecond, true}, {500 * time.Millisecond, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			a := &agent{workload: &workload{history: history.New()}}
 			a.begin(t.Context())
 			defer a.phases.end()
-			time.AfterFunc(c.harmed, func() { a.quiet.set(true) })
-			a.firstDelivery(forgotten{}, "c")
+			time.AfterFunc(c.nextFault, func() { a.activity.set(true) })
+			a.measureFirstDelivery(starvedSession{}, "c")
 			found, _ := a.history.Finish(nil)
-			if c.finds != strings.Contains(strings.Join(found, ""), "had not come") {
-				t.Errorf("with the next harm after %v it finds %q", c.harmed, found)
+			if c.wantViolation != strings.Contains(strings.Join(found, ""), "was not delivered") {
+				t.Errorf("next fault after %v: got violations %q", c.nextFault, found)
 			}
 		})
 	}
 }
 
-func TestAStallDoesNotCountAgainstANewConsumer(t *testing.T) {
-	for stall, want := range map[time.Duration]time.Duration{0: servedWithin, 3 * time.Second: 3*time.Second + servedWithin, time.Hour: maxStandstill} {
+func TestStallExtendsFirstDeliveryTimeout(t *testing.T) {
+	for stall, want := range map[time.Duration]time.Duration{0: firstDeliveryTimeout, 3 * time.Second: 3*time.Second + firstDeliveryTimeout, time.Hour: maxStall} {
 		synctest.Test(t, func(t *testing.T) {
 			a := &agent{workload: &workload{history: history.New(), rate: 500}}
 			a.begin(t.Context())
 			defer a.phases.end()
 			go func() {
-				for pause(t.Context(), stall); pause(t.Context(), time.Millisecond); {
+				for sleep(t.Context(), stall); sleep(t.Context(), time.Millisecond); {
 					a.confirmed.Add(1)
 				}
 			}()
 			began := time.Now()
-			if _, overdue := a.awaitServed(forgotten{}); !overdue || time.Since(began) != want {
+			if _, overdue := a.awaitDelivery(starvedSession{}); !overdue || time.Since(began) != want {
 				t.Errorf("stall of %v: overdue %t after %v, want %v", stall, overdue, time.Since(began), want)
 			}
 		})

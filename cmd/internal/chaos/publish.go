@@ -10,110 +10,113 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// maxUnconfirmed bounds what a publisher has under way.
+// maxUnconfirmed limits the number of publishes that one publisher has in flight.
 const maxUnconfirmed = 1000
 
-// publish publishes over one session after the other until producing ends, and waits for all outcomes.
+// publish publishes on a series of sessions until the publishing phase ends, and waits for all
+// outcomes.
 func (a *agent) publish() {
-	for life := 1; a.producing.Err() == nil; life++ {
-		name := fmt.Sprintf("%s-%d", a.name, life)
-		s, err := a.protocol.Open(a.producing, name, nil)
+	for generation := 1; a.publishing.Err() == nil; generation++ {
+		name := fmt.Sprintf("%s-%d", a.name, generation)
+		s, err := a.protocol.Open(a.publishing, name, nil)
 		if err != nil {
-			return // producing has ended
+			return // the publishing phase is over
 		}
-		until, cancel := context.WithTimeout(a.producing, a.between(time.Second, 20*time.Second))
-		a.publishOver(until, s, name)
+		until, cancel := context.WithTimeout(a.publishing, a.randomDuration(time.Second, 20*time.Second))
+		a.publishOn(until, s, name)
 		cancel()
-		a.part(s)
+		a.disconnect(s)
 	}
 }
 
-// sent is a publish whose outcome is awaited.
-type sent struct {
+// pendingPublish is a publish that awaits its confirm.
+type pendingPublish struct {
 	clients.Publish
 	pending clients.Pending
 }
 
-// publishOver publishes over one session, whose name is that of the publisher, until that or the context ends. It begins
-// with what has no outcome from the last one and may be published twice.
-func (a *agent) publishOver(ctx context.Context, s clients.Session, publisher string) {
-	under := make(chan sent, maxUnconfirmed)
-	var open, unsent []clients.Publish
+// publishOn publishes on one session until the session ends or ctx is done. It first retries the
+// previous session's publishes to dedupQueue whose outcome is unknown.
+func (a *agent) publishOn(ctx context.Context, s clients.Session, publisher string) {
+	inFlight := make(chan pendingPublish, maxUnconfirmed)
+	var unresolved, unsent []clients.Publish
 	var outcomes sync.WaitGroup
-	outcomes.Go(func() { open = a.await(under) })
+	outcomes.Go(func() { unresolved = a.recordOutcomes(inFlight) })
 	defer func() {
-		close(under)
+		close(inFlight)
 		outcomes.Wait()
-		a.again = append(open, unsent...)
+		a.retries = append(unresolved, unsent...)
 	}()
 	publish := func(p clients.Publish) bool {
-		pending, ok := s.Publish(a.patience, p)
+		pending, ok := s.Publish(a.waiting, p)
 		if ok {
-			under <- sent{p, pending}
-		} else if p.Key == once {
+			inFlight <- pendingPublish{p, pending}
+		} else if p.Key == dedupQueue {
 			unsent = append(unsent, p)
 		}
 		return ok
 	}
-	for _, p := range a.again {
+	for _, p := range a.retries {
 		publish(p)
 	}
 	began := time.Now()
 	for number := 1; ctx.Err() == nil; {
-		if a.rand.IntN(200) == 0 && !a.foreign && !a.commit(s, fmt.Sprintf("%s-t%d", publisher, number)) {
+		if a.rand.IntN(200) == 0 && !a.external && !a.publishTransaction(s, fmt.Sprintf("%s-t%d", publisher, number)) {
 			return
 		}
 		for due := time.Since(began).Seconds() * a.rate; float64(number) < due && ctx.Err() == nil; number++ {
 			p := a.compose(publisher, number)
-			if !publish(p) || p.Key == once && a.rand.IntN(2) == 0 && !publish(p) {
+			if !publish(p) || p.Key == dedupQueue && a.rand.IntN(2) == 0 && !publish(p) {
 				return
 			}
 		}
-		pause(ctx, a.between(time.Millisecond, 20*time.Millisecond))
+		sleep(ctx, a.randomDuration(time.Millisecond, 20*time.Millisecond))
 	}
 }
 
-// await notes the outcomes of publishes, and returns those that have none and may be published twice.
-func (a *agent) await(under <-chan sent) (open []clients.Publish) {
-	for m := range under {
-		switch outcome, err := m.pending.Wait(a.patience); {
+// recordOutcomes records the outcome of each publish in the history. It returns the publishes to
+// dedupQueue whose outcome is unknown, which are safe to retry.
+func (a *agent) recordOutcomes(inFlight <-chan pendingPublish) (unresolved []clients.Publish) {
+	for m := range inFlight {
+		switch outcome, err := m.pending.Wait(a.waiting); {
 		case err != nil:
-			a.refused("message "+m.ID, err)
+			a.reportUnexpected("message "+m.ID, err)
 		case outcome == clients.Confirmed:
 			a.confirmed.Add(1)
 			a.history.Confirmed(m.ID)
 		case outcome == clients.Refused:
 			a.history.Refused(m.ID)
-		case m.Key == once:
-			open = append(open, m.Publish)
+		case m.Key == dedupQueue:
+			unresolved = append(unresolved, m.Publish)
 		}
 	}
-	return open
+	return unresolved
 }
 
-// commit publishes a few messages in a transaction; false when the session has ended.
-func (a *agent) commit(s clients.Session, name string) bool {
-	tx, ok := s.Begin(a.patience)
+// publishTransaction publishes a few messages in one transaction. It returns false if the session
+// has ended.
+func (a *agent) publishTransaction(s clients.Session, name string) bool {
+	tx, ok := s.Begin(a.waiting)
 	if !ok {
 		return false
 	}
 	var ids []string
 	for i := range 2 + a.rand.IntN(3) {
-		queue := a.plain()[a.rand.IntN(3)]
+		queue := a.plainQueues()[a.rand.IntN(3)]
 		id := a.history.Publishing(name, i+1, queue)
 		ids = append(ids, id)
 		tx.Publish(clients.Publish{Key: queue, ID: id, Body: history.Small(id, a.rand.IntN(5000))})
 	}
 	a.history.Transaction(name, [2]string{}, ids...)
-	a.finish(tx, name)
+	a.commitAndRecord(tx, name)
 	return true
 }
 
-// finish commits a transaction and notes what is known of it.
-func (a *agent) finish(tx clients.Transaction, name string) {
-	switch outcome, err := tx.Commit(a.patience); {
+// commitAndRecord commits a transaction and records its outcome in the history.
+func (a *agent) commitAndRecord(tx clients.Transaction, name string) {
+	switch outcome, err := tx.Commit(a.waiting); {
 	case err != nil:
-		a.refused("transaction "+name, err)
+		a.reportUnexpected("transaction "+name, err)
 	case outcome == clients.Confirmed:
 		a.confirmed.Add(1)
 		a.history.Committed(name)

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Three RabbitMQ nodes on one machine, each in a network namespace of its own, for `warren chaos --target`: its hooks call this script.
-# Needs root, iproute2 and Debian's package rabbitmq-server. See docs/reliability.md.
+# Runs three RabbitMQ nodes on one machine, each in its own network namespace, as a target for
+# `warren chaos --target`. The script also implements the fault hooks. It requires root, iproute2
+# and Debian's rabbitmq-server package. See docs/reliability.md.
 #
-#   rabbitmq.sh up                          starts a new cluster and waits until it serves
-#   rabbitmq.sh chaos [FLAG]...             runs the warren command with --target and all hooks set; WARREN names another binary
-#   rabbitmq.sh down                        ends it and removes everything
-#   rabbitmq.sh kill|stop|start|pause|resume|cut|heal NODE      harms node 1, 2 or 3, and undoes it
+#   rabbitmq.sh up               Start a new cluster and wait until it accepts clients.
+#   rabbitmq.sh chaos [FLAG]...  Run `warren chaos` against it. Set WARREN to choose the binary.
+#   rabbitmq.sh down             Stop the cluster and delete its data and namespaces.
+#   rabbitmq.sh kill|stop|start|pause|resume|cut|heal NODE
+#                                Inject a fault into node 1, 2 or 3, or undo it.
 set -euo pipefail
 
 dir=${RABBITMQ_CHAOS_DIR:-/tmp/rabbitmq-chaos}
@@ -13,25 +15,25 @@ bin=/usr/lib/rabbitmq/bin
 nodes='1 2 3'
 bridge=rabbitbr0
 address() { echo "10.91.73.$1"; }
-space() { echo "rabbit$1"; }
+namespace() { echo "rabbit$1"; }
 name() { echo "rabbit@$(address "$1")"; }
 
-# inside runs a command as a node's own, in its namespace.
+# inside NODE COMMAND... runs a command in a node's namespace, with that node's environment.
 inside() {
 	local node=$1
 	shift
-	ip netns exec "$(space "$node")" env HOME="$dir/$node" RABBITMQ_NODENAME="$(name "$node")" RABBITMQ_USE_LONGNAME=true \
+	ip netns exec "$(namespace "$node")" env HOME="$dir/$node" RABBITMQ_NODENAME="$(name "$node")" RABBITMQ_USE_LONGNAME=true \
 		RABBITMQ_CONFIG_FILE="$dir/rabbitmq.conf" RABBITMQ_ENABLED_PLUGINS_FILE="$dir/plugins" RABBITMQ_CONF_ENV_FILE=/dev/null \
 		RABBITMQ_MNESIA_BASE="$dir/$node/data" RABBITMQ_LOG_BASE="$dir/$node/log" RABBITMQ_PID_FILE="$dir/$node/pid" "$@"
 }
 
 start() { inside "$1" setsid "$bin/rabbitmq-server" >>"$dir/$1/output" 2>&1 </dev/null & }
-to() { kill "-$1" "$(cat "$dir/$2/pid")"; }
+signal() { kill "-$1" "$(cat "$dir/$2/pid")"; }
 
-# others runs an ip command with the address of each other node, in a node's namespace.
-others() {
+# blackhole_peers NODE add|del adds or deletes blackhole routes from a node to the other nodes.
+blackhole_peers() {
 	for other in $nodes; do
-		[ "$other" = "$1" ] || ip -n "$(space "$1")" route "$2" blackhole "$(address "$other")"
+		[ "$other" = "$1" ] || ip -n "$(namespace "$1")" route "$2" blackhole "$(address "$other")"
 	done
 }
 
@@ -47,12 +49,12 @@ up() {
 	ip addr add "$(address 254)/24" dev "$bridge"
 	ip link set "$bridge" up
 	for node in $nodes; do
-		ip netns add "$(space "$node")"
-		ip link add "$(space "$node")" type veth peer name eth0 netns "$(space "$node")"
-		ip link set "$(space "$node")" master "$bridge" up
-		ip -n "$(space "$node")" link set lo up
-		ip -n "$(space "$node")" addr add "$(address "$node")/24" dev eth0
-		ip -n "$(space "$node")" link set eth0 up
+		ip netns add "$(namespace "$node")"
+		ip link add "$(namespace "$node")" type veth peer name eth0 netns "$(namespace "$node")"
+		ip link set "$(namespace "$node")" master "$bridge" up
+		ip -n "$(namespace "$node")" link set lo up
+		ip -n "$(namespace "$node")" addr add "$(address "$node")/24" dev eth0
+		ip -n "$(namespace "$node")" link set eth0 up
 		mkdir -p "$dir/$node"
 		(umask 077 && echo warren >"$dir/$node/.erlang.cookie")
 		start "$node"
@@ -66,8 +68,8 @@ up() {
 
 down() {
 	for node in $nodes; do
-		ip netns pids "$(space "$node")" | xargs -r kill -9 || true
-		ip netns del "$(space "$node")" || true
+		ip netns pids "$(namespace "$node")" | xargs -r kill -9 || true
+		ip netns del "$(namespace "$node")" || true
 	done
 	ip link del "$bridge" || true
 	rm -rf "$dir"
@@ -83,11 +85,11 @@ chaos() {
 case ${1:-} in
 up | down | chaos) "$@" ;;
 start) start "$2" ;;
-kill) to KILL "$2" ;;
+kill) signal KILL "$2" ;;
 stop) inside "$2" "$bin/rabbitmqctl" --longnames stop "$dir/$2/pid" ;;
-pause) to STOP "$2" ;;
-resume) to CONT "$2" ;;
-cut) others "$2" add ;;
-heal) others "$2" del ;;
+pause) signal STOP "$2" ;;
+resume) signal CONT "$2" ;;
+cut) blackhole_peers "$2" add ;;
+heal) blackhole_peers "$2" del ;;
 *) sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
 esac

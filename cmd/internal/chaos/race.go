@@ -2,5 +2,5 @@
 
 package chaos
 
-// memoryFactor is how much more memory a node uses that was built with the race detector: that notes accesses beside what was accessed.
+// memoryFactor scales the memory tolerance for the overhead of the race detector.
 const memoryFactor = 8

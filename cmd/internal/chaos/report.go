@@ -4,43 +4,48 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 )
 
-// Finding is what every kind of run ends with.
+// Finding holds the results that all kinds of run share.
 type Finding struct {
 	Seed       uint64         `json:"seed"`
 	Seconds    float64        `json:"seconds"`
-	Network    string         `json:"network,omitempty"` // of nodes that were started
+	Network    string         `json:"network,omitempty"` // empty for a Target
 	Counts     history.Counts `json:"counts"`
 	Violations []string       `json:"violations"`
-	Dir        string         `json:"dir,omitempty"` // the history, and the nodes' data and logs, kept when something was found
+	// Dir is the directory with the history and the nodes' data and logs. It is set only after a
+	// violation or an error.
+	Dir string `json:"dir,omitempty"`
 }
 
-// Report is what a run found that did harm of all kinds.
+// Report is the result of Run.
 type Report struct {
 	Finding
 	Faults map[string]int `json:"faults"`
-	// FirstDelivery is how long new consumers waited for a message that was ready, while nothing was harmed.
-	FirstDelivery Spread `json:"first_delivery"`
-	// Standstill is how long nobody got a confirm while a node was down or cut off and the others were well, the longest time of each fault.
-	Standstill Spread `json:"standstill"`
+	// FirstDelivery is how long new consumers waited for a ready message while no fault was active.
+	FirstDelivery Summary `json:"first_delivery"`
+	// Standstill is the longest gap between confirms in each fault that took down or partitioned
+	// one node of a healthy cluster.
+	Standstill Summary `json:"standstill"`
 }
 
-// FailoverReport is how long clients had to wait when leaders were killed.
+// FailoverReport is the result of Failover.
 type FailoverReport struct {
 	Finding
 	Kills int   `json:"kills"`
 	Gaps  []Gap `json:"gaps"`
 }
 
-// AbuseReport is how healthy clients fared while others attacked.
+// AbuseReport is the result of Abuse.
 type AbuseReport struct {
 	Finding
 	Attacks map[string]int64 `json:"attacks"`
 	Gaps    []Gap            `json:"gaps"`
 }
 
-// Gap is the longest time without a confirm, or a delivery, around each kill, or during all attacks, one for each client.
+// Gap summarizes the longest time that the clients of one protocol waited between confirms or
+// between deliveries. Each client contributes one sample per leader kill, or one for a whole Abuse
+// run.
 type Gap struct {
 	Protocol string `json:"protocol"`
 	What     string `json:"what"`
-	Spread
+	Summary
 }

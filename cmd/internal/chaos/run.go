@@ -16,39 +16,41 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// Options say what is done.
+// Options configures a run.
 type Options struct {
-	Executable string // the warren binary
+	Executable string // path of the warren binary
 	Duration   time.Duration
 	Seed       uint64
-	Rate       float64  // publishes a second, all publishers together
-	Dir        string   // where the nodes live; a new folder in the system's temporary one when empty
-	Harm       []string // what is done, by name; everything when empty
-	Loopback   bool     // no network namespaces, also where they are possible
-	Target     *Target  // instead of nodes that are started; Dir then has the history only
+	Rate       float64  // publishes per second, across all publishers
+	Dir        string   // directory for the nodes and the history; temporary if empty
+	Harm       []string // names of the faults to inject; all if empty
+	Loopback   bool     // use loopback relays even if network namespaces are available
+	Target     *Target  // an existing cluster to test; Dir then holds only the history
 	Log        io.Writer
 }
 
-// run is a cluster of its own and the clients that work on it.
+// run holds the state of one run: the cluster, the clients and the history.
 type run struct {
 	Options
 	*workload
-	cluster   *cluster
-	harm      *harm
-	native    *clients.Native // one of the protocols
-	temporary bool            // the folder goes at the end
-	record    *record
-	begin     time.Time
-	writing   sync.Mutex // held while a line is written to Log
+	cluster     *cluster
+	injector    *injector
+	native      *clients.Native // also an element of protocols
+	temporary   bool            // close removes Dir unless the run failed
+	historyFile *historyFile
+	begin       time.Time
+	logMu       sync.Mutex // serializes writes to Log
 }
 
 func newRun(o Options) *run {
-	r := &run{Options: o, begin: time.Now(), temporary: o.Dir == "", workload: &workload{history: history.New(), seed: o.Seed, rate: o.Rate / publishers, plans: plans}}
-	r.history.Tell(func(violation string) { r.print("VIOLATION: " + violation) }) // who interrupts the run has seen it
+	r := &run{Options: o, begin: time.Now(), temporary: o.Dir == "", workload: &workload{history: history.New(), seed: o.Seed, rate: o.Rate / numPublishers, queues: queueSpecs}}
+	// Violations are printed immediately, in case the run is interrupted.
+	r.history.Tell(func(violation string) { r.print("VIOLATION: " + violation) })
 	return r
 }
 
-// open starts a cluster and waits until it is whole. close must follow when there is no error.
+// open starts a cluster and waits until it is healthy. If open succeeds, the caller must call
+// close.
 func open(ctx context.Context, o Options) (r *run, err error) {
 	r = newRun(o)
 	if err = r.prepare(); err != nil {
@@ -57,79 +59,80 @@ func open(ctx context.Context, o Options) (r *run, err error) {
 		}
 		return nil, err
 	}
-	r.say("seed %d; three nodes in %s, connected by %s", r.Seed, r.Dir, r.cluster.net.Kind())
+	r.logf("seed %d; three nodes in %s, connected by %s", r.Seed, r.Dir, r.cluster.net.Kind())
 	for i := range r.cluster.nodes {
 		if err == nil {
 			err = r.cluster.start(i)
 		}
 	}
 	if err == nil {
-		_, err = r.cluster.whole(ctx, formWithin)
+		_, err = r.cluster.awaitHealthy(ctx, formTimeout)
 	}
 	if err != nil {
 		dir, err := r.close(ctx, fmt.Errorf("the cluster did not form: %w", err))
 		return nil, fmt.Errorf("%w; see the logs in %s", err, dir)
 	}
-	r.speak(time.Second)
+	r.setUpClients(time.Second)
 	return r, nil
 }
 
-// prepare makes the folder and plans the cluster in it, and the harm.
+// prepare creates the run's directory, lays out the cluster and selects the faults.
 func (r *run) prepare() (err error) {
-	if err = r.makeFolder(); err != nil {
+	if err = r.makeDir(); err != nil {
 		return err
 	}
 	if r.cluster, err = newCluster(r.Executable, r.Dir, r.Loopback); err == nil {
-		n := r.nemesis(r.cluster.names(), r.cluster.leader)
-		r.harm = &harm{nemesis: n, cluster: r.cluster, history: r.history, work: r.workload}
-		n.faults = r.harm.faults()
-		if err = n.only(r.Harm); err != nil {
+		n := r.newNemesis(r.cluster.names(), r.cluster.leader)
+		r.injector = &injector{nemesis: n, cluster: r.cluster, history: r.history, workload: r.workload}
+		n.faults = r.injector.faults()
+		if err = n.restrict(r.Harm); err != nil {
 			err = errors.Join(err, r.cluster.close(false))
 		}
 	}
-	if err != nil { // the folder has had no run yet
-		return errors.Join(err, r.record.close(), os.Remove(r.record.file.Name()))
+	if err != nil { // remove the history, so that the directory can be used again
+		return errors.Join(err, r.historyFile.close(), os.Remove(r.historyFile.file.Name()))
 	}
 	return nil
 }
 
-// makeFolder makes the folder and begins the history in it.
-func (r *run) makeFolder() (err error) {
+// makeDir creates the run's directory and starts the history file in it.
+func (r *run) makeDir() (err error) {
 	if r.temporary {
 		r.Dir, err = os.MkdirTemp("", "warren-chaos-")
 	} else if err = os.MkdirAll(r.Dir, 0o755); err == nil {
-		if _, old := os.Stat(filepath.Join(r.Dir, "history")); old == nil { // its nodes would take this run's messages for repeated ones
-			err = fmt.Errorf("%s has an earlier run: name another folder", r.Dir)
+		// Old nodes would discard this run's messages as duplicates.
+		if _, old := os.Stat(filepath.Join(r.Dir, "history")); old == nil {
+			err = fmt.Errorf("%s contains an earlier run; choose another directory", r.Dir)
 		}
 	}
 	if err == nil {
-		r.Dir, err = filepath.Abs(r.Dir) // the nodes work in folders of their own
+		r.Dir, err = filepath.Abs(r.Dir) // each node has its own working directory
 	}
 	if err != nil {
 		return err
 	}
-	if r.record, err = newRecord(filepath.Join(r.Dir, "history")); err != nil {
+	if r.historyFile, err = newHistoryFile(filepath.Join(r.Dir, "history")); err != nil {
 		return err
 	}
-	r.history.Record(r.record)
+	r.history.Record(r.historyFile)
 	return nil
 }
 
-// speak sets how clients reach the cluster, and how often both sides show that they live.
-func (r *run) speak(heartbeat time.Duration) {
+// setUpClients configures both protocols for the cluster, with the given heartbeat interval.
+func (r *run) setUpClients(heartbeat time.Duration) {
 	dial := r.cluster.net.Dial
 	r.native = &clients.Native{Dial: dial, Servers: r.cluster.servers(), Options: []client.Option{client.WithPublishWindow(maxUnconfirmed, 32<<20), client.WithHeartbeat(heartbeat)}}
 	r.protocols = []clients.Protocol{r.native, &clients.AMQP{Dial: dial, URLs: r.cluster.urls(), Heartbeat: heartbeat}}
 }
 
-// close stops the nodes that were started. When something was found, or went wrong, their data and logs stay with the history, and it returns
-// where.
+// close stops the nodes. After a violation or an error it keeps the history and the nodes' data and
+// logs, and returns their directory.
 func (r *run) close(ctx context.Context, err error) (dir string, _ error) {
 	keep := r.history.Violated() || ctx.Err() == nil && err != nil
 	if r.cluster != nil {
 		err = errors.Join(err, r.cluster.close(keep))
 	}
-	err = errors.Join(err, r.record.close())
+	err = errors.Join(err, r.historyFile.close())
 	if keep {
 		return r.Dir, err
 	}
@@ -139,49 +142,49 @@ func (r *run) close(ctx context.Context, err error) (dir string, _ error) {
 	return "", err
 }
 
-// record is a file that is written in large pieces. Used by one goroutine at a time.
-type record struct {
+// historyFile is a buffered file. It is not safe for concurrent use.
+type historyFile struct {
 	*bufio.Writer
 	file *os.File
 }
 
-func newRecord(name string) (*record, error) {
+func newHistoryFile(name string) (*historyFile, error) {
 	f, err := os.Create(name)
 	if err != nil {
 		return nil, err
 	}
-	return &record{bufio.NewWriterSize(f, 1<<20), f}, nil
+	return &historyFile{bufio.NewWriterSize(f, 1<<20), f}, nil
 }
 
-func (r *record) close() error { return errors.Join(r.Flush(), r.file.Close()) }
+func (r *historyFile) close() error { return errors.Join(r.Flush(), r.file.Close()) }
 
-// finding stops the nodes and checks the history as a whole.
-func (r *run) finding() Finding {
+// finish stops the nodes and runs the final checks on their logs and on the history.
+func (r *run) finish() Finding {
 	f := Finding{Seed: r.Seed, Seconds: time.Since(r.begin).Seconds()}
 	if r.cluster != nil {
 		f.Network = r.cluster.net.Kind()
-		r.note("in the end, ", r.cluster.stopAll())
-		r.note("the nodes' logs: ", r.differed())
+		r.reportError("during the final shutdown: ", r.cluster.stopAll())
+		r.reportError("reading the node logs: ", r.checkLogsForDivergence())
 	}
 	f.Violations, f.Counts = r.history.Finish(nil)
 	return f
 }
 
-// note takes an error of a check into the history, if nobody interrupted it.
-func (r *run) note(what string, err error) {
+// reportError records a failed check as a violation, unless the run was interrupted.
+func (r *run) reportError(prefix string, err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
-		r.history.Violation("%s%v", what, err)
+		r.history.Violation("%s%v", prefix, err)
 	}
 }
 
-// say prints a line.
-func (r *run) say(format string, args ...any) {
+// logf writes a line to the log and to the history.
+func (r *run) logf(format string, args ...any) {
 	r.history.Note(format, args...)
 	r.print(fmt.Sprintf(format, args...))
 }
 
 func (r *run) print(line string) {
-	r.writing.Lock()
-	defer r.writing.Unlock()
+	r.logMu.Lock()
+	defer r.logMu.Unlock()
 	fmt.Fprintf(r.Log, "%6.1f s  %s\n", time.Since(r.begin).Seconds(), line)
 }

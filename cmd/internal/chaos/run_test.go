@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestAnInterruptedRunKeepsWhatItFound, and leaves nothing behind when that is nothing.
-func TestAnInterruptedRunKeepsWhatItFound(t *testing.T) {
+// An interrupted run keeps its directory if it found a violation, and removes it otherwise.
+func TestInterruptedRunKeepsViolations(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	for _, found := range []bool{false, true} {
 		var log bytes.Buffer
@@ -24,17 +24,17 @@ func TestAnInterruptedRunKeepsWhatItFound(t *testing.T) {
 		if found {
 			r.history.Violation("a message was lost")
 		}
-		r.note("", interrupted.Err())
+		r.reportError("", interrupted.Err())
 		dir, err := r.close(interrupted, interrupted.Err())
-		_, gone := os.Stat(r.Dir)
-		if found != (dir == r.Dir) || found == os.IsNotExist(gone) || found != strings.Contains(log.String(), "a message was lost") {
-			t.Errorf("found %t: it says that the folder is %q, looking there: %v, and printed %q (%v)", found, dir, gone, &log, err)
+		_, statErr := os.Stat(r.Dir)
+		if found != (dir == r.Dir) || found == os.IsNotExist(statErr) || found != strings.Contains(log.String(), "a message was lost") {
+			t.Errorf("violation %t: close returned directory %q, Stat returned %v, log %q (%v)", found, dir, statErr, &log, err)
 		}
 	}
 }
 
-// TestAFolderHasOneRun: nodes of an earlier one remember its messages, whose names are the same.
-func TestAFolderHasOneRun(t *testing.T) {
+// The nodes of an earlier run would remember its message IDs, which the next run uses again.
+func TestRunDirectoryCannotBeReused(t *testing.T) {
 	o := Options{Rate: 1, Loopback: true, Dir: t.TempDir() + "/new", Log: io.Discard}
 	r := newRun(o)
 	if err := r.prepare(); err != nil {
@@ -44,12 +44,12 @@ func TestAFolderHasOneRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := newRun(o).prepare(); err == nil {
-		t.Error("a second run may use the nodes of the first")
+		t.Error("a second run accepted the directory of the first")
 	}
 }
 
-// TestAFolderMayBeRelative: each node works in a folder of its own, where it means another place.
-func TestAFolderMayBeRelative(t *testing.T) {
+// Each node has its own working directory, so the paths in its flags must be absolute.
+func TestRunDirectoryMayBeRelative(t *testing.T) {
 	t.Chdir(t.TempDir())
 	r := newRun(Options{Rate: 1, Loopback: true, Dir: "out", Log: io.Discard})
 	if err := r.prepare(); err != nil {
@@ -58,7 +58,7 @@ func TestAFolderMayBeRelative(t *testing.T) {
 	for _, n := range r.cluster.nodes {
 		for i, flag := range n.Args {
 			if (flag == "--data-dir" || flag == "--conditions") && !filepath.IsAbs(n.Args[i+1]) {
-				t.Errorf("a node in %s is told %s %s", n.Dir, flag, n.Args[i+1])
+				t.Errorf("the node in %s got %s %s, want an absolute path", n.Dir, flag, n.Args[i+1])
 			}
 		}
 	}

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// smallDisk is a file system in memory that is mounted nowhere: only an open file of this process leads there. The kernel
-// frees it when this process and the node that uses it have ended, however that came about.
+// smallDisk is a detached tmpfs that is reachable only through a file descriptor of this process.
+// The kernel frees it when this process and the node exit, even after a crash.
 type smallDisk struct{ root *os.File }
 
-// newSmallDisk needs root's rights.
+// newSmallDisk creates a tmpfs of the given size. It requires root.
 func newSmallDisk(bytes int) (*smallDisk, error) {
 	context, err := unix.Fsopen("tmpfs", unix.FSOPEN_CLOEXEC)
 	if err != nil {
@@ -32,12 +32,12 @@ func newSmallDisk(bytes int) (*smallDisk, error) {
 	return &smallDisk{os.NewFile(uintptr(root), "small disk")}, nil
 }
 
-// path is where the disk is found, also by children.
+// path returns the disk's root directory. The path is also valid in child processes.
 func (d *smallDisk) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), d.root.Fd()) }
 
 func (d *smallDisk) close() error { return d.root.Close() }
 
-// fill takes all that is free, as another program would, until release is called.
+// fill allocates all free space to one file, as another program might, until release is called.
 func (d *smallDisk) fill() (release func() error, err error) {
 	name := d.path() + "/ballast"
 	f, err := os.Create(name)

@@ -7,7 +7,7 @@ import "errors"
 type smallDisk struct{}
 
 func newSmallDisk(int) (*smallDisk, error) {
-	return nil, errors.New("file systems that are mounted nowhere are Linux's")
+	return nil, errors.New("a detached tmpfs requires Linux")
 }
 
 func (*smallDisk) path() string                { return "" }

@@ -12,55 +12,58 @@ import (
 )
 
 const (
-	// steadyClients publish, each to a queue of its own with a consumer of its own; half of them speak AMQP.
-	steadyClients = publishers
-	// served is how often a client must have got something to count as served again.
-	served = 100
-	// serveWithin bounds how long that may take.
-	serveWithin = 60 * time.Second
+	// steadyClients is the number of publisher and consumer pairs, each with its own queue. Half of
+	// them use AMQP.
+	steadyClients = numPublishers
+	// recoveryEvents is the number of confirms or deliveries after which a client counts as
+	// recovered.
+	recoveryEvents = 100
+	// recoveryTimeout limits the wait for all clients to recover.
+	recoveryTimeout = 60 * time.Second
 )
 
-// pulse is what one client gets again and again. Safe for concurrent use.
-type pulse struct {
-	protocol, what string
-	gaps           times
-	lost           atomic.Int64 // sessions
+// gapMeter measures the gaps between one client's confirms or deliveries. It is safe for concurrent
+// use.
+type gapMeter struct {
+	protocol, event string
+	gaps            durations
+	lost            atomic.Int64 // sessions that ended unexpectedly
 
-	mu    sync.Mutex // guards what follows
-	last  time.Time
-	count int
-	worst time.Duration // since reset
+	mu      sync.Mutex // guards the fields below
+	last    time.Time
+	count   int
+	longest time.Duration // longest gap since the last reset
 }
 
-func (p *pulse) beat() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (m *gapMeter) observe() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	now := time.Now()
-	if p.count++; !p.last.IsZero() {
-		p.worst = max(p.worst, now.Sub(p.last))
+	if m.count++; !m.last.IsZero() {
+		m.longest = max(m.longest, now.Sub(m.last))
 	}
-	p.last = now
+	m.last = now
 }
 
-// reset begins a new measurement and returns the count so far.
-func (p *pulse) reset() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.worst = 0
-	return p.count
+// reset starts a new measurement and returns the number of events so far.
+func (m *gapMeter) reset() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.longest = 0
+	return m.count
 }
 
-func (p *pulse) get() (count int, worst time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.count, p.worst
+func (m *gapMeter) get() (count int, longest time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.count, m.longest
 }
 
-// declareSteady makes the queues of steady clients, in place of all others.
+// declareSteady declares one queue per steady publisher instead of the usual topology.
 func (r *run) declareSteady(ctx context.Context) error {
-	r.plans = nil
+	r.queues = nil
 	for i := range steadyClients {
-		r.plans = append(r.plans, plan{name: fmt.Sprintf("steady%d", i+1), consumed: true})
+		r.queues = append(r.queues, queueSpec{name: fmt.Sprintf("steady%d", i+1), consumed: true})
 	}
 	if err := r.declare(ctx); err != nil {
 		return fmt.Errorf("declare queues: %w", err)
@@ -68,114 +71,115 @@ func (r *run) declareSteady(ctx context.Context) error {
 	return nil
 }
 
-// startSteady starts steady clients and returns the pulse of each.
-func (r *run) startSteady() (pulses []*pulse) {
-	for i, p := range r.plans {
+// startSteady starts the steady publishers and consumers and returns a meter for each.
+func (r *run) startSteady() (meters []*gapMeter) {
+	for i, q := range r.queues {
 		protocol := r.protocols[i%len(r.protocols)].String()
-		confirms, deliveries := &pulse{protocol: protocol, what: "confirms"}, &pulse{protocol: protocol, what: "deliveries"}
-		pulses = append(pulses, confirms, deliveries)
-		r.start(&r.publishers, "publisher", i, func(a *agent) { a.publishSteadily(p.name, confirms) })
-		r.start(&r.consumers, "consumer", i, func(a *agent) { a.consumeSteadily(p.name, deliveries) })
+		confirms, deliveries := &gapMeter{protocol: protocol, event: "confirms"}, &gapMeter{protocol: protocol, event: "deliveries"}
+		meters = append(meters, confirms, deliveries)
+		r.start(&r.publishers, "publisher", i, func(a *agent) { a.publishSteadily(q.name, confirms) })
+		r.start(&r.consumers, "consumer", i, func(a *agent) { a.consumeSteadily(q.name, deliveries) })
 	}
-	return pulses
+	return meters
 }
 
-// gaps sums up, for each protocol, what pulses have measured.
-func (r *run) gaps(pulses []*pulse) (all []Gap) {
+// gaps summarizes the meters' samples by protocol and event.
+func (r *run) gaps(meters []*gapMeter) (all []Gap) {
 	for _, protocol := range r.protocols {
-		for _, what := range []string{"confirms", "deliveries"} {
-			var sum times
-			for _, p := range pulses {
-				if p.protocol == protocol.String() && p.what == what {
-					sum.all = append(sum.all, p.gaps.all...)
+		for _, event := range []string{"confirms", "deliveries"} {
+			var sum durations
+			for _, m := range meters {
+				if m.protocol == protocol.String() && m.event == event {
+					sum.samples = append(sum.samples, m.gaps.samples...)
 				}
 			}
-			all = append(all, Gap{protocol.String(), what, sum.spread()})
+			all = append(all, Gap{protocol.String(), event, sum.summary()})
 		}
 	}
 	return all
 }
 
-// allServed waits until every client has got something a number of times from now on.
-func (r *run) allServed(ctx context.Context, pulses []*pulse) error {
-	before := make([]int, len(pulses))
-	for i, p := range pulses {
-		before[i], _ = p.get()
+// awaitProgress waits until every client has received recoveryEvents more confirms or deliveries.
+func (r *run) awaitProgress(ctx context.Context, meters []*gapMeter) error {
+	before := make([]int, len(meters))
+	for i, m := range meters {
+		before[i], _ = m.get()
 	}
-	return await(ctx, serveWithin, "every client is served", func(context.Context) error {
-		for i, p := range pulses {
-			if count, _ := p.get(); count < before[i]+served {
-				return fmt.Errorf("a client of the %s protocol waits for %s", p.protocol, p.what)
+	return await(ctx, recoveryTimeout, "every client to make progress", func(context.Context) error {
+		for i, m := range meters {
+			if count, _ := m.get(); count < before[i]+recoveryEvents {
+				return fmt.Errorf("a client using %s is still waiting for %s", m.protocol, m.event)
 			}
 		}
 		return nil
 	})
 }
 
-// publishSteadily publishes small messages to a queue at an even rate, and goes on over another connection when one is lost.
-func (a *agent) publishSteadily(queue string, confirms *pulse) {
-	for life := 1; a.producing.Err() == nil; life++ {
-		name := fmt.Sprintf("%s-%d", a.name, life)
-		s, err := a.protocol.Open(a.producing, name, nil)
+// publishSteadily publishes small messages to a queue at a constant rate, and reconnects when its
+// session ends.
+func (a *agent) publishSteadily(queue string, confirms *gapMeter) {
+	for generation := 1; a.publishing.Err() == nil; generation++ {
+		name := fmt.Sprintf("%s-%d", a.name, generation)
+		s, err := a.protocol.Open(a.publishing, name, nil)
 		if err != nil {
-			return // producing has ended
+			return // the publishing phase is over
 		}
-		under := make(chan sent, maxUnconfirmed)
+		inFlight := make(chan pendingPublish, maxUnconfirmed)
 		var outcomes sync.WaitGroup
 		outcomes.Go(func() {
-			for m := range under {
-				if outcome, err := m.pending.Wait(a.patience); outcome == clients.Confirmed {
-					confirms.beat()
+			for m := range inFlight {
+				if outcome, err := m.pending.Wait(a.waiting); outcome == clients.Confirmed {
+					confirms.observe()
 					a.history.Confirmed(m.ID)
 				} else {
-					a.refused("message "+m.ID, err)
+					a.reportUnexpected("message "+m.ID, err)
 				}
 			}
 		})
 		tick := time.NewTicker(time.Duration(float64(time.Second) / a.rate))
-		for number := 1; a.producing.Err() == nil; number++ {
+		for number := 1; a.publishing.Err() == nil; number++ {
 			<-tick.C
 			id := a.history.Publishing(name, number, queue)
 			p := clients.Publish{Key: queue, ID: id, Body: history.Small(id, 200)}
-			pending, ok := s.Publish(a.patience, p)
+			pending, ok := s.Publish(a.waiting, p)
 			if !ok {
 				break
 			}
-			under <- sent{p, pending}
+			inFlight <- pendingPublish{p, pending}
 		}
 		tick.Stop()
-		close(under)
+		close(inFlight)
 		outcomes.Wait()
-		if a.producing.Err() == nil {
+		if a.publishing.Err() == nil {
 			confirms.lost.Add(1)
 		}
-		s.Close(a.patience)
+		s.Close(a.waiting)
 	}
 }
 
-// consumeSteadily consumes a queue, and goes on over another connection when one is lost.
-func (a *agent) consumeSteadily(queue string, deliveries *pulse) {
-	for life := 1; a.consuming.Err() == nil; life++ {
-		name := fmt.Sprintf("%s-%d", a.name, life)
-		s, err := a.protocol.Open(a.consuming, name, a.settled)
+// consumeSteadily acknowledges every message of a queue, and reconnects when its session ends.
+func (a *agent) consumeSteadily(queue string, deliveries *gapMeter) {
+	for generation := 1; a.consuming.Err() == nil; generation++ {
+		name := fmt.Sprintf("%s-%d", a.name, generation)
+		s, err := a.protocol.Open(a.consuming, name, a.recordSettlement)
 		if err != nil {
-			return // consuming has ended
+			return // the consuming phase is over
 		}
 		c, err := s.Consume(a.consuming, queue, 100)
-		a.refused("consuming queue "+queue, err)
+		a.reportUnexpected("consuming from queue "+queue, err)
 		for c != nil {
 			d, err := c.Next(a.consuming)
-			a.refused("going on with queue "+queue, err)
+			a.reportUnexpected("receiving from queue "+queue, err)
 			if d == nil {
 				break
 			}
-			deliveries.beat()
-			a.took(name, d)
-			a.end(s, d, clients.Ack)
+			deliveries.observe()
+			a.recordDelivery(name, d)
+			a.settleAndRecord(s, d, clients.Ack)
 		}
 		if a.consuming.Err() == nil {
 			deliveries.lost.Add(1)
 		}
-		s.Close(a.patience)
+		s.Close(a.waiting)
 	}
 }

@@ -16,46 +16,50 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// Target is a cluster that runs already, of any broker that speaks AMQP 0-9-1.
+// Target is an existing cluster of any AMQP 0-9-1 broker.
 type Target struct {
-	URLs []string // one for each node
+	URLs []string // one per node
 	Hooks
 }
 
-// Hooks are shell commands that harm a node and undo it. {node} in them is its number, from 1, and {host} its host.
-// Without any, clients only work.
+// Hooks are shell commands that inject a fault into a Target's node or undo it. In a command,
+// {node} expands to the node's number, counted from 1, and {host} to its host name. Without hooks,
+// the clients run but no faults are injected.
 type Hooks struct {
-	Kill   string `placeholder:"COMMAND" help:"Ends a node as kill -9 does."`
-	Stop   string `placeholder:"COMMAND" help:"Stops a node in order."`
-	Start  string `placeholder:"COMMAND" help:"Starts a node that was killed or stopped."`
-	Pause  string `placeholder:"COMMAND" help:"Has a node stand still."`
-	Resume string `placeholder:"COMMAND" help:"Lets it go on."`
-	Cut    string `placeholder:"COMMAND" help:"Cuts a node off from the others."`
-	Heal   string `placeholder:"COMMAND" help:"Lets it back in."`
+	Kill   string `placeholder:"COMMAND" help:"Shell command that kills a node, as kill -9 does. In every hook, {node} expands to the number of the node, from 1, and {host} to its host name."`
+	Stop   string `placeholder:"COMMAND" help:"Shell command that shuts a node down gracefully."`
+	Start  string `placeholder:"COMMAND" help:"Shell command that starts a killed or stopped node."`
+	Pause  string `placeholder:"COMMAND" help:"Shell command that suspends a node, as SIGSTOP does."`
+	Resume string `placeholder:"COMMAND" help:"Shell command that resumes a node suspended by --hook-pause."`
+	Cut    string `placeholder:"COMMAND" help:"Shell command that partitions a node from the other nodes."`
+	Heal   string `placeholder:"COMMAND" help:"Shell command that reconnects a node partitioned by --hook-cut."`
 }
 
-// hookWithin bounds one command, startWithin a node's start, which may take some brokers long; who waits for that is told about it now and then.
+// hookTimeout limits one hook command. startTimeout limits the wait for a node to accept clients,
+// which takes long with some brokers. That wait is logged every progressInterval.
 const (
-	hookWithin  = time.Minute
-	startWithin = 3 * time.Minute
-	tellEvery   = 5 * time.Second
+	hookTimeout      = time.Minute
+	startTimeout     = 3 * time.Minute
+	progressInterval = 5 * time.Second
 )
 
-// hooked is what can be done to a target.
-type hooked struct {
+// hookInjector implements the faults for a Target by running its hooks.
+type hookInjector struct {
 	*nemesis
 	Target
-	served bool // all nodes did, once
+	reachedAll bool // every node has accepted a login at least once
 }
 
-// run runs a command, which may leave a broker running behind it: that has the file of its output for itself then, and no Ctrl-C reaches it.
-func (h *hooked) run(ctx context.Context, command string, node int) error {
-	address, err := url.Parse(h.URLs[node])
+// run runs a hook command for a node. The command may leave a broker running in the background, so
+// it writes to a file instead of a pipe and runs in a process group that Ctrl-C does not reach.
+func (inj *hookInjector) run(ctx context.Context, command string, node int) error {
+	address, err := url.Parse(inj.URLs[node])
 	if err != nil {
 		return err
 	}
 	command = strings.NewReplacer("{node}", strconv.Itoa(node+1), "{host}", address.Hostname()).Replace(command)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hookWithin) // what was begun is undone
+	// Faults are undone even after an interrupt.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hookTimeout)
 	defer cancel()
 	output, err := os.CreateTemp("", "warren-hook-")
 	if err != nil {
@@ -67,37 +71,37 @@ func (h *hooked) run(ctx context.Context, command string, node int) error {
 	c.Stdout, c.Stderr = output, output
 	setProcessGroup(c)
 	if err := c.Run(); err != nil {
-		said := make([]byte, 500)
-		n, _ := output.ReadAt(said, 0)
-		return fmt.Errorf("%s: %w: %s", command, err, said[:n])
+		excerpt := make([]byte, 500)
+		n, _ := output.ReadAt(excerpt, 0)
+		return fmt.Errorf("%s: %w: %s", command, err, excerpt[:n])
 	}
 	return nil
 }
 
-// faults are those whose hooks there are.
-func (h *hooked) faults() (faults []fault) {
-	add := func(name string, weight int, begin, end string, most time.Duration) {
+// faults returns the faults whose hooks are set.
+func (inj *hookInjector) faults() (faults []fault) {
+	add := func(name string, weight int, begin, end string, limit time.Duration) {
 		if begin != "" && end != "" {
-			faults = append(faults, fault{name: name, weight: weight, do: func(ctx context.Context, node int) error {
-				err := h.run(ctx, begin, node)
+			faults = append(faults, fault{name: name, weight: weight, inject: func(ctx context.Context, node int) error {
+				err := inj.run(ctx, begin, node)
 				if err == nil {
-					h.hold(ctx, most)
+					inj.hold(ctx, limit)
 				}
-				return errors.Join(err, h.run(ctx, end, node)) // what failed may have taken effect
+				return errors.Join(err, inj.run(ctx, end, node)) // a failed hook may still have taken effect
 			}})
 		}
 	}
-	add("kill", 6, h.Kill, h.Start, 3*time.Second)
-	add("restart", 3, h.Stop, h.Start, time.Second)
-	add("pause", 4, h.Pause, h.Resume, 5*time.Second)
-	add("partition", 6, h.Cut, h.Heal, 5*time.Second)
-	if h.Kill != "" && h.Start != "" {
-		faults = append(faults, fault{name: "kill all", weight: 2, do: func(ctx context.Context, _ int) error {
-			errs := make([]error, 2*len(h.nodes))
-			for i, command := range []string{h.Kill, h.Start} {
+	add("kill", 6, inj.Kill, inj.Start, 3*time.Second)
+	add("restart", 3, inj.Stop, inj.Start, time.Second)
+	add("pause", 4, inj.Pause, inj.Resume, 5*time.Second)
+	add("partition", 6, inj.Cut, inj.Heal, 5*time.Second)
+	if inj.Kill != "" && inj.Start != "" {
+		faults = append(faults, fault{name: "kill all", weight: 2, inject: func(ctx context.Context, _ int) error {
+			errs := make([]error, 2*len(inj.nodes))
+			for i, command := range []string{inj.Kill, inj.Start} {
 				var work sync.WaitGroup
-				for node := range h.nodes { // at once: one that starts may wait for the others
-					work.Go(func() { errs[i*len(h.nodes)+node] = h.run(ctx, command, node) })
+				for node := range inj.nodes { // concurrently, because a starting node may wait for its peers
+					work.Go(func() { errs[i*len(inj.nodes)+node] = inj.run(ctx, command, node) })
 				}
 				work.Wait()
 			}
@@ -105,11 +109,12 @@ func (h *hooked) faults() (faults []fault) {
 		}})
 	}
 	for i, f := range faults {
-		faults[i].do = func(ctx context.Context, node int) error {
-			if err := f.do(ctx, node); err != nil {
+		faults[i].inject = func(ctx context.Context, node int) error {
+			if err := f.inject(ctx, node); err != nil {
 				return err
 			}
-			if err := h.everybodyServes(ctx); ctx.Err() == nil { // else the time for harm is over, and who ends it waits
+			// Once the fault phase is over, runWorkload waits instead.
+			if err := inj.awaitAllServing(ctx); ctx.Err() == nil {
 				return err
 			}
 			return nil
@@ -118,72 +123,73 @@ func (h *hooked) faults() (faults []fault) {
 	return faults
 }
 
-// everybodyServes waits until a client can log in at every node: what a broker needs until then is its own affair. The first time it does
-// not wait for what waiting does not mend, such as a wrong password.
-func (h *hooked) everybodyServes(ctx context.Context) error {
-	for node := range h.URLs {
-		told, mistake := time.Now(), error(nil)
-		err := await(ctx, startWithin, h.nodes[node]+" serves", func(ctx context.Context) error {
-			p := clients.AMQP{Dial: new(net.Dialer).DialContext, URLs: h.URLs[node : node+1], Heartbeat: time.Second}
+// awaitAllServing waits until a client can log in to every node. On the first call it fails
+// immediately on a permanent error, such as a wrong password.
+func (inj *hookInjector) awaitAllServing(ctx context.Context) error {
+	for node := range inj.URLs {
+		lastLogged, permanent := time.Now(), error(nil)
+		err := await(ctx, startTimeout, inj.nodes[node]+" to accept clients", func(ctx context.Context) error {
+			p := clients.AMQP{Dial: new(net.Dialer).DialContext, URLs: inj.URLs[node : node+1], Heartbeat: time.Second}
 			err := p.Try(ctx)
 			switch {
-			case !h.served && clients.Lasting(err):
-				mistake = fmt.Errorf("%s: %w", h.nodes[node], err)
+			case !inj.reachedAll && clients.IsPermanent(err):
+				permanent = fmt.Errorf("%s: %w", inj.nodes[node], err)
 				return nil
-			case err != nil && time.Since(told) >= tellEvery:
-				told = time.Now()
-				h.say("waiting until %s serves: %v", h.nodes[node], err)
+			case err != nil && time.Since(lastLogged) >= progressInterval:
+				lastLogged = time.Now()
+				inj.logf("waiting for %s to accept clients: %v", inj.nodes[node], err)
 			}
 			return err
 		})
-		if err = errors.Join(mistake, err); err != nil {
+		if err = errors.Join(permanent, err); err != nil {
 			return err
 		}
 	}
-	h.served = true
+	inj.reachedAll = true
 	return nil
 }
 
-// against returns a run against a target: plain queues, and only what every broker with replicated queues promises.
-func against(o Options) *run {
+// newTargetRun returns a run for o.Target. It uses only quorum queues without further arguments,
+// and checks only the guarantees that every broker with replicated queues gives.
+func newTargetRun(o Options) *run {
 	r := newRun(o)
-	r.foreign = true
-	r.protocols = []clients.Protocol{&clients.AMQP{Dial: new(net.Dialer).DialContext, URLs: o.Target.URLs, Heartbeat: time.Second, Foreign: true}}
-	r.plans = nil
-	for _, p := range plans {
-		if p.arguments == nil && !p.beyond && p.Dead == "" && p.name != "dead" {
+	r.external = true
+	r.protocols = []clients.Protocol{&clients.AMQP{Dial: new(net.Dialer).DialContext, URLs: o.Target.URLs, Heartbeat: time.Second, External: true}}
+	r.queues = nil
+	for _, p := range queueSpecs {
+		if p.arguments == nil && !p.warrenOnly && p.Dead == "" && p.name != "dead" {
 			p.arguments = map[string]any{"x-queue-type": "quorum"}
-			r.plans = append(r.plans, p)
+			r.queues = append(r.queues, p)
 		}
 	}
 	return r
 }
 
-// runAgainst is Run for a target.
-func runAgainst(ctx context.Context, o Options) (report Report, err error) {
-	r := against(o)
+// runTarget implements Run for a Target.
+func runTarget(ctx context.Context, o Options) (report Report, err error) {
+	r := newTargetRun(o)
 	var names []string
 	for i := range o.Target.URLs {
 		names = append(names, "node "+strconv.Itoa(i+1))
 	}
-	n := r.nemesis(names, func(context.Context) int { return -1 })
-	h := &hooked{nemesis: n, Target: *o.Target}
-	n.faults = h.faults()
-	if err := n.only(o.Harm); err != nil {
+	n := r.newNemesis(names, func(context.Context) int { return -1 })
+	inj := &hookInjector{nemesis: n, Target: *o.Target}
+	n.faults = inj.faults()
+	if err := n.restrict(o.Harm); err != nil {
 		return report, err
 	}
-	if err := h.everybodyServes(ctx); err != nil {
+	if err := inj.awaitAllServing(ctx); err != nil {
 		return report, err
 	}
-	if err := r.makeFolder(); err != nil {
+	if err := r.makeDir(); err != nil {
 		return report, err
 	}
 	defer func() { report.Dir, err = r.close(ctx, err) }()
-	r.say("seed %d; %d nodes that run already, and %d kinds of harm", r.Seed, len(names), len(n.faults))
+	r.logf("seed %d; %d existing nodes, %d kinds of fault", r.Seed, len(names), len(n.faults))
 	if err := r.declare(ctx); err != nil {
 		return report, err
 	}
-	if err := r.work(ctx, n, h.everybodyServes); err != nil {
+	if err := r.runWorkload(ctx, n, inj.awaitAllServing); err != nil {
 		return report, err
 	}
 	return r.report(n), ctx.Err()

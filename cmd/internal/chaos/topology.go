@@ -11,92 +11,99 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// plan is a queue that is there from beginning to end, and what the checks expect of it.
-type plan struct {
+// queueSpec describes a queue that exists for the whole run, and the rules that the history checks
+// for it.
+type queueSpec struct {
 	name      string
 	arguments map[string]any
 	history.Rules
-	consumed bool // by consumers, from the beginning
-	got      bool // messages are taken one by one too
-	limit    int  // of ready messages; 0 is none
-	beyond   bool // it has what only Warren has
+	consumed   bool // has a consumer from the start
+	polled     bool // is polled with basic.get
+	limit      int  // maximum number of ready messages; 0 means unlimited
+	warrenOnly bool // uses a feature that other brokers lack
 }
 
-// Names that the code needs.
+// The exchange and queue names that the clients treat specially.
 const (
-	fan  = "fan"  // an exchange that reaches the plain queues
-	late = "late" // gets delayed messages
-	once = "once" // takes each value of the header id once
-	full = "full" // refuses what it has no room for; it is purged, since what returns to a queue may go beyond its limit
+	fanoutExchange = "fan"  // routes to all plain queues
+	delayedQueue   = "late" // receives delayed messages
+	dedupQueue     = "once" // deduplicates by the header "id"
+	// rejectingQueue rejects publishes when it is full. It is emptied by purging, because requeued
+	// messages could exceed its limit.
+	rejectingQueue = "full"
 
-	short  = "short"  // has messages that expire
-	ranked = "ranked" // has priorities
-	probed = "probed" // is for those who measure
+	ttlQueue      = "short"  // has a message TTL
+	priorityQueue = "ranked" // has priorities
+	probeQueue    = "probed" // is reserved for probe
 )
 
-// maxReady is how many messages a queue with a limit may have, topLevel the highest priority, and shortLife how long messages
-// stay in a queue with a time to live.
+// The arguments of the queues that have a length limit, priorities or a message TTL.
 const (
-	maxReady  = 20
-	topLevel  = 4
-	shortLife = 300 * time.Millisecond
+	maxReady    = 20
+	maxPriority = 4
+	messageTTL  = 300 * time.Millisecond
 )
 
-// deadTo are the arguments of a queue whose dead letters go to another one.
-func deadTo(queue string, more map[string]any) map[string]any {
-	more["x-dead-letter-exchange"], more["x-dead-letter-routing-key"] = "", queue
-	return more
+// withDeadLetterQueue adds the arguments that send a queue's dead letters to the named queue.
+func withDeadLetterQueue(queue string, arguments map[string]any) map[string]any {
+	arguments["x-dead-letter-exchange"], arguments["x-dead-letter-routing-key"] = "", queue
+	return arguments
 }
 
-// plans are all queues; the first three are plain ones, on which everything else happens too.
-var plans = []plan{
-	{name: "q1", consumed: true, got: true},
-	{name: "q2", consumed: true, got: true},
-	{name: "q3", consumed: true, got: true},
+// queueSpecs lists all queues. The first three are the plain queues, which get most of the traffic
+// and all transactions.
+var queueSpecs = []queueSpec{
+	{name: "q1", consumed: true, polled: true},
+	{name: "q2", consumed: true, polled: true},
+	{name: "q3", consumed: true, polled: true},
 	{name: "kept", Rules: history.Rules{Once: true}},
 	{name: "dead", Rules: history.Rules{Unordered: true}, consumed: true},
-	{name: short, got: true, Rules: history.Rules{Dead: "dead"}, arguments: deadTo("dead", map[string]any{"x-message-ttl": shortLife.Milliseconds()})},
-	{name: "aging", Rules: history.Rules{Dead: "dead", Life: shortLife*9/10 - lateness}, arguments: deadTo("dead", map[string]any{"x-message-ttl": shortLife.Milliseconds()})},
-	{name: "rolling", got: true, limit: maxReady, Rules: history.Rules{Dead: "dead"}, arguments: deadTo("dead", map[string]any{"x-max-length": maxReady})},
-	{name: full, limit: maxReady, Rules: history.Rules{Refuses: true, Lossy: true}, arguments: map[string]any{"x-max-length": maxReady, "x-overflow": "reject-publish"}},
-	{name: "retried", consumed: true, Rules: history.Rules{Dead: "dead"}, arguments: deadTo("dead", map[string]any{"x-delayed-retry-min": 50, "x-delayed-retry-max": 500, "x-delivery-limit": 4})},
-	{name: ranked, consumed: true, got: true, arguments: map[string]any{"x-max-priority": topLevel}},
-	{name: late, consumed: true, beyond: true, Rules: history.Rules{Unordered: true}},
-	{name: once, beyond: true, Rules: history.Rules{Once: true, Unordered: true}, arguments: map[string]any{"x-deduplication-header": "id"}},
-	{name: probed}, // the last one: nobody else publishes there, which would wake up whom the broker forgot
+	{name: ttlQueue, polled: true, Rules: history.Rules{Dead: "dead"}, arguments: withDeadLetterQueue("dead", map[string]any{"x-message-ttl": messageTTL.Milliseconds()})},
+	{name: "aging", Rules: history.Rules{Dead: "dead", Life: messageTTL*9/10 - clockTolerance}, arguments: withDeadLetterQueue("dead", map[string]any{"x-message-ttl": messageTTL.Milliseconds()})},
+	{name: "rolling", polled: true, limit: maxReady, Rules: history.Rules{Dead: "dead"}, arguments: withDeadLetterQueue("dead", map[string]any{"x-max-length": maxReady})},
+	{name: rejectingQueue, limit: maxReady, Rules: history.Rules{Refuses: true, Lossy: true}, arguments: map[string]any{"x-max-length": maxReady, "x-overflow": "reject-publish"}},
+	{name: "retried", consumed: true, Rules: history.Rules{Dead: "dead"}, arguments: withDeadLetterQueue("dead", map[string]any{"x-delayed-retry-min": 50, "x-delayed-retry-max": 500, "x-delivery-limit": 4})},
+	{name: priorityQueue, consumed: true, polled: true, arguments: map[string]any{"x-max-priority": maxPriority}},
+	{name: delayedQueue, consumed: true, warrenOnly: true, Rules: history.Rules{Unordered: true}},
+	{name: dedupQueue, warrenOnly: true, Rules: history.Rules{Once: true, Unordered: true}, arguments: map[string]any{"x-deduplication-header": "id"}},
+	// The probe queue is last, so that compose skips it: other publishes would wake a starved
+	// consumer.
+	{name: probeQueue},
 }
 
-// those returns the names of some queues.
-func those(plans []plan, mean func(plan) bool) (names []string) {
-	for _, p := range plans {
-		if mean(p) {
+// queueNames returns the names of the queues that match.
+func queueNames(specs []queueSpec, match func(queueSpec) bool) (names []string) {
+	for _, p := range specs {
+		if match(p) {
 			names = append(names, p.name)
 		}
 	}
 	return names
 }
 
-// plain are the queues on which everything happens.
-func (w *workload) plain() []string { return those(w.plans[:3], func(plan) bool { return true }) }
+// plainQueues returns the names of the three queues that get most of the traffic.
+func (w *workload) plainQueues() []string {
+	return queueNames(w.queues[:3], func(queueSpec) bool { return true })
+}
 
-// declare makes the topology.
+// declare declares the exchange, the queues and their bindings.
 func (w *workload) declare(ctx context.Context) error {
 	s, err := w.protocols[0].Open(ctx, "topology", nil)
 	if err != nil {
-		return fmt.Errorf("no node serves: %w", err)
+		return fmt.Errorf("no node accepts clients: %w", err)
 	}
 	defer s.Close(ctx)
-	done, err := s.DeclareExchange(ctx, fan, "fanout", nil)
-	for _, p := range w.plans {
+	done, err := s.DeclareExchange(ctx, fanoutExchange, "fanout", nil)
+	for _, p := range w.queues {
 		w.history.Queue(p.name, p.Rules)
 		if done && err == nil {
 			_, done, err = s.DeclareQueue(ctx, clients.Queue{Name: p.name, Arguments: p.arguments})
 		}
-		if done && err == nil && w.foreign { // an earlier run that was interrupted may have left messages of the same names
+		if done && err == nil && w.external { // an interrupted run may have left messages with the same IDs
 			done, err = s.Purge(ctx, p.name)
 		}
-		if done && err == nil && slices.Contains(w.plain(), p.name) {
-			done, err = s.Bind(ctx, fan, p.name, "")
+		if done && err == nil && slices.Contains(w.plainQueues(), p.name) {
+			done, err = s.Bind(ctx, fanoutExchange, p.name, "")
 		}
 	}
 	if err == nil && !done {
@@ -105,36 +112,37 @@ func (w *workload) declare(ctx context.Context) error {
 	return err
 }
 
-// compose makes a message for somewhere and notes it. The plain queues get four in five.
+// compose creates a message for a random destination and records it in the history. Four in five
+// messages go to the plain queues.
 func (a *agent) compose(publisher string, number int) clients.Publish {
 	n := a.rand.IntN(100)
 	if n < 15 {
-		id := a.history.Publishing(publisher, number, a.plain()...)
-		return clients.Publish{Exchange: fan, ID: id, Body: history.Body(a.rand, id)}
+		id := a.history.Publishing(publisher, number, a.plainQueues()...)
+		return clients.Publish{Exchange: fanoutExchange, ID: id, Body: history.Body(a.rand, id)}
 	}
-	queue := a.plain()[n%3]
+	queue := a.plainQueues()[n%3]
 	if n >= 80 {
-		queue = a.plans[3+a.rand.IntN(len(a.plans)-4)].name
+		queue = a.queues[3+a.rand.IntN(len(a.queues)-4)].name
 	}
 	id := a.history.Publishing(publisher, number, queue)
 	p := clients.Publish{Key: queue, ID: id, Body: history.Small(id, a.rand.IntN(200))}
 	switch {
 	case n < 80:
 		p.Body = history.Body(a.rand, id)
-	case queue == once:
+	case queue == dedupQueue:
 		p.Headers = map[string]any{"id": id}
-	case queue == ranked:
-		p.Priority = uint8(a.rand.IntN(topLevel + 2))
-		a.history.Ranked(id, min(p.Priority, topLevel))
-	case queue == short && a.rand.IntN(2) == 0:
-		p.Expiration = a.between(time.Millisecond, 2*shortLife)
-	case queue == late:
-		delay := a.between(time.Millisecond, 3*time.Second)
+	case queue == priorityQueue:
+		p.Priority = uint8(a.rand.IntN(maxPriority + 2))
+		a.history.Ranked(id, min(p.Priority, maxPriority))
+	case queue == ttlQueue && a.rand.IntN(2) == 0:
+		p.Expiration = a.randomDuration(time.Millisecond, 2*messageTTL)
+	case queue == delayedQueue:
+		delay := a.randomDuration(time.Millisecond, 3*time.Second)
 		p.Headers = map[string]any{"x-delay": strconv.FormatInt(delay.Milliseconds(), 10)}
-		a.history.Delayed(id, time.Now().Add(delay*9/10-lateness)) // the cluster's clock may gain a tenth on ours
+		a.history.Delayed(id, time.Now().Add(delay*9/10-clockTolerance)) // the cluster's clock may run up to 10% fast
 	}
 	return p
 }
 
-// lateness is how much later than the cluster a busy machine may look at its clock.
-const lateness = 20 * time.Millisecond
+// clockTolerance is how much later than the cluster a client may read the clock on a busy machine.
+const clockTolerance = 20 * time.Millisecond

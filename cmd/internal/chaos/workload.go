@@ -12,34 +12,34 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// workload is the clients of a run. Each has a name, a protocol and a randomness of its own.
+// workload holds the state that all clients of a run share.
 type workload struct {
 	history   *history.History
 	protocols []clients.Protocol
-	plans     []plan
+	queues    []queueSpec
 	seed      uint64
-	rate      float64 // messages a second of one publisher
-	foreign   bool    // the broker may be another one: no transactions, no queues that come and go
+	rate      float64 // messages per second of each publisher
+	external  bool    // the broker may not be Warren: no transactions or temporary queues
 
 	phases
-	doubtful  doubtful
-	quiet     quiet
-	waits     times         // of new consumers for a message that is ready, while nothing is harmed
-	confirmed atomic.Uint64 // publishes and transactions, of all clients
-	delivered atomic.Uint64
-	streams   uint64 // of randomness, given to clients so far
+	leftovers       leftoverQueues
+	activity        faultActivity
+	firstDeliveries durations     // waits of new consumers while no fault was active
+	confirmed       atomic.Uint64 // publishes and transactions of all clients
+	delivered       atomic.Uint64
+	streams         uint64 // random streams assigned to clients so far
 }
 
-// agent is one client.
+// agent is one client of the workload, with its own name, protocol and random stream.
 type agent struct {
 	*workload
 	name     string
 	protocol clients.Protocol
 	rand     *rand.Rand
-	again    []clients.Publish // of a publisher: what has no outcome and may be published twice
+	retries  []clients.Publish // publishes with an unknown outcome that are safe to retry
 }
 
-// start starts a client as part of a group.
+// start runs work as a new client in group. The client's number selects its protocol.
 func (w *workload) start(group *sync.WaitGroup, kind string, number int, work func(*agent)) {
 	w.streams++
 	protocol := w.protocols[number%len(w.protocols)]
@@ -47,24 +47,26 @@ func (w *workload) start(group *sync.WaitGroup, kind string, number int, work fu
 	group.Go(func() { work(a) })
 }
 
-// between draws a time.
-func (a *agent) between(least, most time.Duration) time.Duration {
-	return least + time.Duration(a.rand.Int64N(int64(most-least)))
+// randomDuration returns a random duration in [lo, hi).
+func (a *agent) randomDuration(lo, hi time.Duration) time.Duration {
+	return lo + time.Duration(a.rand.Int64N(int64(hi-lo)))
 }
 
-// took notes a delivery at the moment it was taken.
-func (w *workload) took(consumer string, d *clients.Delivery) {
+// recordDelivery verifies the body of a delivery and records the delivery in the history.
+func (w *workload) recordDelivery(consumer string, d *clients.Delivery) {
 	w.delivered.Add(1)
 	if id := history.Read(d.Body); id != d.ID {
-		w.history.Violation("queue %s delivered a body that was not sent: message id %q, %d bytes", d.Queue, d.ID, len(d.Body))
+		w.history.Violation("queue %s delivered a body that was never published: message ID %q, %d bytes", d.Queue, d.ID, len(d.Body))
 	}
 	w.history.Delivered(consumer, d.Queue, d.ID, d.Redelivered, d.Opened)
 }
 
-// settled notes what is known to be applied: with Warren, what came before connection.close-ok. AMQP does not promise that.
-func (w *workload) settled(d *clients.Delivery, how clients.Settling) {
+// recordSettlement records an acknowledgement or rejection that is known to be applied. It records
+// nothing for other brokers, because only Warren guarantees that settlements are applied before
+// connection.close-ok.
+func (w *workload) recordSettlement(d *clients.Delivery, how clients.Disposition) {
 	switch {
-	case w.foreign:
+	case w.external:
 	case how == clients.Reject:
 		w.history.Rejected(d.Queue, d.ID)
 	default:
@@ -72,20 +74,20 @@ func (w *workload) settled(d *clients.Delivery, how clients.Settling) {
 	}
 }
 
-// refused notes an answer that no fault explains.
-func (a *agent) refused(what string, err error) {
-	if err != nil && a.patience.Err() == nil {
-		a.history.Violation("%s: %s was refused: %v", a.name, what, err)
+// reportUnexpected records a violation for an error that no fault explains.
+func (a *agent) reportUnexpected(what string, err error) {
+	if err != nil && a.waiting.Err() == nil {
+		a.history.Violation("%s: %s failed unexpectedly: %v", a.name, what, err)
 	}
 }
 
-// part ends a session in one of the ways in which clients go.
-func (a *agent) part(s clients.Session) {
-	if a.calm.Err() == nil && a.rand.IntN(3) == 0 {
+// disconnect closes a session. Before the final drain, it breaks one in three connections first.
+func (a *agent) disconnect(s clients.Session) {
+	if a.disrupting.Err() == nil && a.rand.IntN(3) == 0 {
 		a.history.Note("%s breaks its connection", a.name)
 		s.Break()
 	}
-	ctx, cancel := context.WithTimeout(a.patience, askWithin)
+	ctx, cancel := context.WithTimeout(a.waiting, requestTimeout)
 	defer cancel()
 	s.Close(ctx)
 }

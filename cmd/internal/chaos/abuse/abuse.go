@@ -1,5 +1,3 @@
-// Package abuse is bad input for every port of a node: nonsense, what breaks the rules of a protocol in one place, and
-// clients that are slow, silent, too many or deaf. None of it may disturb others, or leave anything behind.
 package abuse
 
 import (
@@ -11,7 +9,7 @@ import (
 	"time"
 )
 
-// Ports are the addresses of a node, by what they speak.
+// Ports holds the addresses of a node, by protocol.
 type Ports struct {
 	Native, AMQP, HTTP, Raft string
 	Gossip                   string // TCP and UDP
@@ -22,7 +20,8 @@ func (p Ports) tcp() []string { return []string{p.Native, p.AMQP, p.HTTP, p.Raft
 // Dial opens a network connection, as net.Dialer.DialContext does.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Attack is one way to abuse an address. Do does it once, in a few seconds at most; what it cannot do is no error.
+// Attack is one kind of bad client behaviour. At selects the addresses it applies to. Do runs it
+// once, takes at most a few seconds and ignores errors. Name is a key in the JSON report.
 type Attack struct {
 	Name string
 	At   func(Ports) []string
@@ -31,21 +30,22 @@ type Attack struct {
 
 func amqpOnly(p Ports) []string { return []string{p.AMQP} }
 
-// Attacks are all of them.
+// Attacks lists every attack.
 var Attacks = []Attack{
-	{"nonsense", Ports.tcp, nonsense},
-	{"silence", Ports.tcp, silence},
-	{"a byte at a time", Ports.tcp, drip},
-	{"connections dropped", Ports.tcp, drop},
-	{"nonsense in packets", func(p Ports) []string { return []string{p.Gossip} }, packets},
+	{"nonsense", Ports.tcp, sendGarbage},
+	{"silence", Ports.tcp, holdIdle},
+	{"a byte at a time", Ports.tcp, sendSlowly},
+	{"connections dropped", Ports.tcp, resetConnections},
+	{"nonsense in packets", func(p Ports) []string { return []string{p.Gossip} }, sendPackets},
 	{"wrong logins", amqpOnly, wrongLogin},
-	{"malformed frames", amqpOnly, malformed},
-	{"deaf clients", amqpOnly, deaf},
-	{"channels opened and closed", amqpOnly, channels},
+	{"malformed frames", amqpOnly, sendMalformed},
+	{"deaf clients", amqpOnly, neverRead},
+	{"channels opened and closed", amqpOnly, churnChannels},
 }
 
-// beginnings are what a well-meant connection would start with, so that the nonsense behind them gets further in.
-var beginnings = [][]byte{
+// prefixes are plausible first bytes of a connection. They get the random bytes that follow past
+// the first checks of a parser.
+var prefixes = [][]byte{
 	nil,
 	[]byte("GET / HTTP/1.1\r\nX: "),
 	[]byte("POST /api/exchanges/%2F/amq.default/publish HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"),
@@ -56,60 +56,61 @@ var beginnings = [][]byte{
 	{0, 0, 0, 9, 0, 0xff, 0xff},             // native: a publish before hello
 	{0, 0, 0, 0x12, 0xff, 0xff, 0xff, 0xff},
 	{0, 0, 0, 0x12, 0x7f, 0xff, 0xff, 0xff},
-	{0, 0, 0, 0x12, 0, 0, 0xff, 0xff, 0x9f, 0xdb, 0xff, 0xff, 0xff, 0xff}, // a string of 4 GiB
+	{0, 0, 0, 0x12, 0, 0, 0xff, 0xff, 0x9f, 0xdb, 0xff, 0xff, 0xff, 0xff}, // a 4 GiB string
 	{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
-	[]byte("WRRN\x01\x01\x0f\xff\x93\x9c"), // a node's preface
+	[]byte("WRRN\x01\x01\x0f\xff\x93\x9c"), // the preface of a Raft connection
 	[]byte("WRRN\x01\x02\xff\xff"),
-	{244, 6, 'w', 'a', 'r', 'r', 'e', 'n', 6}, // gossip, with its label
+	{244, 6, 'w', 'a', 'r', 'r', 'e', 'n', 6}, // a gossip message with Warren's label
 	{0, 0, 0, 1}, {1}, {2}, {3}, {4}, {9}, {244},
-	{0xdd, 0xff, 0xff, 0xff, 0xff}, {0xdf, 0xff, 0xff, 0xff, 0xff}, {0xc6, 0xff, 0xff, 0xff, 0xff}, // msgpack: 4 Gi elements
+	// MessagePack headers that announce 4 Gi elements.
+	{0xdd, 0xff, 0xff, 0xff, 0xff}, {0xdf, 0xff, 0xff, 0xff, 0xff}, {0xc6, 0xff, 0xff, 0xff, 0xff},
 }
 
-func beginning() []byte { return append([]byte(nil), beginnings[rand.IntN(len(beginnings))]...) }
+func randomPrefix() []byte { return append([]byte(nil), prefixes[rand.IntN(len(prefixes))]...) }
 
-// nonsense writes a beginning and up to 64 KiB of random bytes behind it, and reads what comes back.
-func nonsense(ctx context.Context, dial Dial, address string) {
+// sendGarbage writes a prefix followed by up to 64 KiB of random bytes, and discards the response.
+func sendGarbage(ctx context.Context, dial Dial, address string) {
 	c, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return
 	}
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(200 * time.Millisecond))
-	_, _ = c.Write(beginning())
-	_, _ = c.Write(random(rand.IntN(64 << 10)))
+	_, _ = c.Write(randomPrefix())
+	_, _ = c.Write(randomBytes(rand.IntN(64 << 10)))
 	_, _ = io.CopyN(io.Discard, c, 1<<20)
 }
 
-// silence leaves connections half open: a few bytes, then nothing.
-func silence(ctx context.Context, dial Dial, address string) {
+// holdIdle opens 20 connections, writes a prefix to each and leaves them idle for up to 3 s.
+func holdIdle(ctx context.Context, dial Dial, address string) {
 	for range 20 {
 		c, err := dial(ctx, "tcp", address)
 		if err != nil {
 			break
 		}
 		defer c.Close()
-		_, _ = c.Write(beginning())
+		_, _ = c.Write(randomPrefix())
 	}
-	pause(ctx, time.Duration(rand.IntN(3000))*time.Millisecond)
+	sleep(ctx, time.Duration(rand.IntN(3000))*time.Millisecond)
 }
 
-// drip begins well and goes on a byte at a time.
-func drip(ctx context.Context, dial Dial, address string) {
+// sendSlowly writes a prefix and some random bytes, one byte every 50 ms.
+func sendSlowly(ctx context.Context, dial Dial, address string) {
 	c, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return
 	}
 	defer c.Close()
-	for _, b := range append(beginning(), random(32)...) {
+	for _, b := range append(randomPrefix(), randomBytes(32)...) {
 		if _, err := c.Write([]byte{b}); err != nil {
 			return
 		}
-		pause(ctx, 50*time.Millisecond)
+		sleep(ctx, 50*time.Millisecond)
 	}
 }
 
-// drop opens connections and resets them at once.
-func drop(ctx context.Context, dial Dial, address string) {
+// resetConnections opens 50 connections and resets each one immediately.
+func resetConnections(ctx context.Context, dial Dial, address string) {
 	for range 50 {
 		c, err := dial(ctx, "tcp", address)
 		if err != nil {
@@ -120,15 +121,16 @@ func drop(ctx context.Context, dial Dial, address string) {
 	}
 }
 
-// packets sends random packets of every kind that gossip knows, half of them with its label.
-func packets(ctx context.Context, dial Dial, address string) {
+// sendPackets sends random UDP packets of every gossip message type. Half of them carry Warren's
+// gossip label.
+func sendPackets(ctx context.Context, dial Dial, address string) {
 	c, err := dial(ctx, "udp", address)
 	if err != nil {
 		return
 	}
 	defer c.Close()
 	for range 50 {
-		packet := random(1 + rand.IntN(1300))
+		packet := randomBytes(1 + rand.IntN(1300))
 		packet[0] = byte(rand.IntN(16))
 		if rand.IntN(2) == 0 {
 			packet = append([]byte{244, 6, 'w', 'a', 'r', 'r', 'e', 'n'}, packet...)
@@ -137,8 +139,8 @@ func packets(ctx context.Context, dial Dial, address string) {
 	}
 }
 
-// pause lets time go by, or ends with the context.
-func pause(ctx context.Context, d time.Duration) {
+// sleep waits for d or until ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -147,7 +149,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-func random(n int) []byte {
+func randomBytes(n int) []byte {
 	b := make([]byte, n+8)
 	for i := 0; i < n; i += 8 {
 		binary.LittleEndian.PutUint64(b[i:], rand.Uint64())

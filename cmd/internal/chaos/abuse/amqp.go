@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// wrongLogin logs in with a wrong password, a long one or one with zeros in it.
+// wrongLogin tries to log in with a password that is wrong, empty, very long or made of NUL bytes.
 func wrongLogin(ctx context.Context, dial Dial, address string) {
 	c, err := dial(ctx, "tcp", address)
 	if err != nil {
@@ -27,22 +27,23 @@ func wrongLogin(ctx context.Context, dial Dial, address string) {
 	_, _ = io.CopyN(io.Discard, c, 1<<20)
 }
 
-// frame makes a frame of any kind; what it says of its size may be a lie.
+// frame encodes an AMQP frame of any type. The declared size need not match the payload.
 func frame(kind byte, channel uint16, size uint32, payload []byte) []byte {
 	b := binary.BigEndian.AppendUint16([]byte{kind}, channel)
 	return append(append(binary.BigEndian.AppendUint32(b, size), payload...), 0xce)
 }
 
-func whole(kind byte, channel uint16, payload []byte) []byte {
+func sizedFrame(kind byte, channel uint16, payload []byte) []byte {
 	return frame(kind, channel, uint32(len(payload)), payload)
 }
 
-// publish is the method of a publish to nowhere; its content has to follow.
+// publish returns a basic.publish frame for amq.fanout, without the content frames that must
+// follow.
 func publish() []byte {
 	return (&amqp091.BasicPublish{Exchange: []byte("amq.fanout")}).AppendFrame(nil, 1)
 }
 
-// nested is a field table in a field table in a field table, so many times.
+// nested returns an AMQP field table that is nested depth levels deep.
 func nested(depth int) []byte {
 	var b []byte
 	for range depth {
@@ -51,46 +52,48 @@ func nested(depth int) []byte {
 	return binary.BigEndian.AppendUint32(nil, uint32(len(b)))
 }
 
-// offences are what a client may not send that has logged in, each with a different rule broken.
-var offences = []func() []byte{
+// protocolViolations generate input for a logged-in connection. Each breaks a different rule of
+// AMQP.
+var protocolViolations = []func() []byte{
 	func() []byte { return frame(1, 1, 0xffffffff, nil) },
-	func() []byte { return frame(3, 1, 10<<20, random(1000)) },
-	func() []byte { return append(whole(1, 1, random(20))[:27], 0) }, // no end
-	func() []byte { return whole(byte(4+rand.IntN(200)), 1, random(20)) },
-	func() []byte { return whole(8, 1, random(20)) }, // a heartbeat that says something
-	func() []byte { return whole(1, 1, random(rand.IntN(4000))) },
-	func() []byte { return whole(1, uint16(2+rand.IntN(60_000)), []byte{0, 60, 0, 40, 0, 0, 0, 0, 0}) },
-	func() []byte { return whole(2, 1, random(14)) }, // a header without a method
-	func() []byte { return whole(3, 1, random(14)) },
+	func() []byte { return frame(3, 1, 10<<20, randomBytes(1000)) },
+	func() []byte { return append(sizedFrame(1, 1, randomBytes(20))[:27], 0) }, // wrong frame-end byte
+	func() []byte { return sizedFrame(byte(4+rand.IntN(200)), 1, randomBytes(20)) },
+	func() []byte { return sizedFrame(8, 1, randomBytes(20)) }, // heartbeat with a payload
+	func() []byte { return sizedFrame(1, 1, randomBytes(rand.IntN(4000))) },
+	func() []byte { return sizedFrame(1, uint16(2+rand.IntN(60_000)), []byte{0, 60, 0, 40, 0, 0, 0, 0, 0}) },
+	func() []byte { return sizedFrame(2, 1, randomBytes(14)) }, // content header without a method
+	func() []byte { return sizedFrame(3, 1, randomBytes(14)) },
 	func() []byte { return append(publish(), publish()...) },
 	func() []byte { return append(publish(), amqp091.AppendHeader(nil, 1, 1<<63, nil)...) },
 	func() []byte {
-		return append(append(publish(), amqp091.AppendHeader(nil, 1, 5, nil)...), whole(3, 1, random(50))...)
+		return append(append(publish(), amqp091.AppendHeader(nil, 1, 5, nil)...), sizedFrame(3, 1, randomBytes(50))...)
 	},
-	func() []byte { // a declaration whose arguments are deeply nested
-		return whole(1, 1, append([]byte{0, 50, 0, 10, 0, 0, 1, 'q', 0}, nested(10_000)...))
+	func() []byte { // queue.declare with deeply nested arguments
+		return sizedFrame(1, 1, append([]byte{0, 50, 0, 10, 0, 0, 1, 'q', 0}, nested(10_000)...))
 	},
 	func() []byte { return (&amqp091.BasicAck{DeliveryTag: rand.Uint64()}).AppendFrame(nil, 1) },
-	func() []byte { // a storm of publishes to an exchange that is not there
-		one := (&amqp091.BasicPublish{Exchange: []byte("none")}).AppendFrame(nil, 1)
-		return bytes.Repeat(amqp091.AppendContent(one, 1, nil, random(100), 0), 500)
+	func() []byte { // a burst of publishes to a missing exchange
+		message := (&amqp091.BasicPublish{Exchange: []byte("none")}).AppendFrame(nil, 1)
+		return bytes.Repeat(amqp091.AppendContent(message, 1, nil, randomBytes(100), 0), 500)
 	},
 }
 
-// malformed logs in and breaks a rule.
-func malformed(ctx context.Context, dial Dial, address string) {
+// sendMalformed logs in and sends one of the protocolViolations.
+func sendMalformed(ctx context.Context, dial Dial, address string) {
 	c := login(ctx, dial, address)
 	if c == nil {
 		return
 	}
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(time.Second))
-	_, _ = c.Write(offences[rand.IntN(len(offences))]())
+	_, _ = c.Write(protocolViolations[rand.IntN(len(protocolViolations))]())
 	_, _ = io.CopyN(io.Discard, c, 1<<20)
 }
 
-// deaf publishes to a queue of its own that it consumes, and reads nothing of what comes.
-func deaf(ctx context.Context, dial Dial, address string) {
+// neverRead consumes from an exclusive queue and publishes 4 MiB to it, but never reads the
+// deliveries or confirms.
+func neverRead(ctx context.Context, dial Dial, address string) {
 	c := login(ctx, dial, address)
 	if c == nil {
 		return
@@ -103,18 +106,18 @@ func deaf(ctx context.Context, dial Dial, address string) {
 	}
 	b := (&amqp091.BasicConsume{Queue: queue, NoAck: true}).AppendFrame(nil, 1)
 	b = append(b, (&amqp091.ConfirmSelect{}).AppendFrame(nil, 1)...)
-	one := (&amqp091.BasicPublish{RoutingKey: []byte(queue)}).AppendFrame(nil, 1)
-	one = amqp091.AppendContent(one, 1, nil, random(10<<10), 131_072)
+	message := (&amqp091.BasicPublish{RoutingKey: []byte(queue)}).AppendFrame(nil, 1)
+	message = amqp091.AppendContent(message, 1, nil, randomBytes(10<<10), 131_072)
 	_, _ = c.Write(b)
-	for sent := 0; sent < 4<<20; sent += len(one) {
-		if _, err := c.Write(one); err != nil {
+	for sent := 0; sent < 4<<20; sent += len(message) {
+		if _, err := c.Write(message); err != nil {
 			return
 		}
 	}
 }
 
-// channels opens and closes channels without waiting.
-func channels(ctx context.Context, dial Dial, address string) {
+// churnChannels opens and closes channels without waiting for the replies.
+func churnChannels(ctx context.Context, dial Dial, address string) {
 	c := login(ctx, dial, address)
 	if c == nil {
 		return

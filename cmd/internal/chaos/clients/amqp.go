@@ -13,24 +13,25 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// AMQP is AMQP 0-9-1 as RabbitMQ's own Go client speaks it.
+// AMQP opens AMQP 0-9-1 sessions with RabbitMQ's Go client.
 type AMQP struct {
 	Dial Dial
-	URLs []string // one for each node; sessions are spread over them
-	// Heartbeat is how often either side shows that it lives; after three times of silence the client gives up.
+	URLs []string // one per node; sessions use them in turn
+	// Heartbeat is the heartbeat interval. The client closes the connection after three missed
+	// heartbeats.
 	Heartbeat time.Duration
-	Foreign   bool // the broker may be another one than Warren
+	External  bool // the broker is not necessarily Warren
 
-	opened atomic.Int64 // sessions
+	opened atomic.Int64 // counts connections, to pick the next URL
 }
 
 func (*AMQP) String() string { return "amqp" }
 
-// loginWithin bounds a handshake: a node that has no leader keeps a client waiting.
-const loginWithin = 5 * time.Second
+// loginTimeout limits the handshake, because a node without a leader keeps clients waiting.
+const loginTimeout = 5 * time.Second
 
-// Open implements Protocol. Each session begins with the next node.
-func (a *AMQP) Open(ctx context.Context, name string, settled func(*Delivery, Settling)) (Session, error) {
+// Open implements Protocol. Each call tries a different node first.
+func (a *AMQP) Open(ctx context.Context, name string, settled func(*Delivery, Disposition)) (Session, error) {
 	for i := int(a.opened.Add(1)); ; i++ {
 		s, err := a.login(ctx, name, a.URLs[i%len(a.URLs)])
 		if err == nil {
@@ -45,7 +46,7 @@ func (a *AMQP) Open(ctx context.Context, name string, settled func(*Delivery, Se
 	}
 }
 
-// Try logs in once, at the next node, and out again.
+// Try logs in to the next node once and disconnects.
 func (a *AMQP) Try(ctx context.Context) error {
 	s, err := a.login(ctx, "look", a.URLs[int(a.opened.Add(1))%len(a.URLs)])
 	if err == nil {
@@ -54,11 +55,11 @@ func (a *AMQP) Try(ctx context.Context) error {
 	return err
 }
 
-var errURL = errors.New("wrong URL")
+var errURL = errors.New("invalid URL")
 
-// Lasting reports whether it is no use to try again after an error of Try: the URL is wrong, there is no such host, or the broker does not let
-// this client in.
-func Lasting(err error) bool {
+// IsPermanent reports whether an error from Try makes retrying pointless: the URL is invalid, the
+// host does not exist, or the broker denies access.
+func IsPermanent(err error) bool {
 	var host *net.DNSError
 	var e *amqp091.Error
 	return errors.Is(err, errURL) || errors.As(err, &host) && host.IsNotFound ||
@@ -69,9 +70,9 @@ func (a *AMQP) login(ctx context.Context, name, url string) (*amqp, error) {
 	if _, err := amqp091.ParseURI(url); err != nil {
 		return nil, fmt.Errorf("%w: %w", errURL, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, loginWithin)
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
-	s := &amqp{foreign: a.Foreign, channels: map[use]channel{}}
+	s := &amqp{external: a.External, channels: map[purpose]channel{}}
 	properties := amqp091.NewConnectionProperties()
 	properties.SetClientConnectionName(name)
 	interrupt := func() bool { return true }
@@ -84,7 +85,7 @@ func (a *AMQP) login(ctx context.Context, name, url string) (*amqp, error) {
 		return c, err
 	}})
 	if !interrupt() {
-		err = ctx.Err() // the client takes a handshake that was cut off for a wrong password
+		err = ctx.Err() // the client library reports an interrupted handshake as a wrong password
 	}
 	if err != nil {
 		if s.socket != nil {
@@ -96,43 +97,46 @@ func (a *AMQP) login(ctx context.Context, name, url string) (*amqp, error) {
 	return s, nil
 }
 
-// use is what a channel is for: a refusal ends only one of them.
-type use int
+// purpose selects one of a session's channels. Each purpose has its own, so that a channel error
+// affects only one kind of operation.
+type purpose int
 
 const (
-	forTopology use = iota
+	forTopology purpose = iota
 	forPublishing
 	forConsuming
 	forTransactions
 )
 
-// amqp is a session over one connection.
+// amqp is a Session on a single AMQP connection.
 type amqp struct {
-	conn    *amqp091.Connection
-	ended   <-chan *amqp091.Error // why; closed when the client ended it
-	socket  net.Conn
-	opened  time.Time
-	settled func(*Delivery, Settling)
-	foreign bool
+	conn     *amqp091.Connection
+	ended    <-chan *amqp091.Error // receives the connection error; closed by a clean close
+	socket   net.Conn
+	opened   time.Time
+	settled  func(*Delivery, Disposition)
+	external bool
 
-	mu       sync.Mutex // guards what follows
-	channels map[use]channel
-	sent     []settlement // not known to be applied
+	mu       sync.Mutex // guards the fields below
+	channels map[purpose]channel
+	sent     []settlement // settlements that are not yet known to be applied
 }
 
-// channel is one with its end.
+// channel is an AMQP channel together with its close notification.
 type channel struct {
 	*amqp091.Channel
 	session *amqp
-	ended   <-chan *amqp091.Error // has why, once, if the broker or the network ended it; closed when it has ended
+	// ended receives one error if the broker or the network closed the channel, and is then closed.
+	ended <-chan *amqp091.Error
 }
 
-// why returns what ended the channel, if no fault of a cluster explains it: an AMQP broker has no other way to refuse a publish or an
-// acknowledgement. Only who asks first hears of it.
-func (c channel) why() error {
+// closeError returns the error that closed the channel, unless a cluster fault explains it. Closing
+// the channel is an AMQP broker's only way to report an invalid publish or acknowledgement. Only
+// the first caller gets the error.
+func (c channel) closeError() error {
 	if c.IsClosed() {
 		if e := <-c.ended; e != nil {
-			return c.session.unforeseen(e)
+			return c.session.unexpected(e)
 		}
 	}
 	return nil
@@ -140,32 +144,35 @@ func (c channel) why() error {
 
 type settlement struct {
 	d   *Delivery
-	how Settling
+	how Disposition
 }
 
-// unforeseen returns an error that no fault of a cluster can cause, else nil: what the broker says when its leader
-// changes or is missing, and what the client says when it has lost the connection, is none. Other brokers may have internal errors
-// then; Warren has them only for what it did not expect, and for a queue whose damage is not repaired yet.
-func (s *amqp) unforeseen(err error) error {
+// unexpected returns err, or nil if a cluster fault can explain it. Faults explain a lost
+// connection and CONNECTION_FORCED, which the broker sends when the leader changes or is missing.
+// They explain INTERNAL_ERROR only from another broker, or for a corrupt queue that Warren has not
+// repaired yet.
+func (s *amqp) unexpected(err error) error {
 	var e *amqp091.Error
 	switch {
 	case err == nil || !errors.As(err, &e) || !e.Server || e.Code == amqp091.ConnectionForced:
 		return nil
-	case e.Code == amqp091.InternalError && (s.foreign || strings.Contains(e.Reason, "' is damaged: ")):
+	case e.Code == amqp091.InternalError && (s.external || strings.Contains(e.Reason, "' is damaged: ")):
 		return nil
 	}
 	return err
 }
 
-// channel returns the channel for a use, a new one when there is none. An error of the broker's is why the last one for consuming ended.
-func (s *amqp) channel(u use, prepare func(*amqp091.Channel) error) (channel, error) {
+// channel returns the open channel for a purpose, opening one if necessary. If the broker closed
+// the previous consuming channel with an unexpected error, channel returns that error.
+func (s *amqp) channel(p purpose, prepare func(*amqp091.Channel) error) (channel, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if last := s.channels[u]; last.Channel != nil {
+	if last := s.channels[p]; last.Channel != nil {
 		if !last.IsClosed() {
 			return last, nil
 		}
-		if err := last.why(); err != nil && u == forConsuming { // others have heard of it as the outcome of what they asked
+		// On other channels, the failed call has returned the error.
+		if err := last.closeError(); err != nil && p == forConsuming {
 			return channel{}, err
 		}
 	}
@@ -176,18 +183,19 @@ func (s *amqp) channel(u use, prepare func(*amqp091.Channel) error) (channel, er
 	if err != nil {
 		return channel{}, err
 	}
-	s.channels[u] = channel{ch, s, ch.NotifyClose(make(chan *amqp091.Error, 1))}
-	return s.channels[u], nil
+	s.channels[p] = channel{ch, s, ch.NotifyClose(make(chan *amqp091.Error, 1))}
+	return s.channels[p], nil
 }
 
-// change runs one call on the channel for topology. The client knows no contexts: the connection ends with ctx.
+// change runs one call on the topology channel. The client library takes no context, so the
+// connection is broken when ctx is done.
 func (s *amqp) change(ctx context.Context, call func(*amqp091.Channel) error) (bool, error) {
 	defer context.AfterFunc(ctx, s.Break)()
 	ch, err := s.channel(forTopology, nil)
 	if err == nil {
 		err = call(ch.Channel)
 	}
-	return err == nil, s.unforeseen(err)
+	return err == nil, s.unexpected(err)
 }
 
 func (s *amqp) DeclareQueue(ctx context.Context, q Queue) (messages int, done bool, err error) {
@@ -227,11 +235,12 @@ func (s *amqp) DeleteQueue(ctx context.Context, queue string) (bool, error) {
 
 func (s *amqp) Break() { _ = s.socket.Close() }
 
-// Close implements Session: what is acknowledged is applied before the broker answers.
+// Close implements Session. The broker applies all earlier acknowledgements before it sends
+// connection.close-ok.
 func (s *amqp) Close(ctx context.Context) {
 	limit, ok := ctx.Deadline()
 	if !ok {
-		limit = time.Now().Add(loginWithin)
+		limit = time.Now().Add(loginTimeout)
 	}
 	stop := context.AfterFunc(ctx, s.Break)
 	defer stop()
@@ -239,12 +248,12 @@ func (s *amqp) Close(ctx context.Context) {
 		_ = s.socket.Close()
 		return
 	}
-	if err := <-s.ended; err != nil { // the broker had closed it before it read our close, and the client may tell that as success
+	if err := <-s.ended; err != nil { // the broker closed first, which CloseDeadline may report as success
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.sent {
-		s.settled(one.d, one.how)
+	for _, sent := range s.sent {
+		s.settled(sent.d, sent.how)
 	}
 }

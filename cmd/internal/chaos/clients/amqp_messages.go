@@ -33,7 +33,8 @@ type amqpPending struct {
 	*amqp091.DeferredConfirmation
 }
 
-// Wait implements Pending. The client tells a publish whose connection ended as refused.
+// Wait implements Pending. The client library reports a publish on a closed channel as nacked, so
+// Wait treats that case as Unknown.
 func (p amqpPending) Wait(ctx context.Context) (Outcome, error) {
 	confirmed, err := p.WaitContext(ctx)
 	switch {
@@ -42,13 +43,13 @@ func (p amqpPending) Wait(ctx context.Context) (Outcome, error) {
 	case err != nil:
 		return Unknown, nil
 	case p.ch.IsClosed():
-		return Unknown, p.ch.why()
+		return Unknown, p.ch.closeError()
 	}
 	return Refused, nil
 }
 
 func (s *amqp) delivery(d amqp091.Delivery, queue string) *Delivery {
-	return &Delivery{ID: d.MessageId, Queue: queue, Body: d.Body, Redelivered: d.Redelivered, Opened: s.opened, own: d}
+	return &Delivery{ID: d.MessageId, Queue: queue, Body: d.Body, Redelivered: d.Redelivered, Opened: s.opened, raw: d}
 }
 
 func (s *amqp) Consume(ctx context.Context, queue string, prefetch int) (Consumer, error) {
@@ -58,12 +59,12 @@ func (s *amqp) Consume(ctx context.Context, queue string, prefetch int) (Consume
 		err = ch.Qos(prefetch, 0, false)
 	}
 	if err != nil {
-		return nil, s.unforeseen(err)
+		return nil, s.unexpected(err)
 	}
 	cancelled := ch.NotifyCancel(make(chan string, 1))
 	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
 	if err != nil {
-		return nil, s.unforeseen(err)
+		return nil, s.unexpected(err)
 	}
 	return &amqpConsumer{s, ch, queue, deliveries, cancelled}, nil
 }
@@ -90,7 +91,7 @@ func (c *amqpConsumer) Next(ctx context.Context) (*Delivery, error) {
 			}
 		default:
 		}
-		return nil, c.ch.why()
+		return nil, c.ch.closeError()
 	case <-ctx.Done():
 		return nil, nil
 	}
@@ -100,7 +101,7 @@ func (s *amqp) Get(ctx context.Context, queue string) (*Delivery, error) {
 	defer context.AfterFunc(ctx, s.Break)()
 	ch, err := s.channel(forConsuming, nil)
 	if err != nil {
-		return nil, s.unforeseen(err)
+		return nil, s.unexpected(err)
 	}
 	return s.get(ch.Channel, queue)
 }
@@ -108,21 +109,21 @@ func (s *amqp) Get(ctx context.Context, queue string) (*Delivery, error) {
 func (s *amqp) get(ch *amqp091.Channel, queue string) (*Delivery, error) {
 	d, ok, err := ch.Get(queue, false)
 	if err != nil || !ok {
-		return nil, s.unforeseen(err)
+		return nil, s.unexpected(err)
 	}
 	return s.delivery(d, queue), nil
 }
 
-func (s *amqp) Settle(d *Delivery, how Settling) {
-	own := d.own.(amqp091.Delivery)
+func (s *amqp) Settle(d *Delivery, how Disposition) {
+	raw := d.raw.(amqp091.Delivery)
 	var err error
 	switch how {
 	case Ack:
-		err = own.Ack(false)
+		err = raw.Ack(false)
 	case Reject:
-		err = own.Reject(false)
+		err = raw.Reject(false)
 	case Requeue:
-		_ = own.Nack(false, true)
+		_ = raw.Nack(false, true)
 		return
 	}
 	if err == nil {
@@ -138,11 +139,11 @@ func (s *amqp) Begin(ctx context.Context) (Transaction, bool) {
 	return &amqpTransaction{session: s, ch: ch.Channel}, err == nil
 }
 
-// amqpTransaction keeps what it publishes until it commits, as the one over Warren's own protocol does.
+// amqpTransaction buffers its publishes until Commit, as nativeTransaction does.
 type amqpTransaction struct {
 	session   *amqp
 	ch        *amqp091.Channel
-	took      []*Delivery
+	fetched   []*Delivery
 	publishes []Publish
 }
 
@@ -150,7 +151,7 @@ func (t *amqpTransaction) Get(ctx context.Context, queue string) (*Delivery, err
 	defer context.AfterFunc(ctx, t.session.Break)()
 	d, err := t.session.get(t.ch, queue)
 	if d != nil {
-		t.took = append(t.took, d)
+		t.fetched = append(t.fetched, d)
 	}
 	return d, err
 }
@@ -165,12 +166,12 @@ func (t *amqpTransaction) Commit(ctx context.Context) (Outcome, error) {
 			err = t.ch.Publish(p.Exchange, p.Key, false, false, publishing(p))
 		}
 	}
-	for _, d := range t.took {
+	for _, d := range t.fetched {
 		if err == nil {
-			err = d.own.(amqp091.Delivery).Ack(false)
+			err = d.raw.(amqp091.Delivery).Ack(false)
 		}
 	}
-	if err != nil { // the broker forgets it with the channel
+	if err != nil { // the broker discards the transaction with the channel
 		return Abandoned, nil
 	}
 	err = t.ch.TxCommit()
@@ -181,8 +182,8 @@ func (t *amqpTransaction) Commit(ctx context.Context) (Outcome, error) {
 	case errors.As(err, &refused) && refused.Server && refused.Code == amqp091.PreconditionFailed:
 		return Refused, nil
 	}
-	return Unknown, t.session.unforeseen(err)
+	return Unknown, t.session.unexpected(err)
 }
 
-// Rollback returns what was taken to its queue.
+// Rollback closes the channel, which requeues the messages that Get returned.
 func (t *amqpTransaction) Rollback() { _ = t.ch.Close() }

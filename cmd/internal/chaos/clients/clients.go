@@ -1,6 +1,3 @@
-// Package clients gives those who test a cluster one way to speak to it, over Warren's own protocol or AMQP 0-9-1, and to
-// know what they may conclude: whether an outcome is known, over which connection a message came, and since when its
-// acknowledgement is known to be applied.
 package clients
 
 import (
@@ -14,38 +11,41 @@ type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Protocol opens sessions.
 type Protocol interface {
-	// Open looks for a node that serves until ctx ends. settled is called, from any goroutine, for each delivery of the
-	// session that is known to be acknowledged or rejected; it may be nil.
-	Open(ctx context.Context, name string, settled func(*Delivery, Settling)) (Session, error)
+	// Open tries the nodes until one accepts the client or ctx is done. If settled is not nil, it
+	// is called, from any goroutine, for each delivery whose acknowledgement or rejection is known
+	// to be applied.
+	Open(ctx context.Context, name string, settled func(*Delivery, Disposition)) (Session, error)
 	String() string
 }
 
-// Session is what a client does over one connection. Over Warren's own protocol it goes on over the next one when that is
-// lost, over AMQP everything fails then. Its methods return an error only when the broker refused something: for what
-// was lost on the way they say so by their other results.
+// Session is one client's connection to the cluster. A native session reconnects when its
+// connection is lost; an AMQP session ends. Methods return an error only if the broker refused a
+// request, and report a lost connection through their other results.
 //
-// Close and Break may be called at any time, the others by several goroutines.
+// Sessions are safe for concurrent use, and Close and Break may be called at any time.
 type Session interface {
 	Topology
 
-	// Publish sends a persistent message. false: the session has ended.
+	// Publish sends a persistent message. It returns false if the session has ended.
 	Publish(ctx context.Context, p Publish) (Pending, bool)
-	// Begin begins a transaction.
+	// Begin starts a transaction. It returns false if the session has ended.
 	Begin(ctx context.Context) (Transaction, bool)
-	// Consume starts a consumer; nil when the session has ended.
+	// Consume starts a consumer. It returns nil if the session has ended.
 	Consume(ctx context.Context, queue string, prefetch int) (Consumer, error)
-	// Get takes one message; nil when there is none, or the session has ended.
+	// Get fetches one message. It returns nil if the queue is empty or the session has ended.
 	Get(ctx context.Context, queue string) (*Delivery, error)
-	// Settle says what becomes of a delivery. It does not wait.
-	Settle(d *Delivery, how Settling)
+	// Settle acknowledges, rejects or requeues a delivery without waiting for the broker.
+	Settle(d *Delivery, how Disposition)
 
-	// Break cuts the network connection off.
+	// Break closes the network connection without a closing handshake.
 	Break()
-	// Close ends the session in order and waits until its settlements are known to be applied, or ctx ends.
+	// Close closes the session gracefully. It waits until the session's settlements are known to be
+	// applied or ctx is done.
 	Close(ctx context.Context)
 }
 
-// Topology changes what there is. Its results are false when the outcome is unknown.
+// Topology changes queues, exchanges and bindings. Each method returns done == false if the change
+// is not known to have taken effect.
 type Topology interface {
 	DeclareQueue(ctx context.Context, q Queue) (messages int, done bool, err error)
 	DeclareExchange(ctx context.Context, name, kind string, arguments map[string]any) (done bool, err error)
@@ -56,73 +56,76 @@ type Topology interface {
 	DeleteQueue(ctx context.Context, queue string) (done bool, err error)
 }
 
-// Queue is a queue to be declared.
+// Queue describes a queue to declare.
 type Queue struct {
 	Name       string
-	Exclusive  bool // else it is durable
+	Exclusive  bool // a queue is either exclusive or durable
 	AutoDelete bool
 	Arguments  map[string]any
 }
 
-// Publish is a message and where it goes.
+// Publish is a message and its destination.
 type Publish struct {
 	Exchange, Key string
 	ID            string
 	Body          []byte
 	Headers       map[string]any
-	Expiration    time.Duration // 0 is never
+	Expiration    time.Duration // per-message TTL; 0 means none
 	Priority      uint8
 }
 
-// Outcome is what is known of a publish or a transaction.
+// Outcome is what a client knows about the effect of a publish or a transaction.
 type Outcome int
 
-// What can be known.
+// The possible outcomes.
 const (
-	Unknown   Outcome = iota // it may or may not have taken effect, or do so later
-	Confirmed                // it took effect
-	Refused                  // it did not and will not: the broker said so
-	Abandoned                // it did not and will not: the connection was lost before the client had asked for it
+	Unknown   Outcome = iota // may have taken effect, or may do so later
+	Confirmed                // took effect
+	Refused                  // has no effect: the broker refused it
+	Abandoned                // has no effect: the connection was lost before the commit was sent
 )
 
-// Pending is a publish whose outcome is awaited. An error means that the broker refused it for a reason that is none.
+// Pending is a publish in flight. Wait returns an error if the broker refused the publish for a
+// reason that no fault explains.
 type Pending interface {
 	Wait(ctx context.Context) (Outcome, error)
 }
 
-// Transaction takes and publishes messages. Used by one goroutine.
+// Transaction acknowledges and publishes messages atomically. It is not safe for concurrent use.
 type Transaction interface {
-	// Get takes a message, which is acknowledged with the commit; nil when there is none.
+	// Get fetches a message that Commit will acknowledge. It returns nil if the queue is empty.
 	Get(ctx context.Context, queue string) (*Delivery, error)
 	Publish(p Publish)
-	// Commit ends it. Without, Rollback must be called.
+	// Commit commits the transaction. Every transaction must end with Commit or Rollback.
 	Commit(ctx context.Context) (Outcome, error)
 	Rollback()
 }
 
 // Consumer receives deliveries.
 type Consumer interface {
-	// Next returns the next delivery; nil when ctx or the session ended. An error means that the broker ended the
-	// consumer.
+	// Next returns the next delivery, or nil if ctx is done or the session has ended. It returns an
+	// error if the broker cancelled the consumer.
 	Next(ctx context.Context) (*Delivery, error)
 }
 
-// Settling is what becomes of a delivery.
-type Settling int
+// Disposition is the way in which a delivery is settled.
+type Disposition int
 
-// What can become of a delivery.
+// The possible dispositions.
 const (
-	Ack Settling = iota
+	Ack Disposition = iota
 	Reject
 	Requeue
 )
 
-// Delivery is a message that was delivered.
+// Delivery is a message received from a queue.
 type Delivery struct {
 	ID, Queue   string
 	Body        []byte
 	Redelivered bool
-	Opened      time.Time // since when the network connection is there over which it came; never too late
+	// Opened is when the connection that carried the delivery was opened. It may be earlier than
+	// the true time, but never later.
+	Opened time.Time
 
-	own any // the protocol's delivery
+	raw any // the client library's delivery
 }

@@ -31,8 +31,9 @@ func startNode(t *testing.T) *server.Server {
 	return node
 }
 
-// TestAnAMQPRefusalIsNoLostConnection: the broker can only close the channel.
-func TestAnAMQPRefusalIsNoLostConnection(t *testing.T) {
+// An AMQP broker reports an invalid publish or acknowledgement by closing the channel. The session
+// must not mistake that for a lost connection.
+func TestAMQPChannelErrorIsReported(t *testing.T) {
 	a := &AMQP{Dial: new(net.Dialer).DialContext, URLs: []string{"amqp://guest:guest@" + startNode(t).AMQPAddr() + "/"}, Heartbeat: time.Minute}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -46,10 +47,10 @@ func TestAnAMQPRefusalIsNoLostConnection(t *testing.T) {
 	}
 	pending, ok := s.Publish(ctx, Publish{Exchange: "none"})
 	if !ok {
-		t.Fatal("the session has ended")
+		t.Fatal("Publish reported that the session has ended")
 	}
 	if outcome, err := pending.Wait(ctx); outcome != Unknown || err == nil {
-		t.Errorf("a publish to no exchange: %v, %v", outcome, err)
+		t.Errorf("publish to a missing exchange: got %v, %v; want Unknown and an error", outcome, err)
 	}
 	unknown := &Delivery{}
 	acknowledge := func() {
@@ -57,7 +58,7 @@ func TestAnAMQPRefusalIsNoLostConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		unknown.own = amqp091.Delivery{Acknowledger: ch.Channel, DeliveryTag: 7}
+		unknown.raw = amqp091.Delivery{Acknowledger: ch.Channel, DeliveryTag: 7}
 		s.Settle(unknown, Ack)
 	}
 	c, err := s.Consume(ctx, "q", 1)
@@ -66,19 +67,19 @@ func TestAnAMQPRefusalIsNoLostConnection(t *testing.T) {
 	}
 	acknowledge()
 	if d, err := c.Next(ctx); d != nil || err == nil {
-		t.Errorf("a consumer whose acknowledgement was refused: %v, %v", d, err)
+		t.Errorf("Next after an invalid acknowledgement: got %v, %v; want an error", d, err)
 	}
 	acknowledge()
 	for err = error(nil); err == nil && ctx.Err() == nil; {
 		_, err = s.Get(ctx, "q")
 	}
 	if err == nil {
-		t.Error("a client whose acknowledgement was refused gets messages as if nothing had happened")
+		t.Error("Get returned no error after an invalid acknowledgement")
 	}
 }
 
-// TestALostConnectionIsCounted although the session goes on.
-func TestALostConnectionIsCounted(t *testing.T) {
+// A native session survives a lost connection, and Lost counts that session once.
+func TestNativeCountsLostConnections(t *testing.T) {
 	n := &Native{Dial: new(net.Dialer).DialContext, Servers: []string{startNode(t).NativeAddr()}}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -89,19 +90,20 @@ func TestALostConnectionIsCounted(t *testing.T) {
 	defer s.Close(ctx)
 	for i := range int64(3) {
 		if _, done, err := s.DeclareQueue(ctx, Queue{Name: "q"}); !done || err != nil || n.Lost() != min(i, 1) {
-			t.Errorf("%t, %v; after %d lost connections, %d sessions have lost one", done, err, i, n.Lost())
+			t.Errorf("DeclareQueue = %t, %v; after %d broken connections, Lost = %d", done, err, i, n.Lost())
 		}
 		s.Break()
 	}
 }
 
-// TestWarrenHasNoInternalErrors but for a damage that it is about to repair; another broker may have them while it is harmed.
-func TestWarrenHasNoInternalErrors(t *testing.T) {
+// INTERNAL_ERROR from Warren is expected only for a corrupt queue. Other brokers may send it during
+// any fault.
+func TestAMQPUnexpectedErrors(t *testing.T) {
 	for _, c := range []struct {
 		code     int
 		reason   string
-		foreign  bool
-		foreseen bool
+		external bool
+		expected bool
 	}{
 		{amqp091.InternalError, "INTERNAL_ERROR - no such file", false, false},
 		{amqp091.InternalError, "INTERNAL_ERROR - queue 'q' in vhost '/' is damaged: a checksum is wrong", false, true},
@@ -109,9 +111,9 @@ func TestWarrenHasNoInternalErrors(t *testing.T) {
 		{amqp091.ConnectionForced, "CONNECTION_FORCED", false, true},
 		{amqp091.NotFound, "NOT_FOUND", true, false},
 	} {
-		err := (&amqp{foreign: c.foreign}).unforeseen(&amqp091.Error{Code: c.code, Reason: c.reason, Server: true})
-		if c.foreseen != (err == nil) {
-			t.Errorf("%d %s, of another broker %t: %v", c.code, c.reason, c.foreign, err)
+		err := (&amqp{external: c.external}).unexpected(&amqp091.Error{Code: c.code, Reason: c.reason, Server: true})
+		if c.expected != (err == nil) {
+			t.Errorf("%d %s (external broker: %t): got %v", c.code, c.reason, c.external, err)
 		}
 	}
 }

@@ -12,27 +12,28 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// Native is Warren's own protocol.
+// Native opens sessions on Warren's native protocol.
 type Native struct {
 	Dial    Dial
 	Servers []string
 	Options []client.Option
 
-	lost atomic.Int64 // sessions that looked for another network connection
+	lost atomic.Int64 // sessions that have had to reconnect
 }
 
-// Lost returns how many sessions have lost their network connection so far: they do not end with it.
+// Lost returns the number of sessions that have lost a connection. Native sessions reconnect, so
+// the loss is otherwise invisible.
 func (n *Native) Lost() int64 { return n.lost.Load() }
 
 func (*Native) String() string { return "native" }
 
-// redialPause is between two rounds through the nodes, none of which serves.
+// redialPause is the delay before a failed connection attempt is retried.
 const redialPause = 50 * time.Millisecond
 
 // Open implements Protocol.
-func (n *Native) Open(ctx context.Context, name string, settled func(*Delivery, Settling)) (Session, error) {
+func (n *Native) Open(ctx context.Context, name string, settled func(*Delivery, Disposition)) (Session, error) {
 	s := &native{settled: settled, sockets: map[string]socket{}}
-	s.living, s.end = context.WithCancel(context.Background())
+	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		c, err := n.Dial(ctx, "tcp", address)
 		if err == nil {
@@ -66,19 +67,19 @@ func (n *Native) Open(ctx context.Context, name string, settled func(*Delivery, 
 	}
 }
 
-// native is a session over Warren's own protocol.
+// native is a Session on Warren's native protocol.
 type native struct {
 	conn     *client.Connection
 	ch       *client.Channel
-	settled  func(*Delivery, Settling)
+	settled  func(*Delivery, Disposition)
 	settling sync.WaitGroup
-	living   context.Context // ends with the session
-	end      context.CancelFunc
+	lifetime context.Context // done once the session is closed
+	cancel   context.CancelFunc
 
-	mu      sync.Mutex        // guards what follows
-	sockets map[string]socket // the last one to each address
+	mu      sync.Mutex        // guards the fields below
+	sockets map[string]socket // the latest connection to each address
 	opened  bool
-	lost    bool // a network connection, since it was opened
+	lost    bool // the session has lost a connection since it was opened
 }
 
 type socket struct {
@@ -86,7 +87,7 @@ type socket struct {
 	opened time.Time
 }
 
-// current returns the network connection in use; a zero one while there is none.
+// current returns the connection in use, or the zero socket if there is none.
 func (s *native) current() socket {
 	address := s.conn.Leader()
 	s.mu.Lock()
@@ -94,7 +95,7 @@ func (s *native) current() socket {
 	return s.sockets[address]
 }
 
-// unexpected returns an error that no fault of a cluster can cause, else nil.
+// unexpected returns err, or nil if a cluster fault can explain it.
 func unexpected(err error) error {
 	for _, expected := range []error{client.ErrClosed, client.ErrNotLeader, client.ErrNoLeader, client.ErrOverloaded, client.ErrOutcomeUnknown,
 		client.ErrStaleDelivery, context.Canceled, context.DeadlineExceeded} {
@@ -171,20 +172,20 @@ func outcome(err error) (Outcome, error) {
 }
 
 func (s *native) Begin(context.Context) (Transaction, bool) {
-	return &nativeTransaction{s, s.ch.Tx(), nil}, s.living.Err() == nil
+	return &nativeTransaction{s, s.ch.Tx(), nil}, s.lifetime.Err() == nil
 }
 
 type nativeTransaction struct {
 	session *native
 	tx      *client.Tx
-	took    []*Delivery
+	fetched []*Delivery
 }
 
 func (t *nativeTransaction) Get(ctx context.Context, queue string) (*Delivery, error) {
 	d, err := t.session.Get(ctx, queue)
 	if d != nil {
-		t.took = append(t.took, d)
-		t.tx.Ack(d.own.(*client.Delivery))
+		t.fetched = append(t.fetched, d)
+		t.tx.Ack(d.raw.(*client.Delivery))
 	}
 	return d, err
 }
@@ -200,9 +201,9 @@ func (t *nativeTransaction) Commit(ctx context.Context) (Outcome, error) {
 	return o, err
 }
 
-// Rollback gives back what may still be this session's.
+// Rollback requeues the messages that Get returned, if the session still holds them.
 func (t *nativeTransaction) Rollback() {
-	for _, d := range t.took {
+	for _, d := range t.fetched {
 		t.session.Settle(d, Requeue)
 	}
 }
@@ -223,7 +224,8 @@ type nativeConsumer struct {
 	consumer *client.Consumer
 }
 
-// Next takes the older of two connections for the one that a delivery came over, if there was another one meanwhile.
+// Next implements Consumer. If the session reconnects during the call, the delivery is attributed
+// to the older connection.
 func (c *nativeConsumer) Next(ctx context.Context) (*Delivery, error) {
 	before := c.session.current()
 	select {
@@ -237,8 +239,8 @@ func (c *nativeConsumer) Next(ctx context.Context) (*Delivery, error) {
 	}
 }
 
-func delivery(d *client.Delivery, over socket) *Delivery {
-	return &Delivery{ID: d.MessageID, Queue: d.Queue, Body: d.Body, Redelivered: d.Redelivered, Opened: over.opened, own: d}
+func delivery(d *client.Delivery, via socket) *Delivery {
+	return &Delivery{ID: d.MessageID, Queue: d.Queue, Body: d.Body, Redelivered: d.Redelivered, Opened: via.opened, raw: d}
 }
 
 func (s *native) Get(ctx context.Context, queue string) (*Delivery, error) {
@@ -250,17 +252,17 @@ func (s *native) Get(ctx context.Context, queue string) (*Delivery, error) {
 	return delivery(d, before), nil
 }
 
-func (s *native) Settle(d *Delivery, how Settling) {
+func (s *native) Settle(d *Delivery, how Disposition) {
 	s.settling.Go(func() {
-		own := d.own.(*client.Delivery)
+		raw := d.raw.(*client.Delivery)
 		var err error
 		switch how {
 		case Ack:
-			err = own.Ack(s.living)
+			err = raw.Ack(s.lifetime)
 		case Reject:
-			err = own.Reject(s.living)
+			err = raw.Reject(s.lifetime)
 		case Requeue:
-			_ = own.Nack(s.living, true)
+			_ = raw.Nack(s.lifetime, true)
 			return
 		}
 		if err == nil && s.settled != nil {
@@ -275,9 +277,9 @@ func (s *native) Break() {
 	}
 }
 
-// Close also ends what waits for the broker.
+// Close implements Session. It also cancels settlements that are still waiting for the broker.
 func (s *native) Close(ctx context.Context) {
 	_ = s.conn.Close(ctx)
-	s.end()
+	s.cancel()
 	s.settling.Wait()
 }

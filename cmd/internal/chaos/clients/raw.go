@@ -8,18 +8,18 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// Raw is an AMQP connection at the level of frames, without goroutines of its own. What is written to it is sent as it is.
+// Raw is a frame-level AMQP connection. It starts no goroutines and sends written bytes unchanged.
 type Raw struct {
 	net.Conn
 	reader *amqp091.Reader
 }
 
-// rawWithin bounds the login.
-const rawWithin = 20 * time.Second
+// rawLoginTimeout limits the handshake in Login.
+const rawLoginTimeout = 20 * time.Second
 
-// Login logs in as guest over a network connection and opens channel 1. When that fails the connection is closed.
+// Login logs in as guest on socket and opens channel 1. It closes the socket if that fails.
 func Login(socket net.Conn) (*Raw, error) {
-	_ = socket.SetDeadline(time.Now().Add(rawWithin))
+	_ = socket.SetDeadline(time.Now().Add(rawLoginTimeout))
 	c := &Raw{socket, amqp091.NewReader(socket, 0)}
 	_, err := socket.Write(amqp091.ProtocolHeader[:])
 	if err == nil {
@@ -46,7 +46,7 @@ func Login(socket net.Conn) (*Raw, error) {
 	return c, socket.SetDeadline(time.Time{})
 }
 
-// Call sends a method and waits for its answer, if there is one.
+// Call sends a method and waits for the given answer. If answer is 0, Call does not wait.
 func (c *Raw) Call(channel uint16, m amqp091.Method, answer amqp091.MethodID) error {
 	if _, err := c.Write(m.AppendFrame(nil, channel)); err != nil {
 		return err
@@ -59,14 +59,14 @@ func (c *Raw) Call(channel uint16, m amqp091.Method, answer amqp091.MethodID) er
 
 func (c *Raw) await(want amqp091.MethodID) error {
 	if _, err := c.reader.Next(); err != nil {
-		return fmt.Errorf("instead of %s: %w", want, err)
+		return fmt.Errorf("waiting for %s: %w", want, err)
 	}
 	payload, err := c.reader.Payload()
 	if err != nil {
 		return err
 	}
 	if id, _, err := amqp091.SplitMethod(payload); err != nil || id != want {
-		return fmt.Errorf("%s came instead of %s (%v)", id, want, err)
+		return fmt.Errorf("got %s, want %s (%v)", id, want, err)
 	}
 	return nil
 }

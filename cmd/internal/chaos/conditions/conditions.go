@@ -1,5 +1,3 @@
-// Package conditions lets those who test a node say, in a file, how its disk and its clock behave. The node looks there
-// whenever it uses one of them, so that what is said holds at once, and over restarts.
 package conditions
 
 import (
@@ -14,19 +12,20 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Conditions are those of one node. The zero value is a good disk and a right clock.
+// Conditions describes the faults of one node. The zero value is a healthy disk and a correct
+// clock.
 type Conditions struct {
-	Fails vfs.Op        `json:"fails,omitempty"` // such calls return an error; a write leaves half of itself behind
-	Hangs bool          `json:"hangs,omitempty"` // no call returns
-	In    string        `json:"in,omitempty"`    // only files whose path has this in it fail or hang
-	Slow  time.Duration `json:"slow,omitempty"`  // writes and syncs take so much longer
-	Clock time.Duration `json:"clock,omitempty"` // the wall clock is so much ahead
+	Fails vfs.Op        `json:"fails,omitempty"` // operation that returns EIO; a write is half done
+	Hangs bool          `json:"hangs,omitempty"` // file operations block
+	In    string        `json:"in,omitempty"`    // limits Fails and Hangs to paths containing this
+	Slow  time.Duration `json:"slow,omitempty"`  // extra latency of each write and fsync
+	Clock time.Duration `json:"clock,omitempty"` // how far the wall clock is ahead
 }
 
-// File is where they are written. Without the file all is well.
+// File is the path of a file that holds Conditions as JSON. A missing file means no faults.
 type File string
 
-// Set replaces the conditions, at one moment.
+// Set replaces the conditions atomically.
 func (f File) Set(c Conditions) error {
 	b, err := json.Marshal(c)
 	if err != nil {
@@ -45,34 +44,35 @@ func (f File) get() (c Conditions) {
 		err = json.Unmarshal(b, &c)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		panic(err) // a test that does not do what it says is none
+		panic(err) // the test must not silently run without its faults
 	}
 	return c
 }
 
-// Apply has a node live under the conditions.
+// Apply configures a node to use a file system and a clock that follow the conditions in f.
 func (f File) Apply(c *server.Config) {
-	c.Cluster.Files = disk{vfs.Hook(vfs.OS{}, f.around), vfs.OS{}, vfs.OS{}}
+	c.Cluster.Files = disk{vfs.Hook(vfs.OS{}, f.intercept), vfs.OS{}, vfs.OS{}}
 	c.Broker.ClockError = func() time.Duration { return f.get().Clock }
 }
 
-// disk can also do what the operating system's file system can besides.
+// disk adds the operating system's file locking and free-space query to the fault-injecting file
+// system.
 type disk struct {
 	vfs.FS
 	vfs.Locker
 	vfs.Spacer
 }
 
-// lookEvery is how often a call that hangs looks whether it still does.
-const lookEvery = 10 * time.Millisecond
+// pollInterval is how often a hung call checks whether the fault has been lifted.
+const pollInterval = 10 * time.Millisecond
 
-func (f File) around(op vfs.Op, name string, size int, call func(int) error) error {
+func (f File) intercept(op vfs.Op, name string, size int, call func(int) error) error {
 	c := f.get()
 	if op == vfs.OpWrite || op == vfs.OpSync {
 		time.Sleep(c.Slow)
 	}
 	for c.Hangs && strings.Contains(name, c.In) {
-		time.Sleep(lookEvery)
+		time.Sleep(pollInterval)
 		c = f.get()
 	}
 	if c.Fails != op || !strings.Contains(name, c.In) {

@@ -4,5 +4,5 @@ package conditions
 
 import "syscall"
 
-// HandOverNow is the signal at which a node gives leadership to another one and stays.
-const HandOverNow = syscall.SIGUSR1
+// TransferSignal makes a leader transfer leadership and continue as a follower.
+const TransferSignal = syscall.SIGUSR1

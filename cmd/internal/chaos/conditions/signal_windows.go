@@ -2,5 +2,5 @@ package conditions
 
 import "syscall"
 
-// HandOverNow is never delivered: Windows has no user-defined signals.
-const HandOverNow = syscall.Signal(-1)
+// TransferSignal is never delivered: Windows has no user-defined signals.
+const TransferSignal = syscall.Signal(-1)

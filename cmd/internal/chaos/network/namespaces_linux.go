@@ -13,31 +13,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// namespaces is a network in which every node has a network namespace of its own, as a host would. A bridge in a further
-// one connects them; the clients are there.
+// namespaces is a Network that gives each node its own Linux network namespace. One more namespace,
+// the hub, holds the clients and a bridge that connects all nodes.
 //
-// Namespaces have no names, only open files of this process: the kernel takes them down, with all that is in them, when
-// this process and the nodes have ended, however that came about. Each party knows the others' hardware addresses by
-// heart; a way is cut by telling it a wrong one.
+// The namespaces are anonymous and held open only by file descriptors, so the kernel removes them
+// when this process and the nodes exit, even after a crash. Each party has static ARP entries for
+// the others, and a route is cut by replacing an entry with an unused MAC address.
 type namespaces struct {
 	hub      *os.File
 	nodes    []*os.File
 	canDelay bool
 	canLose  bool
-	cut      []Way
+	cut      []Route
 	slowed   []int
 	lossy    []int
 }
 
-// The programs that are needed, of the packages iproute2 and util-linux.
+// The required programs, from the packages iproute2 and util-linux.
 const (
 	ipProgram    = "ip"
 	tcProgram    = "tc"
 	enterProgram = "nsenter"
-	lossProgram  = "nft" // of nftables; without it no packets are lost at random
+	lossProgram  = "nft" // from nftables; optional, needed only for random packet loss
 )
 
-// openNamespaces fails with errUnsupported when this user may not, or a program is missing.
+// openNamespaces returns errUnsupported if the user lacks the privileges or a required program is
+// missing.
 func openNamespaces(nodes int) (Network, error) {
 	for _, program := range []string{ipProgram, tcProgram, enterProgram} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -56,7 +57,7 @@ func openNamespaces(nodes int) (Network, error) {
 	return n, nil
 }
 
-// newNamespace returns the file of a new namespace.
+// newNamespace creates a network namespace and returns the file that keeps it alive.
 func newNamespace() (f *os.File, err error) {
 	onThread(func() {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
@@ -66,21 +67,21 @@ func newNamespace() (f *os.File, err error) {
 	return f, err
 }
 
-// onThread runs something that changes its thread, which ends with it.
+// onThread runs do on an OS thread that exits afterwards, so do may change the thread's namespace.
 func onThread(do func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		runtime.LockOSThread() // and never unlocked
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		do()
 	}()
 	<-done
 }
 
-// inside runs something in a party's namespace. Sockets that it makes stay there.
+// inside runs do in a party's namespace. Sockets that do creates stay in that namespace.
 func (n *namespaces) inside(party int, do func() error) (err error) {
 	onThread(func() {
-		if err = unix.Setns(int(n.of(party).Fd()), unix.CLONE_NEWNET); err == nil {
+		if err = unix.Setns(int(n.namespaceOf(party).Fd()), unix.CLONE_NEWNET); err == nil {
 			err = do()
 		}
 	})
@@ -88,7 +89,7 @@ func (n *namespaces) inside(party int, do func() error) (err error) {
 }
 
 func (n *namespaces) build(nodes int) error {
-	hub := []string{"link set lo up", "link add br0 address " + hardware(Clients) + " type bridge",
+	hub := []string{"link set lo up", "link add br0 address " + macAddress(Clients) + " type bridge",
 		"addr add " + address(Clients) + "/24 dev br0", "link set br0 up"}
 	for i := range nodes {
 		f, err := newNamespace()
@@ -96,55 +97,56 @@ func (n *namespaces) build(nodes int) error {
 			return err
 		}
 		n.nodes = append(n.nodes, f)
-		hub = append(hub, fmt.Sprintf("link add n%d type veth peer name eth0 address %s netns %s", i, hardware(i), path(f)),
+		hub = append(hub, fmt.Sprintf("link add n%d type veth peer name eth0 address %s netns %s", i, macAddress(i), path(f)),
 			fmt.Sprintf("link set n%d master br0 up", i))
 	}
 	for i := range nodes {
-		hub = append(hub, neighbour(Way{Clients, i}, true))
+		hub = append(hub, neighbour(Route{Clients, i}, true))
 	}
 	if err := n.configure(Clients, hub...); err != nil {
 		return err
 	}
 	for i := range nodes {
-		own := []string{"link set lo up", "addr add " + address(i) + "/24 dev eth0", "link set eth0 up", neighbour(Way{i, Clients}, true)}
+		own := []string{"link set lo up", "addr add " + address(i) + "/24 dev eth0", "link set eth0 up", neighbour(Route{i, Clients}, true)}
 		for j := range nodes {
 			if j != i {
-				own = append(own, neighbour(Way{i, j}, true))
+				own = append(own, neighbour(Route{i, j}, true))
 			}
 		}
 		if err := n.configure(i, own...); err != nil {
 			return err
 		}
 	}
-	n.canDelay = n.shape(0, "netem delay 1ms") == nil // not every kernel has it
-	n.canLose = n.lose(0, 1) == nil
+	n.canDelay = n.shape(0, "netem delay 1ms") == nil // some kernels lack netem
+	n.canLose = n.dropPackets(0, 1) == nil
 	return n.Heal()
 }
 
-// number is a party's in its addresses.
-func number(party int) int {
+// hostNumber returns the last byte of a party's IP and MAC addresses.
+func hostNumber(party int) int {
 	if party == Clients {
 		return 254
 	}
 	return party + 1
 }
 
-func address(party int) string  { return fmt.Sprintf("10.77.0.%d", number(party)) }
-func hardware(party int) string { return fmt.Sprintf("02:00:00:00:00:%02x", number(party)) }
+func address(party int) string    { return fmt.Sprintf("10.77.0.%d", hostNumber(party)) }
+func macAddress(party int) string { return fmt.Sprintf("02:00:00:00:00:%02x", hostNumber(party)) }
 
-// neighbour is the command that tells the sender of a way the hardware address of its receiver, or one that nobody has.
-func neighbour(w Way, open bool) string {
+// neighbour returns the ip command that sets the sender's ARP entry for the receiver: the real MAC
+// address if open is true, and an unused one otherwise.
+func neighbour(route Route, open bool) string {
 	device, to := "eth0", "02:00:00:00:ff:ff"
-	if w.From == Clients {
+	if route.From == Clients {
 		device = "br0"
 	}
 	if open {
-		to = hardware(w.To)
+		to = macAddress(route.To)
 	}
-	return fmt.Sprintf("neigh replace %s lladdr %s dev %s nud permanent", address(w.To), to, device)
+	return fmt.Sprintf("neigh replace %s lladdr %s dev %s nud permanent", address(route.To), to, device)
 }
 
-func (n *namespaces) of(party int) *os.File {
+func (n *namespaces) namespaceOf(party int) *os.File {
 	if party == Clients {
 		return n.hub
 	}
@@ -153,7 +155,7 @@ func (n *namespaces) of(party int) *os.File {
 
 func path(f *os.File) string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()) }
 
-// configure runs commands of ip in a party's namespace.
+// configure runs a batch of ip commands in a party's namespace.
 func (n *namespaces) configure(party int, commands ...string) error {
 	return n.run(party, strings.Join(commands, "\n"), ipProgram, "-batch", "-")
 }
@@ -178,22 +180,22 @@ func (n *namespaces) Listen(node int) Addresses {
 func (n *namespaces) Reach(node int) Addresses { return n.Listen(node) }
 
 func (n *namespaces) Command(node int, program string, args []string) (string, []string) {
-	return enterProgram, append([]string{"--net=" + path(n.of(node)), "--", program}, args...)
+	return enterProgram, append([]string{"--net=" + path(n.namespaceOf(node)), "--", program}, args...)
 }
 
 func (n *namespaces) Up(int) error { return nil }
 func (n *namespaces) Down(int)     {}
 
-func (n *namespaces) Cut(ways ...Way) error {
-	n.cut = append(n.cut, ways...)
-	return n.set(ways, false)
+func (n *namespaces) Cut(routes ...Route) error {
+	n.cut = append(n.cut, routes...)
+	return n.set(routes, false)
 }
 
-// set opens or closes ways, with one command for each sender.
-func (n *namespaces) set(ways []Way, open bool) error {
+// set opens or cuts routes, with one ip invocation per sender.
+func (n *namespaces) set(routes []Route, open bool) error {
 	commands := map[int][]string{}
-	for _, w := range ways {
-		commands[w.From] = append(commands[w.From], neighbour(w, open))
+	for _, route := range routes {
+		commands[route.From] = append(commands[route.From], neighbour(route, open))
 	}
 	for from, list := range commands {
 		if err := n.configure(from, list...); err != nil {
@@ -205,7 +207,7 @@ func (n *namespaces) set(ways []Way, open bool) error {
 
 func (n *namespaces) CanDelay() bool { return n.canDelay }
 
-// Bounds of what a slow link keeps waiting, after which it loses packets.
+// The token bucket parameters of a rate-limited link. Packets beyond them are dropped.
 const (
 	shapeBurst   = "16kb"
 	shapeLatency = "100ms"
@@ -213,8 +215,8 @@ const (
 
 func (n *namespaces) CanLose() bool { return n.canLose }
 
-// lose drops some of the packets that reach a node, at random.
-func (n *namespaces) lose(node, percent int) error {
+// dropPackets drops the given percentage of a node's incoming packets at random.
+func (n *namespaces) dropPackets(node, percent int) error {
 	err := n.run(node, fmt.Sprintf("table inet loss { chain heard { type filter hook input priority 0; iifname eth0 numgen random mod 100 < %d drop; }; }", percent),
 		lossProgram, "-f", "-")
 	if err == nil {
@@ -223,9 +225,9 @@ func (n *namespaces) lose(node, percent int) error {
 	return err
 }
 
-func (n *namespaces) Slow(node int, l Link) error {
+func (n *namespaces) Slow(node int, l Impairment) error {
 	if l.Loss > 0 && n.canLose {
-		if err := n.lose(node, l.Loss); err != nil {
+		if err := n.dropPackets(node, l.Loss); err != nil {
 			return err
 		}
 	}
@@ -242,7 +244,7 @@ func (n *namespaces) Slow(node int, l Link) error {
 	return nil
 }
 
-// shape sets how a node's packets queue up before they leave.
+// shape sets the queueing discipline for a node's outgoing packets.
 func (n *namespaces) shape(node int, discipline string) error {
 	err := n.run(node, "", tcProgram, strings.Fields("qdisc replace dev eth0 root "+discipline)...)
 	if err == nil && !slices.Contains(n.slowed, node) {

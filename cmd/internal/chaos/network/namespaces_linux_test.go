@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// within makes sockets in the nodes' namespaces.
-type within struct{ *namespaces }
+// namespaceSockets opens sockets in the nodes' namespaces.
+type namespaceSockets struct{ *namespaces }
 
-func (w within) listen(node int, address string) (l net.Listener, err error) {
-	err = w.inside(node, func() (err error) { l, err = net.Listen("tcp", address); return err })
+func (route namespaceSockets) listen(node int, address string) (l net.Listener, err error) {
+	err = route.inside(node, func() (err error) { l, err = net.Listen("tcp", address); return err })
 	return l, err
 }
 
-func (w within) dial(from int, address string) (c net.Conn, err error) {
-	err = w.inside(from, func() (err error) { c, err = net.Dial("tcp", address); return err })
+func (route namespaceSockets) dial(from int, address string) (c net.Conn, err error) {
+	err = route.inside(from, func() (err error) { c, err = net.Dial("tcp", address); return err })
 	return c, err
 }
 
@@ -28,10 +28,10 @@ func TestNamespaces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	story(t, n, within{n.(*namespaces)})
+	testNetwork(t, n, namespaceSockets{n.(*namespaces)})
 }
 
-func TestSomePacketsAreLost(t *testing.T) {
+func TestNamespacesDropPackets(t *testing.T) {
 	opened, err := openNamespaces(2)
 	if errors.Is(err, errUnsupported) {
 		t.Skip(err) // needs root
@@ -61,23 +61,23 @@ func TestSomePacketsAreLost(t *testing.T) {
 			}
 		}
 		for {
-			_ = to.SetReadDeadline(time.Now().Add(silence))
+			_ = to.SetReadDeadline(time.Now().Add(quietPeriod))
 			if _, _, err := to.ReadFrom(make([]byte, 1)); err != nil {
 				return count
 			}
 			count++
 		}
 	}
-	if err := n.Slow(1, Link{Loss: 50}); err != nil {
+	if err := n.Slow(1, Impairment{Loss: 50}); err != nil {
 		t.Fatal(err)
 	}
 	if got := arrive(); got < 20 || got > 80 { // six standard deviations
-		t.Errorf("%d of 100 packets arrived, half of them should", got)
+		t.Errorf("%d of 100 packets arrived, want about 50", got)
 	}
 	if err := n.Heal(); err != nil {
 		t.Fatal(err)
 	}
 	if got := arrive(); got != 100 {
-		t.Errorf("%d of 100 packets arrived after the heal", got)
+		t.Errorf("%d of 100 packets arrived after Heal, want all", got)
 	}
 }

@@ -1,5 +1,3 @@
-// Package network connects the nodes of a cluster on one machine, and its clients, and can keep them apart: what one of
-// them sends to another is lost without a word, or passes slowly.
 package network
 
 import (
@@ -10,58 +8,61 @@ import (
 	"time"
 )
 
-// MaxNodes is how many nodes a network can have.
+// MaxNodes is the largest number of nodes in a network.
 const MaxNodes = 9
 
-// Clients stands for all clients where a node's number, from 0, is asked for.
+// Clients stands for all clients where a party is expected. Nodes are the parties 0, 1 and so on.
 const Clients = -1
 
-// Way is the way from one party to another. Cutting it cuts the answers on the way back neither.
-type Way struct{ From, To int }
+// Route is one direction of traffic between two parties. Cutting it does not cut the reverse
+// direction.
+type Route struct{ From, To int }
 
-// Addresses are those of one node.
+// Addresses holds the addresses of one node, by protocol.
 type Addresses struct{ Native, AMQP, HTTP, Raft, Gossip string }
 
-// Link is the quality of what a node sends, and hears.
-type Link struct {
+// Impairment degrades a node's link. Delay and Rate apply to outgoing traffic.
+type Impairment struct {
 	Delay time.Duration
-	Rate  int // bytes a second; 0 is no bound
-	Loss  int // per cent of the packets that reach it
+	Rate  int // bytes per second; 0 means unlimited
+	Loss  int // percentage of incoming packets to drop
 }
 
-// Network is where a cluster runs. Its methods are called by one goroutine, but for Dial.
+// Network connects the nodes of a cluster and its clients. Only Dial is safe for concurrent use.
 type Network interface {
-	// Kind says how it is made.
+	// Kind names the implementation, for logs and reports.
 	Kind() string
-	// Listen returns what a node listens at, Reach where the others and the clients reach it.
+	// Listen returns the addresses that a node binds. Reach returns the addresses that its peers
+	// and clients dial.
 	Listen(node int) Addresses
 	Reach(node int) Addresses
-	// Command returns the command line that runs a program where a node lives.
+	// Command returns the command line that runs program on a node's part of the network.
 	Command(node int, program string, args []string) (string, []string)
-	// Up and Down tell of a node's process that it begins and has ended.
+	// Up must be called before a node's process starts, and Down when it exits.
 	Up(node int) error
 	Down(node int)
-	// Cut loses what is sent from now on, until Heal.
-	Cut(ways ...Way) error
-	// Slow makes a node's link worse, until Heal. Delays and losses may not be possible: see CanDelay, CanLose.
-	Slow(node int, l Link) error
+	// Cut blocks all traffic on the given routes until Heal is called.
+	Cut(routes ...Route) error
+	// Slow impairs a node's link until Heal is called. Delay takes effect only if CanDelay is true,
+	// and Loss only if CanLose is true.
+	Slow(node int, l Impairment) error
 	CanDelay() bool
 	CanLose() bool
 	Heal() error
-	// Dial connects a client to an address of Reach, as net.Dialer.DialContext does.
+	// Dial connects a client to an address returned by Reach, as net.Dialer.DialContext does.
 	Dial(ctx context.Context, network, address string) (net.Conn, error)
-	// Close takes everything down. No node may run.
+	// Close tears down the network. All nodes must have exited.
 	Close() error
 }
 
-// errUnsupported says that this machine or user cannot have namespaces.
-var errUnsupported = errors.New("network namespaces are not possible")
+// errUnsupported means that network namespaces are unavailable on this machine or to this user.
+var errUnsupported = errors.New("network namespaces are unavailable")
 
-// Open makes a network for some nodes: of relays on loopback addresses if so wanted or where this process may not make
-// namespaces, else of namespaces.
+// Open creates a network for the given number of nodes. It uses network namespaces, unless loopback
+// is set or they are unavailable, in which case it uses relays on loopback addresses.
 func Open(nodes int, loopback bool) (Network, error) {
 	if nodes < 1 || nodes > MaxNodes {
-		return nil, fmt.Errorf("a network has 1 to %d nodes, not %d", MaxNodes, nodes)
+		return nil, fmt.Errorf("a network must have 1 to %d nodes, got %d", MaxNodes, nodes)
 	}
 	if !loopback {
 		n, err := openNamespaces(nodes)

@@ -12,20 +12,21 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// parties makes sockets for those who are connected.
-type parties interface {
+// sockets opens sockets on behalf of a node.
+type sockets interface {
 	listen(node int, address string) (net.Listener, error)
 	dial(from int, address string) (net.Conn, error)
 }
 
-// patience bounds everything that must happen; silence is how long nothing must.
+// arrivalTimeout limits the wait for data that must arrive. quietPeriod is the wait for data that
+// must not.
 const (
-	patience = time.Minute
-	silence  = 200 * time.Millisecond
+	arrivalTimeout = time.Minute
+	quietPeriod    = 200 * time.Millisecond
 )
 
-// echo answers at a node's Raft address.
-func echo(t *testing.T, n Network, p parties, node int) {
+// echo runs an echo server on a node's Raft address.
+func echo(t *testing.T, n Network, p sockets, node int) {
 	t.Helper()
 	l, err := p.listen(node, n.Listen(node).Raft)
 	if err != nil {
@@ -43,7 +44,7 @@ func echo(t *testing.T, n Network, p parties, node int) {
 	}()
 }
 
-// preface is how a node begins a connection to a Raft port.
+// preface returns the bytes with which a node starts a Raft connection.
 func preface(t *testing.T, node string) []byte {
 	t.Helper()
 	member := []any{node, "1", "cluster", "", "", "", "", "", "", 1, false, 1}
@@ -54,28 +55,28 @@ func preface(t *testing.T, node string) []byte {
 	return append([]byte{'W', 'R', 'R', 'N', 1, 1, byte(len(b) >> 8), byte(len(b))}, b...)
 }
 
-// says writes something and reads it back, or finds that it does not come.
-func says(t *testing.T, c net.Conn, what string, within time.Duration) bool {
+// roundTrip writes a string and reports whether it is echoed within the timeout.
+func roundTrip(t *testing.T, c net.Conn, text string, timeout time.Duration) bool {
 	t.Helper()
-	if _, err := io.WriteString(c, what); err != nil {
+	if _, err := io.WriteString(c, text); err != nil {
 		t.Fatal(err)
 	}
-	return hears(t, c, what, within)
+	return receives(t, c, text, timeout)
 }
 
-func hears(t *testing.T, c net.Conn, what string, within time.Duration) bool {
+func receives(t *testing.T, c net.Conn, text string, timeout time.Duration) bool {
 	t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(within))
-	b := make([]byte, len(what))
+	_ = c.SetReadDeadline(time.Now().Add(timeout))
+	b := make([]byte, len(text))
 	_, err := io.ReadFull(c, b)
-	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) || err == nil && string(b) != what {
-		t.Fatalf("%q came instead of %q: %v", b, what, err)
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) || err == nil && string(b) != text {
+		t.Fatalf("got %q, want %q: %v", b, text, err)
 	}
 	return err == nil
 }
 
-// story is what every network must do.
-func story(t *testing.T, n Network, p parties) {
+// testNetwork checks the behaviour that every Network must have.
+func testNetwork(t *testing.T, n Network, p sockets) {
 	t.Cleanup(func() {
 		if err := n.Close(); err != nil {
 			t.Error(err)
@@ -87,16 +88,16 @@ func story(t *testing.T, n Network, p parties) {
 		}
 		echo(t, n, p, node)
 	}
-	conns := map[Way]net.Conn{}
-	for _, w := range []Way{{0, 1}, {1, 0}, {2, 1}} {
-		c, err := p.dial(w.From, n.Reach(w.To).Raft)
+	conns := map[Route]net.Conn{}
+	for _, route := range []Route{{0, 1}, {1, 0}, {2, 1}} {
+		c, err := p.dial(route.From, n.Reach(route.To).Raft)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		conns[w] = c
-		if !says(t, c, string(preface(t, []string{"n1", "n2", "n3"}[w.From])), patience) {
-			t.Fatalf("nothing passes from %d to %d", w.From, w.To)
+		conns[route] = c
+		if !roundTrip(t, c, string(preface(t, []string{"n1", "n2", "n3"}[route.From])), arrivalTimeout) {
+			t.Fatalf("no traffic passes from node %d to node %d", route.From, route.To)
 		}
 	}
 	check := func(err error) {
@@ -106,25 +107,25 @@ func story(t *testing.T, n Network, p parties) {
 		}
 	}
 
-	check(n.Cut(Way{0, 1}))
-	if says(t, conns[Way{0, 1}], "a", silence) {
-		t.Error("a cut way passes a request")
+	check(n.Cut(Route{0, 1}))
+	if roundTrip(t, conns[Route{0, 1}], "a", quietPeriod) {
+		t.Error("a request passed a cut route")
 	}
-	if says(t, conns[Way{1, 0}], "b", silence) {
-		t.Error("a cut way passes an answer")
+	if roundTrip(t, conns[Route{1, 0}], "b", quietPeriod) {
+		t.Error("a response passed a cut route")
 	}
-	if !says(t, conns[Way{2, 1}], "c", patience) {
-		t.Error("another way is cut too")
+	if !roundTrip(t, conns[Route{2, 1}], "c", arrivalTimeout) {
+		t.Error("cutting one route blocked another")
 	}
 	check(n.Heal())
-	if !hears(t, conns[Way{0, 1}], "a", patience) || !hears(t, conns[Way{1, 0}], "b", patience) {
-		t.Error("what waited did not arrive")
+	if !receives(t, conns[Route{0, 1}], "a", arrivalTimeout) || !receives(t, conns[Route{1, 0}], "b", arrivalTimeout) {
+		t.Error("data sent during the cut did not arrive after Heal")
 	}
 
-	check(n.Slow(0, Link{Rate: 100_000}))
+	check(n.Slow(0, Impairment{Rate: 100_000}))
 	began := time.Now()
-	if !says(t, conns[Way{0, 1}], string(make([]byte, 50_000)), patience) {
-		t.Error("a slow link passes nothing")
+	if !roundTrip(t, conns[Route{0, 1}], string(make([]byte, 50_000)), arrivalTimeout) {
+		t.Error("no data passed the rate-limited link")
 	}
 	if took := time.Since(began); took < 200*time.Millisecond {
 		t.Errorf("50 kB took %v at 100 kB/s", took)
@@ -136,26 +137,28 @@ func story(t *testing.T, n Network, p parties) {
 	}
 }
 
-// local makes sockets where this process is.
-type local struct{}
+// localSockets opens sockets in this process's network namespace.
+type localSockets struct{}
 
-func (local) listen(_ int, address string) (net.Listener, error) { return net.Listen("tcp", address) }
-func (local) dial(_ int, address string) (net.Conn, error)       { return net.Dial("tcp", address) }
+func (localSockets) listen(_ int, address string) (net.Listener, error) {
+	return net.Listen("tcp", address)
+}
+func (localSockets) dial(_ int, address string) (net.Conn, error) { return net.Dial("tcp", address) }
 
 func TestRelays(t *testing.T) {
 	n, err := openRelays(3)
 	if err != nil {
 		t.Fatal(err)
 	}
-	story(t, n, local{})
+	testNetwork(t, n, localSockets{})
 	if c, err := n.Dial(context.Background(), "tcp", n.Reach(0).Raft); err == nil {
 		c.Close()
-		t.Error("a node that is down does not refuse")
+		t.Error("dialing a node that is down succeeded")
 	}
 }
 
-// TestNonsensePasses: a Raft port must bear what is no preface.
-func TestNonsensePasses(t *testing.T) {
+// The proxy for a Raft port forwards connections that have no valid preface.
+func TestRelaysForwardInvalidPreface(t *testing.T) {
 	n, err := openRelays(1)
 	if err != nil {
 		t.Fatal(err)
@@ -164,21 +167,21 @@ func TestNonsensePasses(t *testing.T) {
 	if err := n.Up(0); err != nil {
 		t.Fatal(err)
 	}
-	echo(t, n, local{}, 0)
-	for _, nonsense := range []string{"GET / HTTP/1.1", "WRRN\x01\x01\x00\x01\xff and more"} {
+	echo(t, n, localSockets{}, 0)
+	for _, garbage := range []string{"GET / HTTP/1.1", "WRRN\x01\x01\x00\x01\xff and more"} {
 		c, err := n.Dial(t.Context(), "tcp", n.Reach(0).Raft)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if !says(t, c, nonsense, patience) {
-			t.Errorf("%q does not reach the node", nonsense)
+		if !roundTrip(t, c, garbage, arrivalTimeout) {
+			t.Errorf("%q did not reach the node", garbage)
 		}
 	}
 }
 
-// TestGossipPasses: packets are known by their sender.
-func TestGossipPasses(t *testing.T) {
+// A proxy attributes gossip packets to their sender, so that they can be cut.
+func TestRelaysCutGossipPackets(t *testing.T) {
 	n, err := openRelays(2)
 	if err != nil {
 		t.Fatal(err)
@@ -200,19 +203,19 @@ func TestGossipPasses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	arrives := func(within time.Duration) bool {
+	arrives := func(timeout time.Duration) bool {
 		if _, err := nodes[0].WriteTo([]byte("x"), to); err != nil {
 			t.Fatal(err)
 		}
-		_ = nodes[1].SetReadDeadline(time.Now().Add(within))
+		_ = nodes[1].SetReadDeadline(time.Now().Add(timeout))
 		_, _, err := nodes[1].ReadFrom(make([]byte, 10))
 		return err == nil
 	}
-	if !arrives(patience) {
-		t.Error("a packet is lost")
+	if !arrives(arrivalTimeout) {
+		t.Error("a packet was lost on an open route")
 	}
-	_ = n.Cut(Way{0, 1})
-	if arrives(silence) {
-		t.Error("a cut way passes a packet")
+	_ = n.Cut(Route{0, 1})
+	if arrives(quietPeriod) {
+		t.Error("a packet passed a cut route")
 	}
 }

@@ -9,32 +9,33 @@ import (
 	"github.com/warrenmq/warren/cluster/loopback"
 )
 
-// relays is a network on loopback addresses. Each address that a node tells others has a relay behind it, which passes
-// on what comes, or keeps it while its way is cut. Who dials a Raft port says so first; who gossips over UDP is known by
-// the address. Only gossip over TCP does not tell, so it passes a cut: nodes then may know of each other and not reach
+// relays is a Network on loopback addresses. Each advertised address of a node belongs to a proxy
+// that forwards traffic, or holds it back while the route is cut. A proxy identifies the sender of
+// a Raft connection by its preface, and the sender of a UDP gossip packet by its source address.
+// Gossip over TCP cannot be attributed and is never cut, so partitioned nodes may still learn of
 // each other.
 type relays struct {
 	listen, reach []Addresses
-	fronts        [][]*front // by node, those that are open
+	proxies       [][]*proxy // the open proxies of each node
 
-	mu     sync.Mutex // guards what follows
-	cut    map[Way]bool
-	slow   map[int]Link
+	mu     sync.Mutex // guards the fields below
+	cut    map[Route]bool
+	slow   map[int]Impairment
 	healed chan struct{} // closed and replaced by Heal
 }
 
-// kinds are a node's addresses, and how their relays know who dials.
-const kinds = 5
+// addressesPerNode is the number of fields in Addresses.
+const addressesPerNode = 5
 
-func (a *Addresses) all() [kinds]*string {
-	return [kinds]*string{&a.Native, &a.AMQP, &a.HTTP, &a.Raft, &a.Gossip}
+func (a *Addresses) all() [addressesPerNode]*string {
+	return [addressesPerNode]*string{&a.Native, &a.AMQP, &a.HTTP, &a.Raft, &a.Gossip}
 }
 
-// openRelays makes a network of relays on loopback addresses.
+// openRelays creates a network of relays on loopback addresses.
 func openRelays(nodes int) (Network, error) {
-	r := &relays{listen: make([]Addresses, nodes), reach: make([]Addresses, nodes), fronts: make([][]*front, nodes),
-		cut: map[Way]bool{}, slow: map[int]Link{}, healed: make(chan struct{})}
-	free, err := loopback.Addresses(2 * kinds * nodes)
+	r := &relays{listen: make([]Addresses, nodes), reach: make([]Addresses, nodes), proxies: make([][]*proxy, nodes),
+		cut: map[Route]bool{}, slow: map[int]Impairment{}, healed: make(chan struct{})}
+	free, err := loopback.Addresses(2 * addressesPerNode * nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -57,21 +58,21 @@ func (r *relays) Command(_ int, program string, args []string) (string, []string
 	return program, args
 }
 
-// Up opens a node's relays.
+// Up opens a node's proxies.
 func (r *relays) Up(node int) error {
 	listen, reach := r.listen[node].all(), r.reach[node].all()
-	for kind := range kinds {
-		f := &front{relays: r, node: node, to: *listen[kind], conns: map[net.Conn]struct{}{}, ended: make(chan struct{})}
+	for kind := range addressesPerNode {
+		p := &proxy{relays: r, node: node, to: *listen[kind], conns: map[net.Conn]struct{}{}, ended: make(chan struct{})}
 		switch listen[kind] {
 		case &r.listen[node].Raft:
-			f.from = caller
+			p.from = raftDialer
 		case &r.listen[node].Gossip:
-			f.from = func(net.Conn) (int, []byte) { return unknown, nil }
+			p.from = func(net.Conn) (int, []byte) { return unknown, nil }
 		default:
-			f.from = func(net.Conn) (int, []byte) { return Clients, nil }
+			p.from = func(net.Conn) (int, []byte) { return Clients, nil }
 		}
-		r.fronts[node] = append(r.fronts[node], f)
-		if err := f.open(*reach[kind], kind == kinds-1); err != nil {
+		r.proxies[node] = append(r.proxies[node], p)
+		if err := p.open(*reach[kind], kind == addressesPerNode-1); err != nil {
 			r.Down(node)
 			return err
 		}
@@ -79,31 +80,32 @@ func (r *relays) Up(node int) error {
 	return nil
 }
 
-// Down closes a node's relays, so that who dials is refused.
+// Down closes a node's proxies, so that new connections are refused.
 func (r *relays) Down(node int) {
-	for _, f := range r.fronts[node] {
-		f.close()
+	for _, p := range r.proxies[node] {
+		p.close()
 	}
-	r.fronts[node] = nil
+	r.proxies[node] = nil
 }
 
-func (r *relays) Cut(ways ...Way) error {
+func (r *relays) Cut(routes ...Route) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, w := range ways {
-		r.cut[w] = true
+	for _, route := range routes {
+		r.cut[route] = true
 	}
 	return nil
 }
 
-func (r *relays) Slow(node int, l Link) error {
+func (r *relays) Slow(node int, l Impairment) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.slow[node] = l
 	return nil
 }
 
-// CanLose: TCP between a relay and a node would send again whatever was lost.
+// CanLose returns false, because a proxy relays TCP streams and cannot drop single packets from
+// them.
 func (r *relays) CanLose() bool { return false }
 
 func (r *relays) Heal() error {
@@ -116,17 +118,18 @@ func (r *relays) Heal() error {
 	return nil
 }
 
-// state tells how a way is, and when that may change.
-func (r *relays) state(w Way) (lost bool, l Link, healed <-chan struct{}) {
+// state returns whether a route is cut, its impairment, and a channel that the next Heal closes.
+func (r *relays) state(route Route) (lost bool, l Impairment, healed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.cut[w], r.slow[w.From], r.healed
+	return r.cut[route], r.slow[route.From], r.healed
 }
 
-// pass waits until some bytes may pass; false when the relay ended before.
-func (r *relays) pass(w Way, bytes int, ended <-chan struct{}) bool {
+// pass blocks until the given number of bytes may be sent on a route. It returns false if ended is
+// closed first.
+func (r *relays) pass(route Route, bytes int, ended <-chan struct{}) bool {
 	for {
-		lost, link, healed := r.state(w)
+		lost, link, healed := r.state(route)
 		wait := link.Delay
 		if link.Rate > 0 {
 			wait += time.Duration(bytes) * time.Second / time.Duration(link.Rate)
@@ -155,7 +158,7 @@ func (r *relays) Dial(ctx context.Context, network, address string) (net.Conn, e
 }
 
 func (r *relays) Close() error {
-	for node := range r.fronts {
+	for node := range r.proxies {
 		r.Down(node)
 	}
 	return nil
