@@ -25,7 +25,7 @@ var (
 	nameFlag   = flag.String("name", "", "`name` of the fixture to add")
 )
 
-func TestStoredDataOpensWhole(t *testing.T) {
+func TestFixturesOpenWithAllState(t *testing.T) {
 	if *binaryFlag != "" || *nameFlag != "" {
 		addFixture(t, *binaryFlag, *nameFlag)
 	}
@@ -61,7 +61,7 @@ func testFixture(t *testing.T, name string, v variant) {
 
 	n := openAt(time.Minute)
 	checkReplay(t, n, r)
-	level := n.Machine().FeatureLevel() // the fixture's, as the hashes have shown
+	level := n.Machine().FeatureLevel() // the fixture's level, which the hashes have verified
 	checkStateAtCrash(t, n.Machine())
 	n.serve()
 	await(t, "the newest feature level", func() bool { return n.Machine().FeatureLevel() == fsm.MaxFeatureLevel() })

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// The top level of a fixture's archive.
+// The top-level entries of a fixture's archive.
 const (
 	dataDir    = "data"
 	recordFile = "record.json"
@@ -22,9 +22,9 @@ const (
 type record struct {
 	Written       time.Time
 	ClusterID     string
-	SnapshotIndex uint64       // of the newest snapshot; 0 without one
-	Checkpoints   []checkpoint // in the log after the snapshot; the last is the end of the log
-	Objects       objects      // after that binary was restarted on the directory
+	SnapshotIndex uint64       // index of the newest snapshot; 0 if there is none
+	Checkpoints   []checkpoint // hashes after the snapshot; the last is at the end of the log
+	Objects       objects      // observed after restarting that binary on the directory
 }
 
 // checkpoint is the state hash after a step of the scenario.
@@ -37,8 +37,8 @@ type checkpoint struct {
 // objects describes each object and message that a client can see, by kind and name.
 type objects map[string]fields
 
-// fields are the formatted values of an object. Existing fixtures fix their names and formats, but
-// new fields may be added.
+// fields are the formatted values of an object. Field names and formats must match the existing
+// fixtures, but new fields may be added.
 type fields map[string]string
 
 func (o objects) add(name string, values table) {

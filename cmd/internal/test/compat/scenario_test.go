@@ -20,7 +20,7 @@ const (
 
 const (
 	hour            = int64(time.Hour / time.Millisecond)
-	unfinishedBytes = 1000 // of the upload that is left open
+	unfinishedBytes = 1000 // size of the upload that is left unfinished
 	backlogMessages = 300  // more than one chunk of a queue's index
 )
 
@@ -76,7 +76,8 @@ func publishToAllRoutes(s *session, id string) {
 	s.publish("headers", "", message(id, table{"format": "pdf", "pages": int32(2)}))
 }
 
-// largeBody is above 1 MiB and compresses well, but no two of its blocks are equal.
+// largeBody returns a body above 1 MiB that compresses well, although no two of its blocks are
+// equal.
 func largeBody() (body []byte) {
 	for block := range 70 {
 		body = append(body, bytes.Repeat([]byte{byte(block)}, 16_001)...)

@@ -27,7 +27,7 @@ func await(t *testing.T, what string, condition func() bool) {
 	}
 }
 
-// endpoint says how to reach a node.
+// endpoint holds a node's addresses and the function that dials them.
 type endpoint struct {
 	native, amqp string
 	dial         func(ctx context.Context, address string) (net.Conn, error)

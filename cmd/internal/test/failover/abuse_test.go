@@ -11,29 +11,29 @@ import (
 	"time"
 )
 
-// TestNonsenseOnEveryPort: random bytes, oversized lengths and half-open connections on every port of every node
-// disturb no client and cost no memory that stays.
-func TestNonsenseOnEveryPort(t *testing.T) {
-	lasting := scaled(time.Second, 5*time.Second)
+// Random bytes, oversized lengths and idle connections on the native, Raft, gossip and HTTP ports
+// of every node neither disturb clients nor leak memory.
+func TestGarbageOnEveryPort(t *testing.T) {
+	duration := scaled(time.Second, 5*time.Second)
 	if *long {
-		lasting = time.Minute
+		duration = time.Minute
 	}
 	c := startCluster(t, 3)
-	c.fanout()
+	c.declareFanout()
 	counter := c.startCounter("live")
 	load := c.startLoad("all", "", 1, 200, 2)
 	load.AwaitConfirms(200, 10*time.Second)
 	began := time.Now()
 	before := c.memory()
-	ctx, cancel := context.WithTimeout(t.Context(), lasting)
+	ctx, cancel := context.WithTimeout(t.Context(), duration)
 	defer cancel()
 	var attack sync.WaitGroup
 	for _, n := range c.nodes {
 		for _, address := range []string{n.addr.native, n.addr.raft, n.addr.gossip, n.addr.http} {
-			attack.Go(func() { repeat(ctx, func() { nonsense(ctx, address) }) })
-			attack.Go(func() { repeat(ctx, func() { silence(ctx, address) }) })
+			attack.Go(func() { repeat(ctx, func() { sendGarbage(ctx, address) }) })
+			attack.Go(func() { repeat(ctx, func() { holdIdle(ctx, address) }) })
 		}
-		attack.Go(func() { datagrams(ctx, n.addr.gossip) })
+		attack.Go(func() { sendPackets(ctx, n.addr.gossip) })
 	}
 	attack.Wait()
 	load.AwaitConfirms(200, 10*time.Second)
@@ -42,12 +42,12 @@ func TestNonsenseOnEveryPort(t *testing.T) {
 	counter.Expect(published, 20*time.Second)
 	counter.Stop()
 	c.ExpectKept("kept", published)
-	c.Agree()
+	c.AwaitConverged()
 	after := c.memory()
 	for i, n := range c.nodes {
-		t.Logf("%s: resident %d MiB before, %d MiB after", n.id, before[i]>>20, after[i]>>20)
+		t.Logf("%s: resident memory %d MiB before, %d MiB after", n.id, before[i]>>20, after[i]>>20)
 		if after[i] > before[i]+128<<20 {
-			t.Errorf("%s grew from %d to %d MiB", n.id, before[i]>>20, after[i]>>20)
+			t.Errorf("the resident memory of %s grew from %d to %d MiB", n.id, before[i]>>20, after[i]>>20)
 		}
 	}
 	t.Logf("longest gap between confirms %v", gap.Round(time.Millisecond))
@@ -66,8 +66,9 @@ func repeat(ctx context.Context, f func()) {
 	}
 }
 
-// beginnings are what a well-meant connection would start with, so that the nonsense behind them gets further in.
-var beginnings = [][]byte{
+// prefixes are plausible first bytes of a connection. They get the random bytes that follow past
+// the first checks of a parser.
+var prefixes = [][]byte{
 	nil,
 	[]byte("GET / HTTP/1.1\r\nX: "),
 	[]byte("AMQP\x00\x00\x09\x01"),
@@ -75,16 +76,17 @@ var beginnings = [][]byte{
 	{0, 0, 0, 9, 0, 0xff, 0xff}, // native: a publish before hello
 	{0, 0, 0, 0x12, 0xff, 0xff, 0xff, 0xff},
 	{0, 0, 0, 0x12, 0x7f, 0xff, 0xff, 0xff},
-	{0, 0, 0, 0x12, 0, 0, 0xff, 0xff, 0x9f, 0xdb, 0xff, 0xff, 0xff, 0xff}, // a string of 4 GiB
+	{0, 0, 0, 0x12, 0, 0, 0xff, 0xff, 0x9f, 0xdb, 0xff, 0xff, 0xff, 0xff}, // a 4 GiB string
 	{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
 	[]byte("WARREN"),
 	[]byte("warren"),
 	{0, 0, 0, 1}, {1}, {2}, {3}, {4}, {9}, {244}, // message types of Raft and gossip
-	{0xdd, 0xff, 0xff, 0xff, 0xff}, {0xdf, 0xff, 0xff, 0xff, 0xff}, {0xc6, 0xff, 0xff, 0xff, 0xff}, // msgpack: 4 Gi elements
+	// MessagePack headers that announce 4 Gi elements.
+	{0xdd, 0xff, 0xff, 0xff, 0xff}, {0xdf, 0xff, 0xff, 0xff, 0xff}, {0xc6, 0xff, 0xff, 0xff, 0xff},
 }
 
-// nonsense writes something wrong and up to 64 KiB of random bytes behind it, and reads what comes back.
-func nonsense(ctx context.Context, address string) {
+// sendGarbage writes a prefix followed by up to 64 KiB of random bytes, and discards the response.
+func sendGarbage(ctx context.Context, address string) {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		pause(ctx)
@@ -92,20 +94,20 @@ func nonsense(ctx context.Context, address string) {
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(200 * time.Millisecond))
-	_, _ = conn.Write(append([]byte(nil), beginnings[rand.IntN(len(beginnings))]...))
-	_, _ = conn.Write(random(rand.IntN(64 << 10)))
+	_, _ = conn.Write(append([]byte(nil), prefixes[rand.IntN(len(prefixes))]...))
+	_, _ = conn.Write(randomBytes(rand.IntN(64 << 10)))
 	_, _ = io.CopyN(io.Discard, conn, 1<<20)
 }
 
-// silence leaves connections half open: a few bytes, then nothing.
-func silence(ctx context.Context, address string) {
+// holdIdle opens 20 connections, writes a prefix to each and leaves them idle for a moment.
+func holdIdle(ctx context.Context, address string) {
 	var held []net.Conn
 	for range 20 {
 		conn, err := net.Dial("tcp", address)
 		if err != nil {
 			break
 		}
-		_, _ = conn.Write(beginnings[rand.IntN(len(beginnings))])
+		_, _ = conn.Write(prefixes[rand.IntN(len(prefixes))])
 		held = append(held, conn)
 	}
 	pause(ctx)
@@ -114,8 +116,8 @@ func silence(ctx context.Context, address string) {
 	}
 }
 
-// datagrams sends random packets of every kind that gossip knows.
-func datagrams(ctx context.Context, address string) {
+// sendPackets sends random UDP packets of every gossip message type until ctx is done.
+func sendPackets(ctx context.Context, address string) {
 	conn, err := net.Dial("udp", address)
 	if err != nil {
 		return
@@ -123,7 +125,7 @@ func datagrams(ctx context.Context, address string) {
 	defer conn.Close()
 	for ctx.Err() == nil {
 		for range 20 {
-			packet := random(1 + rand.IntN(1400))
+			packet := randomBytes(1 + rand.IntN(1400))
 			packet[0] = byte(rand.IntN(16))
 			_, _ = conn.Write(packet)
 		}
@@ -131,7 +133,7 @@ func datagrams(ctx context.Context, address string) {
 	}
 }
 
-// pause waits for a tenth of a second or the end.
+// pause waits for 100 ms or until ctx is done.
 func pause(ctx context.Context) {
 	select {
 	case <-ctx.Done():
@@ -139,7 +141,7 @@ func pause(ctx context.Context) {
 	}
 }
 
-func random(n int) []byte {
+func randomBytes(n int) []byte {
 	b := make([]byte, n+8)
 	for i := 0; i < n; i += 8 {
 		binary.LittleEndian.PutUint64(b[i:], rand.Uint64())

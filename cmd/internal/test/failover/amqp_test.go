@@ -11,8 +11,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// TestLeaderIsKilledUnderAMQP: RabbitMQ's Go client with the reconnect code that everybody writes, one publisher beginning
-// at each node, so that two come through a follower. Nothing confirmed is lost.
+// Killing the leader loses no confirmed message of RabbitMQ's Go client with a typical reconnect
+// loop. One publisher starts on each node, so two of them are relayed by a follower.
 func TestLeaderIsKilledUnderAMQP(t *testing.T) {
 	overlap(t)
 	kills := scaled(1, 2)
@@ -20,7 +20,7 @@ func TestLeaderIsKilledUnderAMQP(t *testing.T) {
 		kills = 10
 	}
 	c := startCluster(t, 3)
-	c.fanout()
+	c.declareFanout()
 	live := c.startAMQPCounter("live")
 	var loads []*load
 	for p := range c.nodes {
@@ -33,7 +33,7 @@ func TestLeaderIsKilledUnderAMQP(t *testing.T) {
 		}
 	}
 	all(300)
-	var first, slowest []time.Duration // of each kill: until some client, and until every client, has a confirm again
+	var first, slowest []time.Duration // per kill: the gap until any client, and until every client, gets a confirm
 	for range kills {
 		leader := c.Leader()
 		killed := time.Now()
@@ -45,7 +45,7 @@ func TestLeaderIsKilledUnderAMQP(t *testing.T) {
 		}
 		leader.Start()
 		leader.Ready()
-		t.Logf("leader %s killed at %s: no confirm for %v, for the slowest client %v", leader.id, killed.Format("05.000"),
+		t.Logf("killed leader %s at %s: no confirm for %v, slowest client %v", leader.id, killed.Format("05.000"),
 			first[len(first)-1].Round(time.Millisecond), slowest[len(slowest)-1].Round(time.Millisecond))
 	}
 	published := map[message]bool{}
@@ -54,22 +54,23 @@ func TestLeaderIsKilledUnderAMQP(t *testing.T) {
 			published[m] = confirmed
 		}
 	}
-	t.Logf("%d kills, %d messages: no confirm for %s; for the slowest client %s", kills, len(published), spread(first), spread(slowest))
+	t.Logf("%d kills, %d messages: no confirm for %s; slowest client %s", kills, len(published), summarize(first), summarize(slowest))
 	live.Expect(published, 30*time.Second)
 	live.Stop()
 	kept := c.startAMQPCounter("kept")
 	kept.Expect(published, 30*time.Second)
 	kept.Stop()
-	c.Agree()
+	c.AwaitConverged()
 }
 
-// spread is the smallest, the middle and the largest of some times.
-func spread(d []time.Duration) string {
+// summarize formats the minimum, median and maximum of d. It sorts d.
+func summarize(d []time.Duration) string {
 	slices.Sort(d)
 	return fmt.Sprintf("%d / %d / %d ms (min, median, max)", d[0].Milliseconds(), d[len(d)/2].Milliseconds(), d[len(d)-1].Milliseconds())
 }
 
-// dialAMQP connects to the node of a number, or the one after it, and so on, until one serves; nil when the context ends.
+// dialAMQP tries the nodes in turn, starting at the given index, until one accepts the connection.
+// It returns nil if ctx is done first.
 func (c *cluster) dialAMQP(ctx context.Context, node int) (*amqp.Connection, *amqp.Channel) {
 	for try := 0; ctx.Err() == nil; try++ {
 		url := "amqp://guest:guest@" + c.nodes[(node+try)%len(c.nodes)].addr.amqp + "/"
@@ -91,22 +92,22 @@ func (c *cluster) dialAMQP(ctx context.Context, node int) (*amqp.Connection, *am
 	return nil, nil
 }
 
-// maxUnconfirmed bounds what an AMQP publisher has in flight.
+// maxUnconfirmed limits the number of publishes that an AMQP publisher has in flight.
 const maxUnconfirmed = 16_384
 
-// startAMQPLoad starts one publisher on a connection that begins at the node of its number. It publishes again, on a new
-// connection, what was not confirmed.
+// startAMQPLoad starts one AMQP publisher, which first connects to the node with the publisher's
+// number. After a reconnect it resends its unconfirmed messages.
 func (c *cluster) startAMQPLoad(exchange string, publisher uint32, perSecond float64) *load {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{t: c.t, cancel: cancel, published: map[message]bool{}}
 	p := &amqpPublisher{load: l, cluster: c, exchange: exchange, number: publisher, perSecond: perSecond, began: time.Now()}
-	l.working.Go(func() { p.run(ctx) })
+	l.wg.Go(func() { p.run(ctx) })
 	c.t.Cleanup(func() { l.Abandon() })
 	return l
 }
 
-// amqpPublisher is used by its one goroutine.
+// amqpPublisher is the state of one publishing goroutine.
 type amqpPublisher struct {
 	*load
 	cluster   *cluster
@@ -115,18 +116,19 @@ type amqpPublisher struct {
 	perSecond float64
 	began     time.Time
 
-	times   int                                // that it publishes each message; 0 is once
-	sending func(*amqp.Channel, message) error // nil: to the exchange without a key
+	copies   int                                // how often each message is sent; 0 means once
+	sendFunc func(*amqp.Channel, message) error // if nil, publish to exchange without a routing key
 
 	next        uint32
-	unconfirmed []message // in the order of publishing
+	unconfirmed []message // in publish order
 }
 
-// run publishes until the context ends and everything is confirmed, or nobody waits for that.
+// run publishes until ctx is done, then waits for the outstanding confirms unless the load was
+// abandoned.
 func (p *amqpPublisher) run(ctx context.Context) {
 	within, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { // then there is a time for the rest
+	defer context.AfterFunc(ctx, func() { // allow 30 s for the outstanding confirms
 		select {
 		case <-time.After(30 * time.Second):
 			cancel()
@@ -139,23 +141,24 @@ func (p *amqpPublisher) run(ctx context.Context) {
 			_ = conn.CloseDeadline(time.Now().Add(time.Second))
 		}
 		switch {
-		case ctx.Err() != nil && (len(p.unconfirmed) == 0 || p.given()):
+		case ctx.Err() != nil && (len(p.unconfirmed) == 0 || p.isAbandoned()):
 			return
 		case within.Err() != nil:
-			p.t.Errorf("publisher %d: %d messages are not confirmed", p.number, len(p.unconfirmed))
+			p.t.Errorf("publisher %d: %d messages were never confirmed", p.number, len(p.unconfirmed))
 			return
 		}
 	}
 }
 
-// given reports whether nobody waits for confirms any more.
-func (l *load) given() bool {
+// isAbandoned reports whether Abandon has been called.
+func (l *load) isAbandoned() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.abandoned
 }
 
-// publish publishes on a channel until that ends, or there is nothing more to do.
+// publish publishes on ch until the channel closes, or until ctx is done and all messages are
+// confirmed.
 func (p *amqpPublisher) publish(ctx, within context.Context, ch *amqp.Channel) {
 	if ch.Confirm(false) != nil {
 		return
@@ -175,7 +178,7 @@ func (p *amqpPublisher) publish(ctx, within context.Context, ch *amqp.Channel) {
 				return
 			}
 			if !confirm.Ack {
-				p.t.Errorf("message %v was refused", p.unconfirmed[0])
+				p.t.Errorf("message %v was nacked", p.unconfirmed[0])
 			}
 			m := p.unconfirmed[0]
 			p.unconfirmed = p.unconfirmed[1:]
@@ -184,7 +187,7 @@ func (p *amqpPublisher) publish(ctx, within context.Context, ch *amqp.Channel) {
 			}
 		case <-tick.C:
 			if ctx.Err() != nil {
-				if p.given() {
+				if p.isAbandoned() {
 					return
 				}
 				continue
@@ -195,10 +198,10 @@ func (p *amqpPublisher) publish(ctx, within context.Context, ch *amqp.Channel) {
 				p.mu.Lock()
 				p.published[m] = false
 				p.mu.Unlock()
-				for range max(p.times, 1) {
+				for range max(p.copies, 1) {
 					p.unconfirmed = append(p.unconfirmed, m)
 				}
-				for range max(p.times, 1) {
+				for range max(p.copies, 1) {
 					if p.send(ch, m) != nil {
 						return
 					}
@@ -211,8 +214,8 @@ func (p *amqpPublisher) publish(ctx, within context.Context, ch *amqp.Channel) {
 }
 
 func (p *amqpPublisher) send(ch *amqp.Channel, m message) error {
-	if p.sending != nil {
-		return p.sending(ch, m)
+	if p.sendFunc != nil {
+		return p.sendFunc(ch, m)
 	}
 	return ch.Publish(p.exchange, "", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: m.body(bodyBytes)})
 }
@@ -224,12 +227,12 @@ func (l *load) confirmed(m message) {
 	l.confirms = append(l.confirms, time.Now())
 }
 
-// amqpCounter consumes a queue through one node after the other and counts. A publisher that published again leaves
-// duplicates, which are none of the broker's.
+// amqpCounter consumes a queue over AMQP, reconnecting as needed, and counts the deliveries of each
+// message. Duplicates are allowed, because AMQP publishers resend.
 type amqpCounter struct {
-	t       *testing.T
-	cancel  context.CancelFunc
-	working sync.WaitGroup
+	t      *testing.T
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
 	mu         sync.Mutex
 	deliveries map[message]int // guarded by mu
@@ -239,7 +242,7 @@ func (c *cluster) startAMQPCounter(queue string) *amqpCounter {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	k := &amqpCounter{t: c.t, cancel: cancel, deliveries: map[message]int{}}
-	k.working.Go(func() {
+	k.wg.Go(func() {
 		for node := 0; ctx.Err() == nil; node++ {
 			if conn, ch := c.dialAMQP(ctx, node); conn != nil {
 				k.count(ctx, ch, queue)
@@ -251,7 +254,7 @@ func (c *cluster) startAMQPCounter(queue string) *amqpCounter {
 	return k
 }
 
-func (k *amqpCounter) Stop() { k.cancel(); k.working.Wait() }
+func (k *amqpCounter) Stop() { k.cancel(); k.wg.Wait() }
 
 func (k *amqpCounter) count(ctx context.Context, ch *amqp.Channel, queue string) {
 	if ch.Qos(1000, 0, false) != nil {
@@ -259,7 +262,7 @@ func (k *amqpCounter) count(ctx context.Context, ch *amqp.Channel, queue string)
 	}
 	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
 	if err != nil {
-		return // the leader has gone
+		return // the leader is gone; the caller reconnects
 	}
 	for {
 		select {
@@ -275,17 +278,18 @@ func (k *amqpCounter) count(ctx context.Context, ch *amqp.Channel, queue string)
 			k.mu.Lock()
 			k.deliveries[m]++
 			k.mu.Unlock()
-			_ = d.Ack(false) // else it comes again
+			_ = d.Ack(false) // the message is redelivered if this fails
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// Expect waits until everything confirmed has been delivered and checks that nothing was that nobody published.
+// Expect waits until every confirmed message has been delivered, and checks that every delivered
+// message was published.
 func (k *amqpCounter) Expect(published map[message]bool, within time.Duration) {
 	k.t.Helper()
-	await(k.t, within, "every confirmed message delivered", func() error {
+	await(k.t, within, "every confirmed message to be delivered", func() error {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		missing := 0
@@ -304,9 +308,9 @@ func (k *amqpCounter) Expect(published map[message]bool, within time.Duration) {
 	again := 0
 	for m, times := range k.deliveries {
 		if _, ok := published[m]; !ok {
-			k.t.Errorf("%v was delivered and never published", m)
+			k.t.Errorf("%v was delivered but never published", m)
 		}
 		again += times - 1
 	}
-	k.t.Logf("0 of %d messages lost, %d deliveries more than once", len(published), again)
+	k.t.Logf("0 of %d messages lost, %d duplicate deliveries", len(published), again)
 }

@@ -11,22 +11,23 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// TestBacklogDisk: while one message stays unacknowledged, what passes through its queue does not stay on the disk, and
-// what a backlog took is given back soon after it has been drained.
+// One unacknowledged message does not keep the other messages of its queue on disk, and a backlog's
+// disk space is reclaimed soon after it is drained.
 func TestBacklogDisk(t *testing.T) {
-	// The constant is the log, which reaches back to the older of two snapshots and has segments ready and to use again,
-	// and what snapshots found on its way through the queue: sixteen times the bytes of log between two snapshots. What is
-	// written while those two snapshots are made comes on top, and the reserve, a quarter of --min-disk-free.
-	const size, times, meanwhile, reserve = 32 << 10, 16, 96 << 20, 50 << 20
+	// The allowed overhead has three parts. The first is 16 snapshot intervals, for the log back to
+	// the older of two snapshots, its spare segments, and the messages that snapshots caught in the
+	// queue. The second is the data written during those two snapshots. The third is the disk
+	// reserve, a quarter of --min-disk-free.
+	const size, intervals, duringSnapshots, reserve = 32 << 10, 16, 96 << 20, 50 << 20
 	every, megabytes, args := int64(8<<20), scaled(400, 600), []string{"--snapshot-log-bytes", "8MiB", "--segment-size", "8MiB"}
 	if *long {
 		every, megabytes, args = 64<<20, 20_000, nil
 	}
-	constant := times*every + meanwhile + reserve
+	maxOverhead := intervals*every + duringSnapshots + reserve
 	messages := messagesOr(megabytes << 20 / size)
 	c := startCluster(t, 1, args...)
 	n := c.nodes[0]
-	ctx, stop := n.lifetime()
+	ctx, stop := n.processContext()
 	defer stop()
 	c.Declare("passing")
 
@@ -36,46 +37,48 @@ func TestBacklogDisk(t *testing.T) {
 	c.check(ch.Qos(ctx, 1, false))
 	holder, err := ch.Consume(ctx, "passing", client.ConsumeOptions{})
 	c.check(err)
-	holding, let := context.WithCancel(ctx)
-	defer let()
-	for d, err := range holder.All(holding) { // and never acknowledge it
+	holding, release := context.WithCancel(ctx)
+	defer release()
+	for d, err := range holder.All(holding) { // the message is never acknowledged
 		c.check(err)
 		if len(d.Body) != size {
-			t.Fatalf("a body of %d bytes", len(d.Body))
+			t.Fatalf("got a body of %d bytes", len(d.Body))
 		}
 		break
 	}
-	beyond := n.sampleBeyond()
+	overhead := n.sampleDiskOverhead()
 	consumers := c.startDrain(ctx, "passing", messages, 2)
 	began := time.Now()
 	c.publishBacklog(ctx, "passing", messages, size, 1)
 	consumers.Wait()
 	took := time.Since(began)
-	most := beyond.Most()
-	t.Logf("%d MiB passed in %v while one message of %d KiB was held: at most %d MiB on the disk beyond twice what was in queues, %d MiB allowed, %d MiB at the end",
-		messages*size>>20, took.Round(time.Second), size>>10, most>>20, constant>>20, n.diskBytes()>>20)
-	if most > constant {
-		t.Errorf("%d MiB are on the disk beyond twice the live data", most>>20)
+	peak := overhead.Peak()
+	t.Logf("%d MiB passed in %v with one %d KiB message unacknowledged: peak disk usage beyond "+
+		"twice the live data %d MiB, limit %d MiB, final usage %d MiB",
+		messages*size>>20, took.Round(time.Second), size>>10, peak>>20, maxOverhead>>20, n.diskBytes()>>20)
+	if peak > maxOverhead {
+		t.Errorf("disk usage exceeded twice the live data by %d MiB", peak>>20)
 	}
 
-	backlog := max(messages/4, int(24*every/size)) // consumed without any new message
+	backlog := max(messages/4, int(24*every/size)) // drained while nothing is published
 	c.publishBacklog(ctx, "passing", backlog, size, 1)
 	full := n.diskBytes()
 	c.startDrain(ctx, "passing", backlog, 2).Wait()
 	began = time.Now()
-	await(t, time.Minute, "the space of a drained backlog given back", func() error {
-		if now := n.diskBytes(); now > constant {
-			return fmt.Errorf("%d MiB are still on the disk", now>>20)
+	await(t, time.Minute, "the drained backlog's disk space to be reclaimed", func() error {
+		if now := n.diskBytes(); now > maxOverhead {
+			return fmt.Errorf("%d MiB are still in use", now>>20)
 		}
 		return nil
 	})
-	t.Logf("a backlog of %d MiB had %d MiB on the disk; %v after it was drained it had %d MiB", backlog*size>>20, full>>20,
+	t.Logf("a backlog of %d MiB used %d MiB of disk; %v after draining, usage was %d MiB", backlog*size>>20, full>>20,
 		time.Since(began).Round(time.Second), n.diskBytes()>>20)
 }
 
-// sampleBeyond looks at what a node's data directory takes on the disk beyond twice what its queues hold, or held in the
-// last two seconds: publishers run ahead of consumers by their window, and files are given back a moment later.
-func (n *node) sampleBeyond() *sampler {
+// sampleDiskOverhead samples the node's disk usage minus twice the size of its queued messages. It
+// uses the largest size of the last two seconds, because publishers run ahead of consumers and
+// files are deleted with a delay.
+func (n *node) sampleDiskOverhead() *sampler {
 	var held [20]int64
 	at := 0
 	return sample(n.t, 100*time.Millisecond, func() (int64, error) {
@@ -89,18 +92,18 @@ func (n *node) sampleBeyond() *sampler {
 	})
 }
 
-// sampler looks at something again and again.
+// sampler polls a value and tracks its maximum.
 type sampler struct {
-	stop    chan struct{}
-	working sync.WaitGroup
+	stop chan struct{}
+	wg   sync.WaitGroup
 
 	mu   sync.Mutex
-	most int64 // guarded by mu
+	peak int64 // guarded by mu
 }
 
-func sample(t *testing.T, every time.Duration, look func() (int64, error)) *sampler {
+func sample(t *testing.T, every time.Duration, read func() (int64, error)) *sampler {
 	s := &sampler{stop: make(chan struct{})}
-	s.working.Go(func() {
+	s.wg.Go(func() {
 		tick := time.NewTicker(every)
 		defer tick.Stop()
 		for {
@@ -109,22 +112,22 @@ func sample(t *testing.T, every time.Duration, look func() (int64, error)) *samp
 				return
 			case <-tick.C:
 			}
-			if v, err := look(); err == nil {
+			if v, err := read(); err == nil {
 				s.mu.Lock()
-				s.most = max(s.most, v)
+				s.peak = max(s.peak, v)
 				s.mu.Unlock()
 			}
 		}
 	})
-	t.Cleanup(func() { close(s.stop); s.working.Wait() })
+	t.Cleanup(func() { close(s.stop); s.wg.Wait() })
 	return s
 }
 
-// Most is the most that was seen since the last call.
-func (s *sampler) Most() int64 {
+// Peak returns the largest value sampled since the previous call.
+func (s *sampler) Peak() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	most := s.most
-	s.most = 0
-	return most
+	peak := s.peak
+	s.peak = 0
+	return peak
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// TestBacklogIdle: what a node with many queues or many messages costs while nobody uses them: memory, processor time,
-// snapshots, a start after kill -9.
+// TestBacklogIdle measures the cost of an idle node with many queues or many messages: memory, CPU
+// time, snapshot duration and restart time after kill -9.
 func TestBacklogIdle(t *testing.T) {
 	overlap(t)
-	type shape struct{ queues, each, deep int } // deep: messages in one more queue
+	type shape struct{ queues, each, deep int } // deep is the length of one additional queue
 	shapes := []shape{{100, 10, 20_000}}
 	if *long {
 		shapes = []shape{{1000, 10, 0}, {10_000, 10, 0}, {10_000, 0, 0}, {100_000, 0, 0}, {10_000, 10, messagesOr(4_900_000)}}
@@ -25,13 +25,13 @@ func TestBacklogIdle(t *testing.T) {
 	const size = 256
 	for _, s := range shapes {
 		t.Run(fmt.Sprintf("%d-queues-of-%d-and-%d", s.queues, s.each, s.deep), func(t *testing.T) {
-			c := layCluster(t, 1)
+			c := newCluster(t, 1)
 			n := c.nodes[0]
 			usual := n.args
 			n.args = append(usual, "--snapshot-age", "1s")
 			n.Start()
 			n.Ready()
-			ctx, stop := n.lifetime()
+			ctx, stop := n.processContext()
 			defer stop()
 			c.Declare("deep", "other")
 			c.declareMany(s.queues, s.each, size)
@@ -40,8 +40,8 @@ func TestBacklogIdle(t *testing.T) {
 			}
 			n.snapshotNow(c)
 			n.snapshotNow(c)
-			again := n.snapshotNow(c) // everything was in files and described before
-			_, err := c.Channel().Publish(ctx, "", "other", client.Message{Body: []byte("behind the snapshot")})
+			again := n.snapshotNow(c) // incremental: earlier snapshots stored everything else
+			_, err := c.Channel().Publish(ctx, "", "other", client.Message{Body: []byte("after the snapshot")})
 			c.check(err)
 			state := [2]float64{n.Metric("warren_queues"), n.Metric("warren_queue_messages")}
 
@@ -49,44 +49,46 @@ func TestBacklogIdle(t *testing.T) {
 			n.args = usual
 			began := time.Now()
 			n.Start()
-			peak := n.sample()
+			peak := n.sampleRSS()
 			n.Ready()
 			ready := time.Since(began)
 			if now := [2]float64{n.Metric("warren_queues"), n.Metric("warren_queue_messages")}; now != state {
-				t.Errorf("%v queues and messages before the restart, %v after it", state, now)
+				t.Errorf("queue and message counts were %v before the restart and %v after it", state, now)
 			}
 			if !n.Logged("restored the state", "phase=snapshot", "percent=100") || !n.Logged("replayed the log", "phase=log", "percent=100") {
-				t.Error("the node has not told how far its start was")
+				t.Error("the node did not log its startup progress")
 			}
-			resident, used := n.RSS(), n.processorTime()
+			resident, used := n.RSS(), n.cpuTime()
 			idle := time.Second
 			if *long {
 				idle = 10 * time.Second
 			}
-			pass(t, idle)
-			used = n.processorTime() - used
-			t.Logf("%d queues of %d messages and one of %d: a snapshot with one new message %v; after kill -9 ready in %v, %d MiB resident (%d at most); idle %.2f %% of a processor",
-				s.queues, s.each, s.deep, again.Round(time.Millisecond), ready.Round(10*time.Millisecond), resident>>20, peak.Most()>>20,
+			sleep(t, idle)
+			used = n.cpuTime() - used
+			t.Logf("%d queues of %d messages and one of %d: snapshot with one new message took %v; ready "+
+				"%v after kill -9, %d MiB resident (peak %d); idle CPU %.2f%%",
+				s.queues, s.each, s.deep, again.Round(time.Millisecond), ready.Round(10*time.Millisecond), resident>>20, peak.Peak()>>20,
 				100*used.Seconds()/idle.Seconds())
 			if *long && ready > 10*time.Second {
-				t.Errorf("a restart took %v", ready)
+				t.Errorf("the restart took %v, want at most 10s", ready)
 			}
 		})
 	}
 }
 
-// declareMany declares numbered durable queues, many at a time, and publishes to each.
+// declareMany concurrently declares numbered durable queues and publishes the same number of
+// messages to each.
 func (c *cluster) declareMany(queues, each, size int) {
 	c.t.Helper()
 	numbers := make(chan int)
-	var working sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 8 {
 		conn := c.Dial()
 		defer conn.Close(c.t.Context())
 		ch, err := conn.Channel(c.t.Context())
 		c.check(err)
 		for range 32 {
-			working.Go(func() {
+			wg.Go(func() {
 				for i := range numbers {
 					name := fmt.Sprintf("queue-%06d", i)
 					_, err := ch.DeclareQueue(c.t.Context(), client.Queue{Name: name, Durable: true})
@@ -106,10 +108,11 @@ func (c *cluster) declareMany(queues, each, size int) {
 		numbers <- i
 	}
 	close(numbers)
-	working.Wait()
+	wg.Wait()
 }
 
-// snapshotNow publishes one message, waits for the snapshot that comes for its age, and returns how long that took.
+// snapshotNow publishes one message, waits for the snapshot that --snapshot-age triggers, and
+// returns that snapshot's duration.
 func (n *node) snapshotNow(c *cluster) time.Duration {
 	n.t.Helper()
 	before := n.Metric("warren_snapshots_total")
@@ -121,15 +124,15 @@ func (n *node) snapshotNow(c *cluster) time.Duration {
 	c.check(err)
 	n.wait(time.Minute, "a snapshot", func() error {
 		if n.Metric("warren_snapshots_total") == before {
-			return errors.New("none was taken")
+			return errors.New("no snapshot yet")
 		}
 		return nil
 	})
 	return time.Duration(n.Metric("warren_snapshot_duration_seconds") * 1e9)
 }
 
-// processorTime is what the process has used so far.
-func (n *node) processorTime() time.Duration {
+// cpuTime returns the CPU time that the process has used so far.
+func (n *node) cpuTime() time.Duration {
 	n.t.Helper()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.cmd.Process.Pid))
 	if err != nil {

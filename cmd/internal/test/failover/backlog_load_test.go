@@ -10,20 +10,20 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-var backlog = flag.Int("messages", 0, "how many messages the tests of a backlog publish, in place of their own number")
+var messagesFlag = flag.Int("messages", 0, "number of messages that the backlog tests publish (0 for each test's default)")
 
-var backlogSize = flag.Int("size", 0, "how large a body is in bytes in the test of memory, in place of 1024")
+var sizeFlag = flag.Int("size", 0, "body size in bytes for TestBacklogMemory (0 for 1024)")
 
-// messagesOr is the number of messages asked for, or a test's own.
-func messagesOr(own int) int {
-	if *backlog > 0 {
-		return *backlog
+// messagesOr returns the value of -messages, or fallback if the flag is not set.
+func messagesOr(fallback int) int {
+	if *messagesFlag > 0 {
+		return *messagesFlag
 	}
-	return own
+	return fallback
 }
 
-// publishBacklog publishes numbered messages as fast as they are confirmed. It returns the rate in each of some parts
-// and the longest time without a confirm.
+// publishBacklog publishes numbered messages as fast as they are confirmed. It splits them into
+// equal parts and returns the confirm rate of each part, and the longest gap between confirms.
 func (c *cluster) publishBacklog(ctx context.Context, queue string, messages, size, parts int) (rates []float64, slowest time.Duration) {
 	c.t.Helper()
 	ch, err := c.Dial(client.WithPublishWindow(4096, 32<<20)).Channel(c.t.Context())
@@ -64,56 +64,56 @@ func (c *cluster) publishBacklog(ctx context.Context, queue string, messages, si
 	return rates, slowest
 }
 
-// draining is some consumers that take the numbered messages of a queue.
-type draining struct {
-	c       *cluster
-	queue   string
-	cancel  context.CancelFunc
-	ctx     context.Context
-	working sync.WaitGroup
-	done    chan struct{} // closed when everything has come
-	all     []*client.Consumer
+// drain is a group of consumers that empties a queue of numbered messages.
+type drain struct {
+	c      *cluster
+	queue  string
+	cancel context.CancelFunc
+	ctx    context.Context
+	wg     sync.WaitGroup
+	done   chan struct{} // closed when every message has been delivered
+	all    []*client.Consumer
 
 	mu   sync.Mutex
 	seen []bool // guarded by mu
 	left int    // guarded by mu
 }
 
-// startDrain starts consumers of a queue.
-func (c *cluster) startDrain(ctx context.Context, queue string, messages, consumers int) *draining {
+// startDrain starts consumers that expect the given number of messages from a queue.
+func (c *cluster) startDrain(ctx context.Context, queue string, messages, consumers int) *drain {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Minute)
-	k := &draining{c: c, queue: queue, ctx: ctx, cancel: cancel, done: make(chan struct{}), seen: make([]bool, messages), left: messages}
+	k := &drain{c: c, queue: queue, ctx: ctx, cancel: cancel, done: make(chan struct{}), seen: make([]bool, messages), left: messages}
 	for range consumers {
 		ch := c.Channel()
 		c.check(ch.Qos(ctx, 2000, false))
 		consumer, err := ch.Consume(ctx, queue, client.ConsumeOptions{})
 		c.check(err)
 		k.all = append(k.all, consumer)
-		k.working.Go(func() { k.consume(consumer) })
+		k.wg.Go(func() { k.consume(consumer) })
 	}
 	return k
 }
 
-func (k *draining) consume(consumer *client.Consumer) {
+func (k *drain) consume(consumer *client.Consumer) {
 	before := int64(-1)
 	for d, err := range consumer.All(k.ctx) {
 		if err != nil {
 			if k.ctx.Err() == nil {
-				k.c.t.Errorf("the consumer ended: %v", err)
+				k.c.t.Errorf("the consumer stopped: %v", err)
 			}
 			return
 		}
 		m, err := messageOf(d.Body)
 		if err == nil && int64(m.number) < before {
-			err = fmt.Errorf("message %d came after %d", m.number, before)
+			err = fmt.Errorf("message %d was delivered after message %d", m.number, before)
 		}
 		if err == nil {
 			before = int64(m.number)
 			err = d.AckAsync()
 		}
 		if err == nil {
-			err = k.note(m)
+			err = k.record(m)
 		}
 		if err != nil {
 			k.c.t.Error(err)
@@ -123,11 +123,11 @@ func (k *draining) consume(consumer *client.Consumer) {
 	}
 }
 
-func (k *draining) note(m message) error {
+func (k *drain) record(m message) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if int(m.number) >= len(k.seen) || k.seen[m.number] {
-		return fmt.Errorf("message %d came twice or was never published", m.number)
+		return fmt.Errorf("message %d was delivered twice or never published", m.number)
 	}
 	k.seen[m.number] = true
 	if k.left--; k.left == 0 {
@@ -136,19 +136,20 @@ func (k *draining) note(m message) error {
 	return nil
 }
 
-// Wait waits until every message has come, once and to each consumer in order, and is acknowledged.
-func (k *draining) Wait() {
+// Wait waits until every message has been acknowledged. Each must be delivered exactly once, and in
+// order for each consumer.
+func (k *drain) Wait() {
 	k.c.t.Helper()
-	defer k.working.Wait()
+	defer k.wg.Wait()
 	defer k.cancel()
 	select {
 	case <-k.done:
 	case <-k.ctx.Done():
-		k.c.t.Fatalf("%d of %d messages did not come", k.left, len(k.seen))
+		k.c.t.Fatalf("%d of %d messages were not delivered", k.left, len(k.seen))
 	}
-	await(k.c.t, 20*time.Second, "everything acknowledged", func() error {
+	await(k.c.t, 20*time.Second, "all messages to be acknowledged", func() error {
 		if depth := k.c.Depth(k.queue); depth > 0 {
-			return fmt.Errorf("%d messages are still there", depth)
+			return fmt.Errorf("%d messages remain", depth)
 		}
 		return nil
 	})

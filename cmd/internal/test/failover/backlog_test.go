@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// TestBacklog: a large queue that nobody consumes makes neither snapshots nor restarts slow.
+// A large queue without consumers slows down neither snapshots nor restarts.
 func TestBacklog(t *testing.T) {
-	const stall, restart = 50 * time.Millisecond, 5 * time.Second // limits of the long form
+	const stall, restart = 50 * time.Millisecond, 5 * time.Second // enforced only with -long
 	messages := 20_000
 	if *long {
 		messages = 1_000_000
@@ -18,19 +18,20 @@ func TestBacklog(t *testing.T) {
 	c.Declare("backlog", "other")
 	c.fill("backlog", messages, 1024)
 	leader := c.Leader()
-	c.snapshots(leader, 2) // now the backlog is in message files
-	c.Agree()
+	c.forceSnapshots(leader, 2) // moves the backlog into message files
+	c.AwaitConverged()
 	before := leader.bytesUnder("messages")
-	slowest, others := c.snapshots(leader, 2)
+	slowest, others := c.forceSnapshots(leader, 2)
 	wrote := leader.bytesUnder("messages") - before
-	t.Logf("%d messages: message files of %d MiB; a snapshot took %v, slowest publish beside it %v, %d KiB of files written for %d KiB published",
+	t.Logf("%d messages, %d MiB of message files; snapshot took %v, slowest concurrent publish "+
+		"%v; wrote %d KiB of files for %d KiB published",
 		messages, before>>20, time.Duration(leader.Metric("warren_snapshot_duration_seconds")*1e9).Round(10*time.Microsecond),
 		slowest.Round(10*time.Microsecond), wrote>>10, others>>10)
-	if wrote > others+others/4 { // some lay in memory before; the old bodies would be as much again
-		t.Errorf("the snapshot wrote %d bytes for %d bytes of new messages: old bodies were written again", wrote, others)
+	if wrote > others+others/4 { // the margin covers messages that were still in memory
+		t.Errorf("snapshots wrote %d bytes for %d bytes of new messages: old bodies were rewritten", wrote, others)
 	}
 	if *long && slowest > stall {
-		t.Errorf("a publish took %v while a snapshot was taken", slowest)
+		t.Errorf("a publish took %v during a snapshot", slowest)
 	}
 
 	follower := c.Followers()[0]
@@ -39,19 +40,19 @@ func TestBacklog(t *testing.T) {
 	follower.Start()
 	follower.Ready()
 	took := time.Since(began)
-	t.Logf("a follower was ready %v after its start, resident %d MiB", took.Round(time.Millisecond), follower.RSS()>>20)
+	t.Logf("a follower was ready %v after starting, with %d MiB resident", took.Round(time.Millisecond), follower.RSS()>>20)
 	if *long && took > restart {
-		t.Errorf("a restart took %v, more than %v", took, restart)
+		t.Errorf("the restart took %v, want at most %v", took, restart)
 	}
-	c.Agree()
+	c.AwaitConverged()
 	if depth := c.Depth("backlog"); depth != uint64(messages) {
-		t.Errorf("%d messages are in the queue, not %d", depth, messages)
+		t.Errorf("the queue has %d messages, want %d", depth, messages)
 	}
 }
 
-// snapshots publishes a little to another queue until a node has taken more snapshots. It returns the longest that a
-// publish waited for its confirm, and the bytes published.
-func (c *cluster) snapshots(n *node, more int) (slowest time.Duration, bytes int64) {
+// forceSnapshots publishes to the queue "other" until n has taken the given number of snapshots. It
+// returns the longest confirm latency and the number of bytes published.
+func (c *cluster) forceSnapshots(n *node, more int) (slowest time.Duration, bytes int64) {
 	c.t.Helper()
 	ch := c.Channel()
 	at, body := n.Metric("warren_snapshot_index"), make([]byte, 64<<10)

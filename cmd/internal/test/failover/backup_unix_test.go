@@ -31,7 +31,7 @@ func TestDocumentedBackupRestoresTheCluster(t *testing.T) {
 	c := startCluster(t, 3)
 	c.Declare("q")
 	load := c.startLoad("", "q", 1, 500, 1)
-	load.AwaitConfirms(50, patience)
+	load.AwaitConfirms(50, minTimeout)
 	published := load.Stop()
 
 	stopAll := func() {

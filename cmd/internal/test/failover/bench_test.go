@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestBenchOutlivesTheLeader: over both protocols bench goes on with the next leader, and accounts for everything.
-func TestBenchOutlivesTheLeader(t *testing.T) {
+// On both protocols, "warren bench" continues with the next leader and accounts for every message.
+func TestBenchSurvivesFailover(t *testing.T) {
 	c := startCluster(t, 3)
 	var amqp []string
 	for _, n := range c.nodes {
@@ -19,7 +19,7 @@ func TestBenchOutlivesTheLeader(t *testing.T) {
 	}
 	for protocol, servers := range map[string][]string{"native": c.Servers(), "amqp": amqp} {
 		t.Run(protocol, func(t *testing.T) {
-			published := func() (n float64) { // whoever leads
+			published := func() (n float64) { // summed over all nodes, since any may be the leader
 				for _, node := range c.nodes {
 					n += node.Metric("warren_publishes_total")
 				}
@@ -35,7 +35,7 @@ func TestBenchOutlivesTheLeader(t *testing.T) {
 			go func() { ended <- run.Wait() }()
 			await(t, time.Minute, "messages", func() error {
 				if n := published() - before; n < 500 {
-					return fmt.Errorf("%v have come", n)
+					return fmt.Errorf("only %v published so far", n)
 				}
 				return nil
 			})
@@ -44,7 +44,7 @@ func TestBenchOutlivesTheLeader(t *testing.T) {
 			err := <-ended
 			var r struct{ Confirmed, Lost, Errors uint64 }
 			if e := json.Unmarshal(out.Bytes(), &r); e != nil || err != nil || r.Confirmed < 1000 || r.Lost > 0 || r.Errors > 0 {
-				t.Errorf("%v, %v: %s%s", err, e, &out, &failure)
+				t.Errorf("bench error %v, JSON error %v, output: %s%s", err, e, &out, &failure)
 			}
 			leader.Start()
 			c.Ready()

@@ -8,15 +8,16 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// TestFollowerWhoseLogPositionIsGone: it comes back by the stream of a snapshot and holds the same state.
-func TestFollowerWhoseLogPositionIsGone(t *testing.T) {
+// A follower whose next log entry has been truncated catches up by installing a snapshot, and ends
+// with the same state as its peers.
+func TestFollowerCatchesUpFromSnapshot(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3, "--snapshot-log-bytes", "2MiB", "--segment-size", "1MiB")
 	c.Declare("kept", "churned")
-	away := c.Followers()[0]
-	away.Ready()
-	left := away.Metric("warren_raft_applied_index")
-	away.Kill()
+	lagging := c.Followers()[0]
+	lagging.Ready()
+	left := lagging.Metric("warren_raft_applied_index")
+	lagging.Kill()
 	leader := c.Leader()
 	ch := c.Channel()
 	body := make([]byte, 8<<10)
@@ -37,7 +38,8 @@ func TestFollowerWhoseLogPositionIsGone(t *testing.T) {
 		}
 		_, err := ch.Purge(t.Context(), "churned")
 		c.check(err)
-		// The log is kept back to the older of two snapshots: that one must be newer than the position too.
+		// The log is kept back to the older of two snapshots, so both must be past the follower's
+		// index.
 		if leader.Metric("warren_snapshot_index") > left && round >= 5 {
 			break
 		}
@@ -46,17 +48,18 @@ func TestFollowerWhoseLogPositionIsGone(t *testing.T) {
 		}
 	}
 	began := time.Now()
-	away.Start()
-	away.Ready()
-	s := c.Agree()
-	t.Logf("caught up %v after the start: %d members at index %d with the state hash %s", time.Since(began).Round(time.Millisecond),
+	lagging.Start()
+	lagging.Ready()
+	s := c.AwaitConverged()
+	t.Logf("caught up %v after starting: %d members at index %d with state hash %s", time.Since(began).Round(time.Millisecond),
 		len(s.Members), s.Members[0].StateHashIndex, s.Members[0].StateHash)
-	if !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.Logged("log not found") }) { // whoever leads by now
-		t.Errorf("there still was the log that %s needs: no snapshot was sent", away.id)
+	// Search all logs, because the leader may have changed.
+	if !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.Logged("log not found") }) {
+		t.Errorf("%s caught up from the log, want a snapshot installation", lagging.id)
 	}
-	// What came by stream is as good as what came by log: a restart, and leading, work from it.
-	away.Kill()
-	away.Start()
-	away.Ready()
-	c.Agree()
+	// The follower must also be able to restart from the installed snapshot.
+	lagging.Kill()
+	lagging.Start()
+	lagging.Ready()
+	c.AwaitConverged()
 }

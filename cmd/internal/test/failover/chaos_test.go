@@ -8,7 +8,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos"
 )
 
-// TestChaos: a little harm on both kinds of network. The long form draws its seeds.
+// TestChaos does a short chaos run on each kind of network. With -long it does longer runs with
+// random seeds.
 func TestChaos(t *testing.T) {
 	duration, runs := scaled(5*time.Second, 8*time.Second), 1
 	if *long {
@@ -27,7 +28,7 @@ func TestChaos(t *testing.T) {
 				}
 				t.Logf("%+v", r)
 				if len(r.Violations) > 0 || r.Counts.Confirmed == 0 {
-					t.Errorf("%d messages were confirmed; %d things did not hold: %q", r.Counts.Confirmed, len(r.Violations), r.Violations)
+					t.Errorf("%d messages confirmed; %d violations: %q", r.Counts.Confirmed, len(r.Violations), r.Violations)
 				}
 			})
 		}

@@ -18,11 +18,11 @@ import (
 )
 
 var (
-	long    = flag.Bool("long", false, "run the long forms of the tests")
-	program = flag.String("warren", "", "test this program instead of building it")
-	keep    = flag.Bool("logs", false, "print the nodes' logs also when a test succeeds")
+	long       = flag.Bool("long", false, "run the tests at full size and assert on speed")
+	warrenFlag = flag.String("warren", "", "path of a warren binary to test instead of building one")
+	logsFlag   = flag.Bool("logs", false, "print the node logs even if a test passes")
 
-	warren string // path of the program
+	warren string // path of the binary under test
 )
 
 func TestMain(m *testing.M) {
@@ -40,7 +40,7 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if warren = *program; warren == "" {
+	if warren = *warrenFlag; warren == "" {
 		warren = filepath.Join(dir, "warren")
 		build := exec.Command("go", "build", "-o", warren, "github.com/warrenmq/warren/cmd/warren")
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -52,22 +52,25 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// overlap runs a mostly idle test in parallel with others. The long forms measure speed and run alone.
+// overlap runs a mostly idle test in parallel with others. With -long, tests measure speed and run
+// alone.
 func overlap(t *testing.T) {
 	if !*long {
 		t.Parallel()
 	}
 }
 
-// cluster is a set of nodes that know of each other. It belongs to the goroutine of its test.
+// cluster is a set of nodes that are configured to join each other. Only the test's goroutine may
+// use it.
 type cluster struct {
 	t     *testing.T
 	nodes []*node
-	log   *os.File // of the clients
+	log   *os.File // log of the clients
 }
 
-// layCluster prepares nodes n1, n2, … without starting them. args are further flags of each.
-func layCluster(t *testing.T, size int, args ...string) *cluster {
+// newCluster prepares nodes n1, n2 and so on without starting them. Each node gets args as extra
+// flags.
+func newCluster(t *testing.T, size int, args ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t}
 	dir := t.TempDir()
@@ -77,33 +80,33 @@ func layCluster(t *testing.T, size int, args ...string) *cluster {
 	for i := range size {
 		id := "n" + strconv.Itoa(i+1)
 		c.nodes = append(c.nodes, &node{t: t, id: id, dir: filepath.Join(dir, id), logs: filepath.Join(dir, id+".log"),
-			args: append([]string{"--bootstrap-expect", strconv.Itoa(size), "--disk-timeout", patience.String()}, args...)})
+			args: append([]string{"--bootstrap-expect", strconv.Itoa(size), "--disk-timeout", minTimeout.String()}, args...)})
 	}
 	c.Readdress()
-	t.Cleanup(c.end)
+	t.Cleanup(c.cleanup)
 	return c
 }
 
 // startCluster starts a cluster and waits until every node is ready.
 func startCluster(t *testing.T, size int, args ...string) *cluster {
 	t.Helper()
-	c := layCluster(t, size, args...)
+	c := newCluster(t, size, args...)
 	c.Start(c.nodes...)
 	c.Ready()
 	return c
 }
 
-func (c *cluster) end() {
+func (c *cluster) cleanup() {
 	for _, n := range c.nodes {
 		n.Kill()
 	}
-	if !c.t.Failed() && !*keep {
+	if !c.t.Failed() && !*logsFlag {
 		return
 	}
 	for _, n := range c.nodes {
 		log, _ := os.ReadFile(n.logs)
-		if most := 200 << 10; len(log) > most {
-			log = append([]byte("… "), log[len(log)-most:]...)
+		if limit := 200 << 10; len(log) > limit {
+			log = append([]byte("… "), log[len(log)-limit:]...)
 		}
 		c.t.Logf("log of %s:\n%s", n.id, log)
 	}
@@ -112,7 +115,7 @@ func (c *cluster) end() {
 	c.log.Close()
 }
 
-// Readdress gives every node new ports; no node may run.
+// Readdress gives every node new ports. All nodes must be stopped.
 func (c *cluster) Readdress() {
 	c.t.Helper()
 	var join []string
@@ -148,7 +151,7 @@ func (c *cluster) running() []*node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.Running() })
 }
 
-// Servers are the native addresses of all nodes.
+// Servers returns the native addresses of all nodes.
 func (c *cluster) Servers() (list []string) {
 	for _, n := range c.nodes {
 		list = append(list, n.addr.native)
@@ -156,7 +159,7 @@ func (c *cluster) Servers() (list []string) {
 	return list
 }
 
-// Leader waits until one node says of itself that it leads, and is ready.
+// Leader waits until a node is ready and reports itself as the leader, and returns that node.
 func (c *cluster) Leader() (leader *node) {
 	c.t.Helper()
 	await(c.t, time.Minute, "a leader", func() error {
@@ -164,7 +167,7 @@ func (c *cluster) Leader() (leader *node) {
 		for _, n := range c.running() {
 			s, err := n.Status()
 			if err == nil && s.Leader != n.id {
-				err = fmt.Errorf("%s says that %q leads", n.id, s.Leader)
+				err = fmt.Errorf("%s reports %q as the leader", n.id, s.Leader)
 			}
 			if err == nil {
 				_, err = n.get("/healthz/ready")
@@ -180,16 +183,16 @@ func (c *cluster) Leader() (leader *node) {
 	return leader
 }
 
-// Followers are the running nodes other than the leader.
+// Followers returns the running nodes other than the leader.
 func (c *cluster) Followers() []*node {
 	c.t.Helper()
 	leader := c.Leader()
 	return slices.DeleteFunc(c.running(), func(n *node) bool { return n == leader })
 }
 
-// Agree waits until all members have applied the same index and returns the cluster's status then. Nobody may
-// write meanwhile. Differing state hashes fail the test.
-func (c *cluster) Agree() (s native.ClusterStatus) {
+// AwaitConverged waits until all members have applied the same index, and returns the cluster
+// status. It fails the test if their state hashes differ. Clients must be idle meanwhile.
+func (c *cluster) AwaitConverged() (s native.ClusterStatus) {
 	c.t.Helper()
 	leader := c.Leader()
 	await(c.t, 30*time.Second, "the same index and state hash on every node", func() error {
@@ -206,7 +209,7 @@ func (c *cluster) Agree() (s native.ClusterStatus) {
 				return fmt.Errorf("%s is %s at %d, %s is %s at %d", first.ID, first.State, first.StateHashIndex, m.ID, m.State, m.StateHashIndex)
 			}
 			if m.StateHash != first.StateHash {
-				c.t.Fatalf("at index %d, %s has the state hash %s and %s %s", m.StateHashIndex, first.ID, first.StateHash, m.ID, m.StateHash)
+				c.t.Fatalf("state hashes differ at index %d: %s has %s, %s has %s", m.StateHashIndex, first.ID, first.StateHash, m.ID, m.StateHash)
 			}
 		}
 		return nil
@@ -214,7 +217,7 @@ func (c *cluster) Agree() (s native.ClusterStatus) {
 	return s
 }
 
-// Dial connects a client, closed with the test.
+// Dial connects a client, which is closed when the test ends.
 func (c *cluster) Dial(options ...client.Option) *client.Connection {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
@@ -250,7 +253,7 @@ func (c *cluster) Declare(queues ...string) {
 	}
 }
 
-// Depth is how many messages of a queue are ready.
+// Depth returns the number of ready messages in a queue.
 func (c *cluster) Depth(queue string) uint64 {
 	c.t.Helper()
 	s, err := c.Channel().DeclareQueue(c.t.Context(), client.Queue{Name: queue, Passive: true})

@@ -12,15 +12,16 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// maxIdleBytes is what an idle connection with a channel may cost a node.
+// maxIdleBytes is the most resident memory that a node may use per idle connection with one
+// channel.
 const maxIdleBytes = 40 << 10
 
-// TestIdleAMQPConnections: thousands of connections that do nothing cost little, on the leader and on a follower, which
-// holds two sockets for each.
+// Idle AMQP connections use little memory, both on the leader and on a follower, which holds two
+// sockets for each.
 func TestIdleAMQPConnections(t *testing.T) {
 	direct, relayed := 500, 500
 	if *long {
-		direct, relayed = 10_000, 4_000 // a process may have 20,000 files, or more
+		direct, relayed = 10_000, 4_000 // fits a limit of 20,000 open files per process
 	}
 	c := startCluster(t, 3)
 	for _, part := range []struct {
@@ -33,58 +34,59 @@ func TestIdleAMQPConnections(t *testing.T) {
 			before := part.node.RSS()
 			all := part.node.openIdle(t, part.count)
 			each := (part.node.RSS() - before) / int64(part.count)
-			t.Logf("%d idle connections with a channel each: %.1f KiB of resident memory each", part.count, float64(each)/1024)
+			t.Logf("%d idle connections with one channel: %.1f KiB of resident memory each", part.count, float64(each)/1024)
 			if each > maxIdleBytes {
-				t.Errorf("a connection costs %d bytes, more than %d", each, maxIdleBytes)
+				t.Errorf("a connection uses %d bytes, want at most %d", each, maxIdleBytes)
 			}
 			began := time.Now()
 			all = append(all, warmUp...)
 			for _, conn := range all {
 				conn.Close()
 			}
-			c.Leader().connections(t, 0)
-			t.Logf("all were gone %v after they were closed", time.Since(began).Round(time.Millisecond))
+			c.Leader().awaitConnections(t, 0)
+			t.Logf("the leader released all connections %v after they were closed", time.Since(began).Round(time.Millisecond))
 		})
 	}
 }
 
-// TestAMQPConnectionsComeAndGo: connections that open and end in every way, as fast as they can, leave nothing behind.
-func TestAMQPConnectionsComeAndGo(t *testing.T) {
+// Opening AMQP connections at full speed and closing them, cleanly or not, leaks no goroutines or
+// file descriptors.
+func TestAMQPConnectionChurn(t *testing.T) {
 	count := 1000
 	if *long {
 		count = 30_000
 	}
 	c := startCluster(t, 1)
 	n := c.Leader()
-	const slack = 25 // what the node makes and ends by itself
+	const slack = 25 // allows for the node's background activity
 	goroutines, files := n.Metric("go_goroutines"), n.Metric("process_open_fds")
 	began := time.Now()
-	comeAndGo(t, n, count)
+	churnConnections(t, n, count)
 	took := time.Since(began)
-	n.connections(t, 0)
-	await(t, time.Minute, "goroutines and files as before", func() error {
+	n.awaitConnections(t, 0)
+	await(t, time.Minute, "goroutines and open files to return to their initial levels", func() error {
 		g, f := n.Metric("go_goroutines"), n.Metric("process_open_fds")
 		if g > goroutines+slack || f > files+slack {
-			return fmt.Errorf("%v goroutines, before %v; %v files, before %v", g, goroutines, f, files)
+			return fmt.Errorf("%v goroutines (was %v), %v open files (was %v)", g, goroutines, f, files)
 		}
 		return nil
 	})
-	t.Logf("%d connections, %.0f a second; resident memory %d MiB", count, float64(count)/took.Seconds(), n.RSS()>>20)
+	t.Logf("%d connections, %.0f per second; resident memory %d MiB", count, float64(count)/took.Seconds(), n.RSS()>>20)
 }
 
-// connections waits until the node serves so many clients.
-func (n *node) connections(t *testing.T, want float64) {
+// awaitConnections waits until the node reports the given number of client connections.
+func (n *node) awaitConnections(t *testing.T, want float64) {
 	t.Helper()
 	await(t, time.Minute, fmt.Sprintf("%v connections", want), func() error {
 		if got := n.Metric("warren_connections"); got != want {
-			return fmt.Errorf("there are %v", got)
+			return fmt.Errorf("got %v", got)
 		}
 		return nil
 	})
 }
 
-// comeAndGo opens connections side by side and ends each in one of four ways.
-func comeAndGo(t *testing.T, n *node, count int) {
+// churnConnections opens connections concurrently and closes each in one of four ways.
+func churnConnections(t *testing.T, n *node, count int) {
 	t.Helper()
 	var next atomic.Int64
 	var work sync.WaitGroup
@@ -102,9 +104,9 @@ func comeAndGo(t *testing.T, n *node, count int) {
 						t.Errorf("close connection %d: %v", i, err)
 					}
 				case 1:
-					_ = conn.Conn.(*net.TCPConn).SetLinger(0) // a reset
+					_ = conn.Conn.(*net.TCPConn).SetLinger(0) // close with a TCP reset
 				case 2:
-					_, _ = conn.Write([]byte{1, 0, 1, 0, 0, 1}) // in the middle of a frame
+					_, _ = conn.Write([]byte{1, 0, 1, 0, 0, 1}) // close in the middle of a frame
 				}
 				conn.Close()
 			}
@@ -113,7 +115,7 @@ func comeAndGo(t *testing.T, n *node, count int) {
 	work.Wait()
 }
 
-// openIdle opens connections with a channel.
+// openIdle opens count AMQP connections with one channel each.
 func (n *node) openIdle(t *testing.T, count int) []net.Conn {
 	t.Helper()
 	all := make([]net.Conn, count)
@@ -127,7 +129,7 @@ func (n *node) openIdle(t *testing.T, count int) []net.Conn {
 					t.Errorf("connection %d: %v", i, err)
 					return
 				}
-				all[i] = conn.Conn // without its reader
+				all[i] = conn.Conn // lets the read buffer be garbage collected
 				t.Cleanup(func() { conn.Conn.Close() })
 			}
 		})
@@ -139,8 +141,8 @@ func (n *node) openIdle(t *testing.T, count int) []net.Conn {
 	return all
 }
 
-// openAMQP opens a connection and channel 1. It comes from the loopback address of a number, for each has only so many
-// ports.
+// openAMQP opens a connection and channel 1. The argument from selects the source address in
+// 127.0.1.0/24, because one address has too few ephemeral ports.
 func openAMQP(address string, from int) (*clients.Raw, error) {
 	dialer := net.Dialer{Timeout: 20 * time.Second, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+from%250))}}
 	socket, err := dialer.Dial("tcp", address)

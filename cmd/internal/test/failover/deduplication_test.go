@@ -13,14 +13,13 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// thrice is how often each message of TestEachPublishIsSentThreeTimes is published, besides what is published again
-// since a connection was lost.
-const thrice = 3
+// sendCount is how often each message is published, not counting resends after a lost connection.
+const sendCount = 3
 
-// TestEachPublishIsSentThreeTimes: leaders are killed while everybody publishes everything three times: over AMQP with a header, to an
-// exchange and to a queue that deduplicate by it, and over Warren's own protocol with producer and sequence. Each message is
-// once in its queue.
-func TestEachPublishIsSentThreeTimes(t *testing.T) {
+// Each message is enqueued exactly once although it is published three times while leaders are
+// killed. The test covers deduplication by header over AMQP, on an exchange and on a queue, and by
+// producer and sequence over the native protocol.
+func TestDeduplicationWhileLeadersAreKilled(t *testing.T) {
 	overlap(t)
 	kills := scaled(1, 2)
 	if *long {
@@ -35,9 +34,9 @@ func TestEachPublishIsSentThreeTimes(t *testing.T) {
 	_, err := ch.DeclareQueue(t.Context(), client.Queue{Name: "queue", Durable: true, Arguments: once})
 	c.check(err)
 	loads := map[string]*load{
-		"exchange": c.startThriceLoad("once", "", 0, 300),
-		"queue":    c.startThriceLoad("", "queue", 1, 300),
-		"native":   c.startNativeThriceLoad("native", 2, 300),
+		"exchange": c.startDuplicateAMQPLoad("once", "", 0, 300),
+		"queue":    c.startDuplicateAMQPLoad("", "queue", 1, 300),
+		"native":   c.startDuplicateNativeLoad("native", 2, 300),
 	}
 	all := func(more int) {
 		t.Helper()
@@ -69,29 +68,31 @@ func TestEachPublishIsSentThreeTimes(t *testing.T) {
 		c.ExpectKept(queue, messages)
 		total += len(messages)
 	}
-	t.Logf("%d kills, %d messages in three queues, each published %d times or more; %v publishes were found to be duplicates", kills, total, thrice, duplicates)
-	if duplicates < float64(total*(thrice-1))*0.9 {
-		t.Errorf("%v duplicates of %d messages were counted", duplicates, total)
+	t.Logf("%d kills, %d messages in three queues, each published at least %d times; %v duplicates discarded", kills, total, sendCount, duplicates)
+	if duplicates < float64(total*(sendCount-1))*0.9 {
+		t.Errorf("the metrics count only %v duplicates for %d messages", duplicates, total)
 	}
-	c.Agree()
+	c.AwaitConverged()
 }
 
-// startThriceLoad is startAMQPLoad with each message published three times, its name in the header id.
-func (c *cluster) startThriceLoad(exchange, key string, publisher uint32, perSecond float64) *load {
+// startDuplicateAMQPLoad is like startAMQPLoad, but publishes each message sendCount times with its
+// identity in the header "id".
+func (c *cluster) startDuplicateAMQPLoad(exchange, key string, publisher uint32, perSecond float64) *load {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{t: c.t, cancel: cancel, published: map[message]bool{}}
-	p := &amqpPublisher{load: l, cluster: c, exchange: exchange, number: publisher, perSecond: perSecond, began: time.Now(), times: thrice}
-	p.sending = func(ch *amqp.Channel, m message) error {
+	p := &amqpPublisher{load: l, cluster: c, exchange: exchange, number: publisher, perSecond: perSecond, began: time.Now(), copies: sendCount}
+	p.sendFunc = func(ch *amqp.Channel, m message) error {
 		return ch.Publish(exchange, key, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: m.body(bodyBytes),
 			Headers: amqp.Table{"id": fmt.Sprint(m.publisher, ".", m.number)}})
 	}
-	l.working.Go(func() { p.run(ctx) })
+	l.wg.Go(func() { p.run(ctx) })
 	c.t.Cleanup(func() { l.Abandon() })
 	return l
 }
 
-// nativePublisher publishes over Warren's own protocol, in groups: each message three times, then the confirms of all.
+// nativePublisher publishes over the native protocol in batches. It sends each message of a batch
+// sendCount times and then reads all confirms.
 type nativePublisher struct {
 	*load
 	cluster   *cluster
@@ -99,26 +100,26 @@ type nativePublisher struct {
 	number    uint32
 	perSecond float64
 	began     time.Time
-	next      uint32    // message not published yet
-	waiting   []message // in the order of publishing
+	next      uint32    // number of the next new message
+	waiting   []message // unconfirmed messages, in publish order
 }
 
-// nativeGroup is how many messages are published before their confirms are read.
-const nativeGroup = 100
+// nativeBatch is the largest number of messages published before their confirms are read.
+const nativeBatch = 100
 
-func (c *cluster) startNativeThriceLoad(queue string, publisher uint32, perSecond float64) *load {
+func (c *cluster) startDuplicateNativeLoad(queue string, publisher uint32, perSecond float64) *load {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{t: c.t, cancel: cancel, published: map[message]bool{}}
 	p := &nativePublisher{load: l, cluster: c, queue: queue, number: publisher, perSecond: perSecond, began: time.Now()}
-	l.working.Go(func() { p.run(ctx) })
+	l.wg.Go(func() { p.run(ctx) })
 	c.t.Cleanup(func() { l.Abandon() })
 	return l
 }
 
 func (p *nativePublisher) run(ctx context.Context) {
 	last := time.Now()
-	for node := 0; ctx.Err() == nil || len(p.waiting) > 0 && time.Since(last) < 30*time.Second && !p.given(); node++ {
+	for node := 0; ctx.Err() == nil || len(p.waiting) > 0 && time.Since(last) < 30*time.Second && !p.isAbandoned(); node++ {
 		conn, err := net.DialTimeout("tcp", p.cluster.nodes[node%len(p.cluster.nodes)].addr.native, 5*time.Second)
 		if err == nil {
 			if p.publish(ctx, conn) {
@@ -135,18 +136,19 @@ func (p *nativePublisher) run(ctx context.Context) {
 			return
 		}
 	}
-	if len(p.waiting) > 0 && !p.given() {
-		p.t.Errorf("publisher %d: %d messages are not confirmed", p.number, len(p.waiting))
+	if len(p.waiting) > 0 && !p.isAbandoned() {
+		p.t.Errorf("publisher %d: %d messages were never confirmed", p.number, len(p.waiting))
 	}
 }
 
-// publish publishes on a connection until that ends or there is nothing more to do, and reports whether anything was confirmed.
-func (p *nativePublisher) publish(ctx context.Context, conn net.Conn) (some bool) {
+// publish publishes on conn until it fails, or until ctx is done and all messages are confirmed. It
+// reports whether any message was confirmed.
+func (p *nativePublisher) publish(ctx context.Context, conn net.Conn) (progressed bool) {
 	reader := native.NewReader(conn, 1<<20)
 	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 	out := native.Append(nil, &native.Hello{Head: native.Head{RID: 1}, Version: 1, ClientName: "thrice", Vhost: "/"})
 	out = native.Append(out, &native.ChannelOpen{Head: native.Head{RID: 2, Channel: 1}})
-	if _, err := conn.Write(out); err != nil || !p.answered(reader, 2, nil) {
+	if _, err := conn.Write(out); err != nil || !p.readResponses(reader, 2, nil) {
 		return false
 	}
 	tick := time.NewTicker(time.Millisecond)
@@ -155,7 +157,7 @@ func (p *nativePublisher) publish(ctx context.Context, conn net.Conn) (some bool
 	for {
 		<-tick.C
 		due := time.Since(p.began).Seconds() * p.perSecond
-		for ctx.Err() == nil && float64(p.next) < due && len(p.waiting) < nativeGroup {
+		for ctx.Err() == nil && float64(p.next) < due && len(p.waiting) < nativeBatch {
 			m := message{p.number, p.next}
 			p.next++
 			p.waiting = append(p.waiting, m)
@@ -165,13 +167,13 @@ func (p *nativePublisher) publish(ctx context.Context, conn net.Conn) (some bool
 		}
 		if len(p.waiting) == 0 {
 			if ctx.Err() != nil {
-				return some
+				return progressed
 			}
 			continue
 		}
 		out = out[:0]
 		for _, m := range p.waiting {
-			for range thrice {
+			for range sendCount {
 				rid++
 				out = native.Append(out, &native.Publish{Head: native.Head{RID: rid, Channel: 1}, RoutingKey: p.queue, Body: m.body(bodyBytes),
 					Producer: []byte("thrice"), Sequence: uint64(m.number) + 1})
@@ -179,27 +181,28 @@ func (p *nativePublisher) publish(ctx context.Context, conn net.Conn) (some bool
 		}
 		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 		routed := 0
-		if _, err := conn.Write(out); err != nil || !p.answered(reader, thrice*len(p.waiting), &routed) {
-			return some
+		if _, err := conn.Write(out); err != nil || !p.readResponses(reader, sendCount*len(p.waiting), &routed) {
+			return progressed
 		}
-		if routed != thrice*len(p.waiting) {
-			p.t.Errorf("%d publishes reached %d queues", thrice*len(p.waiting), routed)
+		if routed != sendCount*len(p.waiting) {
+			p.t.Errorf("%d publishes were routed to %d queues in total, want one each", sendCount*len(p.waiting), routed)
 		}
 		for _, m := range p.waiting {
 			p.confirmed(m)
 		}
-		some, p.waiting = true, nil
+		progressed, p.waiting = true, nil
 	}
 }
 
-// answered reads so many responses, and reports whether all of them are good. routed sums what publishes reached.
-func (p *nativePublisher) answered(reader *native.Reader, n int, routed *int) bool {
+// readResponses reads n responses and reports whether all of them are OK. It adds the number of
+// queues that each publish reached to routed.
+func (p *nativePublisher) readResponses(reader *native.Reader, n int, routed *int) bool {
 	for n > 0 {
 		kind, payload, err := reader.Next()
 		if err != nil {
 			return false
 		}
-		if !kind.IsResponse() { // a request of the broker's
+		if !kind.IsResponse() { // a request from the broker
 			continue
 		}
 		var r native.Reply

@@ -14,27 +14,29 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// delayedMessages are delayed messages by number, with what happened to each, in ms since the test began.
+// delayedMessages records the delay and the timeline of each numbered message. Times are
+// milliseconds since began.
 type delayedMessages struct {
-	began                       time.Time
-	delay                       []int64
-	sent, confirmed, first      []atomic.Int64 // 0: not yet
-	again, unmarked, unexpected atomic.Int64
-	arrived                     atomic.Int64
+	began                             time.Time
+	delay                             []int64
+	sent, confirmed, first            []atomic.Int64 // 0 until the event happens
+	redelivered, unmarked, unexpected atomic.Int64
+	arrived                           atomic.Int64
 }
 
-func newDelayedMessages(n int, least, most time.Duration) *delayedMessages {
+func newDelayedMessages(n int, minDelay, maxDelay time.Duration) *delayedMessages {
 	d := &delayedMessages{began: time.Now(), delay: make([]int64, n), sent: make([]atomic.Int64, n), confirmed: make([]atomic.Int64, n), first: make([]atomic.Int64, n)}
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range d.delay {
-		d.delay[i] = least.Milliseconds() + random.Int64N((most - least).Milliseconds())
+		d.delay[i] = minDelay.Milliseconds() + random.Int64N((maxDelay - minDelay).Milliseconds())
 	}
 	return d
 }
 
 func (d *delayedMessages) now() int64 { return max(time.Since(d.began).Milliseconds(), 1) }
 
-// publish publishes those whose number has a remainder, and waits for their confirms.
+// publish publishes the messages whose number modulo publishers equals remainder, and waits for
+// their confirms.
 func (d *delayedMessages) publish(ctx context.Context, t *testing.T, ch *client.Channel, publishers, remainder int) {
 	sent := make(chan sentMessage, 65_536)
 	var confirming sync.WaitGroup
@@ -60,12 +62,12 @@ func (d *delayedMessages) publish(ctx context.Context, t *testing.T, ch *client.
 	confirming.Wait()
 }
 
-// consume notes when each message comes.
+// consume records the time of each message's first delivery.
 func (d *delayedMessages) consume(ctx context.Context, t *testing.T, consumer *client.Consumer) {
 	for delivery, err := range consumer.All(ctx) {
 		if err != nil {
 			if ctx.Err() == nil {
-				t.Errorf("the consumer ended: %v", err)
+				t.Errorf("the consumer stopped: %v", err)
 			}
 			return
 		}
@@ -76,7 +78,7 @@ func (d *delayedMessages) consume(ctx context.Context, t *testing.T, consumer *c
 		case d.first[m.number].CompareAndSwap(0, d.now()):
 			d.arrived.Add(1)
 		default:
-			if d.again.Add(1); !delivery.Redelivered {
+			if d.redelivered.Add(1); !delivery.Redelivered {
 				d.unmarked.Add(1)
 			}
 		}
@@ -86,21 +88,22 @@ func (d *delayedMessages) consume(ctx context.Context, t *testing.T, consumer *c
 	}
 }
 
-// TestDelayedMessagesWhileLeadersAreKilled: a million delayed messages with random delays (long form) while the leader is
-// killed five times. None is lost, early, or later than a second after it is due, or after there is a leader again.
+// Messages with random delays are neither lost nor delivered early while leaders are killed. With
+// -long, there are a million messages and five kills, and each message must arrive within a second
+// of its due time or of the next election.
 func TestDelayedMessagesWhileLeadersAreKilled(t *testing.T) {
 	overlap(t)
 	const publishers = 4
-	n, kills, least, most := 5000, scaled(1, 5), time.Second, scaled(4*time.Second, 16*time.Second)
+	n, kills, minDelay, maxDelay := 5000, scaled(1, 5), time.Second, scaled(4*time.Second, 16*time.Second)
 	if *long {
-		n, kills, least, most = 1_000_000, 5, 90*time.Second, 330*time.Second
+		n, kills, minDelay, maxDelay = 1_000_000, 5, 90*time.Second, 330*time.Second
 	}
 	c := startCluster(t, 3)
 	ch := c.Channel()
 	c.Declare("due")
 	c.check(ch.DeclareExchange(t.Context(), client.Exchange{Name: "delays", Kind: "x-delayed-message", Durable: true, Arguments: map[string]any{"x-delayed-type": "fanout"}}))
 	c.check(ch.Bind(t.Context(), "delays", "due", "", nil))
-	d := newDelayedMessages(n, least, most)
+	d := newDelayedMessages(n, minDelay, maxDelay)
 	ctx, cancel := context.WithCancel(t.Context())
 	var consuming, publishing sync.WaitGroup
 	defer consuming.Wait()
@@ -113,18 +116,18 @@ func TestDelayedMessagesWhileLeadersAreKilled(t *testing.T) {
 		c.check(err)
 		publishing.Go(func() { d.publish(ctx, t, ch, publishers, p) })
 	}
-	published := make(chan struct{}) // closed when all are confirmed
+	published := make(chan struct{}) // closed when all messages are confirmed
 	go func() { publishing.Wait(); close(published) }()
 	if *long {
 		<-published
 		t.Logf("%d messages published in %v; memory %v MiB", n, time.Since(d.began).Round(time.Millisecond), mebibytes(c.memory()))
 	}
-	var gaps [][2]int64 // from a kill until there is a leader
+	var gaps [][2]int64 // the intervals without a leader
 	for kill := range kills {
-		until := least + (most-least)*time.Duration(2*kill+1)/time.Duration(2*kills+1)
-		await(t, most, "the time of a kill", func() error {
+		until := minDelay + (maxDelay-minDelay)*time.Duration(2*kill+1)/time.Duration(2*kills+1)
+		await(t, maxDelay, "the time of the next kill", func() error {
 			if left := until - time.Since(d.began); left > 0 {
-				return fmt.Errorf("it is in %v", left)
+				return fmt.Errorf("%v left", left)
 			}
 			return nil
 		})
@@ -137,14 +140,14 @@ func TestDelayedMessagesWhileLeadersAreKilled(t *testing.T) {
 		leader.Ready()
 	}
 	<-published
-	await(t, most+time.Minute, "every delayed message", func() error {
+	await(t, maxDelay+time.Minute, "every delayed message", func() error {
 		if left := int64(n) - d.arrived.Load(); left > 0 {
 			return fmt.Errorf("%d of %d are missing", left, n)
 		}
 		return nil
 	})
 	d.check(t, gaps)
-	c.Agree()
+	c.AwaitConverged()
 }
 
 func mebibytes(rss []int64) (list []int64) {
@@ -154,37 +157,38 @@ func mebibytes(rss []int64) (list []int64) {
 	return list
 }
 
-// clockTolerance is how far the cluster's clock may be from this process's after failovers, in ms: it follows this machine's
-// clock, and a new leader goes on from the last entry it applied.
+// clockTolerance is how many milliseconds the cluster's clock may differ from the test's after
+// failovers. A new leader continues from the time of the last entry that it applied.
 const clockTolerance = 100
 
 func (d *delayedMessages) check(t *testing.T, gaps [][2]int64) {
 	var late []int64
-	earliest, lateBehindGap := int64(0), int64(0)
+	earliest, lateAfterGap := int64(0), int64(0)
 	for i := range d.delay {
 		got := d.first[i].Load()
 		earliest = min(earliest, got-(d.sent[i].Load()+d.delay[i]))
 		due, gap := d.confirmed[i].Load()+d.delay[i], false
-		for _, g := range gaps { // what was due shortly before a kill may have been on its way to the consumer
+		for _, g := range gaps { // a message due just before a kill may have been in flight
 			if due >= g[0]-1000 && due < g[1] && got > g[0] {
 				due, gap = max(due, g[1]), true
 			}
 		}
 		if late = append(late, got-due); gap {
-			lateBehindGap = max(lateBehindGap, got-due)
+			lateAfterGap = max(lateAfterGap, got-due)
 		}
 	}
 	slices.Sort(late)
 	at := func(part float64) int64 { return late[int(part*float64(len(late)-1))] }
-	t.Logf("%d messages, again %d; late by ms: half %d, 99 %% %d, 99.9 %% %d, most %d, of those due without a leader %d; earliest %d; without a leader %v",
-		len(late), d.again.Load(), at(0.5), at(0.99), at(0.999), at(1), lateBehindGap, earliest, gaps)
-	if *long && at(1) > 1000 { // TestDelaysOverAFailover of broker/amqp checks this in virtual time
-		t.Errorf("a message came %d ms late", at(1))
+	t.Logf("%d messages, %d redelivered; lateness in ms: p50 %d, p99 %d, p99.9 %d, max %d, max "+
+		"if due without a leader %d; earliest %d; intervals without a leader %v",
+		len(late), d.redelivered.Load(), at(0.5), at(0.99), at(0.999), at(1), lateAfterGap, earliest, gaps)
+	if *long && at(1) > 1000 { // broker/amqp checks this bound in virtual time
+		t.Errorf("a message was delivered %d ms late", at(1))
 	}
 	if earliest < -clockTolerance {
-		t.Errorf("a message came %d ms early", -earliest)
+		t.Errorf("a message was delivered %d ms early", -earliest)
 	}
 	if d.unmarked.Load()+d.unexpected.Load() > 0 {
-		t.Errorf("%d messages came again without a mark, %d were never published", d.unmarked.Load(), d.unexpected.Load())
+		t.Errorf("%d messages were redelivered without the flag, %d were never published", d.unmarked.Load(), d.unexpected.Load())
 	}
 }

@@ -1,4 +1,7 @@
-// Package failover holds tests of whole clusters: real warren processes on loopback that are killed with -9, paused,
-// stopped, emptied and talked nonsense to while clients work. The tests read as stories; TEST_FULL=1 adds repetitions.
-// Only the long forms, which run with -long and need an idle machine, assert on speed.
+// Package failover tests whole clusters of real warren processes on loopback addresses. The tests
+// kill, pause, stop and wipe nodes, or send them bad input, while clients publish and consume.
+//
+// The package is skipped with -short, and TEST_FULL=1 adds repetitions. With -long the tests run at
+// full size and also assert on speed, which needs an idle machine. The script figures.sh runs the
+// backlog measurements.
 package failover

@@ -25,22 +25,23 @@ const (
 	fullBody  = 16 << 10
 )
 
-// smallArgs are settings for such a disk.
+// smallArgs are node flags that suit a disk of smallDisk bytes.
 var smallArgs = []string{"--min-disk-free", "16MiB", "--snapshot-log-bytes", "2MiB", "--segment-size", "1MiB"}
 
-// TestFullDisk: on a disk that is really full publishers wait and are told why, consumers drain what there is, and
-// publishers go on by themselves. (The form that needs no disk of its own is TestFullDisk of broker/server.)
+// On a real full disk, publishers are blocked and told why, consumers can drain the queue, and
+// publishers then resume on their own. Package broker/server tests the same without mounting a
+// disk.
 func TestFullDisk(t *testing.T) {
 	if !*long {
-		t.Skip("it mounts small disks: run it with -long, as root")
+		t.Skip("mounts small file systems; run as root with -long")
 	}
-	t.Run("one node", func(t *testing.T) { fullDisk(t, 1) })
-	t.Run("a follower", func(t *testing.T) { fullDisk(t, 3) })
-	t.Run("nothing left at all", outOfDisk)
+	t.Run("single node", func(t *testing.T) { testFullDisk(t, 1) })
+	t.Run("follower", func(t *testing.T) { testFullDisk(t, 3) })
+	t.Run("reserve exhausted", testReserveExhausted)
 }
 
-func fullDisk(t *testing.T, size int) {
-	c := layCluster(t, size, smallArgs...)
+func testFullDisk(t *testing.T, size int) {
+	c := newCluster(t, size, smallArgs...)
 	small := c.nodes[size-1]
 	small.mount(smallDisk)
 	c.Start(c.nodes...)
@@ -55,24 +56,24 @@ func fullDisk(t *testing.T, size int) {
 	}
 	c.Declare("q")
 	conn := c.Dial(client.WithPublishWindow(1024, 4<<20))
-	one := c.publishUntil(conn, 0)
-	two := c.publishAMQPUntil(small, 1)
-	await(t, time.Minute, "publishers told that the disk is full", func() error {
+	nativePub := c.startNativePublisher(conn, 0)
+	amqpPub := c.startAMQPPublisher(small, 1)
+	await(t, time.Minute, "publishers to be blocked by the disk alarm", func() error {
 		if reason := conn.Blocked(); !strings.Contains(reason, "disk") || !strings.Contains(reason, small.id) {
-			return fmt.Errorf("the reason is %q", reason)
+			return fmt.Errorf("got native reason %q", reason)
 		}
-		if two.reason() != "low on disk" {
-			return fmt.Errorf("over AMQP the reason is %q", two.reason())
+		if amqpPub.reason() != "low on disk" {
+			return fmt.Errorf("got AMQP reason %q", amqpPub.reason())
 		}
 		return nil
 	})
-	one.stop()
-	two.stop()
-	await(t, 10*time.Second, "the alarm in the status", func() error {
+	nativePub.stop()
+	amqpPub.stop()
+	await(t, 10*time.Second, "the alarm to appear in the cluster status", func() error {
 		status, err := c.Leader().Status()
 		for _, m := range status.Members {
 			if (m.Alarm != "") != (m.ID == small.id) || m.ID == small.id && m.Short != "low on disk" {
-				return fmt.Errorf("of %s: %q, %q", m.ID, m.Alarm, m.Short)
+				return fmt.Errorf("%s has alarm %q, %q", m.ID, m.Alarm, m.Short)
 			}
 		}
 		return err
@@ -82,22 +83,22 @@ func fullDisk(t *testing.T, size int) {
 		t.Errorf("cluster status: %v\n%s", err, out)
 	}
 	depth := c.Depth("q")
-	pass(t, 2*time.Second)
-	other := small.startFilling() // another program takes the rest, and ends
+	sleep(t, 2*time.Second)
+	filler := small.startDiskFiller() // simulates another program that fills the disk
 	await(t, 10*time.Second, "a full disk", func() error {
 		if free := small.diskFree(); free > 0 {
 			return fmt.Errorf("%d bytes are free", free)
 		}
 		return nil
 	})
-	took := other.stop()
+	took := filler.stop()
 	if now := c.Depth("q"); now > depth+200 {
-		t.Errorf("%d messages came in while publishers were held up", now-depth)
+		t.Errorf("%d messages were enqueued while publishers were blocked", now-depth)
 	}
-	t.Logf("%d messages are in the queue; another program took %d MiB more; free: %d bytes", depth, took>>20, small.diskFree())
+	t.Logf("the queue has %d messages; the filler took another %d MiB; %d bytes free", depth, took>>20, small.diskFree())
 
-	// Three quarters of it are acknowledged, and the rest, spread over all files, stays.
-	ctx, cancel := small.lifetime()
+	// Acknowledge three in four messages, so that every message file keeps some live ones.
+	ctx, cancel := small.processContext()
 	defer cancel()
 	ch := c.Channel()
 	c.check(ch.Qos(ctx, 65_000, false))
@@ -110,7 +111,7 @@ func fullDisk(t *testing.T, size int) {
 	next := func() *client.Delivery {
 		d, err, ok := pull()
 		if !ok {
-			t.Fatalf("the consumer ended: %v", ctx.Err())
+			t.Fatalf("the consumer stopped: %v", ctx.Err())
 		}
 		c.check(err)
 		m, err := messageOf(d.Body)
@@ -126,14 +127,14 @@ func fullDisk(t *testing.T, size int) {
 		}
 	}
 	began := time.Now()
-	await(t, 2*time.Minute, "publishers let go on", func() error {
-		if reason := conn.Blocked() + two.reason(); reason != "" {
+	await(t, 2*time.Minute, "publishers to be unblocked", func() error {
+		if reason := conn.Blocked() + amqpPub.reason(); reason != "" {
 			return fmt.Errorf("%s; %d bytes are free", reason, small.diskFree())
 		}
 		return nil
 	})
-	t.Logf("with %d of %d messages held, publishes went on %v later; free: %d KiB", len(held), depth, time.Since(began).Round(time.Second/10), small.diskFree()>>10)
-	confirmed := one.wait() + two.wait()
+	t.Logf("with %d of %d messages unacknowledged, publishers resumed after %v; %d KiB free", len(held), depth, time.Since(began).Round(time.Second/10), small.diskFree()>>10)
+	confirmed := nativePub.wait() + amqpPub.wait()
 	again := c.publishBatch(conn, 2, 50)
 	for len(seen) < confirmed+again {
 		c.check(next().AckAsync())
@@ -143,7 +144,7 @@ func fullDisk(t *testing.T, size int) {
 	}
 	for m, n := range seen {
 		if n != 1 {
-			t.Errorf("%v came %d times", m, n)
+			t.Errorf("%v was delivered %d times, want once", m, n)
 		}
 	}
 	await(t, 30*time.Second, "an empty queue", func() error {
@@ -152,13 +153,14 @@ func fullDisk(t *testing.T, size int) {
 		}
 		return nil
 	})
-	other.remove()
-	c.Agree()
+	filler.remove()
+	c.AwaitConverged()
 }
 
-// outOfDisk: when even the reserve is gone the node ends and says why; with room again it goes on where it was.
-func outOfDisk(t *testing.T) {
-	c := layCluster(t, 1, smallArgs...)
+// testReserveExhausted checks that a node that has used up its disk reserve exits and logs the
+// reason, and that it restarts with all its data once space is free.
+func testReserveExhausted(t *testing.T) {
+	c := newCluster(t, 1, smallArgs...)
 	n := c.nodes[0]
 	n.mount(smallDisk)
 	n.Start()
@@ -166,10 +168,10 @@ func outOfDisk(t *testing.T) {
 	c.Declare("q")
 	conn := c.Dial()
 	confirmed := c.publishBatch(conn, 0, 1000)
-	other := n.startFilling()
+	filler := n.startDiskFiller()
 	ended := n.done
 	ch := c.Channel()
-	for i := 0; ; i++ { // declarations are no publishes
+	for i := 0; ; i++ { // the disk alarm does not block declarations
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		_, err := ch.DeclareQueue(ctx, client.Queue{Name: fmt.Sprintf("%s-%d", strings.Repeat("q", 200), i), Durable: true})
 		cancel()
@@ -180,19 +182,19 @@ func outOfDisk(t *testing.T) {
 	select {
 	case <-ended:
 	case <-time.After(time.Minute):
-		t.Fatal("the node lives on a full disk, and does not answer")
+		t.Fatal("the node neither answers nor exits on a full disk")
 	}
 	var exit *exec.ExitError
 	if !errors.As(n.err, &exit) || exit.ExitCode() != server.ExitDisk || !n.Logged("disk", "is full", "nothing that was confirmed is lost") {
-		t.Errorf("it ended with %v", n.err)
+		t.Errorf("the node exited with %v, want the disk failure status and a log line with the reason", n.err)
 	}
 	n.cmd = nil
-	other.stop()
-	other.remove()
+	filler.stop()
+	filler.remove()
 	n.Start()
 	n.Ready()
 	if depth := c.Depth("q"); depth != uint64(confirmed) {
-		t.Errorf("%d messages are in the queue, %d were confirmed", depth, confirmed)
+		t.Errorf("the queue has %d messages, want the %d confirmed ones", depth, confirmed)
 	}
 	c.publishBatch(c.Dial(), 1, 10)
 }
@@ -205,28 +207,28 @@ func (n *node) diskFree() uint64 {
 	return free
 }
 
-// filling is another program that takes whatever is free on a node's disk.
-type filling struct {
+// diskFiller simulates another program that takes all free space on a node's disk.
+type diskFiller struct {
 	name    string
 	quit    chan struct{}
-	working sync.WaitGroup
-	took    int64 // after stop
+	wg      sync.WaitGroup
+	written int64 // bytes written; valid after stop
 }
 
-func (n *node) startFilling() *filling {
-	f := &filling{name: filepath.Join(n.dir, "other"), quit: make(chan struct{})}
+func (n *node) startDiskFiller() *diskFiller {
+	f := &diskFiller{name: filepath.Join(n.dir, "other"), quit: make(chan struct{})}
 	out, err := os.Create(f.name)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	f.working.Go(func() {
+	f.wg.Go(func() {
 		defer out.Close()
 		piece := make([]byte, 64<<10)
 		for {
 			m, err := out.Write(piece)
-			f.took += int64(m)
+			f.written += int64(m)
 			pause := time.Duration(0)
-			if err != nil { // it looks again soon, for less
+			if err != nil { // retry soon with a smaller write
 				piece, pause = piece[:4096], time.Millisecond
 			}
 			select {
@@ -239,52 +241,52 @@ func (n *node) startFilling() *filling {
 	return f
 }
 
-func (f *filling) stop() int64 {
+func (f *diskFiller) stop() int64 {
 	close(f.quit)
-	f.working.Wait()
-	return f.took
+	f.wg.Wait()
+	return f.written
 }
 
-func (f *filling) remove() { _ = os.Remove(f.name) }
+func (f *diskFiller) remove() { _ = os.Remove(f.name) }
 
-// publishing is a publisher to the queue q that goes on until it is told to stop.
-type publishing struct {
+// backgroundPublisher publishes to the queue "q" until it is stopped.
+type backgroundPublisher struct {
 	quit chan struct{}
 	done chan struct{}
 
-	mu        sync.Mutex
-	why       string // AMQP's; guarded by mu
-	confirmed int    // after done
+	mu            sync.Mutex
+	blockedReason string // reason of the last connection.blocked; guarded by mu
+	confirmed     int    // valid once done is closed
 }
 
-func newPublishing() *publishing {
-	return &publishing{quit: make(chan struct{}), done: make(chan struct{})}
+func newBackgroundPublisher() *backgroundPublisher {
+	return &backgroundPublisher{quit: make(chan struct{}), done: make(chan struct{})}
 }
 
-// stop says that no more messages are wanted. It waits for nothing.
-func (p *publishing) stop() { close(p.quit) }
+// stop tells the publisher to stop, without waiting.
+func (p *backgroundPublisher) stop() { close(p.quit) }
 
-// wait waits until everything that was sent is confirmed, and returns how much that is.
-func (p *publishing) wait() int {
+// wait waits until all published messages are confirmed, and returns their number.
+func (p *backgroundPublisher) wait() int {
 	<-p.done
 	return p.confirmed
 }
 
-func (p *publishing) reason() string {
+func (p *backgroundPublisher) reason() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.why
+	return p.blockedReason
 }
 
-func (p *publishing) set(reason string) {
+func (p *backgroundPublisher) setReason(reason string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.why = reason
+	p.blockedReason = reason
 }
 
-func (c *cluster) publishUntil(conn *client.Connection, publisher uint32) *publishing {
+func (c *cluster) startNativePublisher(conn *client.Connection, publisher uint32) *backgroundPublisher {
 	c.t.Helper()
-	p := newPublishing()
+	p := newBackgroundPublisher()
 	ch, err := conn.Channel(c.t.Context())
 	c.check(err)
 	go func() {
@@ -313,16 +315,16 @@ func (c *cluster) publishUntil(conn *client.Connection, publisher uint32) *publi
 	return p
 }
 
-func (c *cluster) publishAMQPUntil(n *node, publisher uint32) *publishing {
+func (c *cluster) startAMQPPublisher(n *node, publisher uint32) *backgroundPublisher {
 	c.t.Helper()
-	p := newPublishing()
+	p := newBackgroundPublisher()
 	conn, err := amqp.Dial("amqp://guest:guest@" + n.addr.amqp + "/")
 	c.check(err)
 	c.t.Cleanup(func() { _ = conn.CloseDeadline(time.Now().Add(time.Second)) })
 	blocked := conn.NotifyBlocked(make(chan amqp.Blocking, 16))
 	go func() {
 		for b := range blocked {
-			p.set(b.Reason)
+			p.setReason(b.Reason)
 		}
 	}()
 	ch, err := conn.Channel()
@@ -336,14 +338,14 @@ func (c *cluster) publishAMQPUntil(n *node, publisher uint32) *publishing {
 			case <-p.quit:
 				for _, confirm := range confirms {
 					if ok, err := confirm.WaitContext(c.t.Context()); !ok || err != nil {
-						c.t.Error("not confirmed", err)
+						c.t.Error("a message was not confirmed:", err)
 					}
 				}
 				p.confirmed = len(confirms)
 				return
 			default:
 			}
-			if i >= 64 { // what waits on the connection stays below what is read of a blocked one
+			if i >= 64 { // stay within what the broker reads from a blocked connection
 				_, _ = confirms[i-64].WaitContext(c.t.Context())
 			}
 			confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{DeliveryMode: 2, Body: message{publisher, i}.body(fullBody)})
@@ -357,7 +359,8 @@ func (c *cluster) publishAMQPUntil(n *node, publisher uint32) *publishing {
 	return p
 }
 
-// publishBatch publishes some messages and waits for their confirms.
+// publishBatch publishes messages to the queue "q", waits for their confirms and returns their
+// number.
 func (c *cluster) publishBatch(conn *client.Connection, publisher uint32, messages int) int {
 	c.t.Helper()
 	ch, err := conn.Channel(c.t.Context())

@@ -8,8 +8,9 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// fanout declares an exchange with two queues: one for a consumer, one that keeps everything for a count at the end.
-func (c *cluster) fanout() {
+// declareFanout declares the exchange "all" and binds two queues: "live" for a consumer, and
+// "kept", which retains every message for the final check.
+func (c *cluster) declareFanout() {
 	c.t.Helper()
 	c.Declare("live", "kept")
 	ch := c.Channel()
@@ -18,11 +19,11 @@ func (c *cluster) fanout() {
 	c.check(ch.Bind(c.t.Context(), "all", "kept", "", nil))
 }
 
-// TestLeaderIsKilled: every confirmed message is delivered and in its queue exactly once.
+// After the leader is killed, every confirmed message is delivered and was enqueued exactly once.
 func TestLeaderIsKilled(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
-	c.fanout()
+	c.declareFanout()
 	counter := c.startCounter("live")
 	load := c.startLoad("all", "", 2, 1000, 2)
 	load.AwaitConfirms(500, 10*time.Second)
@@ -34,16 +35,16 @@ func TestLeaderIsKilled(t *testing.T) {
 		gap := load.Gap(killed)
 		leader.Start()
 		leader.Ready()
-		t.Logf("leader %s killed at %s: no confirm for %v", leader.id, killed.Format("05.000"), gap.Round(time.Millisecond))
+		t.Logf("killed leader %s at %s: no confirm for %v", leader.id, killed.Format("05.000"), gap.Round(time.Millisecond))
 	}
 	published := load.Stop()
 	counter.Expect(published, 20*time.Second)
 	counter.Stop()
 	c.ExpectKept("kept", published)
-	c.Agree()
+	c.AwaitConverged()
 }
 
-// TestAllKilledAndAllPortsChanged: everything confirmed is there after a crash of the whole cluster.
+// Every confirmed message survives a crash of all nodes, even if they restart on different ports.
 func TestAllKilledAndAllPortsChanged(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
@@ -61,13 +62,13 @@ func TestAllKilledAndAllPortsChanged(t *testing.T) {
 	began := time.Now()
 	c.Start(c.nodes[2], c.nodes[0], c.nodes[1])
 	c.Leader()
-	t.Logf("a leader %v after the start", time.Since(began).Round(time.Millisecond))
+	t.Logf("a leader was elected %v after the start", time.Since(began).Round(time.Millisecond))
 	c.Ready()
 	c.ExpectKept("kept", published)
-	c.Agree()
+	c.AwaitConverged()
 }
 
-// TestMinorityConfirmsNothing: one node of three confirms nothing; with the others back it does.
+// One node of three confirms nothing. Confirms resume when the other two return.
 func TestMinorityConfirmsNothing(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
@@ -78,8 +79,8 @@ func TestMinorityConfirmsNothing(t *testing.T) {
 	for _, n := range followers {
 		n.Kill()
 	}
-	before := load.Published() // these may have been committed, and their confirms may still arrive
-	pass(t, 2*time.Second)
+	before := load.Published() // earlier publishes may be committed and still get a confirm
+	sleep(t, 2*time.Second)
 	if n := load.ConfirmedFrom(before); n > 0 {
 		t.Fatalf("one node of three confirmed %d messages", n)
 	}
@@ -87,5 +88,5 @@ func TestMinorityConfirmsNothing(t *testing.T) {
 	load.AwaitConfirms(500, 20*time.Second)
 	c.Ready()
 	c.ExpectKept("kept", load.Stop())
-	c.Agree()
+	c.AwaitConverged()
 }

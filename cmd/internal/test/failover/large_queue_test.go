@@ -10,8 +10,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// TestLargeQueue: what is asked of a large queue holds nobody up who uses another one. The long form asks it of a million
-// messages and holds it to 50 ms.
+// Operations on a large queue do not delay publishers to another queue. With -long, the queue has a
+// million messages and a confirm may take at most 50 ms.
 func TestLargeQueue(t *testing.T) {
 	const stall = 50 * time.Millisecond
 	messages := 20_000
@@ -27,48 +27,48 @@ func TestLargeQueue(t *testing.T) {
 	other := c.startProbe("other")
 	defer other.Stop()
 
-	other.Rest("nothing asked")
+	other.Measure("baseline")
 	for range 20 {
 		q, err := ch.QueueDeclarePassive("large", true, false, false, false, nil)
 		c.check(err)
 		if q.Messages != messages {
-			t.Fatalf("the queue has %d messages, not %d", q.Messages, messages)
+			t.Fatalf("the queue has %d messages, want %d", q.Messages, messages)
 		}
 	}
-	worst := other.Rest("queue.declare passive")
+	worst := other.Measure("queue.declare passive")
 	for range 20 {
 		m, ok, err := ch.Get("large", true)
 		c.check(err)
 		if !ok || len(m.Body) != 16 {
-			t.Fatal("the queue has no message to get")
+			t.Fatal("basic.get did not return a 16-byte message")
 		}
 	}
-	worst = max(worst, other.Rest("basic.get"))
+	worst = max(worst, other.Measure("basic.get"))
 	count, err := ch.QueuePurge("large", false)
 	c.check(err)
 	if count != messages-20 {
-		t.Errorf("%d messages were purged, not %d", count, messages-20)
+		t.Errorf("purged %d messages, want %d", count, messages-20)
 	}
-	worst = max(worst, other.Rest("queue.purge"))
+	worst = max(worst, other.Measure("queue.purge"))
 	count, err = ch.QueueDelete("doomed", false, false, false)
 	c.check(err)
 	if count != messages {
-		t.Errorf("a queue of %d messages was deleted, not of %d", count, messages)
+		t.Errorf("queue.delete reported %d messages, want %d", count, messages)
 	}
-	if worst = max(worst, other.Rest("queue.delete")); *long && worst > stall {
-		t.Errorf("somebody who used another queue waited %v for a confirm", worst)
+	if worst = max(worst, other.Measure("queue.delete")); *long && worst > stall {
+		t.Errorf("a publisher to another queue waited %v for a confirm", worst)
 	}
 }
 
-// probe publishes to a queue, one message after the other, and measures how long each confirm takes.
+// probe publishes to a queue, one message at a time, and measures the confirm latency.
 type probe struct {
-	t       *testing.T
-	cancel  context.CancelFunc
-	working sync.WaitGroup
+	t      *testing.T
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
 	mu        sync.Mutex
 	published int           // guarded by mu
-	slowest   time.Duration // since the last Rest; guarded by mu
+	slowest   time.Duration // since the last Measure; guarded by mu
 }
 
 func (c *cluster) startProbe(queue string) *probe {
@@ -76,7 +76,7 @@ func (c *cluster) startProbe(queue string) *probe {
 	p := &probe{t: c.t, cancel: cancel}
 	conn, ch := c.dialAMQP(ctx, 0)
 	c.check(ch.Confirm(false))
-	p.working.Go(func() {
+	p.wg.Go(func() {
 		defer conn.Close()
 		for ctx.Err() == nil {
 			began := time.Now()
@@ -86,7 +86,7 @@ func (c *cluster) startProbe(queue string) *probe {
 			}
 			if err != nil {
 				if ctx.Err() == nil {
-					c.t.Errorf("publish beside a large queue: %v", err)
+					c.t.Errorf("probe publish: %v", err)
 				}
 				return
 			}
@@ -99,13 +99,14 @@ func (c *cluster) startProbe(queue string) *probe {
 	return p
 }
 
-// Rest lets the probe publish a hundred more, and returns and logs the slowest since the last Rest.
-func (p *probe) Rest(what string) time.Duration {
+// Measure waits for 100 more confirms, then logs and returns the longest latency since the previous
+// call.
+func (p *probe) Measure(what string) time.Duration {
 	p.t.Helper()
 	p.mu.Lock()
 	target := p.published + 100
 	p.mu.Unlock()
-	await(p.t, 30*time.Second, "a hundred confirms", func() error {
+	await(p.t, 30*time.Second, "100 confirms", func() error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.published < target {
@@ -117,8 +118,8 @@ func (p *probe) Rest(what string) time.Duration {
 	defer p.mu.Unlock()
 	slowest := p.slowest
 	p.slowest = 0
-	p.t.Logf("%s: the slowest confirm of another queue took %v", what, slowest.Round(10*time.Microsecond))
+	p.t.Logf("%s: the slowest confirm on another queue took %v", what, slowest.Round(10*time.Microsecond))
 	return slowest
 }
 
-func (p *probe) Stop() { p.cancel(); p.working.Wait() }
+func (p *probe) Stop() { p.cancel(); p.wg.Wait() }

@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// message names one published message: who published it and its place in that publisher's order.
+// message identifies a published message by its publisher and its position in that publisher's
+// order.
 type message struct{ publisher, number uint32 }
 
 func (m message) body(size int) []byte {
@@ -25,29 +26,29 @@ func (m message) body(size int) []byte {
 
 func messageOf(body []byte) (m message, err error) {
 	if len(body) < 8 {
-		return m, fmt.Errorf("a body of %d bytes that nobody published", len(body))
+		return m, fmt.Errorf("got a body of %d bytes, which is too short to have been published", len(body))
 	}
 	return message{binary.BigEndian.Uint32(body), binary.BigEndian.Uint32(body[4:])}, nil
 }
 
-// load publishes to an exchange at an even rate until it is stopped. Each publisher has its own connection, with
-// deduplication. Any failed publish fails the test.
+// load publishes at a constant rate until it is stopped. Each publisher has its own connection,
+// with deduplication. Any failed publish fails the test.
 type load struct {
 	t       *testing.T
 	cancel  context.CancelFunc
-	working sync.WaitGroup
+	wg      sync.WaitGroup
 	clients []*client.Connection
 
 	mu        sync.Mutex
-	abandoned bool             // nobody waits for confirms any more; guarded by mu
+	abandoned bool             // outstanding confirms are no longer awaited; guarded by mu
 	published map[message]bool // true once confirmed; guarded by mu
-	confirms  []time.Time      // when each confirm came, in order; guarded by mu
+	confirms  []time.Time      // arrival time of each confirm, in order; guarded by mu
 }
 
 const bodyBytes = 256
 
-// startLoad starts publishers that publish perSecond messages a second each. routed is how many queues each message
-// must reach.
+// startLoad starts publishers that each publish perSecond messages per second. Each message must be
+// routed to the given number of queues.
 func (c *cluster) startLoad(exchange, key string, publishers, perSecond int, routed uint32) *load {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -58,8 +59,8 @@ func (c *cluster) startLoad(exchange, key string, publishers, perSecond int, rou
 		c.check(err)
 		l.clients = append(l.clients, conn)
 		sent := make(chan sentMessage, 65_536) // closed by publish
-		l.working.Go(func() { l.publish(ctx, ch, exchange, key, uint32(p), perSecond, sent) })
-		l.working.Go(func() { l.confirm(sent, routed) })
+		l.wg.Go(func() { l.publish(ctx, ch, exchange, key, uint32(p), perSecond, sent) })
+		l.wg.Go(func() { l.confirm(sent, routed) })
 	}
 	c.t.Cleanup(func() { l.Abandon() })
 	return l
@@ -91,7 +92,7 @@ func (l *load) publish(ctx context.Context, ch *client.Channel, exchange, key st
 				if ctx.Err() == nil {
 					l.t.Errorf("publish %v: %v", m, err)
 				}
-				return // it stays unconfirmed
+				return // the message stays unconfirmed
 			}
 			sent <- sentMessage{m, confirm}
 		}
@@ -113,7 +114,7 @@ func (l *load) confirm(sent <-chan sentMessage, routed uint32) {
 			continue
 		}
 		if got.Routed != routed {
-			l.t.Errorf("message %v reached %d queues, not %d", s.message, got.Routed, routed)
+			l.t.Errorf("message %v was routed to %d queues, want %d", s.message, got.Routed, routed)
 		}
 		l.mu.Lock()
 		l.published[s.message] = true
@@ -122,16 +123,17 @@ func (l *load) confirm(sent <-chan sentMessage, routed uint32) {
 	}
 }
 
-// Stop stops publishing, waits for the outstanding confirms and returns what was published; true is confirmed.
+// Stop stops publishing and waits for the outstanding confirms. It returns all published messages,
+// each mapped to whether it was confirmed.
 func (l *load) Stop() map[message]bool {
 	l.cancel()
-	l.working.Wait()
+	l.wg.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.published
 }
 
-// Abandon stops publishing without waiting for confirms and returns what was published so far.
+// Abandon is like Stop, but does not wait for the outstanding confirms.
 func (l *load) Abandon() map[message]bool {
 	l.mu.Lock()
 	l.abandoned = true
@@ -142,20 +144,20 @@ func (l *load) Abandon() map[message]bool {
 	for _, conn := range l.clients {
 		_ = conn.Close(ended)
 	}
-	l.working.Wait()
+	l.wg.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.published
 }
 
-// Confirmed is how many confirms have come.
+// Confirmed returns the number of confirms received.
 func (l *load) Confirmed() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.confirms)
 }
 
-// Published is how many publishes have begun.
+// Published returns the number of publishes started.
 func (l *load) Published() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,7 +176,7 @@ func (l *load) ConfirmedFrom(first int) (count int) {
 	return count
 }
 
-// AwaitConfirms waits for more confirms.
+// AwaitConfirms waits for the given number of additional confirms.
 func (l *load) AwaitConfirms(more int, within time.Duration) {
 	l.t.Helper()
 	want := l.Confirmed() + more
@@ -186,10 +188,10 @@ func (l *load) AwaitConfirms(more int, within time.Duration) {
 	})
 }
 
-// Gap is the longest time without a confirm that ended after at.
+// Gap returns the longest gap between confirms that ended after at.
 func (l *load) Gap(at time.Time) time.Duration { return gapOf(at, l) }
 
-// gapOf is the longest time without a confirm of any of some loads that ended after at.
+// gapOf merges the confirms of several loads and returns the longest gap that ended after at.
 func gapOf(at time.Time, loads ...*load) (gap time.Duration) {
 	var all []time.Time
 	for _, l := range loads {
@@ -206,38 +208,38 @@ func gapOf(at time.Time, loads ...*load) (gap time.Duration) {
 	return gap
 }
 
-// counter consumes a queue, acknowledges everything, and counts.
+// counter consumes and acknowledges a queue's messages and counts the deliveries of each.
 type counter struct {
-	t       *testing.T
-	cancel  context.CancelFunc
-	working sync.WaitGroup
+	t      *testing.T
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
 	mu         sync.Mutex
 	deliveries map[message]int // guarded by mu
-	unmarked   []message       // delivered again without saying so; guarded by mu
+	unmarked   []message       // redelivered without the flag; guarded by mu
 	disordered []string        // first deliveries out of order; guarded by mu
 	highest    map[uint32]int64
 }
 
-// startCounter starts a consumer of a queue on a connection of its own.
+// startCounter starts a counter for a queue on a new connection.
 func (c *cluster) startCounter(queue string) *counter {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	k := &counter{t: c.t, cancel: cancel, deliveries: map[message]int{}, highest: map[uint32]int64{}}
 	consumer, err := c.Channel(client.WithName("counter")).Consume(c.t.Context(), queue, client.ConsumeOptions{})
 	c.check(err)
-	k.working.Go(func() { k.count(ctx, consumer) })
+	k.wg.Go(func() { k.count(ctx, consumer) })
 	c.t.Cleanup(k.Stop)
 	return k
 }
 
-func (k *counter) Stop() { k.cancel(); k.working.Wait() }
+func (k *counter) Stop() { k.cancel(); k.wg.Wait() }
 
 func (k *counter) count(ctx context.Context, consumer *client.Consumer) {
 	for d, err := range consumer.All(ctx) {
 		if err != nil {
 			if ctx.Err() == nil {
-				k.t.Errorf("the consumer ended: %v", err)
+				k.t.Errorf("the consumer stopped: %v", err)
 			}
 			return
 		}
@@ -246,14 +248,14 @@ func (k *counter) count(ctx context.Context, consumer *client.Consumer) {
 			k.t.Error(err)
 			return
 		}
-		k.note(m, d.Redelivered)
+		k.record(m, d.Redelivered)
 		if err := d.AckAsync(); err != nil && !errors.Is(err, client.ErrStaleDelivery) && ctx.Err() == nil {
 			k.t.Errorf("ack %v: %v", m, err)
 		}
 	}
 }
 
-func (k *counter) note(m message, redelivered bool) {
+func (k *counter) record(m message, redelivered bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.deliveries[m]++
@@ -264,15 +266,16 @@ func (k *counter) note(m message, redelivered bool) {
 		return
 	}
 	if before, ok := k.highest[m.publisher]; ok && int64(m.number) < before && !redelivered {
-		k.disordered = append(k.disordered, fmt.Sprintf("%v came after %d", m, before))
+		k.disordered = append(k.disordered, fmt.Sprintf("%v after %d", m, before))
 	}
 	k.highest[m.publisher] = max(k.highest[m.publisher], int64(m.number))
 }
 
-// Expect waits until everything confirmed has been delivered and checks that nothing was that should not.
+// Expect waits until every confirmed message has been delivered. It checks that every delivered
+// message was published, that redeliveries were flagged and that first deliveries were in order.
 func (k *counter) Expect(published map[message]bool, within time.Duration) {
 	k.t.Helper()
-	await(k.t, within, "every confirmed message delivered", func() error {
+	await(k.t, within, "every confirmed message to be delivered", func() error {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		var missing []message
@@ -282,7 +285,7 @@ func (k *counter) Expect(published map[message]bool, within time.Duration) {
 			}
 		}
 		if len(missing) > 0 {
-			return fmt.Errorf("%d of %d are missing, among them %v", len(missing), len(published), missing[:min(5, len(missing))])
+			return fmt.Errorf("%d of %d are missing, including %v", len(missing), len(published), missing[:min(5, len(missing))])
 		}
 		return nil
 	})
@@ -291,21 +294,22 @@ func (k *counter) Expect(published map[message]bool, within time.Duration) {
 	again := 0
 	for m, times := range k.deliveries {
 		if _, ok := published[m]; !ok {
-			k.t.Errorf("%v was delivered and never published", m)
+			k.t.Errorf("%v was delivered but never published", m)
 		}
 		again += times - 1
 	}
 	if len(k.unmarked) > 0 {
-		k.t.Errorf("%d messages were delivered again without being marked as redelivered, among them %v", len(k.unmarked), k.unmarked[:min(5, len(k.unmarked))])
+		k.t.Errorf("%d messages were redelivered without the flag, including %v", len(k.unmarked), k.unmarked[:min(5, len(k.unmarked))])
 	}
 	if len(k.disordered) > 0 {
 		k.t.Errorf("%d first deliveries were out of order: %v", len(k.disordered), k.disordered[:min(5, len(k.disordered))])
 	}
-	k.t.Logf("published %d, delivered %d, of those again %d", len(published), len(k.deliveries), again)
+	k.t.Logf("published %d, delivered %d, redeliveries %d", len(published), len(k.deliveries), again)
 }
 
-// ExpectKept drains a queue that nobody consumed from and checks that each confirmed message is in it exactly once,
-// in its publisher's order, and nothing else; what was published and never confirmed may be there, once.
+// ExpectKept drains a queue that has had no consumer. It checks that the queue holds each confirmed
+// message exactly once, each unconfirmed one at most once and nothing else, in each publisher's
+// order.
 func (c *cluster) ExpectKept(queue string, published map[message]bool) {
 	c.t.Helper()
 	var order []message
@@ -358,6 +362,6 @@ func (c *cluster) ExpectKept(queue string, published map[message]bool) {
 		}
 	}
 	if lost > 0 || doubled > 0 {
-		c.t.Errorf("%s: of %d published messages, %d confirmed ones are lost and %d are there more than once", queue, len(published), lost, doubled)
+		c.t.Errorf("%s: of %d published messages, %d were confirmed but lost and %d were duplicated", queue, len(published), lost, doubled)
 	}
 }

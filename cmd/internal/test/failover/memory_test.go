@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// memoryGroup makes a control group with a memory limit, of version 2 or 1, and returns the file that takes members.
-// "" means that none can be made here.
-func memoryGroup(t *testing.T, limit int64) (members string) {
+// memoryCgroup creates a cgroup (v2 or v1) with a memory limit and returns the path of its
+// cgroup.procs file, or "" if that is not possible.
+func memoryCgroup(t *testing.T, limit int64) (procsFile string) {
 	root, file := "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err == nil {
 		root, file = "/sys/fs/cgroup", "memory.max"
@@ -23,23 +23,24 @@ func memoryGroup(t *testing.T, limit int64) (members string) {
 	if os.Mkdir(dir, 0o755) != nil {
 		return ""
 	}
-	t.Cleanup(func() { _ = os.Remove(dir) }) // after the node has ended
+	t.Cleanup(func() { _ = os.Remove(dir) }) // runs after the node has exited
 	if os.WriteFile(filepath.Join(dir, file), []byte(strconv.FormatInt(limit, 10)), 0o644) != nil {
 		return ""
 	}
 	return filepath.Join(dir, "cgroup.procs")
 }
 
-// confine puts a running node into a control group.
-func (n *node) confine(members string) {
+// joinCgroup moves a running node into the cgroup with the given cgroup.procs file.
+func (n *node) joinCgroup(procsFile string) {
 	n.t.Helper()
-	if err := os.WriteFile(members, []byte(strconv.Itoa(n.cmd.Process.Pid)), 0o644); err != nil {
-		n.t.Fatalf("put %s into its control group: %v", n.id, err)
+	if err := os.WriteFile(procsFile, []byte(strconv.Itoa(n.cmd.Process.Pid)), 0o644); err != nil {
+		n.t.Fatalf("move %s into its cgroup: %v", n.id, err)
 	}
 }
 
-// lifetime is a context that ends with the process, for what would wait for it to come back.
-func (n *node) lifetime() (context.Context, context.CancelFunc) {
+// processContext returns a context that is cancelled when the node exits, so that clients do not
+// wait for it to restart.
+func (n *node) processContext() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(n.t.Context())
 	done := n.done
 	go func() {
@@ -52,14 +53,14 @@ func (n *node) lifetime() (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// sample looks at the node's resident memory many times a second.
-func (n *node) sample() *sampler {
+// sampleRSS samples the node's resident memory every 20 ms.
+func (n *node) sampleRSS() *sampler {
 	pid := n.cmd.Process.Pid
-	return sample(n.t, 20*time.Millisecond, func() (int64, error) { return residentOf(pid) })
+	return sample(n.t, 20*time.Millisecond, func() (int64, error) { return rssOf(pid) })
 }
 
-// residentOf is a process's resident memory in bytes.
-func residentOf(pid int) (int64, error) {
+// rssOf returns a process's resident memory in bytes.
+func rssOf(pid int) (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err

@@ -13,12 +13,12 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// moveCount is how many messages are moved while leaders die.
+// moveCount is the number of messages that the test moves.
 const moveCount = 10_000
 
-// TestLeaderIsKilledInTheMiddleOfAMove: every message is in exactly one place afterwards, in its order; going on moves the
-// rest. To stop a move by hand is no different.
-func TestLeaderIsKilledInTheMiddleOfAMove(t *testing.T) {
+// A move completes although leaders are killed, and leaves each message in exactly one queue, in
+// order. A move that the client cancels gives the same guarantee for both queues.
+func TestLeaderIsKilledDuringMove(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
 	c.Declare("from", "to")
@@ -35,8 +35,8 @@ func TestLeaderIsKilledInTheMiddleOfAMove(t *testing.T) {
 			killing.Wait()
 			leader := c.Leader()
 			later := time.Duration(kills) * 3 * time.Millisecond
-			killing.Go(func() { // while the next step is under way
-				pass(c.t, later)
+			killing.Go(func() { // kill during the move's next step
+				sleep(c.t, later)
 				leader.Kill()
 				leader.Start()
 			})
@@ -45,12 +45,12 @@ func TestLeaderIsKilledInTheMiddleOfAMove(t *testing.T) {
 	killing.Wait()
 	c.check(err)
 	if kills == 0 {
-		t.Fatal("the move was over before a leader was killed")
+		t.Fatal("the move finished before a leader was killed")
 	}
 	c.Ready()
-	t.Logf("%d leaders killed; the tally says that %d of %d were moved", kills, tally.Moved, moveCount)
+	t.Logf("%d leaders killed; the move reported %d of %d messages", kills, tally.Moved, moveCount)
 	if left := c.numbers("from"); len(left) > 0 {
-		t.Errorf("%d messages were left behind", len(left))
+		t.Errorf("%d messages remain in the source queue", len(left))
 	}
 	c.expectEachOnce("to")
 
@@ -64,13 +64,14 @@ func TestLeaderIsKilledInTheMiddleOfAMove(t *testing.T) {
 		<-moving.Done() // a late timer must not let the move finish
 	})
 	if !errors.Is(err, context.Canceled) || tally.Moved == 0 || tally.Moved == moveCount {
-		t.Fatalf("a move that was stopped after %d messages: %v", tally.Moved, err)
+		t.Fatalf("the move returned after %d messages with %v, want a partial, cancelled move", tally.Moved, err)
 	}
 	c.expectEachOnce("from", "to")
-	c.Agree()
+	c.AwaitConverged()
 }
 
-// publishNumbered publishes numbered messages.
+// publishNumbered publishes messages whose bodies start with their number, and waits for the
+// confirms.
 func (c *cluster) publishNumbered(queue string, count, size int) {
 	c.t.Helper()
 	ch := c.Channel()
@@ -88,7 +89,7 @@ func (c *cluster) publishNumbered(queue string, count, size int) {
 	}
 }
 
-// numbers are those of the messages that a queue has, in order.
+// numbers returns the numbers of the messages in a queue, in queue order.
 func (c *cluster) numbers(queue string) (list []int) {
 	c.t.Helper()
 	c.check(c.Dial().Peek(c.t.Context(), queue, client.Peek{Truncate: 6}, func(p *client.Peeked) error {
@@ -100,11 +101,11 @@ func (c *cluster) numbers(queue string) (list []int) {
 	return list
 }
 
-// expectEachOnce checks that queues together have each message once, and each queue has them in order. What was on its
-// way when a move was stopped may still arrive.
+// expectEachOnce checks that the queues together hold each message once, and that each queue is in
+// order. It retries, because the last step of a cancelled move may still be in flight.
 func (c *cluster) expectEachOnce(queues ...string) {
 	c.t.Helper()
-	await(c.t, 20*time.Second, "each message in one place", func() error {
+	await(c.t, 20*time.Second, "each message to be in exactly one queue", func() error {
 		var all []int
 		for _, q := range queues {
 			list := c.numbers(q)
@@ -115,7 +116,7 @@ func (c *cluster) expectEachOnce(queues ...string) {
 		}
 		slices.Sort(all)
 		if n := len(slices.Compact(slices.Clone(all))); n != moveCount || len(all) != moveCount {
-			return fmt.Errorf("queues %v have %d messages, %d different ones, of %d", queues, len(all), n, moveCount)
+			return fmt.Errorf("queues %v have %d messages, %d of them distinct, want %d", queues, len(all), n, moveCount)
 		}
 		return nil
 	})

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// TestLeaderIsPaused: a leader that hangs is replaced, and causes no harm when it goes on.
+// A suspended leader is replaced, and no message is lost or duplicated when it resumes.
 func TestLeaderIsPaused(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
-	c.fanout()
+	c.declareFanout()
 	counter := c.startCounter("live")
 	load := c.startLoad("all", "", 2, 1000, 2)
 	load.AwaitConfirms(500, 10*time.Second)
@@ -22,38 +22,38 @@ func TestLeaderIsPaused(t *testing.T) {
 	leader.Ready()
 	load.AwaitConfirms(500, 10*time.Second)
 	t.Logf("leader paused: no confirm for %v", gap.Round(time.Millisecond))
-	if *long && gap > 2500*time.Millisecond { // a busy machine is no failure of the short form
-		t.Errorf("no confirm for %v after the leader was paused, more than 2.5 s", gap)
+	if *long && gap > 2500*time.Millisecond { // without -long the machine may be busy
+		t.Errorf("no confirm for %v after the leader was paused, want at most 2.5s", gap)
 	}
 	published := load.Stop()
 	counter.Expect(published, 20*time.Second)
 	counter.Stop()
 	c.ExpectKept("kept", published)
-	c.Agree()
+	c.AwaitConverged()
 }
 
-// TestRollingRestart: SIGTERM and start, one node after the other, loses nothing and is hardly felt.
+// Restarting each node in turn with SIGTERM loses no message.
 func TestRollingRestart(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
-	c.fanout()
+	c.declareFanout()
 	counter := c.startCounter("live")
 	load := c.startLoad("all", "", 2, 1000, 2)
 	load.AwaitConfirms(500, 10*time.Second)
 	for _, n := range c.nodes {
-		leads := n == c.Leader()
+		isLeader := n == c.Leader()
 		began := time.Now()
 		n.Stop()
 		stopped := time.Since(began)
 		n.Start()
 		n.Ready()
 		load.AwaitConfirms(500, 10*time.Second)
-		t.Logf("%s (leads: %v) stopped at %s within %v and restarted: no confirm for %v", n.id, leads, began.Format("05.000"),
+		t.Logf("%s (leader: %v) stopped at %s within %v and restarted: no confirm for %v", n.id, isLeader, began.Format("05.000"),
 			stopped.Round(time.Millisecond), load.Gap(began).Round(time.Millisecond))
 	}
 	published := load.Stop()
 	counter.Expect(published, 20*time.Second)
 	counter.Stop()
 	c.ExpectKept("kept", published)
-	c.Agree()
+	c.AwaitConverged()
 }

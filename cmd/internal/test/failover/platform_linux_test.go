@@ -9,7 +9,7 @@ import (
 // childAttributes makes a node exit with the test process.
 func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
-// mount gives a node that was never started a small disk for its data directory.
+// mount mounts a tmpfs of the given size on the data directory of a node that has not been started.
 func (n *node) mount(size int) {
 	n.t.Helper()
 	if err := os.MkdirAll(n.dir, 0o755); err != nil {

@@ -23,31 +23,32 @@ import (
 )
 
 const (
-	// stopWithin is longer than the program's own bound of a graceful stop, after which it fails.
-	stopWithin = 30 * time.Second
-	// patience is how long the short forms wait at least: a busy machine is no failure of theirs.
-	patience = time.Minute
+	// stopTimeout is longer than the node's own timeout for a graceful shutdown.
+	stopTimeout = 30 * time.Second
+	// minTimeout is the shortest timeout without -long, so that a busy machine does not fail a
+	// test.
+	minTimeout = time.Minute
 )
 
-// node is one warren process and what stays of it between two starts: its name, data directory and log. It belongs
-// to the goroutine of its test.
+// node is a warren process together with the name, data directory and log file that persist across
+// its restarts. Only the test's goroutine may use it.
 type node struct {
 	t    *testing.T
 	id   string
 	dir  string
-	args []string // beside those that every node has
+	args []string // in addition to the flags that Start sets
 	addr addresses
 	join []string // gossip addresses
 
-	binary string // "" is the program under test
+	binary string // "" means the binary under test
 
 	cmd  *exec.Cmd
-	done chan struct{} // closed once the process has ended
-	err  error         // of Wait, after done
-	logs string        // file
+	done chan struct{} // closed when the process has exited
+	err  error         // result of Wait; valid once done is closed
+	logs string        // path of the log file
 }
 
-// addresses are those a node listens at.
+// addresses holds a node's listen addresses.
 type addresses struct{ native, amqp, http, raft, gossip string }
 
 func freshAddresses(t *testing.T) addresses {
@@ -59,11 +60,11 @@ func freshAddresses(t *testing.T) addresses {
 	return addresses{a[0], a[1], a[2], a[3], a[4]}
 }
 
-// Start starts the process. It is not waited for: see Ready.
+// Start starts the process without waiting for it; see Ready.
 func (n *node) Start() {
 	n.t.Helper()
 	if n.cmd != nil {
-		n.t.Fatalf("%s runs already", n.id)
+		n.t.Fatalf("%s is already running", n.id)
 	}
 	log, err := os.OpenFile(n.logs, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -88,10 +89,10 @@ func (n *node) Start() {
 	go func() { n.err = cmd.Wait(); close(done) }()
 }
 
-// Running says whether the process was started and neither killed nor stopped by the test.
+// Running reports whether the test has started the process and not killed or stopped it since.
 func (n *node) Running() bool { return n.cmd != nil }
 
-// Kill ends the process with SIGKILL.
+// Kill terminates the process with SIGKILL.
 func (n *node) Kill() {
 	if n.cmd == nil {
 		return
@@ -101,47 +102,47 @@ func (n *node) Kill() {
 	n.cmd = nil
 }
 
-// Stop ends the process with SIGTERM and expects it to succeed.
+// Stop sends SIGTERM and expects the process to exit successfully.
 func (n *node) Stop() {
 	n.t.Helper()
 	n.signal(syscall.SIGTERM)
 	select {
 	case <-n.done:
 		if n.err != nil {
-			n.t.Errorf("%s stopped with %v", n.id, n.err)
+			n.t.Errorf("%s exited with %v", n.id, n.err)
 		}
-	case <-time.After(stopWithin):
-		n.t.Errorf("%s has not stopped within %v", n.id, stopWithin)
-		n.signal(syscall.SIGQUIT) // its stacks go to its log
+	case <-time.After(stopTimeout):
+		n.t.Errorf("%s did not exit within %v", n.id, stopTimeout)
+		n.signal(syscall.SIGQUIT) // dumps the goroutine stacks into the log
 		<-n.done
 	}
 	n.cmd = nil
 }
 
-// Pause and Resume stop and continue the process where it is.
+// Pause suspends the process until Resume is called.
 func (n *node) Pause()  { n.signal(localcluster.PauseSignal) }
 func (n *node) Resume() { n.signal(localcluster.ResumeSignal) }
 
 func (n *node) signal(s os.Signal) {
 	n.t.Helper()
 	if n.cmd == nil {
-		n.t.Fatalf("%s does not run", n.id)
+		n.t.Fatalf("%s is not running", n.id)
 	}
 	if err := n.cmd.Process.Signal(s); err != nil {
 		n.t.Fatalf("send %v to %s: %v", s, n.id, err)
 	}
 }
 
-// Ready waits until the node says that it knows a leader and has caught up.
+// Ready waits until the node's readiness check passes: it knows a leader and has caught up.
 func (n *node) Ready() {
 	n.t.Helper()
-	n.wait(20*time.Second, "ready", func() error {
+	n.wait(20*time.Second, "readiness", func() error {
 		_, err := n.get("/healthz/ready")
 		return err
 	})
 }
 
-// Status is what the node answers to /v1/cluster.
+// Status returns the node's response to GET /v1/cluster.
 func (n *node) Status() (s native.ClusterStatus, err error) {
 	body, err := n.get("/v1/cluster")
 	if err != nil {
@@ -150,7 +151,7 @@ func (n *node) Status() (s native.ClusterStatus, err error) {
 	return s, json.Unmarshal(body, &s)
 }
 
-// Metric reads one figure without labels from /metrics.
+// Metric returns the value of an unlabelled metric from /metrics.
 func (n *node) Metric(name string) float64 {
 	n.t.Helper()
 	var v float64
@@ -174,7 +175,7 @@ func (n *node) metric(name string) (float64, error) {
 	return 0, fmt.Errorf("%s has no metric %s", n.id, name)
 }
 
-// RSS is the process's resident memory in bytes.
+// RSS returns the process's resident memory in bytes.
 func (n *node) RSS() int64 {
 	n.t.Helper()
 	f, err := os.Open(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
@@ -192,61 +193,61 @@ func (n *node) RSS() int64 {
 	return 0
 }
 
-// Empty moves the data directory aside, so that the next start finds none.
-func (n *node) Empty() {
+// Wipe moves the data directory aside, so that the node starts empty.
+func (n *node) Wipe() {
 	n.t.Helper()
 	if err := os.Rename(n.dir, n.dir+".before"); err != nil {
 		n.t.Fatal(err)
 	}
 }
 
-// bytesUnder sums the sizes of all files under a folder of the data directory.
-func (n *node) bytesUnder(folder string) (total int64) {
-	_ = filepath.Walk(filepath.Join(n.dir, folder), func(_ string, info os.FileInfo, err error) error {
+// bytesUnder returns the total size of the files in a subdirectory of the data directory.
+func (n *node) bytesUnder(subdir string) (total int64) {
+	_ = filepath.Walk(filepath.Join(n.dir, subdir), func(_ string, info os.FileInfo, err error) error {
 		if err == nil && info.Mode().IsRegular() {
 			total += info.Size()
 		}
-		return nil // files come and go meanwhile
+		return nil // the node may delete files during the walk
 	})
 	return total
 }
 
-var web = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+var httpClient = &http.Client{Timeout: minTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 
 func (n *node) get(path string) ([]byte, error) {
-	r, err := web.Get("http://" + n.addr.http + path)
+	r, err := httpClient.Get("http://" + n.addr.http + path)
 	if err != nil {
 		return nil, err
 	}
 	defer r.Body.Close()
 	body, err := io.ReadAll(r.Body)
 	if err == nil && r.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s answers %s: %.200s", n.id, r.Status, body)
+		err = fmt.Errorf("%s returned %s: %.200s", n.id, r.Status, body)
 	}
 	return body, err
 }
 
-// wait is await for something about this node; it also ends when the process does.
-func (n *node) wait(within time.Duration, what string, ok func() error) {
+// wait is like await, but fails the test immediately if the node exits.
+func (n *node) wait(timeout time.Duration, what string, ok func() error) {
 	n.t.Helper()
 	done := n.done
-	await(n.t, within, n.id+": "+what, func() error {
+	await(n.t, timeout, what+" on "+n.id, func() error {
 		select {
 		case <-done:
-			n.t.Fatalf("%s ended by itself (%v) while the test waited for: %s", n.id, n.err, what)
+			n.t.Fatalf("%s exited unexpectedly (%v) while the test waited for %s", n.id, n.err, what)
 		default:
 		}
 		return ok()
 	})
 }
 
-// await waits until ok returns nil and fails the test with its last error when that takes too long.
-func await(t *testing.T, within time.Duration, what string, ok func() error) {
+// await polls ok until it returns nil. On timeout it fails the test with the last error.
+func await(t *testing.T, timeout time.Duration, what string, ok func() error) {
 	t.Helper()
 	if !*long {
-		within = max(within, patience)
+		timeout = max(timeout, minTimeout)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), within)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -257,14 +258,14 @@ func await(t *testing.T, within time.Duration, what string, ok func() error) {
 		}
 		select {
 		case <-ctx.Done():
-			t.Fatalf("not within %v: %s: %v", within, what, err)
+			t.Fatalf("timed out after %v waiting for %s: %v", timeout, what, err)
 		case <-tick.C:
 		}
 	}
 }
 
-// pass lets time go by, for what is defined by time alone.
-func pass(t *testing.T, d time.Duration) {
+// sleep waits for d. It is for behaviour that depends on time alone; otherwise use await.
+func sleep(t *testing.T, d time.Duration) {
 	t.Helper()
 	select {
 	case <-time.After(d):
@@ -273,7 +274,8 @@ func pass(t *testing.T, d time.Duration) {
 	}
 }
 
-// Logged says whether a line of the node's log has all the words.
+// Logged reports whether one line of the node's log contains all the words, which must be in lower
+// case.
 func (n *node) Logged(words ...string) bool {
 	n.t.Helper()
 	log, err := os.ReadFile(n.logs)

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// TestEveryThreadOfANodeHasSlack: the runtime's own threads too, which are there before the program's code.
-func TestEveryThreadOfANodeHasSlack(t *testing.T) {
+// Every thread of a node has a timer slack of at least 1 ms, including the threads that the Go
+// runtime starts before main.
+func TestEveryThreadHasTimerSlack(t *testing.T) {
 	node := startCluster(t, 1).Leader()
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", node.cmd.Process.Pid))
 	if err != nil {
@@ -20,13 +21,13 @@ func TestEveryThreadOfANodeHasSlack(t *testing.T) {
 	for _, thread := range threads {
 		text, err := os.ReadFile("/proc/" + thread.Name() + "/timerslack_ns")
 		if errors.Is(err, os.ErrPermission) {
-			t.Skip("the kernel shows that to root only")
+			t.Skip("reading timerslack_ns requires root")
 		}
 		if errors.Is(err, os.ErrNotExist) {
-			continue // it has ended
+			continue // the thread has exited
 		}
 		if slack, err := strconv.Atoi(strings.TrimSpace(string(text))); time.Duration(slack) < time.Millisecond || err != nil {
-			t.Errorf("thread %s has a slack of %q ns, %v", thread.Name(), text, err)
+			t.Errorf("thread %s has timer slack %q ns, want at least 1 ms (%v)", thread.Name(), text, err)
 		}
 	}
 }

@@ -21,7 +21,8 @@ import (
 
 var released = flag.String("released", "", "binary of release a4ee144, for the upgrade tests")
 
-// upgrade is a cluster that began on the released binary, under confirmed load.
+// upgrade is a cluster that was started on the released binary and is under load from confirming
+// publishers.
 type upgrade struct {
 	*cluster
 	flags   []string // common to both releases
@@ -33,13 +34,13 @@ func startReleased(t *testing.T) *upgrade {
 	if *released == "" {
 		t.Skip("needs -released; .ci/upgrade builds that binary from git and runs this test")
 	}
-	c := layCluster(t, 3, "--snapshot-log-bytes", "1MiB", "--segment-size", "1MiB")
+	c := newCluster(t, 3, "--snapshot-log-bytes", "1MiB", "--segment-size", "1MiB")
 	for _, n := range c.nodes {
 		n.binary = *released
 	}
 	c.Start(c.nodes...)
 	c.Ready()
-	c.fanout()
+	c.declareFanout()
 	c.Declare("filler")
 	return &upgrade{c, c.nodes[0].args, c.startLoad("all", "", 2, 300, 2), c.startCounter("live")}
 }
@@ -47,8 +48,8 @@ func startReleased(t *testing.T) *upgrade {
 // stop stops a node once the quorum check allows it.
 func (u *upgrade) stop(n *node) {
 	u.t.Helper()
-	n.wait(patience, "the quorum check", func() error {
-		r, err := web.Get("http://guest:guest@" + n.addr.http + "/api/health/checks/node-is-quorum-critical")
+	n.wait(minTimeout, "the quorum check", func() error {
+		r, err := httpClient.Get("http://guest:guest@" + n.addr.http + "/api/health/checks/node-is-quorum-critical")
 		if err != nil {
 			return err
 		}
@@ -69,7 +70,7 @@ func (u *upgrade) restart(n *node, binary string, flags ...string) {
 	n.binary, n.args = binary, slices.Concat(u.flags, flags)
 	n.Start()
 	n.Ready()
-	u.load.AwaitConfirms(100, patience)
+	u.load.AwaitConfirms(100, minTimeout)
 }
 
 // electUpgraded restarts leaders that run the released binary until an upgraded node leads.
@@ -80,14 +81,15 @@ func (u *upgrade) electUpgraded() {
 	}
 }
 
-// outrun stops a node and writes until the others have truncated the log that it would need.
-func (u *upgrade) outrun(n *node) {
+// leaveBehind stops a node and publishes until its peers have truncated the log entries that it
+// needs.
+func (u *upgrade) leaveBehind(n *node) {
 	u.t.Helper()
 	u.stop(n)
 	ch := u.Channel()
 	for range 4 { // the log is kept back to the older of two snapshots
 		applied := u.Leader().Metric("warren_raft_applied_index")
-		await(u.t, patience, "a snapshot on the other nodes", func() error {
+		await(u.t, minTimeout, "a snapshot on the other nodes", func() error {
 			_, err := ch.Publish(u.t.Context(), "", "filler", client.Message{Body: make([]byte, 128<<10)})
 			u.check(err)
 			for _, other := range u.running() {
@@ -105,14 +107,14 @@ func (u *upgrade) outrun(n *node) {
 // restartFromSnapshot restarts a node that has to install a snapshot from the leader.
 func (u *upgrade) restartFromSnapshot(n *node, binary string) {
 	u.t.Helper()
-	u.outrun(n)
+	u.leaveBehind(n)
 	u.restart(n, binary, "--log-level", "debug")
 	u.awaitLog(n, "installed remote snapshot")
 }
 
 func (u *upgrade) awaitLog(n *node, words ...string) {
 	u.t.Helper()
-	await(u.t, patience, "a log line of "+n.id, func() error {
+	await(u.t, minTimeout, "a log line of "+n.id, func() error {
 		if !n.Logged(words...) {
 			return fmt.Errorf("no line has %q", words)
 		}
@@ -123,7 +125,7 @@ func (u *upgrade) awaitLog(n *node, words ...string) {
 func (u *upgrade) awaitLevel(want uint16) {
 	u.t.Helper()
 	for _, n := range u.running() {
-		n.wait(patience, "the feature level", func() error {
+		n.wait(minTimeout, "the feature level", func() error {
 			s, err := n.Status()
 			if err == nil && s.FeatureLevel != want {
 				err = fmt.Errorf("got level %d, want %d", s.FeatureLevel, want)
@@ -136,7 +138,7 @@ func (u *upgrade) awaitLevel(want uint16) {
 // awaitStatus waits until `cluster status` of the given binary prints want.
 func (u *upgrade) awaitStatus(binary, want string) {
 	u.t.Helper()
-	await(u.t, patience, "cluster status with "+want, func() error {
+	await(u.t, minTimeout, "cluster status with "+want, func() error {
 		out, err := exec.Command(binary, "cluster", "status", "--servers", strings.Join(u.Servers(), ",")).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), want) {
 			return fmt.Errorf("error %v, output:\n%s", err, out)
@@ -149,9 +151,9 @@ func (u *upgrade) awaitStatus(binary, want string) {
 func (u *upgrade) verify() {
 	u.t.Helper()
 	published := u.load.Stop()
-	u.counter.Expect(published, patience)
+	u.counter.Expect(published, minTimeout)
 	u.counter.Stop()
-	hash := u.Agree().Members[0].StateHash
+	hash := u.AwaitConverged().Members[0].StateHash
 	u.ExpectKept("kept", published)
 	for _, n := range u.nodes {
 		if n.Logged("state", "differ") || n.Logged("damaged") {
@@ -193,7 +195,7 @@ func TestUpgradeIsRolledBackWhileTheLevelIsHeld(t *testing.T) {
 	u.restart(u.nodes[1], warren)
 	u.restart(u.nodes[2], warren)
 	u.awaitStatus(warren, "n1 has --max-feature-level set")
-	u.outrun(u.nodes[2]) // the released binary has to open snapshots written by the new one
+	u.leaveBehind(u.nodes[2]) // the released binary has to open snapshots written by the new one
 	for _, n := range slices.Backward(u.nodes) {
 		u.restart(n, *released)
 	}
@@ -227,16 +229,16 @@ func TestUpgradedClusterRefusesTheOldRelease(t *testing.T) {
 		args: u.flags, addr: freshAddresses(t), join: n.join, binary: *released}
 	joiner.Start()
 	defer joiner.Kill()
-	await(t, patience, "a refusal of n4", func() error {
+	await(t, minTimeout, "a refusal of n4", func() error {
 		if !u.Leader().Logged("refused", "n4", "feature level") {
 			return errors.New("the leader has logged none")
 		}
 		return nil
 	})
-	u.verify() // with three members
+	u.verify() // the cluster still has three members
 }
 
-// checksums covers the files of a stopped node's log, votes and snapshots.
+// checksums returns the CRC of each file in a stopped node's log, stable store and snapshots.
 func (n *node) checksums() map[string]uint32 {
 	sums, data := map[string]uint32{}, os.DirFS(n.dir)
 	for _, dir := range []string{"log", "stable", "snapshots"} {

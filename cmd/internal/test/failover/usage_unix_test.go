@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// diskBytes is what the data directory takes on the disk; a file with several names counts once.
+// diskBytes returns the disk usage of the data directory. Hard links count once.
 func (n *node) diskBytes() (total int64) {
 	seen := map[uint64]bool{}
 	_ = filepath.WalkDir(n.dir, func(name string, d fs.DirEntry, err error) error {
@@ -17,7 +17,7 @@ func (n *node) diskBytes() (total int64) {
 			seen[s.Ino] = true
 			total += s.Blocks * 512
 		}
-		return nil // files come and go meanwhile
+		return nil // the node may delete files during the walk
 	})
 	return total
 }

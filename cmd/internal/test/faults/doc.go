@@ -1,4 +1,8 @@
-// Package faults tests a whole node against disk faults. Each file operation of a scripted history
-// fails once in each possible way, and each byte of the data directory is corrupted once. The tests
-// run in virtual time on in-memory disks.
+// Package faults tests whole nodes against disk faults, on in-memory disks and mostly in virtual
+// time.
+//
+// On a single node, each file operation of a scripted workload fails or hangs once, and each file
+// of the data directory is corrupted at several offsets. In a cluster of three, a corrupted node
+// must be repaired from its peers under load. By default the tests try a sample of these faults;
+// -all tries every one.
 package faults

@@ -16,63 +16,65 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// Without -all, a test passes over this many faults for one that it tries.
+// Without -all, the tests try one in this many faults.
 const (
 	stride      = 29
-	quickStride = 83 // in place of stride without TEST_FULL
+	quickStride = 83 // replaces stride unless TEST_FULL is set
 	hangStride  = 47
 )
 
-// Hangs are tried on the real clock: who waits for a lock that a hung call holds would stop a virtual one.
+// Hangs are tested in real time, because virtual time does not advance while a goroutine waits for
+// a mutex that a hung call holds.
 const (
-	hangLimit    = 200 * time.Millisecond // the node's disk timeout
-	hangsAtATime = 32
+	hangLimit       = 200 * time.Millisecond // the node's disk timeout
+	concurrentHangs = 32
 )
 
-// history's file calls, of a run without a fault.
-func callsOfTheHistory(t *testing.T) (calls []vfstest.Call) {
+// recordCalls runs the script without a fault and returns its file operations.
+func recordCalls(t *testing.T) (calls []vfstest.Call) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlay()
-		if err := p.run(false); err != nil || len(p.ends) > 0 {
-			t.Fatal("without a fault: ", err, p.ends)
+		p := newRunner()
+		if err := p.run(false); err != nil || len(p.exits) > 0 {
+			t.Fatal("the run without a fault failed: ", err, p.exits)
 		}
 		calls = p.machine.disk.Calls()
 	})
 	if len(calls) < 300 {
-		t.Fatalf("the history makes %d calls only", len(calls))
+		t.Fatalf("the script makes %d file operations, want at least 300", len(calls))
 	}
 	return calls
 }
 
-// each returns the faults that are to be tried.
-func each(calls []vfstest.Call, stride int, is func(vfstest.Kind) bool) (some []vfstest.Fault) {
+// selectFaults returns the faults to try: every stride-th one whose kind matches, or all matching
+// ones with -all.
+func selectFaults(calls []vfstest.Call, stride int, match func(vfstest.Kind) bool) (selected []vfstest.Fault) {
 	n := 0
 	for _, f := range vfstest.Faults(calls) {
-		if !is(f.Kind) || *only >= 0 && f.Kind != vfstest.Kind(*only) {
+		if !match(f.Kind) || *kindFlag >= 0 && f.Kind != vfstest.Kind(*kindFlag) {
 			continue
 		}
 		if n++; *all || n%stride == 1 {
-			some = append(some, f)
+			selected = append(selected, f)
 		}
 	}
-	return some
+	return selected
 }
 
-// ends counts what the runs came to. Safe for concurrent use.
-type ends struct {
-	mu     sync.Mutex // guards everything below
+// outcomes collects the results of the runs. It is safe for concurrent use.
+type outcomes struct {
+	mu     sync.Mutex // guards the fields below
 	began  time.Time
 	runs   int
-	missed int // did not meet their fault
+	missed int // runs that never triggered their fault
 	counts map[string]int
 	failed []error
 }
 
-func newEnds() *ends { return &ends{began: time.Now(), counts: map[string]int{}} }
+func newOutcomes() *outcomes { return &outcomes{began: time.Now(), counts: map[string]int{}} }
 
-// add takes down a run with a fault.
-func (e *ends) add(f vfstest.Fault, p *play, err error) {
+// add records the result of a run with the fault f.
+func (e *outcomes) add(f vfstest.Fault, p *runner, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.runs++
@@ -80,29 +82,29 @@ func (e *ends) add(f vfstest.Fault, p *play, err error) {
 		e.missed++
 	}
 	if err != nil {
-		e.failed = append(e.failed, fmt.Errorf("%v: %w (%v)", f, err, p.ends))
+		e.failed = append(e.failed, fmt.Errorf("%v: %w (%v)", f, err, p.exits))
 	}
-	end := "it goes on"
-	if len(p.ends) > 0 {
-		end = p.ends[0].Error()
+	outcome := "the node kept running"
+	if len(p.exits) > 0 {
+		outcome = p.exits[0].Error()
 	}
-	e.counts[fmt.Sprintf("%s %s %v: %s", f.Call.Op, f.Call.Name, f.Kind, end)]++
+	e.counts[fmt.Sprintf("%s %s %v: %s", f.Call.Op, f.Call.Name, f.Kind, outcome)]++
 }
 
-func (e *ends) report(t *testing.T) {
+func (e *outcomes) report(t *testing.T) {
 	for _, err := range e.failed {
 		t.Error(err)
 	}
-	t.Logf("%d faults in %v, %d not met", e.runs, time.Since(e.began).Round(time.Millisecond), e.missed)
+	t.Logf("%d faults in %v, %d not triggered", e.runs, time.Since(e.began).Round(time.Millisecond), e.missed)
 	if e.missed*20 > e.runs {
-		t.Errorf("%d of %d faults were not met", e.missed, e.runs)
+		t.Errorf("%d of %d faults were not triggered", e.missed, e.runs)
 	}
 	if !testing.Verbose() {
 		return
 	}
 	var lines []string
-	for end, n := range e.counts {
-		lines = append(lines, fmt.Sprintf("%4d %.300s", n, end))
+	for outcome, n := range e.counts {
+		lines = append(lines, fmt.Sprintf("%4d %.300s", n, outcome))
 	}
 	slices.SortFunc(lines, func(a, b string) int { return len(a) - len(b) })
 	for _, l := range lines {
@@ -110,44 +112,45 @@ func (e *ends) report(t *testing.T) {
 	}
 }
 
-// TestEveryFileCallOfANodeFailsOnce runs the history on a node alone with each of its file calls failing once in each
-// way. Whenever it is up again it has all that was confirmed, each message with its body and in its place, and nothing
-// else but perhaps the step that was under way; it gets through the history, and a restart at the end changes nothing.
-func TestEveryFileCallOfANodeFailsOnce(t *testing.T) {
-	calls := callsOfTheHistory(t)
+// TestEveryFileCallFailsOnce runs the script on a single node once for each way in which each file
+// operation can fail. After every restart the node must have exactly the confirmed state, plus
+// possibly the effect of the step in flight. It must complete the script, and a final restart must
+// change nothing.
+func TestEveryFileCallFailsOnce(t *testing.T) {
+	calls := recordCalls(t)
 	t.Logf("%d calls", len(calls))
-	e := newEnds()
-	for _, f := range each(calls, scaled(quickStride, stride), func(k vfstest.Kind) bool { return k != vfstest.Hangs }) {
+	e := newOutcomes()
+	for _, f := range selectFaults(calls, scaled(quickStride, stride), func(k vfstest.Kind) bool { return k != vfstest.Hangs }) {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPlay()
+			p := newRunner()
 			p.machine.disk.Pick(f.Call, f.Kind)
-			e.add(f, p, p.run(f.Kind == vfstest.Fails)) // reported outside: the first one would end the test
+			e.add(f, p, p.run(f.Kind == vfstest.Fails)) // reported later, so that all faults are tried
 		})
 	}
 	e.report(t)
 }
 
-// TestEveryFileCallOfANodeHangsOnce is the same with calls that do not return: the process ends of itself and says
-// which call it was, and the next one goes on.
-func TestEveryFileCallOfANodeHangsOnce(t *testing.T) {
+// TestEveryFileCallHangsOnce is like TestEveryFileCallFailsOnce for operations that never return.
+// The node must exit on its own with an error about the hang, and continue after a restart.
+func TestEveryFileCallHangsOnce(t *testing.T) {
 	faults := make(chan vfstest.Fault)
-	e := newEnds()
+	e := newOutcomes()
 	var runs sync.WaitGroup
-	for range hangsAtATime {
+	for range concurrentHangs {
 		runs.Go(func() {
 			for f := range faults {
-				p := newPlay()
+				p := newRunner()
 				p.machine.diskTimeout = hangLimit
 				p.machine.disk.Pick(f.Call, f.Kind)
 				err := p.run(false)
-				if err == nil && p.machine.disk.Hit() { // report limits the faults that were not met
-					err = p.steppedDown()
+				if err == nil && p.machine.disk.Hit() { // report checks the share of faults not triggered
+					err = p.checkHangDetected()
 				}
 				e.add(f, p, err)
 			}
 		})
 	}
-	for _, f := range each(callsOfTheHistory(t), hangStride, func(k vfstest.Kind) bool { return k == vfstest.Hangs }) {
+	for _, f := range selectFaults(recordCalls(t), hangStride, func(k vfstest.Kind) bool { return k == vfstest.Hangs }) {
 		if f.Call.Op != vfs.OpRemoveAll || scaled(*all, true) { // a hung removal is reported only after 30 s
 			faults <- f
 		}

@@ -20,102 +20,104 @@ import (
 )
 
 var (
-	all     = flag.Bool("all", false, "every fault; without it, a part of them")
-	only    = flag.Int("kind", -1, "only faults of this kind: a number of vfstest.Kind")
-	verbose = flag.Bool("nodelog", false, "print the nodes' logs")
+	all      = flag.Bool("all", false, "try every fault instead of a sample")
+	kindFlag = flag.Int("kind", -1, "try only faults of this kind, given as the number of a vfstest.Kind")
+	verbose  = flag.Bool("nodelog", false, "print the node logs")
 )
 
-// Bounds, in virtual time.
+// Timeouts after which an operation counts as hung. Most tests spend them in virtual time.
 const (
-	startWithin = 6 * time.Minute // a start that takes longer hangs
-	stepWithin  = 6 * time.Minute // so does a step of the history, and the end of a node that is stopped
+	startTimeout = 6 * time.Minute // for starting a node
+	stepTimeout  = 6 * time.Minute // for a step of the script, and for stopping a node
 )
 
-// errHung is what something that does not come back ends with.
-var errHung = errors.New("it hangs")
+// errHung is the error of an operation that did not return in time.
+var errHung = errors.New("operation hung")
 
-// machine is one machine: a disk, and at most one process on it.
+// machine is a simulated host with a disk and at most one node process.
 type machine struct {
 	disk   *vfstest.Disk
 	stable *stablestore.Store
 	net    *simulation.Net
-	// snapshotBytes is how much log triggers a snapshot and is kept behind the one before the newest.
+	// snapshotBytes is the amount of log that triggers a snapshot, and that is kept before the
+	// second-newest snapshot.
 	snapshotBytes int64
 	diskTimeout   time.Duration // 0 for the default
 	process       *process
-	ended         sync.WaitGroup // everything that still runs of earlier processes
+	goroutines    sync.WaitGroup // goroutines of the current and earlier processes
 }
 
-// process is one run of a node.
+// process is one run of a node, from its start to its exit.
 type process struct {
 	server  *server.Server
 	network *simulation.Attachment
-	gone    gone // the process is dead to its disk
+	fence   fence // keeps a killed process from writing to the stable store
 	stop    context.CancelFunc
 	done    chan struct{}   // closed when Run has returned
-	err     error           // of Run, set before done is closed
-	down    <-chan struct{} // closed when the power has gone
-	alive   context.Context // ends when either is closed
+	err     error           // result of Run; valid once done is closed
+	down    <-chan struct{} // closed on power failure
+	alive   context.Context // cancelled when done or down is closed
 }
 
 func newMachine() *machine {
-	return &machine{disk: vfstest.NewDisk(plain), stable: stablestore.NewMem(), net: simulation.NewNet(1), snapshotBytes: 1 << 40}
+	return &machine{disk: vfstest.NewDisk(normalizePath), stable: stablestore.NewMem(), net: simulation.NewNet(1), snapshotBytes: 1 << 40}
 }
 
 var snapshotID = regexp.MustCompile(`/snapshots/\d+-\d+-\d+-\d+`)
 
-// plain takes the time out of snapshots' names.
-func plain(name string) string { return snapshotID.ReplaceAllString(name, "/snapshots/ID") }
+// normalizePath replaces the ID in a snapshot's path, which contains a timestamp, with a constant.
+func normalizePath(name string) string { return snapshotID.ReplaceAllString(name, "/snapshots/ID") }
 
-// single is the discovery of a node that has nobody to find.
-type single struct {
+// singleDiscovery is a cluster.Discovery that knows only the local node.
+type singleDiscovery struct {
 	self    cluster.Member
 	changed chan struct{}
 }
 
-func (s *single) Members() []cluster.Member   { return []cluster.Member{s.self} }
-func (s *single) Changed() <-chan struct{}    { return s.changed }
-func (s *single) Update(cluster.Member) error { return nil }
-func (s *single) Leave(time.Duration) error   { return nil }
-func (s *single) Close() error                { close(s.changed); return nil }
+func (s *singleDiscovery) Members() []cluster.Member   { return []cluster.Member{s.self} }
+func (s *singleDiscovery) Changed() <-chan struct{}    { return s.changed }
+func (s *singleDiscovery) Update(cluster.Member) error { return nil }
+func (s *singleDiscovery) Leave(time.Duration) error   { return nil }
+func (s *singleDiscovery) Close() error                { close(s.changed); return nil }
 
-// stable ends with its process.
-type stable struct {
+// fencedStore is a stable store that ignores writes after its process has been killed.
+type fencedStore struct {
 	*stablestore.Store
-	gone *gone
+	fence *fence
 }
 
-// gone is told when a process has ended, and waits for what it is writing.
-type gone struct {
-	mu    sync.RWMutex
-	ended bool // guarded by mu
+// fence stops the writes of a killed process. Closing it waits for the writes in progress.
+type fence struct {
+	mu     sync.RWMutex
+	closed bool // guarded by mu
 }
 
-func (g *gone) end() {
+func (g *fence) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.ended = true
+	g.closed = true
 }
 
-// before writes unless the process has ended: raft panics at an error, and nobody hears of this process any more.
-func (g *gone) before(write func() error) error {
+// guard calls write unless the fence is closed. It then reports success, because the Raft library
+// panics on an error and the process is isolated anyway.
+func (g *fence) guard(write func() error) error {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	if g.ended {
+	if g.closed {
 		return nil
 	}
 	return write()
 }
 
-func (s *stable) Set(key, value []byte) error {
-	return s.gone.before(func() error { return s.Store.Set(key, value) })
+func (s *fencedStore) Set(key, value []byte) error {
+	return s.fence.guard(func() error { return s.Store.Set(key, value) })
 }
 
-func (s *stable) SetUint64(key []byte, value uint64) error {
-	return s.gone.before(func() error { return s.Store.SetUint64(key, value) })
+func (s *fencedStore) SetUint64(key []byte, value uint64) error {
+	return s.fence.guard(func() error { return s.Store.SetUint64(key, value) })
 }
 
-func (s *stable) Close() error { return nil }
+func (s *fencedStore) Close() error { return nil }
 
 func logger() *slog.Logger {
 	var w io.Writer = io.Discard
@@ -125,16 +127,16 @@ func logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// start starts a node. An error is what the start ended with; the process is gone then.
+// start starts a node. If it returns an error, no process is running.
 func (m *machine) start() error {
 	m.stable = m.stable.Reopen()
 	files, down := m.disk.Start()
 	p := &process{network: m.net.Attach("n1"), done: make(chan struct{})}
 	config := server.Config{
 		Cluster: cluster.Config{NodeID: "n1", DataDir: "data", RaftAddr: "n1:5680", GossipAddr: "n1:5690", BootstrapExpect: 1,
-			SegmentBytes: 8 << 10, SnapshotBytes: m.snapshotBytes, DiskTimeout: m.diskTimeout, Files: files, Network: p.network, Stable: &stable{m.stable, &p.gone},
+			SegmentBytes: 8 << 10, SnapshotBytes: m.snapshotBytes, DiskTimeout: m.diskTimeout, Files: files, Network: p.network, Stable: &fencedStore{m.stable, &p.fence},
 			Discovery: func(self cluster.Member) (cluster.Discovery, error) {
-				return &single{self, make(chan struct{}, 1)}, nil
+				return &singleDiscovery{self, make(chan struct{}, 1)}, nil
 			}},
 		NativeAddr: "n1:5670", Memory: server.Memory{Bodies: 2 << 10}, CollectRecords: 6, Logger: logger(), CloseWithin: 5 * time.Second,
 	}
@@ -150,7 +152,7 @@ func (m *machine) start() error {
 	var got made
 	select {
 	case got = <-result:
-	case <-time.After(startWithin):
+	case <-time.After(startTimeout):
 		m.disk.Kill()
 		if got = <-result; got.err == nil {
 			got.err = errHung
@@ -175,11 +177,11 @@ func (m *machine) run(p *process, down <-chan struct{}) {
 	p.stop = stop
 	alive, dead := context.WithCancel(context.Background())
 	p.alive, p.down = alive, down
-	m.ended.Go(func() {
+	m.goroutines.Go(func() {
 		p.err = p.server.Run(ctx)
 		close(p.done)
 	})
-	m.ended.Go(func() {
+	m.goroutines.Go(func() {
 		select {
 		case <-p.done:
 		case <-down:
@@ -188,26 +190,26 @@ func (m *machine) run(p *process, down <-chan struct{}) {
 	})
 }
 
-// kill ends the process as kill -9 does.
+// kill terminates the process as kill -9 does.
 func (m *machine) kill() {
 	m.disk.Kill()
 	if p := m.process; p != nil {
-		p.gone.end()
+		p.fence.close()
 		p.network.Kill()
 		p.stop()
 		m.process = nil
 	}
 }
 
-// halt stops the process gracefully.
-func (m *machine) halt() error {
+// shutdown stops the process gracefully.
+func (m *machine) shutdown() error {
 	p := m.process
 	p.stop()
 	select {
 	case <-p.done:
 		m.kill()
 		return p.err
-	case <-time.After(stepWithin):
+	case <-time.After(stepTimeout):
 		m.kill()
 		return fmt.Errorf("stop: %w", errHung)
 	}

@@ -13,43 +13,45 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// The queues of the traffic: one that only grows, with one message of keptEvery, and one that is consumed.
+// The publisher sends a message every publishInterval. One in keptEvery goes to keptQueue, which
+// only grows. The rest go to liveQueue, which is consumed.
 const (
-	keptQueue = "kept"
-	liveQueue = "live"
-	keptEvery = 15
-	pace      = 20 * time.Millisecond
+	keptQueue       = "kept"
+	liveQueue       = "live"
+	keptEvery       = 15
+	publishInterval = 20 * time.Millisecond
 )
 
-// traffic is a publisher and a consumer on a cluster, and what they saw. Safe for concurrent use.
+// traffic runs a publisher and a consumer on a cluster and records what they observe. It is safe
+// for concurrent use.
 type traffic struct {
-	cluster *simulation.Cluster
-	stop    context.CancelFunc // ends publishing
-	leave   context.CancelFunc // ends consuming
-	giveUp  context.CancelFunc // ends a publish that does not come back
-	done    sync.WaitGroup
+	cluster        *simulation.Cluster
+	stopPublishing context.CancelFunc // stops the publisher after its current publish
+	stopConsuming  context.CancelFunc // stops the consumer
+	cancelPublish  context.CancelFunc // cancels the publish in flight
+	done           sync.WaitGroup
 
-	mu        sync.Mutex // guards everything below
-	kept      []string   // confirmed, in order
+	mu        sync.Mutex // guards the fields below
+	kept      []string   // confirmed bodies in keptQueue, in order
 	live      map[int]bool
 	delivered map[int]int
-	wrong     []string
+	problems  []string
 }
 
-// text is the body of the nth message.
-func text(n int) string {
+// bodyText returns the body of the nth message.
+func bodyText(n int) string {
 	return fmt.Sprintf("m%d|%s", n, strings.Repeat(string(rune('a'+n%26)), 100+n%7*300))
 }
 
-func number(body []byte) (n int, ok bool) {
+func parseBody(body []byte) (n int, ok bool) {
 	_, err := fmt.Sscanf(string(body), "m%d|", &n)
-	return n, err == nil && text(n) == string(body)
+	return n, err == nil && bodyText(n) == string(body)
 }
 
 func (t *traffic) violation(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.wrong = append(t.wrong, fmt.Sprintf(format, args...))
+	t.problems = append(t.problems, fmt.Sprintf(format, args...))
 }
 
 func dial(ctx context.Context, c *simulation.Cluster, name string) (*client.Connection, *client.Channel, error) {
@@ -63,10 +65,10 @@ func dial(ctx context.Context, c *simulation.Cluster, name string) (*client.Conn
 
 func startTraffic(c *simulation.Cluster) (*traffic, error) {
 	t := &traffic{cluster: c, live: map[int]bool{}, delivered: map[int]int{}}
-	var publishing, consuming, patience context.Context
-	patience, t.giveUp = context.WithCancel(context.Background())
-	publishing, t.stop = context.WithCancel(context.Background())
-	consuming, t.leave = context.WithCancel(context.Background())
+	var publishing, consuming, confirmCtx context.Context
+	confirmCtx, t.cancelPublish = context.WithCancel(context.Background())
+	publishing, t.stopPublishing = context.WithCancel(context.Background())
+	consuming, t.stopConsuming = context.WithCancel(context.Background())
 	forming, cancel := context.WithTimeout(publishing, time.Minute)
 	defer cancel()
 	conn, ch, err := dial(forming, c, "p1")
@@ -78,30 +80,31 @@ func startTraffic(c *simulation.Cluster) (*traffic, error) {
 			return nil, err
 		}
 	}
-	taker, taking, err := dial(forming, c, "c1")
+	consumerConn, consumerCh, err := dial(forming, c, "c1")
 	if err != nil {
 		return nil, err
 	}
 	t.done.Go(func() {
 		defer drop(conn)
-		t.publish(publishing, patience, ch)
+		t.publish(publishing, confirmCtx, ch)
 	})
 	t.done.Go(func() {
-		defer drop(taker)
-		t.consume(consuming, taking)
+		defer drop(consumerConn)
+		t.consume(consuming, consumerCh)
 	})
 	return t, nil
 }
 
-// drop closes a connection without waiting for anything.
+// drop closes a connection without waiting for the broker.
 func drop(conn *client.Connection) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = conn.Close(ctx)
 }
 
-// publish publishes until ctx ends, and finishes what it began unless patience ends: nothing is left in doubt.
-func (t *traffic) publish(ctx, patience context.Context, ch *client.Channel) {
+// publish publishes until ctx is done. It waits for the publish in flight until confirmCtx is done,
+// so that no outcome is left unknown.
+func (t *traffic) publish(ctx, confirmCtx context.Context, ch *client.Channel) {
 	for n := 1; ctx.Err() == nil; n++ {
 		queue := liveQueue
 		if n%keptEvery == 0 {
@@ -112,19 +115,19 @@ func (t *traffic) publish(ctx, patience context.Context, ch *client.Channel) {
 			t.live[n] = false
 		}
 		t.mu.Unlock()
-		if _, err := ch.Publish(patience, "", queue, client.Message{Body: []byte(text(n))}); err != nil {
+		if _, err := ch.Publish(confirmCtx, "", queue, client.Message{Body: []byte(bodyText(n))}); err != nil {
 			t.violation("publish %d: %v", n, err)
 			return
 		}
 		t.mu.Lock()
 		if queue == keptQueue {
-			t.kept = append(t.kept, text(n))
+			t.kept = append(t.kept, bodyText(n))
 		} else {
 			t.live[n] = true
 		}
 		t.mu.Unlock()
 		select {
-		case <-time.After(pace):
+		case <-time.After(publishInterval):
 		case <-ctx.Done():
 		}
 	}
@@ -146,30 +149,30 @@ func (t *traffic) consume(ctx context.Context, ch *client.Channel) {
 			return
 		case d, ok := <-consumer.Deliveries():
 			if !ok {
-				t.violation("the consumer was ended: %v", consumer.Err())
+				t.violation("the consumer stopped: %v", consumer.Err())
 				return
 			}
-			t.took(d)
+			t.record(d)
 			_ = d.Ack(ctx)
 		}
 	}
 }
 
-func (t *traffic) took(d *client.Delivery) {
-	n, ok := number(d.Body)
+func (t *traffic) record(d *client.Delivery) {
+	n, ok := parseBody(d.Body)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, sent := t.live[n]
 	switch {
 	case !ok || !sent:
-		t.wrong = append(t.wrong, fmt.Sprintf("a message that was never sent there: %.40q", d.Body))
+		t.problems = append(t.problems, fmt.Sprintf("got a message that was never published to this queue: %.40q", d.Body))
 	case t.delivered[n] > 0 && !d.Redelivered:
-		t.wrong = append(t.wrong, fmt.Sprintf("message %d came twice as if for the first time", n))
+		t.problems = append(t.problems, fmt.Sprintf("message %d was redelivered without the flag", n))
 	}
 	t.delivered[n]++
 }
 
-// missing returns the confirmed messages that were not delivered yet.
+// missing returns the confirmed messages that have not been delivered yet.
 func (t *traffic) missing() (all []int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -181,16 +184,16 @@ func (t *traffic) missing() (all []int) {
 	return all
 }
 
-// confirmed returns what the queue that grows must have.
+// confirmed returns the bodies that keptQueue must hold, in order.
 func (t *traffic) confirmed() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clone(t.kept)
 }
 
-// violations returns what went wrong so far.
+// violations returns the violations observed so far.
 func (t *traffic) violations() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Clone(t.wrong)
+	return slices.Clone(t.problems)
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// model is what a node must have: the bodies of each queue in order, and the names of its exchanges' bindings.
+// model is the expected state of a node: the message bodies of each queue in order, and the
+// bindings.
 type model struct {
 	queues   map[string][]string
 	bindings []string
@@ -45,8 +46,8 @@ func (m model) equal(other model) bool {
 		slices.Equal(slices.Sorted(slices.Values(m.bindings)), slices.Sorted(slices.Values(other.bindings)))
 }
 
-// actual reads a node's state.
-func actual(s *server.Server) (model, error) {
+// readState returns a node's actual state as a model.
+func readState(s *server.Server) (model, error) {
 	machine := s.Machine()
 	m := model{queues: map[string][]string{}}
 	for _, q := range machine.Queues(1) {
@@ -59,29 +60,30 @@ func actual(s *server.Server) (model, error) {
 			m.queues[q.Name] = append(m.queues[q.Name], string(msg.Body))
 		}
 		if uint64(len(out)) != q.Messages {
-			return m, fmt.Errorf("queue %s counts %d messages and has %d", q.Name, q.Messages, len(out))
+			return m, fmt.Errorf("queue %s reports %d messages but holds %d", q.Name, q.Messages, len(out))
 		}
 	}
 	for _, b := range machine.Bindings(1) {
 		m.bindings = append(m.bindings, b.Source+">"+b.Destination)
 	}
 	if damaged, missing := machine.Damaged(); missing || len(damaged) > 0 {
-		return m, fmt.Errorf("damaged: %v, missing %t", damaged, missing)
+		return m, fmt.Errorf("corrupt: %v, missing %t", damaged, missing)
 	}
 	return m, nil
 }
 
-// user is a client and the node that it is connected to.
-type user struct {
+// session is a client connection and the node that serves it.
+type session struct {
 	server *server.Server
 	conn   *client.Connection
 	ch     *client.Channel
 }
 
-// step is a part of the history with one outcome: after it, the node has what model makes of what it had.
+// step is one atomic operation of the script. The function do performs it on a node, and model
+// applies its effect to the expected state.
 type step struct {
 	name  string
-	do    func(context.Context, *user) error
+	do    func(context.Context, *session) error
 	model func(*model)
 }
 
@@ -90,7 +92,7 @@ func body(id string, size int) []byte {
 }
 
 func publish(exchange, key, id string, size int, to ...string) step {
-	return step{"publish " + id, func(ctx context.Context, u *user) error {
+	return step{"publish " + id, func(ctx context.Context, u *session) error {
 		_, err := u.ch.Publish(ctx, exchange, key, client.Message{Body: body(id, size)})
 		return err
 	}, func(m *model) {
@@ -100,9 +102,9 @@ func publish(exchange, key, id string, size int, to ...string) step {
 	}}
 }
 
-// settle takes the message at the head of a queue and ends it.
+// settle returns a step that gets the first message of a queue and settles it with end.
 func settle(queue, how string, end func(context.Context, *client.Delivery) error) step {
-	return step{how + " from " + queue, func(ctx context.Context, u *user) error {
+	return step{how + " from " + queue, func(ctx context.Context, u *session) error {
 		d, err := u.ch.Get(ctx, queue, false)
 		if err != nil {
 			return err
@@ -114,7 +116,7 @@ func settle(queue, how string, end func(context.Context, *client.Delivery) error
 	}, func(m *model) { m.queues[queue] = m.queues[queue][1:] }}
 }
 
-// errWrong is an answer that no fault excuses.
+// errWrong marks a response that no fault can explain.
 var errWrong = errors.New("wrong answer")
 
 func ack(queue string) step {
@@ -125,14 +127,14 @@ func reject(queue string) step {
 	return settle(queue, "reject", func(ctx context.Context, d *client.Delivery) error { return d.Reject(ctx) })
 }
 
-func giveBack(queue string) step {
-	s := settle(queue, "give back", func(ctx context.Context, d *client.Delivery) error { return d.Nack(ctx, true) })
+func requeue(queue string) step {
+	s := settle(queue, "requeue", func(ctx context.Context, d *client.Delivery) error { return d.Nack(ctx, true) })
 	s.model = func(*model) {}
 	return s
 }
 
 func declare(queue string) step {
-	return step{"declare " + queue, func(ctx context.Context, u *user) error {
+	return step{"declare " + queue, func(ctx context.Context, u *session) error {
 		_, err := u.ch.DeclareQueue(ctx, client.Queue{Name: queue, Durable: true})
 		return err
 	}, func(m *model) {
@@ -140,8 +142,8 @@ func declare(queue string) step {
 	}}
 }
 
-// snapshot may fail without harm: the next one has everything.
-var snapshot = step{"snapshot", func(ctx context.Context, u *user) error {
+// snapshot takes a snapshot. It ignores a failure, because the next snapshot covers the same state.
+var snapshot = step{"snapshot", func(ctx context.Context, u *session) error {
 	done := make(chan struct{})
 	go func() {
 		_ = u.server.Node().Snapshot()
@@ -155,29 +157,29 @@ var snapshot = step{"snapshot", func(ctx context.Context, u *user) error {
 	}
 }, func(*model) {}}
 
-// restart is done by whoever plays the history.
+// restart has no do function; runner.runSteps handles it.
 var restart = step{"restart", nil, func(*model) {}}
 
-// history has declarations, publishes of all sizes, settlements of all kinds, a transaction, purges and deletions, and
-// between them snapshots, with collections, and restarts.
-func history() (steps []step) {
+// script returns the workload: declarations, publishes of various sizes, every kind of settlement,
+// a transaction, a purge and a deletion, interleaved with snapshots, compactions and restarts.
+func script() (steps []step) {
 	add := func(s ...step) { steps = append(steps, s...) }
-	add(declare("a"), declare("b"), step{"declare fan", func(ctx context.Context, u *user) error {
+	add(declare("a"), declare("b"), step{"declare fan", func(ctx context.Context, u *session) error {
 		return u.ch.DeclareExchange(ctx, client.Exchange{Name: "fan", Kind: "fanout", Durable: true})
 	}, func(*model) {}})
 	for _, q := range []string{"a", "b"} {
-		add(step{"bind " + q, func(ctx context.Context, u *user) error { return u.ch.Bind(ctx, "fan", q, "", nil) },
+		add(step{"bind " + q, func(ctx context.Context, u *session) error { return u.ch.Bind(ctx, "fan", q, "", nil) },
 			func(m *model) { m.bindings = append(m.bindings, "fan>"+q) }})
 	}
 	for i := range 10 {
 		add(publish("", "a", fmt.Sprintf("a%d", i), 20+i*i*30, "a"))
 	}
-	add(ack("a"), ack("a"), reject("a"), giveBack("a"), snapshot)
+	add(ack("a"), ack("a"), reject("a"), requeue("a"), snapshot)
 	for i := range 4 {
 		add(publish("fan", "", fmt.Sprintf("f%d", i), 700, "a", "b"))
 	}
 	add(publish("", "b", "large", 20<<10, "b"))
-	add(step{"transaction", func(ctx context.Context, u *user) error {
+	add(step{"transaction", func(ctx context.Context, u *session) error {
 		d, err := u.ch.Get(ctx, "b", false)
 		if err != nil {
 			return err
@@ -199,11 +201,11 @@ func history() (steps []step) {
 	for range 6 {
 		add(ack("a"))
 	}
-	add(step{"purge b", func(ctx context.Context, u *user) error { _, err := u.ch.Purge(ctx, "b"); return err },
+	add(step{"purge b", func(ctx context.Context, u *session) error { _, err := u.ch.Purge(ctx, "b"); return err },
 		func(m *model) { m.queues["b"] = []string{} }})
 	add(publish("", "b", "b1", 300, "b"), publish("", "b", "b2", 300, "b"), snapshot, publish("", "a", "g1", 2000, "a"), declare("c"),
 		publish("", "c", "c1", 3000, "c"), publish("", "c", "c2", 0, "c"), ack("a"), snapshot, ack("c"), restart)
-	add(step{"delete b", func(ctx context.Context, u *user) error {
+	add(step{"delete b", func(ctx context.Context, u *session) error {
 		_, err := u.ch.DeleteQueue(ctx, "b", false, false)
 		return err
 	},
@@ -212,6 +214,6 @@ func history() (steps []step) {
 			m.bindings = slices.DeleteFunc(m.bindings, func(b string) bool { return strings.HasSuffix(b, ">b") })
 		}})
 	add(publish("fan", "", "h1", 1500, "a"), snapshot, ack("a"), ack("a"), publish("", "c", "c3", 5000, "c"), snapshot, restart,
-		giveBack("a"), giveBack("c"), ack("c"), publish("", "a", "end", 1, "a"))
+		requeue("a"), requeue("c"), ack("c"), publish("", "a", "end", 1, "a"))
 	return steps
 }

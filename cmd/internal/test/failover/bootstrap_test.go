@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestThreeEmptyNodesFormOneCluster: in whatever order and how far apart they start.
+// Three empty nodes form a single cluster, whatever the order and the delay between their starts.
 func TestThreeEmptyNodesFormOneCluster(t *testing.T) {
 	overlap(t)
 	rounds := scaled(1, 3)
@@ -17,17 +17,17 @@ func TestThreeEmptyNodesFormOneCluster(t *testing.T) {
 	}
 	for round := range rounds {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
-			c := layCluster(t, 3)
+			c := newCluster(t, 3)
 			order := rand.Perm(3)
 			for i, at := range order {
 				if i > 0 {
-					pass(t, time.Duration(rand.IntN(1500))*time.Millisecond)
+					sleep(t, time.Duration(rand.IntN(1500))*time.Millisecond)
 				}
 				c.nodes[at].Start()
 			}
 			began := time.Now()
 			c.Ready()
-			t.Logf("started in the order %v: ready %v after the last start", order, time.Since(began).Round(time.Millisecond))
+			t.Logf("start order %v: ready %v after the last start", order, time.Since(began).Round(time.Millisecond))
 			c.ExpectOneCluster()
 			c.Declare("q")
 			load := c.startLoad("", "q", 1, 500, 1)
@@ -37,19 +37,19 @@ func TestThreeEmptyNodesFormOneCluster(t *testing.T) {
 	}
 }
 
-// ExpectOneCluster checks that all nodes are voters of one cluster.
+// ExpectOneCluster checks that all nodes are voters in the same cluster, and returns its ID.
 func (c *cluster) ExpectOneCluster() (id string) {
 	c.t.Helper()
-	s := c.Agree()
+	s := c.AwaitConverged()
 	for _, n := range c.nodes {
-		await(c.t, 10*time.Second, n.id+" in the one cluster", func() error {
+		await(c.t, 10*time.Second, n.id+" to join the cluster", func() error {
 			leader := c.Leader().id
 			of, err := n.Status()
 			if err != nil {
 				return err
 			}
 			if of.ClusterID != s.ClusterID || of.Leader != leader || len(of.Members) != len(c.nodes) {
-				return fmt.Errorf("%s is in cluster %q led by %q with %d members, not in %q led by %q", n.id, of.ClusterID, of.Leader, len(of.Members), s.ClusterID, leader)
+				return fmt.Errorf("%s is in cluster %q with leader %q and %d members, want cluster %q with leader %q", n.id, of.ClusterID, of.Leader, len(of.Members), s.ClusterID, leader)
 			}
 			return nil
 		})
@@ -57,26 +57,27 @@ func (c *cluster) ExpectOneCluster() (id string) {
 	return s.ClusterID
 }
 
-// TestEmptiedNodeComesBackAsNew: under its old name, with nothing on disk, while the cluster works on.
-func TestEmptiedNodeComesBackAsNew(t *testing.T) {
+// A node that restarts with its old name and an empty data directory rejoins as a new server while
+// the cluster keeps working.
+func TestWipedNodeRejoinsAsNewServer(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
 	c.Declare("kept")
 	before := c.ExpectOneCluster()
 	load := c.startLoad("", "kept", 1, 500, 1)
 	load.AwaitConfirms(500, 10*time.Second)
-	for _, leads := range []bool{false, true} {
+	for _, isLeader := range []bool{false, true} {
 		n := c.Leader()
-		if !leads {
+		if !isLeader {
 			n = c.Followers()[0]
 		}
 		began := time.Now()
 		n.Kill()
-		n.Empty()
+		n.Wipe()
 		n.Start()
 		n.Ready()
 		load.AwaitConfirms(500, 10*time.Second)
-		await(t, time.Minute, "three voters, all of them reachable", func() error {
+		await(t, time.Minute, "three reachable voters", func() error {
 			s, err := c.Leader().Status()
 			if err != nil {
 				return err
@@ -91,16 +92,16 @@ func TestEmptiedNodeComesBackAsNew(t *testing.T) {
 			}
 			return nil
 		})
-		t.Logf("%s (leads: %v) emptied: back as a voter after %v, longest gap between confirms %v", n.id, leads,
+		t.Logf("wiped %s (leader: %v): voter again after %v, longest gap between confirms %v", n.id, isLeader,
 			time.Since(began).Round(time.Millisecond), load.Gap(began).Round(time.Millisecond))
 	}
 	c.ExpectKept("kept", load.Stop())
 	if after := c.ExpectOneCluster(); after != before {
-		t.Errorf("the cluster was %s and is %s", before, after)
+		t.Errorf("the cluster ID changed from %s to %s", before, after)
 	}
 }
 
-// TestTwoClustersNeverMerge: a node of each is told to join the other.
+// Two single-node clusters stay separate when each is told to join the other.
 func TestTwoClustersNeverMerge(t *testing.T) {
 	overlap(t)
 	one, two := startCluster(t, 1), startCluster(t, 1)
@@ -108,24 +109,24 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	two.Declare("of-two")
 	ids := []string{one.ExpectOneCluster(), two.ExpectOneCluster()}
 	if ids[0] == ids[1] {
-		t.Fatalf("two clusters have the id %s", ids[0])
+		t.Fatalf("both clusters have the ID %s", ids[0])
 	}
 	a, b := one.nodes[0], two.nodes[0]
 	join := []string{a.addr.gossip, b.addr.gossip}
 	for _, n := range []*node{a, b} {
 		n.Stop()
 		n.join = join
-		n.args = []string{"--bootstrap-expect", "2", "--disk-timeout", patience.String()}
+		n.args = []string{"--bootstrap-expect", "2", "--disk-timeout", minTimeout.String()}
 	}
 	a.Start()
 	b.Start()
 	one.Ready()
 	two.Ready()
-	pass(t, 3*time.Second) // many rounds of gossip
+	sleep(t, 3*time.Second) // many rounds of gossip
 	if now := []string{one.ExpectOneCluster(), two.ExpectOneCluster()}; !slices.Equal(now, ids) {
-		t.Errorf("the clusters were %v and are %v", ids, now)
+		t.Errorf("the cluster IDs changed from %v to %v", ids, now)
 	}
 	if one.Depth("of-one") != 0 || two.Depth("of-two") != 0 {
-		t.Error("a queue has messages that nobody published")
+		t.Error("a queue has messages although none were published")
 	}
 }
