@@ -19,6 +19,9 @@ type AMQP struct {
 	URLs []string // amqp://user:password@host:port/vhost of one or more nodes; connections are spread over them
 	// Quorum declares quorum queues: in RabbitMQ those are replicated, in Warren all are.
 	Quorum bool
+	// CoalesceWrites buffers socket reads and writes, which lowers the client's CPU use. An
+	// unmodified amqp091-go client makes a system call for every message.
+	CoalesceWrites bool
 
 	opened atomic.Int64 // connections
 }
@@ -74,6 +77,14 @@ func (a *AMQP) open(ctx context.Context, name string) (*link, error) {
 	}
 }
 
+// wrap returns the connection that the client library uses for a socket.
+func (a *AMQP) wrap(socket net.Conn) net.Conn {
+	if a.CoalesceWrites {
+		return gather(socket)
+	}
+	return socket
+}
+
 func (a *AMQP) openOne(ctx context.Context, name, url string) (*link, error) {
 	properties := amqp091.NewConnectionProperties()
 	properties.SetClientConnectionName(name)
@@ -83,7 +94,7 @@ func (a *AMQP) openOne(ctx context.Context, name, url string) (*link, error) {
 		var dialer net.Dialer
 		var err error
 		if socket, err = dialer.DialContext(ctx, network, address); err == nil {
-			socket = gather(socket)
+			socket = a.wrap(socket)
 			interrupt = context.AfterFunc(ctx, func() { _ = socket.Close() })
 		}
 		return socket, err

@@ -70,3 +70,16 @@ func TestGatheringIsBounded(t *testing.T) {
 	}
 	_ = g.Close()
 }
+
+func TestAMQPCoalescesOnlyOnRequest(t *testing.T) {
+	socket, peer := net.Pipe()
+	defer peer.Close()
+	if conn := new(AMQP).wrap(socket); conn != socket {
+		t.Errorf("default: got %T, want the plain socket", conn)
+	}
+	conn := (&AMQP{CoalesceWrites: true}).wrap(socket)
+	defer conn.Close()
+	if _, ok := conn.(*gathering); !ok {
+		t.Errorf("with CoalesceWrites: got %T, want a coalescing connection", conn)
+	}
+}

@@ -42,6 +42,10 @@ type Result struct {
 
 	RestartMS float64 `json:"restart_to_first_message_ms,omitempty"` // of all nodes, from when they had stopped
 
+	// CoalesceWrites reports whether the AMQP client's socket writes were coalesced. It is nil for
+	// other protocols, whose clients batch writes themselves.
+	CoalesceWrites *bool `json:"coalesce_writes,omitempty"`
+
 	Servers *ServerUse `json:"servers,omitempty"` // absent when their processes are not seen
 	Load    Load       `json:"load"`
 }
@@ -102,6 +106,9 @@ func (r *run) totals() ledger.Totals {
 func (r *run) fill(result *Result) {
 	totals := r.totals()
 	result.Load = r.o.Load
+	if a, ok := r.o.Protocol.(*AMQP); ok {
+		result.CoalesceWrites = new(a.CoalesceWrites)
+	}
 	result.Published, result.Confirmed = r.published.Load(), totals.Confirmed
 	result.Errors = r.failed.Load()
 	result.GapMS, result.PublisherGapMS = float64(r.gap.Load())/1e6, float64(r.publisherGap.Load())/1e6

@@ -36,6 +36,8 @@ type bench struct {
 	Queue      string        `placeholder:"NAME" help:"A durable queue to use and leave behind; without it one is made, and deleted at the end."`
 	Prefetch   int           `placeholder:"1000" help:"Prefetch of each consumer."`
 	JSON       bool          `name:"json" help:"One JSON object."`
+
+	CoalesceWrites bool `help:"Batch the AMQP client's socket reads and writes to save CPU. An unmodified amqp091-go client does not."`
 }
 
 // spareHeap is never touched, so it takes no memory; but the load's garbage is collected only when there is as much of it. What a client spends on
@@ -94,6 +96,9 @@ func (b *bench) Run(ctx context.Context, std Streams) error {
 func (b *bench) check(workloads []benching.Workload) error {
 	if err := b.checkTimeout(); err != nil {
 		return err
+	}
+	if b.CoalesceWrites && b.Protocol != "amqp" && len(b.Against) == 0 {
+		return wrong("--coalesce-writes requires --protocol amqp or --against")
 	}
 	starts := b.Local != 0 || len(b.Against) > 0
 	if len(b.ServeFlag) > 0 {
@@ -185,6 +190,9 @@ func (b *bench) started(ctx context.Context, std Streams, s systems.System, w be
 // measure runs a workload.
 func (b *bench) measure(ctx context.Context, std Streams, w benching.Workload, title string, o benching.Options) (benching.Result, error) {
 	o.Load, o.Duration, o.Queue, o.Timeout = w.Load, b.Duration, b.Queue, b.Timeout
+	if a, ok := o.Protocol.(*benching.AMQP); ok {
+		a.CoalesceWrites = b.CoalesceWrites
+	}
 	if isTerminal(std.Err) {
 		var before uint64
 		o.Progress = func(elapsed time.Duration, confirmed, consumed uint64) {

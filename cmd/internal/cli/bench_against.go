@@ -31,7 +31,7 @@ func (b *bench) compare(ctx context.Context, std Streams, workloads []benching.W
 	if b.JSON {
 		err = printJSON(std.Out, map[string]any{"table": rows, "results": results})
 	} else {
-		err = printComparison(std.Out, names, rows)
+		err = errors.Join(printComparison(std.Out, names, rows), printCoalescing(std.Out, b.CoalesceWrites))
 	}
 	return errors.Join(err, failed)
 }

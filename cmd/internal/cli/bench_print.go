@@ -41,8 +41,19 @@ func printResult(out io.Writer, w benching.Workload, r benching.Result) error {
 		_, err = fmt.Fprintf(out, "servers (%d): %.1f µs of processor time a message, %.2f cores busy, %.1f bytes written a payload byte, %.0f MiB resident\n",
 			s.Processes, s.CPUPerMessage, s.Cores, s.WrittenRatio, s.ResidentMiB)
 	}
+	if r.CoalesceWrites != nil && err == nil {
+		err = printCoalescing(out, *r.CoalesceWrites)
+	}
 	if w.Name != "" && err == nil {
 		_, err = fmt.Fprintln(out)
 	}
 	return err
+}
+
+// printCoalescing states whether the AMQP client ran with --coalesce-writes.
+func printCoalescing(out io.Writer, on bool) error {
+	if on {
+		return printLine(out, "AMQP client write coalescing: on")
+	}
+	return printLine(out, "AMQP client write coalescing: off")
 }
