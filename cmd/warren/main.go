@@ -1,4 +1,4 @@
-// Command warren is the broker and its tools in one binary.
+// Command warren is the Warren broker and its command-line tools in one binary.
 package main
 
 import (

@@ -11,25 +11,25 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// redialPause is between two rounds through the addresses, none of which has served.
+// redialPause is the delay before retrying after every address has failed.
 const redialPause = 20 * time.Millisecond
 
-// AMQP is AMQP 0-9-1 as RabbitMQ's own Go client speaks it, for any broker that does.
+// AMQP drives any AMQP 0-9-1 broker through amqp091-go, RabbitMQ's Go client.
 type AMQP struct {
-	URLs []string // amqp://user:password@host:port/vhost of one or more nodes; connections are spread over them
-	// Quorum declares quorum queues: in RabbitMQ those are replicated, in Warren all are.
+	URLs []string // one AMQP URL per node; connections are spread over them
+	// Quorum declares quorum queues, which RabbitMQ replicates. Warren replicates every queue.
 	Quorum bool
 	// CoalesceWrites buffers socket reads and writes, which lowers the client's CPU use. An
 	// unmodified amqp091-go client makes a system call for every message.
 	CoalesceWrites bool
 
-	opened atomic.Int64 // connections
+	opened atomic.Int64 // number of connections opened, which selects the next URL
 }
 
-// Addresses returns HOST:PORT of each URL, or what is wrong with one.
+// Addresses returns the HOST:PORT of each URL, or an error if a URL is invalid.
 func (a *AMQP) Addresses() ([]string, error) {
 	if len(a.URLs) == 0 {
-		return nil, errors.New("there is none")
+		return nil, errors.New("no URL given")
 	}
 	var all []string
 	for _, url := range a.URLs {
@@ -42,14 +42,14 @@ func (a *AMQP) Addresses() ([]string, error) {
 	return all, nil
 }
 
-// link is a connection with the one channel that is used on it.
+// link is a connection and its only channel.
 type link struct {
 	conn *amqp091.Connection
 	ch   *amqp091.Channel
 }
 
-// open tries the URLs in turn, each connection beginning with the next one, until one serves, the context ends or a
-// broker refuses the user or the vhost: that would not get better.
+// open tries the URLs in turn until a connection succeeds or the context is cancelled. Each call
+// starts at the next URL. A rejected user or virtual host is permanent and is not retried.
 func (a *AMQP) open(ctx context.Context, name string) (*link, error) {
 	var last error
 	first := int(a.opened.Add(1) - 1)
@@ -80,7 +80,7 @@ func (a *AMQP) open(ctx context.Context, name string) (*link, error) {
 // wrap returns the connection that the client library uses for a socket.
 func (a *AMQP) wrap(socket net.Conn) net.Conn {
 	if a.CoalesceWrites {
-		return gather(socket)
+		return newCoalescingConn(socket)
 	}
 	return socket
 }
@@ -118,8 +118,9 @@ func (a *AMQP) openOne(ctx context.Context, name, url string) (*link, error) {
 	return l, nil
 }
 
-// within runs calls of the client, which know no context; it cuts the connection off when the context ends.
-func (l *link) within(ctx context.Context, calls func() error) error {
+// call runs client library calls, which take no context, and closes the connection to interrupt
+// them if ctx is cancelled.
+func (l *link) call(ctx context.Context, calls func() error) error {
 	stop := context.AfterFunc(ctx, l.close)
 	defer stop()
 	if err := calls(); err != nil {
@@ -128,21 +129,22 @@ func (l *link) within(ctx context.Context, calls func() error) error {
 	return nil
 }
 
-// close ends the connection; it waits a second at most for the broker.
+// close closes the connection, waiting at most one second for the broker.
 func (l *link) close() { _ = l.conn.CloseDeadline(time.Now().Add(time.Second)) }
 
-// control opens a connection for one call.
+// control runs call on a temporary connection.
 func (a *AMQP) control(ctx context.Context, call func(*link) error) error {
 	l, err := a.open(ctx, "warren bench control")
 	if err != nil {
 		return err
 	}
 	defer l.close()
-	return l.within(ctx, func() error { return call(l) })
+	return l.call(ctx, func() error { return call(l) })
 }
 
-// Declare implements Protocol. A queue that is there is taken as it is: it may have arguments. Each is declared through
-// another node, since RabbitMQ places a queue's leader there.
+// Declare implements Protocol. An existing queue is used as is, whatever its arguments. Queues are
+// declared through the nodes in turn, because RabbitMQ places a queue's leader on the declaring
+// node.
 func (a *AMQP) Declare(ctx context.Context, t Topology) error {
 	for _, queue := range t.Queues {
 		if err := a.control(ctx, func(l *link) error { return a.declare(l, queue) }); err != nil {

@@ -8,8 +8,9 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// acknowledgeAfter lets a consumer acknowledge many deliveries with one frame, as Warren's own client does.
-const acknowledgeAfter = time.Millisecond
+// ackDelay is how long a consumer waits to acknowledge several deliveries with one frame, as
+// Warren's native client does.
+const ackDelay = time.Millisecond
 
 // Consumer implements Protocol.
 func (a *AMQP) Consumer(ctx context.Context, name, queue string, prefetch int) (Consumer, error) {
@@ -17,7 +18,8 @@ func (a *AMQP) Consumer(ctx context.Context, name, queue string, prefetch int) (
 	return c, c.connect(ctx)
 }
 
-// amqpConsumer acknowledges all that it has when half of its prefetch has come, or acknowledgeAfter the first of them.
+// amqpConsumer acknowledges cumulatively: when more than half of its prefetch is unacknowledged, or
+// ackDelay after the first unacknowledged delivery.
 type amqpConsumer struct {
 	protocol   *AMQP
 	name       string
@@ -32,7 +34,7 @@ func (c *amqpConsumer) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = l.within(ctx, func() error {
+	err = l.call(ctx, func() error {
 		if err := l.ch.Qos(c.prefetch, 0, false); err != nil {
 			return err
 		}
@@ -48,21 +50,21 @@ func (c *amqpConsumer) connect(ctx context.Context) error {
 }
 
 // Consume implements Consumer.
-func (c *amqpConsumer) Consume(ctx context.Context, take func([]byte, bool)) error {
+func (c *amqpConsumer) Consume(ctx context.Context, handle func([]byte, bool)) error {
 	var last uint64
 	unacknowledged := 0
 	acknowledge := func() {
 		if unacknowledged > 0 {
-			_ = c.link.ch.Ack(last, true) // a lost connection makes them come again
+			_ = c.link.ch.Ack(last, true) // if the connection is lost, the messages are redelivered
 			unacknowledged = 0
 		}
 	}
 	defer acknowledge()
-	quiet := time.NewTimer(acknowledgeAfter)
-	defer quiet.Stop()
+	ackTimer := time.NewTimer(ackDelay)
+	defer ackTimer.Stop()
 	for {
 		select {
-		case <-quiet.C:
+		case <-ackTimer.C:
 			acknowledge()
 		default:
 		}
@@ -70,10 +72,10 @@ func (c *amqpConsumer) Consume(ctx context.Context, take func([]byte, bool)) err
 		var ok bool
 		select {
 		case d, ok = <-c.deliveries:
-		default: // to wait for all three costs more, and is seldom needed under load
+		default: // the three-way select is slower, and rarely needed under load
 			select {
 			case d, ok = <-c.deliveries:
-			case <-quiet.C:
+			case <-ackTimer.C:
 				acknowledge()
 				continue
 			case <-ctx.Done():
@@ -87,11 +89,11 @@ func (c *amqpConsumer) Consume(ctx context.Context, take func([]byte, bool)) err
 				if ctx.Err() != nil {
 					return nil
 				}
-				return fmt.Errorf("connect again: %w", err)
+				return fmt.Errorf("reconnect: %w", err)
 			}
 			continue
 		}
-		take(d.Body, d.Redelivered)
+		handle(d.Body, d.Redelivered)
 		last = d.DeliveryTag
 		if unacknowledged++; unacknowledged > c.prefetch/2 {
 			acknowledge()
@@ -99,7 +101,7 @@ func (c *amqpConsumer) Consume(ctx context.Context, take func([]byte, bool)) err
 				return nil
 			}
 		} else if unacknowledged == 1 {
-			quiet.Reset(acknowledgeAfter)
+			ackTimer.Reset(ackDelay)
 		}
 	}
 }

@@ -21,36 +21,36 @@ func (a *AMQP) Publisher(ctx context.Context, name string, to Address, window, s
 	return p, nil
 }
 
-// amqpPublisher keeps the bodies that are not confirmed, in order, so that it can publish them again: a broker may then
-// have one of them twice, and bench shows that. Message n is in bodies[n % window].
+// amqpPublisher keeps unconfirmed bodies so that it can republish them after reconnecting. Any
+// resulting duplicates appear in the report. Message n is stored in bodies[n % window].
 type amqpPublisher struct {
 	protocol *AMQP
 	name     string
 	to       Address
 	confirms chan amqp091.Confirmation
 
-	sending   sync.Mutex // held while messages are written, so that they are written in order
-	link      *link      // guarded by sending
-	bodies    [][]byte   // guarded by sending, but for those that are confirmed
-	published uint64     // guarded by sending
+	sendMu    sync.Mutex // held while writing, which keeps messages in order
+	link      *link      // guarded by sendMu
+	bodies    [][]byte   // guarded by sendMu, except for confirmed entries
+	published uint64     // guarded by sendMu
 
-	confirmed uint64 // Confirmed's
+	confirmed uint64 // used only by the goroutine that calls Confirmed
 }
 
-// connect opens a connection and publishes what is unconfirmed.
+// connect opens a connection and republishes the unconfirmed messages.
 func (p *amqpPublisher) connect(ctx context.Context) error {
 	l, err := p.protocol.open(ctx, p.name)
 	if err != nil {
 		return err
 	}
-	if err := l.within(ctx, func() error { return l.ch.Confirm(false) }); err != nil {
+	if err := l.call(ctx, func() error { return l.ch.Confirm(false) }); err != nil {
 		l.close()
 		return err
 	}
-	// As many as can be unconfirmed: the client's reader must never wait for us.
+	// The channel holds a full window, so that the client's reader never blocks on it.
 	p.confirms = l.ch.NotifyPublish(make(chan amqp091.Confirmation, len(p.bodies)))
-	p.sending.Lock()
-	defer p.sending.Unlock()
+	p.sendMu.Lock()
+	defer p.sendMu.Unlock()
 	p.link = l
 	for n := p.confirmed; n < p.published; n++ {
 		p.send(n)
@@ -58,7 +58,8 @@ func (p *amqpPublisher) connect(ctx context.Context) error {
 	return nil
 }
 
-// send writes a message. An error means that the connection ends, which Confirmed sees. The caller holds sending.
+// send writes message n. On error it closes the connection, which makes Confirmed reconnect. The
+// caller must hold sendMu.
 func (p *amqpPublisher) send(n uint64) {
 	body := p.bodies[n%uint64(len(p.bodies))]
 	err := p.link.ch.Publish(p.to.Exchange, p.to.Key, false, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: body})
@@ -69,8 +70,8 @@ func (p *amqpPublisher) send(n uint64) {
 
 // Publish implements Publisher.
 func (p *amqpPublisher) Publish(_ context.Context, body []byte) error {
-	p.sending.Lock()
-	defer p.sending.Unlock()
+	p.sendMu.Lock()
+	defer p.sendMu.Unlock()
 	kept := &p.bodies[p.published%uint64(len(p.bodies))]
 	*kept = append((*kept)[:0], body...)
 	p.published++
@@ -86,7 +87,7 @@ func (p *amqpPublisher) Confirmed(ctx context.Context) error {
 			if ok {
 				p.confirmed++
 				if !c.Ack {
-					return errors.New("the broker refused a message")
+					return errors.New("the broker rejected a message")
 				}
 				return nil
 			}
@@ -95,7 +96,7 @@ func (p *amqpPublisher) Confirmed(ctx context.Context) error {
 		}
 		p.link.close()
 		if err := p.connect(ctx); err != nil {
-			return fmt.Errorf("connect again: %w", err)
+			return fmt.Errorf("reconnect: %w", err)
 		}
 	}
 }

@@ -1,5 +1,3 @@
-// Package bench measures a cluster from outside: how many publishes it confirms, after how long, and how long messages
-// take to their consumers. It also keeps account of every message, so that a run during failures shows what was lost.
 package bench
 
 import (
@@ -18,81 +16,87 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/ledger"
 )
 
-// What both protocols allow.
+// Limits that apply to both the native protocol and AMQP.
 const (
 	maxWindow   = 65_535 // unconfirmed publishes
 	maxPrefetch = 65_535
 )
 
-// Load is what clients do.
+// Load describes the traffic that a run generates.
 type Load struct {
 	Publishers int     `json:"publishers"`
 	Consumers  int     `json:"consumers"`
-	Size       int     `json:"size"`        // bytes of a body, at least ledger.StampBytes
-	Window     int     `json:"window"`      // unconfirmed publishes of each publisher
-	Prefetch   int     `json:"prefetch"`    // of each consumer
-	Rate       float64 `json:"rate"`        // publishes a second, all publishers together; 0: as fast as they are confirmed
-	Queues     int     `json:"queues"`      // publishers and consumers are dealt out to them
-	FanOut     bool    `json:"fan_out"`     // every message goes to every queue
-	Backlog    int     `json:"backlog"`     // when above 0, as many messages are published first, and then consumed
-	KillLeader bool    `json:"kill_leader"` // with kill -9, in the middle of the run
-	Restart    bool    `json:"restart"`     // the backlog is not consumed; all nodes stop and start, and the first message is awaited
+	Size       int     `json:"size"`        // body size in bytes, at least ledger.StampBytes
+	Window     int     `json:"window"`      // maximum unconfirmed messages per publisher
+	Prefetch   int     `json:"prefetch"`    // prefetch count per consumer
+	Rate       float64 `json:"rate"`        // total messages per second; 0 is unlimited
+	Queues     int     `json:"queues"`      // clients are assigned to queues round robin
+	FanOut     bool    `json:"fan_out"`     // route every message to every queue
+	Backlog    int     `json:"backlog"`     // if positive, messages to publish before consuming
+	KillLeader bool    `json:"kill_leader"` // kill the leader halfway through the run
+	// Restart restarts all nodes after the backlog is published, and measures the time to the first
+	// delivery instead of consuming the backlog.
+	Restart bool `json:"restart"`
 }
 
-// Options say what is run.
+// Options configures a run.
 type Options struct {
 	Load
-	Duration time.Duration // of publishing, without a backlog
-	Queue    string        // one that is used and stays; "" makes some, and deletes them at the end
-	Timeout  time.Duration // of a request at the beginning and the end
+	Duration time.Duration // how long to publish; ignored with a backlog
+	Queue    string        // queue to use and keep; if empty, temporary queues are used
+	Timeout  time.Duration // limit for each setup and teardown request
 	Protocol Protocol
-	Cluster  Cluster // needed when the load kills or restarts nodes
-	// Servers, when not nil, are the processes whose use of the machine is measured.
+	Cluster  Cluster // required if the load kills or restarts nodes
+	// Servers lists the IDs of the processes whose resource usage is measured. It may be nil.
 	Servers []int
-	// Progress, when not nil, is told once a second how many were confirmed and consumed so far.
+	// Progress, if not nil, is called once per second with the totals so far.
 	Progress func(elapsed time.Duration, confirmed, consumed uint64)
 }
 
-// Cluster is what a run may do to the nodes.
+// Cluster lets a run kill and restart nodes.
 type Cluster interface {
-	// Leader finds the node that leads a queue. kill ends it as kill -9 does.
+	// Leader finds the node that leads a queue and returns a function that kills it with SIGKILL.
 	Leader(ctx context.Context, queue string) (kill func() error, err error)
-	// Restart stops all nodes and starts them again. It returns when they were stopped, and does not wait until they serve.
+	// Restart stops all nodes and starts them again, without waiting for them to become ready. It
+	// returns the time at which the last node stopped.
 	Restart() (stopped time.Time, err error)
 }
 
-// run is the state of one Run.
+// run holds the state of one call to Run.
 type run struct {
 	o        Options
 	id       uint64
 	topology Topology
 	begin    time.Time
-	ledgers  []*ledger.Ledger // one, or with a fan-out one for each queue
+	ledgers  []*ledger.Ledger // one per queue with fan-out, otherwise one in total
 
-	publishing context.Context // ends with the time of publishing
-	draining   context.Context // ends when the last confirms are no longer waited for
+	publishing context.Context // cancelled when the publishing phase ends
+	draining   context.Context // cancelled when the wait for the last confirms ends
 
 	published, confirmed, consumed, failed atomic.Uint64
 	lastConfirm, lastDelivery              atomic.Int64 // nanoseconds since begin
-	gap, publisherGap                      atomic.Int64 // nanoseconds without a confirm at most: of anybody, of one publisher
+	// gap and publisherGap are the longest times without a confirm, in nanoseconds: across all
+	// publishers, and for any single publisher.
+	gap, publisherGap atomic.Int64
 
-	mu       sync.Mutex // guards all below
+	mu       sync.Mutex // guards the fields below
 	confirms *hdrhistogram.Histogram
-	ends     *hdrhistogram.Histogram
-	first    error
+	endToEnd *hdrhistogram.Histogram
+	firstErr error
 }
 
-// histogram reaches from a microsecond to ten minutes.
-func histogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, 600_000_000, 3) }
+// newHistogram returns a latency histogram in microseconds that covers up to ten minutes.
+func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, 600_000_000, 3) }
 
-// Run measures. It ends some time after Options.Duration whatever the cluster does, earlier when ctx ends.
+// Run generates the load and returns the measurements. It returns within a bounded time even if the
+// cluster is unresponsive, and early if ctx is cancelled.
 func Run(ctx context.Context, o Options) (Result, error) {
 	if err := o.Check(); err != nil {
 		return Result{}, err
 	}
 	var seed [8]byte
 	rand.Read(seed[:])
-	r := &run{o: o, id: binary.LittleEndian.Uint64(seed[:]), confirms: histogram(), ends: histogram()}
+	r := &run{o: o, id: binary.LittleEndian.Uint64(seed[:]), confirms: newHistogram(), endToEnd: newHistogram()}
 	r.ledgers = []*ledger.Ledger{ledger.New(r.id, o.Publishers)}
 	for o.FanOut && len(r.ledgers) < o.Queues {
 		r.ledgers = append(r.ledgers, ledger.New(r.id, o.Publishers))
@@ -103,11 +107,11 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return Result{}, err
 	}
 	defer remove()
-	r.begin = time.Now() // of the stamps
-	telling, stop := context.WithCancel(ctx)
-	var teller sync.WaitGroup
-	teller.Go(func() { r.tell(telling) })
-	defer teller.Wait()
+	r.begin = time.Now() // origin of the timestamps in messages
+	progressCtx, stop := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	reporter.Go(func() { r.reportProgress(progressCtx) })
+	defer reporter.Wait()
 	defer stop()
 	var result Result
 	switch {
@@ -128,34 +132,35 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	return result, nil
 }
 
-// Check says what cannot be run. Run does so too, but the cluster that is needed for it may have been started by then.
+// Check validates the options. Run also calls it, but callers can use it to fail before they start
+// a cluster.
 func (o *Options) Check() error {
 	switch {
 	case o.Publishers < 1 || o.Publishers > 1000 || o.Consumers < 0 || o.Consumers > 1000:
-		return errors.New("from 1 to 1000 publishers and up to 1000 consumers are possible")
+		return errors.New("there must be 1 to 1000 publishers and 0 to 1000 consumers")
 	case o.Size < ledger.StampBytes:
-		return fmt.Errorf("a body must have at least %d bytes", ledger.StampBytes)
+		return fmt.Errorf("the body size must be at least %d bytes", ledger.StampBytes)
 	case o.Window < 1 || o.Window > maxWindow:
-		return fmt.Errorf("the window must be from 1 to %d", maxWindow)
+		return fmt.Errorf("the window must be between 1 and %d", maxWindow)
 	case o.Prefetch < 1 || o.Prefetch > maxPrefetch:
-		return fmt.Errorf("the prefetch must be from 1 to %d", maxPrefetch)
+		return fmt.Errorf("the prefetch must be between 1 and %d", maxPrefetch)
 	case o.Duration <= 0 || o.Rate < 0:
-		return errors.New("the duration must be above zero, and the rate not below it")
+		return errors.New("the duration must be positive and the rate must not be negative")
 	case o.Queues < 1 || o.Queues > 1000:
-		return errors.New("from 1 to 1000 queues are possible")
+		return errors.New("there must be 1 to 1000 queues")
 	case o.Queue != "" && (o.Queues > 1 || o.FanOut):
-		return errors.New("one queue has a name to choose, several have not")
+		return errors.New("a queue name cannot be combined with multiple queues or fan-out")
 	case o.Consumers > 0 && o.Consumers < o.Queues:
-		return errors.New("every queue needs a consumer, or none has one")
+		return errors.New("there must be at least one consumer per queue, or no consumers")
 	case o.Backlog < 0 || o.Backlog > 0 && o.Consumers == 0 && !o.Restart:
-		return errors.New("a backlog needs consumers")
+		return errors.New("the backlog must not be negative, and requires consumers")
 	case (o.KillLeader || o.Restart) && o.Cluster == nil:
-		return errors.New("this load kills nodes: it needs a cluster of its own (--local 3)")
+		return errors.New("this workload kills nodes, so it requires a local cluster (--local 3)")
 	}
 	return nil
 }
 
-// declare makes the queues and returns what removes them.
+// declare creates the queues and returns a function that deletes them.
 func (r *run) declare(ctx context.Context) (func(), error) {
 	timeout := r.o.Timeout * time.Duration(1+r.o.Queues/10)
 	remove := func() {
@@ -183,8 +188,8 @@ func (r *run) declare(ctx context.Context) (func(), error) {
 	return remove, r.o.Protocol.Declare(starting, r.topology)
 }
 
-// tell reports progress until the context ends.
-func (r *run) tell(ctx context.Context) {
+// reportProgress calls Options.Progress once per second until the context is cancelled.
+func (r *run) reportProgress(ctx context.Context) {
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
 	for {
@@ -201,10 +206,10 @@ func (r *run) tell(ctx context.Context) {
 
 func (r *run) now() int64 { return int64(time.Since(r.begin)) }
 
-// used is what the servers have used so far; nothing when they are not known.
-func (r *run) used() usage.Usage {
+// sampleUsage returns the servers' cumulative resource usage, or zero if it is unavailable.
+func (r *run) sampleUsage() usage.Usage {
 	u, err := usage.Of(r.o.Servers)
-	if err != nil { // one has ended, or was killed
+	if err != nil { // a server has exited
 		return usage.Usage{}
 	}
 	return u
@@ -214,8 +219,8 @@ func (r *run) fail(err error) {
 	r.failed.Add(1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.first == nil {
-		r.first = err
+	if r.firstErr == nil {
+		r.firstErr = err
 	}
 }
 

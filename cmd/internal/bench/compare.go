@@ -6,31 +6,31 @@ import (
 	"slices"
 )
 
-// Figure is what counts in a workload.
-type Figure struct {
-	Name string
-	Less bool                  // is better
-	of   func(*Result) float64 // not a number when it was not measured
+// Metric is a quantity by which systems are compared.
+type Metric struct {
+	Name          string
+	lowerIsBetter bool
+	value         func(*Result) float64 // returns NaN if the metric was not measured
 }
 
 var (
-	confirmed  = Figure{"confirmed/s", false, func(r *Result) float64 { return r.ConfirmedPerSecond }}
-	consumed   = Figure{"consumed/s", false, func(r *Result) float64 { return r.ConsumedPerSecond }}
-	confirmP50 = Figure{"confirm p50, ms", true, func(r *Result) float64 { return r.ConfirmMS.P50 }}
-	confirmP99 = Figure{"confirm p99, ms", true, func(r *Result) float64 { return r.ConfirmMS.P99 }}
-	endP50     = Figure{"end to end p50, ms", true, func(r *Result) float64 { return r.EndToEndMS.P50 }}
-	endP99     = Figure{"end to end p99, ms", true, func(r *Result) float64 { return r.EndToEndMS.P99 }}
-	gap        = Figure{"longest time without a confirm, ms", true, func(r *Result) float64 { return r.GapMS }}
-	worst      = Figure{"the same of the worst publisher, ms", true, func(r *Result) float64 { return r.PublisherGapMS }}
-	lost       = Figure{"lost", true, func(r *Result) float64 { return float64(r.Lost) }}
-	restarted  = Figure{"restart to first message, ms", true, func(r *Result) float64 { return r.RestartMS }}
-	cpu        = Figure{"server CPU, µs a message", true, server(func(s *ServerUse) float64 { return s.CPUPerMessage })}
-	cores      = Figure{"server cores busy", true, server(func(s *ServerUse) float64 { return s.Cores })}
-	written    = Figure{"bytes written a payload byte", true, server(func(s *ServerUse) float64 { return s.WrittenRatio })}
-	memory     = Figure{"memory of all nodes, MiB", true, server(func(s *ServerUse) float64 { return s.ResidentMiB })}
+	confirmed    = Metric{"confirmed/s", false, func(r *Result) float64 { return r.ConfirmedPerSecond }}
+	consumed     = Metric{"consumed/s", false, func(r *Result) float64 { return r.ConsumedPerSecond }}
+	confirmP50   = Metric{"confirm p50, ms", true, func(r *Result) float64 { return r.ConfirmMS.P50 }}
+	confirmP99   = Metric{"confirm p99, ms", true, func(r *Result) float64 { return r.ConfirmMS.P99 }}
+	endP50       = Metric{"end-to-end p50, ms", true, func(r *Result) float64 { return r.EndToEndMS.P50 }}
+	endP99       = Metric{"end-to-end p99, ms", true, func(r *Result) float64 { return r.EndToEndMS.P99 }}
+	gap          = Metric{"max confirm gap, ms", true, func(r *Result) float64 { return r.GapMS }}
+	publisherGap = Metric{"max confirm gap of one publisher, ms", true, func(r *Result) float64 { return r.PublisherGapMS }}
+	lost         = Metric{"lost", true, func(r *Result) float64 { return float64(r.Lost) }}
+	restarted    = Metric{"restart to first message, ms", true, func(r *Result) float64 { return r.RestartMS }}
+	cpu          = Metric{"server CPU, µs/message", true, server(func(s *ServerUsage) float64 { return s.CPUPerMessage })}
+	cores        = Metric{"server CPU, cores", true, server(func(s *ServerUsage) float64 { return s.Cores })}
+	written      = Metric{"write amplification", true, server(func(s *ServerUsage) float64 { return s.WrittenRatio })}
+	memory       = Metric{"total RSS, MiB", true, server(func(s *ServerUsage) float64 { return s.ResidentMiB })}
 )
 
-func server(of func(*ServerUse) float64) func(*Result) float64 {
+func server(of func(*ServerUsage) float64) func(*Result) float64 {
 	return func(r *Result) float64 {
 		if r.Servers == nil {
 			return math.NaN()
@@ -39,8 +39,8 @@ func server(of func(*ServerUse) float64) func(*Result) float64 {
 	}
 }
 
-// figures are those of each workload, the most important one first.
-var figures = map[string][]Figure{
+// metrics lists the metrics reported for each workload, most important first.
+var metrics = map[string][]Metric{
 	"w1":  {confirmed, cpu},
 	"w1b": {confirmed, cpu, written},
 	"w2":  {consumed, cpu},
@@ -48,23 +48,23 @@ var figures = map[string][]Figure{
 	"w3":  {confirmP50, confirmP99},
 	"w4":  {consumed, cpu},
 	"w5":  {endP50, endP99, cores},
-	"w6":  {gap, worst, lost},
+	"w6":  {gap, publisherGap, lost},
 	"w7":  {memory, restarted},
 	"w8":  {consumed, cpu},
 	"w9":  {consumed, cpu},
 	"":    {confirmed, consumed, cpu, written},
 }
 
-// Row is one figure of one workload, of several systems side by side.
+// Row compares the systems on one metric of one workload.
 type Row struct {
 	Workload string             `json:"workload"`
 	Figure   string             `json:"figure"`
-	Median   map[string]float64 `json:"median"` // of all runs of a system; absent when it was not measured
-	// Ratio is how many times better the first system is than each other one.
+	Median   map[string]float64 `json:"median"` // per system; absent if not measured
+	// Ratio is the factor by which the first system is better than each other system.
 	Ratio map[string]float64 `json:"ratio"`
 }
 
-// Compare puts the results of systems side by side, in the order in which the workloads were run.
+// Compare returns one row per workload and metric, in the order in which the workloads ran.
 func Compare(results []Result, systems []string) []Row {
 	var rows []Row
 	done := map[string]bool{}
@@ -73,19 +73,19 @@ func Compare(results []Result, systems []string) []Row {
 			continue
 		}
 		done[r.Workload] = true
-		for _, f := range figures[r.Workload] {
+		for _, f := range metrics[r.Workload] {
 			rows = append(rows, compare(results, systems, r.Workload, f))
 		}
 	}
 	return rows
 }
 
-func compare(results []Result, systems []string, workload string, f Figure) Row {
+func compare(results []Result, systems []string, workload string, f Metric) Row {
 	row := Row{Workload: workload, Figure: f.Name, Median: map[string]float64{}, Ratio: map[string]float64{}}
 	for _, system := range systems {
 		var values []float64
 		for _, r := range results {
-			if value := f.of(&r); r.Workload == workload && r.System == system && !math.IsNaN(value) {
+			if value := f.value(&r); r.Workload == workload && r.System == system && !math.IsNaN(value) {
 				values = append(values, value)
 			}
 		}
@@ -97,7 +97,7 @@ func compare(results []Result, systems []string, workload string, f Figure) Row 
 	first := row.Median[systems[0]]
 	for _, system := range systems[1:] {
 		better, other := first, row.Median[system]
-		if f.Less {
+		if f.lowerIsBetter {
 			better, other = other, better
 		}
 		if better > 0 && other > 0 {
@@ -107,19 +107,19 @@ func compare(results []Result, systems []string, workload string, f Figure) Row 
 	return row
 }
 
-// Figures returns those of a result as a person reads them.
-func Figures(r *Result) []string {
+// FormatMetrics returns the metrics of a result in human-readable form.
+func FormatMetrics(r *Result) []string {
 	var all []string
-	for _, f := range figures[r.Workload] {
-		if value := f.of(r); !math.IsNaN(value) {
-			all = append(all, f.Name+" "+Short(value))
+	for _, f := range metrics[r.Workload] {
+		if value := f.value(r); !math.IsNaN(value) {
+			all = append(all, f.Name+" "+FormatNumber(value))
 		}
 	}
 	return all
 }
 
-// Short writes a number with three digits at least, and no more behind the point than say something.
-func Short(n float64) string {
+// FormatNumber formats n with at most two decimals, and fewer if three digits suffice.
+func FormatNumber(n float64) string {
 	switch {
 	case n >= 100 || n == 0:
 		return fmt.Sprintf("%.0f", n)

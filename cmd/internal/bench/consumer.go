@@ -7,8 +7,9 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/ledger"
 )
 
-// consumer opens a consumer's connection and returns what consumes until its context ends.
-func (r *run) consumer(ctx context.Context, number int) (func(context.Context), error) {
+// openConsumer connects a consumer and returns a function that consumes until its context is
+// cancelled.
+func (r *run) openConsumer(ctx context.Context, number int) (func(context.Context), error) {
 	starting, cancel := context.WithTimeout(ctx, r.o.Timeout)
 	defer cancel()
 	queue := number % len(r.topology.Queues)
@@ -23,7 +24,7 @@ func (r *run) consumer(ctx context.Context, number int) (func(context.Context), 
 }
 
 func (r *run) consume(ctx context.Context, c Consumer, account *ledger.Ledger) {
-	latencies := histogram()
+	latencies := newHistogram()
 	err := c.Consume(ctx, func(body []byte, redelivered bool) {
 		if s, ok := ledger.Read(body); ok && account.Delivered(s, redelivered) {
 			now := r.now()
@@ -37,5 +38,5 @@ func (r *run) consume(ctx context.Context, c Consumer, account *ledger.Ledger) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ends.Merge(latencies)
+	r.endToEnd.Merge(latencies)
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/ledger"
 )
 
-// restartWithin bounds how long a cluster may take from its start to the first message.
-const restartWithin = 5 * time.Minute
+// restartTimeout bounds the time from restarting a cluster to its first delivery.
+const restartTimeout = 5 * time.Minute
 
-// killer finds the leader of the queue, when the load wants it killed. What it returns waits for half of the time of
-// publishing and kills it.
-func (r *run) killer(ctx context.Context) (func(), error) {
+// prepareKill returns a function that waits for half of the publishing phase and then kills the
+// queue's leader. Unless Load.KillLeader is set, the function does nothing.
+func (r *run) prepareKill(ctx context.Context) (func(), error) {
 	if !r.o.KillLeader {
 		return func() {}, nil
 	}
-	finding, cancel := context.WithTimeout(ctx, restartWithin)
+	finding, cancel := context.WithTimeout(ctx, restartTimeout)
 	defer cancel()
 	kill, err := r.o.Cluster.Leader(finding, r.topology.Queues[0])
 	return func() {
@@ -28,44 +28,44 @@ func (r *run) killer(ctx context.Context) (func(), error) {
 	}, err
 }
 
-// restart publishes a backlog, then stops all nodes, starts them, and waits for the first message.
+// restart publishes a backlog, restarts all nodes and waits for the first delivery.
 func (r *run) restart(ctx context.Context, result *Result) error {
 	publishers, err := r.openPublishers(ctx)
 	if err != nil {
 		return err
 	}
-	before, began := r.used(), r.now()
+	before, began := r.sampleUsage(), r.now()
 	r.publishBacklog(ctx, publishers, result)
-	result.Servers = r.serverUse(before, r.used(), time.Duration(r.now()-began))
+	result.Servers = r.serverUsage(before, r.sampleUsage(), time.Duration(r.now()-began))
 	stopped, err := r.o.Cluster.Restart()
 	if err != nil {
 		return err
 	}
-	limit, cancel := context.WithTimeout(ctx, restartWithin)
+	limit, cancel := context.WithTimeout(ctx, restartTimeout)
 	defer cancel()
-	if err := r.firstMessage(limit); err != nil {
-		return fmt.Errorf("no message within %v of the restart: %w", restartWithin, err)
+	if err := r.awaitFirstMessage(limit); err != nil {
+		return fmt.Errorf("no message within %v of the restart: %w", restartTimeout, err)
 	}
 	result.RestartMS = float64(time.Since(stopped).Microseconds()) / 1e3
 	return nil
 }
 
-// firstMessage consumes one message of the run, however often it takes to connect.
-func (r *run) firstMessage(ctx context.Context) error {
+// awaitFirstMessage consumes one message of this run, reconnecting as often as necessary.
+func (r *run) awaitFirstMessage(ctx context.Context) error {
 	for {
 		c, err := r.o.Protocol.Consumer(ctx, "warren bench consumer", r.topology.Queues[0], 1)
 		if err == nil {
 			consuming, cancel := context.WithCancel(ctx)
-			came := false
+			received := false
 			err = c.Consume(consuming, func(body []byte, _ bool) {
 				if s, ok := ledger.Read(body); ok && s.Run == r.id {
-					came = true
+					received = true
 					cancel()
 				}
 			})
 			cancel()
 			r.close(c)
-			if came {
+			if received {
 				return nil
 			}
 		}
@@ -76,7 +76,7 @@ func (r *run) firstMessage(ctx context.Context) error {
 	}
 }
 
-// pause waits, or until the context ends.
+// pause sleeps for d or until the context is cancelled.
 func pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// Native is Warren's own protocol.
+// Native drives Warren through its native protocol.
 type Native struct {
 	Dial func(ctx context.Context, o ...client.Option) (*client.Connection, error)
 }
@@ -63,7 +63,7 @@ func (n Native) Delete(ctx context.Context, t Topology) error {
 	})
 }
 
-// control opens a connection for a call.
+// control runs call on a temporary connection.
 func (n Native) control(ctx context.Context, call func(*client.Channel) error) error {
 	conn, ch, err := n.open(ctx, "warren bench control")
 	if err != nil {
@@ -86,7 +86,7 @@ type nativePublisher struct {
 	conn     *client.Connection
 	ch       *client.Channel
 	to       Address
-	confirms chan *client.Confirm // in the order of the publishes
+	confirms chan *client.Confirm // in publish order
 }
 
 func (p *nativePublisher) Publish(ctx context.Context, body []byte) error {
@@ -127,15 +127,15 @@ type nativeConsumer struct {
 	consumer *client.Consumer
 }
 
-func (c *nativeConsumer) Consume(ctx context.Context, take func([]byte, bool)) error {
+func (c *nativeConsumer) Consume(ctx context.Context, handle func([]byte, bool)) error {
 	for {
 		select {
 		case d := <-c.consumer.Deliveries():
 			if d == nil {
-				return fmt.Errorf("consumer ended: %w", c.consumer.Err())
+				return fmt.Errorf("consumer stopped: %w", c.consumer.Err())
 			}
-			take(d.Body, d.Redelivered)
-			_ = d.AckAsync() // a lost connection makes it come again
+			handle(d.Body, d.Redelivered)
+			_ = d.AckAsync() // if the connection is lost, the message is redelivered
 		case <-ctx.Done():
 			return nil
 		}

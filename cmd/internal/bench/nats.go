@@ -11,36 +11,40 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// NATS is JetStream as its own Go client speaks it. A queue is a stream whose messages go when they are acknowledged; a fan-out
-// exchange is a stream with a consumer for each queue.
+// NATS drives NATS JetStream through its official Go client. A queue maps to a work-queue stream,
+// and a fanout exchange to one stream with a consumer per queue.
 type NATS struct {
 	Servers  []string // HOST:PORT; connections are spread over them
-	Replicas int      // of each stream
+	Replicas int      // replicas per stream
 
-	opened   atomic.Int64   // connections
-	fanOut   string         // the stream behind all queues, or ""; Declare's, before anybody consumes
-	prefetch map[string]int // of all consumers of a queue; made by Declare, raised by Consumer, which are called one at a time
+	opened atomic.Int64 // number of connections opened, which selects the next server
+	fanOut string       // stream shared by all queues, or ""; set by Declare
+	// prefetch is the total prefetch of each queue's consumers. It needs no lock, because Declare
+	// and Consumer are called sequentially.
+	prefetch map[string]int
 }
 
 const (
-	// natsAckWait is after how long without an acknowledgement a message is delivered again. The server's default, 30 s, is
-	// longer than a run waits for its last messages.
+	// natsAckWait is the time after which an unacknowledged message is redelivered. The server's
+	// default of 30 s is longer than a run waits for its last messages.
 	natsAckWait = 5 * time.Second
-	// natsAnswer is how long an answer is waited for before the request is sent again: while there is no leader, nobody answers.
-	natsAnswer = time.Second
-	// natsNoPeers is the error while JetStream knows too few servers.
+	// natsRequestTimeout is the time after which a request is retried. Without a leader, JetStream
+	// does not respond at all.
+	natsRequestTimeout = time.Second
+	// natsNoPeers is the error code returned while JetStream knows too few servers.
 	natsNoPeers = 10005
 )
 
-// open connects to one of the servers, each time beginning with the next one, until the context ends. The client then finds
-// another server whenever the connection breaks.
+// open connects to a server, retrying until the context is cancelled. Each call starts at the next
+// server. The client reconnects by itself afterwards.
 func (n *NATS) open(ctx context.Context, name string, o ...jetstream.JetStreamOpt) (*nats.Conn, jetstream.JetStream, error) {
 	first := int(n.opened.Add(1)-1) % len(n.Servers)
 	servers := strings.Join(append(n.Servers[first:len(n.Servers):len(n.Servers)], n.Servers[:first]...), ",")
 	for {
-		conn, err := nats.Connect(servers, nats.Name(name), nats.DontRandomize(), nats.Timeout(natsAnswer), nats.MaxReconnects(-1),
+		conn, err := nats.Connect(servers, nats.Name(name), nats.DontRandomize(), nats.Timeout(natsRequestTimeout), nats.MaxReconnects(-1),
 			nats.ReconnectWait(redialPause), nats.ReconnectJitter(redialPause, 0),
-			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // else they are printed; messages fail or come again
+			// Do not print asynchronous errors: the affected messages fail or are redelivered.
+			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 		if err == nil {
 			js, err := jetstream.New(conn, o...)
 			return conn, js, err
@@ -52,20 +56,20 @@ func (n *NATS) open(ctx context.Context, name string, o ...jetstream.JetStreamOp
 	}
 }
 
-// control opens a connection for one call.
+// control runs call on a temporary connection, retrying until JetStream is ready.
 func (n *NATS) control(ctx context.Context, call func(context.Context, jetstream.JetStream) error) error {
 	conn, js, err := n.open(ctx, "warren bench control")
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	return untilReady(ctx, func(ctx context.Context) error { return call(ctx, js) })
+	return retryUntilReady(ctx, func(ctx context.Context) error { return call(ctx, js) })
 }
 
-// untilReady repeats a request while JetStream has no leader for it or does not answer.
-func untilReady(ctx context.Context, request func(context.Context) error) error {
+// retryUntilReady retries a request while JetStream has no leader or does not respond.
+func retryUntilReady(ctx context.Context, request func(context.Context) error) error {
 	for {
-		answering, cancel := context.WithTimeout(ctx, natsAnswer)
+		answering, cancel := context.WithTimeout(ctx, natsRequestTimeout)
 		err := request(answering)
 		cancel()
 		var refusal *jetstream.APIError
@@ -89,7 +93,7 @@ func (n *NATS) Leader(ctx context.Context, queue string) (name string, err error
 	return name, err
 }
 
-// Ready waits until the cluster takes streams.
+// Ready waits until the cluster can create streams.
 func (n *NATS) Ready(ctx context.Context) error {
 	probe := Topology{Queues: []string{"warren-bench-probe"}}
 	if err := n.Declare(ctx, probe); err != nil {
@@ -102,18 +106,18 @@ func (n *NATS) Ready(ctx context.Context) error {
 func (n *NATS) Declare(ctx context.Context, t Topology) error {
 	n.prefetch = make(map[string]int)
 	if n.fanOut = t.Exchange; n.fanOut != "" {
-		return n.stream(ctx, t.Exchange, jetstream.InterestPolicy, t.Queues)
+		return n.createStream(ctx, t.Exchange, jetstream.InterestPolicy, t.Queues)
 	}
 	for _, queue := range t.Queues {
-		if err := n.stream(ctx, queue, jetstream.WorkQueuePolicy, []string{queue}); err != nil {
+		if err := n.createStream(ctx, queue, jetstream.WorkQueuePolicy, []string{queue}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// stream makes a stream with consumers. Its messages stay until what the retention says.
-func (n *NATS) stream(ctx context.Context, stream string, retention jetstream.RetentionPolicy, consumers []string) error {
+// createStream creates a stream with the given retention policy and consumers.
+func (n *NATS) createStream(ctx context.Context, stream string, retention jetstream.RetentionPolicy, consumers []string) error {
 	err := n.control(ctx, func(ctx context.Context, js jetstream.JetStream) error {
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: stream, Subjects: []string{stream}, Retention: retention,
 			Storage: jetstream.FileStorage, Replicas: n.Replicas})
@@ -130,7 +134,7 @@ func (n *NATS) stream(ctx context.Context, stream string, retention jetstream.Re
 	return err
 }
 
-// natsQueue is a consumer whose messages are dealt out to the clients that listen.
+// natsQueue configures a push consumer that distributes its messages among its subscribers.
 func natsQueue(name string, prefetch int) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{Durable: name, DeliverSubject: "deliver." + name, DeliverGroup: name,
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: natsAckWait, MaxAckPending: prefetch}

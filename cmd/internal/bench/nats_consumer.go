@@ -8,7 +8,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Consumer implements Protocol. The prefetch counts for all clients of a queue together: NATS knows no other.
+// Consumer implements Protocol. NATS has no per-client prefetch, so the limit is the sum over all
+// of a queue's clients.
 func (n *NATS) Consumer(ctx context.Context, name, queue string, prefetch int) (Consumer, error) {
 	stream := queue
 	if n.fanOut != "" {
@@ -20,7 +21,7 @@ func (n *NATS) Consumer(ctx context.Context, name, queue string, prefetch int) (
 	}
 	c := &natsConsumer{conn: conn}
 	n.prefetch[queue] += prefetch
-	err = untilReady(ctx, func(ctx context.Context) (err error) {
+	err = retryUntilReady(ctx, func(ctx context.Context) (err error) {
 		c.consumer, err = js.UpdatePushConsumer(ctx, stream, natsQueue(queue, n.prefetch[queue]))
 		return err
 	})
@@ -31,30 +32,31 @@ func (n *NATS) Consumer(ctx context.Context, name, queue string, prefetch int) (
 	return c, nil
 }
 
-// natsConsumer is pushed messages, which in a queue with several clients was faster than pulling them.
+// natsConsumer uses a push consumer, which is faster than pulling when several clients share a
+// queue.
 type natsConsumer struct {
 	conn     *nats.Conn
 	consumer jetstream.PushConsumer
 }
 
 // Consume implements Consumer.
-func (c *natsConsumer) Consume(ctx context.Context, take func([]byte, bool)) error {
+func (c *natsConsumer) Consume(ctx context.Context, handle func([]byte, bool)) error {
 	consuming, err := c.consumer.Consume(func(m jetstream.Msg) {
-		about, err := m.Metadata()
-		take(m.Data(), err == nil && about.NumDelivered > 1)
-		_ = m.Ack() // a lost connection makes it come again
+		metadata, err := m.Metadata()
+		handle(m.Data(), err == nil && metadata.NumDelivered > 1)
+		_ = m.Ack() // if the connection is lost, the message is redelivered
 	})
 	if err != nil {
 		return err
 	}
-	ended := consuming.Closed() // asked for early: later it would not wait for the last message
+	ended := consuming.Closed() // Get the channel before calling Stop; otherwise it does not wait for the last message.
 	select {
 	case <-ctx.Done():
 		consuming.Stop()
 		<-ended
 		return nil
 	case <-ended:
-		return errors.New("the consumer has ended")
+		return errors.New("consumer stopped")
 	}
 }
 

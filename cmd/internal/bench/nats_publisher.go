@@ -12,41 +12,46 @@ import (
 )
 
 const (
-	// natsSilence is after how long without an answer a message may be taken for lost; see again.
-	natsSilence = time.Second
-	// natsPatience is after how long it is lost in any case. A slow broker with full windows needs seconds for its answers, and
-	// would be slower still if it got everything twice.
-	natsPatience = 10 * time.Second
+	// natsRetryAfter is how long a message must be unconfirmed before republish may consider it
+	// lost.
+	natsRetryAfter = time.Second
+	// natsPublishTimeout is the time after which an unconfirmed message always counts as lost. It
+	// is long because a slow broker with full windows takes seconds to confirm, and duplicates
+	// would slow it further.
+	natsPublishTimeout = 10 * time.Second
 )
 
 // Publisher implements Protocol.
 func (n *NATS) Publisher(ctx context.Context, name string, to Address, window, _ int) (Publisher, error) {
-	// The client's own bound would count lost messages until their timeout.
-	conn, js, err := n.open(ctx, name, jetstream.WithPublishAsyncMaxPending(math.MaxInt), jetstream.WithPublishAsyncTimeout(natsPatience))
+	// Disable the client's pending limit, which would count lost messages until they time out.
+	conn, js, err := n.open(ctx, name, jetstream.WithPublishAsyncMaxPending(math.MaxInt), jetstream.WithPublishAsyncTimeout(natsPublishTimeout))
 	if err != nil {
 		return nil, err
 	}
 	return &natsPublisher{conn: conn, js: js, subject: to.Exchange + to.Key,
-		under: make(chan natsPublish, window), silence: time.NewTimer(natsSilence)}, nil
+		inFlight: make(chan natsPublish, window), retryTimer: time.NewTimer(natsRetryAfter)}, nil
 }
 
-// natsPublisher publishes asynchronously. The client connects again by itself, but what was under way is for its user to repeat.
+// natsPublisher publishes asynchronously. The NATS client reconnects by itself, but does not resend
+// the messages that were in flight.
 type natsPublisher struct {
-	conn    *nats.Conn
-	js      jetstream.JetStream
-	subject string
-	under   chan natsPublish // in the order of the publishes
+	conn     *nats.Conn
+	js       jetstream.JetStream
+	subject  string
+	inFlight chan natsPublish // in publish order
 
-	waiting []natsPublish // taken from under and not told of; Confirmed's, like all below
-	latest  time.Time     // when the latest message that the broker has was sent
-	silence *time.Timer
+	// The fields below are used only by the goroutine that calls Confirmed. waiting holds the
+	// messages received from inFlight whose outcome has not been returned yet.
+	waiting    []natsPublish
+	latest     time.Time // send time of the newest confirmed message
+	retryTimer *time.Timer
 }
 
-// natsPublish is a message that was sent.
+// natsPublish is a sent message and its outcome.
 type natsPublish struct {
 	jetstream.PubAckFuture
-	sent          time.Time
-	taken, failed bool
+	sent              time.Time
+	confirmed, failed bool
 }
 
 func (p *natsPublisher) send(m *nats.Msg) (natsPublish, error) {
@@ -59,7 +64,7 @@ func (p *natsPublisher) send(m *nats.Msg) (natsPublish, error) {
 func (p *natsPublisher) Publish(_ context.Context, body []byte) error {
 	m, err := p.send(&nats.Msg{Subject: p.subject, Data: bytes.Clone(body)})
 	if err == nil {
-		p.under <- m
+		p.inFlight <- m
 	}
 	return err
 }
@@ -67,23 +72,23 @@ func (p *natsPublisher) Publish(_ context.Context, body []byte) error {
 // Confirmed implements Publisher.
 func (p *natsPublisher) Confirmed(ctx context.Context) error {
 	if len(p.waiting) == 0 {
-		p.waiting = append(p.waiting, <-p.under)
+		p.waiting = append(p.waiting, <-p.inFlight)
 	}
-	for !p.waiting[0].taken {
+	for !p.waiting[0].confirmed {
 		oldest := &p.waiting[0]
-		p.silence.Reset(natsSilence)
+		p.retryTimer.Reset(natsRetryAfter)
 		select {
 		case <-oldest.Ok():
-			oldest.taken = true
+			oldest.confirmed = true
 			continue
 		case <-oldest.Err():
 			oldest.failed = true
-			pause(ctx, redialPause) // others fail with it
-		case <-p.silence.C:
+			pause(ctx, redialPause) // let related failures arrive, to retry them together
+		case <-p.retryTimer.C:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if err := p.again(); err != nil {
+		if err := p.republish(); err != nil {
 			return err
 		}
 	}
@@ -94,29 +99,31 @@ func (p *natsPublisher) Confirmed(ctx context.Context) error {
 	return nil
 }
 
-// again publishes what has failed or was lost once more. While a stream has no leader, what is published to it may be lost, and
-// nobody says so; but servers keep the order, and so a message is lost that has no answer when a later one has.
-func (p *natsPublisher) again() error {
-	for range len(p.under) {
-		p.waiting = append(p.waiting, <-p.under)
+// republish resends failed and lost messages. A stream without a leader may drop messages silently.
+// Servers preserve order, so an unconfirmed message is lost if a later one is confirmed.
+func (p *natsPublisher) republish() error {
+	for range len(p.inFlight) {
+		p.waiting = append(p.waiting, <-p.inFlight)
 	}
-	for i := range slices.Backward(p.waiting) { // later ones first: answers that come meanwhile must not make older ones look lost
+	// Check newest first, so that confirms arriving during the scan do not make older messages look
+	// lost.
+	for i := range slices.Backward(p.waiting) {
 		m := &p.waiting[i]
-		if !m.taken && !m.failed {
+		if !m.confirmed && !m.failed {
 			select {
 			case <-m.Ok():
-				m.taken = true
+				m.confirmed = true
 			case <-m.Err():
 				m.failed = true
 			default:
 			}
 		}
-		if m.taken && m.sent.After(p.latest) {
+		if m.confirmed && m.sent.After(p.latest) {
 			p.latest = m.sent
 		}
 	}
 	for i, m := range p.waiting {
-		if m.failed || !m.taken && m.sent.Before(p.latest) && time.Since(m.sent) > natsSilence {
+		if m.failed || !m.confirmed && m.sent.Before(p.latest) && time.Since(m.sent) > natsRetryAfter {
 			var err error
 			if p.waiting[i], err = p.send(m.Msg()); err != nil {
 				return err

@@ -10,7 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// fakeJetStream answers each publish as the next outcome says: nil takes it, errNever does not answer.
+// fakeJetStream answers each publish with the next outcome: nil confirms the message, and errNever
+// leaves it unanswered.
 type fakeJetStream struct {
 	jetstream.JetStream
 	outcomes []error
@@ -42,10 +43,11 @@ func (f *fakeFuture) Ok() <-chan *jetstream.PubAck { return f.ok }
 func (f *fakeFuture) Err() <-chan error            { return f.err }
 func (f *fakeFuture) Msg() *nats.Msg               { return f.message }
 
-// TestNATSPublisher: what failed is published again, and so is what was lost, as a later answer shows, but nothing that was taken.
+// Failed messages and messages overtaken by a later confirm are republished; confirmed ones are
+// not.
 func TestNATSPublisher(t *testing.T) {
 	js := &fakeJetStream{outcomes: []error{errNever, nats.ErrDisconnected, nil, nil, nil}}
-	p := &natsPublisher{js: js, under: make(chan natsPublish, 3), silence: time.NewTimer(0)}
+	p := &natsPublisher{js: js, inFlight: make(chan natsPublish, 3), retryTimer: time.NewTimer(0)}
 	for _, body := range []string{"lost", "failed", "taken"} {
 		if err := p.Publish(t.Context(), []byte(body)); err != nil {
 			t.Fatal(err)

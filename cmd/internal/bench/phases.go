@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Bounds of a run's parts: how long confirms are waited for at the end, how long consumers go on without a delivery, and how
-// long it may take to publish a backlog.
+// Timeouts of a run's phases: waiting for the last confirms, waiting for the next delivery, and
+// publishing a backlog.
 const (
-	drainWithin   = 30 * time.Second
-	idleWithin    = 10 * time.Second
-	backlogWithin = 5 * time.Minute
+	drainTimeout   = 30 * time.Second
+	idleTimeout    = 10 * time.Second
+	backlogTimeout = 5 * time.Minute
 )
 
 // traffic publishes and consumes at the same time.
 func (r *run) traffic(ctx context.Context, result *Result) error {
-	kill, err := r.killer(ctx)
+	kill, err := r.prepareKill(ctx)
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (r *run) traffic(ctx context.Context, result *Result) error {
 	if err != nil {
 		return err
 	}
-	before, began := r.used(), r.now()
+	before, began := r.sampleUsage(), r.now()
 	wait := r.startPublishers(ctx, publishers, r.o.Duration)
 	kill()
 	<-r.publishing.Done()
@@ -40,7 +40,7 @@ func (r *run) traffic(ctx context.Context, result *Result) error {
 	if r.o.Consumers > 0 {
 		r.awaitDeliveries(ctx)
 	}
-	result.Servers = r.serverUse(before, r.used(), time.Duration(r.now()-began))
+	result.Servers = r.serverUsage(before, r.sampleUsage(), time.Duration(r.now()-began))
 	return nil
 }
 
@@ -51,7 +51,7 @@ func (r *run) drain(ctx context.Context, result *Result) error {
 		return err
 	}
 	r.publishBacklog(ctx, publishers, result)
-	before, began := r.used(), r.now()
+	before, began := r.sampleUsage(), r.now()
 	r.lastDelivery.Store(began)
 	stop, err := r.startConsumers(ctx)
 	defer stop()
@@ -64,20 +64,20 @@ func (r *run) drain(ctx context.Context, result *Result) error {
 	if took > 0 {
 		result.ConsumedPerSecond = float64(r.consumed.Load()) / result.Seconds
 	}
-	result.Servers = r.serverUse(before, r.used(), took)
+	result.Servers = r.serverUsage(before, r.sampleUsage(), took)
 	return nil
 }
 
 func (r *run) publishBacklog(ctx context.Context, publishers []Publisher, result *Result) {
 	began := r.now()
-	r.startPublishers(ctx, publishers, backlogWithin)()
+	r.startPublishers(ctx, publishers, backlogTimeout)()
 	if took := time.Duration(r.lastConfirm.Load() - began); took > 0 {
 		result.Seconds = took.Seconds()
 		result.ConfirmedPerSecond = float64(r.confirmed.Load()) / result.Seconds
 	}
 }
 
-// startConsumers returns what stops them, also with an error.
+// startConsumers starts all consumers. The caller must call stop even if err is not nil.
 func (r *run) startConsumers(ctx context.Context) (stop func(), err error) {
 	consuming, cancel := context.WithCancel(ctx)
 	var consumers sync.WaitGroup
@@ -86,7 +86,7 @@ func (r *run) startConsumers(ctx context.Context) (stop func(), err error) {
 		consumers.Wait()
 	}
 	for i := range r.o.Consumers {
-		consume, err := r.consumer(ctx, i)
+		consume, err := r.openConsumer(ctx, i)
 		if err != nil {
 			return stop, err
 		}
@@ -95,11 +95,11 @@ func (r *run) startConsumers(ctx context.Context) (stop func(), err error) {
 	return stop, nil
 }
 
-// openPublishers opens all of them, or none.
+// openPublishers connects all publishers. On error it closes the ones already connected.
 func (r *run) openPublishers(ctx context.Context) ([]Publisher, error) {
 	var all []Publisher
 	for i := range r.o.Publishers {
-		p, err := r.publisher(ctx, i)
+		p, err := r.openPublisher(ctx, i)
 		if err != nil {
 			for _, p := range all {
 				r.close(p)
@@ -111,11 +111,12 @@ func (r *run) openPublishers(ctx context.Context) ([]Publisher, error) {
 	return all, nil
 }
 
-// startPublishers begins the time of publishing. What it returns waits for the last confirms.
+// startPublishers starts the publishing phase and returns a function that waits for the last
+// confirms.
 func (r *run) startPublishers(ctx context.Context, all []Publisher, limit time.Duration) (wait func()) {
 	var cancel, abandon context.CancelFunc
 	r.publishing, cancel = context.WithTimeout(ctx, limit)
-	r.draining, abandon = context.WithTimeout(ctx, limit+drainWithin)
+	r.draining, abandon = context.WithTimeout(ctx, limit+drainTimeout)
 	r.lastConfirm.Store(r.now())
 	var publishers sync.WaitGroup
 	for i, p := range all {
@@ -128,17 +129,18 @@ func (r *run) startPublishers(ctx context.Context, all []Publisher, limit time.D
 	}
 }
 
-// awaitDeliveries returns when everything confirmed was delivered or no delivery came for a while.
+// awaitDeliveries waits until every confirmed message is delivered, or until no delivery has
+// arrived for idleTimeout.
 func (r *run) awaitDeliveries(ctx context.Context) {
-	look := time.NewTicker(20 * time.Millisecond)
-	defer look.Stop()
+	ticker := time.NewTicker(20 * time.Millisecond)
+	defer ticker.Stop()
 	seen, since := r.consumed.Load(), time.Now()
 	for {
-		if r.totals().Lost == 0 || time.Since(since) > idleWithin {
+		if r.totals().Lost == 0 || time.Since(since) > idleTimeout {
 			return
 		}
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}

@@ -2,29 +2,29 @@ package bench
 
 import "context"
 
-// Protocol is a way to speak to the broker that is measured. Its methods find a node that serves, and return with an
-// error when their context ends before they have succeeded.
+// Protocol is a client driver for the broker under test. Its methods find an available node, and
+// return an error if their context is cancelled before they succeed.
 type Protocol interface {
-	// Declare sees to it that a topology is there, Delete that it is not.
+	// Declare creates a topology if it does not exist, and Delete removes it.
 	Declare(ctx context.Context, t Topology) error
 	Delete(ctx context.Context, t Topology) error
-	// Publisher opens a connection that publishes bodies of up to size bytes to an exchange with a routing key. Its user never has more
-	// than window of them unconfirmed.
+	// Publisher opens a connection that publishes bodies of up to size bytes to the given address.
+	// The caller never has more than window messages unconfirmed.
 	Publisher(ctx context.Context, name string, to Address, window, size int) (Publisher, error)
-	// Consumer opens a connection that consumes a queue with a prefetch.
+	// Consumer opens a connection that consumes from a queue with the given prefetch count.
 	Consumer(ctx context.Context, name, queue string, prefetch int) (Consumer, error)
 }
 
-// Topology is where the messages of a run go.
+// Topology lists the queues and the exchange that a run uses.
 type Topology struct {
-	Queues   []string // durable
-	Exchange string   // a durable fan-out exchange that is bound to all of them; "" when publishers name a queue
+	Queues   []string // durable queues
+	Exchange string   // durable fanout exchange bound to all queues, or "" for none
 }
 
-// Address is an exchange and a routing key: of the default exchange, "", the name of a queue.
+// Address is an exchange and a routing key. For the default exchange "", the key is a queue name.
 type Address struct{ Exchange, Key string }
 
-// address is where a publisher of some number publishes.
+// address returns the destination of the publisher with the given index.
 func (t Topology) address(publisher int) Address {
 	if t.Exchange != "" {
 		return Address{Exchange: t.Exchange}
@@ -32,20 +32,21 @@ func (t Topology) address(publisher int) Address {
 	return Address{Key: t.Queues[publisher%len(t.Queues)]}
 }
 
-// Publisher publishes persistent messages. When its connection breaks it opens another one and publishes again what was
-// not confirmed. Publish and Confirmed may be called at the same time, each by one goroutine.
+// Publisher publishes persistent messages. If its connection fails, it reconnects and republishes
+// the unconfirmed messages. One goroutine may call Publish while another calls Confirmed.
 type Publisher interface {
-	// Publish sends a message. The body is the caller's again when it returns.
+	// Publish sends a message. The caller may reuse body after Publish returns.
 	Publish(ctx context.Context, body []byte) error
-	// Confirmed waits for the outcome of the oldest message of which it has not told yet. It is called once for each.
+	// Confirmed waits for the outcome of the oldest unreported message. It must be called once per
+	// published message.
 	Confirmed(ctx context.Context) error
 	Close(ctx context.Context)
 }
 
-// Consumer consumes. When its connection breaks it opens another one.
+// Consumer receives messages from a queue. If its connection fails, it reconnects.
 type Consumer interface {
-	// Consume hands every delivery to take and acknowledges it afterwards. It returns nil when the context ends, and
-	// an error when it cannot go on before. The body is take's only until it returns.
-	Consume(ctx context.Context, take func(body []byte, redelivered bool)) error
+	// Consume calls handle for each delivery and then acknowledges it. It returns nil when the
+	// context is cancelled, or an error if it cannot continue. body is valid only during the call.
+	Consume(ctx context.Context, handle func(body []byte, redelivered bool)) error
 	Close(ctx context.Context)
 }

@@ -12,31 +12,31 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/ledger"
 )
 
-// pending is a publish whose confirm is awaited.
+// pending is a published message that awaits its confirm.
 type pending struct {
 	sequence uint64
-	sent     int64 // when it was, or should have been, sent
+	sent     int64 // send time; the scheduled time if a rate is set
 }
 
-// publisher opens a publisher's connection.
-func (r *run) publisher(ctx context.Context, number int) (Publisher, error) {
+// openPublisher connects a publisher.
+func (r *run) openPublisher(ctx context.Context, number int) (Publisher, error) {
 	opening, cancel := context.WithTimeout(ctx, r.o.Timeout)
 	defer cancel()
 	return r.o.Protocol.Publisher(opening, fmt.Sprintf("warren bench publisher %d", number), r.topology.address(number), r.o.Window, r.o.Size)
 }
 
-// runPublisher runs one to its end: publishing, then the last confirms.
+// runPublisher publishes until the phase ends and then waits for the remaining confirms.
 func (r *run) runPublisher(p Publisher, number int) {
 	defer r.close(p)
-	under := make(chan pending, r.o.Window)  // closed by publish
-	slots := make(chan struct{}, r.o.Window) // one for each unconfirmed message
+	inFlight := make(chan pending, r.o.Window) // closed by publish
+	slots := make(chan struct{}, r.o.Window)   // one token per unconfirmed message
 	var confirms sync.WaitGroup
-	confirms.Go(func() { r.awaitConfirms(p, uint64(number), under, slots) })
-	r.publish(p, uint64(number), under, slots)
+	confirms.Go(func() { r.awaitConfirms(p, uint64(number), inFlight, slots) })
+	r.publish(p, uint64(number), inFlight, slots)
 	confirms.Wait()
 }
 
-// share is how many messages of the backlog a publisher publishes; without a backlog there is no end.
+// share returns how many backlog messages a publisher sends. Without a backlog it is unlimited.
 func (r *run) share(number uint64) uint64 {
 	if r.o.Backlog == 0 {
 		return math.MaxUint64
@@ -45,17 +45,18 @@ func (r *run) share(number uint64) uint64 {
 	return (all + publishers - 1 - number) / publishers
 }
 
-// publish sends until the time of publishing is over, or its share of the backlog is sent. With a rate, each message has a time at which it should leave,
-// and its latency counts from then on: a cluster that stalls is not spared the messages it held up. Without one, a message leaves when there
-// is a slot for it.
-func (r *run) publish(p Publisher, number uint64, under chan<- pending, slots chan<- struct{}) {
-	defer close(under)
+// publish sends messages until the publishing phase ends or its share of the backlog is sent.
+//
+// With a rate, latency counts from each message's scheduled send time, which avoids coordinated
+// omission when the cluster stalls. Without a rate, a message is sent as soon as the window allows.
+func (r *run) publish(p Publisher, number uint64, inFlight chan<- pending, slots chan<- struct{}) {
+	defer close(inFlight)
 	body := make([]byte, r.o.Size)
 	start := r.now()
 	var interval float64 // nanoseconds between this publisher's messages
 	if r.o.Rate > 0 {
 		interval = 1e9 * float64(r.o.Publishers) / r.o.Rate
-		start += int64(interval * float64(number) / float64(r.o.Publishers)) // not all at once
+		start += int64(interval * float64(number) / float64(r.o.Publishers)) // Stagger the publishers.
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -88,31 +89,31 @@ func (r *run) publish(p Publisher, number uint64, under chan<- pending, slots ch
 			return
 		}
 		r.published.Add(1)
-		under <- pending{sequence, sent}
+		inFlight <- pending{sequence, sent}
 	}
 }
 
-// awaitConfirms takes the confirms in the order of the publishes.
-func (r *run) awaitConfirms(p Publisher, number uint64, under <-chan pending, slots <-chan struct{}) {
-	latencies := histogram()
-	last := r.lastConfirm.Load() // the beginning
-	for m := range under {
+// awaitConfirms collects the confirms in publish order and records their latency.
+func (r *run) awaitConfirms(p Publisher, number uint64, inFlight <-chan pending, slots <-chan struct{}) {
+	latencies := newHistogram()
+	last := r.lastConfirm.Load() // initially the start of the phase
+	for m := range inFlight {
 		err := p.Confirmed(r.draining)
 		<-slots
 		if err != nil {
 			if errors.Is(err, r.draining.Err()) {
-				err = fmt.Errorf("unconfirmed at the end: %w", err)
+				err = fmt.Errorf("still unconfirmed at the end of the run: %w", err)
 			}
 			r.fail(err)
-			raise(&r.gap, r.now()-r.lastConfirm.Load())
-			raise(&r.publisherGap, r.now()-last)
+			storeMax(&r.gap, r.now()-r.lastConfirm.Load())
+			storeMax(&r.publisherGap, r.now()-last)
 			continue
 		}
 		now := r.now()
-		raise(&r.gap, now-r.lastConfirm.Swap(now))
-		raise(&r.publisherGap, now-last)
+		storeMax(&r.gap, now-r.lastConfirm.Swap(now))
+		storeMax(&r.publisherGap, now-last)
 		last = now
-		_ = latencies.RecordValue((now - m.sent) / 1e3) // out of range only after ten minutes
+		_ = latencies.RecordValue((now - m.sent) / 1e3) // fails only for values above ten minutes
 		r.confirmed.Add(1)
 		for _, l := range r.ledgers {
 			l.Confirmed(number, m.sequence)
@@ -123,8 +124,8 @@ func (r *run) awaitConfirms(p Publisher, number uint64, under <-chan pending, sl
 	r.confirms.Merge(latencies)
 }
 
-// raise makes a maximum at least n.
-func raise(maximum *atomic.Int64, n int64) {
+// storeMax atomically raises maximum to n if n is larger.
+func storeMax(maximum *atomic.Int64, n int64) {
 	for {
 		old := maximum.Load()
 		if n <= old || maximum.CompareAndSwap(old, n) {

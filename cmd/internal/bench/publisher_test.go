@@ -7,30 +7,31 @@ import (
 	"time"
 )
 
-// tenLater confirms each message 10 ms after it was published.
-type tenLater struct {
+// delayedConfirms is a fake protocol that confirms each message after 10 ms.
+type delayedConfirms struct {
 	Protocol
 	sent chan time.Time
 }
 
-func (p tenLater) Declare(context.Context, Topology) error { return nil }
-func (p tenLater) Delete(context.Context, Topology) error  { return nil }
-func (p tenLater) Publisher(context.Context, string, Address, int, int) (Publisher, error) {
+func (p delayedConfirms) Declare(context.Context, Topology) error { return nil }
+func (p delayedConfirms) Delete(context.Context, Topology) error  { return nil }
+func (p delayedConfirms) Publisher(context.Context, string, Address, int, int) (Publisher, error) {
 	return p, nil
 }
-func (p tenLater) Publish(context.Context, []byte) error { p.sent <- time.Now(); return nil }
-func (p tenLater) Confirmed(context.Context) error {
+func (p delayedConfirms) Publish(context.Context, []byte) error { p.sent <- time.Now(); return nil }
+func (p delayedConfirms) Confirmed(context.Context) error {
 	time.Sleep(time.Until((<-p.sent).Add(10 * time.Millisecond)))
 	return nil
 }
-func (p tenLater) Close(context.Context) {}
+func (p delayedConfirms) Close(context.Context) {}
 
-// TestLatencyOfAFullWindow: a message that waits until there is room for it has not left yet, unless it should have.
+// Time spent waiting for the window counts as latency only if a rate had scheduled the message
+// earlier.
 func TestLatencyOfAFullWindow(t *testing.T) {
 	for _, c := range []struct{ rate, p50, confirmed float64 }{{0, 10, 100}, {50, 10, 50}, {200, 250, 100}} {
 		synctest.Test(t, func(t *testing.T) {
 			r, err := Run(t.Context(), Options{Load: Load{Publishers: 1, Queues: 1, Window: 1, Prefetch: 1, Size: 256, Rate: c.rate}, Duration: time.Second,
-				Timeout: time.Second, Protocol: tenLater{sent: make(chan time.Time, 1)}})
+				Timeout: time.Second, Protocol: delayedConfirms{sent: make(chan time.Time, 1)}})
 			if err != nil {
 				t.Fatal(err)
 			}

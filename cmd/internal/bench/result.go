@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/ledger"
 )
 
-// Percentiles of latencies, in milliseconds.
+// Percentiles summarizes latencies, in milliseconds.
 type Percentiles struct {
 	P50  float64 `json:"p50"`
 	P99  float64 `json:"p99"`
@@ -18,10 +18,11 @@ type Percentiles struct {
 	Max  float64 `json:"max"`
 }
 
-// Result is what was measured. Rates are over the time of publishing, and counts include what came after it; with a backlog,
-// the rate and the servers' use are those of consuming it.
+// Result holds the measurements of a run. Rates cover the publishing phase, while counts also
+// include later confirms and deliveries. With a backlog, the consume rate and the server usage
+// cover the time spent consuming it.
 type Result struct {
-	System             string      `json:"system,omitempty"` // with several in one run
+	System             string      `json:"system,omitempty"` // set if bench started the cluster
 	Workload           string      `json:"workload,omitempty"`
 	ConfirmedPerSecond float64     `json:"confirmed_per_second"`
 	ConsumedPerSecond  float64     `json:"consumed_per_second"`
@@ -30,48 +31,53 @@ type Result struct {
 	Errors             uint64      `json:"errors"`
 	FirstError         string      `json:"first_error,omitempty"`
 
-	Seconds        float64 `json:"seconds"`
-	Published      uint64  `json:"published"`
-	Confirmed      uint64  `json:"confirmed"`
-	Delivered      uint64  `json:"delivered"`
-	Duplicated     uint64  `json:"duplicated"`
-	Unmarked       uint64  `json:"duplicated_unmarked"`
-	Lost           uint64  `json:"lost"` // confirmed but not delivered, once for each queue; 0 without consumers
+	Seconds    float64 `json:"seconds"`
+	Published  uint64  `json:"published"`
+	Confirmed  uint64  `json:"confirmed"`
+	Delivered  uint64  `json:"delivered"`
+	Duplicated uint64  `json:"duplicated"`
+	Unmarked   uint64  `json:"duplicated_unmarked"`
+	// Lost counts confirmed messages that were not delivered, once per queue. It is 0 without
+	// consumers.
+	Lost           uint64  `json:"lost"`
 	GapMS          float64 `json:"gap_ms"`
-	PublisherGapMS float64 `json:"publisher_gap_ms"` // of the publisher that waited longest for a confirm
+	PublisherGapMS float64 `json:"publisher_gap_ms"` // longest confirm gap of one publisher
 
-	RestartMS float64 `json:"restart_to_first_message_ms,omitempty"` // of all nodes, from when they had stopped
+	// RestartMS is the time from when all nodes had stopped to the first delivery.
+	RestartMS float64 `json:"restart_to_first_message_ms,omitempty"`
 
 	// CoalesceWrites reports whether the AMQP client's socket writes were coalesced. It is nil for
 	// other protocols, whose clients batch writes themselves.
 	CoalesceWrites *bool `json:"coalesce_writes,omitempty"`
 
-	Servers *ServerUse `json:"servers,omitempty"` // absent when their processes are not seen
-	Load    Load       `json:"load"`
+	Servers *ServerUsage `json:"servers,omitempty"` // nil if the processes cannot be observed
+	Load    Load         `json:"load"`
 }
 
-// Failure is nil when nothing was lost and nothing failed.
+// Failure returns an error if a message was lost or a client operation failed.
 func (r *Result) Failure() error {
 	switch {
 	case r.Lost > 0:
 		return fmt.Errorf("%d confirmed messages were not delivered", r.Lost)
 	case r.Errors > 0:
-		return fmt.Errorf("%d errors, the first: %s", r.Errors, r.FirstError)
+		return fmt.Errorf("%d errors; first error: %s", r.Errors, r.FirstError)
 	}
 	return nil
 }
 
-// ServerUse is what the servers used, all together.
-type ServerUse struct {
-	Processes     int     `json:"processes"`
-	CPUPerMessage float64 `json:"cpu_us_per_message"` // microseconds; a message is a delivery when there are consumers, else a confirmed publish
-	Cores         float64 `json:"cores"`              // busy on average
+// ServerUsage is the combined resource usage of all server processes.
+type ServerUsage struct {
+	Processes int `json:"processes"`
+	// CPUPerMessage is the CPU time in microseconds per delivered message, or per confirmed message
+	// if there are no consumers.
+	CPUPerMessage float64 `json:"cpu_us_per_message"`
+	Cores         float64 `json:"cores"` // average number of busy cores
 	WrittenRatio  float64 `json:"written_per_payload_byte"`
-	ResidentMiB   float64 `json:"resident_mib"` // at the end
+	ResidentMiB   float64 `json:"resident_mib"` // at the end of the run
 }
 
-// serverUse is nil when the servers are not known.
-func (r *run) serverUse(before, after usage.Usage, took time.Duration) *ServerUse {
+// serverUsage computes the usage between two samples. It returns nil if a sample is missing.
+func (r *run) serverUsage(before, after usage.Usage, took time.Duration) *ServerUsage {
 	totals := r.totals()
 	messages := totals.Confirmed
 	if r.o.Consumers > 0 {
@@ -81,7 +87,7 @@ func (r *run) serverUse(before, after usage.Usage, took time.Duration) *ServerUs
 		return nil
 	}
 	cpu := after.CPU - before.CPU
-	return &ServerUse{
+	return &ServerUsage{
 		Processes:     after.Processes,
 		CPUPerMessage: float64(cpu.Nanoseconds()) / 1e3 / float64(messages),
 		Cores:         cpu.Seconds() / took.Seconds(),
@@ -90,7 +96,7 @@ func (r *run) serverUse(before, after usage.Usage, took time.Duration) *ServerUs
 	}
 }
 
-// totals sums up the ledgers; what is confirmed is so for all of them at once.
+// totals sums the ledgers. Every ledger records the same confirms, so they are counted once.
 func (r *run) totals() ledger.Totals {
 	sum := r.ledgers[0].Totals()
 	for _, l := range r.ledgers[1:] {
@@ -118,11 +124,11 @@ func (r *run) fill(result *Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	result.ConfirmMS = percentiles(r.confirms)
-	if r.o.Backlog == 0 { // else it says how long the backlog took to publish
-		result.EndToEndMS = percentiles(r.ends)
+	if r.o.Backlog == 0 { // with a backlog, end-to-end latency would only measure time in the queue
+		result.EndToEndMS = percentiles(r.endToEnd)
 	}
-	if r.first != nil {
-		result.FirstError = r.first.Error()
+	if r.firstErr != nil {
+		result.FirstError = r.firstErr.Error()
 	}
 }
 

@@ -14,26 +14,27 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/units"
 )
 
-// arguments are AMQP arguments on the command line.
+// arguments is the --argument flag, shared by the commands that take AMQP arguments.
 type arguments struct {
-	Argument map[string]string `placeholder:"KEY=VALUE" mapsep:"none" help:"An argument, repeatable. true, false and whole numbers without a leading 0 or + get their type; anything else, or anything in quotes, is text. Times are in milliseconds."`
+	Argument map[string]string `placeholder:"KEY=VALUE" mapsep:"none" help:"AMQP argument (repeatable). Unquoted true, false and integers without a leading 0 or + are typed; other values are strings. Times are in milliseconds."`
 }
 
-// table returns the arguments of a binding, typed like the headers that they are to match.
+// table returns the arguments of a binding. Values are typed by the same rule as published headers,
+// so that the two match.
 func (a arguments) table() map[string]any {
 	if len(a.Argument) == 0 {
 		return nil
 	}
 	t := map[string]any{}
 	for k, word := range a.Argument {
-		t[k] = typed(word)
+		t[k] = inferType(word)
 	}
 	return t
 }
 
-// typed gives a word of the command line its AMQP type. It is a number only if it prints back the
-// same, so postal codes and telephone numbers stay text.
-func typed(word string) any {
+// inferType gives a command-line value its AMQP type. A value is a number only if it formats back
+// to the same text, so postal codes and telephone numbers remain strings.
+func inferType(word string) any {
 	if n, err := strconv.ParseInt(word, 10, 64); err == nil && strconv.FormatInt(n, 10) == word {
 		return n
 	}
@@ -56,9 +57,9 @@ type argumentType string
 const (
 	textArgument     argumentType = "text"
 	booleanArgument  argumentType = "true or false"
-	countArgument    argumentType = "a whole number"
-	sizeArgument     argumentType = "a whole number of bytes"
-	durationArgument argumentType = "a whole number of milliseconds"
+	countArgument    argumentType = "an integer"
+	sizeArgument     argumentType = "an integer number of bytes"
+	durationArgument argumentType = "an integer number of milliseconds"
 )
 
 // typeOfArgument returns the type of a queue or exchange argument, or "" if it is not known.
@@ -81,23 +82,23 @@ func typeOfArgument(name string) argumentType {
 	return ""
 }
 
-// parse returns the value of a word and whether it has the type.
+// parse converts a command-line value and reports whether it is valid for the type.
 func (t argumentType) parse(word string) (value any, ok bool) {
 	switch t {
 	case "":
-		return typed(word), true
+		return inferType(word), true
 	case textArgument:
 		return unquoted(word), true
 	case booleanArgument:
-		return typed(word), word == "true" || word == "false"
+		return inferType(word), word == "true" || word == "false"
 	}
 	if n, err := units.Int(word, 64); err == nil {
 		return n, true
 	}
-	return typed(word), false
+	return inferType(word), false
 }
 
-// hint says what to type in place of a word that does not have the type.
+// hint suggests a replacement for a value that is not valid for the type.
 func (t argumentType) hint(name, word string) string {
 	hint := fmt.Sprintf("%s takes %s", name, t)
 	switch t {
@@ -123,8 +124,8 @@ func parseMilliseconds(word string) (ms int64, ok bool) {
 	return d.Milliseconds(), err == nil && d%time.Millisecond == 0
 }
 
-// definition holds the arguments of a queue or exchange, or the settings of a policy. The broker
-// alone decides whether they are valid; the hints explain its answer.
+// definition holds the arguments of a queue or exchange, or the settings of a policy. Only the
+// broker decides whether they are valid; the hints help explain a rejection.
 type definition struct {
 	table map[string]any
 	hints []string
@@ -144,8 +145,8 @@ func (d *definition) add(name, word string, t argumentType) {
 func (a arguments) definition() (d definition) {
 	for _, name := range slices.Sorted(maps.Keys(a.Argument)) {
 		d.add(name, a.Argument[name], typeOfArgument(name))
-		if meant := argumentName(strings.ReplaceAll(strings.ToLower(name), "_", "-")); meant != name && typeOfArgument(meant) != "" {
-			d.hints = append(d.hints, fmt.Sprintf("%s has no effect: write %s", name, meant))
+		if intended := argumentName(strings.ReplaceAll(strings.ToLower(name), "_", "-")); intended != name && typeOfArgument(intended) != "" {
+			d.hints = append(d.hints, fmt.Sprintf("%s has no effect: write %s", name, intended))
 		}
 	}
 	return d
@@ -166,7 +167,7 @@ func argumentName(key string) string {
 	return "x-" + key
 }
 
-// explain adds the hints to the broker's refusal, or prints them as warnings if there was none.
+// explain appends the hints to the broker's error, or prints them as warnings if err is nil.
 func (d *definition) explain(err error, warnings io.Writer) error {
 	for _, hint := range d.hints {
 		if err == nil {

@@ -11,51 +11,52 @@ import (
 	"strings"
 	"time"
 
-	benching "github.com/warrenmq/warren/cmd/internal/bench"
+	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/bench/systems"
 	"github.com/warrenmq/warren/cmd/internal/bench/usage"
 )
 
 type bench struct {
 	target
-	Protocol   string        `enum:"native,amqp" default:"native" help:"Warren's own protocol, or AMQP 0-9-1 (amqp) as RabbitMQ's Go client speaks it, to any broker. --servers are then addresses of that protocol."`
-	URL        []string      `name:"url" sep:"none" placeholder:"amqp://USER:PASSWORD@HOST:PORT/VHOST" help:"With --protocol amqp, instead of --servers: a node, or several with several --url."`
-	Local      int           `placeholder:"N" help:"Instead of --servers: start a cluster of N nodes on this host for each workload, in the system's folder for temporary files."`
-	ServeFlag  []string      `sep:"none" placeholder:"--FLAG=VALUE" help:"A flag of serve for the nodes that are started; several with several --serve-flag."`
-	Against    []string      `sep:"," placeholder:"rabbitmq,nats" help:"Start clusters of three nodes on this host, of Warren and of these, run the workloads against one after the other, and compare."`
-	Repeat     int           `default:"1" help:"With --against: how often to run everything; what is printed are the medians."`
-	Workload   string        `placeholder:"NAME" help:"A load with a name, several, or all of them: ${workloads}. The flags below change it."`
-	Publishers int           `placeholder:"4" help:"Publishers, each with a connection of its own."`
-	Consumers  int           `placeholder:"0" help:"Consumers, each with a connection of its own."`
-	Queues     int           `placeholder:"1" help:"Queues that publishers and consumers are dealt out to."`
-	Size       int           `type:"size" placeholder:"256" help:"Bytes of a body."`
-	Window     int           `placeholder:"1000" help:"Unconfirmed publishes of each publisher."`
+	Protocol   string        `enum:"native,amqp" default:"native" help:"Protocol to use: native, or amqp for any AMQP 0-9-1 broker. --servers takes addresses of this protocol."`
+	URL        []string      `name:"url" sep:"none" placeholder:"amqp://USER:PASSWORD@HOST:PORT/VHOST" help:"AMQP URL of a node (repeatable). Replaces --servers with --protocol amqp."`
+	Local      int           `placeholder:"N" help:"Start a temporary local N-node cluster for each workload instead of using --servers."`
+	ServeFlag  []string      `sep:"none" placeholder:"--FLAG=VALUE" help:"Pass a serve flag to the Warren nodes that bench starts (repeatable)."`
+	Against    []string      `sep:"," placeholder:"rabbitmq,nats" help:"Compare Warren with these brokers on local three-node clusters."`
+	Repeat     int           `default:"1" help:"Number of rounds for --against, which reports medians."`
+	Workload   string        `placeholder:"NAME" help:"Comma-separated workloads, which other flags can adjust: ${workloads}."`
+	Publishers int           `placeholder:"4" help:"Number of publisher connections."`
+	Consumers  int           `placeholder:"0" help:"Number of consumer connections."`
+	Queues     int           `placeholder:"1" help:"Number of queues to spread the load over."`
+	Size       int           `type:"size" placeholder:"256" help:"Message body size in bytes."`
+	Window     int           `placeholder:"1000" help:"Maximum unconfirmed messages per publisher."`
 	Duration   time.Duration `default:"5s" help:"How long to publish."`
-	Rate       float64       `placeholder:"N" help:"Publishes a second, all publishers together; latency then counts from when a message should have left. Without it, as fast as confirms come."`
-	Backlog    int           `placeholder:"N" help:"Publish as many messages first, then measure how fast they are consumed; --duration does not count. Of named workloads it changes those that have a backlog."`
-	Queue      string        `placeholder:"NAME" help:"A durable queue to use and leave behind; without it one is made, and deleted at the end."`
-	Prefetch   int           `placeholder:"1000" help:"Prefetch of each consumer."`
-	JSON       bool          `name:"json" help:"One JSON object."`
+	Rate       float64       `placeholder:"N" help:"Total messages per second (default: unlimited). Latency then counts from each message's scheduled send time."`
+	Backlog    int           `placeholder:"N" help:"Publish N messages, then measure how fast they are consumed. Overrides --duration; ignored by named workloads without a backlog."`
+	Queue      string        `placeholder:"NAME" help:"Use and keep this durable queue instead of a temporary one."`
+	Prefetch   int           `placeholder:"1000" help:"Prefetch count per consumer."`
+	JSON       bool          `name:"json" help:"Print JSON instead of a table."`
 
 	CoalesceWrites bool `help:"Batch the AMQP client's socket reads and writes to save CPU. An unmodified amqp091-go client does not."`
 }
 
-// spareHeap is never touched, so it takes no memory; but the load's garbage is collected only when there is as much of it. What a client spends on
-// that it takes from the nodes on the same host, and RabbitMQ's allocates several times for each message.
-const spareHeap = 32 << 20 // bytes
+// ballastBytes is the size of an allocation that makes the load generator's garbage collector run
+// less often. It is never touched, so it uses no physical memory. Collection would take CPU from
+// nodes on the same host, and amqp091-go allocates several times per message.
+const ballastBytes = 32 << 20
 
-// workloadNames are for --help.
+// workloadNames lists the named workloads for help and error messages.
 func workloadNames() string {
 	names := []string{}
-	for _, w := range benching.Workloads {
+	for _, w := range loadgen.Workloads {
 		names = append(names, fmt.Sprintf("%s (%s)", w.Name, w.About))
 	}
 	return strings.Join(append(names, "all"), "; ")
 }
 
-// Run measures; a lost message or an error is a failure.
+// Run runs the benchmark. It fails if a message is lost or a client reports an error.
 func (b *bench) Run(ctx context.Context, std Streams) error {
-	ballast := make([]byte, spareHeap)
+	ballast := make([]byte, ballastBytes)
 	defer runtime.KeepAlive(ballast)
 	workloads, err := b.workloads()
 	if err == nil {
@@ -67,10 +68,10 @@ func (b *bench) Run(ctx context.Context, std Streams) error {
 	if len(b.Against) > 0 {
 		return b.compare(ctx, std, workloads)
 	}
-	var results []benching.Result
+	var results []loadgen.Result
 	var failed error
 	for _, w := range workloads {
-		r, err := b.one(ctx, std, w)
+		r, err := b.runWorkload(ctx, std, w)
 		if err != nil {
 			return err
 		}
@@ -92,105 +93,105 @@ func (b *bench) Run(ctx context.Context, std Streams) error {
 	return errors.Join(err, failed)
 }
 
-// check finds what is wrong with any workload before the first one is run, or a cluster started for it.
-func (b *bench) check(workloads []benching.Workload) error {
+// check validates the flags and all workloads before any cluster is started.
+func (b *bench) check(workloads []loadgen.Workload) error {
 	if err := b.checkTimeout(); err != nil {
 		return err
 	}
 	if b.CoalesceWrites && b.Protocol != "amqp" && len(b.Against) == 0 {
-		return wrong("--coalesce-writes requires --protocol amqp or --against")
+		return usageErrorf("--coalesce-writes requires --protocol amqp or --against")
 	}
 	starts := b.Local != 0 || len(b.Against) > 0
 	if len(b.ServeFlag) > 0 {
 		if !starts {
-			return wrong("--serve-flag is for nodes that are started here: it needs --local or --against")
+			return usageErrorf("--serve-flag requires --local or --against")
 		}
 		if err := checkServe(b.ServeFlag); err != nil {
-			return wrong("--serve-flag: %w", err)
+			return usageErrorf("--serve-flag: %w", err)
 		}
 	}
 	for _, w := range workloads {
-		o := benching.Options{Load: w.Load, Duration: b.Duration, Queue: b.Queue}
+		o := loadgen.Options{Load: w.Load, Duration: b.Duration, Queue: b.Queue}
 		if starts {
 			o.Cluster = &systems.Cluster{}
 		}
 		if err := o.Check(); err != nil {
-			return wrong("%w", err)
+			return usageErrorf("%w", err)
 		}
 	}
 	return nil
 }
 
-// workloads returns what is to be run, with what the flags change.
-func (b *bench) workloads() ([]benching.Workload, error) {
-	var all []benching.Workload
+// workloads returns the selected workloads with the flags' overrides applied.
+func (b *bench) workloads() ([]loadgen.Workload, error) {
+	var all []loadgen.Workload
 	for name := range strings.SplitSeq(b.Workload, ",") {
 		if name == "all" {
-			all = append(all, benching.Workloads...)
-		} else if w, ok := benching.Named(name); ok {
+			all = append(all, loadgen.Workloads...)
+		} else if w, ok := loadgen.Named(name); ok {
 			all = append(all, w)
 		} else {
-			return nil, wrong("--workload %s: there are %s", name, workloadNames())
+			return nil, usageErrorf("--workload %s: unknown workload; choose from %s", name, workloadNames())
 		}
 	}
 	for i := range all {
 		l := &all[i].Load
-		change(&l.Publishers, b.Publishers)
-		change(&l.Consumers, b.Consumers)
-		change(&l.Queues, b.Queues)
-		change(&l.Size, b.Size)
-		change(&l.Window, b.Window)
-		change(&l.Prefetch, b.Prefetch)
-		change(&l.Rate, b.Rate)
+		override(&l.Publishers, b.Publishers)
+		override(&l.Consumers, b.Consumers)
+		override(&l.Queues, b.Queues)
+		override(&l.Size, b.Size)
+		override(&l.Window, b.Window)
+		override(&l.Prefetch, b.Prefetch)
+		override(&l.Rate, b.Rate)
 		if l.Backlog > 0 || all[i].Name == "" {
-			change(&l.Backlog, b.Backlog)
+			override(&l.Backlog, b.Backlog)
 		}
 	}
 	return all, nil
 }
 
-// change sets what a flag was given for.
-func change[T comparable](setting *T, given T) {
+// override replaces a setting if its flag was given a non-zero value.
+func override[T comparable](setting *T, given T) {
 	var none T
 	if given != none {
 		*setting = given
 	}
 }
 
-// one runs a workload against the cluster that the flags name, or one of its own with --local.
-func (b *bench) one(ctx context.Context, std Streams, w benching.Workload) (benching.Result, error) {
+// runWorkload runs a workload against the given servers, or against a new cluster with --local.
+func (b *bench) runWorkload(ctx context.Context, std Streams, w loadgen.Workload) (loadgen.Result, error) {
 	if b.Local != 0 {
-		system, err := b.local()
+		system, err := b.localSystem()
 		if err != nil {
-			return benching.Result{}, err
+			return loadgen.Result{}, err
 		}
-		return b.started(ctx, std, system, w)
+		return b.runOnNewCluster(ctx, std, system, w)
 	}
 	protocol, addresses, err := b.protocol()
 	if err != nil {
-		return benching.Result{}, err
+		return loadgen.Result{}, err
 	}
-	o := benching.Options{Protocol: protocol}
-	o.Servers, _ = usage.Listeners(addresses) // those on other hosts are not seen
+	o := loadgen.Options{Protocol: protocol}
+	o.Servers, _ = usage.Listeners(addresses) // remote servers are not measured
 	return b.measure(ctx, std, w, w.Name, o)
 }
 
-// started runs a workload against a cluster that is started for it.
-func (b *bench) started(ctx context.Context, std Streams, s systems.System, w benching.Workload) (benching.Result, error) {
+// runOnNewCluster starts a cluster, runs a workload against it and stops the cluster.
+func (b *bench) runOnNewCluster(ctx context.Context, std Streams, s systems.System, w loadgen.Workload) (loadgen.Result, error) {
 	cluster, err := s.Start(ctx)
 	if err != nil {
-		return benching.Result{}, err
+		return loadgen.Result{}, err
 	}
 	defer cluster.Stop()
-	r, err := b.measure(ctx, std, w, s.Name+" "+w.Name, benching.Options{Protocol: cluster.Protocol, Cluster: cluster, Servers: cluster.Processes()})
+	r, err := b.measure(ctx, std, w, s.Name+" "+w.Name, loadgen.Options{Protocol: cluster.Protocol, Cluster: cluster, Servers: cluster.Processes()})
 	r.System = s.Name
 	return r, err
 }
 
-// measure runs a workload.
-func (b *bench) measure(ctx context.Context, std Streams, w benching.Workload, title string, o benching.Options) (benching.Result, error) {
+// measure runs a workload and shows progress if standard error is a terminal.
+func (b *bench) measure(ctx context.Context, std Streams, w loadgen.Workload, title string, o loadgen.Options) (loadgen.Result, error) {
 	o.Load, o.Duration, o.Queue, o.Timeout = w.Load, b.Duration, b.Queue, b.Timeout
-	if a, ok := o.Protocol.(*benching.AMQP); ok {
+	if a, ok := o.Protocol.(*loadgen.AMQP); ok {
 		a.CoalesceWrites = b.CoalesceWrites
 	}
 	if isTerminal(std.Err) {
@@ -200,7 +201,7 @@ func (b *bench) measure(ctx context.Context, std Streams, w benching.Workload, t
 			before = confirmed
 		}
 	}
-	r, err := benching.Run(ctx, o)
+	r, err := loadgen.Run(ctx, o)
 	r.Workload = w.Name
 	if o.Progress != nil {
 		fmt.Fprintln(std.Err)
@@ -208,31 +209,31 @@ func (b *bench) measure(ctx context.Context, std Streams, w benching.Workload, t
 	return r, b.explain(err)
 }
 
-// maxLocal is how many nodes may be started on one host.
+// maxLocal is the maximum number of nodes for --local.
 const maxLocal = 7
 
-// local is the system that --local asks for.
-func (b *bench) local() (systems.System, error) {
+// localSystem returns the Warren cluster that --local describes.
+func (b *bench) localSystem() (systems.System, error) {
 	if b.Local < 0 || b.Local > maxLocal {
-		return systems.System{}, wrong("--local %d: it must be from 1 to %d", b.Local, maxLocal)
+		return systems.System{}, usageErrorf("--local %d: must be between 1 and %d", b.Local, maxLocal)
 	}
 	if len(b.URL) > 0 || b.User != "" {
-		return systems.System{}, wrong("--local starts a cluster of its own: --url and --user do not go with it")
+		return systems.System{}, usageErrorf("--local cannot be combined with --url or --user")
 	}
 	executable, err := os.Executable()
 	return systems.Warren(executable, b.Local, b.Protocol == "amqp", b.ServeFlag), err
 }
 
-// protocol returns what --protocol, --url and --servers say, and the addresses in them.
-func (b *bench) protocol() (benching.Protocol, []string, error) {
+// protocol returns the driver and server addresses selected by --protocol, --url and --servers.
+func (b *bench) protocol() (loadgen.Protocol, []string, error) {
 	if b.Protocol == "native" {
 		if len(b.URL) > 0 {
-			return nil, nil, wrong("--url %s: it needs --protocol amqp", b.URL[0])
+			return nil, nil, usageErrorf("--url %s: requires --protocol amqp", b.URL[0])
 		}
-		servers, err := b.servers() // what is wrong there is told at once
-		return benching.Native{Dial: b.dial}, servers, err
+		servers, err := b.servers() // report invalid addresses before dialing
+		return loadgen.Native{Dial: b.dial}, servers, err
 	}
-	a := &benching.AMQP{URLs: b.URL, Quorum: b.Workload != ""}
+	a := &loadgen.AMQP{URLs: b.URL, Quorum: b.Workload != ""}
 	if len(a.URLs) == 0 {
 		if slices.Equal(b.Servers, []string{"127.0.0.1:5670"}) { // the default
 			b.Servers = []string{"127.0.0.1:5672"}
@@ -251,7 +252,7 @@ func (b *bench) protocol() (benching.Protocol, []string, error) {
 	}
 	addresses, err := a.Addresses()
 	if err != nil {
-		return nil, nil, wrong("--url: %v", err)
+		return nil, nil, usageErrorf("--url: %v", err)
 	}
 	return a, addresses, nil
 }

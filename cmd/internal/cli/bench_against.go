@@ -9,12 +9,13 @@ import (
 	"strings"
 	"time"
 
-	benching "github.com/warrenmq/warren/cmd/internal/bench"
+	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/bench/systems"
 )
 
-// compare runs each workload against each system in turn, so that what else the machine does meets all of them alike.
-func (b *bench) compare(ctx context.Context, std Streams, workloads []benching.Workload) error {
+// compare runs each workload against each system in turn, so that background load on the machine
+// affects all systems alike, and prints the comparison.
+func (b *bench) compare(ctx context.Context, std Streams, workloads []loadgen.Workload) error {
 	all, err := b.systems()
 	if err != nil {
 		return err
@@ -23,11 +24,11 @@ func (b *bench) compare(ctx context.Context, std Streams, workloads []benching.W
 	for _, s := range all {
 		names = append(names, s.Name)
 	}
-	results, failed := b.alternate(ctx, std, workloads, all)
+	results, failed := b.runRounds(ctx, std, workloads, all)
 	if len(results) == 0 {
 		return failed
 	}
-	rows := benching.Compare(results, names)
+	rows := loadgen.Compare(results, names)
 	if b.JSON {
 		err = printJSON(std.Out, map[string]any{"table": rows, "results": results})
 	} else {
@@ -36,22 +37,23 @@ func (b *bench) compare(ctx context.Context, std Streams, workloads []benching.W
 	return errors.Join(err, failed)
 }
 
-// alternate returns what was measured, also when it was interrupted, and what failed.
-func (b *bench) alternate(ctx context.Context, std Streams, workloads []benching.Workload, all []systems.System) ([]benching.Result, error) {
-	var results []benching.Result
+// runRounds runs all rounds of a comparison. It returns the results collected so far even if it is
+// interrupted or some runs fail.
+func (b *bench) runRounds(ctx context.Context, std Streams, workloads []loadgen.Workload, all []systems.System) ([]loadgen.Result, error) {
+	var results []loadgen.Result
 	var failed error
 	done := 0
 	for range b.Repeat {
 		for _, w := range workloads {
 			for _, s := range all {
-				r, err := b.started(ctx, std, s, w)
+				r, err := b.runOnNewCluster(ctx, std, s, w)
 				if ctx.Err() != nil {
 					return results, errors.Join(errors.New("interrupted"), failed)
 				}
 				line := ""
 				if err == nil {
 					results = append(results, r)
-					line, err = strings.Join(benching.Figures(&r), "; "), r.Failure()
+					line, err = strings.Join(loadgen.FormatMetrics(&r), "; "), r.Failure()
 				}
 				if err != nil {
 					failed = errors.Join(failed, fmt.Errorf("%s %s: %w", s.Name, w.Name, err))
@@ -65,13 +67,13 @@ func (b *bench) alternate(ctx context.Context, std Streams, workloads []benching
 	return results, failed
 }
 
-// systems returns Warren over both protocols, and what --against names.
+// systems returns Warren over both protocols, followed by the brokers named by --against.
 func (b *bench) systems() ([]systems.System, error) {
 	if b.Local != 0 || len(b.URL) > 0 || b.User != "" || b.Queue != "" {
-		return nil, wrong("--against starts clusters of its own: --local, --url, --user and --queue do not go with it")
+		return nil, usageErrorf("--against cannot be combined with --local, --url, --user or --queue")
 	}
 	if b.Repeat < 1 {
-		return nil, wrong("--repeat %d: it must be at least 1", b.Repeat)
+		return nil, usageErrorf("--repeat %d: must be at least 1", b.Repeat)
 	}
 	executable, err := os.Executable()
 	if err != nil {
@@ -85,7 +87,7 @@ func (b *bench) systems() ([]systems.System, error) {
 		case "nats":
 			peers = []func() (systems.System, error){systems.SyncedNATS, systems.NATS}
 		default:
-			return nil, wrong("--against %s: there are rabbitmq and nats", name)
+			return nil, usageErrorf("--against %s: unknown broker; choose rabbitmq or nats", name)
 		}
 		for _, find := range peers {
 			s, err := find()
@@ -98,8 +100,9 @@ func (b *bench) systems() ([]systems.System, error) {
 	return all, nil
 }
 
-// printComparison prints a row for each figure. Behind a figure stands how many times better the first system is.
-func printComparison(out io.Writer, systems []string, rows []benching.Row) error {
+// printComparison prints one row per metric. Each value is followed by the factor by which the
+// first system is better.
+func printComparison(out io.Writer, systems []string, rows []loadgen.Row) error {
 	t := newTable(out, append([]string{"", ""}, systems...)...)
 	for i, row := range rows {
 		workload := row.Workload
@@ -113,7 +116,7 @@ func printComparison(out io.Writer, systems []string, rows []benching.Row) error
 				cells = append(cells, "-")
 				continue
 			}
-			cell := benching.Short(value)
+			cell := loadgen.FormatNumber(value)
 			if ratio := row.Ratio[system]; ratio > 0 {
 				cell += fmt.Sprintf(" (×%.2g)", ratio)
 			}
@@ -124,6 +127,6 @@ func printComparison(out io.Writer, systems []string, rows []benching.Row) error
 	if err := t.flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\n(×N): %s is N times better than this.\n", systems[0])
+	_, err := fmt.Fprintf(out, "\n(×N): %s is N times better; below 1, it is worse.\n", systems[0])
 	return err
 }

@@ -4,16 +4,16 @@ import (
 	"fmt"
 	"io"
 
-	benching "github.com/warrenmq/warren/cmd/internal/bench"
+	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
 )
 
-// printResult shows one run to a person.
-func printResult(out io.Writer, w benching.Workload, r benching.Result) error {
+// printResult prints the human-readable report of one run.
+func printResult(out io.Writer, w loadgen.Workload, r loadgen.Result) error {
 	if w.Name != "" {
 		fmt.Fprintf(out, "%s: %s\n", w.Name, w.About)
 	}
 	t := newTable(out, "", "MSG/S", "P50 MS", "P99 MS", "P99.9 MS", "MAX MS")
-	line := func(name string, rate float64, p benching.Percentiles) {
+	line := func(name string, rate float64, p loadgen.Percentiles) {
 		t.row(name, fmt.Sprintf("%.0f", rate), fmt.Sprintf("%.2f", p.P50), fmt.Sprintf("%.2f", p.P99), fmt.Sprintf("%.2f", p.P999), fmt.Sprintf("%.2f", p.Max))
 	}
 	line("confirmed", r.ConfirmedPerSecond, r.ConfirmMS)
@@ -29,16 +29,16 @@ func printResult(out io.Writer, w benching.Workload, r benching.Result) error {
 	}
 	_, err := fmt.Fprintf(out, "\npublished %d, confirmed %d, errors %d, longest gap between confirms %.0f ms\n", r.Published, r.Confirmed, r.Errors, r.GapMS)
 	if r.Load.Consumers > 0 && err == nil {
-		_, err = fmt.Fprintf(out, "delivered %d, lost %d, duplicated %d (%d of them unmarked)\n", r.Delivered, r.Lost, r.Duplicated, r.Unmarked)
+		_, err = fmt.Fprintf(out, "delivered %d, lost %d, duplicated %d (%d without the redelivered flag)\n", r.Delivered, r.Lost, r.Duplicated, r.Unmarked)
 	}
 	if r.Load.KillLeader && err == nil {
-		_, err = fmt.Fprintf(out, "longest time of one publisher without a confirm %.0f ms\n", r.PublisherGapMS)
+		_, err = fmt.Fprintf(out, "longest gap between confirms of one publisher %.0f ms\n", r.PublisherGapMS)
 	}
 	if r.Load.Restart && err == nil {
-		_, err = fmt.Fprintf(out, "first message %.0f ms after the start of all nodes\n", r.RestartMS)
+		_, err = fmt.Fprintf(out, "first message %.0f ms after restarting all nodes\n", r.RestartMS)
 	}
 	if s := r.Servers; s != nil && err == nil {
-		_, err = fmt.Fprintf(out, "servers (%d): %.1f µs of processor time a message, %.2f cores busy, %.1f bytes written a payload byte, %.0f MiB resident\n",
+		_, err = fmt.Fprintf(out, "servers (%d): CPU %.1f µs/message, %.2f cores, write amplification %.1f, RSS %.0f MiB\n",
 			s.Processes, s.CPUPerMessage, s.Cores, s.WrittenRatio, s.ResidentMiB)
 	}
 	if r.CoalesceWrites != nil && err == nil {

@@ -6,21 +6,21 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// binding is what bind and unbind name.
+// binding holds the arguments and flags shared by bind and unbind.
 type binding struct {
 	target
 	arguments
-	Exchange    string `arg:"" help:"Name of the exchange that messages come from."`
-	Destination string `arg:"" help:"Name of the queue that they go to."`
-	Key         string `help:"Binding key; a pattern for a topic exchange."`
-	ToExchange  bool   `help:"The destination is an exchange."`
+	Exchange    string `arg:"" help:"Source exchange name."`
+	Destination string `arg:"" help:"Destination queue name."`
+	Key         string `help:"Binding key, or pattern for a topic exchange."`
+	ToExchange  bool   `help:"Treat the destination as an exchange instead of a queue."`
 }
 
 type bind struct{ binding }
 
-// Run makes the binding.
+// Run creates the binding.
 func (b *bind) Run(ctx context.Context, std Streams) error {
-	return b.channel(ctx, func(ctx context.Context, ch *client.Channel) error {
+	return b.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		do := ch.Bind
 		if b.ToExchange {
 			do = ch.BindExchange
@@ -28,7 +28,7 @@ func (b *bind) Run(ctx context.Context, std Streams) error {
 		if err := do(ctx, b.Exchange, b.Destination, b.Key, b.table()); err != nil {
 			return err
 		}
-		return printLine(std.Out, "%s is bound to %s with key %q", b.Destination, b.Exchange, b.Key)
+		return printLine(std.Out, "bound %s to %s with key %q", b.Destination, b.Exchange, b.Key)
 	})
 }
 
@@ -36,7 +36,7 @@ type unbind struct{ binding }
 
 // Run removes the binding.
 func (b *unbind) Run(ctx context.Context, std Streams) error {
-	return b.channel(ctx, func(ctx context.Context, ch *client.Channel) error {
+	return b.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		do := ch.Unbind
 		if b.ToExchange {
 			do = ch.UnbindExchange
@@ -44,6 +44,6 @@ func (b *unbind) Run(ctx context.Context, std Streams) error {
 		if err := do(ctx, b.Exchange, b.Destination, b.Key, b.table()); err != nil {
 			return err
 		}
-		return printLine(std.Out, "%s is no longer bound to %s with key %q", b.Destination, b.Exchange, b.Key)
+		return printLine(std.Out, "unbound %s from %s with key %q", b.Destination, b.Exchange, b.Key)
 	})
 }

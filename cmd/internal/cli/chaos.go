@@ -9,45 +9,46 @@ import (
 	"slices"
 	"time"
 
-	testing "github.com/warrenmq/warren/cmd/internal/chaos"
+	runner "github.com/warrenmq/warren/cmd/internal/chaos"
 )
 
 type chaos struct {
-	Duration time.Duration `default:"1m" help:"How long to do harm; healing, draining and checking take some seconds more."`
-	Failover int           `placeholder:"N" help:"Instead: kill the leader N times and measure how long clients wait."`
-	Abuse    bool          `help:"Instead: attack all ports while healthy clients work."`
-	Seed     uint64        `placeholder:"N" help:"Chooses the harm and what clients do, as an earlier run printed it; without it a new one is drawn."`
-	Harm     []string      `placeholder:"KIND,..." help:"Do only such harm, for instance 'kill,clock jump'; without it all there is."`
-	Rate     float64       `default:"1000" help:"Publishes a second."`
-	Dir      string        `placeholder:"DIR" help:"Where the nodes live, and stay; without it a temporary folder, removed when all is well."`
-	Loopback bool          `help:"Connect the nodes by relays on loopback addresses, as is done without root's rights, and not by network namespaces."`
-	Target   []string      `sep:"none" placeholder:"amqp://USER:PASSWORD@HOST:PORT/VHOST" help:"Instead of starting nodes: a node of a cluster of any AMQP 0-9-1 broker, or several with several --target. The hooks harm it."`
-	Hook     testing.Hooks `embed:"" prefix:"hook-"`
-	JSON     string        `name:"json" placeholder:"FILE" help:"Write the report there too."`
+	Duration time.Duration `default:"1m" help:"How long to inject faults, excluding the final recovery and checks."`
+	Failover int           `placeholder:"N" help:"Instead of random faults, kill the leader N times and measure how long clients wait."`
+	Abuse    bool          `help:"Instead of random faults, send hostile traffic to every port while normal clients run."`
+	Seed     uint64        `placeholder:"N" help:"Seed for faults and client actions, to repeat an earlier run (default: random)."`
+	Faults   []string      `aliases:"harm" placeholder:"KIND,..." help:"Inject only these faults, such as 'kill,clock jump' (default: all)."`
+	Rate     float64       `default:"1000" help:"Messages to publish per second."`
+	Dir      string        `placeholder:"DIR" help:"Keep node data and logs here (default: a temporary directory, removed on success)."`
+	Loopback bool          `help:"Connect nodes through loopback relays instead of network namespaces, which require root."`
+	Target   []string      `sep:"none" placeholder:"amqp://USER:PASSWORD@HOST:PORT/VHOST" help:"AMQP URL of a node in an existing cluster to test (repeatable). The --hook-* commands inject the faults."`
+	Hook     runner.Hooks  `embed:"" prefix:"hook-"`
+	JSON     string        `name:"json" placeholder:"FILE" help:"Also write the report to this file as JSON."`
 }
 
-// check refuses flags that do not go together, and a report that could not be written at the end.
+// check rejects conflicting flags. It also opens the report file, so that an unwritable path fails
+// before the run instead of after it.
 func (c *chaos) check() error {
 	switch {
 	case len(c.Target) > 0 && (c.Failover != 0 || c.Abuse):
-		return wrong("--failover and --abuse need nodes that are started here: they do not go with --target")
+		return usageErrorf("--failover and --abuse cannot be combined with --target")
 	case c.Failover != 0 && c.Abuse:
-		return wrong("--failover does not go with --abuse")
-	case len(c.Harm) > 0 && (c.Failover != 0 || c.Abuse):
-		return wrong("--failover and --abuse do harm of their own: --harm does not go with them")
-	case len(c.Target) == 0 && c.Hook != testing.Hooks{}:
-		return wrong("the hooks harm what --target names; without it nodes are started, and need none")
+		return usageErrorf("--failover cannot be combined with --abuse")
+	case len(c.Faults) > 0 && (c.Failover != 0 || c.Abuse):
+		return usageErrorf("--faults cannot be combined with --failover or --abuse")
+	case len(c.Target) == 0 && c.Hook != runner.Hooks{}:
+		return usageErrorf("the --hook-* flags require --target")
 	case c.JSON == "":
 		return nil
 	}
 	f, err := os.OpenFile(c.JSON, os.O_CREATE|os.O_WRONLY, 0o666)
 	if err != nil {
-		return wrong("--json: %w", err)
+		return usageErrorf("--json: %w", err)
 	}
 	return f.Close()
 }
 
-// Run succeeds only when everything held.
+// Run runs the selected test and fails if any guarantee was violated.
 func (c *chaos) Run(ctx context.Context, std Streams) error {
 	if err := c.check(); err != nil {
 		return err
@@ -59,26 +60,26 @@ func (c *chaos) Run(ctx context.Context, std Streams) error {
 	if c.Seed == 0 {
 		c.Seed = uint64(rand.Uint32())
 	}
-	o := testing.Options{Executable: executable, Duration: c.Duration, Seed: c.Seed, Rate: c.Rate, Harm: c.Harm, Dir: c.Dir, Loopback: c.Loopback, Log: std.Err}
+	o := runner.Options{Executable: executable, Duration: c.Duration, Seed: c.Seed, Rate: c.Rate, Harm: c.Faults, Dir: c.Dir, Loopback: c.Loopback, Log: std.Err}
 	if len(c.Target) > 0 {
-		o.Target = &testing.Target{URLs: c.Target, Hooks: c.Hook}
+		o.Target = &runner.Target{URLs: c.Target, Hooks: c.Hook}
 	}
 	if c.Failover != 0 {
-		r, err := testing.Failover(ctx, o, c.Failover)
+		r, err := runner.Failover(ctx, o, c.Failover)
 		return c.finish(std, r, r.Finding, err, func() error { return printFailover(std, r) })
 	}
 	if c.Abuse {
-		r, err := testing.Abuse(ctx, o)
+		r, err := runner.Abuse(ctx, o)
 		return c.finish(std, r, r.Finding, err, func() error { return printAbuse(std, r) })
 	}
-	r, err := testing.Run(ctx, o)
-	return c.finish(std, r, r.Finding, err, func() error { return printHarm(std, r) })
+	r, err := runner.Run(ctx, o)
+	return c.finish(std, r, r.Finding, err, func() error { return printFaults(std, r) })
 }
 
-// finish writes a report, prints it and gives the verdict.
-func (c *chaos) finish(std Streams, report any, f testing.Finding, err error, print func() error) error {
+// finish writes the JSON report, prints the summary and returns an error if there were violations.
+func (c *chaos) finish(std Streams, report any, f runner.Finding, err error, print func() error) error {
 	if f.Dir != "" {
-		fmt.Fprintf(std.Err, "\nthe history of the run, and the data and logs of nodes that it started, are in %s\n", f.Dir)
+		fmt.Fprintf(std.Err, "\nthe run's history and any node data and logs are in %s\n", f.Dir)
 	}
 	if err == nil && c.JSON != "" {
 		err = writeJSON(c.JSON, report)
@@ -90,14 +91,14 @@ func (c *chaos) finish(std Streams, report any, f testing.Finding, err error, pr
 	case err != nil:
 		return err
 	case len(f.Violations) == 0:
-		_, err := fmt.Fprintf(std.Out, "\nclean: everything held (seed %d)\n", f.Seed)
+		_, err := fmt.Fprintf(std.Out, "\nclean: no violations (seed %d)\n", f.Seed)
 		return err
 	}
 	fmt.Fprintln(std.Out)
 	for _, v := range f.Violations {
 		fmt.Fprintln(std.Out, v)
 	}
-	return fmt.Errorf("%d things did not hold (seed %d)", len(f.Violations), f.Seed)
+	return fmt.Errorf("found %d violations (seed %d)", len(f.Violations), f.Seed)
 }
 
 func writeJSON(file string, report any) error {
@@ -112,10 +113,10 @@ func writeJSON(file string, report any) error {
 	return f.Close()
 }
 
-func printHarm(std Streams, r testing.Report) error {
+func printFaults(std Streams, r runner.Report) error {
 	t := newTable(std.Out, "MESSAGES", "", "FAULTS", "")
 	counts := [][2]any{{"published", r.Counts.Published}, {"confirmed", r.Counts.Confirmed}, {"refused", r.Counts.Refused},
-		{"delivered", r.Counts.Delivered}, {"redelivered", r.Counts.Redelivered}, {"known to be settled", r.Counts.Acked},
+		{"delivered", r.Counts.Delivered}, {"redelivered", r.Counts.Redelivered}, {"acknowledged", r.Counts.Acked},
 		{"transactions", r.Counts.Transactions}}
 	faults := slices.Sorted(maps.Keys(r.Faults))
 	for i := range max(len(counts), len(faults)) {
@@ -132,17 +133,17 @@ func printHarm(std Streams, r testing.Report) error {
 		return err
 	}
 	if w := r.FirstDelivery; w.Times > 0 {
-		fmt.Fprintf(std.Out, "\nnew consumers waited %.0f ms for a message that was ready, %.0f ms at most (%d times while nothing was harmed)\n", w.Median, w.Max, w.Times)
+		fmt.Fprintf(std.Out, "\ntime to first delivery for new consumers, without faults: median %.0f ms, max %.0f ms (%d samples)\n", w.Median, w.Max, w.Times)
 	}
 	if w := r.Standstill; w.Times > 0 {
-		fmt.Fprintf(std.Out, "\nnobody got a confirm for %.0f ms, %.0f ms at most, while a node was down or cut off and the others were well (%d times)\n", w.Median, w.Max, w.Times)
+		fmt.Fprintf(std.Out, "\nlongest gap between confirms with one node down or partitioned: median %.0f ms, max %.0f ms (%d samples)\n", w.Median, w.Max, w.Times)
 	}
 	return nil
 }
 
-func printFailover(std Streams, r testing.FailoverReport) error { return printGaps(std, r.Gaps) }
+func printFailover(std Streams, r runner.FailoverReport) error { return printGaps(std, r.Gaps) }
 
-func printAbuse(std Streams, r testing.AbuseReport) error {
+func printAbuse(std Streams, r runner.AbuseReport) error {
 	t := newTable(std.Out, "ATTACKS", "")
 	for _, name := range slices.Sorted(maps.Keys(r.Attacks)) {
 		t.row(name, r.Attacks[name])
@@ -154,8 +155,8 @@ func printAbuse(std Streams, r testing.AbuseReport) error {
 	return printGaps(std, r.Gaps)
 }
 
-func printGaps(std Streams, gaps []testing.Gap) error {
-	t := newTable(std.Out, "LONGEST GAP OF EACH CLIENT", "TIMES", "MIN MS", "MEDIAN MS", "P90 MS", "MAX MS")
+func printGaps(std Streams, gaps []runner.Gap) error {
+	t := newTable(std.Out, "LONGEST GAP PER CLIENT", "SAMPLES", "MIN MS", "MEDIAN MS", "P90 MS", "MAX MS")
 	for _, g := range gaps {
 		t.row(g.Protocol+" "+g.What, g.Times, fmt.Sprintf("%.0f", g.Min), fmt.Sprintf("%.0f", g.Median), fmt.Sprintf("%.0f", g.P90), fmt.Sprintf("%.0f", g.Max))
 	}

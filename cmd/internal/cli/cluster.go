@@ -19,31 +19,32 @@ import (
 )
 
 type cluster struct {
-	Status clusterStatus `cmd:"" help:"Who is a member, who leads, how far each node is."`
-	Remove clusterRemove `cmd:"" help:"Take a dead node out of the cluster for good, so that it no longer counts towards the majority."`
+	Status clusterStatus `cmd:"" help:"Show the members, the leader and replication progress."`
+	Remove clusterRemove `cmd:"" help:"Permanently remove a failed node, so that it no longer counts towards the quorum."`
 }
 
 type clusterStatus struct {
 	target
-	JSON bool `name:"json" help:"What GET /v1/cluster answers, instead of a table."`
+	JSON bool `name:"json" help:"Print JSON instead of a table."`
 }
 
-// answerWithin is for how long nodes are asked when nobody leads, above what one takes to ask all others.
-const answerWithin = 4 * time.Second
+// statusQueryTimeout bounds the direct queries to nodes when there is no leader. It is longer than
+// a node needs to poll all its peers.
+const statusQueryTimeout = 4 * time.Second
 
-// Run shows the cluster as the leader knows it. When nobody leads it shows what the nodes know that answer, and fails with
-// what is to be done.
+// Run prints the cluster's status as the leader sees it. Without a leader, it prints what the
+// reachable nodes report and returns an error that says how to recover.
 func (s *clusterStatus) Run(ctx context.Context, std Streams) error {
 	var status native.ClusterStatus
-	err := s.with(ctx, func(ctx context.Context, conn *client.Connection) (err error) {
+	err := s.request(ctx, func(ctx context.Context, conn *client.Connection) (err error) {
 		status, err = conn.ClusterStatus(ctx)
 		return err
 	})
 	if errors.Is(err, client.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded) {
-		status = s.known(ctx)
+		status = s.queryNodes(ctx)
 	}
 	switch {
-	case status.NodeID == "": // nobody answers
+	case status.NodeID == "": // no node responded
 		return err
 	case status.Leader == "":
 		err = errors.New(status.Advice())
@@ -58,8 +59,13 @@ func (s *clusterStatus) Run(ctx context.Context, std Streams) error {
 }
 
 func printStatus(out io.Writer, status native.ClusterStatus) error {
-	_ = printLine(out, "cluster %s: %s leads in term %d at %s", status.ClusterID, cmp.Or(status.Leader, "nobody"),
-		status.Term, describeFeatureLevel(status)) // flush reports a failing writer
+	leader := "no leader"
+	if status.Leader != "" {
+		leader = status.Leader + " leads"
+	}
+	// A write error is reported by flush below.
+	_ = printLine(out, "cluster %s: %s in term %d at %s", status.ClusterID, leader, status.Term,
+		describeFeatureLevel(status))
 	fmt.Fprintln(out)
 	t := newTable(out, "NODE", "STATE", "NATIVE", "APPLIED", "LAG", "STATE HASH", "VERSION")
 	for _, m := range status.Members {
@@ -76,7 +82,8 @@ func printStatus(out io.Writer, status native.ClusterStatus) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	if advice := status.Advice(); advice != "" && status.Leader != "" { // else it is the error
+	// Without a leader, the advice is returned as the error instead.
+	if advice := status.Advice(); advice != "" && status.Leader != "" {
 		fmt.Fprintln(out)
 		return printLine(out, "%s", advice)
 	}
@@ -107,28 +114,28 @@ func describeFeatureLevel(status native.ClusterStatus) string {
 	return fmt.Sprintf("feature level %d of %d: %s", level, newest, strings.Join(blockers, ", "))
 }
 
-// known asks each server for its view of the cluster and merges the answers.
-func (s *clusterStatus) known(ctx context.Context) native.ClusterStatus {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+// queryNodes asks each server for its view of the cluster and merges the responses.
+func (s *clusterStatus) queryNodes(ctx context.Context) native.ClusterStatus {
+	ctx, cancel := context.WithTimeout(ctx, statusQueryTimeout)
 	defer cancel()
-	servers, _ := s.servers() // they were good enough to look for the leader
-	answers := make([]native.ClusterStatus, len(servers))
-	var asking sync.WaitGroup
+	servers, _ := s.servers() // already validated when dialing the leader
+	responses := make([]native.ClusterStatus, len(servers))
+	var wg sync.WaitGroup
 	for i, server := range servers {
-		asking.Go(func() { answers[i], _ = client.StatusOf(ctx, server, s.options()...) })
+		wg.Go(func() { responses[i], _ = client.StatusOf(ctx, server, s.options()...) })
 	}
-	asking.Wait()
-	return mergeStatuses(answers)
+	wg.Wait()
+	return mergeStatuses(responses)
 }
 
 // mergeStatuses returns the most recent view, with each unreachable member's own report filled in.
-func mergeStatuses(answers []native.ClusterStatus) native.ClusterStatus {
-	all := slices.MaxFunc(answers, func(a, b native.ClusterStatus) int {
+func mergeStatuses(responses []native.ClusterStatus) native.ClusterStatus {
+	all := slices.MaxFunc(responses, func(a, b native.ClusterStatus) int {
 		// The level comes first: the cluster refuses a node below it, whatever that node's term.
 		return cmp.Or(cmp.Compare(a.FeatureLevel, b.FeatureLevel), cmp.Compare(a.Term, b.Term),
 			cmp.Compare(a.NodeID, b.NodeID))
 	})
-	for _, a := range answers {
+	for _, a := range responses {
 		for _, own := range a.Members {
 			i := slices.IndexFunc(all.Members, func(m native.MemberStatus) bool { return m.ID == own.ID && m.State == native.StateUnreachable })
 			if i >= 0 && own.ID == a.NodeID && a.ClusterID == all.ClusterID {
@@ -144,41 +151,41 @@ func mergeStatuses(answers []native.ClusterStatus) native.ClusterStatus {
 
 type clusterRemove struct {
 	target
-	Node  string `arg:"" help:"Id of the node."`
-	Force bool   `help:"Also when the node is up. It does nothing any more then, until it gets an empty data directory."`
+	Node  string `arg:"" help:"Node ID."`
+	Force bool   `help:"Remove the node even if it is running. It can rejoin only with an empty data directory."`
 }
 
-// Run asks the leader, over HTTP, to remove a node.
+// Run asks the leader over HTTP to remove a node.
 func (r *clusterRemove) Run(ctx context.Context, std Streams) error {
-	return r.with(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return r.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		status, err := conn.ClusterStatus(ctx)
 		if err != nil {
 			return err
 		}
 		if !r.Force && slices.ContainsFunc(status.Members, func(m native.MemberStatus) bool { return m.ID == r.Node && m.State != native.StateUnreachable }) {
-			return fmt.Errorf("node %s is up: stop it first, or remove it with --force", r.Node)
+			return fmt.Errorf("node %s is running: stop it first, or use --force", r.Node)
 		}
 		i := slices.IndexFunc(status.Members, func(m native.MemberStatus) bool { return m.ID == status.Leader })
 		if i < 0 || status.Members[i].HTTP == "" {
-			return errors.New("the leader's HTTP address is not known: start it with --http-addr")
+			return errors.New("the leader's HTTP address is unknown: start the leader with --http-addr")
 		}
 		address := "http://" + status.Members[i].HTTP + "/v1/cluster/members/" + url.PathEscape(r.Node)
 		request, err := http.NewRequestWithContext(ctx, http.MethodDelete, address, nil)
 		if err != nil {
 			return err
 		}
-		answer, err := askNode(request)
+		response, err := doDirect(request)
 		if err != nil {
 			return err
 		}
-		defer answer.Body.Close()
-		if answer.StatusCode != http.StatusNoContent {
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusNoContent {
 			var refused struct{ Message string }
-			if err := json.NewDecoder(answer.Body).Decode(&refused); err != nil || refused.Message == "" {
-				refused.Message = answer.Status
+			if err := json.NewDecoder(response.Body).Decode(&refused); err != nil || refused.Message == "" {
+				refused.Message = response.Status
 			}
 			return errors.New(refused.Message)
 		}
-		return printLine(std.Out, "node %s is removed", r.Node)
+		return printLine(std.Out, "removed node %s", r.Node)
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-func TestStatusNamesWhatHoldsTheFeatureLevel(t *testing.T) {
+func TestStatusNamesFeatureLevelBlockers(t *testing.T) {
 	upgraded := native.MemberStatus{ID: "n1", SupportedFeatureLevel: 1, MaxFeatureLevel: 1}
 	for _, tc := range []struct {
 		level uint16

@@ -13,27 +13,27 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// target is what every tool that talks to a cluster can be told.
+// target holds the connection flags shared by all commands that connect to a cluster.
 type target struct {
-	Servers  []string      `env:"WARREN_SERVERS" sep:"," default:"127.0.0.1:5670" placeholder:"HOST:PORT" help:"Native addresses of some nodes; the leader is found from them."`
-	Vhost    string        `env:"WARREN_VHOST" default:"/" overridable:"" help:"Virtual host."`
-	User     string        `env:"WARREN_USER" overridable:"" help:"User name; anonymous without it."`
-	Password string        `env:"WARREN_PASSWORD" binary:"" overridable:"" help:"Password of the user; the environment is the better place for it."`
-	Timeout  time.Duration `default:"10s" overridable:"" help:"How long to wait for a leader, or for the answer to one request."`
+	Servers  []string      `env:"WARREN_SERVERS" sep:"," default:"127.0.0.1:5670" placeholder:"HOST:PORT" help:"Comma-separated native addresses of nodes, used to find the leader."`
+	Vhost    string        `env:"WARREN_VHOST" default:"/" overridable:"" help:"Virtual host to connect to."`
+	User     string        `env:"WARREN_USER" overridable:"" help:"User to log in as (default: anonymous)."`
+	Password string        `env:"WARREN_PASSWORD" binary:"" overridable:"" help:"Login password. Prefer the environment variable, since other users can see flags."`
+	Timeout  time.Duration `default:"10s" overridable:"" help:"How long to wait for a leader or for each response."`
 }
 
-// with dials, runs do with a context that ends after the timeout, and closes the connection.
-func (t *target) with(ctx context.Context, do func(context.Context, *client.Connection) error) error {
-	return t.dialed(ctx, func(conn *client.Connection) error {
+// request connects, calls do with a context limited by --timeout, and closes the connection.
+func (t *target) request(ctx context.Context, do func(context.Context, *client.Connection) error) error {
+	return t.withConnection(ctx, func(conn *client.Connection) error {
 		ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 		defer cancel()
 		return t.explain(do(ctx, conn))
 	})
 }
 
-// channel is with for what needs a channel.
-func (t *target) channel(ctx context.Context, do func(context.Context, *client.Channel) error) error {
-	return t.with(ctx, func(ctx context.Context, conn *client.Connection) error {
+// withChannel is like request, but passes do an open channel.
+func (t *target) withChannel(ctx context.Context, do func(context.Context, *client.Channel) error) error {
+	return t.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		ch, err := conn.Channel(ctx)
 		if err != nil {
 			return err
@@ -42,8 +42,9 @@ func (t *target) channel(ctx context.Context, do func(context.Context, *client.C
 	})
 }
 
-// dialed runs do with a connection, and closes that. Only the dial and the close are bound by the timeout.
-func (t *target) dialed(ctx context.Context, do func(*client.Connection) error, options ...client.Option) error {
+// withConnection connects, calls do and closes the connection. The timeout applies to connecting
+// and closing, but not to do.
+func (t *target) withConnection(ctx context.Context, do func(*client.Connection) error, options ...client.Option) error {
 	if err := t.checkTimeout(); err != nil {
 		return err
 	}
@@ -64,7 +65,7 @@ func (t *target) dialed(ctx context.Context, do func(*client.Connection) error, 
 
 func (t *target) checkTimeout() error {
 	if t.Timeout <= 0 {
-		return wrong("--timeout %v: it must be above zero", t.Timeout)
+		return usageErrorf("--timeout %v: must be positive", t.Timeout)
 	}
 	return nil
 }
@@ -88,27 +89,27 @@ func (t *target) options() []client.Option {
 // servers returns the native addresses to dial.
 func (t *target) servers() ([]string, error) { return t.addresses("native", "5670") }
 
-// addresses returns those of --servers, or what is wrong with one: that would not get better while the client tries.
-// port is the usual one of the protocol.
+// addresses validates and returns the addresses in --servers, so that a malformed address fails
+// immediately instead of being retried. port is the protocol's default port, used in hints.
 func (t *target) addresses(protocol, port string) (list []string, err error) {
 	for _, s := range t.Servers {
 		if s = strings.TrimSpace(s); s == "" {
 			continue
 		}
 		if u, isURL := asURL(s); isURL {
-			return nil, wrong("--servers takes no URL: give the %s address as HOST:PORT, for example %s", protocol, withPort(u.Hostname(), port))
+			return nil, usageErrorf("--servers does not accept URLs: give the %s address as HOST:PORT, for example %s", protocol, withPort(u.Hostname(), port))
 		}
 		_, given, err := net.SplitHostPort(s)
 		if err != nil {
-			return nil, wrong("--servers %s: it must be HOST:PORT, for example %s", s, withPort(s, port))
+			return nil, usageErrorf("--servers %s: must be HOST:PORT, for example %s", s, withPort(s, port))
 		}
 		if n, err := strconv.ParseUint(given, 10, 16); err != nil || n == 0 {
-			return nil, wrong("--servers %s: the port must be a number from 1 to 65535", s)
+			return nil, usageErrorf("--servers %s: the port must be a number from 1 to 65535", s)
 		}
 		list = append(list, s)
 	}
 	if len(list) == 0 {
-		return nil, wrong("--servers names no node")
+		return nil, usageErrorf("--servers must list at least one address")
 	}
 	return list, nil
 }
@@ -122,20 +123,22 @@ func asURL(address string) (u *url.URL, isURL bool) {
 	return u, strings.Contains(address, "://")
 }
 
-// withPort makes an address of a host whose port is missing.
+// withPort joins a host that lacks a port with the given port.
 func withPort(host, port string) string {
-	if host = strings.Trim(host, "[]"); strings.Count(host, ":") < 2 { // else an address of IPv6
+	if host = strings.Trim(host, "[]"); strings.Count(host, ":") < 2 { // not an IPv6 address
 		host = strings.Trim(host, ":")
 	}
 	return net.JoinHostPort(host, port)
 }
 
-// lastTried is what the client met last, behind a colon, when it says so.
-func lastTried(err error) string {
+// lastDialError returns the cause of the last failed connection attempt, prefixed with a colon, or
+// "" if err does not contain one.
+func lastDialError(err error) string {
 	if all, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, e := range all.Unwrap() {
-			if e != client.ErrNoLeader && e.Error() == client.ErrNoLeader.Error() { // what a node answered
-				return ": who answers knows none; a majority of the nodes must be up, and warren cluster status says who is missing"
+			// A node responded, but it knows no leader.
+			if e != client.ErrNoLeader && e.Error() == client.ErrNoLeader.Error() {
+				return ": the reachable nodes know no leader; a majority of the nodes must be running (see warren cluster status)"
 			}
 			if !errors.Is(e, client.ErrNoLeader) && !errors.Is(e, context.DeadlineExceeded) {
 				return ": " + e.Error()
@@ -145,18 +148,18 @@ func lastTried(err error) string {
 	return ""
 }
 
-// explain turns what the client says of an ended context into what that means to the user.
+// explain rewrites timeouts, cancellation and a missing virtual host as actionable messages.
 func (t *target) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, client.ErrNoLeader) && errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastTried(err))
+		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastDialError(err))
 	case errors.Is(err, client.ErrNotAllowed) && strings.Contains(err.Error(), "vhost "+t.Vhost+" not found"):
-		// declare vhost, too, logs in to one: it cannot make the first.
-		return fmt.Errorf("%w: name another with --vhost, or create it with PUT /api/vhosts/%s of the management API", err, url.PathEscape(t.Vhost))
+		// Even "declare vhost" must log in to a virtual host, so it cannot create the first one.
+		return fmt.Errorf("%w: select another with --vhost, or create it through the management API with PUT /api/vhosts/%s", err, url.PathEscape(t.Vhost))
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no answer within %v: %w", t.Timeout, err)
+		return fmt.Errorf("no response within %v: %w", t.Timeout, err)
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted")
 	}

@@ -11,25 +11,25 @@ import (
 
 type consume struct {
 	target
-	printing
-	Queue   string        `arg:"" help:"Name of the queue."`
-	Count   int           `placeholder:"N" help:"End after so many messages; 0 goes on until interrupted."`
-	NoAck   bool          `xor:"settle" help:"Acknowledge messages before they are printed: what is under way may be lost."`
-	Requeue bool          `xor:"settle" help:"Give all messages back at the end instead of acknowledging them."`
-	Wait    time.Duration `help:"End when no message came for so long; a failure when --count is not reached then."`
+	outputFlags
+	Queue   string        `arg:"" help:"Queue name."`
+	Count   int           `placeholder:"N" help:"Stop after N messages (default: run until interrupted)."`
+	NoAck   bool          `xor:"settle" help:"Acknowledge messages before printing them; messages in flight may be lost."`
+	Requeue bool          `xor:"settle" help:"Requeue all messages on exit instead of acknowledging them."`
+	Wait    time.Duration `help:"Stop after this long without a message, and fail if --count was not reached."`
 }
 
-// Run consumes.
+// Run prints messages until --count or --wait is reached or the command is interrupted.
 func (c *consume) Run(ctx context.Context, std Streams) error {
 	switch {
 	case c.Count < 0:
-		return wrong("--count %d: it must be at least 1, or 0 for no end", c.Count)
+		return usageErrorf("--count %d: must be at least 1, or 0 for no limit", c.Count)
 	case c.Wait < 0:
-		return wrong("--wait %v: it must be above zero", c.Wait)
+		return usageErrorf("--wait %v: must be positive", c.Wait)
 	case c.Requeue && c.Count > client.MaxPrefetch:
-		return wrong("--count %d: --requeue can hold at most %d messages", c.Count, client.MaxPrefetch)
+		return usageErrorf("--count %d: --requeue supports at most %d messages", c.Count, client.MaxPrefetch)
 	}
-	return c.dialed(ctx, func(conn *client.Connection) error {
+	return c.withConnection(ctx, func(conn *client.Connection) error {
 		starting, cancel := context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 		ch, err := conn.Channel(starting)
@@ -43,26 +43,27 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 		if err != nil {
 			return c.explain(err)
 		}
-		out := &printed{printing: c.printing, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out), ack: !c.NoAck && !c.Requeue}
+		out := &messagePrinter{outputFlags: c.outputFlags, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out), ack: !c.NoAck && !c.Requeue}
 		err = c.receive(ctx, consumer, out)
 		if failed := out.flush(); err == nil {
 			err = failed
 		}
-		if failed := c.giveBack(ctx, ch); err == nil {
+		if failed := c.closeChannel(ctx, ch); err == nil {
 			err = failed
 		}
 		return err
 	})
 }
 
-// giveBack closes the channel, so that what was not acknowledged is in its queue again when this ends.
-func (c *consume) giveBack(ctx context.Context, ch *client.Channel) error {
+// closeChannel closes the channel and waits for the response, so that unacknowledged messages are
+// back in their queue before the command exits.
+func (c *consume) closeChannel(ctx context.Context, ch *client.Channel) error {
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Timeout)
 	defer cancel()
 	return c.explain(ch.Close(closing))
 }
 
-// prefetch is how many messages may be here unacknowledged: never more than will be printed.
+// prefetch returns the prefetch count, which never exceeds the number of messages to print.
 func (c *consume) prefetch() uint32 {
 	switch {
 	case c.Requeue && c.Count == 0:
@@ -75,17 +76,17 @@ func (c *consume) prefetch() uint32 {
 	return uint32(min(c.Count, client.DefaultPrefetch))
 }
 
-func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *printed) error {
-	var silence <-chan time.Time
+func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *messagePrinter) error {
+	var idle <-chan time.Time
 	var timer *time.Timer
 	if c.Wait > 0 {
 		timer = time.NewTimer(c.Wait)
 		defer timer.Stop()
-		silence = timer.C
+		idle = timer.C
 	}
 	for n := 0; c.Count == 0 || n < c.Count; n++ {
 		var d *client.Delivery
-		select { // what is here already
+		select { // flush the output only when no delivery is waiting
 		case d = <-consumer.Deliveries():
 		default:
 			if err := out.flush(); err != nil {
@@ -93,9 +94,9 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *p
 			}
 			select {
 			case d = <-consumer.Deliveries():
-			case <-silence:
+			case <-idle:
 				if c.Count > 0 {
-					return fmt.Errorf("only %d of %d messages came; none for %v", n, c.Count, c.Wait)
+					return fmt.Errorf("received only %d of %d messages: none arrived for %v", n, c.Count, c.Wait)
 				}
 				return nil
 			case <-ctx.Done():
@@ -120,14 +121,14 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *p
 
 type get struct {
 	target
-	printing
-	Queue   string `arg:"" help:"Name of the queue."`
-	Requeue bool   `help:"Give the message back instead of acknowledging it."`
+	outputFlags
+	Queue   string `arg:"" help:"Queue name."`
+	Requeue bool   `help:"Requeue the message instead of acknowledging it."`
 }
 
-// Run takes one message; an empty queue is a failure.
+// Run prints one message. It fails if the queue is empty.
 func (g *get) Run(ctx context.Context, std Streams) error {
-	return g.channel(ctx, func(ctx context.Context, ch *client.Channel) error {
+	return g.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		d, err := ch.Get(ctx, g.Queue, false)
 		if err != nil {
 			return err
@@ -135,7 +136,7 @@ func (g *get) Run(ctx context.Context, std Streams) error {
 		if d == nil {
 			return fmt.Errorf("queue %s is empty", g.Queue)
 		}
-		out := &printed{printing: g.printing, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out)}
+		out := &messagePrinter{outputFlags: g.outputFlags, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out)}
 		if err := out.print(d); err != nil {
 			return err
 		}

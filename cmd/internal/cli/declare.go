@@ -15,57 +15,57 @@ type declare struct {
 type declareExchange struct {
 	target
 	arguments
-	Name       string `arg:"" help:"Name of the exchange."`
-	Type       string `default:"direct" enum:"direct,fanout,topic,headers,x-delayed-message" help:"direct, fanout, topic, headers, or x-delayed-message with one of them in the argument x-delayed-type."`
-	Durable    bool   `help:"It outlives a stop of the whole cluster."`
-	AutoDelete bool   `help:"It goes when its last binding goes."`
-	Internal   bool   `help:"Only other exchanges may publish to it."`
+	Name       string `arg:"" help:"Exchange name."`
+	Type       string `default:"direct" enum:"direct,fanout,topic,headers,x-delayed-message" help:"Exchange type: direct, fanout, topic, headers or x-delayed-message (requires the argument x-delayed-type)."`
+	Durable    bool   `help:"Keep the exchange across a full cluster restart."`
+	AutoDelete bool   `help:"Delete the exchange when its last binding is removed."`
+	Internal   bool   `help:"Accept messages only from other exchanges."`
 }
 
 // Run declares the exchange.
 func (d *declareExchange) Run(ctx context.Context, std Streams) error {
 	args := d.definition()
-	return d.channel(ctx, func(ctx context.Context, ch *client.Channel) error {
+	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		err := ch.DeclareExchange(ctx, client.Exchange{Name: d.Name, Kind: d.Type, Durable: d.Durable, AutoDelete: d.AutoDelete,
 			Internal: d.Internal, Arguments: args.table})
 		if err := args.explain(err, std.Err); err != nil {
 			return err
 		}
-		return printLine(std.Out, "exchange %s is declared", d.Name)
+		return printLine(std.Out, "declared exchange %s", d.Name)
 	})
 }
 
 type declareQueue struct {
 	target
 	arguments
-	Name       string `arg:"" help:"Name of the queue."`
-	Durable    bool   `help:"It outlives a stop of the whole cluster, and so do persistent messages in it."`
-	AutoDelete bool   `help:"It goes when its last consumer goes."`
+	Name       string `arg:"" help:"Queue name."`
+	Durable    bool   `help:"Keep the queue and its persistent messages across a full cluster restart."`
+	AutoDelete bool   `help:"Delete the queue when its last consumer unsubscribes."`
 }
 
 // Run declares the queue.
 func (d *declareQueue) Run(ctx context.Context, std Streams) error {
 	args := d.definition()
-	return d.channel(ctx, func(ctx context.Context, ch *client.Channel) error {
+	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		q, err := ch.DeclareQueue(ctx, client.Queue{Name: d.Name, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: args.table})
 		if err := args.explain(err, std.Err); err != nil {
 			return err
 		}
-		return printLine(std.Out, "queue %s is declared: %d messages ready, %d consumers", q.Name, q.Messages, q.Consumers)
+		return printLine(std.Out, "declared queue %s: %d messages ready, %d consumers", q.Name, q.Messages, q.Consumers)
 	})
 }
 
 type declareVhost struct {
 	target
-	Name string `arg:"" help:"Name of the virtual host."`
+	Name string `arg:"" help:"Virtual host name."`
 }
 
 // Run creates the virtual host.
 func (d *declareVhost) Run(ctx context.Context, std Streams) error {
-	return d.with(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return d.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.PutVhost(ctx, d.Name); err != nil {
 			return err
 		}
-		return printLine(std.Out, "virtual host %s is there", d.Name)
+		return printLine(std.Out, "declared virtual host %s", d.Name)
 	})
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/demo"
 )
 
-type demoing struct {
+type demoCommand struct {
 	Duration time.Duration `default:"10s" help:"How long to publish."`
-	Kills    int           `default:"1" help:"How often to kill the leader with -9 and start it again."`
-	Rate     float64       `default:"20000" help:"Publishes a second; 0 publishes as fast as confirms come."`
-	Keep     bool          `help:"Leave the cluster running until Ctrl-C, and say how to use it."`
-	Dir      string        `placeholder:"DIR" help:"Where the nodes live, and stay; without it a temporary folder, removed after a good end."`
+	Kills    int           `default:"1" help:"Number of times to kill and restart the leader."`
+	Rate     float64       `default:"20000" help:"Messages to publish per second; 0 is unlimited."`
+	Keep     bool          `help:"Keep the cluster running until Ctrl-C."`
+	Dir      string        `placeholder:"DIR" help:"Keep node data and logs here (default: a temporary directory, removed on success)."`
 }
 
-// Run shows the demo; it succeeds only when nothing that was confirmed is lost.
-func (d *demoing) Run(ctx context.Context, std Streams) error {
+// Run runs the demo. It fails if a confirmed message is lost.
+func (d *demoCommand) Run(ctx context.Context, std Streams) error {
 	executable, err := os.Executable()
 	if err != nil {
 		return err

@@ -11,10 +11,10 @@ func isDestructive(command *kong.Node) bool {
 	return command != nil && (command.Tag.Has("destructive") || isDestructive(command.Parent))
 }
 
-// checkNoFlagIsLost refuses a parsed command line in which a flag has no effect, because the flag
-// before it took it as a value or a later one contradicts it. Flags tagged overridable may be
-// repeated, as shell aliases do.
-func checkNoFlagIsLost(ctx *kong.Context) error {
+// checkIgnoredFlags rejects a command line in which a flag has no effect, either because the
+// previous flag consumed it as a value or because a later flag contradicts it. Flags tagged
+// overridable may be repeated, as happens with shell aliases.
+func checkIgnoredFlags(ctx *kong.Context) error {
 	flags := map[string]*kong.Flag{}
 	for _, f := range ctx.Flags() {
 		flags["--"+f.Name] = f
@@ -33,7 +33,7 @@ func checkNoFlagIsLost(ctx *kong.Context) error {
 			args = args[1:]
 			value = args[0]
 			if next, _, _ := strings.Cut(value, "="); flags[next] != nil {
-				return wrong("%s needs a value, but is followed by %s; write %[1]s=VALUE", name, next)
+				return usageErrorf("%s needs a value, but is followed by %s; write %[1]s=VALUE", name, next)
 			}
 		}
 		if f.IsMap() {
@@ -41,7 +41,7 @@ func checkNoFlagIsLost(ctx *kong.Context) error {
 			name += " " + key
 		}
 		if earlier, repeated := seen[name]; repeated && earlier != value && !f.IsSlice() && !f.Tag.Has("overridable") {
-			return wrong("%s is given twice, as %q and as %q", name, earlier, value)
+			return usageErrorf("%s is given twice, as %q and as %q", name, earlier, value)
 		}
 		seen[name] = value
 	}

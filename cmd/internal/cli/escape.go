@@ -40,7 +40,7 @@ func escapeJSON(encoded []byte) []byte {
 	return out
 }
 
-// printLine prints one line that may contain names or other text of users.
+// printLine prints one line and escapes control characters, which user-supplied names may contain.
 func printLine(w io.Writer, format string, args ...any) error {
 	_, err := fmt.Fprintln(w, escape(fmt.Sprintf(format, args...), ""))
 	return err

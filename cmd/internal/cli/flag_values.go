@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/units"
 )
 
-// valueMappers replace those of Kong's decoders that misread input: they take 010 as octal and a
-// missing string as an empty one. An integer field with the tag type:"size" accepts units.
+// valueMappers replaces the Kong decoders that misread input: they parse 010 as octal and treat a
+// missing string as empty. Integer fields tagged type:"size" accept units.
 func valueMappers() []kong.Option {
 	options := []kong.Option{
 		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
@@ -37,15 +37,15 @@ func popText(ctx *kong.DecodeContext) (string, error) {
 	return token.String(), nil
 }
 
-// decodeString lower-cases the value of an enum. Invalid UTF-8 is kept in fields tagged binary and
-// refused in others.
+// decodeString decodes a string flag and lower-cases enum values. It rejects invalid UTF-8 unless
+// the field is tagged binary.
 func decodeString(ctx *kong.DecodeContext, target reflect.Value) error {
 	text, err := popText(ctx)
 	switch {
 	case err != nil:
 		return err
 	case text == "" && ctx.Value.Tag.Has("nonempty"):
-		return errors.New("the value is empty; give one or leave the flag out")
+		return errors.New("the value is empty; give a value or omit the flag")
 	case !utf8.ValidString(text) && !ctx.Value.Tag.Has("binary"):
 		return errors.New("the value is not valid UTF-8")
 	case ctx.Value.Enum != "":

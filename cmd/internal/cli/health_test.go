@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestHealthNeedsNoProxy: containers are given the one of their host, and ask 0.0.0.0, where they listen.
-func TestHealthNeedsNoProxy(t *testing.T) {
+// Containers inherit their host's proxy settings and check health at their listen address, 0.0.0.0.
+func TestHealthIgnoresProxy(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer node.Close()
 	_, port, _ := net.SplitHostPort(node.Listener.Addr().String())
@@ -18,9 +18,9 @@ func TestHealthNeedsNoProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asked := exec.Command(exe, "health", "--live", "--http", "0.0.0.0:"+port)
-	asked.Env = append(os.Environ(), asProgram+"=1", "HTTP_PROXY=http://127.0.0.1:1", "NO_PROXY=")
-	if out, err := asked.CombinedOutput(); err != nil {
+	cmd := exec.Command(exe, "health", "--live", "--http", "0.0.0.0:"+port)
+	cmd.Env = append(os.Environ(), asProgram+"=1", "HTTP_PROXY=http://127.0.0.1:1", "NO_PROXY=")
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
 }

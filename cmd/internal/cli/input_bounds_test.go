@@ -43,20 +43,21 @@ func TestDelayIsSentInMilliseconds(t *testing.T) {
 func TestBodiesAreEscapedOnlyOnATerminal(t *testing.T) {
 	for terminal, want := range map[bool]string{false: "a\n\x1b\n", true: "a\n\\x1b\n"} {
 		var out strings.Builder
-		p := printed{w: bufio.NewWriter(&out), terminal: terminal}
+		p := messagePrinter{w: bufio.NewWriter(&out), terminal: terminal}
 		if p.print(&client.Delivery{Message: client.Message{Body: []byte("a\n\x1b")}}) != nil || p.flush() != nil || out.String() != want {
 			t.Errorf("terminal %v: %q", terminal, out.String())
 		}
 	}
 }
 
-// FuzzUserText checks that typing does not alter a word, and that escaping leaves no control character.
+// FuzzUserText checks that type inference preserves a value's text, and that escaping leaves no
+// control character.
 func FuzzUserText(f *testing.F) {
 	for _, seed := range []string{"01234", "-7", `"5"`, "\x1b\u009b\u202e\x7f", "\x9b"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, word string) {
-		if got := fmt.Sprint(typed(word)); got != unquoted(word) {
+		if got := fmt.Sprint(inferType(word)); got != unquoted(word) {
 			t.Errorf("typed as %q", got)
 		}
 		if got := escape(word, ""); !utf8.ValidString(got) || strings.ContainsFunc(got, isControl) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// nodeWithQueue starts a node with the queue q and points the tools at it.
+// nodeWithQueue starts a node with the queue q and points WARREN_SERVERS at it.
 func nodeWithQueue(t *testing.T) *process {
 	t.Helper()
 	node := startNode(t, anyPorts(t.TempDir())...)
@@ -31,12 +31,12 @@ func expectOutput(t *testing.T, line string, status int, want string) string {
 	return out
 }
 
-func TestHeadersAreNumbersOnlyIfTheyPrintBackTheSame(t *testing.T) {
+func TestHeaderTypeInference(t *testing.T) {
 	nodeWithQueue(t)
 	expectOutput(t, `publish amq.fanout --body x --header zip=01234 --header tel=+4930 --header a=-0 --header b=-7 --header c="5"`, 0, "confirmed 1")
 	expectOutput(t, "peek q --json --header zip=01234", 0, `{"a":"-0","b":-7,"c":"5","tel":"+4930","zip":"01234"}`)
 	expectOutput(t, "bind amq.headers q --argument zip=01234", 0, "bound")
-	expectOutput(t, "publish amq.headers --body x --header zip=1234", 0, "reached no queue")
+	expectOutput(t, "publish amq.headers --body x --header zip=1234", 0, "not routed to any queue")
 	expectOutput(t, "publish amq.headers --body x --header zip=01234", 0, "confirmed 1\n")
 }
 
@@ -53,8 +53,8 @@ func TestDelayWithAUnit(t *testing.T) {
 
 func TestNumbersAndUnitsOnTheCommandLine(t *testing.T) {
 	nodeWithQueue(t)
-	expectOutput(t, "set limit max-queues 010", 0, "is 10\n")
-	expectOutput(t, "set limit max-bytes 1GB --timeout 1min", 0, "is 1000000000\n")
+	expectOutput(t, "set limit max-queues 010", 0, "to 10\n")
+	expectOutput(t, "set limit max-bytes 1GB --timeout 1min", 0, "to 1000000000\n")
 	expectOutput(t, "set limit max-queues 1GB", 2, "not a whole number")
 	expectOutput(t, "publish amq.fanout --body x --count 012", 0, "confirmed 12\n")
 	expectOutput(t, "delete messages q --limit 010", 0, "10 messages")
@@ -65,14 +65,14 @@ func TestNumbersAndUnitsOnTheCommandLine(t *testing.T) {
 	expectOutput(t, "list queues r", 0, `{"x-dead-letter-exchange":"42","x-max-length":10}`)
 }
 
-func TestMistypedArgumentsSayWhatToType(t *testing.T) {
+func TestMistypedArgumentsGetHints(t *testing.T) {
 	nodeWithQueue(t)
 	expectOutput(t, "declare queue a --argument x-single-active-consumer=True", 1, "write x-single-active-consumer=true")
 	expectOutput(t, "declare queue a --argument x-message-ttl=60s", 1, "write x-message-ttl=60000")
 	expectOutput(t, "declare queue a --argument x-max-length-bytes=1MiB", 1, "write x-max-length-bytes=1048576")
 	expectOutput(t, "set policy p ^a expires=1h", 1, "write expires=3600000")
 	expectOutput(t, "declare exchange x --argument x-deduplication-header=id --argument x-deduplication-window=1s", 1, "write x-deduplication-window=1000")
-	expectOutput(t, "declare queue a --argument x-delivery-limit=five", 0, "warning: x-delivery-limit takes a whole number")
+	expectOutput(t, "declare queue a --argument x-delivery-limit=five", 0, "warning: x-delivery-limit takes an integer")
 	expectOutput(t, "declare queue b --argument message-ttl=5", 0, "warning: message-ttl has no effect: write x-message-ttl")
 }
 
@@ -98,11 +98,11 @@ func TestDestructiveCommandsWithBadOptionsDoNothing(t *testing.T) {
 	} {
 		expectOutput(t, line, 2, named)
 	}
-	expectOutput(t, "delete messages q --key q --key=q --dry-run --dry-run --timeout 1s --timeout 1m", 0, "2 messages are to be deleted")
+	expectOutput(t, "delete messages q --key q --key=q --dry-run --dry-run --timeout 1s --timeout 1m", 0, "would delete 2 messages")
 	expectOutput(t, "publish amq.fanout --body --count", 0, "confirmed 1")
 }
 
-func TestNamesAreEscapedInSentences(t *testing.T) {
+func TestNamesAreEscapedInOutput(t *testing.T) {
 	nodeWithQueue(t)
 	run := func(line string, status int) {
 		t.Helper()
@@ -126,7 +126,7 @@ func TestNamesAreEscapedInSentences(t *testing.T) {
 	run("publish x --property NAME=1", 2)
 }
 
-func TestHealthPrintsTheMessageAlone(t *testing.T) {
+func TestHealthPrintsOnlyTheErrorMessage(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		_, _ = io.WriteString(w, "{\n  \"code\": \"not_ready\",\n  \"message\": \"no leader is known\"\n}\n")
@@ -152,7 +152,7 @@ func TestPublishedLines(t *testing.T) {
 	expectOutput(t, "publish amq.fanout --body \xe9", 0, "confirmed 1")
 	expectOutput(t, "get q", 0, "\xe9\n")
 	_, failure, status := try("a\nb\n"+strings.Repeat("x", 17<<20), "publish", "", "q")
-	for _, want := range []string{"line 3", "16 MiB", "use --file", "2 were confirmed"} {
+	for _, want := range []string{"line 3", "16 MiB", "use --file", "2 messages were confirmed"} {
 		if status != 1 || !strings.Contains(failure, want) {
 			t.Errorf("status %d, %q; want %q", status, failure, want)
 		}
@@ -183,7 +183,7 @@ func TestPublishedFiles(t *testing.T) {
 	}
 }
 
-func TestOtherAddressesAskForTheNativeOne(t *testing.T) {
+func TestNonNativeAddressGetsHint(t *testing.T) {
 	node := nodeWithQueue(t)
 	expectOutput(t, "list queues --servers "+node.amqp, 1, "is an AMQP port; give the native address")
 	expectOutput(t, "list queues --servers "+node.amqp+","+node.native, 0, "NAME")

@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// limited says whose a limit is.
-type limited struct {
-	ForUser string `nonempty:"" placeholder:"NAME" help:"A limit of this user, on all virtual hosts; without it the virtual host's."`
+// limitScope selects whether a limit belongs to a user or to the virtual host.
+type limitScope struct {
+	ForUser string `nonempty:"" placeholder:"NAME" help:"Address this user's limit, which spans all virtual hosts, instead of the virtual host's."`
 }
 
-func (l *limited) of(vhost string) string {
+func (l *limitScope) describe(vhost string) string {
 	if l.ForUser != "" {
 		return "user " + l.ForUser
 	}
@@ -22,9 +22,9 @@ func (l *limited) of(vhost string) string {
 
 type setLimit struct {
 	target
-	limited
-	Name  string `arg:"" help:"max-connections, max-queues, max-bytes or max-publish-rate; of a user max-connections, max-channels or max-publish-rate."`
-	Value string `arg:"" help:"The limit: a whole number, or for max-bytes a size like 1GB."`
+	limitScope
+	Name  string `arg:"" help:"Limit to set: max-connections, max-publish-rate, max-queues or max-bytes (virtual hosts), or max-channels (users)."`
+	Value string `arg:"" help:"Limit value: an integer, or a size such as 1GB for max-bytes."`
 }
 
 // Run sets the limit.
@@ -34,40 +34,40 @@ func (s *setLimit) Run(ctx context.Context, std Streams) error {
 		value, err = units.Size(s.Value)
 	}
 	if err != nil {
-		return wrong("%s: %w", s.Name, err)
+		return usageErrorf("%s: %w", s.Name, err)
 	}
 	if value < 0 {
-		return wrong("%d: a limit is at least 0; warren delete limit takes one away", value)
+		return usageErrorf("%d: a limit cannot be negative; use warren delete limit to remove one", value)
 	}
-	return s.with(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return s.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.PutLimit(ctx, client.Limit{User: s.ForUser, Name: s.Name, Value: value}); err != nil {
 			return err
 		}
-		return printLine(std.Out, "%s of %s is %d", s.Name, s.of(s.Vhost), value)
+		return printLine(std.Out, "set %s of %s to %d", s.Name, s.describe(s.Vhost), value)
 	})
 }
 
 type deleteLimit struct {
 	target
-	limited
-	Name string `arg:"" help:"Name of the limit."`
+	limitScope
+	Name string `arg:"" help:"Limit name."`
 }
 
-// Run takes the limit away.
+// Run removes the limit.
 func (d *deleteLimit) Run(ctx context.Context, std Streams) error {
-	return d.with(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return d.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.DeleteLimit(ctx, d.ForUser, d.Name); err != nil {
 			return err
 		}
-		return printLine(std.Out, "%s has no %s", d.of(d.Vhost), d.Name)
+		return printLine(std.Out, "removed %s of %s", d.Name, d.describe(d.Vhost))
 	})
 }
 
-type listLimits struct{ listing }
+type listLimits struct{ listFlags }
 
 // Run lists limits.
 func (l *listLimits) Run(ctx context.Context, std Streams) error {
-	return rows(ctx, &l.listing, std.Out, (*client.Connection).Limits, []string{"OF", "NAME", "LIMIT", "VALUE"}, func(r native.LimitRow) []any {
+	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Limits, []string{"SCOPE", "NAME", "LIMIT", "VALUE"}, func(r native.LimitRow) []any {
 		if r.User != "" {
 			return []any{"user", r.User, r.Name, r.Value}
 		}

@@ -25,17 +25,17 @@ type list struct {
 	Limits      listLimits      `cmd:"" help:"List the limits of all virtual hosts and users."`
 }
 
-type listing struct {
+type listFlags struct {
 	target
-	Filter string `arg:"" optional:"" help:"Only what has this in its name."`
-	JSON   bool   `name:"json" help:"A JSON array instead of a table."`
+	Filter string `arg:"" optional:"" help:"List only items whose name contains this text."`
+	JSON   bool   `name:"json" help:"Print JSON instead of a table."`
 }
 
-// rows asks for rows and prints them as a table or as JSON.
-func rows[T any](ctx context.Context, l *listing, out io.Writer, ask func(*client.Connection, context.Context, string) ([]T, error),
+// printRows fetches a list and prints it as a table or as JSON.
+func printRows[T any](ctx context.Context, l *listFlags, out io.Writer, fetch func(*client.Connection, context.Context, string) ([]T, error),
 	head []string, line func(T) []any) error {
-	return l.with(ctx, func(ctx context.Context, conn *client.Connection) error {
-		got, err := ask(conn, ctx, l.Filter)
+	return l.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+		got, err := fetch(conn, ctx, l.Filter)
 		if err != nil {
 			return err
 		}
@@ -53,82 +53,82 @@ func rows[T any](ctx context.Context, l *listing, out io.Writer, ask func(*clien
 	})
 }
 
-type listQueues struct{ listing }
+type listQueues struct{ listFlags }
 
 // Run lists queues.
 func (l *listQueues) Run(ctx context.Context, std Streams) error {
-	return rows(ctx, &l.listing, std.Out, (*client.Connection).Queues,
+	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Queues,
 		[]string{"NAME", "READY", "UNACKED", "BYTES", "CONSUMERS", "FLAGS", "ARGUMENTS"}, func(r native.QueueRow) []any {
 			return []any{r.Name, r.Ready, r.Unacknowledged, r.MessageBytes, r.Consumers,
-				flags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete), argumentText(r.Arguments)}
+				joinFlags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete), argumentText(r.Arguments)}
 		})
 }
 
-type listExchanges struct{ listing }
+type listExchanges struct{ listFlags }
 
 // Run lists exchanges.
 func (l *listExchanges) Run(ctx context.Context, std Streams) error {
-	return rows(ctx, &l.listing, std.Out, (*client.Connection).Exchanges,
+	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Exchanges,
 		[]string{"NAME", "TYPE", "FLAGS", "ARGUMENTS"}, func(r native.ExchangeRow) []any {
-			return []any{named(r.Name), r.Kind,
-				flags("durable", r.Durable, "auto-delete", r.AutoDelete, "internal", r.Internal), argumentText(r.Arguments)}
+			return []any{exchangeLabel(r.Name), r.Kind,
+				joinFlags("durable", r.Durable, "auto-delete", r.AutoDelete, "internal", r.Internal), argumentText(r.Arguments)}
 		})
 }
 
-type listBindings struct{ listing }
+type listBindings struct{ listFlags }
 
 // Run lists bindings.
 func (l *listBindings) Run(ctx context.Context, std Streams) error {
-	return rows(ctx, &l.listing, std.Out, (*client.Connection).Bindings,
+	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Bindings,
 		[]string{"EXCHANGE", "KEY", "TO", "DESTINATION", "ARGUMENTS"}, func(r native.BindingRow) []any {
 			to := "queue"
 			if r.DestinationKind == native.ToExchange {
 				to = "exchange"
 			}
-			return []any{named(r.Source), r.BindingKey, to, r.Destination, argumentText(r.Arguments)}
+			return []any{exchangeLabel(r.Source), r.BindingKey, to, r.Destination, argumentText(r.Arguments)}
 		})
 }
 
-type listVhosts struct{ listing }
+type listVhosts struct{ listFlags }
 
 // Run lists virtual hosts.
 func (l *listVhosts) Run(ctx context.Context, std Streams) error {
-	return rows(ctx, &l.listing, std.Out, (*client.Connection).Vhosts,
+	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Vhosts,
 		[]string{"NAME", "QUEUES", "MESSAGES"}, func(r native.VhostRow) []any { return []any{r.Name, r.Queues, r.Messages} })
 }
 
-type listConsumers struct{ listing }
+type listConsumers struct{ listFlags }
 
 // Run lists consumers.
 func (l *listConsumers) Run(ctx context.Context, std Streams) error {
-	return rows(ctx, &l.listing, std.Out, (*client.Connection).Consumers,
+	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Consumers,
 		[]string{"QUEUE", "TAG", "CONNECTION", "CHANNEL", "PREFETCH", "UNACKED", "FLAGS"}, func(r native.ConsumerRow) []any {
 			return []any{r.Queue, r.ConsumerTag, r.Connection, r.Channel, r.Prefetch, r.Unacknowledged,
-				flags("auto-ack", r.AutoAck, "exclusive", r.Exclusive)}
+				joinFlags("auto-ack", r.AutoAck, "exclusive", r.Exclusive)}
 		})
 }
 
-type listConnections struct{ listing }
+type listConnections struct{ listFlags }
 
 // Run lists client connections.
 func (l *listConnections) Run(ctx context.Context, std Streams) error {
-	return rows(ctx, &l.listing, std.Out, (*client.Connection).Connections,
+	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Connections,
 		[]string{"ID", "CLIENT", "PEER", "VHOST", "USER", "PROTOCOL", "CHANNELS", "SINCE"}, func(r native.ConnectionRow) []any {
 			return []any{r.ID, r.ClientName, r.Peer, r.Vhost, r.User, r.Protocol, r.Channels,
 				time.UnixMilli(int64(r.ConnectedAt)).UTC().Format(time.RFC3339)}
 		})
 }
 
-// named shows the default exchange, which has no name.
-func named(exchange string) string {
+// exchangeLabel returns an exchange's name, or a label for the unnamed default exchange.
+func exchangeLabel(exchange string) string {
 	if exchange == "" {
 		return "(default)"
 	}
 	return exchange
 }
 
-// flags joins the names whose value is true; it takes a name and a bool in turn.
-func flags(pairs ...any) string {
+// joinFlags takes alternating names and bools, and joins the names whose bool is true.
+func joinFlags(pairs ...any) string {
 	var on []string
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1].(bool) {
@@ -138,7 +138,7 @@ func flags(pairs ...any) string {
 	return strings.Join(on, ",")
 }
 
-// argumentText shows a field table as JSON, whose keys are sorted.
+// argumentText formats an encoded field table as JSON with sorted keys.
 func argumentText(encoded []byte) string {
 	t, err := native.DecodeTable(encoded)
 	if err != nil {
@@ -163,11 +163,12 @@ func printJSON(out io.Writer, v any) error {
 	return err
 }
 
-// table is an aligned table. Control characters in a cell are shown escaped, so that a name cannot break it.
+// table prints aligned columns. It escapes control characters in cells, so that a name cannot break
+// the layout.
 type table struct {
 	out  io.Writer
 	text bytes.Buffer
-	w    *tabwriter.Writer // to text
+	w    *tabwriter.Writer // writes to text
 }
 
 func newTable(out io.Writer, head ...string) *table {
@@ -195,7 +196,7 @@ func (t *table) row(cells ...any) {
 	fmt.Fprintln(t.w)
 }
 
-// flush writes the table, without the blanks that would fill empty cells at the end of a line.
+// flush writes the table without trailing spaces.
 func (t *table) flush() error {
 	if err := t.w.Flush(); err != nil {
 		return err

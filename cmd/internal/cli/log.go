@@ -7,64 +7,67 @@ import (
 	"time"
 )
 
-// Bounds of what a node does for a log that nobody reads: a pipe whose other end stands still, a terminal that was stopped.
+// Limits that apply when the log output is blocked, for example by a full pipe or a suspended
+// terminal.
 const (
-	logPatience = 100 * time.Millisecond // for one line to be written
-	logWaiting  = 1 << 20                // bytes that wait after that; what would be more is left out
+	logWriteTimeout = 100 * time.Millisecond // maximum wait for one write
+	logBufferBytes  = 1 << 20                // bytes to buffer before dropping lines
 )
 
-// steadyLog writes what a node logs and returns when it is written, so that nothing is missing when the process ends. When that
-// takes long it no longer waits: whoever logs may hold what the whole node waits for.
-type steadyLog struct {
+// logWriter keeps a blocked log output from stalling the node. Write normally returns after the
+// line is written, so that no lines are lost at exit. After logWriteTimeout it stops waiting,
+// because the caller may hold a lock that the whole node needs.
+type logWriter struct {
 	to io.Writer
 
-	mu      sync.Mutex // guards all below
-	waiting []byte
-	missing int           // lines that were left out
-	written chan struct{} // closed by write when nothing waits any more; nil while nothing does
-	late    bool          // nobody waits for it
+	mu      sync.Mutex // guards the fields below
+	buffer  []byte
+	dropped int           // lines dropped because the buffer was full
+	drained chan struct{} // closed when the buffer has drained; nil while idle
+	blocked bool          // the output is blocked, so Write does not wait
 }
 
-// Write takes a line, or some. It returns no error: nobody would hear of it.
-func (s *steadyLog) Write(line []byte) (int, error) {
+// Write buffers one or more lines for output. It never returns an error, because there would be
+// nowhere to report it.
+func (s *logWriter) Write(line []byte) (int, error) {
 	s.mu.Lock()
-	if len(s.waiting)+len(line) > logWaiting {
-		s.missing++
+	if len(s.buffer)+len(line) > logBufferBytes {
+		s.dropped++
 		s.mu.Unlock()
 		return len(line), nil
 	}
-	s.waiting = append(s.waiting, line...)
-	if s.written == nil {
-		s.written = make(chan struct{})
-		go s.write()
+	s.buffer = append(s.buffer, line...)
+	if s.drained == nil {
+		s.drained = make(chan struct{})
+		go s.drain()
 	}
-	written, late := s.written, s.late
+	written, late := s.drained, s.blocked
 	s.mu.Unlock()
 	if late {
 		return len(line), nil
 	}
 	select {
 	case <-written:
-	case <-time.After(logPatience):
+	case <-time.After(logWriteTimeout):
 		s.mu.Lock()
-		s.late = s.written != nil
+		s.blocked = s.drained != nil
 		s.mu.Unlock()
 	}
 	return len(line), nil
 }
 
-// write writes until nothing waits.
-func (s *steadyLog) write() {
+// drain writes buffered lines until the buffer is empty.
+func (s *logWriter) drain() {
 	for {
 		s.mu.Lock()
-		lines := s.waiting
-		if s.missing > 0 {
-			lines = fmt.Appendf(lines, "%d lines are missing here: nobody read the log\n", s.missing)
+		lines := s.buffer
+		if s.dropped > 0 {
+			lines = fmt.Appendf(lines, "dropped %d log lines because the log output was blocked\n", s.dropped)
 		}
-		s.waiting, s.missing = nil, 0
+		s.buffer, s.dropped = nil, 0
 		if len(lines) == 0 {
-			close(s.written)
-			s.written, s.late = nil, false
+			close(s.drained)
+			s.drained, s.blocked = nil, false
 			s.mu.Unlock()
 			return
 		}

@@ -11,31 +11,30 @@ import (
 	"time"
 )
 
-// closed is the end of a pipe whose reader has gone.
-type closed struct{}
+// brokenPipe is a writer whose reader has exited.
+type brokenPipe struct{}
 
-func (closed) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+func (brokenPipe) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
-// TestANodeOutlivesTheReaderOfItsLog, as when that is restarted.
-func TestANodeOutlivesTheReaderOfItsLog(t *testing.T) {
-	p := startLogging(t, closed{}, append(anyPorts(t.TempDir()), "--log-level", "info")...)
+// The log reader may exit, for example when a log collector restarts.
+func TestNodeSurvivesClosedLogPipe(t *testing.T) {
+	p := startNodeWithStderr(t, brokenPipe{}, append(anyPorts(t.TempDir()), "--log-level", "info")...)
 	warren(t, "", "declare", "queue", "q", "--servers", p.native)
 	if status := p.stop(); status != 0 {
 		t.Error("status", status)
 	}
 }
 
-// TestNobodyReadsTheLog: a node goes on when the other end of its standard error stands still.
-func TestNobodyReadsTheLog(t *testing.T) {
+func TestBlockedLogOutputDropsLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in, out := io.Pipe()
-		log := slog.New(slog.NewTextHandler(&steadyLog{to: out}, nil))
+		log := slog.New(slog.NewTextHandler(&logWriter{to: out}, nil))
 		start, text := time.Now(), strings.Repeat("x", 1000)
 		for i := range 2000 {
 			log.Info(text, "line", i)
 		}
 		if took := time.Since(start); took > time.Second {
-			t.Fatalf("the node stood still for %v", took)
+			t.Fatalf("logging blocked for %v, want at most 1s", took)
 		}
 		lines := bufio.NewScanner(in)
 		read := func() string { lines.Scan(); return lines.Text() }
@@ -43,7 +42,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 		for line := read(); strings.HasSuffix(line, fmt.Sprintf("line=%d", count)); line = read() {
 			count++
 		}
-		if want := fmt.Sprintf("%d lines are missing here: nobody read the log", 2000-count); count < 900 || lines.Text() != want {
+		if want := fmt.Sprintf("dropped %d log lines because the log output was blocked", 2000-count); count < 900 || lines.Text() != want {
 			t.Errorf("after %d lines: %q, want %q", count, lines.Text(), want)
 		}
 		synctest.Wait()

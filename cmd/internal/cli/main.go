@@ -1,4 +1,3 @@
-// Package cli is Warren's command line: each command of the one binary, thin over the client and the server.
 package cli
 
 import (
@@ -23,39 +22,41 @@ type Streams struct {
 }
 
 type commands struct {
-	Serve   serve   `cmd:"" help:"Run a node."`
-	Cluster cluster `cmd:"" destructive:"" help:"See the state of the cluster, or take a dead node out of it."`
-	Declare declare `cmd:"" help:"Create an exchange, a queue or a virtual host; an equal one may be there already."`
-	Set     set     `cmd:"" destructive:"" help:"Set a policy or a limit."`
-	Delete  remove  `cmd:"" destructive:"" help:"Delete an exchange, a queue, messages of a queue, a policy, a limit or a virtual host."`
-	Bind    bind    `cmd:"" help:"Bind a queue (or an exchange) to an exchange."`
-	Unbind  unbind  `cmd:"" destructive:"" help:"Remove a binding."`
-	Publish publish `cmd:"" help:"Publish messages; ends with success only when all are confirmed."`
-	Consume consume `cmd:"" destructive:"" help:"Print the messages of a queue as they come, and acknowledge them."`
-	Get     get     `cmd:"" destructive:"" help:"Take one message of a queue."`
-	Purge   purge   `cmd:"" destructive:"" help:"Remove the ready messages of a queue."`
-	Peek    peek    `cmd:"" help:"Look at the messages of a queue and leave them as they are."`
-	Move    move    `cmd:"" destructive:"" help:"Move messages of a queue to another queue or to an exchange."`
-	Redrive redrive `cmd:"" destructive:"" help:"Move dead letters back to where they died first."`
-	List    list    `cmd:"" help:"List what there is."`
-	Health  health  `cmd:"" help:"Ask a node over HTTP whether it is ready."`
-	Demo    demoing `cmd:"" name:"demo" help:"Start three nodes, kill the leader in the middle of it, and count."`
-	Bench   bench   `cmd:"" help:"Measure how fast a cluster confirms and delivers."`
-	Chaos   chaos   `cmd:"" help:"Start three nodes, let clients work on them, kill, pause and cut off nodes, and check what the clients saw."`
-	Show    version `cmd:"" name:"version" help:"Print the version."`
+	Serve   serve         `cmd:"" help:"Run a broker node."`
+	Cluster cluster       `cmd:"" destructive:"" help:"Show the cluster's status or remove a node."`
+	Declare declare       `cmd:"" help:"Create an exchange, queue or virtual host unless an identical one exists."`
+	Set     set           `cmd:"" destructive:"" help:"Set a policy or a limit."`
+	Delete  deleteCommand `cmd:"" destructive:"" help:"Delete an exchange, queue, policy, limit, virtual host or selected messages."`
+	Bind    bind          `cmd:"" help:"Bind a queue or exchange to an exchange."`
+	Unbind  unbind        `cmd:"" destructive:"" help:"Remove a binding."`
+	Publish publish       `cmd:"" help:"Publish messages, and fail unless all are confirmed."`
+	Consume consume       `cmd:"" destructive:"" help:"Print and acknowledge a queue's messages as they arrive."`
+	Get     get           `cmd:"" destructive:"" help:"Print and acknowledge one message from a queue."`
+	Purge   purge         `cmd:"" destructive:"" help:"Delete all ready messages from a queue."`
+	Peek    peek          `cmd:"" help:"Show a queue's messages without consuming them."`
+	Move    move          `cmd:"" destructive:"" help:"Move messages to another queue or an exchange."`
+	Redrive redrive       `cmd:"" destructive:"" help:"Move dead letters back to the queues that first dead-lettered them."`
+	List    list          `cmd:"" help:"List queues, exchanges, connections and other objects."`
+	Health  health        `cmd:"" help:"Check over HTTP whether a node is ready."`
+	Demo    demoCommand   `cmd:"" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`
+	Bench   bench         `cmd:"" help:"Measure a cluster's throughput and latency."`
+	Chaos   chaos         `cmd:"" help:"Start three nodes, inject faults under load, and check the delivery guarantees."`
+	Show    version       `cmd:"" name:"version" help:"Print the version."`
 
-	ServeBadly serveBadly `cmd:"" hidden:""`
+	FaultyServe faultyServe `cmd:"" name:"serve-badly" hidden:""`
 }
 
-// exit carries a status out of Kong, which wants to end the process.
+// exit is a panic value that carries an exit status out of Kong, which would otherwise call
+// os.Exit.
 type exit int
 
-// exitConfig is the status of a node with wrong settings. It is not that of other wrong command lines, which a panic has
-// too: a service manager must not start the former again, and must start the latter.
+// exitConfig is the exit status for invalid node settings. It differs from status 2, which usage
+// errors share with panics, so that a service manager can restart a node after a panic but not
+// after a configuration error.
 const exitConfig = 78
 
-// Main runs the command line and returns the exit status: 0 for success, 1 for failure, 2 for a wrong command line,
-// 78 for wrong settings of a node, and what server.ExitCode says.
+// Main runs a command line and returns the exit status: 0 for success, 1 for failure, 2 for a usage
+// error, 78 for invalid node settings, or a status from server.ExitCode.
 func Main(args []string, std Streams) (status int) {
 	defer func() {
 		switch r := recover().(type) {
@@ -67,15 +68,10 @@ func Main(args []string, std Streams) (status int) {
 		}
 	}()
 	if len(args) > 0 && args[0] == "serve" {
-		std.Err = &steadyLog{to: std.Err}
-		signal.Ignore(syscall.SIGPIPE) // else the node would end with whoever reads its log
+		std.Err = &logWriter{to: std.Err}
+		signal.Ignore(syscall.SIGPIPE) // keep running if the log reader exits
 	}
-	var c commands
-	parser, err := kong.New(&c, append(valueMappers(), kong.Name("warren"), kong.Description("A replicated message broker, and its tools."),
-		kong.Writers(std.Out, std.Err), kong.Exit(func(code int) { panic(exit(code)) }),
-		kong.WithHyphenPrefixedParameters(true), // --count -1 is a number, to be refused as one; --body -x is a body
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
-		kong.Vars{"workloads": workloadNames()}, kong.Bind(std))...)
+	parser, err := newParser(std)
 	if err != nil {
 		fmt.Fprintln(std.Err, "warren:", err)
 		return 2
@@ -83,12 +79,12 @@ func Main(args []string, std Streams) (status int) {
 	switch {
 	case len(args) == 0:
 		args = []string{"--help"}
-	case args[0] == "--version": // as other programs have it
+	case args[0] == "--version": // conventional alias
 		args = []string{"version"}
 	}
 	command, err := parser.Parse(args)
 	if err != nil {
-		fmt.Fprintf(std.Err, "warren: %s (see %s --help)\n", oneLine(err), meant(err))
+		fmt.Fprintf(std.Err, "warren: %s (see %s --help)\n", oneLine(err), parsedCommand(err))
 		if args[0] == "serve" {
 			return exitConfig
 		}
@@ -96,10 +92,10 @@ func Main(args []string, std Streams) (status int) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
 	command.BindTo(ctx, (*context.Context)(nil))
 	err = runCommand(command, std)
-	var code coded
+	var code exitError
 	switch {
 	case err == nil:
 		return 0
@@ -111,14 +107,25 @@ func Main(args []string, std Streams) (status int) {
 	return 1
 }
 
+// newParser returns the parser for all commands.
+func newParser(std Streams) (*kong.Kong, error) {
+	return kong.New(new(commands), append(valueMappers(),
+		kong.Name("warren"), kong.Description("A replicated message broker and its command-line tools."),
+		kong.Writers(std.Out, std.Err), kong.Exit(func(code int) { panic(exit(code)) }),
+		// Accept values that start with a hyphen, as in --count -1 or --body -x.
+		kong.WithHyphenPrefixedParameters(true),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
+		kong.Vars{"workloads": workloadNames()}, kong.Bind(std))...)
+}
+
 // runCommand checks a parsed command for input that would be ignored, and runs it.
 func runCommand(command *kong.Context, std Streams) error {
 	if isDestructive(command.Selected()) {
-		if err := checkNoFlagIsLost(command); err != nil {
+		if err := checkIgnoredFlags(command); err != nil {
 			return err
 		}
 	}
-	if command.Command() != "serve" { // a node logs its own warnings
+	if command.Command() != "serve" { // A node logs these warnings itself.
 		for _, v := range config.UnknownVariables(command, os.Environ()) {
 			if v.Similar != "" {
 				warn(std.Err, v.String())
@@ -128,8 +135,9 @@ func runCommand(command *kong.Context, std Streams) error {
 	return command.Run()
 }
 
-// meant returns as much of the command as a wrong command line got right: its help says what is missing.
-func meant(err error) string {
+// parsedCommand returns the part of an invalid command line that names a command, so that the error
+// can point to that command's help.
+func parsedCommand(err error) string {
 	var failed *kong.ParseError
 	if errors.As(err, &failed) && failed.Context != nil {
 		if command := failed.Context.Selected(); command != nil {
@@ -139,17 +147,17 @@ func meant(err error) string {
 	return "warren"
 }
 
-// coded is an error with an exit status of its own. It may have several lines.
-type coded struct {
+// exitError is an error with a specific exit status. Its message may span several lines.
+type exitError struct {
 	status int
 	err    error
 }
 
-func (c coded) Error() string { return c.err.Error() }
+func (c exitError) Error() string { return c.err.Error() }
 
-// wrong is the error of a command line that cannot be meant.
-func wrong(format string, args ...any) error {
-	return coded{2, errors.New(oneLine(fmt.Errorf(format, args...)))}
+// usageErrorf returns a one-line error with exit status 2, for an invalid command line.
+func usageErrorf(format string, args ...any) error {
+	return exitError{2, errors.New(oneLine(fmt.Errorf(format, args...)))}
 }
 
 func oneLine(err error) string { return escape(strings.ReplaceAll(err.Error(), "\n", "; "), "") }

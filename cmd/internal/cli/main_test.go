@@ -17,10 +17,11 @@ import (
 	"go.uber.org/goleak"
 )
 
-// asProgram makes the test binary be the warren program, so that tests can run real processes.
+// asProgram is the environment variable that makes the test binary act as warren, so that tests can
+// run real processes.
 const asProgram = "TEST_BINARY_IS_THE_PROGRAM"
 
-// openFiles is how many files the program may have open.
+// openFiles is the environment variable that limits the child's number of open files.
 const openFiles = "TEST_OPEN_FILES"
 
 func TestMain(m *testing.M) {
@@ -35,7 +36,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// warren runs a command in this process and returns its output; a failure fails the test.
+// warren runs a command in this process and returns its output. It fails the test if the command
+// fails.
 func warren(t *testing.T, stdin string, args ...string) string {
 	t.Helper()
 	out, failure, status := try(stdin, args...)
@@ -51,14 +53,14 @@ func try(stdin string, args ...string) (out, failure string, status int) {
 	return o.String(), e.String(), status
 }
 
-// process is a node as a process of its own.
+// process is a node running as a child process.
 type process struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	native string
 	amqp   string
 	http   string
-	stderr *bytes.Buffer // to be read once the process has ended
+	stderr *bytes.Buffer // read only after the process has exited
 }
 
 var listening = regexp.MustCompile(`native ([^,\s]+), amqp (\S+), http (\S+), raft`)
@@ -66,13 +68,13 @@ var listening = regexp.MustCompile(`native ([^,\s]+), amqp (\S+), http (\S+), ra
 func startNode(t *testing.T, args ...string) *process {
 	t.Helper()
 	stderr := &bytes.Buffer{}
-	p := startLogging(t, stderr, args...)
+	p := startNodeWithStderr(t, stderr, args...)
 	p.stderr = stderr
 	return p
 }
 
-// startLogging is startNode with another end of standard error.
-func startLogging(t *testing.T, stderr io.Writer, args ...string) *process {
+// startNodeWithStderr is like startNode, but sends standard error to the given writer.
+func startNodeWithStderr(t *testing.T, stderr io.Writer, args ...string) *process {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -104,7 +106,7 @@ func startLogging(t *testing.T, stderr io.Writer, args ...string) *process {
 	return p
 }
 
-// stop ends the node as an operator would and returns its exit status.
+// stop sends SIGTERM to the node and returns its exit status.
 func (p *process) stop() int {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {

@@ -10,52 +10,54 @@ import (
 )
 
 const (
-	sample        = 10          // messages that a dry run shows
-	progressEvery = time.Second // while messages are moved
+	sampleSize       = 10          // messages shown by a dry run
+	progressInterval = time.Second // time between progress lines
 )
 
-// moving is what all commands that move messages can be told.
-type moving struct {
+// moveFlags holds the flags shared by move, redrive and delete messages.
+type moveFlags struct {
 	target
-	Limit  *uint64 `placeholder:"N" help:"At most so many messages; without it all that are in the queue when it begins."`
-	DryRun bool    `help:"Only count the messages, and show some."`
+	Limit  *uint64 `placeholder:"N" help:"Process at most N messages (default: all that are queued at the start)."`
+	DryRun bool    `help:"Count the matching messages and show a sample without changing anything."`
 }
 
-// run moves messages, says on standard error how far it is, and in the end what it did.
-func (m *moving) run(ctx context.Context, std Streams, want client.Move, did, would string) error {
+// run moves or deletes messages, reports progress on standard error and prints a summary. verb is
+// "move" or "delete", and route names the source and destination for the summary.
+func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb, route string) error {
 	want.DryRun = m.DryRun
 	if m.Limit != nil {
 		want.Limit = *m.Limit
 	}
-	return m.dialed(ctx, func(conn *client.Connection) error {
-		steps, alive, stop := m.alive(ctx)
+	return m.withConnection(ctx, func(conn *client.Connection) error {
+		steps, touch, stop := m.touch(ctx)
 		defer stop()
 		shown := time.Now()
 		sum, err := conn.Move(steps, want, func(t client.Tally) {
-			alive()
-			if !m.DryRun && time.Since(shown) >= progressEvery {
+			touch()
+			if !m.DryRun && time.Since(shown) >= progressInterval {
 				shown = time.Now()
-				_ = printLine(std.Err, "%d messages are %s so far", t.Moved, did)
+				_ = printLine(std.Err, "%sd %d messages %s so far", verb, t.Moved, route)
 			}
 		})
 		if err != nil {
 			if err = m.explain(err); sum.Moved > 0 && !m.DryRun {
-				err = fmt.Errorf("%w (%d messages are %s, each is in one place)", err, sum.Moved, did)
+				err = fmt.Errorf("%w (already %sd %d messages %s; none was lost or duplicated)", err, verb, sum.Moved, route)
 			}
 			return err
 		}
+		action := verb + "d"
 		if m.DryRun {
-			did = would
+			action = "would " + verb
 		}
-		if err := report(std, sum, did); err != nil || !m.DryRun || sum.Matched == 0 {
+		if err := printTally(std, sum, action, route); err != nil || !m.DryRun || sum.Matched == 0 {
 			return err
 		}
 		t := newPeekTable(std)
-		limit := uint64(sample)
+		limit := uint64(sampleSize)
 		if want.Limit > 0 {
 			limit = min(limit, want.Limit)
 		}
-		if err := conn.Peek(steps, want.Queue, client.Peek{Limit: limit, Truncate: 4 * shownBody, Filter: want.Filter}, func(p *client.Peeked) error {
+		if err := conn.Peek(steps, want.Queue, client.Peek{Limit: limit, Truncate: 4 * previewRunes, Filter: want.Filter}, func(p *client.Peeked) error {
 			t.message(p)
 			return nil
 		}); err != nil {
@@ -65,24 +67,24 @@ func (m *moving) run(ctx context.Context, std Streams, want client.Move, did, wo
 	})
 }
 
-func report(std Streams, t client.Tally, did string) error {
-	line := fmt.Sprintf("%d messages are %s", t.Moved, did)
+func printTally(std Streams, t client.Tally, action, route string) error {
+	line := fmt.Sprintf("%s %d messages %s", action, t.Moved, route)
 	if t.Held > 0 {
-		line += fmt.Sprintf("; %d are left, since clients have them", t.Held)
+		line += fmt.Sprintf("; skipped %d unacknowledged", t.Held)
 	}
 	if t.Kept > 0 {
-		line += fmt.Sprintf("; %d are left, since they would reach no queue: %s", t.Kept, t.Reason)
+		line += fmt.Sprintf("; skipped %d unroutable: %s", t.Kept, t.Reason)
 	}
 	return printLine(std.Out, "%s", line)
 }
 
 type move struct {
-	moving
+	moveFlags
 	filter
-	Queue      string  `arg:"" help:"Name of the queue that the messages are in."`
-	To         string  `xor:"to" placeholder:"QUEUE" help:"The queue that they go to; or:"`
-	ToExchange *string `xor:"to" placeholder:"EXCHANGE" help:"The exchange that they are published to; an empty name is the default exchange."`
-	ToKey      string  `placeholder:"KEY" help:"The routing key for --to-exchange."`
+	Queue      string  `arg:"" help:"Source queue name."`
+	To         string  `xor:"to" placeholder:"QUEUE" help:"Move the messages to this queue."`
+	ToExchange *string `xor:"to" placeholder:"EXCHANGE" help:"Publish the messages to this exchange; an empty name selects the default exchange."`
+	ToKey      string  `placeholder:"KEY" help:"Routing key for --to-exchange."`
 }
 
 // Run moves messages.
@@ -92,54 +94,55 @@ func (m *move) Run(ctx context.Context, std Streams) error {
 	switch {
 	case m.ToExchange != nil:
 		want.Target, want.To = native.MoveToExchange, *m.ToExchange
-		to = fmt.Sprintf("exchange %s with key %q", named(want.To), m.ToKey)
+		to = fmt.Sprintf("exchange %s with key %q", exchangeLabel(want.To), m.ToKey)
 	case m.To == "":
-		return wrong("move needs --to or --to-exchange: where do the messages go?")
+		return usageErrorf("move requires --to or --to-exchange")
 	case m.ToKey != "":
-		return wrong("--to-key %s: it is for --to-exchange", m.ToKey)
+		return usageErrorf("--to-key %s: requires --to-exchange", m.ToKey)
 	}
-	return m.run(ctx, std, want, fmt.Sprintf("moved from queue %s to %s", m.Queue, to), fmt.Sprintf("to be moved from queue %s to %s", m.Queue, to))
+	return m.run(ctx, std, want, "move", fmt.Sprintf("from queue %s to %s", m.Queue, to))
 }
 
 type redrive struct {
-	moving
+	moveFlags
 	filter
-	Queue    string `arg:"" help:"Name of the queue that the dead letters are in."`
-	To       string `xor:"to" nonempty:"" placeholder:"QUEUE" help:"The queue that they go to, instead of the one in which each died first."`
-	Original bool   `xor:"to" help:"Publish each again to the exchange and with the key that it was published with first: other queues may get it once more."`
+	Queue    string `arg:"" help:"Dead-letter queue name."`
+	To       string `xor:"to" nonempty:"" placeholder:"QUEUE" help:"Move the dead letters to this queue instead of their original queues."`
+	Original bool   `xor:"to" help:"Republish each message with its original exchange and routing key. Other queues may receive duplicates."`
 }
 
-// Run moves dead letters back. They have their first exchange and key again, and keep the headers about their deaths.
+// Run moves dead letters back. The messages regain their original exchange and routing key, and
+// keep their x-death headers.
 func (r *redrive) Run(ctx context.Context, std Streams) error {
 	want := client.Move{Queue: r.Queue, Target: native.MoveToFirstQueue, Restore: true, Filter: r.filter.filter()}
-	to := "the queues in which they died first"
+	to := "their original queues"
 	switch {
 	case r.To != "":
 		want.Target, want.To, to = native.MoveToQueue, r.To, "queue "+r.To
 	case r.Original:
-		want.Target, to = native.MoveToFirstExchange, "their first exchanges"
+		want.Target, to = native.MoveToFirstExchange, "their original exchanges"
 	}
-	return r.run(ctx, std, want, fmt.Sprintf("moved from queue %s to %s", r.Queue, to), fmt.Sprintf("to be moved from queue %s to %s", r.Queue, to))
+	return r.run(ctx, std, want, "move", fmt.Sprintf("from queue %s to %s", r.Queue, to))
 }
 
 type deleteMessages struct {
-	moving
+	moveFlags
 	filter
-	Queue string `arg:"" help:"Name of the queue."`
-	All   bool   `help:"Without --header, --key and --limit: all messages are meant."`
+	Queue string `arg:"" help:"Queue name."`
+	All   bool   `help:"Delete every message. Required unless --header, --key or --limit is given."`
 }
 
 // Run deletes messages.
 func (d *deleteMessages) Run(ctx context.Context, std Streams) error {
 	if d.Limit != nil && *d.Limit == 0 && !d.All {
-		return wrong("--limit 0 would delete without a limit: give a number from 1, or leave the flag out")
+		return usageErrorf("--limit 0 would delete every message: give a positive number, or omit the flag")
 	}
 	if d.Key != nil && *d.Key == "" && !d.All {
-		return wrong("--key is empty and would match every message: give a pattern, or leave the flag out")
+		return usageErrorf("--key is empty and would match every message: give a pattern, or omit the flag")
 	}
 	if len(d.Header) == 0 && d.Key == nil && d.Limit == nil && !d.All {
-		return wrong("delete messages needs --header, --key, --limit or --all: which messages are meant?")
+		return usageErrorf("delete messages requires --header, --key, --limit or --all")
 	}
 	return d.run(ctx, std, client.Move{Queue: d.Queue, Target: native.MoveToNowhere, Filter: d.filter.filter()},
-		"deleted from queue "+d.Queue, "to be deleted from queue "+d.Queue)
+		"delete", "from queue "+d.Queue)
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// filter says which messages of a queue are meant.
+// filter holds the flags that select messages in a queue.
 type filter struct {
-	Header []string `sep:"none" placeholder:"KEY=VALUE" help:"Only messages with this header, repeatable; KEY alone is any value."`
-	Key    *string  `placeholder:"PATTERN" help:"Only messages with this routing key; * is a word of it, # any number of words."`
+	Header []string `sep:"none" placeholder:"KEY=VALUE" help:"Select messages with this header (repeatable). KEY alone matches any value."`
+	Key    *string  `placeholder:"PATTERN" help:"Select messages by routing key; * matches one word and # any number of words."`
 }
 
 func (f *filter) filter() client.Filter {
@@ -30,36 +30,36 @@ func (f *filter) filter() client.Filter {
 	return out
 }
 
-// shownBody is how many characters of a body the table has room for.
-const shownBody = 40
+// previewRunes is the maximum number of characters of a body shown in a table.
+const previewRunes = 40
 
 type peek struct {
 	target
 	filter
-	Queue    string `arg:"" help:"Name of the queue."`
-	Offset   uint64 `help:"How many of the messages to leave out."`
-	Limit    uint64 `default:"20" help:"At most so many messages; 0 shows all."`
-	Truncate uint32 `type:"size" default:"65536" help:"Bytes of each body to show with --json."`
-	JSON     bool   `name:"json" help:"One JSON object a line with everything about the message, instead of a table."`
+	Queue    string `arg:"" help:"Queue name."`
+	Offset   uint64 `help:"Number of messages to skip."`
+	Limit    uint64 `default:"20" help:"Maximum number of messages to show; 0 shows all."`
+	Truncate uint32 `type:"size" default:"65536" help:"Maximum bytes of each body to show with --json."`
+	JSON     bool   `name:"json" help:"Print each message and its metadata as one line of JSON."`
 }
 
-// Run shows messages.
+// Run prints messages without consuming them.
 func (p *peek) Run(ctx context.Context, std Streams) error {
-	return p.dialed(ctx, func(conn *client.Connection) error {
-		ctx, alive, stop := p.alive(ctx)
+	return p.withConnection(ctx, func(conn *client.Connection) error {
+		ctx, touch, stop := p.touch(ctx)
 		defer stop()
 		want := client.Peek{Offset: p.Offset, Limit: p.Limit, Truncate: max(p.Truncate, 1), Filter: p.filter.filter()}
 		if !p.JSON {
-			want.Truncate = 4 * shownBody
+			want.Truncate = 4 * previewRunes
 			t := newPeekTable(std)
-			if err := conn.Peek(ctx, p.Queue, want, func(m *client.Peeked) error { alive(); t.message(m); return nil }); err != nil {
+			if err := conn.Peek(ctx, p.Queue, want, func(m *client.Peeked) error { touch(); t.message(m); return nil }); err != nil {
 				return p.explain(err)
 			}
 			return t.flush()
 		}
 		out := bufio.NewWriter(std.Out)
 		err := p.explain(conn.Peek(ctx, p.Queue, want, func(m *client.Peeked) error {
-			alive()
+			touch()
 			b, err := json.Marshal(describePeeked(p.Queue, m))
 			if err == nil {
 				_, err = out.Write(append(escapeJSON(b), '\n'))
@@ -73,17 +73,17 @@ func (p *peek) Run(ctx context.Context, std Streams) error {
 	})
 }
 
-// alive returns a context that ends when nothing happened for the timeout: alive says that something did.
-func (t *target) alive(ctx context.Context) (_ context.Context, alive, stop func()) {
+// idleTimeout returns a context that expires when --timeout passes without a call to touch.
+func (t *target) touch(ctx context.Context) (_ context.Context, touch, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(t.Timeout, func() { cancel(context.DeadlineExceeded) })
-	return expiring{ctx}, func() { timer.Reset(t.Timeout) }, func() { timer.Stop(); cancel(nil) }
+	return causeContext{ctx}, func() { timer.Reset(t.Timeout) }, func() { timer.Stop(); cancel(nil) }
 }
 
-// expiring is a context whose error is its cause.
-type expiring struct{ context.Context }
+// causeContext is a context whose Err method returns its cancellation cause.
+type causeContext struct{ context.Context }
 
-func (e expiring) Err() error {
+func (e causeContext) Err() error {
 	if e.Context.Err() == nil {
 		return nil
 	}
@@ -101,23 +101,23 @@ func (t peekTable) message(m *client.Peeked) {
 	if h := m.Holder; h != nil {
 		holder = fmt.Sprintf("%s/%d %s", h.Connection, h.Channel, h.ConsumerTag)
 	}
-	t.row(m.Sequence, m.State, m.Deliveries, m.Deaths, named(m.Exchange), m.RoutingKey, m.BodyBytes, strings.TrimSpace(holder), beginning(m.Body))
+	t.row(m.Sequence, m.State, m.Deliveries, m.Deaths, exchangeLabel(m.Exchange), m.RoutingKey, m.BodyBytes, strings.TrimSpace(holder), preview(m.Body))
 }
 
-// beginning is a body as far as the table has room for it.
-func beginning(body []byte) string {
-	if !utf8.Valid(body[:len(body)-cutRune(body)]) {
+// preview returns the start of a body, shortened to fit a table cell.
+func preview(body []byte) string {
+	if !utf8.Valid(body[:len(body)-partialRuneLen(body)]) {
 		return "(binary)"
 	}
-	text := []rune(string(body[:len(body)-cutRune(body)]))
-	if len(text) > shownBody {
-		return string(text[:shownBody-1]) + "…"
+	text := []rune(string(body[:len(body)-partialRuneLen(body)]))
+	if len(text) > previewRunes {
+		return string(text[:previewRunes-1]) + "…"
 	}
 	return string(text)
 }
 
-// cutRune is how many bytes at the end of b are the beginning of a character.
-func cutRune(b []byte) int {
+// partialRuneLen returns the length of an incomplete UTF-8 sequence at the end of b, or 0.
+func partialRuneLen(b []byte) int {
 	for n := 1; n < utf8.UTFMax && n <= len(b); n++ {
 		if c := b[len(b)-n]; utf8.RuneStart(c) {
 			if !utf8.FullRune(b[len(b)-n:]) {
@@ -129,23 +129,23 @@ func cutRune(b []byte) int {
 	return 0
 }
 
-// peeked is a message as peek --json shows it.
-type peeked struct {
-	Sequence   uint64  `json:"sequence"`
-	ID         string  `json:"id"`
-	State      string  `json:"state"`
-	Reason     string  `json:"reason,omitempty"` // of its death
-	Holder     *holder `json:"holder,omitempty"`
-	Deliveries uint32  `json:"delivery_count"`
-	Deaths     uint32  `json:"deaths"`
-	Expires    string  `json:"expires,omitempty"`
-	Level      uint8   `json:"priority_level,omitempty"`
-	Bytes      uint64  `json:"body_bytes"`
-	Cut        bool    `json:"properties_cut,omitempty"`
-	shown
+// peekedJSON is a message as printed by peek --json.
+type peekedJSON struct {
+	Sequence   uint64      `json:"sequence"`
+	ID         string      `json:"id"`
+	State      string      `json:"state"`
+	Reason     string      `json:"reason,omitempty"` // why it was dead-lettered
+	Holder     *holderJSON `json:"holder,omitempty"`
+	Deliveries uint32      `json:"delivery_count"`
+	Deaths     uint32      `json:"deaths"`
+	Expires    string      `json:"expires,omitempty"`
+	Level      uint8       `json:"priority_level,omitempty"`
+	Bytes      uint64      `json:"body_bytes"`
+	Cut        bool        `json:"properties_cut,omitempty"`
+	messageJSON
 }
 
-type holder struct {
+type holderJSON struct {
 	Connection string `json:"connection"`
 	Client     string `json:"client"`
 	Peer       string `json:"peer"`
@@ -154,15 +154,15 @@ type holder struct {
 	Since      string `json:"since"`
 }
 
-func describePeeked(queue string, m *client.Peeked) peeked {
-	p := peeked{Sequence: m.Sequence, ID: fmt.Sprintf("%d-%d", m.ID[0], m.ID[1]), State: m.State, Reason: m.Reason, Deliveries: m.Deliveries,
+func describePeeked(queue string, m *client.Peeked) peekedJSON {
+	p := peekedJSON{Sequence: m.Sequence, ID: fmt.Sprintf("%d-%d", m.ID[0], m.ID[1]), State: m.State, Reason: m.Reason, Deliveries: m.Deliveries,
 		Deaths: m.Deaths, Level: m.Level, Bytes: m.BodyBytes, Cut: m.Cut,
-		shown: describe(&client.Delivery{Message: m.Message, Queue: queue, Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey})}
+		messageJSON: describe(&client.Delivery{Message: m.Message, Queue: queue, Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey})}
 	if !m.Expires.IsZero() {
 		p.Expires = m.Expires.UTC().Format(time.RFC3339Nano)
 	}
 	if h := m.Holder; h != nil {
-		p.Holder = &holder{h.Connection, h.ClientName, h.Peer, h.Channel, h.ConsumerTag, h.Since.UTC().Format(time.RFC3339)}
+		p.Holder = &holderJSON{h.Connection, h.ClientName, h.Peer, h.Channel, h.ConsumerTag, h.Since.UTC().Format(time.RFC3339)}
 	}
 	return p
 }

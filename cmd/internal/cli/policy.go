@@ -8,55 +8,55 @@ import (
 )
 
 type set struct {
-	Limit  setLimit  `cmd:"" help:"Limit what a virtual host or a user may have."`
-	Policy setPolicy `cmd:"" help:"Give settings to the queues and exchanges whose names match a pattern."`
+	Limit  setLimit  `cmd:"" help:"Set a resource limit on a virtual host or user."`
+	Policy setPolicy `cmd:"" help:"Create or replace a policy, which configures matching queues and exchanges."`
 }
 
 type setPolicy struct {
 	target
-	Name     string            `arg:"" help:"Name of the policy; one of that name is replaced."`
-	Pattern  string            `arg:"" help:"Regular expression that names match, anywhere in them."`
-	Settings map[string]string `arg:"" mapsep:"none" placeholder:"KEY=VALUE" help:"Settings: the names of the arguments without x-, as message-ttl=60000."`
-	ApplyTo  string            `default:"all" enum:"all,queues,classic_queues,quorum_queues,exchanges" help:"all, queues, classic_queues, quorum_queues or exchanges."`
-	Priority int64             `help:"Of the policies that match the one of the highest priority counts."`
-	Operator bool              `help:"An operator policy: it caps the others and the arguments."`
+	Name     string            `arg:"" help:"Policy name."`
+	Pattern  string            `arg:"" help:"Unanchored regular expression for queue and exchange names."`
+	Settings map[string]string `arg:"" mapsep:"none" placeholder:"KEY=VALUE" help:"Arguments to apply, without the x- prefix, such as message-ttl=60000."`
+	ApplyTo  string            `default:"all" enum:"all,queues,classic_queues,quorum_queues,exchanges" help:"Objects the policy applies to: all, queues, classic_queues, quorum_queues or exchanges."`
+	Priority int64             `help:"Policy priority. Only the matching policy with the highest priority applies."`
+	Operator bool              `help:"Set an operator policy, which caps ordinary policies and queue arguments."`
 }
 
 // Run sets the policy.
 func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 	settings := policyDefinition(s.Settings)
-	return s.with(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return s.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		err := conn.PutPolicy(ctx, client.Policy{Name: s.Name, Operator: s.Operator, Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority,
 			Definition: settings.table})
 		if err := settings.explain(err, std.Err); err != nil {
 			return err
 		}
-		return printLine(std.Out, "policy %s is set", s.Name)
+		return printLine(std.Out, "set policy %s", s.Name)
 	})
 }
 
 type deletePolicy struct {
 	target
-	Name     string `arg:"" help:"Name of the policy."`
-	Operator bool   `help:"An operator policy."`
+	Name     string `arg:"" help:"Policy name."`
+	Operator bool   `help:"Delete an operator policy."`
 }
 
 // Run deletes the policy.
 func (d *deletePolicy) Run(ctx context.Context, std Streams) error {
-	return d.with(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return d.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.DeletePolicy(ctx, d.Operator, d.Name); err != nil {
 			return err
 		}
-		return printLine(std.Out, "policy %s is deleted", d.Name)
+		return printLine(std.Out, "deleted policy %s", d.Name)
 	})
 }
 
 type listPolicies struct {
-	listing
-	Operator bool `help:"Operator policies."`
+	listFlags
+	Operator bool `help:"List operator policies instead of ordinary ones."`
 }
 
-// policyRow is a policy as JSON shows it.
+// policyRow is a policy with its definition decoded for JSON output.
 type policyRow struct {
 	native.PolicyRow
 	Definition map[string]any `json:"definition"`
@@ -64,12 +64,12 @@ type policyRow struct {
 
 // Run lists policies.
 func (l *listPolicies) Run(ctx context.Context, std Streams) error {
-	ask := (*client.Connection).Policies
+	fetch := (*client.Connection).Policies
 	if l.Operator {
-		ask = (*client.Connection).OperatorPolicies
+		fetch = (*client.Connection).OperatorPolicies
 	}
-	return rows(ctx, &l.listing, std.Out, func(conn *client.Connection, ctx context.Context, filter string) (list []policyRow, err error) {
-		got, err := ask(conn, ctx, filter)
+	return printRows(ctx, &l.listFlags, std.Out, func(conn *client.Connection, ctx context.Context, filter string) (list []policyRow, err error) {
+		got, err := fetch(conn, ctx, filter)
 		for _, r := range got {
 			definition, err := native.DecodeTable(r.Definition)
 			if err != nil {

@@ -14,25 +14,25 @@ import (
 )
 
 const (
-	publishWindow = 4_096 // messages whose confirm is awaited
+	publishWindow = 4_096 // maximum number of unconfirmed messages
 	delayHeader   = "x-delay"
-	maxDelay      = 10 * 365 * 24 * time.Hour // the broker ignores a longer one
+	maxDelay      = 10 * 365 * 24 * time.Hour // the broker ignores longer delays
 )
 
 type publish struct {
 	target
-	Exchange   string            `arg:"" help:"Name of the exchange; an empty name is the default exchange, whose routing keys are queue names."`
+	Exchange   string            `arg:"" help:"Exchange to publish to. An empty name selects the default exchange, which routes by queue name."`
 	RoutingKey string            `arg:"" optional:"" help:"Routing key."`
-	Body       *string           `xor:"source" binary:"" help:"The body. Without --body and --file, each line of standard input is a message of at most 16 MiB."`
-	File       string            `xor:"source" type:"existingfile" placeholder:"FILE" help:"A file whose content is the body, or - for all of standard input. At most 512 MiB; AMQP clients can publish at most 128 MiB."`
-	Count      int               `default:"1" help:"How often to publish it (not with standard input)."`
-	Property   map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"A message property, repeatable: content-type, content-encoding, priority, correlation-id, reply-to, expiration, message-id, timestamp, type, user-id, app-id."`
-	Header     map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"A header, repeatable. true, false and whole numbers without a leading 0 or + get their type; anything else is text. x-delay takes milliseconds or a duration like 5s."`
-	Transient  bool              `help:"The message may be lost when the whole cluster has been down."`
-	Mandatory  bool              `help:"It is an error when a message reaches no queue."`
+	Body       *string           `xor:"source" binary:"" help:"Message body. Without --body or --file, each line of standard input (up to 16 MiB) is a message."`
+	File       string            `xor:"source" type:"existingfile" placeholder:"FILE" help:"Read the body from this file, or - for standard input. The limit is 512 MiB (128 MiB for AMQP clients)."`
+	Count      int               `default:"1" help:"Number of times to publish --body or --file."`
+	Property   map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message property (repeatable): content-type, content-encoding, priority, correlation-id, reply-to, expiration, message-id, timestamp, type, user-id or app-id."`
+	Header     map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message header (repeatable). Unquoted true, false and integers without a leading 0 or + are typed. x-delay takes milliseconds or a duration such as 5s."`
+	Transient  bool              `help:"Publish transient messages, which a full cluster restart may discard."`
+	Mandatory  bool              `help:"Fail if a message is not routed to any queue."`
 }
 
-// Run publishes, and succeeds only when everything was confirmed.
+// Run publishes the messages and fails unless all of them are confirmed.
 func (p *publish) Run(ctx context.Context, std Streams) error {
 	m, err := p.message()
 	if err != nil {
@@ -44,7 +44,7 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 	}
 	p.warnOfIgnoredFlags(std.Err, m)
 	var sum confirms
-	err = p.dialed(ctx, func(conn *client.Connection) error {
+	err = p.withConnection(ctx, func(conn *client.Connection) error {
 		opening, cancel := context.WithTimeout(ctx, p.Timeout)
 		defer cancel()
 		ch, err := conn.Channel(opening)
@@ -53,7 +53,8 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 		}
 		for body, err := range bodies {
 			if err != nil {
-				return errors.Join(err, sum.wait(ctx, p, 0)) // so that the confirmed count is complete
+				// Wait for outstanding confirms, so that the reported count is complete.
+				return errors.Join(err, sum.wait(ctx, p, 0))
 			}
 			m.Body = body
 			if err := p.send(ctx, ch, m, &sum); err != nil {
@@ -64,13 +65,13 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 	}, client.WithPublishWindow(publishWindow, client.DefaultWindowBytes))
 	if err != nil {
 		if sum.confirmed > 0 {
-			err = fmt.Errorf("%w (%d were confirmed before)", err, sum.confirmed)
+			err = fmt.Errorf("%w (%d messages were confirmed before the error)", err, sum.confirmed)
 		}
 		return err
 	}
 	note := ""
 	if sum.unrouted > 0 {
-		note = fmt.Sprintf(" (%d of them reached no queue)", sum.unrouted)
+		note = fmt.Sprintf(" (%d not routed to any queue)", sum.unrouted)
 	}
 	_, err = fmt.Fprintf(std.Out, "confirmed %d%s\n", sum.confirmed, note)
 	return err
@@ -90,7 +91,7 @@ func (p *publish) send(ctx context.Context, ch *client.Channel, m client.Message
 // warnOfIgnoredFlags names the flags that will have no effect on m.
 func (p *publish) warnOfIgnoredFlags(w io.Writer, m client.Message) {
 	if p.Count > 1 && p.Body == nil && p.File == "" {
-		warn(w, "--count needs --body or --file; each line of standard input is published once")
+		warn(w, "--count requires --body or --file; each line of standard input is published once")
 	}
 	for name, value := range m.Headers {
 		if !strings.EqualFold(strings.ReplaceAll(name, "_", "-"), delayHeader) {
@@ -104,15 +105,15 @@ func (p *publish) warnOfIgnoredFlags(w io.Writer, m client.Message) {
 	}
 }
 
-// confirms are the publishes under way, oldest first, and what became of the others.
+// confirms tracks the publishes in flight, oldest first, and counts the completed ones.
 type confirms struct {
 	waiting             []*client.Confirm
 	confirmed, unrouted int
 }
 
-// wait waits until no more than some are under way.
-func (c *confirms) wait(ctx context.Context, p *publish, some int) error {
-	for len(c.waiting) > some {
+// wait blocks until at most limit publishes are in flight.
+func (c *confirms) wait(ctx context.Context, p *publish, limit int) error {
+	for len(c.waiting) > limit {
 		waiting, cancel := context.WithTimeout(ctx, p.Timeout)
 		got, err := c.waiting[0].Wait(waiting)
 		cancel()
@@ -131,13 +132,13 @@ func (c *confirms) wait(ctx context.Context, p *publish, some int) error {
 func (p *publish) message() (client.Message, error) {
 	m := client.Message{Transient: p.Transient, Mandatory: p.Mandatory}
 	if p.Count < 1 {
-		return m, wrong("--count %d: it must be at least 1", p.Count)
+		return m, usageErrorf("--count %d: must be at least 1", p.Count)
 	}
 	if len(p.Header) > 0 {
 		m.Headers = map[string]any{}
 	}
 	for k, v := range p.Header {
-		m.Headers[k] = typed(v)
+		m.Headers[k] = inferType(v)
 	}
 	if ms, ok := parseMilliseconds(p.Header[delayHeader]); ok {
 		m.Headers[delayHeader] = ms
@@ -151,16 +152,16 @@ func (p *publish) message() (client.Message, error) {
 		case k == "priority":
 			n, err := strconv.ParseUint(v, 10, 8)
 			if err != nil {
-				return m, wrong("--property priority=%s: it must be a number from 0 to 255", v)
+				return m, usageErrorf("--property priority=%s: must be a number from 0 to 255", v)
 			}
 			m.Priority = uint8(n)
 		case k == "timestamp":
 			t, err := time.Parse(time.RFC3339, v)
-			if seconds, bad := strconv.ParseInt(v, 10, 64); bad == nil {
+			if seconds, parseErr := strconv.ParseInt(v, 10, 64); parseErr == nil {
 				t, err = time.Unix(seconds, 0), nil
 			}
 			if err != nil {
-				return m, wrong("--property timestamp=%s: it must be seconds since 1970 or a time like 2006-01-02T15:04:05Z", v)
+				return m, usageErrorf("--property timestamp=%s: must be Unix seconds or a time such as 2006-01-02T15:04:05Z", v)
 			}
 			m.Timestamp = t
 		default:
@@ -169,7 +170,7 @@ func (p *publish) message() (client.Message, error) {
 				names = append(names, name)
 			}
 			slices.Sort(names)
-			return m, wrong("--property %s=%s: there is no such property; there are %s (headers have --header)", k, v, strings.Join(names, ", "))
+			return m, usageErrorf("--property %s=%s: unknown property; choose from %s, or use --header", k, v, strings.Join(names, ", "))
 		}
 	}
 	if ms, ok := parseMilliseconds(m.Expiration); ok {

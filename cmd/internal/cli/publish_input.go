@@ -13,10 +13,10 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// Limits of publish, in bytes.
+// Size limits of the publish command, in bytes.
 const (
-	maxLine = 16 << 20  // of a line of standard input, without its ending
-	maxBody = 512 << 20 // of a message in the native protocol
+	maxLine = 16 << 20  // one line of standard input, excluding the line ending
+	maxBody = 512 << 20 // one message in the native protocol
 )
 
 // bodies returns the bodies to publish, in order. Each is valid until the next is requested.
@@ -109,7 +109,7 @@ func decodeBOM(in io.Reader) io.Reader {
 	first, err := buffered.Peek(1)
 	switch {
 	case errors.Is(err, io.EOF):
-		return bytes.NewReader(nil) // a terminal reports the end only once
+		return bytes.NewReader(nil) // a terminal reports EOF only once
 	case err != nil || first[0] < 0xef:
 		return buffered // BOMOverride would hold back a first line of fewer than three bytes
 	}

@@ -18,7 +18,7 @@ type serve struct {
 	config.Serve
 }
 
-// Run runs a node until a signal or a failure ends it.
+// Run runs a node until it receives a signal or fails.
 func (s *serve) Run(ctx context.Context, std Streams) error {
 	node, err := s.open(std, func(*server.Config) {})
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *serve) Run(ctx context.Context, std Streams) error {
 	return run(ctx, node)
 }
 
-// checkServe says what is wrong with flags for a node that is to be started.
+// checkServe validates serve flags without starting a node.
 func checkServe(flags []string) error {
 	var s serve
 	parser, err := kong.New(&s, kong.NoDefaultHelp())
@@ -45,47 +45,47 @@ func checkServe(flags []string) error {
 
 func run(ctx context.Context, node *server.Server) error {
 	if err := node.Run(ctx); err != nil {
-		return coded{server.ExitCode(err), err}
+		return exitError{server.ExitCode(err), err}
 	}
 	return nil
 }
 
-// open starts the node that the settings, and then change, describe.
+// open validates the settings and creates the node. change may adjust the configuration first.
 func (s *serve) open(std Streams, change func(*server.Config)) (*server.Server, error) {
 	log := s.Logger(std.Err)
 	for _, warning := range s.Warnings() {
 		log.Warn("ignored configuration", "detail", warning)
 	}
 	if problems := s.Problems(); len(problems) > 0 {
-		return nil, coded{exitConfig, errors.New("these settings are wrong:\n  " + strings.Join(problems, "\n  "))}
+		return nil, exitError{exitConfig, errors.New("invalid settings:\n  " + strings.Join(problems, "\n  "))}
 	}
 	s.LimitMemory()
 	if err := config.RelaxTimers(); err != nil {
-		log.Warn("going on with exact timers, which take more processor time", "error", err)
+		log.Warn("cannot set timer slack; CPU use will be higher", "error", err)
 	}
-	if err := s.AskForHugePages(); err != nil {
-		log.Warn("going on without huge pages", "error", err)
+	if err := s.EnableHugePages(); err != nil {
+		log.Warn("cannot enable huge pages; continuing without them", "error", err)
 	}
 	config := s.Config(log, versionText())
 	change(&config)
 	node, err := server.New(config)
 	if err != nil {
-		return nil, coded{server.ExitCode(err), err}
+		return nil, exitError{server.ExitCode(err), err}
 	}
 	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s\n", versionText(),
 		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir)
 	return node, nil
 }
 
-// serveBadly is what chaos starts: a node whose disk and clock behave as a file says, and that hands leadership over when
-// it is told to.
-type serveBadly struct {
+// faultyServe is the hidden command that chaos starts. It runs a node whose disk and clock faults
+// are controlled by a file, and which transfers leadership on request.
+type faultyServe struct {
 	serve
-	Conditions string `required:"" help:"The file."`
+	Conditions string `required:"" help:"File that describes the disk and clock faults to inject."`
 }
 
-// Run is that of serve.
-func (s *serveBadly) Run(ctx context.Context, std Streams) error {
+// Run runs a node like serve, with fault injection enabled.
+func (s *faultyServe) Run(ctx context.Context, std Streams) error {
 	node, err := s.open(std, conditions.File(s.Conditions).Apply)
 	if err != nil {
 		return err

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// isTerminal reports whether a person is likely to look at what is written there.
+// isTerminal reports whether w appears to be a terminal.
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {

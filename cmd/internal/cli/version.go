@@ -5,8 +5,8 @@ import (
 	"runtime/debug"
 )
 
-// Version overrides the version that the Go toolchain recorded. Release builds set it with
-// -ldflags "-X …tools.Version=…".
+// Version overrides the version recorded by the Go toolchain. Release builds set it with the
+// linker's -X flag.
 var Version = ""
 
 // versionText returns the version that the version command and nodes report.

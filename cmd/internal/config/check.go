@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// Bounds of settings.
+// Limits on setting values.
 const (
 	maxBootstrapExpect = 9
 	minSegmentSize     = 1 << 20
@@ -22,10 +22,10 @@ const (
 	minMemory          = 64 << 20
 	minDiskTimeout     = 100 * time.Millisecond
 	minSnapshotAge     = time.Second
-	maxUserBytes       = 255 // as AMQP carries them
+	maxUserBytes       = 255 // the maximum length of an AMQP short string
 )
 
-// noUsers is what stands for an empty list of users.
+// noUsers is the keyword for an empty list of users.
 const noUsers = "none"
 
 var nodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
@@ -50,7 +50,7 @@ func (s *Serve) AfterApply() error {
 // Warnings describes input that looks like a setting but is ignored, one sentence each.
 func (s *Serve) Warnings() []string { return s.warnings }
 
-// Problems returns everything that is wrong with the settings, one sentence each; none when they can be used.
+// Problems returns one message for each invalid setting, or none if the settings are usable.
 func (s *Serve) Problems() []string {
 	c := &check{problems: slices.Clone(s.problems)}
 	if s.NodeID != "" && !nodeID.MatchString(s.NodeID) {
@@ -61,7 +61,7 @@ func (s *Serve) Problems() []string {
 	}
 
 	s.checkAddresses(c)
-	s.checkForming(c)
+	s.checkBootstrap(c)
 	s.checkClients(c)
 	if problem := s.MaxFeatureLevel.problem; problem != "" {
 		c.add("max-feature-level", "%s", problem)
@@ -81,9 +81,9 @@ func (s *Serve) Problems() []string {
 	c.size("min-disk-free", s.MinDiskFree, 0, 1<<50)
 	c.count("collect-records", s.CollectRecords, 1, 1<<30)
 	c.count("index-memory-messages", s.IndexMemoryMessages, 1, 1<<30)
-	c.span("snapshot-age", s.SnapshotAge, minSnapshotAge)
-	c.span("disk-timeout", s.DiskTimeout, minDiskTimeout)
-	c.span("close-within", s.CloseWithin, time.Millisecond)
+	c.duration("snapshot-age", s.SnapshotAge, minSnapshotAge)
+	c.duration("disk-timeout", s.DiskTimeout, minDiskTimeout)
+	c.duration("close-within", s.CloseWithin, time.Millisecond)
 	return c.problems
 }
 
@@ -95,19 +95,19 @@ func (s *Serve) checkClients(c *check) {
 		c.add("default-password", "must not be empty")
 	}
 	if len(s.LoopbackUsers) == 0 || slices.Contains(s.LoopbackUsers, "") || slices.Contains(s.LoopbackUsers, noUsers) && len(s.LoopbackUsers) > 1 {
-		c.add("loopback-users", "name users, or say %s alone", noUsers)
+		c.add("loopback-users", "must be a list of users, or just %s", noUsers)
 	}
-	c.span("consumer-timeout", s.ConsumerTimeout, 0)
+	c.duration("consumer-timeout", s.ConsumerTimeout, 0)
 }
 
-func (s *Serve) checkForming(c *check) {
+func (s *Serve) checkBootstrap(c *check) {
 	if !c.count("bootstrap-expect", s.BootstrapExpect, 1, maxBootstrapExpect) {
 		return
 	}
 	others := 0
 	for _, address := range s.Join {
 		if host, port, err := splitAddress(address); err != nil || host == "" || port == 0 {
-			c.add("join", "%q is no HOST:PORT", address)
+			c.add("join", "%q must be HOST:PORT", address)
 		}
 		if address != s.GossipAddr && address != s.AdvertiseGossip {
 			others++
@@ -115,9 +115,9 @@ func (s *Serve) checkForming(c *check) {
 	}
 	switch {
 	case s.BootstrapExpect.N > 1 && others == 0:
-		c.add("join", "name the gossip addresses of the other nodes: --bootstrap-expect %d needs them", s.BootstrapExpect.N)
+		c.add("join", "--bootstrap-expect %d requires the gossip addresses of the other nodes", s.BootstrapExpect.N)
 	case s.BootstrapExpect.N == 1 && others > 0:
-		c.add("bootstrap-expect", "a node that joins others must not form a cluster alone: say how many nodes the cluster begins with, as on the others")
+		c.add("bootstrap-expect", "must be greater than 1 when --join lists other nodes; use the same value as on those nodes")
 	}
 }
 
@@ -132,11 +132,11 @@ func (s *Serve) checkAddresses(c *check) {
 		switch {
 		case err != nil:
 			c.add(l.name+"-addr", "%q: %v", l.address, err)
-		case everyInterface(host) && l.advertise == "":
-			c.add("advertise-"+l.name, "is needed: %s is every interface, which nobody can dial", l.address)
+		case isWildcard(host) && l.advertise == "":
+			c.add("advertise-"+l.name, "is required because %s is a wildcard address, which cannot be dialed", l.address)
 		}
 		if other := usedBy[l.address]; other != "" && err == nil && port != 0 {
-			c.add(l.name+"-addr", "%s is --%s-addr already", l.address, other)
+			c.add(l.name+"-addr", "%s is already used by --%s-addr", l.address, other)
 		}
 		usedBy[l.address] = l.name
 		if l.advertise == "" {
@@ -146,17 +146,17 @@ func (s *Serve) checkAddresses(c *check) {
 		switch {
 		case err != nil:
 			c.add("advertise-"+l.name, "%q: %v", l.advertise, err)
-		case everyInterface(host) || port == 0:
-			c.add("advertise-"+l.name, "%q is no address that others can dial", l.advertise)
+		case isWildcard(host) || port == 0:
+			c.add("advertise-"+l.name, "%q cannot be dialed; give a specific host and port", l.advertise)
 		}
 	}
 }
 
-// splitAddress takes HOST:PORT apart; a name in place of the port's number is refused.
+// splitAddress parses HOST:PORT. The port must be a number, not a service name.
 func splitAddress(address string) (host string, port uint16, err error) {
 	host, word, err := net.SplitHostPort(address)
 	if err != nil {
-		return "", 0, fmt.Errorf("it must be HOST:PORT")
+		return "", 0, fmt.Errorf("must be HOST:PORT")
 	}
 	n, err := strconv.ParseUint(word, 10, 16)
 	if err != nil {
@@ -165,12 +165,12 @@ func splitAddress(address string) (host string, port uint16, err error) {
 	return host, uint16(n), nil
 }
 
-func everyInterface(host string) bool {
+func isWildcard(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "" || err == nil && ip.IsUnspecified()
 }
 
-// check gathers problems.
+// check collects validation problems.
 type check struct{ problems []string }
 
 func (c *check) add(flag, format string, args ...any) {
@@ -183,30 +183,30 @@ func (c *check) oneOf(flag, value string, allowed ...string) {
 	}
 }
 
-func (c *check) size(flag string, v Size, least, most int64) {
+func (c *check) size(flag string, v Size, minimum, maximum int64) {
 	switch {
 	case v.problem != "":
 		c.add(flag, "%s", v.problem)
-	case v.Bytes < least || v.Bytes > most:
-		c.add(flag, "%d bytes is outside of %d to %d", v.Bytes, least, most)
+	case v.Bytes < minimum || v.Bytes > maximum:
+		c.add(flag, "%d bytes is not between %d and %d", v.Bytes, minimum, maximum)
 	}
 }
 
-func (c *check) span(flag string, v Span, least time.Duration) {
+func (c *check) duration(flag string, v Duration, minimum time.Duration) {
 	switch {
 	case v.problem != "":
 		c.add(flag, "%s", v.problem)
-	case v.Duration < least:
-		c.add(flag, "%v is below %v", v.Duration, least)
+	case v.Duration < minimum:
+		c.add(flag, "%v is below the minimum of %v", v.Duration, minimum)
 	}
 }
 
-func (c *check) count(flag string, v Count, least, most int) bool {
+func (c *check) count(flag string, v Count, minimum, maximum int) bool {
 	switch {
 	case v.problem != "":
 		c.add(flag, "%s", v.problem)
-	case v.N < least || v.N > most:
-		c.add(flag, "%d is outside of %d to %d", v.N, least, most)
+	case v.N < minimum || v.N > maximum:
+		c.add(flag, "%d is not between %d and %d", v.N, minimum, maximum)
 	default:
 		return true
 	}

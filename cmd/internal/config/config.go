@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// Logger returns the logger that the settings ask for.
+// Logger returns a logger with the configured level and format.
 func (s *Serve) Logger(w io.Writer) *slog.Logger {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(s.LogLevel)) // checked by Problems
@@ -21,7 +21,7 @@ func (s *Serve) Logger(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, options))
 }
 
-// Config returns what the server is started with. The settings must have no problems.
+// Config converts the settings to a server configuration. The caller must check Problems first.
 func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	timing := cluster.Timing{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, Lease: 400 * time.Millisecond}
 	if s.Timing == "fast" {

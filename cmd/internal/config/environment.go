@@ -12,16 +12,17 @@ import (
 // maxTypos is the edit distance up to which a variable counts as a misspelling of a known one.
 const maxTypos = 2
 
-// serviceLink matches the variables that Kubernetes injects for a service whose name begins with warren.
+// serviceLink matches the variables that Kubernetes injects for a service whose name begins with
+// warren.
 var serviceLink = regexp.MustCompile(`^\w*_(SERVICE_(HOST|PORT\w*)=|PORT_\d+_(TCP|UDP|SCTP)\w*=|PORT=(tcp|udp|sctp)://)`)
 
 // UnknownVariable is a WARREN_ environment variable that no command reads.
 type UnknownVariable struct {
 	Name    string
-	Similar string // the variable of the selected command that was probably meant, if any
+	Similar string // the likely intended variable of the selected command, if any
 }
 
-// String returns a warning. It leaves out the value, which may be a password.
+// String returns a warning. It omits the value, which may be a password.
 func (v UnknownVariable) String() string {
 	text := "unknown environment variable " + v.Name + " is ignored"
 	if v.Similar != "" {

@@ -18,8 +18,8 @@ import (
 
 const maxFileBytes = 1 << 20
 
-// BeforeResolve is Kong's hook after the flags and the environment were read: it adds what the file says. Whatever is
-// wrong with the file becomes a problem, told with the others.
+// BeforeResolve is Kong's hook after flags and environment variables are read. It loads the
+// settings file. Errors in the file are recorded, so that Problems reports them with all others.
 func (s *Serve) BeforeResolve(ctx *kong.Context) error {
 	s.problems, s.warnings = nil, nil
 	for _, v := range UnknownVariables(ctx, os.Environ()) {
@@ -105,14 +105,15 @@ func asText(v fileValue, f *kong.Flag) (string, error) {
 	return v.text, nil
 }
 
-// fileValues resolves flags from a file, unless the environment has said something already (Kong would let the file win).
+// fileValues is a Kong resolver for the values in the settings file. It skips flags that are set in
+// the environment, because Kong would otherwise give the file precedence.
 type fileValues map[string]string
 
 // add records the value of a key, which may be in any letter case and have underscores for dashes.
 func (v fileValues) add(flags map[string]*kong.Flag, key string, value fileValue) error {
 	f := flags[strings.ReplaceAll(strings.ToLower(key), "_", "-")]
 	if f == nil {
-		return fmt.Errorf("there is no setting %q", key)
+		return fmt.Errorf("unknown setting %q", key)
 	}
 	if _, repeated := v[f.Name]; repeated {
 		return fmt.Errorf("%s is set more than once", f.Name)

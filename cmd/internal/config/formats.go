@@ -23,16 +23,16 @@ type document struct {
 // fileValue is the value of one key.
 type fileValue struct {
 	kind  valueKind
-	text  string   // of a scalar or a reformatted number
-	items []string // of a list
+	text  string   // for a scalar or a reformatted number
+	items []string // for a list
 }
 
 type valueKind int
 
 const (
 	unsupported valueKind = iota // a table, a TOML date, a custom YAML tag
-	scalar                       // text is what the file has
-	reformatted                  // text is the same number as in the file, spelled differently
+	scalar                       // text is exactly as in the file
+	reformatted                  // text is the file's number, spelled differently
 	list
 	null
 )

@@ -9,21 +9,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AskForHugePages has the kernel back so many bytes of the heap with huge pages (--huge-pages). A body is copied into memory that
-// is touched for the first time, and each small page costs a fault then. The runtime does not ask for them by itself; but what it has
-// mapped once it uses again first, and what the kernel was told of that stays.
-func (s *Serve) AskForHugePages() error {
+// EnableHugePages asks the kernel to back part of the heap with huge pages (--huge-pages).
+//
+// Message bodies are copied into untouched memory, which costs one fault per small page. The Go
+// runtime does not request huge pages, but it reuses address ranges that it has already mapped.
+// This function therefore allocates a range, advises the kernel about it and frees it.
+func (s *Serve) EnableHugePages() error {
 	size := s.hugeBytes()
-	if size < hugePage {
+	if size < hugePageSize {
 		return nil
 	}
-	room := make([]byte, size+hugePage) // takes addresses; no memory until it is touched
-	first := hugePage - int(uintptr(unsafe.Pointer(&room[0]))%hugePage)
-	err := unix.Madvise(room[first:first+int(size)/hugePage*hugePage], unix.MADV_HUGEPAGE)
-	runtime.KeepAlive(room)
-	debug.FreeOSMemory() // from here on it is the heap's, and nothing of it counts as taken
+	heap := make([]byte, size+hugePageSize) // reserves address space, but no physical memory
+	first := hugePageSize - int(uintptr(unsafe.Pointer(&heap[0]))%hugePageSize)
+	err := unix.Madvise(heap[first:first+int(size)/hugePageSize*hugePageSize], unix.MADV_HUGEPAGE)
+	runtime.KeepAlive(heap)
+	debug.FreeOSMemory() // return the range to the heap, where it counts as free
 	if err != nil {
-		return fmt.Errorf("ask for huge pages (--huge-pages): %w", err)
+		return fmt.Errorf("enable huge pages (--huge-pages): %w", err)
 	}
 	return nil
 }

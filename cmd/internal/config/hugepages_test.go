@@ -4,8 +4,8 @@ import "testing"
 
 func TestHugePagesFollowTheBudget(t *testing.T) {
 	for _, c := range []struct {
-		memory, asked string
-		want          int64
+		memory, hugePages string
+		want              int64
 	}{
 		{"100MiB", "auto", 0},
 		{"400MiB", "auto", 100 << 20},
@@ -15,9 +15,9 @@ func TestHugePagesFollowTheBudget(t *testing.T) {
 	} {
 		var s Serve
 		_ = s.Memory.UnmarshalText([]byte(c.memory))
-		_ = s.HugePages.UnmarshalText([]byte(c.asked))
+		_ = s.HugePages.UnmarshalText([]byte(c.hugePages))
 		if got := s.hugeBytes(); got != c.want {
-			t.Errorf("--memory %s --huge-pages %s: %d bytes, want %d", c.memory, c.asked, got, c.want)
+			t.Errorf("--memory %s --huge-pages %s: %d bytes, want %d", c.memory, c.hugePages, got, c.want)
 		}
 	}
 }

@@ -12,7 +12,7 @@ type Level struct {
 	problem string
 }
 
-// UnmarshalText reads a level. Problems reports an invalid one.
+// UnmarshalText parses a level. An invalid value is reported later by Problems.
 func (l *Level) UnmarshalText(text []byte) error {
 	*l = Level{}
 	word := strings.TrimSpace(string(text))

@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// memoryPercent of what the machine or its control groups allow is the budget unless one is set.
+// memoryPercent is the default budget, as a percentage of the machine or cgroup memory limit.
 const memoryPercent = 60
 
-// budget returns the bytes that the node may take as a whole, 0 when nothing is set and nothing is known.
+// budget returns the node's total memory budget in bytes, or 0 if it is neither set nor detectable.
 func (s *Serve) budget() uint64 {
 	if s.Memory.Bytes > 0 {
 		return uint64(s.Memory.Bytes)
@@ -23,39 +23,41 @@ func (s *Serve) budget() uint64 {
 	return max(allowed/100*memoryPercent, min(minMemory, allowed))
 }
 
-// programBytes is what the program itself takes, its code above all: the system counts that as the process's, the runtime does not. Of a
-// small budget it is programPart at most.
+// programBytes estimates the memory, mostly code, that the operating system charges to the process
+// but the Go runtime does not count. The estimate is capped at 1/programDivisor of the budget.
 const (
-	programBytes = 16 << 20
-	programPart  = 6
+	programBytes   = 16 << 20
+	programDivisor = 6
 )
 
-// LimitMemory has the runtime collect garbage in time for the process to stay within the budget. GOMEMLIMIT holds when
-// it asks for less.
+// LimitMemory sets the Go runtime's memory limit so that the process stays within the budget. A
+// lower GOMEMLIMIT takes precedence.
 func (s *Serve) LimitMemory() {
 	budget := s.budget()
-	if limit := budget - min(programBytes, budget/programPart); limit > 0 && limit < uint64(debug.SetMemoryLimit(-1)) {
+	if limit := budget - min(programBytes, budget/programDivisor); limit > 0 && limit < uint64(debug.SetMemoryLimit(-1)) {
 		debug.SetMemoryLimit(int64(limit))
 	}
 }
 
-// checkMemory refuses a budget that the machine or a control group would not grant: the process would be killed for it.
+// checkMemory rejects a budget above the machine or cgroup limit, which would get the process
+// killed.
 func (s *Serve) checkMemory(c *check) {
 	if s.Memory.problem == "" && s.Memory.Bytes == 0 {
 		return
 	}
 	c.size("memory", s.Memory, minMemory, 1<<50)
-	if allowed, where := allowedMemory("/"); allowed > 0 && uint64(s.Memory.Bytes) > allowed {
-		c.add("memory", "%d MiB is more than the %d MiB that %s allows: the system would end the process", s.Memory.Bytes>>20, allowed>>20, where)
+	if allowed, source := allowedMemory("/"); allowed > 0 && uint64(s.Memory.Bytes) > allowed {
+		c.add("memory", "%d MiB exceeds the %d MiB that %s allows; the operating system would kill the process", s.Memory.Bytes>>20, allowed>>20, source)
 	}
 }
 
-// allowedMemory is the least of the machine's memory and the limits of the control groups (version 1 or 2) that this
-// process is in, and who sets it. 0 is unknown. root is / but in tests.
-func allowedMemory(root string) (allowed uint64, where string) {
-	allowed, where = math.MaxUint64, ""
+// allowedMemory returns the smallest of the machine's memory and the process's cgroup (v1 or v2)
+// limits, and the source of that limit. It returns 0 if the limit is unknown. root is "/" except in
+// tests.
+func allowedMemory(root string) (allowed uint64, source string) {
+	allowed, source = math.MaxUint64, ""
 	if total, err := physicalMemory(); err == nil {
-		allowed, where = total, "the machine"
+		allowed, source = total, "the machine"
 	}
 	for _, file := range limitFiles(root) {
 		text, err := os.ReadFile(file)
@@ -63,17 +65,18 @@ func allowedMemory(root string) (allowed uint64, where string) {
 			continue
 		}
 		if limit, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && limit > 0 && limit < allowed {
-			allowed, where = limit, fmt.Sprintf("the control group (%s)", file)
+			allowed, source = limit, fmt.Sprintf("the cgroup (%s)", file)
 		}
 	}
-	if where == "" {
+	if source == "" {
 		return 0, ""
 	}
-	return allowed, where
+	return allowed, source
 }
 
-// limitFiles are the files that may limit this process: those of its control group and of all above it. Inside a
-// container the group has a name that is not to be seen; the one at the top is the container's then.
+// limitFiles returns the memory limit files of the process's cgroup and all its ancestors. Inside a
+// container the cgroup's own path may not be visible; the root files then hold the container's
+// limit.
 func limitFiles(root string) (files []string) {
 	dirs := []struct {
 		mount string
@@ -82,7 +85,8 @@ func limitFiles(root string) (files []string) {
 	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	for _, d := range dirs {
 		group := "/"
-		for _, line := range strings.Split(string(groups), "\n") { // number:controllers:path; version 2 names none
+		// Each line is id:controllers:path. For cgroup v2, the controller list is empty.
+		for _, line := range strings.Split(string(groups), "\n") {
 			if parts := strings.SplitN(line, ":", 3); len(parts) == 3 && (d.mount == "sys/fs/cgroup" && parts[1] == "" || hasController(parts[1])) {
 				group = path.Clean("/" + parts[2])
 			}

@@ -9,25 +9,25 @@ import (
 	"github.com/warrenmq/warren/broker/server"
 )
 
-func TestControlGroupsLimitMemory(t *testing.T) {
-	machine, where := allowedMemory(t.TempDir())
-	if machine == 0 || where != "the machine" {
-		t.Fatalf("the machine's memory is %d, by %q", machine, where)
+func TestCgroupsLimitMemory(t *testing.T) {
+	machine, source := allowedMemory(t.TempDir())
+	if machine == 0 || source != "the machine" {
+		t.Fatalf("got a limit of %d bytes from %q, want the machine's memory", machine, source)
 	}
 	const MiB = 1 << 20
 	for name, c := range map[string]struct {
 		files map[string]string
 		want  uint64
 	}{
-		"version 2, no limit":        {map[string]string{"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "max\n"}, machine},
-		"version 2, in a container":  {map[string]string{"proc/self/cgroup": "0::/../../x\n", "sys/fs/cgroup/memory.max": "67108864\n"}, 64 * MiB},
-		"version 2, own group":       {map[string]string{"proc/self/cgroup": "0::/a.slice/b\n", "sys/fs/cgroup/a.slice/b/memory.max": "67108864\n", "sys/fs/cgroup/memory.max": "max\n"}, 64 * MiB},
-		"version 2, a group above":   {map[string]string{"proc/self/cgroup": "0::/a.slice/b\n", "sys/fs/cgroup/a.slice/b/memory.max": "max\n", "sys/fs/cgroup/a.slice/memory.max": "33554432\n"}, 32 * MiB},
-		"version 2, throttled above": {map[string]string{"proc/self/cgroup": "0::/a\n", "sys/fs/cgroup/a/memory.max": "67108864\n", "sys/fs/cgroup/a/memory.high": "50331648\n"}, 48 * MiB},
-		"version 1":                  {map[string]string{"proc/self/cgroup": "9:cpu,memory:/a\n3:pids:/b\n", "sys/fs/cgroup/memory/a/memory.limit_in_bytes": "67108864\n"}, 64 * MiB},
-		"version 1, in a container":  {map[string]string{"proc/self/cgroup": "9:memory:/docker/1\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "67108864\n"}, 64 * MiB},
-		"version 1, no limit":        {map[string]string{"proc/self/cgroup": "9:memory:/\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n"}, machine},
-		"more than the machine has":  {map[string]string{"sys/fs/cgroup/memory.max": "1125899906842624\n"}, machine},
+		"version 2, no limit":       {map[string]string{"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "max\n"}, machine},
+		"version 2, in a container": {map[string]string{"proc/self/cgroup": "0::/../../x\n", "sys/fs/cgroup/memory.max": "67108864\n"}, 64 * MiB},
+		"version 2, own group":      {map[string]string{"proc/self/cgroup": "0::/a.slice/b\n", "sys/fs/cgroup/a.slice/b/memory.max": "67108864\n", "sys/fs/cgroup/memory.max": "max\n"}, 64 * MiB},
+		"version 2, parent group":   {map[string]string{"proc/self/cgroup": "0::/a.slice/b\n", "sys/fs/cgroup/a.slice/b/memory.max": "max\n", "sys/fs/cgroup/a.slice/memory.max": "33554432\n"}, 32 * MiB},
+		"version 2, memory.high":    {map[string]string{"proc/self/cgroup": "0::/a\n", "sys/fs/cgroup/a/memory.max": "67108864\n", "sys/fs/cgroup/a/memory.high": "50331648\n"}, 48 * MiB},
+		"version 1":                 {map[string]string{"proc/self/cgroup": "9:cpu,memory:/a\n3:pids:/b\n", "sys/fs/cgroup/memory/a/memory.limit_in_bytes": "67108864\n"}, 64 * MiB},
+		"version 1, in a container": {map[string]string{"proc/self/cgroup": "9:memory:/docker/1\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "67108864\n"}, 64 * MiB},
+		"version 1, no limit":       {map[string]string{"proc/self/cgroup": "9:memory:/\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n"}, machine},
+		"more than the machine has": {map[string]string{"sys/fs/cgroup/memory.max": "1125899906842624\n"}, machine},
 	} {
 		root := t.TempDir()
 		for file, text := range c.files {
@@ -39,8 +39,8 @@ func TestControlGroupsLimitMemory(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got, where := allowedMemory(root); got != c.want {
-			t.Errorf("%s: %d bytes are allowed by %s, want %d", name, got, where, c.want)
+		if got, source := allowedMemory(root); got != c.want {
+			t.Errorf("%s: got a limit of %d bytes from %s, want %d", name, got, source, c.want)
 		}
 	}
 }
@@ -51,13 +51,13 @@ func TestMemoryIsTheBudgetOfTheWholeNode(t *testing.T) {
 		t.Fatal(p)
 	}
 	if m := s.Config(nil, "").Memory; m != server.Divide(128<<20) || m.Live == 0 || m.Live >= 128<<20 {
-		t.Errorf("128 MiB are divided into %+v", m)
+		t.Errorf("unexpected split of a 128 MiB budget: %+v", m)
 	}
 	allowed, _ := allowedMemory("/")
 	if m := parse(t).Config(nil, "").Memory; m.Live > allowed*memoryPercent/100 || m.Live < allowed/4 {
-		t.Errorf("of %d bytes that are allowed, live data may take %d", allowed, m.Live)
+		t.Errorf("with a limit of %d bytes, the default budget for live data is %d", allowed, m.Live)
 	}
 	if p := parse(t, "--memory", "900TiB").Problems(); len(p) != 1 || !strings.Contains(p[0], "allows") {
-		t.Errorf("more than there is: %q", p)
+		t.Errorf("budget above the limit: got problems %q, want one about the limit", p)
 	}
 }

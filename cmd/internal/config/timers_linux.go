@@ -7,15 +7,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerSlack is how much later than it asked for the kernel may wake a thread of the node.
+// timerSlack is how late the kernel may wake a sleeping thread of the node.
 const timerSlack = time.Millisecond
 
-// RelaxTimers gives every thread of the process a timer slack of a millisecond (Linux has 50 µs). The Go runtime's monitor looks at a
-// process that has just woken up every 20 µs, for milliseconds, and a broker wakes up all the time: at low load that took a quarter of its
-// processor time. No timer of a node needs to be more exact.
+// RelaxTimers raises the timer slack of every thread from Linux's default of 50 µs to 1 ms.
 //
-// The monitor's thread is among them; those that begin later have it from the thread that begins them. A program that is linked with C code
-// cannot do that and goes on without.
+// After each wake-up, the Go runtime's monitor thread polls every 20 µs for several milliseconds. A
+// broker wakes up constantly, so at low load this polling costs about a quarter of its CPU time. No
+// timer in a node needs finer precision.
+//
+// New threads inherit the setting. In binaries linked with cgo, RelaxTimers does nothing.
 func RelaxTimers() error {
 	_, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)
 	if errno != 0 && errno != syscall.ENOTSUP {

@@ -2,8 +2,8 @@
 
 package config
 
-// AskForHugePages does nothing: transparent huge pages are specific to Linux.
-func (*Serve) AskForHugePages() error { return nil }
+// EnableHugePages does nothing: transparent huge pages are specific to Linux.
+func (*Serve) EnableHugePages() error { return nil }
 
 // RelaxTimers does nothing: timer slack is specific to Linux.
 func RelaxTimers() error { return nil }

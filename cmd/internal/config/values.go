@@ -11,17 +11,17 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/units"
 )
 
-// The value types below never fail to decode: what is wrong with them is kept and told by Problems together with all
-// that is wrong elsewhere.
+// The value types below never fail to decode. They record the error instead, so that Problems can
+// report all invalid settings at once.
 
-// Size is a number of bytes: "4096", "64KiB", "1.5GiB", "10MB"; or "auto", which has none of its own.
+// Size is a number of bytes, such as "4096", "64KiB", "1.5GiB" or "10MB", or the keyword "auto".
 type Size struct {
 	Bytes   int64
 	Auto    bool
 	problem string
 }
 
-// Decode reads the value of a flag, for which auto selects the flag's default.
+// Decode parses the value of a flag. The keyword auto selects the flag's default.
 func (s *Size) Decode(ctx *kong.DecodeContext) error {
 	var text string
 	if err := ctx.Scan.PopValueInto("size", &text); err != nil {
@@ -35,7 +35,7 @@ func (s *Size) Decode(ctx *kong.DecodeContext) error {
 
 func isAuto(text string) bool { return strings.EqualFold(strings.TrimSpace(text), "auto") }
 
-// UnmarshalText reads a size. It returns no error.
+// UnmarshalText parses a size. An invalid value is reported later by Problems.
 func (s *Size) UnmarshalText(text []byte) error {
 	if *s = (Size{Auto: isAuto(string(text))}); s.Auto {
 		return nil
@@ -47,15 +47,15 @@ func (s *Size) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Span is a length of time: "2s", "1h30m".
-type Span struct {
+// Duration is a length of time, such as "2s" or "1h30m".
+type Duration struct {
 	Duration time.Duration
 	problem  string
 }
 
-// UnmarshalText reads a span. It returns no error.
-func (s *Span) UnmarshalText(text []byte) error {
-	*s = Span{}
+// UnmarshalText parses a duration. An invalid value is reported later by Problems.
+func (s *Duration) UnmarshalText(text []byte) error {
+	*s = Duration{}
 	d, err := units.Duration(string(text))
 	if err != nil {
 		s.problem = err.Error()
@@ -65,7 +65,7 @@ func (s *Span) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Count is a whole number from 0 on.
+// Count is a non-negative integer.
 type Count struct {
 	N       int
 	problem string
@@ -74,11 +74,12 @@ type Count struct {
 // thousands matches a number like 2.000, whose dot may or may not be a decimal point.
 var thousands = regexp.MustCompile(`\.\d{3}$`)
 
-// UnmarshalText reads a count. It returns no error.
+// UnmarshalText parses a count. An invalid value is reported later by Problems.
 func (c *Count) UnmarshalText(text []byte) error {
 	*c = Count{}
 	word := string(text)
-	if x, err := strconv.ParseFloat(word, 64); err == nil && !thousands.MatchString(word) { // templates write 1e+06
+	// Templating tools write large integers in the form 1e+06.
+	if x, err := strconv.ParseFloat(word, 64); err == nil && !thousands.MatchString(word) {
 		word = strconv.FormatFloat(x, 'f', -1, 64)
 	}
 	n, err := units.Uint(word, 31)

@@ -1,5 +1,3 @@
-// Package ledger accounts for messages: which were confirmed, which were delivered and how often. Each message says in
-// its body who published it, as which one, and when.
 package ledger
 
 import (
@@ -8,15 +6,15 @@ import (
 	"sync"
 )
 
-// StampBytes is how much of a body a stamp takes.
+// StampBytes is the encoded size of a Stamp.
 const StampBytes = 32
 
-// Stamp names a message.
+// Stamp identifies a message. It is stored at the start of the body.
 type Stamp struct {
-	Run       uint64 // one run of a tool, so that what an earlier one left in the queue does not count
-	Publisher uint64 // from 0
-	Sequence  uint64 // from 0, of its publisher
-	Sent      int64  // nanoseconds since the run's beginning
+	Run       uint64 // distinguishes this run's messages from leftovers of earlier runs
+	Publisher uint64 // publisher index, starting at 0
+	Sequence  uint64 // per-publisher sequence number, starting at 0
+	Sent      int64  // send time, in nanoseconds since the start of the run
 }
 
 // Put writes the stamp to the first StampBytes of a body.
@@ -27,7 +25,7 @@ func (s Stamp) Put(body []byte) {
 	binary.LittleEndian.PutUint64(body[24:], uint64(s.Sent))
 }
 
-// Read returns the stamp of a body; false when the body is too short to have one.
+// Read decodes the stamp of a body. It returns false if the body is too short.
 func Read(body []byte) (Stamp, bool) {
 	if len(body) < StampBytes {
 		return Stamp{}, false
@@ -36,36 +34,36 @@ func Read(body []byte) (Stamp, bool) {
 		int64(binary.LittleEndian.Uint64(body[24:]))}, true
 }
 
-// Ledger is the account of one run. Safe for concurrent use.
+// Ledger records the confirms and deliveries of one run. It is safe for concurrent use.
 type Ledger struct {
 	run    uint64
 	tracks []track
 }
 
-// maxSequence bounds what a stamp can make a ledger grow to: 128 MiB of bits a publisher.
+// maxSequence limits the memory that a bogus stamp can allocate to 128 MiB per publisher.
 const maxSequence = 1 << 30
 
 type track struct {
-	mu                   sync.Mutex // guards all below
-	confirmed, delivered set
+	mu                   sync.Mutex // guards the fields below
+	confirmed, delivered bitset
 	totals               Totals
 }
 
-// Totals are counts of messages.
+// Totals holds the message counts of a run.
 type Totals struct {
-	Confirmed  uint64 // distinct
-	Delivered  uint64 // distinct
-	Duplicated uint64 // deliveries of what was delivered before
-	Unmarked   uint64 // those of them without the redelivered flag
-	Lost       uint64 // confirmed but not delivered
+	Confirmed  uint64 // distinct messages confirmed
+	Delivered  uint64 // distinct messages delivered
+	Duplicated uint64 // repeated deliveries of a message
+	Unmarked   uint64 // repeated deliveries without the redelivered flag
+	Lost       uint64 // messages confirmed but not delivered
 }
 
-// New returns the ledger of a run with a number of publishers.
+// New returns an empty ledger for the given run ID and number of publishers.
 func New(run uint64, publishers int) *Ledger {
 	return &Ledger{run: run, tracks: make([]track, publishers)}
 }
 
-// Confirmed notes a confirm.
+// Confirmed records a publisher confirm.
 func (l *Ledger) Confirmed(publisher, sequence uint64) {
 	t := &l.tracks[publisher]
 	t.mu.Lock()
@@ -75,7 +73,7 @@ func (l *Ledger) Confirmed(publisher, sequence uint64) {
 	}
 }
 
-// Delivered notes a delivery; false when it is none of this run's messages.
+// Delivered records a delivery. It returns false if the message does not belong to this run.
 func (l *Ledger) Delivered(s Stamp, redelivered bool) bool {
 	if s.Run != l.run || s.Publisher >= uint64(len(l.tracks)) || s.Sequence >= maxSequence {
 		return false
@@ -94,7 +92,7 @@ func (l *Ledger) Delivered(s Stamp, redelivered bool) bool {
 	return true
 }
 
-// Totals sums up.
+// Totals returns the counts summed over all publishers.
 func (l *Ledger) Totals() Totals {
 	var sum Totals
 	for i := range l.tracks {
@@ -104,27 +102,27 @@ func (l *Ledger) Totals() Totals {
 		sum.Delivered += t.totals.Delivered
 		sum.Duplicated += t.totals.Duplicated
 		sum.Unmarked += t.totals.Unmarked
-		sum.Lost += t.confirmed.without(&t.delivered)
+		sum.Lost += t.confirmed.countMissingFrom(&t.delivered)
 		t.mu.Unlock()
 	}
 	return sum
 }
 
-// set is a set of small numbers, one bit each.
-type set struct{ words []uint64 }
+// bitset is a growable set of small integers.
+type bitset struct{ words []uint64 }
 
-func (s *set) add(n uint64) (fresh bool) {
+func (s *bitset) add(n uint64) (added bool) {
 	word, bit := n/64, uint64(1)<<(n%64)
 	for uint64(len(s.words)) <= word {
 		s.words = append(s.words, 0)
 	}
-	fresh = s.words[word]&bit == 0
+	added = s.words[word]&bit == 0
 	s.words[word] |= bit
-	return fresh
+	return added
 }
 
-// without counts what is in s and not in other.
-func (s *set) without(other *set) (n uint64) {
+// countMissingFrom returns the number of elements of s that are not in other.
+func (s *bitset) countMissingFrom(other *bitset) (n uint64) {
 	for i, word := range s.words {
 		if i < len(other.words) {
 			word &^= other.words[i]

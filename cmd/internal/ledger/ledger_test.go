@@ -18,16 +18,17 @@ func TestLedgerCounts(t *testing.T) {
 	}
 	l.Delivered(Stamp{Run: 7, Publisher: 1, Sequence: 3}, true)
 	l.Delivered(Stamp{Run: 7, Publisher: 1, Sequence: 4}, false)
-	l.Delivered(Stamp{Run: 7, Publisher: 0, Sequence: 9}, false) // unconfirmed: neither lost nor wrong
+	// This message was never confirmed, so it counts only as delivered.
+	l.Delivered(Stamp{Run: 7, Publisher: 0, Sequence: 9}, false)
 	for _, foreign := range []Stamp{{Run: 8}, {Run: 7, Publisher: 2}, {Run: 7, Sequence: maxSequence}} {
 		if l.Delivered(foreign, false) {
-			t.Errorf("%+v counts as this run's", foreign)
+			t.Errorf("foreign stamp %+v was accepted", foreign)
 		}
 	}
 	if got, want := l.Totals(), (Totals{Confirmed: 200, Delivered: 200, Duplicated: 2, Unmarked: 1, Lost: 1}); got != want {
 		t.Errorf("totals %+v, want %+v", got, want)
 	}
 	if _, ok := Read(body[:StampBytes-1]); ok {
-		t.Error("a short body has a stamp")
+		t.Error("Read accepted a body shorter than a stamp")
 	}
 }

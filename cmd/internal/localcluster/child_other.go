@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// childAttributes leave a child as it is: only Linux can make it die with its parent.
+// childAttributes returns nil, because only Linux can make a child die with its parent.
 func childAttributes() *syscall.SysProcAttr { return nil }
 
 func startAndWait(c *exec.Cmd, started chan<- error, ended chan<- struct{}) {

@@ -1,4 +1,3 @@
-// Package localcluster runs clusters of Warren as child processes on loopback addresses, for the tools that show and measure one.
 package localcluster
 
 import (
@@ -14,10 +13,10 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// formWithin bounds how long a cluster may take to be whole.
-const formWithin = 60 * time.Second
+// formTimeout bounds the wait for all nodes to join and catch up.
+const formTimeout = 60 * time.Second
 
-// Nodes are the nodes of one cluster. Used by one goroutine.
+// Nodes is a local cluster. It is not safe for concurrent use.
 type Nodes struct {
 	all []*node
 }
@@ -27,17 +26,18 @@ type node struct {
 	native, amqp string
 }
 
-// diskTimeout replaces the default of 2 s. The nodes share one disk, so a stall would stop all of them,
-// and no service manager would restart them.
+// diskTimeout replaces the default of 2 s. The nodes share one disk, so a stall would stop all of
+// them, and no service manager would restart them.
 const diskTimeout = "30s"
 
-// New plans a cluster of some size in a folder, on free ports. flags are further ones of each node.
+// New configures a cluster of size nodes in dir, on free loopback ports, without starting it. flags
+// are appended to each node's serve command.
 func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 	addresses, err := loopback.Addresses(5 * size)
 	if err != nil {
 		return nil, err
 	}
-	if dir, err = filepath.Abs(dir); err != nil { // each node works in a folder of its own
+	if dir, err = filepath.Abs(dir); err != nil { // each node has its own working directory
 		return nil, err
 	}
 	address := func(i, kind int) string { return addresses[5*i+kind] }
@@ -61,7 +61,7 @@ func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 	return n, nil
 }
 
-// Servers returns the native addresses.
+// Servers returns the nodes' native protocol addresses.
 func (n *Nodes) Servers() []string {
 	var servers []string
 	for _, m := range n.all {
@@ -70,7 +70,7 @@ func (n *Nodes) Servers() []string {
 	return servers
 }
 
-// AMQP returns the addresses of AMQP 0-9-1.
+// AMQP returns the nodes' AMQP 0-9-1 addresses.
 func (n *Nodes) AMQP() []string {
 	var servers []string
 	for _, m := range n.all {
@@ -89,31 +89,31 @@ func (n *Nodes) StartAll() error {
 	return nil
 }
 
-// Start starts a node that does not run.
+// Start starts a node that is not running.
 func (n *Nodes) Start(id string) error {
-	m, err := n.named(id)
+	m, err := n.find(id)
 	if err != nil {
 		return err
 	}
 	return m.Start()
 }
 
-// Kill ends a node at once, as with kill -9, and waits for its end.
+// Kill kills a node with SIGKILL and waits for it to exit.
 func (n *Nodes) Kill(id string) error {
-	m, err := n.named(id)
+	m, err := n.find(id)
 	if err != nil {
 		return err
 	}
 	return m.Kill()
 }
 
-func (n *Nodes) named(id string) (*node, error) {
+func (n *Nodes) find(id string) (*node, error) {
 	for _, m := range n.all {
 		if m.Name == id {
 			return m, nil
 		}
 	}
-	return nil, fmt.Errorf("there is no node %q", id)
+	return nil, fmt.Errorf("unknown node %q", id)
 }
 
 // StopAll stops all nodes gracefully, and kills those that do not stop.
@@ -121,57 +121,58 @@ func (n *Nodes) StopAll() {
 	Stop(n.Processes()...)
 }
 
-// Whole waits until a leader tells that all nodes are voters with nothing left to catch up.
-func (n *Nodes) Whole(ctx context.Context, control *client.Connection) (native.ClusterStatus, error) {
-	limit, cancel := context.WithTimeout(ctx, formWithin)
+// AwaitHealthy waits until the leader reports that all nodes are voters and have caught up.
+func (n *Nodes) AwaitHealthy(ctx context.Context, control *client.Connection) (native.ClusterStatus, error) {
+	limit, cancel := context.WithTimeout(ctx, formTimeout)
 	defer cancel()
-	again := time.NewTicker(50 * time.Millisecond)
-	defer again.Stop()
+	ticker := time.NewTicker(50 * time.Millisecond)
+	defer ticker.Stop()
 	for {
 		status, err := control.ClusterStatus(limit)
-		if err == nil && status.Leader != "" && healthy(status) == len(n.all) {
+		if err == nil && status.Leader != "" && countHealthy(status) == len(n.all) {
 			return status, nil
 		}
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case <-limit.Done():
 			if ctx.Err() != nil {
 				return status, ctx.Err()
 			}
-			return status, fmt.Errorf("not all nodes were members within %v: %s (last error: %v)", formWithin, status.Advice(), err)
+			return status, fmt.Errorf("not all nodes became healthy within %v: %s (last error: %v)", formTimeout, status.Advice(), err)
 		}
 	}
 }
 
-// catchUp is how many entries a follower may be behind and still count as caught up, under traffic.
-const catchUp = 1_000
+// maxLag is the number of log entries by which a follower may lag under load and still count as
+// caught up.
+const maxLag = 1_000
 
-func healthy(s native.ClusterStatus) (n int) {
+func countHealthy(s native.ClusterStatus) (n int) {
 	var committed uint64
 	for _, m := range s.Members {
 		committed = max(committed, m.CommitIndex)
 	}
 	for _, m := range s.Members {
-		if (m.State == native.StateLeader || m.State == native.StateFollower) && m.AppliedIndex+catchUp >= committed {
+		if (m.State == native.StateLeader || m.State == native.StateFollower) && m.AppliedIndex+maxLag >= committed {
 			n++
 		}
 	}
 	return n
 }
 
-// Form starts every node and waits until the cluster is whole.
+// Form starts every node and waits until the cluster is healthy.
 func (n *Nodes) Form(ctx context.Context) error {
 	if err := n.StartAll(); err != nil {
 		return err
 	}
-	limit, cancel := context.WithTimeout(ctx, formWithin)
+	limit, cancel := context.WithTimeout(ctx, formTimeout)
 	defer cancel()
 	control, err := client.Dial(limit, n.Servers())
 	if err != nil {
 		return fmt.Errorf("the cluster did not form: %w", err)
 	}
 	defer control.Close(limit)
-	_, err = n.Whole(limit, control)
+	_, err = n.AwaitHealthy(limit, control)
 	return err
 }
 

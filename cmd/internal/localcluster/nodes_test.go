@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// TestAFolderMayBeRelative: a node that works in its folder finds its data there, and not in a folder of that folder.
-func TestAFolderMayBeRelative(t *testing.T) {
+// A relative directory must be resolved against the parent's working directory, not the node's.
+func TestRelativeDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	script, err := filepath.Abs("node")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(script, []byte("#!/bin/sh\nmkdir -p \"$5\"\n"), 0o755); err != nil { // serve --node-id ID --data-dir DIR
+	// serve --node-id ID --data-dir DIR
+	if err := os.WriteFile(script, []byte("#!/bin/sh\nmkdir -p \"$5\"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	n, err := New(script, "out", 1)

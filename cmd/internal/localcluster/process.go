@@ -11,28 +11,29 @@ import (
 	"time"
 )
 
-// Process is a program that is started, killed and started again as a child. Used by one goroutine.
+// Process is a child process that can be started, killed and restarted. It is not safe for
+// concurrent use.
 type Process struct {
-	Name string // for messages
-	Path string // the program
+	Name string // used in error messages
+	Path string // path of the executable
 	Args []string
-	Env  []string // besides this process's own, of which what configures a Warren node is left out
-	Dir  string   // its working directory; its output goes to the end of the file log there
+	Env  []string // added to the parent's environment, minus its WARREN_ variables
+	Dir  string   // working directory; output is appended to the file "log" in it
 
-	running *exec.Cmd     // nil while it does not run
-	ended   chan struct{} // closed when the process has ended
+	running *exec.Cmd     // nil unless the process is running
+	ended   chan struct{} // closed when the process exits
 }
 
-// Start starts the program, which must not run.
+// Start starts the process. It fails if the process is already running.
 func (p *Process) Start() error {
 	if p.running != nil {
-		return fmt.Errorf("%s runs already", p.Name)
+		return fmt.Errorf("%s is already running", p.Name)
 	}
 	log, err := os.OpenFile(p.Log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
-	defer log.Close() // the child has its own
+	defer log.Close() // the child has its own descriptor
 	c := exec.Command(p.Path, p.Args...)
 	c.Dir, c.Stdout, c.Stderr, c.SysProcAttr = p.Dir, log, log, childAttributes()
 	for _, variable := range os.Environ() {
@@ -50,7 +51,7 @@ func (p *Process) Start() error {
 	return nil
 }
 
-// PID returns the process's number, or 0 when it was not started or was stopped.
+// PID returns the process ID, or 0 if the process is not running.
 func (p *Process) PID() int {
 	if p.running == nil {
 		return 0
@@ -58,16 +59,16 @@ func (p *Process) PID() int {
 	return p.running.Process.Pid
 }
 
-// Log returns the file that has its output.
+// Log returns the path of the file that receives the process's output.
 func (p *Process) Log() string { return filepath.Join(p.Dir, "log") }
 
-// ErrEnded is the error of killing a process that had ended before.
-var ErrEnded = errors.New("had ended by itself")
+// ErrEnded is returned by Kill if the process had already exited.
+var ErrEnded = errors.New("had already exited")
 
-// Kill ends the process at once, as with kill -9, and waits for its end.
+// Kill kills the process with SIGKILL and waits for it to exit.
 func (p *Process) Kill() error {
 	if p.running == nil {
-		return fmt.Errorf("%s does not run", p.Name)
+		return fmt.Errorf("%s is not running", p.Name)
 	}
 	err := p.running.Process.Kill()
 	<-p.ended
@@ -78,17 +79,17 @@ func (p *Process) Kill() error {
 	return err
 }
 
-// stopWithin bounds how long processes may take to stop gracefully before they are killed.
-const stopWithin = 15 * time.Second
+// stopTimeout is how long Stop waits for a graceful shutdown before it kills a process.
+const stopTimeout = 15 * time.Second
 
-// Stop stops processes gracefully, all at the same time, and kills those that do not stop.
+// Stop sends SIGTERM to all processes at once, and kills any that outlast stopTimeout.
 func Stop(all ...*Process) {
 	for _, p := range all {
 		if p.running != nil && p.running.Process.Signal(syscall.SIGTERM) != nil {
 			_ = p.running.Process.Kill() // Windows cannot send SIGTERM
 		}
 	}
-	limit := time.NewTimer(stopWithin)
+	limit := time.NewTimer(stopTimeout)
 	defer limit.Stop()
 	for _, p := range all {
 		if p.running == nil {
@@ -97,7 +98,7 @@ func Stop(all ...*Process) {
 		select {
 		case <-p.ended:
 		case <-limit.C:
-			limit.Reset(0) // the others have had their time too
+			limit.Reset(0) // the timeout has expired for the remaining processes too
 			_ = p.running.Process.Kill()
 			<-p.ended
 		}

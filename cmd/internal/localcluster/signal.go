@@ -10,7 +10,7 @@ import (
 // Signal sends a signal to the process.
 func (p *Process) Signal(s os.Signal) error {
 	if p.running == nil {
-		return fmt.Errorf("%s does not run", p.Name)
+		return fmt.Errorf("%s is not running", p.Name)
 	}
 	return p.running.Process.Signal(s)
 }
@@ -18,7 +18,7 @@ func (p *Process) Signal(s os.Signal) error {
 // Running reports whether the process was started and neither killed nor stopped.
 func (p *Process) Running() bool { return p.running != nil }
 
-// Ended reports whether a process that was started has ended by itself.
+// Ended reports whether a started process has exited on its own.
 func (p *Process) Ended() bool {
 	if p.running == nil {
 		return false
@@ -31,24 +31,24 @@ func (p *Process) Ended() bool {
 	}
 }
 
-// Await waits for the end of a process that was told to stop, and returns its exit status. A process that takes longer is
-// killed.
-func (p *Process) Await(within time.Duration) (status int, err error) {
+// Await waits for the process to exit and returns its exit status. If the timeout expires first,
+// Await kills the process and returns an error.
+func (p *Process) Await(timeout time.Duration) (status int, err error) {
 	if p.running == nil {
-		return 0, fmt.Errorf("%s does not run", p.Name)
+		return 0, fmt.Errorf("%s is not running", p.Name)
 	}
-	limit := time.NewTimer(within)
+	limit := time.NewTimer(timeout)
 	defer limit.Stop()
 	select {
 	case <-p.ended:
 	case <-limit.C:
 		_ = p.running.Process.Kill()
 		<-p.ended
-		err = fmt.Errorf("%s did not stop within %v; see %s", p.Name, within, p.Log())
+		err = fmt.Errorf("%s did not stop within %v; see %s", p.Name, timeout, p.Log())
 	}
 	status = p.running.ProcessState.ExitCode()
 	if end, ok := p.running.ProcessState.Sys().(syscall.WaitStatus); ok && end.Signaled() && end.Signal() == syscall.SIGTERM {
-		status = 0 // it had just begun, and did not listen to signals yet
+		status = 0 // SIGTERM arrived before the process installed its handler
 	}
 	p.running = nil
 	return status, err

@@ -1,4 +1,3 @@
-// Package units parses the integers, sizes and durations of flags and settings.
 package units
 
 import (
@@ -30,7 +29,7 @@ func Int(text string, bits int) (int64, error) {
 	return n, nil
 }
 
-// Uint is like Int for integers that are not negative.
+// Uint is like Int for non-negative integers.
 func Uint(text string, bits int) (uint64, error) {
 	n, err := strconv.ParseUint(strings.TrimPrefix(literal(text), "+"), 0, bits)
 	if err != nil {
@@ -60,7 +59,7 @@ func Size(text string) (int64, error) {
 	unit := parts[2]
 	switch unit {
 	case "", "b":
-		if number != math.Trunc(number) { // 0.4 is probably meant as a share, and would become 0
+		if number != math.Trunc(number) { // 0.4 is probably meant as a ratio, and would become 0
 			return 0, invalid
 		}
 	case "k", "m", "g", "t":

@@ -12,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// NATS is a cluster with JetStream, with streams of three replicas in files. By default it confirms what its operating
-// system has, and syncs every two minutes.
+// NATS returns a JetStream cluster with three file-backed replicas per stream. With these default
+// settings it confirms messages before they reach the disk, and calls fsync every two minutes.
 func NATS() (System, error) { return nats("nats", false) }
 
-// SyncedNATS syncs every message before it confirms it.
+// SyncedNATS is like NATS, but calls fsync before confirming each message.
 func SyncedNATS() (System, error) { return nats("nats-synced", true) }
 
 func nats(name string, synced bool) (System, error) {
-	server, found := program("nats-server", os.ExpandEnv("$HOME/go/bin/nats-server"))
+	server, found := findProgram("nats-server", os.ExpandEnv("$HOME/go/bin/nats-server"))
 	if !found {
 		return System{}, errors.New("NATS is not installed: go install github.com/nats-io/nats-server/v2@latest")
 	}
@@ -29,7 +29,7 @@ func nats(name string, synced bool) (System, error) {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, startWithin)
+		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		if err := startNATS(ctx, c, server, synced); err != nil {
 			c.Stop()
@@ -53,7 +53,7 @@ func startNATS(ctx context.Context, c *Cluster, server string, synced bool) erro
 		name := fmt.Sprintf("nats%d", i+1)
 		config := fmt.Sprintf("server_name: %s\nlisten: %q\njetstream {store_dir: data%s}\ncluster {name: bench, listen: %q, routes: [%s]}\n",
 			name, clients[i], sync, routes[i], `"nats://`+strings.Join(routes, `", "nats://`)+`"`)
-		p, err := c.node(name, server, []string{"--config", "nats.conf"}, nil, map[string]string{"nats.conf": config})
+		p, err := c.newProcess(name, server, []string{"--config", "nats.conf"}, nil, map[string]string{"nats.conf": config})
 		if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func startNATS(ctx context.Context, c *Cluster, server string, synced bool) erro
 		}
 	}
 	for i, p := range c.nodes {
-		if err := serving(ctx, p, clients[i]); err != nil {
+		if err := awaitListening(ctx, p, clients[i]); err != nil {
 			return err
 		}
 	}
@@ -74,7 +74,7 @@ func startNATS(ctx context.Context, c *Cluster, server string, synced bool) erro
 		if err != nil {
 			return nil, err
 		}
-		return c.named(name)
+		return c.find(name)
 	}
 	return protocol.Ready(ctx)
 }

@@ -16,16 +16,19 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// debianScripts has RabbitMQ's own scripts in Debian's package; those in PATH there change the user first.
+// debianScripts is the directory of the upstream scripts in Debian's package. The wrappers that
+// Debian puts in PATH switch to another user, so these are preferred.
 const debianScripts = "/usr/lib/rabbitmq/bin/"
 
-// RabbitMQ is a cluster with default settings and without plugins. Its queues are to be declared as quorum queues.
+// RabbitMQ returns a RabbitMQ cluster with default settings and no plugins, driven with quorum
+// queues.
 func RabbitMQ() (System, error) {
-	server, found := program(debianScripts+"rabbitmq-server", "rabbitmq-server")
-	control, ok := program(debianScripts+"rabbitmqctl", "rabbitmqctl")
-	epmd, also := program("epmd")
-	if !found || !ok || !also {
-		return System{}, errors.New("RabbitMQ is not installed: apt-get install rabbitmq-server")
+	server, found := findProgram(debianScripts+"rabbitmq-server", "rabbitmq-server")
+	control, ok := findProgram(debianScripts+"rabbitmqctl", "rabbitmqctl")
+	epmd, hasEPMD := findProgram("epmd")
+	if !found || !ok || !hasEPMD {
+		return System{}, errors.New("RabbitMQ is not installed: rabbitmq-server, rabbitmqctl and epmd must be in PATH (on " +
+			"Debian: apt-get install rabbitmq-server)")
 	}
 	return System{"rabbitmq", func(ctx context.Context) (*Cluster, error) {
 		c, err := newCluster("rabbitmq")
@@ -33,7 +36,7 @@ func RabbitMQ() (System, error) {
 			return nil, err
 		}
 		r := &rabbitMQ{Cluster: c, server: server, control: control, epmd: epmd}
-		ctx, cancel := context.WithTimeout(ctx, startWithin)
+		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		if err := r.start(ctx); err != nil {
 			c.Stop()
@@ -45,7 +48,7 @@ func RabbitMQ() (System, error) {
 
 type rabbitMQ struct {
 	*Cluster
-	server, control, epmd string // programs
+	server, control, epmd string // paths of the executables
 	env                   []string
 }
 
@@ -55,37 +58,38 @@ func (r *rabbitMQ) start(ctx context.Context) error {
 		return err
 	}
 	_, epmdPort, _ := net.SplitHostPort(addresses[2*Size])
-	// Erlang takes the secret that its nodes share from HOME, and starts a daemon for their names unless one is there.
+	// Erlang reads its cluster cookie from HOME. It would also start a name daemon (epmd) that
+	// outlives the run, so a private one is started first.
 	if err := os.WriteFile(filepath.Join(r.dir, ".erlang.cookie"), []byte("warren-bench"), 0o400); err != nil {
 		return err
 	}
 	r.env = []string{"HOME=" + r.dir, "ERL_EPMD_PORT=" + epmdPort, "ERL_EPMD_ADDRESS=127.0.0.1", "RABBITMQ_CONF_ENV_FILE=" + filepath.Join(r.dir, "none")}
-	names, err := r.node("epmd", r.epmd, nil, r.env, nil)
+	epmdProcess, err := r.newProcess("epmd", r.epmd, nil, r.env, nil)
 	if err != nil {
 		return err
 	}
-	r.behind = append(r.behind, names)
-	if err := names.Start(); err != nil {
+	r.helpers = append(r.helpers, epmdProcess)
+	if err := epmdProcess.Start(); err != nil {
 		return err
 	}
-	if err := serving(ctx, names, addresses[2*Size]); err != nil {
+	if err := awaitListening(ctx, epmdProcess, addresses[2*Size]); err != nil {
 		return err
 	}
 	protocol := &bench.AMQP{Quorum: true}
 	var clients []string
 	for i := range Size {
-		if err := r.plan(i, addresses[2*i], addresses[2*i+1]); err != nil {
+		if err := r.configureNode(i, addresses[2*i], addresses[2*i+1]); err != nil {
 			return err
 		}
 		clients = append(clients, addresses[2*i])
 		protocol.URLs = append(protocol.URLs, "amqp://guest:guest@"+addresses[2*i]+"/")
 	}
-	r.Protocol, r.leader = protocol, r.leads
+	r.Protocol, r.leader = protocol, r.queueLeader
 	return r.form(ctx, clients)
 }
 
-// plan prepares a node.
-func (r *rabbitMQ) plan(i int, amqp, distribution string) error {
+// configureNode prepares the files and environment of node i without starting it.
+func (r *rabbitMQ) configureNode(i int, amqp, distribution string) error {
 	name := fmt.Sprintf("rabbit%d", i+1)
 	_, port, _ := net.SplitHostPort(distribution)
 	config := "listeners.tcp.1 = " + amqp + "\ncluster_formation.peer_discovery_backend = classic_config\n"
@@ -93,8 +97,8 @@ func (r *rabbitMQ) plan(i int, amqp, distribution string) error {
 		config += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = rabbit%d@localhost\n", n+1, n+1)
 	}
 	dir := filepath.Join(r.dir, name)
-	p, err := r.node(name, r.server, nil, append([]string{
-		"detached=1", // the script becomes the server instead of waiting for it, so that the server is our child
+	p, err := r.newProcess(name, r.server, nil, append([]string{
+		"detached=1", // makes the script exec the server, so that the server is a direct child
 		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_DIST_PORT=" + port, "RABBITMQ_MNESIA_BASE=" + dir, "RABBITMQ_LOG_BASE=" + dir,
 		"RABBITMQ_CONFIG_FILE=" + filepath.Join(dir, "rabbitmq.conf"), "RABBITMQ_GENERATED_CONFIG_DIR=" + dir,
 		"RABBITMQ_ENABLED_PLUGINS_FILE=" + filepath.Join(dir, "plugins"), "RABBITMQ_PID_FILE=" + filepath.Join(dir, "pid"),
@@ -104,27 +108,27 @@ func (r *rabbitMQ) plan(i int, amqp, distribution string) error {
 	return err
 }
 
-// form starts the first node, then the others, which join it before they listen for clients.
+// form starts the first node and then the others, which join it before they accept clients.
 func (r *rabbitMQ) form(ctx context.Context, clients []string) error {
 	for i, p := range r.nodes {
 		if err := p.Start(); err != nil {
 			return err
 		}
 		if i == 0 {
-			if err := serving(ctx, p, clients[0]); err != nil {
+			if err := awaitListening(ctx, p, clients[0]); err != nil {
 				return err
 			}
 		}
 	}
 	for i, p := range r.nodes {
-		if err := serving(ctx, p, clients[i]); err != nil {
+		if err := awaitListening(ctx, p, clients[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ctl asks any node that runs.
+// ctl runs rabbitmqctl against the first node and returns its output.
 func (r *rabbitMQ) ctl(ctx context.Context, args ...string) ([]byte, error) {
 	c := exec.CommandContext(ctx, r.control, append([]string{"--quiet", "--node", "rabbit1@localhost"}, args...)...)
 	c.Env = append(os.Environ(), r.env...)
@@ -136,8 +140,8 @@ func (r *rabbitMQ) ctl(ctx context.Context, args ...string) ([]byte, error) {
 	return out, err
 }
 
-// leads returns the node with the leader of a quorum queue.
-func (r *rabbitMQ) leads(ctx context.Context, queue string) (*localcluster.Process, error) {
+// queueLeader returns the node that hosts the leader of a quorum queue.
+func (r *rabbitMQ) queueLeader(ctx context.Context, queue string) (*localcluster.Process, error) {
 	out, err := r.ctl(ctx, "--formatter", "json", "list_queues", "name", "leader")
 	if err != nil {
 		return nil, err
@@ -148,8 +152,8 @@ func (r *rabbitMQ) leads(ctx context.Context, queue string) (*localcluster.Proce
 	}
 	for _, q := range queues {
 		if q.Name == queue {
-			return r.named(strings.TrimSuffix(q.Leader, "@localhost"))
+			return r.find(strings.TrimSuffix(q.Leader, "@localhost"))
 		}
 	}
-	return nil, fmt.Errorf("it is not in %s", out)
+	return nil, fmt.Errorf("queue not found in %s", out)
 }

@@ -1,5 +1,3 @@
-// Package systems starts clusters of Warren and of other brokers as child processes on loopback addresses, so that they can
-// be measured side by side. Each keeps its data in a folder that goes when it is stopped.
 package systems
 
 import (
@@ -17,39 +15,40 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// Size is how many nodes a cluster has that is compared with others.
+// Size is the number of nodes in each cluster of a comparison.
 const Size = 3
 
-// startWithin bounds how long a cluster may take to serve.
-const startWithin = 2 * time.Minute
+// startTimeout bounds the wait for a cluster to become ready.
+const startTimeout = 2 * time.Minute
 
-// lastWords is how much of its output is shown of a program that did not start, in bytes.
-const lastWords = 500
+// logTailBytes is how much of a process's output is quoted when it fails to start.
+const logTailBytes = 500
 
-// System is a broker with its settings.
+// System is a broker configuration that can be started as a cluster.
 type System struct {
 	Name  string
 	Start func(ctx context.Context) (*Cluster, error)
 }
 
-// Cluster is a running one. Used by one goroutine, but for its protocol.
+// Cluster is a running System. Only its Protocol may be used concurrently.
 type Cluster struct {
 	Protocol bench.Protocol
 
-	dir    string
-	nodes  []*localcluster.Process
-	behind []*localcluster.Process // what the nodes need; ended after them
-	leader func(ctx context.Context, queue string) (*localcluster.Process, error)
+	dir     string
+	nodes   []*localcluster.Process
+	helpers []*localcluster.Process // supporting processes, stopped after the nodes
+	leader  func(ctx context.Context, queue string) (*localcluster.Process, error)
 }
 
-// newCluster makes the folder.
+// newCluster creates an empty cluster and its temporary directory.
 func newCluster(name string) (*Cluster, error) {
 	dir, err := os.MkdirTemp("", "warren-bench-"+name+"-")
 	return &Cluster{dir: dir}, err
 }
 
-// node plans a node with a folder of its own, in which files are written first.
-func (c *Cluster) node(name, path string, args, env []string, files map[string]string) (*localcluster.Process, error) {
+// newProcess creates a working directory with the given files and returns a process, not yet
+// started, that runs in it.
+func (c *Cluster) newProcess(name, path string, args, env []string, files map[string]string) (*localcluster.Process, error) {
 	p := &localcluster.Process{Name: name, Path: path, Args: args, Env: env, Dir: filepath.Join(c.dir, name)}
 	if err := os.Mkdir(p.Dir, 0o755); err != nil {
 		return nil, err
@@ -62,7 +61,7 @@ func (c *Cluster) node(name, path string, args, env []string, files map[string]s
 	return p, nil
 }
 
-// Processes returns the numbers of the nodes' processes.
+// Processes returns the process IDs of the running nodes.
 func (c *Cluster) Processes() []int {
 	var pids []int
 	for _, p := range c.nodes {
@@ -73,7 +72,7 @@ func (c *Cluster) Processes() []int {
 	return pids
 }
 
-// Leader finds the node that leads a queue, and returns what ends it as with kill -9.
+// Leader finds the node that leads a queue and returns a function that kills it with SIGKILL.
 func (c *Cluster) Leader(ctx context.Context, queue string) (kill func() error, err error) {
 	p, err := c.leader(ctx, queue)
 	if err != nil {
@@ -82,16 +81,17 @@ func (c *Cluster) Leader(ctx context.Context, queue string) (kill func() error, 
 	return p.Kill, nil
 }
 
-func (c *Cluster) named(name string) (*localcluster.Process, error) {
+func (c *Cluster) find(name string) (*localcluster.Process, error) {
 	for _, p := range c.nodes {
 		if p.Name == name {
 			return p, nil
 		}
 	}
-	return nil, fmt.Errorf("there is no node %q", name)
+	return nil, fmt.Errorf("unknown node %q", name)
 }
 
-// Restart stops all nodes in order, and starts all of them at once. It does not wait until they serve.
+// Restart stops all nodes gracefully and starts them again, without waiting for them to become
+// ready.
 func (c *Cluster) Restart() (stopped time.Time, err error) {
 	localcluster.Stop(c.nodes...)
 	stopped = time.Now()
@@ -101,18 +101,18 @@ func (c *Cluster) Restart() (stopped time.Time, err error) {
 	return stopped, err
 }
 
-// Stop ends everything at once, since nothing of it is kept, and removes the folder.
+// Stop kills all processes and removes the cluster's directory.
 func (c *Cluster) Stop() {
-	for _, p := range slices.Concat(c.nodes, c.behind) {
-		_ = p.Kill() // or it does not run
+	for _, p := range slices.Concat(c.nodes, c.helpers) {
+		_ = p.Kill() // fails if the process is not running
 	}
 	_ = os.RemoveAll(c.dir)
 }
 
-// serving waits until a process that was started accepts connections at an address.
-func serving(ctx context.Context, p *localcluster.Process, address string) error {
-	again := time.NewTicker(50 * time.Millisecond)
-	defer again.Stop()
+// awaitListening waits until a started process accepts connections at an address.
+func awaitListening(ctx context.Context, p *localcluster.Process, address string) error {
+	ticker := time.NewTicker(50 * time.Millisecond)
+	defer ticker.Stop()
 	var dialer net.Dialer
 	for {
 		conn, err := dialer.DialContext(ctx, "tcp", address)
@@ -120,20 +120,21 @@ func serving(ctx context.Context, p *localcluster.Process, address string) error
 			return conn.Close()
 		}
 		if p.Ended() {
-			said, _ := os.ReadFile(filepath.Join(p.Dir, "log"))
-			return fmt.Errorf("%s has ended; its last words: %s", p.Name, said[max(0, len(said)-lastWords):])
+			output, _ := os.ReadFile(filepath.Join(p.Dir, "log"))
+			return fmt.Errorf("%s exited; end of its log: %s", p.Name, output[max(0, len(output)-logTailBytes):])
 		}
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%s does not serve %s: %w", p.Name, address, err)
+			return fmt.Errorf("%s is not listening on %s: %w", p.Name, address, err)
 		}
 	}
 }
 
-// program finds the first of some programs: full paths, or names to look for in PATH.
-func program(names ...string) (string, bool) {
-	for _, name := range names {
+// findProgram returns the first executable that exists. Each name is a path or is looked up in
+// PATH.
+func findProgram(epmdProcess ...string) (string, bool) {
+	for _, name := range epmdProcess {
 		if path, err := exec.LookPath(name); err == nil {
 			return path, true
 		}

@@ -10,9 +10,10 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/bench"
 )
 
-var long = flag.Bool("long", false, "start other brokers too, as far as they are installed")
+var long = flag.Bool("long", false, "also test the other brokers that are installed")
 
-// TestPeers: a cluster of each other broker serves, goes on without its leader, keeps a backlog over a restart, and leaves nothing.
+// Each other broker starts, survives losing its leader, keeps a backlog across a restart, and
+// leaves no files or processes behind.
 func TestPeers(t *testing.T) {
 	if !*long {
 		t.Skip("only with -long")

@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// Warren is a cluster of some size, spoken to over Warren's own protocol or over AMQP. flags are further ones of each node.
+// Warren returns a Warren cluster of size nodes, driven over the native protocol or AMQP. flags are
+// appended to each node's serve command.
 func Warren(executable string, size int, amqp bool, flags []string) System {
 	name := "warren"
 	if amqp {
@@ -20,7 +21,7 @@ func Warren(executable string, size int, amqp bool, flags []string) System {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, startWithin)
+		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		if err := startWarren(ctx, c, executable, size, amqp, flags); err != nil {
 			c.Stop()
@@ -57,7 +58,7 @@ func startWarren(ctx context.Context, c *Cluster, executable string, size int, a
 		if err != nil {
 			return nil, err
 		}
-		return c.named(status.Leader)
+		return c.find(status.Leader)
 	}
 	return all.Form(ctx)
 }

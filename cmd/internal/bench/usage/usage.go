@@ -1,4 +1,3 @@
-// Package usage tells what processes of this host have used: processor time, memory, and what they wrote to disks.
 package usage
 
 import (
@@ -7,15 +6,16 @@ import (
 	"time"
 )
 
-// Usage is what processes together have used since each of them started, but for Resident, which is what they hold now.
+// Usage is the combined resource usage of a set of processes. CPU and Written are cumulative since
+// each process started; Resident is the current value.
 type Usage struct {
 	Processes int
-	CPU       time.Duration // user and system; the kernel counts it in steps of 10 ms
-	Written   int64         // bytes that went, or will go, to a disk
-	Resident  int64         // bytes of memory
+	CPU       time.Duration // user plus system time, with a resolution of 10 ms
+	Written   int64         // bytes written to disk or waiting in the page cache
+	Resident  int64         // resident set size in bytes
 }
 
-// Of sums up processes.
+// Of returns the combined usage of the given processes.
 func Of(pids []int) (Usage, error) {
 	var sum Usage
 	for _, pid := range pids {
@@ -31,8 +31,8 @@ func Of(pids []int) (Usage, error) {
 	return sum, nil
 }
 
-// Listeners returns the processes that listen at TCP addresses (HOST:PORT). It is an error when one of them is not on this host,
-// or not to be seen by this user.
+// Listeners returns the IDs of the processes that listen on the given TCP addresses (HOST:PORT). It
+// fails if an address is remote or its process is not visible to the current user.
 func Listeners(addresses []string) ([]int, error) {
 	ports := map[uint16]bool{}
 	for _, address := range addresses {
@@ -40,7 +40,7 @@ func Listeners(addresses []string) ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !here(tcp.IP) {
+		if !isLocal(tcp.IP) {
 			return nil, fmt.Errorf("%s is not on this host", address)
 		}
 		ports[uint16(tcp.Port)] = true
@@ -48,7 +48,7 @@ func Listeners(addresses []string) ([]int, error) {
 	return listeners(ports)
 }
 
-func here(ip net.IP) bool {
+func isLocal(ip net.IP) bool {
 	if ip == nil || ip.IsLoopback() || ip.IsUnspecified() {
 		return true
 	}

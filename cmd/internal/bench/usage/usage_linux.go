@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// tick is the unit of processor time in /proc; Linux has the same one on all machines.
+// tick is the unit of CPU time in /proc (USER_HZ), which is the same on all supported platforms.
 const tick = 10 * time.Millisecond
 
-// Fields of /proc/PID/stat, counted from the state, which follows the program's name.
+// Field indexes in /proc/PID/stat, counted from the state field that follows the command name.
 const (
 	statUser     = 11
 	statSystem   = 12
-	statResident = 21 // pages
+	statResident = 21 // in pages
 )
 
 func of(pid int) (Usage, error) {
@@ -28,7 +28,8 @@ func of(pid int) (Usage, error) {
 	if err != nil {
 		return Usage{}, err
 	}
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])) // the name may hold anything
+	// The command name may contain spaces and parentheses.
+	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(fields) <= statResident {
 		return Usage{}, fmt.Errorf("%s/stat has %d fields", dir, len(fields))
 	}
@@ -39,12 +40,12 @@ func of(pid int) (Usage, error) {
 		}
 	}
 	u := Usage{CPU: time.Duration(n[0]+n[1]) * tick, Resident: n[2] * int64(os.Getpagesize())}
-	u.Written, err = written(dir + "/io")
+	u.Written, err = readWriteBytes(dir + "/io")
 	return u, err
 }
 
-// written reads how many bytes a process has sent to disks.
-func written(file string) (int64, error) {
+// readWriteBytes returns the write_bytes counter from a /proc/PID/io file.
+func readWriteBytes(file string) (int64, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return 0, err
@@ -57,11 +58,11 @@ func written(file string) (int64, error) {
 	return 0, fmt.Errorf("%s has no write_bytes", file)
 }
 
-// listeners finds the sockets that listen on the ports, then the processes that have those open.
+// listeners finds the sockets that listen on the ports, and then the processes that own them.
 func listeners(ports map[uint16]bool) ([]int, error) {
-	sockets := map[string]uint16{} // as /proc/PID/fd names them
+	sockets := map[string]uint16{} // keyed by the link target in /proc/PID/fd
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		if err := listening(table, ports, sockets); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := addListeningSockets(table, ports, sockets); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err
 		}
 	}
@@ -72,7 +73,7 @@ func listeners(ports map[uint16]bool) ([]int, error) {
 	var pids []int
 	found := map[uint16]bool{}
 	for _, dir := range processes {
-		files, _ := os.ReadDir(dir + "/fd") // of another user, or gone
+		files, _ := os.ReadDir(dir + "/fd") // fails for other users' and exited processes
 		listens := false
 		for _, file := range files {
 			name, _ := os.Readlink(dir + "/fd/" + file.Name())
@@ -86,15 +87,16 @@ func listeners(ports map[uint16]bool) ([]int, error) {
 	}
 	for port := range ports {
 		if !found[port] {
-			return nil, fmt.Errorf("no process is seen to listen on port %d", port)
+			return nil, fmt.Errorf("no visible process listens on port %d", port)
 		}
 	}
 	return pids, nil
 }
 
-// listening adds the sockets of a table that listen on one of the ports.
-func listening(table string, ports map[uint16]bool, sockets map[string]uint16) error {
-	const local, state, inode, listen = 1, 3, 9, "0A" // columns, and the state that counts
+// addListeningSockets adds to sockets each entry of a /proc/net table that listens on one of the
+// ports.
+func addListeningSockets(table string, ports map[uint16]bool, sockets map[string]uint16) error {
+	const local, state, inode, listen = 1, 3, 9, "0A" // column indexes and the LISTEN state
 	file, err := os.Open(table)
 	if err != nil {
 		return err

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// TestThisProcess: what a process is seen to use grows with what it does.
-func TestThisProcess(t *testing.T) {
+func TestUsageOfOwnProcess(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -18,7 +17,7 @@ func TestThisProcess(t *testing.T) {
 	defer listener.Close()
 	pids, err := Listeners([]string{listener.Addr().String()})
 	if err != nil || !slices.Equal(pids, []int{os.Getpid()}) {
-		t.Fatalf("%v listen, %v; this is %d", pids, err, os.Getpid())
+		t.Fatalf("got listeners %v, %v; want this process, %d", pids, err, os.Getpid())
 	}
 	before, err := Of(pids)
 	if err != nil || before.Processes != 1 || before.Resident < 1<<20 {
@@ -33,12 +32,12 @@ func TestThisProcess(t *testing.T) {
 			break
 		}
 		if time.Now().After(limit) {
-			t.Fatalf("a busy minute later: %+v, before %+v", after, before)
+			t.Fatalf("CPU time did not grow in a minute: got %+v, started at %+v", after, before)
 		}
 	}
 }
 
-func TestListenersThatAreNotSeen(t *testing.T) {
+func TestListenersFailsForUnknownAddress(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -47,18 +46,18 @@ func TestListenersThatAreNotSeen(t *testing.T) {
 	listener.Close()
 	for _, address := range []string{address, "192.0.2.1:5672"} {
 		if pids, err := Listeners([]string{address}); err == nil {
-			t.Errorf("%v listen at %s", pids, address)
+			t.Errorf("got listeners %v at %s, want an error", pids, address)
 		}
 	}
 }
 
-func TestWritten(t *testing.T) {
+func TestReadWriteBytes(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "io")
 	for text, want := range map[string]int64{"wchar: 5\nwrite_bytes: 4096\ncancelled_write_bytes: 7\n": 4096, "wchar: 5\n": 0} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := written(file); n != want || (err == nil) != (want > 0) {
+		if n, err := readWriteBytes(file); n != want || (err == nil) != (want > 0) {
 			t.Errorf("%q: %d, %v", text, n, err)
 		}
 	}

@@ -4,7 +4,7 @@ package usage
 
 import "errors"
 
-var errLinuxOnly = errors.New("only Linux tells")
+var errLinuxOnly = errors.New("process usage is available only on Linux")
 
 func of(int) (Usage, error) { return Usage{}, errLinuxOnly }
 

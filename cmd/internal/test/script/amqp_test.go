@@ -12,16 +12,17 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// amqp is a channel of an AMQP client in confirm mode. A refusal closes it and prints its text; it is opened again.
+// amqp runs script steps on an AMQP channel in confirm mode. If the broker closes the channel, the
+// step prints the error and the channel is reopened.
 type amqp struct {
-	t         *testing.T
-	ch        *amqptest.Channel
-	published uint64
-	coming    []*amqptest.Event // deliveries that no step asked for yet
+	t          *testing.T
+	ch         *amqptest.Channel
+	published  uint64
+	deliveries []*amqptest.Event // deliveries not yet consumed by a "next" step
 }
 
-// The steps. K=V are arguments or headers, whole numbers and booleans taken as such; "@expiration=V" and so on are
-// properties.
+// amqpSteps is the usage text of the amqp steps. K=V pairs are arguments or headers, with integers
+// and booleans typed. Pairs that start with @, such as @expiration=V, are properties.
 const amqpSteps = `
 amqp declare QUEUE [K=V…]           a durable queue
 amqp exchange NAME TYPE [K=V…]      a durable exchange
@@ -85,18 +86,18 @@ func (a *amqp) run(words []string) string {
 	case "delete":
 		return a.call(&amqp091.QueueDelete{Queue: args[0]})
 	case "next":
-		for len(a.coming) == 0 {
-			a.coming = append(a.coming, a.ch.Next())
+		for len(a.deliveries) == 0 {
+			a.deliveries = append(a.deliveries, a.ch.Next())
 		}
-		e := a.coming[0]
-		a.coming = a.coming[1:]
-		return show(e)
+		e := a.deliveries[0]
+		a.deliveries = a.deliveries[1:]
+		return formatEvent(e)
 	case "nothing":
 		if e := a.ch.Idle(); e != nil {
-			a.coming = append(a.coming, e)
+			a.deliveries = append(a.deliveries, e)
 		}
-		if len(a.coming) > 0 {
-			return show(a.coming[0])
+		if len(a.deliveries) > 0 {
+			return formatEvent(a.deliveries[0])
 		}
 	case "reopen":
 		a.ch.Leave()
@@ -108,23 +109,24 @@ func (a *amqp) run(words []string) string {
 func (a *amqp) reopen() {
 	a.ch.Reopen()
 	a.ch.Confirm()
-	a.published, a.coming = 0, nil
+	a.published, a.deliveries = 0, nil
 }
 
-// call sends a request and shows its answer. Deliveries that come first are for next.
+// call sends a request and formats the response. Deliveries that arrive first are queued for the
+// "next" step.
 func (a *amqp) call(m amqp091.Method) string {
 	a.ch.Send(m)
 	for {
 		e := a.ch.Next()
 		if e.Method.ID() == amqp091.BasicDeliverID {
-			a.coming = append(a.coming, e)
+			a.deliveries = append(a.deliveries, e)
 			continue
 		}
 		if e.Method.ID() == amqp091.ChannelCloseID {
 			a.ch.Send(&amqp091.ChannelCloseOk{})
 			a.reopen()
 		}
-		return show(e)
+		return formatEvent(e)
 	}
 }
 
@@ -159,15 +161,15 @@ func (a *amqp) publish(args, pairs []string) string {
 	for {
 		switch e := a.ch.Next(); e.Method.ID() {
 		case amqp091.BasicDeliverID:
-			a.coming = append(a.coming, e)
+			a.deliveries = append(a.deliveries, e)
 		case amqp091.BasicReturnID:
 			returned = "returned, "
 		case amqp091.ChannelCloseID:
 			a.ch.Send(&amqp091.ChannelCloseOk{})
 			a.reopen()
-			return show(e)
+			return formatEvent(e)
 		default:
-			return returned + show(e)
+			return returned + formatEvent(e)
 		}
 	}
 }
@@ -199,8 +201,8 @@ func (a *amqp) fields(pairs []string) amqp091.Map {
 	return m
 }
 
-// show tells of what came.
-func show(e *amqptest.Event) string {
+// formatEvent formats a method received from the broker as script output.
+func formatEvent(e *amqptest.Event) string {
 	switch m := e.Method.(type) {
 	case *amqp091.QueueDeclareOk:
 		return fmt.Sprintf("queue %s: %d ready, %d consumers", m.Queue, m.MessageCount, m.ConsumerCount)
@@ -211,9 +213,9 @@ func show(e *amqptest.Event) string {
 	case *amqp091.BasicGetEmpty:
 		return "empty"
 	case *amqp091.BasicGetOk:
-		return message(m.DeliveryTag, m.Redelivered, string(m.Exchange), string(m.RoutingKey), e)
+		return formatDelivery(m.DeliveryTag, m.Redelivered, string(m.Exchange), string(m.RoutingKey), e)
 	case *amqp091.BasicDeliver:
-		return string(m.ConsumerTag) + " " + message(m.DeliveryTag, m.Redelivered, string(m.Exchange), string(m.RoutingKey), e)
+		return string(m.ConsumerTag) + " " + formatDelivery(m.DeliveryTag, m.Redelivered, string(m.Exchange), string(m.RoutingKey), e)
 	case *amqp091.BasicAck:
 		return "confirmed"
 	case *amqp091.BasicNack:
@@ -226,8 +228,8 @@ func show(e *amqptest.Event) string {
 	return ""
 }
 
-// message shows a delivery: its tag, body and envelope, its headers in the order of their names.
-func message(tag uint64, redelivered bool, exchange, key string, e *amqptest.Event) string {
+// formatDelivery formats a delivery's tag, body, envelope, properties and sorted headers.
+func formatDelivery(tag uint64, redelivered bool, exchange, key string, e *amqptest.Event) string {
 	out := fmt.Sprintf("%d %q exchange=%s key=%s", tag, e.Body, exchange, key)
 	if redelivered {
 		out += " redelivered"
@@ -242,30 +244,30 @@ func message(tag uint64, redelivered bool, exchange, key string, e *amqptest.Eve
 	if p.Priority != 0 {
 		out += fmt.Sprintf(" @priority=%d", p.Priority)
 	}
-	return out + text(p.Headers, " ")
+	return out + formatTable(p.Headers, " ")
 }
 
-// text shows a table, its names sorted.
-func text(m amqp091.Map, before string) (out string) {
+// formatTable formats a field table in key order, with prefix before each entry.
+func formatTable(m amqp091.Map, prefix string) (out string) {
 	var names []string
 	for name := range m {
 		names = append(names, name)
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		out += before + name + "=" + value(m[name])
+		out += prefix + name + "=" + formatValue(m[name])
 	}
 	return out
 }
 
-func value(v any) string {
+func formatValue(v any) string {
 	switch v := v.(type) {
 	case amqp091.Map:
-		return "{" + strings.TrimSpace(text(v, " ")) + "}"
+		return "{" + strings.TrimSpace(formatTable(v, " ")) + "}"
 	case []any:
 		var list []string
 		for _, x := range v {
-			list = append(list, value(x))
+			list = append(list, formatValue(x))
 		}
 		return "[" + strings.Join(list, ", ") + "]"
 	case time.Time:

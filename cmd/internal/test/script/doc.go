@@ -1,23 +1,25 @@
-// Package script holds scripts with expected output, testdata/*.txt: what Warren does, seen through its front doors. A
-// script is read as documentation, and a change of it is a change of behaviour.
+// Package script runs the end-to-end scripts in testdata/*.txt, which document Warren's behaviour
+// as seen through the command line, AMQP and HTTP.
 //
-// Each script has a node of its own, new and empty. A line that begins with "> " is a step, and what follows up to the next
-// step, empty line or comment is what it prints:
+// Each script runs against a new, empty node. A line that starts with "> " is a step. The lines
+// after it, up to the next step, blank line or comment, are its expected output:
 //
-//	# A message that nobody acknowledged is delivered again.
+//	# A published message can be fetched.
 //	> amqp publish "" q hello
 //	confirmed
 //	> warren get q
 //	hello
 //
-// Steps are
+// There are three kinds of step:
 //
-//	warren …    a command of the tools, over Warren's own protocol; lines that begin with "< " below it are its standard input
-//	amqp …      over AMQP 0-9-1, on one channel in confirm mode that stays open: see amqp_test.go
-//	http METHOD PATH [BODY]   over HTTP, with the status and the answer as JSON
+//	warren ...               a warren command; "< " lines below it are its standard input
+//	amqp ...                 an AMQP 0-9-1 operation on one long-lived channel; see amqpSteps
+//	http METHOD PATH [BODY]  an HTTP request; prints the status and the JSON response
 //
-// "> until …" repeats a step until it prints what is expected. Words are separated by blanks; ' and " hold them together.
-// A line on standard error begins with "! " in the output. <any> in the expected output stands for any text within a line.
+// "> until ..." repeats a step until its output matches. Words are separated by spaces and may be
+// quoted with ' or ". Lines written to standard error are prefixed with "! ". In expected output,
+// <any> matches any text within a line.
 //
-// With -update a script is written anew with what the steps print; lines with <any> that fit stay as they are.
+// The -update flag rewrites the scripts with the actual output, keeping lines with <any> that
+// still match.
 package script

@@ -22,17 +22,17 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cli"
 )
 
-var update = flag.Bool("update", false, "write the scripts anew with what they print now")
+var update = flag.Bool("update", false, "rewrite the scripts with the current output")
 
-// patience bounds an until, and pause is between its tries.
+// untilTimeout bounds an "until" step, and retryInterval is the delay between its attempts.
 const (
-	patience = time.Minute
-	pause    = 10 * time.Millisecond
+	untilTimeout  = time.Minute
+	retryInterval = 10 * time.Millisecond
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestScripts runs each script on a node of its own.
+// TestScripts runs each script against a new node.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -44,21 +44,21 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w := newWorld(t)
-			var anew bytes.Buffer
+			w := newScriptEnv(t)
+			var updated bytes.Buffer
 			for _, s := range parse(string(text)) {
 				if s.command == "" {
-					anew.WriteString(s.text)
+					updated.WriteString(s.text)
 					continue
 				}
 				got := w.run(t, &s)
-				if !fits(s.expected, got) && !*update {
+				if !matches(s.expected, got) && !*update {
 					t.Errorf("%s:%d: %s\ngot\n%swant\n%s", file, s.line, s.command, got, s.expected)
 				}
-				anew.WriteString(s.text + merged(s.expected, got))
+				updated.WriteString(s.text + keepWildcards(s.expected, got))
 			}
 			if *update {
-				if err := os.WriteFile(file, anew.Bytes(), 0o644); err != nil {
+				if err := os.WriteFile(file, updated.Bytes(), 0o644); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -66,10 +66,10 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// step is one step of a script, or text between steps.
+// step is one step of a script, or the text between steps.
 type step struct {
 	line     int
-	text     string // as it is in the script, without the expected output
+	text     string // source text, without the expected output
 	command  string
 	until    bool
 	input    string
@@ -77,7 +77,7 @@ type step struct {
 }
 
 func parse(script string) (steps []step) {
-	reading := false // the output of the last step
+	reading := false // true while reading the last step's expected output
 	for n, line := range strings.SplitAfter(script, "\n") {
 		command, isStep := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "> ")
 		switch {
@@ -100,8 +100,8 @@ func parse(script string) (steps []step) {
 	return steps
 }
 
-// fits compares what a step printed with what was expected.
-func fits(expected, got string) bool {
+// matches reports whether a step's output matches the expected output.
+func matches(expected, got string) bool {
 	if !strings.Contains(expected, "<any>") {
 		return expected == got
 	}
@@ -112,25 +112,25 @@ func fits(expected, got string) bool {
 	return regexp.MustCompile("^" + strings.Join(parts, "[^\n]*") + "$").MatchString(got)
 }
 
-// merged is what was printed, with the lines of the expected output that fit it.
-func merged(expected, got string) string {
+// keepWildcards returns got, but keeps each expected line with <any> that still matches.
+func keepWildcards(expected, got string) string {
 	want := strings.SplitAfter(expected, "\n")
 	lines := strings.SplitAfter(got, "\n")
 	for i := range lines {
-		if i < len(want) && strings.Contains(want[i], "<any>") && fits(want[i], lines[i]) {
+		if i < len(want) && strings.Contains(want[i], "<any>") && matches(want[i], lines[i]) {
 			lines[i] = want[i]
 		}
 	}
 	return strings.Join(lines, "")
 }
 
-// world is what a script works on.
-type world struct {
+// scriptEnv is the node and the AMQP client that a script runs against.
+type scriptEnv struct {
 	node *server.Server
 	amqp *amqp
 }
 
-func newWorld(t *testing.T) *world {
+func newScriptEnv(t *testing.T) *scriptEnv {
 	node, err := server.New(server.Config{NativeAddr: "127.0.0.1:0", AMQPAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0",
 		Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, BootstrapExpect: 1, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
 	if err != nil {
@@ -146,7 +146,7 @@ func newWorld(t *testing.T) *world {
 		}
 	})
 	t.Setenv("WARREN_SERVERS", node.NativeAddr())
-	w := &world{node: node}
+	w := &scriptEnv{node: node}
 	if out := w.warren([]string{"list", "vhosts", "--timeout", "1m"}, ""); strings.HasPrefix(out, "!") {
 		t.Fatal(out)
 	}
@@ -154,8 +154,8 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// run does a step and returns what it prints.
-func (w *world) run(t *testing.T, s *step) string {
+// run executes a step and returns its output.
+func (w *scriptEnv) run(t *testing.T, s *step) string {
 	words := split(s.command)
 	for begin := time.Now(); ; {
 		var got string
@@ -167,19 +167,19 @@ func (w *world) run(t *testing.T, s *step) string {
 		case "http":
 			got = w.http(t, words[1:])
 		default:
-			t.Fatalf("line %d: there are steps with warren, amqp and http, not with %s", s.line, words[0])
+			t.Fatalf("line %d: unknown step %s, want warren, amqp or http", s.line, words[0])
 		}
 		if got != "" && !strings.HasSuffix(got, "\n") {
 			got += "\n"
 		}
-		if !s.until || s.expected == "" || fits(s.expected, got) || time.Since(begin) > patience {
+		if !s.until || s.expected == "" || matches(s.expected, got) || time.Since(begin) > untilTimeout {
 			return got
 		}
-		<-time.After(pause)
+		<-time.After(retryInterval)
 	}
 }
 
-func (w *world) warren(args []string, input string) string {
+func (w *scriptEnv) warren(args []string, input string) string {
 	var out, failure bytes.Buffer
 	cli.Main(args, cli.Streams{In: strings.NewReader(input), Out: &out, Err: &failure})
 	for line := range strings.Lines(failure.String()) {
@@ -188,7 +188,7 @@ func (w *world) warren(args []string, input string) string {
 	return out.String()
 }
 
-func (w *world) http(t *testing.T, words []string) string {
+func (w *scriptEnv) http(t *testing.T, words []string) string {
 	if len(words) < 2 {
 		t.Fatal("http METHOD PATH [BODY]")
 	}
@@ -214,7 +214,7 @@ func (w *world) http(t *testing.T, words []string) string {
 	return strings.TrimSpace(fmt.Sprintf("%d\n%s", answer.StatusCode, b))
 }
 
-// split returns the words of a line.
+// split splits a line into words, honouring single and double quotes.
 func split(line string) (words []string) {
 	var word strings.Builder
 	quote, in := rune(0), false

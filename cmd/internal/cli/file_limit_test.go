@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestClientsLeaveANodeFilesToOpen: without any it could write no log, and would end.
-func TestClientsLeaveANodeFilesToOpen(t *testing.T) {
+// A node must reserve file descriptors for itself, or it could not write its log and would exit.
+func TestConnectionsCannotExhaustFileDescriptors(t *testing.T) {
 	t.Setenv(openFiles, "256")
 	p := startNode(t, anyPorts(t.TempDir())...)
 	for range 400 {
@@ -17,7 +17,8 @@ func TestClientsLeaveANodeFilesToOpen(t *testing.T) {
 		defer c.Close()
 	}
 	warren(t, "", "health", "--live", "--http", p.http)
-	warren(t, "", "declare", "queue", "q", "--servers", p.native) // who says nothing makes room
+	// This succeeds because the node evicts idle pre-handshake connections.
+	warren(t, "", "declare", "queue", "q", "--servers", p.native)
 	if status := p.stop(); status != 0 {
 		t.Error("status", status)
 	}

@@ -10,24 +10,25 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// printing is how messages are shown.
-type printing struct {
-	JSON bool `name:"json" help:"One JSON object a line with everything about the message, instead of its body."`
+// outputFlags selects the output format of consume and get.
+type outputFlags struct {
+	JSON bool `name:"json" help:"Print each message and its metadata as one line of JSON."`
 }
 
-// ackEvery is how many printed messages may wait for their acknowledgement.
-const ackEvery = 64
+// ackBatch is the maximum number of printed messages that wait to be acknowledged.
+const ackBatch = 64
 
-// printed prints deliveries and acknowledges them once they are written out: what was not seen is not gone.
-type printed struct {
-	printing
+// messagePrinter prints deliveries. It acknowledges them only after flushing the output, so that a
+// failed write loses no message.
+type messagePrinter struct {
+	outputFlags
 	w        *bufio.Writer
 	terminal bool // w is a terminal, so control characters in bodies are escaped
 	ack      bool
 	pending  []*client.Delivery
 }
 
-func (p *printed) print(d *client.Delivery) error {
+func (p *messagePrinter) print(d *client.Delivery) error {
 	if p.JSON {
 		b, err := json.Marshal(describe(d))
 		if err != nil {
@@ -45,26 +46,26 @@ func (p *printed) print(d *client.Delivery) error {
 	if p.ack {
 		p.pending = append(p.pending, d)
 	}
-	if len(p.pending) >= ackEvery {
+	if len(p.pending) >= ackBatch {
 		return p.flush()
 	}
 	return nil
 }
 
-func (p *printed) flush() error {
+func (p *messagePrinter) flush() error {
 	if err := p.w.Flush(); err != nil {
 		return fmt.Errorf("standard output: %w", err)
 	}
 	for _, d := range p.pending {
-		_ = d.AckAsync() // a lost connection makes the message come again
+		_ = d.AckAsync() // if the connection is lost, the message is redelivered
 	}
 	clear(p.pending)
 	p.pending = p.pending[:0]
 	return nil
 }
 
-// shown is a message as --json shows it. A body that is no text comes as base64.
-type shown struct {
+// messageJSON is a message as printed by --json. A body that is not valid UTF-8 is base64-encoded.
+type messageJSON struct {
 	Queue       string         `json:"queue"`
 	Exchange    string         `json:"exchange"`
 	RoutingKey  string         `json:"routing_key"`
@@ -76,8 +77,8 @@ type shown struct {
 	BodyBase64  []byte         `json:"body_base64,omitempty"`
 }
 
-func describe(d *client.Delivery) shown {
-	s := shown{Queue: d.Queue, Exchange: d.Exchange, RoutingKey: d.RoutingKey, Redelivered: d.Redelivered, Persistent: !d.Transient,
+func describe(d *client.Delivery) messageJSON {
+	s := messageJSON{Queue: d.Queue, Exchange: d.Exchange, RoutingKey: d.RoutingKey, Redelivered: d.Redelivered, Persistent: !d.Transient,
 		Properties: map[string]any{}, Headers: d.Headers}
 	for name, text := range map[string]string{"content_type": d.ContentType, "content_encoding": d.ContentEncoding,
 		"correlation_id": d.CorrelationID, "reply_to": d.ReplyTo, "expiration": d.Expiration, "message_id": d.MessageID,

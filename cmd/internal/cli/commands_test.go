@@ -13,13 +13,13 @@ import (
 	"testing"
 	"time"
 
-	benching "github.com/warrenmq/warren/cmd/internal/bench"
+	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/demo"
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-func TestOneNodeThroughTheTools(t *testing.T) {
+func TestCommandsOnSingleNode(t *testing.T) {
 	dir := t.TempDir()
 	node := startNode(t, anyPorts(dir)...)
 	t.Setenv("WARREN_SERVERS", node.native)
@@ -34,11 +34,11 @@ func TestOneNodeThroughTheTools(t *testing.T) {
 	if out := warren(t, "a\nb\nc\n", "publish", "orders", "order.1.paid"); out != "confirmed 3\n" {
 		t.Errorf("publish of lines: %q", out)
 	}
-	if out := warren(t, "", "publish", "orders", "elsewhere", "--body", "x"); out != "confirmed 1 (1 of them reached no queue)\n" {
-		t.Errorf("publish to nobody: %q", out)
+	if out := warren(t, "", "publish", "orders", "elsewhere", "--body", "x"); out != "confirmed 1 (1 not routed to any queue)\n" {
+		t.Errorf("unroutable publish: %q", out)
 	}
 
-	var first shown
+	var first messageJSON
 	if err := json.Unmarshal([]byte(warren(t, "", "consume", "invoices", "--count", "1", "--json")), &first); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestOneNodeThroughTheTools(t *testing.T) {
 		t.Errorf("get: %q", out)
 	}
 	if out := warren(t, "", "consume", "invoices", "--count", "2", "--requeue"); out != "a\nb\n" {
-		t.Errorf("consume and give back: %q", out)
+		t.Errorf("consume --requeue: %q", out)
 	}
 	if out := warren(t, "", "get", "invoices"); out != "a\n" {
 		t.Errorf("get: %q", out)
@@ -59,7 +59,7 @@ func TestOneNodeThroughTheTools(t *testing.T) {
 		t.Errorf("list queues: %q", out)
 	}
 	if out := warren(t, "", "list", "exchanges"); strings.Contains(out, " \n") {
-		t.Errorf("blanks at the end of a line: %q", out)
+		t.Errorf("trailing spaces in table: %q", out)
 	}
 	if out := warren(t, "", "list", "bindings", "order"); !strings.Contains(out, "order.*.paid") {
 		t.Errorf("list bindings: %q", out)
@@ -75,10 +75,10 @@ func TestOneNodeThroughTheTools(t *testing.T) {
 	if status := node.stop(); status != 0 {
 		t.Fatalf("a graceful stop ends with status %d: %s", status, node.stderr)
 	}
-	node = startNode(t, anyPorts(dir)...) // under other ports
+	node = startNode(t, anyPorts(dir)...) // restart on different ports
 	t.Setenv("WARREN_SERVERS", node.native)
-	t.Setenv("WARREN_HTTP_ADDR", node.http) // as the node has it in a container
-	// It waits for a leader, which health does not.
+	t.Setenv("WARREN_HTTP_ADDR", node.http) // as set in a container
+	// Run consume first, because it waits for a leader and health does not.
 	if out := warren(t, "", "consume", "invoices", "--count", "2", "--no-ack"); out != "b\nc\n" {
 		t.Errorf("after the restart: %q", out)
 	}
@@ -86,7 +86,7 @@ func TestOneNodeThroughTheTools(t *testing.T) {
 		t.Errorf("health: %q", out)
 	}
 	warren(t, "", "unbind", "orders", "invoices", "--key", "order.*.paid")
-	if out := warren(t, "", "purge", "invoices"); out != "0 messages are purged from queue invoices\n" {
+	if out := warren(t, "", "purge", "invoices"); out != "purged 0 messages from queue invoices\n" {
 		t.Errorf("purge: %q", out)
 	}
 	warren(t, "", "delete", "queue", "invoices", "--if-empty")
@@ -96,7 +96,7 @@ func TestOneNodeThroughTheTools(t *testing.T) {
 	}
 }
 
-func TestVhostsThroughTheTools(t *testing.T) {
+func TestVhostCommands(t *testing.T) {
 	node := startNode(t, anyPorts(t.TempDir())...)
 	t.Setenv("WARREN_SERVERS", node.native)
 	warren(t, "", "declare", "vhost", "tests")
@@ -109,35 +109,35 @@ func TestVhostsThroughTheTools(t *testing.T) {
 	}
 	warren(t, "", "delete", "vhost", "tests")
 	if _, failure, status := try("", "list", "queues", "--vhost", "tests", "--timeout", "5s"); status != 1 || strings.Count(failure, "\n") != 1 {
-		t.Errorf("a vhost that is gone: status %d, %q", status, failure)
+		t.Errorf("deleted vhost: status %d, %q", status, failure)
 	}
 	warren(t, "", "delete", "vhost", "/")
 	if _, failure, _ := try("", "declare", "vhost", "/"); !strings.Contains(failure, "PUT /api/vhosts/%2F") {
-		t.Errorf("no vhost is left: %q", failure)
+		t.Errorf("without any vhost: got %q, want a hint to use the management API", failure)
 	}
 }
 
-// TestFailuresAreOneSentence: on an error a tool prints one sentence on standard error and exits non-zero.
-func TestFailuresAreOneSentence(t *testing.T) {
+// On error, a command prints one line on standard error and exits with a non-zero status.
+func TestErrorsAreOneLine(t *testing.T) {
 	node := startNode(t, anyPorts(t.TempDir())...)
 	for name, args := range map[string][]string{
-		"no such command":      {"frobnicate"},
-		"no such flag":         {"publish", "x", "--colour", "red"},
-		"no such property":     {"publish", "x", "y", "--body", "b", "--property", "colour=red"},
-		"bad priority":         {"publish", "x", "y", "--body", "b", "--property", "priority=high"},
-		"no such queue":        {"get", "missing"},
-		"no such queue to":     {"consume", "missing", "--count", "1"},
-		"no such exchange":     {"publish", "missing", "key", "--body", "b"},
-		"no route":             {"publish", "", "missing", "--body", "b", "--mandatory"},
-		"binding to nowhere":   {"bind", "amq.topic", "missing"},
-		"nobody listens":       {"list", "queues", "--servers", "127.0.0.1:1", "--timeout", "300ms"},
-		"nothing comes":        {"consume", "waiting", "--count", "1", "--wait", "50ms"},
-		"unhealthy":            {"health", "--http", "127.0.0.1:1"},
-		"bench without bodies": {"bench", "--size", "1"},
+		"no such command":       {"frobnicate"},
+		"no such flag":          {"publish", "x", "--colour", "red"},
+		"no such property":      {"publish", "x", "y", "--body", "b", "--property", "colour=red"},
+		"bad priority":          {"publish", "x", "y", "--body", "b", "--property", "priority=high"},
+		"no such queue":         {"get", "missing"},
+		"consume missing queue": {"consume", "missing", "--count", "1"},
+		"no such exchange":      {"publish", "missing", "key", "--body", "b"},
+		"no route":              {"publish", "", "missing", "--body", "b", "--mandatory"},
+		"bind missing queue":    {"bind", "amq.topic", "missing"},
+		"connection refused":    {"list", "queues", "--servers", "127.0.0.1:1", "--timeout", "300ms"},
+		"no message arrives":    {"consume", "waiting", "--count", "1", "--wait", "50ms"},
+		"unhealthy":             {"health", "--http", "127.0.0.1:1"},
+		"bench body too small":  {"bench", "--size", "1"},
 	} {
 		t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
 			t.Setenv("WARREN_SERVERS", node.native)
-			if name == "nothing comes" {
+			if name == "no message arrives" {
 				warren(t, "", "declare", "queue", "waiting")
 			}
 			out, failure, status := try("", args...)
@@ -151,51 +151,50 @@ func TestFailuresAreOneSentence(t *testing.T) {
 	}
 }
 
-// A node that is up is not taken out by mistake.
-func TestRemoveSparesWhoIsUp(t *testing.T) {
+func TestRemoveRejectsRunningNode(t *testing.T) {
 	t.Setenv("WARREN_SERVERS", startNode(t, append(anyPorts(t.TempDir()), "--node-id", "n1")...).native)
-	if _, failure, _ := try("", "cluster", "remove", "n1"); !strings.Contains(failure, "n1 is up") {
+	if _, failure, _ := try("", "cluster", "remove", "n1"); !strings.Contains(failure, "n1 is running") {
 		t.Error(failure)
 	}
 }
 
-// A command line that cannot be meant is refused at once, with the flag and a way out.
-func TestWrongCommandLinesAreRefusedAtOnce(t *testing.T) {
-	t.Setenv(asProgram, "1") // what is refused too late starts nodes
+// An invalid command line is rejected immediately, with a message that names the flag and the fix.
+func TestUsageErrors(t *testing.T) {
+	t.Setenv(asProgram, "1") // in case a command wrongly gets as far as starting nodes
 	for line, want := range map[string]string{
-		"consume q --count -1":                       "--count -1: it must be at least 1, or 0 for no end",
-		"publish x k --body b --count -1":            "--count -1: it must be at least 1",
-		"publish x k --property a=b":                 "--property a=b: there is no such property",
-		"list queues --servers foo":                  "--servers foo: it must be HOST:PORT, for example foo:5670",
-		"list queues --servers ::1":                  "--servers ::1: it must be HOST:PORT, for example [::1]:5670",
+		"consume q --count -1":                       "--count -1: must be at least 1, or 0 for no limit",
+		"publish x k --body b --count -1":            "--count -1: must be at least 1",
+		"publish x k --property a=b":                 "--property a=b: unknown property",
+		"list queues --servers foo":                  "--servers foo: must be HOST:PORT, for example foo:5670",
+		"list queues --servers ::1":                  "--servers ::1: must be HOST:PORT, for example [::1]:5670",
 		"list queues --servers a:5670,b:http":        "--servers b:http: the port must be a number from 1 to 65535",
 		"get q --servers a:99999":                    "--servers a:99999: the port must be a number from 1 to 65535",
-		"get q --servers ,":                          "--servers names no node",
-		"get q --timeout -1s":                        "--timeout -1s: it must be above zero",
-		"bench --servers foo":                        "--servers foo: it must be HOST:PORT, for example foo:5670",
-		"bench --url amqp://a":                       "--url amqp://a: it needs --protocol amqp",
+		"get q --servers ,":                          "--servers must list at least one address",
+		"get q --timeout -1s":                        "--timeout -1s: must be positive",
+		"bench --servers foo":                        "--servers foo: must be HOST:PORT, for example foo:5670",
+		"bench --url amqp://a":                       "--url amqp://a: requires --protocol amqp",
 		"bench --protocol amqp --url http://":        "--url: ",
-		"bench --protocol amqp --servers foo":        "--servers foo: it must be HOST:PORT, for example foo:5672",
-		"bench --workload w0":                        "--workload w0: there are w1 ",
-		"bench --local 99":                           "--local 99: it must be from 1 to 7",
-		"bench --local 1 --url amqp://a":             "--local starts a cluster of its own",
-		"bench --against kafka":                      "--against kafka: there are rabbitmq and nats",
-		"bench --against nats --local 3":             "--against starts clusters of its own",
-		"bench --local 1 --size 1":                   "a body must have at least",
-		"bench --workload w1,w6":                     "this load kills nodes",
-		"bench --local 1 --timeout 0s":               "--timeout 0s: it must be above zero",
-		"bench --serve-flag=--memory=1GiB":           "--serve-flag is for nodes that are started here",
+		"bench --protocol amqp --servers foo":        "--servers foo: must be HOST:PORT, for example foo:5672",
+		"bench --workload w0":                        "--workload w0: unknown workload; choose from w1 ",
+		"bench --local 99":                           "--local 99: must be between 1 and 7",
+		"bench --local 1 --url amqp://a":             "--local cannot be combined with --url",
+		"bench --against kafka":                      "--against kafka: unknown broker; choose rabbitmq or nats",
+		"bench --against nats --local 3":             "--against cannot be combined with --local",
+		"bench --local 1 --size 1":                   "the body size must be at least",
+		"bench --workload w1,w6":                     "this workload kills nodes",
+		"bench --local 1 --timeout 0s":               "--timeout 0s: must be positive",
+		"bench --serve-flag=--memory=1GiB":           "--serve-flag requires --local or --against",
 		"bench --local 1 --serve-flag=--x=y":         "--serve-flag: unknown flag --x",
 		"bench --local 1 --serve-flag=--timing=slow": "--serve-flag: --timing",
-		"chaos --abuse --harm kill":                  "--failover and --abuse do harm of their own",
-		"chaos --abuse --failover 1":                 "--failover does not go with --abuse",
-		"chaos --hook-kill true":                     "the hooks harm what --target names",
+		"chaos --abuse --faults kill":                "--faults cannot be combined with --failover or --abuse",
+		"chaos --abuse --failover 1":                 "--failover cannot be combined with --abuse",
+		"chaos --hook-kill true":                     "the --hook-* flags require --target",
 		"chaos --json /nowhere/report":               "--json: open /nowhere/report",
 		"frobnicate":                                 "unexpected argument frobnicate (see warren --help)",
 		"list":                                       `expected one of "queues", "exchanges", "bindings", "vhosts", "consumers", ... (see warren list --help)`,
 		"declare queue":                              `expected "<name>" (see warren declare queue --help)`,
 		"get q --colour red":                         "unknown flag --colour (see warren get --help)",
-		"health --http foo":                          "--http foo: it must be HOST:PORT, for example foo:15672",
+		"health --http foo":                          "--http foo: must be HOST:PORT, for example foo:15672",
 	} {
 		start := time.Now()
 		out, failure, status := try("", strings.Fields(line)...)
@@ -205,13 +204,13 @@ func TestWrongCommandLinesAreRefusedAtOnce(t *testing.T) {
 	}
 }
 
-// TestNothingStartsForAWrongFlag that only the tool itself understands: it would take half a minute to find out.
-func TestNothingStartsForAWrongFlag(t *testing.T) {
+// Values that chaos and demo validate themselves must be rejected before any node starts.
+func TestInvalidFlagStartsNoNodes(t *testing.T) {
 	t.Setenv(asProgram, "1")
 	dir := t.TempDir()
 	for line, want := range map[string]string{
-		"chaos --loopback --harm klil --dir " + dir: `there is no harm "klil"; there are kill, `,
-		"demo --rate -1 --dir " + dir:               "the rate must not be below zero",
+		"chaos --loopback --faults klil --dir " + dir: `there is no harm "klil"; there are kill, `,
+		"demo --rate -1 --dir " + dir:                 "the rate must not be negative",
 	} {
 		out, failure, status := try("", strings.Fields(line)...)
 		if status == 0 || out != "" || !strings.HasPrefix(failure, "warren: "+want) || strings.Count(failure, "\n") != 1 {
@@ -222,18 +221,17 @@ func TestNothingStartsForAWrongFlag(t *testing.T) {
 		t.Errorf("nodes were started: %s", logs)
 	}
 	if _, err := os.Stat(dir + "/history"); err == nil {
-		t.Error("the next run may not use the folder")
+		t.Error("a history file was left behind, which prevents reusing the directory")
 	}
 }
 
 func TestVersion(t *testing.T) {
 	want := warren(t, "", "version")
 	if got := warren(t, "", "--version"); got != want || !strings.HasPrefix(got, "warren ") {
-		t.Errorf("%q, and %q", got, want)
+		t.Errorf("--version printed %q, want %q", got, want)
 	}
 }
 
-// TestStatusWithoutAMajority is when it is needed most.
 func TestStatusWithoutAMajority(t *testing.T) {
 	t.Setenv(asProgram, "1")
 	exe, err := os.Executable()
@@ -249,9 +247,9 @@ func TestStatusWithoutAMajority(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("WARREN_SERVERS", strings.Join(all.Servers(), ","))
-	for begin, whole := time.Now(), ""; strings.Count(whole, "\n") != 6; { // three nodes, and nothing to say about them
-		if whole = warren(t, "", "cluster", "status", "--timeout", "5m"); time.Since(begin) > 5*time.Minute {
-			t.Fatal(whole)
+	for begin, table := time.Now(), ""; strings.Count(table, "\n") != 6; { // six lines: three nodes and no advice
+		if table = warren(t, "", "cluster", "status", "--timeout", "5m"); time.Since(begin) > 5*time.Minute {
+			t.Fatal(table)
 		}
 	}
 	for _, id := range []string{"n2", "n3"} {
@@ -262,7 +260,8 @@ func TestStatusWithoutAMajority(t *testing.T) {
 	const advice = "start at least 1 of n2, n3"
 	var out, failure string
 	status := 0
-	for begin := time.Now(); !strings.Contains(failure, advice); { // n1 may lead, or believe in its leader, for a moment
+	// n1 may briefly remain leader, or still follow the killed leader.
+	for begin := time.Now(); !strings.Contains(failure, advice); {
 		if out, failure, status = try("", "cluster", "status", "--json", "--timeout", "100ms"); time.Since(begin) > 2*time.Minute {
 			t.Fatalf("status %d: %q", status, failure)
 		}
@@ -274,14 +273,14 @@ func TestStatusWithoutAMajority(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &known); err != nil || len(known.Members) != 3 || known.Members[0].State != native.StateFollower || known.Members[2].State != native.StateUnreachable {
 		t.Errorf("%v: %s", err, out)
 	}
-	if out, _, _ := try("", "cluster", "status", "--timeout", "100ms"); !strings.Contains(out, "nobody leads") || strings.Count(out, "unreachable") != 2 {
+	if out, _, _ := try("", "cluster", "status", "--timeout", "100ms"); !strings.Contains(out, "no leader in term") || strings.Count(out, "unreachable") != 2 {
 		t.Errorf("%s", out)
 	}
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+known.Members[0].HTTP+"/", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := askNode(request)
+	page, err := doDirect(request)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -291,7 +290,7 @@ func TestStatusWithoutAMajority(t *testing.T) {
 	}
 }
 
-func TestServeRefusesWrongSettingsAllAtOnce(t *testing.T) {
+func TestServeReportsAllInvalidSettings(t *testing.T) {
 	out, failure, status := try("", "serve", "--timing", "slow", "--segment-size", "x", "--raft-addr", "0.0.0.0:1")
 	if status != 78 || out != "" || strings.Count(failure, "\n  --") != 3 {
 		t.Errorf("status %d: %s", status, failure)
@@ -301,8 +300,7 @@ func TestServeRefusesWrongSettingsAllAtOnce(t *testing.T) {
 	}
 }
 
-// TestServeNamesTheFlagOfATakenPort, for each of its ports.
-func TestServeNamesTheFlagOfATakenPort(t *testing.T) {
+func TestServeNamesTheFlagOfAPortInUse(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -316,8 +314,8 @@ func TestServeNamesTheFlagOfATakenPort(t *testing.T) {
 	}
 }
 
-// TestBenchThroughTheFrontDoor: both protocols measure the same things.
-func TestBenchThroughTheFrontDoor(t *testing.T) {
+// Both protocols report the same measurements.
+func TestBenchOverBothProtocols(t *testing.T) {
 	node := startNode(t, anyPorts(t.TempDir())...)
 	for name, target := range map[string][]string{
 		"native": {"--servers", node.native},
@@ -345,7 +343,7 @@ func TestBenchThroughTheFrontDoor(t *testing.T) {
 	}
 }
 
-// TestBenchStartsItsOwnCluster: with --local it needs nobody else, and tells what the node used.
+// With --local, bench starts its own nodes and reports their resource usage.
 func TestBenchStartsItsOwnCluster(t *testing.T) {
 	t.Setenv(asProgram, "1")
 	for name, args := range map[string][]string{
@@ -358,7 +356,7 @@ func TestBenchStartsItsOwnCluster(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := warren(t, "", append([]string{"bench", "--local", "1", "--json", "--workload", name}, args...)...)
-			var r benching.Result
+			var r loadgen.Result
 			if err := json.Unmarshal([]byte(out), &r); err != nil {
 				t.Fatal(err)
 			}
@@ -373,16 +371,16 @@ func TestBenchStartsItsOwnCluster(t *testing.T) {
 				t.Error(out)
 			}
 			if r.Load.Backlog > 0 && r.Confirmed != 2000 {
-				t.Errorf("%d messages of 2000 were published", r.Confirmed)
+				t.Errorf("got %d confirmed messages, want 2000", r.Confirmed)
 			}
 			if runtime.GOOS == "linux" && !r.Load.KillLeader && (r.Servers == nil || r.Servers.Processes != 1 || r.Servers.ResidentMiB < 1) {
-				t.Errorf("the node's process was not seen: %s", out)
+				t.Errorf("missing resource usage of the node: %s", out)
 			}
 		})
 	}
 }
 
-func TestBenchAgainstWhatIsNotInstalled(t *testing.T) {
+func TestBenchAgainstMissingBroker(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	t.Setenv("HOME", t.TempDir())
 	out, failure, status := try("", "bench", "--against", "nats")
@@ -391,7 +389,7 @@ func TestBenchAgainstWhatIsNotInstalled(t *testing.T) {
 	}
 }
 
-// TestKilledLeaderLosesNothing runs the demo: three real processes, the leader killed with -9 under traffic.
+// The demo runs three real processes and kills the leader with SIGKILL under load.
 func TestKilledLeaderLosesNothing(t *testing.T) {
 	t.Setenv(asProgram, "1")
 	exe, err := os.Executable()
@@ -405,7 +403,7 @@ func TestKilledLeaderLosesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	var confirmed, delivered, lost, duplicated, gap int
-	if n, err := fmt.Sscanf(out.String(), "confirmed %d, delivered %d, lost %d, delivered again %d, at most %d ms without a confirm\n", &confirmed, &delivered, &lost, &duplicated, &gap); n != 5 {
+	if n, err := fmt.Sscanf(out.String(), "confirmed %d, delivered %d, lost %d, duplicated %d, longest gap between confirms %d ms\n", &confirmed, &delivered, &lost, &duplicated, &gap); n != 5 {
 		t.Fatalf("%q: %v", &out, err)
 	}
 	if confirmed == 0 || lost != 0 {

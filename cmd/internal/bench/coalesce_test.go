@@ -7,15 +7,15 @@ import (
 	"testing"
 )
 
-// TestGathering: all that was written arrives, in order, in fewer pieces than it was written in, also what was written right before the end.
-func TestGathering(t *testing.T) {
+// All data arrives in order and in few writes, including data written just before Close.
+func TestCoalescingConnPreservesData(t *testing.T) {
 	near, far := net.Pipe()
-	g := gather(near)
+	c := newCoalescingConn(near)
 	var want []byte
 	for i := range 1000 {
 		line := bytes.Repeat([]byte{byte(i)}, 50)
 		want = append(want, line...)
-		if _, err := g.Write(line); err != nil {
+		if _, err := c.Write(line); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -31,29 +31,29 @@ func TestGathering(t *testing.T) {
 			}
 		}
 	}()
-	if err := g.Close(); err != nil {
+	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if all := <-got; !bytes.Equal(all, want) {
-		t.Fatalf("%d bytes came, not the %d that were written", len(all), len(want))
+		t.Fatalf("received %d bytes that differ from the %d written", len(all), len(want))
 	}
 	if pieces > 3 {
-		t.Errorf("they came in %d pieces", pieces)
+		t.Errorf("got %d socket writes, want at most 3", pieces)
 	}
-	if _, err := g.Write([]byte{1}); err == nil {
-		t.Error("a closed connection takes more")
+	if _, err := c.Write([]byte{1}); err == nil {
+		t.Error("Write succeeded after Close")
 	}
 }
 
-// TestGatheringIsBounded: who writes more than the other end reads waits, until the connection ends.
-func TestGatheringIsBounded(t *testing.T) {
+// Write blocks while the peer is not reading, and fails once the connection closes.
+func TestCoalescingConnAppliesBackpressure(t *testing.T) {
 	near, far := net.Pipe()
-	g := gather(near)
+	c := newCoalescingConn(near)
 	ended := make(chan int)
 	go func() {
 		written := 0
 		for {
-			n, err := g.Write(make([]byte, 1<<10))
+			n, err := c.Write(make([]byte, 1<<10))
 			if err != nil {
 				ended <- written
 				return
@@ -65,10 +65,10 @@ func TestGatheringIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = far.Close()
-	if written := <-ended; written > 3*gatheringLimit {
-		t.Errorf("%d bytes were taken, of which 1 KiB was read", written)
+	if written := <-ended; written > 3*coalesceBytes {
+		t.Errorf("Write accepted %d bytes although the peer read only 1 KiB", written)
 	}
-	_ = g.Close()
+	_ = c.Close()
 }
 
 func TestAMQPCoalescesOnlyOnRequest(t *testing.T) {
@@ -79,7 +79,7 @@ func TestAMQPCoalescesOnlyOnRequest(t *testing.T) {
 	}
 	conn := (&AMQP{CoalesceWrites: true}).wrap(socket)
 	defer conn.Close()
-	if _, ok := conn.(*gathering); !ok {
+	if _, ok := conn.(*coalescingConn); !ok {
 		t.Errorf("with CoalesceWrites: got %T, want a coalescing connection", conn)
 	}
 }

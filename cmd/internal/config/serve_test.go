@@ -50,7 +50,7 @@ func TestDefaultsHaveNoProblems(t *testing.T) {
 	}
 }
 
-func TestFlagWinsOverEnvironmentOverFile(t *testing.T) {
+func TestPrecedence(t *testing.T) {
 	for _, file := range []string{
 		write(t, "a.toml", "node-id = 'file'\nnative-addr = '127.0.0.1:1'\nhttp-addr = '127.0.0.1:2'\nsegment-size = '2MiB'\ncollect-records = 7\nbootstrap-expect = 3\njoin = ['a:1', 'b:2']\n"),
 		write(t, "a.yaml", "node-id: file\nnative-addr: 127.0.0.1:1\nhttp-addr: 127.0.0.1:2\nsegment-size: 2MiB\ncollect-records: 7\nbootstrap-expect: 3\njoin: [a:1, b:2]\n"),
@@ -73,7 +73,7 @@ func TestFlagWinsOverEnvironmentOverFile(t *testing.T) {
 	}
 }
 
-func TestWhoMayLogIn(t *testing.T) {
+func TestLoopbackUsers(t *testing.T) {
 	for _, c := range []struct {
 		flags []string
 		want  []string
@@ -89,12 +89,12 @@ func TestWhoMayLogIn(t *testing.T) {
 	}
 	for _, bad := range []string{"--loopback-users=", "--loopback-users=none,x"} {
 		if s := parse(t, bad); len(s.Problems()) == 0 {
-			t.Errorf("%s was taken", bad)
+			t.Errorf("%s was accepted", bad)
 		}
 	}
 }
 
-func TestAllProblemsAtOnce(t *testing.T) {
+func TestAllProblemsAreReportedTogether(t *testing.T) {
 	file := write(t, "bad.toml", "nodeid = 'x'\nhelp = true\ndata-dir = ['a', 3]\n")
 	t.Setenv("WARREN_DISK_TIMEOUT", "soon")
 	s := parse(t, "--config", file, "--node-id", "a b", "--native-addr", "0.0.0.0:5670", "--http-addr", "[::]:80", "--raft-addr", "nowhere",
@@ -103,12 +103,12 @@ func TestAllProblemsAtOnce(t *testing.T) {
 		"--log-level", "loud", "--log-format", "xml", "--close-within", "0s", "--collect-records=-1", "--index-memory-messages=0", "--snapshot-age=-1s",
 		"--default-user=", "--default-password=", "--loopback-users", "none,guest", "--consumer-timeout=-1s")
 	all := strings.Join(s.Problems(), "\n")
-	for _, want := range []string{`no setting "nodeid"`, `no setting "help"`, "data-dir must be", "--disk-timeout", "--node-id", "--advertise-native: is needed",
-		"--advertise-http: is needed", "--raft-addr", "--gossip-addr", "--advertise-gossip", "--timing", "--log-store", "--segment-size",
+	for _, want := range []string{`unknown setting "nodeid"`, `unknown setting "help"`, "data-dir must be", "--disk-timeout", "--node-id", "--advertise-native: is required",
+		"--advertise-http: is required", "--raft-addr", "--gossip-addr", "--advertise-gossip", "--timing", "--log-store", "--segment-size",
 		"--snapshot-log-bytes", "--snapshot-rate", "--memory", "--join", "--log-level", "--log-format", "--close-within", "--collect-records", "--index-memory-messages", "--snapshot-age",
 		"--default-user", "--default-password", "--loopback-users", "--consumer-timeout"} {
 		if !strings.Contains(all, want) {
-			t.Errorf("not told: %s", want)
+			t.Errorf("no problem mentions %s", want)
 		}
 	}
 	if t.Failed() {
@@ -133,7 +133,7 @@ func TestJoiningNodeDoesNotFormAClusterAlone(t *testing.T) {
 		t.Errorf("%q", p)
 	}
 	if p := parse(t, "--join", "127.0.0.1:5690").Problems(); len(p) != 0 {
-		t.Errorf("only its own address: %q", p)
+		t.Errorf("joining only itself: got problems %q, want none", p)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestSizes(t *testing.T) {
 	for _, text := range []string{"", "MiB", "-1", "1XB", "NaN", "1e30GiB", "1 2"} {
 		var s Size
 		if _ = s.UnmarshalText([]byte(text)); s.problem == "" {
-			t.Errorf("%q is taken as %d", text, s.Bytes)
+			t.Errorf("%q was accepted as %d", text, s.Bytes)
 		}
 	}
 }

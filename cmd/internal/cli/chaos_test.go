@@ -1,0 +1,27 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestChaosAcceptsHarmAsAliasOfFaults(t *testing.T) {
+	for _, flag := range []string{"--faults", "--harm"} {
+		parser, err := newParser(Streams{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, err := parser.Parse([]string{"chaos", flag, "kill,clock jump"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := ctx.Selected().Target.Interface().(chaos).Faults
+		if want := []string{"kill", "clock jump"}; !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", flag, got, want)
+		}
+	}
+	if help := warren(t, "", "chaos", "--help"); !strings.Contains(help, "--faults") || strings.Contains(help, "--harm") {
+		t.Errorf("the help should list --faults but not --harm:\n%s", help)
+	}
+}

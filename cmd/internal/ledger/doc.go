@@ -1,0 +1,4 @@
+// Package ledger tracks which messages were confirmed and delivered, in order to count losses and
+// duplicates. Each message body starts with a Stamp that identifies its run, publisher, sequence
+// number and send time. Each publisher's records have their own lock.
+package ledger
