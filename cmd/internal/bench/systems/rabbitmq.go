@@ -63,7 +63,10 @@ func (r *rabbitMQ) start(ctx context.Context) error {
 	if err := os.WriteFile(filepath.Join(r.dir, ".erlang.cookie"), []byte("warren-bench"), 0o400); err != nil {
 		return err
 	}
-	r.env = []string{"HOME=" + r.dir, "ERL_EPMD_PORT=" + epmdPort, "ERL_EPMD_ADDRESS=127.0.0.1", "RABBITMQ_CONF_ENV_FILE=" + filepath.Join(r.dir, "none")}
+	r.env = []string{"HOME=" + r.dir, "ERL_EPMD_PORT=" + epmdPort, "ERL_EPMD_ADDRESS=127.0.0.1", "RABBITMQ_CONF_ENV_FILE=" + filepath.Join(r.dir, "none"),
+		// Every Erlang VM reads ERL_AFLAGS, including rabbitmqctl and the temporary nodes that peer
+		// discovery starts, which would otherwise listen on all interfaces.
+		"ERL_AFLAGS=-kernel inet_dist_use_interface {127,0,0,1}"}
 	epmdProcess, err := r.newProcess("epmd", r.epmd, nil, r.env, nil)
 	if err != nil {
 		return err
@@ -92,38 +95,53 @@ func (r *rabbitMQ) start(ctx context.Context) error {
 func (r *rabbitMQ) configureNode(i int, amqp, distribution string) error {
 	name := fmt.Sprintf("rabbit%d", i+1)
 	_, port, _ := net.SplitHostPort(distribution)
-	config := "listeners.tcp.1 = " + amqp + "\ncluster_formation.peer_discovery_backend = classic_config\n"
-	for n := range Size {
-		config += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = rabbit%d@localhost\n", n+1, n+1)
+	config := "listeners.tcp.1 = " + amqp + "\n"
+	// RabbitMQ 4 delays startup while listed peers are unreachable, so the first node lists none,
+	// and each other node lists only the first node and itself.
+	if i > 0 {
+		config += "cluster_formation.peer_discovery_backend = classic_config\n" +
+			"cluster_formation.classic_config.nodes.1 = rabbit1@localhost\n" +
+			"cluster_formation.classic_config.nodes.2 = " + name + "@localhost\n"
 	}
 	dir := filepath.Join(r.dir, name)
 	p, err := r.newProcess(name, r.server, nil, append([]string{
 		"detached=1", // makes the script exec the server, so that the server is a direct child
 		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_DIST_PORT=" + port, "RABBITMQ_MNESIA_BASE=" + dir, "RABBITMQ_LOG_BASE=" + dir,
 		"RABBITMQ_CONFIG_FILE=" + filepath.Join(dir, "rabbitmq.conf"), "RABBITMQ_GENERATED_CONFIG_DIR=" + dir,
-		"RABBITMQ_ENABLED_PLUGINS_FILE=" + filepath.Join(dir, "plugins"), "RABBITMQ_PID_FILE=" + filepath.Join(dir, "pid"),
-		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1}"}, r.env...),
+		"RABBITMQ_ENABLED_PLUGINS_FILE=" + filepath.Join(dir, "plugins"), "RABBITMQ_PID_FILE=" + filepath.Join(dir, "pid")}, r.env...),
 		map[string]string{"rabbitmq.conf": config, "plugins": "[]."})
 	r.nodes = append(r.nodes, p)
 	return err
 }
 
-// form starts the first node and then the others, which join it before they accept clients.
+// form starts the nodes one at a time. Each joins the first node before it accepts clients.
 func (r *rabbitMQ) form(ctx context.Context, clients []string) error {
 	for i, p := range r.nodes {
 		if err := p.Start(); err != nil {
 			return err
 		}
-		if i == 0 {
-			if err := awaitListening(ctx, p, clients[0]); err != nil {
-				return err
-			}
-		}
-	}
-	for i, p := range r.nodes {
 		if err := awaitListening(ctx, p, clients[i]); err != nil {
 			return err
 		}
+	}
+	return r.checkMembers(ctx)
+}
+
+// checkMembers verifies that all nodes are in one cluster. A node whose peer discovery fails starts
+// on its own, and the benchmark would then measure unreplicated queues.
+func (r *rabbitMQ) checkMembers(ctx context.Context) error {
+	out, err := r.ctl(ctx, "--formatter", "json", "cluster_status")
+	if err != nil {
+		return err
+	}
+	var status struct {
+		Running []string `json:"running_nodes"`
+	}
+	if err := json.Unmarshal(out, &status); err != nil {
+		return fmt.Errorf("%w in %s", err, out)
+	}
+	if len(status.Running) != Size {
+		return fmt.Errorf("the cluster has the nodes %v, want %d nodes", status.Running, Size)
 	}
 	return nil
 }
