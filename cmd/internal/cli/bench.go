@@ -18,7 +18,7 @@ import (
 
 type bench struct {
 	target
-	Protocol   string        `enum:"native,amqp" default:"native" help:"Protocol to use: native, or amqp for any AMQP 0-9-1 broker. --servers takes addresses of this protocol."`
+	Protocol   string        `enum:"native,amqp" default:"native" help:"Protocol spoken to --servers: native, or amqp for any AMQP 0-9-1 broker."`
 	URL        []string      `name:"url" sep:"none" placeholder:"amqp://USER:PASSWORD@HOST:PORT/VHOST" help:"AMQP URL of a node (repeatable). Replaces --servers with --protocol amqp."`
 	Local      int           `placeholder:"N" help:"Start a temporary local N-node cluster for each workload instead of using --servers."`
 	ServeFlag  []string      `sep:"none" placeholder:"--FLAG=VALUE" help:"Pass a serve flag to the Warren nodes that bench starts (repeatable)."`

@@ -20,7 +20,7 @@ import (
 
 type cluster struct {
 	Status clusterStatus `cmd:"" help:"Show the members, the leader and replication progress."`
-	Remove clusterRemove `cmd:"" help:"Permanently remove a failed node, so that it no longer counts towards the quorum."`
+	Remove clusterRemove `cmd:"" help:"Permanently remove a failed node from the cluster and its quorum."`
 }
 
 type clusterStatus struct {

@@ -10,7 +10,7 @@ import (
 
 // limitScope selects whether a limit belongs to a user or to the virtual host.
 type limitScope struct {
-	ForUser string `nonempty:"" placeholder:"NAME" help:"Address this user's limit, which spans all virtual hosts, instead of the virtual host's."`
+	ForUser string `nonempty:"" placeholder:"NAME" help:"Select this user's limit instead of the virtual host's."`
 }
 
 func (l *limitScope) describe(vhost string) string {
@@ -23,7 +23,7 @@ func (l *limitScope) describe(vhost string) string {
 type setLimit struct {
 	target
 	limitScope
-	Name  string `arg:"" help:"Limit to set: max-connections, max-publish-rate, max-queues or max-bytes (virtual hosts), or max-channels (users)."`
+	Name  string `arg:"" help:"Limit name: max-connections, max-publish-rate, max-queues (virtual hosts only), max-bytes (virtual hosts only) or max-channels (users only)."`
 	Value string `arg:"" help:"Limit value: an integer, or a size such as 1GB for max-bytes."`
 }
 

@@ -22,7 +22,7 @@ type list struct {
 	Consumers   listConsumers   `cmd:"" help:"List consumers."`
 	Connections listConnections `cmd:"" help:"List client connections."`
 	Policies    listPolicies    `cmd:"" help:"List policies."`
-	Limits      listLimits      `cmd:"" help:"List the limits of all virtual hosts and users."`
+	Limits      listLimits      `cmd:"" help:"List virtual host and user limits."`
 }
 
 type listFlags struct {

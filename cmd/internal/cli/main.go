@@ -36,7 +36,7 @@ type commands struct {
 	Peek    peek          `cmd:"" help:"Show a queue's messages without consuming them."`
 	Move    move          `cmd:"" destructive:"" help:"Move messages to another queue or an exchange."`
 	Redrive redrive       `cmd:"" destructive:"" help:"Move dead letters back to the queues that first dead-lettered them."`
-	List    list          `cmd:"" help:"List queues, exchanges, connections and other objects."`
+	List    list          `cmd:"" help:"List queues, exchanges and other objects."`
 	Health  health        `cmd:"" help:"Check over HTTP whether a node is ready."`
 	Demo    demoCommand   `cmd:"" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`
 	Bench   bench         `cmd:"" help:"Measure a cluster's throughput and latency."`

@@ -129,7 +129,7 @@ type deleteMessages struct {
 	moveFlags
 	filter
 	Queue string `arg:"" help:"Queue name."`
-	All   bool   `help:"Delete every message. Required unless --header, --key or --limit is given."`
+	All   bool   `help:"Allow deleting every message. Required unless --header, --key or --limit is given."`
 }
 
 // Run deletes messages.

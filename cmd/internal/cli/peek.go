@@ -37,7 +37,7 @@ type peek struct {
 	target
 	filter
 	Queue    string `arg:"" help:"Queue name."`
-	Offset   uint64 `help:"Number of messages to skip."`
+	Offset   uint64 `placeholder:"N" help:"Number of messages to skip."`
 	Limit    uint64 `default:"20" help:"Maximum number of messages to show; 0 shows all."`
 	Truncate uint32 `type:"size" default:"65536" help:"Maximum bytes of each body to show with --json."`
 	JSON     bool   `name:"json" help:"Print each message and its metadata as one line of JSON."`
