@@ -224,7 +224,7 @@ func (r *run) fail(err error) {
 	}
 }
 
-// close closes a publisher or consumer.
+// close closes a publisher or consumer within the request timeout.
 func (r *run) close(c interface{ Close(context.Context) }) {
 	ctx, cancel := context.WithTimeout(context.Background(), r.o.Timeout)
 	defer cancel()

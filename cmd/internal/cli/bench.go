@@ -235,7 +235,7 @@ func (b *bench) protocol() (loadgen.Protocol, []string, error) {
 	}
 	a := &loadgen.AMQP{URLs: b.URL, Quorum: b.Workload != ""}
 	if len(a.URLs) == 0 {
-		if slices.Equal(b.Servers, []string{"127.0.0.1:5670"}) { // the default
+		if slices.Equal(b.Servers, []string{"127.0.0.1:5670"}) { // flag not given
 			b.Servers = []string{"127.0.0.1:5672"}
 		}
 		servers, err := b.addresses("AMQP", "5672")

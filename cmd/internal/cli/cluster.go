@@ -90,7 +90,8 @@ func printStatus(out io.Writer, status native.ClusterStatus) error {
 	return nil
 }
 
-// describeFeatureLevel states the cluster's feature level and names the members that keep it there.
+// describeFeatureLevel states the cluster's feature level and names the members that prevent it
+// from rising.
 func describeFeatureLevel(status native.ClusterStatus) string {
 	level, newest := status.FeatureLevel, status.FeatureLevel
 	var blockers []string
@@ -131,7 +132,8 @@ func (s *clusterStatus) queryNodes(ctx context.Context) native.ClusterStatus {
 // mergeStatuses returns the most recent view, with each unreachable member's own report filled in.
 func mergeStatuses(responses []native.ClusterStatus) native.ClusterStatus {
 	all := slices.MaxFunc(responses, func(a, b native.ClusterStatus) int {
-		// The level comes first: the cluster refuses a node below it, whatever that node's term.
+		// Compare feature levels first: the cluster rejects a node with a lower level, whatever its
+		// term.
 		return cmp.Or(cmp.Compare(a.FeatureLevel, b.FeatureLevel), cmp.Compare(a.Term, b.Term),
 			cmp.Compare(a.NodeID, b.NodeID))
 	})

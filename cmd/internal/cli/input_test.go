@@ -170,7 +170,7 @@ func TestPublishedFiles(t *testing.T) {
 		warren(t, content, "publish", "", "q", "--file", file)
 		expectOutput(t, "get q", 0, content+"\n")
 	}
-	if err := os.Truncate(path, 4<<30); err != nil { // sparse
+	if err := os.Truncate(path, 4<<30); err != nil { // a sparse file
 		t.Fatal(err)
 	}
 	_, failure, status := try("", "publish", "", "q", "--file", path)

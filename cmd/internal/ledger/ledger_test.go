@@ -8,7 +8,7 @@ func TestLedgerCounts(t *testing.T) {
 	for seq := range uint64(200) {
 		l.Confirmed(1, seq)
 		if seq == 150 {
-			continue // lost
+			continue // simulate a lost message
 		}
 		Stamp{7, 1, seq, 5}.Put(body)
 		s, ok := Read(body)

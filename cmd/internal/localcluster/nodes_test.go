@@ -14,7 +14,7 @@ func TestRelativeDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// serve --node-id ID --data-dir DIR
+	// The fake node creates its data directory, $5 in "serve --node-id ID --data-dir DIR".
 	if err := os.WriteFile(script, []byte("#!/bin/sh\nmkdir -p \"$5\"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
