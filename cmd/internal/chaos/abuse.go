@@ -67,7 +67,7 @@ func Abuse(ctx context.Context, o Options) (report AbuseReport, err error) {
 	r.publishers.Wait()
 	r.drain(ctx)
 	r.reportError("", r.awaitResourcesReleased(ctx, before))
-	return AbuseReport{Finding: r.finish(), Attacks: attacks, Gaps: r.gaps(meters)}, ctx.Err()
+	return AbuseReport{Result: r.finish(), Attacks: attacks, Gaps: r.gaps(meters)}, ctx.Err()
 }
 
 // checkHealthyClients reports a violation for each healthy client that lost its connection or

@@ -48,12 +48,12 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	}
 	r.reportError("", r.awaitResourcesReleased(ctx, before))
 	report = r.report(r.injector.nemesis)
-	report.Standstill = r.injector.stalls.summary()
+	report.Stall = r.injector.stalls.summary()
 	return report, ctx.Err()
 }
 
 func (r *run) report(n *nemesis) Report {
-	return Report{Finding: r.finish(), Faults: n.counts, FirstDelivery: r.firstDeliveries.summary()}
+	return Report{Result: r.finish(), Faults: n.counts, FirstDelivery: r.firstDeliveries.summary()}
 }
 
 // runWorkload runs the clients while the nemesis injects faults, waits until the cluster is healthy

@@ -18,9 +18,9 @@ func (t *durations) add(d time.Duration) {
 	t.samples = append(t.samples, d)
 }
 
-// Summary describes a set of durations in milliseconds. Times is the number of samples.
+// Summary describes a set of durations in milliseconds. Count is the number of samples.
 type Summary struct {
-	Times  int     `json:"times"`
+	Count  int     `json:"times"`
 	Min    float64 `json:"min_ms"`
 	Median float64 `json:"median_ms"`
 	P90    float64 `json:"p90_ms"`
@@ -36,5 +36,5 @@ func (t *durations) summary() Summary {
 	}
 	slices.Sort(t.samples)
 	ms := func(i int) float64 { return float64(t.samples[i].Microseconds()) / 1e3 }
-	return Summary{Times: n, Min: ms(0), Median: ms(n / 2), P90: ms(n * 9 / 10), Max: ms(n - 1)}
+	return Summary{Count: n, Min: ms(0), Median: ms(n / 2), P90: ms(n * 9 / 10), Max: ms(n - 1)}
 }

@@ -25,7 +25,7 @@ func Failover(ctx context.Context, o Options, kills int) (report FailoverReport,
 	if err != nil {
 		return report, err
 	}
-	return FailoverReport{Finding: r.finish(), Kills: kills, Gaps: r.gaps(meters)}, ctx.Err()
+	return FailoverReport{Result: r.finish(), Kills: kills, Gaps: r.gaps(meters)}, ctx.Err()
 }
 
 func (r *run) killLeaders(ctx context.Context, kills int) (meters []*gapMeter, err error) {

@@ -4,8 +4,8 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 )
 
-// Finding holds the results that all kinds of run share.
-type Finding struct {
+// Result holds the results that all kinds of run share.
+type Result struct {
 	Seed       uint64         `json:"seed"`
 	Seconds    float64        `json:"seconds"`
 	Network    string         `json:"network,omitempty"` // empty for a Target
@@ -18,25 +18,25 @@ type Finding struct {
 
 // Report is the result of Run.
 type Report struct {
-	Finding
+	Result
 	Faults map[string]int `json:"faults"`
 	// FirstDelivery is how long new consumers waited for a ready message while no fault was active.
 	FirstDelivery Summary `json:"first_delivery"`
-	// Standstill is the longest gap between confirms in each fault that took down or partitioned
+	// Stall is the longest gap between confirms in each fault that took down or partitioned
 	// one node of a healthy cluster.
-	Standstill Summary `json:"standstill"`
+	Stall Summary `json:"standstill"`
 }
 
 // FailoverReport is the result of Failover.
 type FailoverReport struct {
-	Finding
+	Result
 	Kills int   `json:"kills"`
 	Gaps  []Gap `json:"gaps"`
 }
 
 // AbuseReport is the result of Abuse.
 type AbuseReport struct {
-	Finding
+	Result
 	Attacks map[string]int64 `json:"attacks"`
 	Gaps    []Gap            `json:"gaps"`
 }
@@ -46,6 +46,6 @@ type AbuseReport struct {
 // run.
 type Gap struct {
 	Protocol string `json:"protocol"`
-	What     string `json:"what"`
+	Event    string `json:"what"`
 	Summary
 }

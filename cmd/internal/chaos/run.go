@@ -23,7 +23,7 @@ type Options struct {
 	Seed       uint64
 	Rate       float64  // publishes per second, across all publishers
 	Dir        string   // directory for the nodes and the history; temporary if empty
-	Harm       []string // names of the faults to inject; all if empty
+	Faults     []string // names of the faults to inject; all if empty
 	Loopback   bool     // use loopback relays even if network namespaces are available
 	Target     *Target  // an existing cluster to test; Dir then holds only the history
 	Log        io.Writer
@@ -85,7 +85,7 @@ func (r *run) prepare() (err error) {
 		n := r.newNemesis(r.cluster.names(), r.cluster.leader)
 		r.injector = &injector{nemesis: n, cluster: r.cluster, history: r.history, workload: r.workload}
 		n.faults = r.injector.faults()
-		if err = n.restrict(r.Harm); err != nil {
+		if err = n.restrict(r.Faults); err != nil {
 			err = errors.Join(err, r.cluster.close(false))
 		}
 	}
@@ -159,8 +159,8 @@ func newHistoryFile(name string) (*historyFile, error) {
 func (r *historyFile) close() error { return errors.Join(r.Flush(), r.file.Close()) }
 
 // finish stops the nodes and runs the final checks on their logs and on the history.
-func (r *run) finish() Finding {
-	f := Finding{Seed: r.Seed, Seconds: time.Since(r.begin).Seconds()}
+func (r *run) finish() Result {
+	f := Result{Seed: r.Seed, Seconds: time.Since(r.begin).Seconds()}
 	if r.cluster != nil {
 		f.Network = r.cluster.net.Kind()
 		r.reportError("during the final shutdown: ", r.cluster.stopAll())

@@ -21,7 +21,7 @@ func TestLongStallIsAViolation(t *testing.T) {
 			if (confirmed > maxStall) != strings.Contains(strings.Join(found, ""), "no publish was confirmed") {
 				t.Errorf("confirm after %v: got violations %q", confirmed, found)
 			}
-			if s := inj.stalls.summary(); s.Times != 1 || s.Max < float64((maxStall-2*time.Second).Milliseconds()) {
+			if s := inj.stalls.summary(); s.Count != 1 || s.Max < float64((maxStall-2*time.Second).Milliseconds()) {
 				t.Errorf("confirm after %v: got stalls %+v", confirmed, s)
 			}
 		})

@@ -175,7 +175,7 @@ func runTarget(ctx context.Context, o Options) (report Report, err error) {
 	n := r.newNemesis(names, func(context.Context) int { return -1 })
 	inj := &hookInjector{nemesis: n, Target: *o.Target}
 	n.faults = inj.faults()
-	if err := n.restrict(o.Harm); err != nil {
+	if err := n.restrict(o.Faults); err != nil {
 		return report, err
 	}
 	if err := inj.awaitAllServing(ctx); err != nil {

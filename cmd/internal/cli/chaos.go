@@ -60,24 +60,24 @@ func (c *chaos) Run(ctx context.Context, std Streams) error {
 	if c.Seed == 0 {
 		c.Seed = uint64(rand.Uint32())
 	}
-	o := runner.Options{Executable: executable, Duration: c.Duration, Seed: c.Seed, Rate: c.Rate, Harm: c.Faults, Dir: c.Dir, Loopback: c.Loopback, Log: std.Err}
+	o := runner.Options{Executable: executable, Duration: c.Duration, Seed: c.Seed, Rate: c.Rate, Faults: c.Faults, Dir: c.Dir, Loopback: c.Loopback, Log: std.Err}
 	if len(c.Target) > 0 {
 		o.Target = &runner.Target{URLs: c.Target, Hooks: c.Hook}
 	}
 	if c.Failover != 0 {
 		r, err := runner.Failover(ctx, o, c.Failover)
-		return c.finish(std, r, r.Finding, err, func() error { return printFailover(std, r) })
+		return c.finish(std, r, r.Result, err, func() error { return printFailover(std, r) })
 	}
 	if c.Abuse {
 		r, err := runner.Abuse(ctx, o)
-		return c.finish(std, r, r.Finding, err, func() error { return printAbuse(std, r) })
+		return c.finish(std, r, r.Result, err, func() error { return printAbuse(std, r) })
 	}
 	r, err := runner.Run(ctx, o)
-	return c.finish(std, r, r.Finding, err, func() error { return printFaults(std, r) })
+	return c.finish(std, r, r.Result, err, func() error { return printFaults(std, r) })
 }
 
 // finish writes the JSON report, prints the summary and returns an error if there were violations.
-func (c *chaos) finish(std Streams, report any, f runner.Finding, err error, print func() error) error {
+func (c *chaos) finish(std Streams, report any, f runner.Result, err error, print func() error) error {
 	if f.Dir != "" {
 		fmt.Fprintf(std.Err, "\nthe run's history and any node data and logs are in %s\n", f.Dir)
 	}
@@ -132,11 +132,11 @@ func printFaults(std Streams, r runner.Report) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	if w := r.FirstDelivery; w.Times > 0 {
-		fmt.Fprintf(std.Out, "\ntime to first delivery for new consumers, without faults: median %.0f ms, max %.0f ms (%d samples)\n", w.Median, w.Max, w.Times)
+	if w := r.FirstDelivery; w.Count > 0 {
+		fmt.Fprintf(std.Out, "\ntime to first delivery for new consumers, without faults: median %.0f ms, max %.0f ms (%d samples)\n", w.Median, w.Max, w.Count)
 	}
-	if w := r.Standstill; w.Times > 0 {
-		fmt.Fprintf(std.Out, "\nlongest gap between confirms with one node down or partitioned: median %.0f ms, max %.0f ms (%d samples)\n", w.Median, w.Max, w.Times)
+	if w := r.Stall; w.Count > 0 {
+		fmt.Fprintf(std.Out, "\nlongest gap between confirms with one node down or partitioned: median %.0f ms, max %.0f ms (%d samples)\n", w.Median, w.Max, w.Count)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func printAbuse(std Streams, r runner.AbuseReport) error {
 func printGaps(std Streams, gaps []runner.Gap) error {
 	t := newTable(std.Out, "LONGEST GAP PER CLIENT", "SAMPLES", "MIN MS", "MEDIAN MS", "P90 MS", "MAX MS")
 	for _, g := range gaps {
-		t.row(g.Protocol+" "+g.What, g.Times, fmt.Sprintf("%.0f", g.Min), fmt.Sprintf("%.0f", g.Median), fmt.Sprintf("%.0f", g.P90), fmt.Sprintf("%.0f", g.Max))
+		t.row(g.Protocol+" "+g.Event, g.Count, fmt.Sprintf("%.0f", g.Min), fmt.Sprintf("%.0f", g.Median), fmt.Sprintf("%.0f", g.P90), fmt.Sprintf("%.0f", g.Max))
 	}
 	return t.flush()
 }

@@ -209,7 +209,7 @@ func TestInvalidFlagStartsNoNodes(t *testing.T) {
 	t.Setenv(asProgram, "1")
 	dir := t.TempDir()
 	for line, want := range map[string]string{
-		"chaos --loopback --faults klil --dir " + dir: `there is no harm "klil"; there are kill, `,
+		"chaos --loopback --faults klil --dir " + dir: `unknown fault "klil"; valid faults are kill, `,
 		"demo --rate -1 --dir " + dir:                 "the rate must not be negative",
 	} {
 		out, failure, status := try("", strings.Fields(line)...)

@@ -92,7 +92,7 @@ func (s *faultyServe) Run(ctx context.Context, std Streams) error {
 	}
 	listening, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
-	work.Go(func() { conditions.HandOver(listening, node) })
+	work.Go(func() { conditions.TransferOnSignal(listening, node) })
 	defer work.Wait()
 	defer stop()
 	return run(ctx, node)

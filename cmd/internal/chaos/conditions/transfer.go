@@ -12,9 +12,9 @@ import (
 // transferTimeout limits one leadership transfer.
 const transferTimeout = 5 * time.Second
 
-// HandOver makes node transfer leadership each time the process receives TransferSignal, until ctx
-// is done. Failed transfers are ignored.
-func HandOver(ctx context.Context, node *server.Server) {
+// TransferOnSignal makes node transfer leadership each time the process receives TransferSignal,
+// until ctx is done. Failed transfers are ignored.
+func TransferOnSignal(ctx context.Context, node *server.Server) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, TransferSignal)
 	defer signal.Stop(signals)
