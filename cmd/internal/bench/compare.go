@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -30,6 +31,19 @@ var (
 	memory       = Metric{"total RSS, MiB", true, server(func(s *ServerUsage) float64 { return s.ResidentMiB })}
 )
 
+// releasedNames maps a metric's name to its released name where they differ. Scripts select rows of
+// the JSON report by the released name.
+var releasedNames = map[string]string{
+	endP50.Name:       "end to end p50, ms",
+	endP99.Name:       "end to end p99, ms",
+	gap.Name:          "longest time without a confirm, ms",
+	publisherGap.Name: "the same of the worst publisher, ms",
+	cpu.Name:          "server CPU, µs a message",
+	cores.Name:        "server cores busy",
+	written.Name:      "bytes written a payload byte",
+	memory.Name:       "memory of all nodes, MiB",
+}
+
 func server(of func(*ServerUsage) float64) func(*Result) float64 {
 	return func(r *Result) float64 {
 		if r.Servers == nil {
@@ -58,7 +72,8 @@ var metrics = map[string][]Metric{
 // Row compares the systems on one metric of one workload.
 type Row struct {
 	Workload string             `json:"workload"`
-	Figure   string             `json:"figure"`
+	Figure   string             `json:"figure"` // identifies the metric; see releasedNames
+	Label    string             `json:"-"`      // names the metric in text output
 	Median   map[string]float64 `json:"median"` // per system; absent if not measured
 	// Ratio is the factor by which the first system is better than each other system.
 	Ratio map[string]float64 `json:"ratio"`
@@ -81,7 +96,8 @@ func Compare(results []Result, systems []string) []Row {
 }
 
 func compare(results []Result, systems []string, workload string, f Metric) Row {
-	row := Row{Workload: workload, Figure: f.Name, Median: map[string]float64{}, Ratio: map[string]float64{}}
+	row := Row{Workload: workload, Figure: cmp.Or(releasedNames[f.Name], f.Name), Label: f.Name,
+		Median: map[string]float64{}, Ratio: map[string]float64{}}
 	for _, system := range systems {
 		var values []float64
 		for _, r := range results {

@@ -13,8 +13,8 @@ func TestCompare(t *testing.T) {
 	rows := Compare([]Result{result("a", 300, 2), result("b", 100, 8), result("a", 500, 2), result("b", 100, 10), result("a", 400, 1)},
 		[]string{"a", "b", "missing"})
 	want := []Row{
-		{"w1", "confirmed/s", map[string]float64{"a": 400, "b": 100}, map[string]float64{"b": 4}},
-		{"w1", "server CPU, µs/message", map[string]float64{"a": 2, "b": 9}, map[string]float64{"b": 4.5}},
+		{"w1", "confirmed/s", "confirmed/s", map[string]float64{"a": 400, "b": 100}, map[string]float64{"b": 4}},
+		{"w1", "server CPU, µs a message", "server CPU, µs/message", map[string]float64{"a": 2, "b": 9}, map[string]float64{"b": 4.5}},
 	}
 	if !reflect.DeepEqual(rows, want) {
 		t.Errorf("%+v", rows)

@@ -109,7 +109,7 @@ func printComparison(out io.Writer, systems []string, rows []loadgen.Row) error 
 		if i > 0 && workload == rows[i-1].Workload {
 			workload = ""
 		}
-		cells := []any{workload, row.Figure}
+		cells := []any{workload, row.Label}
 		for _, system := range systems {
 			value, measured := row.Median[system]
 			if !measured {
