@@ -2,6 +2,7 @@ package store
 
 import "unsafe"
 
-// alias is a string over bytes that never change again: a record's names are read a million times and are part of
-// the buffer that its body keeps alive anyway.
-func alias(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+// aliasString returns a string that shares b's memory, so b must never change. It saves a copy of
+// each record's exchange and routing key, which sit in the buffer that the record's body keeps
+// alive anyway.
+func aliasString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

@@ -26,46 +26,46 @@ func TestManifestRoundTrip(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if in.Len() != len("rest") {
-		t.Errorf("%d bytes are left, want 4", in.Len())
+		t.Errorf("got %d unread bytes, want 4", in.Len())
 	}
 }
 
 func FuzzManifest(f *testing.F) {
-	f.Add(manifestBytes(sampleManifest())[manifestHead:])
+	f.Add(manifestBytes(sampleManifest())[manifestHeaderSize:])
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		m, err := decodeManifest(body)
 		if err != nil {
 			if !errors.Is(err, ErrManifest) {
-				t.Fatalf("untyped error %v", err)
+				t.Fatalf("got %v, want ErrManifest", err)
 			}
 			return
 		}
 		again, err := ReadManifest(bytes.NewReader(manifestBytes(m)))
 		if err != nil || !reflect.DeepEqual(again.Queues, m.Queues) {
-			t.Fatalf("a decoded manifest does not survive: %v", err)
+			t.Fatalf("manifest did not round-trip: %v", err)
 		}
 	})
 }
 
 func FuzzRecord(f *testing.F) {
 	r := Record{Sequence: 5, Hash: 7, ID: [2]uint64{1, 2}, Transient: true, Exchange: "e", RoutingKey: "key", Properties: []byte{0, 0}, Body: []byte("body")}
-	f.Add(r.AppendFrame(nil)[frameHead:])
+	f.Add(r.AppendFrame(nil)[frameHeaderSize:])
 	r.Came, r.Expires, r.Priority, r.Deaths = -7, 9, 1, 2
-	f.Add(r.AppendFrame(nil)[frameHead:])
+	f.Add(r.AppendFrame(nil)[frameHeaderSize:])
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		b := sealFrame(append(make([]byte, frameHead), payload...), 0)
+		b := sealFrame(append(make([]byte, frameHeaderSize), payload...), 0)
 		var r Record
-		n, what := DecodeFrame(b, &r)
-		if what != "" {
+		n, problem := DecodeFrame(b, &r)
+		if problem != "" {
 			return
 		}
 		if n != len(b) || r.FrameSize() != int64(n) {
-			t.Fatalf("took %d of %d bytes, its size says %d", n, len(b), r.FrameSize())
+			t.Fatalf("decoded %d of %d bytes, FrameSize is %d", n, len(b), r.FrameSize())
 		}
 		var again Record
-		if _, what := DecodeFrame(r.AppendFrame(nil), &again); what != "" || !reflect.DeepEqual(r, again) {
-			t.Fatalf("a decoded record does not survive: %s", what)
+		if _, problem := DecodeFrame(r.AppendFrame(nil), &again); problem != "" || !reflect.DeepEqual(r, again) {
+			t.Fatalf("record did not round-trip: %s", problem)
 		}
 	})
 }
@@ -76,7 +76,7 @@ func FuzzFrame(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		var r Record
 		DecodeFrame(b, &r)
-		if p, what := openFrame(b); what == "" {
+		if p, problem := openFrame(b); problem == "" {
 			readBlock(p)
 		}
 		readBlock(b)
@@ -84,7 +84,7 @@ func FuzzFrame(f *testing.F) {
 }
 
 func readBlock(p []byte) {
-	if _, _, what := blockOf(p); what == "" {
+	if _, _, problem := parseBlockHeader(p); problem == "" {
 		decodeBlock(p, nil)
 	}
 }

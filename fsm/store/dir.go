@@ -10,63 +10,66 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// openFiles is how many files a Dir keeps open for reading when nobody reads them.
-const openFiles = 128
+// maxOpenFiles is the number of read handles above which a Dir closes idle ones.
+const maxOpenFiles = 128
 
-// Dir is a directory of message files. File numbers are the caller's; names are never used twice.
+// Dir is a directory of message files. The caller assigns file numbers and never reuses one.
 //
-// A file that is no longer needed is removed once no lease is open: whoever walks over many files (a snapshot, an
-// export) holds a lease meanwhile. A reader that comes too late gets ErrGone and looks up the place again. Snapshots
-// hold names of their own (hard links), so that removing a name here takes nothing from them, and no name here needs
-// to be durable: files are synced, names are not.
+// A file that is no longer needed is removed once no lease is open. Snapshots and exports, which
+// read many files, hold a lease while they run. A reader without a lease may get ErrGone and must
+// then look up the message's location again.
+//
+// Snapshots keep their own hard links to the files. Removing a file here therefore does not affect
+// them, and only file contents need an fsync, not the directory entries.
 type Dir struct {
 	fs   vfs.FS
 	path string
 
-	mu      sync.Mutex // all below
-	handles map[string]*handle
-	clock   uint64
-	leases  int
-	doomed  []string
-	retired bool
-	closed  bool
+	mu              sync.Mutex // guards the fields below
+	handles         map[string]*handle
+	clock           uint64
+	leases          int
+	pendingRemovals []string
+	retired         bool
+	closed          bool
 }
 
-// handle is a file open for reading.
+// handle is a reference-counted read-only file.
 type handle struct {
-	file  vfs.File
-	users int
-	used  uint64
+	file     vfs.File
+	refs     int
+	lastUsed uint64
 }
 
-// ErrGone says that a message file is no longer there: what was in it is somewhere else now.
-var ErrGone = errors.New("message file is gone")
+// ErrGone reports that a message file has been removed. Its live messages are now in another file.
+var ErrGone = errors.New("message file no longer exists")
 
-// NewDir makes a directory for message files. It must not exist.
+// NewDir creates a directory for message files. It fails if the directory exists.
 func NewDir(files vfs.FS, name string) (*Dir, error) {
 	if _, err := files.Stat(name); err == nil {
-		return nil, fmt.Errorf("message directory %s is there already", name)
+		return nil, fmt.Errorf("message directory %s already exists", name)
 	}
 	if err := files.MkdirAll(name, 0o750); err != nil {
-		return nil, fmt.Errorf("make message directory: %w", err)
+		return nil, fmt.Errorf("create message directory: %w", err)
 	}
 	return &Dir{fs: files, path: name, handles: make(map[string]*handle)}, nil
 }
 
-// FileName returns the name of a queue's message file, the same in every directory it is linked into.
+// FileName returns the base name of a queue's message file. All hard links to the file use it.
 func FileName(queue uint64, number uint32) string {
 	return fmt.Sprintf("%016x-%08x.messages", queue, number)
 }
 
-// shard is the sub-directory of a queue's files: 256 of them, so that 100,000 queues do not share one directory.
+// shard returns the subdirectory that holds a queue's files. There are 256 subdirectories, so that
+// 100,000 queues do not share one directory.
 func (d *Dir) shard(queue uint64) string { return path.Join(d.path, fmt.Sprintf("%02x", queue&0xff)) }
 
-// Path returns where a queue's message file is.
+// Path returns the path of a queue's message file.
 func (d *Dir) Path(queue uint64, number uint32) string {
 	return path.Join(d.shard(queue), FileName(queue, number))
 }
 
-// Adopt links a message file from elsewhere into the directory.
+// Adopt hard-links the message file at the path from into the directory.
 func (d *Dir) Adopt(queue uint64, number uint32, from string) error {
 	if err := d.fs.MkdirAll(d.shard(queue), 0o750); err != nil {
 		return err
@@ -74,7 +77,8 @@ func (d *Dir) Adopt(queue uint64, number uint32, from string) error {
 	return d.fs.Link(from, d.Path(queue, number))
 }
 
-// acquire opens a file for reading or shares it. release must follow.
+// acquire returns a shared read handle for a file, opening it if needed. The caller must call
+// release.
 func (d *Dir) acquire(name string) (*handle, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -93,36 +97,37 @@ func (d *Dir) acquire(name string) (*handle, error) {
 		h = &handle{file: f}
 		d.handles[name] = h
 	}
-	h.users++
-	h.used = d.clock
+	h.refs++
+	h.lastUsed = d.clock
 	return h, nil
 }
 
 func (d *Dir) release(h *handle) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	h.users--
-	d.trim()
+	h.refs--
+	d.closeIdle()
 }
 
-// trim closes what nobody has read for longest. The caller holds mu.
-func (d *Dir) trim() {
-	for len(d.handles) > openFiles || d.retired || d.closed {
+// closeIdle closes the least recently used idle handles until at most maxOpenFiles remain. If the
+// Dir is retired or closed, it closes all idle handles. The caller holds mu.
+func (d *Dir) closeIdle() {
+	for len(d.handles) > maxOpenFiles || d.retired || d.closed {
 		var oldest string
 		for name, h := range d.handles {
-			if h.users == 0 && (oldest == "" || h.used < d.handles[oldest].used) {
+			if h.refs == 0 && (oldest == "" || h.lastUsed < d.handles[oldest].lastUsed) {
 				oldest = name
 			}
 		}
 		if oldest == "" {
 			return
 		}
-		d.handles[oldest].file.Close() // read only: nothing can be lost
+		d.handles[oldest].file.Close() // read-only, so Close cannot lose data
 		delete(d.handles, oldest)
 	}
 }
 
-// Lease keeps every file where it is until Release.
+// Lease defers all file removals until Release is called.
 func (d *Dir) Lease() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -134,48 +139,50 @@ func (d *Dir) Release() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.leases--
-	d.sweep()
+	d.removePending()
 }
 
-// Remove takes a file's name away as soon as no lease is open.
+// Remove removes a message file as soon as no lease is open.
 func (d *Dir) Remove(queue uint64, number uint32) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.doomed = append(d.doomed, d.Path(queue, number))
-	d.sweep()
+	d.pendingRemovals = append(d.pendingRemovals, d.Path(queue, number))
+	d.removePending()
 }
 
-// Retire ends the directory: as soon as no lease is open it is removed and every read fails with ErrGone.
+// Retire removes the whole directory as soon as no lease is open. After that, every read fails with
+// ErrGone.
 func (d *Dir) Retire() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.retired = true
-	d.sweep()
+	d.removePending()
 }
 
-// Close closes the open files and leaves everything where it is. Reads fail with ErrGone from then on.
+// Close closes the read handles without removing anything. Later reads fail with ErrGone.
 func (d *Dir) Close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closed = true
-	d.trim()
+	d.closeIdle()
 }
 
-// sweep removes what is doomed. A name that cannot be removed costs space until the next start and nothing else.
-func (d *Dir) sweep() {
+// removePending carries out deferred removals unless a lease is open. It ignores errors, because a
+// leftover file only wastes space until the next start. The caller holds mu.
+func (d *Dir) removePending() {
 	if d.leases > 0 || d.closed {
 		return
 	}
-	for _, name := range d.doomed {
-		if h := d.handles[name]; h != nil && h.users == 0 {
+	for _, name := range d.pendingRemovals {
+		if h := d.handles[name]; h != nil && h.refs == 0 {
 			h.file.Close()
 			delete(d.handles, name)
 		}
 		_ = d.fs.Remove(name)
 	}
-	d.doomed = nil
+	d.pendingRemovals = nil
 	if d.retired {
-		d.trim()
+		d.closeIdle()
 		_ = d.fs.RemoveAll(d.path)
 	}
 }

@@ -1,21 +1,42 @@
-// Package store keeps the bodies of live messages in append-only files, one or a few a queue, and the manifest that
-// says which parts of which files a snapshot means.
+// Package store keeps live messages in append-only files, one or a few per queue, and encodes the
+// manifest that lists the file ranges belonging to a snapshot.
 //
-// A message file is a head and then frames, each [length 4][CRC-32C 4][payload]. A frame is a record (one message) or
-// an index block: 32 bytes for each record since the block before it, so that a restart reads indexes, not bodies.
-// What is written never changes. That a message is gone is said outside the file, in the manifest, as dead ranges.
+// Written bytes never change. Deleting a message only drops its range from the next manifest.
+// The package does not depend on the state machine or on Raft, performs all I/O through a vfs.FS,
+// and starts no goroutines.
 //
-// The package knows no machine and no Raft; it takes its file system as a vfs.FS.
+// # Message file format
+//
+// Integers are little-endian, sizes are in bytes, and checksums are CRC-32C. A file is a header
+// followed by frames:
+//
+//	header  magic (8), queue number (8), file number (4), zeros (8), checksum of the above (4)
+//	frame   payload length (4), payload checksum (4), payload
+//
+// A payload is either a record, which holds one message, or an index block:
+//
+//	record  kind=1 (1), flags (1), exchange length (2), routing key length (2),
+//	        properties length (4), sequence (8), hash (8), message ID (16), [extra], [arrival],
+//	        exchange, routing key, properties, body
+//	block   kind=2 (1), zeros (3), entry count (4), offset of the previous block or 0 (8), entries
+//	entry   sequence (8), hash (8), flags and frame offset (8), frame length (4), body length (4),
+//	        [extra], [arrival]
+//	extra   expiry time (8), priority (1), deaths (1; always 0 in an entry)
+//	arrival arrival time (8)
+//
+// The flags mark a transient message and the presence of extra and arrival: bits 0, 1 and 2 in a
+// record, and bits 63, 62 and 61 in an entry. An index block has one entry for each record since
+// the previous block, so a restart reads the indexes and not the bodies.
 package store
 
 import "fmt"
 
-// Damage is a file whose bytes are not what was written. It is an error.
+// Damage is the error for a corrupt, truncated or missing file.
 type Damage struct {
 	File   string
 	Offset int64
-	Queue  uint64 // 0 when it concerns no single queue
-	What   string
+	Queue  uint64 // 0 if the corruption is not specific to a queue
+	What   string // description of the corruption
 }
 
 func (d *Damage) Error() string {

@@ -14,16 +14,16 @@ import (
 
 var errWrongMessage = errors.New("wrong message")
 
-// act is one step of a scripted history, and what it makes of the content.
-type act struct {
+// action is one step of a scripted history, with its effect on the model.
+type action struct {
 	name  string
-	do    func(b *book, again bool) error // again: it failed once in this process
+	do    func(b *testStore, retry bool) error // retry is true if the action already failed
 	model func(content)
 }
 
-func adding(queue uint64, size int, sequences ...uint64) act {
-	return act{fmt.Sprintf("add %v to %d", sequences, queue),
-		func(b *book, again bool) error { return b.add(queue, size, again, sequences...) },
+func addAction(queue uint64, size int, sequences ...uint64) action {
+	return action{fmt.Sprintf("add %v to %d", sequences, queue),
+		func(b *testStore, retry bool) error { return b.add(queue, size, retry, sequences...) },
 		func(c content) {
 			if c[queue] == nil {
 				c[queue] = map[uint64]int{}
@@ -34,9 +34,9 @@ func adding(queue uint64, size int, sequences ...uint64) act {
 		}}
 }
 
-func dropping(queue uint64, sequences ...uint64) act {
-	return act{fmt.Sprintf("drop %v from %d", sequences, queue),
-		func(b *book, _ bool) error { return b.drop(queue, sequences...) },
+func dropAction(queue uint64, sequences ...uint64) action {
+	return action{fmt.Sprintf("drop %v from %d", sequences, queue),
+		func(b *testStore, _ bool) error { return b.drop(queue, sequences...) },
 		func(c content) {
 			for _, s := range sequences {
 				delete(c[queue], s)
@@ -44,41 +44,42 @@ func dropping(queue uint64, sequences ...uint64) act {
 		}}
 }
 
-func collecting(queue uint64) act {
-	return act{fmt.Sprintf("collect %d", queue), func(b *book, _ bool) error { return b.collect(queue) }, func(content) {}}
+func compactAction(queue uint64) action {
+	return action{fmt.Sprintf("compact %d", queue), func(b *testStore, _ bool) error { return b.compact(queue) }, func(content) {}}
 }
 
-// scripted writes new files, goes on with them over restarts, drops and collects.
-func scripted() []act {
-	return []act{
-		adding(1, 100, 1, 2, 3), adding(2, 3000, 1), adding(1, 700, 4, 5), dropping(1, 2, 4), adding(1, 0, 6), collecting(1),
-		// a restart is here
-		adding(1, 50, 7, 8), adding(2, writeBuffer, 2), dropping(2, 2), adding(1, 10, 9), collecting(1), dropping(2, 1),
+// faultScript returns a history that creates, appends to and compacts files and drops messages,
+// across a restart.
+func faultScript() []action {
+	return []action{
+		addAction(1, 100, 1, 2, 3), addAction(2, 3000, 1), addAction(1, 700, 4, 5), dropAction(1, 2, 4), addAction(1, 0, 6), compactAction(1),
+		// The process restarts here.
+		addAction(1, 50, 7, 8), addAction(2, writeBuffer, 2), dropAction(2, 2), addAction(1, 10, 9), compactAction(1), dropAction(2, 1),
 	}
 }
 
 const restartAfter = 6
 
-// run is the history on one disk.
+// run is one execution of the scripted history on one disk.
 type run struct {
-	disk   *vfstest.Disk
-	acts   []act
-	states []content // by acts confirmed
-	next   int
-	doubt  bool // the next one may count
-	failed []error
+	disk      *vfstest.Disk
+	actions   []action
+	states    []content // expected content after each number of completed actions
+	next      int
+	uncertain bool // the next action failed but may have been committed
+	failed    []error
 }
 
 func newRun(t *testing.T) *run {
 	t.Helper()
-	r := &run{disk: vfstest.NewDisk(nil), acts: scripted()}
+	r := &run{disk: vfstest.NewDisk(nil), actions: faultScript()}
 	r.disk.EndHung = true
 	if err := errors.Join(r.disk.Mem.MkdirAll("data", 0o750), r.disk.Mem.SyncDir("/")); err != nil {
 		t.Fatal(err)
 	}
 	now := content{}
 	r.states = append(r.states, now)
-	for _, a := range r.acts {
+	for _, a := range r.actions {
 		now = now.clone()
 		a.model(now)
 		r.states = append(r.states, now)
@@ -86,10 +87,11 @@ func newRun(t *testing.T) *run {
 	return r
 }
 
-// check compares what a book has with the model and resolves the doubt.
-func (r *run) check(b *book) error {
+// check compares the store with the model, and determines whether an uncertain action was
+// committed.
+func (r *run) check(b *testStore) error {
 	got, err := b.content()
-	if err != nil && !errors.Is(err, errWrongMessage) { // the fault was met here
+	if err != nil && !errors.Is(err, errWrongMessage) { // the injected fault hit this read
 		r.failed = append(r.failed, err)
 		got, err = b.content()
 	}
@@ -99,50 +101,51 @@ func (r *run) check(b *book) error {
 	same := func(want content) bool {
 		return maps.EqualFunc(got, want, func(a, b map[uint64]int) bool { return maps.Equal(a, b) })
 	}
-	if r.doubt && same(r.states[r.next+1]) {
+	if r.uncertain && same(r.states[r.next+1]) {
 		r.next++
 	} else if !same(r.states[r.next]) {
-		return fmt.Errorf("after %d acts it has %v, must have %v", r.next, got, r.states[r.next])
+		return fmt.Errorf("after %d actions: got %v, want %v", r.next, got, r.states[r.next])
 	}
-	r.doubt = false
+	r.uncertain = false
 	return nil
 }
 
-// process is one process: it does acts until the next restart. The error is a violation.
+// process runs actions in one simulated process until the next restart. It returns an error only if
+// the store violated its guarantees.
 func (r *run) process() error {
 	files, _ := r.disk.Start()
 	defer r.disk.Kill()
-	b, err := openBook(files)
+	b, err := openTestStore(files)
 	if err != nil {
 		r.failed = append(r.failed, fmt.Errorf("open: %w", err))
 		return nil
 	}
 	defer b.close()
 	if err := r.check(b); err != nil {
-		return r.dead(err)
+		return r.ignoreIfDown(err)
 	}
-	again := false
-	for r.next < len(r.acts) {
-		err := r.acts[r.next].do(b, again)
+	retry := false
+	for r.next < len(r.actions) {
+		err := r.actions[r.next].do(b, retry)
 		if err != nil {
-			r.failed = append(r.failed, fmt.Errorf("%s: %w", r.acts[r.next].name, err))
-			if r.disk.Down() || again {
-				r.doubt = true
+			r.failed = append(r.failed, fmt.Errorf("%s: %w", r.actions[r.next].name, err))
+			if r.disk.Down() || retry {
+				r.uncertain = true
 				return nil
 			}
-			again = true
+			retry = true
 			continue
 		}
-		again = false
+		retry = false
 		if r.next++; r.next%restartAfter == 0 {
 			break
 		}
 	}
-	return r.dead(r.check(b))
+	return r.ignoreIfDown(r.check(b))
 }
 
-// dead returns a violation unless there was no process any more.
-func (r *run) dead(err error) error {
+// ignoreIfDown returns err, unless the error was caused by the death of the simulated process.
+func (r *run) ignoreIfDown(err error) error {
 	if r.disk.Down() && !errors.Is(err, errWrongMessage) {
 		r.failed = append(r.failed, err)
 		return nil
@@ -150,24 +153,24 @@ func (r *run) dead(err error) error {
 	return err
 }
 
-// play runs all processes, each after a loss of power.
+// play runs the whole history, with a power loss after each process.
 func (r *run) play() error {
 	for done := false; !done; {
-		done = r.next == len(r.acts)
+		done = r.next == len(r.actions)
 		if err := r.process(); err != nil {
 			return err
 		}
 		r.disk.Cut()
 		if len(r.failed) > 3 {
-			return fmt.Errorf("it does not get on: %w", errors.Join(r.failed...))
+			return fmt.Errorf("no progress: %w", errors.Join(r.failed...))
 		}
 	}
 	return nil
 }
 
-// TestEveryFileCallFailsOnce runs the history with each of its file calls failing in each way. What counted is read as it
-// was written, by each way of reading; what was under way counts as a whole or not at all; and it goes on from there, in
-// the same process if that lives.
+// TestEveryFileCallFailsOnce injects each kind of fault into each file system call of the history.
+// Committed messages must read back unchanged, an interrupted action must be atomic, and the
+// history must be able to continue, in the same process if it survives.
 func TestEveryFileCallFailsOnce(t *testing.T) {
 	clean := newRun(t)
 	if err := clean.play(); err != nil || len(clean.failed) > 0 {
@@ -185,25 +188,25 @@ func TestEveryFileCallFailsOnce(t *testing.T) {
 			missed++
 		}
 	}
-	t.Logf("%d calls, %d faults, %d not met", len(calls), len(faults), missed)
+	t.Logf("%d calls, %d faults, %d not triggered", len(calls), len(faults), missed)
 	if len(calls) < 200 || missed > 0 {
-		t.Errorf("%d calls; %d of %d faults were not met", len(calls), missed, len(faults))
+		t.Errorf("got %d calls and %d of %d faults not triggered, want at least 200 calls and every fault triggered", len(calls), missed, len(faults))
 	}
 }
 
-// TestEveryByteIsGuarded damages each file that a manifest names, and the manifest: what is read is as it was written, or
-// the damage is named with its file.
-func TestEveryByteIsGuarded(t *testing.T) {
+// TestCorruptionIsDetected corrupts the manifest and each file that it refers to. Reads must return
+// either the original data or a corruption error.
+func TestCorruptionIsDetected(t *testing.T) {
 	clean := newRun(t)
-	clean.acts = clean.acts[:10]
+	clean.actions = clean.actions[:10]
 	if err := clean.play(); err != nil || len(clean.failed) > 0 {
 		t.Fatal(err, clean.failed)
 	}
-	rots, err := vfstest.Rots(clean.disk.Mem, keptDir, 2000)
+	rots, err := vfstest.Rots(clean.disk.Mem, committedDir, 2000)
 	if err != nil {
 		t.Fatal(err)
 	}
-	named := 0
+	detected := 0
 	for _, rot := range rots {
 		d := vfstest.NewDisk(nil)
 		d.Mem = clean.disk.Mem.Clone()
@@ -211,7 +214,7 @@ func TestEveryByteIsGuarded(t *testing.T) {
 			t.Fatal(err)
 		}
 		files, _ := d.Start()
-		b, err := openBook(files)
+		b, err := openTestStore(files)
 		var got content
 		if err == nil {
 			got, err = b.content()
@@ -220,24 +223,26 @@ func TestEveryByteIsGuarded(t *testing.T) {
 		var damage *Damage
 		switch {
 		case errors.As(err, &damage) || errors.Is(err, ErrManifest) || rot.What == "gone" && err != nil:
-			named++
+			detected++
 		case err != nil:
-			t.Errorf("%v: %v is not a damage", rot, err)
-		case rot.File == path.Join(keptDir, "manifest") && rot.What == "gone" && len(got) == 0: // as if nothing had been
+			t.Errorf("%v: got %v, want a corruption error", rot, err)
+		case rot.File == path.Join(committedDir, "manifest") && rot.What == "gone" && len(got) == 0:
+			// Without a manifest, the store is empty.
 		case !reflect.DeepEqual(got, clean.states[10]):
 			t.Errorf("%v: %v, want %v", rot, got, clean.states[10])
 		}
 	}
-	t.Logf("%d damages, %d named, the others are of no consequence", len(rots), named)
-	if named < len(rots)/2 {
-		t.Errorf("of %d damages %d are named", len(rots), named)
+	t.Logf("%d corruptions, %d detected, the rest harmless", len(rots), detected)
+	if detected < len(rots)/2 {
+		t.Errorf("%d corruptions, %d detected, want at least half", len(rots), detected)
 	}
 }
 
-// TestWhatTheDiskCannotReadIsDamage: the queue would stand still though others have its messages, and no snapshot could be made.
-func TestWhatTheDiskCannotReadIsDamage(t *testing.T) {
+// TestReadErrorIsReportedAsCorruption checks that EIO becomes a *Damage. A plain error would not
+// trigger a repair, so the queue would stall and snapshots would keep failing.
+func TestReadErrorIsReportedAsCorruption(t *testing.T) {
 	disk := vfs.Faulty(vfs.NewMem())
-	b, err := openBook(disk)
+	b, err := openTestStore(disk)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -245,15 +250,15 @@ func TestWhatTheDiskCannotReadIsDamage(t *testing.T) {
 	if err := b.add(1, 3*scanBuffer, false, 1); err != nil {
 		t.Fatal(err)
 	}
-	f := b.counts[1][0].File
+	f := b.committed[1][0].File
 	disk.Add(vfs.Rule{Op: vfs.OpRead, Count: -1})
 	var damage *Damage
 	if _, err := b.dir.Read(1, f.Number, f.Live[0].From, f.Live[0].To); !errors.As(err, &damage) || damage.Queue != 1 {
-		t.Errorf("a read: %v", err)
+		t.Errorf("Read: got %v, want a *Damage for queue 1", err)
 	}
 	size := f.Live[0].From
 	damage, err = b.dir.Copy(1, f, func(b []byte) error { size += int64(len(b)); return nil })
 	if err != nil || damage == nil || size != f.Live[0].To {
-		t.Errorf("a copy: %d bytes of %d, %v, %v", size, f.Live[0].To, damage, err)
+		t.Errorf("Copy: reached offset %d, want %d; damage %v, error %v", size, f.Live[0].To, damage, err)
 	}
 }

@@ -13,34 +13,34 @@ import (
 )
 
 const (
-	readOnly  = os.O_RDONLY
-	fileHead  = 32
-	fileMagic = "WRNMSG\x00\x01" // the last byte is the format's version
-	// writeBuffer is how many bytes a writer gathers for one write.
+	readOnly       = os.O_RDONLY
+	fileHeaderSize = 32
+	fileMagic      = "WRNMSG\x00\x01" // the last byte is the format version
+	// writeBuffer is the number of bytes that a Writer buffers per write call.
 	writeBuffer = 256 << 10
-	// syncStep is how many bytes may wait for a sync: the log's small syncs wait for whatever else is on its way to the
-	// disk.
+	// syncStep is the number of unsynced bytes at which a Writer calls fsync. It is small because
+	// the Raft log's fsyncs queue behind any other data in flight to the disk.
 	syncStep = 2 << 20
-	// mostYield bounds how long a gentle writer stays away after a sync.
-	mostYield = 100 * time.Millisecond
-	// blockEntries bounds an index block.
+	// maxPause limits how long a gentle Writer sleeps after an fsync.
+	maxPause = 100 * time.Millisecond
+	// blockEntries is the maximum number of entries in an index block.
 	blockEntries = 1 << 16
 )
 
-// Extent is a range of bytes in a file; To is the first byte after it.
+// Extent is the half-open byte range [From, To) of a file.
 type Extent struct{ From, To int64 }
 
-// File is what a manifest says of a message file.
+// File describes a message file in a manifest.
 type File struct {
 	Number  uint32
-	Length  int64    // bytes that count; whatever lies beyond is no part of the snapshot
-	Index   int64    // offset of the last index block; 0 when there is none
-	Records uint64   // in the file
-	Valid   uint64   // live ones
-	Live    []Extent // where the live ones are, ascending, not touching
+	Length  int64    // bytes that belong to the snapshot; later bytes are ignored
+	Index   int64    // offset of the last index block; 0 if there is none
+	Records uint64   // number of records, live or dead
+	Valid   uint64   // number of live records
+	Live    []Extent // ranges of the live records, ascending and not adjacent
 }
 
-// LiveBytes returns the bytes of the live records.
+// LiveBytes returns the total size of the live records.
 func (f *File) LiveBytes() int64 {
 	var n int64
 	for _, e := range f.Live {
@@ -49,99 +49,101 @@ func (f *File) LiveBytes() int64 {
 	return n
 }
 
-// DeadBytes returns the bytes of the records that nobody needs any more, and of what writers left.
+// DeadBytes estimates the space that compaction would reclaim: everything except the header, the
+// live records and the fixed part of the index entries.
 func (f *File) DeadBytes() int64 {
-	return max(0, f.Length-fileHead-f.LiveBytes()-int64(f.Records)*entryBytes)
+	return max(0, f.Length-fileHeaderSize-f.LiveBytes()-int64(f.Records)*entryBytes)
 }
 
-// head is what a message file begins with.
-func head(queue uint64, number uint32) []byte {
-	b := append(make([]byte, 0, fileHead), fileMagic...)
+// encodeFileHeader returns the header of a message file.
+func encodeFileHeader(queue uint64, number uint32) []byte {
+	b := append(make([]byte, 0, fileHeaderSize), fileMagic...)
 	b = little.AppendUint64(b, queue)
 	b = little.AppendUint32(b, number)
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0)
 	return little.AppendUint32(b, checksum(b))
 }
 
-// Writer appends to one message file. It is used by one goroutine. After an error the file must not be written again:
-// what it holds beyond its recorded length is not known.
+// Writer appends to one message file. It is not safe for concurrent use. After an error the file
+// must not be written again, because its contents beyond the recorded length are unknown.
 type Writer struct {
-	queue  uint64
-	file   File
-	out    vfs.File
-	before int64  // the file's length when this writer began
-	remove func() // a file that this writer created
-	memory
-	written int64 // bytes handed to out
-	synced  int64 // of those, at least
+	queue       uint64
+	file        File
+	out         vfs.File
+	startLength int64  // length of the file when the Writer opened it
+	remove      func() // removes the file; nil unless the Writer created it
+	buffers
+	written int64 // offset up to which out has been written
+	synced  int64 // offset up to which out is known to be synced
 	gentle  bool
 	err     error
 }
 
-// memory is what a writer gathers. The next writer uses it again: growing it anew for each file would cost a tenth of a snapshot.
-type memory struct {
-	buf   []byte // not written yet
-	block []byte // the index block of the records since the last one, with room for its head; empty without any
+// buffers holds a Writer's reusable memory. It is pooled because regrowing it for each file would
+// add about 10% to the cost of a snapshot.
+type buffers struct {
+	buf   []byte // frames not yet written
+	block []byte // index block under construction, including header space
 }
 
-var memories = sync.Pool{New: func() any { return new(memory) }}
+var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
 
-// release gives the memory back. The writer is not used any more.
+// release returns the buffers to the pool. The Writer must not be used afterwards.
 func (w *Writer) release() {
-	m := memory{w.buf[:0], w.block[:0]}
-	w.memory = memory{}
-	memories.Put(&m)
+	m := buffers{w.buf[:0], w.block[:0]}
+	w.buffers = buffers{}
+	bufferPool.Put(&m)
 }
 
-// Create begins a message file. The name must be new: fs.ErrExist says that it is not.
+// Create creates a message file. It fails with fs.ErrExist if the file exists.
 func (d *Dir) Create(queue uint64, number uint32) (*Writer, error) {
 	if err := d.fs.MkdirAll(d.shard(queue), 0o750); err != nil {
-		return nil, fmt.Errorf("make message directory: %w", err)
+		return nil, fmt.Errorf("create message directory: %w", err)
 	}
 	out, err := d.fs.OpenFile(d.Path(queue, number), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o640)
 	if err != nil {
 		return nil, fmt.Errorf("create message file: %w", err)
 	}
 	remove := func() { _ = d.fs.Remove(d.Path(queue, number)) }
-	w := &Writer{queue: queue, file: File{Number: number, Length: fileHead}, out: out, remove: remove, memory: *memories.Get().(*memory)}
-	w.buf = append(w.buf, head(queue, number)...)
+	w := &Writer{queue: queue, file: File{Number: number, Length: fileHeaderSize}, out: out, remove: remove, buffers: *bufferPool.Get().(*buffers)}
+	w.buf = append(w.buf, encodeFileHeader(queue, number)...)
 	return w, nil
 }
 
-// Continue goes on after the recorded length of a file that this process made and synced.
+// Continue reopens a file that this process created and synced, to append at its recorded length.
 func (d *Dir) Continue(queue uint64, f File) (*Writer, error) {
 	out, err := d.fs.OpenFile(d.Path(queue, f.Number), os.O_RDWR, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open message file: %w", err)
 	}
 	f.Live = nil
-	return &Writer{queue: queue, file: f, out: out, before: f.Length, written: f.Length, synced: f.Length, memory: *memories.Get().(*memory)}, nil
+	return &Writer{queue: queue, file: f, out: out, startLength: f.Length, written: f.Length, synced: f.Length, buffers: *bufferPool.Get().(*buffers)}, nil
 }
 
-// Append writes a record and returns its place.
+// Append writes a record and returns its index entry.
 func (w *Writer) Append(r *Record) (Entry, error) {
 	e := r.Entry()
 	before := len(w.buf)
 	w.buf = r.AppendFrame(w.buf)
-	return w.note(e, len(w.buf)-before)
+	return w.index(e, len(w.buf)-before)
 }
 
-// AppendFrame writes a frame that was read from another file.
+// AppendFrame writes a frame copied from another file. r is the frame's decoded record.
 func (w *Writer) AppendFrame(frame []byte, r *Record) (Entry, error) {
 	e := r.Entry()
 	w.buf = append(w.buf, frame...)
-	return w.note(e, len(frame))
+	return w.index(e, len(frame))
 }
 
-func (w *Writer) note(e Entry, length int) (Entry, error) {
+func (w *Writer) index(e Entry, length int) (Entry, error) {
 	e.Offset, e.Length = w.file.Length, uint32(length)
 	w.file.Length += int64(length)
 	w.file.Records++
 	if len(w.block) == 0 {
-		w.block = append(w.block, make([]byte, frameHead+blockHead)...)
+		w.block = append(w.block, make([]byte, frameHeaderSize+blockHeaderSize)...)
 	}
 	w.block = appendEntry(w.block, e)
-	if len(w.block) >= frameHead+blockHead+blockEntries*entryBytes {
+	if len(w.block) >= frameHeaderSize+blockHeaderSize+blockEntries*entryBytes {
 		w.closeBlock()
 	}
 	if len(w.buf) >= writeBuffer {
@@ -150,15 +152,15 @@ func (w *Writer) note(e Entry, length int) (Entry, error) {
 	return e, w.err
 }
 
-// closeBlock writes the index of the records since the last block.
+// closeBlock writes an index block for the records appended since the previous block.
 func (w *Writer) closeBlock() {
 	if len(w.block) == 0 {
 		return
 	}
 	w.flush()
-	p := w.block[frameHead:]
+	p := w.block[frameHeaderSize:]
 	p[0] = kindIndex
-	little.PutUint32(p[4:], uint32((len(p)-blockHead)/entryBytes))
+	little.PutUint32(p[4:], uint32((len(p)-blockHeaderSize)/entryBytes))
 	little.PutUint64(p[8:], uint64(w.file.Index))
 	w.file.Index = w.file.Length
 	w.file.Length += int64(len(w.block))
@@ -173,7 +175,8 @@ func (w *Writer) flush() {
 	}
 }
 
-// write hands bytes to the file, at most writeBuffer at a time: who waits for a processor waits that long at most.
+// write writes b in pieces of at most writeBuffer bytes. Short system calls limit how long other
+// goroutines wait for a CPU.
 func (w *Writer) write(b []byte) {
 	for len(b) > 0 && w.err == nil {
 		n := min(len(b), writeBuffer)
@@ -192,12 +195,13 @@ func (w *Writer) writePiece(b []byte) {
 		began := time.Now()
 		w.sync()
 		if took := time.Since(began); w.gentle && took > time.Millisecond {
-			time.Sleep(min(took, mostYield))
+			time.Sleep(min(took, maxPause))
 		}
 	}
 }
 
-// Gentle makes the writer leave the disk to others for as long as each of its syncs took, and returns it.
+// Gentle makes the Writer sleep after each intermediate fsync for as long as the fsync took, up to
+// 100 ms, to leave disk bandwidth for the Raft log. It returns w.
 func (w *Writer) Gentle() *Writer {
 	w.gentle = true
 	return w
@@ -213,14 +217,14 @@ func (w *Writer) sync() {
 	w.synced = w.written
 }
 
-// Unsynced is how many bytes Finish has to write and sync, the index block not counted.
+// Unsynced returns the number of bytes that Finish must sync, excluding the last index block.
 func (w *Writer) Unsynced() int64 { return w.file.Length - w.synced }
 
-// Length is how long the file is so far, without the index block that Finish adds.
+// Length returns the file's current length, excluding the index block that Finish adds.
 func (w *Writer) Length() int64 { return w.file.Length }
 
-// Finish writes the last index block, syncs the file and returns its new description, without Valid and Live. After an
-// error the file is abandoned.
+// Finish writes the last index block, syncs and closes the file, and returns its description. The
+// caller must set Valid and Live. If a write or the fsync fails, Finish calls Abandon.
 func (w *Writer) Finish() (File, error) {
 	w.closeBlock()
 	w.flush()
@@ -236,11 +240,11 @@ func (w *Writer) Finish() (File, error) {
 	return w.file, w.err
 }
 
-// Abandon closes the file without syncing it and gives the space that the writer took back. What was recorded of the file
-// stays. The name of a file that the writer created is never used again.
+// Abandon discards what the Writer wrote: it truncates a continued file to its recorded length and
+// removes a newly created one. The number of a removed file must not be reused.
 func (w *Writer) Abandon() {
 	if w.remove == nil {
-		_ = w.out.Truncate(w.before)
+		_ = w.out.Truncate(w.startLength)
 	}
 	_ = w.out.Close()
 	if w.remove != nil {
@@ -249,9 +253,9 @@ func (w *Writer) Abandon() {
 	w.release()
 }
 
-// ReadIndex returns the entries of the live records of a file, ascending by offset. It reads the index blocks; when
-// one of them is damaged it reads the records instead. An error that is a *Damage names what is lost; only a file that
-// cannot be opened though it is there gives another one.
+// ReadIndex returns the index entries of a file's live records in offset order. If an index block
+// is corrupt, it scans the records instead. Every error is a *Damage, except a failure to open a
+// file that exists.
 func (d *Dir) ReadIndex(queue uint64, f File) ([]Entry, error) {
 	name := d.Path(queue, f.Number)
 	h, err := d.acquire(name)
@@ -261,86 +265,87 @@ func (d *Dir) ReadIndex(queue uint64, f File) ([]Entry, error) {
 		return nil, err
 	}
 	defer d.release(h)
-	damage := func(offset int64, what string) error {
-		return &Damage{File: name, Offset: offset, Queue: queue, What: what}
+	damage := func(offset int64, problem string) error {
+		return &Damage{File: name, Offset: offset, Queue: queue, What: problem}
 	}
 	info, err := h.file.Stat()
 	if err != nil {
 		return nil, damage(0, err.Error())
 	}
 	if info.Size() < f.Length {
-		return nil, damage(info.Size(), fmt.Sprintf("the file is cut short: it must have %d bytes", f.Length))
+		return nil, damage(info.Size(), fmt.Sprintf("the file is truncated: expected %d bytes", f.Length))
 	}
-	first := make([]byte, fileHead)
+	first := make([]byte, fileHeaderSize)
 	if err := readFull(h.file, first, 0); err != nil {
 		return nil, damage(0, err.Error())
 	}
-	if string(first) != string(head(queue, f.Number)) {
-		return nil, damage(0, "the head is not that of this queue's file")
+	if string(first) != string(encodeFileHeader(queue, f.Number)) {
+		return nil, damage(0, "the file header does not match the queue and file number")
 	}
 	entries, err := readBlocks(h.file, f, damage)
 	if err != nil {
 		entries, err = d.scan(queue, f)
 	}
 	var found *Damage
-	if err != nil && !errors.As(err, &found) { // a sector that cannot be read
+	if err != nil && !errors.As(err, &found) { // an unreadable sector
 		err = damage(f.Index, err.Error())
 	}
 	if err != nil {
 		return nil, err
 	}
-	return only(entries, f, damage)
+	return filterLive(entries, f, damage)
 }
 
 // readBlocks follows the chain of index blocks from the last to the first.
 func readBlocks(r io.ReaderAt, f File, damage func(int64, string) error) ([]Entry, error) {
-	var blocks [][]byte // payloads, the last first
+	var blocks [][]byte // payloads, last block first
 	var total uint64
 	for at, end := f.Index, f.Length; at != 0; {
-		if at < fileHead || at+frameHead+blockHead > end {
-			return nil, damage(at, "an index block lies outside the file")
+		if at < fileHeaderSize || at+frameHeaderSize+blockHeaderSize > end {
+			return nil, damage(at, "index block offset is outside the file")
 		}
-		size := make([]byte, frameHead)
+		size := make([]byte, frameHeaderSize)
 		if err := readFull(r, size, at); err != nil {
 			return nil, damage(at, err.Error())
 		}
 		length := int64(little.Uint32(size))
-		if length > end-at-frameHead {
-			return nil, damage(at, "an index block is longer than the file")
+		if length > end-at-frameHeaderSize {
+			return nil, damage(at, "index block extends past the end of the file")
 		}
-		b := make([]byte, frameHead+length)
+		b := make([]byte, frameHeaderSize+length)
 		if err := readFull(r, b, at); err != nil {
 			return nil, damage(at, err.Error())
 		}
-		p, what := openFrame(b)
-		if what != "" {
-			return nil, damage(at, what)
+		p, problem := openFrame(b)
+		if problem != "" {
+			return nil, damage(at, problem)
 		}
-		count, previous, what := blockOf(p)
-		if what != "" {
-			return nil, damage(at, what)
+		count, previous, problem := parseBlockHeader(p)
+		if problem != "" {
+			return nil, damage(at, problem)
 		}
 		if previous >= at {
-			return nil, damage(at, "an index block does not follow the one before it")
+			return nil, damage(at, "index block points to a predecessor at or after its own offset")
 		}
 		blocks = append(blocks, p)
 		total += count
 		at, end = previous, at
 	}
 	if total != f.Records {
-		return nil, damage(f.Index, fmt.Sprintf("the index has %d records, the manifest %d", total, f.Records))
+		return nil, damage(f.Index, fmt.Sprintf("the index has %d records, but the manifest expects %d", total, f.Records))
 	}
 	all := make([]Entry, 0, total)
 	for _, b := range slices.Backward(blocks) {
 		var ok bool
 		if all, ok = decodeBlock(b, all); !ok {
-			return nil, damage(f.Index, "an index block's entries do not fit its length")
+			return nil, damage(f.Index, "index block entries do not match the block length")
 		}
 	}
 	return all, nil
 }
 
-// scan reads the live records themselves: slow, and needed only when an index block is damaged.
+// scan rebuilds the index entries from the live records. It is the slow fallback for a corrupt
+// index block.
 func (d *Dir) scan(queue uint64, f File) ([]Entry, error) {
 	entries := make([]Entry, 0, f.Valid)
 	err := d.Records(queue, f, func(frame []byte, r *Record, at int64) error {
@@ -352,8 +357,8 @@ func (d *Dir) scan(queue uint64, f File) ([]Entry, error) {
 	return entries, err
 }
 
-// only keeps the entries of the live records.
-func only(entries []Entry, f File, damage func(int64, string) error) ([]Entry, error) {
+// filterLive returns the entries that lie within f.Live and checks their count against f.Valid.
+func filterLive(entries []Entry, f File, damage func(int64, string) error) ([]Entry, error) {
 	live, at := entries[:0], 0
 	for _, e := range entries {
 		for at < len(f.Live) && f.Live[at].To <= e.Offset {
@@ -364,12 +369,12 @@ func only(entries []Entry, f File, damage func(int64, string) error) ([]Entry, e
 		}
 	}
 	if uint64(len(live)) != f.Valid {
-		return nil, damage(f.Index, fmt.Sprintf("%d live records are indexed, the manifest has %d", len(live), f.Valid))
+		return nil, damage(f.Index, fmt.Sprintf("the index has %d live records, but the manifest expects %d", len(live), f.Valid))
 	}
 	return live, nil
 }
 
-// readFull fills b from offset at.
+// readFull fills b from offset at. It returns io.ErrUnexpectedEOF if the file is too short.
 func readFull(r io.ReaderAt, b []byte, at int64) error {
 	n, err := r.ReadAt(b, at)
 	if n == len(b) {

@@ -8,61 +8,64 @@ import (
 	"io"
 )
 
-// Manifest is what a snapshot is: the small state in full, and for each queue which parts of which files are its
-// messages. In a stream the live records of the files follow it, queue by queue and file by file.
+// Manifest is the root of a snapshot. It holds all replicated state except the messages, and lists
+// for each queue the file ranges that hold its messages. In a snapshot stream, the live records
+// follow the manifest, ordered by queue and then by file.
 type Manifest struct {
-	State  []byte // the machine's own encoding of everything but messages
+	State  []byte // everything except messages, encoded by the state machine
 	Queues []Queue
 }
 
-// Queue is a queue's messages in a manifest.
+// Queue describes a queue's messages in a manifest.
 type Queue struct {
 	Number   uint64
-	Last     uint64 // the last sequence given at the snapshot's index; records above it are ignored
-	Count    uint64 // live messages
-	Bytes    uint64 // their bodies
-	Sum      uint64 // over their hashes
-	NextFile uint32 // the number that the next file gets, at least
+	Last     uint64 // last sequence number assigned; higher records are ignored
+	Count    uint64 // number of live messages
+	Bytes    uint64 // total size of their bodies
+	Sum      uint64 // sum of their hashes
+	NextFile uint32 // lower bound for the next file number
 	Changes  []Change
-	Files    []File // numbers ascending; number 0 is no file: its records are only in the stream
+	Files    []File // by ascending Number; file 0 exists only in the stream
 }
 
-// Change is what became of a message since it came, as the machine encodes it.
+// Change holds the mutable state of a message, such as its delivery count, which an immutable
+// record cannot store. The state machine defines the encoding.
 type Change struct {
 	Sequence uint64
 	State    uint32
-	Time     int64 // that belongs to the state; 0: none
+	Time     int64 // timestamp associated with State; 0 if none
 }
 
-// changeHasTime is set beside the state in front of a time.
+// changeHasTime is set in an encoded Change.State when Change.Time follows it.
 const changeHasTime = 1 << 32
 
 const (
-	manifestMagic = "WRNMAN\x00\x01" // the last byte is the format's version
-	manifestHead  = 20               // magic, length of the body, its checksum
-	// maxManifestVersion is the highest version reserved for later releases. A higher byte is corrupt.
+	manifestMagic      = "WRNMAN\x00\x01" // the last byte is the format version
+	manifestHeaderSize = 20               // magic (8), body length (8), CRC-32C of the body (4)
+	// maxManifestVersion is the highest version reserved for later releases. A higher byte is
+	// corrupt.
 	maxManifestVersion = 15
-	// maxManifest bounds what a manifest's length field may say.
+	// maxManifest is the largest body length, in bytes, that a manifest may declare.
 	maxManifest = 8 << 30
 )
 
-// ErrManifest says that bytes are not a whole manifest.
+// ErrManifest reports a corrupt or truncated manifest.
 var ErrManifest = errors.New("snapshot manifest is damaged")
 
 // ErrNewerFormat marks intact data that only a later release can read. It is not corruption:
 // nothing may be moved aside or repaired because of it.
 var ErrNewerFormat = errors.New("the data was written by a newer release of Warren; upgrade this node")
 
-// Write writes the manifest. It makes no copy of the state, which may have large bodies in it.
+// Write encodes the manifest to w. It does not copy State, which may contain large message bodies.
 func (m *Manifest) Write(w io.Writer) error {
-	front := append([]byte(manifestMagic), make([]byte, manifestHead-len(manifestMagic))...)
+	front := append([]byte(manifestMagic), make([]byte, manifestHeaderSize-len(manifestMagic))...)
 	front = binary.AppendUvarint(front, uint64(len(m.State)))
 	rest := binary.AppendUvarint(nil, uint64(len(m.Queues)))
 	for i := range m.Queues {
 		rest = m.Queues[i].append(rest)
 	}
 	length, sum := 0, uint32(0)
-	for _, b := range [][]byte{front[manifestHead:], m.State, rest} {
+	for _, b := range [][]byte{front[manifestHeaderSize:], m.State, rest} {
 		length, sum = length+len(b), crc32.Update(sum, castagnoli, b)
 	}
 	little.PutUint64(front[8:], uint64(length))
@@ -99,7 +102,7 @@ func (q *Queue) append(b []byte) []byte {
 			b = binary.AppendUvarint(b, v)
 		}
 		var at int64
-		for _, e := range f.Live { // the dead range before each live one, and its length
+		for _, e := range f.Live { // encode the gap before each extent, then its length
 			b = binary.AppendUvarint(b, uint64(e.From-at))
 			b = binary.AppendUvarint(b, uint64(e.To-e.From))
 			at = e.To
@@ -108,12 +111,13 @@ func (q *Queue) append(b []byte) []byte {
 	return b
 }
 
-// ReadManifest reads a manifest from the beginning of a stream and leaves the stream behind it. ErrManifest is in
-// the chain of the error when the bytes are not a whole manifest.
+// ReadManifest reads a manifest from the start of a stream and leaves r positioned after it. The
+// error wraps ErrManifest if the manifest is corrupt or truncated, and ErrNewerFormat if it has a
+// later format version.
 func ReadManifest(r io.Reader) (*Manifest, error) {
-	head := make([]byte, manifestHead)
+	head := make([]byte, manifestHeaderSize)
 	if _, err := io.ReadFull(r, head); err != nil {
-		return nil, fmt.Errorf("%w: read its head: %w", ErrManifest, err)
+		return nil, fmt.Errorf("%w: read header: %w", ErrManifest, err)
 	}
 	version, known := head[7], manifestMagic[7]
 	if string(head[:7]) == manifestMagic[:7] && version > known && version <= maxManifestVersion {
@@ -125,23 +129,24 @@ func ReadManifest(r io.Reader) (*Manifest, error) {
 		return nil, fmt.Errorf("manifest version is %d, this release reads %d: %w", version, known, ErrNewerFormat)
 	}
 	if string(head[:8]) != manifestMagic {
-		return nil, fmt.Errorf("%w: it begins with %q, expected %q", ErrManifest, head[:8], manifestMagic)
+		return nil, fmt.Errorf("%w: magic is %q, expected %q", ErrManifest, head[:8], manifestMagic)
 	}
 	length := little.Uint64(head[8:])
 	if length > maxManifest {
-		return nil, fmt.Errorf("%w: its length is %d", ErrManifest, length)
+		return nil, fmt.Errorf("%w: body length %d exceeds the maximum", ErrManifest, length)
 	}
 	body, err := readGrowing(r, int64(length))
 	if err != nil {
-		return nil, fmt.Errorf("%w: read its %d bytes: %w", ErrManifest, length, err)
+		return nil, fmt.Errorf("%w: read %d-byte body: %w", ErrManifest, length, err)
 	}
 	if checksum(body) != little.Uint32(head[16:]) {
-		return nil, fmt.Errorf("%w: the checksum of its %d bytes does not match", ErrManifest, length)
+		return nil, fmt.Errorf("%w: checksum mismatch in the %d-byte body", ErrManifest, length)
 	}
 	return decodeManifest(body)
 }
 
-// readGrowing reads n bytes without trusting n for its first allocation.
+// readGrowing reads n bytes. It grows the buffer as data arrives, so a corrupt length cannot force
+// a huge allocation.
 func readGrowing(r io.Reader, n int64) ([]byte, error) {
 	const step = 16 << 20
 	b := make([]byte, 0, min(n, step))
@@ -158,25 +163,25 @@ func readGrowing(r io.Reader, n int64) ([]byte, error) {
 	return b, nil
 }
 
-// fields reads uvarints and bytes; the first that is not there makes it bad.
-type fields struct {
-	b   []byte
-	bad bool
+// manifestDecoder reads uvarints and byte strings from b. Any read past the end sets failed.
+type manifestDecoder struct {
+	b      []byte
+	failed bool
 }
 
-func (f *fields) uvarint() uint64 {
+func (f *manifestDecoder) uvarint() uint64 {
 	v, n := binary.Uvarint(f.b)
 	if n <= 0 {
-		f.b, f.bad = nil, true
+		f.b, f.failed = nil, true
 		return 0
 	}
 	f.b = f.b[n:]
 	return v
 }
 
-func (f *fields) bytes(n uint64) []byte {
+func (f *manifestDecoder) bytes(n uint64) []byte {
 	if n > uint64(len(f.b)) {
-		f.b, f.bad = nil, true
+		f.b, f.failed = nil, true
 		return nil
 	}
 	b := f.b[:n:n]
@@ -184,39 +189,40 @@ func (f *fields) bytes(n uint64) []byte {
 	return b
 }
 
-// count reads a number of things of at least size bytes each.
-func (f *fields) count(size int) int {
+// count reads an element count and checks that the remaining input can hold that many elements of
+// at least size bytes.
+func (f *manifestDecoder) count(size int) int {
 	n := f.uvarint()
 	if n > uint64(len(f.b)/size) {
-		f.b, f.bad = nil, true
+		f.b, f.failed = nil, true
 		return 0
 	}
 	return int(n)
 }
 
 func decodeManifest(body []byte) (*Manifest, error) {
-	f := fields{b: body}
+	f := manifestDecoder{b: body}
 	m := &Manifest{State: f.bytes(f.uvarint())}
 	n := f.count(15)
 	m.Queues = make([]Queue, 0, n)
 	for range n {
 		q, ok := f.queue()
 		if !ok {
-			f.bad = true
+			f.failed = true
 			break
 		}
 		if i := len(m.Queues); i > 0 && m.Queues[i-1].Number >= q.Number {
-			return nil, fmt.Errorf("%w: queue %d follows queue %d", ErrManifest, q.Number, m.Queues[i-1].Number)
+			return nil, fmt.Errorf("%w: queue %d is out of order after queue %d", ErrManifest, q.Number, m.Queues[i-1].Number)
 		}
 		m.Queues = append(m.Queues, q)
 	}
-	if f.bad || len(f.b) > 0 {
-		return nil, fmt.Errorf("%w: its fields do not fit its length", ErrManifest)
+	if f.failed || len(f.b) > 0 {
+		return nil, fmt.Errorf("%w: the fields do not match the body length", ErrManifest)
 	}
 	return m, nil
 }
 
-func (f *fields) queue() (q Queue, ok bool) {
+func (f *manifestDecoder) queue() (q Queue, ok bool) {
 	q = Queue{Number: f.uvarint(), Last: f.uvarint(), Count: f.uvarint(), Bytes: f.uvarint()}
 	if sum := f.bytes(8); sum != nil {
 		q.Sum = little.Uint64(sum)
@@ -243,10 +249,10 @@ func (f *fields) queue() (q Queue, ok bool) {
 		}
 		q.Files = append(q.Files, file)
 	}
-	return q, !f.bad
+	return q, !f.failed
 }
 
-func (f *fields) file() (file File, ok bool) {
+func (f *manifestDecoder) file() (file File, ok bool) {
 	file = File{Number: uint32(f.uvarint()), Length: int64(f.uvarint()), Index: int64(f.uvarint()), Records: f.uvarint(), Valid: f.uvarint()}
 	if file.Length < 0 || file.Index < 0 || file.Index > file.Length || file.Valid > file.Records {
 		return file, false
@@ -261,5 +267,5 @@ func (f *fields) file() (file File, ok bool) {
 		file.Live = append(file.Live, Extent{at + dead, at + dead + live})
 		at += dead + live
 	}
-	return file, !f.bad
+	return file, !f.failed
 }

@@ -13,46 +13,51 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Pages keeps bytes that never change in files instead of on the heap; the system reads them when they are looked at and
-// lets them go as it needs the memory. They do not outlive the process, so nothing is synced. Safe for concurrent use.
+// Pages stores immutable bytes in memory-mapped files instead of on the heap, so that the kernel
+// can page them in on access and evict them under memory pressure. Pages do not outlive the process
+// and are never synced. Pages is safe for concurrent use.
 type Pages struct {
-	fs   vfs.FS
-	name string
-	end  func(error)
+	fs    vfs.FS
+	name  string
+	fatal func(error)
 
-	writing sync.Mutex   // held while the file has its name
-	bytes   atomic.Int64 // of the pages that are in use
+	writing sync.Mutex   // held from creating the temporary file until unlinking it
+	bytes   atomic.Int64 // total size of the mapped pages
 }
 
-// Page is a file that has no name any more: the space is the system's again when nobody has the page, or when the process
-// ends in whatever way. Whoever keeps bytes of a page keeps the page.
+// Page is the mapping of an unlinked file. Its disk space is freed when the Page is garbage
+// collected or the process exits. Code that keeps a slice of a Page must also keep the Page
+// reachable.
 type Page struct {
 	pages *Pages
 	bytes []byte
 }
 
-// NewPages returns an arena whose pages are written to a file of that name. What an earlier process left there is removed.
-// End ends the process, and does not return: a page cannot be read, or is not what was written. Nil panics.
+// NewPages returns a Pages that uses name for its temporary file, and removes any such file left by
+// an earlier process. end is called when a page is unreadable or corrupt; it must terminate the
+// process and not return. A nil end panics instead.
 func NewPages(fs vfs.FS, name string, end func(error)) *Pages {
 	if end == nil {
 		end = func(err error) { panic(err) }
 	}
 	if _, err := fs.Stat(name); err == nil {
-		_ = fs.Remove(name) // or the next page replaces it
+		_ = fs.Remove(name) // on failure, the next Write truncates the file
 	}
-	return &Pages{fs: fs, name: name, end: end}
+	return &Pages{fs: fs, name: name, fatal: end}
 }
 
-// Bytes returns how much is in pages, those included that nobody has any more and that the collector has not seen yet.
+// Bytes returns the total size of all pages, including unreachable ones that have not been garbage
+// collected yet.
 func (p *Pages) Bytes() int64 { return p.bytes.Load() }
 
-// Write makes a page of bytes. After an error nothing is left of it: no room, or a system that cannot map files.
+// Write copies b into a new Page. It fails without leaving a page behind if, for example, the disk
+// is full or the platform cannot map files.
 func (p *Pages) Write(b []byte) (_ *Page, err error) {
 	p.writing.Lock()
 	defer p.writing.Unlock()
 	f, err := p.fs.OpenFile(p.name, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("make a page of the index: %w", err)
+		return nil, fmt.Errorf("create index page: %w", err)
 	}
 	mapped, unmap, err := writePage(f, b)
 	err = errors.Join(err, f.Close(), p.fs.Remove(p.name))
@@ -60,7 +65,7 @@ func (p *Pages) Write(b []byte) (_ *Page, err error) {
 		if unmap != nil {
 			_ = unmap()
 		}
-		return nil, fmt.Errorf("write a page of the index: %w", err)
+		return nil, fmt.Errorf("write index page: %w", err)
 	}
 	page := &Page{pages: p, bytes: mapped}
 	p.bytes.Add(int64(len(b)))
@@ -71,7 +76,7 @@ func (p *Pages) Write(b []byte) (_ *Page, err error) {
 	return page, nil
 }
 
-// writePage writes at most writeBuffer at a time, as a Writer does.
+// writePage writes b to f and maps it. Like Writer, it writes at most writeBuffer bytes per call.
 func writePage(f vfs.File, b []byte) ([]byte, func() error, error) {
 	for at := 0; at < len(b); at += writeBuffer {
 		if _, err := f.WriteAt(b[at:min(at+writeBuffer, len(b))], int64(at)); err != nil {
@@ -81,14 +86,15 @@ func writePage(f vfs.File, b []byte) ([]byte, func() error, error) {
 	return f.Map(len(b))
 }
 
-// Len is how many bytes the page has.
+// Len returns the size of the page in bytes.
 func (p *Page) Len() int { return len(p.bytes) }
 
-// Part returns bytes of the page. They are read in Guard only.
+// Part returns the bytes [from, to) of the page. They may only be read inside Guard.
 func (p *Page) Part(from, to int) []byte { return p.bytes[from:to:to] }
 
-// Guard calls read, which looks at bytes of the page, when they have their checksum. If they do not, or cannot be read, it
-// ends the process: what was to be read is part of the state, and the next start builds it anew.
+// Guard verifies that b, a part of the page, has the checksum sum and then calls read. On a
+// mismatch or a memory fault it terminates the process: the bytes are part of the replicated state,
+// and a restart rebuilds them.
 func (p *Page) Guard(b []byte, sum uint32, read func()) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -97,23 +103,23 @@ func (p *Page) Guard(b []byte, sum uint32, read func()) {
 				error
 				Addr() uintptr
 			}); ok {
-				p.damaged(fault)
+				p.fail(fault)
 				return
 			}
 			panic(r)
 		}
 	}()
 	if PageSum(b) != sum {
-		p.damaged(errors.New("its checksum is wrong"))
+		p.fail(errors.New("checksum mismatch"))
 	}
 	read()
 	runtime.KeepAlive(p)
 }
 
-func (p *Page) damaged(why error) {
-	p.pages.end(fmt.Errorf("a page of the index that was in %s is damaged: %w; the disk of this node is failing. "+
-		"A restart builds the index anew from the message files", p.pages.name, why))
+func (p *Page) fail(cause error) {
+	p.pages.fatal(fmt.Errorf("an index page mapped from %s is damaged: %w; this node's disk is failing. "+
+		"A restart rebuilds the index from the message files", p.pages.name, cause))
 }
 
-// PageSum is the checksum of a part of a page.
+// PageSum returns the checksum that Guard expects for b.
 func PageSum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }

@@ -14,13 +14,14 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// seconds is a file system that keeps a second opening of each file.
-type seconds struct {
+// handleKeeper is a file system that keeps a second handle to each file, so that a test can modify
+// the file after it is unlinked.
+type handleKeeper struct {
 	vfs.OS
 	files []*os.File
 }
 
-func (k *seconds) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
+func (k *handleKeeper) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
 	f, err := k.OS.OpenFile(name, flag, perm)
 	if err != nil {
 		return nil, err
@@ -32,14 +33,14 @@ func (k *seconds) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, e
 
 func TestPages(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "page")
-	if err := os.WriteFile(name, []byte("of an earlier process"), 0o600); err != nil {
+	if err := os.WriteFile(name, []byte("left by an earlier process"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	p := NewPages(vfs.OS{}, name, nil)
 	gone := func() {
 		t.Helper()
 		if _, err := os.Stat(name); !errors.Is(err, os.ErrNotExist) {
-			t.Fatalf("the file has a name: %v", err)
+			t.Fatalf("Stat: got %v, want the file to be unlinked", err)
 		}
 	}
 	gone()
@@ -54,23 +55,24 @@ func TestPages(t *testing.T) {
 	part, read := page.Part(16, 300_000), 0
 	page.Guard(part, PageSum(want[16:300_000]), func() {
 		if read++; !bytes.Equal(part, want[16:300_000]) {
-			t.Error("it reads something else")
+			t.Error("page content differs from the bytes written")
 		}
 	})
 	if read != 1 || page.Len() != len(want) || p.Bytes() != int64(len(want)) {
-		t.Fatalf("read %d times, %d bytes, %d in pages", read, page.Len(), p.Bytes())
+		t.Fatalf("got %d reads, Len %d, Bytes %d; want one read and the size written", read, page.Len(), p.Bytes())
 	}
 	runtime.KeepAlive(page)
 	part, page = nil, nil
 	for end := time.Now().Add(time.Minute); p.Bytes() > 0; runtime.Gosched() {
 		if runtime.GC(); time.Now().After(end) {
-			t.Fatal("the page is still there")
+			t.Fatal("the unreachable page was not released")
 		}
 	}
 }
 
-// TestPagesThatAreNotWritten: whatever call fails, nothing stays.
-func TestPagesThatAreNotWritten(t *testing.T) {
+// TestFailedPageWriteLeavesNothing checks that a failure of any call leaves no page behind and does
+// not affect the next Write.
+func TestFailedPageWriteLeavesNothing(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpWrite, vfs.OpMap, vfs.OpClose, vfs.OpRemove} {
 		mem := vfs.NewMem()
 		p := NewPages(vfs.Faulty(mem, vfs.Rule{Op: op, Err: syscall.ENOSPC}), "/page", nil)
@@ -83,16 +85,17 @@ func TestPagesThatAreNotWritten(t *testing.T) {
 	}
 }
 
-// TestDamagedPagesEndTheProcess: what is not what was written, or cannot be read, is never taken for it.
-func TestDamagedPagesEndTheProcess(t *testing.T) {
+// TestCorruptPageTerminatesProcess checks that a corrupt or unreadable page never reaches the
+// reader.
+func TestCorruptPageTerminatesProcess(t *testing.T) {
 	for what, damage := range map[string]func(*os.File) error{
 		"checksum": func(f *os.File) error { _, err := f.WriteAt([]byte{1}, 5000); return err },
-		"fault":    func(f *os.File) error { return f.Truncate(0) }, // as a sector that cannot be read: SIGBUS
+		"fault":    func(f *os.File) error { return f.Truncate(0) }, // causes SIGBUS, like a bad sector
 	} {
 		t.Run(what, func(t *testing.T) {
-			files := &seconds{}
-			var told error
-			p := NewPages(files, filepath.Join(t.TempDir(), "page"), func(err error) { told = err; panic(err) })
+			files := &handleKeeper{}
+			var reported error
+			p := NewPages(files, filepath.Join(t.TempDir(), "page"), func(err error) { reported = err; panic(err) })
 			b := make([]byte, 8192)
 			page, err := p.Write(b)
 			if errors.Is(err, errors.ErrUnsupported) {
@@ -106,10 +109,10 @@ func TestDamagedPagesEndTheProcess(t *testing.T) {
 			}
 			func() {
 				defer func() { _ = recover() }()
-				page.Guard(page.Part(4096, 8192), PageSum(b[4096:]), func() { t.Error("it was read") })
+				page.Guard(page.Part(4096, 8192), PageSum(b[4096:]), func() { t.Error("Guard called read on a corrupt page") })
 			}()
-			if told == nil || !strings.Contains(told.Error(), what) || !strings.Contains(told.Error(), "restart") {
-				t.Errorf("told of %v", told)
+			if reported == nil || !strings.Contains(reported.Error(), what) || !strings.Contains(reported.Error(), "restart") {
+				t.Errorf("got %v, want an error that names the cause and advises a restart", reported)
 			}
 		})
 	}

@@ -7,11 +7,12 @@ import (
 	"syscall"
 )
 
-// scanBuffer is how much a walk over many records reads at a time.
+// scanBuffer is the read size, in bytes, of a sequential scan over records.
 const scanBuffer = 1 << 20
 
-// Read reads the bytes [from, to) of a queue's file. ErrGone means that the file was collected meanwhile. What the disk cannot read is a Damage,
-// as what it reads wrongly: others have it.
+// Read returns the bytes [from, to) of a queue's file. It returns ErrGone if compaction has removed
+// the file. A truncated file or a persistent I/O error is a *Damage, like a checksum mismatch,
+// because the data can be repaired from another node.
 func (d *Dir) Read(queue uint64, number uint32, from, to int64) ([]byte, error) {
 	name := d.Path(queue, number)
 	h, err := d.acquire(name)
@@ -21,14 +22,14 @@ func (d *Dir) Read(queue uint64, number uint32, from, to int64) ([]byte, error) 
 	defer d.release(h)
 	b := make([]byte, to-from)
 	err = readFull(h.file, b, from)
-	if errors.Is(err, syscall.EIO) { // once more: some errors of disks come and go
+	if errors.Is(err, syscall.EIO) { // retry once: the error may be transient
 		err = readFull(h.file, b, from)
 	}
 	switch {
 	case err == nil:
 		return b, nil
 	case err == io.ErrUnexpectedEOF:
-		return nil, &Damage{File: name, Offset: from, Queue: queue, What: "the file is cut short"}
+		return nil, &Damage{File: name, Offset: from, Queue: queue, What: "the file is truncated"}
 	case errors.Is(err, syscall.EIO):
 		return nil, &Damage{File: name, Offset: from, Queue: queue, What: err.Error()}
 	default:
@@ -36,8 +37,8 @@ func (d *Dir) Read(queue uint64, number uint32, from, to int64) ([]byte, error) 
 	}
 }
 
-// Records calls yield with each live record of a file, in the file's order, with its frame and the frame's offset.
-// What yield gets is valid until it returns.
+// Records calls yield for each live record of a file, in file order, with the record's frame and
+// offset. The arguments are valid only during the call.
 func (d *Dir) Records(queue uint64, f File, yield func(frame []byte, r *Record, at int64) error) error {
 	for _, e := range f.Live {
 		if err := d.records(queue, f.Number, e, yield); err != nil {
@@ -56,31 +57,33 @@ func (d *Dir) records(queue uint64, number uint32, e Extent, yield func([]byte, 
 		used := 0
 		for used < len(b) {
 			rest := b[used:]
-			if int64(len(rest)) < e.To-at && (len(rest) < frameHead || int64(len(rest)) < frameHead+int64(little.Uint32(rest))) {
-				break // the rest of this record comes with the next read
+			if int64(len(rest)) < e.To-at && (len(rest) < frameHeaderSize || int64(len(rest)) < frameHeaderSize+int64(little.Uint32(rest))) {
+				break // the next read starts at this incomplete record
 			}
 			var r Record
-			n, what := DecodeFrame(rest, &r)
-			if what != "" {
-				return &Damage{File: d.Path(queue, number), Offset: at, Queue: queue, What: what}
+			n, problem := DecodeFrame(rest, &r)
+			if problem != "" {
+				return &Damage{File: d.Path(queue, number), Offset: at, Queue: queue, What: problem}
 			}
 			if err := yield(rest[:n], &r, at); err != nil {
 				return err
 			}
 			used, at = used+n, at+int64(n)
 		}
-		if want = scanBuffer; used == 0 { // one record larger than the buffer
-			want = frameHead + int64(little.Uint32(b))
+		if want = scanBuffer; used == 0 { // the record exceeds the buffer
+			want = frameHeaderSize + int64(little.Uint32(b))
 			if want > e.To-at || want <= int64(len(b)) {
-				return &Damage{File: d.Path(queue, number), Offset: at, Queue: queue, What: "a record is longer than its place"}
+				return &Damage{File: d.Path(queue, number), Offset: at, Queue: queue, What: "record extends past the end of its live range"}
 			}
 		}
 	}
 	return nil
 }
 
-// Copy calls yield with the bytes of a file's live records. Behind a damaged one it goes on without looking at them, for whoever gets
-// them may have that record: the damage is returned when all is copied. In the place of what the disk cannot read there are zeros.
+// Copy calls yield with the bytes of a file's live records. After a corrupt record it copies the
+// rest of that extent unverified, because the receiver may have a good copy of the record.
+// Unreadable ranges are replaced with zeros. The corruption is returned once everything has been
+// copied.
 func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (damage *Damage, err error) {
 	for _, e := range f.Live {
 		at := e.From
@@ -111,15 +114,15 @@ func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (damage *Dama
 	return damage, nil
 }
 
-// Decode reads the record whose frame starts at b, read from offset at of a queue's file, and checks that it is the
-// message with that sequence.
+// Decode decodes the frame at the start of b into r and verifies its sequence number. The queue,
+// the file number and the offset at identify the frame in the *Damage that it returns on failure.
 func (d *Dir) Decode(b []byte, queue uint64, number uint32, at int64, sequence uint64, r *Record) error {
-	_, what := DecodeFrame(b, r)
-	if what == "" && r.Sequence != sequence {
-		what = fmt.Sprintf("the record of message %d is that of message %d", sequence, r.Sequence)
+	_, problem := DecodeFrame(b, r)
+	if problem == "" && r.Sequence != sequence {
+		problem = fmt.Sprintf("expected the record of message %d, found message %d", sequence, r.Sequence)
 	}
-	if what != "" {
-		return &Damage{File: d.Path(queue, number), Offset: at, Queue: queue, What: what}
+	if problem != "" {
+		return &Damage{File: d.Path(queue, number), Offset: at, Queue: queue, What: problem}
 	}
 	return nil
 }

@@ -5,29 +5,31 @@ import (
 	"hash/crc32"
 )
 
-// Record is a message as it is kept in a file: what never changes of it, and its place in its queue.
+// Record is a message as stored in a file: its immutable content and its sequence number in the
+// queue.
 type Record struct {
 	Sequence         uint64
 	Hash             uint64
 	ID               [2]uint64
 	Transient        bool
 	Priority         uint8
-	Deaths           uint8 // see content
-	Expires          int64 // batch clock, ms; 0 is never
-	Came             int64 // batch clock, ms; 0 when it is not said here
+	Deaths           uint8 // leading x-death entries added by this cluster, not by a client
+	Expires          int64 // expiry time on the batch clock, in ms; 0 means never
+	Came             int64 // arrival time on the batch clock, in ms; 0 if not recorded
 	Exchange         string
 	RoutingKey       string
 	Properties, Body []byte
 }
 
 const (
-	frameHead  = 8  // length and checksum
-	recordHead = 42 // of a record's payload, before its names
-	extraBytes = 10 // behind the head of a record and behind an index entry, when there is any of it
-	cameBytes  = 8  // behind that, likewise
-	blockHead  = 16 // of an index block's payload
-	entryBytes = 32
-	// maxFrame bounds what a length field may say: the largest body and its properties, with room.
+	frameHeaderSize  = 8  // payload length and checksum
+	recordHeaderSize = 42 // fixed part of a record's payload
+	extraBytes       = 10 // optional expiry, priority and deaths of a record or index entry
+	arrivalBytes     = 8  // optional arrival time, after the extra bytes
+	blockHeaderSize  = 16 // fixed part of an index block's payload
+	entryBytes       = 32
+	// maxFrame is the largest payload length that a frame may declare. It leaves ample margin above
+	// the largest body plus properties.
 	maxFrame = 1 << 30
 
 	kindRecord = 1
@@ -35,7 +37,7 @@ const (
 
 	flagTransient = 1
 	flagExtra     = 2
-	flagCame      = 4
+	flagArrival   = 4
 )
 
 var (
@@ -46,23 +48,24 @@ var (
 // checksum is the CRC-32C of b.
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// FrameSize returns the bytes that a record takes in a file.
+// FrameSize returns the size of the record's frame in bytes.
 func (r *Record) FrameSize() int64 {
-	size := int64(frameHead + recordHead)
-	if r.extra() {
+	size := int64(frameHeaderSize + recordHeaderSize)
+	if r.hasExtra() {
 		size += extraBytes
 	}
 	if r.Came != 0 {
-		size += cameBytes
+		size += arrivalBytes
 	}
 	return size + int64(len(r.Exchange)) + int64(len(r.RoutingKey)) + int64(len(r.Properties)) + int64(len(r.Body))
 }
 
-// AppendFrame appends the record as a frame. Names longer than 65,535 bytes cannot be kept; the commands allow 255.
+// AppendFrame appends the record's frame to b. Exchange and RoutingKey must not exceed 65,535
+// bytes; commands limit them to 255.
 func (r *Record) AppendFrame(b []byte) []byte {
 	start := len(b)
-	b = append(b, make([]byte, frameHead+recordHead)...)
-	p := b[start+frameHead:]
+	b = append(b, make([]byte, frameHeaderSize+recordHeaderSize)...)
+	p := b[start+frameHeaderSize:]
 	p[0] = kindRecord
 	if r.Transient {
 		p[1] = flagTransient
@@ -74,12 +77,12 @@ func (r *Record) AppendFrame(b []byte) []byte {
 	little.PutUint64(p[18:], r.Hash)
 	little.PutUint64(p[26:], r.ID[0])
 	little.PutUint64(p[34:], r.ID[1])
-	if r.extra() {
+	if r.hasExtra() {
 		p[1] |= flagExtra
 		b = appendExtra(b, r.Expires, r.Priority, r.Deaths)
 	}
 	if r.Came != 0 {
-		b[start+frameHead+1] |= flagCame
+		b[start+frameHeaderSize+1] |= flagArrival
 		b = little.AppendUint64(b, uint64(r.Came))
 	}
 	b = append(b, r.Exchange...)
@@ -89,13 +92,14 @@ func (r *Record) AppendFrame(b []byte) []byte {
 	return sealFrame(b, start)
 }
 
-func (r *Record) extra() bool { return r.Priority != 0 || r.Expires != 0 || r.Deaths != 0 }
+func (r *Record) hasExtra() bool { return r.Priority != 0 || r.Expires != 0 || r.Deaths != 0 }
 
 func appendExtra(b []byte, expires int64, priority, deaths uint8) []byte {
 	return append(little.AppendUint64(b, uint64(expires)), priority, deaths)
 }
 
-// cutExtra reads what appendExtra wrote at the start of b; a short b has nothing, and nothing is not written.
+// cutExtra decodes the output of appendExtra at the start of b. ok is false if b is too short or
+// all values are zero, which the encoder never writes.
 func cutExtra(b []byte) (expires int64, priority, deaths uint8, rest []byte, ok bool) {
 	if len(b) < extraBytes {
 		return 0, 0, 0, b, false
@@ -104,117 +108,121 @@ func cutExtra(b []byte) (expires int64, priority, deaths uint8, rest []byte, ok 
 	return expires, priority, deaths, b[extraBytes:], expires != 0 || priority != 0 || deaths != 0
 }
 
-// cutCame does the same for when a record came.
-func cutCame(b []byte) (came int64, rest []byte, ok bool) {
-	if len(b) < cameBytes {
+// cutArrival decodes an arrival time at the start of b. ok is false if b is too short or the time
+// is zero, which the encoder never writes.
+func cutArrival(b []byte) (arrival int64, rest []byte, ok bool) {
+	if len(b) < arrivalBytes {
 		return 0, b, false
 	}
-	came = int64(little.Uint64(b))
-	return came, b[cameBytes:], came != 0
+	arrival = int64(little.Uint64(b))
+	return arrival, b[arrivalBytes:], arrival != 0
 }
 
-// sealFrame fills in the head of the frame that starts at start and ends with b.
+// sealFrame fills in the length and checksum of the frame b[start:].
 func sealFrame(b []byte, start int) []byte {
-	payload := b[start+frameHead:]
+	payload := b[start+frameHeaderSize:]
 	little.PutUint32(b[start:], uint32(len(payload)))
 	little.PutUint32(b[start+4:], checksum(payload))
 	return b
 }
 
-// openFrame checks the frame at the start of b and returns its payload; what is a reason when it is not whole.
-func openFrame(b []byte) (payload []byte, what string) {
-	if len(b) < frameHead {
-		return nil, "the file ends inside a frame's head"
+// openFrame verifies the frame at the start of b and returns its payload. If the frame is invalid,
+// problem describes why.
+func openFrame(b []byte) (payload []byte, problem string) {
+	if len(b) < frameHeaderSize {
+		return nil, "the file ends inside a frame header"
 	}
 	length := little.Uint32(b)
 	if length == 0 || length > maxFrame {
-		return nil, "a frame has an impossible length"
+		return nil, "invalid frame length"
 	}
-	if uint64(len(b)-frameHead) < uint64(length) {
+	if uint64(len(b)-frameHeaderSize) < uint64(length) {
 		return nil, "the file ends inside a frame"
 	}
-	payload = b[frameHead : frameHead+int(length)]
+	payload = b[frameHeaderSize : frameHeaderSize+int(length)]
 	if checksum(payload) != little.Uint32(b[4:]) {
-		return nil, "a frame's checksum does not match"
+		return nil, "frame checksum mismatch"
 	}
 	return payload, ""
 }
 
-// DecodeFrame reads the record at the start of b and returns the bytes it took. The record's slices and strings
-// alias b, which must not change afterwards. When what is not empty it says why there is no record.
-func DecodeFrame(b []byte, r *Record) (size int, what string) {
-	p, what := openFrame(b)
-	if what != "" {
-		return 0, what
+// DecodeFrame decodes the record at the start of b into r and returns the frame's size. The
+// record's slices and strings alias b, which must not change afterwards. If the frame is not a
+// valid record, problem describes why.
+func DecodeFrame(b []byte, r *Record) (size int, problem string) {
+	p, problem := openFrame(b)
+	if problem != "" {
+		return 0, problem
 	}
-	if p[0] != kindRecord || len(p) < recordHead {
-		return 0, "a frame that should be a record is none"
+	if p[0] != kindRecord || len(p) < recordHeaderSize {
+		return 0, "expected a record frame"
 	}
 	exchange, key, properties := int(little.Uint16(p[2:])), int(little.Uint16(p[4:])), int(little.Uint32(p[6:]))
-	names := p[recordHead:]
-	var expires, came int64
+	names := p[recordHeaderSize:]
+	var expires, arrival int64
 	var priority, deaths uint8
 	ok := true
 	if p[1]&flagExtra != 0 {
 		expires, priority, deaths, names, ok = cutExtra(names)
 	}
-	if ok && p[1]&flagCame != 0 {
-		came, names, ok = cutCame(names)
+	if ok && p[1]&flagArrival != 0 {
+		arrival, names, ok = cutArrival(names)
 	}
 	if !ok {
-		return 0, "a record ends inside its head"
+		return 0, "record has an invalid optional field"
 	}
 	if exchange+key+properties > len(names) {
-		return 0, "a record's lengths do not fit its frame"
+		return 0, "record field lengths exceed the frame"
 	}
 	*r = Record{
 		Transient: p[1]&flagTransient != 0,
 		Expires:   expires,
-		Came:      came,
+		Came:      arrival,
 		Priority:  priority,
 		Deaths:    deaths,
 		Sequence:  little.Uint64(p[10:]),
 		Hash:      little.Uint64(p[18:]),
 		ID:        [2]uint64{little.Uint64(p[26:]), little.Uint64(p[34:])},
 	}
-	r.Exchange, r.RoutingKey = alias(names[:exchange]), alias(names[exchange:exchange+key])
+	r.Exchange, r.RoutingKey = aliasString(names[:exchange]), aliasString(names[exchange:exchange+key])
 	rest := names[exchange+key:]
 	r.Properties, r.Body = rest[:properties:properties], rest[properties:len(rest):len(rest)]
-	return frameHead + len(p), ""
+	return frameHeaderSize + len(p), ""
 }
 
-// Claims returns which message a damaged record says it is, and that message's hash. Either may be what is damaged.
+// Claims returns the sequence number and hash stored in a record frame without verifying its
+// checksum, so either may be corrupt. ok is false if the frame is too short.
 func Claims(frame []byte) (sequence, hash uint64, ok bool) {
-	if len(frame) < frameHead+recordHead {
+	if len(frame) < frameHeaderSize+recordHeaderSize {
 		return 0, 0, false
 	}
-	p := frame[frameHead:]
+	p := frame[frameHeaderSize:]
 	return little.Uint64(p[10:]), little.Uint64(p[18:]), true
 }
 
-// Entry is a record's line in an index block.
+// Entry is a record's entry in an index block.
 type Entry struct {
 	Sequence  uint64
 	Hash      uint64
 	Offset    int64
-	Length    uint32 // of the frame
-	Body      uint32 // bytes
+	Length    uint32 // size of the frame in bytes
+	Body      uint32 // size of the message body in bytes
 	Transient bool
 	Priority  uint8
 	Expires   int64
 	Came      int64
 }
 
-// Entry returns the line of a record that has no place yet.
+// Entry returns the record's index entry, with Offset and Length unset.
 func (r *Record) Entry() Entry {
 	return Entry{Sequence: r.Sequence, Hash: r.Hash, Transient: r.Transient, Priority: r.Priority, Expires: r.Expires, Came: r.Came, Body: uint32(len(r.Body))}
 }
 
-// The flags in an entry's offset.
+// Flags stored in the high bits of an encoded entry's offset.
 const (
 	entryTransient = 1 << 63
 	entryExtra     = 1 << 62
-	entryCame      = 1 << 61
+	entryArrival   = 1 << 61
 )
 
 func appendEntry(b []byte, e Entry) []byte {
@@ -227,7 +235,7 @@ func appendEntry(b []byte, e Entry) []byte {
 		offset |= entryExtra
 	}
 	if e.Came != 0 {
-		offset |= entryCame
+		offset |= entryArrival
 	}
 	b = little.AppendUint64(b, e.Sequence)
 	b = little.AppendUint64(b, e.Hash)
@@ -243,31 +251,32 @@ func appendEntry(b []byte, e Entry) []byte {
 	return b
 }
 
-// blockOf returns the count of an index block's entries and the offset of the block before it; what is a reason when the
-// payload is no index block.
-func blockOf(p []byte) (count uint64, previous int64, what string) {
-	if len(p) < blockHead || p[0] != kindIndex {
-		return 0, 0, "a frame that should be an index block is none"
+// parseBlockHeader returns an index block's entry count and the offset of the previous block. If p
+// is not a valid index block, problem describes why.
+func parseBlockHeader(p []byte) (count uint64, previous int64, problem string) {
+	if len(p) < blockHeaderSize || p[0] != kindIndex {
+		return 0, 0, "expected an index block frame"
 	}
 	count = uint64(little.Uint32(p[4:]))
-	size, rest := count*entryBytes, uint64(len(p)-blockHead)
-	if rest < size || rest > size+count*(extraBytes+cameBytes) {
-		return 0, 0, "an index block's count does not fit its length"
+	size, rest := count*entryBytes, uint64(len(p)-blockHeaderSize)
+	if rest < size || rest > size+count*(extraBytes+arrivalBytes) {
+		return 0, 0, "index block entry count does not match the block length"
 	}
 	return count, int64(little.Uint64(p[8:])), ""
 }
 
-// decodeBlock appends the entries of an index block, which blockOf has checked; ok is false when they are not all there.
+// decodeBlock appends the entries of an index block that parseBlockHeader has accepted. ok is false
+// if the entries do not fill the block exactly.
 func decodeBlock(p []byte, into []Entry) (entries []Entry, ok bool) {
 	count := little.Uint32(p[4:])
-	for p = p[blockHead:]; count > 0; count-- {
+	for p = p[blockHeaderSize:]; count > 0; count-- {
 		if len(p) < entryBytes {
 			return into, false
 		}
 		offset := little.Uint64(p[16:])
 		e := Entry{
 			Sequence: little.Uint64(p), Hash: little.Uint64(p[8:]),
-			Offset: int64(offset &^ (entryTransient | entryExtra | entryCame)), Transient: offset&entryTransient != 0,
+			Offset: int64(offset &^ (entryTransient | entryExtra | entryArrival)), Transient: offset&entryTransient != 0,
 			Length: little.Uint32(p[24:]), Body: little.Uint32(p[28:]),
 		}
 		p = p[entryBytes:]
@@ -276,8 +285,8 @@ func decodeBlock(p []byte, into []Entry) (entries []Entry, ok bool) {
 				return into, false
 			}
 		}
-		if offset&entryCame != 0 {
-			if e.Came, p, ok = cutCame(p); !ok {
+		if offset&entryArrival != 0 {
+			if e.Came, p, ok = cutArrival(p); !ok {
 				return into, false
 			}
 		}
@@ -286,8 +295,8 @@ func decodeBlock(p []byte, into []Entry) (entries []Entry, ok bool) {
 	return into, len(p) == 0
 }
 
-// FrameHead is how many bytes of a frame FrameLength needs.
-const FrameHead = frameHead
+// FrameHead is the size of a frame header, which is all that FrameLength needs.
+const FrameHead = frameHeaderSize
 
-// FrameLength returns the bytes that the frame beginning with head claims to take; they may be no frame at all.
-func FrameLength(head []byte) int64 { return frameHead + int64(little.Uint32(head)) }
+// FrameLength returns the total frame size that a header declares. It does not validate the header.
+func FrameLength(head []byte) int64 { return frameHeaderSize + int64(little.Uint32(head)) }

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// Op names a call of an FS or of a File.
+// Op identifies a method of FS or File.
 type Op string
 
 const (
@@ -30,40 +30,40 @@ const (
 	OpMap       Op = "map"
 )
 
-// Rule makes some calls fail. The zero value of a field means what its comment says.
+// Rule injects a fault into matching calls of a Fault file system.
 type Rule struct {
-	Op    Op              // which call; "" means every call
-	Path  string          // pattern (path.Match) of the file's full path or of its last part; "" means every path
-	Nth   int             // the first matching call that is hit, counted from 1; 0 means 1
-	Count int             // how many are hit from there on; 0 means 1, less means all
-	Err   error           // what a hit returns; nil means EIO, or success after Hang
-	Short int             // a hit write lets this many bytes through before it fails
-	Hang  <-chan struct{} // a hit waits until this is closed
-	Full  int64           // if above 0, matching writes succeed until this many bytes, then return ENOSPC for good
+	Op    Op              // operation to match; "" matches all
+	Path  string          // path.Match pattern for the full path or base name; "" matches all
+	Nth   int             // first matching call to affect, counting from 1; 0 means 1
+	Count int             // number of calls to affect; 0 means 1, negative means all
+	Err   error           // error to return; nil means EIO, or success if Hang is set
+	Short int             // bytes that an affected write stores before it fails
+	Hang  <-chan struct{} // if set, an affected call blocks until this is closed
+	Full  int64           // if positive, writes fail with ENOSPC after this many bytes
 
 	seen    int
 	written int64
 }
 
-// Fault is a file system that obeys rules in front of another.
+// Fault wraps a file system and injects the faults that its rules describe.
 type Fault struct {
 	fs FS
 
-	mu    sync.Mutex // guards calls and the rules
+	mu    sync.Mutex // guards the fields below
 	calls int
 	rules []*Rule
 }
 
 var _ FS = (*Fault)(nil)
 
-// Faulty wraps a file system with rules; the first rule that hits a call decides.
+// Faulty wraps fs with rules. If several rules affect a call, the first one wins.
 func Faulty(fs FS, rules ...Rule) *Fault {
 	f := &Fault{fs: fs}
 	f.Add(rules...)
 	return f
 }
 
-// Add appends rules; they count calls from now on.
+// Add appends rules. Each rule counts matching calls from the moment it is added.
 func (f *Fault) Add(rules ...Rule) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -79,14 +79,15 @@ func (f *Fault) Clear() {
 	f.rules = nil
 }
 
-// Calls returns how many calls were made so far.
+// Calls returns the number of calls made so far.
 func (f *Fault) Calls() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.calls
 }
 
-// check counts a call and returns how many of its n bytes may pass, and the error to give after that.
+// check counts a call and applies the rules. It returns how many of the call's n bytes may be
+// written, and the error to return afterwards.
 func (f *Fault) check(op Op, name string, n int) (int, error) {
 	f.mu.Lock()
 	f.calls++
@@ -268,7 +269,7 @@ func (f *faultFile) Sync() error {
 	return f.f.do(OpSync, f.Name(), f.File.Sync)
 }
 
-// Close closes the file below in any case, so that a fault leaks nothing.
+// Close always closes the underlying file, so that an injected fault does not leak it.
 func (f *faultFile) Close() error {
 	_, fault := f.f.check(OpClose, f.Name(), 0)
 	if err := f.File.Close(); err != nil {
@@ -277,7 +278,8 @@ func (f *faultFile) Close() error {
 	return fault
 }
 
-// FlipBit inverts one bit of a file and syncs it, as a failing disk would: bit 0 is the lowest of the first byte.
+// FlipBit simulates disk corruption by inverting one bit of a file and syncing it. Bit 0 is the
+// least significant bit of the first byte.
 func FlipBit(fs FS, name string, bit int64) error {
 	f, err := fs.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// windowsFile is an open file whose errors are portable.
+// windowsFile is an open file whose errors also match the corresponding POSIX errno.
 type windowsFile struct {
 	osFile
 	name string // as passed to OpenFile
@@ -48,7 +48,7 @@ func allocate(f *os.File, size int64) error {
 	err := windows.SetFileInformationByHandle(windows.Handle(f.Fd()), windows.FileAllocationInfo,
 		(*byte)(unsafe.Pointer(&size)), uint32(unsafe.Sizeof(size)))
 	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, windows.ERROR_INVALID_FUNCTION) {
-		return nil // space is then taken as it is written
+		return nil // no preallocation; writes allocate as needed
 	}
 	return wrap("allocate", f, err)
 }

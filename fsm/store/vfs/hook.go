@@ -2,12 +2,12 @@ package vfs
 
 import "os"
 
-// Around is called instead of each call of a hooked file system, with its name (of Rename and Link the new one) and, for
-// a write, its bytes. It may make the call, once, with as many of the bytes as the write is allowed, and returns what
-// the caller gets.
+// Around intercepts a call of a hooked file system. name is the path (the new path for Rename and
+// Link), and size is the length of a write. The function may invoke call at most once, passing the
+// number of bytes that a write may store. Its result is returned to the caller.
 type Around func(op Op, name string, size int, call func(allow int) error) error
 
-// Hook returns a file system whose calls, and those of its files, go through a function.
+// Hook returns a file system that routes every call, including calls on its files, through around.
 func Hook(fs FS, around Around) FS { return &hooked{fs, around} }
 
 type hooked struct {
@@ -116,12 +116,12 @@ func (f *hookedFile) Map(size int) (b []byte, unmap func() error, err error) {
 	return b, unmap, err
 }
 
-// Sync that fails without having been made lets the file forget what it should have kept, as the page cache does: reads
-// go on seeing it, a later sync that succeeds does not keep it.
+// Sync emulates a failed fsync in the page cache. If the hook fails the call without making it, the
+// unsynced writes stay readable but never become durable, even after a later successful Sync.
 func (f *hookedFile) Sync() error {
-	made := false
-	err := f.h.do(OpSync, f.Name(), func() error { made = true; return f.File.Sync() })
-	if err != nil && !made {
+	called := false
+	err := f.h.do(OpSync, f.Name(), func() error { called = true; return f.File.Sync() })
+	if err != nil && !called {
 		if l, ok := f.File.(interface{ LoseUnsynced() }); ok {
 			l.LoseUnsynced()
 		}
@@ -129,7 +129,7 @@ func (f *hookedFile) Sync() error {
 	return err
 }
 
-// Close closes the file below in any case, so that a fault leaks nothing.
+// Close always closes the underlying file, so that an injected fault does not leak it.
 func (f *hookedFile) Close() error {
 	closed := false
 	err := f.h.do(OpClose, f.Name(), func() error { closed = true; return f.File.Close() })

@@ -14,37 +14,39 @@ import (
 // tornBlock is the unit, in bytes, in which a crash keeps or loses an unsynced write.
 const tornBlock = 512
 
-// Mem is a file system in memory that remembers what was synced, for tests. It makes no system call, so it may be
-// used inside a synctest bubble. Relative and absolute paths name the same tree.
+// Mem is an in-memory file system for tests. It tracks which data has been synced, so that it can
+// simulate a power loss. It makes no system calls and therefore works inside a synctest bubble.
+// Relative and absolute paths refer to the same tree.
 type Mem struct {
-	mu    sync.Mutex // guards everything below, and all nodes
+	mu    sync.Mutex // guards the fields below and all nodes
 	root  *node
-	meta  []metaOp // changes of names not yet durable, in order
-	epoch int      // raised by Crash: handles of an earlier epoch are dead
+	meta  []metaOp // directory changes that are not yet durable, oldest first
+	epoch int      // incremented by Crash, which invalidates open files
 }
 
 var _ FS = (*Mem)(nil)
 
-// node is a file or a directory. Each has what programs see and what would survive a loss of power.
+// node is a file or a directory. It holds both the visible state and the state that would survive a
+// power loss.
 type node struct {
 	mode os.FileMode
 
 	names   map[string]*node // directories only
 	durable map[string]*node
 
-	data    []byte // files only
-	synced  []byte
-	pending []dataOp // applied to data, not yet to synced
-	bad     int64    // reads of this place fail; 0 for none
+	data      []byte // files only
+	synced    []byte
+	pending   []dataOp // applied to data but not yet to synced
+	badOffset int64    // reads that cover this offset fail with EIO; 0 for none
 }
 
-// dataOp is a write at an offset, or, with no bytes, a truncation to it.
+// dataOp is a write at an offset. If bytes is nil, it truncates the file to that offset.
 type dataOp struct {
 	off   int64
 	bytes []byte
 }
 
-// metaOp is one atomic change of names; a nil node removes the name.
+// metaOp is an atomic change to directory entries. A nil node removes the entry.
 type metaOp []struct {
 	dir  *node
 	name string
@@ -60,41 +62,42 @@ func newDir() *node {
 
 func (n *node) isDir() bool { return n.names != nil }
 
-// Clone returns a copy of what would survive a crash, with files that have two names as such.
+// Clone returns a copy of the durable state. It preserves hard links.
 func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return &Mem{root: m.root.clone(map[*node]*node{})}
 }
 
-func (n *node) clone(made map[*node]*node) *node {
-	if c := made[n]; c != nil {
+func (n *node) clone(clones map[*node]*node) *node {
+	if c := clones[n]; c != nil {
 		return c
 	}
 	c := &node{mode: n.mode}
-	made[n] = c
+	clones[n] = c
 	if !n.isDir() {
 		c.data, c.synced = slices.Clone(n.synced), slices.Clone(n.synced)
 		return c
 	}
 	c.names, c.durable = map[string]*node{}, map[string]*node{}
 	for name, child := range n.durable {
-		c.names[name] = child.clone(made)
+		c.names[name] = child.clone(clones)
 		c.durable[name] = c.names[name]
 	}
 	return c
 }
 
-// Spoil makes a place of a file, at an offset above 0, one that the disk cannot read any more, by any name of the file.
+// Spoil simulates a bad sector: reads that cover the offset fail with EIO, through any hard link to
+// the file. The offset must be positive.
 func (m *Mem) Spoil(name string, offset int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.find(name).bad = offset
+	m.find(name).badOffset = offset
 }
 
-// Crash takes the power away: names whose directory was not synced and bytes that were not synced are lost, and
-// every open file is dead. With a rand, a part of them survives: a prefix of the changes of names, and of the
-// writes any 512-byte blocks.
+// Crash simulates a power loss. It discards unsynced data and directory changes, and invalidates
+// all open files. If r is not nil, a random part survives: a prefix of the directory changes and
+// any subset of the 512-byte blocks written.
 func (m *Mem) Crash(r *rand.Rand) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -110,7 +113,7 @@ func (m *Mem) Crash(r *rand.Rand) {
 
 func (n *node) crash(r *rand.Rand, seen map[*node]bool) {
 	if seen[n] {
-		return // a file with two names
+		return // already visited through another hard link
 	}
 	seen[n] = true
 	if n.isDir() {
@@ -176,7 +179,7 @@ func (op dataOp) applyTorn(data []byte, r *rand.Rand) []byte {
 	return data
 }
 
-// change applies one change of names and remembers it until its directories are synced.
+// change applies a directory change and keeps it pending until its directories are synced.
 func (m *Mem) change(op metaOp) {
 	op.apply(false)
 	m.meta = append(m.meta, op)
@@ -200,7 +203,8 @@ func (m *Mem) find(name string) *node {
 	return n
 }
 
-// parent returns the directory a name is or would be in.
+// parent returns the directory that contains name, and the base name. The directory is nil if it
+// does not exist.
 func (m *Mem) parent(name string) (*node, string) {
 	parts := split(name)
 	if len(parts) == 0 {
@@ -339,7 +343,7 @@ func (m *Mem) RemoveAll(name string) error {
 	return nil
 }
 
-// SyncDir makes the names in a directory durable.
+// SyncDir makes a directory's entries durable.
 func (m *Mem) SyncDir(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

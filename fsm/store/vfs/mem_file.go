@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// memFile is one opening of a file. Its fields are guarded by Mem.mu.
+// memFile is an open file of a Mem. Mem.mu guards its fields.
 type memFile struct {
 	m      *Mem
 	n      *node
@@ -18,7 +18,8 @@ type memFile struct {
 	closed bool
 }
 
-// enter locks the file system and refuses dead handles. The caller unlocks, also after an error.
+// enter locks the file system and fails if the file was closed or invalidated by Crash. The caller
+// must unlock, even after an error.
 func (f *memFile) enter(op string) error {
 	f.m.mu.Lock()
 	if f.closed || f.epoch != f.m.epoch {
@@ -62,7 +63,7 @@ func (f *memFile) readAt(p []byte, off int64) (int, error) {
 	if off >= int64(len(f.n.data)) {
 		return 0, io.EOF
 	}
-	if f.n.bad > 0 && off <= f.n.bad && f.n.bad < off+int64(len(p)) {
+	if f.n.badOffset > 0 && off <= f.n.badOffset && f.n.badOffset < off+int64(len(p)) {
 		return 0, pathError("read", f.name, syscall.EIO)
 	}
 	n := copy(p, f.n.data[off:])
@@ -131,14 +132,14 @@ func (f *memFile) Truncate(size int64) error {
 	return nil
 }
 
-// Allocate does nothing: space is not counted.
+// Allocate does nothing, because Mem does not track disk space.
 func (f *memFile) Allocate(int64) error {
 	err := f.enter("allocate")
 	defer f.m.mu.Unlock()
 	return err
 }
 
-// Map returns a copy: what is mapped is not written any more.
+// Map returns a copy, which is equivalent because mapped files are never written again.
 func (f *memFile) Map(size int) ([]byte, func() error, error) {
 	b := make([]byte, size)
 	_, err := f.ReadAt(b, 0)
@@ -158,8 +159,8 @@ func (f *memFile) Sync() error {
 	return nil
 }
 
-// LoseUnsynced is what a failed sync leaves: what was written since the last one is still read and will not survive a
-// crash, whatever is synced later.
+// LoseUnsynced simulates a failed fsync. Writes since the last Sync stay readable but do not
+// survive a crash, even if a later Sync succeeds.
 func (f *memFile) LoseUnsynced() {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()

@@ -4,7 +4,7 @@ import (
 	"os"
 )
 
-// OS is the machine's own file system. It holds no state; its zero value is ready.
+// OS is the operating system's file system. Its zero value is ready to use.
 type OS struct{}
 
 var _ FS = OS{}
@@ -34,7 +34,7 @@ func (OS) Link(oldName, newName string) error           { return portable(os.Lin
 func (OS) Remove(name string) error                     { return remove(name) }
 func (OS) RemoveAll(name string) error                  { return portable(os.RemoveAll(name)) }
 
-// SyncDir makes the names in a directory durable.
+// SyncDir makes a directory's entries durable.
 func (OS) SyncDir(name string) error {
 	d, err := openDir(name)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 func syncData(f *os.File) error {
 	for {
-		// Only an interrupted call is repeated: it has not reported a lost write.
+		// Retry only on EINTR. Any other error may mean that a write was lost.
 		if err := unix.Fdatasync(int(f.Fd())); err != unix.EINTR {
 			return wrap("fdatasync", f, err)
 		}
@@ -23,7 +23,7 @@ func allocate(f *os.File, size int64) error {
 		case err == unix.EINTR:
 			continue
 		case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS):
-			return nil // space is then taken as it is written
+			return nil // no preallocation; writes allocate as needed
 		}
 		return wrap("fallocate", f, err)
 	}

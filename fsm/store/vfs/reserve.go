@@ -8,38 +8,40 @@ import (
 	"syscall"
 )
 
-// reserveSteps is in how many steps a Reserve is given back.
+// reserveSteps is the number of equal steps in which a Reserve releases its space.
 const reserveSteps = 16
 
-// reserveShare: a file gets at most that part of it.
+// reserveShare limits each file to 1/reserveShare of the reserve.
 const reserveShare = 2
 
-// Spacer is a file system that knows how much room it has.
+// Spacer is a file system that can report its free space.
 type Spacer interface {
-	// Free returns the bytes that are left for this process below a directory.
+	// Free returns the bytes available to this process on the file system that holds dir.
 	Free(dir string) (uint64, error)
 }
 
 // Free implements Spacer.
 func (OS) Free(dir string) (uint64, error) { return Free(dir) }
 
-// Reserve is a file system that keeps a file's worth of the disk for itself. When a call finds the disk full, a step of
-// the file is given back and the call goes on; so whatever else fills the disk, what has to be written can be for a
-// while. No file gets more than half of the reserve, so that a large one does not use it up. A sync that failed is
-// never made again, and a File's Allocate is no need. A disk that cannot preallocate has no reserve.
-// Safe for concurrent use.
+// Reserve is a file system that sets disk space aside in a preallocated file. When a call fails
+// with ENOSPC, Reserve shrinks that file by one step and retries, so essential writes continue for
+// a while on a full disk. No single file may use more than half of the reserve.
+//
+// A failed Sync is never retried, and Allocate does not draw on the reserve. On a file system
+// without preallocation, no space is actually reserved. Reserve is safe for concurrent use.
 type Reserve struct {
 	FS
 	name string
 	size int64
 
 	mu    sync.Mutex
-	left  int64            // bytes; guarded by mu
-	drawn map[string]int64 // since the reserve was last whole, by file; bounded by the steps; guarded by mu
+	left  int64            // current size of the reserve file; guarded by mu
+	drawn map[string]int64 // bytes released per file since the last Fill; guarded by mu
 }
 
-// NewReserve returns a file system whose reserve is the file with a name, as an earlier process left it: Fill makes it
-// whole. A size of 0 removes the file.
+// NewReserve returns a file system that keeps a reserve of size bytes in the named file. It adopts
+// the file as an earlier process left it; call Fill to grow it to full size. A size of 0 removes
+// the file.
 func NewReserve(fs FS, name string, size int64) (*Reserve, error) {
 	r := &Reserve{FS: fs, name: name, size: size, drawn: map[string]int64{}}
 	info, err := fs.Stat(name)
@@ -47,18 +49,18 @@ func NewReserve(fs FS, name string, size int64) (*Reserve, error) {
 	case errors.Is(err, os.ErrNotExist):
 		return r, nil
 	case err != nil:
-		return nil, fmt.Errorf("look at the disk reserve: %w", err)
+		return nil, fmt.Errorf("stat disk reserve: %w", err)
 	case size <= 0:
 		return r, fs.Remove(name)
 	}
 	if r.left = info.Size(); r.left > size {
-		return r, r.cut(size)
+		return r, r.shrink(size)
 	}
 	return r, nil
 }
 
-// cut gives back what of the file lies behind an offset.
-func (r *Reserve) cut(size int64) error {
+// shrink truncates the reserve file to size bytes.
+func (r *Reserve) shrink(size int64) error {
 	f, err := r.FS.OpenFile(r.name, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -69,21 +71,22 @@ func (r *Reserve) cut(size int64) error {
 	return err
 }
 
-// Missing returns how many bytes Fill would take.
+// Missing returns the number of bytes that Fill would allocate.
 func (r *Reserve) Missing() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return max(0, r.size-r.left)
 }
 
-// Left returns how many bytes there are.
+// Left returns the number of bytes that remain in the reserve.
 func (r *Reserve) Left() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.left
 }
 
-// Fill makes the reserve whole again. It is called while the disk has room for what is missing.
+// Fill restores the reserve to its full size. Call it when the disk has at least Missing bytes
+// free.
 func (r *Reserve) Fill() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,7 +101,7 @@ func (r *Reserve) Fill() error {
 		err = f.Truncate(r.size)
 	}
 	if err != nil {
-		_ = f.Truncate(r.left) // what was allocated before it failed
+		_ = f.Truncate(r.left) // undo a partial allocation
 	}
 	err = errors.Join(err, f.Close())
 	if err == nil {
@@ -108,7 +111,8 @@ func (r *Reserve) Fill() error {
 	return err
 }
 
-// draw gives a step back for a file; false when there is none for it.
+// draw releases one step of the reserve for the named file. It returns false if the reserve is
+// empty, the file has used its share, or the release fails.
 func (r *Reserve) draw(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,15 +120,15 @@ func (r *Reserve) draw(name string) bool {
 	if step <= 0 || r.drawn[name]+step > max(r.size/reserveShare, step) {
 		return false
 	}
-	if r.cut(r.left-step) != nil {
+	if r.shrink(r.left-step) != nil {
 		return false
 	}
 	r.drawn[name] += step
 	return true
 }
 
-// again makes a call until it does not find the disk full, or nothing is left for it.
-func (r *Reserve) again(name string, call func() error) error {
+// retry repeats call while it fails with ENOSPC and the reserve can release space for the file.
+func (r *Reserve) retry(name string, call func() error) error {
 	for {
 		err := call()
 		if !errors.Is(err, syscall.ENOSPC) || !r.draw(name) {
@@ -133,28 +137,29 @@ func (r *Reserve) again(name string, call func() error) error {
 	}
 }
 
-// OpenFile is the FS's, with the reserve behind it; so are the other methods.
+// OpenFile opens a file, drawing on the reserve if the disk is full. Writes to the file do the
+// same.
 func (r *Reserve) OpenFile(name string, flag int, perm os.FileMode) (file File, err error) {
-	err = r.again(name, func() (err error) { file, err = r.FS.OpenFile(name, flag, perm); return err })
+	err = r.retry(name, func() (err error) { file, err = r.FS.OpenFile(name, flag, perm); return err })
 	if err != nil {
 		return nil, err
 	}
 	return &reserveFile{file, r}, nil
 }
 
-// MkdirAll draws on the reserve.
+// MkdirAll creates directories, drawing on the reserve if the disk is full.
 func (r *Reserve) MkdirAll(name string, perm os.FileMode) error {
-	return r.again(name, func() error { return r.FS.MkdirAll(name, perm) })
+	return r.retry(name, func() error { return r.FS.MkdirAll(name, perm) })
 }
 
-// Rename draws on the reserve.
+// Rename renames a file, drawing on the reserve if the disk is full.
 func (r *Reserve) Rename(oldName, newName string) error {
-	return r.again(newName, func() error { return r.FS.Rename(oldName, newName) })
+	return r.retry(newName, func() error { return r.FS.Rename(oldName, newName) })
 }
 
-// Link draws on the reserve.
+// Link creates a hard link, drawing on the reserve if the disk is full.
 func (r *Reserve) Link(oldName, newName string) error {
-	return r.again(newName, func() error { return r.FS.Link(oldName, newName) })
+	return r.retry(newName, func() error { return r.FS.Link(oldName, newName) })
 }
 
 type reserveFile struct {
@@ -170,9 +175,9 @@ func (f *reserveFile) WriteAt(p []byte, off int64) (n int, err error) {
 	return f.write(len(p), func(done int) (int, error) { return f.File.WriteAt(p[done:], off+int64(done)) })
 }
 
-// write goes on where a write that found the disk full ended.
+// write retries a write that failed with ENOSPC, resuming after the bytes already written.
 func (f *reserveFile) write(size int, write func(done int) (int, error)) (done int, err error) {
-	err = f.r.again(f.Name(), func() error {
+	err = f.r.retry(f.Name(), func() error {
 		n, err := write(done)
 		done += n
 		return err

@@ -1,6 +1,3 @@
-// Package vfs is the few file calls that Warren's durable state is built on: the Raft log's segments and the
-// message files. Everything that writes to disk takes an FS, so that a test can crash, tear, fill up, slow down or
-// fail any single call. It holds no state and imports nothing of Warren's.
 package vfs
 
 import (
@@ -9,33 +6,35 @@ import (
 	"os"
 )
 
-// FS is one machine's file system. Paths are slash-separated and absolute or relative to the process.
-// All methods are safe for concurrent use.
+// FS is a file system. Paths are slash-separated, and either absolute or relative to the working
+// directory. All methods are safe for concurrent use.
 type FS interface {
-	// OpenFile opens a file as os.OpenFile does. A file that was created is durable only once it and its
-	// directory have been synced.
+	// OpenFile opens a file as os.OpenFile does. A new file is durable only after both the file and
+	// its directory have been synced.
 	OpenFile(name string, flag int, perm os.FileMode) (File, error)
 	// ReadDir returns the names in a directory, sorted.
 	ReadDir(name string) ([]string, error)
 	Stat(name string) (os.FileInfo, error)
 	MkdirAll(name string, perm os.FileMode) error
-	// Rename replaces newName atomically; it is durable once the directories of both names have been synced.
+	// Rename atomically replaces newName. The change is durable after both parent directories have
+	// been synced.
 	Rename(oldName, newName string) error
-	// Link makes a second name for a file.
+	// Link creates a hard link.
 	Link(oldName, newName string) error
 	Remove(name string) error
 	RemoveAll(name string) error
-	// SyncDir makes the names in a directory durable.
+	// SyncDir makes a directory's entries durable.
 	SyncDir(name string) error
 }
 
-// ErrLocked says that a lock is held already.
-var ErrLocked = errors.New("it is locked")
+// ErrLocked reports that a file lock is already held.
+var ErrLocked = errors.New("file is already locked")
 
-// Locker is a file system on which processes can keep each other out.
+// Locker is a file system that supports exclusive locks between processes.
 type Locker interface {
-	// Lock makes a file and locks it until the closer is closed or the process ends, in whatever way. It does not
-	// wait: it returns ErrLocked when somebody, this process included, holds the lock.
+	// Lock creates a file if needed and locks it until the returned Closer is closed or the process
+	// exits. It does not block: it returns ErrLocked if any process, including this one, holds the
+	// lock.
 	Lock(name string) (io.Closer, error)
 }
 
@@ -49,14 +48,15 @@ type File interface {
 	Name() string
 	Stat() (os.FileInfo, error)
 	Truncate(size int64) error
-	// Allocate reserves size bytes of disk from offset 0 without changing what reads return inside the file's
-	// former length. A file system that cannot do that extends the file.
+	// Allocate preallocates the first size bytes of the file without changing its existing
+	// contents. An implementation may extend the file to do so.
 	Allocate(size int64) error
-	// Sync returns once everything written before the call is on stable storage (fdatasync or better). After an
-	// error nothing may be assumed about any earlier unsynced write, and a later Sync that succeeds proves nothing.
+	// Sync returns once all earlier writes are on stable storage (fdatasync or stronger). After an
+	// error, any unsynced write may be lost, even if a later Sync succeeds.
 	Sync() error
-	// Map returns the first size bytes, which are there, as memory that is read from the disk when it is looked at and may be
-	// let go by the system meanwhile. It is valid until unmap, also when the file is closed and has no name any more; a disk
-	// that fails is a fault of whoever looks. Where that cannot be done it is an error.
+	// Map maps the first size bytes of the file, which must exist, into memory for reading. The
+	// mapping stays valid until unmap is called, even after the file is closed and removed. A disk
+	// error causes a memory fault in the goroutine that reads the bytes. Map fails on platforms
+	// that cannot provide this.
 	Map(size int) (b []byte, unmap func() error, err error)
 }

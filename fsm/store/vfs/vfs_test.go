@@ -51,7 +51,7 @@ func expect(t *testing.T, fs FS, name, want string) {
 	}
 }
 
-func TestBothFileSystemsAgree(t *testing.T) {
+func TestFileSystemsBehaveAlike(t *testing.T) {
 	for name, fs := range map[string]FS{"os": OS{}, "mem": NewMem(), "faulty": Faulty(NewMem())} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -66,7 +66,7 @@ func TestBothFileSystemsAgree(t *testing.T) {
 			write(t, fs, a, "hello", true)
 			must(fs.Link(a, b))
 			if err := fs.Link(a, b); !errors.Is(err, os.ErrExist) {
-				t.Errorf("a second link: %v", err)
+				t.Errorf("second Link: got %v, want ErrExist", err)
 			}
 			must(fs.Remove(a))
 			expect(t, fs, a, "(none)")
@@ -82,7 +82,7 @@ func TestBothFileSystemsAgree(t *testing.T) {
 			must(f.Truncate(8))
 			must(f.Close())
 			if err := f.Sync(); err == nil {
-				t.Error("a closed file can be synced")
+				t.Error("Sync succeeded on a closed file")
 			}
 			expect(t, fs, b, "hello\x00\x00!")
 			must(fs.Rename(b, a))
@@ -99,7 +99,7 @@ func TestBothFileSystemsAgree(t *testing.T) {
 	}
 }
 
-func TestCrashForgetsWhatWasNotSynced(t *testing.T) {
+func TestCrashDiscardsUnsyncedChanges(t *testing.T) {
 	m := NewMem()
 	write(t, m, "kept", "one", true)
 	write(t, m, "renamed", "two", true)
@@ -126,12 +126,12 @@ func TestCrashTearsWritesBySeed(t *testing.T) {
 		}
 		m.Crash(rand.New(rand.NewPCG(seed, 1)))
 		if _, err := f.ReadAt(make([]byte, 1), 0); !errors.Is(err, os.ErrClosed) {
-			t.Fatalf("a handle outlived the crash: %v", err)
+			t.Fatalf("read after Crash: got %v, want ErrClosed", err)
 		}
 		return read(t, m, "f")
 	}
 	if first, again := after(1), after(1); first != again || first == after(2) {
-		t.Error("the seed does not decide what survives")
+		t.Error("want equal contents for equal seeds and different contents for different seeds")
 	}
 }
 
@@ -150,16 +150,16 @@ func TestFaultRules(t *testing.T) {
 		t.Error(err)
 	}
 	if err := log.Sync(); !errors.Is(err, syscall.EIO) {
-		t.Errorf("the second sync: %v", err)
+		t.Errorf("second Sync: got %v, want EIO", err)
 	}
 	if err := log.Sync(); err != nil {
 		t.Error(err)
 	}
 	if n, err := open("full").Write([]byte("1234567")); n != 5 || !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("a full disk: %d %v", n, err)
+		t.Errorf("full disk: got %d, %v; want 5, ENOSPC", n, err)
 	}
 	if n, err := open("short").Write([]byte("1234567")); n != 2 || !errors.Is(err, syscall.EIO) {
-		t.Errorf("a short write: %d %v", n, err)
+		t.Errorf("short write: got %d, %v; want 2, EIO", n, err)
 	}
 	release, done := make(chan struct{}), make(chan error)
 	fs.Add(Rule{Op: OpSync, Hang: release})

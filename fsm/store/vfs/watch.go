@@ -6,52 +6,53 @@ import (
 	"time"
 )
 
-// looks is how often a Watch looks at a call before it takes it for hung. Looks are counted rather than time, so that a
-// pause of the whole process is no fault of the disk.
-const looks = 8
+// checksPerLimit is the number of periodic checks that a call may outlast before it counts as hung.
+// Counting checks instead of time avoids blaming the disk when the whole process was paused.
+const checksPerLimit = 8
 
-// removals is how many times longer than any other call the removal of a whole directory may take.
-const removals = 10
+// removeAllFactor multiplies the time limit for RemoveAll, which may delete many files.
+const removeAllFactor = 10
 
-// Watch is a file system that notices calls which do not return. Safe for concurrent use.
+// Watch is a file system that detects hung calls. It is safe for concurrent use.
 type Watch struct {
 	FS
 	limit time.Duration
 
-	mu      sync.Mutex // guards everything below
+	mu      sync.Mutex // guards running and err
 	running map[*watched]struct{}
 	err     error
 
-	hung chan struct{} // closed by the first hang
+	hung chan struct{} // closed when the first hang is detected
 	stop chan struct{} // closed by Stop
-	done chan struct{} // closed when the watching has ended
+	done chan struct{} // closed when the monitor goroutine exits
 }
 
 type watched struct {
-	op    Op
-	name  string
-	looks int
+	op     Op
+	name   string
+	checks int
 }
 
-// NewWatch watches the calls of a file system: one that takes longer than the limit counts as hung. Stop ends it.
+// NewWatch wraps fs and starts a goroutine that reports any call that takes longer than limit as
+// hung. Call Stop to end the goroutine.
 func NewWatch(fs FS, limit time.Duration) *Watch {
 	w := &Watch{limit: limit, running: map[*watched]struct{}{}, hung: make(chan struct{}), stop: make(chan struct{}), done: make(chan struct{})}
 	w.FS = Hook(fs, w.around)
-	go w.look()
+	go w.monitor()
 	return w
 }
 
-// Hung is closed once a call hangs; Err then says which.
+// Hung returns a channel that is closed when a call hangs. Err then identifies the call.
 func (w *Watch) Hung() <-chan struct{} { return w.hung }
 
-// Err returns the first hang, nil while there is none.
+// Err describes the first hung call. It returns nil if there has been none.
 func (w *Watch) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.err
 }
 
-// Stop ends the watching; the file system stays usable.
+// Stop ends the monitoring. The file system remains usable.
 func (w *Watch) Stop() {
 	close(w.stop)
 	<-w.done
@@ -70,9 +71,9 @@ func (w *Watch) around(op Op, name string, size int, call func(int) error) error
 	return call(size)
 }
 
-func (w *Watch) look() {
+func (w *Watch) monitor() {
 	defer close(w.done)
-	tick := time.NewTicker(w.limit / looks)
+	tick := time.NewTicker(w.limit / checksPerLimit)
 	defer tick.Stop()
 	for {
 		select {
@@ -82,13 +83,13 @@ func (w *Watch) look() {
 		}
 		w.mu.Lock()
 		for c := range w.running {
-			c.looks++
-			most := looks
+			c.checks++
+			maxChecks := checksPerLimit
 			if c.op == OpRemoveAll {
-				most *= removals
+				maxChecks *= removeAllFactor
 			}
-			if c.looks > most && w.err == nil {
-				w.err = fmt.Errorf("%s %s has hung for %v: the disk does not answer", c.op, c.name, w.limit*time.Duration(most/looks))
+			if c.checks > maxChecks && w.err == nil {
+				w.err = fmt.Errorf("%s %s has hung for %v: the disk is not responding", c.op, c.name, w.limit*time.Duration(maxChecks/checksPerLimit))
 				close(w.hung)
 			}
 		}

@@ -1,5 +1,3 @@
-// Package vfstest lets every file call of a scripted run fail once, in turn, in every way that a disk fails: a Disk
-// records the calls of a run without faults, and then runs again with one of them picked out.
 package vfstest
 
 import (
@@ -8,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Call names one call of a run: the nth one, from 1, of an operation on a file. A name stays the same from run to run
-// where an index over all calls would not, because goroutines take turns as they like.
+// Call identifies one file system call of a run: the Nth call, counting from 1, of an operation on
+// a file. Unlike a global call index, it is stable across runs regardless of goroutine scheduling.
 type Call struct {
 	Op   vfs.Op
 	Name string
@@ -18,30 +16,30 @@ type Call struct {
 
 func (c Call) String() string { return fmt.Sprintf("%s %s #%d", c.Op, c.Name, c.Nth) }
 
-// Kind is what happens at the call that is picked out.
+// Kind is the kind of fault to inject into a call.
 type Kind int
 
 const (
-	Fails       Kind = iota // it does nothing and returns EIO; what a failed sync should have kept is lost at the next crash
-	Short                   // a write lets half of its bytes through and returns ENOSPC
-	CrashBefore             // the power goes before it; nothing unsynced survives
-	CrashAfter              // the power goes after it; nothing unsynced survives
-	CrashTorn               // the power goes in the middle; any part of what is not synced survives
-	Hangs                   // it does not return until the process is killed
+	Fails       Kind = iota // returns EIO; after a failed sync, a crash loses the data
+	Short                   // a write stores half of its bytes and returns ENOSPC
+	CrashBefore             // power loss before the call; unsynced data is lost
+	CrashAfter              // power loss after the call; unsynced data is lost
+	CrashTorn               // power loss during the call; some unsynced data survives
+	Hangs                   // the call blocks until the process is killed
 )
 
 var kinds = [...]string{"fails", "is cut short", "meets a crash before it", "meets a crash after it", "is torn by a crash", "hangs"}
 
 func (k Kind) String() string { return kinds[k] }
 
-// Crash reports whether the power goes.
+// Crash reports whether the fault is a power loss.
 func (k Kind) Crash() bool { return k == CrashBefore || k == CrashAfter || k == CrashTorn }
 
-// Kinds returns what can happen at a call.
+// Kinds returns the faults that apply to the call.
 func (c Call) Kinds() []Kind {
 	switch c.Op {
 	case vfs.OpRead, vfs.OpStat, vfs.OpReadDir, vfs.OpClose:
-		return []Kind{Fails, Hangs} // it changes nothing: a crash here is a crash at the next call that does
+		return []Kind{Fails, Hangs} // a crash here equals one at the next modifying call
 	case vfs.OpWrite:
 		return []Kind{Fails, Short, CrashBefore, CrashAfter, CrashTorn, Hangs}
 	}

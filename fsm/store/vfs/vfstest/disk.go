@@ -10,90 +10,95 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Disk is one machine's disk, in memory, for one run: calls of its processes are recorded, and one of them may be picked
-// out. Safe for concurrent use. It uses no clock and may be used inside a synctest bubble.
+// Disk is an in-memory disk for one test run. It records the calls of the simulated processes that
+// use it and can inject a fault into one of them. It is safe for concurrent use and works inside a
+// synctest bubble.
 type Disk struct {
 	Mem *vfs.Mem
-	// EndHung ends the process at the call that hangs, as a watchdog does in the end. It is set before the run.
+	// EndHung makes a Hangs fault kill the process at once, as the watchdog eventually would. Set
+	// it before the run.
 	EndHung bool
 
-	plain func(string) string // how names are recorded; nil leaves them as they are
-	call  Call
-	kind  Kind
-	armed bool
+	normalize func(string) string // applied to recorded names; may be nil
+	call      Call
+	kind      Kind
+	armed     bool
 
-	power sync.RWMutex // held for reading during each call; guards boot
-	boot  *boot        // the process that runs; nil while none does
+	power   sync.RWMutex // read-locked during each call; guards process
+	process *process     // the running process; nil if there is none
 
-	mu    sync.Mutex // guards everything below
+	mu    sync.Mutex // guards the fields below
 	trace []Call
-	seen  map[Call]int // by operation and name
+	seen  map[Call]int // call counts by operation and name
 	hit   bool
 }
 
-// boot is one process's time.
-type boot struct {
-	down   chan struct{} // closed when the power has gone at the call that was picked out
-	killed chan struct{} // closed by Kill
+// process is one simulated process, from Start until it is killed or loses power.
+type process struct {
+	down   chan struct{} // closed when an injected fault cuts the power
+	killed chan struct{} // closed by Kill and by a power loss
 }
 
-// NewDisk returns an empty disk. plain, if it is not nil, takes out of a file's name what differs between runs.
-func NewDisk(plain func(string) string) *Disk {
-	return &Disk{Mem: vfs.NewMem(), plain: plain, seen: map[Call]int{}}
+// NewDisk returns an empty disk. If normalize is not nil, it must strip the parts of a file name
+// that differ between runs.
+func NewDisk(normalize func(string) string) *Disk {
+	return &Disk{Mem: vfs.NewMem(), normalize: normalize, seen: map[Call]int{}}
 }
 
-// Pick picks out a call of the run. It is called before the run.
+// Pick selects the call to fail and the kind of fault. Call it before the run.
 func (d *Disk) Pick(c Call, k Kind) { d.call, d.kind, d.armed = c, k, true }
 
-// Hit reports whether the call that was picked out has been made.
+// Hit reports whether the call selected by Pick has been made.
 func (d *Disk) Hit() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.hit
 }
 
-// Calls returns the calls so far.
+// Calls returns the calls recorded so far.
 func (d *Disk) Calls() []Call {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.trace
 }
 
-// Start begins a process. down is closed if the power goes; then, and after Kill, none of its calls does anything.
+// Start starts a simulated process and returns its file system. down is closed if an injected fault
+// cuts the power. After a power loss or Kill, all of the process's calls fail with EIO.
 func (d *Disk) Start() (files vfs.FS, down <-chan struct{}) {
-	b := &boot{down: make(chan struct{}), killed: make(chan struct{})}
+	b := &process{down: make(chan struct{}), killed: make(chan struct{})}
 	d.power.Lock()
-	d.boot = b
+	d.process = b
 	d.power.Unlock()
 	return vfs.Hook(d.Mem, func(op vfs.Op, name string, size int, call func(int) error) error {
 		return d.around(b, op, name, size, call)
 	}), b.down
 }
 
-// Kill ends the process: what it has written stays, what it still does is lost, calls that hang return.
+// Kill kills the running process. Its completed writes remain, its later calls fail, and its hung
+// calls return.
 func (d *Disk) Kill() {
 	d.power.Lock()
 	defer d.power.Unlock()
-	if d.boot != nil {
-		close(d.boot.killed)
-		d.boot = nil
+	if d.process != nil {
+		close(d.process.killed)
+		d.process = nil
 	}
 }
 
-// Down reports whether no process runs: it was killed, or the power has gone.
+// Down reports whether no process is running, because it was killed or lost power.
 func (d *Disk) Down() bool {
 	d.power.RLock()
 	defer d.power.RUnlock()
-	return d.boot == nil
+	return d.process == nil
 }
 
-// Cut is a loss of power after the process has ended: what it had not synced is gone.
+// Cut kills the running process and simulates a power loss, which discards all unsynced data.
 func (d *Disk) Cut() {
 	d.Kill()
 	d.Mem.Crash(nil)
 }
 
-func (d *Disk) around(b *boot, op vfs.Op, name string, size int, call func(int) error) error {
+func (d *Disk) around(b *process, op vfs.Op, name string, size int, call func(int) error) error {
 	picked := d.record(op, name)
 	fail := func(err error) error { return &os.PathError{Op: string(op), Path: name, Err: err} }
 	if picked && d.kind == Hangs {
@@ -110,7 +115,7 @@ func (d *Disk) around(b *boot, op vfs.Op, name string, size int, call func(int) 
 	d.power.RLock()
 	defer d.power.RUnlock()
 	switch {
-	case d.boot != b:
+	case d.process != b:
 		return fail(syscall.EIO)
 	case picked && d.kind == Short:
 		if err := call(size / 2); err != nil {
@@ -123,11 +128,11 @@ func (d *Disk) around(b *boot, op vfs.Op, name string, size int, call func(int) 
 	return call(size)
 }
 
-// crash ends the process and takes the power away before, after or within a call.
-func (d *Disk) crash(b *boot, op vfs.Op, size int, call func(int) error) {
+// crash kills the process and cuts the power before, during or after a call.
+func (d *Disk) crash(b *process, op vfs.Op, size int, call func(int) error) {
 	d.power.Lock()
 	defer d.power.Unlock()
-	if d.boot != b {
+	if d.process != b {
 		return
 	}
 	var part *rand.Rand
@@ -138,16 +143,16 @@ func (d *Disk) crash(b *boot, op vfs.Op, size int, call func(int) error) {
 	if d.kind == CrashAfter || d.kind == CrashTorn && !syncs {
 		_ = call(size)
 	}
-	d.boot = nil
+	d.process = nil
 	d.Mem.Crash(part)
 	close(b.killed)
 	close(b.down)
 }
 
-// record counts a call and reports whether it is the one that was picked out.
+// record counts a call and reports whether it is the one selected by Pick.
 func (d *Disk) record(op vfs.Op, name string) bool {
-	if d.plain != nil {
-		name = d.plain(name)
+	if d.normalize != nil {
+		name = d.normalize(name)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -162,7 +167,7 @@ func (d *Disk) record(op vfs.Op, name string) bool {
 	return false
 }
 
-// Fault is a call and what happens at it.
+// Fault is a call and the kind of fault to inject into it.
 type Fault struct {
 	Call Call
 	Kind Kind
@@ -170,7 +175,7 @@ type Fault struct {
 
 func (f Fault) String() string { return fmt.Sprintf("%v %v", f.Call, f.Kind) }
 
-// Faults returns everything that can happen in a run with these calls.
+// Faults returns every applicable fault for each of the calls.
 func Faults(calls []Call) (all []Fault) {
 	for _, c := range calls {
 		for _, k := range c.Kinds() {

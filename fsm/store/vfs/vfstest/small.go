@@ -11,45 +11,45 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Small is a small disk: the operating system's file system below a directory, as if it had only so many bytes. Beside
-// what is written it counts what others take (Take). Safe for concurrent use.
+// Small simulates a disk of limited size on a real directory. Its used space is the size of the
+// files in the directory plus the amount set with Take. It is safe for concurrent use.
 type Small struct {
 	vfs.OS
 	dir  string
 	size int64
 
-	mu     sync.Mutex
-	taken  int64     // guarded by mu
-	free   int64     // an estimate that is too low; guarded by mu
-	looked time.Time // guarded by mu
+	mu       sync.Mutex
+	taken    int64     // bytes set by Take; guarded by mu
+	free     int64     // conservative estimate of the free bytes; guarded by mu
+	measured time.Time // time of the last measurement; guarded by mu
 }
 
 var _ vfs.Spacer = (*Small)(nil)
 
-// NewSmall returns a disk of a size in bytes for what is below a directory.
+// NewSmall returns a disk that limits the files under dir to size bytes.
 func NewSmall(dir string, size int64) *Small { return &Small{dir: dir, size: size} }
 
-// Dir returns the directory.
+// Dir returns the directory whose size is limited.
 func (s *Small) Dir() string { return s.dir }
 
-// Take has others take so many bytes, all in all.
+// Take sets the total number of bytes that simulated other programs occupy on the disk.
 func (s *Small) Take(bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.taken = bytes
-	s.look()
+	s.measure()
 }
 
 // Free implements vfs.Spacer.
 func (s *Small) Free(string) (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.look()
+	s.measure()
 	return uint64(max(s.free, 0)), nil
 }
 
-// look counts what files take; one with several names counts once. The caller holds mu.
-func (s *Small) look() {
+// measure recomputes the free space, counting hard-linked files once. The caller holds mu.
+func (s *Small) measure() {
 	used := int64(0)
 	seen := map[uint64]bool{}
 	_ = filepath.WalkDir(s.dir, func(name string, d fs.DirEntry, err error) error {
@@ -59,24 +59,24 @@ func (s *Small) look() {
 				used += bytes
 			}
 		}
-		return nil // files come and go meanwhile
+		return nil // files may disappear during the walk
 	})
-	s.free, s.looked = s.size-s.taken-used, time.Now()
+	s.free, s.measured = s.size-s.taken-used, time.Now()
 }
 
-// need takes bytes, as many as there are.
-func (s *Small) need(bytes int64) (granted int64) {
+// claim deducts up to bytes from the free space and returns the amount deducted.
+func (s *Small) claim(bytes int64) (granted int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.free < bytes || time.Since(s.looked) > 50*time.Millisecond {
-		s.look()
+	if s.free < bytes || time.Since(s.measured) > 50*time.Millisecond {
+		s.measure()
 	}
 	granted = max(min(bytes, s.free), 0)
 	s.free -= granted
 	return granted
 }
 
-// OpenFile opens a file whose writes find the disk full.
+// OpenFile opens a file whose writes fail with ENOSPC when the disk is full.
 func (s *Small) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
 	f, err := s.OS.OpenFile(name, flag, perm)
 	if err != nil {
@@ -90,8 +90,8 @@ type smallFile struct {
 	disk *Small
 }
 
-// room says how many of the bytes at an offset may be written.
-func (f *smallFile) room(off int64, size int) int {
+// fit claims space for a write of size bytes at off and returns how many of the bytes fit.
+func (f *smallFile) fit(off int64, size int) int {
 	have := int64(0)
 	if info, err := f.File.Stat(); err == nil {
 		have = occupied(info)
@@ -100,7 +100,7 @@ func (f *smallFile) room(off int64, size int) int {
 	if more <= 0 {
 		return size
 	}
-	return size - int(more-f.disk.need(more))
+	return size - int(more-f.disk.claim(more))
 }
 
 func (f *smallFile) full() error {
@@ -108,25 +108,25 @@ func (f *smallFile) full() error {
 }
 
 func (f *smallFile) WriteAt(p []byte, off int64) (int, error) {
-	room := f.room(off, len(p))
-	n, err := f.File.WriteAt(p[:room], off)
-	if err == nil && room < len(p) {
+	allowed := f.fit(off, len(p))
+	n, err := f.File.WriteAt(p[:allowed], off)
+	if err == nil && allowed < len(p) {
 		err = f.full()
 	}
 	return n, err
 }
 
 func (f *smallFile) Write(p []byte) (int, error) {
-	room := int(f.disk.need(int64(len(p))))
-	n, err := f.File.Write(p[:room])
-	if err == nil && room < len(p) {
+	allowed := int(f.disk.claim(int64(len(p))))
+	n, err := f.File.Write(p[:allowed])
+	if err == nil && allowed < len(p) {
 		err = f.full()
 	}
 	return n, err
 }
 
 func (f *smallFile) Allocate(size int64) error {
-	if f.room(0, int(size)) < int(size) {
+	if f.fit(0, int(size)) < int(size) {
 		return &os.PathError{Op: "fallocate", Path: f.Name(), Err: syscall.ENOSPC}
 	}
 	return f.File.Allocate(size)

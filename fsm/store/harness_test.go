@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	liveDir = "data/live"
-	keptDir = "data/kept" // links to the files of the manifest that counts
+	liveDir      = "data/live"
+	committedDir = "data/kept" // hard links to the committed manifest's files
 )
 
-// content is what a manifest must mean: the sizes of each queue's live messages by sequence.
+// content is the model of a manifest: the size of each live message, by queue and sequence number.
 type content map[uint64]map[uint64]int
 
 func (c content) clone() content {
@@ -40,25 +40,27 @@ func text(queue, sequence uint64, size int) []byte {
 	return append(b, bytes.Repeat([]byte{byte('a' + sequence%26)}, size)...)
 }
 
-// book keeps messages as a state machine does: it writes files, and then a manifest with links that makes them count.
-type book struct {
-	files  vfs.FS
-	dir    *Dir
-	next   uint32 // number of the next file
-	counts map[uint64][]kept
+// testStore stores messages the way the state machine does: it writes message files, then commits
+// them with hard links and a manifest.
+type testStore struct {
+	files     vfs.FS
+	dir       *Dir
+	next      uint32 // next file number
+	committed map[uint64][]committedFile
 }
 
-// kept is a file of a queue with its live entries.
-type kept struct {
+// committedFile is a queue's message file and the index entries of its live records.
+type committedFile struct {
 	File
 	entries []Entry
-	own     bool // made by this process, which may go on with it
+	own     bool // created by this process, which may append to it
 }
 
-// openBook starts a process: it links the files of the manifest into a directory of its own and reads their indexes.
-func openBook(files vfs.FS) (*book, error) {
-	b := &book{files: files, next: 1, counts: map[uint64][]kept{}}
-	for _, err := range []error{files.RemoveAll(liveDir), files.MkdirAll(keptDir, 0o750), files.SyncDir("data")} {
+// openTestStore simulates a process start. It links the manifest's files into a fresh directory and
+// reads their indexes.
+func openTestStore(files vfs.FS) (*testStore, error) {
+	b := &testStore{files: files, next: 1, committed: map[uint64][]committedFile{}}
+	for _, err := range []error{files.RemoveAll(liveDir), files.MkdirAll(committedDir, 0o750), files.SyncDir("data")} {
 		if err != nil {
 			return nil, err
 		}
@@ -67,9 +69,9 @@ func openBook(files vfs.FS) (*book, error) {
 	if b.dir, err = NewDir(files, liveDir); err != nil {
 		return nil, err
 	}
-	f, err := files.OpenFile(path.Join(keptDir, "manifest"), os.O_RDONLY, 0)
+	f, err := files.OpenFile(path.Join(committedDir, "manifest"), os.O_RDONLY, 0)
 	if os.IsNotExist(err) {
-		return b, b.tidy()
+		return b, b.removeOrphans()
 	} else if err != nil {
 		return nil, err
 	}
@@ -79,47 +81,47 @@ func openBook(files vfs.FS) (*book, error) {
 		return nil, err
 	}
 	for _, q := range m.Queues {
-		b.counts[q.Number] = nil
+		b.committed[q.Number] = nil
 		for _, f := range q.Files {
 			b.next = max(b.next, q.NextFile, f.Number+1)
-			if err := b.dir.Adopt(q.Number, f.Number, path.Join(keptDir, FileName(q.Number, f.Number))); err != nil {
+			if err := b.dir.Adopt(q.Number, f.Number, path.Join(committedDir, FileName(q.Number, f.Number))); err != nil {
 				return nil, err
 			}
 			entries, err := b.dir.ReadIndex(q.Number, f)
 			if err != nil {
 				return nil, err
 			}
-			b.counts[q.Number] = append(b.counts[q.Number], kept{f, entries, false})
+			b.committed[q.Number] = append(b.committed[q.Number], committedFile{f, entries, false})
 		}
 	}
-	return b, b.tidy()
+	return b, b.removeOrphans()
 }
 
-// tidy removes links that an unfinished commit left: their names are given again.
-func (b *book) tidy() error {
-	names, err := b.files.ReadDir(keptDir)
+// removeOrphans removes links left by an unfinished commit, because their names will be reused.
+func (b *testStore) removeOrphans() error {
+	names, err := b.files.ReadDir(committedDir)
 	for _, name := range names {
 		counts := name == "manifest"
-		for queue, files := range b.counts {
-			counts = counts || slices.ContainsFunc(files, func(f kept) bool { return FileName(queue, f.Number) == name })
+		for queue, files := range b.committed {
+			counts = counts || slices.ContainsFunc(files, func(f committedFile) bool { return FileName(queue, f.Number) == name })
 		}
 		if !counts && err == nil {
-			err = b.files.Remove(path.Join(keptDir, name))
+			err = b.files.Remove(path.Join(committedDir, name))
 		}
 	}
 	return err
 }
 
-// close ends the process gracefully.
-func (b *book) close() { b.dir.Close() }
+// close simulates a graceful shutdown.
+func (b *testStore) close() { b.dir.Close() }
 
-// add writes messages into a queue's newest file, or into a new one.
-func (b *book) add(queue uint64, size int, again bool, sequences ...uint64) error {
-	files := slices.Clone(b.counts[queue])
-	var old kept
+// add appends messages to a queue's newest file, or to a new file if that one cannot be continued.
+func (b *testStore) add(queue uint64, size int, retry bool, sequences ...uint64) error {
+	files := slices.Clone(b.committed[queue])
+	var old committedFile
 	var w *Writer
 	var err error
-	if n := len(files); n > 0 && files[n-1].own && !again {
+	if n := len(files); n > 0 && files[n-1].own && !retry {
 		old = files[n-1]
 		files = files[:n-1]
 		w, err = b.dir.Continue(queue, old.File)
@@ -143,11 +145,11 @@ func (b *book) add(queue uint64, size int, again bool, sequences ...uint64) erro
 	if err != nil {
 		return err
 	}
-	return b.commit(queue, append(files, lively(f, entries, true)))
+	return b.commit(queue, append(files, withLiveEntries(f, entries, true)))
 }
 
-// lively sets what is live in a file.
-func lively(f File, entries []Entry, own bool) kept {
+// withLiveEntries returns f with Live and Valid computed from entries.
+func withLiveEntries(f File, entries []Entry, own bool) committedFile {
 	f.Live, f.Valid = nil, uint64(len(entries))
 	for _, e := range entries {
 		if n := len(f.Live); n > 0 && f.Live[n-1].To == e.Offset {
@@ -156,23 +158,23 @@ func lively(f File, entries []Entry, own bool) kept {
 			f.Live = append(f.Live, Extent{e.Offset, e.Offset + int64(e.Length)})
 		}
 	}
-	return kept{f, entries, own}
+	return committedFile{f, entries, own}
 }
 
-// drop takes messages away by the manifest alone, and files with none left.
-func (b *book) drop(queue uint64, sequences ...uint64) error {
-	var files []kept
-	for _, f := range b.counts[queue] {
+// drop deletes messages by rewriting only the manifest, and removes files that become empty.
+func (b *testStore) drop(queue uint64, sequences ...uint64) error {
+	var files []committedFile
+	for _, f := range b.committed[queue] {
 		left := slices.DeleteFunc(slices.Clone(f.entries), func(e Entry) bool { return slices.Contains(sequences, e.Sequence) })
 		if len(left) > 0 {
-			files = append(files, lively(f.File, left, f.own))
+			files = append(files, withLiveEntries(f.File, left, f.own))
 		}
 	}
 	return b.commit(queue, files)
 }
 
-// collect writes a queue's live messages into one new file.
-func (b *book) collect(queue uint64) error {
+// compact copies a queue's live messages into one new file.
+func (b *testStore) compact(queue uint64) error {
 	b.dir.Lease()
 	defer b.dir.Release()
 	b.next++
@@ -181,7 +183,7 @@ func (b *book) collect(queue uint64) error {
 		return err
 	}
 	var entries []Entry
-	for _, f := range b.counts[queue] {
+	for _, f := range b.committed[queue] {
 		err := b.dir.Records(queue, f.File, func(frame []byte, r *Record, _ int64) error {
 			e, err := w.Gentle().AppendFrame(frame, r)
 			entries = append(entries, e)
@@ -196,19 +198,19 @@ func (b *book) collect(queue uint64) error {
 	if err != nil {
 		return err
 	}
-	return b.commit(queue, []kept{lively(f, entries, true)})
+	return b.commit(queue, []committedFile{withLiveEntries(f, entries, true)})
 }
 
-// commit makes a queue's files count.
-func (b *book) commit(queue uint64, files []kept) error {
-	counts := maps.Clone(b.counts)
+// commit durably replaces a queue's files in the manifest.
+func (b *testStore) commit(queue uint64, files []committedFile) error {
+	counts := maps.Clone(b.committed)
 	counts[queue] = files
 	var m Manifest
 	for _, number := range slices.Sorted(maps.Keys(counts)) {
 		q := Queue{Number: number, NextFile: b.next}
 		for _, f := range counts[number] {
 			q.Files = append(q.Files, f.File)
-			to := path.Join(keptDir, FileName(number, f.Number))
+			to := path.Join(committedDir, FileName(number, f.Number))
 			if err := b.files.Link(b.dir.Path(number, f.Number), to); err != nil && !os.IsExist(err) {
 				return err
 			}
@@ -219,18 +221,18 @@ func (b *book) commit(queue uint64, files []kept) error {
 	if err := b.writeManifest(manifestBytes(&m)); err != nil {
 		return err
 	}
-	for _, f := range b.counts[queue] {
-		if !slices.ContainsFunc(files, func(n kept) bool { return n.Number == f.Number }) {
+	for _, f := range b.committed[queue] {
+		if !slices.ContainsFunc(files, func(n committedFile) bool { return n.Number == f.Number }) {
 			b.dir.Remove(queue, f.Number)
-			_ = b.files.Remove(path.Join(keptDir, FileName(queue, f.Number))) // costs space
+			_ = b.files.Remove(path.Join(committedDir, FileName(queue, f.Number))) // a failure only wastes space
 		}
 	}
-	b.counts = counts
+	b.committed = counts
 	return nil
 }
 
-func (b *book) writeManifest(data []byte) error {
-	name := path.Join(keptDir, "manifest")
+func (b *testStore) writeManifest(data []byte) error {
+	name := path.Join(committedDir, "manifest")
 	f, err := b.files.OpenFile(name+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
 	if err != nil {
 		return err
@@ -242,22 +244,22 @@ func (b *book) writeManifest(data []byte) error {
 	if closed := f.Close(); err == nil {
 		err = closed
 	}
-	if err == nil { // the links last before the manifest that names them
-		err = b.files.SyncDir(keptDir)
+	if err == nil { // the links must be durable before the manifest that refers to them
+		err = b.files.SyncDir(committedDir)
 	}
 	if err == nil {
 		err = b.files.Rename(name+".new", name)
 	}
 	if err == nil {
-		err = b.files.SyncDir(keptDir)
+		err = b.files.SyncDir(committedDir)
 	}
 	return err
 }
 
-// content reads every message, each way that there is.
-func (b *book) content() (content, error) {
+// content reads every message through ReadIndex, Read and Records, and checks that they agree.
+func (b *testStore) content() (content, error) {
 	c := content{}
-	for queue, files := range b.counts {
+	for queue, files := range b.committed {
 		c[queue] = map[uint64]int{}
 		for _, f := range files {
 			indexed, err := b.dir.ReadIndex(queue, f.File)
@@ -265,7 +267,7 @@ func (b *book) content() (content, error) {
 				return nil, err
 			}
 			if !slices.Equal(indexed, f.entries) {
-				return nil, fmt.Errorf("queue %d: the index says %v, must be %v", queue, indexed, f.entries)
+				return nil, fmt.Errorf("queue %d: got index %v, want %v", queue, indexed, f.entries)
 			}
 			for _, e := range f.entries {
 				frame, err := b.dir.Read(queue, f.Number, e.Offset, e.Offset+int64(e.Length))

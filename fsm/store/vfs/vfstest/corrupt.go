@@ -8,16 +8,16 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Rot is a damage to one file of a machine that is down.
+// Rot describes one way to corrupt one file while no process is running.
 type Rot struct {
 	File string
-	What string // "flip", "cut", "zero" or "gone"
-	At   int64  // the byte; for gone 0
+	What string // "flip" a bit, "cut" (truncate), "zero" a block, or "gone" (remove)
+	At   int64  // byte offset; 0 for "gone"
 }
 
 func (r Rot) String() string { return fmt.Sprintf("%s: %s at byte %d", r.File, r.What, r.At) }
 
-// Walk returns all files under a directory, in order.
+// Walk returns the paths of all files under dir, in lexical order.
 func Walk(fs vfs.FS, dir string) (files []string, err error) {
 	names, err := fs.ReadDir(dir)
 	if err != nil {
@@ -42,11 +42,11 @@ func Walk(fs vfs.FS, dir string) (files []string, err error) {
 	return files, nil
 }
 
-// Rots returns damages to all files under a directory: every byte of a file of up to whole bytes has a bit flipped, in
-// larger ones as many bytes evenly; each file is also cut short and overwritten with a block of zeros at some places,
-// and missing.
-func Rots(fs vfs.FS, dir string, whole int64) (all []Rot, err error) {
-	cuts := min(16, 2*whole)
+// Rots returns corruptions for every file under dir. It flips a bit in each byte of a file of up to
+// flips bytes, and in about that many evenly spaced bytes of a larger file. Each file is also
+// truncated and zeroed at several offsets, and removed.
+func Rots(fs vfs.FS, dir string, flips int64) (all []Rot, err error) {
+	cuts := min(16, 2*flips)
 	files, err := Walk(fs, dir)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func Rots(fs vfs.FS, dir string, whole int64) (all []Rot, err error) {
 			return nil, err
 		}
 		size := info.Size()
-		for at := int64(0); at < size; at += max(1, size/whole) {
+		for at := int64(0); at < size; at += max(1, size/flips) {
 			all = append(all, Rot{name, "flip", at})
 		}
 		for at := int64(0); at < size; at += max(1, size/cuts) {
@@ -68,10 +68,11 @@ func Rots(fs vfs.FS, dir string, whole int64) (all []Rot, err error) {
 	return all, nil
 }
 
-// zeroed is how many bytes "zero" overwrites.
-const zeroed = 512
+// zeroBytes is the number of bytes that the "zero" corruption overwrites.
+const zeroBytes = 512
 
-// Do damages the file. Every name of it sees the damage, except for "gone", which takes one name.
+// Do corrupts the file. The change is visible through all hard links, except that "gone" removes
+// only the named link.
 func (r Rot) Do(fs vfs.FS) error {
 	switch r.What {
 	case "flip":
@@ -94,7 +95,7 @@ func (r Rot) Do(fs vfs.FS) error {
 		if info, err = f.Stat(); err != nil {
 			return err
 		}
-		_, err = f.WriteAt(make([]byte, min(zeroed, info.Size()-r.At)), r.At)
+		_, err = f.WriteAt(make([]byte, min(zeroBytes, info.Size()-r.At)), r.At)
 	}
 	if err != nil {
 		return err
