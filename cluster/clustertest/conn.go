@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// window is how many bytes a direction holds before a writer waits.
+// window is the number of buffered bytes at which writes to a pipe block.
 const window = 1 << 20
 
 // pipe is one direction of a connection.
@@ -16,16 +16,16 @@ type pipe struct {
 	n        *Network
 	from, to string
 
-	// Guarded by n.mu.
+	// The fields below are guarded by n.mu.
 	chunks  []chunk
 	size    int
-	err     error         // why nothing more is written; set once
-	closed  error         // why nothing more is read; set once
-	changed chan struct{} // closed and replaced when something happened
+	err     error         // why the writing end was closed; set once
+	closed  error         // why the reading end was closed; set once
+	changed chan struct{} // closed and replaced on every state change
 }
 
 type chunk struct {
-	at time.Time // when it arrives
+	at time.Time // when the chunk becomes readable
 	b  []byte
 }
 
@@ -35,15 +35,16 @@ func (n *Network) newPipe(from, to string) *pipe {
 	return p
 }
 
-// wake is called with n.mu held.
+// wake wakes all blocked readers and writers. The caller holds n.mu.
 func (p *pipe) wake() {
 	close(p.changed)
 	p.changed = make(chan struct{})
 }
 
-// endWriter says that nothing more will be written, endReader that nothing more will be read. Both are called with
-// n.mu held. An abrupt end loses what is on its way; io.EOF comes after it. Neither crosses a cut before it is healed.
-func (p *pipe) endWriter(err error) {
+// closeWrite closes the pipe's writing end. With io.EOF, the reader first receives the buffered
+// data; any other error discards it. Across a partition, the other end notices a close only after
+// Heal. The caller holds n.mu, as it does for closeRead.
+func (p *pipe) closeWrite(err error) {
 	if p.err == nil {
 		if p.err = err; err != io.EOF {
 			p.chunks, p.size = nil, 0
@@ -52,7 +53,7 @@ func (p *pipe) endWriter(err error) {
 	}
 }
 
-func (p *pipe) endReader(err error) {
+func (p *pipe) closeRead(err error) {
 	if p.closed == nil {
 		p.closed = err
 		delete(p.n.pipes, p)
@@ -60,7 +61,7 @@ func (p *pipe) endReader(err error) {
 	}
 }
 
-// conn is one end of a connection. Its deadlines are as net.Conn's.
+// conn is one end of an in-memory connection. It implements net.Conn, including deadlines.
 type conn struct {
 	in, out       *pipe
 	local, remote net.Addr
@@ -74,7 +75,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	p := c.in
 	for {
-		expired, late := c.read.get()
+		expired, deadlineChanged := c.read.get()
 		if expired {
 			return 0, os.ErrDeadlineExceeded
 		}
@@ -110,7 +111,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		select {
 		case <-changed:
 		case <-after:
-		case <-late:
+		case <-deadlineChanged:
 		}
 	}
 }
@@ -118,7 +119,7 @@ func (c *conn) Read(b []byte) (int, error) {
 func (c *conn) Write(b []byte) (int, error) {
 	p := c.out
 	for {
-		expired, late := c.write.get()
+		expired, deadlineChanged := c.write.get()
 		if expired {
 			return 0, os.ErrDeadlineExceeded
 		}
@@ -138,7 +139,7 @@ func (c *conn) Write(b []byte) (int, error) {
 		p.n.mu.Unlock()
 		select {
 		case <-changed:
-		case <-late:
+		case <-deadlineChanged:
 		}
 	}
 }
@@ -148,8 +149,8 @@ func (c *conn) Close() error {
 		n := c.in.n
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		c.out.endWriter(io.EOF)
-		c.in.endReader(net.ErrClosed)
+		c.out.closeWrite(io.EOF)
+		c.in.closeRead(net.ErrClosed)
 	})
 	return nil
 }
@@ -166,15 +167,16 @@ func (c *conn) SetDeadline(t time.Time) error {
 func (c *conn) SetReadDeadline(t time.Time) error  { c.read.set(t); return nil }
 func (c *conn) SetWriteDeadline(t time.Time) error { c.write.set(t); return nil }
 
-// deadline wakes whoever waits when it passes or is set anew.
+// deadline is a read or write deadline. It wakes blocked calls when it expires or changes.
 type deadline struct {
-	mu    sync.Mutex // guards everything below
+	mu    sync.Mutex // guards the fields below
 	at    time.Time
 	timer *time.Timer
 	wake  chan struct{}
 }
 
-// get reports whether it has passed; the channel closes when it may have.
+// get reports whether the deadline has expired, and returns a channel that is closed when the
+// caller should check again.
 func (d *deadline) get() (bool, <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -9,36 +9,37 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// Directory is a gossip that everybody reads at once and that no cut impairs. Safe for concurrent use.
+// Directory replaces gossip in tests. Every member sees each update immediately, regardless of
+// network partitions. It is safe for concurrent use.
 type Directory struct {
-	mu      sync.Mutex // guards both
-	members map[string]cluster.Member
-	parties map[*party]struct{}
+	mu           sync.Mutex // guards the fields below
+	members      map[string]cluster.Member
+	participants map[*participant]struct{}
 }
 
 // NewDirectory returns an empty directory.
 func NewDirectory() *Directory {
-	return &Directory{members: map[string]cluster.Member{}, parties: map[*party]struct{}{}}
+	return &Directory{members: map[string]cluster.Member{}, participants: map[*participant]struct{}{}}
 }
 
-// Join is for cluster.Config.Discovery.
+// Join adds a member to the directory. Use it as cluster.Config.Discovery.
 func (d *Directory) Join(self cluster.Member) (cluster.Discovery, error) {
-	p := &party{d: d, server: self.Server, changed: make(chan struct{}, 1)}
+	p := &participant{d: d, server: self.Server, changed: make(chan struct{}, 1)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.parties[p] = struct{}{}
+	d.participants[p] = struct{}{}
 	d.put(self)
 	return p, nil
 }
 
-// put is called with mu held.
+// put stores a member and notifies all participants. The caller holds mu.
 func (d *Directory) put(m cluster.Member) {
 	d.members[m.Server] = m
-	d.tell()
+	d.notify()
 }
 
-func (d *Directory) tell() {
-	for p := range d.parties {
+func (d *Directory) notify() {
+	for p := range d.participants {
 		select {
 		case p.changed <- struct{}{}:
 		default:
@@ -46,22 +47,22 @@ func (d *Directory) tell() {
 	}
 }
 
-// Forget takes a server out, as gossip does some time after a crash.
+// Forget removes a server, as gossip does some time after the server crashes.
 func (d *Directory) Forget(server string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.members, server)
-	d.tell()
+	d.notify()
 }
 
-type party struct {
+type participant struct {
 	d       *Directory
 	server  string
 	changed chan struct{}
 	once    sync.Once
 }
 
-func (p *party) Members() []cluster.Member {
+func (p *participant) Members() []cluster.Member {
 	p.d.mu.Lock()
 	defer p.d.mu.Unlock()
 	return slices.SortedFunc(maps.Values(p.d.members), func(a, b cluster.Member) int {
@@ -72,25 +73,25 @@ func (p *party) Members() []cluster.Member {
 	})
 }
 
-func (p *party) Changed() <-chan struct{} { return p.changed }
+func (p *participant) Changed() <-chan struct{} { return p.changed }
 
-func (p *party) Update(self cluster.Member) error {
+func (p *participant) Update(self cluster.Member) error {
 	p.d.mu.Lock()
 	defer p.d.mu.Unlock()
 	p.d.put(self)
 	return nil
 }
 
-func (p *party) Leave(time.Duration) error {
+func (p *participant) Leave(time.Duration) error {
 	p.d.Forget(p.server)
 	return nil
 }
 
-func (p *party) Close() error {
+func (p *participant) Close() error {
 	p.once.Do(func() {
 		p.d.mu.Lock()
 		defer p.d.mu.Unlock()
-		delete(p.d.parties, p)
+		delete(p.d.participants, p)
 		close(p.changed)
 	})
 	return nil

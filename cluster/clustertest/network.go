@@ -1,6 +1,3 @@
-// Package clustertest runs clusters in memory: a network between named machines that can be cut, healed, slowed and
-// whose machines can vanish, and a discovery that knows everybody. It starts no goroutine and makes no system call, so
-// that whole clusters run inside testing/synctest bubbles.
 package clustertest
 
 import (
@@ -13,17 +10,18 @@ import (
 	"time"
 )
 
-// Network connects machines by name. Addresses are "machine:port". Safe for concurrent use.
+// Network connects named machines in memory. Addresses have the form "machine:port". It is safe for
+// concurrent use.
 type Network struct {
-	mu        sync.Mutex // guards everything below
+	mu        sync.Mutex // guards the fields below and all pipes
 	listeners map[string]*listener
 	cut       map[[2]string]bool
 	delay     time.Duration
 	pipes     map[*pipe]struct{}
-	next      int // port for ":0"
+	next      int // last ephemeral port assigned
 }
 
-// NewNetwork returns a network without delay in which everybody reaches everybody.
+// NewNetwork returns a fully connected network with no latency.
 func NewNetwork() *Network {
 	return &Network{listeners: map[string]*listener{}, cut: map[[2]string]bool{}, pipes: map[*pipe]struct{}{}, next: 10000}
 }
@@ -35,21 +33,22 @@ func pair(a, b string) [2]string {
 	return [2]string{a, b}
 }
 
-// Delay makes every write arrive so much later.
+// Delay sets the one-way latency of all later writes.
 func (n *Network) Delay(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = d
 }
 
-// Cut lets nothing pass between two machines: bytes wait, dials time out. Connections do not end.
+// Cut partitions two machines from each other. Existing connections stay open but deliver no data,
+// and new dials time out.
 func (n *Network) Cut(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut[pair(a, b)] = true
 }
 
-// Heal undoes all cuts; what waited arrives.
+// Heal removes all partitions and delivers the data that they held back.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -59,7 +58,7 @@ func (n *Network) Heal() {
 	}
 }
 
-// Isolate cuts a machine from all the others named.
+// Isolate partitions a machine from each of the others.
 func (n *Network) Isolate(machine string, others ...string) {
 	for _, o := range others {
 		if o != machine {
@@ -68,8 +67,8 @@ func (n *Network) Isolate(machine string, others ...string) {
 	}
 }
 
-// Kill ends a machine's processes as kill -9 does: its listeners are gone, so that dials are refused, and its
-// connections end.
+// Kill simulates kill -9 on a machine. It closes the machine's listeners, so that dials are
+// refused, and resets its connections.
 func (n *Network) Kill(machine string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -81,31 +80,32 @@ func (n *Network) Kill(machine string) {
 	}
 	for p := range n.pipes {
 		if p.from == machine {
-			p.endWriter(syscall.ECONNRESET)
+			p.closeWrite(syscall.ECONNRESET)
 		}
 		if p.to == machine {
-			p.endReader(syscall.ECONNRESET)
+			p.closeRead(syscall.ECONNRESET)
 		}
 	}
 }
 
-// Break ends the connections between two machines, as a router does that has lost its memory; new ones can be made.
+// Break resets all connections between two machines, as a router does when it loses its connection
+// table. New connections still succeed.
 func (n *Network) Break(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for p := range n.pipes {
 		if pair(p.from, p.to) == pair(a, b) {
-			p.endWriter(syscall.ECONNRESET)
+			p.closeWrite(syscall.ECONNRESET)
 		}
 	}
 }
 
 func (n *Network) isCut(a, b string) bool { return n.cut[pair(a, b)] }
 
-// Machine is one machine's view of the network; it is a cluster.Network.
+// Machine returns the named machine's access to the network, which implements cluster.Network.
 func (n *Network) Machine(name string) *Machine { return &Machine{n, name} }
 
-// Machine listens and dials under its name.
+// Machine listens and dials on a Network as one named host.
 type Machine struct {
 	n    *Network
 	name string
@@ -116,7 +116,7 @@ type addr string
 func (addr) Network() string  { return "memory" }
 func (a addr) String() string { return string(a) }
 
-// Listen listens on a port of this machine; the host in the address does not matter.
+// Listen listens on a port of this machine. The host part of the address is ignored.
 func (m *Machine) Listen(address string) (net.Listener, error) {
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -137,7 +137,8 @@ func (m *Machine) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to a listener. With nobody there it fails with ECONNREFUSED at once; over a cut it waits for the context.
+// Dial connects to a listener. It fails immediately with ECONNREFUSED if there is none. Across a
+// partition it fails with ETIMEDOUT after 10 s, or earlier if ctx ends.
 func (m *Machine) Dial(ctx context.Context, address string) (net.Conn, error) {
 	to, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -176,7 +177,7 @@ type listener struct {
 	machine string
 	address string
 	queue   chan net.Conn
-	done    chan struct{} // closed by Close or Kill, under n.mu, when taken out of n.listeners
+	done    chan struct{} // closed under n.mu on removal from n.listeners
 }
 
 func (l *listener) Accept() (net.Conn, error) {

@@ -1,36 +1,60 @@
-// Package logstore is Warren's Raft log on disk: append-only segments, one write and one sync for each StoreLogs, or for several
-// WriteLogs.
+// Package logstore stores Warren's Raft log in append-only segment files. An append normally costs
+// one write and one fsync, and several WriteLogs calls can share an fsync. Open distinguishes a
+// torn write, which it discards, from lost or corrupt acknowledged data, which it reports
+// (rule 17).
 //
-// # On disk
+// # Files
 //
-// A directory holds segments (seg-<generation>), a few emptied ones kept for reuse (free-<generation>) and one file
-// called mark. A segment is a header followed by groups; a group is what one call wrote: a group header and
-// its records. Generations are never used twice.
+// The log directory holds the segments (seg-<generation>), a few emptied segments kept for reuse
+// (free-<generation>), and a file named mark. Generations are never reused.
 //
-// A record's checksum is seeded with its predecessor's and with the segment's seed, a checksum over generation and
-// a random salt. A group header's checksum is seeded with the segment's seed and covers its own offset. So bytes
-// that an earlier user of the file left behind never pass for entries, nor do bytes that a client chose.
+// A segment is a header followed by groups. A group is the output of one append: a group header
+// and one record per entry. The last group may be followed by zeros or, in a reused file, by stale
+// data; fsync is cheaper in regions that were written before.
 //
-// A segment's header names the segment before it, where that one ends and its last checksum. A suffix is
-// truncated by starting a new segment whose header names an earlier end.
+// Integers are little-endian, sizes are in bytes, and checksums are CRC-32C:
 //
-// Behind the last group there may be zeros, written with it, and in a file that is used again what its earlier user left: a sync has
-// less to do where a file was written before.
+//	segment header  "WARRLOG1" (8), generation (8), previous segment's generation (8) and end
+//	                offset (8), first index (8), random salt (8), previous record's checksum (4),
+//	                zeros (8), checksum (4)
+//	group header    "WGRP" (4), checksum (4), own offset (8), synced index (8), first index (8),
+//	                length of the records (4), record count (4)
+//	record          length of data plus extensions (4), checksum (4), index (8), term (8),
+//	                append time in Unix ns or 0 (8), type (1), zeros (3), length of extensions (4),
+//	                data, extensions, zero padding to a multiple of 8
+//	mark            "WARRMRK1" (8), sequence (8), synced index (8), first index (8), generations of
+//	                the first (8) and last (8) segment, synced bytes of the last segment (8),
+//	                zeros (20), checksum (4); stored twice, at offsets 0 and 4096
 //
-// # What says that something is missing
+// The segment header's checksum, which covers the generation and the salt, is the segment's seed.
+// A group header's checksum starts from the seed and covers the fields after it. A record's
+// checksum starts from the seed XOR the previous record's checksum and covers all other bytes of
+// the record. Neither stale data nor bytes chosen by a client can therefore pass as an entry.
 //
-// Each group header says how far the log was synced when it was written, so a group that can be read proves that
-// everything up to there had been acknowledged: a bad record before that is damage. The mark says the same from
-// outside: the log is complete up to entry N, in segment G up to byte B, and begins with segment F. It is synced
-// when a segment begins (before the first entry goes into it), when a range is deleted, on Close, and by a
-// goroutine of the store at most once in MarkDelay, which appends do not wait for. That last one is also the
-// marker that follows when the log goes idle. An append therefore costs no extra sync, and a segment that is cut
-// short or missing shows, except for what the last MarkDelay under load acknowledged in the newest segment. Groups that share a sync do not
-// vouch for each other: if the last ones decay within a MarkDelay before a crash, they pass for an unfinished write.
+// To truncate a suffix, the store starts a new segment whose header gives an earlier end offset
+// for its predecessor.
 //
-// At start everything behind the mark, and the mark, is written anew and synced: after a sync that failed, reads may
-// show bytes that the disk does not have, and later syncs would not write them.
+// # Detecting data loss
 //
-// Only a bad group behind both is cut as the tail of an unfinished write, with all that follows it.
-// Anything else is a *DamageError.
+// Each group header records how far the log was synced when the group was written. A valid group
+// thus proves that an invalid record at or below that index is corruption and not a torn write.
+//
+// The mark gives the same proof from outside the segments, which also exposes a truncated or
+// missing segment. It is synced before a new segment receives its first entry, when a range is
+// deleted, on Close, and in the background at most once per MarkDelay, including after the log
+// goes idle. Appends do not wait for the background update.
+//
+// Open discards an invalid group, and everything after it, only if neither the mark nor a later
+// group shows that it was synced. Other inconsistencies produce a *DamageError, unless the snapshot
+// covers the affected segments (see Store.Dropped). Open then rewrites and syncs the mark and all
+// data after it, because a failed fsync can leave readable bytes that never reached the disk.
+//
+// Two losses go undetected, both limited to entries acknowledged within MarkDelay before a crash:
+// truncation of the last segment, and corruption of the groups that shared the final fsync. Both
+// look like a torn write.
+//
+// # Concurrency
+//
+// A Store runs one goroutine, which updates the mark. The lock order is writeMu, then syncMu or
+// markMu, then mu.
 package logstore

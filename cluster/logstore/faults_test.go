@@ -10,15 +10,15 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 )
 
-// act is one step of a scripted history, and what it makes of the entries that the log must have.
-type act struct {
+// action is one step of a scripted history, with its effect on the expected entry indexes.
+type action struct {
 	name  string
 	do    func(*Store) error
 	model func(have []uint64) []uint64
 }
 
-func appending(lo, hi uint64, size int) act {
-	return act{fmt.Sprintf("append %d-%d", lo, hi), func(s *Store) error { return s.StoreLogs(entries(lo, hi, size)) },
+func appendAction(lo, hi uint64, size int) action {
+	return action{fmt.Sprintf("append %d-%d", lo, hi), func(s *Store) error { return s.StoreLogs(entries(lo, hi, size)) },
 		func(have []uint64) []uint64 {
 			for i := lo; i <= hi; i++ {
 				have = append(have, i)
@@ -27,8 +27,8 @@ func appending(lo, hi uint64, size int) act {
 		}}
 }
 
-func deleting(lo, hi uint64) act {
-	return act{fmt.Sprintf("delete %d-%d", lo, hi), func(s *Store) error { return s.DeleteRange(lo, hi) },
+func deleteAction(lo, hi uint64) action {
+	return action{fmt.Sprintf("delete %d-%d", lo, hi), func(s *Store) error { return s.DeleteRange(lo, hi) },
 		func(have []uint64) (left []uint64) {
 			for _, i := range have {
 				if i < lo || i > hi {
@@ -39,17 +39,18 @@ func deleting(lo, hi uint64) act {
 		}}
 }
 
-// scripted fills and rolls segments, marks, cuts both ends, empties the log and goes on elsewhere.
-func scripted() []act {
+// faultScript returns a history that fills and rotates segments, updates the mark, truncates both
+// ends, empties the log and resumes at another index.
+func faultScript() []action {
 	same := func(have []uint64) []uint64 { return have }
-	mark := act{"mark", (*Store).syncMark, same}
-	return []act{
-		appending(1, 1, 50), appending(2, 4, 300), appending(5, 5, 2000), appending(6, 8, 900), mark, appending(9, 9, 3000),
-		deleting(9, 9), appending(9, 12, 700), deleting(11, 12), appending(11, 11, 10), deleting(1, 5), mark,
-		appending(12, 15, 1200), appending(16, 16, 6000), deleting(6, 12), appending(17, 17, 3000), deleting(13, 17),
-		appending(30, 31, 100),
+	mark := action{"mark", (*Store).syncMark, same}
+	return []action{
+		appendAction(1, 1, 50), appendAction(2, 4, 300), appendAction(5, 5, 2000), appendAction(6, 8, 900), mark, appendAction(9, 9, 3000),
+		deleteAction(9, 9), appendAction(9, 12, 700), deleteAction(11, 12), appendAction(11, 11, 10), deleteAction(1, 5), mark,
+		appendAction(12, 15, 1200), appendAction(16, 16, 6000), deleteAction(6, 12), appendAction(17, 17, 3000), deleteAction(13, 17),
+		appendAction(30, 31, 100),
 		{"reset to 40", func(s *Store) error { return s.Reset(40) }, func([]uint64) []uint64 { return nil }},
-		appending(40, 44, 500), appending(45, 45, 3000), mark, appending(46, 46, 20),
+		appendAction(40, 44, 500), appendAction(45, 45, 3000), mark, appendAction(46, 46, 20),
 	}
 }
 
@@ -58,23 +59,23 @@ func faultOptions(d *vfstest.Disk) Options {
 	return Options{FS: files, Dir: "data/log", SegmentSize: 4096, CacheSize: 1, MarkDelay: -1, SnapshotIndex: 39}
 }
 
-// play opens the log, runs the acts from one on and closes it. It returns how many acts were confirmed, and the error
-// that ended the run.
-func play(d *vfstest.Disk, acts []act, from int) (int, error) {
+// play opens the log, runs actions[from:] and closes the log. It returns the position of the first
+// action that did not complete, and the error that stopped the run.
+func play(d *vfstest.Disk, actions []action, from int) (int, error) {
 	s, err := Open(faultOptions(d))
 	if err != nil {
 		return from, err
 	}
 	defer s.Close()
-	for ; from < len(acts); from++ {
-		if err := acts[from].do(s); err != nil {
-			return from, fmt.Errorf("%s: %w", acts[from].name, err)
+	for ; from < len(actions); from++ {
+		if err := actions[from].do(s); err != nil {
+			return from, fmt.Errorf("%s: %w", actions[from].name, err)
 		}
 	}
 	return from, s.Close()
 }
 
-func look(d *vfstest.Disk) (string, error) {
+func readIndexes(d *vfstest.Disk) (string, error) {
 	s, err := Open(faultOptions(d))
 	if err != nil {
 		return "", err
@@ -95,7 +96,7 @@ func look(d *vfstest.Disk) (string, error) {
 			return "", err
 		}
 		if want := entries(i, i, len(l.Data))[0]; string(l.Data) != string(want.Data) || l.Index != i || l.Term != want.Term {
-			return "", fmt.Errorf("entry %d is %+v", i, l)
+			return "", fmt.Errorf("entry %d has unexpected content %+v", i, l)
 		}
 		have = append(have, i)
 	}
@@ -114,20 +115,20 @@ func newDisk(t *testing.T) *vfstest.Disk {
 	return d
 }
 
-// TestEveryFileCallFailsOnce runs the history with each of its file calls failing in each way. After a restart the log
-// has what was confirmed, with or without the one act that was under way; it still has it when the power goes then;
-// and it goes on from there.
+// TestEveryFileCallFailsOnce injects each kind of fault into each file system call of the history.
+// After a restart, the log must reflect all completed actions, with or without the interrupted one.
+// That state must survive a power loss, and the history must be able to continue.
 func TestEveryFileCallFailsOnce(t *testing.T) {
-	acts := scripted()
-	states := []string{"[]"} // by acts confirmed
+	actions := faultScript()
+	states := []string{"[]"} // expected entries after each number of completed actions
 	var have []uint64
-	for _, a := range acts {
+	for _, a := range actions {
 		have = a.model(have)
 		states = append(states, fmt.Sprint(have))
 	}
 	clean := newDisk(t)
-	for from := 0; from < len(acts); {
-		n, err := play(clean, acts[:min(from+8, len(acts))], from) // with restarts in between
+	for from := 0; from < len(actions); {
+		n, err := play(clean, actions[:min(from+8, len(actions))], from) // restart every 8 actions
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -138,54 +139,54 @@ func TestEveryFileCallFailsOnce(t *testing.T) {
 	faults, missed := vfstest.Faults(calls), 0
 	for _, f := range faults {
 		d := newDisk(t)
-		d.EndHung = true // by the watchdog
+		d.EndHung = true // as the watchdog would
 		d.Pick(f.Call, f.Kind)
-		if err := withOneFault(d, acts, states); err != nil {
+		if err := withOneFault(d, actions, states); err != nil {
 			t.Errorf("%v: %v", f, err)
 		}
 		if !d.Hit() {
 			missed++
 		}
 	}
-	t.Logf("%d calls, %d runs, %d without their fault", len(calls), len(faults), missed)
+	t.Logf("%d calls, %d faults, %d not triggered", len(calls), len(faults), missed)
 	if len(calls) < 200 || missed > 0 {
-		t.Errorf("%d calls; %d runs did not meet their fault", len(calls), missed)
+		t.Errorf("got %d calls and %d faults not triggered, want at least 200 calls and every fault triggered", len(calls), missed)
 	}
 }
 
-func withOneFault(d *vfstest.Disk, acts []act, states []string) error {
-	for from := 0; from < len(acts); {
-		n, failed := play(d, acts[:min(from+8, len(acts))], from)
+func withOneFault(d *vfstest.Disk, actions []action, states []string) error {
+	for from := 0; from < len(actions); {
+		n, failed := play(d, actions[:min(from+8, len(actions))], from)
 		d.Kill()
 		if failed == nil {
 			d.Cut()
 			from = n
 			continue
 		}
-		got, err := look(d)
+		got, err := readIndexes(d)
 		if err != nil {
-			return fmt.Errorf("it ended with %v; restart: %w", failed, err)
+			return fmt.Errorf("run failed with %v; restart: %w", failed, err)
 		}
 		d.Cut()
-		again, err := look(d)
+		again, err := readIndexes(d)
 		if err != nil {
-			return fmt.Errorf("it ended with %v; restart after a loss of power: %w", failed, err)
+			return fmt.Errorf("run failed with %v; restart after power loss: %w", failed, err)
 		}
 		if got != again {
-			return fmt.Errorf("it ended with %v; after a restart it had %s, after a loss of power %s", failed, got, again)
+			return fmt.Errorf("run failed with %v; log has %s after a restart but %s after a power loss", failed, got, again)
 		}
 		switch {
-		case n < len(acts) && got == states[n+1]:
+		case n < len(actions) && got == states[n+1]:
 			from = n + 1
 		case got == states[n]:
 			from = n
 		default:
-			return fmt.Errorf("it ended with %v after %d acts with %s, want %s", failed, n, got, states[n])
+			return fmt.Errorf("run failed with %v after %d actions: got %s, want %s", failed, n, got, states[n])
 		}
 	}
-	got, err := look(d)
-	if err == nil && got != states[len(acts)] {
-		err = fmt.Errorf("%s, want %s", got, states[len(acts)])
+	got, err := readIndexes(d)
+	if err == nil && got != states[len(actions)] {
+		err = fmt.Errorf("got %s, want %s", got, states[len(actions)])
 	}
 	if err != nil {
 		return fmt.Errorf("at the end: %w", err)
@@ -193,16 +194,16 @@ func withOneFault(d *vfstest.Disk, acts []act, states []string) error {
 	return nil
 }
 
-// TestEveryByteIsGuarded damages each file of a log that was closed, byte for byte: it opens with what it had, or says
-// what is damaged.
-func TestEveryByteIsGuarded(t *testing.T) {
-	acts := scripted()
+// TestCorruptionIsDetected corrupts each byte of each file of a closed log. Open must either
+// recover all entries or return a *DamageError.
+func TestCorruptionIsDetected(t *testing.T) {
+	actions := faultScript()
 	clean := newDisk(t)
-	if _, err := play(clean, acts, 0); err != nil {
+	if _, err := play(clean, actions, 0); err != nil {
 		t.Fatal(err)
 	}
 	clean.Cut()
-	want, err := look(clean)
+	want, err := readIndexes(clean)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,26 +212,26 @@ func TestEveryByteIsGuarded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	named := 0
+	detected := 0
 	for _, rot := range rots {
 		d := vfstest.NewDisk(nil)
 		d.Mem = clean.Mem.Clone()
 		if err := rot.Do(d.Mem); err != nil {
 			t.Fatal(err)
 		}
-		got, err := look(d)
+		got, err := readIndexes(d)
 		var damage *DamageError
 		switch {
 		case errors.As(err, &damage):
-			named++
+			detected++
 		case err != nil:
-			t.Errorf("%v: %v is not a damage", rot, err)
+			t.Errorf("%v: got %v, want a *DamageError", rot, err)
 		case got != want:
 			t.Errorf("%v: %s, want %s", rot, got, want)
 		}
 	}
-	t.Logf("%d damages, %d named, the others are of no consequence", len(rots), named)
-	if named < len(rots)/4 {
-		t.Errorf("of %d damages %d are named", len(rots), named)
+	t.Logf("%d corruptions, %d detected, the rest harmless", len(rots), detected)
+	if detected < len(rots)/4 {
+		t.Errorf("%d corruptions, %d detected, want at least a quarter", len(rots), detected)
 	}
 }

@@ -14,18 +14,20 @@ const (
 	markName  = "mark"
 	markMagic = "WARRMRK1"
 	markSize  = 80
-	// markStride puts the two copies into different blocks, so that a torn write spoils only one.
+	// markStride is the distance between the mark's two copies. It puts them in different disk
+	// blocks, so that a torn write corrupts at most one.
 	markStride = 4096
 )
 
-// mark is what must be there, kept outside the segments.
+// mark records, outside the segments, what the log must contain. Recovery uses it to detect missing
+// data.
 type mark struct {
-	seq      uint64 // raised by each write; the higher of two good copies counts
-	complete uint64 // everything up to this index was synced
-	first    uint64 // entries before it are deleted; 0 when the log may begin anywhere
+	seq      uint64 // incremented by each write; the valid copy with the higher value wins
+	complete uint64 // all entries up to this index were synced
+	first    uint64 // earlier entries are deleted; 0 if the log may start at any index
 	head     uint64 // generation of the first segment
 	tail     uint64 // generation of the last segment
-	tailEnd  uint64 // bytes of the last segment that were synced
+	tailEnd  uint64 // number of synced bytes in the last segment
 }
 
 func (m mark) encode() []byte {
@@ -46,13 +48,13 @@ func decodeMark(b []byte) (mark, bool) {
 	return mark{u(0), u(1), u(2), u(3), u(4), u(5)}, true
 }
 
-// openMark opens the mark file. The mark is zero if the file is new, which it only is in a directory without
-// segments.
+// openMark opens or creates the mark file and returns the newer valid copy. A missing or unreadable
+// mark is corruption if segments exist; otherwise openMark returns the zero mark.
 func openMark(fs vfs.FS, dir string, haveSegments bool) (vfs.File, mark, error) {
 	name := path.Join(dir, markName)
 	_, err := fs.Stat(name)
 	if errors.Is(err, os.ErrNotExist) && haveSegments {
-		return nil, mark{}, &DamageError{File: name, Reason: "the mark is missing beside its segments"}
+		return nil, mark{}, &DamageError{File: name, Reason: "segments exist but the mark file is missing"}
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, mark{}, err
@@ -65,7 +67,7 @@ func openMark(fs vfs.FS, dir string, haveSegments bool) (vfs.File, mark, error) 
 	n, err := f.ReadAt(data, 0)
 	if err != nil && err != io.EOF {
 		f.Close()
-		return nil, mark{}, unreadable(f, err)
+		return nil, mark{}, classifyReadError(f, err)
 	}
 	data = data[:n]
 	best, ok := decodeMark(data)
@@ -76,13 +78,14 @@ func openMark(fs vfs.FS, dir string, haveSegments bool) (vfs.File, mark, error) 
 	}
 	if !ok && haveSegments {
 		f.Close()
-		return nil, mark{}, &DamageError{File: name, Reason: "neither copy of the mark can be read"}
+		return nil, mark{}, &DamageError{File: name, Reason: "both copies of the mark are invalid"}
 	}
 	return f, best, nil
 }
 
-// writeMark makes a mark durable. The caller holds markMu. The other copy becomes the same, some time later: if one rots, an older mark is of no
-// use when segments have come or gone since.
+// writeMark writes and syncs one copy of the mark, then updates the other copy without syncing it.
+// Both copies must converge, because an older mark is useless as a fallback once segments have been
+// added or removed. The caller holds markMu.
 func (s *Store) writeMark(m mark) error {
 	m.seq = s.mark.seq + 1
 	off, b := int64(m.seq%2)*markStride, m.encode()

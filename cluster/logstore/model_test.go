@@ -10,15 +10,15 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Random histories of appends, truncations at both ends, emptying, restarts and losses of power in the middle of a
-// call read as a model says: what returned is there, and what was interrupted happened whole or not at all.
+// TestRule17RandomHistories checks random appends, truncations, resets, restarts and power losses
+// against a model. Completed calls must be durable, and interrupted calls must be atomic.
 func TestRule17RandomHistories(t *testing.T) {
 	for seed := range uint64(80) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { history(t, rand.New(rand.NewPCG(seed, 17))) })
 	}
 }
 
-// span is a log's first and last index, 0 and 0 when it is empty.
+// span holds a log's first and last index. Both are 0 for an empty log.
 type span struct{ first, last uint64 }
 
 func history(t *testing.T, r *rand.Rand) {
@@ -65,20 +65,21 @@ func history(t *testing.T, r *rand.Rand) {
 			if s, err = begin(faulty); err != nil {
 				t.Fatalf("after an interrupted step from %v to %v: %v", log, next, err)
 			}
-			got := held(t, s, sizes)
+			got := verifyEntries(t, s, sizes)
 			if got != log && got != next {
 				t.Fatalf("an interrupted step from %v to %v left %v", log, next, got)
 			}
 			log = got
 		}
-		if got := held(t, s, sizes); got != log {
-			t.Fatalf("the log is %v, want %v", got, log)
+		if got := verifyEntries(t, s, sizes); got != log {
+			t.Fatalf("got log %v, want %v", got, log)
 		}
 	}
 }
 
-// step does one thing and returns what the log is afterwards if that succeeds. Sizes are the entries' bytes; an index
-// that is used again gets another size, so that an old entry does not pass for the new one.
+// step performs one random operation and returns the span expected if it succeeds. sizes records
+// each entry's data size. A reused index gets a new random size, so that a stale entry is not
+// mistaken for the new one.
 func step(r *rand.Rand, s *Store, log span, snapshot *uint64, sizes map[uint64]int) (span, error) {
 	inside := func() uint64 { return log.first + r.Uint64N(log.last-log.first+1) }
 	switch what := r.IntN(10); {
@@ -119,8 +120,8 @@ func b2u(b bool) uint64 {
 	return 0
 }
 
-// held reads everything back.
-func held(t *testing.T, s *Store, sizes map[uint64]int) (log span) {
+// verifyEntries checks the size of every entry and returns the log's span.
+func verifyEntries(t *testing.T, s *Store, sizes map[uint64]int) (log span) {
 	t.Helper()
 	if _, err := fmt.Sscanf(contents(t, s), "%d-%d", &log.first, &log.last); err != nil {
 		t.Fatal(err)
@@ -133,15 +134,15 @@ func held(t *testing.T, s *Store, sizes map[uint64]int) (log span) {
 	}
 	for _, outside := range []uint64{log.first - 1, log.last + 1} {
 		if err := s.GetLog(outside, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-			t.Fatalf("entry %d outside of %v: %v", outside, log, err)
+			t.Fatalf("entry %d outside %v: got %v, want ErrLogNotFound", outside, log, err)
 		}
 	}
 	return log
 }
 
-// Entries that were written and not synced are a tail: whatever a loss of power leaves of them, the log opens with a beginning of what
-// was written, which has all that was synced.
-func TestRule17WhatWasNotSyncedIsATail(t *testing.T) {
+// TestRule17PowerLossKeepsSyncedPrefix checks that after a power loss the log holds a prefix of the
+// written entries, and that this prefix includes every synced entry.
+func TestRule17PowerLossKeepsSyncedPrefix(t *testing.T) {
 	for seed := range uint64(150) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 18))
@@ -150,8 +151,8 @@ func TestRule17WhatWasNotSyncedIsATail(t *testing.T) {
 			var last, synced uint64
 			for range 10 {
 				s := open(t, Options{FS: mem, Dir: "log", SegmentSize: 4096, CacheSize: 1, MarkDelay: -1})
-				if got := held(t, s, sizes); got.last < synced || got.last > last {
-					t.Fatalf("the log is %v after a loss of power; %d were written, %d synced", got, last, synced)
+				if got := verifyEntries(t, s, sizes); got.last < synced || got.last > last {
+					t.Fatalf("got log %v after a power loss, with %d entries written and %d synced", got, last, synced)
 				} else {
 					last = got.last
 				}
@@ -169,11 +170,11 @@ func TestRule17WhatWasNotSyncedIsATail(t *testing.T) {
 						synced = last
 					}
 					if got := s.Synced(last); got < synced || got >= from && from > 1 {
-						t.Fatalf("entries %d to %d were written, %d were synced; Synced says %d", from, last, synced, got)
+						t.Fatalf("wrote entries %d to %d with %d synced, but Synced returned %d", from, last, synced, got)
 					}
 					if r.IntN(4) == 0 {
 						if err := s.Sync(); err != nil || s.Synced(last) != last {
-							t.Fatalf("%v; of %d entries %d are synced", err, last, s.Synced(last))
+							t.Fatalf("Sync: %v; want %d entries synced, got %d", err, last, s.Synced(last))
 						}
 						synced = last
 					}

@@ -13,14 +13,14 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var le = binary.LittleEndian
 
-// Sizes in bytes. Groups and records begin at multiples of 8.
+// Header sizes are in bytes. Groups and records start at offsets that are multiples of 8.
 const (
 	groupHeaderSize  = 40
 	recordHeaderSize = 40
 	groupMagic       = 0x50524757 // "WGRP"
 )
 
-var errBad = errors.New("checksum or length does not fit")
+var errBadRecord = errors.New("invalid record checksum or length")
 
 func padded(n int) int { return (n + 7) &^ 7 }
 
@@ -28,8 +28,9 @@ func recordSize(l *raft.Log) int {
 	return recordHeaderSize + padded(len(l.Data)+len(l.Extensions))
 }
 
-// appendRecord appends a record: length of data and extensions, checksum, index, term, appended at (Unix ns, 0 for
-// none), type, three zeros, length of extensions; then data, extensions and padding. It returns the checksum too.
+// appendRecord appends the record for l to b and also returns its checksum, which is seeded with
+// the segment's seed and the previous record's checksum. The package documentation gives the
+// layout.
 func appendRecord(b []byte, l *raft.Log, seed, prev uint32) ([]byte, uint32) {
 	start := len(b)
 	b = le.AppendUint32(b, uint32(len(l.Data)+len(l.Extensions)))
@@ -58,20 +59,20 @@ func recordSum(rec []byte, seed, prev uint32) uint32 {
 	return crc32.Update(sum, castagnoli, rec[8:])
 }
 
-// decodeRecord reads the record at the start of b into l, whose slices alias b. It returns the record's size and
-// checksum.
+// decodeRecord decodes the record at the start of b into l, whose slices alias b. It returns the
+// record's size and checksum.
 func decodeRecord(b []byte, l *raft.Log, seed, prev uint32) (int, uint32, error) {
 	if len(b) < recordHeaderSize {
-		return 0, 0, errBad
+		return 0, 0, errBadRecord
 	}
 	payload, ext := uint64(le.Uint32(b)), uint64(le.Uint32(b[36:]))
 	if payload > uint64(len(b)) || ext > payload || recordHeaderSize+padded(int(payload)) > len(b) {
-		return 0, 0, errBad
+		return 0, 0, errBadRecord
 	}
 	size := recordHeaderSize + padded(int(payload))
 	sum := recordSum(b[:size], seed, prev)
 	if sum != le.Uint32(b[4:]) {
-		return 0, 0, errBad
+		return 0, 0, errBadRecord
 	}
 	*l = raft.Log{Index: le.Uint64(b[8:]), Term: le.Uint64(b[16:]), Type: raft.LogType(b[32])}
 	if at := int64(le.Uint64(b[24:])); at != 0 {
@@ -87,15 +88,15 @@ func decodeRecord(b []byte, l *raft.Log, seed, prev uint32) (int, uint32, error)
 	return size, sum, nil
 }
 
-// groupHeader stands before the records of one StoreLogs.
+// groupHeader precedes the records written by one WriteLogs call.
 type groupHeader struct {
-	synced uint64 // every entry up to this index was synced before this group was written
+	synced uint64 // all entries up to this index were synced before the group was written
 	first  uint64 // index of the first record
-	length uint32 // bytes of the records
+	length uint32 // total size of the records in bytes
 	count  uint32
 }
 
-// put writes the header into b, for a group that begins at off.
+// put encodes the header into b for a group that starts at file offset off.
 func (g groupHeader) put(b []byte, off int64, seed uint32) {
 	le.PutUint32(b, groupMagic)
 	le.PutUint64(b[8:], uint64(off))

@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Open opens or makes a log. It cuts the tail of an unfinished write. A *DamageError means that something
-// acknowledged is missing or changed; nothing was altered then.
+// Open opens or creates a log and discards any torn write at its end. It returns a *DamageError,
+// without modifying the log, if acknowledged data is missing or corrupt.
 func Open(opt Options) (*Store, error) {
 	if opt.FS == nil {
 		opt.FS = vfs.OS{}
@@ -32,15 +32,15 @@ func Open(opt Options) (*Store, error) {
 		opt.Watch = func(sync func() error) error { return sync() }
 	}
 	if opt.SegmentSize < 4096 || opt.SegmentSize > maxSegment {
-		return nil, fmt.Errorf("raft log: a segment size of %d bytes is not between 4096 and %d", opt.SegmentSize, int64(maxSegment))
+		return nil, fmt.Errorf("raft log: segment size %d is not between 4096 and %d bytes", opt.SegmentSize, int64(maxSegment))
 	}
-	s := &Store{opt: opt, writeMu: newLock(), syncMu: newLock(), dirty: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{})}
+	s := &Store{opt: opt, writeMu: newChanMutex(), syncMu: newChanMutex(), dirty: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{})}
 	if err := s.recover(); err != nil {
 		s.closeFiles()
 		return nil, err
 	}
 	if opt.MarkDelay > 0 {
-		go s.keepMark()
+		go s.markLoop()
 	} else {
 		close(s.stopped)
 	}
@@ -68,36 +68,37 @@ func (s *Store) recover() error {
 	s.nextGen = max(s.nextGen, s.mark.tail) + 1
 	if s.mark.tail == 0 {
 		if s.opt.Made {
-			return &DamageError{File: s.opt.Dir, Reason: "the log is gone"}
+			return &DamageError{File: s.opt.Dir, Reason: "the log was initialized earlier but is now missing"}
 		}
-		if err := s.checkNewer(generations); err != nil {
+		if err := s.checkStaleMark(generations); err != nil {
 			return err
 		}
-		if err := s.make(); err != nil {
+		if err := s.initialize(); err != nil {
 			return err
 		}
-		return s.retireOthers(generations)
+		return s.retireUnused(generations)
 	}
 	if err := s.load(); err != nil {
 		return err
 	}
-	if err := s.checkNewer(generations); err != nil {
+	if err := s.checkStaleMark(generations); err != nil {
 		return err
 	}
 	if err := s.checkComplete(); err != nil {
 		return err
 	}
 	s.complete = max(s.mark.complete, s.last)
-	if err := s.settle(); err != nil {
+	if err := s.resync(); err != nil {
 		return err
 	}
-	return s.retireOthers(generations)
+	return s.retireUnused(generations)
 }
 
-// settle makes durable what was read: it counts from here on. It may have been written by a process that died before
-// its sync, or whose sync failed. After that the page cache shows bytes that the disk does not have, and syncs again
-// without writing them: so all that the mark did not vouch for, and the mark itself, is written anew.
-func (s *Store) settle() error {
+// resync makes the recovered entries durable by rewriting and syncing everything after the mark,
+// and the mark itself. The previous process may have died before its fsync, or the fsync may have
+// failed. In the latter case the page cache can hold bytes that never reached the disk and that
+// another fsync alone would not write.
+func (s *Store) resync() error {
 	tail := s.segments[len(s.segments)-1]
 	if from := int64(s.mark.tailEnd); from < tail.end {
 		b := make([]byte, tail.end-from)
@@ -117,18 +118,19 @@ func (s *Store) settle() error {
 	return s.writeMark(m)
 }
 
-// make begins a new log: a mark that names no segment is durable before a segment is there.
-func (s *Store) make() error {
+// initialize creates an empty log. It first makes an empty mark durable, so that a segment never
+// exists without a mark file.
+func (s *Store) initialize() error {
 	if err := s.writeMark(s.mark); err != nil {
 		return err
 	}
 	if err := s.opt.FS.SyncDir(s.opt.Dir); err != nil {
 		return err
 	}
-	return s.begin(nil, 0, 0, 0)
+	return s.startSegment(nil, 0, 0, 0)
 }
 
-// list returns the generations of all segments in order and remembers the free ones.
+// list returns the sorted generations of all segment files and adds the free files to s.free.
 func (s *Store) list() ([]uint64, error) {
 	names, err := s.opt.FS.ReadDir(s.opt.Dir)
 	if err != nil {
@@ -147,13 +149,13 @@ func (s *Store) list() ([]uint64, error) {
 	return generations, nil
 }
 
-// load follows the segments from the last one back to the first by their headers, then reads them in order, one at a
-// time.
+// load follows the segment headers from the last segment back to the first, then reads the segments
+// in order, holding one in memory at a time.
 func (s *Store) load() error {
 	limits := []int64{math.MaxInt64}
 	for g := s.mark.tail; ; {
 		seg, err := s.openSegment(g)
-		if n := len(s.segments); n > 0 && s.covers(s.segments[n-1], err) {
+		if n := len(s.segments); n > 0 && s.dropIfCovered(s.segments[n-1], err) {
 			limits = limits[:n]
 			break
 		}
@@ -165,7 +167,7 @@ func (s *Store) load() error {
 			break
 		}
 		if seg.prev == 0 || seg.prev >= g {
-			return &DamageError{File: seg.file.Name(), Reason: "the segment does not name the one before it"}
+			return &DamageError{File: seg.file.Name(), Reason: "the segment header has no valid predecessor"}
 		}
 		limits = append(limits, int64(seg.prevEnd))
 		g = seg.prev
@@ -179,7 +181,7 @@ func (s *Store) load() error {
 		if data, err = seg.readAll(data); err == nil {
 			err = s.loadSegment(s.segments[head:i], seg, data, limits[i])
 		}
-		if i+1 < len(s.segments) && s.covers(s.segments[i+1], err) {
+		if i+1 < len(s.segments) && s.dropIfCovered(s.segments[i+1], err) {
 			head, s.first, s.last = i+1, 0, 0
 			continue
 		}
@@ -198,8 +200,9 @@ func (s *Store) load() error {
 	return nil
 }
 
-// covers reports whether an error is damage to what the snapshot has: the log may begin with a segment, and so without everything before it.
-func (s *Store) covers(seg *segment, err error) bool {
+// dropIfCovered reports whether err is corruption before seg that the snapshot makes irrelevant, so
+// that the log can start at seg. If so, it records the error for Dropped.
+func (s *Store) dropIfCovered(seg *segment, err error) bool {
 	var damage *DamageError
 	if !errors.As(err, &damage) || seg.first == 0 || seg.first > s.opt.SnapshotIndex+1 {
 		return false
@@ -208,15 +211,17 @@ func (s *Store) covers(seg *segment, err error) bool {
 	return true
 }
 
-// Dropped returns the damage that Open found in entries which the snapshot covers, nil when there was none. They are gone, and nobody misses them.
+// Dropped returns the corruption that Open found in entries covered by the snapshot, or nil. Open
+// discarded those entries, and no data was lost.
 func (s *Store) Dropped() error { return s.dropped }
 
-// loadSegment reads a segment that follows those loaded so far.
+// loadSegment indexes seg's records up to the offset limit, and checks that they continue the
+// segments already loaded.
 func (s *Store) loadSegment(loaded []*segment, seg *segment, data []byte, limit int64) error {
 	if len(loaded) > 0 {
 		before := loaded[len(loaded)-1]
 		if seg.prevSum != before.lastSum() || seg.first != s.last+1 {
-			return &DamageError{File: seg.file.Name(), Index: seg.first, Reason: "the segment does not continue the one before it"}
+			return &DamageError{File: seg.file.Name(), Index: seg.first, Reason: "the segment does not continue its predecessor"}
 		}
 	}
 	seg.filled = int64(len(data))
@@ -230,7 +235,7 @@ func (s *Store) loadSegment(loaded []*segment, seg *segment, data []byte, limit 
 		if len(seg.entries) > 0 {
 			bad = seg.lastIndex() + 1
 		}
-		return &DamageError{File: seg.file.Name(), Offset: stop, Index: bad, Reason: "a record that had been synced cannot be read"}
+		return &DamageError{File: seg.file.Name(), Offset: stop, Index: bad, Reason: "a synced record is corrupt or missing"}
 	}
 	if len(seg.entries) > 0 {
 		if s.first == 0 {
@@ -241,7 +246,8 @@ func (s *Store) loadSegment(loaded []*segment, seg *segment, data []byte, limit 
 	return nil
 }
 
-// openSegment opens a segment that must be there and reads its header.
+// openSegment opens a segment and reads its header. A missing file or an invalid header is a
+// *DamageError.
 func (s *Store) openSegment(generation uint64) (*segment, error) {
 	name := s.path(segmentName(generation))
 	f, err := s.opt.FS.OpenFile(name, os.O_RDWR, 0)
@@ -255,25 +261,26 @@ func (s *Store) openSegment(generation uint64) (*segment, error) {
 	n, err := f.ReadAt(header[:], 0)
 	if err != nil && err != io.EOF {
 		f.Close()
-		return nil, unreadable(f, err)
+		return nil, classifyReadError(f, err)
 	}
 	h, ok := decodeSegmentHeader(header[:n])
 	if !ok || h.generation != generation {
 		f.Close()
-		return nil, &DamageError{File: name, Reason: "the segment's header cannot be read"}
+		return nil, &DamageError{File: name, Reason: "invalid segment header"}
 	}
 	return &segment{segmentHeader: h, seeded: h.seed(), file: f, end: segmentHeaderSize}, nil
 }
 
-// checkNewer refuses a mark that is older than the entries: segments get entries only after the mark names them.
-func (s *Store) checkNewer(generations []uint64) error {
+// checkStaleMark fails if a segment newer than the mark contains entries. Entries are only written
+// to a segment after the mark refers to it, so such a mark must be outdated.
+func (s *Store) checkStaleMark(generations []uint64) error {
 	for _, g := range generations {
 		if g <= s.mark.tail {
 			continue
 		}
 		seg, err := s.openSegment(g)
 		if _, damaged := err.(*DamageError); damaged {
-			continue // its making was cut short
+			continue // a crash interrupted its creation
 		}
 		if err != nil {
 			return err
@@ -291,12 +298,13 @@ func (s *Store) checkNewer(generations []uint64) error {
 	return nil
 }
 
-// checkComplete refuses a log and a snapshot that do not hold everything between them: an end that is missing, or a
-// gap that raft would only find when it applies.
+// checkComplete fails unless the log and the snapshot together hold every acknowledged entry. It
+// detects a missing suffix, and a gap after the snapshot that Raft would only notice while
+// applying.
 func (s *Store) checkComplete() error {
 	if have := max(s.last, s.opt.SnapshotIndex); s.mark.complete > have {
 		return &DamageError{File: s.path(markName), Index: have + 1, Reason: fmt.Sprintf(
-			"complete up to %d, but log and snapshot end at %d", s.mark.complete, have)}
+			"entries up to %d were synced, but the log and snapshot end at %d", s.mark.complete, have)}
 	}
 	if s.first > s.opt.SnapshotIndex+1 {
 		return &DamageError{File: s.path(markName), Index: s.opt.SnapshotIndex + 1, Reason: fmt.Sprintf(
@@ -305,8 +313,8 @@ func (s *Store) checkComplete() error {
 	return nil
 }
 
-// retireOthers frees the segments that are not part of the log.
-func (s *Store) retireOthers(generations []uint64) error {
+// retireUnused recycles or removes the segment files that are not part of the log.
+func (s *Store) retireUnused(generations []uint64) error {
 	free := s.free
 	s.free = nil
 	for _, name := range free {

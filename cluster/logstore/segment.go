@@ -16,18 +16,19 @@ import (
 )
 
 const (
-	segmentMagic      = "WARRLOG1" // ends in the number of the format
+	segmentMagic      = "WARRLOG1" // the last character is the format version
 	segmentHeaderSize = 64
 )
 
-// segmentHeader is written and synced before the mark names the segment, and never changes.
+// segmentHeader is the immutable header of a segment. It is synced before the mark refers to the
+// segment.
 type segmentHeader struct {
 	generation uint64
-	prev       uint64 // generation of the segment before; 0 when the log begins here
-	prevEnd    uint64 // where the log leaves that segment, in bytes
-	first      uint64 // index of the first record; 0 when any may come
+	prev       uint64 // generation of the previous segment; 0 if there is none
+	prevEnd    uint64 // offset at which the log ends in the previous segment
+	first      uint64 // index of the first record; 0 if any index is allowed
 	salt       uint64
-	prevSum    uint32 // checksum of the last record before
+	prevSum    uint32 // checksum of the previous segment's last record
 }
 
 func newSalt() uint64 {
@@ -55,11 +56,11 @@ func decodeSegmentHeader(b []byte) (segmentHeader, bool) {
 	return segmentHeader{u(0), u(1), u(2), u(3), u(4), le.Uint32(b[48:])}, true
 }
 
-// seed is what all checksums in the segment start from: the header's own checksum. (A checksum over the header and
-// its checksum would be the same for all headers.)
+// seed returns the seed for all checksums in the segment, which is the header's own checksum. (A
+// CRC over the header including its checksum would be the same for every header.)
 func (h segmentHeader) seed() uint32 { return le.Uint32(h.encode()[segmentHeaderSize-4:]) }
 
-// position is where an entry lies in its segment, and its checksum.
+// position holds an entry's offset in its segment and its checksum.
 type position struct {
 	off uint32
 	sum uint32
@@ -70,17 +71,17 @@ type segment struct {
 	segmentHeader
 	seeded  uint32
 	file    vfs.File
-	base    uint64     // index of entries[0]; meaningless without entries
-	entries []position // 8 bytes of memory an entry
-	end     int64      // bytes in use, header included
-	filled  int64      // bytes of the file that were written some time, by an earlier user of it too; Store.writeMu guards it
+	base    uint64     // index of entries[0]; undefined if entries is empty
+	entries []position // costs 8 bytes of memory per entry
+	end     int64      // bytes in use, including the header
+	filled  int64      // bytes ever written, even before reuse; guarded by Store.writeMu
 }
 
 func segmentName(generation uint64) string { return fmt.Sprintf("seg-%016x", generation) }
 
 func (s *segment) lastIndex() uint64 { return s.base + uint64(len(s.entries)) - 1 }
 
-// next is the index of the entry that would follow; 1 when any may.
+// next returns the index of the entry that follows the segment, or 1 if any index is allowed.
 func (s *segment) next() uint64 {
 	if len(s.entries) == 0 {
 		return max(s.first, 1)
@@ -92,7 +93,7 @@ func (s *segment) holds(index uint64) bool {
 	return len(s.entries) > 0 && index >= s.base && index <= s.lastIndex()
 }
 
-// lastSum is what the next record's checksum is seeded with.
+// lastSum returns the checksum that seeds the next record's checksum.
 func (s *segment) lastSum() uint32 { return s.sumBefore(len(s.entries)) }
 
 func (s *segment) sumBefore(i int) uint32 {
@@ -102,7 +103,7 @@ func (s *segment) sumBefore(i int) uint32 {
 	return s.entries[i-1].sum
 }
 
-// recordEnd is the offset behind entries[i].
+// recordEnd returns the offset just past entries[i].
 func (s *segment) recordEnd(i int) (int64, error) {
 	off := int64(s.entries[i].off)
 	var b [4]byte
@@ -112,13 +113,14 @@ func (s *segment) recordEnd(i int) (int64, error) {
 	return off + recordHeaderSize + int64(padded(int(le.Uint32(b[:])))), nil
 }
 
-// read fills l with the entry at index, in fresh memory, after checking its checksum.
+// read reads the entry at index into newly allocated memory, verifies its checksum and stores it in
+// l.
 func (s *segment) read(index uint64, l *raft.Log) error {
 	i := int(index - s.base)
 	off := int64(s.entries[i].off)
 	next := s.end
 	if i+1 < len(s.entries) {
-		next = int64(s.entries[i+1].off) // a group header may lie between
+		next = int64(s.entries[i+1].off) // the range may include a group header
 	}
 	b := make([]byte, next-off)
 	if _, err := s.file.ReadAt(b, off); err != nil && err != io.EOF {
@@ -126,7 +128,7 @@ func (s *segment) read(index uint64, l *raft.Log) error {
 	}
 	_, sum, err := decodeRecord(b, l, s.seeded, s.sumBefore(i))
 	if err == nil && (sum != s.entries[i].sum || l.Index != index) {
-		err = errBad
+		err = errBadRecord
 	}
 	if err != nil {
 		return &DamageError{File: s.file.Name(), Offset: off, Index: index, Reason: err.Error()}
@@ -134,7 +136,7 @@ func (s *segment) read(index uint64, l *raft.Log) error {
 	return nil
 }
 
-// readAll returns the whole file, in data's memory if it is large enough.
+// readAll returns the contents of the segment file, reusing data's capacity if possible.
 func (s *segment) readAll(data []byte) ([]byte, error) {
 	info, err := s.file.Stat()
 	if err != nil {
@@ -143,23 +145,24 @@ func (s *segment) readAll(data []byte) ([]byte, error) {
 	data = slices.Grow(data[:0], int(info.Size()))[:info.Size()]
 	n, err := s.file.ReadAt(data, 0)
 	if err != nil && err != io.EOF {
-		return nil, unreadable(s.file, err)
+		return nil, classifyReadError(s.file, err)
 	}
 	return data[:n], nil
 }
 
-// DamageError says that the log lost or changed something it had acknowledged. The node must not vote or lead from
-// it; it fetches the state from the others.
+// DamageError reports that acknowledged log data is missing or corrupt. The node must not vote or
+// lead until it has fetched the state from its peers.
 type DamageError struct {
 	File   string
-	Offset int64  // in bytes, where reading stopped
-	Index  uint64 // the entry that was expected there; 0 if unknown
+	Offset int64  // byte offset at which reading stopped
+	Index  uint64 // index of the entry expected at Offset; 0 if unknown
 	Reason string
-	Err    error // of the disk, which cannot read it; nil when it can
+	Err    error // underlying I/O error, if any
 }
 
-// unreadable has what a disk cannot read any more count as lost, like what it reads wrongly.
-func unreadable(f vfs.File, err error) error {
+// classifyReadError turns EIO into a *DamageError, because unreadable data is as lost as corrupt
+// data. It returns other errors unchanged.
+func classifyReadError(f vfs.File, err error) error {
 	if errors.Is(err, syscall.EIO) {
 		return &DamageError{File: f.Name(), Reason: err.Error(), Err: err}
 	}
@@ -169,13 +172,14 @@ func unreadable(f vfs.File, err error) error {
 func (e *DamageError) Unwrap() error { return e.Err }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("raft log damaged: %s at byte %d, entry %d: %s; quarantine this node and let it take the state from its peers",
+	return fmt.Sprintf("raft log damaged: %s at byte %d, entry %d: %s; quarantine this node and let it fetch the state from its peers",
 		e.File, e.Offset, e.Index, e.Reason)
 }
 
-// scan reads the groups of a segment up to limit (or, with math.MaxInt64, as far as they are good) and fills its
-// index. It returns where it stopped and whether a readable group lies behind that which says that more had been synced.
-func (s *segment) scan(data []byte, limit int64) (stop int64, more bool) {
+// scan indexes the segment's valid groups up to the offset limit and returns the offset at which it
+// stopped. For the last segment, limit is math.MaxInt64, and lostSynced reports whether a later
+// group header proves that entries past that offset had been synced.
+func (s *segment) scan(data []byte, limit int64) (stop int64, lostSynced bool) {
 	pos, sum := int64(segmentHeaderSize), s.prevSum
 	next := s.first
 	for pos < limit {
@@ -200,7 +204,8 @@ func (s *segment) scan(data []byte, limit int64) (stop int64, more bool) {
 	return pos, false
 }
 
-// scanGroup checks one group. A limit inside the group (a truncated suffix) ends it there.
+// scanGroup verifies the group at pos and returns its end offset, its entries and its first index.
+// If limit falls inside the group, a suffix was truncated and the group ends there.
 func scanGroup(data []byte, pos, limit int64, seed, sum uint32, next uint64) (int64, []position, uint64, bool) {
 	if pos > int64(len(data)) {
 		return 0, nil, 0, false

@@ -12,23 +12,26 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Defaults and bounds.
+// Defaults and limits.
 const (
 	DefaultSegmentSize = 64 << 20    // bytes
 	DefaultMarkDelay   = time.Second // see Options.MarkDelay
 	DefaultCacheSize   = 4 << 20     // bytes of recent entries kept in memory
 	maxFree            = 2           // emptied segments kept for reuse
 	maxSegment         = math.MaxUint32
-	// maxUnsynced is how many bytes of a group, which may be one transaction of 128 MiB, wait for a sync: a slow disk must not count as hung for it.
+	// maxUnsynced is the number of bytes of one group after which the store calls fsync. A group
+	// can be a 128 MiB transaction, and a single fsync of that size could trip the watchdog on a
+	// slow disk.
 	maxUnsynced = 4 << 20
 )
 
-// Where a file was not written before, a file system has to note more than the data at a sync: a second write, after the first one.
-// So a small group fills fillAhead bytes behind it with zeros, and the groups after it need no more than their own write.
+// Syncing a region of a file that was never written before costs a second, sequential disk write
+// for file system metadata. To avoid that cost for later groups, a small group is followed by
+// fillAhead bytes of zeros. All sizes are in bytes.
 const (
-	fillAhead  = 128 << 10 // bytes
-	fillStep   = 4 << 10   // bytes; some kernels handle what comes with one write as one piece later, too
-	smallGroup = 32 << 10  // bytes; for larger ones it would not be worth writing twice as much
+	fillAhead  = 128 << 10
+	fillStep   = 4 << 10  // per write call; some kernels later flush each write as one unit
+	smallGroup = 32 << 10 // above this size, writing the region twice costs more than it saves
 )
 
 var zeros [fillStep]byte
@@ -36,67 +39,71 @@ var zeros [fillStep]byte
 // ErrClosed is returned by every call after Close.
 var ErrClosed = errors.New("raft log is closed")
 
-// Options says where the log lives. Zero values mean the defaults.
+// Options configures a Store. Zero values select the defaults.
 type Options struct {
 	FS          vfs.FS // nil means vfs.OS
-	Dir         string // made if it does not exist; used by this store alone
-	SegmentSize int64  // bytes; a single larger group makes a larger segment
+	Dir         string // created if missing; must not be shared
+	SegmentSize int64  // in bytes; a larger group gets a larger segment
 	CacheSize   int64  // bytes of recent entries kept in memory
-	Made        bool   // the log was opened before: that there is none is damage
-	// SnapshotIndex is the index of the newest readable snapshot: what lies up to it may be missing from the log.
+	Made        bool   // the log was opened before, so its absence is corruption
+	// SnapshotIndex is the index of the newest readable snapshot. Entries up to it may be missing
+	// from the log.
 	SnapshotIndex uint64
-	// NewestSnapshot returns that index as it is later; nil means that it stays as it was at Open. DeleteRange asks it
-	// when it empties the log, so that the loss of the snapshot shows at the next start.
+	// NewestSnapshot returns the current index of the newest snapshot; if it is nil, SnapshotIndex
+	// is used. DeleteRange records this index when it empties the log, so that the next Open
+	// detects a lost snapshot.
 	NewestSnapshot func() (uint64, error)
-	// MarkDelay is how old the mark may become while entries are appended. Negative: it follows only when a segment
-	// begins, a range is deleted and on Close.
+	// MarkDelay is how far the mark may lag behind appends. If it is negative, the mark is updated
+	// only when a segment is started, a range is deleted or the store is closed.
 	MarkDelay time.Duration
-	// Watch, if set, is called with each sync of entries and makes it. Waiting for another one's sync is no part of that.
+	// Watch, if set, wraps each fsync of entries and must call sync. Time spent waiting for another
+	// caller's fsync is not included.
 	Watch func(sync func() error) error
 }
 
-// lock is a mutex that is held while the disk works. Virtual time (testing/synctest) passes for those who wait for it.
-type lock chan struct{}
+// chanMutex is a mutex for use across disk I/O. Unlike sync.Mutex, it lets the virtual clock of
+// testing/synctest advance while goroutines wait for it.
+type chanMutex chan struct{}
 
-func newLock() lock { return make(lock, 1) }
+func newChanMutex() chanMutex { return make(chanMutex, 1) }
 
-func (l lock) Lock()   { l <- struct{}{} }
-func (l lock) Unlock() { <-l }
+func (l chanMutex) Lock()   { l <- struct{}{} }
+func (l chanMutex) Unlock() { <-l }
 
-// Store is a raft.LogStore and raft.MonotonicLogStore. All methods are safe for concurrent use; reads do not wait
-// for a sync. After a write or sync that failed, every later call returns that first error: what is on disk is then
-// unknown until the log is opened again.
+// Store implements raft.LogStore and raft.MonotonicLogStore. All methods are safe for concurrent
+// use, and reads never wait for an fsync. After a failed write or fsync, every later call returns
+// that error, because the state on disk is unknown until the log is reopened.
 type Store struct {
 	opt     Options
 	dropped error // see Dropped; set by Open
 
-	writeMu lock // held by WriteLogs, DeleteRange, Reset and Close; guards buf and the fields below
+	writeMu chanMutex // serializes all modifications; guards buf, nextGen and free
 	buf     []byte
 	nextGen uint64
-	free    []string // names of emptied segments
+	free    []string // paths of emptied segments available for reuse
 
-	// syncMu is held while the last segment is synced; taken after writeMu. Who holds writeMu and has called Sync since can be
-	// sure that no sync begins.
-	syncMu lock
+	// syncMu is held while the last segment is synced. Once a holder of writeMu has called Sync, no
+	// other fsync starts until that holder writes again or unlocks.
+	syncMu chanMutex
 
-	markMu   sync.Mutex // guards mark and markFile; taken after writeMu and before mu
+	markMu   sync.Mutex // guards mark and markFile
 	mark     mark
 	markFile vfs.File
 
-	mu       sync.RWMutex // guards everything below and the segments' index
+	mu       sync.RWMutex // guards the fields below and each segment's entries and end
 	err      error
 	segments []*segment
 	first    uint64 // 0 when empty
 	last     uint64
-	complete uint64      // the entries up to this one were synced
-	pending  uint64      // the first entry that is written and not synced; 0 when there is none
-	synced   int64       // bytes of the last segment that are synced
+	complete uint64      // highest index known to be synced
+	pending  uint64      // first entry written but not synced; 0 if none
+	synced   int64       // synced bytes of the last segment
 	cache    []*raft.Log // the newest entries, contiguous up to last
-	cached   int64       // their bytes
+	cached   int64       // total record size of cache, in bytes
 
-	dirty     chan struct{} // capacity 1: the mark is behind
+	dirty     chan struct{} // capacity 1; signals that the mark is out of date
 	stop      chan struct{} // closed by Close
-	stopped   chan struct{} // closed when the marker goroutine has ended
+	stopped   chan struct{} // closed when markLoop has exited
 	closeOnce sync.Once
 	closeErr  error
 }
@@ -104,7 +111,8 @@ type Store struct {
 var _ raft.MonotonicLogStore = (*Store)(nil)
 var _ raft.LogStore = (*Store)(nil)
 
-// IsMonotonic tells raft that there are no gaps, so it empties the log after installing a snapshot.
+// IsMonotonic tells Raft that the log cannot have gaps, so Raft empties it after installing a
+// snapshot.
 func (s *Store) IsMonotonic() bool { return true }
 
 // FirstIndex returns the index of the first entry, 0 if there is none.
@@ -121,15 +129,15 @@ func (s *Store) LastIndex() (uint64, error) {
 	return s.last, s.err
 }
 
-// Complete returns the index up to which everything has been synced at some time; it may lie before the first
-// entry that is kept.
+// Complete returns the highest index known to have been durable. It may be lower than FirstIndex.
 func (s *Store) Complete() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.complete
 }
 
-// Synced returns index, or the last entry before it that is on stable storage, as are all up to there.
+// Synced returns the highest index, no greater than index, up to which all written entries are on
+// stable storage.
 func (s *Store) Synced(index uint64) uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -139,10 +147,10 @@ func (s *Store) Synced(index uint64) uint64 {
 	return index
 }
 
-// Size returns the bytes of all segments in use.
+// Size returns the size in bytes of the segments that hold entries.
 func (s *Store) Size() int64 { return s.BytesSince(0) }
 
-// BytesSince returns the bytes of the entries behind index.
+// BytesSince returns the size on disk, in bytes, of the entries after index.
 func (s *Store) BytesSince(index uint64) int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -159,7 +167,8 @@ func (s *Store) BytesSince(index uint64) int64 {
 	return n
 }
 
-// GetLog fills l with an entry, or returns raft.ErrLogNotFound. Its slices are never written again.
+// GetLog reads an entry into l, or returns raft.ErrLogNotFound. The store never modifies the
+// returned slices.
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -184,8 +193,9 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 // StoreLog stores one entry.
 func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs appends entries and returns once they are on stable storage. They must follow the last entry without a
-// gap; an empty log takes any first index. The entries' slices must not change afterwards.
+// StoreLogs appends entries and returns once they are on stable storage. They must follow the last
+// entry without a gap; an empty log accepts any first index. The caller must not modify the
+// entries' slices afterwards.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.WriteLogs(logs); err != nil {
 		return err
@@ -193,8 +203,9 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return s.Sync()
 }
 
-// WriteLogs is StoreLogs without the wait: the entries can be read when it returns, and a crash of the machine can take them until
-// Sync has returned. Only the first entries of an empty log are synced at once: what follows them tells later that they had been there.
+// WriteLogs is like StoreLogs but does not wait for the fsync. The entries are readable at once,
+// but a power loss can discard them until Sync returns. The first entries of an empty log are
+// synced immediately, so that later groups can prove that they existed.
 func (s *Store) WriteLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -209,14 +220,14 @@ func (s *Store) WriteLogs(logs []*raft.Log) error {
 		size += int64(recordSize(l))
 	}
 	if size+segmentHeaderSize > maxSegment {
-		return fmt.Errorf("raft log: %d bytes in one append; the most is %d", size, int64(maxSegment))
+		return fmt.Errorf("raft log: append of %d bytes exceeds the maximum of %d", size, int64(maxSegment))
 	}
 	tail := s.segments[len(s.segments)-1]
 	if tail.end+size > s.opt.SegmentSize && len(tail.entries) > 0 {
 		if err := s.Sync(); err != nil {
 			return err
 		}
-		if err := s.begin(tail, len(tail.entries), size, s.complete); err != nil {
+		if err := s.startSegment(tail, len(tail.entries), size, s.complete); err != nil {
 			return s.fail(err)
 		}
 		tail = s.segments[len(s.segments)-1]
@@ -234,7 +245,8 @@ func (s *Store) WriteLogs(logs []*raft.Log) error {
 // Sync returns once every entry that was written before the call is on stable storage.
 func (s *Store) Sync() error { return s.SyncTo(math.MaxUint64) }
 
-// SyncTo returns once what was written of the entries up to index is on stable storage. Calls at the same time share their syncs.
+// SyncTo returns once all written entries up to index are on stable storage. Concurrent calls share
+// an fsync.
 func (s *Store) SyncTo(index uint64) error {
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
@@ -263,12 +275,12 @@ func (s *Store) SyncTo(index uint64) error {
 	return nil
 }
 
-// syncPart syncs what is written of a large group so far.
+// syncPart syncs the part of a large group that has been written so far.
 func (s *Store) syncPart(tail *segment) error {
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
 	if err := s.opt.Watch(tail.file.Sync); err != nil {
-		return s.fail(err) // before another sync, which would not hear of it
+		return s.fail(err) // record it under syncMu: the next fsync would not report it
 	}
 	return nil
 }
@@ -291,7 +303,7 @@ func (s *Store) check(logs []*raft.Log) error {
 	return nil
 }
 
-// encode fills buf with the group and returns the entries' positions.
+// encode encodes logs as a group into s.buf and returns the entries' positions.
 func (s *Store) encode(logs []*raft.Log, tail *segment) []position {
 	b := append(s.buf[:0], make([]byte, groupHeaderSize)...)
 	sum := tail.lastSum()
@@ -306,8 +318,8 @@ func (s *Store) encode(logs []*raft.Log, tail *segment) []position {
 	return entries
 }
 
-// write writes the group in buf to the end of a segment, and zeros behind it when that pays. A disk that has no room for the zeros
-// has it for entries.
+// write appends the group in s.buf to the segment, followed by zeros if the group is small (see
+// fillAhead). The zeros are only an optimization, so ENOSPC while writing them is ignored.
 func (s *Store) write(tail *segment) error {
 	end := tail.end
 	for b := s.buf; len(b) > 0; {
@@ -342,7 +354,7 @@ func (s *Store) write(tail *segment) error {
 	return nil
 }
 
-// publish makes written entries visible to readers, and reports whether they are the first ones.
+// publish makes written entries visible to readers and reports whether the log was empty.
 func (s *Store) publish(logs []*raft.Log, tail *segment, entries []position) (first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -368,24 +380,25 @@ func (s *Store) publish(logs []*raft.Log, tail *segment, entries []position) (fi
 		s.cache[0] = nil
 		s.cache = s.cache[1:]
 	}
-	if cap(s.buf) > 4<<20 { // one huge message is not remembered for ever
+	if cap(s.buf) > 4<<20 { // do not retain the buffer of one huge message
 		s.buf = nil
 	}
 	return first
 }
 
-// fail makes the first error stick.
+// fail records err unless the store has already failed, and returns the first failure.
 func (s *Store) fail(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err == nil {
-		s.err = fmt.Errorf("raft log stopped after a failure; restart the node once the disk is sound: %w", err)
+		s.err = fmt.Errorf("raft log stopped after a failure; fix the disk and restart the node: %w", err)
 	}
 	return s.err
 }
 
-// keepMark brings the mark up to date, at most once in MarkDelay. It ends when stop is closed.
-func (s *Store) keepMark() {
+// markLoop updates the mark at most once per MarkDelay. It exits when stop is closed or an update
+// fails.
+func (s *Store) markLoop() {
 	defer close(s.stopped)
 	timer := time.NewTimer(math.MaxInt64)
 	defer timer.Stop()
@@ -401,7 +414,7 @@ func (s *Store) keepMark() {
 			return
 		case <-timer.C:
 		}
-		if !s.markMu.TryLock() { // one is being written, perhaps an older one; a disk that hangs keeps nobody here
+		if !s.markMu.TryLock() { // a write of the mark may be hung; retry later
 			select {
 			case s.dirty <- struct{}{}:
 			default:
@@ -416,7 +429,7 @@ func (s *Store) keepMark() {
 	}
 }
 
-// syncMark writes a mark of what is synced now.
+// syncMark durably updates the mark to cover all synced entries.
 func (s *Store) syncMark() error {
 	s.markMu.Lock()
 	defer s.markMu.Unlock()

@@ -42,13 +42,14 @@ func contents(t *testing.T, s raft.LogStore) string {
 			t.Fatalf("entry %d of %d to %d: %v", i, first, last, err)
 		}
 		if want := entry(i, len(l.Data)); l.Index != i || l.Term != want.Term || !bytes.Equal(l.Data, want.Data) || !bytes.Equal(l.Extensions, want.Extensions) {
-			t.Fatalf("entry %d reads as %+v", i, l)
+			t.Fatalf("entry %d has unexpected content %+v", i, l)
 		}
 	}
 	return fmt.Sprintf("%d-%d", first, last)
 }
 
-// script is a history with rolls, reuse of segments and truncations at both ends; each step has one outcome.
+// script is a history that rotates and reuses segments and truncates both ends. Each step lists the
+// expected index range.
 var script = []struct {
 	do   func(raft.LogStore) error
 	then string
@@ -67,10 +68,10 @@ var script = []struct {
 	{func(s raft.LogStore) error { return s.DeleteRange(100, 110) }, "111-111"},
 }
 
-// covered is what a snapshot covers in these tests: the script deletes nothing else at the front.
+// covered is the snapshot index in these tests. The script never deletes a prefix beyond it.
 const covered = 110
 
-func small(fs vfs.FS) Options {
+func smallOptions(fs vfs.FS) Options {
 	return Options{FS: fs, Dir: "log", SegmentSize: 4096, CacheSize: 1, MarkDelay: -1, SnapshotIndex: covered}
 }
 
@@ -85,7 +86,7 @@ func TestConformance(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer disk.Close()
-	mem, err := Open(small(vfs.NewMem()))
+	mem, err := Open(smallOptions(vfs.NewMem()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,18 +102,18 @@ func TestConformance(t *testing.T) {
 				}
 			}
 			if err := s.GetLog(5, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-				t.Errorf("a deleted entry: %v", err)
+				t.Errorf("deleted entry: got %v, want ErrLogNotFound", err)
 			}
 		})
 	}
 }
 
-// A crash after each single call of the file system loses nothing acknowledged and invents nothing; nor does one
-// failing call.
+// TestRule17CrashAfterEveryCall fails each file system call in turn and then cuts the power. The
+// log must keep every acknowledged entry and contain none that was not written.
 func TestRule17CrashAfterEveryCall(t *testing.T) {
-	t.Run("all fail from there", func(t *testing.T) { crashEverywhere(t, vfs.Rule{Count: -1}) })
-	t.Run("one fails", func(t *testing.T) { crashEverywhere(t, vfs.Rule{}) })
-	t.Run("one is short", func(t *testing.T) { crashEverywhere(t, vfs.Rule{Short: 700}) })
+	t.Run("all later calls fail", func(t *testing.T) { crashEverywhere(t, vfs.Rule{Count: -1}) })
+	t.Run("one call fails", func(t *testing.T) { crashEverywhere(t, vfs.Rule{}) })
+	t.Run("short write", func(t *testing.T) { crashEverywhere(t, vfs.Rule{Short: 700}) })
 }
 
 func crashEverywhere(t *testing.T, rule vfs.Rule) {
@@ -121,12 +122,12 @@ func crashEverywhere(t *testing.T, rule vfs.Rule) {
 		mem := vfs.NewMem()
 		faulty := vfs.Faulty(mem, rule)
 		done := 0
-		s, err := Open(small(faulty))
+		s, err := Open(smallOptions(faulty))
 		if err == nil {
 			for _, step := range script {
 				if err = step.do(s); err != nil {
 					if again := s.StoreLog(entry(500, 1)); again == nil {
-						t.Fatal("the store went on after a failure")
+						t.Fatal("StoreLog succeeded after an earlier failure")
 					}
 					break
 				}
@@ -141,7 +142,7 @@ func crashEverywhere(t *testing.T, rule vfs.Rule) {
 			r = rand.New(rand.NewPCG(seed, 7))
 		}
 		mem.Crash(r)
-		s, err = Open(small(mem))
+		s, err = Open(smallOptions(mem))
 		if err != nil {
 			t.Fatalf("call %d, after step %d: %v", call, done, err)
 		}
@@ -163,11 +164,11 @@ func crashEverywhere(t *testing.T, rule vfs.Rule) {
 	}
 }
 
-// Each flipped bit is either found or changes nothing that can be read.
-func TestRule17BitFlipsAreFound(t *testing.T) {
+// TestRule17BitFlipsAreDetected checks that each flipped bit is either reported or harmless.
+func TestRule17BitFlipsAreDetected(t *testing.T) {
 	build := func() *vfs.Mem {
 		mem := vfs.NewMem()
-		s, err := Open(small(mem))
+		s, err := Open(smallOptions(mem))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -187,7 +188,7 @@ func TestRule17BitFlipsAreFound(t *testing.T) {
 			if err := vfs.FlipBit(mem, "log/"+name, bit); err != nil {
 				t.Fatal(err)
 			}
-			s, err := Open(small(mem))
+			s, err := Open(smallOptions(mem))
 			var damage *DamageError
 			if errors.As(err, &damage) {
 				continue
@@ -203,10 +204,10 @@ func TestRule17BitFlipsAreFound(t *testing.T) {
 	}
 }
 
-func TestRule17MissingOrShortSegmentIsSeen(t *testing.T) {
+func TestRule17MissingOrTruncatedSegmentIsDetected(t *testing.T) {
 	for _, remove := range []bool{true, false} {
 		mem := vfs.NewMem()
-		s, _ := Open(small(mem))
+		s, _ := Open(smallOptions(mem))
 		if err := s.StoreLogs(entries(1, 5, 100)); err != nil {
 			t.Fatal(err)
 		}
@@ -218,28 +219,29 @@ func TestRule17MissingOrShortSegmentIsSeen(t *testing.T) {
 			f.Truncate(200)
 		}
 		var damage *DamageError
-		if _, err := Open(small(mem)); !errors.As(err, &damage) {
-			t.Errorf("remove %v: %v", remove, err)
+		if _, err := Open(smallOptions(mem)); !errors.As(err, &damage) {
+			t.Errorf("remove=%v: got %v, want a *DamageError", remove, err)
 		}
 	}
 }
 
-// Whatever is written over a closed log's segment, either Open reports damage or every entry is there. Run it with
-// -fuzzminimizetime=20x: salts are random, so go would minimize each new input for a minute, executing nothing new.
+// FuzzRecovery overwrites part of a closed log's segment. Open must either report corruption or
+// recover every entry. Run it with -fuzzminimizetime=20x: salts are random, so the fuzzer would
+// otherwise spend a minute minimizing each new input.
 func FuzzRecovery(f *testing.F) {
 	f.Add([]byte("x"), uint16(64))
 	f.Add(make([]byte, 64), uint16(0))
 	f.Add([]byte("WGRP"), uint16(500))
 	f.Fuzz(func(t *testing.T, junk []byte, off uint16) {
 		mem := vfs.NewMem()
-		s, err := Open(small(mem))
+		s, err := Open(smallOptions(mem))
 		if err != nil {
 			t.Fatal(err)
 		}
 		store(t, s, entries(1, 3, 50))
 		s.Close()
 		overwrite(t, mem, 1, int64(off), junk)
-		s, err = Open(small(mem))
+		s, err = Open(smallOptions(mem))
 		var damage *DamageError
 		switch {
 		case errors.As(err, &damage):
@@ -248,7 +250,7 @@ func FuzzRecovery(f *testing.F) {
 		default:
 			defer s.Close()
 			if got := contents(t, s); got != "1-3" {
-				t.Errorf("junk at %d: %s", off, got)
+				t.Errorf("junk at offset %d: got log %s, want 1-3", off, got)
 			}
 		}
 	})

@@ -7,11 +7,12 @@ import (
 	"syscall"
 )
 
-// maxCut is how many segments are removed while appends wait: each may take 10 ms, and after a follower was sent a large state there are hundreds.
-const maxCut = 16
+// maxRemovalsPerStep limits how many segments are removed while appends are blocked. Each removal
+// may take 10 ms, and there can be hundreds after a follower has received a large snapshot.
+const maxRemovalsPerStep = 16
 
-// DeleteRange deletes the entries from min to max, which must lie at either end of the log. It is durable when it
-// returns.
+// DeleteRange durably deletes the entries from min to max inclusive. The range must be a prefix or
+// a suffix of the log.
 func (s *Store) DeleteRange(min, max uint64) error {
 	for {
 		if more, err := s.deleteRange(min, max); err != nil || !more {
@@ -20,7 +21,8 @@ func (s *Store) DeleteRange(min, max uint64) error {
 	}
 }
 
-// deleteRange reports whether there is more to delete.
+// deleteRange performs one step of DeleteRange and reports whether more entries remain to be
+// deleted.
 func (s *Store) deleteRange(min, max uint64) (more bool, err error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -32,13 +34,13 @@ func (s *Store) deleteRange(min, max uint64) (more bool, err error) {
 	case first == 0 || max < first || min > last || min > max:
 		return false, nil
 	case min <= first && max >= last:
-		err = s.empty(first)
+		err = s.deleteAll(first)
 	case min <= first:
 		more, err = s.deletePrefix(max + 1)
 	case max >= last:
 		err = s.deleteSuffix(min)
 	default:
-		return false, fmt.Errorf("raft log: entries %d to %d lie in the middle of %d to %d and cannot be deleted", min, max, first, last)
+		return false, fmt.Errorf("raft log: cannot delete entries %d to %d from the middle of the log (%d to %d)", min, max, first, last)
 	}
 	if err != nil {
 		return false, s.fail(err)
@@ -46,7 +48,8 @@ func (s *Store) deleteRange(min, max uint64) (more bool, err error) {
 	return more, nil
 }
 
-// Reset empties the log, durably, because a snapshot covers everything before next. Any first index is then taken.
+// Reset durably empties the log when a snapshot covers all entries before next. The next append may
+// start at any index.
 func (s *Store) Reset(next uint64) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -57,16 +60,17 @@ func (s *Store) Reset(next uint64) error {
 	if next > 0 {
 		complete = next - 1
 	}
-	if err := s.begin(nil, 0, 0, complete); err != nil {
+	if err := s.startSegment(nil, 0, 0, complete); err != nil {
 		return s.fail(err)
 	}
 	return nil
 }
 
-// empty deletes all entries, the first of which is first. What lay before it had been deleted because a snapshot
-// covers it, and what the newest snapshot covers now was acknowledged too: that much must be there at the next start.
-// Entries behind the snapshot do not count: raft empties the log when they conflict with the leader's.
-func (s *Store) empty(first uint64) error {
+// deleteAll deletes all entries; first is the index of the first one. The new mark requires the
+// next Open to find a snapshot that covers both the entries before first and the newest snapshot's
+// index, since all of those were acknowledged. Later entries are not required, because Raft empties
+// the log when they conflict with the leader's.
+func (s *Store) deleteAll(first uint64) error {
 	complete := max(first-1, s.opt.SnapshotIndex)
 	if s.opt.NewestSnapshot != nil {
 		newest, err := s.opt.NewestSnapshot()
@@ -75,21 +79,22 @@ func (s *Store) empty(first uint64) error {
 		}
 		complete = max(complete, newest)
 	}
-	return s.begin(nil, 0, 0, complete)
+	return s.startSegment(nil, 0, 0, complete)
 }
 
-// deletePrefix deletes what lies before first, or a part of that.
+// deletePrefix deletes the entries before first. It removes at most maxRemovalsPerStep segments and
+// reports whether more remain.
 func (s *Store) deletePrefix(first uint64) (more bool, err error) {
 	drop := 0
 	for drop < len(s.segments)-1 && (len(s.segments[drop].entries) == 0 || s.segments[drop].lastIndex() < first) {
-		if drop == maxCut {
+		if drop == maxRemovalsPerStep {
 			first, more = s.segments[drop-1].next(), true
 			break
 		}
 		drop++
 	}
 	s.markMu.Lock()
-	m := s.mark // which may be behind: what is left was synced too, and must be there
+	m := s.mark // may lag; update it so that it covers the remaining entries
 	m.complete, m.tailEnd = s.complete, uint64(s.synced)
 	m.first, m.head = first, s.segments[drop].generation
 	err = s.writeMark(m)
@@ -98,28 +103,29 @@ func (s *Store) deletePrefix(first uint64) (more bool, err error) {
 		return false, err
 	}
 	s.mu.Lock()
-	gone := s.segments[:drop:drop]
+	removed := s.segments[:drop:drop]
 	s.segments = append([]*segment(nil), s.segments[drop:]...)
 	s.first = first
 	s.trimCache(first, s.last)
 	s.mu.Unlock()
-	return more, s.recycle(gone)
+	return more, s.recycle(removed)
 }
 
-// deleteSuffix cuts everything from index on by beginning a segment that follows the entry before it.
+// deleteSuffix deletes the entries from index on, by starting a segment that follows entry index-1.
 func (s *Store) deleteSuffix(index uint64) error {
 	for _, seg := range s.segments {
 		if seg.holds(index - 1) {
-			return s.begin(seg, int(index-seg.base), 0, min(s.complete, index-1))
+			return s.startSegment(seg, int(index-seg.base), 0, min(s.complete, index-1))
 		}
 	}
-	return fmt.Errorf("raft log: entry %d is not there", index-1)
+	return fmt.Errorf("raft log: entry %d not found", index-1)
 }
 
-// begin starts a new last segment that follows the first n entries of prev; without prev, the log is empty
-// afterwards. One write of the mark makes the change, so the lowered complete is durable before anything is lost.
-// The caller holds writeMu.
-func (s *Store) begin(prev *segment, n int, room int64, complete uint64) error {
+// startSegment starts a new last segment that follows the first n entries of prev and has space for
+// a group of groupSize bytes. If prev is nil, the log becomes empty. A single write of the mark
+// commits the change, so a lowered complete index is durable before any entry is discarded. The
+// caller holds writeMu.
+func (s *Store) startSegment(prev *segment, n int, groupSize int64, complete uint64) error {
 	h := segmentHeader{generation: s.nextGen, salt: newSalt()}
 	if prev != nil {
 		end, err := prev.recordEnd(n - 1)
@@ -129,7 +135,7 @@ func (s *Store) begin(prev *segment, n int, room int64, complete uint64) error {
 		h.prev, h.prevEnd = prev.generation, uint64(end)
 		h.prevSum, h.first = prev.sumBefore(n), prev.base+uint64(n)
 	}
-	seg, err := s.create(h, max(s.opt.SegmentSize, segmentHeaderSize+room))
+	seg, err := s.create(h, max(s.opt.SegmentSize, segmentHeaderSize+groupSize))
 	if err != nil {
 		return err
 	}
@@ -143,18 +149,18 @@ func (s *Store) begin(prev *segment, n int, room int64, complete uint64) error {
 		seg.file.Close()
 		return err
 	}
-	gone := s.switchTo(seg, prev, n, complete)
+	removed := s.switchTo(seg, prev, n, complete)
 	s.markMu.Unlock()
-	if prev != nil { // nothing reads behind its end any more; give back that space and what was allocated
+	if prev != nil { // release the truncated and preallocated space
 		if err := prev.file.Truncate(prev.end); err != nil {
 			return err
 		}
 	}
-	return s.recycle(gone)
+	return s.recycle(removed)
 }
 
 // switchTo makes seg the last segment and returns the segments that are no longer part of the log.
-func (s *Store) switchTo(seg, prev *segment, n int, complete uint64) (gone []*segment) {
+func (s *Store) switchTo(seg, prev *segment, n int, complete uint64) (removed []*segment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nextGen++
@@ -162,12 +168,12 @@ func (s *Store) switchTo(seg, prev *segment, n int, complete uint64) (gone []*se
 	kept := []*segment(nil)
 	for i, old := range s.segments {
 		if prev == nil {
-			gone = s.segments
+			removed = s.segments
 			break
 		}
 		kept = append(kept, old)
 		if old == prev {
-			gone = s.segments[i+1:]
+			removed = s.segments[i+1:]
 			break
 		}
 	}
@@ -179,7 +185,7 @@ func (s *Store) switchTo(seg, prev *segment, n int, complete uint64) (gone []*se
 		s.last = prev.lastIndex()
 	}
 	s.trimCache(s.first, s.last)
-	return gone
+	return removed
 }
 
 // trimCache keeps only entries from first to last. The caller holds mu.
@@ -194,7 +200,8 @@ func (s *Store) trimCache(first, last uint64) {
 	}
 }
 
-// create makes a segment file, reusing an emptied one, and makes its header and name durable.
+// create creates a segment file, reusing a free one if possible, and syncs its header and directory
+// entry.
 func (s *Store) create(h segmentHeader, size int64) (*segment, error) {
 	name := s.path(segmentName(h.generation))
 	if n := len(s.free); n > 0 {
@@ -209,7 +216,7 @@ func (s *Store) create(h segmentHeader, size int64) (*segment, error) {
 		return nil, err
 	}
 	if err = f.Allocate(size); errors.Is(err, syscall.ENOSPC) {
-		err = f.Truncate(0) // gives back what was allocated before: space is then taken as it is written
+		err = f.Truncate(0) // release any partial allocation; writes allocate as needed
 	}
 	var info os.FileInfo
 	if err == nil {
@@ -231,9 +238,10 @@ func (s *Store) create(h segmentHeader, size int64) (*segment, error) {
 	return &segment{segmentHeader: h, seeded: h.seed(), file: f, end: segmentHeaderSize, filled: max(info.Size(), segmentHeaderSize)}, nil
 }
 
-// recycle keeps a few segments that the durable mark no longer names and removes the others.
-func (s *Store) recycle(gone []*segment) error {
-	for _, seg := range gone {
+// recycle closes segments that the durable mark no longer refers to, keeps up to maxFree of them
+// for reuse and removes the rest.
+func (s *Store) recycle(removed []*segment) error {
+	for _, seg := range removed {
 		if err := seg.file.Close(); err != nil {
 			return err
 		}
@@ -248,8 +256,8 @@ func (s *Store) retire(generation uint64) error {
 	return s.keepFree(s.path(segmentName(generation)), s.path(fmt.Sprintf("free-%016x", generation)))
 }
 
-// keepFree keeps a file for reuse under the name free, or removes it if there are enough or one huge group made it
-// larger than a segment should be.
+// keepFree renames a segment file to free for later reuse. It removes the file instead if enough
+// are kept already or a huge group made it larger than SegmentSize.
 func (s *Store) keepFree(name, free string) error {
 	info, err := s.opt.FS.Stat(name)
 	if err != nil {

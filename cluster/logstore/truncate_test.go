@@ -16,9 +16,10 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Readers see each entry as it was stored or not at all while the log is cut at both ends, rolled and reused.
+// TestReadersDuringTruncation checks that concurrent readers get either an intact entry or
+// ErrLogNotFound while the log is truncated at both ends and segments are rotated and reused.
 func TestReadersDuringTruncation(t *testing.T) {
-	s := open(t, small(vfs.NewMem()))
+	s := open(t, smallOptions(vfs.NewMem()))
 	var top atomic.Uint64
 	top.Store(1)
 	stop := make(chan struct{})
@@ -67,9 +68,9 @@ func TestReadersDuringTruncation(t *testing.T) {
 	readers.Wait()
 }
 
-// A segment that the log leaves, because its end was cut or because the next group did not fit, keeps no space behind
-// its last entry.
-func TestLeftSegmentsGiveTheirSpaceBack(t *testing.T) {
+// TestFinishedSegmentsReleaseUnusedSpace checks that a segment keeps no disk space past its last
+// entry after a suffix truncation or a rotation.
+func TestFinishedSegmentsReleaseUnusedSpace(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, Options{Dir: dir, SegmentSize: 1 << 20, MarkDelay: -1})
 	store(t, s, entries(1, 10, 1000))
@@ -79,13 +80,13 @@ func TestLeftSegmentsGiveTheirSpaceBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := onDisk(t, name); n > 64<<10 {
-		t.Errorf("a segment cut to 10 entries of 1 KB has %d bytes on disk", n)
+		t.Errorf("segment truncated to 10 entries of 1 KB occupies %d bytes, want at most 64 KiB", n)
 	}
 	left := s.segments[1]
 	store(t, s, entries(11, 20, 1000))
-	store(t, s, []*raft.Log{entry(21, 1<<20)}) // does not fit: a segment of its own
+	store(t, s, []*raft.Log{entry(21, 1<<20)}) // too large, so it starts a new segment
 	if n := onDisk(t, filepath.Join(dir, segmentName(left.generation))); n > 64<<10 {
-		t.Errorf("a segment left early has %d bytes on disk", n)
+		t.Errorf("segment rotated early occupies %d bytes, want at most 64 KiB", n)
 	}
 	s.Close()
 	if got := contents(t, open(t, Options{Dir: dir})); got != "1-21" {
@@ -93,10 +94,11 @@ func TestLeftSegmentsGiveTheirSpaceBack(t *testing.T) {
 	}
 }
 
-// A segment that one huge group made large is removed when it is emptied, not reused; so is a free one found at Open.
+// TestOversizedSegmentsAreNotKept checks that a segment enlarged by one huge group is removed
+// instead of reused, both when it is emptied and when Open finds it among the free files.
 func TestOversizedSegmentsAreNotKept(t *testing.T) {
 	mem := vfs.NewMem()
-	s := open(t, small(mem))
+	s := open(t, smallOptions(mem))
 	store(t, s, entries(1, 1, 20000))
 	if err := s.DeleteRange(1, 1); err != nil {
 		t.Fatal(err)
@@ -115,29 +117,30 @@ func TestOversizedSegmentsAreNotKept(t *testing.T) {
 	}
 	f.WriteAt(make([]byte, 20000), 0)
 	f.Close()
-	open(t, small(mem))
+	open(t, smallOptions(mem))
 	if _, err := mem.Stat(free); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the large free segment is still there: %v", err)
+		t.Errorf("oversized free segment: got %v, want it removed", err)
 	}
 }
 
-// raft empties the log after it installed a snapshot; if that snapshot is lost afterwards, the next start sees it,
-// whether or not entries followed it.
-func TestRule17LostSnapshotAfterInstallIsSeen(t *testing.T) {
+// TestRule17LostSnapshotAfterInstallIsDetected covers Raft emptying the log after installing a
+// snapshot. If the snapshot is later lost, Open must detect that, whether or not more entries were
+// appended.
+func TestRule17LostSnapshotAfterInstallIsDetected(t *testing.T) {
 	for _, followed := range []bool{false, true} {
 		mem := vfs.NewMem()
 		snapshot := uint64(0)
-		opt := small(mem)
+		opt := smallOptions(mem)
 		opt.SnapshotIndex = 0
 		opt.NewestSnapshot = func() (uint64, error) { return snapshot, nil }
 		s := open(t, opt)
 		store(t, s, entries(1, 20, 10))
-		snapshot = 12 // the leader's; 13 to 20 were never committed
+		snapshot = 12 // from the leader; entries 13 to 20 were never committed
 		if err := s.DeleteRange(1, 20); err != nil {
 			t.Fatal(err)
 		}
 		if got := s.Complete(); got != 12 {
-			t.Errorf("complete up to %d after the snapshot at 12 replaced the log", got)
+			t.Errorf("got Complete %d, want the snapshot index 12", got)
 		}
 		want := "0-0"
 		if followed {
@@ -146,8 +149,8 @@ func TestRule17LostSnapshotAfterInstallIsSeen(t *testing.T) {
 		}
 		s.Close()
 		opt.SnapshotIndex = 11
-		if d := damaged(t, opt); d.Index != 12 {
-			t.Errorf("entry 12 is missing; reported: %v", d)
+		if d := wantCorruption(t, opt); d.Index != 12 {
+			t.Errorf("got %v, want entry 12 reported missing", d)
 		}
 		opt.SnapshotIndex = 12
 		if got := contents(t, open(t, opt)); got != want {
@@ -156,8 +159,8 @@ func TestRule17LostSnapshotAfterInstallIsSeen(t *testing.T) {
 	}
 }
 
-func TestRule17EmptyingFailsWithoutTheSnapshotsIndex(t *testing.T) {
-	opt := small(vfs.NewMem())
+func TestRule17DeleteAllFailsWithoutSnapshotIndex(t *testing.T) {
+	opt := smallOptions(vfs.NewMem())
 	opt.NewestSnapshot = func() (uint64, error) { return 0, os.ErrPermission }
 	s := open(t, opt)
 	store(t, s, entries(1, 3, 10))
@@ -166,11 +169,12 @@ func TestRule17EmptyingFailsWithoutTheSnapshotsIndex(t *testing.T) {
 	}
 }
 
-// What follows the part that was cut off is damage when it cannot be read, not an empty log: raft would go on behind it, in a place where the
-// next start finds nothing.
-func TestRule17TheLossOfAllThatWasLeftIsSeen(t *testing.T) {
+// TestRule17LossOfRemainingEntriesIsDetected corrupts the only entry left after a prefix deletion.
+// Open must report corruption and not an empty log, or Raft would append entries that the next Open
+// could not find.
+func TestRule17LossOfRemainingEntriesIsDetected(t *testing.T) {
 	mem := vfs.NewMem()
-	s := open(t, small(mem))
+	s := open(t, smallOptions(mem))
 	store(t, s, entries(1, 4, 10))
 	last := s.segments[0].end
 	store(t, s, entries(5, 5, 10))
@@ -179,13 +183,14 @@ func TestRule17TheLossOfAllThatWasLeftIsSeen(t *testing.T) {
 	}
 	overwrite(t, mem, s.segments[0].generation, last, make([]byte, groupHeaderSize))
 	mem.Crash(nil)
-	if d := damaged(t, small(mem)); d.Index != 5 {
-		t.Errorf("entry 5 is missing; reported: %v", d)
+	if d := wantCorruption(t, smallOptions(mem)); d.Index != 5 {
+		t.Errorf("got %v, want entry 5 reported missing", d)
 	}
 }
 
-// Appends wait for some segments to be removed, not for hundreds.
-func TestAppendsGoOnWhileMuchIsDeleted(t *testing.T) {
+// TestAppendsProceedDuringLargeDeletion checks that an append waits for only a few segment removals
+// when hundreds are being deleted.
+func TestAppendsProceedDuringLargeDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		files := vfs.Hook(vfs.NewMem(), func(op vfs.Op, _ string, size int, call func(int) error) error {
 			if op == vfs.OpRemove {
@@ -193,12 +198,12 @@ func TestAppendsGoOnWhileMuchIsDeleted(t *testing.T) {
 			}
 			return call(size)
 		})
-		opt := small(files)
+		opt := smallOptions(files)
 		opt.SnapshotIndex = 400
 		s := open(t, opt)
 		defer s.Close()
 		for i := uint64(1); i <= 400; i++ {
-			store(t, s, entries(i, i, 4000)) // one fills a segment
+			store(t, s, entries(i, i, 4000)) // each entry fills a segment
 		}
 		deleted := make(chan error)
 		go func() { deleted <- s.DeleteRange(1, 399) }()
@@ -213,7 +218,7 @@ func TestAppendsGoOnWhileMuchIsDeleted(t *testing.T) {
 			case err := <-deleted:
 				s.Close()
 				if got, want := contents(t, open(t, opt)), fmt.Sprint("400-", i); err != nil || got != want {
-					t.Errorf("%v; the log has %s, want %s", err, got, want)
+					t.Errorf("DeleteRange: %v; got log %s, want %s", err, got, want)
 				}
 				return
 			default:

@@ -16,7 +16,7 @@ func onDisk(t *testing.T, name string) int64 {
 	}
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
-		t.Skip("this system does not tell a file's blocks")
+		t.Skip("this system does not report a file's block count")
 	}
 	return st.Blocks * 512
 }

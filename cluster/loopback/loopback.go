@@ -1,4 +1,3 @@
-// Package loopback finds addresses for nodes that run on one machine and must be known before the nodes start.
 package loopback
 
 import (
@@ -9,23 +8,24 @@ import (
 	"sync"
 )
 
-// Ports lie below those that kernels give to outgoing connections and to listeners that do not care. They are divided into
-// blocks; whoever listens on the first port of a block has the others to give away.
+// The ports lie below the kernel's ephemeral range and are divided into blocks. A process owns a
+// block while it listens on the block's first port, and hands out the remaining ports.
 const (
 	firstPort = 10_000
 	blockSize = 64
 	blocks    = 350
-	maxBlocks = 8 // of one process; then it gives the same ports again
+	maxBlocks = 8 // per process; after that, ports are reused
 )
 
 var (
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the variables below
 	held []net.Listener
-	next int // index of a port in the blocks held, their first ones left out
+	next int // index of the next port among the usable ports of the held blocks
 )
 
-// Addresses returns addresses that are free for TCP and UDP. They stay so: until this process ends no process is given them
-// again by this function, nor by the kernel; this one is, after some 500 others.
+// Addresses returns count addresses on 127.0.0.1 that are free for both TCP and UDP. While this
+// process runs, neither the kernel nor this function in another process assigns them. This process
+// may get an address again after about 500 others.
 func Addresses(count int) ([]string, error) {
 	mu.Lock()
 	defer mu.Unlock()
@@ -35,22 +35,23 @@ func Addresses(count int) ([]string, error) {
 			return out, nil
 		}
 		if next == len(held)*(blockSize-1) {
-			if err := hold(); err != nil {
+			if err := claimBlock(); err != nil {
 				return nil, err
 			}
 		}
 		first := held[next/(blockSize-1)].Addr().(*net.TCPAddr).Port
-		address := at(first + 1 + next%(blockSize-1))
+		address := localAddress(first + 1 + next%(blockSize-1))
 		next++
-		if free(address) {
+		if isFree(address) {
 			out = append(out, address)
 		}
 	}
-	return nil, fmt.Errorf("%d of %d free ports found on 127.0.0.1", len(out), count)
+	return nil, fmt.Errorf("found only %d of %d free ports on 127.0.0.1", len(out), count)
 }
 
-// hold takes one more block, or begins with the first again.
-func hold() error {
+// claimBlock claims another block of ports. If the process already holds maxBlocks, it wraps around
+// to the first one.
+func claimBlock() error {
 	if len(held) == maxBlocks {
 		next = 0
 		return nil
@@ -59,7 +60,7 @@ func hold() error {
 	var err error
 	for i := range blocks {
 		var l net.Listener
-		if l, err = net.Listen("tcp", at(firstPort+(start+i)%blocks*blockSize)); err == nil {
+		if l, err = net.Listen("tcp", localAddress(firstPort+(start+i)%blocks*blockSize)); err == nil {
 			held = append(held, l)
 			return nil
 		}
@@ -67,7 +68,7 @@ func hold() error {
 	return fmt.Errorf("no block of ports is free on 127.0.0.1: %w", err)
 }
 
-func free(address string) bool {
+func isFree(address string) bool {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return false
@@ -80,4 +81,4 @@ func free(address string) bool {
 	return p.Close() == nil
 }
 
-func at(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+func localAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAddressesAreFreeAndNotGivenTwice(t *testing.T) {
+func TestAddressesAreFreeAndUnique(t *testing.T) {
 	all := map[string]bool{}
 	for range 20 {
 		some, err := Addresses(15)
@@ -15,7 +15,7 @@ func TestAddressesAreFreeAndNotGivenTwice(t *testing.T) {
 		}
 		for _, a := range some {
 			if all[a] {
-				t.Errorf("%s was given twice", a)
+				t.Errorf("%s was returned twice", a)
 			}
 			all[a] = true
 			l, err := net.Listen("tcp", a)
@@ -27,12 +27,12 @@ func TestAddressesAreFreeAndNotGivenTwice(t *testing.T) {
 	}
 }
 
-func TestPortsComeAgainWhenAllAreUsedUp(t *testing.T) {
+func TestPortsAreReusedAfterWraparound(t *testing.T) {
 	first, err := Addresses(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken, err := net.Listen("tcp", first[0]) // it is passed over
+	taken, err := net.Listen("tcp", first[0]) // Addresses must skip this port
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,12 +44,12 @@ func TestPortsComeAgainWhenAllAreUsedUp(t *testing.T) {
 		}
 	}
 	if len(held) > maxBlocks {
-		t.Errorf("%d blocks are held", len(held))
+		t.Errorf("holding %d blocks, want at most maxBlocks", len(held))
 	}
 }
 
-func TestMoreAddressesThanOneProcessMayHaveAreRefused(t *testing.T) {
+func TestTooManyAddressesFails(t *testing.T) {
 	if some, err := Addresses(maxBlocks * blockSize * 2); err == nil {
-		t.Errorf("%d addresses", len(some))
+		t.Errorf("got %d addresses, want an error", len(some))
 	}
 }

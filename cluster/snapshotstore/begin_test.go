@@ -7,8 +7,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestNothingIsLeftOfASnapshotThatCannotBegin: on a full disk it is tried again every ten seconds.
-func TestNothingIsLeftOfASnapshotThatCannotBegin(t *testing.T) {
+// TestFailedCreateLeavesNothing checks that a failed Create cleans up. On a full disk it is retried
+// every ten seconds, so leftovers would accumulate.
+func TestFailedCreateLeavesNothing(t *testing.T) {
 	disk := vfs.Faulty(vfs.NewMem())
 	s, err := New(disk, "/snapshots", 2, nil)
 	if err != nil {
@@ -18,10 +19,10 @@ func TestNothingIsLeftOfASnapshotThatCannotBegin(t *testing.T) {
 		rule.Count, rule.Err = 1, syscall.ENOSPC
 		disk.Add(rule)
 		if _, err := s.Create(1, 1, 1, configuration, 1, nil); err == nil {
-			t.Fatal("it began")
+			t.Fatal("Create succeeded, want ENOSPC")
 		}
 		if names, err := disk.ReadDir("/snapshots"); err != nil || len(names) > 0 {
-			t.Errorf("%v, %v", names, err)
+			t.Errorf("got %v, %v; want an empty directory", names, err)
 		}
 	}
 }

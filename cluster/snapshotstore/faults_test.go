@@ -19,77 +19,80 @@ import (
 
 var idTime = regexp.MustCompile(`(/snapshots/\d+-\d+)-\d+-\d+`)
 
-// plain takes the time out of snapshots' names.
-func plain(name string) string { return idTime.ReplaceAllString(name, "$1") }
+// normalizeName strips the timestamp and counter from the snapshot ID in a path.
+func normalizeName(name string) string { return idTime.ReplaceAllString(name, "$1") }
 
-// messages is a file that snapshots refer to.
-const messages = "/data/queue.messages"
+// messageFile is the file that the test snapshots link to.
+const messageFile = "/data/queue.messages"
 
-// snapshots is a history on one disk: it takes snapshots with and without files, cancels some, reads old ones while newer
-// ones are taken, and restarts. Each index is used once, so that a call has the same name in every run.
-type snapshots struct {
-	disk  *vfstest.Disk
-	taken map[uint64]string // by index: what was confirmed, and what it must read as
-	doubt map[uint64]string // may be there or not
-	at    uint64            // index of the last one tried
-	ends  []error
+// history is a scripted run on one disk. It takes snapshots with and without linked files, cancels
+// some, reads an old one while taking newer ones, and restarts. Each index is used once, so that
+// calls have the same names in every run.
+type history struct {
+	disk      *vfstest.Disk
+	taken     map[uint64]string // expected content of confirmed snapshots, by index
+	uncertain map[uint64]string // failed snapshots, which may or may not exist
+	at        uint64            // index of the last attempted snapshot
+	failures  []error
 }
 
 const (
-	retained  = 2
-	processes = 2
-	perLife   = 3
+	retained            = 2
+	processes           = 2
+	snapshotsPerProcess = 3
 )
 
-func newSnapshots(t *testing.T) *snapshots {
+func newHistory(t *testing.T) *history {
 	t.Helper()
-	r := &snapshots{disk: vfstest.NewDisk(plain), taken: map[uint64]string{}, doubt: map[uint64]string{}}
+	r := &history{disk: vfstest.NewDisk(normalizeName), taken: map[uint64]string{}, uncertain: map[uint64]string{}}
 	r.disk.EndHung = true
 	if err := errors.Join(r.disk.Mem.MkdirAll("/data", 0o750), r.disk.Mem.SyncDir("/")); err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, r.disk.Mem, messages, []byte("0123456789"))
+	writeFile(t, r.disk.Mem, messageFile, []byte("0123456789"))
 	if err := r.disk.Mem.SyncDir("/data"); err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-// play runs every process of the history, each after a loss of power. The error is a violation.
-func (r *snapshots) play() error {
-	for life := range processes {
+// play runs the whole history, with a power loss after each process. It returns an error only if
+// the store violated its guarantees.
+func (r *history) play() error {
+	for processNumber := range processes {
 		for {
-			ends := len(r.ends)
-			if err := r.process(life); err != nil {
+			ends := len(r.failures)
+			if err := r.process(processNumber); err != nil {
 				return err
 			}
 			r.disk.Cut()
-			if len(r.ends) == ends {
+			if len(r.failures) == ends {
 				break
 			}
-			if len(r.ends) > 3 {
-				return fmt.Errorf("it does not get on: %w", errors.Join(r.ends...))
+			if len(r.failures) > 3 {
+				return fmt.Errorf("no progress: %w", errors.Join(r.failures...))
 			}
 		}
 	}
 	return nil
 }
 
-// process is one process. It leaves an error in ends when it is over before its time.
-func (r *snapshots) process(life int) error {
+// process runs one simulated process. If the process ends early, it appends the cause to
+// r.failures.
+func (r *history) process(processNumber int) error {
 	files, _ := r.disk.Start()
 	s, err := New(files, "/data/snapshots", retained, nil)
 	if err != nil {
-		r.ends = append(r.ends, err)
+		r.failures = append(r.failures, err)
 		return nil
 	}
 	if err := r.check(s); err != nil {
-		return r.unlessDown(err)
+		return r.ignoreIfDown(err)
 	}
 	var old io.ReadCloser
-	var must string
-	for n := range uint64(perLife) {
-		index := uint64(life)*10 + n + 1
+	var wantOld string
+	for n := range uint64(snapshotsPerProcess) {
+		index := uint64(processNumber)*10 + n + 1
 		if index <= r.at {
 			continue
 		}
@@ -101,41 +104,41 @@ func (r *snapshots) process(life int) error {
 		}
 		file, ranges, want := "", [][2]int64(nil), text+"|end"
 		if n == 0 {
-			file, ranges, want = messages, [][2]int64{{1, 3}, {5, 6}}, text+"125|end"
+			file, ranges, want = messageFile, [][2]int64{{1, 3}, {5, 6}}, text+"125|end"
 		}
 		if _, err := take(s, index, text, file, ranges); err != nil {
-			r.doubt[index] = want // of it nothing is left, or all of it
+			r.uncertain[index] = want // must be either complete or absent
 		} else {
 			r.taken[index] = want
 		}
 		if n == 0 {
 			if _, old, err = s.Open(r.newest(s)); err != nil {
-				old = nil // taken, but not read just now
+				old = nil // the injected fault hit Open
 			}
-			must = want
+			wantOld = want
 		}
 	}
 	if old != nil {
 		got, err := io.ReadAll(old)
-		if err == nil && r.taken[uint64(life)*10+1] != "" && string(got) != must {
-			return fmt.Errorf("the one being read is %q, must be %q", got, must)
+		if err == nil && r.taken[uint64(processNumber)*10+1] != "" && string(got) != wantOld {
+			return fmt.Errorf("open snapshot: got %q, want %q", got, wantOld)
 		}
 		if err := old.Close(); err != nil && !r.disk.Hit() {
 			return err
 		}
 	}
-	return r.unlessDown(r.check(s))
+	return r.ignoreIfDown(r.check(s))
 }
 
-func (r *snapshots) cancel(s *Store, index uint64) {
+func (r *history) cancel(s *Store, index uint64) {
 	k, err := s.Create(1, index, 2, configuration, 1, nil)
 	if err == nil {
-		_, _ = k.Write([]byte("given up"))
-		_ = k.Cancel() // what it leaves goes at the next start
+		_, _ = k.Write([]byte("cancelled"))
+		_ = k.Cancel() // the next start removes any leftovers
 	}
 }
 
-func (r *snapshots) newest(s *Store) string {
+func (r *history) newest(s *Store) string {
 	metas, err := s.List()
 	if err != nil || len(metas) == 0 {
 		return ""
@@ -143,26 +146,27 @@ func (r *snapshots) newest(s *Store) string {
 	return metas[0].ID
 }
 
-// unlessDown drops an error of a process that is dead, and takes it for its end.
-func (r *snapshots) unlessDown(err error) error {
+// ignoreIfDown returns err, unless the simulated process has died. In that case it records err as
+// the cause.
+func (r *history) ignoreIfDown(err error) error {
 	if r.disk.Down() {
-		r.ends = append(r.ends, fmt.Errorf("no process: %w", err))
+		r.failures = append(r.failures, fmt.Errorf("process died: %w", err))
 		return nil
 	}
 	return err
 }
 
-// check holds the snapshots that are listed against those that were confirmed. One call may fail meanwhile: it is made
-// again.
-func (r *snapshots) check(s *Store) error {
-	err := r.look(s)
+// check compares the listed snapshots with the confirmed ones. It retries once, because the
+// injected fault may hit one of its own calls.
+func (r *history) check(s *Store) error {
+	err := r.checkOnce(s)
 	if err != nil && r.disk.Hit() && !r.disk.Down() {
-		err = r.look(s)
+		err = r.checkOnce(s)
 	}
 	return err
 }
 
-func (r *snapshots) look(s *Store) error {
+func (r *history) checkOnce(s *Store) error {
 	metas, err := s.List()
 	if err != nil {
 		return err
@@ -171,7 +175,7 @@ func (r *snapshots) look(s *Store) error {
 	for _, m := range metas {
 		want, ok := r.taken[m.Index]
 		if !ok {
-			want, ok = r.doubt[m.Index]
+			want, ok = r.uncertain[m.Index]
 		}
 		if !ok {
 			return fmt.Errorf("snapshot %d was never taken", m.Index)
@@ -181,7 +185,7 @@ func (r *snapshots) look(s *Store) error {
 			return fmt.Errorf("snapshot %d: %w", m.Index, err)
 		}
 		if got != want {
-			return fmt.Errorf("snapshot %d is %q, must be %q", m.Index, got, want)
+			return fmt.Errorf("snapshot %d: got %q, want %q", m.Index, got, want)
 		}
 		have = append(have, m.Index)
 	}
@@ -194,58 +198,59 @@ func (r *snapshots) look(s *Store) error {
 			}
 		}
 		if newer < retained && !slices.Contains(have, index) {
-			return fmt.Errorf("snapshot %d was confirmed and is gone; there are %v", index, have)
+			return fmt.Errorf("confirmed snapshot %d is missing from %v", index, have)
 		}
 	}
 	return nil
 }
 
-// TestEveryFileCallFailsOnce runs the history with each of its file calls failing in each way: a snapshot that was
-// confirmed is there and reads as it was written until newer ones have taken its place, also after a loss of power; one
-// that was not is there as a whole or not at all; and a start leaves nothing unfinished.
+// TestEveryFileCallFailsOnce injects each kind of fault into each file system call of the history.
+// A confirmed snapshot must survive a power loss and read back unchanged until newer ones replace
+// it. A failed snapshot must be complete or absent, and a restart must remove all leftovers.
 func TestEveryFileCallFailsOnce(t *testing.T) {
-	clean := newSnapshots(t)
-	if err := clean.play(); err != nil || len(clean.ends) > 0 {
-		t.Fatal(err, clean.ends)
+	clean := newHistory(t)
+	if err := clean.play(); err != nil || len(clean.failures) > 0 {
+		t.Fatal(err, clean.failures)
 	}
 	calls := clean.disk.Calls()
 	faults, missed := vfstest.Faults(calls), 0
 	for _, f := range faults {
-		r := newSnapshots(t)
+		r := newHistory(t)
 		r.disk.Pick(f.Call, f.Kind)
 		err := r.play()
 		if err == nil {
-			err = r.nothingIsLeft()
+			err = r.checkNoLeftovers()
 		}
 		if err != nil {
-			t.Errorf("%v: %v (%v)", f, err, r.ends)
+			t.Errorf("%v: %v (%v)", f, err, r.failures)
 		}
 		if !r.disk.Hit() {
 			missed++
 		}
 	}
-	t.Logf("%d calls, %d faults, %d not met", len(calls), len(faults), missed)
+	t.Logf("%d calls, %d faults, %d not triggered", len(calls), len(faults), missed)
 	if len(calls) < 200 || missed > 0 {
-		t.Errorf("%d calls; %d of %d faults were not met", len(calls), missed, len(faults))
+		t.Errorf("got %d calls and %d of %d faults not triggered, want at least 200 calls and every fault triggered", len(calls), missed, len(faults))
 	}
 }
 
-// nothingIsLeft starts once more and looks for what is no snapshot.
-func (r *snapshots) nothingIsLeft() error {
+// checkNoLeftovers reopens the store and checks that only the retained snapshots remain.
+func (r *history) checkNoLeftovers() error {
 	if _, err := New(r.disk.Mem, "/data/snapshots", retained, nil); err != nil {
 		return err
 	}
 	names, err := r.disk.Mem.ReadDir("/data/snapshots")
 	if err == nil && len(names) != retained {
-		err = fmt.Errorf("there are %v", names)
+		err = fmt.Errorf("got directory entries %v, want only the retained snapshots", names)
 	}
 	return err
 }
 
-// TestEveryByteIsGuarded damages each file of the snapshots: each is read as it was written, or its damage is named. (The
-// bytes of files that are referred to have checksums of their own.)
-func TestEveryByteIsGuarded(t *testing.T) {
-	clean := newSnapshots(t)
+// TestCorruptionIsDetected corrupts each file of each snapshot. A snapshot must read back unchanged
+// or fail with an error that names the file. Altered bytes in linked files are excluded, because
+// those files carry their own checksums.
+func TestCorruptionIsDetected(t *testing.T) {
+	clean := newHistory(t)
 	if err := clean.play(); err != nil {
 		t.Fatal(err)
 	}
@@ -253,7 +258,7 @@ func TestEveryByteIsGuarded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	named := 0
+	detected := 0
 	for _, rot := range rots {
 		if strings.Contains(rot.File, filesDir) && (rot.What == "flip" || rot.What == "zero") {
 			continue
@@ -278,35 +283,36 @@ func TestEveryByteIsGuarded(t *testing.T) {
 			case err != nil && strings.Contains(err.Error(), path.Base(rot.File)):
 				damages++
 			case err != nil:
-				t.Errorf("%v: %v does not name it", rot, err)
+				t.Errorf("%v: error %v does not name the file", rot, err)
 			case got != clean.taken[m.Index]:
-				t.Errorf("%v: snapshot %d is %q", rot, m.Index, got)
+				t.Errorf("%v: snapshot %d has unexpected content %q", rot, m.Index, got)
 			}
 		}
 		for _, b := range broken {
 			if !strings.Contains(b.Err.Error(), rot.File) {
-				t.Errorf("%v: %v does not name it", rot, b.Err)
+				t.Errorf("%v: error %v does not name the file", rot, b.Err)
 			}
 		}
 		if damages > 0 {
-			named++
+			detected++
 		}
 	}
-	t.Logf("%d damages, %d named, the others are of no consequence", len(rots), named)
-	if named < len(rots)/2 {
-		t.Errorf("of %d damages %d are named", len(rots), named)
+	t.Logf("%d corruptions, %d detected, the rest harmless", len(rots), detected)
+	if detected < len(rots)/2 {
+		t.Errorf("%d corruptions, %d detected, want at least half", len(rots), detected)
 	}
 }
 
-// A state that the leader sends may be larger than what the disk writes in the time after which it counts as hung.
-func TestNoSyncHasMuchToWrite(t *testing.T) {
-	var waits, most int
+// TestLargeSnapshotIsSyncedInSteps checks that no single fsync covers much data. Syncing a whole
+// snapshot from the leader at once could take long enough to count as a hung disk.
+func TestLargeSnapshotIsSyncedInSteps(t *testing.T) {
+	var unsynced, peak int
 	files := vfs.Hook(vfs.NewMem(), func(op vfs.Op, name string, size int, call func(int) error) error {
 		if path.Base(name) == streamFile {
-			if waits += size; op == vfs.OpSync {
-				waits = 0
+			if unsynced += size; op == vfs.OpSync {
+				unsynced = 0
 			}
-			most = max(most, waits)
+			peak = max(peak, unsynced)
 		}
 		return call(size)
 	})
@@ -326,7 +332,7 @@ func TestNoSyncHasMuchToWrite(t *testing.T) {
 	if err := sink.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if most > 8<<20 {
-		t.Errorf("%d bytes waited for one sync", most)
+	if peak > 8<<20 {
+		t.Errorf("one fsync covered %d bytes, want at most 8 MiB", peak)
 	}
 }

@@ -2,10 +2,11 @@ package snapshotstore
 
 import "encoding/binary"
 
-// part is a piece of a snapshot's stream: the next bytes of the stream file, or ranges of a linked file.
+// part is one section of a snapshot: either the next bytes of the stream file, or ranges of a
+// linked file.
 type part struct {
-	bytes  int64      // of the stream file; 0 for a linked file
-	file   string     // base name
+	bytes  int64      // length in the stream file; 0 for a linked file
+	file   string     // base name of the linked file
 	ranges [][2]int64 // [from, to), ascending
 }
 
@@ -17,7 +18,7 @@ func (p *part) size() int64 {
 	return n
 }
 
-// layout is in which order bytes of the stream file and ranges of linked files follow each other.
+// layout lists the parts that make up a snapshot, in order.
 type layout struct {
 	sum   uint32 // CRC-32C of the stream file
 	parts []part
@@ -43,7 +44,7 @@ func (l *layout) encode() []byte {
 	return b
 }
 
-// decodeLayout is the inverse of encode; ok is false for bytes that it does not make.
+// decodeLayout is the inverse of layout.encode. ok is false if b is malformed.
 func decodeLayout(b []byte) (l layout, ok bool) {
 	if len(b) < 4 {
 		return l, false

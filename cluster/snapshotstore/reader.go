@@ -17,27 +17,28 @@ import (
 
 const (
 	readBuffer = 256 << 10
-	// readOver is the largest gap between two ranges that is read rather than skipped.
-	readOver = 64 << 10
+	// maxReadGap is the largest gap between two ranges, in bytes, that the reader reads through
+	// instead of seeking.
+	maxReadGap = 64 << 10
 )
 
-// reader yields a snapshot's stream. It is used by one goroutine; Referred may be called by any.
+// reader reads a snapshot as one stream. Only Referred is safe for concurrent use.
 type reader struct {
-	store  *Store
-	id     string
-	dir    string
-	parts  []part          // still to be read, the first one in part
-	files  map[string]bool // base names referred to
-	stream vfs.File
-	size   int64  // of stream
-	left   int64  // bytes of stream still to be read
-	sum    uint32 // of those that were
-	want   uint32
-	file   vfs.File // of the part being read
-	buffer int      // bytes that buf gets
-	buf    *bufio.Reader
-	at     int64 // position of buf in file
-	closed bool
+	store   *Store
+	id      string
+	dir     string
+	parts   []part          // unread parts; the first may be partly read
+	files   map[string]bool // base names of the linked files
+	stream  vfs.File
+	size    int64  // size of the stream file
+	left    int64  // unread bytes of the stream file
+	sum     uint32 // checksum of the stream file so far
+	want    uint32
+	file    vfs.File // linked file being read
+	bufSize int      // size of buf in bytes
+	buf     *bufio.Reader
+	at      int64 // read offset of buf in file
+	closed  bool
 }
 
 func (s *Store) newReader(meta *raft.SnapshotMeta) (*reader, error) {
@@ -49,9 +50,9 @@ func (s *Store) newReader(meta *raft.SnapshotMeta) (*reader, error) {
 	}
 	l, ok := decodeLayout(body)
 	if !ok {
-		return nil, &ErrDamaged{name, sealedHead, "its parts do not fit its length"}
+		return nil, &ErrDamaged{name, sealedHeaderSize, "the layout is malformed"}
 	}
-	r := &reader{store: s, id: meta.ID, dir: dir, parts: l.parts, want: l.sum, files: make(map[string]bool), buffer: int(min(meta.Size, readBuffer))}
+	r := &reader{store: s, id: meta.ID, dir: dir, parts: l.parts, want: l.sum, files: make(map[string]bool), bufSize: int(min(meta.Size, readBuffer))}
 	var size, streamed int64
 	for _, p := range l.parts {
 		size += p.size()
@@ -62,7 +63,7 @@ func (s *Store) newReader(meta *raft.SnapshotMeta) (*reader, error) {
 	}
 	r.size, r.left = streamed, streamed
 	if size != meta.Size {
-		return nil, &ErrDamaged{name, sealedHead, fmt.Sprintf("its parts have %d bytes, the snapshot %d", size, meta.Size)}
+		return nil, &ErrDamaged{name, sealedHeaderSize, fmt.Sprintf("the layout describes %d bytes, but the snapshot size is %d", size, meta.Size)}
 	}
 	if r.stream, err = s.fs.OpenFile(path.Join(dir, streamFile), os.O_RDONLY, 0); err != nil {
 		return nil, fmt.Errorf("open snapshot: %w", err)
@@ -70,7 +71,7 @@ func (s *Store) newReader(meta *raft.SnapshotMeta) (*reader, error) {
 	if info, err := r.stream.Stat(); err != nil || info.Size() != streamed {
 		r.stream.Close()
 		if err == nil {
-			err = &ErrDamaged{path.Join(dir, streamFile), info.Size(), fmt.Sprintf("it must have %d bytes", streamed)}
+			err = &ErrDamaged{path.Join(dir, streamFile), info.Size(), fmt.Sprintf("wrong file size, expected %d bytes", streamed)}
 		}
 		return nil, err
 	}
@@ -80,12 +81,13 @@ func (s *Store) newReader(meta *raft.SnapshotMeta) (*reader, error) {
 // Name returns the snapshot's directory.
 func (r *reader) Name() string { return r.dir }
 
-// Referred returns where a file that the snapshot refers to is.
+// Referred returns the path of a linked file, and whether the snapshot refers to a file of that
+// name.
 func (r *reader) Referred(name string) (string, bool) {
 	return path.Join(r.dir, filesDir, name), r.files[name]
 }
 
-// Read reads on in the stream.
+// Read implements io.Reader by concatenating the snapshot's parts.
 func (r *reader) Read(b []byte) (int, error) {
 	for len(r.parts) > 0 && len(b) > 0 {
 		p := &r.parts[0]
@@ -106,8 +108,8 @@ func (r *reader) Read(b []byte) (int, error) {
 	return 0, io.EOF
 }
 
-// readStream keeps the last bytes back when they do not fit the checksum: whoever is sent the stream must not take it
-// for whole.
+// readStream reads from the stream file. On a checksum mismatch it withholds the final bytes, so
+// that a node receiving the snapshot cannot mistake it for complete.
 func (r *reader) readStream(p *part, b []byte) (int, error) {
 	name := path.Join(r.dir, streamFile)
 	n, err := r.stream.Read(b[:min(int64(len(b)), p.bytes)])
@@ -115,12 +117,12 @@ func (r *reader) readStream(p *part, b []byte) (int, error) {
 	r.left -= int64(n)
 	r.sum = crc32.Update(r.sum, castagnoli, b[:n])
 	if r.left == 0 && r.sum != r.want {
-		return 0, &ErrDamaged{name, 0, "its checksum does not match"}
+		return 0, &ErrDamaged{name, 0, "checksum mismatch"}
 	}
-	return n, cut(n, err, name, r.size-r.left)
+	return n, classifyReadError(n, err, name, r.size-r.left)
 }
 
-// next leaves a part that has been read.
+// next advances past a fully read part and closes its linked file, if any.
 func (r *reader) next() error {
 	r.parts = r.parts[1:]
 	if r.file == nil {
@@ -136,7 +138,7 @@ func (r *reader) readRange(p *part, b []byte) (int, error) {
 	if r.file == nil {
 		f, err := r.store.fs.OpenFile(name, os.O_RDONLY, 0)
 		if errors.Is(err, fs.ErrNotExist) {
-			return 0, &ErrDamaged{name, 0, "it is missing"}
+			return 0, &ErrDamaged{name, 0, "the file is missing"}
 		} else if err != nil {
 			return 0, fmt.Errorf("read snapshot: %w", err)
 		}
@@ -144,10 +146,10 @@ func (r *reader) readRange(p *part, b []byte) (int, error) {
 		r.seek(0)
 	}
 	from, to := p.ranges[0][0], p.ranges[0][1]
-	if gap := from - r.at; gap < 0 || gap > readOver {
+	if gap := from - r.at; gap < 0 || gap > maxReadGap {
 		r.seek(from)
 	} else if n, err := r.buf.Discard(int(gap)); err != nil {
-		return 0, cut(0, err, name, r.at)
+		return 0, classifyReadError(0, err, name, r.at)
 	} else {
 		r.at += int64(n)
 	}
@@ -156,22 +158,22 @@ func (r *reader) readRange(p *part, b []byte) (int, error) {
 	if p.ranges[0][0] += int64(n); p.ranges[0][0] == to {
 		p.ranges = p.ranges[1:]
 	}
-	return n, cut(n, err, name, r.at)
+	return n, classifyReadError(n, err, name, r.at)
 }
 
-// seek starts reading at an offset of the file.
+// seek positions buf at an offset of the current linked file.
 func (r *reader) seek(offset int64) {
 	section := io.NewSectionReader(r.file, offset, 1<<62)
 	if r.buf == nil {
-		r.buf = bufio.NewReaderSize(section, r.buffer)
+		r.buf = bufio.NewReaderSize(section, r.bufSize)
 	} else {
 		r.buf.Reset(section)
 	}
 	r.at = offset
 }
 
-// cut makes the end of a file before the end of its part, and a read that fails, a damage.
-func cut(n int, err error, name string, at int64) error {
+// classifyReadError turns a failed read or a premature end of file into an *ErrDamaged.
+func classifyReadError(n int, err error, name string, at int64) error {
 	if err == nil || err == io.EOF && n > 0 {
 		return nil
 	}
@@ -181,7 +183,7 @@ func cut(n int, err error, name string, at int64) error {
 	return &ErrDamaged{name, at, err.Error()}
 }
 
-// Close ends the reading; the snapshot may be reaped from then on.
+// Close closes the files and releases the lease, which allows the snapshot to be removed.
 func (r *reader) Close() error {
 	if r.closed {
 		return nil

@@ -12,33 +12,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A sealed file is a magic word, the length of its body, the body's CRC-32C and the body.
+// A sealed file consists of a magic string (8 bytes), the body length (8), the body's CRC-32C (4)
+// and the body. Integers are little-endian.
 const (
-	metaMagic   = "WRNSNM\x00\x01" // the last byte is the format's version
-	layoutMagic = "WRNSNL\x00\x02"
-	sealedHead  = 20
-	maxSealed   = 1 << 30
+	metaMagic        = "WRNSNM\x00\x01" // the last byte is the format version
+	layoutMagic      = "WRNSNL\x00\x02"
+	sealedHeaderSize = 20
+	maxSealed        = 1 << 30
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrDamaged is what reading a damaged snapshot fails with. It names the file and the offset.
+// ErrDamaged is the error for a corrupt snapshot. It identifies the file and the offset.
 type ErrDamaged struct {
 	File   string
 	Offset int64
 	What   string
 }
 
-// Referred reports whether the damage is in a file that the state machine referred to, so that it may be in the snapshots to come, too.
+// Referred reports whether the corrupt file is one that the state machine linked into the snapshot.
+// Later snapshots may link the same file.
 func (e *ErrDamaged) Referred() bool { return path.Base(path.Dir(e.File)) == filesDir }
 
 func (e *ErrDamaged) Error() string {
 	return fmt.Sprintf("snapshot file %s is damaged at offset %d: %s", e.File, e.Offset, e.What)
 }
 
-// writeSealed makes a sealed file and syncs it.
+// writeSealed creates and syncs a sealed file.
 func (s *Store) writeSealed(name, magic string, body []byte) error {
-	b := append(make([]byte, 0, sealedHead+len(body)), magic...)
+	b := append(make([]byte, 0, sealedHeaderSize+len(body)), magic...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(len(body)))
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(body, castagnoli))
 	b = append(b, body...)
@@ -55,7 +57,7 @@ func (s *Store) writeSealed(name, magic string, body []byte) error {
 	return err
 }
 
-// readSealed returns the body of a sealed file.
+// readSealed verifies a sealed file and returns its body.
 func (s *Store) readSealed(name, magic string) ([]byte, error) {
 	f, err := s.fs.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
@@ -67,7 +69,7 @@ func (s *Store) readSealed(name, magic string) ([]byte, error) {
 		return nil, fmt.Errorf("open snapshot: %w", err)
 	}
 	if info.Size() > maxSealed {
-		return nil, &ErrDamaged{name, 0, "it is too large"}
+		return nil, &ErrDamaged{name, 0, "the file is too large"}
 	}
 	b := make([]byte, info.Size())
 	if n, err := io.ReadFull(f, b); err == io.EOF || err == io.ErrUnexpectedEOF {
@@ -79,15 +81,15 @@ func (s *Store) readSealed(name, magic string) ([]byte, error) {
 }
 
 func unseal(name, magic string, b []byte) ([]byte, error) {
-	if len(b) < sealedHead || string(b[:len(magic)]) != magic {
-		return nil, &ErrDamaged{name, 0, "it does not begin as it must"}
+	if len(b) < sealedHeaderSize || string(b[:len(magic)]) != magic {
+		return nil, &ErrDamaged{name, 0, "invalid file header"}
 	}
-	body := b[sealedHead:]
+	body := b[sealedHeaderSize:]
 	if binary.LittleEndian.Uint64(b[8:]) != uint64(len(body)) {
-		return nil, &ErrDamaged{name, 8, "its length is wrong"}
+		return nil, &ErrDamaged{name, 8, "the body length does not match the header"}
 	}
 	if binary.LittleEndian.Uint32(b[16:]) != crc32.Checksum(body, castagnoli) {
-		return nil, &ErrDamaged{name, sealedHead, "its checksum does not match"}
+		return nil, &ErrDamaged{name, sealedHeaderSize, "checksum mismatch"}
 	}
 	return body, nil
 }
@@ -100,10 +102,10 @@ func (s *Store) readMeta(id string) (*raft.SnapshotMeta, error) {
 	}
 	meta := new(raft.SnapshotMeta)
 	if err := json.Unmarshal(body, meta); err != nil {
-		return nil, &ErrDamaged{name, sealedHead, err.Error()}
+		return nil, &ErrDamaged{name, sealedHeaderSize, err.Error()}
 	}
 	if meta.ID != id {
-		return nil, &ErrDamaged{name, sealedHead, fmt.Sprintf("it is the meta file of snapshot %s", meta.ID)}
+		return nil, &ErrDamaged{name, sealedHeaderSize, fmt.Sprintf("the meta file belongs to snapshot %s", meta.ID)}
 	}
 	return meta, nil
 }

@@ -15,38 +15,42 @@ import (
 )
 
 const (
-	// writeBuffer is how many bytes of the stream are gathered for one write.
+	// writeBuffer is the number of bytes that a sink buffers per write call.
 	writeBuffer = 256 << 10
-	// syncStep is how many may wait for a sync. The system would take gigabytes of a state that the leader sends, and one sync at the end so long that
-	// the disk counts as hung.
+	// syncStep is the number of unsynced bytes at which a sink calls fsync. Otherwise the kernel
+	// could buffer gigabytes of a snapshot from the leader, and the final fsync would take long
+	// enough to count as a hung disk.
 	syncStep = 4 << 20
 )
 
-// sink is a snapshot being made. It takes bytes (an install from the leader) and files (the state machine's own
-// snapshot), in any turn. It is used by one goroutine at a time.
+// sink writes a new snapshot. It accepts bytes (Write) and ranges of files (Refer) in any order. A
+// snapshot from the leader consists of bytes only; a local one also links message files. A sink is
+// not safe for concurrent use.
 type sink struct {
-	store  *Store
-	meta   *raft.SnapshotMeta
-	dir    string // the temporary one
-	stream vfs.File
-	sum    uint32 // of what was handed to stream
-	waits  int    // bytes of that which are not synced
-	buf    []byte
-	parts  []part
-	linked bool
-	err    error
-	done   bool
+	store    *Store
+	meta     *raft.SnapshotMeta
+	dir      string // temporary directory
+	stream   vfs.File
+	sum      uint32 // checksum of the bytes written to stream
+	unsynced int    // bytes written to stream since the last fsync
+	buf      []byte
+	parts    []part
+	linked   bool
+	err      error
+	done     bool
 }
 
 var (
-	errDone = errors.New("snapshot is closed already")
-	// errOvertaken: raft would take the snapshot that was finished last for the newest one.
-	errOvertaken = errors.New("a newer one has come from the leader meanwhile")
+	errSinkClosed = errors.New("snapshot is already closed")
+	// errSuperseded rejects a snapshot that is older than an existing one. Raft assumes that the
+	// snapshot finished last is the newest.
+	errSuperseded = errors.New("a newer snapshot was received from the leader in the meantime")
 )
 
-// begin leaves nothing behind when it fails: on a full disk it is tried again and again.
+// begin creates the temporary directory for a snapshot. It cleans up after a failure, because
+// snapshots are retried repeatedly on a full disk.
 func (s *Store) begin(meta *raft.SnapshotMeta) (*sink, error) {
-	k := &sink{store: s, meta: meta, dir: path.Join(s.dir, meta.ID+temporary)}
+	k := &sink{store: s, meta: meta, dir: path.Join(s.dir, meta.ID+tmpSuffix)}
 	err := s.fs.MkdirAll(path.Join(k.dir, filesDir), 0o750)
 	if err == nil {
 		k.stream, err = s.fs.OpenFile(path.Join(k.dir, streamFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o640)
@@ -58,13 +62,13 @@ func (s *Store) begin(meta *raft.SnapshotMeta) (*sink, error) {
 	return k, nil
 }
 
-// ID returns the snapshot's id.
+// ID returns the snapshot's ID.
 func (k *sink) ID() string { return k.meta.ID }
 
-// Write adds bytes to the stream.
+// Write appends bytes to the snapshot.
 func (k *sink) Write(b []byte) (int, error) {
 	if k.done {
-		return 0, errDone
+		return 0, errSinkClosed
 	}
 	if k.err != nil {
 		return 0, k.err
@@ -93,7 +97,8 @@ func (k *sink) flush() {
 	}
 }
 
-// put writes in steps, so that no call of a slow disk takes long.
+// put writes b to the stream file in steps of syncStep bytes, so that no single call takes long on
+// a slow disk.
 func (k *sink) put(b []byte) {
 	for len(b) > 0 && k.err == nil {
 		step := b[:min(len(b), syncStep)]
@@ -102,18 +107,18 @@ func (k *sink) put(b []byte) {
 			k.err = fmt.Errorf("write snapshot: %w", err)
 		}
 		k.sum = crc32.Update(k.sum, castagnoli, step)
-		if k.waits += len(step); k.waits >= syncStep && k.err == nil {
+		if k.unsynced += len(step); k.unsynced >= syncStep && k.err == nil {
 			k.err = k.stream.Sync()
-			k.waits = 0
+			k.unsynced = 0
 		}
 	}
 }
 
-// Refer adds ranges of a file to the stream by making a hard link to it. The bytes in the ranges must be synced and
-// must never change.
+// Refer appends ranges of a file to the snapshot by hard-linking the file. The bytes in the ranges
+// must already be synced and must never change.
 func (k *sink) Refer(file string, ranges [][2]int64) error {
 	if k.done {
-		return errDone
+		return errSinkClosed
 	}
 	if k.err != nil {
 		return k.err
@@ -130,8 +135,8 @@ func (k *sink) Refer(file string, ranges [][2]int64) error {
 	return nil
 }
 
-// Close makes the snapshot durable and reaps older ones. A second Close, or one after Cancel, does nothing. After an
-// error nothing is left of the snapshot.
+// Close makes the snapshot durable and removes snapshots that are no longer retained. If it fails,
+// the snapshot is discarded. Close does nothing after an earlier Close or Cancel.
 func (k *sink) Close() error {
 	if k.done {
 		return nil
@@ -141,13 +146,14 @@ func (k *sink) Close() error {
 		_ = k.store.fs.RemoveAll(k.dir)
 		return fmt.Errorf("snapshot %s: %w", k.meta.ID, err)
 	}
-	if err := k.store.reap(); err != nil { // costs space, takes nothing from this one
-		k.store.logger.Warn("old snapshots were not removed", "error", err)
+	if err := k.store.reap(); err != nil { // wastes space, but this snapshot is complete
+		k.store.logger.Warn("failed to remove old snapshots", "error", err)
 	}
 	return nil
 }
 
-// finish syncs from the inside out: contents, then names, then the rename that makes it count, then that.
+// finish commits the snapshot. It syncs the files and their directories, renames the snapshot to
+// its final name, and syncs the parent directory.
 func (k *sink) finish() error {
 	k.flush()
 	if k.err == nil {
@@ -182,20 +188,21 @@ func (k *sink) finish() error {
 	if newest, err := s.List(); err != nil {
 		return err
 	} else if len(newest) > 0 && newest[0].Index > k.meta.Index {
-		return errOvertaken
+		return errSuperseded
 	}
 	if err := files.Rename(k.dir, path.Join(s.dir, k.meta.ID)); err != nil {
 		return err
 	}
 	if err := files.SyncDir(s.dir); err != nil {
-		// Whether the rename lasts is not known; the log must not be cut on account of it.
+		// The rename may not be durable. Undo it, so that the log is not truncated on the strength
+		// of this snapshot.
 		_ = files.Rename(path.Join(s.dir, k.meta.ID), k.dir)
 		return err
 	}
 	return nil
 }
 
-// Cancel gives the snapshot up. After Close it does nothing.
+// Cancel discards the snapshot. It does nothing after Close.
 func (k *sink) Cancel() error {
 	if k.done {
 		return nil

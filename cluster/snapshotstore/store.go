@@ -1,9 +1,3 @@
-// Package snapshotstore keeps Raft snapshots. A state machine may hand it files beside bytes: a snapshot then costs
-// a small stream and a hard link for each file, and whoever opens it reads one stream that is made of both.
-//
-// On disk a snapshot is a directory with a stream (the bytes written), a layout (in which order bytes and ranges of
-// files follow each other), a meta file and the linked files. It is made under a name ending in ".tmp" and renamed
-// when all of it is durable.
 package snapshotstore
 
 import (
@@ -24,13 +18,13 @@ import (
 )
 
 const (
-	temporary  = ".tmp"
-	setAside   = ".damaged"
-	streamFile = "stream"
-	layoutFile = "layout"
-	metaFile   = "meta"
-	filesDir   = "files"
-	idFormat   = "%d-%d-%d-%d" // term, index, time, how many this process made
+	tmpSuffix     = ".tmp"
+	damagedSuffix = ".damaged"
+	streamFile    = "stream"
+	layoutFile    = "layout"
+	metaFile      = "meta"
+	filesDir      = "files"
+	idFormat      = "%d-%d-%d-%d" // term, index, Unix time in ms, per-process counter
 )
 
 // Store is a raft.SnapshotStore. All methods are safe for concurrent use.
@@ -40,16 +34,16 @@ type Store struct {
 	retain int
 	logger hclog.Logger
 
-	mu     sync.Mutex // all below
-	leases map[string]int
-	made   uint64 // snapshots begun by this process
+	mu      sync.Mutex // guards the fields below
+	leases  map[string]int
+	created uint64 // number of snapshots started by this process
 }
 
-// New opens the snapshots in a directory and removes what an interrupted snapshot or removal left. The newest retain
-// snapshots, at least one, are kept.
+// New opens the snapshot store in dir and cleans up after interrupted snapshots and removals. The
+// store keeps the newest retain snapshots; retain must be at least 1.
 func New(files vfs.FS, dir string, retain int, logger hclog.Logger) (*Store, error) {
 	if retain < 1 {
-		return nil, fmt.Errorf("snapshot store: retain is %d, at least 1 snapshot must be kept", retain)
+		return nil, fmt.Errorf("snapshot store: retain is %d, but must be at least 1", retain)
 	}
 	if logger == nil {
 		logger = hclog.NewNullLogger()
@@ -66,9 +60,9 @@ func New(files vfs.FS, dir string, retain int, logger hclog.Logger) (*Store, err
 		return nil, fmt.Errorf("snapshot store: %w", err)
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, temporary) {
+		if strings.HasSuffix(name, tmpSuffix) {
 			if err := files.RemoveAll(path.Join(dir, name)); err != nil {
-				return nil, fmt.Errorf("snapshot store: remove left-over %s: %w", name, err)
+				return nil, fmt.Errorf("snapshot store: remove incomplete snapshot %s: %w", name, err)
 			}
 		}
 	}
@@ -78,22 +72,23 @@ func New(files vfs.FS, dir string, retain int, logger hclog.Logger) (*Store, err
 	return s, nil
 }
 
-// Create begins a snapshot.
+// Create starts a new snapshot.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {
 		return nil, fmt.Errorf("snapshot store: snapshot version %d is not supported", version)
 	}
 	s.mu.Lock()
-	s.made++
-	id := fmt.Sprintf(idFormat, term, index, time.Now().UnixMilli(), s.made)
+	s.created++
+	id := fmt.Sprintf(idFormat, term, index, time.Now().UnixMilli(), s.created)
 	s.mu.Unlock()
 	return s.begin(&raft.SnapshotMeta{Version: version, ID: id, Index: index, Term: term,
 		Configuration: configuration, ConfigurationIndex: configurationIndex})
 }
 
-// List returns the whole snapshots, newest first. One whose meta file is damaged is left out and left alone. It fails
-// when a meta file cannot be read though it may be sound: a snapshot must not seem to be gone for a moment.
+// List returns the complete snapshots, newest first. It skips, but does not remove, snapshots whose
+// meta file is corrupt or missing. Any other read error makes List fail, so that a transient error
+// cannot hide a valid snapshot.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	metas, broken, err := s.Look()
 	for _, b := range broken {
@@ -105,13 +100,14 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	return metas, err
 }
 
-// Broken is a snapshot whose meta file cannot be read.
+// Broken identifies a snapshot whose meta file cannot be read.
 type Broken struct {
 	ID  string
 	Err error
 }
 
-// Look returns the whole snapshots, newest first, and those whose meta files cannot be read.
+// Look returns the complete snapshots, newest first, and separately those whose meta file cannot be
+// read.
 func (s *Store) Look() (metas []*raft.SnapshotMeta, broken []Broken, err error) {
 	names, err := s.fs.ReadDir(s.dir)
 	if err != nil {
@@ -123,7 +119,7 @@ func (s *Store) Look() (metas []*raft.SnapshotMeta, broken []Broken, err error) 
 		}
 		meta, err := s.readMeta(name)
 		if err != nil {
-			s.logger.Warn("snapshot is passed over", "error", err)
+			s.logger.Warn("skipping snapshot with unreadable metadata", "error", err)
 			broken = append(broken, Broken{name, err})
 			continue
 		}
@@ -133,10 +129,10 @@ func (s *Store) Look() (metas []*raft.SnapshotMeta, broken []Broken, err error) 
 	return metas, broken, nil
 }
 
-// IndexOf returns the log index in a snapshot's id; 0 for a name that is none.
+// IndexOf returns the log index in a snapshot ID, or 0 if id is not a snapshot ID.
 func IndexOf(id string) uint64 {
 	var term, index, at, made uint64
-	if strings.Contains(id, ".") { // unfinished or set aside
+	if strings.Contains(id, ".") { // temporary or set aside
 		return 0
 	}
 	if n, err := fmt.Sscanf(id, idFormat, &term, &index, &at, &made); err != nil || n < 4 {
@@ -145,17 +141,18 @@ func IndexOf(id string) uint64 {
 	return index
 }
 
-// SetAside renames a snapshot that cannot be read, so that it is not listed, and returns its new path. It stays until there are as many
-// newer ones as are kept.
+// SetAside renames an unreadable snapshot so that it is no longer listed, and returns its new path.
+// It is removed once the store holds its full retained number of snapshots that are at least as
+// new.
 func (s *Store) SetAside(id string) (string, error) {
-	name := path.Join(s.dir, id+setAside)
+	name := path.Join(s.dir, id+damagedSuffix)
 	if err := s.fs.Rename(path.Join(s.dir, id), name); err != nil {
 		return "", fmt.Errorf("set snapshot %s aside: %w", id, err)
 	}
 	return name, s.fs.SyncDir(s.dir)
 }
 
-// compare orders by age, oldest first.
+// compare orders snapshots from oldest to newest.
 func compare(a, b *raft.SnapshotMeta) int {
 	for _, pair := range [][2]uint64{{a.Index, b.Index}, {a.Term, b.Term}} {
 		if pair[0] != pair[1] {
@@ -165,13 +162,13 @@ func compare(a, b *raft.SnapshotMeta) int {
 			return 1
 		}
 	}
-	if len(a.ID) != len(b.ID) { // the time in it has more digits
+	if len(a.ID) != len(b.ID) { // a longer ID has larger numbers in it
 		return len(a.ID) - len(b.ID)
 	}
 	return strings.Compare(a.ID, b.ID)
 }
 
-// Open returns a snapshot's stream. The snapshot stays whole until the reader is closed, whatever is reaped.
+// Open returns a reader for a snapshot. The snapshot is not removed until the reader is closed.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.lease(id)
 	meta, err := s.readMeta(id)
@@ -185,20 +182,19 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return nil, nil, err
 }
 
-// Lease keeps a snapshot from being reaped until release is called, once.
+// Lease prevents a snapshot from being removed until release is called. Call release exactly once.
 func (s *Store) Lease(id string) (release func()) {
 	s.lease(id)
 	return func() { s.release(id) }
 }
 
-// lease keeps a snapshot from being reaped.
 func (s *Store) lease(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leases[id]++
 }
 
-// release ends a lease and removes what could not be removed before.
+// release ends a lease and removes any old snapshots that leases were keeping.
 func (s *Store) release(id string) {
 	s.mu.Lock()
 	if s.leases[id]--; s.leases[id] == 0 {
@@ -206,12 +202,12 @@ func (s *Store) release(id string) {
 	}
 	s.mu.Unlock()
 	if err := s.reap(); err != nil {
-		s.logger.Warn("old snapshots were not removed", "error", err)
+		s.logger.Warn("failed to remove old snapshots", "error", err)
 	}
 }
 
-// reap removes all but the newest snapshots, except those being read, and what was set aside before them: it keeps names for message files
-// that nobody else needs.
+// reap removes the snapshots that are neither retained nor leased. It also removes old snapshots
+// that were set aside, because their hard links keep unused message files on disk.
 func (s *Store) reap() error {
 	metas, _, err := s.Look()
 	if err != nil {
@@ -222,12 +218,12 @@ func (s *Store) reap() error {
 		s.mu.Lock()
 		leased := s.leases[meta.ID] > 0
 		if !leased {
-			// Renamed first: a half removed snapshot must not look whole.
-			errs = append(errs, s.fs.Rename(path.Join(s.dir, meta.ID), path.Join(s.dir, meta.ID+temporary)))
+			// Rename first, so that a partly removed snapshot is never listed.
+			errs = append(errs, s.fs.Rename(path.Join(s.dir, meta.ID), path.Join(s.dir, meta.ID+tmpSuffix)))
 		}
 		s.mu.Unlock()
 		if !leased {
-			errs = append(errs, s.fs.RemoveAll(path.Join(s.dir, meta.ID+temporary)))
+			errs = append(errs, s.fs.RemoveAll(path.Join(s.dir, meta.ID+tmpSuffix)))
 		}
 	}
 	if len(metas) >= s.retain {
@@ -236,12 +232,12 @@ func (s *Store) reap() error {
 	return errors.Join(errs...)
 }
 
-// reapDamaged removes what was set aside up to an index.
-func (s *Store) reapDamaged(upto uint64) error {
+// reapDamaged removes the snapshots that were set aside and whose index is at most maxIndex.
+func (s *Store) reapDamaged(maxIndex uint64) error {
 	names, err := s.fs.ReadDir(s.dir)
 	errs := []error{err}
 	for _, name := range names {
-		if id, damaged := strings.CutSuffix(name, setAside); damaged && IndexOf(id) <= upto {
+		if id, damaged := strings.CutSuffix(name, damagedSuffix); damaged && IndexOf(id) <= maxIndex {
 			errs = append(errs, s.fs.RemoveAll(path.Join(s.dir, name)))
 		}
 	}

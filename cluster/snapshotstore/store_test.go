@@ -48,7 +48,7 @@ func writeFile(t *testing.T, files vfs.FS, name string, b []byte) {
 	}
 }
 
-// take makes a snapshot of text and of ranges of a file.
+// take creates a snapshot that consists of text, optional ranges of a file, and "|end".
 func take(s *Store, index uint64, text, file string, ranges [][2]int64) (string, error) {
 	raw, err := s.Create(1, index, 2, configuration, 1, nil)
 	if err != nil {
@@ -84,8 +84,8 @@ func read(s *Store, id string) (string, error) {
 	return string(b), err
 }
 
-// TestStreamOfBytesAndFiles: what was written and referred to comes back as one stream of exactly meta.Size bytes,
-// and stays readable when the file's first name is gone.
+// TestStreamOfBytesAndFiles checks that written bytes and linked ranges read back as one stream of
+// exactly meta.Size bytes, even after the original file is removed.
 func TestStreamOfBytesAndFiles(t *testing.T) {
 	mem := newFS(t)
 	s := newStore(t, mem, 2)
@@ -111,14 +111,14 @@ func TestStreamOfBytesAndFiles(t *testing.T) {
 	}
 	defer r.Close()
 	if name, ok := r.(*reader).Referred("queue.messages"); !ok || name != path.Join("/data/snapshots", id, "files/queue.messages") {
-		t.Errorf("referred to at %q, %v", name, ok)
+		t.Errorf("Referred: got %q, %v; want the path in the snapshot", name, ok)
 	}
 	if _, ok := r.(*reader).Referred("other"); ok {
-		t.Error("a file is referred to that never was")
+		t.Error("Referred found a file that was never linked")
 	}
 }
 
-// TestRangesFarApart reads ranges near and far, larger and smaller than the buffers.
+// TestRangesFarApart reads ranges and gaps that are both smaller and larger than the read buffer.
 func TestRangesFarApart(t *testing.T) {
 	mem := newFS(t)
 	s := newStore(t, mem, 2)
@@ -143,8 +143,8 @@ func TestRangesFarApart(t *testing.T) {
 	}
 }
 
-// TestCloseAndCancelAgain: Close twice is fine, Cancel after it takes nothing away, Close after Cancel makes nothing.
-func TestCloseAndCancelAgain(t *testing.T) {
+// TestCloseAndCancelAreIdempotent checks that only the first call of Close or Cancel has an effect.
+func TestCloseAndCancelAreIdempotent(t *testing.T) {
 	mem := newFS(t)
 	s := newStore(t, mem, 2)
 	k, _ := s.Create(1, 1, 1, configuration, 1, nil)
@@ -152,19 +152,20 @@ func TestCloseAndCancelAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := k.Write([]byte("late")); err == nil {
-		t.Error("a closed snapshot takes bytes")
+		t.Error("Write succeeded after Close")
 	}
 	k, _ = s.Create(1, 2, 1, configuration, 1, nil)
 	if err := errors.Join(k.Cancel(), k.Close(), k.Cancel()); err != nil {
 		t.Fatal(err)
 	}
 	if metas, _ := s.List(); len(metas) != 1 || metas[0].Index != 1 {
-		t.Errorf("%d snapshots are left", len(metas))
+		t.Errorf("got %d snapshots, want only snapshot 1", len(metas))
 	}
 }
 
-// TestReapingSparesWhatIsRead: only the newest are kept, newest first; one being read goes when its reader closes.
-func TestReapingSparesWhatIsRead(t *testing.T) {
+// TestReapKeepsOpenSnapshots checks that only the newest snapshots are retained, and that an older
+// one survives until its reader is closed.
+func TestReapKeepsOpenSnapshots(t *testing.T) {
 	mem := newFS(t)
 	s := newStore(t, mem, 2)
 	first, err := take(s, 1, "one", "", nil)
@@ -181,16 +182,16 @@ func TestReapingSparesWhatIsRead(t *testing.T) {
 		}
 	}
 	if b, err := io.ReadAll(r); err != nil || string(b) != "one|end" {
-		t.Errorf("the snapshot being read is %q, %v", b, err)
+		t.Errorf("open snapshot: got %q, %v; want its original content", b, err)
 	}
 	if names, _ := mem.ReadDir("/data/snapshots"); len(names) != 3 {
-		t.Errorf("kept %v", names)
+		t.Errorf("got %v, want 3 snapshots while one is open", names)
 	}
 	if err := errors.Join(r.Close(), r.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if names, _ := mem.ReadDir("/data/snapshots"); len(names) != 2 {
-		t.Errorf("kept %v", names)
+		t.Errorf("got %v, want 2 snapshots", names)
 	}
 	metas, err := s.List()
 	if err != nil || len(metas) != 2 || metas[0].Index != 12 || metas[1].Index != 11 {
@@ -198,9 +199,10 @@ func TestReapingSparesWhatIsRead(t *testing.T) {
 	}
 }
 
-// TestAnyFailingCallLeavesTheOldSnapshot lets each file system call of a snapshot fail: it then either reports an
-// error and is not listed, or is whole; the snapshot before it is there in any case, also after a loss of power.
-func TestAnyFailingCallLeavesTheOldSnapshot(t *testing.T) {
+// TestFailedSnapshotKeepsPreviousOne fails each file system call of a snapshot in turn and then
+// cuts the power. The new snapshot must be complete, or absent if it reported an error, and the
+// previous one must survive.
+func TestFailedSnapshotKeepsPreviousOne(t *testing.T) {
 	for nth := 1; ; nth++ {
 		mem := newFS(t)
 		if _, err := take(newStore(t, mem, 2), 1, "old", "", nil); err != nil {
@@ -220,15 +222,15 @@ func TestAnyFailingCallLeavesTheOldSnapshot(t *testing.T) {
 			t.Fatalf("call %d: list %v, %v", nth, metas, listErr)
 		}
 		if err == nil && metas[0].Index != 2 {
-			t.Fatalf("call %d: the snapshot was complete and is gone", nth)
+			t.Fatalf("call %d: the confirmed snapshot is missing", nth)
 		}
 		for i, want := range []string{"new12|end", "old|end"}[2-len(metas):] {
 			if got, err := read(s, metas[i].ID); err != nil || got != want {
 				t.Fatalf("call %d: snapshot %d is %q, %v", nth, i, got, err)
 			}
 		}
-		if names, _ := mem.ReadDir("/data/snapshots"); strings.Contains(fmt.Sprint(names), temporary) {
-			t.Fatalf("call %d: left %v", nth, names)
+		if names, _ := mem.ReadDir("/data/snapshots"); strings.Contains(fmt.Sprint(names), tmpSuffix) {
+			t.Fatalf("call %d: temporary directory left in %v", nth, names)
 		}
 		if made < nth {
 			return
@@ -236,8 +238,9 @@ func TestAnyFailingCallLeavesTheOldSnapshot(t *testing.T) {
 	}
 }
 
-// TestDamagedSnapshotIsNamed flips each bit group of the meta and layout files and cuts the stream short.
-func TestDamagedSnapshotIsNamed(t *testing.T) {
+// TestCorruptionErrorNamesFile flips a bit in each byte of the meta and layout files, and truncates
+// the stream file.
+func TestCorruptionErrorNamesFile(t *testing.T) {
 	for _, name := range []string{metaFile, layoutFile} {
 		for at := int64(0); ; at++ {
 			mem := newFS(t)
@@ -270,9 +273,9 @@ func TestDamagedSnapshotIsNamed(t *testing.T) {
 	}
 }
 
-// TestADamagedStreamIsNeverReadToItsEnd flips each byte of the stream file: whoever copies the stream notices before
-// it has as many bytes as the snapshot.
-func TestADamagedStreamIsNeverReadToItsEnd(t *testing.T) {
+// TestCorruptStreamFailsBeforeEnd flips a bit in each byte of the stream file. The reader must fail
+// before it has returned meta.Size bytes.
+func TestCorruptStreamFailsBeforeEnd(t *testing.T) {
 	for at := int64(0); at < int64(len("head||end")); at++ {
 		mem := newFS(t)
 		s := newStore(t, mem, 2)
@@ -299,8 +302,8 @@ func TestADamagedStreamIsNeverReadToItsEnd(t *testing.T) {
 	}
 }
 
-// TestSetAside takes a snapshot out of the list and leaves it on disk until there are as many newer ones as are kept: a disk that damages one
-// after the other would fill up with them.
+// TestSetAside checks that a snapshot that was set aside is not listed, and is removed once enough
+// newer ones exist. Otherwise a disk that corrupts snapshots repeatedly would fill up.
 func TestSetAside(t *testing.T) {
 	mem := newFS(t)
 	s := newStore(t, mem, 2)
@@ -309,7 +312,7 @@ func TestSetAside(t *testing.T) {
 		t.Fatal(err)
 	}
 	if i := IndexOf(id); i != 30 {
-		t.Error("the index is", i)
+		t.Error("want index 30, got", i)
 	}
 	to, err := s.SetAside(id)
 	if err != nil {
@@ -317,7 +320,7 @@ func TestSetAside(t *testing.T) {
 	}
 	for i := range uint64(3) {
 		if _, err := mem.Stat(path.Join(to, streamFile)); (err == nil) != (i < 2) {
-			t.Errorf("with %d newer ones: %v", i, err)
+			t.Errorf("with %d newer snapshots: Stat returned %v", i, err)
 		}
 		if _, err := take(newStore(t, mem, 2), 31+i, "more", "", nil); err != nil {
 			t.Fatal(err)
@@ -329,8 +332,9 @@ func TestSetAside(t *testing.T) {
 	}
 }
 
-// A snapshot whose meta file cannot be read just now is not left out: raft would take an older one for the newest.
-func TestASnapshotDoesNotSeemToBeGone(t *testing.T) {
+// TestListFailsOnTransientReadError checks that List fails instead of omitting a snapshot whose
+// meta file is temporarily unreadable. Raft would otherwise treat an older snapshot as the newest.
+func TestListFailsOnTransientReadError(t *testing.T) {
 	mem := vfs.NewMem()
 	faulty := vfs.Faulty(mem)
 	s := newStore(t, faulty, 2)
@@ -342,7 +346,7 @@ func TestASnapshotDoesNotSeemToBeGone(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpStat, vfs.OpRead} {
 		faulty.Add(vfs.Rule{Op: op, Path: metaFile, Nth: 2})
 		if metas, err := s.List(); !errors.Is(err, syscall.EIO) {
-			t.Errorf("a failed %s: %v, %v", op, metas, err)
+			t.Errorf("failed %s: got %v, %v; want EIO", op, metas, err)
 		}
 		faulty.Clear()
 	}
@@ -359,7 +363,7 @@ func FuzzLayout(f *testing.F) {
 			return
 		}
 		if again, ok := decodeLayout(l.encode()); !ok || fmt.Sprint(again) != fmt.Sprint(l) {
-			t.Fatalf("%v becomes %v", l, again)
+			t.Fatalf("layout %v round-tripped as %v", l, again)
 		}
 	})
 }

@@ -15,20 +15,25 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// The copy is a file of two slots that are written in turn, so that a torn write spoils only the older values. A new
-// copy has both slots written before it counts: a file that is shorter never held anything that was promised.
+// The copy file has two slots that are written alternately, so a torn write cannot corrupt the
+// latest acknowledged values. A new file gets both slots written before anything is acknowledged,
+// so a file with only one slot never held acknowledged values.
+//
+// A slot consists of the magic string (8 bytes), a sequence number (8), the body length (4), a
+// CRC-32C (4) and the body, a JSON object of all values. Integers are little-endian.
 const (
-	slotMagic = "WARRSTC1" // ends in the number of the format
-	slotHead  = 24         // magic, sequence, length of the body, checksum
-	slotSize  = 4096       // bytes; the values are a few hundred
+	slotMagic      = "WARRSTC1" // the last character is the format version
+	slotHeaderSize = 24         // bytes before the body
+	slotSize       = 4096       // bytes; the values need only a few hundred
 )
 
-// sideCopy is the second place that holds all values. It is not safe for concurrent use.
+// sideCopy is the file that duplicates all values of the database. It is not safe for concurrent
+// use.
 type sideCopy struct {
-	file     vfs.File
-	sequence uint64            // of the newest slot
-	values   map[string][]byte // that were found, then those that were written
-	doubtful bool              // a slot that was written cannot be read: the values may not be the newest ones
+	file       vfs.File
+	sequence   uint64            // sequence number of the newest slot
+	values     map[string][]byte // values in the newest slot
+	maybeStale bool              // a slot is corrupt, so values may be out of date
 }
 
 func openCopy(fs vfs.FS, name string) (*sideCopy, error) {
@@ -38,7 +43,7 @@ func openCopy(fs vfs.FS, name string) (*sideCopy, error) {
 	}
 	data := make([]byte, 2*slotSize)
 	n, err := f.ReadAt(data, 0)
-	if errors.Is(err, syscall.EIO) { // what the disk cannot read any more is lost, like what it reads wrongly
+	if errors.Is(err, syscall.EIO) { // treat an unreadable file as corrupt
 		n, err = len(data), nil
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -50,21 +55,21 @@ func openCopy(fs vfs.FS, name string) (*sideCopy, error) {
 		sequence, values, ok := decodeSlot(data[slot*slotSize : min(n, (slot+1)*slotSize)])
 		switch {
 		case !ok:
-			c.doubtful = true
+			c.maybeStale = true
 		case sequence > c.sequence:
 			c.sequence, c.values = sequence, values
 		}
 	}
 	if c.sequence == 0 && n <= slotSize {
-		c.doubtful = false // its making was cut short
+		c.maybeStale = false // a crash interrupted the file's creation
 	}
 	return c, nil
 }
 
-// write makes all values durable, unless the file holds exactly these already.
+// write makes values durable. It does nothing if the file is intact and already holds them.
 func (c *sideCopy) write(values map[string][]byte) error {
 	fresh := c.sequence == 0
-	if !fresh && !c.doubtful && maps.EqualFunc(c.values, values, bytes.Equal) {
+	if !fresh && !c.maybeStale && maps.EqualFunc(c.values, values, bytes.Equal) {
 		return nil
 	}
 	err := c.writeSlot(values)
@@ -72,12 +77,12 @@ func (c *sideCopy) write(values map[string][]byte) error {
 		err = c.writeSlot(values)
 	}
 	if err == nil {
-		c.values, c.doubtful = values, false
+		c.values, c.maybeStale = values, false
 	}
 	return err
 }
 
-// writeSlot writes the slot that does not hold the newest values.
+// writeSlot overwrites and syncs the older slot.
 func (c *sideCopy) writeSlot(values map[string][]byte) error {
 	b, err := encodeSlot(c.sequence+1, values)
 	if err != nil {
@@ -98,8 +103,8 @@ func encodeSlot(sequence uint64, values map[string][]byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if slotHead+len(body) > slotSize {
-		return nil, fmt.Errorf("stable store: %d bytes of values; the most is %d", len(body), slotSize-slotHead)
+	if slotHeaderSize+len(body) > slotSize {
+		return nil, fmt.Errorf("stable store: values of %d bytes exceed the maximum of %d", len(body), slotSize-slotHeaderSize)
 	}
 	b := append(make([]byte, 0, slotSize), slotMagic...)
 	b = binary.LittleEndian.AppendUint64(b, sequence)
@@ -110,21 +115,21 @@ func encodeSlot(sequence uint64, values map[string][]byte) ([]byte, error) {
 	return b, nil
 }
 
-// slotSum covers everything but itself.
+// slotSum returns the checksum of a slot, which covers every byte except the checksum field.
 func slotSum(b []byte) uint32 {
-	return crc32.Update(crc32.Checksum(b[:20], castagnoli), castagnoli, b[slotHead:])
+	return crc32.Update(crc32.Checksum(b[:20], castagnoli), castagnoli, b[slotHeaderSize:])
 }
 
 func decodeSlot(b []byte) (sequence uint64, values map[string][]byte, ok bool) {
-	if len(b) < slotHead || string(b[:8]) != slotMagic {
+	if len(b) < slotHeaderSize || string(b[:8]) != slotMagic {
 		return 0, nil, false
 	}
 	length := uint64(binary.LittleEndian.Uint32(b[16:]))
-	if length > uint64(len(b)-slotHead) {
+	if length > uint64(len(b)-slotHeaderSize) {
 		return 0, nil, false
 	}
-	b = b[:slotHead+int(length)]
-	if binary.LittleEndian.Uint32(b[20:]) != slotSum(b) || json.Unmarshal(b[slotHead:], &values) != nil {
+	b = b[:slotHeaderSize+int(length)]
+	if binary.LittleEndian.Uint32(b[20:]) != slotSum(b) || json.Unmarshal(b[slotHeaderSize:], &values) != nil {
 		return 0, nil, false
 	}
 	return binary.LittleEndian.Uint64(b[8:]), values, true

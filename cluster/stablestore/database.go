@@ -15,28 +15,29 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-// errUnreadable says that bbolt cannot make sense of the file.
+// errUnreadable reports a database file that bbolt cannot parse.
 var errUnreadable = errors.New("the database cannot be read")
 
-// readDatabase returns the sealed values of a database; none when there is no file. bbolt trusts its pages: at a damaged
-// one it panics, reads beyond the file, or writes where it must not. So a file of an earlier process is only read, under
-// guard, and never written.
-func readDatabase(file string) (found memory, err error) {
-	found = memory{}
+// readDatabase returns the sealed values in a database file, or none if the file does not exist.
+// bbolt does not validate its pages: on a corrupt one it may panic, read past the end of the file
+// or write to the wrong place. A file from an earlier process is therefore opened read-only, with
+// panics and memory faults recovered.
+func readDatabase(file string) (found memBackend, err error) {
+	found = memBackend{}
 	info, err := os.Stat(file)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return found, nil
 	case err != nil:
 		return nil, err
-	case info.Size() == 0: // bbolt would begin a new one in it
-		return found, fmt.Errorf("%w: it is empty", errUnreadable)
+	case info.Size() == 0: // bbolt would initialize a new database in it
+		return found, fmt.Errorf("%w: the file is empty", errUnreadable)
 	}
 	var bolt *raftboltdb.BoltStore
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			found, err = memory{}, fmt.Errorf("%w: %v", errUnreadable, p)
+			found, err = memBackend{}, fmt.Errorf("%w: %v", errUnreadable, p)
 		}
 		if bolt != nil {
 			_ = bolt.Close()
@@ -50,12 +51,12 @@ func readDatabase(file string) (found memory, err error) {
 	case errors.Is(err, berrors.ErrTimeout) || errors.As(err, &path):
 		return nil, err
 	case err != nil:
-		return memory{}, fmt.Errorf("%w: %w", errUnreadable, err)
+		return memBackend{}, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
-	for _, key := range append([]string{string(keyWhole)}, kept...) {
+	for _, key := range append([]string{string(keyComplete)}, storedKeys...) {
 		value, err := bolt.Get([]byte(key))
 		if err == nil {
-			found[key] = value // a copy
+			found[key] = value // Get returns a copy
 		} else if err.Error() != errNotFound.Error() {
 			return nil, err
 		}
@@ -63,10 +64,11 @@ func readDatabase(file string) (found memory, err error) {
 	return found, nil
 }
 
-// makeDatabase puts a new database with sealed values in a file's place, durably, and opens it.
-func makeDatabase(fs vfs.FS, file string, values memory) (backend, error) {
+// createDatabase atomically and durably replaces file with a new database that holds the sealed
+// values, and opens it.
+func createDatabase(fs vfs.FS, file string, values memBackend) (backend, error) {
 	fresh := file + ".new"
-	if err := makeRoom(fs, fresh); err != nil {
+	if err := ensureSpace(fs, fresh); err != nil {
 		return nil, err
 	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{Path: fresh, BoltOptions: boltOptions(), NoSync: true})
@@ -86,38 +88,39 @@ func makeDatabase(fs vfs.FS, file string, values memory) (backend, error) {
 		return nil, err
 	}
 	bolt, err = raftboltdb.New(raftboltdb.Options{Path: file, BoltOptions: boltOptions(), NoSync: true})
-	if err != nil { // not a nil *BoltStore as a backend
+	if err != nil { // avoid returning a nil *BoltStore in a non-nil interface
 		return nil, err
 	}
-	return syncedOnce{bolt}, nil
+	return singleSyncDB{bolt}, nil
 }
 
-// syncedOnce is a database that syncs once for each Set. bbolt syncs twice, so that a crash in between spoils nothing; but the copy is whole then,
-// and an election waits for every sync.
-type syncedOnce struct{ *raftboltdb.BoltStore }
+// singleSyncDB is a database that calls fsync once per Set. bbolt normally syncs twice to survive a
+// crash during a commit, but the copy file already covers that case, and every fsync delays an
+// election.
+type singleSyncDB struct{ *raftboltdb.BoltStore }
 
-func (s syncedOnce) Set(key, value []byte) error {
+func (s singleSyncDB) Set(key, value []byte) error {
 	if err := s.BoltStore.Set(key, value); err != nil {
 		return err
 	}
 	return s.Sync()
 }
 
-// databaseRoom is more than a new database takes, in bytes.
-const databaseRoom = 64 << 10
+// databaseSpace is an upper bound on the size of a new database, in bytes.
+const databaseSpace = 64 << 10
 
-// makeRoom leaves an empty file, for which there was room a moment ago: bbolt calls the system itself, and on a full disk only a file system
-// that has a reserve gives some of it back.
-func makeRoom(fs vfs.FS, name string) error {
+// ensureSpace creates an empty file after test-writing databaseSpace bytes to it. bbolt bypasses
+// vfs.FS, so this write is what makes a vfs.Reserve release space on a full disk.
+func ensureSpace(fs vfs.FS, name string) error {
 	f, err := fs.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(make([]byte, databaseRoom))
+	_, err = f.Write(make([]byte, databaseSpace))
 	return errors.Join(err, f.Truncate(0), f.Close())
 }
 
-// OpenBoltLog opens raft-boltdb as a log store, with the options that make it less slow.
+// OpenBoltLog opens raft-boltdb as a log store, with freelist options tuned for write speed.
 func OpenBoltLog(file string) (*raftboltdb.BoltStore, error) {
 	o := boltOptions()
 	o.NoFreelistSync, o.FreelistType = true, bbolt.FreelistMapType

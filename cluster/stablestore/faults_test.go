@@ -14,17 +14,18 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 )
 
-var all = flag.Bool("all", false, "damage every byte; without it, a part of them")
+var all = flag.Bool("all", false, "corrupt every byte instead of a sample")
 
-// database is a backend whose calls are counted and fail as a disk's: Gets and Sets are calls of a file of their own.
-type database struct {
-	memory
+// faultyDB is an in-memory backend that makes file system calls for each Get and Set, so that a
+// vfstest.Disk can inject faults into them.
+type faultyDB struct {
+	memBackend
 	files vfs.FS
 }
 
-// call lets the disk decide over one call of the database.
-func (d database) call(op string, do func() error) error {
-	f, err := d.files.OpenFile("database-"+op, os.O_CREATE|os.O_RDWR, 0o600) // durable at once in do, or not at all
+// call runs do between file system calls that the disk may fail.
+func (d faultyDB) call(op string, do func() error) error {
+	f, err := d.files.OpenFile("database-"+op, os.O_CREATE|os.O_RDWR, 0o600) // do is atomic and durable
 	if err != nil {
 		return err
 	}
@@ -32,46 +33,47 @@ func (d database) call(op string, do func() error) error {
 	if err := do(); err != nil {
 		return err
 	}
-	return f.Sync() // may fail though it was done
+	return f.Sync() // may fail after do has taken effect
 }
 
-func (d database) Set(k, v []byte) error {
-	return d.call("set", func() error { return d.memory.Set(k, v) })
+func (d faultyDB) Set(k, v []byte) error {
+	return d.call("set", func() error { return d.memBackend.Set(k, v) })
 }
 
-func (d database) Get(k []byte) (v []byte, err error) {
-	err = d.call("get", func() error { v, err = d.memory.Get(k); return err })
+func (d faultyDB) Get(k []byte) (v []byte, err error) {
+	err = d.call("get", func() error { v, err = d.memBackend.Get(k); return err })
 	return v, err
 }
 
-// votes are what a run promises and tries: term and candidate, one after the other.
+// lastTerm is the term at which TestEveryCallFailsOnce stops voting.
 const lastTerm = 8
 
-// TestEveryCallFailsOnce raises term and vote with each call of the copy's file and of the database failing in each way:
-// what was promised is there after a restart, what was not is there as a whole or not at all, and nothing older.
+// TestEveryCallFailsOnce advances the term and the vote while injecting each kind of fault into
+// each call of the copy file and the database. After a restart, acknowledged values must be
+// present, an interrupted vote must be atomic, and no older value may reappear.
 func TestEveryCallFailsOnce(t *testing.T) {
-	run := func(d *vfstest.Disk) (ends []error, err error) {
-		db := memory{}
-		term, tried := uint64(0), uint64(0) // promised, and perhaps there
-		for lives := 0; term < lastTerm; lives++ {
-			if lives > 8 {
-				return ends, errors.New("it does not get on")
+	run := func(d *vfstest.Disk) (failures []error, err error) {
+		db := memBackend{}
+		term, tried := uint64(0), uint64(0) // last acknowledged and last attempted term
+		for restarts := 0; term < lastTerm; restarts++ {
+			if restarts > 8 {
+				return failures, errors.New("no progress")
 			}
 			files, _ := d.Start()
-			s, err := openOn(files, database{db, files})
+			s, err := openOn(files, faultyDB{db, files})
 			for n := 0; err == nil; n++ {
 				current, cerr := s.GetUint64(keyTerm)
 				voted, verr := s.GetUint64(keyVoteTerm)
 				candidate, _ := s.Get(keyVoteCand)
 				if term+tried > 0 && (cerr != nil || verr != nil) && term > 0 {
-					return ends, fmt.Errorf("term %d was promised: %v, %v", term, cerr, verr)
+					return failures, fmt.Errorf("term %d was acknowledged but cannot be read: %v, %v", term, cerr, verr)
 				}
 				if current < term || current > tried || voted < term || voted > current ||
 					verr == nil && string(candidate) != fmt.Sprint("n", voted) {
-					return ends, fmt.Errorf("term %d, voted in %d for %q; promised %d, tried %d", current, voted, candidate, term, tried)
+					return failures, fmt.Errorf("got term %d and vote in term %d for %q; acknowledged %d, attempted %d", current, voted, candidate, term, tried)
 				}
 				if term = max(term, voted); n == 3 || term == lastTerm {
-					break // a restart
+					break // restart the process
 				}
 				tried = current + 1
 				if err = vote(s, tried, fmt.Sprint("n", tried)); err == nil {
@@ -79,16 +81,16 @@ func TestEveryCallFailsOnce(t *testing.T) {
 				}
 			}
 			if err != nil {
-				ends = append(ends, err)
+				failures = append(failures, err)
 			}
 			d.Kill()
 			d.Cut()
 		}
-		return ends, nil
+		return failures, nil
 	}
 	clean := vfstest.NewDisk(nil)
-	if ends, err := run(clean); err != nil || len(ends) > 0 {
-		t.Fatal(err, ends)
+	if failures, err := run(clean); err != nil || len(failures) > 0 {
+		t.Fatal(err, failures)
 	}
 	calls := clean.Calls()
 	faults, missed := vfstest.Faults(calls), 0
@@ -96,20 +98,20 @@ func TestEveryCallFailsOnce(t *testing.T) {
 		d := vfstest.NewDisk(nil)
 		d.EndHung = true
 		d.Pick(f.Call, f.Kind)
-		if ends, err := run(d); err != nil {
-			t.Errorf("%v: %v (%v)", f, err, ends)
+		if failures, err := run(d); err != nil {
+			t.Errorf("%v: %v (%v)", f, err, failures)
 		}
 		if !d.Hit() {
 			missed++
 		}
 	}
-	t.Logf("%d calls, %d faults, %d not met", len(calls), len(faults), missed)
+	t.Logf("%d calls, %d faults, %d not triggered", len(calls), len(faults), missed)
 	if len(calls) < 100 || missed > 0 {
-		t.Errorf("%d calls; %d of %d faults were not met", len(calls), missed, len(faults))
+		t.Errorf("got %d calls and %d of %d faults not triggered, want at least 100 calls and every fault triggered", len(calls), missed, len(faults))
 	}
 }
 
-// image is the two files of a store.
+// image holds the contents of a store's two files.
 type image struct{ database, copy []byte }
 
 func (i image) write(t *testing.T, dir string) {
@@ -131,7 +133,7 @@ func readImage(t *testing.T, dir string) (i image) {
 	return i
 }
 
-// images returns the files of a store after each of some votes, the first in term 1.
+// images votes in terms 1 to 4 and returns the store's files after each vote.
 func images(t *testing.T, dir string) (all []image) {
 	t.Helper()
 	s := reopen(t, dir)
@@ -144,40 +146,42 @@ func images(t *testing.T, dir string) (all []image) {
 	return all
 }
 
-// opens opens a store and returns its term, which is that of its vote too.
-func opens(dir string, least, most uint64) error {
+// checkRecovery opens the store and checks that its term and vote lie between minTerm and maxTerm.
+// It then checks that a new vote survives a restart.
+func checkRecovery(dir string, minTerm, maxTerm uint64) error {
 	s, err := Open(vfs.OS{}, dir, false)
 	if err != nil {
 		return err
 	}
-	defer s.Close() // twice does no harm
+	defer s.Close() // closing twice is harmless
 	current, err := s.GetUint64(keyTerm)
 	voted, err2 := s.GetUint64(keyVoteTerm)
 	candidate, err3 := s.Get(keyVoteCand)
 	if err := errors.Join(err, err2, err3); err != nil {
 		return err
 	}
-	if current < least || voted < least || current > most || voted > current || string(candidate) != fmt.Sprint("n", voted) {
-		return fmt.Errorf("term %d, voted in %d for %q; must be %d to %d", current, voted, candidate, least, most)
+	if current < minTerm || voted < minTerm || current > maxTerm || voted > current || string(candidate) != fmt.Sprint("n", voted) {
+		return fmt.Errorf("got term %d and vote in term %d for %q, want terms %d to %d", current, voted, candidate, minTerm, maxTerm)
 	}
-	next := most + 1
+	next := maxTerm + 1
 	if err := vote(s, next, fmt.Sprint("n", next)); err != nil {
-		return fmt.Errorf("it opens and does not go on: %w", err)
+		return fmt.Errorf("vote after recovery: %w", err)
 	}
 	if err := s.Close(); err != nil {
 		return err
 	}
 	if s, err = Open(vfs.OS{}, dir, false); err != nil {
-		return fmt.Errorf("it went on and does not open: %w", err)
+		return fmt.Errorf("reopen after voting: %w", err)
 	}
 	voted, err = s.GetUint64(keyVoteTerm)
 	if err := errors.Join(err, s.Close()); err != nil || voted != next {
-		return fmt.Errorf("it went on to term %d and has %d, %w", next, voted, err)
+		return fmt.Errorf("want vote in term %d after reopening, got %d: %w", next, voted, err)
 	}
 	return nil
 }
 
-// memoryDir is where files are synced at no cost, if there is such a place.
+// memoryDir returns a temporary directory, on a memory file system if possible so that fsync is
+// fast.
 func memoryDir(t *testing.T) string {
 	dir, err := os.MkdirTemp("/dev/shm", "stable")
 	if err != nil {
@@ -187,9 +191,10 @@ func memoryDir(t *testing.T) string {
 	return filepath.Join(dir, "stable")
 }
 
-// TestEveryCrashOfTheDatabase: bbolt writes its file itself, so its crashes are made from outside: whichever of the pages
-// that a vote changed have reached the disk, what was promised before is there, or what was tried.
-func TestEveryCrashOfTheDatabase(t *testing.T) {
+// TestTornDatabaseWrites simulates crashes by editing the database file, because bbolt bypasses
+// vfs. For every subset of the pages that a vote changed, the store must recover the acknowledged
+// or the attempted vote.
+func TestTornDatabaseWrites(t *testing.T) {
 	dir := memoryDir(t)
 	votes, torn := images(t, dir), 0
 	const page = 4096
@@ -211,13 +216,14 @@ func TestEveryCrashOfTheDatabase(t *testing.T) {
 			}
 			now.write(t, dir)
 			torn++
-			if err := opens(dir, uint64(i+2), uint64(i+2)); err != nil {
+			if err := checkRecovery(dir, uint64(i+2), uint64(i+2)); err != nil {
 				t.Errorf("vote %d, pages %b of %v: %v", i+2, set, changed, err)
 			}
 		}
-		for _, c := range []image{{after.database, before.copy}, {before.database, before.copy}} { // and before the copy was
+		// Also try an out-of-date copy file.
+		for _, c := range []image{{after.database, before.copy}, {before.database, before.copy}} {
 			c.write(t, dir)
-			if err := opens(dir, uint64(i+1), uint64(i+2)); err != nil {
+			if err := checkRecovery(dir, uint64(i+1), uint64(i+2)); err != nil {
 				t.Error(err)
 			}
 		}
@@ -225,12 +231,12 @@ func TestEveryCrashOfTheDatabase(t *testing.T) {
 	t.Logf("%d torn databases", torn)
 }
 
-// byteStride is how many bytes are passed over for one that is damaged, without -all.
+// byteStride is the distance between corrupted bytes when -all is not set.
 const byteStride = 61
 
-// TestEveryByteOfEitherFileMayBeDamaged: the store opens with the vote that was promised, and goes on, whichever byte or
-// block of either file is wrong, missing or cut off.
-func TestEveryByteOfEitherFileMayBeDamaged(t *testing.T) {
+// TestCorruptionOfEitherFileIsRepaired flips bits in, zeroes blocks of, and truncates each file.
+// The store must open with the acknowledged vote and remain usable.
+func TestCorruptionOfEitherFileIsRepaired(t *testing.T) {
 	dir := memoryDir(t)
 	votes := images(t, dir)
 	last := votes[len(votes)-1]
@@ -239,7 +245,7 @@ func TestEveryByteOfEitherFileMayBeDamaged(t *testing.T) {
 		for _, hit := range []image{{damage(bytes.Clone(last.database)), last.copy}, {last.database, damage(bytes.Clone(last.copy))}} {
 			hit.write(t, dir)
 			n++
-			if err := opens(dir, uint64(len(votes)), uint64(len(votes))); err != nil {
+			if err := checkRecovery(dir, uint64(len(votes)), uint64(len(votes))); err != nil {
 				t.Errorf("%s, database %t: %v", what, &hit.copy[0] == &last.copy[0], err)
 			}
 		}
@@ -265,25 +271,25 @@ func TestEveryByteOfEitherFileMayBeDamaged(t *testing.T) {
 		})
 		try(fmt.Sprint("cut at ", at), func(b []byte) []byte { return b[:max(1, min(at, len(b)))] })
 	}
-	t.Logf("%d damages of %d and %d bytes", n, len(last.database), len(last.copy))
+	t.Logf("%d corruptions of files of %d and %d bytes", n, len(last.database), len(last.copy))
 }
 
-// TestADatabaseThatFailsIsNotTriedAgain: from a moment on every write to bbolt's file fails. The vote that met it was not
-// promised, later ones are refused, and at the next start it is one of the two.
-func TestADatabaseThatFailsIsNotTriedAgain(t *testing.T) {
+// TestWriteFailureIsPermanent checks that the store rejects all votes after a failed database
+// write, and that a restart recovers the last acknowledged vote.
+func TestWriteFailureIsPermanent(t *testing.T) {
 	dir := memoryDir(t)
 	s := reopen(t, dir)
 	if err := vote(s, 1, "n1"); err != nil {
 		t.Fatal(err)
 	}
 	db := s.db
-	s.db = failing{db}
+	s.db = failingDB{db}
 	for range 2 {
 		if err := vote(s, 2, "n2"); !errors.Is(err, syscall.EIO) {
 			t.Fatal(err)
 		}
 	}
-	s.db = db // the disk is sound again, the store does not trust it
+	s.db = db // the disk recovers, but the store must stay failed
 	if err := vote(s, 3, "n3"); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
@@ -295,11 +301,11 @@ func TestADatabaseThatFailsIsNotTriedAgain(t *testing.T) {
 		t.Error(current, err)
 	}
 	if candidate, err := s.Get(keyVoteCand); err != nil || string(candidate) != "n1" {
-		t.Errorf("voted for %q, %v", candidate, err)
+		t.Errorf("got vote for %q, %v; want n1", candidate, err)
 	}
 }
 
-// failing is a database whose writes fail.
-type failing struct{ backend }
+// failingDB is a backend whose writes fail with EIO.
+type failingDB struct{ backend }
 
-func (failing) Set([]byte, []byte) error { return syscall.EIO }
+func (failingDB) Set([]byte, []byte) error { return syscall.EIO }

@@ -1,13 +1,3 @@
-// Package stablestore keeps what a Raft node must not forget: its term, its vote, and a count of its starts. It
-// lies on raft-boltdb, with a second copy of everything in a small file beside it (rule 18). A value that raft writes
-// in two parts, the vote, is committed at once.
-//
-// A write goes to the copy first, then to the database, and returns when both are durable. So each of the two
-// holds at least what was promised, and either may be lost. Every value begins with a number that only grows (a term,
-// a count), so at the next start the larger one is the newer one. It may never have been promised; to remember a
-// term or a vote that was not used does no harm. Within the database each value is kept twice and with a checksum
-// too, because bbolt has none for its pages; and each process makes a new database of what it has read, because a write
-// to a damaged one ends the process or spoils more.
 package stablestore
 
 import (
@@ -29,28 +19,31 @@ import (
 var (
 	keyVoteTerm = []byte("LastVoteTerm")
 	keyVoteCand = []byte("LastVoteCand")
-	keyVote     = []byte("Vote") // term (8 bytes) and candidate, together
+	keyVote     = []byte("Vote") // term (8 bytes) followed by the candidate
 	keyBoots    = []byte("Boots")
 	keyTerm     = []byte("CurrentTerm")
-	// keyWhole is set once the database holds everything. Without it, a database is new or took a lost one's place.
-	keyWhole = []byte("Whole")
+	// keyComplete is set once the database holds all values. A database without it is new, or
+	// replaces one that was lost.
+	keyComplete = []byte("Whole")
 )
 
-// kept are the values that there are. Each begins with a big-endian number that only grows.
-var kept = []string{string(keyTerm), string(keyVote), string(keyBoots)}
+// storedKeys lists the keys that the store accepts. Each value starts with a big-endian uint64 that
+// never decreases.
+var storedKeys = []string{string(keyTerm), string(keyVote), string(keyBoots)}
 
 const (
 	databaseFile = "stable.db"
 	copyFile     = "copy"
 )
 
-// errNotFound reads as raft expects: it compares the text.
+// errNotFound must have exactly this text, because Raft compares error strings.
 var errNotFound = errors.New("not found")
 
-// DamageError says that a value is damaged in the database and in the copy: the node must not vote.
+// DamageError reports that a value is corrupt or missing in both the database and the copy file.
+// The node must not vote.
 type DamageError struct {
 	File string
-	Key  string // "" when it is all of them
+	Key  string // "" if all values are affected
 }
 
 func (e *DamageError) Error() string {
@@ -58,47 +51,51 @@ func (e *DamageError) Error() string {
 	if e.Key != "" {
 		what = fmt.Sprintf("%q", e.Key)
 	}
-	return fmt.Sprintf("%s and the copy beside it: %s is damaged or missing in both; quarantine this node and let it take the state from its peers", e.File, what)
+	return fmt.Sprintf("%s and its copy file: %s is damaged or missing in both; quarantine this node and let "+
+		"it fetch the state from its peers", e.File, what)
 }
 
-// backend holds sealed copies; Set is durable and atomic when it returns.
+// backend stores sealed values. Set is durable when it returns.
 type backend interface {
 	Set(key, value []byte) error
 	Get(key []byte) ([]byte, error)
 	Close() error
 }
 
-// Store is a raft.StableStore for the values that raft keeps and the count of starts, safe for concurrent use. After
-// a write that failed, every later write returns that error.
+// Store is a raft.StableStore that holds the term, the vote and the boot counter. It is safe for
+// concurrent use. After a failed write, every later read and write returns that error.
 type Store struct {
 	file string
 
-	mu       sync.Mutex // guards everything below
-	db       backend
-	copy     *sideCopy         // nil in memory
-	values   map[string][]byte // what is durable
-	heldTerm []byte            // LastVoteTerm, until LastVoteCand comes
-	err      error
+	mu              sync.Mutex // guards the fields below
+	db              backend
+	copy            *sideCopy         // nil for an in-memory store
+	values          map[string][]byte // the durable values
+	pendingVoteTerm []byte            // LastVoteTerm, held until LastVoteCand is set
+	err             error
 }
 
 var _ raft.StableStore = (*Store)(nil)
 
-// Open opens or makes the store in a directory of its own; made says that it was opened before. It waits at most 5 s for another process to let go of it.
-// What is damaged in one place is repaired from the other; a *DamageError says that this could not be done, and
-// nothing was altered then.
-func Open(fs vfs.FS, dir string, made bool) (*Store, error) {
+// Open opens or creates the store in dir, which must not be shared. existed states that the store
+// was opened before, so finding it empty is corruption. Open waits up to 5 s for another process to
+// release the database.
+//
+// Corruption in either file is repaired from the other. If that is impossible, Open returns a
+// *DamageError and leaves the stored values untouched.
+func Open(fs vfs.FS, dir string, existed bool) (*Store, error) {
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	s := &Store{file: path.Join(dir, databaseFile)}
-	if err := s.open(fs, dir, made); err != nil {
+	if err := s.open(fs, dir, existed); err != nil {
 		_ = s.Close()
 		return nil, fmt.Errorf("open the stable store %s: %w", s.file, err)
 	}
 	return s, nil
 }
 
-func (s *Store) open(fs vfs.FS, dir string, made bool) error {
+func (s *Store) open(fs vfs.FS, dir string, existed bool) error {
 	found, unreadable := readDatabase(s.file)
 	if unreadable != nil && !errors.Is(unreadable, errUnreadable) {
 		return unreadable
@@ -107,7 +104,7 @@ func (s *Store) open(fs vfs.FS, dir string, made bool) error {
 	if s.copy, err = openCopy(fs, path.Join(dir, copyFile)); err != nil {
 		return err
 	}
-	if made && unreadable == nil && len(found) == 0 && s.copy.sequence == 0 {
+	if existed && unreadable == nil && len(found) == 0 && s.copy.sequence == 0 {
 		return &DamageError{File: s.file}
 	}
 	if unreadable != nil {
@@ -120,19 +117,20 @@ func (s *Store) open(fs vfs.FS, dir string, made bool) error {
 		return err
 	}
 	s.db = nil
-	for _, dir := range []string{dir, path.Dir(dir)} { // the copy's name
+	for _, dir := range []string{dir, path.Dir(dir)} { // make the copy file's path durable
 		if err := fs.SyncDir(dir); err != nil {
 			return err
 		}
 	}
-	s.db, err = makeDatabase(fs, s.file, found)
+	s.db, err = createDatabase(fs, s.file, found)
 	return err
 }
 
-// setDatabaseAside moves a database that cannot be read aside, if the copy is sound.
-func (s *Store) setDatabaseAside(fs vfs.FS, why error) error {
-	if len(s.copy.values) == 0 || s.copy.doubtful {
-		return errors.Join(&DamageError{File: s.file}, why)
+// setDatabaseAside renames an unreadable database so that it can be rebuilt from the copy. It
+// returns a *DamageError if the copy is not intact.
+func (s *Store) setDatabaseAside(fs vfs.FS, cause error) error {
+	if len(s.copy.values) == 0 || s.copy.maybeStale {
+		return errors.Join(&DamageError{File: s.file}, cause)
 	}
 	aside := s.file + ".damaged"
 	for n := 1; ; n++ {
@@ -146,20 +144,21 @@ func (s *Store) setDatabaseAside(fs vfs.FS, why error) error {
 	return fs.Rename(s.file, aside)
 }
 
-// load reads both places, takes the newer of each value and writes it where it is missing.
+// load reads the database and the copy, takes the newer version of each value, and repairs
+// whichever is out of date.
 func (s *Store) load() error {
-	whole, _, err := s.read(keyWhole)
+	complete, _, err := s.read(keyComplete)
 	if err != nil {
 		return err
 	}
-	// A database that is not whole yet must be filled from the copy, unless nothing was ever promised.
-	if whole == nil && s.copy != nil && s.copy.doubtful {
+	// An incomplete database must be filled from the copy, so the copy must be intact.
+	if complete == nil && s.copy != nil && s.copy.maybeStale {
 		return &DamageError{File: s.file}
 	}
 	s.values = map[string][]byte{}
-	stale := map[string]bool{} // in the database
-	for _, key := range kept {
-		value, sound, err := s.read([]byte(key))
+	stale := map[string]bool{} // keys to rewrite in the database
+	for _, key := range storedKeys {
+		value, intact, err := s.read([]byte(key))
 		if err != nil {
 			return err
 		}
@@ -167,14 +166,14 @@ func (s *Store) load() error {
 		if s.copy != nil {
 			other = s.copy.values[key]
 		}
-		if value == nil && !sound && (other == nil || s.copy.doubtful) {
+		if value == nil && !intact && (other == nil || s.copy.maybeStale) {
 			return &DamageError{File: s.file, Key: key}
 		}
-		if number(other) > number(value) || value == nil {
-			value, sound = other, other == nil
+		if counter(other) > counter(value) || value == nil {
+			value, intact = other, other == nil
 		}
 		if value != nil {
-			s.values[key], stale[key] = value, !sound
+			s.values[key], stale[key] = value, !intact
 		}
 	}
 	if s.copy != nil {
@@ -189,15 +188,15 @@ func (s *Store) load() error {
 			}
 		}
 	}
-	if whole == nil {
-		return s.db.Set(keyWhole, seal(keyWhole, []byte{1}))
+	if complete == nil {
+		return s.db.Set(keyComplete, seal(keyComplete, []byte{1}))
 	}
 	return nil
 }
 
-// read returns a value of the database, nil if it is missing or damaged; it is not sound if one of its two halves at
-// least is damaged.
-func (s *Store) read(key []byte) (value []byte, sound bool, err error) {
+// read returns a value from the database, or nil if it is missing or unrecoverable. intact is false
+// if either half of the sealed value is corrupt.
+func (s *Store) read(key []byte) (value []byte, intact bool, err error) {
 	b, err := s.db.Get(key)
 	if err != nil {
 		if err.Error() == errNotFound.Error() {
@@ -206,30 +205,30 @@ func (s *Store) read(key []byte) (value []byte, sound bool, err error) {
 		return nil, false, err
 	}
 	value, repaired, ok := unseal(key, b)
-	if !ok || len(value) == 0 || (len(value) < 8 && !bytes.Equal(key, keyWhole)) {
+	if !ok || len(value) == 0 || (len(value) < 8 && !bytes.Equal(key, keyComplete)) {
 		return nil, false, nil
 	}
 	return bytes.Clone(value), !repaired, nil
 }
 
-// number is what a value begins with; 0 for one that is not there.
-func number(value []byte) uint64 {
+// counter returns the number at the start of a value, or 0 for a missing value.
+func counter(value []byte) uint64 {
 	if len(value) < 8 {
 		return 0
 	}
 	return binary.BigEndian.Uint64(value)
 }
 
-// NewMem returns a store that forgets at Close, for simulations: reopen it with Reopen.
+// NewMem returns an in-memory store for simulations. Use Reopen to simulate a restart.
 func NewMem() *Store {
-	s := &Store{db: memory{}, file: "memory"}
+	s := &Store{db: memBackend{}, file: "memory"}
 	if err := s.load(); err != nil {
-		panic(err) // an empty map can be read
+		panic(err) // loading an empty map cannot fail
 	}
 	return s
 }
 
-// Reopen returns the in-memory store as a restarted process finds it.
+// Reopen returns the in-memory store as a restarted process would find it.
 func (s *Store) Reopen() *Store {
 	again, err := s.reopen()
 	if err != nil {
@@ -242,7 +241,7 @@ func (s *Store) Reopen() *Store {
 func (s *Store) Clone() *Store {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &Store{db: maps.Clone(s.db.(memory)), file: s.file}
+	return &Store{db: maps.Clone(s.db.(memBackend)), file: s.file}
 }
 
 func (s *Store) reopen() (*Store, error) {
@@ -252,11 +251,11 @@ func (s *Store) reopen() (*Store, error) {
 	return again, again.load()
 }
 
-type memory map[string][]byte
+type memBackend map[string][]byte
 
-func (m memory) Set(k, v []byte) error { m[string(k)] = bytes.Clone(v); return nil }
-func (m memory) Close() error          { return nil }
-func (m memory) Get(k []byte) ([]byte, error) {
+func (m memBackend) Set(k, v []byte) error { m[string(k)] = bytes.Clone(v); return nil }
+func (m memBackend) Close() error          { return nil }
+func (m memBackend) Get(k []byte) ([]byte, error) {
 	if v, ok := m[string(k)]; ok {
 		return bytes.Clone(v), nil
 	}
@@ -265,8 +264,8 @@ func (m memory) Get(k []byte) ([]byte, error) {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seal makes two equal copies of [length][checksum over key and value][value] in one value of the database, so that
-// one Set changes both.
+// seal encodes a value as two identical halves, which one Set updates together. Each half is the
+// value's length (4 bytes), the CRC-32C of key and value (4), and the value.
 func seal(key, value []byte) []byte {
 	one := binary.LittleEndian.AppendUint32(nil, uint32(len(value)))
 	one = binary.LittleEndian.AppendUint32(one, sum(key, value))
@@ -280,22 +279,22 @@ func sum(key, value []byte) uint32 {
 
 func unseal(key, b []byte) (value []byte, repaired, ok bool) {
 	half := len(b) / 2
-	value, ok = open(key, b[:half])
-	other, good := open(key, b[half:])
+	value, ok = unsealHalf(key, b[:half])
+	other, good := unsealHalf(key, b[half:])
 	if !ok {
 		return other, true, good
 	}
 	return value, !good, true
 }
 
-func open(key, b []byte) ([]byte, bool) {
+func unsealHalf(key, b []byte) ([]byte, bool) {
 	if len(b) < 8 || uint64(binary.LittleEndian.Uint32(b)) != uint64(len(b)-8) || binary.LittleEndian.Uint32(b[4:]) != sum(key, b[8:]) {
 		return nil, false
 	}
 	return b[8:], true
 }
 
-// set makes a value durable, in the copy first.
+// set makes a value durable, first in the copy and then in the database.
 func (s *Store) set(key, value []byte) error {
 	if s.err != nil {
 		return s.err
@@ -325,31 +324,32 @@ func (s *Store) get(key []byte) ([]byte, error) {
 	return bytes.Clone(value), nil
 }
 
-// Set stores a value durably. raft sets LastVoteTerm first and LastVoteCand after it: the first is held in memory
-// and both are committed together with the second, so a crash between leaves the old vote whole.
+// Set stores a value durably. Raft sets LastVoteTerm and then LastVoteCand. The term is held in
+// memory and committed together with the candidate, so a crash between the two calls leaves the
+// previous vote intact.
 func (s *Store) Set(key, value []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case bytes.Equal(key, keyVoteTerm):
-		s.heldTerm = bytes.Clone(value)
+		s.pendingVoteTerm = bytes.Clone(value)
 		return nil
 	case bytes.Equal(key, keyVoteCand):
-		if len(s.heldTerm) != 8 {
-			return errors.New("stable store: LastVoteCand without a LastVoteTerm before it")
+		if len(s.pendingVoteTerm) != 8 {
+			return errors.New("stable store: LastVoteCand was set without a preceding LastVoteTerm")
 		}
-		if err := s.set(keyVote, append(bytes.Clone(s.heldTerm), value...)); err != nil {
+		if err := s.set(keyVote, append(bytes.Clone(s.pendingVoteTerm), value...)); err != nil {
 			return err
 		}
-		s.heldTerm = nil
+		s.pendingVoteTerm = nil
 		return nil
-	case slices.Contains(kept, string(key)) && len(value) >= 8:
+	case slices.Contains(storedKeys, string(key)) && len(value) >= 8:
 		return s.set(key, value)
 	}
-	return fmt.Errorf("stable store: %q is none of the values that are kept", key)
+	return fmt.Errorf("stable store: key %q is not supported, or its value is shorter than 8 bytes", key)
 }
 
-// Get returns a value, or an error that reads "not found".
+// Get returns a value. For a missing key, the error's text is "not found".
 func (s *Store) Get(key []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -375,7 +375,7 @@ func (s *Store) SetUint64(key []byte, value uint64) error {
 	return s.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
-// GetUint64 returns a number, or an error that reads "not found".
+// GetUint64 returns a number. For a missing key, the error's text is "not found".
 func (s *Store) GetUint64(key []byte) (uint64, error) {
 	b, err := s.Get(key)
 	if err != nil {
@@ -387,7 +387,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// Boot raises the durable count of starts and returns it: 1 for the first.
+// Boot durably increments the boot counter and returns it. The first call returns 1.
 func (s *Store) Boot() (uint64, error) {
 	n, err := s.GetUint64(keyBoots)
 	if err != nil && err.Error() != errNotFound.Error() {

@@ -41,12 +41,12 @@ func TestRule4VoteIsOneTransaction(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "stable")
 	s := reopen(t, dir)
 	if _, err := s.GetUint64(keyVoteTerm); err == nil || err.Error() != "not found" {
-		t.Fatalf("an empty store: %v", err)
+		t.Fatalf("empty store: got %v, want not found", err)
 	}
 	if err := vote(s, 3, "a"); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.SetUint64(keyVoteTerm, 4); err != nil { // the process dies between raft's two writes
+	if err := s.SetUint64(keyVoteTerm, 4); err != nil { // crash between Raft's two writes
 		t.Fatal(err)
 	}
 	s.Close()
@@ -58,34 +58,35 @@ func TestRule4VoteIsOneTransaction(t *testing.T) {
 		}
 	}
 	if err := s.Set([]byte("other"), make([]byte, 8)); err == nil {
-		t.Error("a key that is not kept was taken")
+		t.Error("Set accepted an unsupported key")
 	}
 }
 
-func TestRule18DamagedCopyIsRepairedOrReported(t *testing.T) {
+func TestRule18CorruptValueIsRepairedOrReported(t *testing.T) {
 	s := NewMem()
 	if err := s.SetUint64(keyTerm, 7); err != nil {
 		t.Fatal(err)
 	}
-	raw := s.db.(memory)[string(keyTerm)]
+	raw := s.db.(memBackend)[string(keyTerm)]
 	for i := range raw {
 		raw[i] ^= 4
 		if n, err := s.Reopen().GetUint64(keyTerm); n != 7 || err != nil {
 			t.Fatalf("byte %d: %d %v", i, n, err)
 		}
-		raw = s.db.(memory)[string(keyTerm)]
+		raw = s.db.(memBackend)[string(keyTerm)]
 	}
 	raw[3] ^= 1
 	raw[len(raw)-1] ^= 1
 	var damage *DamageError
 	if _, err := s.Reopen().GetUint64(keyTerm); !errors.As(err, &damage) {
-		t.Errorf("two damaged copies: %v", err)
+		t.Errorf("both halves corrupt: got %v, want a *DamageError", err)
 	}
 }
 
-// Either of the two files may be lost, spoiled or come back old; both together are reported, again at each start.
-func TestRule18EitherPlaceMayBeLost(t *testing.T) {
-	spoil := func(t *testing.T, file string) {
+// TestRule18EitherFileMayBeLost checks that the store recovers if either file is removed, corrupted
+// or rolled back, and that every Open fails if both are lost.
+func TestRule18EitherFileMayBeLost(t *testing.T) {
+	corrupt := func(t *testing.T, file string) {
 		f, err := os.OpenFile(file, os.O_WRONLY, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -113,14 +114,14 @@ func TestRule18EitherPlaceMayBeLost(t *testing.T) {
 	}{
 		{"nothing", func(*testing.T, string, string, string) {}, false},
 		{"database removed", func(t *testing.T, d, _, _ string) { os.Remove(d) }, false},
-		{"database spoiled", func(t *testing.T, d, _, _ string) { spoil(t, d) }, false},
+		{"database corrupt", func(t *testing.T, d, _, _ string) { corrupt(t, d) }, false},
 		{"database empty", func(t *testing.T, d, _, _ string) { os.Truncate(d, 0) }, false},
 		{"database old", func(t *testing.T, d, _, old string) { swap(t, d, filepath.Join(old, databaseFile)) }, false},
 		{"copy removed", func(t *testing.T, _, c, _ string) { os.Remove(c) }, false},
-		{"copy spoiled", func(t *testing.T, _, c, _ string) { spoil(t, c) }, false},
+		{"copy corrupt", func(t *testing.T, _, c, _ string) { corrupt(t, c) }, false},
 		{"copy old", func(t *testing.T, _, c, old string) { swap(t, c, filepath.Join(old, copyFile)) }, false},
-		{"both spoiled", func(t *testing.T, d, c, _ string) { spoil(t, d); spoil(t, c) }, true},
-		{"database removed, copy spoiled", func(t *testing.T, d, c, _ string) { os.Remove(d); spoil(t, c) }, true},
+		{"both corrupt", func(t *testing.T, d, c, _ string) { corrupt(t, d); corrupt(t, c) }, true},
+		{"database removed, copy corrupt", func(t *testing.T, d, c, _ string) { os.Remove(d); corrupt(t, c) }, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir, old := filepath.Join(t.TempDir(), "stable"), t.TempDir()
@@ -138,11 +139,11 @@ func TestRule18EitherPlaceMayBeLost(t *testing.T) {
 			}
 			s.Close()
 			c.do(t, filepath.Join(dir, databaseFile), filepath.Join(dir, copyFile), old)
-			for range 2 { // the second start finds it repaired, or still damaged
+			for range 2 { // the second Open must give the same result
 				s, err := Open(vfs.OS{}, dir, false)
 				var damage *DamageError
 				if errors.As(err, &damage) != c.damaged || (err != nil) != c.damaged {
-					t.Fatalf("opens with %v", err)
+					t.Fatalf("unexpected result from Open: %v", err)
 				}
 				if err == nil {
 					check(t, s, 5, "n2@7f")
@@ -150,36 +151,37 @@ func TestRule18EitherPlaceMayBeLost(t *testing.T) {
 				}
 			}
 			if !c.damaged {
-				os.Remove(filepath.Join(dir, databaseFile)) // the copy alone is whole again
+				os.Remove(filepath.Join(dir, databaseFile)) // the copy must have been repaired
 				check(t, reopen(t, dir), 5, "n2@7f")
 			}
 		})
 	}
 }
 
-// Whichever call of the copy's file fails or is cut short, and whatever of it a crash leaves: what was promised is
-// there, with or without the database, and nothing is there that was not tried.
+// TestRule18CrashAtEachCallOfTheCopy fails each call of the copy file in turn and then cuts the
+// power. With or without the database, the recovered term must lie between the last acknowledged
+// and the last attempted one.
 func TestRule18CrashAtEachCallOfTheCopy(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		for call := 1; ; call++ {
-			mem, db := vfs.NewMem(), memory{}
+			mem, db := vfs.NewMem(), memBackend{}
 			faulty := vfs.Faulty(mem, vfs.Rule{Nth: call, Short: 100, Count: -1})
-			promised, tried := uint64(0), uint64(0)
+			acknowledged, tried := uint64(0), uint64(0)
 			s, err := openOn(faulty, db)
 			for term := uint64(1); err == nil && term <= 6; term++ {
 				tried = term
 				if err = s.SetUint64(keyTerm, term); err == nil {
-					promised = term
+					acknowledged = term
 				}
 			}
 			if err != nil && s != nil {
 				if again := s.SetUint64(keyTerm, 99); again == nil {
-					t.Fatal("the store went on after a failure")
+					t.Fatal("SetUint64 succeeded after an earlier failure")
 				}
 			}
 			finished := err == nil
 			mem.Crash(rand.New(rand.NewPCG(uint64(call), 3)))
-			if lost && len(db) > 0 && promised > 0 {
+			if lost && len(db) > 0 && acknowledged > 0 {
 				clear(db)
 			}
 			s, err = openOn(mem, db)
@@ -188,17 +190,17 @@ func TestRule18CrashAtEachCallOfTheCopy(t *testing.T) {
 				if finished {
 					t.Fatal(err)
 				}
-				continue // a torn write and a lost database at once are two faults
+				continue // a torn write plus a lost database is a double fault
 			}
 			if err != nil {
 				t.Fatalf("call %d: %v", call, err)
 			}
 			got, err := s.GetUint64(keyTerm)
-			if err != nil && (promised > 0 || err.Error() != "not found") {
-				t.Fatalf("call %d, %d promised: %v", call, promised, err)
+			if err != nil && (acknowledged > 0 || err.Error() != "not found") {
+				t.Fatalf("call %d, term %d acknowledged: %v", call, acknowledged, err)
 			}
-			if got < promised || got > tried {
-				t.Fatalf("call %d: term %d, promised %d, tried %d", call, got, promised, tried)
+			if got < acknowledged || got > tried {
+				t.Fatalf("call %d: got term %d, want %d to %d", call, got, acknowledged, tried)
 			}
 			if finished {
 				break
@@ -207,7 +209,7 @@ func TestRule18CrashAtEachCallOfTheCopy(t *testing.T) {
 	}
 }
 
-// openOn opens a store on a database in memory.
+// openOn opens a store with the given backend and a copy file on fs.
 func openOn(fs vfs.FS, db backend) (*Store, error) {
 	side, err := openCopy(fs, copyFile)
 	if err != nil {
@@ -238,16 +240,17 @@ func FuzzDecodeSlot(f *testing.F) {
 		}
 		again, err := encodeSlot(sequence, values)
 		if err != nil {
-			return // larger when written out plainly
+			return // re-encoding can exceed the slot size
 		}
 		if _, _, ok := decodeSlot(again); !ok {
-			t.Errorf("%q was read, but not what was written from it", b)
+			t.Errorf("slot %q did not round-trip", b)
 		}
 	})
 }
 
-// TestANewDatabaseMayUseTheReserve: each start makes one, and bbolt does that behind the file system's back.
-func TestANewDatabaseMayUseTheReserve(t *testing.T) {
+// TestNewDatabaseUsesDiskReserve checks that creating the database, which every start does, draws
+// on the disk reserve even though bbolt bypasses vfs.
+func TestNewDatabaseUsesDiskReserve(t *testing.T) {
 	dir := t.TempDir()
 	const size = 1 << 20
 	full := vfs.Faulty(vfs.OS{}, vfs.Rule{Op: vfs.OpWrite, Path: "stable.db*", Err: syscall.ENOSPC})
@@ -264,12 +267,12 @@ func TestANewDatabaseMayUseTheReserve(t *testing.T) {
 	}
 	defer s.Close()
 	if reserve.Left() == size {
-		t.Error("the reserve gave nothing back for it")
+		t.Error("the reserve released no space")
 	}
 }
 
-// TestACopyThatCannotBeReadIsMadeAnew: the database has everything, too.
-func TestACopyThatCannotBeReadIsMadeAnew(t *testing.T) {
+// TestUnreadableCopyIsRebuilt checks that an unreadable copy file is rewritten from the database.
+func TestUnreadableCopyIsRebuilt(t *testing.T) {
 	dir := t.TempDir()
 	s := reopen(t, dir)
 	if err := vote(s, 3, "n3"); err != nil {

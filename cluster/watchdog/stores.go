@@ -33,8 +33,9 @@ func (l *logStore) LastIndex() (i uint64, err error) {
 	return
 }
 
-// GetLog does not return when an entry could not be read, until the node is stopped: raft would panic, and the process
-// end before it has said why. The entry without effect only lets raft come to its own end.
+// GetLog blocks after a read failure until the node is being stopped, because Raft would panic on
+// the error and kill the process before the cause is logged. It then returns a no-op entry, only so
+// that Raft can shut down.
 func (l *logStore) GetLog(index uint64, log *raft.Log) error {
 	absent := func(err error) bool { return errors.Is(err, raft.ErrLogNotFound) }
 	err := l.do("GetLog", false, absent, func() error { return l.s.GetLog(index, log) })
@@ -47,11 +48,13 @@ func (l *logStore) GetLog(index uint64, log *raft.Log) error {
 
 func (l *logStore) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// maxWrite is how many bytes of entries are written at once, or a single one that is larger. A follower that is behind gets
-// 64 of a mebibyte together: a disk that is slow must not count as hung for their sum.
+// maxWrite limits the entry data, in bytes, passed to one watched StoreLogs call; a larger entry is
+// passed alone. A lagging follower receives 64 entries of 1 MiB at once, and writing them in one
+// call could exceed the time limit on a slow disk.
 const maxWrite = 4 << 20
 
-// StoreLogs may have stored the first of the entries when it fails. Raft takes none of them for stored, and the node ends.
+// StoreLogs writes the entries in batches of at most maxWrite bytes. After a failure some may be
+// stored, which is safe: Raft treats none as stored, and the node stops.
 func (l *logStore) StoreLogs(logs []*raft.Log) error {
 	for len(logs) > 0 {
 		n, size := 1, len(logs[0].Data)
@@ -76,7 +79,7 @@ type stableStore struct {
 	s raft.StableStore
 }
 
-// notFound is how raft recognizes a missing key: by the text.
+// notFound reports whether err means a missing key. Like Raft, it compares the error's text.
 func notFound(err error) bool { return err.Error() == "not found" }
 
 func (s *stableStore) Set(key, value []byte) error {
@@ -88,9 +91,10 @@ func (s *stableStore) Get(key []byte) (v []byte, err error) {
 	return
 }
 
-// SetUint64 does not return when raft's term could not be kept, until the node is stopped: raft would panic, and the
-// process end before it has said why. The nil then only lets raft come to its own end: it cannot vote or append, for
-// every later write is refused, and it talks to nobody any more.
+// SetUint64 blocks after a failure to store the current term until the node is being stopped,
+// because Raft would panic on the error and kill the process before the cause is logged. It then
+// returns nil, only so that Raft can shut down. This is safe because all later writes fail, so the
+// node cannot vote or append, and its transport is closed.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	err := s.w.do(call{op: "SetUint64", write: true}, never, func() error { return s.s.SetUint64(key, value) })
 	if err != nil && string(key) == currentTerm && s.w.Hold() {
@@ -99,7 +103,7 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// currentTerm is the key under which raft keeps its term.
+// currentTerm is the key under which Raft stores its term.
 const currentTerm = "CurrentTerm"
 
 func (s *stableStore) GetUint64(key []byte) (v uint64, err error) {

@@ -1,5 +1,3 @@
-// Package watchdog ends a node whose disk fails or hangs. During a hung write raft's main goroutine checks no lease
-// while heartbeats go on, so nobody would replace the leader.
 package watchdog
 
 import (
@@ -11,32 +9,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DefaultLimit is how long a call of a store may take.
+// DefaultLimit is the default time limit for one store call.
 const DefaultLimit = 2 * time.Second
 
-// Options says what to do; zero values mean the defaults.
+// Options configures a Watchdog. Zero values select the defaults.
 type Options struct {
-	Limit time.Duration // a call that takes longer counts as failed
-	// OnFailure is called once, on a goroutine of its own, and must not call Close. It ends the process.
+	Limit time.Duration // a call that takes this long counts as failed
+	// OnFailure is called once, in its own goroutine, and should terminate the process. It must not
+	// call Close.
 	OnFailure func(error)
-	// Stopped is closed when the node is being stopped and talks to nobody any more; nil leaves it to Close.
+	// Stopped is closed when the node is stopping and no longer communicates with other nodes. It
+	// releases calls blocked in Hold. If it is nil, only Close releases them.
 	Stopped <-chan struct{}
-	// Observe, if set, gets the duration of each write; it must not block.
+	// Observe, if set, receives the duration of each write. It must not block.
 	Observe func(op string, d time.Duration)
 }
 
-// Watchdog watches the calls of several stores. After the first failure each later call returns that failure.
+// Watchdog monitors the calls of one or more stores. After the first failure, every later call
+// returns that failure.
 type Watchdog struct {
 	opt Options
 
-	mu      sync.Mutex // guards everything below
-	running map[*running]struct{}
-	spare   []*running // bounded by the calls that ever ran at once
+	mu      sync.Mutex // guards the fields from running to ticked
+	running map[*activeCall]struct{}
+	spare   []*activeCall // free list, bounded by the peak number of concurrent calls
 	err     error
-	ran     time.Duration // for how long this process ran, as of ticked; see now
+	elapsed time.Duration // value of now at the last tick
 	ticked  time.Time
 
-	raft atomic.Bool // raft runs: see Run
+	raftStarted atomic.Bool // set by Run
 
 	stop      chan struct{} // closed by Close
 	done      sync.WaitGroup
@@ -45,13 +46,13 @@ type Watchdog struct {
 
 type call struct {
 	op      string
-	write   bool // Observe hears of it
-	inParts bool // it is made of Parts: how long they take together does not count
+	write   bool // report the duration to Observe
+	inParts bool // the time limit applies to each Part, not to the whole call
 }
 
-type running struct {
+type activeCall struct {
 	call
-	start time.Duration // by now
+	start time.Duration // on the clock of Watchdog.now
 }
 
 // New starts a watchdog; Close stops it.
@@ -59,25 +60,26 @@ func New(opt Options) *Watchdog {
 	if opt.Limit == 0 {
 		opt.Limit = DefaultLimit
 	}
-	w := &Watchdog{opt: opt, running: map[*running]struct{}{}, ticked: time.Now(), stop: make(chan struct{})}
+	w := &Watchdog{opt: opt, running: map[*activeCall]struct{}{}, ticked: time.Now(), stop: make(chan struct{})}
 	w.done.Add(1)
 	go w.watch()
 	return w
 }
 
-// Close ends the watching and waits for OnFailure if it runs.
+// Close stops the watchdog and waits for a running OnFailure to return.
 func (w *Watchdog) Close() {
 	w.closeOnce.Do(func() { close(w.stop) })
 	w.done.Wait()
 }
 
-// Run says that raft runs now: from here on it is kept from errors that it would panic at.
-func (w *Watchdog) Run() { w.raft.Store(true) }
+// Run tells the watchdog that Raft has started. From then on, the wrapped stores withhold errors
+// that would make Raft panic; see Hold.
+func (w *Watchdog) Run() { w.raftStarted.Store(true) }
 
-// Hold waits, with a call that failed, until the node is being stopped; false, at once, when raft does not run yet and
-// whoever starts it wants the error.
+// Hold blocks a failed call until the node is being stopped, and returns true. Before Run it
+// returns false immediately, so that startup code receives the error.
 func (w *Watchdog) Hold() bool {
-	if !w.raft.Load() {
+	if !w.raftStarted.Load() {
 		return false
 	}
 	select {
@@ -87,14 +89,14 @@ func (w *Watchdog) Hold() bool {
 	return true
 }
 
-// Err returns the first failure.
+// Err returns the first failure, or nil.
 func (w *Watchdog) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.err
 }
 
-// watch looks at the running calls eight times in a limit, so that a hang is found at most an eighth late.
+// watch checks the running calls eight times per Limit, so a hang is detected at most Limit/8 late.
 func (w *Watchdog) watch() {
 	defer w.done.Done()
 	tick := time.NewTicker(w.interval())
@@ -106,31 +108,32 @@ func (w *Watchdog) watch() {
 		case <-tick.C:
 		}
 		w.mu.Lock()
-		w.ran, w.ticked = w.now(), time.Now()
+		w.elapsed, w.ticked = w.now(), time.Now()
 		for c := range w.running {
-			if d := w.ran - c.start; d >= w.opt.Limit && !c.inParts {
-				w.fail(fmt.Errorf("%s has hung for %v: the disk does not answer", c.op, d.Round(time.Millisecond)))
+			if d := w.elapsed - c.start; d >= w.opt.Limit && !c.inParts {
+				w.fail(fmt.Errorf("%s has hung for %v: the disk is not responding", c.op, d.Round(time.Millisecond)))
 			}
 		}
 		w.mu.Unlock()
 	}
 }
 
-// interval is the time between two looks.
+// interval returns the time between two checks.
 func (w *Watchdog) interval() time.Duration { return w.opt.Limit / 8 }
 
-// now is for how long this process ran. When the watching itself stood still for longer than it should, the whole
-// process was paused, as a suspended machine is: that is no fault of the disk and does not count. The caller holds mu.
+// now returns how long the process has been running, excluding pauses. A tick that is very late
+// means that the whole process was paused, for example by a suspended VM, and that time must not be
+// charged to the disk. The caller holds mu.
 func (w *Watchdog) now() time.Duration {
-	return w.ran + min(time.Since(w.ticked), 2*w.interval())
+	return w.elapsed + min(time.Since(w.ticked), 2*w.interval())
 }
 
-// fail keeps and reports the first failure. The caller holds mu.
+// fail records and reports the first failure. The caller holds mu.
 func (w *Watchdog) fail(err error) {
 	if w.err != nil {
 		return
 	}
-	w.err = fmt.Errorf("stores of this node are refused until it restarts: %w", err)
+	w.err = fmt.Errorf("storage is disabled until this node restarts: %w", err)
 	if w.opt.OnFailure != nil {
 		w.done.Add(1)
 		go func(err error) {
@@ -140,18 +143,19 @@ func (w *Watchdog) fail(err error) {
 	}
 }
 
-// do runs a call under watch. A call that comes back after the failure is refused too.
+// do runs f under the time limit. An error from f fails the watchdog unless expected accepts it. A
+// call that returns after the watchdog has failed returns that failure, even if f succeeded.
 func (w *Watchdog) do(what call, expected func(error) bool, f func() error) error {
 	w.mu.Lock()
 	if w.err != nil {
 		defer w.mu.Unlock()
 		return w.err
 	}
-	c := new(running)
+	c := new(activeCall)
 	if n := len(w.spare); n > 0 {
 		c, w.spare = w.spare[n-1], w.spare[:n-1]
 	}
-	*c = running{what, w.now()}
+	*c = activeCall{what, w.now()}
 	w.running[c] = struct{}{}
 	w.mu.Unlock()
 	err := f()
@@ -179,26 +183,29 @@ func never(error) bool { return false }
 
 func always(error) bool { return true }
 
-// Part runs one call of the disk of those that a store makes in a call of its own, whose matter its error is. Until raft runs its time does not
-// count: a log is read then, in large pieces. After a failure only who closes the store comes here.
+// Part applies the time limit to one disk operation inside a store call. The store handles the
+// operation's error, so an error alone does not fail the watchdog. There is no limit before Run,
+// when the log is read in large pieces, or after a failure, when the store is only being closed.
 func (w *Watchdog) Part(op string, part func() error) error {
-	if !w.raft.Load() || w.Err() != nil {
+	if !w.raftStarted.Load() || w.Err() != nil {
 		return part()
 	}
 	return w.do(call{op: op}, always, part)
 }
 
-// Do runs a write under watch that is made of Parts and not among the calls of raft's interfaces.
+// Do monitors a write that is not part of Raft's store interfaces. An error fails the watchdog, but
+// the time limit applies only to the Part calls that the write makes.
 func (w *Watchdog) Do(op string, write func() error) error {
 	return w.do(call{op: op, write: true, inParts: true}, never, write)
 }
 
-// Log returns a log store under watch; it is a raft.MonotonicLogStore if s says it is one.
+// Log wraps a log store so that its calls are monitored. The result reports IsMonotonic if s does.
 func (w *Watchdog) Log(s raft.LogStore) raft.LogStore { return &logStore{w, s, false} }
 
-// LogInParts is Log for a store that makes all calls of the disk as Parts. When it begins a segment it waits for five, one after the other: a disk
-// that is slow must not count as hung for their sum, and on all nodes at the same entry.
+// LogInParts is like Log for a store that wraps each disk operation in Part, so the time limit
+// applies per operation. Starting a segment takes five operations in sequence. On slow disks their
+// sum could exceed the limit on all nodes at the same log entry.
 func (w *Watchdog) LogInParts(s raft.LogStore) raft.LogStore { return &logStore{w, s, true} }
 
-// Stable returns a stable store under watch.
+// Stable wraps a stable store so that its calls are monitored.
 func (w *Watchdog) Stable(s raft.StableStore) raft.StableStore { return &stableStore{w, s} }

@@ -9,39 +9,39 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-type hanging struct {
+type hangingStore struct {
 	raft.LogStore
 	release chan struct{}
 	err     error
 }
 
-func (h *hanging) StoreLogs([]*raft.Log) error { <-h.release; return h.err }
+func (h *hangingStore) StoreLogs([]*raft.Log) error { <-h.release; return h.err }
 
-func TestRule19HangFiresOnceAndRefuses(t *testing.T) {
+func TestRule19HangFiresOnceAndFailsLaterCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fired := make(chan error, 2)
 		w := New(Options{OnFailure: func(err error) { fired <- err }})
-		h := &hanging{LogStore: raft.NewInmemStore(), release: make(chan struct{})}
+		h := &hangingStore{LogStore: raft.NewInmemStore(), release: make(chan struct{})}
 		log, stable := w.Log(h), w.Stable(raft.NewInmemStore())
 		if _, err := stable.Get([]byte("x")); err == nil || w.Err() != nil {
-			t.Errorf("a missing key: %v, %v", err, w.Err())
+			t.Errorf("missing key: got error %v and watchdog failure %v, want only an error", err, w.Err())
 		}
 		start, result := time.Now(), make(chan error)
 		go func() { result <- log.StoreLog(&raft.Log{Index: 1}) }()
 		<-fired
 		if d := time.Since(start); d < DefaultLimit || d > DefaultLimit+DefaultLimit/4 {
-			t.Errorf("fired after %v", d)
+			t.Errorf("fired after %v, want shortly after DefaultLimit", d)
 		}
 		if err := stable.Set(nil, nil); err == nil {
-			t.Error("a call after the failure was let through")
+			t.Error("a call succeeded after the failure")
 		}
 		close(h.release)
 		if err := <-result; err == nil {
-			t.Error("the hung call was resumed")
+			t.Error("the hung call succeeded after the failure")
 		}
 		w.Close()
 		if len(fired) > 0 {
-			t.Error("fired twice")
+			t.Error("OnFailure was called twice")
 		}
 	})
 }
@@ -50,7 +50,7 @@ func TestRule19ErrorFires(t *testing.T) {
 	fired := make(chan error, 1)
 	w := New(Options{OnFailure: func(err error) { fired <- err }})
 	defer w.Close()
-	h := &hanging{release: make(chan struct{}), err: errors.New("broken")}
+	h := &hangingStore{release: make(chan struct{}), err: errors.New("broken")}
 	close(h.release)
 	if err := w.Log(h).StoreLog(&raft.Log{}); !errors.Is(err, h.err) {
 		t.Error(err)
@@ -60,25 +60,25 @@ func TestRule19ErrorFires(t *testing.T) {
 	}
 }
 
-// TestRule19PauseOfTheProcessIsNoHang: nobody watches here, as when the whole process stands still.
-func TestRule19PauseOfTheProcessIsNoHang(t *testing.T) {
+// TestRule19ProcessPauseIsNotAHang simulates a paused process by not starting the watch goroutine.
+func TestRule19ProcessPauseIsNotAHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &Watchdog{opt: Options{Limit: DefaultLimit}, running: map[*running]struct{}{}, ticked: time.Now()}
-		h := &hanging{release: make(chan struct{})}
+		w := &Watchdog{opt: Options{Limit: DefaultLimit}, running: map[*activeCall]struct{}{}, ticked: time.Now()}
+		h := &hangingStore{release: make(chan struct{})}
 		time.AfterFunc(time.Minute, func() { close(h.release) })
 		if err := w.Log(h).StoreLog(&raft.Log{}); err != nil || w.Err() != nil {
-			t.Errorf("a pause counts as a failure of the disk: %v, %v", err, w.Err())
+			t.Errorf("a pause was reported as a disk failure: %v, %v", err, w.Err())
 		}
 	})
 }
 
-// slow writes 16 MiB a second.
-type slow struct {
+// slowStore is a log store that writes 16 MiB per second.
+type slowStore struct {
 	raft.LogStore
 	stored []uint64
 }
 
-func (s *slow) StoreLogs(logs []*raft.Log) error {
+func (s *slowStore) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		time.Sleep(time.Second * time.Duration(len(l.Data)) / (16 << 20))
 		s.stored = append(s.stored, l.Index)
@@ -86,8 +86,9 @@ func (s *slow) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// TestRule19ManyLargeEntriesAreNoHang: a follower that is behind gets as many at once as raft sends.
-func TestRule19ManyLargeEntriesAreNoHang(t *testing.T) {
+// TestRule19LargeBatchIsNotAHang stores the largest batch that Raft sends to a lagging follower on
+// a slow disk.
+func TestRule19LargeBatchIsNotAHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Options{})
 		defer w.Close()
@@ -95,17 +96,17 @@ func TestRule19ManyLargeEntriesAreNoHang(t *testing.T) {
 		for i := range 64 {
 			logs = append(logs, &raft.Log{Index: uint64(i), Data: make([]byte, 1<<20)})
 		}
-		s := &slow{}
+		s := &slowStore{}
 		if err := w.Log(s).StoreLogs(logs); err != nil {
 			t.Fatal(err)
 		}
 		for i, index := range s.stored {
 			if index != uint64(i) {
-				t.Fatalf("stored %v", s.stored)
+				t.Fatalf("entries were stored out of order: %v", s.stored)
 			}
 		}
 		if len(s.stored) != len(logs) {
-			t.Fatalf("%d of %d entries are stored", len(s.stored), len(logs))
+			t.Fatalf("stored %d entries, want %d", len(s.stored), len(logs))
 		}
 	})
 }

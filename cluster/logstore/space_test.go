@@ -10,8 +10,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestSegmentsWithoutRoomToAllocate: a disk with no room for a whole segment ahead has room for entries.
-func TestSegmentsWithoutRoomToAllocate(t *testing.T) {
+// TestAppendWithoutPreallocation checks that appends succeed when the disk is too full to
+// preallocate a whole segment.
+func TestAppendWithoutPreallocation(t *testing.T) {
 	mem := vfs.NewMem()
 	s, err := Open(Options{FS: vfs.Faulty(mem, vfs.Rule{Op: vfs.OpAllocate, Count: -1, Err: syscall.ENOSPC}), Dir: "log", SegmentSize: 4 << 10, SnapshotIndex: 150})
 	if err != nil {
@@ -23,7 +24,7 @@ func TestSegmentsWithoutRoomToAllocate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.DeleteRange(1, 150); err != nil { // the next segments take the place of old ones
+	if err := s.DeleteRange(1, 150); err != nil { // later segments reuse the freed files
 		t.Fatal(err)
 	}
 	if err := s.StoreLogs([]*raft.Log{{Index: entries + 1, Term: 1, Data: make([]byte, 8000)}}); err != nil {
@@ -38,47 +39,51 @@ func TestSegmentsWithoutRoomToAllocate(t *testing.T) {
 	}
 	defer again.Close()
 	if last, err := again.LastIndex(); last != entries+1 || err != nil {
-		t.Errorf("the log ends with %d, %v", last, err)
+		t.Errorf("LastIndex: got %d, %v; want 201", last, err)
 	}
 }
 
-// TestSmallGroupsGoWhereTheFileWasWritten: a sync of one then has no length or place of the file to note beside the data.
-func TestSmallGroupsGoWhereTheFileWasWritten(t *testing.T) {
+// TestSmallGroupsUsePrefilledSpace checks that small groups overwrite zeros instead of growing the
+// file, so that their fsync has no metadata to write.
+func TestSmallGroupsUsePrefilledSpace(t *testing.T) {
 	s := open(t, Options{FS: vfs.NewMem(), Dir: "log"})
 	store(t, s, entries(1, 1, 100))
 	before := size(t, s.segments[0])
 	store(t, s, entries(2, 100, 100))
 	if after := size(t, s.segments[0]); after != before {
-		t.Errorf("the file has grown from %d bytes to %d with the second group", before, after)
+		t.Errorf("the second group grew the file from %d to %d bytes", before, after)
 	}
 	store(t, s, entries(101, 101, 2*fillAhead))
 	if tail := s.segments[0]; size(t, tail) != tail.end {
-		t.Errorf("%d bytes are in use, and %d were written for a large group", tail.end, size(t, tail))
+		t.Errorf("want file size %d after a large group (no zero fill), got %d", tail.end, size(t, tail))
 	}
 }
 
-// TestEntriesNeedNoRoomForWhatIsBehindThem: a disk that is full behind an entry has taken it.
-func TestEntriesNeedNoRoomForWhatIsBehindThem(t *testing.T) {
-	full := vfs.Faulty(vfs.NewMem(), vfs.Rule{Op: vfs.OpWrite, Path: "seg-*", Nth: 3, Short: 1000, Err: syscall.ENOSPC}) // after header and entry
+// TestFullDiskDuringZeroFillIsIgnored checks that an append succeeds if only the zeros after it do
+// not fit on the disk.
+func TestFullDiskDuringZeroFillIsIgnored(t *testing.T) {
+	// The third write, after the segment header and the entry, is the zero fill.
+	full := vfs.Faulty(vfs.NewMem(), vfs.Rule{Op: vfs.OpWrite, Path: "seg-*", Nth: 3, Short: 1000, Err: syscall.ENOSPC})
 	s := open(t, Options{FS: full, Dir: "log"})
 	store(t, s, entries(1, 1, 100))
 	store(t, s, entries(2, 9, 100))
 	if got := contents(t, s); got != "1-9" {
-		t.Errorf("the log has %s", got)
+		t.Errorf("got log %s, want 1-9", got)
 	}
 }
 
-// TestNoSyncHasMuchToWrite: a transaction of many messages is one entry.
-func TestNoSyncHasMuchToWrite(t *testing.T) {
-	var mu sync.Mutex // guards the next two: the mark is written from another goroutine
-	var waits, most int
+// TestLargeEntryIsSyncedInSteps checks that no single fsync covers much data, even for one huge
+// entry such as a large transaction.
+func TestLargeEntryIsSyncedInSteps(t *testing.T) {
+	var mu sync.Mutex // guards the counters; another goroutine writes the mark
+	var unsynced, peak int
 	mem := vfs.NewMem()
 	opt := Options{Dir: "log", FS: vfs.Hook(mem, func(op vfs.Op, _ string, size int, call func(int) error) error {
 		mu.Lock()
-		if waits += size; op == vfs.OpSync {
-			waits = 0
+		if unsynced += size; op == vfs.OpSync {
+			unsynced = 0
 		}
-		most = max(most, waits)
+		peak = max(peak, unsynced)
 		mu.Unlock()
 		return call(size)
 	})}
@@ -86,12 +91,12 @@ func TestNoSyncHasMuchToWrite(t *testing.T) {
 	store(t, s, entries(1, 1, 100))
 	store(t, s, entries(2, 2, 40<<20))
 	mu.Lock()
-	if most > 5<<20 {
-		t.Errorf("%d bytes waited for one sync", most)
+	if peak > 5<<20 {
+		t.Errorf("one fsync covered %d bytes, want at most 5 MiB", peak)
 	}
 	mu.Unlock()
 	mem.Crash(nil)
 	if got := contents(t, open(t, opt)); got != "1-2" {
-		t.Errorf("the log has %s", got)
+		t.Errorf("got log %s, want 1-2", got)
 	}
 }
