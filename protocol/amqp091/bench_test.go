@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// endless repeats its bytes.
+// endless is a reader that repeats b forever.
 type endless struct {
 	b  []byte
 	at int
@@ -107,8 +107,9 @@ func BenchmarkAddHeader(b *testing.B) {
 	}
 }
 
-// TestHotPathsTakeNoMemory, but for a message's body and properties.
-func TestHotPathsTakeNoMemory(t *testing.T) {
+// TestHotPathsDoNotAllocate checks the per-message operations. Only reading a message's body and
+// properties may allocate.
+func TestHotPathsDoNotAllocate(t *testing.T) {
 	properties, _ := AppendProperties(nil, &Properties{ContentType: "text/plain", Headers: Map{"CC": []any{"a"}}, DeliveryMode: Persistent})
 	raw, buf := PropertyBytes(properties), make([]byte, 0, 4096)
 	publish := BasicPublish{RoutingKey: []byte("key")}
@@ -127,7 +128,7 @@ func TestHotPathsTakeNoMemory(t *testing.T) {
 		"encode content":   func() { AppendContent(buf, 1, raw, payload, 4096) },
 	} {
 		if n := testing.AllocsPerRun(100, f); n != 0 {
-			t.Errorf("%s: %v allocations", name, n)
+			t.Errorf("%s: got %v allocations, want 0", name, n)
 		}
 	}
 }

@@ -6,10 +6,11 @@ import (
 	"unicode/utf8"
 )
 
-// Code is a reply code: why a channel or a connection is closed, or a message returned.
+// Code is a reply code. It gives the reason for closing a channel or connection, or for returning a
+// message.
 type Code uint16
 
-// The reply codes. Those with Hard close the connection, the others the channel.
+// Reply codes. Code.Hard reports which of them close the connection instead of the channel.
 const (
 	ReplySuccess       Code = 200
 	ContentTooLarge    Code = 311
@@ -41,7 +42,7 @@ var codeNames = map[Code]string{
 	NotImplemented: "NOT_IMPLEMENTED", InternalError: "INTERNAL_ERROR",
 }
 
-// String returns the name, such as NOT_FOUND, or the digits of an unknown code.
+// String returns the code's name, such as NOT_FOUND, or its number if the code is unknown.
 func (c Code) String() string {
 	if name := codeNames[c]; name != "" {
 		return name
@@ -58,25 +59,28 @@ func (c Code) Hard() bool {
 	return true
 }
 
-// Error is what a peer did wrong, as channel.close and connection.close say it. Every error of this package that is not the
-// connection's own is one, save those of encoding and of Map and Properties.
+// Error is a protocol violation by the peer, in the form that channel.close and connection.close
+// report. Frame and method decoding return an *Error for every failure except an I/O error.
 type Error struct {
 	Code  Code
-	Text  string   // the explanation, without the code's name
-	Cause MethodID // the method at fault; 0: unknown
-	// Fatal: it is not known where the next frame begins. Send connection.close, read nothing more, and close the connection.
+	Text  string   // explanation, without the code's name
+	Cause MethodID // method that caused the error; 0 if unknown
+	// Fatal means that frame boundaries are lost. The caller must send connection.close and close
+	// the connection without reading further.
 	Fatal bool
 }
 
-// Errorf makes an error of a method.
+// Errorf returns an Error with a formatted explanation. cause may be 0.
 func Errorf(code Code, cause MethodID, format string, args ...any) *Error {
 	return &Error{Code: code, Cause: cause, Text: fmt.Sprintf(format, args...)}
 }
 
-// Hard reports whether the connection has to be closed; on channel 0 it has to be in any case.
+// Hard reports whether the error must close the connection. An error on channel 0 always must,
+// regardless of Hard.
 func (e *Error) Hard() bool { return e.Fatal || e.Code.Hard() }
 
-// ReplyText is "NAME - explanation", cut to the 255 bytes that a close method can carry, and UTF-8 whatever the client's names are.
+// ReplyText returns "NAME - explanation" as valid UTF-8, truncated to the 255 bytes that a close
+// method can carry.
 func (e *Error) ReplyText() string {
 	return ShortText(strings.ToValidUTF8(e.Code.String()+" - "+e.Text, "\uFFFD"))
 }
@@ -88,7 +92,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%d %s - %s (%s)", uint16(e.Code), e.Code, e.Text, e.Cause)
 }
 
-// ShortText cuts a text to the 255 bytes of a short string, between characters.
+// ShortText truncates s at a character boundary to fit the 255 bytes of a short string.
 func ShortText(s string) string {
 	if len(s) <= maxShort {
 		return s

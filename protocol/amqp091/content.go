@@ -5,34 +5,38 @@ import (
 	"slices"
 )
 
-// Content puts a channel's message together: Begin at a method that has content, then Take for each header and body frame of the
-// channel. It is used by the connection's reading goroutine. The zero Content waits for a method.
+// Content assembles a message from the content frames of one channel. Call Begin after a method
+// that has content, then Take for each header and body frame. The zero value expects a method.
+// Content is not safe for concurrent use.
 type Content struct {
-	// MaxBytes is the largest body that is accepted; 0: MaxBodyBytes.
+	// MaxBytes is the largest body accepted; 0 means MaxBodyBytes.
 	MaxBytes uint64
-	// Allot returns an empty slice of a capacity for the properties and body of a small message. Nil: make.
+	// Allot, if set, replaces make for allocating a small message's properties and body. It must
+	// return an empty slice with at least the given capacity.
 	Allot func(capacity int) []byte
 
-	// Size is the body's announced size, once the header is there; at most MaxBodyBytes.
+	// Size is the body size declared by the header frame. It never exceeds MaxBodyBytes.
 	Size uint64
-	// Properties and Body belong to the caller once Take has said that the message is complete. None are nil.
+	// Properties and Body belong to the caller once Take reports the message complete. Properties
+	// is nil or empty if the message has none.
 	Properties PropertyBytes
 	Body       []byte
 
-	method MethodID
-	header bool   // it is there
-	passed uint64 // bytes of the body that Pass has handed out
+	method     MethodID
+	haveHeader bool   // the header frame has been received
+	passed     uint64 // body bytes already returned by Pass
 }
 
-// Begin starts a message after its method.
+// Begin starts a new message for the method id.
 func (c *Content) Begin(id MethodID) {
 	*c = Content{MaxBytes: c.MaxBytes, Allot: c.Allot, method: id}
 }
 
-// Drop gives up the message under way, as when its channel is closed.
+// Drop discards the incomplete message, for example when its channel closes.
 func (c *Content) Drop() { c.Begin(0) }
 
-// Pass hands out what has arrived of the body since the last Pass and forgets it, so that a large body need not be kept.
+// Pass returns the body bytes received since the previous Pass and removes them from Body, so that
+// a large body can be streamed.
 func (c *Content) Pass() []byte {
 	b := c.Body
 	c.passed += uint64(len(b))
@@ -42,26 +46,28 @@ func (c *Content) Pass() []byte {
 
 func (c *Content) received() uint64 { return c.passed + uint64(len(c.Body)) }
 
-// Pending returns the method whose message is under way, or 0.
+// Pending returns the method whose content is incomplete, or 0 if there is none.
 func (c *Content) Pending() MethodID { return c.method }
 
-// Expect checks whether a frame of this type may come now on the channel; a method may not while a message is under way. Its
-// error is an *Error with code UnexpectedFrame.
+// Expect checks that a frame of the given type is allowed next on the channel. For example, a
+// method must not interrupt a message's content. A failure is an *Error with code UnexpectedFrame.
 func (c *Content) Expect(frameType uint8) error {
 	switch {
 	case c.method == 0 && frameType != FrameMethod:
 		return Errorf(UnexpectedFrame, 0, "expected method frame, got non method frame instead")
-	case c.method != 0 && !c.header && frameType != FrameHeader:
+	case c.method != 0 && !c.haveHeader && frameType != FrameHeader:
 		return Errorf(UnexpectedFrame, c.method, "expected content header for class %d, got non content header frame instead", c.method.Class())
-	case c.method != 0 && c.header && frameType != FrameBody:
+	case c.method != 0 && c.haveHeader && frameType != FrameBody:
 		return Errorf(UnexpectedFrame, c.method, "expected content body, got non content body frame instead")
 	}
 	return nil
 }
 
-// Take takes the payload of a header or body frame that r's Next has begun, and says whether the message is complete. Its error is
-// an *Error, or one of the connection's. A body above MaxBytes is the only error that closes the channel alone: at the header, with
-// nothing kept; the channel's remaining content frames have to be skipped.
+// Take consumes the payload of the header or body frame f, which r.Next just returned, and reports
+// whether the message is complete. It returns an *Error or an I/O error.
+//
+// The only channel-level error is a header that declares more than MaxBytes. Take then discards the
+// message, and the caller must skip the channel's remaining content frames.
 func (c *Content) Take(r *Reader, f Frame) (complete bool, err error) {
 	if err = c.Expect(f.Type); err != nil {
 		return false, err
@@ -84,7 +90,7 @@ func (c *Content) takeHeader(r *Reader) error {
 		return err
 	}
 	if len(payload) < contentBytes+2 {
-		return Errorf(FrameError, c.method, "a content header of %d bytes is too short", len(payload))
+		return Errorf(FrameError, c.method, "content header of %d bytes is too short", len(payload))
 	}
 	class, weight, size := be.Uint16(payload), be.Uint16(payload[2:]), be.Uint64(payload[4:])
 	properties := PropertyBytes(payload[contentBytes:])
@@ -94,7 +100,7 @@ func (c *Content) takeHeader(r *Reader) error {
 	case weight != 0:
 		return Errorf(UnexpectedFrame, c.method, "expected content header for class %d, got non content header frame instead", class)
 	case size > MaxBodyBytes:
-		return Errorf(FrameError, c.method, "a body of %d bytes is larger than the %d a message can have", size, MaxBodyBytes)
+		return Errorf(FrameError, c.method, "message size %d is larger than the protocol maximum of %d", size, MaxBodyBytes)
 	case c.MaxBytes > 0 && size > c.MaxBytes:
 		err := Errorf(PreconditionFailed, c.method, "message size %d is larger than configured max size %d", size, c.MaxBytes)
 		c.Drop()
@@ -107,8 +113,9 @@ func (c *Content) takeHeader(r *Reader) error {
 		}
 		return Errorf(code, c.method, "%v", err)
 	}
-	c.header, c.Size = true, size
-	if uint64(r.Buffered()) < size { // else the body is here, most likely, and goes into the same memory
+	c.haveHeader, c.Size = true, size
+	// If the body is probably buffered already, it shares one allocation with the properties.
+	if uint64(r.Buffered()) < size {
 		c.Properties = properties.Clone()
 		return nil
 	}
@@ -127,10 +134,10 @@ func (c *Content) allot(capacity int) []byte {
 func (c *Content) takeBody(r *Reader, f Frame) (err error) {
 	left := c.Size - c.received()
 	if uint64(f.Size) > left {
-		return Errorf(UnexpectedFrame, c.method, "a content body frame of %d bytes exceeds the %d that remain", f.Size, left)
+		return Errorf(UnexpectedFrame, c.method, "content body frame of %d bytes exceeds the %d bytes remaining", f.Size, left)
 	}
 	if grown := len(c.Body) + int(f.Size); grown > cap(c.Body) && len(c.Body) > 0 {
-		// Doubling what has arrived keeps both the copies and the trust in the announced size small.
+		// Grow by doubling. This amortizes copies without trusting the declared size.
 		c.Body = slices.Grow(c.Body, min(len(c.Body)+int(left), max(grown, 2*len(c.Body)))-len(c.Body))
 	}
 	c.Body, err = r.AppendPayload(c.Body)

@@ -1,25 +1,26 @@
-// Package amqp091 is the wire format of AMQP 0-9-1 with RabbitMQ's extensions: bytes to typed values and back. It keeps no
-// connection's state and opens no socket; which method is allowed when is the front end's business.
+// Package amqp091 implements the wire format of AMQP 0-9-1, including RabbitMQ's extensions. It
+// opens no sockets and starts no goroutines. The front end decides which methods are valid in
+// which connection state.
 //
 // # Reading
 //
-// A Reader takes frames from a connection. Method payloads are decoded into the method structs, which are generated from
-// methods.txt; header and body frames are put together to a message by a Content, the bodies being read straight into the
-// message. Nothing is allocated because a peer announced a size: memory follows the bytes that have arrived. What a peer did
-// wrong is an *Error, which says how to close the channel or the connection.
+// A Reader reads frames from a stream. Method frames decode into structs generated from
+// methods.txt, and a Content assembles header and body frames into a message. Memory use follows
+// the bytes received, never the size that a peer declares. A protocol violation is an *Error, which
+// specifies how to close the channel or connection.
 //
 // # Writing
 //
-// Everything that is written is appended to a slice of the caller's: each method has AppendFrame, and a message's header and body
-// frames come from AppendContent.
+// Encoders append to a slice that the caller provides. Every method has AppendFrame, and
+// AppendContent writes a message's header and body frames.
 //
 // # Properties and tables
 //
-// A message's properties are kept as they came: PropertyBytes, the flags word and then the values. An argument table is kept as
-// it came as well: Table, its fields without the length in front. Both are checked when they are received, which costs one walk
-// and no memory, and read in place when something needs them: order, repeated names (the first counts) and types survive.
-// These bytes are also what a command stores and what Warren's own protocol carries, so one stored message reads the same over
-// both. Properties and Map are the decoded forms, for those who want Go values.
+// Message properties (PropertyBytes) and field tables (Table) stay in wire format. They are
+// validated on receipt in one pass without allocation, and read in place, which preserves field
+// order, field types and duplicate names (the first one wins). Log entries and the native protocol
+// carry the same bytes, so a message looks the same over both protocols. Properties and Map are the
+// decoded forms, for callers that want Go values.
 package amqp091
 
 //go:generate go run ./generate

@@ -1,6 +1,6 @@
 package amqp091
 
-// The frame types.
+// Frame types.
 const (
 	FrameMethod    uint8 = 1
 	FrameHeader    uint8 = 2
@@ -10,17 +10,18 @@ const (
 	frameEnd = 0xCE
 )
 
-// Sizes and bounds, in bytes.
+// Sizes and limits, in bytes.
 const (
-	FrameOverhead = 8                 // of every frame: 7 in front of the payload and the end byte
-	MinFrameMax   = 4096              // the smallest frame_max that can be negotiated
-	MaxBodyBytes  = 512 << 20         // of a message; more is a frame error
-	headerBytes   = 7                 // in front of a payload
-	contentBytes  = 2 + 2 + 8         // of a header frame's payload, in front of the properties
-	noLimit       = MaxBodyBytes + 12 // what a frame_max of 0 stands for
+	FrameOverhead = 8                 // 7-byte frame header plus the end byte
+	MinFrameMax   = 4096              // smallest frame_max that can be negotiated
+	MaxBodyBytes  = 512 << 20         // largest message body; more is a frame error
+	headerBytes   = 7                 // frame header: type, channel and size
+	contentBytes  = 2 + 2 + 8         // content header fields before the properties
+	noLimit       = MaxBodyBytes + 12 // payload limit used when frame_max is 0
 )
 
-// ProtocolHeader is what a client sends first, and a server to a client whose header it does not speak.
+// ProtocolHeader is the first thing that a client sends. A server sends it in reply to a protocol
+// header that it does not support.
 var ProtocolHeader = [8]byte{'A', 'M', 'Q', 'P', 0, 0, 9, 1}
 
 // AppendHeartbeat appends a heartbeat frame.
@@ -28,7 +29,8 @@ func AppendHeartbeat(dst []byte) []byte {
 	return append(dst, FrameHeartbeat, 0, 0, 0, 0, 0, 0, frameEnd)
 }
 
-// AppendHeader appends the header frame of a message of class basic; the body's frames have to follow.
+// AppendHeader appends the content header frame of a basic-class message. The caller must append
+// the body frames after it.
 func AppendHeader(dst []byte, channel uint16, bodySize uint64, properties PropertyBytes) []byte {
 	from := len(dst)
 	dst = beginFrame(dst, FrameHeader, channel)
@@ -40,13 +42,13 @@ func AppendHeader(dst []byte, channel uint16, bodySize uint64, properties Proper
 	return endFrame(append(dst, properties...), from)
 }
 
-// AppendContent appends what follows a method with content: the header frame and the body in frames of at most frameMax bytes
-// (0: no limit), none for an empty body.
+// AppendContent appends a message's content header frame and body frames. Body frames are at most
+// frameMax bytes long (0 means no limit), and an empty body has none.
 func AppendContent(dst []byte, channel uint16, properties PropertyBytes, body []byte, frameMax uint32) []byte {
 	dst = AppendHeader(dst, channel, uint64(len(body)), properties)
-	most := bodyMax(frameMax)
+	maxBody := bodyMax(frameMax)
 	for len(body) > 0 {
-		n := min(len(body), most)
+		n := min(len(body), maxBody)
 		from := len(dst)
 		dst = endFrame(append(beginFrame(dst, FrameBody, channel), body[:n]...), from)
 		body = body[n:]
@@ -57,7 +59,7 @@ func AppendContent(dst []byte, channel uint16, properties PropertyBytes, body []
 // ClassBasic is the only class whose methods have content.
 const ClassBasic = 60
 
-// bodyMax is how much of a body one frame carries.
+// bodyMax returns the number of body bytes that fit in one frame.
 func bodyMax(frameMax uint32) int {
 	if frameMax == 0 {
 		return MaxBodyBytes
@@ -69,7 +71,7 @@ func beginFrame(dst []byte, kind uint8, channel uint16) []byte {
 	return append(dst, kind, byte(channel>>8), byte(channel), 0, 0, 0, 0)
 }
 
-// endFrame completes the frame that begins at from.
+// endFrame sets the size of the frame that starts at dst[from] and appends the end byte.
 func endFrame(dst []byte, from int) []byte {
 	be.PutUint32(dst[from+3:], uint32(len(dst)-from-headerBytes))
 	return append(dst, frameEnd)

@@ -9,20 +9,20 @@ import (
 	"time"
 )
 
-// FuzzFrames: any input ends in an error of the peer's or at its end, in the same way however it is cut, and what was read as a
-// message is written and read again as the same.
+// FuzzFrames checks that any input ends in a protocol error or at EOF, with the same result when
+// read byte by byte, and that every decoded message round-trips.
 func FuzzFrames(f *testing.F) {
-	f.Add(slices.Concat(publishing(1), frame(FrameHeader, 1, header(2, 0x10, 0, 2)...), frame(FrameBody, 1, 'h', 'i')))
+	f.Add(slices.Concat(publishFrame(1), frame(FrameHeader, 1, header(2, 0x10, 0, 2)...), frame(FrameBody, 1, 'h', 'i')))
 	f.Add(slices.Concat((&ChannelOpen{}).AppendFrame(nil, 1), AppendHeartbeat(nil), (&BasicAck{DeliveryTag: 1}).AppendFrame(nil, 1)))
-	f.Add(slices.Concat(publishing(1), frame(FrameHeader, 1, header(1<<40, 0, 0)...)))
+	f.Add(slices.Concat(publishFrame(1), frame(FrameHeader, 1, header(1<<40, 0, 0)...)))
 	f.Add([]byte{FrameMethod, 0, 1, 0xFF, 0xFF, 0xFF, 0xFF})
 	f.Fuzz(func(t *testing.T, input []byte) {
-		got, err := collect(NewReader(bytes.NewReader(input), 4096))
-		var wrong *Error
-		if err != nil && !errors.As(err, &wrong) && err != io.ErrUnexpectedEOF {
+		got, err := readMessages(NewReader(bytes.NewReader(input), 4096))
+		var protocolErr *Error
+		if err != nil && !errors.As(err, &protocolErr) && err != io.ErrUnexpectedEOF {
 			t.Fatal(err)
 		}
-		again, errAgain := collect(NewReader(oneByte{bytes.NewReader(input)}, 4096))
+		again, errAgain := readMessages(NewReader(oneByte{bytes.NewReader(input)}, 4096))
 		if len(again) != len(got) || (err == nil) != (errAgain == nil) || err != nil && err.Error() != errAgain.Error() {
 			t.Fatalf("%d messages, %v; byte by byte %d, %v", len(got), err, len(again), errAgain)
 		}
@@ -31,18 +31,18 @@ func FuzzFrames(f *testing.F) {
 			if m.content != nil {
 				b = AppendContent(b, 9, m.content.Properties, m.content.Body, 4096)
 			}
-			same, err := collect(NewReader(bytes.NewReader(b), 4096))
+			same, err := readMessages(NewReader(bytes.NewReader(b), 4096))
 			if err != nil || len(same) != 1 {
 				t.Fatalf("%x: %v", b, err)
 			}
 			if c := m.content; c != nil && (!bytes.Equal(c.Body, same[0].content.Body) || !bytes.Equal(c.Properties, same[0].content.Properties)) {
-				t.Fatalf("%x %x came back as %x %x", c.Properties, c.Body, same[0].content.Properties, same[0].content.Body)
+				t.Fatalf("%x %x round-tripped as %x %x", c.Properties, c.Body, same[0].content.Properties, same[0].content.Body)
 			}
 		}
 	})
 }
 
-// FuzzMethod: what is decoded is encoded to something that decodes to the same.
+// FuzzMethod checks that every decoded method round-trips.
 func FuzzMethod(f *testing.F) {
 	for _, m := range methods {
 		f.Add(New(m.id).Append(nil))
@@ -67,7 +67,8 @@ func FuzzMethod(f *testing.F) {
 	})
 }
 
-// FuzzProperties: checking and decoding agree, and changes of good bytes give good bytes.
+// FuzzProperties checks that Check and DecodeProperties agree, and that editing valid properties
+// keeps them valid.
 func FuzzProperties(f *testing.F) {
 	f.Add([]byte{0, 0})
 	b, _ := AppendProperties(nil, &Properties{ContentType: "a", Headers: Map{"a": []any{nil, Map{"x": 1}}}, Priority: 1})
@@ -88,7 +89,7 @@ func FuzzProperties(f *testing.F) {
 			return
 		}
 		for _, c := range append(changed, raw.AppendWithField(nil, field)) {
-			// A table may have been full before the field was added.
+			// Adding a field may exceed the table's element limit.
 			if err := c.Check(); err != nil && !errors.Is(err, ErrTable) {
 				t.Fatalf("%x became %x: %v", b, c, err)
 			}
@@ -107,7 +108,7 @@ func FuzzProperties(f *testing.F) {
 	})
 }
 
-// FuzzTable: checking and decoding agree, and what is decoded is encoded to something that decodes to the same.
+// FuzzTable checks that Check and Map agree, and that every decoded table round-trips.
 func FuzzTable(f *testing.F) {
 	b, _ := AppendMap(nil, Map{"a": []any{nil, Map{"x": 1}}, "d": Decimal{1, 2}, "x": []byte("x")})
 	f.Add(b)
@@ -123,7 +124,7 @@ func FuzzTable(f *testing.F) {
 		}
 		for name, v := range Table(b).All() {
 			if first, found := Table(b).Lookup(string(name)); !found || v.TypeName() == "" || first.TypeName() == "" {
-				t.Fatalf("%q is not found", name)
+				t.Fatalf("Lookup(%q) failed for a field that All yielded", name)
 			}
 		}
 		if err != nil {

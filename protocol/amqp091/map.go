@@ -8,34 +8,36 @@ import (
 	"time"
 )
 
-// Map is a field table as Go values. The values, with the letter they travel under:
+// Map is a field table as Go values. The supported types and their wire tags are:
 //
-//	bool t, int8 b, uint8 B, int16 s, uint16 u, int32 I, uint32 i, int64 l, float32 f, float64 d, Decimal D,
-//	string S, []byte x, time.Time T (whole seconds), nil V, Map and map[string]any F, []any A
+//	bool t, int8 b, uint8 B, int16 s, uint16 u, int32 I, uint32 i, int64 l, float32 f, float64 d,
+//	Decimal D, string S, []byte x, time.Time T (whole seconds), nil V, Map and map[string]any F,
+//	[]any A
 //
-// Besides, int and uint travel as l. Decoding also reads L as int64.
+// In addition, int, uint and uint64 are encoded with the tag l, and the tag L is decoded as int64.
 type Map map[string]any
 
-// Decimal is Value divided by ten to the power of Scale.
+// Decimal is the number Value / 10^Scale.
 type Decimal struct {
 	Scale uint8
 	Value int32
 }
 
-// AppendMap appends a table's bytes without the length in front, fields sorted by name, so that equal maps have equal bytes. It
-// fails for a value of another type, a name above 255 bytes, or a table beyond the bounds; the error wraps ErrTable.
+// AppendMap appends m as a field table without the length prefix. Fields are sorted by name, so
+// equal maps encode identically. An unsupported value type, a name longer than 255 bytes or a table
+// that exceeds the limits produces an error that wraps ErrTable.
 func AppendMap(dst []byte, m map[string]any) ([]byte, error) {
 	e := encoder{}
 	return e.table(dst, m, 0)
 }
 
-// AppendField appends one field to a table's bytes.
+// AppendField appends one field to an encoded table.
 func AppendField(dst []byte, name string, value any) ([]byte, error) {
 	e := encoder{}
 	return e.field(dst, name, value, 0)
 }
 
-// encoder counts what it writes; the bounds are those of reading.
+// encoder counts table elements, so that encoding enforces the same limits as decoding.
 type encoder struct{ elements int }
 
 func (e *encoder) table(b []byte, t map[string]any, depth int) (_ []byte, err error) {
@@ -49,7 +51,7 @@ func (e *encoder) table(b []byte, t map[string]any, depth int) (_ []byte, err er
 
 func (e *encoder) field(b []byte, name string, value any, depth int) ([]byte, error) {
 	if len(name) > maxShort {
-		return b, fmt.Errorf("%w: name of %d bytes, at most %d are allowed", ErrTable, len(name), maxShort)
+		return b, fmt.Errorf("%w: field name of %d bytes exceeds the maximum of %d", ErrTable, len(name), maxShort)
 	}
 	b, err := e.value(append(append(b, byte(len(name))), name...), value, depth)
 	if err != nil {
@@ -106,7 +108,7 @@ func (e *encoder) value(b []byte, value any, depth int) ([]byte, error) {
 	case []any:
 		return e.nested(b, 'A', depth, func(b []byte) ([]byte, error) { return e.array(b, v, depth+1) })
 	}
-	return b, fmt.Errorf("%w: cannot hold a %T", ErrTable, value)
+	return b, fmt.Errorf("%w: unsupported value type %T", ErrTable, value)
 }
 
 func (e *encoder) array(b []byte, values []any, depth int) (_ []byte, err error) {
@@ -131,12 +133,13 @@ func (e *encoder) nested(b []byte, tag byte, depth int, content func([]byte) ([]
 
 func appendUnsigned(b []byte, v uint64) ([]byte, error) {
 	if v > math.MaxInt64 {
-		return b, fmt.Errorf("%w: %d is beyond a signed 64-bit number", ErrTable, v)
+		return b, fmt.Errorf("%w: %d overflows a signed 64-bit integer", ErrTable, v)
 	}
 	return be.AppendUint64(append(b, 'l'), v), nil
 }
 
-// Map decodes the table. Byte values alias it; of several fields of one name the first counts.
+// Map decodes the table. Byte slice values alias t. If a name occurs more than once, the first
+// field wins.
 func (t Table) Map() (Map, error) {
 	if err := t.Check(); err != nil {
 		return nil, err
@@ -147,14 +150,14 @@ func (t Table) Map() (Map, error) {
 func (t Table) decode() Map {
 	m := Map{}
 	for name, v := range t.All() {
-		if _, there := m[string(name)]; !there {
+		if _, exists := m[string(name)]; !exists {
 			m[string(name)] = v.decode()
 		}
 	}
 	return m
 }
 
-// decode returns the Go value of a checked one.
+// decode converts a value that has passed Check to its Go type.
 func (v Value) decode() any {
 	switch v.Tag {
 	case 't':

@@ -9,22 +9,24 @@ import (
 
 var be = binary.BigEndian
 
-// maxShort is the length in bytes of the longest short string.
+// maxShort is the maximum length of a short string in bytes.
 const maxShort = 255
 
-// MethodID is a method's class and number: 60<<16|40 is basic.publish. 0 is no method.
+// MethodID combines a class ID and a method number; for example, 60<<16|40 is basic.publish. Zero
+// means no method.
 type MethodID uint32
 
-// MakeMethodID puts a class and a number together.
+// MakeMethodID returns the MethodID for a class ID and a method number.
 func MakeMethodID(class, method uint16) MethodID { return MethodID(class)<<16 | MethodID(method) }
 
-// Class returns the class id.
+// Class returns the class ID.
 func (id MethodID) Class() uint16 { return uint16(id >> 16) }
 
-// Method returns the number inside the class.
+// Method returns the method number within the class.
 func (id MethodID) Method() uint16 { return uint16(id) }
 
-// String returns the name, such as basic.publish, or "class.method" in digits for an unknown one.
+// String returns the method's name, such as "basic.publish", or its numbers, such as "60.41", if
+// the method is unknown.
 func (id MethodID) String() string {
 	if m := id.info(); m != nil {
 		return m.name
@@ -32,7 +34,7 @@ func (id MethodID) String() string {
 	return fmt.Sprintf("%d.%d", id.Class(), id.Method())
 }
 
-// Known reports whether there is such a method.
+// Known reports whether id is a defined method.
 func (id MethodID) Known() bool { return id.info() != nil }
 
 // FromClient reports whether a client may send the method.
@@ -41,7 +43,7 @@ func (id MethodID) FromClient() bool { m := id.info(); return m != nil && m.from
 // FromServer reports whether a server may send the method.
 func (id MethodID) FromServer() bool { m := id.info(); return m != nil && m.fromServer }
 
-// HasContent reports whether a header and bodies follow the method.
+// HasContent reports whether content header and body frames follow the method.
 func (id MethodID) HasContent() bool { m := id.info(); return m != nil && m.content }
 
 type methodInfo struct {
@@ -58,22 +60,23 @@ func (id MethodID) info() *methodInfo {
 	return &methods[i]
 }
 
-// Method is one of the generated structs.
+// Method is implemented by the generated method structs.
 type Method interface {
 	ID() MethodID
-	// Decode reads the arguments, which follow the method's id in a payload. The method keeps nothing of args, except in
-	// fields that say so. An error is an *Error that closes the connection.
+	// Decode decodes the arguments that follow the method ID in a payload. It does not retain args
+	// unless the struct's documentation says so. A failure is an *Error that closes the connection.
 	Decode(args []byte) error
-	// Append appends a method frame's payload: the id and the arguments. Strings that are too long are cut.
+	// Append appends a method frame's payload: the ID and the arguments. Short strings are
+	// truncated to 255 bytes.
 	Append(dst []byte) []byte
-	// AppendFrame appends a whole method frame.
+	// AppendFrame appends a complete method frame.
 	AppendFrame(dst []byte, channel uint16) []byte
 }
 
-// SplitMethod takes a method frame's payload apart, without a copy.
+// SplitMethod splits a method frame's payload into the ID and the arguments, without copying.
 func SplitMethod(payload []byte) (id MethodID, args []byte, err error) {
 	if len(payload) < 4 {
-		return 0, nil, Errorf(FrameError, 0, "a method frame of %d bytes has no class and method", len(payload))
+		return 0, nil, Errorf(FrameError, 0, "method frame of %d bytes is too short for a class and method ID", len(payload))
 	}
 	return MethodID(be.Uint32(payload)), payload[4:], nil
 }
@@ -91,11 +94,12 @@ func DecodeMethod(payload []byte) (Method, error) {
 	return m, m.Decode(args)
 }
 
-// arguments takes a method's arguments off the front of b. The first failure sticks, and every read after it gives zero.
+// arguments decodes a method's arguments from the front of b. After the first failure, every read
+// returns a zero value.
 type arguments struct {
 	b       []byte
 	failure failure
-	cause   error // of failedTable
+	cause   error // set when failure is failedTable
 }
 
 type failure uint8
@@ -106,7 +110,7 @@ const (
 	failedTable
 )
 
-// end returns what went wrong, bytes left over included.
+// end returns the first decoding failure, or an error if unread bytes remain.
 func (a *arguments) end(id MethodID) error {
 	switch {
 	case a.failure == 0 && len(a.b) == 0:
@@ -116,9 +120,9 @@ func (a *arguments) end(id MethodID) error {
 	case a.failure == failedTable:
 		return Errorf(SyntaxError, id, "cannot decode a table of %s: %v", id, a.cause)
 	case a.failure == failedShort:
-		return Errorf(FrameError, id, "cannot decode %s: the arguments end early", id)
+		return Errorf(FrameError, id, "cannot decode %s: the arguments are truncated", id)
 	}
-	return Errorf(FrameError, id, "cannot decode %s: %d bytes behind the arguments", id, len(a.b))
+	return Errorf(FrameError, id, "cannot decode %s: %d trailing bytes after the arguments", id, len(a.b))
 }
 
 func (a *arguments) fail(f failure) {
@@ -179,7 +183,7 @@ func (a *arguments) long() string { return string(a.take(uint64(a.u32()))) }
 func (a *arguments) skipShort()   { a.take(uint64(a.u8())) }
 func (a *arguments) skipLong()    { a.take(uint64(a.u32())) }
 
-// table copies, since a table outlives its frame more often than not.
+// table validates a field table and returns a copy, because tables usually outlive their frame.
 func (a *arguments) table() Table {
 	t := Table(a.take(uint64(a.u32())))
 	if len(t) == 0 {

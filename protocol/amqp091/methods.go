@@ -2,7 +2,7 @@
 
 package amqp091
 
-// The methods.
+// Method IDs.
 const (
 	ConnectionStartID          MethodID = 10<<16 | 10
 	ConnectionStartOkID        MethodID = 10<<16 | 11
@@ -79,7 +79,7 @@ const (
 	TxRollbackOkID MethodID = 90<<16 | 31
 )
 
-// methods are sorted by id.
+// methods lists all methods, sorted by ID.
 var methods = []methodInfo{
 	{ConnectionStartID, "connection.start", false, true, false},
 	{ConnectionStartOkID, "connection.start-ok", true, false, false},
@@ -149,7 +149,7 @@ var methods = []methodInfo{
 	{TxRollbackOkID, "tx.rollback-ok", false, true, false},
 }
 
-// New returns an empty method, or nil for an unknown id.
+// New returns a zero-valued method for id, or nil if id is unknown.
 func New(id MethodID) Method {
 	switch id {
 	case ConnectionStartID:

@@ -2,7 +2,8 @@
 
 package amqp091
 
-// AccessRequest is access.request (30.10), sent by the client. Always granted; of AMQP 0-8.
+// AccessRequest is access.request (30.10), sent by the client.
+// It is left over from AMQP 0-8 and always granted.
 type AccessRequest struct {
 	Realm     string
 	Exclusive bool

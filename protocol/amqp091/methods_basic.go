@@ -189,7 +189,8 @@ func (m *BasicCancelOk) AppendFrame(dst []byte, channel uint16) []byte {
 	return endFrame(m.Append(beginFrame(dst, FrameMethod, channel)), len(dst))
 }
 
-// BasicPublish is basic.publish (60.40), sent by the client, with content. Exchange and routing key alias the frame.
+// BasicPublish is basic.publish (60.40), sent by the client, with content.
+// After Decode, Exchange and RoutingKey alias the frame.
 type BasicPublish struct {
 	Exchange   []byte
 	RoutingKey []byte

@@ -108,7 +108,8 @@ func (m *ChannelFlowOk) AppendFrame(dst []byte, channel uint16) []byte {
 	return endFrame(m.Append(beginFrame(dst, FrameMethod, channel)), len(dst))
 }
 
-// ChannelClose is channel.close (20.40), sent by either side. Cause is the method that was at fault, or 0.
+// ChannelClose is channel.close (20.40), sent by either side.
+// Cause is the method that caused the error, or 0.
 type ChannelClose struct {
 	ReplyCode uint16
 	ReplyText string

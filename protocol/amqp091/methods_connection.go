@@ -2,7 +2,8 @@
 
 package amqp091
 
-// ConnectionStart is connection.start (10.10), sent by the server. Mechanisms and locales are separated by spaces.
+// ConnectionStart is connection.start (10.10), sent by the server.
+// Mechanisms and Locales are space-separated lists.
 type ConnectionStart struct {
 	VersionMajor     uint8
 	VersionMinor     uint8
@@ -131,7 +132,8 @@ func (m *ConnectionSecureOk) AppendFrame(dst []byte, channel uint16) []byte {
 	return endFrame(m.Append(beginFrame(dst, FrameMethod, channel)), len(dst))
 }
 
-// ConnectionTune is connection.tune (10.30), sent by the server. The heartbeat is in seconds; 0 is no limit, or no heartbeats.
+// ConnectionTune is connection.tune (10.30), sent by the server.
+// Heartbeat is in seconds. A zero field means no limit or no heartbeats.
 type ConnectionTune struct {
 	ChannelMax uint16
 	FrameMax   uint32
@@ -253,7 +255,8 @@ func (m *ConnectionOpenOk) AppendFrame(dst []byte, channel uint16) []byte {
 	return endFrame(m.Append(beginFrame(dst, FrameMethod, channel)), len(dst))
 }
 
-// ConnectionClose is connection.close (10.50), sent by either side. Cause is the method that was at fault, or 0.
+// ConnectionClose is connection.close (10.50), sent by either side.
+// Cause is the method that caused the error, or 0.
 type ConnectionClose struct {
 	ReplyCode uint16
 	ReplyText string

@@ -237,7 +237,8 @@ func (m *ExchangeUnbind) AppendFrame(dst []byte, channel uint16) []byte {
 	return endFrame(m.Append(beginFrame(dst, FrameMethod, channel)), len(dst))
 }
 
-// ExchangeUnbindOk is exchange.unbind-ok (40.51), sent by the server. The number is 51, not 41.
+// ExchangeUnbindOk is exchange.unbind-ok (40.51), sent by the server.
+// Its method number is 51, not 41 as the pattern would suggest.
 type ExchangeUnbindOk struct{}
 
 // ID returns ExchangeUnbindOkID.

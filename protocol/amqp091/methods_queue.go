@@ -268,7 +268,8 @@ func (m *QueueDeleteOk) AppendFrame(dst []byte, channel uint16) []byte {
 	return endFrame(m.Append(beginFrame(dst, FrameMethod, channel)), len(dst))
 }
 
-// QueueUnbind is queue.unbind (50.50), sent by the client. It has no no-wait.
+// QueueUnbind is queue.unbind (50.50), sent by the client.
+// Unlike queue.bind, it has no no-wait flag.
 type QueueUnbind struct {
 	Queue      string
 	Exchange   string

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// ids is every method by class.method, written down apart from methods.txt.
+// ids lists every method independently of methods.txt, as a cross-check.
 const ids = `
 10.10 connection.start S, 10.11 connection.start-ok C, 10.20 connection.secure S, 10.21 connection.secure-ok C, 10.30 connection.tune S,
 10.31 connection.tune-ok C, 10.40 connection.open C, 10.41 connection.open-ok S, 10.50 connection.close CS, 10.51 connection.close-ok CS,
@@ -32,19 +32,19 @@ const ids = `
 func TestMethodIDs(t *testing.T) {
 	var got []string
 	for _, m := range methods {
-		who := ""
+		senders := ""
 		if m.id.FromClient() {
-			who += "C"
+			senders += "C"
 		}
 		if m.id.FromServer() {
-			who += "S"
+			senders += "S"
 		}
 		if m.id.HasContent() {
-			who += " content"
+			senders += " content"
 		}
-		got = append(got, fmt.Sprintf("%d.%d %s %s", m.id.Class(), m.id.Method(), m.id, who))
+		got = append(got, fmt.Sprintf("%d.%d %s %s", m.id.Class(), m.id.Method(), m.id, senders))
 		if !m.id.Known() || MakeMethodID(m.id.Class(), m.id.Method()) != m.id || New(m.id).ID() != m.id {
-			t.Errorf("%s is not itself", m.id)
+			t.Errorf("ID of %s does not round-trip", m.id)
 		}
 	}
 	want := strings.Split(strings.ReplaceAll(strings.TrimSpace(ids), ",\n", ", "), ", ")
@@ -52,11 +52,11 @@ func TestMethodIDs(t *testing.T) {
 		t.Fatalf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	if id := MakeMethodID(60, 41); id.Known() || id.String() != "60.41" || New(id) != nil || id.FromClient() || id.HasContent() {
-		t.Errorf("%s is known", id)
+		t.Errorf("%s should be unknown", id)
 	}
 }
 
-// fill sets every field of a method to something drawn, nothing being as likely as anything.
+// fill sets every field of m to a random value, which may be the zero value.
 func fill(t *rapid.T, m Method) {
 	v := reflect.ValueOf(m).Elem()
 	for i := range v.NumField() {
@@ -83,12 +83,13 @@ func fill(t *rapid.T, m Method) {
 		case uint64:
 			f.SetUint(rapid.Uint64().Draw(t, name))
 		default:
-			t.Fatalf("%s has a field of type %s", m.ID(), f.Type())
+			t.Fatalf("%s has a field of unsupported type %s", m.ID(), f.Type())
 		}
 	}
 }
 
-// TestMethodsRoundTrip: what is encoded is decoded to the same, and every cut or lengthened encoding is refused.
+// TestMethodsRoundTrip checks that every method round-trips, and that truncated or padded payloads
+// are rejected.
 func TestMethodsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		info := rapid.SampledFrom(methods).Draw(t, "method")
@@ -100,7 +101,7 @@ func TestMethodsRoundTrip(t *testing.T) {
 			t.Fatalf("%+v, %v; want %+v", got, err, m)
 		}
 		if frame := m.AppendFrame([]byte("front"), 7); !bytes.Equal(frame[12:len(frame)-1], payload) || int(be.Uint32(frame[8:])) != len(payload) {
-			t.Fatalf("%x is no frame of %x", frame, payload)
+			t.Fatalf("frame %x does not contain payload %x", frame, payload)
 		}
 		n := rapid.IntRange(0, len(payload)).Draw(t, "cut")
 		if n < len(payload) {
@@ -108,16 +109,16 @@ func TestMethodsRoundTrip(t *testing.T) {
 		} else {
 			payload = append(payload, 0)
 		}
-		var wrong *Error
-		if _, err := DecodeMethod(payload); !errors.As(err, &wrong) || wrong.Code != FrameError || !wrong.Hard() || wrong.Fatal {
+		var protocolErr *Error
+		if _, err := DecodeMethod(payload); !errors.As(err, &protocolErr) || protocolErr.Code != FrameError || !protocolErr.Hard() || protocolErr.Fatal {
 			t.Fatalf("%x: %v", payload, err)
-		} else if len(payload) >= 4 && wrong.Cause != m.ID() {
-			t.Fatalf("%x: %v is said of %s", payload, err, wrong.Cause)
+		} else if len(payload) >= 4 && protocolErr.Cause != m.ID() {
+			t.Fatalf("%x: error %v has the wrong cause %s", payload, err, protocolErr.Cause)
 		}
 	})
 }
 
-func TestLongStringsAreCut(t *testing.T) {
+func TestOverlongShortStringsAreTruncated(t *testing.T) {
 	m := ConnectionClose{ReplyText: strings.Repeat("ä", 200)}
 	got, err := DecodeMethod(m.Append(nil))
 	if want := strings.Repeat("ä", 127); err != nil || got.(*ConnectionClose).ReplyText != want {
@@ -140,12 +141,12 @@ func TestErrorTexts(t *testing.T) {
 	}
 }
 
-func TestStringsRemember(t *testing.T) {
+func TestStringsCache(t *testing.T) {
 	var s Strings
 	for i := range 1000 {
 		key := fmt.Sprint("key ", i%100)
 		if got := s.String([]byte(key)); got != key {
-			t.Fatalf("%q for %q", got, key)
+			t.Fatalf("got %q, want %q", got, key)
 		}
 	}
 	view := []byte("orders")

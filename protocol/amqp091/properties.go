@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// ErrProperties is wrapped by every error about property bytes.
+// ErrProperties is wrapped by every error from encoding, decoding or checking message properties.
 var ErrProperties = errors.New("message properties")
 
 // Delivery modes.
@@ -15,8 +15,8 @@ const (
 	Persistent uint8 = 2
 )
 
-// Properties are the 14 basic properties as Go values. An empty string, a zero number, the zero time and a nil map mean that a
-// property is absent.
+// Properties holds the 14 basic properties as Go values. A field with its zero value is absent on
+// the wire.
 type Properties struct {
 	ContentType     string
 	ContentEncoding string
@@ -25,7 +25,7 @@ type Properties struct {
 	Priority        uint8
 	CorrelationID   string
 	ReplyTo         string
-	Expiration      string // milliseconds, in digits
+	Expiration      string // TTL in milliseconds, as decimal digits
 	MessageID       string
 	Timestamp       time.Time // whole seconds
 	Type            string
@@ -34,8 +34,8 @@ type Properties struct {
 	ClusterID       string
 }
 
-// AppendProperties appends the property bytes of p, flags word first. It fails for a string above 255 bytes and for
-// headers that no table can hold.
+// AppendProperties appends the encoding of p: the flags word, then the values. It fails if a string
+// exceeds 255 bytes or AppendMap rejects the headers.
 func AppendProperties(b []byte, p *Properties) ([]byte, error) {
 	at, flags := len(b), uint16(0)
 	b = append(b, 0, 0)
@@ -45,7 +45,7 @@ func AppendProperties(b []byte, p *Properties) ([]byte, error) {
 			return
 		}
 		if len(s) > maxShort && err == nil {
-			err = fmt.Errorf("%w: %s of %d bytes, at most %d are allowed", ErrProperties, name, len(s), maxShort)
+			err = fmt.Errorf("%w: %s of %d bytes exceeds the maximum of %d", ErrProperties, name, len(s), maxShort)
 			return
 		}
 		flags |= uint16(flag)
@@ -90,8 +90,8 @@ func AppendProperties(b []byte, p *Properties) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeProperties reads property bytes. None at all are no properties. Byte values in the headers alias b. The error wraps
-// ErrProperties.
+// DecodeProperties decodes b into p. An empty b means no properties. Byte slice values in the
+// headers alias b. Any error wraps ErrProperties.
 func DecodeProperties(b []byte, p *Properties) error {
 	*p = Properties{}
 	raw := PropertyBytes(b)

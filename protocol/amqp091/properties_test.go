@@ -50,7 +50,7 @@ func TestMapHoldsEveryType(t *testing.T) {
 		t.Fatalf("%v, %v", got, err)
 	}
 	if got, err := Table(unhex(t, "01614c0000000000000002 016149 00000007")).Map(); err != nil || got["a"] != int64(2) {
-		t.Fatalf("first of two: %v, %v", got, err)
+		t.Fatalf("duplicate name: got %v, %v; want the first value", got, err)
 	}
 }
 

@@ -7,14 +7,16 @@ import (
 	"slices"
 )
 
-// PropertyBytes are a message's properties as on the wire: the flags word, then the values in the order of the flags. None at
-// all are no properties. Reading bytes that Check refuses gives what lies in front of the damage.
+// PropertyBytes holds a message's properties in wire format: the flags word, then the values in
+// flag order. An empty slice means no properties. If the bytes are malformed (see Check), accessors
+// return only the values before the error.
 type PropertyBytes []byte
 
-// Property is a property's flag; the higher one comes first.
+// Property identifies a property by its flag bit. Values are encoded from the highest bit to the
+// lowest.
 type Property uint16
 
-// The properties.
+// The basic properties.
 const (
 	PropertyContentType     Property = 1 << 15
 	PropertyContentEncoding Property = 1 << 14
@@ -31,7 +33,7 @@ const (
 	PropertyAppID           Property = 1 << 3
 	PropertyClusterID       Property = 1 << 2
 
-	flagMore = 1 // another flags word follows; no such property exists. Flag 2 is ignored.
+	flagMore = 1 // continuation flag, which Check rejects; bit 1 is ignored
 )
 
 // Text reports whether the property is a short string.
@@ -43,8 +45,9 @@ func (p Property) Text() bool {
 	return true
 }
 
-// Check walks through the properties, headers included, without taking memory. It fails for a second flags word, for values
-// that end early, for bytes behind the last one, and for headers that Table.Check refuses (the error wraps ErrTable as well).
+// Check validates the properties, allocating nothing if they are valid. It rejects a second flags
+// word, truncated values, trailing bytes, and headers that fail Table.Check; the last error also
+// wraps ErrTable.
 func (p PropertyBytes) Check() error {
 	if len(p) == 0 {
 		return nil
@@ -55,7 +58,7 @@ func (p PropertyBytes) Check() error {
 	if p[1]&flagMore != 0 {
 		return fmt.Errorf("%w: more than one flags word", ErrProperties)
 	}
-	w := p.walk()
+	w := p.cursor()
 	for w.next() {
 		if w.property == PropertyHeaders {
 			if err := Table(w.value).Check(); err != nil {
@@ -64,33 +67,33 @@ func (p PropertyBytes) Check() error {
 		}
 	}
 	switch {
-	case w.short:
-		return fmt.Errorf("%w: the values end early", ErrProperties)
+	case w.truncated:
+		return fmt.Errorf("%w: the values are truncated", ErrProperties)
 	case len(w.rest) > 0:
-		return fmt.Errorf("%w: %d bytes behind the last value", ErrProperties, len(w.rest))
+		return fmt.Errorf("%w: %d trailing bytes after the last value", ErrProperties, len(w.rest))
 	}
 	return nil
 }
 
-// walk goes through the values of properties.
-type walk struct {
-	flags    uint16
-	rest     []byte // behind value
-	property Property
-	value    []byte // without a length in front
-	prefix   int    // bytes of that length
-	short    bool   // the values ended early
+// propertyCursor iterates over the values in a PropertyBytes.
+type propertyCursor struct {
+	flags     uint16
+	rest      []byte // bytes after value
+	property  Property
+	value     []byte // current value, without its length prefix
+	prefix    int    // size of the length prefix
+	truncated bool   // the values were truncated
 }
 
-func (p PropertyBytes) walk() walk {
+func (p PropertyBytes) cursor() propertyCursor {
 	if len(p) < 2 {
-		return walk{}
+		return propertyCursor{}
 	}
-	return walk{flags: be.Uint16(p) &^ 3, rest: p[2:]}
+	return propertyCursor{flags: be.Uint16(p) &^ 3, rest: p[2:]}
 }
 
-// next steps to the next value.
-func (w *walk) next() bool {
+// next advances to the next value. It returns false at the end or if the value is truncated.
+func (w *propertyCursor) next() bool {
 	if w.flags == 0 {
 		return false
 	}
@@ -116,7 +119,7 @@ func (w *walk) next() bool {
 		}
 	}
 	if uint64(len(b)) < uint64(w.prefix)+n {
-		w.flags, w.short = 0, true
+		w.flags, w.truncated = 0, true
 		return false
 	}
 	to := w.prefix + int(n)
@@ -124,10 +127,11 @@ func (w *walk) next() bool {
 	return true
 }
 
-// All yields the properties that are there and their values, strings and headers without the length in front.
+// All yields each present property and its value. Strings and headers come without their length
+// prefix.
 func (p PropertyBytes) All() iter.Seq2[Property, []byte] {
 	return func(yield func(Property, []byte) bool) {
-		for w := p.walk(); w.next(); {
+		for w := p.cursor(); w.next(); {
 			if !yield(w.property, w.value) {
 				return
 			}
@@ -140,13 +144,14 @@ func (p PropertyBytes) Has(property Property) bool {
 	return len(p) >= 2 && be.Uint16(p)&uint16(property) != 0
 }
 
-// Value returns a property's value, which aliases p: a string's bytes, the headers' Table, one byte of delivery mode and
-// priority, eight of the timestamp. It takes no memory, and only a look when the property is absent.
+// Value returns a property's value, which aliases p: the bytes of a string, the Table of the
+// headers, one byte for the delivery mode or priority, or eight for the timestamp. It does not
+// allocate, and reads only the flags if the property is absent.
 func (p PropertyBytes) Value(property Property) (value []byte, found bool) {
 	if !p.Has(property) {
 		return nil, false
 	}
-	for w := p.walk(); w.next(); {
+	for w := p.cursor(); w.next(); {
 		if w.property == property {
 			return w.value, true
 		}
@@ -154,7 +159,8 @@ func (p PropertyBytes) Value(property Property) (value []byte, found bool) {
 	return nil, false
 }
 
-// Byte returns the delivery mode or the priority; 0 if it is absent.
+// Byte returns the value of a one-byte property: the delivery mode or the priority. It returns 0
+// and false if the property is absent.
 func (p PropertyBytes) Byte(property Property) (n uint8, found bool) {
 	if value, found := p.Value(property); found && len(value) == 1 {
 		return value[0], true
@@ -162,15 +168,16 @@ func (p PropertyBytes) Byte(property Property) (n uint8, found bool) {
 	return 0, false
 }
 
-// Headers returns the headers; nil if there are none.
+// Headers returns the headers table, or nil if there is none.
 func (p PropertyBytes) Headers() Table {
 	t, _ := p.Value(PropertyHeaders)
 	return t
 }
 
-// span returns where a property's value, with the length in front, lies, or would have to be put.
+// span returns the byte range of a property's value, including its length prefix. For an absent
+// property it returns the empty range where the value would be inserted.
 func (p PropertyBytes) span(property Property) (from, to int) {
-	w := p.walk()
+	w := p.cursor()
 	for at := len(p) - len(w.rest); ; at = len(p) - len(w.rest) {
 		if !w.next() || w.property < property {
 			return at, at
@@ -181,8 +188,8 @@ func (p PropertyBytes) span(property Property) (from, to int) {
 	}
 }
 
-// AppendWith appends to dst the properties with one of them set to another value, given as Value returns it; a nil value takes
-// the property out. dst must not overlap p. Strings are cut at 255 bytes.
+// AppendWith appends a copy of p to dst with one property replaced. value has the form that Value
+// returns; nil removes the property. Strings are truncated to 255 bytes. dst must not overlap p.
 func (p PropertyBytes) AppendWith(dst []byte, property Property, value []byte) PropertyBytes {
 	if len(p) < 2 {
 		p = PropertyBytes{0, 0}
@@ -206,8 +213,9 @@ func (p PropertyBytes) AppendWith(dst []byte, property Property, value []byte) P
 	return append(dst, p[to:]...)
 }
 
-// AppendWithField appends to dst the properties with headers added behind the others, in place of those of the same names. The
-// fields are what AppendField made, one or several; the other headers keep their bytes and order. dst must not overlap p.
+// AppendWithField appends a copy of p to dst with fields added at the end of the headers, removing
+// existing headers of the same names. fields holds one or more fields encoded by AppendField. Other
+// headers keep their encoding and order. dst must not overlap p.
 func (p PropertyBytes) AppendWithField(dst []byte, fields []byte) PropertyBytes {
 	return p.appendHeaders(dst, fields, func(name []byte) bool {
 		n, _, rest, ok := Table(fields).next()
@@ -218,8 +226,8 @@ func (p PropertyBytes) AppendWithField(dst []byte, fields []byte) PropertyBytes 
 	})
 }
 
-// AppendWithoutHeader appends to dst the properties without the headers of that name; the others keep their bytes and order. dst
-// must not overlap p.
+// AppendWithoutHeader appends a copy of p to dst with all headers of the given name removed. Other
+// headers keep their encoding and order. dst must not overlap p.
 func (p PropertyBytes) AppendWithoutHeader(dst []byte, name string) PropertyBytes {
 	if _, found := p.Headers().Lookup(name); !found {
 		return append(dst, p...)
@@ -227,7 +235,7 @@ func (p PropertyBytes) AppendWithoutHeader(dst []byte, name string) PropertyByte
 	return p.appendHeaders(dst, nil, func(n []byte) bool { return string(n) != name })
 }
 
-// appendHeaders appends the properties with the headers that are kept, and the fields behind them.
+// appendHeaders appends a copy of p whose headers are those accepted by keep, followed by fields.
 func (p PropertyBytes) appendHeaders(dst []byte, fields []byte, keep func(name []byte) bool) PropertyBytes {
 	if len(p) < 2 {
 		p = PropertyBytes{0, 0}
@@ -238,7 +246,7 @@ func (p PropertyBytes) appendHeaders(dst []byte, fields []byte, keep func(name [
 	be.PutUint16(dst[at:], be.Uint16(p)|uint16(PropertyHeaders))
 	start := len(dst)
 	if from < to {
-		// Headers that are kept are copied together.
+		// Copy each run of kept headers in one append.
 		t := Table(p[from+4 : to])
 		kept := t
 		for n, _, rest, ok := t.next(); ok; n, _, rest, ok = t.next() {
@@ -255,7 +263,7 @@ func (p PropertyBytes) appendHeaders(dst []byte, fields []byte, keep func(name [
 	return append(dst, p[to:]...)
 }
 
-// Clone returns a copy; nil for no properties at all, whatever their bytes.
+// Clone returns a copy of p, or nil if no property is present.
 func (p PropertyBytes) Clone() PropertyBytes {
 	if len(p) < 2 || be.Uint16(p)&^3 == 0 {
 		return nil

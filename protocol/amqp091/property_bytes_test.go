@@ -25,7 +25,8 @@ func drawProperties(t *rapid.T) Properties {
 	return p
 }
 
-// TestRow61AllPropertiesRoundTrip: as Go values, and byte for byte through a message's frames.
+// TestRow61AllPropertiesRoundTrip checks that properties round-trip as Go values, and byte for byte
+// through content frames.
 func TestRow61AllPropertiesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawProperties(t)
@@ -37,12 +38,12 @@ func TestRow61AllPropertiesRoundTrip(t *testing.T) {
 		if err := DecodeProperties(b, &got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%+v, %v; want %+v", got, err, want)
 		}
-		messages, err := collect(reading(AppendContent(publishing(1), 1, b, []byte("x"), 4096)))
+		messages, err := readMessages(newTestReader(AppendContent(publishFrame(1), 1, b, []byte("x"), 4096)))
 		if err != nil || len(messages) != 1 {
 			t.Fatal(messages, err)
 		}
 		if kept := messages[0].content.Properties; !bytes.Equal(kept, b) && !(len(kept) == 0 && bytes.Equal(b, []byte{0, 0})) {
-			t.Fatalf("%x kept of %x", kept, b)
+			t.Fatalf("got properties %x, want %x", kept, b)
 		}
 		n := 0
 		for property, value := range PropertyBytes(b).All() {
@@ -66,7 +67,7 @@ func TestRow61AllPropertiesRoundTrip(t *testing.T) {
 	})
 }
 
-// decoded returns the Go values of property bytes that must be good.
+// decoded decodes b and fails the test if it is invalid.
 func decoded(t *rapid.T, b PropertyBytes) (p Properties) {
 	if err := DecodeProperties(b, &p); err != nil {
 		t.Fatalf("%x: %v", b, err)
@@ -74,8 +75,9 @@ func decoded(t *rapid.T, b PropertyBytes) (p Properties) {
 	return p
 }
 
-// TestPropertiesAreChangedInTheirBytes: a property set or taken out, a header added or taken out, and nothing else touched.
-func TestPropertiesAreChangedInTheirBytes(t *testing.T) {
+// TestPropertyEditsChangeNothingElse sets and removes properties and headers, and checks that all
+// other values are preserved.
+func TestPropertyEditsChangeNothingElse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawProperties(t)
 		var b PropertyBytes
@@ -103,7 +105,7 @@ func TestPropertiesAreChangedInTheirBytes(t *testing.T) {
 			t.Fatalf("delivery mode: %+v; want %+v", got, with)
 		}
 
-		const name = "x-delivery-count" // longer than any drawn name
+		const name = "x-delivery-count" // longer than any generated name
 		field, err := AppendField(nil, name, int64(7))
 		if err != nil {
 			t.Fatal(err)
@@ -118,7 +120,7 @@ func TestPropertiesAreChangedInTheirBytes(t *testing.T) {
 			t.Fatalf("added: %+v; want %+v", got, with)
 		}
 		if added.Has(PropertyHeaders) && b.Has(PropertyHeaders) && !bytes.Equal(added.AppendWithoutHeader(front, name)[5:], b) {
-			t.Fatalf("taken out again: %x of %x", added.AppendWithoutHeader(nil, name), b)
+			t.Fatalf("after adding and removing a header: got %x, want %x", added.AppendWithoutHeader(nil, name), b)
 		}
 		for k := range want.Headers {
 			with = want
@@ -132,14 +134,15 @@ func TestPropertiesAreChangedInTheirBytes(t *testing.T) {
 			}
 			break
 		}
-		if same := b.AppendWithoutHeader(nil, "not there"); !bytes.Equal(same, b) {
-			t.Fatalf("%x of %x", same, b)
+		if same := b.AppendWithoutHeader(nil, "absent"); !bytes.Equal(same, b) {
+			t.Fatalf("removing an absent header: got %x, want %x", same, b)
 		}
 	})
 }
 
-// TestHeadersKeepTheirBytes: a change does not encode the others anew; L stays L, and repeated names stay.
-func TestHeadersKeepTheirBytes(t *testing.T) {
+// TestHeaderEditsPreserveEncoding checks that editing one header does not re-encode the others: the
+// tag 'L' and duplicate names survive.
+func TestHeaderEditsPreserveEncoding(t *testing.T) {
 	b := PropertyBytes(unhex(t, "3000 00000016 0161 4C 0000000000000001 0162 74 07 0161 42 03 0162 56  02"))
 	if err := b.Check(); err != nil {
 		t.Fatal(err)
@@ -150,15 +153,15 @@ func TestHeadersKeepTheirBytes(t *testing.T) {
 	}
 	got = b.AppendWithField(nil, unhex(t, "0161 42 04 0164 56"))
 	if want := unhex(t, "3000 0000000E 0162 74 07 0162 56 0161 42 04 0164 56  02"); !bytes.Equal(got, want) {
-		t.Errorf("replaced, and another added: %x", got)
+		t.Errorf("after replacing one header and adding another: %x", got)
 	}
 	got = b.AppendWithoutHeader(nil, "b")
 	if want := unhex(t, "3000 0000000F 0161 4C 0000000000000001 0161 42 03  02"); !bytes.Equal(got, want) {
-		t.Errorf("taken out, twice: %x", got)
+		t.Errorf("after removing a duplicated header: %x", got)
 	}
 }
 
-func TestReadingDamagedPropertiesIsHarmless(t *testing.T) {
+func TestMalformedPropertiesDoNotPanic(t *testing.T) {
 	for _, s := range []string{"", "80", "8000", "2000", "2000 FFFFFFFF 01", "8000 0561", "FFFC", "FFFF 00 00", "0040 00"} {
 		b := PropertyBytes(unhex(t, s))
 		for p := Property(1 << 15); p > 0; p >>= 1 {

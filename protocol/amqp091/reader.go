@@ -8,37 +8,38 @@ import (
 )
 
 const (
-	smallBuffer = 4 << 10  // bytes that a Reader holds while it waits
-	largeBuffer = 64 << 10 // bytes of the one it borrows while the peer has more to send than it asked for
-	readAhead   = 64 << 10 // bytes that are allocated at most in front of those that have arrived
+	smallBuffer = 4 << 10  // size of the buffer that each Reader owns
+	largeBuffer = 64 << 10 // size of the pooled buffer used under load
+	readAhead   = 64 << 10 // bytes allocated ahead of the received data, before doubling
 )
 
-// largeBuffers are shared by all readers: only those that have work hold one.
+// largeBuffers is shared by all Readers, so that idle connections do not hold a large buffer.
 var largeBuffers = sync.Pool{New: func() any { return new([largeBuffer]byte) }}
 
-// Frame is what stands in front of a payload.
+// Frame is a frame header.
 type Frame struct {
 	Type    uint8
 	Channel uint16
-	Size    uint32 // of the payload, in bytes
+	Size    uint32 // payload size in bytes
 }
 
-// Reader reads frames. It is used by one goroutine. Its errors are *Error for what the peer did wrong, io.EOF when the input
-// ended between frames, io.ErrUnexpectedEOF inside one, and the source's own otherwise.
+// Reader reads frames from a stream. It returns an *Error for a protocol violation, io.EOF if the
+// input ends between frames, io.ErrUnexpectedEOF if it ends inside one, and otherwise the source's
+// error. It is not safe for concurrent use.
 type Reader struct {
 	source io.Reader
-	limit  uint32 // of a payload
+	limit  uint32 // maximum payload size
 
-	buffer  []byte // small's or large's; buffer[at:end] has arrived and is not yet taken
+	buffer  []byte // small or large; buffer[at:end] is unread
 	at, end int
-	full    bool // the last read filled the buffer: there is more
+	full    bool // the last read filled the buffer, so more is likely waiting
 	small   *[smallBuffer]byte
 	large   *[largeBuffer]byte // nil while small is in use
-	rest    uint32             // bytes of the payload under way not yet taken
-	open    bool               // a frame was begun by Next and its end byte is not yet taken
+	rest    uint32             // unread bytes of the current payload
+	open    bool               // the current frame's end byte is still unread
 }
 
-// NewReader returns a reader that accepts frames of up to frameMax bytes (see SetFrameMax).
+// NewReader returns a Reader that accepts frames of up to frameMax bytes; see SetFrameMax.
 func NewReader(source io.Reader, frameMax uint32) *Reader {
 	r := &Reader{source: source, small: new([smallBuffer]byte)}
 	r.buffer = r.small[:]
@@ -46,21 +47,24 @@ func NewReader(source io.Reader, frameMax uint32) *Reader {
 	return r
 }
 
-// SetFrameMax changes the largest accepted frame, from the next one on. As RabbitMQ does, 8 bytes more are tolerated: the payload
-// alone may be frameMax bytes long. 0 is no limit but that of a message.
+// SetFrameMax sets the maximum frame size, starting with the next frame. Like RabbitMQ, the Reader
+// tolerates 8 extra bytes, so the payload alone may be frameMax bytes long. Zero allows any frame
+// up to the maximum message size.
 func (r *Reader) SetFrameMax(frameMax uint32) {
 	if r.limit = frameMax; frameMax == 0 {
 		r.limit = noLimit
 	}
 }
 
-// Buffered is how many bytes have arrived and are not yet taken. When it is 0, Next will wait for the peer.
+// Buffered returns the number of bytes received but not yet consumed. If it is 0, Next reads from
+// the source and may block.
 func (r *Reader) Buffered() int { return r.end - r.at }
 
-// Busy reports whether the peer has sent more than a small buffer at once.
+// Busy reports whether the Reader is using a large buffer, because the peer sent more than 4 KiB at
+// once.
 func (r *Reader) Busy() bool { return r.large != nil }
 
-// ReadPreface reads the 8 bytes that come before the first frame. It must be called before Next, or not at all.
+// ReadPreface reads the 8-byte protocol header. It may only be called before the first Next.
 func (r *Reader) ReadPreface() (header [8]byte, err error) {
 	if err = r.fill(len(header)); err == nil {
 		r.at += copy(header[:], r.buffer[r.at:r.end])
@@ -68,8 +72,8 @@ func (r *Reader) ReadPreface() (header [8]byte, err error) {
 	return header, err
 }
 
-// Next begins the next frame; what is left of the one before is skipped. Take the payload with Payload, AppendPayload or Skip.
-// After an *Error that is not Fatal Next may be called again.
+// Next skips the rest of the current frame and reads the next frame header. Consume the payload
+// with Payload, AppendPayload or Skip. Next may be called again after an *Error that is not Fatal.
 func (r *Reader) Next() (Frame, error) {
 	if r.open {
 		if err := r.Skip(); err != nil {
@@ -83,26 +87,27 @@ func (r *Reader) Next() (Frame, error) {
 	f := Frame{Type: h[0], Channel: be.Uint16(h[1:]), Size: be.Uint32(h[3:])}
 	r.at += headerBytes
 	if f.Size > r.limit {
-		return f, fatal("a frame of type %d with %d bytes of payload is larger than the %d allowed", f.Type, f.Size, r.limit-FrameOverhead)
+		return f, fatal("frame of type %d has a payload of %d bytes, larger than the %d allowed", f.Type, f.Size, r.limit-FrameOverhead)
 	}
 	r.open, r.rest = true, f.Size
 	return f, f.check()
 }
 
-// check tells a wrong type, and a channel on which that type cannot be.
+// check rejects unknown frame types, frames on the wrong channel for their type, and heartbeats
+// with a payload.
 func (f Frame) check() error {
 	switch f.Type {
 	case FrameMethod:
 	case FrameHeader, FrameBody:
 		if f.Channel == 0 {
-			return Errorf(UnexpectedFrame, 0, "a content frame on channel 0")
+			return Errorf(UnexpectedFrame, 0, "content frame on channel 0")
 		}
 	case FrameHeartbeat:
 		if f.Channel != 0 {
-			return Errorf(UnexpectedFrame, 0, "a heartbeat on channel %d", f.Channel)
+			return Errorf(UnexpectedFrame, 0, "heartbeat frame on channel %d", f.Channel)
 		}
 		if f.Size != 0 {
-			return Errorf(FrameError, 0, "a heartbeat with %d bytes of payload", f.Size)
+			return Errorf(FrameError, 0, "heartbeat frame with a payload of %d bytes", f.Size)
 		}
 	default:
 		return Errorf(FrameError, 0, "unknown frame type %d", f.Type)
@@ -110,7 +115,8 @@ func (f Frame) check() error {
 	return nil
 }
 
-// Payload takes the frame's payload. It is valid until the next call of the reader: then its memory may go to another one.
+// Payload consumes and returns the current frame's payload. The slice is valid only until the next
+// call on the Reader, because its buffer may then pass to another Reader.
 func (r *Reader) Payload() ([]byte, error) {
 	n := int(r.rest)
 	if n < max(smallBuffer, r.Buffered()) {
@@ -124,8 +130,8 @@ func (r *Reader) Payload() ([]byte, error) {
 	return r.AppendPayload(nil)
 }
 
-// AppendPayload takes the frame's payload and appends it to dst, straight from the source as far as it has not arrived yet. dst
-// grows as bytes arrive, whatever size was announced.
+// AppendPayload consumes the current frame's payload and appends it to dst. Bytes that are not yet
+// buffered are read directly into dst, which grows as they arrive and not by the declared size.
 func (r *Reader) AppendPayload(dst []byte) ([]byte, error) {
 	n := min(r.Buffered(), int(r.rest))
 	dst = slices.Grow(dst, min(int(r.rest), n+readAhead))
@@ -146,7 +152,7 @@ func (r *Reader) AppendPayload(dst []byte) ([]byte, error) {
 	return dst, r.finish()
 }
 
-// Skip takes the frame's payload and drops it.
+// Skip discards the current frame's payload.
 func (r *Reader) Skip() error {
 	for r.rest > 0 {
 		if r.Buffered() == 0 {
@@ -161,7 +167,7 @@ func (r *Reader) Skip() error {
 	return r.finish()
 }
 
-// finish takes the end byte.
+// finish consumes and verifies the frame's end byte.
 func (r *Reader) finish() error {
 	r.rest = 0
 	if err := r.fill(1); err != nil {
@@ -171,18 +177,19 @@ func (r *Reader) finish() error {
 	r.at++
 	r.open = false
 	if last != frameEnd {
-		return fatal("a frame ends with 0x%02x, not with 0xce", last)
+		return fatal("invalid frame end byte 0x%02x, expected 0xce", last)
 	}
 	return nil
 }
 
-// fill waits until n bytes are in the buffer; n is at most smallBuffer, or what is there already.
+// fill blocks until n bytes are buffered. n must not exceed smallBuffer unless that many bytes are
+// buffered already.
 func (r *Reader) fill(n int) error {
 	if r.Buffered() >= n {
 		return nil
 	}
 	if r.Buffered() == 0 {
-		r.swap()
+		r.resizeBuffer()
 		r.at, r.end = 0, 0
 	} else if r.at+n > len(r.buffer) {
 		r.at, r.end = 0, copy(r.buffer, r.buffer[r.at:r.end])
@@ -198,8 +205,9 @@ func (r *Reader) fill(n int) error {
 	return nil
 }
 
-// swap changes the empty buffer for one that fits the amount of input.
-func (r *Reader) swap() {
+// resizeBuffer switches between the small and a large buffer, depending on whether the last read
+// filled the buffer. The buffer must be empty.
+func (r *Reader) resizeBuffer() {
 	switch {
 	case r.full && r.large == nil:
 		r.large = largeBuffers.Get().(*[largeBuffer]byte)
@@ -210,7 +218,7 @@ func (r *Reader) swap() {
 	}
 }
 
-// read reads at least one byte.
+// read reads at least one byte from the source or returns an error.
 func (r *Reader) read(into []byte) (int, error) {
 	for range 100 {
 		n, err := r.source.Read(into)

@@ -12,8 +12,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestReaderTakesFramesFromAnyCut: whatever the reads return, and in whichever way payloads are taken, the frames are the same.
-func TestReaderTakesFramesFromAnyCut(t *testing.T) {
+// TestReaderHandlesAnyReadSize checks that frames are the same for any read size and for each way
+// of consuming the payload.
+func TestReaderHandlesAnyReadSize(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var input []byte
 		var sizes []int
@@ -47,7 +48,7 @@ func TestReaderTakesFramesFromAnyCut(t *testing.T) {
 				n = 0
 			}
 			if err != nil || !bytes.Equal(payload, bytes.Repeat([]byte{byte(i)}, n)) {
-				t.Fatalf("frame %d: %d bytes for %d, %v", i, len(payload), n, err)
+				t.Fatalf("frame %d: got %d bytes, want %d; error %v", i, len(payload), n, err)
 			}
 		}
 		if _, err := r.Next(); err != io.EOF {
@@ -63,10 +64,11 @@ type chunks struct {
 
 func (c chunks) Read(b []byte) (int, error) { return c.source.Read(b[:min(len(b), c.size)]) }
 
-// TestReaderHoldsALargeBufferOnlyWhileThereIsMore: a connection that waits has the small one.
-func TestReaderHoldsALargeBufferOnlyWhileThereIsMore(t *testing.T) {
-	input := bytes.Repeat(publishing(1), 10_000)
-	r := reading(input)
+// TestIdleReaderReleasesLargeBuffer checks that a Reader returns to its small buffer when the input
+// runs out.
+func TestIdleReaderReleasesLargeBuffer(t *testing.T) {
+	input := bytes.Repeat(publishFrame(1), 10_000)
+	r := newTestReader(input)
 	largest := 0
 	for {
 		if _, err := r.Next(); err == io.EOF {
@@ -77,32 +79,33 @@ func TestReaderHoldsALargeBufferOnlyWhileThereIsMore(t *testing.T) {
 		largest = max(largest, len(r.buffer))
 	}
 	if largest != largeBuffer || len(r.buffer) != smallBuffer || r.Buffered() != 0 {
-		t.Errorf("largest %d, at the end %d", largest, len(r.buffer))
+		t.Errorf("largest buffer %d, final buffer %d; want largeBuffer, then smallBuffer", largest, len(r.buffer))
 	}
 }
 
-// TestNothingIsTakenForAnAnnouncedSize: neither for a frame's nor for a body's, however large the limits are.
-func TestNothingIsTakenForAnAnnouncedSize(t *testing.T) {
+// TestDeclaredSizeIsNotPreallocated checks that a huge declared frame or body size allocates little
+// memory, even with no limit set.
+func TestDeclaredSizeIsNotPreallocated(t *testing.T) {
 	for name, input := range map[string][]byte{
 		"method": {FrameMethod, 0, 1, 0x1F, 0, 0, 0, 0, 60},
-		"header": append(publishing(1), FrameHeader, 0, 1, 0x1F, 0, 0, 0, 0, 60),
-		"body":   slices.Concat(publishing(1), frame(FrameHeader, 1, header(100<<20, 0, 0)...), []byte{FrameBody, 0, 1, 6, 0, 0, 0, 'x'}),
+		"header": append(publishFrame(1), FrameHeader, 0, 1, 0x1F, 0, 0, 0, 0, 60),
+		"body":   slices.Concat(publishFrame(1), frame(FrameHeader, 1, header(100<<20, 0, 0)...), []byte{FrameBody, 0, 1, 6, 0, 0, 0, 'x'}),
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		_, err := collect(NewReader(bytes.NewReader(input), 0))
+		_, err := readMessages(NewReader(bytes.NewReader(input), 0))
 		runtime.ReadMemStats(&after)
 		if !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if taken := after.TotalAlloc - before.TotalAlloc; taken > 4*readAhead {
-			t.Errorf("%s: %d bytes taken", name, taken)
+			t.Errorf("%s: allocated %d bytes", name, taken)
 		}
 	}
 }
 
-func TestReaderPassesOnTheSourcesErrors(t *testing.T) {
-	broken := errors.New("cable cut")
+func TestReaderReturnsSourceErrors(t *testing.T) {
+	broken := errors.New("read failed")
 	r := NewReader(io.MultiReader(bytes.NewReader(frame(FrameBody, 1, 1, 2)[:8]), iotest.ErrReader(broken)), 4096)
 	if _, err := r.Next(); err != nil {
 		t.Fatal(err)
@@ -120,23 +123,24 @@ type stuck struct{}
 func (stuck) Read([]byte) (int, error) { return 0, nil }
 
 func TestPreface(t *testing.T) {
-	r := reading(append(ProtocolHeader[:], AppendHeartbeat(nil)...))
+	r := newTestReader(append(ProtocolHeader[:], AppendHeartbeat(nil)...))
 	if h, err := r.ReadPreface(); h != ProtocolHeader || err != nil {
 		t.Fatal(h, err)
 	}
 	if f, err := r.Next(); f.Type != FrameHeartbeat || err != nil {
 		t.Fatal(f, err)
 	}
-	if _, err := reading([]byte("AMQP")).ReadPreface(); err != io.ErrUnexpectedEOF {
+	if _, err := newTestReader([]byte("AMQP")).ReadPreface(); err != io.ErrUnexpectedEOF {
 		t.Fatal(err)
 	}
 }
 
-// TestBodyIsPassedOnInParts: in whatever parts it is taken, a body is the same, and completes at the same frame.
-func TestBodyIsPassedOnInParts(t *testing.T) {
+// TestPassStreamsBody checks that calling Pass at random points changes neither the body nor the
+// frame that completes it.
+func TestPassStreamsBody(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		body := bytes.Repeat([]byte("0123456789"), rapid.IntRange(1, 30_000).Draw(t, "tens"))
-		r := reading(AppendContent(nil, 1, nil, body, 4096+uint32(rapid.IntRange(0, 100_000).Draw(t, "frame max"))))
+		r := newTestReader(AppendContent(nil, 1, nil, body, 4096+uint32(rapid.IntRange(0, 100_000).Draw(t, "frame max"))))
 		var c Content
 		c.Begin(BasicPublishID)
 		var got []byte
@@ -153,7 +157,7 @@ func TestBodyIsPassedOnInParts(t *testing.T) {
 			}
 		}
 		if got = append(got, c.Body...); !bytes.Equal(got, body) || c.Pending() != 0 {
-			t.Fatalf("%d bytes of %d", len(got), len(body))
+			t.Fatalf("got %d bytes, want %d", len(got), len(body))
 		}
 		if _, err := r.Next(); err != io.EOF {
 			t.Fatal(err)

@@ -1,12 +1,13 @@
 package amqp091
 
-// Strings turns byte views into strings and remembers a few, since a publisher names the same exchange and key again and again.
-// It is used by one goroutine; the zero value is ready.
+// Strings converts byte slices to strings through a small cache, because publishers repeat the same
+// exchange names and routing keys. The zero value is ready to use. It is not safe for concurrent
+// use.
 type Strings struct {
-	slots [16]string // by hash
+	slots [16]string // indexed by hash
 }
 
-// String returns the string of b, without taking memory if it is remembered.
+// String returns b as a string. It does not allocate on a cache hit.
 func (s *Strings) String(b []byte) string {
 	h := uint32(2166136261) // FNV-1a
 	for _, x := range b {

@@ -8,30 +8,30 @@ import (
 	"time"
 )
 
-// ErrTable is wrapped by every error about a field table, its encoding or a value it cannot hold.
+// ErrTable is wrapped by every error from encoding, decoding or checking a field table.
 var ErrTable = errors.New("field table")
 
-// Bounds of a field table.
+// Limits on a field table.
 const (
-	MaxTableDepth    = 64     // tables and arrays inside each other
-	MaxTableElements = 65_536 // fields and array elements of the whole table
+	MaxTableDepth    = 64     // nesting depth of tables and arrays
+	MaxTableElements = 65_536 // fields and array elements, including nested ones
 )
 
-// Table is a field table as on the wire, without the length in front of it. Nil is an empty one. Reading a table that Check
-// refuses gives what lies in front of the damage.
+// Table is a field table in wire format, without its length prefix. Nil is the empty table. If the
+// bytes are malformed (see Check), accessors return only the fields before the error.
 type Table []byte
 
-// Array is an array as on the wire, without the length in front of it.
+// Array is a field array in wire format, without its length prefix.
 type Array []byte
 
-// Value is a field's value as on the wire: the letter of its type and its bytes, which alias the table's.
+// Value is a field value in wire format: a type tag and bytes that alias the table.
 type Value struct {
 	Tag byte
-	Raw []byte // without a length in front
+	Raw []byte // without any length prefix
 }
 
-// Check walks through the whole table, nested ones included, without taking memory. It fails for bytes that are no table, an
-// unknown type, and a table beyond the bounds; the error wraps ErrTable.
+// Check validates the table, including nested tables and arrays, allocating nothing if it is valid.
+// Malformed bytes, an unknown type tag or an exceeded limit produce an error that wraps ErrTable.
 func (t Table) Check() error {
 	elements := 0
 	return check(t, true, 0, &elements)
@@ -48,7 +48,7 @@ func check(b []byte, named bool, depth int, elements *int) error {
 		if named {
 			n := 1 + int(b[0])
 			if len(b) < n {
-				return errTableEnds
+				return errTableTruncated
 			}
 			b = b[n:]
 		}
@@ -66,12 +66,12 @@ func check(b []byte, named bool, depth int, elements *int) error {
 	return nil
 }
 
-var errTableEnds = fmt.Errorf("%w: ends inside a field", ErrTable)
+var errTableTruncated = fmt.Errorf("%w: truncated field", ErrTable)
 
-// nextValue takes a value with its letter off the front of b.
+// nextValue decodes the tagged value at the start of b.
 func nextValue(b []byte) (v Value, rest []byte, err error) {
 	if len(b) == 0 {
-		return v, nil, errTableEnds
+		return v, nil, errTableTruncated
 	}
 	v.Tag, b = b[0], b[1:]
 	width := 0
@@ -89,24 +89,25 @@ func nextValue(b []byte) (v Value, rest []byte, err error) {
 		width = 8
 	case 'S', 'x', 'A', 'F':
 		if len(b) < 4 {
-			return v, nil, errTableEnds
+			return v, nil, errTableTruncated
 		}
 		length := be.Uint32(b)
 		if b = b[4:]; uint64(length) > uint64(len(b)) {
-			return v, nil, errTableEnds
+			return v, nil, errTableTruncated
 		}
 		width = int(length)
 	default:
-		return v, nil, fmt.Errorf("%w: unknown type letter 0x%02x", ErrTable, v.Tag)
+		return v, nil, fmt.Errorf("%w: unknown type tag 0x%02x", ErrTable, v.Tag)
 	}
 	if len(b) < width {
-		return v, nil, errTableEnds
+		return v, nil, errTableTruncated
 	}
 	v.Raw = b[:width:width]
 	return v, b[width:], nil
 }
 
-// next takes a field off the front of the table; ok is false at its end, or at damage.
+// next decodes the table's first field. ok is false if the table is empty or the field is
+// malformed.
 func (t Table) next() (name []byte, v Value, rest Table, ok bool) {
 	if len(t) == 0 || len(t) < 1+int(t[0]) {
 		return nil, v, nil, false
@@ -116,7 +117,7 @@ func (t Table) next() (name []byte, v Value, rest Table, ok bool) {
 	return t[1:n:n], v, b, err == nil
 }
 
-// All yields the fields in their order; names alias the table.
+// All yields the fields in wire order. The names alias the table.
 func (t Table) All() iter.Seq2[[]byte, Value] {
 	return func(yield func([]byte, Value) bool) {
 		for name, v, rest, ok := t.next(); ok; name, v, rest, ok = rest.next() {
@@ -127,7 +128,7 @@ func (t Table) All() iter.Seq2[[]byte, Value] {
 	}
 }
 
-// Lookup returns the first field of the name.
+// Lookup returns the value of the first field with the given name.
 func (t Table) Lookup(name string) (v Value, found bool) {
 	for n, v := range t.All() {
 		if string(n) == name {
@@ -137,7 +138,7 @@ func (t Table) Lookup(name string) (v Value, found bool) {
 	return Value{}, false
 }
 
-// All yields the elements in their order.
+// All yields the elements in order.
 func (a Array) All() iter.Seq[Value] {
 	return func(yield func(Value) bool) {
 		for b := []byte(a); len(b) > 0; {
@@ -150,7 +151,8 @@ func (a Array) All() iter.Seq[Value] {
 	}
 }
 
-// Int returns the value of any integer type; they compare by value, whatever their width. L counts as signed.
+// Int returns the value of any integer type as an int64, so that integers of different widths can
+// be compared. The tag 'L' is treated as signed.
 func (v Value) Int() (n int64, ok bool) {
 	switch v.Tag {
 	case 'b':
@@ -182,10 +184,10 @@ func (v Value) Float() (f float64, ok bool) {
 	return 0, false
 }
 
-// Bool returns the value of a t.
+// Bool returns the value of a boolean (tag 't').
 func (v Value) Bool() (b, ok bool) { return v.Tag == 't' && v.Raw[0] != 0, v.Tag == 't' }
 
-// Text returns the bytes of an S, which need not be UTF-8.
+// Text returns the bytes of a long string (tag 'S'), which need not be UTF-8.
 func (v Value) Text() (s []byte, ok bool) {
 	if v.Tag != 'S' {
 		return nil, false
@@ -193,7 +195,7 @@ func (v Value) Text() (s []byte, ok bool) {
 	return v.Raw, true
 }
 
-// Time returns the value of a T.
+// Time returns the value of a timestamp (tag 'T').
 func (v Value) Time() (t time.Time, ok bool) {
 	if v.Tag != 'T' {
 		return t, false
@@ -201,7 +203,7 @@ func (v Value) Time() (t time.Time, ok bool) {
 	return time.Unix(int64(be.Uint64(v.Raw)), 0).UTC(), true
 }
 
-// Table returns the value of an F.
+// Table returns the value of a nested table (tag 'F').
 func (v Value) Table() (t Table, ok bool) {
 	if v.Tag != 'F' {
 		return nil, false
@@ -209,7 +211,7 @@ func (v Value) Table() (t Table, ok bool) {
 	return v.Raw, true
 }
 
-// Array returns the value of an A.
+// Array returns the value of an array (tag 'A').
 func (v Value) Array() (a Array, ok bool) {
 	if v.Tag != 'A' {
 		return nil, false
@@ -221,5 +223,5 @@ var tagNames = map[byte]string{'t': "bool", 'b': "byte", 'B': "unsignedbyte", 's
 	'i': "unsignedint", 'l': "long", 'L': "long", 'f': "float", 'd': "double", 'D': "decimal", 'S': "longstr", 'x': "binary",
 	'T': "timestamp", 'A': "array", 'F': "table", 'V': "void"}
 
-// TypeName is RabbitMQ's name of the value's type, which its error texts use.
+// TypeName returns the name that RabbitMQ uses for the value's type in error messages.
 func (v Value) TypeName() string { return tagNames[v.Tag] }

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drawMap draws a table with all types of values, nested at most that deep.
+// drawMap generates a random table with values of all types, nested at most depth levels.
 func drawMap(t *rapid.T, depth int) Map {
 	return Map(rapid.MapOfN(rapid.StringN(0, 8, 255), drawnValue(depth), 0, 4).Draw(t, "map"))
 }
@@ -50,8 +50,8 @@ func TestMapsRoundTrip(t *testing.T) {
 	})
 }
 
-// TestRow59AllFieldTagsRoundTrip: every type with its value, and nested in tables and arrays, both ways and byte for byte; L alone
-// comes back as l.
+// TestRow59AllFieldTagsRoundTrip checks that every field type round-trips byte for byte, also
+// inside tables and arrays. The exception is 'L', which is re-encoded as 'l'.
 func TestRow59AllFieldTagsRoundTrip(t *testing.T) {
 	for _, c := range []struct {
 		name, bytes string
@@ -88,14 +88,14 @@ func TestRow59AllFieldTagsRoundTrip(t *testing.T) {
 			continue
 		}
 		if v, _ := Table(table).Lookup("c"); v.TypeName() != c.name || v.Tag != value[0] {
-			t.Errorf("%s is a %s", c.bytes, v.TypeName())
+			t.Errorf("%s has the wrong type name %s", c.bytes, v.TypeName())
 		}
 		if b, err := AppendMap(nil, got); err != nil || !bytes.Equal(b, bytes.ReplaceAll(table, []byte{'L', 0x80}, []byte{'l', 0x80})) {
 			t.Errorf("%s: encoded as %x, %v", c.bytes, b, err)
 		}
 	}
 	if n, ok := (Value{'t', []byte{7}}).Bool(); !n || !ok {
-		t.Error("a bool of 7 is not true")
+		t.Error("boolean with byte value 7: got false, want true")
 	}
 }
 
@@ -104,20 +104,21 @@ func TestIntegersCompareByValue(t *testing.T) {
 		if v, _, err := nextValue(unhex(t, s)); err != nil {
 			t.Error(err)
 		} else if n, ok := v.Int(); n != 7 || !ok {
-			t.Errorf("%s is %d, %t", s, n, ok)
+			t.Errorf("%s: got %d, %t; want 7, true", s, n, ok)
 		}
 	}
 	v, _, _ := nextValue(unhex(t, "64 401C000000000000"))
 	if _, ok := v.Int(); ok {
-		t.Error("a double is an integer")
+		t.Error("Int accepted a double")
 	}
 	if f, ok := v.Float(); f != 7 || !ok {
 		t.Error(f, ok)
 	}
 }
 
-// TestFirstOfANameCounts: names need not be unique; order and repetitions stay in the bytes.
-func TestFirstOfANameCounts(t *testing.T) {
+// TestFirstDuplicateNameWins checks that Lookup and Map use the first field of a name, while All
+// yields every field in order.
+func TestFirstDuplicateNameWins(t *testing.T) {
 	table := Table(unhex(t, "01 61 42 01  01 62 42 02  01 61 42 03"))
 	if v, found := table.Lookup("a"); !found || v.Raw[0] != 1 {
 		t.Error(v, found)
@@ -133,11 +134,11 @@ func TestFirstOfANameCounts(t *testing.T) {
 		t.Error(order)
 	}
 	if _, found := Table(nil).Lookup("a"); found {
-		t.Error("found in nothing")
+		t.Error("Lookup found a field in a nil table")
 	}
 }
 
-// nested returns a table with arrays (tag A) or tables (F) inside each other.
+// nested returns a table with depth levels of nested arrays (tag 'A') or tables (tag 'F').
 func nested(tag byte, depth int) []byte {
 	front := []byte{1, 'k', tag}
 	if tag == 'A' {
@@ -153,11 +154,12 @@ func nested(tag byte, depth int) []byte {
 	return b
 }
 
-// TestTablesAreBounded: in depth and in number of elements, without taking memory for what is refused.
-func TestTablesAreBounded(t *testing.T) {
+// TestTableLimits checks the depth and element limits, and that checking the largest valid table
+// does not allocate.
+func TestTableLimits(t *testing.T) {
 	for _, tag := range []byte{'A', 'F'} {
 		if err := Table(nested(tag, MaxTableDepth)).Check(); err != nil {
-			t.Errorf("%c, just deep enough: %v", tag, err)
+			t.Errorf("%c at the maximum depth: %v", tag, err)
 		}
 		for _, depth := range []int{MaxTableDepth + 1, 10_000} {
 			if err := Table(nested(tag, depth)).Check(); !errors.Is(err, ErrTable) {
@@ -167,10 +169,10 @@ func TestTablesAreBounded(t *testing.T) {
 	}
 	many := bytes.Repeat([]byte{0, 'V'}, 1_000_000)
 	if err := Table(many[:2*MaxTableElements]).Check(); err != nil {
-		t.Errorf("just few enough: %v", err)
+		t.Errorf("maximum number of elements: %v", err)
 	}
 	if n := testing.AllocsPerRun(1, func() { _ = Table(many[:2*MaxTableElements]).Check() }); n != 0 {
-		t.Errorf("%v allocations for a good table", n)
+		t.Errorf("got %v allocations for a valid table, want 0", n)
 	}
 	if err := Table(many).Check(); !errors.Is(err, ErrTable) {
 		t.Errorf("a million fields: %v", err)
@@ -180,26 +182,26 @@ func TestTablesAreBounded(t *testing.T) {
 	}
 }
 
-func TestDamagedTables(t *testing.T) {
+func TestMalformedTables(t *testing.T) {
 	for name, table := range map[string]string{
-		"no type":                   "01 61",
-		"name longer than table":    "05 61 62",
-		"value cut":                 "01 61 49 0000",
-		"string longer than table":  "01 61 53 00000003 6162",
-		"array without its length":  "01 61 41 0000",
-		"inner longer than outer":   "01 61 46 00000006 01 62 42 01",
-		"value runs out of array":   "01 61 41 00000003 49 0000",
-		"unknown letter":            "01 61 55 0001",
-		"unknown letter in array":   "01 61 41 00000001 63",
-		"a length of 4 GiB":         "01 61 53 FFFFFFFF 61",
-		"zero name, then no letter": "00",
+		"no type":                  "01 61",
+		"name longer than table":   "05 61 62",
+		"truncated value":          "01 61 49 0000",
+		"string longer than table": "01 61 53 00000003 6162",
+		"array without its length": "01 61 41 0000",
+		"inner longer than outer":  "01 61 46 00000006 01 62 42 01",
+		"value runs out of array":  "01 61 41 00000003 49 0000",
+		"unknown tag":              "01 61 55 0001",
+		"unknown tag in array":     "01 61 41 00000001 63",
+		"a length of 4 GiB":        "01 61 53 FFFFFFFF 61",
+		"empty name without a tag": "00",
 	} {
 		b := Table(unhex(t, table))
 		if err := b.Check(); !errors.Is(err, ErrTable) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if _, found := b.Lookup("b"); found {
-			t.Errorf("%s: found something", name)
+			t.Errorf("%s: Lookup found a field", name)
 		}
 	}
 }

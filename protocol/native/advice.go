@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// farBehind is how many entries a member that is well may be behind, under traffic.
-const farBehind = 1_000
+// maxHealthyLag is the number of log entries by which a healthy member may lag under load.
+const maxHealthyLag = 1_000
 
-// Lag is how many committed entries a member has yet to apply, as far as the members' reports tell.
+// Lag returns the number of committed log entries that m has not applied yet, based on the highest
+// commit index that any member reported.
 func (s *ClusterStatus) Lag(m MemberStatus) uint64 {
 	committed := m.AppliedIndex
 	for _, other := range s.Members {
@@ -17,33 +18,34 @@ func (s *ClusterStatus) Lag(m MemberStatus) uint64 {
 	return committed - m.AppliedIndex
 }
 
-// Trouble says what is wrong with a member; "" when nothing is.
+// Trouble describes what is wrong with m, or returns "" if m is healthy.
 func (s *ClusterStatus) Trouble(m MemberStatus) string {
 	switch lag := s.Lag(m); {
 	case s.tooOld(m):
-		return fmt.Sprintf("is refused: its release does not support feature level %d", s.FeatureLevel)
+		return fmt.Sprintf("is rejected: its release does not support feature level %d", s.FeatureLevel)
 	case m.State == StateUnreachable:
 		return "does not answer"
 	case m.Alarm != "":
-		return fmt.Sprintf("%s (%d MiB are free)", m.Alarm, m.DiskFree>>20)
+		return fmt.Sprintf("%s (%d MiB free)", m.Alarm, m.DiskFree>>20)
 	case m.Quarantine != "":
-		return "is quarantined until it has recovered from the others: " + m.Quarantine
+		return "is quarantined until it has recovered from its peers: " + m.Quarantine
 	case m.State == StateNonvoter:
-		return "is catching up, and does not count towards the majority yet"
-	case lag > farBehind:
+		return "is catching up and does not count towards the majority yet"
+	case lag > maxHealthyLag:
 		return fmt.Sprintf("is %d entries behind", lag)
 	}
 	return ""
 }
 
-// tooOld reports whether the member last ran a release that the cluster refuses.
+// tooOld reports whether m last ran a release that does not support the cluster's feature level.
 func (s *ClusterStatus) tooOld(m MemberStatus) bool {
 	return m.Version != "" && m.SupportedFeatureLevel < s.FeatureLevel
 }
 
-// Advice says in one sentence what is wrong with the cluster and what to do; "" when all is well.
+// Advice returns one sentence that describes the cluster's most serious problem and its remedy, or
+// "" if the cluster is healthy.
 func (s *ClusterStatus) Advice() string {
-	var missing, short, behind, old []string
+	var missing, alarms, behind, old []string
 	voters := 0
 	for _, m := range s.Members {
 		if m.State != StateNonvoter {
@@ -56,30 +58,34 @@ func (s *ClusterStatus) Advice() string {
 		case m.State == StateUnreachable:
 			missing = append(missing, m.ID)
 		case m.Alarm != "":
-			short = append(short, fmt.Sprintf("node '%s': %s", m.ID, trouble))
+			alarms = append(alarms, fmt.Sprintf("node '%s': %s", m.ID, trouble))
 		case trouble != "":
 			behind = append(behind, m.ID)
 		}
 	}
 	names := strings.Join(missing, ", ")
-	bearable := (voters - 1) / 2 // so many may be missing
+	tolerated := (voters - 1) / 2 // number of voters that may be down
 	switch {
 	case len(s.Members) == 0:
-		return fmt.Sprintf("node %s belongs to no cluster yet: start those that it is to form one with, and check its --join and --bootstrap-expect", s.NodeID)
+		return fmt.Sprintf("node %s is not in a cluster yet: start the other initial nodes, and check its --join "+
+			"and --bootstrap-expect settings", s.NodeID)
 	case len(old) > 0:
-		return fmt.Sprintf("the cluster is at feature level %d and refuses older releases: upgrade %s, keeping the data directory",
+		return fmt.Sprintf("the cluster is at feature level %d and rejects older releases: upgrade %s, keeping the data directory",
 			s.FeatureLevel, strings.Join(old, ", "))
-	case s.Leader == "" && len(missing) > bearable:
-		return fmt.Sprintf("nobody can lead, since a majority of the nodes does not answer: start at least %d of %s, or mend the network to them",
-			len(missing)-bearable, names)
+	case s.Leader == "" && len(missing) > tolerated:
+		return fmt.Sprintf("no leader can be elected because a majority is unreachable: start at least %d of %s, "+
+			"or restore network connectivity to them",
+			len(missing)-tolerated, names)
 	case s.Leader == "":
-		return "nobody leads at this moment: wait some seconds for an election; if none comes, check that the nodes reach each other's --raft-addr"
-	case len(short) > 0:
-		return "publishes are held up: " + strings.Join(short, "; ")
+		return "there is currently no leader: wait a few seconds for an election; if none succeeds, " +
+			"check that the nodes can reach each other's --raft-addr"
+	case len(alarms) > 0:
+		return "publishing is blocked: " + strings.Join(alarms, "; ")
 	case len(missing) > 0:
-		return fmt.Sprintf("%s leads, but there is no answer from %s: start what does not run, or mend the network to it", s.Leader, names)
+		return fmt.Sprintf("%s is the leader, but there is no answer from %s: start the stopped nodes, or "+
+			"restore network connectivity to them", s.Leader, names)
 	case len(behind) > 0:
-		return fmt.Sprintf("%s leads, and %s will have caught up in a while: wait before you stop another node", s.Leader, strings.Join(behind, ", "))
+		return fmt.Sprintf("%s is the leader; wait for %s to catch up before you stop another node", s.Leader, strings.Join(behind, ", "))
 	}
 	return ""
 }

@@ -12,7 +12,7 @@ func TestAdvice(t *testing.T) {
 	n1, n2, n3 := member("n1", StateLeader), member("n2", StateFollower), member("n3", StateFollower)
 	gone2, gone3 := MemberStatus{ID: "n2", State: StateUnreachable}, MemberStatus{ID: "n3", State: StateUnreachable}
 	full, late, joining := n3, n3, member("n4", StateNonvoter)
-	full.Alarm, full.DiskFree = "the disk is short", 7<<20
+	full.Alarm, full.DiskFree = "low on disk", 7<<20
 	late.AppliedIndex = 5
 	follower := member("n1", StateFollower)
 	for name, c := range map[string]struct {
@@ -20,17 +20,17 @@ func TestAdvice(t *testing.T) {
 		members []MemberStatus
 		want    string
 	}{
-		"all is well":       {"n1", []MemberStatus{n1, n2, n3}, ""},
+		"healthy":           {"n1", []MemberStatus{n1, n2, n3}, ""},
 		"alone":             {"n1", []MemberStatus{n1}, ""},
-		"not formed":        {"", nil, "belongs to no cluster yet"},
-		"no majority":       {"", []MemberStatus{follower, gone2, gone3}, "start at least 1 of n2, n3, or mend"},
-		"one of two":        {"", []MemberStatus{follower, gone2}, "start at least 1 of n2, or mend"},
-		"joining ones":      {"", []MemberStatus{follower, gone2, gone3, joining}, "start at least 1 of n2, n3, or mend"},
-		"election":          {"", []MemberStatus{follower, n2, gone3}, "wait some seconds for an election"},
-		"one is missing":    {"n1", []MemberStatus{n1, n2, gone3}, "n1 leads, but there is no answer from n3: start"},
-		"disk":              {"n1", []MemberStatus{n1, gone2, full}, "held up: node 'n3': the disk is short (7 MiB are free)"},
-		"one is far behind": {"n1", []MemberStatus{n1, n2, late}, "n3 will have caught up"},
-		"one joins":         {"n1", []MemberStatus{n1, n2, n3, joining}, "n4 will have caught up"},
+		"not formed":        {"", nil, "is not in a cluster yet"},
+		"no majority":       {"", []MemberStatus{follower, gone2, gone3}, "start at least 1 of n2, n3, or restore"},
+		"one of two":        {"", []MemberStatus{follower, gone2}, "start at least 1 of n2, or restore"},
+		"joining ones":      {"", []MemberStatus{follower, gone2, gone3, joining}, "start at least 1 of n2, n3, or restore"},
+		"election":          {"", []MemberStatus{follower, n2, gone3}, "wait a few seconds for an election"},
+		"one is missing":    {"n1", []MemberStatus{n1, n2, gone3}, "n1 is the leader, but there is no answer from n3: start"},
+		"disk":              {"n1", []MemberStatus{n1, gone2, full}, "blocked: node 'n3': low on disk (7 MiB free)"},
+		"one is far behind": {"n1", []MemberStatus{n1, n2, late}, "wait for n3 to catch up"},
+		"one joins":         {"n1", []MemberStatus{n1, n2, n3, joining}, "wait for n4 to catch up"},
 	} {
 		s := ClusterStatus{Leader: c.leader, Members: c.members}
 		if got := s.Advice(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {

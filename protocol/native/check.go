@@ -7,11 +7,12 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// CheckTable returns an error when b is no field table that DecodeTable reads. It allocates nothing for one that is.
+// CheckTable returns an error if DecodeTable would reject b. It does not allocate for a valid
+// table.
 func CheckTable(b []byte) error { return amqp091.Table(b).Check() }
 
-// CheckProperties returns an error when b are no property bytes that DecodeProperties reads, or when a text in them is
-// not valid UTF-8, which AMQP 0-9-1 asks for. It allocates nothing for those that are.
+// CheckProperties returns an error if DecodeProperties would reject b, or if a string property is
+// not valid UTF-8 as AMQP 0-9-1 requires. It does not allocate for valid properties.
 func CheckProperties(b []byte) error {
 	p := amqp091.PropertyBytes(b)
 	if err := p.Check(); err != nil {
@@ -19,7 +20,7 @@ func CheckProperties(b []byte) error {
 	}
 	for property, value := range p.All() {
 		if property.Text() && !utf8.Valid(value) {
-			return fmt.Errorf("%w: a text that is not valid UTF-8: %q", ErrProperties, value)
+			return fmt.Errorf("%w: string is not valid UTF-8: %q", ErrProperties, value)
 		}
 	}
 	return nil

@@ -10,20 +10,21 @@ import (
 // ErrMalformed is wrapped by every decoding error.
 var ErrMalformed = errors.New("malformed frame")
 
-// codec walks a struct's fields in one of two directions: encoding appends them to b, decoding takes them off it.
-// A decoding error sticks and makes all later calls do nothing.
+// codec encodes or decodes a struct's fields as MessagePack, so that one fields method serves both
+// directions. Encoding appends to b, and decoding reads from b. After a decoding error, all later
+// calls do nothing.
 type codec struct {
 	b        []byte
-	at       int // decoding: next byte
+	at       int // decoding: offset of the next byte
 	left     int // decoding: elements left in the current array
-	ranges   int // decoding: ranges seen, bounded by MaxRanges
+	ranges   int // decoding: tag ranges so far, limited by MaxRanges
 	encoding bool
 	err      error
 }
 
 func (c *codec) finish(t Type) error {
 	if c.err == nil && c.at != len(c.b) {
-		c.fail("bytes after the end of the array")
+		c.fail("trailing bytes after the array")
 	}
 	if c.err != nil {
 		return fmt.Errorf("%s: %w", t, c.err)
@@ -31,13 +32,14 @@ func (c *codec) finish(t Type) error {
 	return nil
 }
 
-func (c *codec) fail(what string) {
+func (c *codec) fail(problem string) {
 	if c.err == nil {
-		c.err = fmt.Errorf("%w: %s at byte %d", ErrMalformed, what, c.at)
+		c.err = fmt.Errorf("%w: %s at byte %d", ErrMalformed, problem, c.at)
 	}
 }
 
-// begin opens an array of n elements and returns what end of it needs.
+// begin opens a top-level array; n is its length when encoding. When decoding, it returns the
+// previous value of c.left.
 func (c *codec) begin(n int) (outer int) {
 	if c.encoding {
 		c.b = appendArray(c.b, n)
@@ -48,7 +50,7 @@ func (c *codec) begin(n int) (outer int) {
 	return outer
 }
 
-// end passes over the elements that this side does not know.
+// end closes the array opened by begin, skipping any unknown trailing elements.
 func (c *codec) end() {
 	if !c.encoding {
 		c.skip(c.left)
@@ -56,8 +58,9 @@ func (c *codec) end() {
 	}
 }
 
-// inner opens an array inside an array; close it with outer. ok is false when the element is missing or nil.
-func (c *codec) inner(n int) (outer int, ok bool) {
+// beginNested opens a nested array; n is its length when encoding. Close it by passing outer to
+// endNested. ok is false if the element is missing, nil or malformed.
+func (c *codec) beginNested(n int) (outer int, ok bool) {
 	if c.encoding {
 		c.b = appendArray(c.b, n)
 		return 0, true
@@ -70,16 +73,17 @@ func (c *codec) inner(n int) (outer int, ok bool) {
 	return outer, c.err == nil
 }
 
-func (c *codec) outer(left int) {
+func (c *codec) endNested(left int) {
 	if !c.encoding {
 		c.skip(c.left)
 		c.left = left
 	}
 }
 
-// list opens an array of like elements and returns its length: n when encoding, what is there (at most max, each of
-// at least least bytes) when decoding.
-func (c *codec) list(n, max, least int) (length, outer int) {
+// list opens a nested array of uniform elements and returns its length, which is n when encoding.
+// When decoding, it rejects more than max elements, or more than the payload can hold at minSize
+// bytes each. Close it by passing outer to endNested.
+func (c *codec) list(n, max, minSize int) (length, outer int) {
 	if c.encoding {
 		c.b = appendArray(c.b, n)
 		return n, 0
@@ -91,8 +95,8 @@ func (c *codec) list(n, max, least int) (length, outer int) {
 	outer = c.left
 	length = c.arrayHeader()
 	if length > max {
-		c.fail(fmt.Sprintf("array of %d elements, at most %d are allowed", length, max))
-	} else if length*least > len(c.b)-c.at {
+		c.fail(fmt.Sprintf("array of %d elements exceeds the maximum of %d", length, max))
+	} else if length*minSize > len(c.b)-c.at {
 		c.fail("array longer than the payload")
 	}
 	if c.err != nil {
@@ -102,14 +106,15 @@ func (c *codec) list(n, max, least int) (length, outer int) {
 	return length, outer
 }
 
-// more takes one element of the current array; false when there is none left or it is nil.
+// more advances to the next element of the current array and reports whether there is a value to
+// decode. It returns false for a missing or nil element.
 func (c *codec) more() bool {
 	if c.err != nil || c.left == 0 {
 		return false
 	}
 	c.left--
 	if c.at >= len(c.b) {
-		c.fail("payload ends early")
+		c.fail("truncated payload")
 		return false
 	}
 	if c.b[c.at] == 0xc0 {
@@ -119,13 +124,14 @@ func (c *codec) more() bool {
 	return true
 }
 
-// take returns the next n bytes, or nil and an error when they are not there.
+// take consumes and returns the next n bytes. If the payload is too short, it records an error and
+// returns nil.
 func (c *codec) take(n uint64) []byte {
 	if c.err != nil {
 		return nil
 	}
 	if n > uint64(len(c.b)-c.at) {
-		c.fail("payload ends early")
+		c.fail("truncated payload")
 		return nil
 	}
 	end := c.at + int(n)
@@ -213,7 +219,7 @@ func (c *codec) uint(max uint64) (v uint64) {
 		return uint64(x)
 	case x >= 0xcc && x <= 0xcf:
 		v = c.number(1 << (x - 0xcc))
-	case x >= 0xd0 && x <= 0xd3: // a signed integer does when it is not negative
+	case x >= 0xd0 && x <= 0xd3: // signed encodings are accepted for non-negative values
 		n := uint64(1) << (x - 0xd0)
 		v = c.number(n)
 		if v>>(8*n-1) != 0 {
@@ -262,7 +268,8 @@ func (c *codec) string(v *string) {
 	}
 }
 
-// bytes decodes without copying: *v aliases the payload. An empty value decodes as nil.
+// bytes encodes or decodes a byte slice. A decoded slice aliases the payload, and an empty value
+// leaves *v unchanged.
 func (c *codec) bytes(v *[]byte) {
 	if c.encoding {
 		c.b = appendBytes(c.b, *v)
@@ -273,7 +280,7 @@ func (c *codec) bytes(v *[]byte) {
 	}
 }
 
-// blob reads a string or binary value.
+// blob reads a MessagePack str or bin value.
 func (c *codec) blob() []byte {
 	switch x := c.byte(); {
 	case c.err != nil:
@@ -300,10 +307,11 @@ func (c *codec) strings(v *[]string, max int) {
 	for i := range n {
 		c.string(&(*v)[i])
 	}
-	c.outer(outer)
+	c.endNested(outer)
 }
 
-// body is a body inline or the number of the upload that its parts went ahead under.
+// body encodes or decodes a message body. It is either inline bytes or an integer, the upload
+// number of body parts sent earlier.
 func (c *codec) body(body *[]byte, upload *uint64) {
 	if c.encoding {
 		if *upload != 0 {
@@ -323,7 +331,8 @@ func (c *codec) body(body *[]byte, upload *uint64) {
 	}
 }
 
-// skip passes over n elements of any kind, nested ones included, without recursion.
+// skip skips n elements of any type, including nested ones. It does not recurse, so deep nesting
+// cannot overflow the stack.
 func (c *codec) skip(n int) {
 	for pending := uint64(n); pending > 0 && c.err == nil; pending-- {
 		switch x := c.byte(); {
@@ -340,7 +349,7 @@ func (c *codec) skip(n int) {
 			c.take(c.number(2))
 		case x == 0xc6 || x == 0xdb:
 			c.take(c.number(4))
-		case x >= 0xc7 && x <= 0xc9: // extension: length, kind, bytes
+		case x >= 0xc7 && x <= 0xc9: // extension: length, type, data
 			c.take(c.number(1<<(x-0xc7)) + 1)
 		case x == 0xca:
 			c.take(4)
@@ -361,7 +370,7 @@ func (c *codec) skip(n int) {
 		case x == 0xdf:
 			pending += 2 * c.number(4)
 		default:
-			c.fail("unknown msgpack byte")
+			c.fail("invalid msgpack format byte")
 		}
 		if pending > uint64(len(c.b)-c.at)+1 {
 			c.fail("more elements than the payload can hold")

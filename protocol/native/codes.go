@@ -1,9 +1,10 @@
 package native
 
-// Code says how a request ended. Zero is success; the others are AMQP 0-9-1 reply codes and Warren's own from 600.
+// Code is the result of a request. Zero means success. Codes below 600 are AMQP 0-9-1 reply codes,
+// and the rest are specific to Warren.
 type Code = uint16
 
-// The codes of this protocol's own and the AMQP ones that its responses carry most.
+// Result codes: the most common AMQP codes, followed by Warren's own.
 const (
 	OK                 Code = 0
 	ContentTooLarge    Code = 311
@@ -24,19 +25,23 @@ const (
 	NotImplemented     Code = 540
 	InternalError      Code = 541
 
-	// NotLeader: another node leads; the request had no effect. The message says who, and a redirect push came with it.
+	// NotLeader means that another node is the leader, and the request had no effect. The
+	// response's message names the leader, and a Redirect gives its address.
 	NotLeader Code = 600
-	// NoLeader: nobody leads now; the request had no effect.
+	// NoLeader means that the cluster currently has no leader, and the request had no effect.
 	NoLeader Code = 601
-	// LeadershipLost: leadership ended before the outcome was known; the request may or may not have taken effect.
+	// LeadershipLost means that the node lost leadership before the outcome was known. The request
+	// may or may not have taken effect.
 	LeadershipLost Code = 602
-	// Overloaded: a bound was reached; the request had no effect.
+	// Overloaded means that the node has reached a resource limit, and the request had no effect.
 	Overloaded Code = 603
-	// StaleTerm: the request was made under another leadership; it had no effect.
+	// StaleTerm means that leadership changed before the request was committed, and it had no
+	// effect.
 	StaleTerm Code = 610
-	// SequenceTooOld: a publish's sequence lies below the deduplication window; it had no effect.
+	// SequenceTooOld means that a publish's sequence number is below the deduplication window, and
+	// this attempt had no effect.
 	SequenceTooOld Code = 611
-	// QueueFull: a queue that the publish leads to has no room for it and refused it; other queues may have it. Or its vhost
-	// has no room, and no queue has it.
+	// QueueFull means that a full queue rejected the publish; other queues may have accepted it. It
+	// is also returned when the vhost is at its size limit, in which case no queue has the message.
 	QueueFull Code = 612
 )

@@ -1,6 +1,7 @@
 package native
 
-// Hello is the first request on a connection. Mechanism is PLAIN or ANONYMOUS and Response its SASL bytes.
+// Hello is the first request on a connection. Mechanism is the SASL mechanism, PLAIN or ANONYMOUS,
+// and Response is its initial response.
 type Hello struct {
 	Head
 	Version    uint32
@@ -8,11 +9,11 @@ type Hello struct {
 	Vhost      string
 	Mechanism  string
 	Response   []byte
-	FrameMax   uint32 // bytes of payload; 0 leaves it to the broker
-	Heartbeat  uint32 // seconds; 0 for none
+	FrameMax   uint32 // maximum payload in bytes; 0 accepts the broker's maximum
+	Heartbeat  uint32 // interval in seconds; 0 disables heartbeats
 }
 
-// FrameType is TypeHello.
+// FrameType returns TypeHello.
 func (*Hello) FrameType() Type { return TypeHello }
 
 func (h *Hello) fields(c *codec) {
@@ -28,18 +29,19 @@ func (h *Hello) fields(c *codec) {
 	c.end()
 }
 
-// HelloOK answers Hello. FrameMax and Heartbeat are what holds from here on: the lower of both sides' wishes.
+// HelloOK is the response to Hello. FrameMax and Heartbeat are the negotiated values: the lower of
+// the client's request and the broker's limit.
 type HelloOK struct {
 	Reply
 	NodeID    string
 	ClusterID string
-	Leader    string   // the leader's client address; empty when there is none now
-	Members   []string // client addresses
+	Leader    string   // leader's native address; empty if there is no leader
+	Members   []string // native addresses of all members
 	FrameMax  uint32
-	Heartbeat uint32 // seconds
+	Heartbeat uint32 // interval in seconds
 }
 
-// FrameType is the response to TypeHello.
+// FrameType returns the response type for TypeHello.
 func (*HelloOK) FrameType() Type { return TypeHello.Response() }
 
 func (h *HelloOK) fields(c *codec) {
@@ -54,15 +56,17 @@ func (h *HelloOK) fields(c *codec) {
 	c.end()
 }
 
-// Redirect is pushed by a node that does not lead, after its hello response and whenever the leader changes.
+// Redirect tells the client where the leader is. A follower pushes it after HelloOK and whenever
+// the leader changes. A node also pushes it before closing a connection because it lost leadership
+// or is shutting down.
 type Redirect struct {
 	Head
-	Leader  string // the leader's client address; empty when there is none now
+	Leader  string // leader's native address; empty if unknown
 	Term    uint64
-	Members []string // client addresses
+	Members []string // native addresses of all members
 }
 
-// FrameType is TypeRedirect.
+// FrameType returns TypeRedirect.
 func (*Redirect) FrameType() Type { return TypeRedirect }
 
 func (r *Redirect) fields(c *codec) {
@@ -74,14 +78,14 @@ func (r *Redirect) fields(c *codec) {
 	c.end()
 }
 
-// Heartbeat shows that its sender lives. Each side sends one when it has sent nothing for half the agreed interval. A node
-// sends one, too, when the members are others than it said last.
+// Heartbeat shows that its sender is alive. Each side sends one after half the negotiated interval
+// without other output. A node also sends one when the member list changes.
 type Heartbeat struct {
 	Head
-	Members []string // client addresses; empty when there is no news of them
+	Members []string // new list of native addresses; empty if unchanged
 }
 
-// FrameType is TypeHeartbeat.
+// FrameType returns TypeHeartbeat.
 func (*Heartbeat) FrameType() Type { return TypeHeartbeat }
 
 func (h *Heartbeat) fields(c *codec) {
@@ -91,14 +95,14 @@ func (h *Heartbeat) fields(c *codec) {
 	c.end()
 }
 
-// Flow says that publishes are held up (Blocked) or that they go on.
+// Flow tells the client that the broker has blocked or unblocked publishing.
 type Flow struct {
 	Head
 	Blocked bool
 	Reason  string
 }
 
-// FrameType is TypeFlow.
+// FrameType returns TypeFlow.
 func (*Flow) FrameType() Type { return TypeFlow }
 
 func (f *Flow) fields(c *codec) {
@@ -109,24 +113,25 @@ func (f *Flow) fields(c *codec) {
 	c.end()
 }
 
-// ChannelOpen opens the channel of its head.
+// ChannelOpen opens the channel given in Head.
 type ChannelOpen struct{ Head }
 
-// FrameType is TypeChannelOpen.
+// FrameType returns TypeChannelOpen.
 func (*ChannelOpen) FrameType() Type { return TypeChannelOpen }
 
-func (f *ChannelOpen) fields(c *codec) { f.Head.only(c) }
+func (f *ChannelOpen) fields(c *codec) { f.Head.headOnlyFields(c) }
 
-// ChannelClose closes the channel of its head: its consumers go and its unacknowledged deliveries return.
+// ChannelClose closes the channel given in Head. It cancels the channel's consumers and requeues
+// its unacknowledged deliveries.
 type ChannelClose struct{ Head }
 
-// FrameType is TypeChannelClose.
+// FrameType returns TypeChannelClose.
 func (*ChannelClose) FrameType() Type { return TypeChannelClose }
 
-func (f *ChannelClose) fields(c *codec) { f.Head.only(c) }
+func (f *ChannelClose) fields(c *codec) { f.Head.headOnlyFields(c) }
 
-// only describes a payload that is a head and nothing else.
-func (h *Head) only(c *codec) {
+// headOnlyFields encodes or decodes a payload that consists of just a Head.
+func (h *Head) headOnlyFields(c *codec) {
 	c.begin(2)
 	h.fields(c)
 	c.end()

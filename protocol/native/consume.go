@@ -1,6 +1,6 @@
 package native
 
-// Consume starts a consumer. An empty tag lets the broker choose one.
+// Consume starts a consumer. If ConsumerTag is empty, the broker generates one.
 type Consume struct {
 	Head
 	ConsumerTag string
@@ -10,7 +10,7 @@ type Consume struct {
 	Arguments   []byte
 }
 
-// FrameType is TypeConsume.
+// FrameType returns TypeConsume.
 func (*Consume) FrameType() Type { return TypeConsume }
 
 func (f *Consume) fields(c *codec) {
@@ -24,13 +24,13 @@ func (f *Consume) fields(c *codec) {
 	c.end()
 }
 
-// ConsumeOK answers Consume.
+// ConsumeOK is the response to Consume.
 type ConsumeOK struct {
 	Reply
 	ConsumerTag string
 }
 
-// FrameType is the response to TypeConsume.
+// FrameType returns the response type for TypeConsume.
 func (*ConsumeOK) FrameType() Type { return TypeConsume.Response() }
 
 func (f *ConsumeOK) fields(c *codec) {
@@ -40,14 +40,15 @@ func (f *ConsumeOK) fields(c *codec) {
 	c.end()
 }
 
-// Cancel ends a consumer. As a push the broker says that it has ended one, because its queue is gone.
+// Cancel is a request to stop a consumer. The broker also pushes it when it cancels a consumer
+// itself, for example because the queue was deleted.
 type Cancel struct {
 	Head
 	ConsumerTag string
-	QueueGone   bool // in a push: the queue was deleted
+	QueueGone   bool // push only: the queue was deleted
 }
 
-// FrameType is TypeCancel.
+// FrameType returns TypeCancel.
 func (*Cancel) FrameType() Type { return TypeCancel }
 
 func (f *Cancel) fields(c *codec) {
@@ -58,15 +59,15 @@ func (f *Cancel) fields(c *codec) {
 	c.end()
 }
 
-// Qos bounds the unacknowledged deliveries: of each consumer started afterwards, or with PerChannel of all of the
-// channel together. Zero is no bound.
+// Qos limits unacknowledged deliveries. The limit applies to each consumer started afterwards or,
+// with PerChannel, to the channel as a whole. Zero means no limit.
 type Qos struct {
 	Head
 	PrefetchCount uint32
 	PerChannel    bool
 }
 
-// FrameType is TypeQos.
+// FrameType returns TypeQos.
 func (*Qos) FrameType() Type { return TypeQos }
 
 func (f *Qos) fields(c *codec) {
@@ -77,10 +78,11 @@ func (f *Qos) fields(c *codec) {
 	c.end()
 }
 
-// Delivery is a message on its way to a client. The body is Body, or the parts pushed before under Upload.
+// Delivery is a message sent to a client. If Upload is nonzero, the body was pushed earlier as
+// BodyPart frames with that number; otherwise it is in Body.
 type Delivery struct {
-	ConsumerTag string // empty for a get
-	DeliveryTag uint64 // unique on its channel; 0 when nothing is to be acknowledged
+	ConsumerTag string // empty in a GetOK
+	DeliveryTag uint64 // unique per channel; 0 if no acknowledgement is expected
 	Redelivered bool
 	Exchange    string
 	RoutingKey  string
@@ -88,7 +90,8 @@ type Delivery struct {
 	Properties  []byte
 	Body        []byte
 	Upload      uint64
-	// ID is the broker's id for the message, as in PeekRow. Older brokers send none; it is then zero.
+	// ID is the broker's ID for the message, as in PeekRow. It is zero from older brokers, which do
+	// not send it.
 	ID [2]uint64
 }
 
@@ -115,13 +118,13 @@ func (f *Delivery) idElements() int {
 	return len(f.ID)
 }
 
-// Deliver is the push of a message to a consumer.
+// Deliver pushes a message to a consumer.
 type Deliver struct {
 	Head
 	Delivery
 }
 
-// FrameType is TypeDeliver.
+// FrameType returns TypeDeliver.
 func (*Deliver) FrameType() Type { return TypeDeliver }
 
 func (f *Deliver) fields(c *codec) {
@@ -131,7 +134,7 @@ func (f *Deliver) fields(c *codec) {
 	c.end()
 }
 
-// AppendDeliver is Append for a Deliver, without allocation.
+// AppendDeliver is a version of Append that does not allocate.
 func AppendDeliver(b []byte, f *Deliver) []byte {
 	b, at := appendHeader(b, TypeDeliver)
 	c := codec{b: b, encoding: true}
@@ -139,21 +142,21 @@ func AppendDeliver(b []byte, f *Deliver) []byte {
 	return patchLength(c.b, at)
 }
 
-// DecodeDeliver is Decode for a Deliver; it allocates the strings only.
+// DecodeDeliver is a version of Decode that allocates only the strings.
 func DecodeDeliver(payload []byte, f *Deliver) error {
 	c := codec{b: payload}
 	f.fields(&c)
 	return c.finish(TypeDeliver)
 }
 
-// Get asks for one message of a queue.
+// Get fetches one message from a queue.
 type Get struct {
 	Head
 	Queue   string
 	AutoAck bool
 }
 
-// FrameType is TypeGet.
+// FrameType returns TypeGet.
 func (*Get) FrameType() Type { return TypeGet }
 
 func (f *Get) fields(c *codec) {
@@ -164,14 +167,15 @@ func (f *Get) fields(c *codec) {
 	c.end()
 }
 
-// GetOK answers Get. Without Found the queue is empty and the rest is zero.
+// GetOK is the response to Get. If Found is false, the queue had no ready message and Delivery is
+// zero.
 type GetOK struct {
 	Reply
 	Found bool
 	Delivery
 }
 
-// FrameType is the response to TypeGet.
+// FrameType returns the response type for TypeGet.
 func (*GetOK) FrameType() Type { return TypeGet.Response() }
 
 func (f *GetOK) fields(c *codec) {

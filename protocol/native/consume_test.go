@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// These are the frames that older brokers send.
+// TestDeliveryWithoutID covers the frames of older brokers, which omit the message ID.
 func TestDeliveryWithoutID(t *testing.T) {
 	d := Delivery{DeliveryTag: 2, Queue: "q", Body: []byte("b")}
 	deliver, get := new(Deliver), new(GetOK)

@@ -1,16 +1,16 @@
 package native
 
-// Filter says which messages of a queue are meant: those that have all the headers and the key.
+// Filter selects the messages of a queue that match Key and all of Headers.
 type Filter struct {
-	Key     string // a routing key or, with * and #, a pattern as in a topic exchange's binding; "" is any
+	Key     string // routing key, or topic pattern with * and #; "" matches all
 	Headers []HeaderFilter
 }
 
-// HeaderFilter asks for a header. Numbers and booleans are compared as they are written.
+// HeaderFilter matches a message header. Numbers and booleans are compared in their text form.
 type HeaderFilter struct {
 	Name   string
 	Value  string
-	Exists bool // whatever its value
+	Exists bool // match any value, ignoring Value
 }
 
 func (f *Filter) fields(c *codec) {
@@ -21,15 +21,15 @@ func (f *Filter) fields(c *codec) {
 	}
 	for i := range n {
 		h := &f.Headers[i]
-		inner, ok := c.inner(3)
+		inner, ok := c.beginNested(3)
 		if !ok {
-			c.fail("filter of a header missing")
+			c.fail("missing header filter")
 			return
 		}
 		c.string(&h.Name)
 		c.string(&h.Value)
 		c.bool(&h.Exists)
-		c.outer(inner)
+		c.endNested(inner)
 	}
-	c.outer(outer)
+	c.endNested(outer)
 }

@@ -1,13 +1,3 @@
-// Package native is the wire format of Warren's own protocol: frames and their typed contents, bytes to values and
-// back. It holds no state and knows no sockets.
-//
-// A frame is a type and a length, both uint32 and big-endian, and a payload: one msgpack array whose elements are a
-// struct's fields in order. Elements that this side does not know are passed over and missing ones are zero, so that
-// either side can grow.
-//
-// Each frame has one description, its fields method, which serves encoding and decoding alike. Byte slices that
-// Decode sets alias the payload; Reader never writes to a payload again after it has handed it out, so they may be
-// kept as long as wanted (at the price of the chunk they lie in) and must not be changed. Strings are copies.
 package native
 
 import (
@@ -15,10 +5,12 @@ import (
 	"fmt"
 )
 
-// Type says what a frame is. Numbers are written by hand and never reused.
+// Type identifies the kind of a frame. The numbers are part of the wire format and are never
+// reused.
 type Type uint32
 
-// The frame types.
+// Frame types. Those without a comment are requests; a push is an unsolicited frame from the
+// broker.
 const (
 	TypeChannelOpen     Type = 0x01
 	TypeChannelClose    Type = 0x02
@@ -38,7 +30,7 @@ const (
 	TypeQos             Type = 0x10
 	TypeRedirect        Type = 0x11 // push
 	TypeHello           Type = 0x12
-	TypeHeartbeat       Type = 0x13 // both ways, never answered
+	TypeHeartbeat       Type = 0x13 // both directions; has no response
 	TypePurge           Type = 0x14
 	TypeReturn          Type = 0x15 // push
 	TypeFlow            Type = 0x16 // push
@@ -54,17 +46,17 @@ const (
 	TypePolicyDelete    Type = 0x20
 	TypeLimitPut        Type = 0x21
 
-	// ResponseBit marks the answer to a request of the type without it.
+	// ResponseBit is added to a request's type to form the type of its response.
 	ResponseBit Type = 0x8000_0000
 )
 
-// IsResponse reports whether the frame answers a request, and Request is the type of that request.
+// IsResponse reports whether t is the type of a response.
 func (t Type) IsResponse() bool { return t&ResponseBit != 0 }
 
 // Request returns the type without the response bit.
 func (t Type) Request() Type { return t &^ ResponseBit }
 
-// Response returns the type of the answer to a request of type t.
+// Response returns the type of the response to a request of type t.
 func (t Type) Response() Type { return t | ResponseBit }
 
 var typeNames = [...]string{
@@ -81,7 +73,7 @@ var typeNames = [...]string{
 	TypeLimitPut: "limit put",
 }
 
-// String names the type as the protocol page does.
+// String returns the name that docs/native-protocol.md uses for the type.
 func (t Type) String() string {
 	name := ""
 	if r := t.Request(); int64(r) < int64(len(typeNames)) {
@@ -96,23 +88,24 @@ func (t Type) String() string {
 	return name
 }
 
-// Sizes and bounds, in bytes where nothing else is said.
+// Sizes, in bytes, and other limits.
 const (
-	HeaderBytes     = 8               // of a frame, in front of its payload
-	DefaultFrameMax = 16<<20 + 64<<10 // payload length that both sides accept unless hello lowers it
-	MinFrameMax     = 64 << 10        // the lowest that hello may agree on
-	MaxInlineBody   = 1 << 20         // a larger body travels in parts, and so does one that its frame has no room for
-	PartBytes       = 256 << 10       // of a body part, as this side cuts them, or fewer for smaller frames
-	MaxRanges       = 65_536          // delivery tag ranges in one frame
-	MaxTxOperations = 65_536          // in one tx
-	MaxRows         = 10_000          // in one list response
-	MaxFilters      = 64              // headers that a filter names
-	MaxMembers      = 1_024           // in a redirect, a hello response or a cluster status
-	ProtocolVersion = 1               // what hello says
+	HeaderBytes     = 8               // size of the frame header
+	DefaultFrameMax = 16<<20 + 64<<10 // maximum payload size unless Hello lowers it
+	MinFrameMax     = 64 << 10        // lowest FrameMax that Hello may request
+	MaxInlineBody   = 1 << 20         // largest body that may be sent without parts
+	PartBytes       = 256 << 10       // usual size of a body part; less if frames are smaller
+	MaxRanges       = 65_536          // delivery tag ranges per frame
+	MaxTxOperations = 65_536          // operations per Tx
+	MaxRows         = 10_000          // rows per ListOK or PeekOK
+	MaxFilters      = 64              // header filters per Filter
+	MaxMembers      = 1_024           // entries in a member list
+	ProtocolVersion = 1               // value of Hello.Version
 )
 
-// Head begins every payload. RID names a request among those in flight, chosen by the client; a response repeats
-// it, a push carries 0 (a return carries the RID of its publish).
+// Head is the start of every payload. RID is a request ID that the client chooses, unique among its
+// requests in flight. A response repeats the RID. A push has RID 0, except for Return, which has
+// the RID of its publish.
 type Head struct {
 	RID     uint64
 	Channel uint32
@@ -123,13 +116,13 @@ func (h *Head) fields(c *codec) {
 	c.uint32(&h.Channel)
 }
 
-// Frame is a frame's typed content: a pointer to one of this package's structs.
+// Frame is a decoded frame. It is implemented by pointers to this package's frame structs.
 type Frame interface {
 	FrameType() Type
 	fields(c *codec)
 }
 
-// Append appends the whole frame, header and payload, to b.
+// Append appends the encoded frame, including its header, to b.
 func Append(b []byte, f Frame) []byte {
 	b, at := appendHeader(b, f.FrameType())
 	c := codec{b: b, encoding: true}
@@ -137,7 +130,8 @@ func Append(b []byte, f Frame) []byte {
 	return patchLength(c.b, at)
 }
 
-// Decode sets f from a payload. The error says what is wrong where; f is then partly set.
+// Decode decodes a payload into f. An error wraps ErrMalformed and gives the byte offset; f may
+// then be partly set.
 func Decode(payload []byte, f Frame) error {
 	c := codec{b: payload}
 	f.fields(&c)
@@ -154,8 +148,8 @@ func patchLength(b []byte, at int) []byte {
 	return b
 }
 
-// PeekHead reads the request id and channel that begin a payload, and skips nothing: it is for answering a frame
-// whose rest cannot be decoded.
+// PeekHead decodes only the request ID and channel of a payload, so that a malformed request can
+// still get a response. Even if it returns an error, the Head holds the fields decoded so far.
 func PeekHead(payload []byte) (Head, error) {
 	var h headOnly
 	err := Decode(payload, &h)

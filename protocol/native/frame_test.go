@@ -13,7 +13,7 @@ import (
 
 var head = Head{RID: 7, Channel: 1}
 
-// golden has every frame with the bytes of its payload, written out by hand from the protocol page.
+// golden lists every frame with its expected payload in hex, following docs/native-protocol.md.
 var golden = []struct {
 	frame Frame
 	bytes string
@@ -96,7 +96,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// fresh returns an empty frame of the same kind.
+// fresh returns a zero frame of the same type as f.
 func fresh(f Frame) Frame {
 	n := reflect.New(reflect.TypeOf(f).Elem()).Interface().(Frame)
 	switch f := f.(type) {
@@ -138,9 +138,10 @@ func TestEveryTypeHasAGoldenFrame(t *testing.T) {
 	}
 }
 
-// TestBothSidesCanGrow: unknown trailing elements are passed over and missing ones are zero, at every place.
-func TestBothSidesCanGrow(t *testing.T) {
-	more := unhex(t, "93a178 82a16101a16291c0 c7020aaabb") // an array, with a map and an extension in it
+// TestUnknownAndMissingElementsAreTolerated checks that every frame decodes with an extra trailing
+// element, with only its head, and from an empty array.
+func TestUnknownAndMissingElementsAreTolerated(t *testing.T) {
+	more := unhex(t, "93a178 82a16101a16291c0 c7020aaabb") // an array that contains a map and an extension
 	for _, g := range golden {
 		payload := unhex(t, g.bytes)
 		if payload[0] >= 0x9f {
@@ -161,7 +162,7 @@ func TestBothSidesCanGrow(t *testing.T) {
 	}
 }
 
-func TestTruncatedPayloadIsRefused(t *testing.T) {
+func TestTruncatedPayloadIsRejected(t *testing.T) {
 	for _, g := range golden {
 		payload := unhex(t, g.bytes)
 		for n := range payload {
@@ -233,7 +234,7 @@ func TestReaderHandlesAnySplit(t *testing.T) {
 			}
 			got = append(got, p)
 		}
-		for i, body := range bodies { // only now: nothing was written over
+		for i, body := range bodies { // compare last, to show that no chunk was overwritten
 			if !bytes.Equal(got[i].Body, body) {
 				t.Errorf("%s: body %d differs", name, i)
 			}
@@ -246,14 +247,14 @@ func TestReaderHandlesAnySplit(t *testing.T) {
 	}
 }
 
-func TestClaimedLengthCostsNothing(t *testing.T) {
+func TestDeclaredLengthIsNotPreallocated(t *testing.T) {
 	claim := append(unhex(t, "00000009 01000000"), make([]byte, 100)...)
 	r := NewReader(bytes.NewReader(claim), DefaultFrameMax)
 	if _, _, err := r.Next(); err != io.ErrUnexpectedEOF {
 		t.Fatal(err)
 	}
 	if len(r.chunk) > firstChunk {
-		t.Errorf("took %d bytes of memory for 108 bytes", len(r.chunk))
+		t.Errorf("allocated %d bytes for 108 bytes of input", len(r.chunk))
 	}
 	r = NewReader(bytes.NewReader(unhex(t, "00000009 ffffffff")), DefaultFrameMax)
 	if typ, _, err := r.Next(); !errors.Is(err, ErrFrameTooLarge) || typ != TypePublish {
@@ -311,7 +312,7 @@ func FuzzFrames(f *testing.F) {
 			second := fresh(kind)
 			again := Append(nil, first)
 			if err := Decode(again[HeaderBytes:], second); err != nil {
-				t.Fatalf("%s does not decode what it encoded: %v", typ, err)
+				t.Fatalf("re-encoded %s does not decode: %v", typ, err)
 			}
 			if !bytes.Equal(again, Append(nil, second)) {
 				t.Fatalf("%s changes when encoded twice", typ)

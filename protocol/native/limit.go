@@ -1,14 +1,15 @@
 package native
 
-// LimitPut sets a limit of the connection's vhost, or of a user when User is set. A Value below 0 takes it away.
+// LimitPut sets a limit on the connection's vhost, or on a user if User is set. A negative Value
+// removes the limit.
 type LimitPut struct {
 	Head
 	User  string
-	Name  string // max-connections, max-queues and so on
+	Name  string // for example, max-connections or max-queues
 	Value int64
 }
 
-// FrameType is TypeLimitPut.
+// FrameType returns TypeLimitPut.
 func (*LimitPut) FrameType() Type { return TypeLimitPut }
 
 func (f *LimitPut) fields(c *codec) {
@@ -20,7 +21,7 @@ func (f *LimitPut) fields(c *codec) {
 	c.end()
 }
 
-// LimitRow describes a limit: of a vhost or of a user.
+// LimitRow describes a limit on a vhost or a user.
 type LimitRow struct {
 	Vhost string `json:"vhost,omitempty"`
 	User  string `json:"user,omitempty"`

@@ -1,6 +1,6 @@
 package native
 
-// The kinds of list.
+// Values of List.Kind.
 const (
 	ListVhosts      = "vhosts"
 	ListExchanges   = "exchanges"
@@ -13,16 +13,17 @@ const (
 	ListLimits      = "limits"
 )
 
-// List asks for a page of what there is of a kind, in the connection's vhost (vhosts, connections and limits: in all).
+// List requests one page of the objects of a kind in the connection's vhost. Vhosts, connections
+// and limits are listed across all vhosts.
 type List struct {
 	Head
 	Kind     string
-	Name     string // only rows whose name contains it
-	Page     uint32 // from 1; 0 is 1
+	Name     string // list only objects whose name contains this string
+	Page     uint32 // counted from 1; 0 means 1
 	PageSize uint32 // at most MaxRows; 0 lets the broker choose
 }
 
-// FrameType is TypeList.
+// FrameType returns TypeList.
 func (*List) FrameType() Type { return TypeList }
 
 func (f *List) fields(c *codec) {
@@ -35,14 +36,15 @@ func (f *List) fields(c *codec) {
 	c.end()
 }
 
-// ListOK answers List. Each row is the msgpack array of the kind's row struct (AppendRow, DecodeRows).
+// ListOK is the response to List. Each row is the encoded row struct for the requested kind; see
+// AppendRow and DecodeRows.
 type ListOK struct {
 	Reply
-	Total uint64 // rows on all pages
+	Total uint64 // number of rows on all pages
 	Rows  [][]byte
 }
 
-// FrameType is the response to TypeList.
+// FrameType returns the response type for TypeList.
 func (*ListOK) FrameType() Type { return TypeList.Response() }
 
 func (f *ListOK) fields(c *codec) {
@@ -53,7 +55,7 @@ func (f *ListOK) fields(c *codec) {
 	c.end()
 }
 
-// rows is a list of rows as they are.
+// rows encodes or decodes a list of rows, leaving each row as raw MessagePack.
 func (c *codec) rows(rows *[][]byte) {
 	n, outer := c.list(len(*rows), MaxRows, 1)
 	if !c.encoding && n > 0 {
@@ -69,10 +71,11 @@ func (c *codec) rows(rows *[][]byte) {
 		c.left--
 		(*rows)[i] = c.b[from:c.at:c.at]
 	}
-	c.outer(outer)
+	c.endNested(outer)
 }
 
-// Row is a row of a list: a pointer to one of the …Row structs.
+// Row is a row of a ListOK or PeekOK. It is implemented by pointers to the row structs, such as
+// QueueRow.
 type Row interface{ fields(c *codec) }
 
 // AppendRow appends a row's msgpack array to b.
@@ -82,7 +85,7 @@ func AppendRow(b []byte, r Row) []byte {
 	return c.b
 }
 
-// DecodeRow sets r from a row's msgpack array.
+// DecodeRow decodes a row's msgpack array into r.
 func DecodeRow(raw []byte, r Row) error {
 	c := codec{b: raw}
 	r.fields(&c)
@@ -149,7 +152,7 @@ type QueueRow struct {
 	Exclusive      bool   `json:"exclusive"`
 	AutoDelete     bool   `json:"auto_delete"`
 	Arguments      []byte `json:"-"`
-	Messages       uint64 `json:"messages"` // ready and unacknowledged
+	Messages       uint64 `json:"messages"` // ready plus unacknowledged
 	Ready          uint64 `json:"messages_ready"`
 	Unacknowledged uint64 `json:"messages_unacknowledged"`
 	MessageBytes   uint64 `json:"message_bytes"`
@@ -198,7 +201,7 @@ type ConsumerRow struct {
 	Vhost          string `json:"vhost"`
 	Queue          string `json:"queue"`
 	ConsumerTag    string `json:"consumer_tag"`
-	Connection     string `json:"connection"` // a ConnectionRow's ID
+	Connection     string `json:"connection"` // matches ConnectionRow.ID
 	Channel        uint32 `json:"channel"`
 	AutoAck        bool   `json:"auto_ack"`
 	Exclusive      bool   `json:"exclusive"`
@@ -224,12 +227,12 @@ func (r *ConsumerRow) fields(c *codec) {
 type ConnectionRow struct {
 	ID          string `json:"id"`
 	ClientName  string `json:"client_name"`
-	Peer        string `json:"peer"` // address
+	Peer        string `json:"peer"` // client's network address
 	Vhost       string `json:"vhost"`
 	User        string `json:"user"`
 	Protocol    string `json:"protocol"` // native or amqp 0-9-1
 	Channels    uint32 `json:"channels"`
-	ConnectedAt uint64 `json:"connected_at"` // Unix ms
+	ConnectedAt uint64 `json:"connected_at"` // Unix time in ms
 }
 
 func (r *ConnectionRow) fields(c *codec) {

@@ -1,31 +1,31 @@
 package native
 
-// Where a Move moves messages to.
+// Values of Move.Target.
 const (
-	MoveToQueue         uint8 = 0 // To is a queue
-	MoveToExchange      uint8 = 1 // To is an exchange, RoutingKey the key
-	MoveToFirstQueue    uint8 = 2 // the queue in which the message died first (x-first-death-queue)
-	MoveToFirstExchange uint8 = 3 // the exchange and the key with which it came there
-	MoveToNowhere       uint8 = 4 // the messages are deleted
+	MoveToQueue         uint8 = 0 // the queue named by To
+	MoveToExchange      uint8 = 1 // the exchange named by To, with RoutingKey
+	MoveToFirstQueue    uint8 = 2 // the queue in the x-first-death-queue header
+	MoveToFirstExchange uint8 = 3 // the exchange and key used before the first dead-lettering
+	MoveToNowhere       uint8 = 4 // delete the messages
 )
 
-// Move asks for a bounded part of a move of messages out of a queue: whoever asks goes on with what MoveOK says, until
-// that is done. To ask twice for the same does no harm.
+// Move moves one bounded batch of messages out of a queue. The client repeats it with From and Upto
+// taken from the MoveOK until MoveOK.Next is 0. Repeating a request is safe.
 type Move struct {
 	Head
 	Queue      string
 	Target     uint8
 	To         string
 	RoutingKey string
-	Restore    bool // a dead letter gets the exchange and the key back that it had before it died first
+	Restore    bool // give dead letters their original exchange and routing key
 	Filter
-	From   uint64 // a sequence to begin at; 0: the first message
-	Upto   uint64 // the last sequence that is meant; 0: the last there is
-	Limit  uint64 // at most so many are moved; 0: all
-	DryRun bool   // only count
+	From   uint64 // first sequence number to consider; 0 means the first message
+	Upto   uint64 // last sequence number to consider; 0 means the current last
+	Limit  uint64 // maximum number of messages to move; 0 means no limit
+	DryRun bool   // only count the matching messages
 }
 
-// FrameType is TypeMove.
+// FrameType returns TypeMove.
 func (*Move) FrameType() Type { return TypeMove }
 
 func (f *Move) fields(c *codec) {
@@ -44,19 +44,20 @@ func (f *Move) fields(c *codec) {
 	c.end()
 }
 
-// MoveOK answers Move. Of the messages that match, those that are none of Moved, Occupied and Kept had gone already.
+// MoveOK is the response to Move. Matched messages that are not counted in Moved, Occupied or Kept
+// had already left the queue.
 type MoveOK struct {
 	Reply
 	Matched  uint64
 	Moved    uint64
-	Occupied uint64 // left where they are, since a client has them
-	Kept     uint64 // left where they are, since they would have reached no queue
-	Reason   string // of the first one kept
-	Next     uint64 // Move.From of the next part; 0 when all is done
-	Upto     uint64 // Move.Upto of the next part
+	Occupied uint64 // not moved because they are delivered and unacknowledged
+	Kept     uint64 // not moved because they would have reached no queue
+	Reason   string // why the first Kept message was not moved
+	Next     uint64 // From for the next request; 0 when the move is complete
+	Upto     uint64 // Upto for the next request
 }
 
-// FrameType is the response to TypeMove.
+// FrameType returns the response type for TypeMove.
 func (*MoveOK) FrameType() Type { return TypeMove.Response() }
 
 func (f *MoveOK) fields(c *codec) {

@@ -1,17 +1,17 @@
 package native
 
-// Peek asks for messages of a queue and leaves them as they are.
+// Peek reads messages from a queue without consuming them.
 type Peek struct {
 	Head
 	Queue    string
-	From     uint64 // a sequence; 0: the first message
-	Skip     uint64 // messages from there on that match and are left out
-	Limit    uint32 // at most so many; 0: as many as the broker gives at once
-	Truncate uint32 // bytes of each body that are wanted
+	From     uint64 // first sequence number to consider; 0 means the first message
+	Skip     uint64 // number of matching messages to skip
+	Limit    uint32 // maximum number of messages; 0 lets the broker choose
+	Truncate uint32 // maximum number of bytes to return of each body
 	Filter
 }
 
-// FrameType is TypePeek.
+// FrameType returns TypePeek.
 func (*Peek) FrameType() Type { return TypePeek }
 
 func (f *Peek) fields(c *codec) {
@@ -26,15 +26,16 @@ func (f *Peek) fields(c *codec) {
 	c.end()
 }
 
-// PeekOK answers Peek. Each row is the msgpack array of a PeekRow (AppendRow, DecodeRows).
+// PeekOK is the response to Peek. Each row is an encoded PeekRow; see AppendRow and DecodeRows. If
+// Next is nonzero, more messages may match, even if Rows is empty.
 type PeekOK struct {
 	Reply
-	Skipped uint64 // of Peek.Skip
-	Next    uint64 // Peek.From of what follows; 0 when the queue has no more. Looking goes on there even with no row here
+	Skipped uint64 // number of messages skipped, at most Peek.Skip
+	Next    uint64 // From for the next request; 0 at the end of the queue
 	Rows    [][]byte
 }
 
-// FrameType is the response to TypePeek.
+// FrameType returns the response type for TypePeek.
 func (*PeekOK) FrameType() Type { return TypePeek.Response() }
 
 func (f *PeekOK) fields(c *codec) {
@@ -46,37 +47,37 @@ func (f *PeekOK) fields(c *codec) {
 	c.end()
 }
 
-// The states of a message.
+// Values of PeekRow.State.
 const (
 	MessageReady    uint8 = 0
-	MessageHeld     uint8 = 1 // a client has it and has not settled it, or its settling is on its way
-	MessageDying    uint8 = 2 // it waits for its dead letter
-	MessageDeferred uint8 = 3 // it is not deliverable yet
+	MessageHeld     uint8 = 1 // delivered and unacknowledged, or its acknowledgement is in flight
+	MessageDying    uint8 = 2 // waiting to be dead-lettered
+	MessageDeferred uint8 = 3 // not yet due for delivery
 )
 
-// PeekRow is a message as it is in its queue.
+// PeekRow describes a message in a queue.
 type PeekRow struct {
-	Sequence   uint64 // its number in the queue
+	Sequence   uint64 // sequence number in the queue
 	ID         [2]uint64
-	State      uint8  // MessageReady and so on
-	Reason     string // why it died, when it is dying
-	Connection string // who holds it: a ConnectionRow's ID; "" when nobody does, or whoever does is settling it
-	Client     string // that connection's client name
-	Peer       string // and address
+	State      uint8  // one of the Message constants, such as MessageReady
+	Reason     string // dead-letter reason, if State is MessageDying
+	Connection string // ID of the connection that must acknowledge the message, or ""
+	Client     string // client name of that connection
+	Peer       string // network address of that connection
 	Channel    uint32
-	Consumer   string // tag; "" for a get
-	Since      uint64 // Unix ms
-	Deliveries uint32 // that came to nothing
-	Redeliver  bool   // its next delivery is marked as a second one
-	Deaths     uint32 // how often it died, as its x-death header says
-	Expires    uint64 // Unix ms; 0: never
+	Consumer   string // consumer tag; "" if fetched with Get
+	Since      uint64 // time of the delivery, in Unix ms
+	Deliveries uint32 // number of unsuccessful deliveries
+	Redeliver  bool   // the next delivery will be marked as redelivered
+	Deaths     uint32 // times dead-lettered, according to the x-death header
+	Expires    uint64 // expiry time in Unix ms; 0 means never
 	Priority   uint8
 	Exchange   string
 	RoutingKey string
 	Properties []byte
-	Body       []byte // its beginning, as far as it was asked for
-	BodyBytes  uint64 // of all of it
-	Cut        bool   // the properties are left out, since they do not fit into a frame
+	Body       []byte // at most Peek.Truncate bytes
+	BodyBytes  uint64 // size of the whole body
+	Cut        bool   // Properties was omitted because it does not fit in a frame
 }
 
 func (r *PeekRow) fields(c *codec) {

@@ -1,7 +1,7 @@
 package native
 
-// PolicyPut sets a policy, or an operator policy, of the connection's vhost. The definition is a field table without its
-// length prefix.
+// PolicyPut creates or replaces a policy or operator policy in the connection's vhost. Definition
+// is a field table without its length prefix.
 type PolicyPut struct {
 	Head
 	Operator   bool
@@ -12,7 +12,7 @@ type PolicyPut struct {
 	Definition []byte
 }
 
-// FrameType is TypePolicyPut.
+// FrameType returns TypePolicyPut.
 func (*PolicyPut) FrameType() Type { return TypePolicyPut }
 
 func (f *PolicyPut) fields(c *codec) {
@@ -27,7 +27,7 @@ func (f *PolicyPut) fields(c *codec) {
 	c.end()
 }
 
-// signed is a number that may be below zero, as the unsigned one of the same bits.
+// signed encodes or decodes an int64 as the uint64 with the same bits.
 func (c *codec) signed(v *int64) {
 	u := uint64(*v)
 	c.uint64(&u)
@@ -41,7 +41,7 @@ type PolicyDelete struct {
 	Name     string
 }
 
-// FrameType is TypePolicyDelete.
+// FrameType returns TypePolicyDelete.
 func (*PolicyDelete) FrameType() Type { return TypePolicyDelete }
 
 func (f *PolicyDelete) fields(c *codec) {

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// TestPropertiesAndTablesAreThoseOfAMQP: the bytes' own tests are in protocol/amqp091.
-func TestPropertiesAndTablesAreThoseOfAMQP(t *testing.T) {
+// TestPropertiesAndTablesRoundTrip checks the wrappers only. The encodings are tested in
+// protocol/amqp091.
+func TestPropertiesAndTablesRoundTrip(t *testing.T) {
 	p := Properties{MessageID: "m", Headers: Table{"k": int32(1)}, DeliveryMode: Persistent}
 	b, err := AppendProperties(nil, &p)
 	if err != nil {
@@ -29,7 +30,7 @@ func TestPropertiesAndTablesAreThoseOfAMQP(t *testing.T) {
 	}
 }
 
-func TestPropertyTextsAreUTF8(t *testing.T) {
+func TestStringPropertiesMustBeUTF8(t *testing.T) {
 	b, err := AppendProperties(nil, &Properties{ContentType: "text/plain", AppID: "a\xff"})
 	if err != nil {
 		t.Fatal(err)

@@ -1,8 +1,9 @@
 package native
 
-// Publish sends a message to an exchange. Properties are AMQP 0-9-1 property bytes, flags word first (Properties
-// encodes and decodes them); nil means none. The body is Body, or the parts sent before under Upload when Upload is
-// not zero. With a Producer the publish takes effect at most once for each Sequence.
+// Publish sends a message to an exchange. Properties is in AMQP 0-9-1 format (see AppendProperties)
+// and may be nil. If Upload is nonzero, the body was sent earlier as BodyPart frames with that
+// number; otherwise it is in Body. If Producer is set, the broker applies each Sequence of that
+// producer at most once.
 type Publish struct {
 	Head
 	Exchange   string
@@ -15,7 +16,7 @@ type Publish struct {
 	Sequence   uint64
 }
 
-// FrameType is TypePublish.
+// FrameType returns TypePublish.
 func (*Publish) FrameType() Type { return TypePublish }
 
 func (f *Publish) fields(c *codec) {
@@ -31,7 +32,7 @@ func (f *Publish) fields(c *codec) {
 	c.end()
 }
 
-// AppendPublish is Append for a Publish, without allocation.
+// AppendPublish is a version of Append that does not allocate.
 func AppendPublish(b []byte, f *Publish) []byte {
 	b, at := appendHeader(b, TypePublish)
 	c := codec{b: b, encoding: true}
@@ -39,21 +40,22 @@ func AppendPublish(b []byte, f *Publish) []byte {
 	return patchLength(c.b, at)
 }
 
-// DecodePublish is Decode for a Publish; it allocates the strings only.
+// DecodePublish is a version of Decode that allocates only the strings.
 func DecodePublish(payload []byte, f *Publish) error {
 	c := codec{b: payload}
 	f.fields(&c)
 	return c.finish(TypePublish)
 }
 
-// PublishOK answers Publish when it is applied: the confirm.
+// PublishOK is the publisher confirm. The broker sends it once the publish is committed and
+// applied.
 type PublishOK struct {
 	Reply
-	Routed    uint32 // queues reached
-	Duplicate bool   // it took effect earlier; Routed is what it reached then
+	Routed    uint32 // number of queues that received the message
+	Duplicate bool   // the sequence was applied earlier; Routed is from that time
 }
 
-// FrameType is the response to TypePublish.
+// FrameType returns the response type for TypePublish.
 func (*PublishOK) FrameType() Type { return TypePublish.Response() }
 
 func (f *PublishOK) fields(c *codec) {
@@ -64,7 +66,7 @@ func (f *PublishOK) fields(c *codec) {
 	c.end()
 }
 
-// AppendPublishOK is Append for a PublishOK, without allocation.
+// AppendPublishOK is a version of Append that does not allocate.
 func AppendPublishOK(b []byte, f *PublishOK) []byte {
 	b, at := appendHeader(b, TypePublish.Response())
 	c := codec{b: b, encoding: true}
@@ -72,14 +74,15 @@ func AppendPublishOK(b []byte, f *PublishOK) []byte {
 	return patchLength(c.b, at)
 }
 
-// DecodePublishOK is Decode for a PublishOK, without allocation when it is a success.
+// DecodePublishOK is a version of Decode that does not allocate for a successful response.
 func DecodePublishOK(payload []byte, f *PublishOK) error {
 	c := codec{b: payload}
 	f.fields(&c)
 	return c.finish(TypePublish.Response())
 }
 
-// Return is pushed, in front of the publish's response and with its RID, when a mandatory message reached no queue.
+// Return is pushed when a mandatory message reaches no queue. It has the RID of the publish and
+// precedes the response.
 type Return struct {
 	Head
 	Code       Code
@@ -87,11 +90,11 @@ type Return struct {
 	Exchange   string
 	RoutingKey string
 	Properties []byte
-	Body       []byte // nil when Upload is set: the publisher has the parts, or they were pushed before
+	Body       []byte // nil if Upload identifies the publisher's or the broker's body parts
 	Upload     uint64
 }
 
-// FrameType is TypeReturn.
+// FrameType returns TypeReturn.
 func (*Return) FrameType() Type { return TypeReturn }
 
 func (f *Return) fields(c *codec) {
@@ -106,8 +109,9 @@ func (f *Return) fields(c *codec) {
 	c.end()
 }
 
-// BodyPart is a piece of a body above MaxInlineBody. The parts of an upload come in order of Offset, in front of the
-// publish or deliver that names the Upload. A client chooses its upload numbers, unique on the connection, not zero.
+// BodyPart carries a piece of a body that exceeds MaxInlineBody or does not fit in its frame. The
+// parts of an upload are sent in Offset order, before the frame that refers to Upload. A client
+// chooses its own upload numbers, which must be nonzero and unique on the connection.
 type BodyPart struct {
 	Head
 	Upload uint64
@@ -116,7 +120,7 @@ type BodyPart struct {
 	Bytes  []byte
 }
 
-// FrameType is TypeBodyPart.
+// FrameType returns TypeBodyPart.
 func (*BodyPart) FrameType() Type { return TypeBodyPart }
 
 func (f *BodyPart) fields(c *codec) {

@@ -7,38 +7,42 @@ import (
 	"io"
 )
 
-// ErrFrameTooLarge is wrapped by the error for a frame above the maximum.
-var ErrFrameTooLarge = errors.New("frame above the agreed maximum")
+// ErrFrameTooLarge is wrapped by the error for a frame that exceeds the Reader's maximum.
+var ErrFrameTooLarge = errors.New("frame exceeds the negotiated maximum size")
 
-// ChunkBytes is how much memory a Reader takes at a time. It begins with less, so that idle connections are cheap.
+// ChunkBytes is the size of the chunks that a Reader allocates. The first chunks are smaller, so
+// that idle connections use little memory.
 const (
 	ChunkBytes = 64 << 10
 	firstChunk = 8 << 10
 )
 
-// leastRead is the room below which a chunk is given up rather than read into, unless that would copy a large frame.
-const leastRead = 4 << 10
+// minReadSpace is the free space below which a Reader switches to a new chunk, unless that would
+// copy a large partial frame that still fits.
+const minReadSpace = 4 << 10
 
-// Reader cuts a byte stream into frames. It reads into fresh chunks that it never writes a second time, so that what
-// Next returns may be kept. A frame above the maximum is refused at its header; memory for a larger frame than a chunk
-// is doubled as its bytes arrive, so a length that is only claimed costs nothing. Not safe for concurrent use.
+// Reader splits a byte stream into frames. It never overwrites a chunk, so the caller may keep the
+// payloads that Next returns. An oversized frame is rejected from its header alone. The buffer for
+// a frame larger than a chunk doubles as data arrives, so a false length cannot force a large
+// allocation. A Reader is not safe for concurrent use.
 type Reader struct {
 	r     io.Reader
 	max   uint32
-	chunk []byte // [from:to] has arrived and is not handed out yet
+	chunk []byte // chunk[from:to] is received but not yet returned
 	from  int
 	to    int
-	err   error // of the last read, returned when what came with it is used up
+	err   error // last read error, returned once the buffered data is used up
 }
 
 // NewReader returns a Reader that accepts payloads of up to max bytes.
 func NewReader(r io.Reader, max uint32) *Reader { return &Reader{r: r, max: max} }
 
-// SetMax changes the maximum, from the next frame on.
+// SetMax sets the maximum payload size, starting with the next frame.
 func (r *Reader) SetMax(max uint32) { r.max = max }
 
-// Next returns the next frame. It blocks in the underlying reader. At the end of the stream the error is io.EOF, in the
-// middle of a frame io.ErrUnexpectedEOF; on ErrFrameTooLarge the type is returned for the answer.
+// Next blocks until a whole frame has arrived and returns its type and payload. It returns io.EOF
+// if the stream ends between frames and io.ErrUnexpectedEOF if it ends inside one. With
+// ErrFrameTooLarge it still returns the type, so that the caller can respond.
 func (r *Reader) Next() (Type, []byte, error) {
 	if err := r.fill(HeaderBytes); err != nil {
 		if err == io.EOF && r.to > r.from {
@@ -49,7 +53,7 @@ func (r *Reader) Next() (Type, []byte, error) {
 	head := r.chunk[r.from:]
 	t, n := Type(binary.BigEndian.Uint32(head)), binary.BigEndian.Uint32(head[4:])
 	if n > r.max {
-		return t, nil, fmt.Errorf("%w: %s of %d bytes, at most %d are accepted", ErrFrameTooLarge, t, n, r.max)
+		return t, nil, fmt.Errorf("%w: %s of %d bytes, the maximum is %d", ErrFrameTooLarge, t, n, r.max)
 	}
 	size := HeaderBytes + int(n)
 	if err := r.fill(size); err != nil {
@@ -74,10 +78,10 @@ func (r *Reader) Ready() bool {
 	return n > r.max || have-HeaderBytes >= int(n)
 }
 
-// Partial returns how many bytes have arrived of frames that Next has not returned.
+// Partial returns the number of buffered bytes that Next has not returned yet.
 func (r *Reader) Partial() int { return r.to - r.from }
 
-// fill reads until n bytes lie in the chunk.
+// fill reads until at least n bytes are buffered.
 func (r *Reader) fill(n int) error {
 	for empty := 0; r.to-r.from < n; {
 		if r.err != nil {
@@ -96,10 +100,12 @@ func (r *Reader) fill(n int) error {
 	return nil
 }
 
-// grow makes room behind to when the chunk cannot hold n bytes from from on, at most twice what has arrived.
+// grow moves the buffered bytes to a new chunk if there is too little space left to read into; n is
+// the number of bytes needed. A chunk exceeds ChunkBytes only up to twice the bytes already
+// received.
 func (r *Reader) grow(n int) {
-	have, room := r.to-r.from, len(r.chunk)-r.to
-	if room >= leastRead || have > leastRead && have+room >= n {
+	have, free := r.to-r.from, len(r.chunk)-r.to
+	if free >= minReadSpace || have > minReadSpace && have+free >= n {
 		return
 	}
 	size := min(max(firstChunk, 2*len(r.chunk)), ChunkBytes)

@@ -1,16 +1,16 @@
 package native
 
-// Reply begins every response and is the whole of one that adds nothing.
+// Reply is the start of every response, and the whole response for requests that return no data.
 type Reply struct {
 	Head
 	Code    Code
-	Message string // one sentence; empty when Code is OK
+	Message string // error description; empty if Code is OK
 
-	// Of is the type of the request that is answered. It travels in the frame's type, not in the payload.
+	// Of is the type of the request. It is encoded in the frame header, not in the payload.
 	Of Type
 }
 
-// FrameType is Of with the response bit.
+// FrameType returns Of with ResponseBit set.
 func (r *Reply) FrameType() Type { return r.Of.Response() }
 
 func (r *Reply) fields(c *codec) {
@@ -25,7 +25,7 @@ func (r *Reply) reply(c *codec) {
 	c.string(&r.Message)
 }
 
-// AppendReply is Append for a Reply, without allocation.
+// AppendReply is a version of Append that does not allocate.
 func AppendReply(b []byte, r *Reply) []byte {
 	b, at := appendHeader(b, r.FrameType())
 	c := codec{b: b, encoding: true}
@@ -33,7 +33,7 @@ func AppendReply(b []byte, r *Reply) []byte {
 	return patchLength(c.b, at)
 }
 
-// DecodeReply sets the part that all responses share, for a response of any type.
+// DecodeReply decodes the fields common to all responses from a response of any type t.
 func DecodeReply(t Type, payload []byte, r *Reply) error {
 	r.Of = t.Request()
 	c := codec{b: payload}

@@ -1,15 +1,16 @@
 package native
 
-// Range is a range of delivery tags, both ends included.
+// Range is an inclusive range of delivery tags.
 type Range struct{ From, To uint64 }
 
-// Ack acknowledges deliveries of its channel; it is answered when that is applied.
+// Ack acknowledges deliveries on its channel. The broker responds once the acknowledgement is
+// committed and applied.
 type Ack struct {
 	Head
 	Ranges []Range
 }
 
-// FrameType is TypeAck.
+// FrameType returns TypeAck.
 func (*Ack) FrameType() Type { return TypeAck }
 
 func (f *Ack) fields(c *codec) {
@@ -19,7 +20,7 @@ func (f *Ack) fields(c *codec) {
 	c.end()
 }
 
-// AppendAck is Append for an Ack, without allocation.
+// AppendAck is a version of Append that does not allocate.
 func AppendAck(b []byte, f *Ack) []byte {
 	b, at := appendHeader(b, TypeAck)
 	c := codec{b: b, encoding: true}
@@ -27,21 +28,22 @@ func AppendAck(b []byte, f *Ack) []byte {
 	return patchLength(c.b, at)
 }
 
-// DecodeAck is Decode for an Ack. It reuses the capacity of f.Ranges.
+// DecodeAck is a version of Decode that reuses the capacity of f.Ranges.
 func DecodeAck(payload []byte, f *Ack) error {
 	c := codec{b: payload}
 	f.fields(&c)
 	return c.finish(TypeAck)
 }
 
-// Nack gives deliveries back: to their queue with Requeue, else they are rejected for good.
+// Nack rejects deliveries. With Requeue they return to their queue; otherwise they are
+// dead-lettered or dropped.
 type Nack struct {
 	Head
 	Ranges  []Range
 	Requeue bool
 }
 
-// FrameType is TypeNack.
+// FrameType returns TypeNack.
 func (*Nack) FrameType() Type { return TypeNack }
 
 func (f *Nack) fields(c *codec) {
@@ -52,7 +54,7 @@ func (f *Nack) fields(c *codec) {
 	c.end()
 }
 
-// AppendNack is Append for a Nack, without allocation.
+// AppendNack is a version of Append that does not allocate.
 func AppendNack(b []byte, f *Nack) []byte {
 	b, at := appendHeader(b, TypeNack)
 	c := codec{b: b, encoding: true}
@@ -60,10 +62,10 @@ func AppendNack(b []byte, f *Nack) []byte {
 	return patchLength(c.b, at)
 }
 
-// SettleOK answers Ack and Nack.
+// SettleOK is the response to Ack and Nack.
 type SettleOK struct {
 	Reply
-	Unknown []Range // tags in the request's ranges that were not outstanding; all others are settled
+	Unknown []Range // requested tags that were not outstanding; the others are settled
 }
 
 func (f *SettleOK) fields(c *codec) {
@@ -73,7 +75,7 @@ func (f *SettleOK) fields(c *codec) {
 	c.end()
 }
 
-// AppendSettleOK is Append for a SettleOK, without allocation.
+// AppendSettleOK is a version of Append that does not allocate.
 func AppendSettleOK(b []byte, f *SettleOK) []byte {
 	b, at := appendHeader(b, f.FrameType())
 	c := codec{b: b, encoding: true}
@@ -81,7 +83,7 @@ func AppendSettleOK(b []byte, f *SettleOK) []byte {
 	return patchLength(c.b, at)
 }
 
-// DecodeSettleOK is Decode for a SettleOK that answers a request of either type.
+// DecodeSettleOK decodes the response to an Ack or a Nack; t is the frame's type.
 func DecodeSettleOK(t Type, payload []byte, f *SettleOK) error {
 	f.Of = t.Request()
 	c := codec{b: payload}
@@ -89,7 +91,8 @@ func DecodeSettleOK(t Type, payload []byte, f *SettleOK) error {
 	return c.finish(t)
 }
 
-// tagRanges bounds the ranges of a whole frame, those in a tx's operations together, by MaxRanges.
+// tagRanges encodes or decodes a list of delivery tag ranges. Decoding enforces MaxRanges for the
+// whole frame, across all operations of a Tx.
 func (c *codec) tagRanges(v *[]Range) {
 	n, outer := c.list(len(*v), MaxRanges-c.ranges, 1)
 	if !c.encoding {
@@ -107,22 +110,22 @@ func (c *codec) tagRanges(v *[]Range) {
 		var r Range
 		r.fields(c)
 		if c.err == nil && r.To < r.From {
-			c.fail("range that ends before it begins")
+			c.fail("delivery tag range ends before it starts")
 		}
 		if c.err != nil {
 			return
 		}
 		*v = append(*v, r)
 	}
-	c.outer(outer)
+	c.endNested(outer)
 }
 
 func (r *Range) fields(c *codec) {
-	outer, ok := c.inner(2)
+	outer, ok := c.beginNested(2)
 	if !ok {
 		return
 	}
 	c.uint64(&r.From)
 	c.uint64(&r.To)
-	c.outer(outer)
+	c.endNested(outer)
 }

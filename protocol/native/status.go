@@ -1,30 +1,31 @@
 package native
 
-// The states of a member.
+// Values of MemberStatus.State.
 const (
 	StateLeader      = "leader"
 	StateFollower    = "follower"
 	StateNonvoter    = "nonvoter"
-	StateQuarantined = "quarantined" // a voter that is recovering lost data from the others
+	StateQuarantined = "quarantined" // a voter that is recovering lost data from its peers
 	StateUnreachable = "unreachable"
 )
 
-// ClusterStatus is what a node knows of its cluster: the response to a cluster status request and to GET /v1/cluster.
+// ClusterStatus is one node's view of the cluster. It is returned for a ClusterStatusRequest and by
+// GET /v1/cluster.
 type ClusterStatus struct {
 	ClusterID string         `json:"cluster_id" msgpack:"cluster_id"`
-	NodeID    string         `json:"node_id" msgpack:"node_id"` // of the node that answers
-	Leader    string         `json:"leader" msgpack:"leader"`   // node id; empty when there is none now
+	NodeID    string         `json:"node_id" msgpack:"node_id"` // the responding node
+	Leader    string         `json:"leader" msgpack:"leader"`   // node ID; empty if there is no leader
 	Term      uint64         `json:"term" msgpack:"term"`
 	Members   []MemberStatus `json:"members" msgpack:"members"`
-	// FeatureLevel is the level that the answering node has applied.
+	// FeatureLevel is the feature level that the responding node has applied.
 	FeatureLevel uint16 `json:"feature_level" msgpack:"feature_level"`
 }
 
-// MemberStatus is a member as the answering node knows it.
+// MemberStatus is the responding node's view of one member.
 type MemberStatus struct {
 	ID             string `json:"id" msgpack:"id"`
 	State          string `json:"state" msgpack:"state"`
-	Native         string `json:"native" msgpack:"native"` // advertised addresses
+	Native         string `json:"native" msgpack:"native"` // advertised address, like the next four
 	AMQP           string `json:"amqp" msgpack:"amqp"`
 	HTTP           string `json:"http" msgpack:"http"`
 	Raft           string `json:"raft" msgpack:"raft"`
@@ -34,20 +35,22 @@ type MemberStatus struct {
 	StateHash      string `json:"state_hash" msgpack:"state_hash"` // hexadecimal
 	StateHashIndex uint64 `json:"state_hash_index" msgpack:"state_hash_index"`
 	Version        string `json:"version" msgpack:"version"`
-	Alarm          string `json:"alarm,omitempty" msgpack:"alarm"` // why the cluster takes no publishes because of this member
-	Short          string `json:"short,omitempty" msgpack:"short"` // of what: "low on memory", "low on disk", "low on memory & disk"
-	DiskFree       uint64 `json:"disk_free" msgpack:"disk_free"`   // bytes
-	MinDiskFree    uint64 `json:"min_disk_free" msgpack:"min_disk_free"`
-	// SupportedFeatureLevel is the highest level of the member's release.
+	Alarm          string `json:"alarm,omitempty" msgpack:"alarm"` // why this member blocks publishing
+	// Short names the scarce resource: "low on memory", "low on disk" or "low on memory & disk".
+	Short       string `json:"short,omitempty" msgpack:"short"`
+	DiskFree    uint64 `json:"disk_free" msgpack:"disk_free"` // bytes
+	MinDiskFree uint64 `json:"min_disk_free" msgpack:"min_disk_free"`
+	// SupportedFeatureLevel is the highest feature level that the member's release supports.
 	SupportedFeatureLevel uint16 `json:"supported_feature_level" msgpack:"supported_feature_level"`
-	// MaxFeatureLevel is the highest level that the member lets the cluster rise to; 0 if unreachable.
+	// MaxFeatureLevel is the highest feature level that the member allows the cluster to reach. It
+	// is 0 if the member is unreachable.
 	MaxFeatureLevel uint16 `json:"max_feature_level" msgpack:"max_feature_level"`
-	// Quarantine says why the member cannot take over as leader; empty if it can.
+	// Quarantine is the reason that the member cannot become leader, or empty if it can.
 	Quarantine string `json:"quarantine,omitempty" msgpack:"quarantine"`
 }
 
 func (m *MemberStatus) fields(c *codec) {
-	outer, ok := c.inner(19)
+	outer, ok := c.beginNested(19)
 	if !ok {
 		return
 	}
@@ -70,24 +73,25 @@ func (m *MemberStatus) fields(c *codec) {
 	c.uint16(&m.SupportedFeatureLevel)
 	c.uint16(&m.MaxFeatureLevel)
 	c.string(&m.Quarantine)
-	c.outer(outer)
+	c.endNested(outer)
 }
 
-// ClusterStatusRequest asks any node for its ClusterStatus; on a connection without a channel it needs no leader.
+// ClusterStatusRequest requests a node's ClusterStatus. On a connection that has not opened a
+// channel, any node answers it, even if there is no leader.
 type ClusterStatusRequest struct{ Head }
 
-// FrameType is TypeClusterStatus.
+// FrameType returns TypeClusterStatus.
 func (*ClusterStatusRequest) FrameType() Type { return TypeClusterStatus }
 
-func (f *ClusterStatusRequest) fields(c *codec) { f.Head.only(c) }
+func (f *ClusterStatusRequest) fields(c *codec) { f.Head.headOnlyFields(c) }
 
-// ClusterStatusOK answers ClusterStatusRequest.
+// ClusterStatusOK is the response to ClusterStatusRequest.
 type ClusterStatusOK struct {
 	Reply
 	ClusterStatus
 }
 
-// FrameType is the response to TypeClusterStatus.
+// FrameType returns the response type for TypeClusterStatus.
 func (*ClusterStatusOK) FrameType() Type { return TypeClusterStatus.Response() }
 
 func (f *ClusterStatusOK) fields(c *codec) {
@@ -104,7 +108,7 @@ func (f *ClusterStatusOK) fields(c *codec) {
 	for i := range n {
 		f.Members[i].fields(c)
 	}
-	c.outer(outer)
+	c.endNested(outer)
 	c.uint16(&f.FeatureLevel)
 	c.end()
 }

@@ -1,11 +1,11 @@
 package native
 
-// ExchangeDeclare creates an exchange, or with Passive asks whether it is there. Arguments here and below are AMQP
-// field-table bytes without their length prefix (EncodeTable, DecodeTable).
+// ExchangeDeclare creates an exchange or, with Passive, checks that it exists. In all frames,
+// Arguments is an AMQP field table without its length prefix; see EncodeTable and DecodeTable.
 type ExchangeDeclare struct {
 	Head
 	Name       string
-	Kind       string // direct, fanout, topic, headers
+	Kind       string // exchange type, such as direct, fanout, topic or headers
 	Durable    bool
 	AutoDelete bool
 	Internal   bool
@@ -13,7 +13,7 @@ type ExchangeDeclare struct {
 	Passive    bool
 }
 
-// FrameType is TypeExchangeDeclare.
+// FrameType returns TypeExchangeDeclare.
 func (*ExchangeDeclare) FrameType() Type { return TypeExchangeDeclare }
 
 func (f *ExchangeDeclare) fields(c *codec) {
@@ -36,7 +36,7 @@ type ExchangeDelete struct {
 	IfUnused bool
 }
 
-// FrameType is TypeExchangeDelete.
+// FrameType returns TypeExchangeDelete.
 func (*ExchangeDelete) FrameType() Type { return TypeExchangeDelete }
 
 func (f *ExchangeDelete) fields(c *codec) {
@@ -47,7 +47,8 @@ func (f *ExchangeDelete) fields(c *codec) {
 	c.end()
 }
 
-// QueueDeclare creates a queue, or with Passive asks whether it is there. An empty name lets the broker choose one.
+// QueueDeclare creates a queue or, with Passive, checks that it exists. If Name is empty, the
+// broker generates one.
 type QueueDeclare struct {
 	Head
 	Name       string
@@ -58,7 +59,7 @@ type QueueDeclare struct {
 	Passive    bool
 }
 
-// FrameType is TypeQueueDeclare.
+// FrameType returns TypeQueueDeclare.
 func (*QueueDeclare) FrameType() Type { return TypeQueueDeclare }
 
 func (f *QueueDeclare) fields(c *codec) {
@@ -73,15 +74,15 @@ func (f *QueueDeclare) fields(c *codec) {
 	c.end()
 }
 
-// QueueDeclareOK answers QueueDeclare.
+// QueueDeclareOK is the response to QueueDeclare.
 type QueueDeclareOK struct {
 	Reply
 	Name      string
-	Messages  uint64 // ready
+	Messages  uint64 // number of ready messages
 	Consumers uint32
 }
 
-// FrameType is the response to TypeQueueDeclare.
+// FrameType returns the response type for TypeQueueDeclare.
 func (*QueueDeclareOK) FrameType() Type { return TypeQueueDeclare.Response() }
 
 func (f *QueueDeclareOK) fields(c *codec) {
@@ -101,7 +102,7 @@ type QueueDelete struct {
 	IfEmpty  bool
 }
 
-// FrameType is TypeQueueDelete.
+// FrameType returns TypeQueueDelete.
 func (*QueueDelete) FrameType() Type { return TypeQueueDelete }
 
 func (f *QueueDelete) fields(c *codec) {
@@ -113,13 +114,13 @@ func (f *QueueDelete) fields(c *codec) {
 	c.end()
 }
 
-// QueueDeleteOK answers QueueDelete.
+// QueueDeleteOK is the response to QueueDelete.
 type QueueDeleteOK struct {
 	Reply
-	Messages uint64 // that were ready and went with it
+	Messages uint64 // number of ready messages deleted with the queue
 }
 
-// FrameType is the response to TypeQueueDelete.
+// FrameType returns the response type for TypeQueueDelete.
 func (*QueueDeleteOK) FrameType() Type { return TypeQueueDelete.Response() }
 
 func (f *QueueDeleteOK) fields(c *codec) {
@@ -135,7 +136,7 @@ type Purge struct {
 	Name string
 }
 
-// FrameType is TypePurge.
+// FrameType returns TypePurge.
 func (*Purge) FrameType() Type { return TypePurge }
 
 func (f *Purge) fields(c *codec) {
@@ -145,13 +146,13 @@ func (f *Purge) fields(c *codec) {
 	c.end()
 }
 
-// PurgeOK answers Purge.
+// PurgeOK is the response to Purge.
 type PurgeOK struct {
 	Reply
-	Messages uint64 // removed
+	Messages uint64 // number of messages removed
 }
 
-// FrameType is the response to TypePurge.
+// FrameType returns the response type for TypePurge.
 func (*PurgeOK) FrameType() Type { return TypePurge.Response() }
 
 func (f *PurgeOK) fields(c *codec) {
@@ -161,17 +162,17 @@ func (f *PurgeOK) fields(c *codec) {
 	c.end()
 }
 
-// The kinds of destination of a binding.
+// Values of Binding.DestinationKind.
 const (
 	ToQueue    uint8 = 0
 	ToExchange uint8 = 1
 )
 
-// Binding is what bind and unbind name.
+// Binding identifies a binding in Bind and Unbind.
 type Binding struct {
 	DestinationKind uint8 // ToQueue or ToExchange
 	Destination     string
-	Exchange        string // the source
+	Exchange        string // source exchange
 	BindingKey      string
 	Arguments       []byte
 }
@@ -184,13 +185,13 @@ func (f *Binding) fields(c *codec) {
 	c.bytes(&f.Arguments)
 }
 
-// Bind makes a binding.
+// Bind creates a binding.
 type Bind struct {
 	Head
 	Binding
 }
 
-// FrameType is TypeBind.
+// FrameType returns TypeBind.
 func (*Bind) FrameType() Type { return TypeBind }
 
 func (f *Bind) fields(c *codec) {
@@ -200,13 +201,13 @@ func (f *Bind) fields(c *codec) {
 	c.end()
 }
 
-// Unbind removes the binding with exactly these fields.
+// Unbind removes the binding that matches all of the fields.
 type Unbind struct {
 	Head
 	Binding
 }
 
-// FrameType is TypeUnbind.
+// FrameType returns TypeUnbind.
 func (*Unbind) FrameType() Type { return TypeUnbind }
 
 func (f *Unbind) fields(c *codec) {
@@ -216,13 +217,13 @@ func (f *Unbind) fields(c *codec) {
 	c.end()
 }
 
-// VhostPut creates a virtual host; it succeeds when it exists.
+// VhostPut creates a virtual host. It also succeeds if the virtual host already exists.
 type VhostPut struct {
 	Head
 	Name string
 }
 
-// FrameType is TypeVhostPut.
+// FrameType returns TypeVhostPut.
 func (*VhostPut) FrameType() Type { return TypeVhostPut }
 
 func (f *VhostPut) fields(c *codec) {
@@ -232,13 +233,13 @@ func (f *VhostPut) fields(c *codec) {
 	c.end()
 }
 
-// VhostDelete removes a virtual host with all that is in it.
+// VhostDelete removes a virtual host and everything in it.
 type VhostDelete struct {
 	Head
 	Name string
 }
 
-// FrameType is TypeVhostDelete.
+// FrameType returns TypeVhostDelete.
 func (*VhostDelete) FrameType() Type { return TypeVhostDelete }
 
 func (f *VhostDelete) fields(c *codec) {

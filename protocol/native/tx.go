@@ -1,7 +1,7 @@
 package native
 
-// Operation is one of a tx: Kind is TypePublish, TypeAck or TypeNack and says which fields count. It travels as an
-// array that begins with the kind: [0x09, exchange, routing key, properties, body or upload, mandatory],
+// Operation is one operation of a Tx. Kind is TypePublish, TypeAck or TypeNack, and selects the
+// fields that are encoded: [0x09, exchange, routing key, properties, body or upload, mandatory],
 // [0x0b, ranges] or [0x0e, ranges, requeue].
 type Operation struct {
 	Kind       Type
@@ -23,9 +23,9 @@ func (o *Operation) fields(c *codec) {
 	case TypeNack:
 		n = 3
 	}
-	outer, ok := c.inner(n)
+	outer, ok := c.beginNested(n)
 	if !ok {
-		c.fail("tx operation missing")
+		c.fail("missing tx operation")
 		return
 	}
 	c.uint32((*uint32)(&o.Kind))
@@ -42,18 +42,18 @@ func (o *Operation) fields(c *codec) {
 		c.tagRanges(&o.Ranges)
 		c.bool(&o.Requeue)
 	default:
-		c.fail("tx operation that is no publish, ack or nack")
+		c.fail("tx operation is not a publish, ack or nack")
 	}
-	c.outer(outer)
+	c.endNested(outer)
 }
 
-// Tx commits its operations as one, all or none.
+// Tx commits its operations atomically.
 type Tx struct {
 	Head
 	Operations []Operation
 }
 
-// FrameType is TypeTx.
+// FrameType returns TypeTx.
 func (*Tx) FrameType() Type { return TypeTx }
 
 func (f *Tx) fields(c *codec) {
@@ -75,17 +75,18 @@ func (f *Tx) fields(c *codec) {
 		}
 		f.Operations = append(f.Operations, o)
 	}
-	c.outer(outer)
+	c.endNested(outer)
 	c.end()
 }
 
-// TxOK answers Tx. Routed has the queues reached for each publish of it, in order.
+// TxOK is the response to Tx. Routed holds the number of queues that each publish reached, in
+// order.
 type TxOK struct {
 	Reply
 	Routed []uint32
 }
 
-// FrameType is the response to TypeTx.
+// FrameType returns the response type for TypeTx.
 func (*TxOK) FrameType() Type { return TypeTx.Response() }
 
 func (f *TxOK) fields(c *codec) {
@@ -98,6 +99,6 @@ func (f *TxOK) fields(c *codec) {
 	for i := range n {
 		c.uint32(&f.Routed[i])
 	}
-	c.outer(outer)
+	c.endNested(outer)
 	c.end()
 }

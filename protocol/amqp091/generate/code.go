@@ -9,7 +9,7 @@ import (
 
 const preface = "// Code generated from methods.txt by go generate; DO NOT EDIT.\n\npackage amqp091\n\n"
 
-// generate returns the generated files by name: methods.go, the index, and one for each class.
+// generate returns the generated files by name: the index methods.go, and one file per class.
 func generate(description string) (map[string][]byte, error) {
 	classes, err := parse(description)
 	if err != nil {
@@ -46,16 +46,17 @@ func index(classes []*class) string {
 		}
 		ids.WriteString("\n")
 	}
-	return preface + "// The methods.\nconst (\n" + ids.String() + ")\n\n" +
-		"// methods are sorted by id.\nvar methods = []methodInfo{\n" + infos.String() + "}\n\n" +
-		"// New returns an empty method, or nil for an unknown id.\nfunc New(id MethodID) Method {\nswitch id {\n" + makers.String() + "}\nreturn nil\n}\n"
+	return preface + "// Method IDs.\nconst (\n" + ids.String() + ")\n\n" +
+		"// methods lists all methods, sorted by ID.\nvar methods = []methodInfo{\n" + infos.String() + "}\n\n" +
+		"// New returns a zero-valued method for id, or nil if id is unknown.\n" +
+		"func New(id MethodID) Method {\nswitch id {\n" + makers.String() + "}\nreturn nil\n}\n"
 }
 
 func (m *method) write(b *strings.Builder) {
 	name := m.goName()
 	fmt.Fprintf(b, "// %s is %s.%s (%d.%d), sent by %s%s.", name, m.class.name, m.name, m.class.id, m.id, m.senders(), m.withContent())
 	if m.note != "" {
-		fmt.Fprintf(b, " %s", m.note)
+		fmt.Fprintf(b, "\n// %s", m.note)
 	}
 	members := ""
 	for _, f := range m.fields {

@@ -14,9 +14,9 @@ type class struct {
 
 type method struct {
 	class   *class
-	name    string // as in the specification, without the class
+	name    string // name in the AMQP specification, without the class
 	id      uint16
-	client  bool // a client may send it
+	client  bool // clients may send the method
 	server  bool
 	content bool
 	fields  []field
@@ -24,11 +24,11 @@ type method struct {
 }
 
 type field struct {
-	name string // "-": reserved
+	name string // "-" for a reserved field
 	kind string
 }
 
-// parse reads the description of the methods.
+// parse parses the contents of methods.txt.
 func parse(text string) (classes []*class, err error) {
 	for n, line := range strings.Split(text, "\n") {
 		line, note, _ := strings.Cut(line, "#")
@@ -46,7 +46,7 @@ func parse(text string) (classes []*class, err error) {
 				m.class.methods = append(m.class.methods, m)
 			}
 		default:
-			err = fmt.Errorf("neither a class nor a method of one: %q", line)
+			err = fmt.Errorf("expected a class, or a method after a class: %q", line)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", n+1, err)
@@ -62,7 +62,7 @@ func (m *method) parse(words []string) (err error) {
 	m.name = words[1]
 	m.client, m.server = strings.Contains(words[2], "C"), strings.Contains(words[2], "S")
 	if !m.client && !m.server {
-		return fmt.Errorf("%q says neither C nor S", words[2])
+		return fmt.Errorf("invalid sender %q: expected C, S or CS", words[2])
 	}
 	rest := words[3:]
 	if len(rest) > 0 && rest[0] == "content" {
@@ -74,7 +74,7 @@ func (m *method) parse(words []string) (err error) {
 			kind = "unchecked"
 		}
 		if kinds[kind].goType == "" {
-			return fmt.Errorf("field %q has no known type", w)
+			return fmt.Errorf("field %q has an unknown type", w)
 		}
 		m.fields = append(m.fields, field{name, kind})
 	}
@@ -86,7 +86,8 @@ func number(s string) (uint16, error) {
 	return uint16(n), err
 }
 
-// kinds say how a field of each type is declared, read and written; bits are dealt with apart, since they share octets.
+// kinds maps each field type to the Go code that declares, reads, skips and writes it. Bits are
+// handled separately, because adjacent bits share an octet.
 var kinds = map[string]struct {
 	goType, read, skip, append, zero string
 }{
@@ -97,7 +98,7 @@ var kinds = map[string]struct {
 	"u64":   {"uint64", "a.u64()", "a.u64()", "be.AppendUint64(dst, %s)", "append(dst, 0, 0, 0, 0, 0, 0, 0, 0)"},
 	"short": {"string", "a.short()", "a.skipShort()", "appendShort(dst, %s)", "append(dst, 0)"},
 	"view":  {"[]byte", "a.raw()", "a.skipShort()", "appendShort(dst, %s)", "append(dst, 0)"},
-	// RabbitMQ lets the methods with content name anything, not only what is UTF-8.
+	// RabbitMQ does not require UTF-8 in the short strings of methods with content.
 	"unchecked": {"string", "string(a.raw())", "a.skipShort()", "appendShort(dst, %s)", "append(dst, 0)"},
 	"long":      {"string", "a.long()", "a.skipLong()", "appendLong(dst, %s)", "append(dst, 0, 0, 0, 0)"},
 	"table":     {"Table", "a.table()", "a.skipLong()", "appendLong(dst, %s)", "append(dst, 0, 0, 0, 0)"},

@@ -1,4 +1,3 @@
-// Program generate writes the Go code of the methods from methods.txt. It is run by go generate in the package's folder.
 package main
 
 import (
