@@ -9,10 +9,11 @@ type abandonedConsumer struct {
 	ch         *Channel
 	tag        string
 	cancelRID  uint64
-	deliveries []uint64 // tags; bounded by the consumer's prefetch
+	deliveries []uint64 // delivery tags; bounded by the consumer's prefetch
 }
 
-// requeueUnwanted requeues a delivery whose consumer has ended. The caller holds the connection's mu.
+// requeueUnwanted requeues a delivery whose consumer has ended. The caller holds the connection's
+// mu.
 func (l *link) requeueUnwanted(ch *Channel, consumerTag string, deliveryTag uint64) {
 	for _, a := range l.abandoned {
 		if a.ch == ch && a.tag == consumerTag {
@@ -21,7 +22,7 @@ func (l *link) requeueUnwanted(ch *Channel, consumerTag string, deliveryTag uint
 		}
 	}
 	if !ch.closed { // otherwise the broker requeues it
-		_, _ = (&Delivery{DeliveryTag: deliveryTag, ch: ch, epoch: l.epoch}).gather(requeue)
+		_, _ = (&Delivery{DeliveryTag: deliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleRequeue)
 	}
 }
 

@@ -10,16 +10,17 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// errNotNative marks an address at which another try cannot succeed.
+// errNotNative marks an address that does not serve the native protocol, so retrying is useless.
 var errNotNative = errors.New("give the native address as HOST:PORT (port 5670 by default)")
 
-// The first four bytes of other protocols' answers, read as a frame type.
+// The first four bytes that AMQP and HTTP servers send, interpreted as a native frame type.
 const (
 	amqpGreeting native.Type = 'A'<<24 | 'M'<<16 | 'Q'<<8 | 'P'
 	httpGreeting native.Type = 'H'<<24 | 'T'<<16 | 'T'<<8 | 'P'
 )
 
-// dialTCP is the default dialer. Its error does not repeat a URL, which may hold a password.
+// dialTCP is the default dialer. It rejects URLs without quoting them, since they may contain a
+// password.
 func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	if scheme, _, isURL := strings.Cut(addr, "://"); isURL {
 		return nil, fmt.Errorf("%s:// URLs are not accepted; %w", scheme, errNotNative)

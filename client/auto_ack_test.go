@@ -8,14 +8,14 @@ import (
 	"testing/synctest"
 )
 
-// TestAutoAckTakesNoMoreThanItsUser: what a consumer was sent and nobody took is in its queue afterwards, however it
-// ends.
-func TestAutoAckTakesNoMoreThanItsUser(t *testing.T) {
+// However an AutoAck consumer ends, the deliveries that the application has not received must
+// return to the queue.
+func TestAutoAckRequeuesUnreceivedDeliveries(t *testing.T) {
 	for name, end := range map[string]func(*Consumer, context.Context) error{
-		"cancel":           (*Consumer).Cancel,
-		"cancel, given up": func(s *Consumer, _ context.Context) error { _ = s.Cancel(ended()); return nil },
-		"channel":          func(s *Consumer, ctx context.Context) error { return s.ch.Close(ctx) },
-		"connection":       func(s *Consumer, ctx context.Context) error { return s.ch.conn.Close(ctx) },
+		"cancel":                         (*Consumer).Cancel,
+		"cancel with an expired context": func(s *Consumer, _ context.Context) error { _ = s.Cancel(cancelledContext()); return nil },
+		"channel":                        func(s *Consumer, ctx context.Context) error { return s.ch.Close(ctx) },
+		"connection":                     func(s *Consumer, ctx context.Context) error { return s.ch.conn.Close(ctx) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -32,7 +32,7 @@ func TestAutoAckTakesNoMoreThanItsUser(t *testing.T) {
 					t.Fatal(err)
 				}
 				if d, open := <-s.Deliveries(); open {
-					t.Fatalf("delivery %q of a consumer that has ended", d.Body)
+					t.Fatalf("got delivery %q after the consumer ended", d.Body)
 				}
 				synctest.Wait()
 				f.mu.Lock()
@@ -41,17 +41,17 @@ func TestAutoAckTakesNoMoreThanItsUser(t *testing.T) {
 				for _, d := range f.queues["q"] {
 					left = append(left, string(d.Body))
 				}
-				slices.Sort(left) // the fake does not put back in place
+				slices.Sort(left) // the fake does not preserve order on requeue
 				if !slices.Equal(left, []string{"3", "4", "5", "6", "7", "8", "9"}) {
-					t.Errorf("0 to 2 were taken, %q are left", left)
+					t.Errorf("queue holds %q, want 3 to 9", left)
 				}
 			})
 		})
 	}
 }
 
-// TestAutoAckGoesOnAfterALostLink where its user was: what waited for the user comes again, and once.
-func TestAutoAckGoesOnAfterALostLink(t *testing.T) {
+// Deliveries that were buffered when the link was lost must reach the application exactly once.
+func TestAutoAckResumesAfterReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 100
 		ctx, f, _, ch := setup(t, 0)
@@ -62,7 +62,7 @@ func TestAutoAckGoesOnAfterALostLink(t *testing.T) {
 		}
 		for i := range count {
 			if i%20 == 10 {
-				synctest.Wait() // for the acknowledgements
+				synctest.Wait() // let the acknowledgements arrive
 				f.dropAll()
 				synctest.Wait() // until the client has noticed
 			}
@@ -73,7 +73,7 @@ func TestAutoAckGoesOnAfterALostLink(t *testing.T) {
 	})
 }
 
-// TestAcknowledgingAnAutoAckDeliveryDoesNothing: code that acknowledges need not know how its delivery came.
+// Code that acknowledges a delivery should not need to know whether it was auto-acknowledged.
 func TestAcknowledgingAnAutoAckDeliveryDoesNothing(t *testing.T) {
 	ctx, f, _, ch := setup(t, 1)
 	f.fill("q", 2)
@@ -92,7 +92,7 @@ func TestAcknowledgingAnAutoAckDeliveryDoesNothing(t *testing.T) {
 		tx := ch.Tx()
 		tx.Ack(d)
 		if len(tx.ops) > 0 {
-			t.Error("a transaction acknowledges it again")
+			t.Error("the transaction acknowledges an auto-acknowledged delivery")
 		}
 	}
 }

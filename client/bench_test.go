@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// BenchmarkPublishAsync publishes 256 bytes a message to a server that only confirms.
+// BenchmarkPublishAsync publishes 256-byte messages to a stub server that only confirms them.
 func BenchmarkPublishAsync(b *testing.B) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

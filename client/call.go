@@ -9,26 +9,28 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// call is a request other than a publish or a settlement, on its way. Its frame is sent again over the next link
-// unless once says that a repetition could take effect twice.
+// call is a pending request other than a publish or a settlement. After a reconnection it is sent
+// again on the new link, unless noRetry is set.
 type call struct {
 	rid       uint64
-	publishes bool // a transaction that does: it waits as publishes do
-	load
-	once     bool
-	over     uint64       // epoch of the only link that it may go over; 0: any
-	lasts    bool         // goes on when its context has ended
-	internal bool         // of the restoring of one link; not sent again
-	sent     uint64       // epoch of the last link that it was sent over; 0: none
-	answer   native.Frame // to be decoded into; nil when the reply is all
-	reply    native.Reply
-	body     []byte // of a get
-	epoch    uint64 // of the link that answered
-	behind   uint64 // publishes of lower sequences were made before it
-	err      error
-	done     chan struct{} // closed by finish, once
-	after    func(*call)   // called with mu held when the call succeeded
-	removes  bool          // after is called, too, when its context ends on the way: what may be gone is not declared again
+	publishes bool // a transaction with publishes, which is subject to flow control
+	outbound
+	noRetry   bool
+	onlyEpoch uint64       // epoch of the only link that may carry it; 0 means any
+	detached  bool         // still sent after the caller's context has ended
+	restoring bool         // part of restoring one link; never resent
+	sentEpoch uint64       // epoch of the last link it was sent on; 0 if unsent
+	response  native.Frame // decoding target; nil if the response has no fields
+	reply     native.Reply
+	body      []byte // message body, for a get
+	epoch     uint64 // epoch of the link that carried the response
+	afterSeq  uint64 // publishes with a lower sequence precede this call
+	err       error
+	done      chan struct{} // closed by finish
+	onSuccess func(*call)   // runs with mu held when the call succeeds
+	// deletes marks a request that deletes topology. If its context ends after it was sent,
+	// onSuccess runs anyway, so that a reconnection does not redeclare an object that may be gone.
+	deletes bool
 }
 
 func (k *call) finish(l *link, err error) {
@@ -39,7 +41,7 @@ func (k *call) finish(l *link, err error) {
 	close(k.done)
 }
 
-// channel is the number of the one that it is made on.
+// channel returns the number of the channel that the call belongs to.
 func (k *call) channel() uint32 {
 	head, _ := native.PeekHead(k.frame[native.HeaderBytes:])
 	return head.Channel
@@ -48,7 +50,7 @@ func (k *call) channel() uint32 {
 func sortedCalls(calls map[uint64]*call) []*call {
 	out := make([]*call, 0, len(calls))
 	for _, k := range calls {
-		if !k.internal {
+		if !k.restoring {
 			out = append(out, k)
 		}
 	}
@@ -61,34 +63,36 @@ func sortedCalls(calls map[uint64]*call) []*call {
 	return out
 }
 
-func (c *Connection) rid() uint64 {
+func (c *Connection) nextRID() uint64 {
 	c.lastRID += 2
 	return c.lastRID
 }
 
-// do sends the frame that make builds for a request id and waits for its answer.
-func (c *Connection) do(ctx context.Context, k *call, make func(rid uint64) native.Frame) error {
+// do sends the frame that build creates for a new request ID and waits for the response.
+func (c *Connection) do(ctx context.Context, k *call, build func(rid uint64) native.Frame) error {
 	return c.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
-		b = native.Append(b, make(rid))
-		if k.err = fits(b); k.err != nil {
+		b = native.Append(b, build(rid))
+		if k.err = checkFrameSize(b); k.err != nil {
 			return nil
 		}
 		return b
 	})
 }
 
-// fits returns an error for a frame that the broker does not take. It would end the connection for it, and each one over
-// which the frame is sent again.
-func fits(frame []byte) error {
+// checkFrameSize rejects a frame that exceeds the broker's limit. The broker would close the link
+// on receiving it, and every later link on which it was resent.
+func checkFrameSize(frame []byte) error {
 	if size := len(frame) - native.HeaderBytes; size > native.DefaultFrameMax {
-		return fmt.Errorf("%w: a frame of %d bytes, at most %d are allowed: the properties, the arguments or a direct reply are too large", ErrContentTooLarge, size, native.DefaultFrameMax)
+		return fmt.Errorf("%w: frame of %d bytes exceeds the limit of %d; reduce the size of the properties, "+
+			"the arguments or the direct reply", ErrContentTooLarge, size, native.DefaultFrameMax)
 	}
 	return nil
 }
 
-// doBytes is do for frames that make appends with mu held; when it returns nil, nothing is sent and k.err returned.
-func (c *Connection) doBytes(ctx context.Context, k *call, make func(b []byte, rid uint64) []byte) error {
-	if err := ctx.Err(); err != nil && !k.lasts {
+// doBytes is like do, but build appends encoded frames and runs with mu held. If build returns nil,
+// doBytes sends nothing and returns k.err.
+func (c *Connection) doBytes(ctx context.Context, k *call, build func(b []byte, rid uint64) []byte) error {
+	if err := ctx.Err(); err != nil && !k.detached {
 		return err
 	}
 	c.mu.Lock()
@@ -96,8 +100,8 @@ func (c *Connection) doBytes(ctx context.Context, k *call, make func(b []byte, r
 		c.mu.Unlock()
 		return ErrClosed
 	}
-	k.rid, k.done, k.behind = c.rid(), newDone(), c.pub.first+uint64(len(c.pub.ring))
-	if k.frame = make(nil, k.rid); k.frame == nil {
+	k.rid, k.done, k.afterSeq = c.nextRID(), make(chan struct{}), c.pub.first+uint64(len(c.pub.ring))
+	if k.frame = build(nil, k.rid); k.frame == nil {
 		c.mu.Unlock()
 		return k.err
 	}
@@ -112,18 +116,18 @@ func (c *Connection) doBytes(ctx context.Context, k *call, make func(b []byte, r
 		return k.err
 	case <-ctx.Done():
 		c.mu.Lock()
-		if c.calls[k.rid] != k { // answered meanwhile
+		if c.calls[k.rid] != k { // the response arrived in the meantime
 			c.mu.Unlock()
 			return k.err
 		}
 		switch {
-		case k.lasts:
-		case k.next > 0: // the broker has parts of it: it gets the rest, if the link lasts
-			k.answer, k.over = nil, c.epoch
+		case k.detached:
+		case k.next > 0: // partly sent: send the rest, but only on this link
+			k.response, k.onlyEpoch = nil, c.epoch
 		default:
 			delete(c.calls, k.rid)
-			if k.removes && k.sent != 0 {
-				k.after(k)
+			if k.deletes && k.sentEpoch != 0 {
+				k.onSuccess(k)
 			}
 		}
 		err := c.lastErr
@@ -135,9 +139,7 @@ func (c *Connection) doBytes(ctx context.Context, k *call, make func(b []byte, r
 	}
 }
 
-func newDone() chan struct{} { return make(chan struct{}) }
-
-// receive handles one frame. An error ends the link.
+// receive dispatches one frame from the broker. An error ends the link.
 func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 	switch t {
 	case native.TypePublish.Response():
@@ -145,7 +147,7 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 		if err := native.DecodePublishOK(payload, &ok); err != nil {
 			return err
 		}
-		return c.confirmed(&ok)
+		return c.handleConfirm(&ok)
 	case native.TypeDeliver:
 		var d native.Deliver
 		if err := native.DecodeDeliver(payload, &d); err != nil {
@@ -157,7 +159,7 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 		if err := native.DecodeSettleOK(t, payload, &r); err != nil {
 			return err
 		}
-		return c.settled(&r)
+		return c.handleSettleReply(&r)
 	case native.TypeBodyPart:
 		var p native.BodyPart
 		if err := native.Decode(payload, &p); err != nil {
@@ -170,10 +172,10 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 			return err
 		}
 		c.mu.Lock()
-		_, consumer := c.addressee(f.Channel, f.ConsumerTag)
+		_, consumer := c.lookupConsumer(f.Channel, f.ConsumerTag)
 		if consumer != nil {
-			consumer.leave()
-			if f.QueueGone { // it must not come back over the next link: nobody would consume from it
+			consumer.detach()
+			if f.QueueGone { // do not redeclare a deleted queue after a reconnection
 				c.topology.forgetQueue(consumer.request.Queue)
 			}
 		}
@@ -187,7 +189,7 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 		if err := native.Decode(payload, &f); err != nil {
 			return err
 		}
-		c.flow(l, &f)
+		c.handleFlow(l, &f)
 		return nil
 	case native.TypeHeartbeat:
 		var f native.Heartbeat
@@ -195,10 +197,10 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 			return err
 		}
 		c.mu.Lock()
-		c.remember(f.Members)
+		c.rememberServers(f.Members)
 		c.mu.Unlock()
 		return nil
-	case native.TypeReturn: // the publish's response says it too
+	case native.TypeReturn: // redundant: the publish response reports zero queues
 		var f native.Return
 		if err := native.Decode(payload, &f); err != nil {
 			return err
@@ -210,20 +212,21 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 		if err := native.Decode(payload, &r); err != nil {
 			return err
 		}
-		f := &follower{r.Leader, r.Members}
-		c.learn(f)
+		f := &notLeaderError{r.Leader, r.Members}
+		c.recordRedirect(f)
 		return f
 	}
 	if t.IsResponse() {
-		return c.answered(l, t, payload)
+		return c.handleReply(l, t, payload)
 	}
-	return nil // what later brokers may push
+	return nil // ignore frame types that newer brokers may send
 }
 
-// unawaited takes the answer to a body part, or to a request that was given up. The caller holds mu.
-func (c *Connection) unawaited(l *link, t native.Type, r *native.Reply, payload []byte) error {
+// handleOrphanReply handles a response that no caller waits for: the response to a body part or to
+// an abandoned request. The caller holds mu.
+func (c *Connection) handleOrphanReply(l *link, t native.Type, r *native.Reply, payload []byte) error {
 	if t == native.TypeBodyPart.Response() {
-		c.arrived(native.PartBytes)
+		c.creditBytes(native.PartBytes)
 	}
 	if t == native.TypeCancel.Response() {
 		l.cancelAnswered(r.RID)
@@ -236,13 +239,14 @@ func (c *Connection) unawaited(l *link, t native.Type, r *native.Reply, payload 
 		return err
 	}
 	l.takeParts(get.Upload)
-	if ch := c.channels[r.Channel]; ch != nil && !ch.closed && get.DeliveryTag != 0 { // the message is for others
-		_, _ = (&Delivery{DeliveryTag: get.DeliveryTag, ch: ch, epoch: l.epoch}).gather(requeue)
+	// Requeue the message of an abandoned get so that other consumers can receive it.
+	if ch := c.channels[r.Channel]; ch != nil && !ch.closed && get.DeliveryTag != 0 {
+		_, _ = (&Delivery{DeliveryTag: get.DeliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleRequeue)
 	}
 	return nil
 }
 
-func (c *Connection) answered(l *link, t native.Type, payload []byte) error {
+func (c *Connection) handleReply(l *link, t native.Type, payload []byte) error {
 	var r native.Reply
 	if err := native.DecodeReply(t, payload, &r); err != nil {
 		return err
@@ -252,30 +256,30 @@ func (c *Connection) answered(l *link, t native.Type, payload []byte) error {
 	k := c.calls[r.RID]
 	if k == nil {
 		if r.RID == 0 {
-			return refusal(&r) // of no request: the broker ends the connection
+			return replyError(&r) // a connection-level error: the broker is closing the link
 		}
-		return c.unawaited(l, t, &r, payload)
+		return c.handleOrphanReply(l, t, &r, payload)
 	}
-	if retryable(r.Code) && (!k.once || r.Code != native.LeadershipLost) {
-		return refusal(&r) // the link ends; lost and begin do the rest
+	if retryable(r.Code) && (!k.noRetry || r.Code != native.LeadershipLost) {
+		return replyError(&r) // ends the link; the call is resent on the next one
 	}
 	delete(c.calls, r.RID)
 	if k.publishes {
-		c.arrived(len(k.frame) - k.last)
+		c.creditBytes(len(k.frame) - k.last)
 	}
-	if t == native.TypeChannelClose.Response() { // or refused, since it was not open
+	if t == native.TypeChannelClose.Response() { // even on an error, which means it was not open
 		delete(c.channels, r.Channel)
 	}
 	k.reply = r
-	err := refusal(&r)
-	if err == nil && k.answer != nil {
-		err = native.Decode(payload, k.answer)
-		if get, ok := k.answer.(*native.GetOK); ok {
+	err := replyError(&r)
+	if err == nil && k.response != nil {
+		err = native.Decode(payload, k.response)
+		if get, ok := k.response.(*native.GetOK); ok {
 			k.body = l.body(&get.Delivery)
 		}
 	}
-	if err == nil && k.after != nil {
-		k.after(k)
+	if err == nil && k.onSuccess != nil {
+		k.onSuccess(k)
 	}
 	if r.Code == native.LeadershipLost {
 		err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)

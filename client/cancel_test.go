@@ -6,27 +6,28 @@ import (
 	"testing/synctest"
 )
 
-// held is the context of a goroutine that stands still between sending its request and looking for the answer.
-type held struct {
+// stalledContext blocks in Done until resume is closed. It pauses a caller between sending its
+// request and reading the response.
+type stalledContext struct {
 	context.Context
-	on chan struct{}
+	resume chan struct{}
 }
 
-func (h held) Done() <-chan struct{} {
-	<-h.on
+func (h stalledContext) Done() <-chan struct{} {
+	<-h.resume
 	return h.Context.Done()
 }
 
-// TestACancelledConsumerDoesNotComeBack: the connection may be lost before whoever cancelled it goes on. The broker would
-// deliver to it, and get each message back, over and over.
-func TestACancelledConsumerDoesNotComeBack(t *testing.T) {
+// The link may be lost after the broker confirms a cancellation but before Cancel returns.
+// Restoring the consumer then would cause an endless loop of deliveries and requeues.
+func TestCancelledConsumerIsNotRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
 		s, err := ch.Consume(ctx, "q", ConsumeOptions{Tag: "t"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		cancelling := held{ctx, make(chan struct{})}
+		cancelling := stalledContext{ctx, make(chan struct{})}
 		cancelled := make(chan error, 1)
 		go func() { cancelled <- s.Cancel(cancelling) }()
 		synctest.Wait()
@@ -35,14 +36,14 @@ func TestACancelledConsumerDoesNotComeBack(t *testing.T) {
 		f.mu.Unlock()
 		f.dropAll()
 		synctest.Wait()
-		close(cancelling.on)
+		close(cancelling.resume)
 		if err := <-cancelled; err != nil {
 			t.Fatal(err)
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if _, again := f.prefetch["t"]; again {
-			t.Error("the consumer began again")
+			t.Error("the cancelled consumer was restored")
 		}
 	})
 }

@@ -7,22 +7,28 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Channel is a channel of a connection. It lasts over reconnections.
+// A Channel is a logical session within a [Connection], used to declare topology, publish and
+// consume. Only acknowledgements and rejections can overtake an earlier publish on the same
+// channel. A channel survives reconnections, and stays usable after the broker rejects a request.
+//
+// A Channel is safe for concurrent use. After [Channel.Close], its methods return [ErrClosed].
 type Channel struct {
 	conn   *Connection
 	number uint32
 
-	// guarded by conn.mu
-	closed    bool // its number is in use until the broker has closed it too
-	opened    bool // the broker has said so; else its open is still among the calls
-	consumers map[string]*Consumer
-	prefetch  uint32 // of the next consumer
-	bound     uint32 // prefetch of the channel altogether; 0: none
-	batches   [3]*settlement
-	isDirty   bool
+	// The fields below are guarded by conn.mu.
+	closed          bool // the number stays reserved until the broker confirms the close
+	opened          bool // confirmed by the broker; until then the open is a pending call
+	consumers       map[string]*Consumer
+	prefetch        uint32 // limit for consumers started from now on
+	channelPrefetch uint32 // limit shared by the whole channel; 0 means none
+	batches         [3]*settlement
+	isDirty         bool
 }
 
-// Channel opens a channel.
+// Channel opens a channel with a prefetch of [DefaultPrefetch] and waits for the broker to confirm
+// it. It returns [ErrOverloaded] if the connection already has 2,046 open channels, and
+// [ErrNotAllowed] if the user's max-channels limit is reached.
 func (c *Connection) Channel(ctx context.Context) (*Channel, error) {
 	c.mu.Lock()
 	ch := &Channel{conn: c, consumers: map[string]*Consumer{}, prefetch: DefaultPrefetch}
@@ -38,11 +44,11 @@ func (c *Connection) Channel(ctx context.Context) (*Channel, error) {
 		if closed {
 			return nil, ErrClosed
 		}
-		return nil, fmt.Errorf("%w: %d channels are open on the connection, close some", ErrOverloaded, maxChannels)
+		return nil, fmt.Errorf("%w: the connection has reached its limit of %d channels; close unused channels", ErrOverloaded, maxChannels)
 	}
 	c.channels[ch.number] = ch
 	c.mu.Unlock()
-	err := ch.do(ctx, &call{lasts: true, after: func(*call) { ch.opened = true }}, func(rid uint64) native.Frame { return &native.ChannelOpen{Head: ch.head(rid)} })
+	err := ch.do(ctx, &call{detached: true, onSuccess: func(*call) { ch.opened = true }}, func(rid uint64) native.Frame { return &native.ChannelOpen{Head: ch.head(rid)} })
 	if err == nil {
 		err = ch.Qos(ctx, DefaultPrefetch, false)
 	}
@@ -65,15 +71,19 @@ func (ch *Channel) do(ctx context.Context, k *call, frame func(rid uint64) nativ
 	return ch.conn.do(ctx, k, frame)
 }
 
-// Qos bounds the unacknowledged deliveries of each consumer started afterwards, or of the channel altogether. Without
-// it the bound is DefaultPrefetch; at most MaxPrefetch. What waits for the user of an AutoAck consumer counts for the channel.
+// Qos sets the prefetch, which is the maximum number of unacknowledged deliveries. If perChannel is
+// false, the limit applies to each consumer started afterwards, in place of [DefaultPrefetch]. If
+// it is true, all consumers of the channel share the limit, and deliveries buffered for an AutoAck
+// consumer count towards it.
+//
+// Qos returns [ErrPreconditionFailed] unless prefetch is between 1 and [MaxPrefetch].
 func (ch *Channel) Qos(ctx context.Context, prefetch uint32, perChannel bool) error {
 	if prefetch == 0 || prefetch > MaxPrefetch {
-		return fmt.Errorf("%w: prefetch %d, from 1 to %d are possible", ErrPreconditionFailed, prefetch, MaxPrefetch)
+		return fmt.Errorf("%w: prefetch %d is not between 1 and %d", ErrPreconditionFailed, prefetch, MaxPrefetch)
 	}
-	return ch.do(ctx, &call{after: func(*call) {
+	return ch.do(ctx, &call{onSuccess: func(*call) {
 		if perChannel {
-			ch.bound = prefetch
+			ch.channelPrefetch = prefetch
 		} else {
 			ch.prefetch = prefetch
 		}
@@ -82,8 +92,12 @@ func (ch *Channel) Qos(ctx context.Context, prefetch uint32, perChannel bool) er
 	})
 }
 
-// Close ends the channel and its consumers; unacknowledged deliveries return to their queues. When ctx ends first, the
-// channel is closed all the same.
+// Close closes the channel and waits for the broker to confirm. The channel's consumers end with
+// [ErrClosed], and the broker requeues its unacknowledged deliveries. Publishes that
+// [Channel.PublishAsync] has already accepted are still sent and confirmed.
+//
+// If ctx ends first, Close returns the context's error, but the channel is closed anyway. Closing a
+// closed channel returns [ErrClosed].
 func (ch *Channel) Close(ctx context.Context) error {
 	c := ch.conn
 	c.mu.Lock()
@@ -95,12 +109,12 @@ func (ch *Channel) Close(ctx context.Context) error {
 	var consumers []*Consumer
 	for _, consumer := range ch.consumers {
 		consumers = append(consumers, consumer)
-		consumer.leave()
+		consumer.detach()
 	}
-	ch.freePublishers()
+	ch.releasePublishers()
 	c.mu.Unlock()
 	for _, consumer := range consumers {
 		consumer.end(ErrClosed)
 	}
-	return c.do(ctx, &call{lasts: true}, func(rid uint64) native.Frame { return &native.ChannelClose{Head: ch.head(rid)} })
+	return c.do(ctx, &call{detached: true}, func(rid uint64) native.Frame { return &native.ChannelClose{Head: ch.head(rid)} })
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestCloseEndsWhileOthersWork: a consumer that acknowledges and a publisher always have something on its way.
-func TestCloseEndsWhileOthersWork(t *testing.T) {
+// Close must return even though a busy consumer or publisher always has a request in flight.
+func TestCloseReturnsUnderLoad(t *testing.T) {
 	for name, work := range map[string]func(context.Context, *Channel) error{
 		"consumer": func(ctx context.Context, ch *Channel) error {
 			s, err := ch.Consume(ctx, "q", ConsumeOptions{})
@@ -33,7 +33,7 @@ func TestCloseEndsWhileOthersWork(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				ctx, f, c, ch := slowly(t)
+				ctx, f, c, ch := setupSlow(t)
 				f.fill("q", 5000)
 				ended := make(chan error, 1)
 				go func() { ended <- work(ctx, ch) }()
@@ -50,7 +50,7 @@ func TestCloseEndsWhileOthersWork(t *testing.T) {
 	}
 }
 
-// TestNothingIsDeliveredAfterClose: what was not taken until then is in its queue again, and others have it.
+// Closing requeues the buffered deliveries, so the application must not receive them as well.
 func TestNothingIsDeliveredAfterClose(t *testing.T) {
 	for name, close := range map[string]func(context.Context, *Channel) error{
 		"channel":    func(ctx context.Context, ch *Channel) error { return ch.Close(ctx) },
@@ -77,8 +77,8 @@ func TestNothingIsDeliveredAfterClose(t *testing.T) {
 	}
 }
 
-// TestChannelCloseFreesItsPublishers, who may wait for room that only another leader will make.
-func TestChannelCloseFreesItsPublishers(t *testing.T) {
+// Closing a channel must wake publishers that wait for window capacity while there is no leader.
+func TestChannelCloseWakesWaitingPublishers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0, WithPublishWindow(1, 1))
 		f.lead(-1)
@@ -92,7 +92,7 @@ func TestChannelCloseFreesItsPublishers(t *testing.T) {
 			published <- err
 		}()
 		synctest.Wait()
-		_ = ch.Close(ended())
+		_ = ch.Close(cancelledContext())
 		if err := <-published; !errors.Is(err, ErrClosed) {
 			t.Error(err)
 		}

@@ -7,16 +7,19 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// ClusterStatus asks the leader for the state of the cluster.
+// ClusterStatus returns the leader's view of the cluster: its members, their roles and their
+// progress. It blocks while there is no leader; [StatusOf] does not.
 func (c *Connection) ClusterStatus(ctx context.Context) (native.ClusterStatus, error) {
 	var ok native.ClusterStatusOK
-	err := c.do(ctx, &call{answer: &ok}, func(rid uint64) native.Frame {
+	err := c.do(ctx, &call{response: &ok}, func(rid uint64) native.Frame {
 		return &native.ClusterStatusRequest{Head: native.Head{RID: rid, Channel: controlChannel}}
 	})
 	return ok.ClusterStatus, err
 }
 
-// StatusOf asks one node (host:port) what it knows of its cluster. That needs no leader.
+// StatusOf returns one node's view of its cluster, even if there is no leader. server is the node's
+// native address as host:port. StatusOf makes a single attempt on a network connection of its own,
+// which it closes before returning.
 func StatusOf(ctx context.Context, server string, opts ...Option) (native.ClusterStatus, error) {
 	o := defaults()
 	for _, opt := range opts {
@@ -41,13 +44,13 @@ func StatusOf(ctx context.Context, server string, opts ...Option) (native.Cluste
 			return native.ClusterStatus{}, err
 		}
 		if t != native.TypeHello.Response() && t != native.TypeClusterStatus.Response() {
-			continue // who leads, and whether publishes are held up, is in the status as well
+			continue // the status also contains what redirect and flow frames report
 		}
 		var r native.Reply
 		if err := native.DecodeReply(t, payload, &r); err != nil {
 			return native.ClusterStatus{}, err
 		}
-		if err := refusal(&r); err != nil {
+		if err := replyError(&r); err != nil {
 			return native.ClusterStatus{}, err
 		}
 		if t == native.TypeClusterStatus.Response() {
@@ -58,24 +61,29 @@ func StatusOf(ctx context.Context, server string, opts ...Option) (native.Cluste
 	}
 }
 
-// PutVhost creates a virtual host; it succeeds when it exists.
+// PutVhost creates a virtual host. It is not an error if the virtual host already exists.
 func (c *Connection) PutVhost(ctx context.Context, name string) error {
 	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
 		return &native.VhostPut{Head: native.Head{RID: rid, Channel: controlChannel}, Name: name}
 	})
 }
 
-// DeleteVhost removes a virtual host with all that is in it.
+// DeleteVhost deletes a virtual host with all its exchanges, queues and messages. The broker closes
+// the connections that use it.
 func (c *Connection) DeleteVhost(ctx context.Context, name string) error {
 	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
 		return &native.VhostDelete{Head: native.Head{RID: rid, Channel: controlChannel}, Name: name}
 	})
 }
 
-// ListPage asks for one page (from 1) of a kind's rows whose name contains filter; native.DecodeRows reads them.
+// ListPage returns one page of the objects of a kind, such as [native.ListQueues], whose name
+// contains filter, and the total number of matches. Pages are numbered from 1 and hold up to size
+// rows. Decode the rows with [native.DecodeRows].
+//
+// Most callers should use [Connection.Queues] and the other typed methods, which fetch all pages.
 func (c *Connection) ListPage(ctx context.Context, kind, filter string, page, size uint32) (total uint64, rows [][]byte, err error) {
 	var ok native.ListOK
-	err = c.do(ctx, &call{answer: &ok}, func(rid uint64) native.Frame {
+	err = c.do(ctx, &call{response: &ok}, func(rid uint64) native.Frame {
 		return &native.List{Head: native.Head{RID: rid, Channel: controlChannel}, Kind: kind, Name: filter, Page: page, PageSize: size}
 	})
 	return ok.Total, ok.Rows, err
@@ -101,27 +109,29 @@ func list[T any, P interface {
 	}
 }
 
-// Vhosts lists the virtual hosts whose name contains filter.
+// Vhosts lists the virtual hosts whose name contains filter. An empty filter matches all.
 func (c *Connection) Vhosts(ctx context.Context, filter string) ([]native.VhostRow, error) {
 	return list[native.VhostRow](ctx, c, native.ListVhosts, filter)
 }
 
-// Exchanges lists the exchanges of the connection's vhost whose name contains filter.
+// Exchanges lists the exchanges in the connection's virtual host whose name contains filter.
 func (c *Connection) Exchanges(ctx context.Context, filter string) ([]native.ExchangeRow, error) {
 	return list[native.ExchangeRow](ctx, c, native.ListExchanges, filter)
 }
 
-// Queues lists the queues of the connection's vhost whose name contains filter.
+// Queues lists the queues in the connection's virtual host whose name contains filter.
 func (c *Connection) Queues(ctx context.Context, filter string) ([]native.QueueRow, error) {
 	return list[native.QueueRow](ctx, c, native.ListQueues, filter)
 }
 
-// Bindings lists the bindings of the connection's vhost whose source, destination or key contains filter.
+// Bindings lists the bindings in the connection's virtual host whose source, destination or key
+// contains filter.
 func (c *Connection) Bindings(ctx context.Context, filter string) ([]native.BindingRow, error) {
 	return list[native.BindingRow](ctx, c, native.ListBindings, filter)
 }
 
-// Consumers lists the consumers of the connection's vhost whose queue or tag contains filter.
+// Consumers lists the consumers in the connection's virtual host whose queue or tag contains
+// filter.
 func (c *Connection) Consumers(ctx context.Context, filter string) ([]native.ConsumerRow, error) {
 	return list[native.ConsumerRow](ctx, c, native.ListConsumers, filter)
 }

@@ -1,8 +1,3 @@
-// Package client is Warren's Go client. A Connection finds the leader among the servers it knows, follows it when
-// leadership moves, and restores its channels, consumers and topology. Each publish carries the connection's producer
-// id and a sequence number and is published again after a loss, in order, until it is confirmed: it takes effect once.
-//
-// All methods may be called from any goroutine.
 package client
 
 import (
@@ -20,55 +15,65 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// controlChannel carries what belongs to no user's channel.
+// controlChannel carries requests that do not belong to an application's Channel.
 const controlChannel = 1
 
-// maxChannels bounds the open channels of a connection; maxServers the addresses it remembers.
+// Limits on a connection's highest channel number and on the server addresses it remembers.
 const (
 	maxChannels = 2_047
 	maxServers  = 64
 )
 
-// Connection is a lasting connection to a cluster, over one network connection at a time.
+// A Connection is a long-lived session with a Warren cluster, created by [Dial]. It keeps one
+// network connection to the current leader and replaces it after a failure, until
+// [Connection.Close] is called.
+//
+// A Connection is safe for concurrent use.
 type Connection struct {
 	o        options
 	producer []byte
-	ctx      context.Context // ends with Close
+	ctx      context.Context // cancelled by Close
 	cancel   context.CancelCauseFunc
-	wg       sync.WaitGroup // the supervisor, and consumers being released
+	wg       sync.WaitGroup // the supervisor and Consumer.release goroutines
 
-	mu       sync.Mutex // guards all below
-	closing  bool       // nothing more is published
-	closed   bool       // nor anything else sent
-	link     *link      // the one that lives, restored or not; nil between two
-	ready    *link      // link once it is restored: nil while there is none to send on
-	epoch    uint64
-	lastRID  uint64 // even ones are calls', odd ones publishes'
-	calls    map[uint64]*call
-	settling map[uint64]*settlement
-	pub      window
-	channels map[uint32]*Channel
-	dirty    []*Channel // with settlements to be sent
-	topology topology
-	cluster  string
-	servers  []string // configured, then learned, the latest last
-	given    int      // how many of servers were configured
-	hint     string   // who is said to lead
-	lastErr  error
-	locked   time.Time     // when something was first found to be held while links were restored; zero once one is whole
-	blocked  string        // why the broker holds publishes up; "" when it does not
-	changed  chan struct{} // closed and replaced when ready changes
+	mu            sync.Mutex // guards the fields below
+	closing       bool       // new publishes are rejected
+	closed        bool       // all new requests are rejected
+	link          *link      // the current link, possibly still restoring; nil between links
+	ready         *link      // the current link once it is restored, otherwise nil
+	epoch         uint64
+	lastRID       uint64 // calls use even request IDs, publishes odd ones
+	calls         map[uint64]*call
+	settling      map[uint64]*settlement
+	pub           window
+	channels      map[uint32]*Channel
+	dirty         []*Channel // channels with unsent settlements
+	topology      topology
+	cluster       string
+	servers       []string // configured addresses, then learned ones, oldest first
+	numConfigured int      // how many of servers were passed to Dial
+	leaderHint    string   // leader address from the last redirect
+	lastErr       error
+	lockedSince   time.Time     // when restoring first met a lock conflict; zero once restored
+	blocked       string        // why the broker blocks publishes; "" if it does not
+	changed       chan struct{} // closed and replaced when a link becomes ready
 }
 
-// Dial returns a connection once the leader is found, restored by itself from then on until Close. It tries the
-// servers (host:port) and the members they tell of until ctx ends; a refused login or vhost ends it at once,
-// and so does a list that has only URLs or AMQP ports.
+// Dial connects to the leader of a cluster. servers holds the native addresses (host:port, port
+// 5670 by default) of one or more nodes; the other members are discovered from them.
+//
+// Dial retries until it reaches the leader or ctx ends, in which case the error matches both
+// [ErrNoLeader] and the context's error. It fails at once with an [*Error] if the broker rejects
+// the credentials or the virtual host. It also fails at once if every address is a URL, an AMQP
+// port or an HTTP port.
+//
+// ctx only limits Dial itself. The connection reconnects on its own until [Connection.Close].
 func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("dial: no servers given")
 	}
 	c := &Connection{o: defaults(), calls: map[uint64]*call{}, settling: map[uint64]*settlement{},
-		channels: map[uint32]*Channel{}, servers: slices.Clone(servers), given: len(servers), changed: make(chan struct{}), lastRID: 16}
+		channels: map[uint32]*Channel{}, servers: slices.Clone(servers), numConfigured: len(servers), changed: make(chan struct{}), lastRID: 16}
 	for _, opt := range opts {
 		opt(&c.o)
 	}
@@ -76,9 +81,9 @@ func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, e
 		c.producer = make([]byte, 16)
 		rand.Read(c.producer)
 	}
-	c.pub.first, c.pub.less = 1, make(chan struct{})
+	c.pub.first, c.pub.progress = 1, make(chan struct{})
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	l, err := c.find(ctx, true)
+	l, err := c.findLeader(ctx, true)
 	if err != nil {
 		c.cancel(ErrClosed)
 		return nil, err
@@ -86,7 +91,7 @@ func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, e
 	c.wg.Add(1)
 	go c.run(l)
 	if err := c.waitReady(ctx); err != nil {
-		c.shut(err)
+		c.shutdown(err)
 		return nil, err
 	}
 	return c, nil
@@ -106,24 +111,24 @@ func (c *Connection) waitReady(ctx context.Context) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return c.gaveUp(ctx)
+			return c.noLeaderError(ctx)
 		}
 	}
 }
 
-func (c *Connection) gaveUp(ctx context.Context) error {
+func (c *Connection) noLeaderError(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.lastErr != nil {
-		return fmt.Errorf("%w: %w (last: %w)", ErrNoLeader, ctx.Err(), c.lastErr)
+		return fmt.Errorf("%w: %w (last error: %w)", ErrNoLeader, ctx.Err(), c.lastErr)
 	}
 	return fmt.Errorf("%w: %w", ErrNoLeader, ctx.Err())
 }
 
-// run is the supervisor: it looks after one link after the other.
+// run is the supervisor goroutine. It serves a link until it fails and then establishes the next.
 func (c *Connection) run(l *link) {
 	defer c.wg.Done()
-	short := 0 // links in a row that did not last
+	short := 0 // consecutive links that lasted at most a second
 	for {
 		start := time.Now()
 		c.serve(l)
@@ -136,16 +141,16 @@ func (c *Connection) run(l *link) {
 		}
 		if short > 1 { // the first retry is immediate
 			select {
-			case <-time.After(min(c.o.backoffMin<<min(short-2, 10), c.o.backoffMax, soonPause)):
+			case <-time.After(min(c.o.backoffMin<<min(short-2, 10), c.o.backoffMax, fastRetry)):
 			case <-c.ctx.Done():
 				return
 			}
 		}
 		var err error
-		if l, err = c.find(c.ctx, false); err != nil {
+		if l, err = c.findLeader(c.ctx, false); err != nil {
 			return
 		}
-		c.o.log.Info("connected to the leader", "server", l.addr, "node", l.welcome.NodeID)
+		c.o.log.Info("connected to the leader", "server", l.addr, "node", l.hello.NodeID)
 	}
 }
 
@@ -160,7 +165,7 @@ func (c *Connection) serve(l *link) {
 	l.wg.Add(2)
 	go c.read(l)
 	go c.write(l)
-	interval := time.Duration(l.welcome.Heartbeat) * time.Second
+	interval := time.Duration(l.hello.Heartbeat) * time.Second
 	if interval == 0 {
 		interval = math.MaxInt64
 	}
@@ -179,10 +184,10 @@ func (c *Connection) serve(l *link) {
 				l.fail(err)
 				break
 			}
-			c.begin(l)
+			c.markReady(l)
 		case <-tick.C:
 			if since := l.silentSince.Load(); since != 0 && l.age()-since > int64(2*interval) {
-				l.fail(fmt.Errorf("nothing heard from %s for %v", l.addr, 2*interval))
+				l.fail(fmt.Errorf("heartbeat timeout: no data from %s for %v", l.addr, 2*interval))
 			} else if l.age()-l.lastSent.Load() >= int64(interval/2) {
 				c.mu.Lock()
 				l.out = native.Append(l.out, &native.Heartbeat{})
@@ -192,29 +197,29 @@ func (c *Connection) serve(l *link) {
 		}
 	}
 	l.wg.Wait()
-	c.lost(l)
+	c.linkLost(l)
 }
 
-// begin sends what waited and lets new requests go out by themselves.
-func (c *Connection) begin(l *link) {
+// markReady sends the requests that were waiting for a link, and lets new ones be sent directly.
+func (c *Connection) markReady(l *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l.next = c.pub.first
+	l.nextSeq = c.pub.first
 	c.sendWaiting(l)
 	c.ready = l
-	c.locked = time.Time{}
+	c.lockedSince = time.Time{}
 	c.lastErr = nil
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
 
-// lost settles what cannot be sent again and keeps the rest for the next link.
-func (c *Connection) lost(l *link) {
+// linkLost fails the requests that cannot be resent safely and keeps the rest for the next link.
+func (c *Connection) linkLost(l *link) {
 	c.mu.Lock()
 	c.link, c.ready = nil, nil
 	c.blocked = ""
 	c.lastErr = l.cause
-	c.pub.ahead, c.pub.paused = 0, false
+	c.pub.inFlightBytes, c.pub.paused = 0, false
 	for _, f := range c.pub.ring {
 		if f != nil {
 			f.next = 0
@@ -223,10 +228,10 @@ func (c *Connection) lost(l *link) {
 	for rid, k := range c.calls {
 		k.next = 0
 		switch {
-		case k.over != 0 && k.sent == 0:
+		case k.onlyEpoch != 0 && k.sentEpoch == 0:
 			delete(c.calls, rid)
 			k.finish(nil, ErrStaleDelivery)
-		case k.internal || k.once && k.sent != 0:
+		case k.restoring || k.noRetry && k.sentEpoch != 0:
 			delete(c.calls, rid)
 			k.finish(nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, l.cause))
 		}
@@ -242,14 +247,14 @@ func (c *Connection) lost(l *link) {
 	c.pub.wakeWaiters()
 	consumers := c.consumers()
 	c.pub.failSent(fmt.Errorf("%w: %w", ErrOutcomeUnknown, l.cause), c.o.deduplicate)
-	c.letIn()
+	c.admitWaiters()
 	c.mu.Unlock()
 	for _, consumer := range consumers {
 		consumer.dropStale()
 	}
 }
 
-// consumers lists those of all channels. The caller holds mu.
+// consumers returns the consumers of all channels. The caller holds mu.
 func (c *Connection) consumers() (all []*Consumer) {
 	for _, ch := range c.channels {
 		all = slices.AppendSeq(all, maps.Values(ch.consumers))
@@ -257,30 +262,36 @@ func (c *Connection) consumers() (all []*Consumer) {
 	return all
 }
 
-// Close lets nothing more be published or delivered, waits for the confirms of what was published and the answers to what
-// was acknowledged until ctx ends, closes the connection and waits for its goroutines. What is unconfirmed then fails with
-// ErrClosed. What consumers have been sent already can be acknowledged meanwhile.
+// Close shuts the connection down gracefully. It rejects new publishes, cancels all consumers, and
+// waits until pending publishes are confirmed and pending acknowledgements are answered. Deliveries
+// that have already arrived can still be acknowledged during that wait. Close then closes the
+// network connection and waits for the connection's goroutines to exit.
+//
+// While no leader is reachable, the wait for confirms lasts until ctx ends, so pass a context with
+// a deadline. If ctx ends first, Close still closes the connection and returns an error that wraps
+// the context's. Unconfirmed publishes then fail with [ErrClosed], although they may have taken
+// effect. Calling Close again returns nil.
 func (c *Connection) Close(ctx context.Context) error {
 	c.mu.Lock()
 	c.closing = true
-	c.letIn()
+	c.admitWaiters()
 	consumers := c.consumers()
 	c.mu.Unlock()
 	for _, s := range consumers {
-		s.giveUp() // else there would always be something to acknowledge
+		s.abandon() // otherwise new deliveries could keep the drain from finishing
 		if s.autoAck() {
 			s.end(ErrClosed)
 		}
 	}
 	err := c.pub.drain(ctx, c)
-	c.shut(ErrClosed)
+	c.shutdown(ErrClosed)
 	for _, s := range consumers {
 		s.end(ErrClosed)
 	}
 	return err
 }
 
-func (c *Connection) shut(cause error) {
+func (c *Connection) shutdown(cause error) {
 	c.mu.Lock()
 	c.closing, c.closed = true, true
 	c.mu.Unlock()
@@ -300,7 +311,8 @@ func (c *Connection) shut(cause error) {
 	}
 }
 
-// Leader returns the address in use, or "" while there is none.
+// Leader returns the address of the node that the connection currently uses, or "" while it is
+// reconnecting or closed. It does not block.
 func (c *Connection) Leader() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -310,11 +322,12 @@ func (c *Connection) Leader() string {
 	return c.ready.addr
 }
 
-// find looks for the leader, round after round, until ctx ends. On the first connection a refusal is final.
-func (c *Connection) find(ctx context.Context, first bool) (*link, error) {
+// findLeader probes the known servers, with backoff, until it reaches the leader or ctx ends.
+// During Dial (first is true), a rejection by the broker is final.
+func (c *Connection) findLeader(ctx context.Context, first bool) (*link, error) {
 	start, wait := time.Now(), c.o.backoffMin
 	for {
-		l, err := c.round(ctx, max(settleDown, time.Since(start)/settleParts))
+		l, err := c.probeServers(ctx, max(minProbeWait, time.Since(start)/probeWaitDivisor))
 		if l != nil {
 			return l, nil
 		}
@@ -325,41 +338,41 @@ func (c *Connection) find(ctx context.Context, first bool) (*link, error) {
 		c.mu.Lock()
 		c.lastErr = err
 		c.mu.Unlock()
-		pause, soon := wait, time.Second
-		if f := new(follower); errors.As(err, &f) {
-			soon = electing
+		pause, fastPeriod := wait, time.Second
+		if f := new(notLeaderError); errors.As(err, &f) {
+			fastPeriod = electionWindow
 		}
-		if time.Since(start) < soon {
-			pause = min(pause, soonPause)
+		if time.Since(start) < fastPeriod {
+			pause = min(pause, fastRetry)
 		}
 		pause += time.Duration(float64(pause) * c.o.jitter * (2*mathrand.Float64() - 1))
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return nil, c.gaveUp(ctx)
+			return nil, c.noLeaderError(ctx)
 		}
 		wait = min(2*wait, c.o.backoffMax)
 	}
 }
 
-// electing is for how long nodes that answer are asked often who leads: an election must not be followed by the rest
-// of a long wait. soonPause is how long the wait is then.
+// While nodes respond but none leads, retries are at most fastRetry apart for the first
+// electionWindow, so that a long backoff does not delay reconnecting after an election.
 const (
-	electing  = 10 * time.Second
-	soonPause = 100 * time.Millisecond
+	electionWindow = 10 * time.Second
+	fastRetry      = 100 * time.Millisecond
 )
 
-// settleDown is how long a round goes on, at least, after a node has answered that it does not lead: whoever led before may
-// never answer. Once the search has taken long that part of its time is more: a leader far away answers later than the
-// others.
+// After a node replies that it is not the leader, a probe waits at least minProbeWait for the other
+// nodes, rather than for a failed leader that may never reply. The wait grows to 1/probeWaitDivisor
+// of the time spent searching, so that a distant leader is eventually found.
 const (
-	settleDown  = 150 * time.Millisecond
-	settleParts = 4
+	minProbeWait     = 150 * time.Millisecond
+	probeWaitDivisor = 4
 )
 
-// round asks all known servers at once which of them leads, those it hears of on the way included. It goes on for settle
-// after the first answer.
-func (c *Connection) round(ctx context.Context, settle time.Duration) (*link, error) {
+// probeServers dials all known servers concurrently, and any leader they redirect to, and returns a
+// link to the leader. It gives up when wait has passed since the first reply from a non-leader.
+func (c *Connection) probeServers(ctx context.Context, wait time.Duration) (*link, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type answer struct {
 		l   *link
@@ -378,24 +391,24 @@ func (c *Connection) round(ctx context.Context, settle time.Duration) (*link, er
 		}()
 	}
 	c.mu.Lock()
-	known := append([]string{c.hint}, c.servers...)
+	known := append([]string{c.leaderHint}, c.servers...)
 	c.mu.Unlock()
 	for _, addr := range known {
 		ask(addr)
 	}
 	var found *link
 	var lastErr error
-	var notNative error // reported only if every address has this fault
-	var refused *Error  // only who leads knows the vhosts and the limits: what it refuses counts, whoever else answered
-	var over <-chan time.Time
+	var notNative error // reported only if no address gave another error
+	var refused *Error  // takes precedence: only the leader checks vhosts and limits
+	var timeout <-chan time.Time
 	for got := 0; got < len(asked); {
 		select {
-		case <-over:
+		case <-timeout:
 			cancel()
-			over = nil
+			timeout = nil
 		case a := <-answers:
 			got++
-			var f *follower
+			var f *notLeaderError
 			switch {
 			case a.l != nil && (found != nil || !c.accept(a.l)):
 				a.l.conn.Close()
@@ -408,16 +421,17 @@ func (c *Connection) round(ctx context.Context, settle time.Duration) (*link, er
 			case errors.As(a.err, &f):
 				lastErr = a.err
 				if found == nil {
-					c.learn(f)
+					c.recordRedirect(f)
 					ask(f.leader)
-					if over == nil {
-						over = time.After(settle)
+					if timeout == nil {
+						timeout = time.After(wait)
 					}
 				}
 			case errors.As(a.err, &refused):
 			case errors.Is(a.err, errNotNative):
 				notNative = a.err
-			case lastErr == nil || ctx.Err() == nil && !errors.As(lastErr, &f): // a node's answer tells more than a failed dial
+			case lastErr == nil || ctx.Err() == nil && !errors.As(lastErr, &f):
+				// A node's reply is more informative than a failed dial.
 				lastErr = a.err
 			}
 		}
@@ -432,37 +446,39 @@ func (c *Connection) round(ctx context.Context, settle time.Duration) (*link, er
 	return found, lastErr
 }
 
-// accept takes a leader's welcome in; false when it leads another cluster than the one this connection began with.
+// accept records the cluster ID and members from a leader's hello response. It returns false if the
+// leader belongs to a different cluster than earlier links did.
 func (c *Connection) accept(l *link) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cluster != "" && l.welcome.ClusterID != "" && c.cluster != l.welcome.ClusterID {
+	if c.cluster != "" && l.hello.ClusterID != "" && c.cluster != l.hello.ClusterID {
 		return false
 	}
-	if l.welcome.ClusterID != "" {
-		c.cluster = l.welcome.ClusterID
+	if l.hello.ClusterID != "" {
+		c.cluster = l.hello.ClusterID
 	}
-	c.remember(l.welcome.Members)
-	c.hint = ""
+	c.rememberServers(l.hello.Members)
+	c.leaderHint = ""
 	return true
 }
 
-func (c *Connection) learn(f *follower) {
+func (c *Connection) recordRedirect(f *notLeaderError) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.hint = f.leader
-	c.remember(f.members)
+	c.leaderHint = f.leader
+	c.rememberServers(f.members)
 }
 
-// remember takes in where members are now. Where they were longest ago is forgotten first.
-func (c *Connection) remember(members []string) {
+// rememberServers records the members' current addresses. When the list is full, it evicts the
+// least recently reported address that was not passed to Dial.
+func (c *Connection) rememberServers(members []string) {
 	for _, m := range members {
 		at := slices.Index(c.servers, m)
-		if m == "" || at >= 0 && at < c.given || c.given >= maxServers {
+		if m == "" || at >= 0 && at < c.numConfigured || c.numConfigured >= maxServers {
 			continue
 		}
 		if at < 0 && len(c.servers) >= maxServers {
-			at = c.given
+			at = c.numConfigured
 		}
 		if at >= 0 {
 			c.servers = slices.Delete(c.servers, at, at+1)

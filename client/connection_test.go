@@ -25,12 +25,12 @@ func setup(t *testing.T, nodes int, opts ...Option) (context.Context, *fake, *Co
 	return ctx, f, c, ch
 }
 
-// connect opens a channel with the queue q. It finds the leader through the last node.
+// connect dials the fake's last node, opens a channel and declares the queue q.
 func connect(t *testing.T, f *fake, opts ...Option) (context.Context, *Connection, *Channel) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
-	if len(f.listeners) == 0 { // in virtual time
+	if len(f.listeners) == 0 { // no listeners: the test runs in virtual time
 		opts = append([]Option{WithDialer(f.pipe)}, opts...)
 	}
 	addrs := f.addrs()
@@ -38,7 +38,7 @@ func connect(t *testing.T, f *fake, opts ...Option) (context.Context, *Connectio
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.shut(ErrClosed) })
+	t.Cleanup(func() { c.shutdown(ErrClosed) })
 	ch, err := c.Channel(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -52,31 +52,32 @@ func connect(t *testing.T, f *fake, opts ...Option) (context.Context, *Connectio
 func TestFindsTheLeaderThroughAFollower(t *testing.T) {
 	ctx, f, c, ch := setup(t, 3)
 	if c.Leader() != f.addrs()[0] {
-		t.Fatalf("at %s", c.Leader())
+		t.Fatalf("connected to %s, want node 0", c.Leader())
 	}
 	f.lead(1)
 	if r, err := ch.Publish(ctx, "", "q", Message{Body: []byte("x")}); err != nil || r.Routed != 1 {
 		t.Fatal(r, err)
 	}
 	if c.Leader() != f.addrs()[1] {
-		t.Fatalf("at %s", c.Leader())
+		t.Fatalf("connected to %s, want node 1", c.Leader())
 	}
 }
 
-// TestTheLeadersRefusalEndsDial has followers answer beside the leader: that they do not lead says less than its refusal.
-func TestTheLeadersRefusalEndsDial(t *testing.T) {
+// Dial must report the leader's rejection, not the followers' less informative redirects.
+func TestDialReturnsLeaderRejection(t *testing.T) {
 	f := startFake(t, 3)
 	f.noVhost = true
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	for range 20 { // whoever answers last
+	for range 20 { // vary the order of the responses
 		if _, err := Dial(ctx, f.addrs()); !errors.Is(err, ErrNotAllowed) {
 			t.Fatal(err)
 		}
 	}
 }
 
-// TestRule5PublishesTakeEffectOnceInOrder loses answers, changes leaders and refuses, while publishes go on.
+// Rule 5: publishes take effect once and in order despite lost responses, leader changes and
+// retryable rejections.
 func TestRule5PublishesTakeEffectOnceInOrder(t *testing.T) {
 	for _, code := range []uint16{0, native.NotLeader, native.NoLeader, native.LeadershipLost, native.Overloaded} {
 		t.Run(fmt.Sprint(code), func(t *testing.T) {
@@ -119,13 +120,13 @@ func TestRule5PublishesTakeEffectOnceInOrder(t *testing.T) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			if len(f.order) != 1000 || len(f.queues["q"]) != 1000 || !slices.IsSorted(f.order) {
-				t.Fatalf("%d took effect, %d in the queue, in order: %v", len(f.order), len(f.queues["q"]), slices.IsSorted(f.order))
+				t.Fatalf("%d publishes applied, %d queued, in order: %v; want 1000 in order", len(f.order), len(f.queues["q"]), slices.IsSorted(f.order))
 			}
 		})
 	}
 }
 
-func TestWithoutDeduplicationALossIsTold(t *testing.T) {
+func TestWithoutDeduplicationReportsUnknownOutcome(t *testing.T) {
 	ctx, f, _, ch := setup(t, 1, WithoutDeduplication())
 	f.mu.Lock()
 	f.loseAfter = 1
@@ -135,7 +136,7 @@ func TestWithoutDeduplicationALossIsTold(t *testing.T) {
 	}
 }
 
-func TestConsumerGoesOnAfterAFailover(t *testing.T) {
+func TestConsumerResumesAfterFailover(t *testing.T) {
 	ctx, f, _, ch := setup(t, 3)
 	s, err := ch.Consume(ctx, "q", ConsumeOptions{})
 	if err != nil {
@@ -190,8 +191,8 @@ func TestLargeBodiesAndGet(t *testing.T) {
 	}
 }
 
-// TestWhatFitsNoFrameIsRefused: the broker would end the connection for it, and the next one, on which it came again.
-func TestWhatFitsNoFrameIsRefused(t *testing.T) {
+// An oversized frame must fail locally, or the broker would close every link that carried it.
+func TestOversizedFrameIsRejectedLocally(t *testing.T) {
 	ctx, _, _, ch := setup(t, 1)
 	large := map[string]any{"x": strings.Repeat("x", native.DefaultFrameMax)}
 	_, published := ch.Publish(ctx, "", "q", Message{Headers: large})
@@ -206,7 +207,7 @@ func TestWhatFitsNoFrameIsRefused(t *testing.T) {
 	}
 }
 
-func TestErrorsHaveNames(t *testing.T) {
+func TestErrorsMatchSentinels(t *testing.T) {
 	ctx, _, c, ch := setup(t, 1)
 	var refused *Error
 	if _, err := ch.DeclareQueue(ctx, Queue{Name: "none", Passive: true}); !errors.Is(err, ErrNotFound) || !errors.As(err, &refused) {
@@ -223,22 +224,22 @@ func TestErrorsHaveNames(t *testing.T) {
 	}
 }
 
-// TestNodesThatMoveAreRemembered: a client that lives for long sees them restart under many addresses, and none may be left
-// where it was told to look.
-func TestNodesThatMoveAreRemembered(t *testing.T) {
+// A long-lived client must keep learning addresses as nodes move, without forgetting the configured
+// ones or exceeding maxServers.
+func TestClientLearnsNewNodeAddresses(t *testing.T) {
 	_, f, c, _ := setup(t, 1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range 2 * maxServers {
 		now := fmt.Sprintf("10.0.0.%d:5670", i)
-		c.remember([]string{"stays:5670", now})
+		c.rememberServers([]string{"stays:5670", now})
 		if !slices.Contains(c.servers, now) || !slices.Contains(c.servers, "stays:5670") || !slices.Contains(c.servers, f.addrs()[0]) || len(c.servers) > maxServers {
 			t.Fatal(i, c.servers)
 		}
 	}
 }
 
-func TestNoLeaderIsSaidWhenTimeIsUp(t *testing.T) {
+func TestDialTimeoutReturnsErrNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startFake(t, 0)
 		f.lead(-1)
@@ -250,7 +251,7 @@ func TestNoLeaderIsSaidWhenTimeIsUp(t *testing.T) {
 	})
 }
 
-// TestLeaderIsFoundSoonAfterALongElection: nodes that answer are asked often, whatever the wait has grown to.
+// While nodes respond, the client must retry quickly, however long the configured backoff is.
 func TestLeaderIsFoundSoonAfterALongElection(t *testing.T) {
 	f := startFake(t, 2)
 	f.lead(-1)
@@ -262,10 +263,10 @@ func TestLeaderIsFoundSoonAfterALongElection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.shut(ErrClosed)
+	c.shutdown(ErrClosed)
 }
 
-// A message that cannot be read ends the consumer that it came to, not the connection, over and over.
+// An undecodable message must end only its consumer, and not cause a reconnection loop.
 func TestUnreadableMessageEndsItsConsumer(t *testing.T) {
 	ctx, f, c, ch := setup(t, 1)
 	f.mu.Lock()

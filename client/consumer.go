@@ -12,36 +12,45 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// ConsumeOptions say how to consume.
+// ConsumeOptions configure [Channel.Consume]. The zero value starts a non-exclusive consumer whose
+// deliveries must be acknowledged.
 type ConsumeOptions struct {
-	Tag       string // made up when empty
-	AutoAck   bool   // the client acknowledges a delivery as soon as it is taken from Deliveries (see there)
+	// Tag identifies the consumer within its channel. If it is empty, a tag is generated.
+	Tag string
+	// AutoAck makes the client acknowledge each delivery when the application receives it. See
+	// [Consumer.Deliveries].
+	AutoAck bool
+	// Exclusive requires that the queue has no other consumer.
 	Exclusive bool
+	// Arguments are consumer arguments, such as x-priority or x-consumer-timeout.
 	Arguments map[string]any
 }
 
-// autoAckBuffer is how many deliveries the broker sends ahead to an AutoAck consumer: enough to keep it busy while an
-// acknowledgement is on its way through the log.
+// autoAckBuffer is the prefetch of an AutoAck consumer. It is large enough to keep the consumer
+// busy while its acknowledgements are being committed.
 const autoAckBuffer = 4_096
 
-// Delivery is a message that was delivered.
+// A Delivery is a message received from a queue. Unless it was acknowledged automatically, the
+// application must settle it once, with [Delivery.Ack], [Delivery.Nack] or [Delivery.Reject] or in
+// a [Tx]. These methods may be called from any goroutine. The broker requeues an unsettled delivery
+// when its channel closes or the network connection is lost.
 //
-// If the publisher set no MessageID, it holds an id assigned by the broker, which is unique in the
+// If the publisher set no MessageID, it holds an ID assigned by the broker, which is unique in the
 // cluster and stable across redelivery, failover and restart. Copies of one publish in several
-// queues share the id; a dead-lettered or moved message gets a new one.
+// queues share the ID; a dead-lettered or moved message gets a new one.
 type Delivery struct {
 	Message
-	ConsumerTag string
-	DeliveryTag uint64 // on this channel and network connection
-	Redelivered bool   // it may have been delivered before
-	Exchange    string
-	RoutingKey  string
-	Queue       string
+	ConsumerTag string // empty if the message was fetched with Get
+	DeliveryTag uint64 // unique per channel, until the next reconnection
+	Redelivered bool   // the message may have been delivered before
+	Exchange    string // exchange that the message was published to
+	RoutingKey  string // routing key that it was published with
+	Queue       string // queue that it was delivered from
 
 	ch    *Channel
 	epoch uint64
-	lost  <-chan struct{} // closed when the link that it came over has ended
-	auto  bool            // acknowledged without its user
+	lost  <-chan struct{} // closed when the link that carried the delivery has ended
+	auto  bool            // acknowledged automatically; settling it is a no-op
 
 	handled    bool        // Handle settles it, unless the handler does
 	settlement *settlement // of a handled delivery, once requested; guarded by conn.mu
@@ -51,7 +60,7 @@ func newDelivery(ch *Channel, epoch uint64, d *native.Delivery, body []byte) (*D
 	out := &Delivery{ConsumerTag: d.ConsumerTag, DeliveryTag: d.DeliveryTag, Redelivered: d.Redelivered, Exchange: d.Exchange,
 		RoutingKey: d.RoutingKey, Queue: d.Queue, ch: ch, epoch: epoch}
 	var err error
-	if out.Message, err = message(d.Properties, body); err != nil {
+	if out.Message, err = decodeMessage(d.Properties, body); err != nil {
 		return nil, err
 	}
 	if out.MessageID == "" && d.ID != [2]uint64{} {
@@ -66,7 +75,7 @@ func formatID(id [2]uint64) string {
 	return string(strconv.AppendUint(append(b, '-'), id[1], 10))
 }
 
-func message(properties, body []byte) (Message, error) {
+func decodeMessage(properties, body []byte) (Message, error) {
 	var p native.Properties
 	if err := native.DecodeProperties(properties, &p); err != nil {
 		return Message{}, err
@@ -77,23 +86,32 @@ func message(properties, body []byte) (Message, error) {
 		Transient: p.DeliveryMode == native.Transient}, nil
 }
 
-// Consumer receives deliveries of a queue. It goes on over reconnections, until Cancel, the channel's or the
-// connection's Close, or the broker ends it.
+// A Consumer is a subscription to a queue, created by [Channel.Consume]. It continues across
+// reconnections until it is cancelled, its channel or connection is closed, or the broker ends it.
+//
+// A Consumer is safe for concurrent use. Each delivery goes to only one receiving goroutine.
 type Consumer struct {
 	ch        *Channel
 	request   native.Consume
 	confirmed bool // guarded by conn.mu
 
-	mu         sync.Mutex     // held while sending to and closing arrived
-	arrived    chan *Delivery // has room for the prefetch; closed by end
-	deliveries chan *Delivery // the user's: arrived itself or, with AutoAck, what handOver sends to and closes
-	handing    sync.WaitGroup // handOver; end waits for it
-	ended      chan struct{}  // closed by end, before arrived
+	mu         sync.Mutex     // held while sending to or closing buffer
+	buffer     chan *Delivery // its capacity is the prefetch; closed by end
+	deliveries chan *Delivery // read by the application: buffer or, with AutoAck, fed by forward
+	forwarder  sync.WaitGroup // the forward goroutine; end waits for it
+	ended      chan struct{}  // closed by end, before buffer
 	once       sync.Once
 	err        error // set before ended is closed
 }
 
-// Consume starts a consumer. Deliveries wait in memory up to the channel's prefetch, with AutoAck up to 4,096.
+// Consume starts a consumer on a queue and waits for the broker to confirm it. The client buffers
+// deliveries up to the prefetch set by [Channel.Qos], or up to 4,096 with AutoAck, so a slow
+// consumer does not stall the connection. ctx only limits this call, not the consumer's lifetime.
+//
+// Consume returns [ErrNotFound] if the queue does not exist, [ErrNotAllowed] if the tag is in use
+// on this channel, and [ErrAccessRefused] if the consumer conflicts with an exclusive one.
+//
+// [Channel.Handle] is simpler to use when each delivery is processed by a function.
 func (ch *Channel) Consume(ctx context.Context, queue string, o ConsumeOptions) (*Consumer, error) {
 	return ch.consume(ctx, queue, o, 0)
 }
@@ -118,54 +136,61 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 		return nil, fmt.Errorf("%w: consumer tag %q is in use", ErrNotAllowed, o.Tag)
 	}
 	if o.AutoAck {
-		s.arrived, s.deliveries = make(chan *Delivery, autoAckBuffer), make(chan *Delivery)
-		s.handing.Go(s.handOver)
+		s.buffer, s.deliveries = make(chan *Delivery, autoAckBuffer), make(chan *Delivery)
+		s.forwarder.Go(s.forward)
 	} else {
-		s.arrived = make(chan *Delivery, max(ch.prefetch, minPrefetch))
-		s.deliveries = s.arrived
+		s.buffer = make(chan *Delivery, max(ch.prefetch, minPrefetch))
+		s.deliveries = s.buffer
 	}
-	ch.consumers[o.Tag] = s // before the answer: deliveries may be right behind it
+	ch.consumers[o.Tag] = s // register first: deliveries may follow the response immediately
 	ch.conn.mu.Unlock()
-	k := &call{after: func(*call) { s.confirmed = true }}
+	k := &call{onSuccess: func(*call) { s.confirmed = true }}
 	err = ch.conn.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
 		if ch.closed {
 			k.err = ErrClosed
 			return nil
 		}
-		b = native.Append(b, &native.Qos{Head: ch.head(ch.conn.rid()), PrefetchCount: uint32(cap(s.arrived))}) // its buffer has room for no more
+		// The prefetch must match the capacity of the consumer's buffer.
+		b = native.Append(b, &native.Qos{Head: ch.head(ch.conn.nextRID()), PrefetchCount: uint32(cap(s.buffer))})
 		f := s.request
 		f.RID = rid
 		qos := len(b)
 		b = native.Append(b, &f)
-		if k.err = fits(b[qos:]); k.err != nil {
+		if k.err = checkFrameSize(b[qos:]); k.err != nil {
 			return nil
 		}
 		return b
 	})
 	if err != nil {
-		s.giveUp()
+		s.abandon()
 		s.end(err)
-		for d := range s.deliveries { // nobody will see them
-			_, _ = d.enqueue(requeue)
+		for d := range s.deliveries { // the application will never receive these
+			_, _ = d.enqueue(settleRequeue)
 		}
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *Consumer) autoAck() bool { return s.deliveries != s.arrived }
+func (s *Consumer) autoAck() bool { return s.deliveries != s.buffer }
 
-// Tag is the consumer's tag.
+// Tag returns the consumer tag, which is either [ConsumeOptions.Tag] or a generated one.
 func (s *Consumer) Tag() string { return s.request.ConsumerTag }
 
-// Deliveries is closed when the consumer has ended; Err then says why.
+// Deliveries returns the Go channel on which messages arrive. It is closed when the consumer ends,
+// and [Consumer.Err] then reports the cause. Buffered deliveries are discarded on a reconnection,
+// because the broker delivers them again.
 //
-// With AutoAck a delivery is acknowledged when it is taken from here: what its taker does not finish is lost. When the
-// connection is lost right then, the message may come again, as Redelivered. What nobody takes stays in its queue, and a
-// consumer timeout (--consumer-timeout) counts for it.
+// With AutoAck, a delivery is acknowledged when it is received from this channel, so the message is
+// lost if the application then fails to process it. If the network connection is lost at that
+// moment, the message may arrive again with Redelivered set. Buffered deliveries remain
+// unacknowledged, and the broker's consumer timeout (--consumer-timeout) applies to them.
 func (s *Consumer) Deliveries() <-chan *Delivery { return s.deliveries }
 
-// Err is why the consumer has ended; nil while it has not and after Cancel.
+// Err reports why the consumer ended: [ErrClosed] if its channel or connection was closed,
+// [ErrCancelled] if the broker cancelled it, [ErrProtocol] if a message could not be decoded, or an
+// [*Error] if it could not be restored after a reconnection. Err returns nil while the consumer is
+// active and after [Consumer.Cancel].
 func (s *Consumer) Err() error {
 	select {
 	case <-s.ended:
@@ -175,8 +200,9 @@ func (s *Consumer) Err() error {
 	}
 }
 
-// All yields the deliveries until ctx ends or the consumer does; the last pair then has the error, if there is one.
-// Leaving the loop does not cancel the consumer.
+// All returns an iterator over the deliveries, which blocks while none is available. The iteration
+// stops when ctx or the consumer ends. If there is an error, from ctx or [Consumer.Err], the last
+// pair holds it and a nil delivery. Breaking out of the loop does not cancel the consumer.
 func (s *Consumer) All(ctx context.Context) iter.Seq2[*Delivery, error] {
 	return func(yield func(*Delivery, error) bool) {
 		for {
@@ -199,14 +225,21 @@ func (s *Consumer) All(ctx context.Context) iter.Seq2[*Delivery, error] {
 	}
 }
 
-// Cancel ends the consumer. What it has delivered can still be acknowledged.
+// Cancel stops the consumer, waits for the broker to confirm, and closes the [Consumer.Deliveries]
+// channel. If ctx ends first, Cancel returns the context's error, but the consumer is stopped
+// anyway.
+//
+// Deliveries that have already arrived, including those still buffered in the closed channel, stay
+// unacknowledged until they are settled or the [Channel] is closed. With AutoAck, buffered
+// deliveries are requeued.
 func (s *Consumer) Cancel(ctx context.Context) error {
-	// It leaves with the answer, not later: a link that is restored in between would have it consume again.
-	err := s.ch.do(ctx, &call{after: func(*call) { s.leave() }}, func(rid uint64) native.Frame {
+	// Detach as soon as the response is read. If that waited for this goroutine, a reconnection in
+	// between would restore the consumer.
+	err := s.ch.do(ctx, &call{onSuccess: func(*call) { s.detach() }}, func(rid uint64) native.Frame {
 		return &native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()}
 	})
 	if err != nil {
-		s.giveUp()
+		s.abandon()
 	}
 	s.end(nil)
 	return err
@@ -227,7 +260,7 @@ func (s *Consumer) release() <-chan struct{} {
 		s.unsubscribe()
 		var requeues []*settlement
 		for d := range s.deliveries {
-			if r, err := d.enqueue(requeue); err == nil { // otherwise the broker requeues it anyway
+			if r, err := d.enqueue(settleRequeue); err == nil { // otherwise the broker requeues it anyway
 				requeues = append(requeues, r)
 			}
 		}
@@ -238,47 +271,50 @@ func (s *Consumer) release() <-chan struct{} {
 	return done
 }
 
-// unsubscribe is Cancel without waiting for a reconnection: a consumer ends with its link anyway.
+// unsubscribe is like Cancel but does not wait for a reconnection, since the broker drops a
+// consumer together with its link.
 func (s *Consumer) unsubscribe() {
 	c := s.ch.conn
-	k := &call{once: true, after: func(*call) { s.leave() }}
+	k := &call{noRetry: true, onSuccess: func(*call) { s.detach() }}
 	_ = c.doBytes(context.Background(), k, func(b []byte, rid uint64) []byte {
 		if c.ready == nil || s.ch.consumers[s.Tag()] != s {
 			return nil
 		}
-		k.over = c.epoch
+		k.onlyEpoch = c.epoch
 		return native.Append(b, &native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()})
 	})
-	s.giveUp()
+	s.abandon()
 	s.end(nil)
 }
 
 func (s *Consumer) remove() {
 	s.ch.conn.mu.Lock()
 	defer s.ch.conn.mu.Unlock()
-	s.leave()
+	s.detach()
 }
 
-// giveUp is remove for a consumer that the broker may still have. It does not outlast the link, restored or not.
-func (s *Consumer) giveUp() {
+// abandon detaches a consumer that may still exist on the broker, and sends a cancellation on the
+// current link, if any, without waiting for the response.
+func (s *Consumer) abandon() {
 	c := s.ch.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.ch.consumers[s.Tag()] != s {
 		return
 	}
-	s.leave()
+	s.detach()
 	if l := c.link; l != nil {
-		rid := c.rid()
+		rid := c.nextRID()
 		l.abandoned = append(l.abandoned, &abandonedConsumer{ch: s.ch, tag: s.Tag(), cancelRID: rid})
 		l.out = native.Append(l.out, &native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()})
 		l.signal()
 	}
 }
 
-// leave takes the consumer from its channel. With the last one that this connection had of an auto-delete queue the
-// queue is forgotten: it must not come back over the next link. The caller holds mu.
-func (s *Consumer) leave() {
+// detach removes the consumer from its channel. If it was this connection's last consumer of an
+// auto-delete queue, the queue is dropped from the recorded topology so that a reconnection does
+// not redeclare it. The caller holds the connection's mu.
+func (s *Consumer) detach() {
 	if s.ch.consumers[s.Tag()] != s {
 		return
 	}
@@ -300,65 +336,69 @@ func (s *Consumer) leave() {
 func (s *Consumer) end(err error) {
 	s.once.Do(func() {
 		s.err = err
-		close(s.ended) // frees handOver
+		close(s.ended) // unblocks forward
 		s.mu.Lock()
-		if errors.Is(err, ErrClosed) && !s.autoAck() { // nobody could acknowledge it; handOver gives back what it has
+		// Deliveries of a closed channel cannot be acknowledged. With AutoAck, forward requeues
+		// them.
+		if errors.Is(err, ErrClosed) && !s.autoAck() {
 			s.dropStale()
 		}
-		close(s.arrived)
+		close(s.buffer)
 		s.mu.Unlock()
-		s.handing.Wait()
+		s.forwarder.Wait()
 	})
 }
 
-// handOver passes the deliveries of an AutoAck consumer on and acknowledges those that are taken, so that the link's reader
-// never waits for the user.
-func (s *Consumer) handOver() {
+// forward passes an AutoAck consumer's deliveries to the application and acknowledges each one that
+// is received. It has its own goroutine so that the link's reader never waits for the application.
+func (s *Consumer) forward() {
 	defer close(s.deliveries)
-	for d := range s.arrived {
+	for d := range s.buffer {
 		select {
-		case <-d.lost: // it comes again
+		case <-d.lost: // stale: the broker will redeliver it
 			continue
 		default:
 		}
-		own := Delivery{DeliveryTag: d.DeliveryTag, ch: d.ch, epoch: d.epoch} // d is the user's once it is taken
+		// Copy the fields needed for settling, because the application owns d once it is received.
+		own := Delivery{DeliveryTag: d.DeliveryTag, ch: d.ch, epoch: d.epoch}
 		d.auto = true
 		select {
 		case s.deliveries <- d:
 			own.acknowledgeTaken()
 		case <-d.lost:
 		case <-s.ended:
-			_, _ = own.enqueue(requeue)
-			for d := range s.arrived {
-				_, _ = d.enqueue(requeue)
+			_, _ = own.enqueue(settleRequeue)
+			for d := range s.buffer {
+				_, _ = d.enqueue(settleRequeue)
 			}
 		}
 	}
 }
 
-// push takes a delivery in without waiting; called by the link's reader.
+// push buffers a delivery without blocking. The link's reader calls it.
 func (s *Consumer) push(d *Delivery) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
-	case <-s.ended: // meanwhile: the message is for others
-		_, _ = d.enqueue(requeue)
+	case <-s.ended: // ended since the lookup
+		_, _ = d.enqueue(settleRequeue)
 		return nil
 	default:
 	}
 	select {
-	case s.arrived <- d:
+	case s.buffer <- d:
 		return nil
 	default:
-		return fmt.Errorf("%w: more deliveries to %s than its prefetch", ErrProtocol, s.Tag())
+		return fmt.Errorf("%w: deliveries to consumer %s exceed its prefetch", ErrProtocol, s.Tag())
 	}
 }
 
-// dropStale empties the buffer after the end of the link or the channel: those deliveries come again, perhaps to others.
+// dropStale discards the buffered deliveries after the link or the channel has ended. The broker
+// requeues those messages.
 func (s *Consumer) dropStale() {
 	for {
 		select {
-		case _, ok := <-s.arrived:
+		case _, ok := <-s.buffer:
 			if !ok {
 				return
 			}
@@ -368,9 +408,10 @@ func (s *Consumer) dropStale() {
 	}
 }
 
-// addressee returns whom the broker speaks to, nil for what is gone. It confirms a consumer before anything else: until then
-// it means an earlier one of the same tag. The caller holds mu.
-func (c *Connection) addressee(channel uint32, tag string) (*Channel, *Consumer) {
+// lookupConsumer returns the channel and the consumer that a frame is addressed to, or nil for
+// either if it no longer exists. The broker confirms a consumer before sending to it, so a frame
+// for an unconfirmed consumer belongs to an earlier one with the same tag. The caller holds mu.
+func (c *Connection) lookupConsumer(channel uint32, tag string) (*Channel, *Consumer) {
 	ch := c.channels[channel]
 	if ch == nil {
 		return nil, nil
@@ -381,11 +422,11 @@ func (c *Connection) addressee(channel uint32, tag string) (*Channel, *Consumer)
 	return ch, nil
 }
 
-// deliver hands a push to its consumer; called by the link's reader.
+// deliver passes a deliver frame to its consumer. The link's reader calls it.
 func (c *Connection) deliver(l *link, f *native.Deliver) error {
 	body := l.body(&f.Delivery)
 	c.mu.Lock()
-	ch, s := c.addressee(f.Channel, f.ConsumerTag)
+	ch, s := c.lookupConsumer(f.Channel, f.ConsumerTag)
 	if ch != nil && s == nil {
 		l.requeueUnwanted(ch, f.ConsumerTag, f.DeliveryTag)
 	}
@@ -394,23 +435,28 @@ func (c *Connection) deliver(l *link, f *native.Deliver) error {
 		return nil
 	}
 	d, err := newDelivery(ch, l.epoch, &f.Delivery, body)
-	if err != nil { // it would come again over every new link
-		s.giveUp()
+	if err != nil { // end only the consumer: a new link would receive the same message
+		s.abandon()
 		s.end(fmt.Errorf("%w: message %d of queue %s: %w", ErrProtocol, f.DeliveryTag, f.Queue, err))
-		_, _ = (&Delivery{DeliveryTag: f.DeliveryTag, ch: ch, epoch: l.epoch}).enqueue(requeue)
+		_, _ = (&Delivery{DeliveryTag: f.DeliveryTag, ch: ch, epoch: l.epoch}).enqueue(settleRequeue)
 		return nil
 	}
 	d.lost = l.dead
 	return s.push(d)
 }
 
-// Get takes one message of a queue; nil when there is none. With autoAck it is acknowledged as Get returns it. When the
-// connection is lost right then, the message may come again, as Redelivered.
+// Get fetches one message from a queue. It waits for the broker's response but not for a message:
+// if none is ready, it returns a nil delivery and a nil error. It returns [ErrNotFound] if the
+// queue does not exist.
+//
+// If autoAck is true, the message is acknowledged as Get returns it. If the network connection is
+// lost at that moment, the message may be delivered again with Redelivered set.
 func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool) (*Delivery, error) {
 	var ok native.GetOK
-	k := &call{answer: &ok}
+	k := &call{response: &ok}
 	err := ch.do(ctx, k, func(rid uint64) native.Frame {
-		return &native.Get{Head: ch.head(rid), Queue: queue} // the broker's AutoAck would lose a message whose answer does not arrive
+		// Do not use the broker's AutoAck, which would lose the message if the response were lost.
+		return &native.Get{Head: ch.head(rid), Queue: queue}
 	})
 	if err != nil || !ok.Found {
 		return nil, err
@@ -420,7 +466,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool) (*Delive
 		return nil, err
 	}
 	if autoAck {
-		_ = d.AckAsync() // what fails here comes again
+		_ = d.AckAsync() // on failure the message is redelivered
 		d.auto = true
 	}
 	return d, nil

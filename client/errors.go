@@ -7,46 +7,71 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// The named errors. What the broker refuses is an *Error that matches one of them under errors.Is.
+// Errors returned by this package. They are usually wrapped, so test for them with [errors.Is]. A
+// rejection by the broker is an [*Error] that wraps the variable for its reply code.
 var (
-	ErrClosed             = errors.New("connection or channel closed")
-	ErrNotFound           = errors.New("not found")
+	// ErrClosed means that the application has closed the channel or the connection.
+	ErrClosed = errors.New("connection or channel closed")
+	// ErrNotFound means that a queue, exchange or other named object does not exist.
+	ErrNotFound = errors.New("not found")
+	// ErrPreconditionFailed means that a request is invalid or conflicts with the broker's state,
+	// such as redeclaring a queue with different arguments.
 	ErrPreconditionFailed = errors.New("precondition failed")
-	ErrResourceLocked     = errors.New("resource locked")
-	ErrAccessRefused      = errors.New("access refused")
-	ErrNotAllowed         = errors.New("not allowed")
-	ErrNotImplemented     = errors.New("not implemented")
-	ErrContentTooLarge    = errors.New("content too large")
-	ErrNotLeader          = errors.New("not the leader")
-	ErrNoLeader           = errors.New("no leader")
-	ErrOverloaded         = errors.New("overloaded")
-	ErrSequenceTooOld     = errors.New("sequence below the deduplication window")
-	ErrQueueFull          = errors.New("queue full") // one that the message leads to, others may have it; or the vhost is full
-	// ErrOutcomeUnknown: the connection or the leadership ended before the answer; the request may or may not have
-	// taken effect, and it is not sent again.
+	// ErrResourceLocked means that a queue is exclusive to another connection.
+	ErrResourceLocked = errors.New("resource locked")
+	// ErrAccessRefused means that the login failed, a name is reserved, or a consumer conflicts
+	// with an exclusive one.
+	ErrAccessRefused = errors.New("access refused")
+	// ErrNotAllowed means that the virtual host does not exist, a connection or channel limit is
+	// reached, or a consumer tag is already in use.
+	ErrNotAllowed = errors.New("not allowed")
+	// ErrNotImplemented means that the broker does not support the request.
+	ErrNotImplemented = errors.New("not implemented")
+	// ErrContentTooLarge means that a message, transaction or request exceeds a size limit.
+	ErrContentTooLarge = errors.New("content too large")
+	// ErrNotLeader means that the node is no longer the leader. The client retries most requests on
+	// the new leader instead of returning this error.
+	ErrNotLeader = errors.New("not the leader")
+	// ErrNoLeader means that no leader was found, usually because the context of [Dial] ended.
+	ErrNoLeader = errors.New("no leader")
+	// ErrOverloaded means that the broker or the connection has no capacity for the request.
+	ErrOverloaded = errors.New("overloaded")
+	// ErrSequenceTooOld means that a publish is older than the broker's deduplication window, so
+	// the broker cannot tell whether it is a duplicate.
+	ErrSequenceTooOld = errors.New("sequence below the deduplication window")
+	// ErrQueueFull means that a queue's length limit or the virtual host's size limit rejected a
+	// message. If a queue rejected it, other queues may still have received it.
+	ErrQueueFull = errors.New("queue full")
+	// ErrOutcomeUnknown means that the network connection or the leader was lost before the
+	// response arrived. The request may or may not have taken effect, and the client does not
+	// resend it.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrStaleDelivery: the delivery came over an earlier connection; its message is delivered again.
+	// ErrStaleDelivery means that a delivery cannot be settled because it arrived before the last
+	// reconnection. The broker delivers the message again.
 	ErrStaleDelivery = errors.New("stale delivery")
-	// ErrReturned: a mandatory message reached no queue.
+	// ErrReturned means that a mandatory message was not routed to any queue. See [ReturnError].
 	ErrReturned = errors.New("message returned")
-	// ErrCancelled: the broker ended the consumer, as a rule because its queue is gone.
+	// ErrCancelled means that the broker ended a consumer, because its queue was deleted or its
+	// consumer timeout expired.
 	ErrCancelled = errors.New("consumer cancelled by the broker")
-	// ErrBlocked: the broker is short of memory or disk and holds publishes up; this one was not sent.
-	ErrBlocked = errors.New("publishes are held up by the broker")
-	// ErrProtocol: the broker sent what it must not.
+	// ErrBlocked means that the context ended while a memory or disk alarm blocked publishing. The
+	// message was not sent.
+	ErrBlocked = errors.New("publishing is blocked by the broker")
+	// ErrProtocol means that the broker sent data that violates the native protocol.
 	ErrProtocol = errors.New("protocol error")
 )
 
-// Error is a refusal by the broker.
+// Error is the broker's rejection of a request. Use [errors.Is] to compare it with [ErrNotFound]
+// and the other error variables, or [errors.As] to read the reply code.
 type Error struct {
-	Code    uint16 // an AMQP reply code, or one of Warren's from 600
-	Message string
+	Code    uint16 // an AMQP reply code, or a Warren-specific code (600 and above)
+	Message string // the broker's explanation
 }
 
-// Error gives the broker's sentence and its code.
+// Error returns the broker's message followed by the reply code.
 func (e *Error) Error() string { return fmt.Sprintf("%s (code %d)", e.Message, e.Code) }
 
-// Unwrap returns the named error of the code, or nil.
+// Unwrap returns the error variable that corresponds to the reply code, or nil if there is none.
 func (e *Error) Unwrap() error {
 	switch e.Code {
 	case native.NotFound:
@@ -79,25 +104,26 @@ func (e *Error) Unwrap() error {
 	return nil
 }
 
-// ReturnError tells which mandatory message reached no queue. It matches ErrReturned.
+// ReturnError reports the exchange and routing key of a mandatory message that was not routed to
+// any queue. It wraps [ErrReturned].
 type ReturnError struct{ Exchange, RoutingKey string }
 
-// Error names the exchange and the routing key.
+// Error returns a message that names the exchange and the routing key.
 func (e *ReturnError) Error() string {
 	return fmt.Sprintf("message returned: exchange %q routes key %q to no queue", e.Exchange, e.RoutingKey)
 }
 
-// Unwrap returns ErrReturned.
+// Unwrap returns [ErrReturned].
 func (e *ReturnError) Unwrap() error { return ErrReturned }
 
-func refusal(r *native.Reply) error {
+func replyError(r *native.Reply) error {
 	if r.Code == native.OK {
 		return nil
 	}
 	return &Error{Code: r.Code, Message: r.Message}
 }
 
-// retryable reports whether another try, perhaps at another node, is what the code asks for.
+// retryable reports whether a reply code asks the client to retry, possibly on another node.
 func retryable(code uint16) bool {
 	switch code {
 	case native.NotLeader, native.NoLeader, native.LeadershipLost, native.Overloaded, native.StaleTerm:

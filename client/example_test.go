@@ -11,7 +11,7 @@ import (
 )
 
 func ExampleDial() {
-	address, stop := startNode() // in production: the addresses of a few nodes
+	address, stop := startNode() // in production, pass the addresses of several nodes
 	defer stop()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -107,7 +107,7 @@ func ExampleConsumer_All() {
 			log.Fatal(err)
 		}
 		fmt.Printf("%s\n", d.Body)
-		// A delivery that the leader's change made stale comes again; nothing is to be done about it.
+		// A delivery becomes stale after a failover. The broker redelivers it, so ignore the error.
 		if err := d.Ack(ctx); err != nil && !errors.Is(err, client.ErrStaleDelivery) {
 			log.Fatal(err)
 		}

@@ -12,38 +12,39 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// fake is a cluster of listeners with one state: enough of a broker for the client to meet every failure.
+// fake is a minimal broker cluster whose nodes share one state. Tests use it to inject failures.
 type fake struct {
 	t         *testing.T
 	listeners []net.Listener
 	wg        sync.WaitGroup
 
-	mu     sync.Mutex // guards all below
-	leader int        // -1: none
+	mu     sync.Mutex // guards the fields below
+	leader int        // -1 if there is no leader
 	conns  map[net.Conn]int
-	seen   map[string]uint32 // producer and sequence → routed
+	seen   map[string]uint32 // routed count by producer and sequence
 	queues map[string][]native.Delivery
-	order  []uint64 // sequences in the order in which they took effect
-	// loseAfter ends the connection after so many publishes have taken effect, their answers lost; 0 never.
+	order  []uint64 // publish sequences in the order they were applied
+	// loseAfter closes the connection after this many publishes are applied, dropping the unsent
+	// responses. Zero disables it.
 	loseAfter int
-	// refuse answers so many publishes with refuseCode.
-	refuse     int
-	refuseCode uint16
-	txs        int
-	loseAnswer native.Type // end the connection instead of answering the next request of the type; 0: none
-	// deny has codes for queues that cannot be declared or consumed from.
+	// refuse is the number of publishes to reject with refuseCode.
+	refuse      int
+	refuseCode  uint16
+	txs         int
+	dropRequest native.Type // close the connection on the next request of this type
+	// deny maps queue names to the code with which declare and consume are rejected.
 	deny map[string]uint16
-	// prefetch is that of the channel when a consumer with the tag began last.
+	// prefetch records, by consumer tag, the channel's prefetch when the consumer last started.
 	prefetch map[string]uint32
-	// consumeWaits holds the answer to a consume back until a delivery of the connection is acknowledged.
+	// consumeWaits delays the response to a consume until the connection acknowledges a delivery.
 	consumeWaits bool
-	// noVhost has the leader refuse every connection, as for a vhost that is not there.
+	// noVhost makes the leader reject every connection as if the vhost did not exist.
 	noVhost bool
-	// noChannels has it refuse all but control channels, as to a user who has as many as they may have.
+	// noChannels rejects all but the control channel, as if the user's channel limit were reached.
 	noChannels bool
-	// holding tells those who connect that publishes are held up.
-	holding bool
-	// afterLoss runs, with mu held, when loseAfter strikes.
+	// blocked makes the fake tell new connections that publishing is blocked.
+	blocked bool
+	// afterLoss runs with mu held when loseAfter triggers.
 	afterLoss func()
 }
 
@@ -64,7 +65,7 @@ func startFake(t *testing.T, n int) *fake {
 				if err != nil {
 					return
 				}
-				f.welcome(i, conn)
+				f.accept(i, conn)
 			}
 		}()
 	}
@@ -72,7 +73,7 @@ func startFake(t *testing.T, n int) *fake {
 	return f
 }
 
-func (f *fake) welcome(node int, conn net.Conn) {
+func (f *fake) accept(node int, conn net.Conn) {
 	f.mu.Lock()
 	f.conns[conn] = node
 	f.mu.Unlock()
@@ -80,14 +81,15 @@ func (f *fake) welcome(node int, conn net.Conn) {
 	go f.serve(node, conn)
 }
 
-// pipe connects to the node of a number without a network, for virtual time. It is for WithDialer.
+// pipe is a dialer for WithDialer that connects to a numbered node in memory, so that it works in
+// virtual time.
 func (f *fake) pipe(_ context.Context, node string) (net.Conn, error) {
 	i, err := strconv.Atoi(node)
 	if err != nil {
 		return nil, err
 	}
 	near, far := net.Pipe()
-	f.welcome(i, far)
+	f.accept(i, far)
 	return near, nil
 }
 
@@ -107,7 +109,7 @@ func (f *fake) dropAll() {
 	}
 }
 
-// lead makes another node the leader and ends the connections to the old one.
+// lead makes node n the leader and closes the connections to all other nodes.
 func (f *fake) lead(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -125,17 +127,17 @@ func (f *fake) allowChannels(allow bool) {
 	f.noChannels = !allow
 }
 
-// hold says whether publishes are held up, at once to those who are connected.
-func (f *fake) hold(up bool) {
+// setBlocked blocks or unblocks publishing and notifies the connected clients.
+func (f *fake) setBlocked(up bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.holding = up
+	f.blocked = up
 	for c := range f.conns {
 		_, _ = c.Write(native.Append(nil, &native.Flow{Blocked: up}))
 	}
 }
 
-// fill puts messages into a queue whose bodies are their numbers, from 0.
+// fill adds count messages to a queue, with the bodies "0", "1" and so on.
 func (f *fake) fill(queue string, count int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -163,12 +165,12 @@ func (f *fake) serve(node int, conn net.Conn) {
 	consumers := map[string]native.Consume{}
 	unacked := map[uint64]native.Delivery{}
 	uploads := map[uint64][]byte{}
-	channels := map[uint32]*native.Qos{} // open
+	channels := map[uint32]*native.Qos{} // the open channels
 	var tag uint64
-	var heldBack []native.Frame
-	refusing := false // once begun, for the rest of the connection, as when a leadership ends
-	giveBack := func(from, to uint64) {
-		for n := to; n >= from; n-- { // each to the front of its queue
+	var delayed []native.Frame
+	refusing := false // stays set for the rest of the connection, as after a loss of leadership
+	requeueRange := func(from, to uint64) {
+		for n := to; n >= from; n-- { // in reverse, since each goes to the front of its queue
 			if d, there := unacked[n]; there {
 				delete(unacked, n)
 				d.Redelivered = true
@@ -179,7 +181,7 @@ func (f *fake) serve(node int, conn net.Conn) {
 	defer func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		giveBack(1, tag)
+		requeueRange(1, tag)
 	}()
 	for {
 		t, payload, err := r.Next()
@@ -200,8 +202,8 @@ func (f *fake) serve(node int, conn net.Conn) {
 				ok.Leader = f.addrs()[f.leader]
 			}
 			out = native.Append(out, &ok)
-			if f.holding {
-				out = native.Append(out, &native.Flow{Blocked: true, Reason: "held up"})
+			if f.blocked {
+				out = native.Append(out, &native.Flow{Blocked: true, Reason: "blocked"})
 			}
 			if !leading {
 				out = native.Append(out, &native.Redirect{Leader: ok.Leader, Members: ok.Members})
@@ -216,8 +218,8 @@ func (f *fake) serve(node int, conn net.Conn) {
 		case t == native.TypeChannelOpen && f.noChannels && head.Channel != controlChannel:
 			reply.Code, reply.Message = native.NotAllowed, "NOT_ALLOWED - number of channels has reached the limit"
 			out = native.AppendReply(out, &reply)
-		case t == f.loseAnswer:
-			f.loseAnswer = 0
+		case t == f.dropRequest:
+			f.dropRequest = 0
 			f.mu.Unlock()
 			return
 		case t == native.TypeChannelOpen && channels[head.Channel] != nil:
@@ -232,7 +234,7 @@ func (f *fake) serve(node int, conn net.Conn) {
 		case t == native.TypeChannelClose:
 			delete(channels, head.Channel)
 			maps.DeleteFunc(consumers, func(_ string, q native.Consume) bool { return q.Channel == head.Channel })
-			giveBack(1, tag) // no test has deliveries on two channels
+			requeueRange(1, tag) // no test has deliveries on two channels
 			out = native.AppendReply(out, &reply)
 		case t == native.TypeQos:
 			native.Decode(payload, channels[head.Channel])
@@ -305,7 +307,7 @@ func (f *fake) serve(node int, conn net.Conn) {
 			f.prefetch[q.ConsumerTag] = channels[head.Channel].PrefetchCount
 			ok := &native.ConsumeOK{Reply: reply, ConsumerTag: q.ConsumerTag}
 			if f.consumeWaits {
-				heldBack = append(heldBack, ok)
+				delayed = append(delayed, ok)
 				break
 			}
 			out = native.Append(out, ok)
@@ -314,11 +316,11 @@ func (f *fake) serve(node int, conn net.Conn) {
 			native.Decode(payload, &q)
 			delete(consumers, q.ConsumerTag)
 			out = native.AppendReply(out, &reply)
-		case t == native.TypeNack: // back to the queue
+		case t == native.TypeNack: // always requeues
 			var a native.Nack
 			native.Decode(payload, &a)
 			for _, g := range slices.Backward(a.Ranges) {
-				giveBack(g.From, g.To)
+				requeueRange(g.From, g.To)
 			}
 			out = native.AppendReply(out, &reply)
 		case t == native.TypeAck:
@@ -332,10 +334,10 @@ func (f *fake) serve(node int, conn net.Conn) {
 					delete(unacked, n)
 				}
 			}
-			for _, ok := range heldBack {
+			for _, ok := range delayed {
 				out = native.Append(out, ok)
 			}
-			heldBack = nil
+			delayed = nil
 			out = native.AppendReply(out, &reply)
 		case t == native.TypeGet:
 			var g native.Get

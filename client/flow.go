@@ -8,34 +8,36 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Blocked returns why the broker holds publishes up (it is short of memory or disk), "" when it does not. Publish and
-// PublishAsync wait meanwhile; consuming goes on.
+// Blocked returns the reason why a memory or disk alarm blocks publishing, or "" if publishing is
+// not blocked. During an alarm, [Channel.Publish], [Channel.PublishAsync] and transactions that
+// publish wait, while consuming and acknowledging continue. Blocked itself does not wait.
 func (c *Connection) Blocked() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.blocked
 }
 
-func (c *Connection) flow(l *link, f *native.Flow) {
+func (c *Connection) handleFlow(l *link, f *native.Flow) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.link != l {
 		return
 	}
 	if c.blocked = ""; f.Blocked {
-		c.blocked = cmp.Or(f.Reason, "the broker gives no reason")
-		c.o.log.Warn("the broker holds publishes up", "reason", c.blocked)
+		c.blocked = cmp.Or(f.Reason, "no reason given")
+		c.o.log.Warn("publishing blocked by the broker", "reason", c.blocked)
 	} else if c.ready == l {
 		c.sendWaiting(l)
 	}
-	c.letIn()
+	c.admitWaiters()
 }
 
-// sendWaiting sends what the link has not had yet, older before newer. The caller holds mu.
+// sendWaiting sends, oldest first, the calls and publishes that the link has not carried yet. The
+// caller holds mu.
 func (c *Connection) sendWaiting(l *link) {
 	c.pub.transactions = nil
 	for _, k := range sortedCalls(c.calls) {
-		if k.sent != l.epoch {
+		if k.sentEpoch != l.epoch {
 			c.send(l, k)
 		}
 	}
@@ -45,18 +47,19 @@ func (c *Connection) sendWaiting(l *link) {
 	l.signal()
 }
 
-// send sends a call behind the publishes that were made before it. While the broker holds publishes up, or has many to answer, it
-// gets none, nor transactions that publish, or it would have no room to read the acknowledgements behind them: then the call waits
-// for those of its channel, and passes others.
+// send sends a call after the publishes that precede it. While the broker blocks publishing, or
+// maxInFlightBytes is reached, publishes and publishing transactions are withheld, because they
+// would fill the broker's read buffer ahead of acknowledgements. A call then waits for those of its
+// own channel and overtakes those of other channels.
 func (c *Connection) send(l *link, k *call) {
 	w := &c.pub
 	if c.blocked == "" {
-		w.send(l, k.behind)
+		w.send(l, k.afterSeq)
 	}
-	waits := c.inFront(l, k)
+	waits := c.hasUnsentBefore(l, k)
 	switch {
 	case k.publishes:
-		if waits || c.blocked != "" || !w.push(l, &k.load) {
+		if waits || c.blocked != "" || !w.push(l, &k.outbound) {
 			w.transactions = append(w.transactions, k.rid)
 			return
 		}
@@ -65,17 +68,19 @@ func (c *Connection) send(l *link, k *call) {
 	default:
 		l.out = append(l.out, k.frame...)
 	}
-	k.sent = l.epoch
+	k.sentEpoch = l.epoch
 }
 
-// inFront reports whether something that publishes and that the link has not had yet was made before the call, on the same channel.
-func (c *Connection) inFront(l *link, k *call) bool {
+// hasUnsentBefore reports whether an earlier publish or publishing transaction on the call's
+// channel is still unsent.
+func (c *Connection) hasUnsentBefore(l *link, k *call) bool {
 	w, channel := &c.pub, k.channel()
-	for at := l.next; at < min(k.behind, w.first+uint64(len(w.ring))); at++ {
+	for at := l.nextSeq; at < min(k.afterSeq, w.first+uint64(len(w.ring))); at++ {
 		if f := w.ring[at-w.first]; f != nil && f.channel == channel {
 			return true
 		}
 	}
-	w.transactions = slices.DeleteFunc(w.transactions, func(rid uint64) bool { return c.calls[rid] == nil }) // given up
+	// Drop transactions that their callers have abandoned.
+	w.transactions = slices.DeleteFunc(w.transactions, func(rid uint64) bool { return c.calls[rid] == nil })
 	return slices.ContainsFunc(w.transactions, func(rid uint64) bool { return c.calls[rid].channel() == channel })
 }

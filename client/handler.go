@@ -17,12 +17,12 @@ type Handler func(ctx context.Context, d *Delivery) error
 
 // HandleOptions configure [Channel.Handle]. The zero value handles one delivery at a time.
 type HandleOptions struct {
-	// Concurrency is the maximum number of handlers running at once, up to MaxPrefetch; 0 means 1.
-	// Above 1, deliveries are handled in no particular order, even within a message group.
+	// Concurrency is the maximum number of handlers running at once, up to [MaxPrefetch]; 0 means
+	// 1. Above 1, deliveries are handled in no particular order, even within a message group.
 	Concurrency int
 
 	Tag       string         // consumer tag; generated when empty
-	Exclusive bool           // be the queue's only consumer
+	Exclusive bool           // require that the queue has no other consumer
 	Arguments map[string]any // consumer arguments, such as x-priority
 }
 
@@ -71,7 +71,7 @@ func (ch *Channel) Handle(ctx context.Context, queue string, o HandleOptions, ha
 		handler:      handler,
 		log:          ch.conn.o.log,
 		running:      make(chan struct{}, concurrency),
-		inFlight:     make(chan struct{}, cap(consumer.arrived)+maxUnconfirmed),
+		inFlight:     make(chan struct{}, cap(consumer.buffer)+maxUnconfirmed),
 		unsubscribed: make(chan struct{}),
 	}
 	return p.run(ctx)
@@ -134,7 +134,7 @@ func (p *handlerPool) next(ctx context.Context) *Delivery {
 // handle calls the handler and settles the delivery, also after a panic or runtime.Goexit.
 func (p *handlerPool) handle(ctx context.Context, d *Delivery) {
 	d.handled = true
-	how := requeue
+	how := settleRequeue
 	defer func() {
 		if value := recover(); value != nil {
 			log := p.log
@@ -151,11 +151,11 @@ func (p *handlerPool) handle(ctx context.Context, d *Delivery) {
 		p.log.Warn("handler failed", "queue", d.Queue, "message_id", d.MessageID, "error", err)
 		return
 	}
-	how = acknowledge
+	how = settleAck
 }
 
 func (p *handlerPool) settle(ctx context.Context, d *Delivery, how int) {
-	if how == requeue {
+	if how == settleRequeue {
 		select {
 		case <-time.After(requeueDelay):
 		case <-ctx.Done():

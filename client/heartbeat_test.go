@@ -9,13 +9,14 @@ import (
 	"time"
 )
 
-// stuck is a server's end of a connection that, once hung, neither reads nor writes.
-type stuck struct {
+// hangingConn is a server-side connection whose reads fail, without closing it, once hung is
+// closed.
+type hangingConn struct {
 	net.Conn
 	hung chan struct{}
 }
 
-func (s *stuck) Read(b []byte) (int, error) {
+func (s *hangingConn) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
 	select {
 	case <-s.hung:
@@ -25,8 +26,9 @@ func (s *stuck) Read(b []byte) (int, error) {
 	}
 }
 
-// TestHungLeaderIsLeftInTime: a leader that falls silent without closing is given up after two heartbeats.
-func TestHungLeaderIsLeftInTime(t *testing.T) {
+// The client must reconnect after two heartbeat intervals if the leader goes silent without closing
+// the connection.
+func TestHeartbeatTimeoutTriggersReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := make(chan struct{})
 		var ends []net.Conn
@@ -35,7 +37,7 @@ func TestHungLeaderIsLeftInTime(t *testing.T) {
 			near, far := net.Pipe()
 			ends = append(ends, far)
 			if dials++; dials == 1 {
-				go confirmAll(&stuck{far, hung})
+				go confirmAll(&hangingConn{far, hung})
 			} else {
 				go confirmAll(far)
 			}
@@ -56,7 +58,7 @@ func TestHungLeaderIsLeftInTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		if gap := time.Since(start); gap > 2500*time.Millisecond {
-			t.Errorf("took %v", gap)
+			t.Errorf("publish took %v, want at most 2.5s", gap)
 		}
 		c.Close(ctx)
 		for _, end := range ends {

@@ -6,22 +6,24 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Limit bounds what the connection's vhost may have or, when User is set, a user on all vhosts.
+// Limit is a resource limit on the connection's virtual host or, if User is set, on that user
+// across all virtual hosts.
 type Limit struct {
-	User  string
+	User  string // empty for a limit on the virtual host
 	Name  string // max-connections, max-queues, max-channels, max-bytes or max-publish-rate
-	Value int64
+	Value int64  // the maximum; in messages per second for max-publish-rate
 }
 
-// PutLimit sets a limit in place of the one before. What is there already stays.
+// PutLimit sets or replaces a limit. Connections, queues and messages that already exceed it are
+// kept. A negative value removes the limit.
 func (c *Connection) PutLimit(ctx context.Context, l Limit) error {
 	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
 		return &native.LimitPut{Head: native.Head{RID: rid, Channel: controlChannel}, User: l.User, Name: l.Name, Value: l.Value}
 	})
 }
 
-// DeleteLimit takes a limit of the connection's vhost away or, when user is set, one of a user. It is no error when there
-// is none.
+// DeleteLimit removes the named limit from the connection's virtual host or, if user is not empty,
+// from that user. It is not an error if the limit is not set.
 func (c *Connection) DeleteLimit(ctx context.Context, user, name string) error {
 	return c.PutLimit(ctx, Limit{User: user, Name: name, Value: -1})
 }

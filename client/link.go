@@ -12,25 +12,26 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// link is one network connection. It has one reader and one writer goroutine, which end when dead is closed; the
-// supervisor (Connection.run) waits for them. out and next are guarded by the Connection's mu.
+// link is one network connection to the leader. Its reader and writer goroutines exit when dead is
+// closed, and the supervisor (Connection.run) waits for them. out and nextSeq are guarded by the
+// Connection's mu.
 type link struct {
 	conn     net.Conn
 	frames   *native.Reader
 	addr     string
-	epoch    uint64 // which link of the Connection, from 1
-	welcome  native.HelloOK
-	blocked  string // what the broker said of flow before it opened the control channel
+	epoch    uint64 // numbers the Connection's links, starting at 1
+	hello    native.HelloOK
+	blocked  string // blocking reason received during the handshake
 	began    time.Time
-	lastSent atomic.Int64 // age then
-	// silentSince is the age at which the reader began to wait for the broker's next bytes; 0 while it does not wait.
+	lastSent atomic.Int64 // the link's age at the last write
+	// silentSince is the link's age when the pending read began, or 0 if no read is pending.
 	silentSince atomic.Int64
 
-	out     []byte        // frames to be written
-	next    uint64        // sequence of the first publish that has not been in out as a whole
-	wake    chan struct{} // capacity 1: there is something to write
-	uploads map[uint64][]byte
-	held    int // bytes in uploads; reader only
+	out         []byte        // frames to be written
+	nextSeq     uint64        // sequence of the first publish not yet fully appended to out
+	wake        chan struct{} // capacity 1; tells the writer that there is work
+	uploads     map[uint64][]byte
+	uploadBytes int // total size of uploads; used by the reader only
 
 	abandoned []*abandonedConsumer // guarded by the Connection's mu
 
@@ -40,7 +41,7 @@ type link struct {
 	wg    sync.WaitGroup
 }
 
-// Bounds of bodies that arrive in parts on a link.
+// Size limits for one message body, and for all partially received bodies on a link.
 const (
 	maxBody        = 512 << 20
 	maxUploadBytes = 1 << 30
@@ -54,11 +55,12 @@ func (l *link) fail(err error) {
 	})
 }
 
-// age is how many nanoseconds the link has lasted, at least 1, whatever is done to the host's clock meanwhile.
+// age returns the link's age in nanoseconds on the monotonic clock. The result is at least 1.
 func (l *link) age() int64 { return int64(time.Since(l.began)) + 1 }
 
-// Read reads for frames. Any byte is a sign of life: a large frame over a slow network takes longer than the broker may
-// be silent.
+// Read reads from the network connection and records how long it has been silent. Any byte counts
+// as a heartbeat, because a large frame on a slow network can take longer than the heartbeat
+// timeout.
 func (l *link) Read(b []byte) (int, error) {
 	l.silentSince.Store(l.age())
 	defer l.silentSince.Store(0)
@@ -72,21 +74,22 @@ func (l *link) signal() {
 	}
 }
 
-// follower is why an address is not the place to be: what its node said about the cluster.
-type follower struct {
+// notLeaderError reports that a node is not the leader, along with the addresses that it knows.
+type notLeaderError struct {
 	leader  string
 	members []string
 }
 
-func (f *follower) Error() string {
+func (f *notLeaderError) Error() string {
 	if f.leader == "" {
 		return "no leader"
 	}
 	return "the leader is " + f.leader
 }
 
-// open dials an address, says hello and asks by opening the control channel whether the node leads. It returns a
-// *follower error when it does not, and an *Error when it refuses hello.
+// open dials addr, performs the handshake and opens the control channel, which only the leader
+// allows. It returns a *notLeaderError for any other node, and an *Error if the broker rejects the
+// connection.
 func open(ctx context.Context, o *options, addr string) (made *link, err error) {
 	ctx, cancel := context.WithTimeout(ctx, o.connectTimeout)
 	defer cancel()
@@ -95,7 +98,7 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 		return nil, err
 	}
 	if err != nil {
-		var failed *net.OpError // which says the address once more
+		var failed *net.OpError // unwrapped because its text repeats the address
 		if errors.As(err, &failed) {
 			err = failed.Err
 		}
@@ -127,13 +130,13 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 		}
 		switch t {
 		case native.TypeHello.Response():
-			if err := native.Decode(payload, &l.welcome); err != nil {
+			if err := native.Decode(payload, &l.hello); err != nil {
 				return nil, fmt.Errorf("%s: %w", addr, err)
 			}
-			if code := l.welcome.Code; retryable(code) {
-				return nil, &follower{l.welcome.Leader, l.welcome.Members}
+			if code := l.hello.Code; retryable(code) {
+				return nil, &notLeaderError{l.hello.Leader, l.hello.Members}
 			}
-			if err := refusal(&l.welcome.Reply); err != nil {
+			if err := replyError(&l.hello.Reply); err != nil {
 				return nil, err
 			}
 		case native.TypeFlow:
@@ -147,16 +150,16 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 			if err := native.Decode(payload, &r); err != nil {
 				return nil, fmt.Errorf("%s: %w", addr, err)
 			}
-			return nil, &follower{r.Leader, append(r.Members, l.welcome.Members...)}
+			return nil, &notLeaderError{r.Leader, append(r.Members, l.hello.Members...)}
 		case native.TypeChannelOpen.Response():
 			var r native.Reply
 			if err := native.DecodeReply(t, payload, &r); err != nil {
 				return nil, fmt.Errorf("%s: %w", addr, err)
 			}
 			if retryable(r.Code) {
-				return nil, &follower{l.welcome.Leader, l.welcome.Members}
+				return nil, &notLeaderError{l.hello.Leader, l.hello.Members}
 			}
-			if err := refusal(&r); err != nil {
+			if err := replyError(&r); err != nil {
 				return nil, err
 			}
 			l.lastSent.Store(l.age())
@@ -165,14 +168,15 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 	}
 }
 
-// hello is the frame that begins every link.
+// hello returns the encoded frame that starts every link.
 func (o *options) hello() []byte {
 	return native.Append(nil, &native.Hello{Head: native.Head{RID: 2}, Version: native.ProtocolVersion, ClientName: o.name,
 		Vhost: o.vhost, Mechanism: o.mechanism, Response: o.response, FrameMax: native.DefaultFrameMax,
 		Heartbeat: uint32((o.heartbeat + time.Second - 1) / time.Second)})
 }
 
-// write sends what gathers in out, everything that is there with one call, and the acks that wait.
+// write is the link's writer goroutine. It sends all pending settlements and buffered frames in a
+// single write.
 func (c *Connection) write(l *link) {
 	defer l.wg.Done()
 	var spare []byte
@@ -209,7 +213,7 @@ func (c *Connection) write(l *link) {
 	}
 }
 
-// read hands each frame that arrives to its place.
+// read is the link's reader goroutine. It dispatches incoming frames until the link fails.
 func (c *Connection) read(l *link) {
 	defer l.wg.Done()
 	for {
@@ -227,15 +231,15 @@ func (c *Connection) read(l *link) {
 func (l *link) addPart(p *native.BodyPart) error {
 	body := l.uploads[p.Upload]
 	if p.Offset != uint64(len(body)) || p.Total > maxBody || p.Offset+uint64(len(p.Bytes)) > p.Total ||
-		l.held+len(p.Bytes) > maxUploadBytes {
-		return fmt.Errorf("%w: body part of upload %d at %d of %d", ErrProtocol, p.Upload, p.Offset, p.Total)
+		l.uploadBytes+len(p.Bytes) > maxUploadBytes {
+		return fmt.Errorf("%w: unexpected body part of upload %d at offset %d of %d", ErrProtocol, p.Upload, p.Offset, p.Total)
 	}
 	l.uploads[p.Upload] = append(body, p.Bytes...)
-	l.held += len(p.Bytes)
+	l.uploadBytes += len(p.Bytes)
 	return nil
 }
 
-// body returns a delivery's body, put together when it came in parts.
+// body returns a delivery's body, reassembled if it arrived in parts.
 func (l *link) body(d *native.Delivery) []byte {
 	if d.Upload == 0 {
 		return d.Body
@@ -246,6 +250,6 @@ func (l *link) body(d *native.Delivery) []byte {
 func (l *link) takeParts(upload uint64) []byte {
 	body := l.uploads[upload]
 	delete(l.uploads, upload)
-	l.held -= len(body)
+	l.uploadBytes -= len(body)
 	return body
 }

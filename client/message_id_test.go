@@ -65,7 +65,7 @@ func TestAssignedIDsAreUniqueAndStable(t *testing.T) {
 }
 
 func TestAMQPDeliveriesGetNoAssignedID(t *testing.T) {
-	o := operated{T: t}
+	o := fixture{T: t}
 	conn, err := amqp.Dial(brokertest.Start(t).AMQPURL())
 	o.check(err)
 	defer conn.Close()

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// startNode runs a node of its own for an example and returns its address.
+// startNode starts a single-node cluster and returns its native address.
 func startNode() (address string, stop func()) {
 	dir, err := os.MkdirTemp("", "warren-example-")
 	if err != nil {

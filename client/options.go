@@ -24,17 +24,17 @@ type options struct {
 	connectTimeout time.Duration
 }
 
-// Defaults of the options.
+// Default values and upper limits of the client's settings.
 const (
-	DefaultHeartbeat      = time.Second
-	DefaultWindowCount    = 16_384   // unconfirmed publishes
-	DefaultWindowBytes    = 32 << 20 // of unconfirmed publishes
-	MaxWindowCount        = 65_535   // what the broker's deduplication remembers
-	DefaultPrefetch       = 256      // of a channel without Qos
-	MaxPrefetch           = 65_535
-	DefaultBackoffMin     = 20 * time.Millisecond
-	DefaultBackoffMax     = 2 * time.Second
-	DefaultConnectTimeout = 2 * time.Second
+	DefaultHeartbeat      = time.Second           // see WithHeartbeat
+	DefaultWindowCount    = 16_384                // unconfirmed publishes; see WithPublishWindow
+	DefaultWindowBytes    = 32 << 20              // bytes of unconfirmed publishes
+	MaxWindowCount        = 65_535                // limited by the broker's deduplication window
+	DefaultPrefetch       = 256                   // unacknowledged deliveries; see Channel.Qos
+	MaxPrefetch           = 65_535                // largest prefetch that Channel.Qos accepts
+	DefaultBackoffMin     = 20 * time.Millisecond // see WithReconnect
+	DefaultBackoffMax     = 2 * time.Second       // see WithReconnect
+	DefaultConnectTimeout = 2 * time.Second       // for dialing one node and the handshake
 )
 
 // noLogger is the logger of a connection without WithLogger.
@@ -51,48 +51,61 @@ func defaults() options {
 	}
 }
 
-// Option changes how a connection is made.
+// An Option configures [Dial] or [StatusOf].
 type Option func(*options)
 
-// WithVhost chooses the virtual host; "/" without it.
+// WithVhost selects the virtual host. The default is "/".
 func WithVhost(name string) Option { return func(o *options) { o.vhost = name } }
 
-// WithCredentials logs in with a user name and a password (SASL PLAIN) instead of anonymously.
+// WithCredentials authenticates with a user name and password (SASL PLAIN). By default the client
+// logs in anonymously.
 func WithCredentials(user, password string) Option {
 	return func(o *options) {
 		o.mechanism, o.response = "PLAIN", []byte("\x00"+user+"\x00"+password)
 	}
 }
 
-// WithHeartbeat sets how often each side shows that it lives, in whole seconds; twice as long without a byte ends the
-// connection and the client looks for the leader again. Zero turns it off.
+// WithHeartbeat sets the heartbeat interval, rounded up to whole seconds. If no data arrives for
+// two intervals, the client drops the network connection and reconnects. Zero disables heartbeats.
+// The default is [DefaultHeartbeat].
 func WithHeartbeat(d time.Duration) Option { return func(o *options) { o.heartbeat = d } }
 
-// WithDialer replaces how addresses are dialled: for TLS, a proxy, or a network in memory.
+// WithDialer sets the function that opens network connections, for example to use TLS, a proxy or
+// an in-memory network. It is called concurrently, and also with the addresses of discovered
+// members. The default dials TCP.
 func WithDialer(dial func(ctx context.Context, addr string) (net.Conn, error)) Option {
 	return func(o *options) { o.dial = dial }
 }
 
-// WithLogger sets the logger for reconnections, topology that could not be restored, and handler failures.
+// WithLogger sets the logger for reconnections, alarms, topology that could not be restored, and
+// handler failures. By default only handler panics are logged, to [slog.Default].
 func WithLogger(log *slog.Logger) Option { return func(o *options) { o.log = log } }
 
-// WithName is the client's name in the broker's lists.
+// WithName sets the client name that the broker shows in connection listings.
 func WithName(name string) Option { return func(o *options) { o.name = name } }
 
-// WithPublishWindow bounds the unconfirmed publishes of the connection, in number (at most MaxWindowCount) and bytes;
-// a publish beyond either waits. One larger than the bytes alone is let through when there is no other. However many bytes there are,
-// 3 MiB of them are on their way to the broker at a time, so that acknowledgements pass them while it holds publishes up.
+// WithPublishWindow limits the number and total size of the connection's unconfirmed publishes. A
+// publish that would exceed either limit waits. A message larger than bytes is sent once no other
+// is unconfirmed. count is capped at [MaxWindowCount]. The defaults are [DefaultWindowCount] and
+// [DefaultWindowBytes].
+//
+// Whatever the window, only about 3 MiB is in flight to the broker at a time, so that
+// acknowledgements still get through while publishing is blocked.
 func WithPublishWindow(count, bytes int) Option {
 	return func(o *options) { o.windowCount, o.windowBytes = min(max(count, 1), MaxWindowCount), max(bytes, 1) }
 }
 
-// WithReconnect sets the wait between tries to find the leader: from first, doubling, to at most limit, each changed by
-// up to the jitter's share (0.3: 30 %) at random. The first try is immediate, and no wait exceeds 100 ms in the first
-// second, nor in the first ten while nodes answer that do not lead.
+// WithReconnect sets the backoff between attempts to find the leader. The delay starts at first and
+// doubles up to limit, and each delay varies randomly by up to the fraction jitter. The defaults
+// are [DefaultBackoffMin], [DefaultBackoffMax] and 0.3.
+//
+// The first attempt is immediate. To keep failover fast, the delay is capped at 100 ms for the
+// first second, and for the first ten seconds while nodes respond but none is the leader.
 func WithReconnect(first, limit time.Duration, jitter float64) Option {
 	return func(o *options) { o.backoffMin, o.backoffMax, o.jitter = first, limit, jitter }
 }
 
-// WithoutDeduplication publishes without a producer id. What was unconfirmed when a connection is lost then fails with
-// ErrOutcomeUnknown instead of being published again.
+// WithoutDeduplication publishes without a producer ID, so the broker cannot detect duplicates.
+// Publishes that are sent but unconfirmed when the network connection is lost then fail with
+// [ErrOutcomeUnknown] instead of being resent.
 func WithoutDeduplication() Option { return func(o *options) { o.deduplicate = false } }

@@ -6,18 +6,18 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Policy gives settings to the queues and exchanges of a vhost whose names match a pattern.
+// A Policy applies settings to the queues and exchanges whose names match a pattern.
 type Policy struct {
 	Name       string
-	Operator   bool   // it caps what users' policies and arguments say
-	Pattern    string // a regular expression (RE2), which may match anywhere in a name
-	ApplyTo    string // all, queues, classic_queues, quorum_queues or exchanges; "" is all
-	Priority   int64  // of those that match the highest counts
-	Definition map[string]any
+	Operator   bool           // an operator policy, which caps other policies and arguments
+	Pattern    string         // RE2 regular expression; not anchored
+	ApplyTo    string         // all (the default), queues, classic_queues, quorum_queues or exchanges
+	Priority   int64          // among matching policies, the highest priority wins
+	Definition map[string]any // the settings, such as message-ttl or max-length
 }
 
-// PutPolicy sets a policy of the connection's vhost, in place of one of its name. It takes effect at once, also on queues
-// and exchanges that exist.
+// PutPolicy creates or replaces a policy in the connection's virtual host. It takes effect
+// immediately, including on existing queues and exchanges.
 func (c *Connection) PutPolicy(ctx context.Context, p Policy) error {
 	definition, err := native.EncodeTable(nil, p.Definition)
 	if err != nil {
@@ -32,19 +32,21 @@ func (c *Connection) PutPolicy(ctx context.Context, p Policy) error {
 	})
 }
 
-// DeletePolicy removes a policy; it is NotFound when there is none of that name.
+// DeletePolicy deletes the named policy or, if operator is true, the named operator policy. It
+// returns [ErrNotFound] if the policy does not exist.
 func (c *Connection) DeletePolicy(ctx context.Context, operator bool, name string) error {
 	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
 		return &native.PolicyDelete{Head: native.Head{RID: rid, Channel: controlChannel}, Operator: operator, Name: name}
 	})
 }
 
-// Policies lists the policies of the connection's vhost whose name contains filter, in the order in which they are asked.
+// Policies lists the policies in the connection's virtual host whose name contains filter, in order
+// of precedence.
 func (c *Connection) Policies(ctx context.Context, filter string) ([]native.PolicyRow, error) {
 	return list[native.PolicyRow](ctx, c, native.ListPolicies, filter)
 }
 
-// OperatorPolicies is Policies for those of operators.
+// OperatorPolicies is like [Connection.Policies] but lists operator policies.
 func (c *Connection) OperatorPolicies(ctx context.Context, filter string) ([]native.PolicyRow, error) {
 	return list[native.PolicyRow](ctx, c, native.ListOperator, filter)
 }

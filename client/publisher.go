@@ -9,23 +9,27 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Message is what is published. Empty fields are absent properties; see native.Table for what headers can hold.
+// A Message is a body with its AMQP properties. Properties with a zero value are not sent. See
+// [native.Table] for the types that header values may have.
 type Message struct {
-	ContentType     string
-	ContentEncoding string
-	Headers         map[string]any
-	Priority        uint8
-	CorrelationID   string
-	ReplyTo         string
-	Expiration      string // milliseconds, in digits
-	MessageID       string
-	Timestamp       time.Time // whole seconds
-	Type            string
-	UserID          string // none, or the user of WithCredentials: the broker refuses any other
-	AppID           string
-	Body            []byte
-	Mandatory       bool // reaching no queue is an error (ErrReturned)
-	Transient       bool // may be lost when the whole cluster has been down; else persistent
+	ContentType     string         // MIME type of the body
+	ContentEncoding string         // encoding of the body, such as gzip
+	Headers         map[string]any // application headers
+	Priority        uint8          // higher values are delivered first by a priority queue
+	CorrelationID   string         // relates a reply to its request
+	ReplyTo         string         // address for replies
+	Expiration      string         // TTL in milliseconds, as a decimal string
+	MessageID       string         // if empty, a Delivery has an ID assigned by the broker
+	Timestamp       time.Time      // truncated to whole seconds
+	Type            string         // application-defined message type
+	UserID          string         // if set, must be the user given to WithCredentials
+	AppID           string         // name of the publishing application
+	Body            []byte         // the payload
+	// Mandatory makes a publish fail with [ErrReturned] if the message is not routed to any queue.
+	Mandatory bool
+	// Transient allows the broker to drop the message after the whole cluster has been down. By
+	// default messages are persistent.
+	Transient bool
 }
 
 func (m *Message) properties(b []byte) ([]byte, error) {
@@ -38,13 +42,13 @@ func (m *Message) properties(b []byte) ([]byte, error) {
 	return native.AppendProperties(b, &p)
 }
 
-// Confirmation is what became of a publish.
+// Confirmation is the broker's confirm of a publish.
 type Confirmation struct {
-	Routed    uint32 // queues reached
-	Duplicate bool   // the answer came to a repetition of the publish
+	Routed    uint32 // number of queues that the message was routed to
+	Duplicate bool   // the client resent the message, and the broker already had it
 }
 
-// Confirm is a publish whose confirmation is awaited.
+// A Confirm is the pending result of [Channel.PublishAsync]. It is safe for concurrent use.
 type Confirm struct {
 	done   chan struct{}
 	result Confirmation
@@ -54,14 +58,17 @@ type Confirm struct {
 	channel       uint32
 	mandatory     bool
 	sent          bool
-	repeated      bool // it was sent over an earlier link too, and may have taken effect then
-	load
+	resent        bool // also sent on an earlier link, where it may have taken effect
+	outbound
 }
 
-// Done is closed when the outcome is known.
+// Done returns a channel that is closed when the publish has been confirmed or has failed.
+// [Confirm.Wait] then returns the result without blocking.
 func (f *Confirm) Done() <-chan struct{} { return f.done }
 
-// Wait waits for the outcome. When ctx ends first, the publish goes on: its outcome is open.
+// Wait blocks until the publish is confirmed or fails, and returns the same results as
+// [Channel.Publish]. If ctx ends first, Wait returns the context's error; the publish is not
+// cancelled, and Wait may be called again.
 func (f *Confirm) Wait(ctx context.Context) (Confirmation, error) {
 	select {
 	case <-f.done:
@@ -71,31 +78,32 @@ func (f *Confirm) Wait(ctx context.Context) (Confirmation, error) {
 	}
 }
 
-// window holds the unconfirmed publishes in the order of their sequences, guarded by the Connection's mu. The span from
-// the oldest unconfirmed one to the newest is bounded, since that is what the broker's deduplication looks back.
+// window holds the unconfirmed publishes in sequence order. It limits the span from the oldest
+// unconfirmed sequence to the newest, because the broker's deduplication window covers only such a
+// span. It is guarded by the Connection's mu.
 type window struct {
-	ring  []*Confirm // from sequence first on; nil: confirmed
-	first uint64     // sequence of ring[0], from 1 on
-	bytes int        // of the frames in it
-	count int        // unconfirmed
+	ring  []*Confirm // indexed by sequence-first; nil once confirmed
+	first uint64     // sequence of ring[0]; sequences start at 1
+	bytes int        // total size of the unconfirmed frames
+	count int        // number of unconfirmed publishes
 
-	waiting         []*turn // for room
-	kept, keptBytes int     // room of those who were let in and have not used it yet
+	waiting                 []*waiter // publishes waiting for capacity, oldest first
+	reserved, reservedBytes int       // capacity granted to waiters that have not used it yet
 
-	ahead  int  // bytes that the broker has been sent and has not answered
-	paused bool // nothing more is sent until half of that is answered
+	inFlightBytes int  // sent to the broker but not answered
+	paused        bool // set until inFlightBytes falls to half of the limit
 
-	transactions []uint64 // request ids of those that wait to be sent as a whole
+	transactions []uint64 // request IDs of transactions that are not fully sent
 
-	less  chan struct{}
-	wants bool // somebody waits on less, which is closed and replaced when a publish leaves
+	progress   chan struct{}
+	hasWaiters bool // if set, wakeWaiters closes and replaces progress
 }
 
 func (w *window) full(o *options, size int) bool {
-	return len(w.ring)+w.kept >= o.windowCount || w.count+w.kept > 0 && w.bytes+w.keptBytes+size > o.windowBytes
+	return len(w.ring)+w.reserved >= o.windowCount || w.count+w.reserved > 0 && w.bytes+w.reservedBytes+size > o.windowBytes
 }
 
-func (w *window) left(f *Confirm) {
+func (w *window) release(f *Confirm) {
 	w.count--
 	w.bytes -= len(f.frame)
 	f.frame = nil
@@ -107,27 +115,28 @@ func (w *window) left(f *Confirm) {
 }
 
 func (w *window) wakeWaiters() {
-	if w.wants {
-		close(w.less)
-		w.less, w.wants = make(chan struct{}), false
+	if w.hasWaiters {
+		close(w.progress)
+		w.progress, w.hasWaiters = make(chan struct{}), false
 	}
 }
 
-// send sends the unconfirmed publishes of sequences before the given one that the link has not had yet, as far as they may go ahead.
+// send queues the unsent publishes whose sequence is below before, as far as maxInFlightBytes
+// allows.
 func (w *window) send(l *link, before uint64) {
-	for ; l.next < min(before, w.first+uint64(len(w.ring))); l.next++ {
-		if f := w.ring[l.next-w.first]; f != nil {
-			if !w.push(l, &f.load) {
+	for ; l.nextSeq < min(before, w.first+uint64(len(w.ring))); l.nextSeq++ {
+		if f := w.ring[l.nextSeq-w.first]; f != nil {
+			if !w.push(l, &f.outbound) {
 				return
 			}
-			f.repeated = f.repeated || f.sent
+			f.resent = f.resent || f.sent
 			f.sent = true
 		}
 	}
 }
 
-// failSent fails what must not be sent again: everything without deduplication, else what goes straight to a client that
-// waits for a reply, for nothing remembers that.
+// failSent fails the sent publishes that must not be resent: all of them without deduplication, and
+// otherwise direct replies, which the broker does not deduplicate.
 func (w *window) failSent(err error, deduplicate bool) {
 	w.fail(err, func(f *Confirm) bool {
 		return f.sent && (!deduplicate || isReply(f.exchange, f.key))
@@ -135,10 +144,11 @@ func (w *window) failSent(err error, deduplicate bool) {
 }
 func (w *window) failAll(err error) { w.fail(err, func(*Confirm) bool { return true }) }
 
-// replyPrefix begins the addresses of direct replies.
+// replyPrefix is the routing key prefix of direct reply-to addresses.
 const replyPrefix = "amq.rabbitmq.reply-to."
 
-// isReply reports whether a message goes straight to a client. Its body has to come in one piece: parts go through the log.
+// isReply reports whether a message is a direct reply. A direct reply bypasses the log, so its body
+// cannot be sent in parts.
 func isReply(exchange, key string) bool { return exchange == "" && strings.HasPrefix(key, replyPrefix) }
 
 func (w *window) fail(err error, which func(*Confirm) bool) {
@@ -147,12 +157,12 @@ func (w *window) fail(err error, which func(*Confirm) bool) {
 			w.ring[i] = nil
 			f.err = err
 			close(f.done)
-			defer w.left(f)
+			defer w.release(f)
 		}
 	}
 }
 
-// drain waits until nothing is unconfirmed and no settlement is under way.
+// drain waits until all publishes are confirmed and all settlements are answered, or ctx ends.
 func (w *window) drain(ctx context.Context, c *Connection) error {
 	for {
 		c.mu.Lock()
@@ -160,20 +170,29 @@ func (w *window) drain(ctx context.Context, c *Connection) error {
 			c.mu.Unlock()
 			return nil
 		}
-		less, n := w.less, w.count
-		w.wants = true
+		progress, n := w.progress, w.count
+		w.hasWaiters = true
 		c.mu.Unlock()
 		select {
-		case <-less:
+		case <-progress:
 		case <-ctx.Done():
 			return fmt.Errorf("%d publishes unconfirmed: %w", n, ctx.Err())
 		}
 	}
 }
 
-// Publish sends a message and waits for its confirm: then it is in every queue it routed to, on a majority's disks.
-// When ctx ends first, the publish may still take effect. A direct reply (to an address that a request over AMQP has in
-// ReplyTo) is not remembered by the broker, so it is not sent twice: ErrOutcomeUnknown when the connection is lost.
+// Publish sends a message to an exchange with a routing key, and waits for the broker's confirm.
+// The exchange "" routes to the queue named by key. A nil error means that the message is in every
+// queue it was routed to, and on disk on a majority of the nodes.
+//
+// After a reconnection the client resends the message, and the broker discards it if it is a
+// duplicate. If ctx ends after the message was accepted for sending, it may still be published.
+//
+// Besides the errors of [Channel.PublishAsync], Publish returns [ErrNotFound] if the exchange does
+// not exist, [ErrReturned] if a mandatory message was not routed, and [ErrQueueFull] if a length or
+// size limit rejected it. It returns [ErrOutcomeUnknown] if the network connection was lost and the
+// message cannot be resent safely. That applies with [WithoutDeduplication], and to a direct reply
+// to the ReplyTo address of an AMQP request.
 func (ch *Channel) Publish(ctx context.Context, exchange, key string, m Message) (Confirmation, error) {
 	f, err := ch.PublishAsync(ctx, exchange, key, m)
 	if err != nil {
@@ -182,9 +201,14 @@ func (ch *Channel) Publish(ctx context.Context, exchange, key string, m Message)
 	return f.Wait(ctx)
 }
 
-// PublishAsync sends a message and returns while its confirm is under way. It waits, until ctx ends, only when the
-// publish window is full (WithPublishWindow) or the broker holds publishes up (ErrBlocked then). Messages of one goroutine are published in order. m.Body may be reused
-// after it returns.
+// PublishAsync is like [Channel.Publish] but does not wait for the confirm, so many messages can be
+// in flight. The caller must check the returned [Confirm] to learn the outcome. Messages from one
+// goroutine are published in order, and m.Body may be reused once PublishAsync returns.
+//
+// PublishAsync blocks only while the publish window (see [WithPublishWindow]) is full or an alarm
+// blocks publishing. If it returns an error, the message was not sent. The error is the context's
+// if ctx ends while it waits, and also matches [ErrBlocked] during an alarm. It is
+// [ErrContentTooLarge] if the body exceeds 512 MiB or the properties do not fit in a frame.
 func (ch *Channel) PublishAsync(ctx context.Context, exchange, key string, m Message) (*Confirm, error) {
 	c := ch.conn
 	var scratch [256]byte
@@ -193,16 +217,16 @@ func (ch *Channel) PublishAsync(ctx context.Context, exchange, key string, m Mes
 		return nil, err
 	}
 	if len(m.Body) > maxBody {
-		return nil, fmt.Errorf("%w: body of %d bytes, at most %d are allowed", ErrContentTooLarge, len(m.Body), maxBody)
+		return nil, fmt.Errorf("%w: body of %d bytes exceeds the limit of %d", ErrContentTooLarge, len(m.Body), maxBody)
 	}
 	size := len(m.Body) + len(properties) + len(exchange) + len(key) + 80
-	f := &Confirm{done: make(chan struct{}), exchange: exchange, key: key, channel: ch.number, mandatory: m.Mandatory, load: load{frame: make([]byte, 0, size)}}
+	f := &Confirm{done: make(chan struct{}), exchange: exchange, key: key, channel: ch.number, mandatory: m.Mandatory, outbound: outbound{frame: make([]byte, 0, size)}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := &c.pub
 	if !c.closing && !ch.closed && (c.blocked != "" || len(w.waiting) > 0 || w.full(&c.o, size)) {
-		defer c.letIn()
-		if err := c.waitForRoom(ctx, ch, size); err != nil {
+		defer c.admitWaiters()
+		if err := c.waitForCapacity(ctx, ch, size); err != nil {
 			return nil, err
 		}
 	}
@@ -221,7 +245,7 @@ func (ch *Channel) PublishAsync(ctx context.Context, exchange, key string, m Mes
 	}
 	f.last = len(f.frame)
 	f.frame = native.AppendPublish(f.frame, &p)
-	if err := fits(f.frame[f.last:]); err != nil {
+	if err := checkFrameSize(f.frame[f.last:]); err != nil {
 		return nil, err
 	}
 	w.ring = append(w.ring, f)
@@ -234,20 +258,20 @@ func (ch *Channel) PublishAsync(ctx context.Context, exchange, key string, m Mes
 	return f, nil
 }
 
-// appendParts appends the parts of a body under a new upload number. Their answers are not waited for: a publish whose
-// parts were refused is refused itself.
+// appendParts encodes body as part frames under a new upload ID, which it stores in upload. The
+// parts' responses need no check: if the broker rejects a part, it also rejects the publish.
 func (c *Connection) appendParts(b []byte, channel uint32, body []byte, upload *uint64) []byte {
-	*upload = c.rid()
+	*upload = c.nextRID()
 	for at := 0; at < len(body); at += native.PartBytes {
-		b = native.Append(b, &native.BodyPart{Head: native.Head{RID: c.rid(), Channel: channel}, Upload: *upload,
+		b = native.Append(b, &native.BodyPart{Head: native.Head{RID: c.nextRID(), Channel: channel}, Upload: *upload,
 			Offset: uint64(at), Total: uint64(len(body)), Bytes: body[at:min(at+native.PartBytes, len(body))]})
 	}
 	return b
 }
 
-// confirmed takes a publish's response. A code that asks for another try ends the link, which publishes all that is
-// unconfirmed again, in order.
-func (c *Connection) confirmed(ok *native.PublishOK) error {
+// handleConfirm handles the response to a publish. A retryable code ends the link, so that all
+// unconfirmed publishes are resent in order on the next one.
+func (c *Connection) handleConfirm(ok *native.PublishOK) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := &c.pub
@@ -258,21 +282,22 @@ func (c *Connection) confirmed(ok *native.PublishOK) error {
 	f := w.ring[at]
 	switch {
 	case retryable(ok.Code) && (ok.Code != native.LeadershipLost || c.producer != nil):
-		f.sent = ok.Code == native.LeadershipLost // else it had no effect
-		return refusal(&ok.Reply)
-	case ok.Code == native.ChannelError && f.repeated: // the channel was not restored; nobody looked whether it is a repetition
-		f.err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, refusal(&ok.Reply))
+		f.sent = ok.Code == native.LeadershipLost // the other codes mean that it had no effect
+		return replyError(&ok.Reply)
+	case ok.Code == native.ChannelError && f.resent:
+		// The channel could not be restored, so the broker never checked for a duplicate.
+		f.err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, replyError(&ok.Reply))
 	case ok.Code != native.OK:
-		f.err = refusal(&ok.Reply)
+		f.err = replyError(&ok.Reply)
 	case f.mandatory && ok.Routed == 0:
 		f.err = &ReturnError{f.exchange, f.key}
 	}
 	f.result = Confirmation{ok.Routed, ok.Duplicate}
 	bytes := len(f.frame) - f.last
 	w.ring[at] = nil
-	w.left(f)
-	c.arrived(bytes)
-	c.letIn()
+	w.release(f)
+	c.creditBytes(bytes)
+	c.admitWaiters()
 	close(f.done)
 	return nil
 }

@@ -8,18 +8,19 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// restore sends what makes a new link like the one before it: channels, topology, qos, consumers. The returned channel
-// gets one value when all of it is answered: nil, or an error that another link may not meet.
+// restore recreates the channels, topology, prefetch limits and consumers on a new link. The
+// returned channel receives one value: nil when restoring is complete, or an error if it should be
+// retried on another link.
 func (c *Connection) restore(l *link) <-chan error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var steps []step
+	var steps []restoreStep
 	send := func(what string, f native.Frame, head *native.Head, consumer *Consumer) {
-		k := &call{rid: c.rid(), internal: true, sent: l.epoch, done: newDone()}
+		k := &call{rid: c.nextRID(), restoring: true, sentEpoch: l.epoch, done: make(chan struct{})}
 		head.RID = k.rid
 		c.calls[k.rid] = k
 		l.out = native.Append(l.out, f)
-		steps = append(steps, step{k, what, consumer})
+		steps = append(steps, restoreStep{k, what, consumer})
 	}
 	qos := func(ch *Channel, prefetch uint32, perChannel bool) {
 		f := &native.Qos{Head: ch.head(0), PrefetchCount: prefetch, PerChannel: perChannel}
@@ -31,8 +32,8 @@ func (c *Connection) restore(l *link) <-chan error {
 		}
 		f := &native.ChannelOpen{Head: ch.head(0)}
 		send("channel", f, &f.Head, nil)
-		if ch.bound > 0 {
-			qos(ch, ch.bound, true)
+		if ch.channelPrefetch > 0 {
+			qos(ch, ch.channelPrefetch, true)
 		}
 	}
 	for _, f := range c.topology.exchanges {
@@ -51,7 +52,7 @@ func (c *Connection) restore(l *link) <-chan error {
 	l.wg.Add(1)
 	go func() {
 		defer l.wg.Done()
-		_, err := c.answers(l, steps)
+		_, err := c.awaitSteps(l, steps)
 		c.mu.Lock()
 		consumers := c.consumers()
 		c.mu.Unlock()
@@ -60,16 +61,17 @@ func (c *Connection) restore(l *link) <-chan error {
 			steps = steps[:0]
 			for _, consumer := range consumers {
 				if ch := consumer.ch; ch.opened && consumer.confirmed && ch.consumers[consumer.Tag()] == consumer {
-					qos(ch, uint32(cap(consumer.arrived)), false) // as it began: its buffer has room for no more
+					// Use the consumer's original prefetch, which is the capacity of its buffer.
+					qos(ch, uint32(cap(consumer.buffer)), false)
 					f := consumer.request
 					send("consumer "+f.ConsumerTag, &f, &f.Head, consumer)
 				}
 			}
 			c.mu.Unlock()
 			l.signal()
-			if consumers, err = c.answers(l, steps); len(consumers) > 0 {
+			if consumers, err = c.awaitSteps(l, steps); len(consumers) > 0 {
 				select {
-				case <-time.After(soonPause):
+				case <-time.After(fastRetry):
 				case <-l.dead:
 				}
 			}
@@ -80,20 +82,20 @@ func (c *Connection) restore(l *link) <-chan error {
 	return restored
 }
 
-type step struct {
+type restoreStep struct {
 	call     *call
 	what     string
 	consumer *Consumer
 }
 
-// lockPatience is for how long at least what is refused is taken for something that this client's last connection still
-// holds.
-const lockPatience = 5 * time.Second
+// lockRetryPeriod is the minimum time for which a conflict during restoring is attributed to this
+// client's previous link, and retried.
+const lockRetryPeriod = 5 * time.Second
 
-// mayPass reports whether a refusal is worth another try: the broker may not have noticed yet that the connection which
-// held the queue, consumed from it exclusively, or had the channels that the user may have, is gone. After a while
-// somebody else has it.
-func (c *Connection) mayPass(l *link, s step) bool {
+// isTransient reports whether a rejected step should be retried. The broker may not have noticed
+// yet that the previous link is gone, and that link may still own an exclusive queue or consumer,
+// or count towards the user's channel limit. A lasting conflict is attributed to another client.
+func (c *Connection) isTransient(l *link, s restoreStep) bool {
 	exclusive := s.consumer != nil && s.consumer.request.Exclusive
 	switch err := s.call.err; {
 	case errors.Is(err, ErrResourceLocked):
@@ -104,15 +106,16 @@ func (c *Connection) mayPass(l *link, s step) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.locked.IsZero() {
-		c.locked = time.Now()
+	if c.lockedSince.IsZero() {
+		c.lockedSince = time.Now()
 	}
-	return time.Since(c.locked) < max(lockPatience, 3*time.Duration(l.welcome.Heartbeat)*time.Second)
+	return time.Since(c.lockedSince) < max(lockRetryPeriod, 3*time.Duration(l.hello.Heartbeat)*time.Second)
 }
 
-// answers waits for the steps. A refusal that may not pass concerns one thing, which is left out. Consumers whose refusal may
-// pass are returned, to be asked for again over this link: with another one, all that the others have been sent would come again.
-func (c *Connection) answers(l *link, steps []step) (again []*Consumer, err error) {
+// awaitSteps waits for the responses to steps. A permanent rejection skips only the affected
+// object. Consumers with a transient rejection are returned for a retry on the same link, because a
+// new link would redeliver the unacknowledged messages of all other consumers.
+func (c *Connection) awaitSteps(l *link, steps []restoreStep) (retry []*Consumer, err error) {
 	for _, s := range steps {
 		select {
 		case <-s.call.done:
@@ -124,19 +127,19 @@ func (c *Connection) answers(l *link, steps []step) (again []*Consumer, err erro
 		case err == nil:
 		case !errors.As(err, &refused):
 			return nil, fmt.Errorf("restoring %s: %w", s.what, err)
-		case c.mayPass(l, s):
+		case c.isTransient(l, s):
 			if s.consumer != nil {
-				again = append(again, s.consumer)
+				retry = append(retry, s.consumer)
 				break
 			}
 			return nil, fmt.Errorf("restoring %s: %w", s.what, err)
 		default:
-			c.o.log.Error("could not restore", "what", s.what, "error", err)
+			c.o.log.Error("failed to restore an object after reconnecting", "what", s.what, "error", err)
 			if s.consumer != nil {
 				s.consumer.remove()
 				s.consumer.end(err)
 			}
 		}
 	}
-	return again, nil
+	return retry, nil
 }

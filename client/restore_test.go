@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// TestDeliveriesCanBeAcknowledgedWhileTheRestIsRestored acknowledges what arrives before the link is whole again: a
-// refusal there would leave the consumer's prefetch used up for ever.
-func TestDeliveriesCanBeAcknowledgedWhileTheRestIsRestored(t *testing.T) {
+// Deliveries that arrive before restoring is complete must be acknowledgeable, or they would occupy
+// the consumer's prefetch forever.
+func TestAckDuringRestore(t *testing.T) {
 	ctx, f, _, ch := setup(t, 3)
 	s, err := ch.Consume(ctx, "q", ConsumeOptions{})
 	if err != nil {
@@ -31,7 +31,7 @@ func TestDeliveriesCanBeAcknowledgedWhileTheRestIsRestored(t *testing.T) {
 		t.Fatalf("ack of a delivery over the lost connection: %v", err)
 	}
 	if !again.Redelivered {
-		t.Fatal("the second delivery is not marked")
+		t.Fatal("the second delivery is not marked as redelivered")
 	}
 	if err := again.Ack(ctx); err != nil {
 		t.Fatalf("ack of a delivery that came before its consumer was confirmed: %v", err)
@@ -41,11 +41,11 @@ func TestDeliveriesCanBeAcknowledgedWhileTheRestIsRestored(t *testing.T) {
 	}
 }
 
-// TestTransactionWaitsUntilTheRestIsRestored commits what arrives before the link is whole again.
-func TestTransactionWaitsUntilTheRestIsRestored(t *testing.T) {
+// A transaction that is committed during restoring must be sent once restoring is complete.
+func TestTransactionWaitsForRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, _, committed, s := commitEarly(t)
-		if err := (<-s.Deliveries()).Ack(ctx); err != nil { // which lets the rest be restored
+		if err := (<-s.Deliveries()).Ack(ctx); err != nil { // lets restoring complete
 			t.Fatal(err)
 		}
 		if err := <-committed; err != nil {
@@ -54,7 +54,8 @@ func TestTransactionWaitsUntilTheRestIsRestored(t *testing.T) {
 	})
 }
 
-// TestTransactionStaysOnItsLink: over the next one its acknowledgement would mean another delivery.
+// A transaction with acknowledgements must not be sent on a later link, where its delivery tags
+// would refer to other messages.
 func TestTransactionStaysOnItsLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, committed, s := commitEarly(t)
@@ -62,7 +63,7 @@ func TestTransactionStaysOnItsLink(t *testing.T) {
 		if err := <-committed; !errors.Is(err, ErrStaleDelivery) {
 			t.Fatal(err)
 		}
-		synctest.Wait() // until the deliveries of the lost link are gone
+		synctest.Wait() // let the client discard the stale deliveries
 		if err := (<-s.Deliveries()).Ack(ctx); err != nil {
 			t.Fatal(err)
 		}
@@ -72,8 +73,8 @@ func TestTransactionStaysOnItsLink(t *testing.T) {
 	})
 }
 
-// commitEarly commits a transaction with the first of two deliveries of a link that is restored once the second is
-// acknowledged.
+// commitEarly commits a transaction during restoring. The transaction acknowledges the first of two
+// deliveries, and restoring completes when the caller acknowledges the second.
 func commitEarly(t *testing.T) (context.Context, *fake, <-chan error, *Consumer) {
 	ctx, f, _, ch := setup(t, 0)
 	s, err := ch.Consume(ctx, "q", ConsumeOptions{})
@@ -98,8 +99,9 @@ func commitEarly(t *testing.T) (context.Context, *fake, <-chan error, *Consumer)
 	return ctx, f, committed, s
 }
 
-// TestOthersKeepWhatTheyHaveWhileAConsumerIsRefused: each new link would count as a delivery of what they hold.
-func TestOthersKeepWhatTheyHaveWhileAConsumerIsRefused(t *testing.T) {
+// A rejected consumer must be retried on the same link, because each new link would redeliver the
+// other consumers' unacknowledged messages.
+func TestRejectedConsumerIsRetriedOnSameLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, c, ch := setup(t, 0)
 		if _, err := ch.DeclareQueue(ctx, Queue{Name: "alone"}); err != nil {
@@ -119,7 +121,7 @@ func TestOthersKeepWhatTheyHaveWhileAConsumerIsRefused(t *testing.T) {
 		f.mu.Unlock()
 		f.dropAll()
 		d := <-s.Deliveries()
-		time.Sleep(lockPatience / 2)
+		time.Sleep(lockRetryPeriod / 2)
 		if err := d.Ack(ctx); err != nil {
 			t.Error(err)
 		}

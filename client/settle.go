@@ -8,25 +8,26 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// What can become of a delivery, as index into Channel.batches.
+// The ways to settle a delivery. They index Channel.batches.
 const (
-	acknowledge = iota
-	requeue
-	reject
+	settleAck = iota
+	settleRequeue
+	settleReject
 )
 
-// settlement gathers the deliveries that are settled alike while the writer is busy; they share one frame and outcome.
+// settlement batches the deliveries that are settled in the same way while the writer is busy. They
+// share their frames and their outcome.
 type settlement struct {
-	tags    []uint64
-	frames  int // not answered yet
-	err     error
-	unknown []native.Range // tags that the broker did not know any more, while all others are settled
-	settled chan struct{}  // closed by done
-	over    bool
+	tags     []uint64
+	frames   int // frames awaiting a response
+	err      error
+	unknown  []native.Range // tags that the broker no longer knew; all others were settled
+	settled  chan struct{}  // closed by done
+	finished bool
 }
 
 func (s *settlement) done(err error) {
-	if s.over {
+	if s.finished {
 		return
 	}
 	s.frames--
@@ -34,31 +35,42 @@ func (s *settlement) done(err error) {
 		s.err = err
 	}
 	if s.frames <= 0 || err != nil {
-		s.over = true
+		s.finished = true
 		close(s.settled)
 	}
 }
 
-// Ack acknowledges the delivery and waits until that is applied: the message will not be delivered again. After a
-// reconnection the error is ErrStaleDelivery; when the connection is lost on the way, ErrOutcomeUnknown. Settling what was
-// delivered with AutoAck does nothing, in whatever way.
-func (d *Delivery) Ack(ctx context.Context) error { return d.settle(ctx, acknowledge) }
+// Ack acknowledges the delivery and waits until the cluster has committed the acknowledgement.
+// After a nil error, the message will not be delivered again.
+//
+// Ack does not wait for a reconnection. It returns [ErrStaleDelivery] if the network connection
+// that carried the delivery is gone, and [ErrOutcomeUnknown] if it is lost before the response
+// arrives. It returns [ErrPreconditionFailed] if the delivery was already settled or its consumer
+// timeout expired. If ctx ends first, Ack returns the context's error, but the acknowledgement is
+// still sent.
+//
+// For a delivery that was acknowledged automatically, Ack and the other settling methods do nothing
+// and return nil.
+func (d *Delivery) Ack(ctx context.Context) error { return d.settle(ctx, settleAck) }
 
-// Nack gives the delivery back, to its queue with back, else for good (as Reject).
-func (d *Delivery) Nack(ctx context.Context, back bool) error {
-	if back {
-		return d.settle(ctx, requeue)
+// Nack returns the message to its queue for redelivery if requeue is true. Otherwise it is the same
+// as [Delivery.Reject]. It blocks and fails like [Delivery.Ack].
+func (d *Delivery) Nack(ctx context.Context, requeue bool) error {
+	if requeue {
+		return d.settle(ctx, settleRequeue)
 	}
-	return d.settle(ctx, reject)
+	return d.settle(ctx, settleReject)
 }
 
-// Reject discards the message (or has it dead-lettered, where the queue says so).
-func (d *Delivery) Reject(ctx context.Context) error { return d.settle(ctx, reject) }
+// Reject removes the message from its queue. The message is dead-lettered if the queue has a
+// dead-letter exchange, and discarded otherwise. Reject blocks and fails like [Delivery.Ack].
+func (d *Delivery) Reject(ctx context.Context) error { return d.settle(ctx, settleReject) }
 
-// AckAsync acknowledges without waiting. The only errors are ErrStaleDelivery and ErrClosed; a lost connection makes
-// the message come again.
+// AckAsync acknowledges the delivery without waiting for the broker. The only errors are
+// [ErrStaleDelivery] and [ErrClosed]. If the network connection is lost before the acknowledgement
+// is committed, the message is delivered again.
 func (d *Delivery) AckAsync() error {
-	_, err := d.enqueue(acknowledge)
+	_, err := d.enqueue(settleAck)
 	return err
 }
 
@@ -70,8 +82,8 @@ func (d *Delivery) settle(ctx context.Context, how int) error {
 	return d.await(ctx, s)
 }
 
-// settleOnce settles a handled delivery unless that has been requested already. Either way it waits for
-// the broker's answer or the end of the link.
+// settleOnce settles a handled delivery unless that has been requested already. Either way it waits
+// for the broker's answer or the end of the link.
 func (d *Delivery) settleOnce(how int) error {
 	d.ch.conn.mu.Lock()
 	s := d.settlement
@@ -86,7 +98,7 @@ func (d *Delivery) await(ctx context.Context, s *settlement) error {
 	select {
 	case <-s.settled:
 		if s.err == nil && slices.ContainsFunc(s.unknown, func(r native.Range) bool { return r.From <= d.DeliveryTag && d.DeliveryTag <= r.To }) {
-			return fmt.Errorf("%w: delivery %d was settled before, or its consumer had it for too long", ErrPreconditionFailed, d.DeliveryTag)
+			return fmt.Errorf("%w: delivery %d was already settled, or its consumer timed out", ErrPreconditionFailed, d.DeliveryTag)
 		}
 		return s.err
 	case <-ctx.Done():
@@ -103,24 +115,26 @@ func (d *Delivery) enqueue(how int) (*settlement, error) {
 	if d.ch.closed {
 		return nil, ErrClosed
 	}
-	return d.gather(how)
+	return d.enqueueLocked(how)
 }
 
-// acknowledgeTaken acknowledges what the user has taken from an AutoAck consumer. That goes on while the channel closes:
-// its close is sent when its consumers have ended.
+// acknowledgeTaken acknowledges a delivery that the application has received from an AutoAck
+// consumer. It also works while the channel is closing, because the close frame is sent only after
+// the consumers have ended.
 func (d *Delivery) acknowledgeTaken() {
 	d.ch.conn.mu.Lock()
 	defer d.ch.conn.mu.Unlock()
-	_, _ = d.gather(acknowledge)
+	_, _ = d.enqueueLocked(settleAck)
 }
 
-// gather is enqueue for callers that hold mu and have a delivery with a tag.
-func (d *Delivery) gather(how int) (*settlement, error) {
+// enqueueLocked adds the delivery to its channel's pending batch for how, and wakes the writer. The
+// caller holds the connection's mu.
+func (d *Delivery) enqueueLocked(how int) (*settlement, error) {
 	c := d.ch.conn
 	if c.closed {
 		return nil, ErrClosed
 	}
-	l := c.link // not ready: deliveries come as soon as their consumer is restored, before all of the link is
+	l := c.link // not c.ready: deliveries can arrive before restoring is complete
 	if l == nil || l.epoch != d.epoch {
 		return nil, ErrStaleDelivery
 	}
@@ -141,7 +155,7 @@ func (d *Delivery) gather(how int) (*settlement, error) {
 	return s, nil
 }
 
-// takeAcks appends the frames of all settlements that wait; called by the writer with mu held.
+// takeAcks appends the frames of all pending settlements to b. The writer calls it with mu held.
 func (c *Connection) takeAcks(l *link, b []byte) []byte {
 	if c.link != l {
 		return b
@@ -155,13 +169,13 @@ func (c *Connection) takeAcks(l *link, b []byte) []byte {
 			ch.batches[how] = nil
 			ranges := rangesOf(s.tags)
 			for part := range slices.Chunk(ranges, native.MaxRanges) {
-				head := ch.head(c.rid())
+				head := ch.head(c.nextRID())
 				c.settling[head.RID] = s
 				s.frames++
-				if how == acknowledge {
+				if how == settleAck {
 					b = native.AppendAck(b, &native.Ack{Head: head, Ranges: part})
 				} else {
-					b = native.AppendNack(b, &native.Nack{Head: head, Ranges: part, Requeue: how == requeue})
+					b = native.AppendNack(b, &native.Nack{Head: head, Ranges: part, Requeue: how == settleRequeue})
 				}
 			}
 		}
@@ -183,7 +197,7 @@ func rangesOf(tags []uint64) []native.Range {
 	return out
 }
 
-func (c *Connection) settled(r *native.SettleOK) error {
+func (c *Connection) handleSettleReply(r *native.SettleOK) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.settling[r.RID]
@@ -192,21 +206,22 @@ func (c *Connection) settled(r *native.SettleOK) error {
 	}
 	delete(c.settling, r.RID)
 	c.pub.wakeWaiters()
-	err := refusal(&r.Reply)
-	if len(r.Unknown) > 0 && r.Code == native.PreconditionFailed { // which is about those alone
+	err := replyError(&r.Reply)
+	if len(r.Unknown) > 0 && r.Code == native.PreconditionFailed { // the error applies only to the unknown tags
 		err = nil
 	}
-	if !s.over { // else whoever waited may look at it
+	if !s.finished { // once finished, waiters read s without the lock
 		s.unknown = append(s.unknown, r.Unknown...)
 	}
 	s.done(err)
 	if retryable(r.Code) && r.Code != native.Overloaded {
-		return refusal(&r.Reply)
+		return replyError(&r.Reply)
 	}
 	return nil
 }
 
-// dropSettlements fails what was not sent before the link's end; called with mu held.
+// dropSettlements fails the settlements that were unsent when the link ended. The caller holds the
+// connection's mu.
 func (ch *Channel) dropSettlements() {
 	ch.isDirty = false
 	for how, s := range ch.batches {

@@ -18,7 +18,7 @@ const maxMemory = 1 << 30
 
 // simulated is a client of three real nodes that run in virtual time and have a queue "q".
 type simulated struct {
-	operated
+	fixture
 	cluster    *simulation.Cluster
 	memoryUsed atomic.Uint64 // above maxMemory, the nodes block publishers
 }
@@ -27,7 +27,7 @@ func simulate(t *testing.T, test func(s *simulated), opts ...client.Option) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		s := &simulated{operated: operated{T: t, ctx: ctx}, cluster: simulation.NewCluster(1, slog.New(slog.DiscardHandler))}
+		s := &simulated{fixture: fixture{T: t, ctx: ctx}, cluster: simulation.NewCluster(1, slog.New(slog.DiscardHandler))}
 		s.cluster.Configure = func(c *server.Config) {
 			c.Broker.Watermarks.MemoryUsed, c.Broker.Watermarks.MaxMemory = s.memoryUsed.Load, maxMemory
 		}

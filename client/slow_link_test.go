@@ -13,39 +13,40 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// slow is a client's end of a connection that carries slowBytes every slowStep each way; the fake's heartbeat is a second.
-type slow struct{ net.Conn }
+// slowConn delays each read and write by slowStep, and reads at most slowBytes at a time. The
+// fake's heartbeat interval is one second.
+type slowConn struct{ net.Conn }
 
 const (
 	slowBytes = 1000
 	slowStep  = 100 * time.Millisecond
 )
 
-func (s slow) Read(b []byte) (int, error) {
+func (s slowConn) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b[:min(len(b), slowBytes)])
 	time.Sleep(slowStep)
 	return n, err
 }
 
-func (s slow) Write(b []byte) (int, error) {
+func (s slowConn) Write(b []byte) (int, error) {
 	time.Sleep(slowStep)
 	return s.Conn.Write(b)
 }
 
-// slowly is setup with such connections.
-func slowly(t *testing.T) (context.Context, *fake, *Connection, *Channel) {
+// setupSlow is like setup, but connects through a slowConn.
+func setupSlow(t *testing.T) (context.Context, *fake, *Connection, *Channel) {
 	f := startFake(t, 0)
 	ctx, c, ch := connect(t, f, WithDialer(func(ctx context.Context, node string) (net.Conn, error) {
 		conn, err := f.pipe(ctx, node)
-		return slow{conn}, err
+		return slowConn{conn}, err
 	}))
 	return ctx, f, c, ch
 }
 
-// TestLargeMessageArrivesOverASlowLink: each byte is a sign of life, not only a whole frame.
+// Every received byte must count as a heartbeat, not only a complete frame.
 func TestLargeMessageArrivesOverASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, f, _, ch := slowly(t)
+		ctx, f, _, ch := setupSlow(t)
 		f.mu.Lock()
 		f.queues["q"] = []native.Delivery{{Queue: "q", Body: make([]byte, 50*slowBytes)}}
 		f.mu.Unlock()
@@ -55,8 +56,8 @@ func TestLargeMessageArrivesOverASlowLink(t *testing.T) {
 	})
 }
 
-// TestSlowConsumerHoldsNothingUp: what a connection has to hear lies behind the deliveries of an AutoAck consumer.
-func TestSlowConsumerHoldsNothingUp(t *testing.T) {
+// Deliveries that an AutoAck consumer has not received must not delay the responses behind them.
+func TestSlowConsumerDoesNotStallConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 3 * autoAckBuffer / 2
 		ctx, f, _, ch := setup(t, 0)
@@ -65,7 +66,7 @@ func TestSlowConsumerHoldsNothingUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute / 4) // nor is the broker taken for silent
+		time.Sleep(time.Minute / 4) // must not cause a heartbeat timeout either
 		for i := range count {
 			if i%1000 == 0 {
 				if _, err := ch.Publish(ctx, "", "elsewhere", Message{}); err != nil {
@@ -79,10 +80,10 @@ func TestSlowConsumerHoldsNothingUp(t *testing.T) {
 	})
 }
 
-// TestTagIsFreeAfterACancelThatWasGivenUp: what is still under way to the old consumer is not for the new one.
-func TestTagIsFreeAfterACancelThatWasGivenUp(t *testing.T) {
+// Deliveries in flight to an abandoned consumer must not reach a new consumer with the same tag.
+func TestTagIsReusableAfterAbandonedCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, f, _, ch := slowly(t)
+		ctx, f, _, ch := setupSlow(t)
 		f.mu.Lock()
 		f.queues["old"] = []native.Delivery{{Queue: "old", Body: make([]byte, 5*slowBytes)}}
 		f.queues["new"] = []native.Delivery{{Queue: "new"}}
@@ -91,49 +92,51 @@ func TestTagIsFreeAfterACancelThatWasGivenUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Cancel(ended()); !errors.Is(err, context.Canceled) {
+		if err := s.Cancel(cancelledContext()); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 		if s, err = ch.Consume(ctx, "new", ConsumeOptions{Tag: "t"}); err != nil {
 			t.Fatal(err)
 		}
 		if d := <-s.Deliveries(); d.Queue != "new" {
-			t.Errorf("a delivery of queue %s", d.Queue)
+			t.Errorf("got a delivery from queue %s, want new", d.Queue)
 		}
 		if d, err := ch.Get(ctx, "old", true); d == nil || err != nil {
-			t.Error("the message is held for nobody:", d, err)
+			t.Error("the old consumer's message was not requeued:", d, err)
 		}
 	})
 }
 
-func TestGetGivenUpReturnsItsMessage(t *testing.T) {
+func TestAbandonedGetRequeuesMessage(t *testing.T) {
 	for _, autoAck := range []bool{false, true} {
-		t.Run(fmt.Sprintf("autoAck %v", autoAck), func(t *testing.T) { getGivenUp(t, autoAck) })
+		t.Run(fmt.Sprintf("autoAck %v", autoAck), func(t *testing.T) { testAbandonedGet(t, autoAck) })
 	}
 }
 
-func getGivenUp(t *testing.T, autoAck bool) {
+func testAbandonedGet(t *testing.T, autoAck bool) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, _, _, ch := slowly(t)
+		ctx, _, _, ch := setupSlow(t)
 		if _, err := ch.Publish(ctx, "", "q", Message{}); err != nil {
 			t.Fatal(err)
 		}
-		short, cancel := context.WithTimeout(ctx, slowStep*3/2) // the request has arrived, the answer has not
+		// Expire after the request arrives, but before its response does.
+		short, cancel := context.WithTimeout(ctx, slowStep*3/2)
 		defer cancel()
 		if _, err := ch.Get(short, "q", autoAck); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * slowStep)
 		if d, err := ch.Get(ctx, "q", false); d == nil || err != nil || d.epoch != 1 {
-			t.Fatal("the message is held for nobody:", d, err)
+			t.Fatal("the message was not requeued:", d, err)
 		}
 	})
 }
 
-// TestAckEndsWithItsChannel: also when neither the acknowledgement nor the close was sent before the link was lost.
-func TestAckEndsWithItsChannel(t *testing.T) {
+// Ack must return even if the link is lost before the acknowledgement and the channel's close are
+// sent.
+func TestAckReturnsAfterChannelCloseAndLinkLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, f, _, ch := slowly(t)
+		ctx, f, _, ch := setupSlow(t)
 		if _, err := ch.Publish(ctx, "", "q", Message{}); err != nil {
 			t.Fatal(err)
 		}
@@ -141,14 +144,15 @@ func TestAckEndsWithItsChannel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ch.PublishAsync(ctx, "", "q", Message{}); err != nil { // the writer is busy with it
+		// Keep the writer busy.
+		if _, err := ch.PublishAsync(ctx, "", "q", Message{}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		acked := make(chan error, 1)
 		go func() { acked <- d.Ack(ctx) }()
 		synctest.Wait()
-		if err := ch.Close(ended()); !errors.Is(err, context.Canceled) {
+		if err := ch.Close(cancelledContext()); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 		f.dropAll()

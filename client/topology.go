@@ -8,8 +8,9 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// topology is what was declared through the connection, durable or not: it is declared again over each new link, as by
-// RabbitMQ's clients, which does no harm where it is still there. Guarded by the Connection's mu.
+// topology records the exchanges, queues and bindings declared through the connection, durable or
+// not. As in RabbitMQ's clients, they are redeclared on each new link, which is a no-op for those
+// that still exist. It is guarded by the Connection's mu.
 type topology struct {
 	exchanges map[string]native.ExchangeDeclare
 	queues    map[string]native.QueueDeclare
@@ -27,7 +28,7 @@ func bindingName(b *native.Binding) string {
 	return fmt.Sprintf("%d %q %q %q %x", b.DestinationKind, b.Destination, b.Exchange, b.BindingKey, b.Arguments)
 }
 
-// forget drops the bindings from and to what was deleted.
+// forget drops the bindings from and to a deleted queue or exchange.
 func (t *topology) forget(kind uint8, name string) {
 	for k, b := range t.bindings {
 		if b.DestinationKind == kind && b.Destination == name || kind == native.ToExchange && b.Exchange == name {
@@ -36,42 +37,45 @@ func (t *topology) forget(kind uint8, name string) {
 	}
 }
 
-// forgetQueue drops a queue that is gone, and its bindings.
+// forgetQueue drops a deleted queue and its bindings.
 func (t *topology) forgetQueue(name string) {
 	delete(t.queues, name)
 	t.forget(native.ToQueue, name)
 }
 
-// Exchange describes an exchange to be declared.
+// Exchange describes an exchange for [Channel.DeclareExchange].
 type Exchange struct {
 	Name       string
-	Kind       string // direct, fanout, topic, headers, or x-delayed-message
-	Durable    bool
-	AutoDelete bool
-	Internal   bool
-	Arguments  map[string]any
-	Passive    bool // only ask whether it is there
+	Kind       string         // direct, fanout, topic, headers, or x-delayed-message
+	Durable    bool           // survives a restart of the whole cluster
+	AutoDelete bool           // deleted when its last binding is removed
+	Internal   bool           // receives messages only from other exchanges
+	Arguments  map[string]any // optional settings, such as alternate-exchange
+	Passive    bool           // only check that the exchange exists
 }
 
-// Queue describes a queue to be declared. An empty name gets one made up, which it keeps.
+// Queue describes a queue for [Channel.DeclareQueue].
 type Queue struct {
-	Name       string
-	Durable    bool
-	Exclusive  bool
-	AutoDelete bool
-	Arguments  map[string]any
-	Passive    bool // only ask whether it is there
+	Name       string         // if empty, a name is generated; see QueueState.Name
+	Durable    bool           // survives a restart of the whole cluster
+	Exclusive  bool           // private to this connection; deleted when it disconnects
+	AutoDelete bool           // deleted when its last consumer ends
+	Arguments  map[string]any // optional settings, such as x-message-ttl
+	Passive    bool           // only check that the queue exists
 }
 
-// QueueState is what the broker tells of a queue when it is declared.
+// QueueState is the state of a queue as reported by [Channel.DeclareQueue].
 type QueueState struct {
-	Name      string
-	Messages  uint64 // ready
-	Consumers uint32
+	Name      string // the declared or generated name
+	Messages  uint64 // messages ready for delivery; excludes unacknowledged ones
+	Consumers uint32 // number of consumers
 }
 
-// DeclareExchange creates an exchange; it succeeds when an equal one is there. After a lost connection it is declared again, as a
-// queue is.
+// DeclareExchange creates an exchange unless an equivalent one exists. It returns
+// [ErrPreconditionFailed] if the exchange exists with different settings, and [ErrNotFound] if
+// e.Passive is set and the exchange does not exist.
+//
+// Unless e.Passive is set, the exchange is declared again after each reconnection.
 func (ch *Channel) DeclareExchange(ctx context.Context, e Exchange) error {
 	args, err := native.EncodeTable(nil, e.Arguments)
 	if err != nil {
@@ -79,7 +83,7 @@ func (ch *Channel) DeclareExchange(ctx context.Context, e Exchange) error {
 	}
 	d := native.ExchangeDeclare{Head: ch.head(0), Name: e.Name, Kind: e.Kind, Durable: e.Durable, AutoDelete: e.AutoDelete,
 		Internal: e.Internal, Arguments: args, Passive: e.Passive}
-	return ch.do(ctx, &call{after: func(*call) {
+	return ch.do(ctx, &call{onSuccess: func(*call) {
 		if !d.Passive {
 			ch.conn.topology.init()
 			ch.conn.topology.exchanges[d.Name] = d
@@ -87,21 +91,28 @@ func (ch *Channel) DeclareExchange(ctx context.Context, e Exchange) error {
 	}}, func(rid uint64) native.Frame { d.RID = rid; return &d })
 }
 
-// DeclareQueue creates a queue; it succeeds when an equal one is there. After a lost connection it is declared again, with the
-// bindings made here: if somebody else has deleted it meanwhile, it comes back, empty. It does not when this connection deleted
-// it, or had a consumer there, which ended with it.
+// DeclareQueue creates a queue unless an equivalent one exists, and returns its state. It returns
+// [ErrPreconditionFailed] if the queue exists with different settings, [ErrResourceLocked] if it is
+// exclusive to another connection, and [ErrNotFound] if q.Passive is set and the queue does not
+// exist.
+//
+// Unless q.Passive is set, the queue and the bindings made through this connection are declared
+// again after each reconnection. A queue that another client has deleted is therefore recreated,
+// empty. It is not recreated if this connection deleted it, or had a consumer that was cancelled by
+// the deletion.
 func (ch *Channel) DeclareQueue(ctx context.Context, q Queue) (QueueState, error) {
 	args, err := native.EncodeTable(nil, q.Arguments)
 	if err != nil {
 		return QueueState{}, err
 	}
-	if q.Name == "" && !q.Passive { // chosen here, so that a repeated declare makes no second queue
+	// Generate the name here, so that a resent declaration does not create a second queue.
+	if q.Name == "" && !q.Passive {
 		q.Name = "warren.gen-" + rand.Text()
 	}
 	d := native.QueueDeclare{Head: ch.head(0), Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete,
 		Arguments: args, Passive: q.Passive}
 	var ok native.QueueDeclareOK
-	err = ch.do(ctx, &call{answer: &ok, after: func(*call) {
+	err = ch.do(ctx, &call{response: &ok, onSuccess: func(*call) {
 		if !d.Passive {
 			ch.conn.topology.init()
 			ch.conn.topology.queues[d.Name] = d
@@ -110,9 +121,10 @@ func (ch *Channel) DeclareQueue(ctx context.Context, q Queue) (QueueState, error
 	return QueueState{ok.Name, ok.Messages, ok.Consumers}, err
 }
 
-// DeleteExchange removes an exchange, with ifUnused only when no binding leads from it.
+// DeleteExchange deletes an exchange and its bindings. If ifUnused is true and the exchange is the
+// source of any binding, it returns [ErrPreconditionFailed] instead.
 func (ch *Channel) DeleteExchange(ctx context.Context, name string, ifUnused bool) error {
-	return ch.do(ctx, &call{removes: !ifUnused, after: func(*call) {
+	return ch.do(ctx, &call{deletes: !ifUnused, onSuccess: func(*call) {
 		delete(ch.conn.topology.exchanges, name)
 		ch.conn.topology.forget(native.ToExchange, name)
 	}}, func(rid uint64) native.Frame {
@@ -120,11 +132,13 @@ func (ch *Channel) DeleteExchange(ctx context.Context, name string, ifUnused boo
 	})
 }
 
-// DeleteQueue removes a queue and returns how many ready messages went with it. The number is 0 when the answer to a
-// first try was lost.
+// DeleteQueue deletes a queue and returns the number of ready messages that it held. It returns
+// [ErrPreconditionFailed] instead if ifUnused is true and the queue has consumers, or if ifEmpty is
+// true and it has ready messages. The count is 0 if the request took effect and was then resent
+// after a reconnection.
 func (ch *Channel) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (uint64, error) {
 	var ok native.QueueDeleteOK
-	err := ch.do(ctx, &call{answer: &ok, removes: !ifUnused && !ifEmpty, after: func(*call) {
+	err := ch.do(ctx, &call{response: &ok, deletes: !ifUnused && !ifEmpty, onSuccess: func(*call) {
 		ch.conn.topology.forgetQueue(name)
 	}}, func(rid uint64) native.Frame {
 		return &native.QueueDelete{Head: ch.head(rid), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
@@ -132,21 +146,27 @@ func (ch *Channel) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmp
 	return ok.Messages, err
 }
 
-// Purge removes the ready messages of a queue and returns how many they were.
+// Purge deletes the ready messages of a queue and returns their number. Unacknowledged messages are
+// kept. It returns [ErrNotFound] if the queue does not exist.
+//
+// A purge that is resent after a reconnection also deletes messages that arrived in between.
 func (ch *Channel) Purge(ctx context.Context, queue string) (uint64, error) {
 	var ok native.PurgeOK
-	err := ch.do(ctx, &call{answer: &ok}, func(rid uint64) native.Frame {
+	err := ch.do(ctx, &call{response: &ok}, func(rid uint64) native.Frame {
 		return &native.Purge{Head: ch.head(rid), Name: queue}
 	})
 	return ok.Messages, err
 }
 
-// Bind binds a queue to an exchange.
+// Bind routes the messages of an exchange that match key, or arguments for a headers exchange, to a
+// queue. It returns [ErrNotFound] if the exchange or the queue does not exist. The binding is
+// declared again after each reconnection.
 func (ch *Channel) Bind(ctx context.Context, exchange, queue, key string, arguments map[string]any) error {
 	return ch.bind(ctx, native.ToQueue, exchange, queue, key, arguments)
 }
 
-// BindExchange binds the exchange destination to the exchange source.
+// BindExchange is like [Channel.Bind], but routes messages from the exchange source to the exchange
+// destination.
 func (ch *Channel) BindExchange(ctx context.Context, source, destination, key string, arguments map[string]any) error {
 	return ch.bind(ctx, native.ToExchange, source, destination, key, arguments)
 }
@@ -157,18 +177,18 @@ func (ch *Channel) bind(ctx context.Context, kind uint8, source, destination, ke
 		return err
 	}
 	b := native.Binding{DestinationKind: kind, Destination: destination, Exchange: source, BindingKey: key, Arguments: args}
-	return ch.do(ctx, &call{after: func(*call) {
+	return ch.do(ctx, &call{onSuccess: func(*call) {
 		ch.conn.topology.init()
 		ch.conn.topology.bindings[bindingName(&b)] = b
 	}}, func(rid uint64) native.Frame { return &native.Bind{Head: ch.head(rid), Binding: b} })
 }
 
-// Unbind removes the binding of a queue that was made with exactly these values.
+// Unbind removes the binding that [Channel.Bind] created with the same parameters.
 func (ch *Channel) Unbind(ctx context.Context, exchange, queue, key string, arguments map[string]any) error {
 	return ch.unbind(ctx, native.ToQueue, exchange, queue, key, arguments)
 }
 
-// UnbindExchange removes the binding between two exchanges that was made with exactly these values.
+// UnbindExchange removes the binding that [Channel.BindExchange] created with the same parameters.
 func (ch *Channel) UnbindExchange(ctx context.Context, source, destination, key string, arguments map[string]any) error {
 	return ch.unbind(ctx, native.ToExchange, source, destination, key, arguments)
 }
@@ -179,6 +199,6 @@ func (ch *Channel) unbind(ctx context.Context, kind uint8, source, destination, 
 		return err
 	}
 	b := native.Binding{DestinationKind: kind, Destination: destination, Exchange: source, BindingKey: key, Arguments: args}
-	return ch.do(ctx, &call{removes: true, after: func(*call) { delete(ch.conn.topology.bindings, bindingName(&b)) }},
+	return ch.do(ctx, &call{deletes: true, onSuccess: func(*call) { delete(ch.conn.topology.bindings, bindingName(&b)) }},
 		func(rid uint64) native.Frame { return &native.Unbind{Head: ch.head(rid), Binding: b} })
 }

@@ -7,19 +7,21 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Tx gathers publishes and settlements that take effect as one, all or none, when it is committed. Not safe for
-// concurrent use.
+// A Tx collects publishes and settlements that take effect atomically when it is committed. To roll
+// back, discard the Tx without calling [Tx.Commit]. Only Commit blocks or reports errors.
+//
+// A Tx is not safe for concurrent use.
 type Tx struct {
 	ch    *Channel
 	ops   []native.Operation
-	epoch uint64 // of its deliveries; 0 when it has none
+	epoch uint64 // epoch of the link that carried its deliveries; 0 if it has none
 	err   error
 }
 
-// Tx begins a transaction; nothing is sent before Commit.
+// Tx starts a transaction on the channel. Nothing is sent before [Tx.Commit].
 func (ch *Channel) Tx() *Tx { return &Tx{ch: ch} }
 
-// Publish adds a publish. m.Body must stay as it is until Commit returns.
+// Publish adds a publish to the transaction. m.Body must not be modified until [Tx.Commit] returns.
 func (t *Tx) Publish(exchange, key string, m Message) {
 	properties, err := m.properties(nil)
 	if err != nil && t.err == nil {
@@ -29,12 +31,13 @@ func (t *Tx) Publish(exchange, key string, m Message) {
 		Body: m.Body, Mandatory: m.Mandatory})
 }
 
-// Ack adds an acknowledgement of a delivery of the same channel.
+// Ack adds an acknowledgement to the transaction. d must belong to the transaction's channel.
 func (t *Tx) Ack(d *Delivery) { t.settle(d, native.Operation{Kind: native.TypeAck}) }
 
-// Nack adds a giving back of a delivery of the same channel.
-func (t *Tx) Nack(d *Delivery, back bool) {
-	t.settle(d, native.Operation{Kind: native.TypeNack, Requeue: back})
+// Nack adds the equivalent of [Delivery.Nack] to the transaction. d must belong to the
+// transaction's channel.
+func (t *Tx) Nack(d *Delivery, requeue bool) {
+	t.settle(d, native.Operation{Kind: native.TypeNack, Requeue: requeue})
 }
 
 func (t *Tx) settle(d *Delivery, op native.Operation) {
@@ -52,27 +55,38 @@ func (t *Tx) settle(d *Delivery, op native.Operation) {
 	t.ops = append(t.ops, op)
 }
 
-// maxTxInline is how many bytes of bodies go in a transaction's frame; the others go ahead in parts.
+// maxTxInline limits the total size of the bodies in a transaction's frame. Further bodies are sent
+// ahead as parts.
 const maxTxInline = 8 << 20
 
-// Commit commits and returns the queues reached by each publish, in order. It is never sent twice: when the
-// connection is lost before the answer, the error is ErrOutcomeUnknown.
+// Commit sends the transaction and waits until the cluster has applied it. It returns the number of
+// queues that each publish was routed to, in order. An unroutable mandatory message shows as a
+// count of 0, not as an error. A transaction that publishes waits while an alarm blocks publishing.
+//
+// The client never resends a transaction: Commit returns [ErrOutcomeUnknown] if the network
+// connection is lost before the response arrives, and the outcome is also unknown if ctx ends
+// first. It returns [ErrStaleDelivery] if a delivery arrived before the last reconnection, and
+// [ErrPreconditionFailed] if one belongs to another channel or there are more than
+// [native.MaxTxOperations] operations.
+//
+// Commit does not reset the Tx, so a second call submits the same operations again.
 func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
 	if len(t.ops) > native.MaxTxOperations {
-		return nil, fmt.Errorf("%w: transaction of %d operations, at most %d are allowed", ErrPreconditionFailed, len(t.ops), native.MaxTxOperations)
+		return nil, fmt.Errorf("%w: transaction of %d operations exceeds the limit of %d", ErrPreconditionFailed, len(t.ops), native.MaxTxOperations)
 	}
 	c := t.ch.conn
 	var ok native.TxOK
-	k := &call{answer: &ok, once: true, over: t.epoch}
+	k := &call{response: &ok, noRetry: true, onlyEpoch: t.epoch}
 	err := c.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
 		if t.ch.closed {
 			k.err = ErrClosed
 			return nil
 		}
-		if t.epoch != 0 && (c.link == nil || c.link.epoch != t.epoch) { // not ready: as for settlements (gather)
+		// Compare with c.link rather than c.ready, as enqueueLocked does.
+		if t.epoch != 0 && (c.link == nil || c.link.epoch != t.epoch) {
 			k.err = ErrStaleDelivery
 			return nil
 		}
@@ -88,7 +102,7 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 		k.last = len(b)
 		b = native.Append(b, &native.Tx{Head: t.ch.head(rid), Operations: t.ops})
 		if size := len(b) - k.last - native.HeaderBytes; size > native.DefaultFrameMax {
-			k.err = fmt.Errorf("%w: a transaction of %d bytes besides the bodies, at most %d fit a frame", ErrContentTooLarge, size-inline, native.DefaultFrameMax-inline)
+			k.err = fmt.Errorf("%w: transaction of %d bytes, excluding bodies, exceeds the limit of %d", ErrContentTooLarge, size-inline, native.DefaultFrameMax-inline)
 			return nil
 		}
 		return b

@@ -15,18 +15,19 @@ func TestRule8TxIsNeverSentTwice(t *testing.T) {
 		t.Fatal(routed, err)
 	}
 	f.mu.Lock()
-	f.loseAnswer = native.TypeTx
+	f.dropRequest = native.TypeTx
 	f.mu.Unlock()
 	if _, err := tx.Commit(ctx); !errors.Is(err, ErrOutcomeUnknown) {
 		t.Fatal(err)
 	}
-	if _, err := ch.Publish(ctx, "", "q", Message{}); err != nil { // the connection is back
+	// Wait for the reconnection.
+	if _, err := ch.Publish(ctx, "", "q", Message{}); err != nil {
 		t.Fatal(err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.txs != 2 {
-		t.Fatalf("sent %d times", f.txs)
+		t.Fatalf("the broker received %d transactions, want 2", f.txs)
 	}
 }
 

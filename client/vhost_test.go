@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// TestAVhostCanBeDeletedFromWithin: the answer comes before the end of the connections there.
-func TestAVhostCanBeDeletedFromWithin(t *testing.T) {
-	o := operate(t)
+// The broker must respond to the deletion before it closes the connections in the vhost.
+func TestConnectionCanDeleteItsOwnVhost(t *testing.T) {
+	o := newFixture(t)
 	o.check(o.conn.PutVhost(o.ctx, "v"))
 	inside := make([]*client.Connection, 8)
 	for i := range inside {

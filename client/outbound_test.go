@@ -7,22 +7,23 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// What is lost on its way to the broker begins anew, whole: it does not count as a transaction whose outcome is unknown.
-func TestLargeLoadsOutliveALostLink(t *testing.T) {
+// If the link is lost while body parts are sent, the publish or transaction restarts from its first
+// part. The transaction's outcome is not unknown, since its final frame was never sent.
+func TestLargeBodiesAreResentAfterReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
 		lose := func() {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			f.loseAnswer = native.TypeBodyPart
+			f.dropRequest = native.TypeBodyPart
 		}
-		m := Message{Body: make([]byte, 3*maxAhead)}
+		m := Message{Body: make([]byte, 3*maxInFlightBytes)}
 		lose()
 		if r, err := ch.Publish(ctx, "", "q", m); err != nil || r.Routed != 1 {
 			t.Fatal(r, err)
 		}
 		if d, err := ch.Get(ctx, "q", true); err != nil || d == nil || len(d.Body) != len(m.Body) {
-			t.Fatal("not the whole message:", err)
+			t.Fatal("did not get the complete message:", err)
 		}
 		lose()
 		tx := ch.Tx()
@@ -33,15 +34,16 @@ func TestLargeLoadsOutliveALostLink(t *testing.T) {
 	})
 }
 
-// A transaction that publishes waits while publishes are held up, and so does the close of its channel. Other channels go on.
-func TestNothingPassesAHeldTransaction(t *testing.T) {
+// While publishing is blocked, a publishing transaction and the close of its channel must wait,
+// while other channels continue.
+func TestCloseDoesNotOvertakeBlockedTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, c, ch := setup(t, 0)
 		other, err := c.Channel(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
-		f.hold(true)
+		f.setBlocked(true)
 		synctest.Wait()
 		committed, closed := make(chan error, 1), make(chan error, 1)
 		go func() {
@@ -56,7 +58,7 @@ func TestNothingPassesAHeldTransaction(t *testing.T) {
 		if _, err := other.Get(ctx, "q", true); err != nil || f.txs != 0 || len(closed) != 0 {
 			t.Fatal(f.txs, len(closed), err)
 		}
-		f.hold(false)
+		f.setBlocked(false)
 		if err := <-committed; err != nil {
 			t.Error(err)
 		}

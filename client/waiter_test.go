@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 )
 
-// A large publish waits only for those that were there before it: small ones that come later would leave it no room.
-func TestPublishesWaitInTurn(t *testing.T) {
+// Publishes wait for the window in FIFO order, so that later small ones cannot starve a large one.
+func TestPublishWindowIsFIFO(t *testing.T) {
 	for name, want := range map[string][]int{
 		"answered":       {1, 2000, 2},
-		"given up":       {1, 2},
+		"cancelled":      {1, 2},
 		"channel closed": {1, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -22,7 +22,7 @@ func TestPublishesWaitInTurn(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				f.lead(-1) // so that nothing is answered
+				f.lead(-1) // without a leader, no publish is confirmed
 				synctest.Wait()
 				outcome := make(chan error, 3)
 				publish := func(ctx context.Context, ch *Channel, bytes int) {
@@ -38,20 +38,20 @@ func TestPublishesWaitInTurn(t *testing.T) {
 				publish(short, other, 2000)
 				publish(ctx, ch, 2)
 				switch name {
-				case "given up":
+				case "cancelled":
 					giveUp()
 					if err := <-outcome; !errors.Is(err, context.Canceled) {
 						t.Error(err)
 					}
 				case "channel closed":
-					_ = other.Close(ended())
+					_ = other.Close(cancelledContext())
 					if err := <-outcome; !errors.Is(err, ErrClosed) {
 						t.Error(err)
 					}
 				}
 				synctest.Wait()
 				if c.mu.Lock(); len(want) == 2 && c.pub.count != 2 {
-					t.Error("the one behind it still waits")
+					t.Error("the next publish is still waiting")
 				}
 				c.mu.Unlock()
 				f.lead(0)
@@ -67,7 +67,7 @@ func TestPublishesWaitInTurn(t *testing.T) {
 					got = append(got, len(d.Body))
 				}
 				if !slices.Equal(got, want) {
-					t.Errorf("messages of %d bytes came, not of %d", got, want)
+					t.Errorf("got message sizes %d, want %d", got, want)
 				}
 			})
 		})

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// TestConsumersKeepTheirPrefetch: a consumer has room for what it began with, whatever its channel was told since.
+// A restored consumer must keep its original prefetch, regardless of later Qos calls.
 func TestConsumersKeepTheirPrefetch(t *testing.T) {
 	ctx, f, _, ch := setup(t, 1)
 	for tag, prefetch := range map[string]uint32{"few": 2, "many": 100} {
@@ -35,7 +35,7 @@ func TestConsumersKeepTheirPrefetch(t *testing.T) {
 	}
 }
 
-// TestRequestsStayBehindEarlierPublishes: also when both wait for a link.
+// A request must not overtake an earlier publish, even when both wait for a reconnection.
 func TestRequestsStayBehindEarlierPublishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
@@ -46,12 +46,12 @@ func TestRequestsStayBehindEarlierPublishes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d, err := ch.Get(ctx, "q", false); d == nil || err != nil {
-			t.Fatal("published before the get:", d, err)
+			t.Fatal("the get overtook the earlier publish:", d, err)
 		}
 	})
 }
 
-// TestPublishesOutliveTheirChannel: its close waits for a link behind them, also when nobody waits for it.
+// A channel's close must be sent after its pending publishes, even if Close has already returned.
 func TestPublishesOutliveTheirChannel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
@@ -61,7 +61,7 @@ func TestPublishesOutliveTheirChannel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := ch.Close(ended()); !errors.Is(err, context.Canceled) {
+		if err := ch.Close(cancelledContext()); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 		f.lead(0)
@@ -71,7 +71,7 @@ func TestPublishesOutliveTheirChannel(t *testing.T) {
 	})
 }
 
-// TestDirectRepliesAreNotRepeated: the broker remembers none, so that the second would arrive too.
+// The broker does not deduplicate direct replies, so a resent one would be delivered twice.
 func TestDirectRepliesAreNotRepeated(t *testing.T) {
 	ctx, f, _, ch := setup(t, 1)
 	f.mu.Lock()
@@ -81,7 +81,7 @@ func TestDirectRepliesAreNotRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.mu.Lock()
-	f.refuse, f.refuseCode = 1, native.NotLeader // without effect
+	f.refuse, f.refuseCode = 1, native.NotLeader // this rejection means that the publish had no effect
 	f.mu.Unlock()
 	if _, err := ch.Publish(ctx, "", "amq.rabbitmq.reply-to.x", Message{}); err != nil {
 		t.Fatal(err)
@@ -91,15 +91,16 @@ func TestDirectRepliesAreNotRepeated(t *testing.T) {
 func TestLimitedMoveIsNotRepeated(t *testing.T) {
 	ctx, f, c, _ := setup(t, 1)
 	f.mu.Lock()
-	f.loseAnswer = native.TypeMove
+	f.dropRequest = native.TypeMove
 	f.mu.Unlock()
 	if _, err := c.Move(ctx, Move{Queue: "q", Limit: 1}, nil); !errors.Is(err, ErrOutcomeUnknown) {
 		t.Fatal(err)
 	}
 }
 
-// TestAutoDeleteQueueStaysAway: it went with its last consumer; nobody would empty another one.
-func TestAutoDeleteQueueStaysAway(t *testing.T) {
+// An auto-delete queue that lost its last consumer must not be redeclared, since no consumer would
+// drain it.
+func TestAutoDeleteQueueIsNotRedeclared(t *testing.T) {
 	ctx, f, _, ch := setup(t, 1)
 	if _, err := ch.DeclareQueue(ctx, Queue{Name: "passing", AutoDelete: true}); err != nil {
 		t.Fatal(err)
@@ -120,10 +121,10 @@ func TestAutoDeleteQueueStaysAway(t *testing.T) {
 	}
 }
 
-// TestAQueueWhoseDeletionWasGivenUpStaysAway: the broker had the request, and its answer came too late.
-func TestAQueueWhoseDeletionWasGivenUpStaysAway(t *testing.T) {
+// A queue must not be redeclared if its deletion reached the broker but timed out in the client.
+func TestQueueIsNotRedeclaredAfterTimedOutDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, f, _, ch := slowly(t)
+		ctx, f, _, ch := setupSlow(t)
 		if _, err := ch.DeclareQueue(ctx, Queue{Name: "gone", Durable: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -142,8 +143,9 @@ func TestAQueueWhoseDeletionWasGivenUpStaysAway(t *testing.T) {
 	})
 }
 
-// TestQueueOfSomebodyElseIsLeftOut: an exclusive queue that another client took meanwhile does not keep the rest away.
-func TestQueueOfSomebodyElseIsLeftOut(t *testing.T) {
+// An exclusive queue that another client has taken must not keep the connection from being
+// restored.
+func TestRestoreSkipsLockedQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
 		if _, err := ch.DeclareQueue(ctx, Queue{Name: "mine", Exclusive: true}); err != nil {
@@ -154,14 +156,15 @@ func TestQueueOfSomebodyElseIsLeftOut(t *testing.T) {
 		f.mu.Unlock()
 		f.dropAll()
 		start := time.Now()
-		if _, err := ch.Publish(ctx, "", "q", Message{}); err != nil || time.Since(start) > 2*lockPatience {
+		if _, err := ch.Publish(ctx, "", "q", Message{}); err != nil || time.Since(start) > 2*lockRetryPeriod {
 			t.Fatal(err, time.Since(start))
 		}
 	})
 }
 
-// TestExclusiveConsumerOutlivesItsOldConnection: the broker may notice that one's end later than the client.
-func TestExclusiveConsumerOutlivesItsOldConnection(t *testing.T) {
+// Restoring an exclusive consumer must be retried, since the broker may notice the old link's loss
+// later than the client.
+func TestRestoreRetriesExclusiveConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
 		s, err := ch.Consume(ctx, "q", ConsumeOptions{Exclusive: true})
@@ -182,9 +185,9 @@ func TestExclusiveConsumerOutlivesItsOldConnection(t *testing.T) {
 	})
 }
 
-// TestChannelsOutliveTheirOldConnection: at the limit of their user they cannot be opened before the broker has noticed that
-// one's end.
-func TestChannelsOutliveTheirOldConnection(t *testing.T) {
+// At the user's channel limit, reopening a channel must be retried until the broker notices the old
+// link's loss.
+func TestRestoreRetriesAtChannelLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
 		s, err := ch.Consume(ctx, "q", ConsumeOptions{})
@@ -203,8 +206,9 @@ func TestChannelsOutliveTheirOldConnection(t *testing.T) {
 	})
 }
 
-// TestPublishIsInDoubtWhenItsChannelStaysAway: that the channel is refused does not tell what the publish did before.
-func TestPublishIsInDoubtWhenItsChannelStaysAway(t *testing.T) {
+// If a channel cannot be restored, the rejection of a resent publish does not reveal whether the
+// first attempt took effect.
+func TestPublishOutcomeIsUnknownIfChannelIsNotRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
 		f.mu.Lock()
@@ -215,12 +219,12 @@ func TestPublishIsInDoubtWhenItsChannelStaysAway(t *testing.T) {
 		}
 		var refused *Error
 		if _, err := ch.Publish(ctx, "", "q", Message{}); !errors.As(err, &refused) || errors.Is(err, ErrOutcomeUnknown) {
-			t.Fatal("a publish that was sent once:", err)
+			t.Fatal("want a definite rejection for a publish that was sent once, got", err)
 		}
 	})
 }
 
-func ended() context.Context {
+func cancelledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
@@ -232,20 +236,20 @@ func TestCancelWithAnEndedContextCancels(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Cancel(ended()); !errors.Is(err, context.Canceled) {
+	if err := s.Cancel(cancelledContext()); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	if _, err := ch.Publish(ctx, "", "q", Message{}); err != nil {
 		t.Fatal(err)
 	}
 	if d, err := ch.Get(ctx, "q", false); d == nil || d.Redelivered || err != nil {
-		t.Fatal("the message went to nobody:", d, err)
+		t.Fatal("want a first delivery of the message, got", d, err)
 	}
 }
 
 func TestCloseWithAnEndedContextCloses(t *testing.T) {
 	ctx, _, c, ch := setup(t, 1)
-	_ = ch.Close(ended())
+	_ = ch.Close(cancelledContext())
 	for range 3 {
 		if _, err := c.Channel(ctx); err != nil {
 			t.Fatal(err)
@@ -254,16 +258,17 @@ func TestCloseWithAnEndedContextCloses(t *testing.T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.channels) != 3 {
-		t.Errorf("%d channels are kept", len(c.channels))
+		t.Errorf("the connection tracks %d channels, want 3", len(c.channels))
 	}
 }
 
-// TestAnswerCountsWhenItsContextEndsWithIt: the message of a get would be lost else.
-func TestAnswerCountsWhenItsContextEndsWithIt(t *testing.T) {
+// A response that arrives just as the context ends must be returned, or a get would lose its
+// message.
+func TestResponseWinsOverContextCancellation(t *testing.T) {
 	ctx, _, c, _ := setup(t, 1)
 	for range 20 {
 		ctx, cancel := context.WithCancel(ctx)
-		if err := c.do(ctx, &call{after: func(*call) { cancel() }}, func(rid uint64) native.Frame {
+		if err := c.do(ctx, &call{onSuccess: func(*call) { cancel() }}, func(rid uint64) native.Frame {
 			return &native.Purge{Head: native.Head{RID: rid, Channel: controlChannel}, Name: "q"}
 		}); err != nil {
 			t.Fatal(err)

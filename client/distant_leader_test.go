@@ -9,20 +9,20 @@ import (
 	"time"
 )
 
-// far is a client's end of a connection whose first answer is a round trip away.
-type far struct {
+// distantConn delays its first read by one round trip.
+type distantConn struct {
 	net.Conn
 	trip time.Duration
 	once sync.Once
 }
 
-func (f *far) Read(b []byte) (int, error) {
+func (f *distantConn) Read(b []byte) (int, error) {
 	f.once.Do(func() { time.Sleep(f.trip) })
 	return f.Conn.Read(b)
 }
 
-// TestFarLeaderIsFound has a follower next door and the leader on another continent.
-func TestFarLeaderIsFound(t *testing.T) {
+// The client must find a high-latency leader even though a nearby follower always replies first.
+func TestDistantLeaderIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startFake(t, 0)
 		const trip = 200 * time.Millisecond
@@ -35,7 +35,7 @@ func TestFarLeaderIsFound(t *testing.T) {
 			}
 			select {
 			case <-time.After(trip):
-				return &far{Conn: conn, trip: trip}, nil
+				return &distantConn{Conn: conn, trip: trip}, nil
 			case <-ctx.Done():
 				conn.Close()
 				return nil, ctx.Err()
@@ -44,6 +44,6 @@ func TestFarLeaderIsFound(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.shut(ErrClosed)
+		c.shutdown(ErrClosed)
 	})
 }

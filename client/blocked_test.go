@@ -5,9 +5,9 @@ import (
 	"testing/synctest"
 )
 
-// What was published before a link was lost waits while the broker behind the next one holds publishes up, and so does what
-// was asked for behind it. Other channels go on.
-func TestNothingIsPublishedAgainWhileHeldUp(t *testing.T) {
+// If publishing is blocked on a new link, pending publishes and later requests on their channel
+// must wait, while other channels continue.
+func TestPublishesAreNotResentWhileBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, c, ch := setup(t, 0)
 		other, err := c.Channel(ctx)
@@ -29,19 +29,19 @@ func TestNothingIsPublishedAgainWhileHeldUp(t *testing.T) {
 		}
 		go get()
 		synctest.Wait()
-		f.hold(true)
+		f.setBlocked(true)
 		f.lead(0)
 		if d, err := other.Get(ctx, "q", true); d != nil || err != nil {
-			t.Fatal("published while it is held up:", d, err)
+			t.Fatal("the message was published while publishing was blocked:", d, err)
 		}
 		go get()
 		synctest.Wait()
 		if len(got) > 0 {
-			t.Fatal("a get passed the publish in front of it:", <-got)
+			t.Fatal("a get overtook the earlier publish:", <-got)
 		}
-		f.hold(false)
+		f.setBlocked(false)
 		if first, second := <-got, <-got; (first == nil) == (second == nil) {
-			t.Error("not published before the gets, or more than once:", first, second)
+			t.Error("want exactly one get to return the message:", first, second)
 		}
 	})
 }

@@ -13,21 +13,21 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// operated is a connection to a real node with two queues.
-type operated struct {
+// fixture is a connection to a real node. newFixture declares the queues "from" and "to".
+type fixture struct {
 	*testing.T
 	ctx  context.Context
 	conn *client.Connection
 	ch   *client.Channel
 }
 
-func operate(t *testing.T) *operated {
+func newFixture(t *testing.T) *fixture {
 	address, stop := startNode()
 	t.Cleanup(stop)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	conn, err := client.Dial(ctx, []string{address}, client.WithName("operator"))
-	o := &operated{t, ctx, conn, nil}
+	o := &fixture{t, ctx, conn, nil}
 	o.check(err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
 	o.ch, err = conn.Channel(ctx)
@@ -39,14 +39,14 @@ func operate(t *testing.T) *operated {
 	return o
 }
 
-func (o *operated) check(err error) {
+func (o *fixture) check(err error) {
 	o.Helper()
 	if err != nil {
 		o.Fatal(err)
 	}
 }
 
-func (o *operated) publish(queue string, bodies ...[]byte) {
+func (o *fixture) publish(queue string, bodies ...[]byte) {
 	o.Helper()
 	var confirms []*client.Confirm
 	for i, body := range bodies {
@@ -60,13 +60,13 @@ func (o *operated) publish(queue string, bodies ...[]byte) {
 	}
 }
 
-func (o *operated) peek(queue string, p client.Peek) (list []*client.Peeked) {
+func (o *fixture) peek(queue string, p client.Peek) (list []*client.Peeked) {
 	o.Helper()
 	o.check(o.conn.Peek(o.ctx, queue, p, func(m *client.Peeked) error { list = append(list, m); return nil }))
 	return list
 }
 
-func (o *operated) bodies(queue string) (list []string) {
+func (o *fixture) bodies(queue string) (list []string) {
 	o.Helper()
 	for _, m := range o.peek(queue, client.Peek{}) {
 		list = append(list, string(m.Body))
@@ -74,7 +74,7 @@ func (o *operated) bodies(queue string) (list []string) {
 	return list
 }
 
-func (o *operated) move(m client.Move, want client.Tally) {
+func (o *fixture) move(m client.Move, want client.Tally) {
 	o.Helper()
 	got, err := o.conn.Move(o.ctx, m, nil)
 	o.check(err)
@@ -82,7 +82,7 @@ func (o *operated) move(m client.Move, want client.Tally) {
 		got.Reason = ""
 	}
 	if got != want {
-		o.Errorf("%+v moved %+v, want %+v", m, got, want)
+		o.Errorf("move %+v: got %+v, want %+v", m, got, want)
 	}
 }
 
@@ -93,9 +93,9 @@ func numbered(n int) (bodies [][]byte) {
 	return bodies
 }
 
-// TestPeekChangesNothing: who holds a message is seen, and a look leaves no trace.
+// Peek must report the holder of a message and leave order and delivery state unchanged.
 func TestPeekChangesNothing(t *testing.T) {
-	o := operate(t)
+	o := newFixture(t)
 	o.publish("from", numbered(3000)...)
 	o.check(o.ch.Qos(o.ctx, 1, false))
 	consumer, err := o.ch.Consume(o.ctx, "from", client.ConsumeOptions{})
@@ -105,20 +105,20 @@ func TestPeekChangesNothing(t *testing.T) {
 	for range 3 {
 		all := o.peek("from", client.Peek{})
 		if len(all) != 3000 || all[2999].Sequence != 3000 {
-			t.Fatalf("%d messages", len(all))
+			t.Fatalf("got %d messages, want 3000", len(all))
 		}
 		m := all[0]
 		if h := m.Holder; m.State != client.StateHeld || h == nil || h.ConsumerTag != first.ConsumerTag || h.ClientName != "operator" || h.Peer == "" ||
 			h.Since.After(began.Add(time.Second)) || h.Since.Before(began.Add(-time.Minute)) {
-			t.Fatalf("the held message: %+v, %+v", m, m.Holder)
+			t.Fatalf("wrong unacknowledged message: %+v, holder %+v", m, m.Holder)
 		}
 		if m := all[1]; m.State != client.StateReady || m.Holder != nil || m.Deliveries != 0 || m.Redelivered || string(m.Body) != "00001" || m.Headers["n"] != int64(1) {
-			t.Fatalf("a ready message: %+v", m)
+			t.Fatalf("wrong ready message: %+v", m)
 		}
 	}
 	got := o.peek("from", client.Peek{Offset: 1000, Limit: 1200, Truncate: 3, Filter: client.Filter{Headers: []client.HeaderFilter{{Name: "even", Value: "true"}}}})
 	if len(got) != 500 || string(got[0].Body) != "020" || got[0].BodyBytes != 5 || got[0].Sequence != 2001 {
-		t.Fatalf("%d messages, %+v", len(got), got[0])
+		t.Fatalf("got %d messages starting with %+v, want 500 starting at sequence 2001", len(got), got[0])
 	}
 	o.check(first.Nack(o.ctx, true))
 	if again := <-consumer.Deliveries(); string(again.Body) != "00000" || !again.Redelivered {
@@ -127,14 +127,15 @@ func TestPeekChangesNothing(t *testing.T) {
 		o.check(again.Ack(o.ctx))
 	}
 	if next := <-consumer.Deliveries(); string(next.Body) != "00001" || next.Redelivered {
-		t.Fatalf("what was looked at comes as %s, redelivered %v", next.Body, next.Redelivered)
+		t.Fatalf("got %s with redelivered=%v, want a first delivery of 00001", next.Body, next.Redelivered)
 	}
 }
 
-// TestMovesBesideConsumers: rule 3. Each message is consumed once or moved, never both, while messages go there and back.
-func TestMovesBesideConsumers(t *testing.T) {
+// Rule 3: while messages are moved back and forth, each is either consumed once or still queued,
+// never both.
+func TestMoveWithConcurrentConsumer(t *testing.T) {
 	const count = 4000
-	o := operate(t)
+	o := newFixture(t)
 	o.check(o.ch.Qos(o.ctx, 50, false))
 	consumer, err := o.ch.Consume(o.ctx, "from", client.ConsumeOptions{})
 	o.check(err)
@@ -163,7 +164,7 @@ func TestMovesBesideConsumers(t *testing.T) {
 		moved += int(there.Moved + back.Moved)
 	}
 	<-published
-	for { // until nothing is left there, neither ready nor unacknowledged
+	for { // wait until the queue has no ready or unacknowledged messages
 		rows, err := o.conn.Queues(o.ctx, "from")
 		o.check(err)
 		if rows[0].Messages == 0 {
@@ -175,22 +176,22 @@ func TestMovesBesideConsumers(t *testing.T) {
 	all := append(o.bodies("to"), consumed...)
 	slices.Sort(all)
 	if n := len(slices.Compact(slices.Clone(all))); n != count || len(all) != count {
-		t.Errorf("%d messages were consumed or are moved, %d different ones, of %d", len(all), n, count)
+		t.Errorf("got %d consumed or moved messages, %d distinct; want %d", len(all), n, count)
 	}
 	t.Logf("%d moves, %d consumed", moved, len(consumed))
 }
 
-// TestLargeBodiesMove: bodies that travel in parts.
+// Moving must preserve bodies that are large enough to be sent in parts.
 func TestLargeBodiesMove(t *testing.T) {
-	o := operate(t)
+	o := newFixture(t)
 	large := func(b byte) []byte { return bytes.Repeat([]byte{b}, 3<<20+1) }
 	o.publish("from", large('a'), []byte("small"), large('b'), large('c'))
-	d, err := o.ch.Get(o.ctx, "from", false) // a is held
+	d, err := o.ch.Get(o.ctx, "from", false) // leaves a unacknowledged
 	o.check(err)
 	o.move(client.Move{Queue: "from", Target: native.MoveToQueue, To: "to"}, client.Tally{Matched: 4, Moved: 3, Held: 1})
 	got := o.peek("to", client.Peek{Truncate: 1 << 30})
 	if len(got) != 3 || string(got[0].Body) != "small" || got[1].BodyBytes != 3<<20+1 || got[2].Body[0] != 'c' {
-		t.Fatalf("%d messages", len(got))
+		t.Fatalf("got %d messages, want small, b and c", len(got))
 	}
 	_, err = o.ch.Get(o.ctx, "to", true) // small
 	o.check(err)
@@ -201,27 +202,26 @@ func TestLargeBodiesMove(t *testing.T) {
 	o.move(client.Move{Queue: "from", Target: native.MoveToExchange, To: "", Key: "nowhere"}, client.Tally{Matched: 1, Kept: 1})
 	o.move(client.Move{Queue: "from", Target: native.MoveToExchange, To: "", Key: "to"}, client.Tally{Matched: 1, Moved: 1})
 	if n := len(o.bodies("from")); n != 0 {
-		t.Errorf("%d messages are left", n)
+		t.Errorf("%d messages are left, want 0", n)
 	}
 }
 
-// TestDeleteByFilter: with a limit and without.
 func TestDeleteByFilter(t *testing.T) {
-	o := operate(t)
+	o := newFixture(t)
 	o.publish("from", numbered(1000)...)
 	even := client.Filter{Headers: []client.HeaderFilter{{Name: "even", Value: "true"}}}
 	o.move(client.Move{Queue: "from", Target: native.MoveToNowhere, Filter: even, Limit: 10, DryRun: true}, client.Tally{Matched: 10, Moved: 10})
 	o.move(client.Move{Queue: "from", Target: native.MoveToNowhere, Filter: even, Limit: 10}, client.Tally{Matched: 10, Moved: 10})
 	if got := o.bodies("from"); len(got) != 990 || got[10] != "00020" {
-		t.Fatalf("%d messages, %s", len(got), got[10])
+		t.Fatalf("got %d messages with %s at index 10, want 990 and 00020", len(got), got[10])
 	}
 	o.move(client.Move{Queue: "from", Target: native.MoveToNowhere, Filter: even}, client.Tally{Matched: 490, Moved: 490})
 	if got := o.bodies("from"); len(got) != 500 || got[0] != "00001" {
-		t.Fatalf("%d messages, %s", len(got), got[0])
+		t.Fatalf("got %d messages starting with %s, want 500 and 00001", len(got), got[0])
 	}
 }
 
-// BenchmarkMove moves messages of 100 bytes there and back, on one node.
+// BenchmarkMove moves 100-byte messages back and forth between two queues on one node.
 func BenchmarkMove(b *testing.B) {
 	const count = 20_000
 	address, stop := startNode()

@@ -1,0 +1,57 @@
+// Package client is the Go client for Warren's native protocol.
+//
+// [Dial] connects to a cluster, and [Connection.Channel] opens a [Channel] on which to declare
+// queues, publish and consume:
+//
+//	conn, err := client.Dial(ctx, []string{"127.0.0.1:5670"})
+//	...
+//	defer conn.Close(ctx)
+//	ch, err := conn.Channel(ctx)
+//	...
+//	_, err = ch.DeclareQueue(ctx, client.Queue{Name: "invoices", Durable: true})
+//	...
+//	_, err = ch.Publish(ctx, "", "invoices", client.Message{Body: body})
+//
+// To receive messages, pass a function to [Channel.Handle], or use [Channel.Consume] or
+// [Channel.Get] and acknowledge each [Delivery] yourself.
+//
+// # Reconnection
+//
+// A [Connection] finds the cluster's leader. When the network connection fails or the leader
+// changes, it reconnects and restores its channels, declared topology and consumers.
+//
+//   - Unconfirmed publishes are resent in order. Each carries a producer ID and a sequence number,
+//     so the broker applies it only once.
+//   - Unacknowledged messages are delivered again, so delivery is at least once. Settling the
+//     earlier delivery fails with [ErrStaleDelivery].
+//   - Other pending requests are resent, except for those that are unsafe to repeat, such as
+//     [Tx.Commit]. These fail with [ErrOutcomeUnknown].
+//
+// # Blocking and contexts
+//
+// Unless its documentation says otherwise, a method that takes a context blocks until the broker
+// responds, which includes waiting for a reconnection. There is no default timeout. If the context
+// ends first, the method returns an error that matches the context's, and a request that was
+// already sent may still take effect.
+//
+// # Errors
+//
+// When the broker rejects a request, the method returns an [*Error], and the channel stays open.
+// Test for a cause with [errors.Is] and the package's error variables, such as [ErrNotFound].
+// Requests on a closed channel or connection fail with [ErrClosed].
+//
+// # Concurrency
+//
+// The methods of [Connection], [Channel], [Consumer], [Delivery] and [Confirm] are safe for
+// concurrent use; those of [Tx] are not. A Connection runs background goroutines until it is
+// closed.
+package client
+
+// Implementation notes:
+//
+// A link is one network connection. The supervisor goroutine (Connection.run) establishes one link
+// at a time, and each link has a reader and a writer goroutine. An AutoAck consumer has one more
+// goroutine, Consumer.forward.
+//
+// Connection.mu guards the state of the connection and of all its channels. Consumer.mu may be held
+// while acquiring Connection.mu, but not the other way round.
