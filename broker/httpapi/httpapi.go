@@ -1,5 +1,3 @@
-// Package httpapi serves a node's health, cluster status and metrics over HTTP. It reads everything through the
-// functions of its Config, so it needs no running broker.
 package httpapi
 
 import (
@@ -19,62 +17,69 @@ import (
 )
 
 const (
-	// readyTimeout bounds one question about readiness.
+	// readyTimeout limits a readiness check.
 	readyTimeout = 2 * time.Second
-	// barrierTimeout is how long a read waits for this node to catch up with the leader.
+	// barrierTimeout limits how long a status request waits for this node to catch up.
 	barrierTimeout = 2 * time.Second
-	// statusTimeout bounds asking all members for their reports.
+	// statusTimeout limits collecting the members' reports, and removing a member.
 	statusTimeout = 5 * time.Second
-	// maxScrapes bounds scrapes of /metrics under way at once; more are answered 503.
+	// maxScrapes limits concurrent requests for /metrics. Further requests get status 503.
 	maxScrapes = 4
 )
 
-// Config is what the endpoints read from. All functions are called from several goroutines at once. A nil function
-// leaves its part out: Live and Ready then say yes, Barrier does not wait, Status answers 503, and the metrics of
-// the others are not exported.
+// Config supplies the data for the endpoints. Its functions must be safe for concurrent use. Any of
+// them may be nil: the Live and Ready checks then pass, Barrier is skipped, the endpoints for
+// Status and Remove return 503, and the metrics of the other functions are omitted.
 type Config struct {
-	Live    func() error                                            // nil while the process is worth keeping
-	Ready   func(ctx context.Context) error                         // nil when this node knows a leader and has caught up
-	Status  func(ctx context.Context) (native.ClusterStatus, error) // what this node knows of the cluster
-	Barrier func(ctx context.Context) error                         // nil once this node has applied what the leader has
-	Remove  func(ctx context.Context, nodeID string) error          // takes a member out of the cluster; only on the leader
+	// Live returns an error if the process should be restarted.
+	Live func() error
+	// Ready returns nil if this node knows a leader and has caught up with it.
+	Ready func(ctx context.Context) error
+	// Status returns this node's view of the cluster.
+	Status func(ctx context.Context) (native.ClusterStatus, error)
+	// Barrier waits until this node has applied the entries that the leader has applied.
+	Barrier func(ctx context.Context) error
+	// Remove removes a member from the cluster. It succeeds only on the leader.
+	Remove func(ctx context.Context, nodeID string) error
 
+	// Broker, Node, Machine and Applied are the sources of the metrics.
 	Broker  func() broker.Stats
 	Node    func() cluster.Stats
 	Machine func() fsm.Totals
 	Applied func() (index, term uint64)
+	// Version is shown on the status page and in warren_build_info.
 	Version string
 }
 
-// api is the handler. It has no state of its own.
+// api holds the handlers. It is immutable after New.
 type api struct {
 	Config
 	mux *http.ServeMux
 }
 
-// New returns the handler of all endpoints. Each call makes a metrics registry of its own, so several nodes run in
-// one process. Safe for concurrent use.
+// New returns the handler for all endpoints. It is safe for concurrent use. Each handler has its
+// own metrics registry, so several nodes can run in one process.
 func New(c Config) http.Handler {
 	a := &api{Config: c, mux: http.NewServeMux()}
-	a.read("/{$}", a.index)
-	a.read("/healthz/live", a.live)
-	a.read("/healthz/ready", a.ready)
-	a.read("/v1/cluster", a.cluster)
+	a.handleGet("/{$}", a.index)
+	a.handleGet("/healthz/live", a.live)
+	a.handleGet("/healthz/ready", a.ready)
+	a.handleGet("/v1/cluster", a.cluster)
 	a.mux.HandleFunc("DELETE /v1/cluster/members/{node}", withoutOptions(a.remove))
-	a.read("/metrics", promhttp.HandlerFor(newRegistry(c), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}).ServeHTTP)
+	a.handleGet("/metrics", promhttp.HandlerFor(newRegistry(c), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}).ServeHTTP)
 	a.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		refuse(w, http.StatusNotFound, "not_found", fmt.Sprintf("there is nothing at %.200q; GET / names the endpoints", r.URL.Path))
+		writeError(w, http.StatusNotFound, "not_found", fmt.Sprintf("no endpoint at %.200q; GET / lists the endpoints", r.URL.Path))
 	})
 	return a.mux
 }
 
-// read serves GET and HEAD at a path and refuses other methods.
-func (a *api) read(path string, serve http.HandlerFunc) {
+// handleGet registers a handler for GET and HEAD at a path, and rejects other methods.
+func (a *api) handleGet(path string, serve http.HandlerFunc) {
 	a.mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")
-			refuse(w, http.StatusMethodNotAllowed, "method_not_allowed",
-				fmt.Sprintf("%.20s is not possible at %s; use GET", r.Method, r.URL.Path))
+			writeError(w, http.StatusMethodNotAllowed, "method_not_allowed",
+				fmt.Sprintf("method %.20s is not allowed at %s; use GET", r.Method, r.URL.Path))
 			return
 		}
 		serve(w, r)
@@ -84,11 +89,11 @@ func (a *api) read(path string, serve http.HandlerFunc) {
 func (a *api) live(w http.ResponseWriter, _ *http.Request) {
 	if a.Live != nil {
 		if err := a.Live(); err != nil {
-			refuse(w, http.StatusServiceUnavailable, "not_live", err.Error())
+			writeError(w, http.StatusServiceUnavailable, "not_live", err.Error())
 			return
 		}
 	}
-	answer(w, http.StatusOK, health{"live"})
+	writeJSON(w, http.StatusOK, health{"live"})
 }
 
 func (a *api) ready(w http.ResponseWriter, r *http.Request) {
@@ -96,22 +101,23 @@ func (a *api) ready(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
 		defer cancel()
 		if err := a.Ready(ctx); err != nil {
-			refuse(w, http.StatusServiceUnavailable, "not_ready", err.Error())
+			writeError(w, http.StatusServiceUnavailable, "not_ready", err.Error())
 			return
 		}
 	}
-	answer(w, http.StatusOK, health{"ready"})
+	writeJSON(w, http.StatusOK, health{"ready"})
 }
 
 type health struct {
 	Status string `json:"status"`
 }
 
-// cluster answers without a leader too, because that is when the status is needed most: the Warren-Stale header
-// then says why this node could not catch up first.
+// cluster serves the cluster status. It also responds when there is no leader, which is when the
+// status matters most. The Warren-Stale header then explains why this node could not catch up
+// first.
 func (a *api) cluster(w http.ResponseWriter, r *http.Request) {
 	if a.Status == nil {
-		refuse(w, http.StatusServiceUnavailable, "unavailable", "this node takes no part in a cluster")
+		writeError(w, http.StatusServiceUnavailable, "unavailable", "this node is not part of a cluster")
 		return
 	}
 	if err := a.barrier(r.Context()); err != nil {
@@ -121,25 +127,26 @@ func (a *api) cluster(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	status, err := a.Status(ctx)
 	if err != nil {
-		refuse(w, http.StatusServiceUnavailable, "unavailable", err.Error())
+		writeError(w, http.StatusServiceUnavailable, "unavailable", err.Error())
 		return
 	}
 	if status.Members == nil {
 		status.Members = []native.MemberStatus{}
 	}
-	answer(w, http.StatusOK, status)
+	writeJSON(w, http.StatusOK, status)
 }
 
-// remove takes a member out of the cluster for good. Another node than the leader refuses with 409.
+// remove permanently removes a member from the cluster. It responds with 409 if that fails, as it
+// does on a node that is not the leader.
 func (a *api) remove(w http.ResponseWriter, r *http.Request) {
 	if a.Remove == nil {
-		refuse(w, http.StatusServiceUnavailable, "unavailable", "this node takes no part in a cluster")
+		writeError(w, http.StatusServiceUnavailable, "unavailable", "this node is not part of a cluster")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 	defer cancel()
 	if err := a.Remove(ctx, r.PathValue("node")); err != nil {
-		refuse(w, http.StatusConflict, "not_removed", err.Error())
+		writeError(w, http.StatusConflict, "not_removed", err.Error())
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -154,29 +161,29 @@ func (a *api) barrier(ctx context.Context) error {
 	return a.Barrier(ctx)
 }
 
-// failure is the body of every answer that is not a success.
-type failure struct {
+// errorBody is the JSON body of an error response.
+type errorBody struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 }
 
-func refuse(w http.ResponseWriter, status int, code, message string) {
-	answer(w, status, failure{code, message})
+func writeError(w http.ResponseWriter, status int, code, message string) {
+	writeJSON(w, status, errorBody{code, message})
 }
 
-func answer(w http.ResponseWriter, status int, body any) {
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	data, err := json.MarshalIndent(body, "", "  ")
 	if err != nil {
-		status, data = http.StatusInternalServerError, []byte(`{"code":"internal","message":"the answer cannot be encoded"}`)
+		status, data = http.StatusInternalServerError, []byte(`{"code":"internal","message":"cannot encode the response"}`)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(data, '\n')) // a client that went away is no error
+	_, _ = w.Write(append(data, '\n')) // fails only if the client has disconnected
 }
 
-// oneLine makes an error fit for a header.
+// oneLine formats an error as a header value of at most 300 printable ASCII characters.
 func oneLine(err error) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {

@@ -46,7 +46,7 @@ func config() Config {
 	}
 }
 
-func ask(h http.Handler, method, path string) *httptest.ResponseRecorder {
+func request(h http.Handler, method, path string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(method, path, nil))
 	return w
@@ -86,12 +86,12 @@ func TestEndpoints(t *testing.T) {
 		{config(), "DELETE", "/", 405, `use GET`},
 		{config(), "PUT", "/v2", 404, `not_found`},
 	} {
-		w := ask(New(c.config), c.method, c.path)
+		w := request(New(c.config), c.method, c.path)
 		if w.Code != c.status || !strings.Contains(w.Body.String(), c.has) {
 			t.Errorf("%s %s: %d %s; want %d with %s", c.method, c.path, w.Code, w.Body, c.status, c.has)
 		}
 		if w.Code >= 400 {
-			var f failure
+			var f errorBody
 			if err := json.Unmarshal(w.Body.Bytes(), &f); err != nil || f.Code == "" || f.Message == "" {
 				t.Errorf("%s %s: %s is not {code, message}: %v", c.method, c.path, w.Body, err)
 			}
@@ -100,25 +100,25 @@ func TestEndpoints(t *testing.T) {
 			t.Errorf("%s %s: Allow is %q", c.method, c.path, w.Header().Get("Allow"))
 		}
 	}
-	if stale := ask(New(down), "GET", "/v1/cluster").Header().Get("Warren-Stale"); stale != "no leader" {
+	if stale := request(New(down), "GET", "/v1/cluster").Header().Get("Warren-Stale"); stale != "no leader" {
 		t.Errorf("Warren-Stale is %q", stale)
 	}
 }
 
-// TestFirstPage: it says in one sentence whether the cluster is well and what to do, to whoever opens it.
-func TestFirstPage(t *testing.T) {
+// The status page must summarize the cluster's health and give advice, and must escape member data.
+func TestStatusPage(t *testing.T) {
 	member := func(id, state, http string) native.MemberStatus {
 		return native.MemberStatus{ID: id, State: state, HTTP: http, AppliedIndex: 7, CommitIndex: 9}
 	}
 	status := func(leader string, members ...native.MemberStatus) func(context.Context) (native.ClusterStatus, error) {
 		return func(ctx context.Context) (native.ClusterStatus, error) {
 			if end, bounded := ctx.Deadline(); !bounded || time.Until(end) > indexTimeout {
-				t.Error("a person waits too long")
+				t.Error("the status request has no deadline within indexTimeout")
 			}
 			return native.ClusterStatus{NodeID: "n1", Leader: leader, Members: members}, nil
 		}
 	}
-	well := status("n1", member("n1", native.StateLeader, "h:1"), member("<n2>", native.StateFollower, "\"><script>"))
+	healthy := status("n1", member("n1", native.StateLeader, "h:1"), member("<n2>", native.StateFollower, "\"><script>"))
 	alone := status("", member("n1", native.StateFollower, ""), member("n2", native.StateUnreachable, ""), member("n3", native.StateUnreachable, ""))
 	behind := func(context.Context) error { return errors.New("this node was removed") }
 	hangs := func() error { return errors.New("the disk hangs") }
@@ -126,23 +126,23 @@ func TestFirstPage(t *testing.T) {
 		change func(*Config)
 		want   []string
 	}{
-		"well": {func(c *Config) { c.Status = well }, []string{`http-equiv="refresh"`, "All is well", "n1 leads", `<a href="http://h:1/">n1</a>`,
+		"healthy": {func(c *Config) { c.Status = healthy }, []string{`http-equiv="refresh"`, "Healthy:", "n1 is the leader", `<a href="http://h:1/">n1</a>`,
 			"&lt;n2&gt;", "<td>7<td>2<td>", "<th>queues<td>2", "<td>11", "<td>4", `href="/metrics"`}},
-		"no majority": {func(c *Config) { c.Status, c.Ready = alone, behind }, []string{"start at least 1 of n2, n3", "does not answer", "<td>-<td>-"}},
-		"removed":     {func(c *Config) { c.Status, c.Ready = well, behind }, []string{"this node was removed"}},
-		"disk":        {func(c *Config) { c.Live = hangs }, []string{"the disk hangs"}},
-		"blocked":     {func(c *Config) { c.Broker = func() broker.Stats { return broker.Stats{Blocked: true} } }, []string{"held up, because"}},
-		"nothing":     {func(c *Config) { *c = Config{} }, []string{"takes no part in a cluster"}},
+		"no majority":  {func(c *Config) { c.Status, c.Ready = alone, behind }, []string{"start at least 1 of n2, n3", "does not answer", "<td>-<td>-"}},
+		"removed":      {func(c *Config) { c.Status, c.Ready = healthy, behind }, []string{"this node was removed"}},
+		"disk":         {func(c *Config) { c.Live = hangs }, []string{"the disk hangs"}},
+		"blocked":      {func(c *Config) { c.Broker = func() broker.Stats { return broker.Stats{Blocked: true} } }, []string{"publishing is blocked"}},
+		"empty config": {func(c *Config) { *c = Config{} }, []string{"not part of a cluster"}},
 	} {
 		given := config()
 		c.change(&given)
-		page := ask(New(given), "GET", "/").Body.String()
+		page := request(New(given), "GET", "/").Body.String()
 		for _, want := range append(c.want, "</html>") {
 			if !strings.Contains(page, want) {
 				t.Errorf("%s: no %q in\n%s", name, want, page)
 			}
 		}
-		if strings.Contains(page, "<script") || strings.Contains(page, "All is well") != (name == "well" || name == "blocked") {
+		if strings.Contains(page, "<script") || strings.Contains(page, "Healthy:") != (name == "healthy" || name == "blocked") {
 			t.Errorf("%s:\n%s", name, page)
 		}
 	}
@@ -154,7 +154,7 @@ func TestStatusWaitsForTheLeadersIndex(t *testing.T) {
 	status := c.Status
 	c.Barrier = func(ctx context.Context) error {
 		if _, bounded := ctx.Deadline(); !bounded {
-			t.Error("the wait has no bound")
+			t.Error("the barrier has no deadline")
 		}
 		order = append(order, "barrier")
 		return nil
@@ -164,7 +164,7 @@ func TestStatusWaitsForTheLeadersIndex(t *testing.T) {
 		return status(ctx)
 	}
 	var got native.ClusterStatus
-	if err := json.Unmarshal(ask(New(c), "GET", "/v1/cluster").Body.Bytes(), &got); err != nil || got.Members[0].AppliedIndex != 7 {
+	if err := json.Unmarshal(request(New(c), "GET", "/v1/cluster").Body.Bytes(), &got); err != nil || got.Members[0].AppliedIndex != 7 {
 		t.Errorf("%+v %v", got, err)
 	}
 	if strings.Join(order, " ") != "barrier status" {
@@ -182,32 +182,32 @@ func TestMetrics(t *testing.T) {
 		t.Errorf("%v %v", problems, err)
 	}
 	if calls != 1 {
-		t.Errorf("one scrape asked the node %d times", calls)
+		t.Errorf("one scrape called Node %d times, want 1", calls)
 	}
 	const want = `
-# HELP warren_apply_seconds Applying one committed entry to the state machine of this node, leader or not.
+# HELP warren_apply_seconds Time to apply one committed log entry to this node's state machine.
 # TYPE warren_apply_seconds histogram
 warren_apply_seconds_bucket{le="0.001"} 3
 warren_apply_seconds_bucket{le="+Inf"} 4
 warren_apply_seconds_sum 0.5
 warren_apply_seconds_count 4
-# HELP warren_commit_seconds From handing an entry to Raft until it is committed and applied on this leader.
+# HELP warren_commit_seconds Time from proposing a log entry to Raft until the leader has applied it.
 # TYPE warren_commit_seconds histogram
 warren_commit_seconds_bucket{le="0.001"} 5
 warren_commit_seconds_bucket{le="0.01"} 7
 warren_commit_seconds_bucket{le="+Inf"} 8
 warren_commit_seconds_sum 0.25
 warren_commit_seconds_count 8
-# HELP warren_raft_state 1 for the state this node is in, 0 for the others.
+# HELP warren_raft_state 1 for this node's current Raft state, 0 for the other states.
 # TYPE warren_raft_state gauge
 warren_raft_state{state="candidate"} 0
 warren_raft_state{state="follower"} 0
 warren_raft_state{state="leader"} 1
 warren_raft_state{state="shutdown"} 0
-# HELP warren_queue_messages Messages in all queues, unacknowledged ones included.
+# HELP warren_queue_messages Messages in all queues, including unacknowledged ones.
 # TYPE warren_queue_messages gauge
 warren_queue_messages 11
-# HELP warren_publishes_total Messages that clients of this node published.
+# HELP warren_publishes_total Messages published by clients of this node.
 # TYPE warren_publishes_total counter
 warren_publishes_total 9
 `
@@ -217,8 +217,8 @@ warren_publishes_total 9
 	}
 }
 
-// TestNobodyKeepsAProbeOut: a program that leaks connections, or begins requests and goes no further, must not make a node look dead.
-func TestNobodyKeepsAProbeOut(t *testing.T) {
+// Idle connections and incomplete requests must not lock out health probes.
+func TestIdleConnectionsDoNotBlockProbes(t *testing.T) {
 	server := httptest.NewUnstartedServer(nil)
 	server.Config = NewServer(New(config()))
 	server.Start()
@@ -242,7 +242,7 @@ func TestNobodyKeepsAProbeOut(t *testing.T) {
 		_, _ = io.WriteString(c, whole)
 		line := make([]byte, 12)
 		if _, err := io.ReadFull(c, line); err != nil || string(line) != "HTTP/1.1 200" {
-			t.Errorf("behind %q a probe got %q, %v", request, line, err)
+			t.Errorf("after many connections sent %q, a probe got %q, %v", request, line, err)
 		}
 	}
 }

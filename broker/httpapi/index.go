@@ -12,19 +12,20 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// indexTimeout bounds how long the page waits for members that do not answer. A person waits for it.
+// indexTimeout limits how long the status page waits for unreachable members. It is short because
+// the page is interactive.
 const indexTimeout = time.Second
 
-// index is what the first page shows. It takes nothing that grows with the number of queues.
+// index is the data of the status page. Its size does not depend on the number of queues.
 type index struct {
 	Version string
 	Status  native.ClusterStatus
-	Problem string        // and what to do; "" when all is well
-	Machine *fsm.Totals   // nil when they are not known
-	Broker  *broker.Stats // nil when they are not known
+	Problem string        // with advice for the operator; "" if healthy
+	Machine *fsm.Totals   // nil if unavailable
+	Broker  *broker.Stats // nil if unavailable
 }
 
-// index answers without a leader too, from what this node knows.
+// index serves the status page from this node's own view, so it works without a leader.
 func (a *api) index(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), indexTimeout)
 	defer cancel()
@@ -41,10 +42,10 @@ func (a *api) index(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
 	w.Header().Set("Cache-Control", "no-store")
-	_ = indexPage.Execute(w, &page) // a client that went away is no error
+	_ = indexPage.Execute(w, &page) // fails only if the client has disconnected
 }
 
-// problem asks for the status and says what is wrong.
+// problem fetches the cluster status into status, and returns the most important problem or "".
 func (a *api) problem(ctx context.Context, status *native.ClusterStatus) string {
 	if a.Live != nil {
 		if err := a.Live(); err != nil {
@@ -52,14 +53,15 @@ func (a *api) problem(ctx context.Context, status *native.ClusterStatus) string 
 		}
 	}
 	if a.Status == nil {
-		return "this node takes no part in a cluster"
+		return "this node is not part of a cluster"
 	}
 	var err error
 	if *status, err = a.Status(ctx); err != nil {
 		return err.Error()
 	}
-	alone := len(status.Members) == 0 || slices.ContainsFunc(status.Members, func(m native.MemberStatus) bool { return m.State == native.StateUnreachable })
-	if a.Ready != nil && !alone { // who reaches all others and is not ready has a reason of its own
+	degraded := len(status.Members) == 0 || slices.ContainsFunc(status.Members, func(m native.MemberStatus) bool { return m.State == native.StateUnreachable })
+	// If all members are reachable, a failed readiness check has a cause on this node.
+	if a.Ready != nil && !degraded {
 		if err := a.Ready(ctx); err != nil {
 			return err.Error()
 		}
@@ -77,30 +79,30 @@ var indexPage = template.Must(template.New("index").Parse(`<!doctype html>
 body{font:1rem/1.5 system-ui,sans-serif;max-width:60rem;margin:2rem auto;padding:0 1rem;color-scheme:light dark}
 table{border-collapse:collapse;margin:1.5rem 0}
 th,td{text-align:left;padding:.2rem 1.5rem .2rem 0;border-bottom:1px solid #8886;vertical-align:top}
-.well,.wrong{padding:.6rem 1rem;border-left:.4rem solid #2a2;background:#2a22}
-.wrong{border-color:#d33;background:#d332}
+.healthy,.problem{padding:.6rem 1rem;border-left:.4rem solid #2a2;background:#2a22}
+.problem{border-color:#d33;background:#d332}
 dt{font-family:monospace}
 </style>
 <h1>Warren</h1>
-{{if .Problem}}<p class="wrong">{{.Problem}}{{else}}<p class="well">All is well: every node answers, and {{.Status.Leader}} leads{{end}}.
+{{if .Problem}}<p class="problem">{{.Problem}}{{else}}<p class="healthy">Healthy: all nodes are reachable, and {{.Status.Leader}} is the leader{{end}}.
 {{with .Status.Members}}<table>
-<tr><th>node<th>state<th>applied index<th>behind by<th>what is wrong
+<tr><th>node<th>state<th>applied index<th>lag (entries)<th>problem
 {{range .}}<tr><td>{{if .HTTP}}<a href="http://{{.HTTP}}/">{{.ID}}</a>{{else}}{{.ID}}{{end}}<td>{{.State}}
 {{- if eq .State "unreachable"}}<td>-<td>-{{else}}<td>{{.AppliedIndex}}<td>{{$.Status.Lag .}}{{end}}<td>{{$.Status.Trouble .}}
 {{end}}</table>
 {{end}}<table>
 {{with .Machine}}<tr><th>queues<td>{{.Queues}}
-<tr><th>messages in them, ready and unacknowledged<td>{{.Messages}}
+<tr><th>messages (ready and unacknowledged)<td>{{.Messages}}
 {{end}}{{with .Broker}}<tr><th>client connections to this node<td>{{.Connections}}
-<tr><th>alarms<td>{{if .Blocked}}publishes are held up, because memory or disk is short{{else}}none{{end}}
+<tr><th>alarms<td>{{if .Blocked}}publishing is blocked by a memory or disk alarm{{else}}none{{end}}
 {{end}}</table>
-<p>As {{or .Status.NodeID "this node"}} knows it, version {{.Version}}. The page renews itself.
+<p>Reported by {{or .Status.NodeID "this node"}}, version {{.Version}}. This page refreshes every 5 seconds.
 <dl>
-<dt><a href="/healthz/live">/healthz/live</a><dd>200 while this process should be kept
-<dt><a href="/healthz/ready">/healthz/ready</a><dd>200 when this node is a healthy voter and has caught up, otherwise 503 and why
+<dt><a href="/healthz/live">/healthz/live</a><dd>200 unless this node has failed and should be restarted
+<dt><a href="/healthz/ready">/healthz/ready</a><dd>200 when this node is a healthy voter and has caught up, otherwise 503 with the reason
 <dt><a href="/v1/cluster">/v1/cluster</a><dd>members, leader, term, indexes and state hashes, as JSON
-<dt><a href="/metrics">/metrics</a><dd>figures for Prometheus
-<dt><a href="/api/overview">/api</a><dd>RabbitMQ's management API, in part; needs a login
+<dt><a href="/metrics">/metrics</a><dd>Prometheus metrics
+<dt><a href="/api/overview">/api</a><dd>a subset of RabbitMQ's management API; requires a login
 </dl>
 </html>
 `))

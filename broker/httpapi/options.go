@@ -8,7 +8,7 @@ import (
 	"net/http"
 )
 
-// maxEmptyBody is how many bytes of a body are read to find out that it holds no option.
+// maxEmptyBody limits how much of a request body is read to check that it is empty.
 const maxEmptyBody = 1 << 10
 
 // withoutOptions guards a destructive handler that takes no options. A request with one is refused,
@@ -18,9 +18,9 @@ func withoutOptions(next http.HandlerFunc) http.HandlerFunc {
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEmptyBody))
 		switch {
 		case r.URL.RawQuery != "":
-			refuse(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("this request takes no options, but has the query %.200q", r.URL.RawQuery))
+			writeError(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("this request takes no options, but has the query %.200q", r.URL.RawQuery))
 		case err != nil || !isEmpty(body):
-			refuse(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("this request takes no options, but has the body %.200q", body))
+			writeError(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("this request takes no options, but has the body %.200q", body))
 		default:
 			next(w, r)
 		}

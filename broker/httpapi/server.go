@@ -10,18 +10,20 @@ import (
 	"github.com/warrenmq/warren/cluster/strangers"
 )
 
-// Bounds on what clients can hold. Requests carry no bodies that matter, so all are small.
+// Limits on the resources that HTTP clients can occupy.
 const (
-	maxConnections    = 256 // at once
+	maxConnections    = 256
 	maxHeaderBytes    = 16 << 10
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 10 * time.Second
-	writeTimeout      = 20 * time.Second // above barrierTimeout and statusTimeout together
+	writeTimeout      = 20 * time.Second // exceeds barrierTimeout + statusTimeout
 	idleTimeout       = 30 * time.Second
 )
 
-// NewServer returns a server whose clients cannot hold it up: every phase of a request has a time limit and headers
-// have a size limit. Of too many connections the one is closed that has been idle, or at one request, for longest: nobody keeps a probe out.
+// NewServer returns an HTTP server that slow or idle clients cannot exhaust. Every phase of a
+// request has a timeout, and headers have a size limit. At the connection limit, the server closes
+// the connection that has been idle or in one request the longest, so health probes always get
+// through.
 func NewServer(handler http.Handler) *http.Server {
 	connections := strangers.NewConnections(maxConnections)
 	return &http.Server{
@@ -37,6 +39,6 @@ func NewServer(handler http.Handler) *http.Server {
 				connections.Add(c)
 			}
 		},
-		ErrorLog: log.New(io.Discard, "", 0), // what clients do wrong is not worth a line of our log
+		ErrorLog: log.New(io.Discard, "", 0), // client errors are not worth logging
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// propertiesKey names a binding among those between the same two: its key, and its arguments if it has any.
+// propertiesKey identifies a binding among those with the same source and destination. It consists
+// of the routing key and, if there are arguments, their hash.
 func propertiesKey(key string, arguments []byte) string {
 	name := escapeKey(key)
 	if len(arguments) > 0 {
@@ -24,7 +25,8 @@ func propertiesKey(key string, arguments []byte) string {
 	return name
 }
 
-// escapeKey encodes all but letters, digits, dots and hyphens, so that the result has no ~ and no slash.
+// escapeKey percent-encodes everything but letters, digits, dots and hyphens, so that the result
+// contains neither "~" nor "/".
 func escapeKey(key string) string {
 	const digits = "0123456789ABCDEF"
 	var b strings.Builder
@@ -47,22 +49,22 @@ func binding(b *fsm.BindingInfo) object {
 		"routing_key": b.Key, "arguments": fromTable(b.Arguments), "properties_key": propertiesKey(b.Key, b.Arguments)}
 }
 
-// bindingsOf returns the bindings of a vhost, those of the default exchange first.
+// bindingsOf returns a vhost's bindings, starting with the implicit ones of the default exchange.
 func (c *call) bindingsOf(v fsm.VhostInfo) []fsm.BindingInfo {
 	var list []fsm.BindingInfo
-	for _, q := range c.in.Queues(v) {
+	for _, q := range c.inspection.Queues(v) {
 		list = append(list, fsm.BindingInfo{Vhost: v.Name, Destination: q.Name, Kind: fsm.ToQueue, Key: q.Name})
 	}
-	return append(list, c.in.Bindings(v)...)
+	return append(list, c.inspection.Bindings(v)...)
 }
 
-// bindingsWhere answers those bindings of vhosts that are wanted.
-func (c *call) bindingsWhere(vhosts []fsm.VhostInfo, wanted func(*fsm.BindingInfo) bool) error {
+// bindingsWhere responds with the bindings in vhosts that satisfy keep.
+func (c *call) bindingsWhere(vhosts []fsm.VhostInfo, keep func(*fsm.BindingInfo) bool) error {
 	items := []object{}
 	for _, v := range vhosts {
 		list := c.bindingsOf(v)
 		for i := range list {
-			if wanted(&list[i]) {
+			if keep(&list[i]) {
 				items = append(items, binding(&list[i]))
 			}
 		}
@@ -71,11 +73,11 @@ func (c *call) bindingsWhere(vhosts []fsm.VhostInfo, wanted func(*fsm.BindingInf
 }
 
 func (c *call) bindings() error {
-	return c.bindingsWhere(c.in.Vhosts(), func(*fsm.BindingInfo) bool { return true })
+	return c.bindingsWhere(c.inspection.Vhosts(), func(*fsm.BindingInfo) bool { return true })
 }
 
 func (c *call) vhostBindings() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
@@ -83,7 +85,7 @@ func (c *call) vhostBindings() error {
 }
 
 func (c *call) queueBindings() error {
-	v, q, err := c.queueOf()
+	v, q, err := c.lookupQueue()
 	if err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func (c *call) queueBindings() error {
 }
 
 func (c *call) bindingsFrom() error {
-	v, x, err := c.exchangeOf()
+	v, x, err := c.lookupExchange()
 	if err != nil {
 		return err
 	}
@@ -99,7 +101,7 @@ func (c *call) bindingsFrom() error {
 }
 
 func (c *call) bindingsTo() error {
-	v, x, err := c.exchangeOf()
+	v, x, err := c.lookupExchange()
 	if err != nil {
 		return err
 	}
@@ -108,31 +110,32 @@ func (c *call) bindingsTo() error {
 	})
 }
 
-// ends are both ends of bindings, as the path names them.
-type ends struct {
+// bindingEnds is the source and destination of a binding, as named in the request path.
+type bindingEnds struct {
 	vhost               fsm.VhostInfo
 	source, destination string
 	kind                fsm.DestinationKind
 }
 
-func (e *ends) of(b *fsm.BindingInfo) bool {
+func (e *bindingEnds) matches(b *fsm.BindingInfo) bool {
 	return b.Source == e.source && b.Destination == e.destination && b.Kind == e.kind
 }
 
-// ends finds both; either missing is errNotFound.
-func (c *call) ends() (e ends, err error) {
-	if e.vhost, err = c.vhostOf(c.args[0]); err != nil {
+// lookupEnds resolves the source and destination in the request path. It returns errNotFound if
+// either does not exist.
+func (c *call) lookupEnds() (e bindingEnds, err error) {
+	if e.vhost, err = c.lookupVhost(c.args[0]); err != nil {
 		return e, err
 	}
 	e.source, e.destination = exchangeName(c.args[1]), c.args[2]
-	_, found := c.in.Exchange(e.vhost, e.source)
+	_, found := c.inspection.Exchange(e.vhost, e.source)
 	segments := strings.Split(c.r.URL.EscapedPath(), "/") // "", api, bindings, vhost, e, source, kind, …
 	if segments[6] == "e" {
 		e.kind, e.destination = fsm.ToExchange, exchangeName(e.destination)
-		_, ok := c.in.Exchange(e.vhost, e.destination)
+		_, ok := c.inspection.Exchange(e.vhost, e.destination)
 		found = found && ok
 	} else {
-		_, ok := c.in.Queue(e.vhost, e.destination)
+		_, ok := c.inspection.Queue(e.vhost, e.destination)
 		found = found && ok
 	}
 	if !found {
@@ -142,20 +145,20 @@ func (c *call) ends() (e ends, err error) {
 }
 
 func (c *call) bindingsBetween() error {
-	e, err := c.ends()
+	e, err := c.lookupEnds()
 	if err != nil {
 		return err
 	}
-	return c.bindingsWhere([]fsm.VhostInfo{e.vhost}, e.of)
+	return c.bindingsWhere([]fsm.VhostInfo{e.vhost}, e.matches)
 }
 
-// bindingOf finds the one that the path names.
-func (c *call) bindingOf() (e ends, _ fsm.BindingInfo, err error) {
-	if e, err = c.ends(); err != nil {
+// lookupBinding returns the binding named in the request path.
+func (c *call) lookupBinding() (e bindingEnds, _ fsm.BindingInfo, err error) {
+	if e, err = c.lookupEnds(); err != nil {
 		return e, fsm.BindingInfo{}, err
 	}
 	for _, b := range c.bindingsOf(e.vhost) {
-		if e.of(&b) && propertiesKey(b.Key, b.Arguments) == c.args[3] {
+		if e.matches(&b) && propertiesKey(b.Key, b.Arguments) == c.args[3] {
 			return e, b, nil
 		}
 	}
@@ -163,7 +166,7 @@ func (c *call) bindingOf() (e ends, _ fsm.BindingInfo, err error) {
 }
 
 func (c *call) binding() error {
-	_, b, err := c.bindingOf()
+	_, b, err := c.lookupBinding()
 	if err != nil {
 		return err
 	}
@@ -171,7 +174,7 @@ func (c *call) binding() error {
 }
 
 func (c *call) bind() error {
-	e, err := c.ends()
+	e, err := c.lookupEnds()
 	if err != nil {
 		return err
 	}
@@ -186,23 +189,24 @@ func (c *call) bind() error {
 	if m.Arguments, err = b.arguments(); err != nil {
 		return err
 	}
-	return c.operate(e.vhost.Name, func(s *broker.Session) error {
-		if err := s.Bind(c.context, m); err != nil {
+	return c.withSession(e.vhost.Name, func(s *broker.Session) error {
+		if err := s.Bind(c.ctx, m); err != nil {
 			return err
 		}
-		// Encoded once more than a path needs: tools decode the last segment once and look for the result in lists.
+		// The key is escaped twice, because tools unescape the last segment once and compare the
+		// result with properties_key.
 		c.w.Header().Set("Location", url.PathEscape(e.destination)+"/"+url.PathEscape(propertiesKey(m.Key, m.Arguments)))
 		return c.done(http.StatusCreated)
 	})
 }
 
 func (c *call) unbind() error {
-	e, b, err := c.bindingOf()
+	e, b, err := c.lookupBinding()
 	if err != nil {
 		return err
 	}
-	return c.operate(e.vhost.Name, func(s *broker.Session) error {
-		if err := s.Unbind(c.context, broker.Binding{Kind: b.Kind, Source: b.Source, Destination: b.Destination, Key: b.Key,
+	return c.withSession(e.vhost.Name, func(s *broker.Session) error {
+		if err := s.Unbind(c.ctx, broker.Binding{Kind: b.Kind, Source: b.Source, Destination: b.Destination, Key: b.Key,
 			Arguments: b.Arguments}); err != nil {
 			return err
 		}

@@ -12,10 +12,10 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// body is a request's JSON object. Tools send booleans also as texts.
+// body is the JSON object in a request.
 type body map[string]any
 
-// body reads the request's; nothing at all is an empty object.
+// body reads and parses the request body. An empty body is treated as an empty object.
 func (c *call) body() (body, error) {
 	if c.parsed != nil {
 		return c.parsed, nil
@@ -24,9 +24,9 @@ func (c *call) body() (body, error) {
 	if err != nil {
 		var large *http.MaxBytesError
 		if errors.As(err, &large) {
-			return nil, &failure{http.StatusRequestEntityTooLarge, refusal{"bad_request", "the body is larger than 1 MiB"}}
+			return nil, &httpError{http.StatusRequestEntityTooLarge, errorBody{"bad_request", "the request body exceeds 1 MiB"}}
 		}
-		return nil, badRequest("the body could not be read")
+		return nil, badRequest("cannot read the request body")
 	}
 	b, err := parseBody(text)
 	if err != nil {
@@ -39,7 +39,8 @@ func (c *call) body() (body, error) {
 	return b, nil
 }
 
-// flag returns a boolean, false when it is not there.
+// flag returns a boolean field, or false if it is absent. It also accepts strings, which some tools
+// send.
 func (b body) flag(name string) (bool, error) {
 	switch v := b[name].(type) {
 	case nil:
@@ -51,27 +52,27 @@ func (b body) flag(name string) (bool, error) {
 			return value, nil
 		}
 	}
-	return false, badRequest("%s is true or false, not %.60v", name, b[name])
+	return false, badRequest("%s must be true or false, not %.60v", name, b[name])
 }
 
-// text returns a string, or what stands for it when it is not there.
-func (b body) text(name, missing string) (string, error) {
+// text returns a string field, or fallback if it is absent.
+func (b body) text(name, fallback string) (string, error) {
 	switch v := b[name].(type) {
 	case nil:
-		return missing, nil
+		return fallback, nil
 	case string:
 		return v, nil
 	}
-	return "", badRequest("%s is a string, not %.60v", name, b[name])
+	return "", badRequest("%s must be a string, not %.60v", name, b[name])
 }
 
-// keyword is like text for one of a fixed set of words, which may be in any letter case.
-func (b body) keyword(name, missing string) (string, error) {
-	text, err := b.text(name, missing)
+// keyword is like text, but trims the value and converts it to lower case.
+func (b body) keyword(name, fallback string) (string, error) {
+	text, err := b.text(name, fallback)
 	return strings.ToLower(strings.TrimSpace(text)), err
 }
 
-// arguments returns the object of that name as a field table's bytes.
+// arguments returns the "arguments" field as an encoded AMQP field table.
 func (b body) arguments() ([]byte, error) {
 	switch v := b["arguments"].(type) {
 	case nil:
@@ -83,14 +84,15 @@ func (b body) arguments() ([]byte, error) {
 		}
 		return table, nil
 	case []any:
-		if len(v) == 0 { // some languages write an empty object so
+		if len(v) == 0 { // some languages encode an empty object as []
 			return nil, nil
 		}
 	}
-	return nil, badRequest("arguments is an object, not %.60v", b["arguments"])
+	return nil, badRequest("arguments must be an object, not %.60v", b["arguments"])
 }
 
-// toTable makes AMQP's values of JSON's: numbers without a fraction become 64-bit integers.
+// toTable converts JSON values to AMQP field values in place. Integers become int64, and other
+// numbers float64.
 func toTable(v any) any {
 	switch v := v.(type) {
 	case json.Number:
@@ -111,10 +113,10 @@ func toTable(v any) any {
 	return v
 }
 
-// fromTable makes a JSON object of a field table's bytes.
+// fromTable converts an encoded AMQP field table to a JSON object.
 func fromTable(table []byte) object {
 	m, err := amqp091.Table(table).Map()
-	if err != nil { // it was checked when it came
+	if err != nil { // unreachable: tables are validated on arrival
 		return object{}
 	}
 	return toJSON(m).(object)
@@ -141,7 +143,7 @@ func toJSON(v any) any {
 	case float32:
 		return toJSON(float64(v))
 	case float64:
-		if math.IsNaN(v) || math.IsInf(v, 0) { // JSON has neither
+		if math.IsNaN(v) || math.IsInf(v, 0) { // not representable in JSON
 			return nil
 		}
 	case amqp091.Decimal:

@@ -11,12 +11,12 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// closedByOperator is what a client is told when the operator gave no reason.
+// closedByOperator is the close reason sent to a client if the request has no X-Reason header.
 const closedByOperator = "Closed via management plugin"
 
 func connection(r *broker.ConnectionRow, node string) object {
-	host, port := split(r.Client.Local)
-	peerHost, peerPort := split(r.Client.Peer)
+	host, port := splitHostPort(r.Client.Local)
+	peerHost, peerPort := splitHostPort(r.Client.Peer)
 	o := object{"name": r.Client.Label(), "user": r.Client.User, "vhost": r.Vhost, "node": node, "host": host, "port": port,
 		"peer_host": peerHost, "peer_port": peerPort, "state": r.State, "protocol": r.Client.Protocol,
 		"auth_mechanism": r.Client.Mechanism, "ssl": false, "peer_cert_subject": nil, "peer_cert_issuer": nil, "peer_cert_validity": nil,
@@ -32,7 +32,7 @@ func connection(r *broker.ConnectionRow, node string) object {
 	return o
 }
 
-func split(address string) (host string, port int) {
+func splitHostPort(address string) (host string, port int) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {
 		return address, 0
@@ -41,15 +41,15 @@ func split(address string) (host string, port int) {
 	return host, port
 }
 
-// connectionsWhere answers the connections that are wanted.
-func (c *call) connectionsWhere(wanted func(*broker.ConnectionRow) bool) error {
+// connectionsWhere responds with the connections that satisfy keep.
+func (c *call) connectionsWhere(keep func(*broker.ConnectionRow) bool) error {
 	rows, err := c.Broker.Connections()
 	if err != nil {
 		return err
 	}
 	items := []object{}
 	for i := range rows {
-		if wanted(&rows[i]) {
+		if keep(&rows[i]) {
 			items = append(items, connection(&rows[i], c.nodeName()))
 		}
 	}
@@ -65,7 +65,7 @@ func (c *call) userConnections() error {
 }
 
 func (c *call) vhostConnections() error {
-	if _, err := c.vhostOf(c.args[0]); err != nil {
+	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
 	return c.connectionsWhere(func(r *broker.ConnectionRow) bool { return r.Vhost == c.args[0] })
@@ -100,7 +100,8 @@ func (c *call) closeUserConnections() error {
 	}
 	for i := range rows {
 		if rows[i].Client.User == c.args[0] {
-			_ = c.Broker.CloseSession(rows[i].Name, c.reason()) // it may have gone by itself
+			// Ignore the error: the connection may have closed in the meantime.
+			_ = c.Broker.CloseSession(rows[i].Name, c.reason())
 		}
 	}
 	return c.done(http.StatusNoContent)
@@ -111,22 +112,22 @@ func channelName(c *broker.Client, number uint32) string {
 }
 
 func channel(r *broker.ChannelRow, node string) object {
-	host, port := split(r.Client.Peer)
+	host, port := splitHostPort(r.Client.Peer)
 	return object{"name": channelName(&r.Client, r.Number), "number": r.Number, "node": node, "vhost": r.Vhost, "user": r.Client.User,
 		"state": "running", "connection_details": object{"name": r.Client.Label(), "peer_host": host, "peer_port": port},
 		"consumer_count": r.Consumers, "prefetch_count": r.Prefetch, "global_prefetch_count": r.Limit,
 		"messages_unacknowledged": r.Unacked, "acks_uncommitted": r.Held, "confirm": r.Confirm, "transactional": r.Transactional}
 }
 
-// channelsWhere answers the channels that are wanted.
-func (c *call) channelsWhere(wanted func(*broker.ChannelRow) bool) error {
+// channelsWhere responds with the channels that satisfy keep.
+func (c *call) channelsWhere(keep func(*broker.ChannelRow) bool) error {
 	rows, err := c.Broker.Channels()
 	if err != nil {
 		return err
 	}
 	items := []object{}
 	for i := range rows {
-		if wanted(&rows[i]) {
+		if keep(&rows[i]) {
 			items = append(items, channel(&rows[i], c.nodeName()))
 		}
 	}
@@ -138,7 +139,7 @@ func (c *call) channels() error {
 }
 
 func (c *call) vhostChannels() error {
-	if _, err := c.vhostOf(c.args[0]); err != nil {
+	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
 	return c.channelsWhere(func(r *broker.ChannelRow) bool { return r.Vhost == c.args[0] })
@@ -168,7 +169,7 @@ func (c *call) channel() error {
 }
 
 func consumer(r *broker.ConsumerRow, node string) object {
-	host, port := split(r.Client.Peer)
+	host, port := splitHostPort(r.Client.Peer)
 	status := "up"
 	if !r.Active {
 		status = "waiting"
@@ -180,14 +181,14 @@ func consumer(r *broker.ConsumerRow, node string) object {
 		"prefetch_count": r.Prefetch, "arguments": fromTable(r.Arguments)}
 }
 
-func (c *call) consumersWhere(wanted func(*broker.ConsumerRow) bool) ([]object, error) {
+func (c *call) consumersWhere(keep func(*broker.ConsumerRow) bool) ([]object, error) {
 	rows, err := c.Broker.Consumers()
 	if err != nil {
 		return nil, err
 	}
 	items := []object{}
 	for i := range rows {
-		if wanted(&rows[i]) {
+		if keep(&rows[i]) {
 			items = append(items, consumer(&rows[i], c.nodeName()))
 		}
 	}
@@ -203,7 +204,7 @@ func (c *call) consumers() error {
 }
 
 func (c *call) vhostConsumers() error {
-	if _, err := c.vhostOf(c.args[0]); err != nil {
+	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
 	items, err := c.consumersWhere(func(r *broker.ConsumerRow) bool { return r.Vhost == c.args[0] })

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// defaultExchange is what the exchange without a name is called in paths.
+// defaultExchange stands for the nameless default exchange in request paths.
 const defaultExchange = "amq.default"
 
 func exchangeName(segment string) string {
@@ -26,7 +26,7 @@ func exchange(x *fsm.ExchangeInfo, delayed uint64) object {
 func (c *call) exchangeList(vhosts []fsm.VhostInfo) error {
 	items := []object{}
 	for _, v := range vhosts {
-		rows, delayed := c.in.Exchanges(v), c.in.Delayed(v)
+		rows, delayed := c.inspection.Exchanges(v), c.inspection.Delayed(v)
 		for i := range rows {
 			items = append(items, exchange(&rows[i], delayed[rows[i].Name]))
 		}
@@ -34,23 +34,23 @@ func (c *call) exchangeList(vhosts []fsm.VhostInfo) error {
 	return c.list(items)
 }
 
-func (c *call) exchanges() error { return c.exchangeList(c.in.Vhosts()) }
+func (c *call) exchanges() error { return c.exchangeList(c.inspection.Vhosts()) }
 
 func (c *call) vhostExchanges() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
 	return c.exchangeList([]fsm.VhostInfo{v})
 }
 
-// exchangeOf finds the exchange that the path names.
-func (c *call) exchangeOf() (fsm.VhostInfo, fsm.ExchangeInfo, error) {
-	v, err := c.vhostOf(c.args[0])
+// lookupExchange returns the exchange named in the request path.
+func (c *call) lookupExchange() (fsm.VhostInfo, fsm.ExchangeInfo, error) {
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return v, fsm.ExchangeInfo{}, err
 	}
-	x, ok := c.in.Exchange(v, exchangeName(c.args[1]))
+	x, ok := c.inspection.Exchange(v, exchangeName(c.args[1]))
 	if !ok {
 		return v, x, errNotFound
 	}
@@ -58,15 +58,15 @@ func (c *call) exchangeOf() (fsm.VhostInfo, fsm.ExchangeInfo, error) {
 }
 
 func (c *call) exchange() error {
-	v, x, err := c.exchangeOf()
+	v, x, err := c.lookupExchange()
 	if err != nil {
 		return err
 	}
-	return c.one(exchange(&x, c.in.Delayed(v)[x.Name]))
+	return c.one(exchange(&x, c.inspection.Delayed(v)[x.Name]))
 }
 
 func (c *call) putExchange() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
@@ -86,9 +86,9 @@ func (c *call) putExchange() error {
 	if x.Arguments, err = b.arguments(); err != nil {
 		return err
 	}
-	_, existed := c.in.Exchange(v, x.Name)
-	return c.operate(v.Name, func(s *broker.Session) error {
-		if err := s.DeclareExchange(c.context, x); err != nil {
+	_, existed := c.inspection.Exchange(v, x.Name)
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		if err := s.DeclareExchange(c.ctx, x); err != nil {
 			return err
 		}
 		return c.put(existed)
@@ -96,12 +96,12 @@ func (c *call) putExchange() error {
 }
 
 func (c *call) deleteExchange() error {
-	v, x, err := c.exchangeOf()
+	v, x, err := c.lookupExchange()
 	if err != nil {
 		return err
 	}
-	return c.operate(v.Name, func(s *broker.Session) error {
-		if err := s.DeleteExchange(c.context, x.Name, queryFlag(c.r.URL.Query(), "if-unused")); err != nil {
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		if err := s.DeleteExchange(c.ctx, x.Name, queryFlag(c.r.URL.Query(), "if-unused")); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Local reports whether a path is about the node that is asked, and not for the leader to answer.
+// Local reports whether a path must be served by the node that received the request, instead of
+// being forwarded to the leader.
 func Local(escapedPath string) bool {
 	path := strings.TrimSuffix(escapedPath, "/")
 	return path == "/api/health/checks/local-alarms" || path == "/api/health/checks/node-is-quorum-critical"
@@ -16,16 +17,16 @@ func lowDisk(short string) bool   { return strings.Contains(short, "disk") }
 
 func (c *call) healthy() error { return c.ok(object{"status": "ok"}) }
 
-// unhealthy answers 503 with more fields than a refusal has.
+// unhealthy responds with status 503, the reason and the extra fields.
 func (c *call) unhealthy(reason string, more object) error {
 	more["status"], more["reason"], more["error"] = "failed", reason, "failed"
-	answer(c.w, http.StatusServiceUnavailable, more)
+	writeJSON(c.w, http.StatusServiceUnavailable, more)
 	return nil
 }
 
-// alarms answers for the cluster: any node's alarm holds publishers up.
+// alarms checks all nodes for alarms, since an alarm on any voter blocks publishers.
 func (c *call) alarms() error {
-	status, err := c.Status(c.context)
+	status, err := c.Status(c.ctx)
 	if err != nil {
 		return err
 	}
@@ -36,13 +37,13 @@ func (c *call) alarms() error {
 			reasons = append(reasons, m.ID+": "+m.Alarm)
 		}
 	}
-	return c.alarmed("There are alarms in effect in the cluster: "+strings.Join(reasons, "; "), list)
+	return c.reportAlarms("There are alarms in effect in the cluster: "+strings.Join(reasons, "; "), list)
 }
 
-// localAlarms answers for the node that is asked.
+// localAlarms checks only this node for alarms.
 func (c *call) localAlarms() error {
 	reason, short := c.Broker.Alarm()
-	return c.alarmed("There are alarms in effect on this node: "+reason, alarmsOf(c.nodeName(), short))
+	return c.reportAlarms("There are alarms in effect on this node: "+reason, alarmsOf(c.nodeName(), short))
 }
 
 func alarmsOf(node, short string) (list []object) {
@@ -55,7 +56,7 @@ func alarmsOf(node, short string) (list []object) {
 	return list
 }
 
-func (c *call) alarmed(reason string, list []object) error {
+func (c *call) reportAlarms(reason string, list []object) error {
 	if len(list) == 0 {
 		return c.healthy()
 	}

@@ -11,18 +11,20 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// malformedJSON is the answer to a body that is not a JSON object. The reason is RabbitMQ's fixed
-// text, so the cause has a field of its own.
+// malformedJSON is the error for a request body that is not a JSON object. The reason is RabbitMQ's
+// fixed text, so the cause has a field of its own.
 type malformedJSON struct {
-	refusal
+	errorBody
 	Detail string `json:"detail"`
 }
 
 func (m *malformedJSON) Error() string { return m.Detail }
 
-func notJSON(detail string) error { return &malformedJSON{refusal{"bad_request", "not_json"}, detail} }
+func notJSON(detail string) error {
+	return &malformedJSON{errorBody{"bad_request", "not_json"}, detail}
+}
 
-// notJSONAt reports a fault at a byte offset of text.
+// notJSONAt reports a syntax error at a byte offset of text.
 func notJSONAt(text []byte, offset int, cause string) error {
 	before := text[:offset]
 	line := bytes.Count(before, []byte("\n")) + 1

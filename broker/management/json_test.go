@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// FuzzParseBody checks that a body is either refused as the client's fault or survives a round trip.
+// FuzzParseBody checks that a body is either rejected as a client error or survives a round trip.
 func FuzzParseBody(f *testing.F) {
 	for _, seed := range []string{`{"a":[1e999,{"b":null}]}`, `{"a":1,"a":2}`, "\ufeff{}", "\xff\xfe{\x00", `{,}`} {
 		f.Add([]byte(seed))
@@ -15,7 +15,7 @@ func FuzzParseBody(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		b, err := parseBody(text)
 		if err != nil {
-			if !errors.As(err, new(*failure)) && !errors.As(err, new(*malformedJSON)) {
+			if !errors.As(err, new(*httpError)) && !errors.As(err, new(*malformedJSON)) {
 				t.Fatalf("unclassified error: %v", err)
 			}
 			return

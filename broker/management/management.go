@@ -1,6 +1,3 @@
-// Package management serves the part of RabbitMQ's management HTTP API that its clients and tools call first. It reads
-// and changes what the broker of this node serves, so it answers on the leader; package relay brings it the requests of
-// the other nodes.
 package management
 
 import (
@@ -18,12 +15,12 @@ import (
 )
 
 const (
-	maxBody     = 1 << 20          // bytes of a request's
-	answerLimit = 10 * time.Second // for one request
-	healthLimit = 900 * time.Millisecond
+	maxBody        = 1 << 20 // bytes in a request body
+	requestTimeout = 10 * time.Second
+	healthTimeout  = 900 * time.Millisecond
 )
 
-// Config is what the API reads from.
+// Config holds the dependencies of the management API. All fields but Logger are required.
 type Config struct {
 	Broker  *broker.Broker
 	Status  func(ctx context.Context) (native.ClusterStatus, error)
@@ -31,7 +28,7 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// api is the handler. Nothing of it changes.
+// api is the HTTP handler. It is immutable after New.
 type api struct {
 	Config
 	endpoints []endpoint
@@ -39,7 +36,7 @@ type api struct {
 	origin    *http.CrossOriginProtection
 }
 
-// New returns the handler of everything below /api. Safe for concurrent use.
+// New returns the handler for all paths under /api. It is safe for concurrent use.
 func New(c Config) http.Handler {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -47,61 +44,62 @@ func New(c Config) http.Handler {
 	return &api{Config: c, endpoints: endpoints(), started: time.Now(), origin: http.NewCrossOriginProtection()}
 }
 
-// call is one request.
+// call is the state of one request.
 type call struct {
 	*api
-	w       http.ResponseWriter
-	r       *http.Request
-	context context.Context
-	args    []string // what the path has in place of a pattern's {}
-	user    string
-	parsed  body               // set by the first call of body
-	in      *broker.Inspection // nil for endpoints that are about this node only
+	w          http.ResponseWriter
+	r          *http.Request
+	ctx        context.Context
+	args       []string // unescaped path segments that matched the pattern's {}
+	user       string
+	parsed     body               // cached by the body method
+	inspection *broker.Inspection // nil for health checks, which must work without a leader
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP authenticates a request, routes it and runs its handler with a timeout.
 func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	user, password, given := r.BasicAuth()
 	if !given || a.Broker.Login(user, password, peer(r.RemoteAddr)) != nil {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Warren"`)
-		answer(w, http.StatusUnauthorized, refusal{"not_authorized", "Login failed"})
+		writeJSON(w, http.StatusUnauthorized, errorBody{"not_authorized", "Login failed"})
 		return
 	}
-	e, args, err := a.find(r.URL.EscapedPath())
+	e, args, err := a.route(r.URL.EscapedPath())
 	if err != nil {
-		a.refuse(w, err)
+		a.writeError(w, err)
 		return
 	}
 	h := e.methods[method(r)]
 	if h == nil {
 		w.Header().Set("Allow", e.allow())
-		answer(w, http.StatusMethodNotAllowed, refusal{"method_not_allowed", fmt.Sprintf("%.20s is not possible here; use %s", r.Method, e.allow())})
+		writeJSON(w, http.StatusMethodNotAllowed, errorBody{"method_not_allowed", fmt.Sprintf("method %.20s is not allowed here; use %s", r.Method, e.allow())})
 		return
 	}
-	if err := a.origin.Check(r); err != nil { // a browser sends a login along with what another site's page asks for
-		answer(w, http.StatusForbidden, refusal{"not_authorised", "a page of another site may not change anything here"})
+	// Prevent CSRF: browsers attach cached credentials to cross-origin requests.
+	if err := a.origin.Check(r); err != nil {
+		writeJSON(w, http.StatusForbidden, errorBody{"not_authorised", "cross-origin requests may not make changes"})
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
-	limit := answerLimit
+	limit := requestTimeout
 	if e.health {
-		limit = healthLimit
+		limit = healthTimeout
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), limit)
 	defer cancel()
-	c := &call{api: a, w: w, r: r, context: ctx, args: args, user: user}
+	c := &call{api: a, w: w, r: r, ctx: ctx, args: args, user: user}
 	if !e.health {
-		if c.in, err = a.Broker.Inspect(ctx); err != nil {
-			a.refuse(w, err)
+		if c.inspection, err = a.Broker.Inspect(ctx); err != nil {
+			a.writeError(w, err)
 			return
 		}
 	}
 	if err := h(c); err != nil {
-		a.refuse(w, err)
+		a.writeError(w, err)
 	}
 }
 
-// method treats HEAD as GET: net/http leaves the body out.
+// method returns the request's method, with HEAD mapped to GET. net/http omits the body for HEAD.
 func method(r *http.Request) string {
 	if r.Method == http.MethodHead {
 		return http.MethodGet
@@ -109,17 +107,17 @@ func method(r *http.Request) string {
 	return r.Method
 }
 
-// peer is a request's address, as Login wants it.
+// peer converts a request's remote address for Broker.Login.
 func peer(address string) net.Addr {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
-		return nil // then it is not this host's
+		return nil // treated as a non-loopback address
 	}
 	return net.TCPAddrFromAddrPort(at)
 }
 
-// operate runs f in a session for this request.
-func (c *call) operate(vhost string, f func(s *broker.Session) error) error {
+// withSession runs f in a temporary broker session on a vhost.
+func (c *call) withSession(vhost string, f func(s *broker.Session) error) error {
 	s, err := c.Broker.Operate(broker.Client{User: c.user, Peer: c.r.RemoteAddr, Protocol: "HTTP"}, vhost)
 	if err != nil {
 		return err
@@ -128,35 +126,35 @@ func (c *call) operate(vhost string, f func(s *broker.Session) error) error {
 	return f(s)
 }
 
-var errNotFound = &failure{http.StatusNotFound, refusal{"Object Not Found", "Not Found"}}
+var errNotFound = &httpError{http.StatusNotFound, errorBody{"Object Not Found", "Not Found"}}
 
-// failure is an error with its answer.
-type failure struct {
+// httpError is an error that carries its HTTP status and response body.
+type httpError struct {
 	status int
-	refusal
+	errorBody
 }
 
-func (f *failure) Error() string { return f.Reason }
+func (f *httpError) Error() string { return f.Reason }
 
 func badRequest(format string, args ...any) error {
-	return &failure{http.StatusBadRequest, refusal{"bad_request", fmt.Sprintf(format, args...)}}
+	return &httpError{http.StatusBadRequest, errorBody{"bad_request", fmt.Sprintf(format, args...)}}
 }
 
-// refuse answers an error.
-func (a *api) refuse(w http.ResponseWriter, err error) {
+// writeError writes the response for a handler's error.
+func (a *api) writeError(w http.ResponseWriter, err error) {
 	if malformed, ok := errors.AsType[*malformedJSON](err); ok {
-		answer(w, http.StatusBadRequest, malformed)
+		writeJSON(w, http.StatusBadRequest, malformed)
 		return
 	}
-	var f *failure
+	var f *httpError
 	if !errors.As(err, &f) {
 		f = fromBroker(broker.AsError(err))
 		if f.status >= http.StatusInternalServerError {
-			a.Logger.Debug("a management request failed", "error", err)
+			a.Logger.Debug("management request failed", "error", err)
 		}
 	}
 	if f.status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
 	}
-	answer(w, f.status, f.refusal)
+	writeJSON(w, f.status, f.errorBody)
 }

@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// node is a whole node with its management API.
+// node is a running single-node cluster that serves the management API.
 type node struct {
 	*server.Server
 	t *testing.T
@@ -56,14 +56,14 @@ func start(t *testing.T, configure ...func(*server.Config)) *node {
 	return &node{s, t}
 }
 
-// answer is what came back.
-type answer struct {
+// response is an HTTP response with its body read.
+type response struct {
 	status int
 	header http.Header
 	body   []byte
 }
 
-func (n *node) ask(method, path, body string, headers ...string) answer {
+func (n *node) request(method, path, body string, headers ...string) response {
 	n.t.Helper()
 	r, err := http.NewRequest(method, "http://"+n.HTTPAddr()+path, strings.NewReader(body))
 	if err != nil {
@@ -82,24 +82,24 @@ func (n *node) ask(method, path, body string, headers ...string) answer {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	return answer{a.StatusCode, a.Header, b}
+	return response{a.StatusCode, a.Header, b}
 }
 
-// object decodes an answer of status 200.
+// object gets a path, expects status 200 and decodes the JSON object.
 func (n *node) object(path string) (o map[string]any) {
 	n.t.Helper()
-	a := n.ask("GET", path, "")
+	a := n.request("GET", path, "")
 	if a.status != 200 || a.header.Get("Content-Type") != "application/json" || json.Unmarshal(a.body, &o) != nil {
 		n.t.Fatalf("GET %s: %d %s %s", path, a.status, a.header.Get("Content-Type"), a.body)
 	}
 	return o
 }
 
-// names lists a field of the objects in a list.
+// names gets a list and returns one field of each object, joined by spaces.
 func (n *node) names(path, field string) string {
 	n.t.Helper()
 	var list []map[string]any
-	a := n.ask("GET", path, "")
+	a := n.request("GET", path, "")
 	if a.status != 200 || json.Unmarshal(a.body, &list) != nil {
 		n.t.Fatalf("GET %s: %d %s", path, a.status, a.body)
 	}
@@ -110,7 +110,7 @@ func (n *node) names(path, field string) string {
 	return strings.Join(names, " ")
 }
 
-// step is a request and what comes back: a status, and a text in the body.
+// step is a request with its expected status and an expected substring of the response body.
 type step struct {
 	method, path, body string
 	status             int
@@ -120,7 +120,7 @@ type step struct {
 func (n *node) steps(steps []step) {
 	n.t.Helper()
 	for _, s := range steps {
-		a := n.ask(s.method, s.path, s.body)
+		a := n.request(s.method, s.path, s.body)
 		if a.status != s.status || !bytes.Contains(a.body, []byte(s.has)) {
 			n.t.Errorf("%s %s %s: %d %s, want %d with %s", s.method, s.path, s.body, a.status, a.body, s.status, s.has)
 		}
@@ -135,7 +135,7 @@ func TestEveryRequestNeedsALogin(t *testing.T) {
 	n := start(t)
 	for _, path := range []string{"/api/overview", "/api/health/checks/alarms", "/api/nothing", "/api/"} {
 		for _, login := range []string{"", "Basic Z3Vlc3Q6d3Jvbmc=", "Bearer x"} {
-			a := n.ask("GET", path, "", "Authorization", login)
+			a := n.request("GET", path, "", "Authorization", login)
 			if a.status != 401 || !strings.HasPrefix(a.header.Get("WWW-Authenticate"), "Basic realm=") ||
 				string(a.body) != `{"error":"not_authorized","reason":"Login failed"}` {
 				t.Errorf("%s with %q: %d %v %s", path, login, a.status, a.header, a.body)
@@ -144,7 +144,7 @@ func TestEveryRequestNeedsALogin(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongIsSaid(t *testing.T) {
+func TestErrorResponses(t *testing.T) {
 	n := start(t)
 	n.steps([]step{
 		{"GET", "/api/nothing", "", 404, `"Object Not Found"`},
@@ -152,20 +152,20 @@ func TestWhatIsWrongIsSaid(t *testing.T) {
 		{"POST", "/api/overview", "", 405, "use GET, HEAD"},
 		{"PUT", "/api/queues/%2F/q", "{", 400, `"not_json"`},
 		{"PUT", "/api/queues/%2F/q", "[]", 400, `"not_json"`},
-		{"PUT", "/api/queues/%2F/q", `{"durable":"maybe"}`, 400, "durable is true or false"},
-		{"PUT", "/api/queues/%2F/q", `{"arguments":5}`, 400, "arguments is an object"},
+		{"PUT", "/api/queues/%2F/q", `{"durable":"maybe"}`, 400, "durable must be true or false"},
+		{"PUT", "/api/queues/%2F/q", `{"arguments":5}`, 400, "arguments must be an object"},
 		{"PUT", "/api/queues/%2F/q", strings.Repeat(" ", 2<<20), 413, "1 MiB"},
 		{"PUT", "/api/queues/none/q", "", 404, ""},
 		{"PUT", "/api/queues/%2F/amq.mine", "", 401, "reserved prefix"},
 		{"PUT", "/api/exchanges/%2F/x", `{"type":"wrong"}`, 400, "unknown exchange type"},
 	})
-	if a := n.ask("POST", "/api/overview", ""); a.header.Get("Allow") != "GET, HEAD" {
+	if a := n.request("POST", "/api/overview", ""); a.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("Allow is %q", a.header.Get("Allow"))
 	}
-	if a := n.ask("POST", "/api/bindings/%2F/e/amq.topic/e/amq.topic", "", "Sec-Fetch-Site", "cross-site"); a.status != 403 {
-		t.Errorf("another site's page got %d", a.status)
+	if a := n.request("POST", "/api/bindings/%2F/e/amq.topic/e/amq.topic", "", "Sec-Fetch-Site", "cross-site"); a.status != 403 {
+		t.Errorf("cross-origin request: got status %d, want 403", a.status)
 	}
-	if a := n.ask("HEAD", "/api/overview", ""); a.status != 200 || len(a.body) > 0 {
+	if a := n.request("HEAD", "/api/overview", ""); a.status != 200 || len(a.body) > 0 {
 		t.Errorf("HEAD: %d %s", a.status, a.body)
 	}
 }
@@ -215,11 +215,12 @@ func TestQueues(t *testing.T) {
 		{"DELETE", q, "", 204, ""},
 		{"DELETE", q, "", 404, ""},
 		{"DELETE", q + "/contents", "", 404, ""},
-		{"PUT", q, "", 201, ""}, // an empty body is all defaults
+		{"PUT", q, "", 201, ""}, // an empty body selects the defaults
 	})
 }
 
-// Names may have any character; the path is split before it is decoded.
+// Names may contain slashes and other special characters, because the path is split before it is
+// unescaped.
 func TestNames(t *testing.T) {
 	n := start(t)
 	n.steps([]step{{"PUT", "/api/vhosts/a%2Fb", "", 201, ""}})
@@ -269,14 +270,14 @@ func TestBindings(t *testing.T) {
 		``:                      "q%2F1/~",
 		`{"routing_key":"k_~/","arguments":{"x":1}}`: "q%2F1/k%255F%257E%252F~",
 	} {
-		for range 2 { // the second time it is there already
-			a := n.ask("POST", between, body)
+		for range 2 { // the second POST finds the existing binding
+			a := n.request("POST", between, body)
 			if at := a.header.Get("Location"); a.status != 201 || !strings.HasPrefix(at, want) {
 				t.Errorf("POST %s: %d, Location %q, want %q", body, a.status, at, want)
 			}
 		}
 	}
-	key, _, _ := strings.Cut(strings.SplitAfter(n.ask("POST", between, `{"arguments":{"x":1}}`).header.Get("Location"), "/")[1], "/")
+	key, _, _ := strings.Cut(strings.SplitAfter(n.request("POST", between, `{"arguments":{"x":1}}`).header.Get("Location"), "/")[1], "/")
 	if o := n.object(between + "/" + key); o["routing_key"] != "" || o["arguments"].(map[string]any)["x"] != 1.0 {
 		t.Errorf("at %s is %v", key, o)
 	}
@@ -331,13 +332,13 @@ func TestVhosts(t *testing.T) {
 	}
 }
 
-func TestPages(t *testing.T) {
+func TestPagination(t *testing.T) {
 	n := start(t)
 	for i := range 5 {
 		n.steps([]step{{"PUT", fmt.Sprintf("/api/queues/%%2F/q%d", i), `{"arguments":{"x-max-length":9}}`, 201, ""}})
 	}
 	n.steps([]step{
-		{"GET", "/api/queues?page=0", "", 400, "page is"},
+		{"GET", "/api/queues?page=0", "", 400, "page must be"},
 		{"GET", "/api/queues?page=x", "", 400, ""},
 		{"GET", "/api/queues?page=1&page_size=501", "", 400, "500"},
 		{"GET", "/api/queues?page=1&name=(&use_regex=true", "", 400, "regular expression"},
@@ -382,7 +383,7 @@ func TestConnectionsChannelsConsumers(t *testing.T) {
 		Name, State, Vhost string
 		PeerPort           int `json:"peer_port"`
 	}
-	if err := json.Unmarshal(n.ask("GET", "/api/connections/", "").body, &list); err != nil || len(list) != 1 ||
+	if err := json.Unmarshal(n.request("GET", "/api/connections/", "").body, &list); err != nil || len(list) != 1 ||
 		list[0].State != "running" || list[0].Vhost != "/" || list[0].PeerPort == 0 {
 		t.Fatalf("%v %+v", err, list)
 	}
@@ -393,7 +394,8 @@ func TestConnectionsChannelsConsumers(t *testing.T) {
 	if got := n.names("/api/consumers/%2F", "consumer_tag"); got != "mine" {
 		t.Error(got)
 	}
-	if got := n.names("/api/channels?sort=consumer_count&sort_reverse=true", "consumer_count"); got != "1 0" { // the client has one of its own
+	// The client also has a control channel.
+	if got := n.names("/api/channels?sort=consumer_count&sort_reverse=true", "consumer_count"); got != "1 0" {
 		t.Error(got)
 	}
 	if got, want := n.names(path+"/channels", "name"), n.names("/api/vhosts/%2F/channels", "name"); got != want || got == "" {
@@ -402,12 +404,12 @@ func TestConnectionsChannelsConsumers(t *testing.T) {
 	if o := n.object("/api/queues/%2F/q"); len(o["consumer_details"].([]any)) != 1 || o["consumers"] != 1.0 {
 		t.Errorf("%v", o)
 	}
-	if a := n.ask("DELETE", path, "", "X-Reason", "enough"); a.status != 204 {
+	if a := n.request("DELETE", path, "", "X-Reason", "enough"); a.status != 204 {
 		t.Errorf("%d %s", a.status, a.body)
 	}
-	for n.ask("GET", path, "").status == 200 { // it is closing
+	for n.request("GET", path, "").status == 200 { // closing is asynchronous
 		if t.Context().Err() != nil {
-			t.Fatal("the connection did not go")
+			t.Fatal("the connection was not closed")
 		}
 	}
 	n.steps([]step{{"DELETE", path, "", 404, ""}, {"GET", path, "", 404, ""}, {"GET", "/api/channels/none", "", 404, ""}})
@@ -436,12 +438,12 @@ func TestOverviewAndHealth(t *testing.T) {
 		{"GET", "/healthz/live", "", 200, "live"},
 	})
 	if o := n.object("/api/queues/%2F/aliveness-test"); o["messages"] != 0.0 || o["durable"] != false {
-		t.Errorf("the test left %v", o)
+		t.Errorf("want an empty transient queue after the aliveness test, got %v", o)
 	}
 }
 
-// TestNamesThatNoClientCanSay are not given to anything.
-func TestNamesThatNoClientCanSay(t *testing.T) {
+// Objects must not be created with names that AMQP clients could not refer to.
+func TestInvalidNamesAreRejected(t *testing.T) {
 	n := start(t)
 	for _, name := range []string{"%ff", "a%0Ab", "a%0Db", "%ed%a0%80"} {
 		n.steps([]step{

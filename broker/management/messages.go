@@ -13,14 +13,14 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// Bounds of an answer with messages.
+// Limits on a response that contains messages.
 const (
-	maxGot      = 10_000  // messages
-	maxGotBytes = 4 << 20 // of bodies and properties, about
-	peekedBody  = 4 << 10 // bytes of each body that a look shows unless it is asked for others
+	maxMessages      = 10_000
+	maxMessageBytes  = 4 << 20 // bodies and properties; approximate
+	defaultPeekBytes = 4 << 10 // default bytes per body in a peek
 )
 
-// messageObject is what RabbitMQ shows of a message.
+// messageObject returns a message in RabbitMQ's JSON format.
 func messageObject(m *fsm.Message, truncate int, encoding string) object {
 	body := m.Body[:min(len(m.Body), truncate)]
 	o := object{"payload_bytes": len(m.Body), "redelivered": m.Redelivered, "exchange": m.Exchange, "routing_key": m.RoutingKey,
@@ -63,9 +63,10 @@ var propertyNames = map[amqp091.Property]string{amqp091.PropertyContentType: "co
 	amqp091.PropertyMessageID: "message_id", amqp091.PropertyTimestamp: "timestamp", amqp091.PropertyType: "type",
 	amqp091.PropertyUserID: "user_id", amqp091.PropertyAppID: "app_id", amqp091.PropertyClusterID: "cluster_id"}
 
-// getMessages is RabbitMQ's get: messages are taken from the queue, and acknowledged or given back.
+// getMessages implements RabbitMQ's get endpoint. It takes messages from the queue, and then
+// acknowledges, rejects or requeues them.
 func (c *call) getMessages() error {
-	v, q, err := c.queueOf()
+	v, q, err := c.lookupQueue()
 	if err != nil {
 		return err
 	}
@@ -73,11 +74,11 @@ func (c *call) getMessages() error {
 	if err != nil {
 		return err
 	}
-	count, err := b.number("count", 1, maxGot)
+	count, err := b.number("count", 1, maxMessages)
 	if err != nil {
 		return err
 	}
-	truncate, err := b.number("truncate", maxGotBytes, maxGotBytes)
+	truncate, err := b.number("truncate", maxMessageBytes, maxMessageBytes)
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (c *call) getMessages() error {
 	case "ack_requeue_true", "reject_requeue_true":
 		kind = fsm.Return
 	default:
-		return badRequest("ackmode is ack_requeue_true, ack_requeue_false, reject_requeue_true or reject_requeue_false, not %.40q", mode)
+		return badRequest("ackmode must be ack_requeue_true, ack_requeue_false, reject_requeue_true or reject_requeue_false, not %.40q", mode)
 	}
 	if kind != fsm.Return {
 		if err := checkDestructiveGet(c.r.URL.RawQuery, b); err != nil {
@@ -106,27 +107,28 @@ func (c *call) getMessages() error {
 		}
 	}
 	if encoding != "auto" && encoding != "base64" {
-		return badRequest("encoding is auto or base64, not %.40q", encoding)
+		return badRequest("encoding must be auto or base64, not %.40q", encoding)
 	}
-	return c.operate(v.Name, func(s *broker.Session) error {
+	return c.withSession(v.Name, func(s *broker.Session) error {
 		ch, err := s.Channel(1)
 		if err != nil {
 			return err
 		}
-		whole := b["truncate"] == nil && kind != fsm.Return // the answer is the last that anybody sees of the message
-		items, room, last, large := []object{}, maxGotBytes, uint64(0), 0
-		for found := true; found && len(items) < count && room > 0 && large == 0; {
-			if found, err = ch.Get(c.context, q.Name, false, func(d *broker.Delivery, ready uint64) {
-				if whole && len(d.Message.Body) > truncate {
+		// A get that removes messages must not truncate them unless the client asked for that.
+		needFullBody := b["truncate"] == nil && kind != fsm.Return
+		items, budget, last, large := []object{}, maxMessageBytes, uint64(0), 0
+		for found := true; found && len(items) < count && budget > 0 && large == 0; {
+			if found, err = ch.Get(c.ctx, q.Name, false, func(d *broker.Delivery, ready uint64) {
+				if needFullBody && len(d.Message.Body) > truncate {
 					large = len(d.Message.Body)
 					return
 				}
 				o := messageObject(d.Message, truncate, encoding)
 				o["message_count"] = ready
 				items, last = append(items, o), d.Tag
-				room -= min(len(d.Message.Body), truncate) + len(d.Message.Properties)
+				budget -= min(len(d.Message.Body), truncate) + len(d.Message.Properties)
 			}); err != nil {
-				return err // what was got goes back with the session
+				return err // closing the session requeues the messages taken so far
 			}
 		}
 		if last > 0 {
@@ -136,7 +138,7 @@ func (c *call) getMessages() error {
 			c.settle(ch, fsm.Return, last+1, last+1)
 		}
 		if large > 0 && last == 0 {
-			return badRequest("the message has %d bytes, and an answer has room for %d: say truncate, or get it over AMQP", large, truncate)
+			return badRequest("the message has %d bytes, but a response is limited to %d; set truncate, or fetch the message over AMQP", large, truncate)
 		}
 		return c.ok(items)
 	})
@@ -155,38 +157,40 @@ func checkDestructiveGet(rawQuery string, b body) error {
 	return getOptions.check(rawQuery, b)
 }
 
-// settle settles the deliveries from a tag to another and waits until that is applied. When that cannot be known, the messages are
-// shown all the same: they may be gone from the queue, or come again.
+// settle settles a range of delivery tags and waits until that is applied or the request times out.
+// It reports no error: the caller must return the messages in any case, since they may already be
+// gone from the queue.
 func (c *call) settle(ch *broker.Channel, kind fsm.SettleKind, from, to uint64) {
 	settled := make(chan struct{})
 	ch.Settle(kind, []broker.Range{{From: from, To: to}}, func(fsm.Result, []broker.Range) { close(settled) })
 	select {
 	case <-settled:
-	case <-c.context.Done():
+	case <-c.ctx.Done():
 	}
 }
 
-// number returns a whole number from 0 on, or what stands for it when it is not there. Tools send numbers also as texts.
-func (b body) number(name string, missing, most int) (int, error) {
+// number returns an integer field between 0 and limit, or fallback if it is absent. It also accepts
+// strings, which some tools send.
+func (b body) number(name string, fallback, limit int) (int, error) {
 	var text string
 	switch v := b[name].(type) {
 	case nil:
-		return missing, nil
+		return fallback, nil
 	case json.Number:
 		text = strings.TrimSuffix(v.String(), ".0")
 	case string:
 		text = v
 	}
 	n, err := strconv.Atoi(text)
-	if err != nil || n < 0 || n > most {
-		return 0, badRequest("%s is a number from 0 to %d, not %.60v", name, most, b[name])
+	if err != nil || n < 0 || n > limit {
+		return 0, badRequest("%s must be an integer between 0 and %d, not %.60v", name, limit, b[name])
 	}
 	return n, nil
 }
 
-// peekMessages is Warren's own: it leaves the messages as they are.
+// peekMessages lists a queue's messages without changing them. It is a Warren extension.
 func (c *call) peekMessages() error {
-	v, q, err := c.queueOf()
+	v, q, err := c.lookupQueue()
 	if err != nil {
 		return err
 	}
@@ -197,17 +201,17 @@ func (c *call) peekMessages() error {
 			b[name] = query.Get(name)
 		}
 	}
-	p := broker.Peek{Queue: q.Name, Filter: filterOf(query.Get("key"), query["header"]), Room: maxGotBytes}
-	numbers := map[string]int{"offset": 0, "limit": 100, "truncate": peekedBody, "from": 0}
+	p := broker.Peek{Queue: q.Name, Filter: filterOf(query.Get("key"), query["header"]), Room: maxMessageBytes}
+	numbers := map[string]int{"offset": 0, "limit": 100, "truncate": defaultPeekBytes, "from": 0}
 	for name := range numbers {
 		if numbers[name], err = b.number(name, numbers[name], 1<<53); err != nil {
 			return err
 		}
 	}
-	p.Skip, p.From, p.Limit = uint64(numbers["offset"]), uint64(numbers["from"]), uint32(min(numbers["limit"], maxGot))
-	p.Truncate = uint32(min(numbers["truncate"], maxGotBytes))
-	return c.operate(v.Name, func(s *broker.Session) error {
-		got, err := s.Peek(c.context, p)
+	p.Skip, p.From, p.Limit = uint64(numbers["offset"]), uint64(numbers["from"]), uint32(min(numbers["limit"], maxMessages))
+	p.Truncate = uint32(min(numbers["truncate"], maxMessageBytes))
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		got, err := s.Peek(c.ctx, p)
 		if err != nil {
 			return err
 		}
@@ -247,9 +251,10 @@ func filterOf(key string, headers []string) broker.Filter {
 	return f
 }
 
-// moveMessages is Warren's own: a part of a move, which goes on with the same request and next, upto and limit of the answer in it.
+// moveMessages moves one batch of messages. To continue, the client repeats the request with next,
+// upto and limit from the response. It is a Warren extension.
 func (c *call) moveMessages() error {
-	v, q, err := c.queueOf()
+	v, q, err := c.lookupQueue()
 	if err != nil {
 		return err
 	}
@@ -261,14 +266,14 @@ func (c *call) moveMessages() error {
 	if err := b.move(&m); err != nil {
 		return err
 	}
-	return c.operate(v.Name, func(s *broker.Session) error {
-		got, err := s.Move(c.context, m)
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		got, err := s.Move(c.ctx, m)
 		if err != nil {
 			return err
 		}
 		o := object{"matched": got.Matched, "moved": got.Moved, "held": got.Held, "kept": got.Kept, "next": got.Next, "upto": got.Upto}
 		if m.Limit > 0 {
-			o["limit"] = m.Limit - got.Moved // 0 only when next is 0, too
+			o["limit"] = m.Limit - got.Moved // reaches 0 only together with next
 		}
 		if got.Reason != "" {
 			o["reason"] = got.Reason
@@ -280,7 +285,7 @@ func (c *call) moveMessages() error {
 var targets = map[string]broker.Target{"queue": broker.TargetQueue, "exchange": broker.TargetExchange, "first_queue": broker.TargetFirstQueue,
 	"first_exchange": broker.TargetFirstExchange, "nowhere": broker.TargetNowhere}
 
-// move fills in what a body says of a move.
+// move fills m with the move parameters in the request body.
 func (b body) move(m *broker.Move) (err error) {
 	target, err := b.keyword("target", "")
 	if err != nil {
@@ -288,7 +293,7 @@ func (b body) move(m *broker.Move) (err error) {
 	}
 	known := false
 	if m.Target, known = targets[target]; !known {
-		return badRequest("target is queue, exchange, first_queue, first_exchange or nowhere, not %.40q", target)
+		return badRequest("target must be queue, exchange, first_queue, first_exchange or nowhere, not %.40q", target)
 	}
 	key := ""
 	for name, to := range map[string]*string{"to": &m.To, "to_key": &m.Key, "key": &key} {
@@ -306,7 +311,7 @@ func (b body) move(m *broker.Move) (err error) {
 		m.To = exchangeName(m.To)
 	}
 	if len(m.Key) > fsm.MaxNameBytes {
-		return badRequest("to_key has at most %d bytes", fsm.MaxNameBytes)
+		return badRequest("to_key must not exceed %d bytes", fsm.MaxNameBytes)
 	}
 	var headers []string
 	switch list := b["headers"].(type) {
@@ -315,17 +320,17 @@ func (b body) move(m *broker.Move) (err error) {
 		for _, h := range list {
 			text, ok := h.(string)
 			if !ok {
-				return badRequest("headers is a list of texts, NAME=VALUE or NAME")
+				return badRequest("headers must be a list of strings of the form NAME=VALUE or NAME")
 			}
 			headers = append(headers, text)
 		}
 	default:
-		return badRequest("headers is a list of texts, NAME=VALUE or NAME")
+		return badRequest("headers must be a list of strings of the form NAME=VALUE or NAME")
 	}
 	m.Filter = filterOf(key, headers)
 	for name, to := range map[string]*bool{"restore": &m.Restore, "dry_run": &m.DryRun} {
 		if b[name] == "" {
-			return badRequest("%s is true or false, not an empty string", name)
+			return badRequest("%s must be true or false, not an empty string", name)
 		}
 		if *to, err = b.flag(name); err != nil {
 			return err

@@ -15,10 +15,10 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// list decodes a list of an answer of status 200.
+// list sends a request, expects status 200 and decodes the JSON list.
 func (n *node) list(method, path, body string) (list []map[string]any) {
 	n.t.Helper()
-	a := n.ask(method, path, body)
+	a := n.request(method, path, body)
 	if a.status != 200 || json.Unmarshal(a.body, &list) != nil {
 		n.t.Fatalf("%s %s: %d %s", method, path, a.status, a.body)
 	}
@@ -39,7 +39,7 @@ func (n *node) fill(queue string, bodies ...string) {
 	}
 }
 
-// TestGetMessages: RabbitMQ's get takes messages and acknowledges them, or gives them back.
+// The get endpoint takes messages and then acknowledges, rejects or requeues them.
 func TestGetMessages(t *testing.T) {
 	n := start(t)
 	n.fill("q", "one", "two", "\xff\xfe", "four")
@@ -72,14 +72,15 @@ func TestGetMessages(t *testing.T) {
 	})
 }
 
-// TestGetLosesNothingOfALargeMessage: what does not fit into the answer as a whole stays in its queue, unless a part is asked for.
-func TestGetLosesNothingOfALargeMessage(t *testing.T) {
+// A message that is too large for the response must stay queued, unless the client asks for
+// truncation.
+func TestGetKeepsOversizedMessage(t *testing.T) {
 	n := start(t)
 	large := strings.Repeat("x", 5<<20)
 	n.fill("q", "one", large)
 	const path = "/api/queues/%2F/q/get"
 	if got := n.list("POST", path, `{"count":2,"ackmode":"ack_requeue_false"}`); len(got) != 1 || got[0]["payload"] != "one" {
-		t.Errorf("%d messages", len(got))
+		t.Errorf("got %d messages, want only the small one", len(got))
 	}
 	n.steps([]step{
 		{"POST", path, `{"count":1,"ackmode":"ack_requeue_false"}`, 400, "truncate"},
@@ -87,47 +88,49 @@ func TestGetLosesNothingOfALargeMessage(t *testing.T) {
 	})
 	for _, body := range []string{`{"ackmode":"ack_requeue_true"}`, `{"ackmode":"ack_requeue_false","truncate":10}`} {
 		if got := n.list("POST", path, body); len(got) != 1 || got[0]["payload_bytes"] != float64(len(large)) {
-			t.Errorf("%s: %d messages", body, len(got))
+			t.Errorf("%s: got %d messages, want the large one", body, len(got))
 		}
 	}
 	if got := n.list("POST", path, `{"ackmode":"ack_requeue_true"}`); len(got) != 0 {
-		t.Errorf("%d messages are left", len(got))
+		t.Errorf("%d messages are left, want 0", len(got))
 	}
 }
 
-// unsure is a node that loses every entry with an acknowledgement, and does not know what became of it. All others it
-// takes: the broker proposes some of its own accord, at any moment.
-type unsure struct {
+// settleDropper fails every proposal that contains a settlement, with an unknown outcome. It passes
+// on all others, since the broker makes proposals of its own at any time.
+type settleDropper struct {
 	broker.Node
-	forgot atomic.Bool
+	dropped atomic.Bool
 }
 
-// settle is how an fsm.Settle begins in an entry: its opcode, and that three fields follow.
-var settle = []byte{byte(fsm.OpSettle), 0x93}
+// settlePrefix starts an encoded fsm.Settle: the opcode, then the header of a three-element array.
+var settlePrefix = []byte{byte(fsm.OpSettle), 0x93}
 
-func (u *unsure) Propose(entry []byte, done func(error)) {
-	if !bytes.Contains(entry, settle) {
+func (u *settleDropper) Propose(entry []byte, done func(error)) {
+	if !bytes.Contains(entry, settlePrefix) {
 		u.Node.Propose(entry, done)
 		return
 	}
-	u.forgot.Store(true)
-	go done(errors.New("forgotten")) // ends with the call: it waits for nothing but the broker's own locks
+	u.dropped.Store(true)
+	// Call done asynchronously, since it takes the broker's locks.
+	go done(errors.New("forgotten"))
 }
 
-// TestGetShowsWhatMayBeGone: a leader that ceases to be one does not know whether the messages are acknowledged.
-func TestGetShowsWhatMayBeGone(t *testing.T) {
-	u := &unsure{}
+// A get must return its messages even if the outcome of acknowledging them is unknown, because they
+// may be gone from the queue.
+func TestGetReturnsMessagesWhenAckOutcomeIsUnknown(t *testing.T) {
+	u := &settleDropper{}
 	n := start(t, func(c *server.Config) {
 		c.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node { u.Node = n; return u }
 	})
 	n.fill("q", "one")
 	got := n.list("POST", "/api/queues/%2F/q/get", `{"ackmode":"ack_requeue_false"}`)
-	if len(got) != 1 || got[0]["payload"] != "one" || !u.forgot.Load() {
-		t.Errorf("%v, forgotten: %t", got, u.forgot.Load())
+	if len(got) != 1 || got[0]["payload"] != "one" || !u.dropped.Load() {
+		t.Errorf("got %v, settlement dropped: %t", got, u.dropped.Load())
 	}
 }
 
-// TestPeekAndMove: Warren's own ways to look at messages, move and delete them.
+// TestPeekAndMove covers Warren's extensions for inspecting, moving and deleting messages.
 func TestPeekAndMove(t *testing.T) {
 	n := start(t)
 	n.fill("from", "one", "two", "three")

@@ -9,18 +9,19 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// TestAMoveInPartsKeepsItsLimit when it is asked for as docs/management-api.md says: again with next, upto and limit until next is 0.
-func TestAMoveInPartsKeepsItsLimit(t *testing.T) {
+// A move must respect its limit when the client continues it as docs/management-api.md describes:
+// by repeating the request with next, upto and limit until next is 0.
+func TestBatchedMoveRespectsLimit(t *testing.T) {
 	n := start(t)
 	n.fill("q")
-	const there, limit = 7000, 3000
+	const total, limit = 7000, 3000
 	s, err := n.Broker().Operate(broker.Client{User: "guest"}, "/")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	done := make(chan struct{}, there)
-	list := make([]broker.Publication, there)
+	done := make(chan struct{}, total)
+	list := make([]broker.Publication, total)
 	for i := range list {
 		list[i] = broker.Publication{RoutingKey: "q", Body: []byte("x")}
 	}
@@ -33,7 +34,7 @@ func TestAMoveInPartsKeepsItsLimit(t *testing.T) {
 	o := struct{ Moved, Next, Upto, Limit uint64 }{Limit: limit}
 	moved := uint64(0)
 	for first := true; first || o.Next != 0; first = false {
-		a := n.ask("POST", "/api/queues/%2F/q/move", fmt.Sprintf(`{"target":"nowhere","limit":%d,"next":%d,"upto":%d}`, o.Limit, o.Next, o.Upto))
+		a := n.request("POST", "/api/queues/%2F/q/move", fmt.Sprintf(`{"target":"nowhere","limit":%d,"next":%d,"upto":%d}`, o.Limit, o.Next, o.Upto))
 		if a.status != 200 || json.Unmarshal(a.body, &o) != nil {
 			t.Fatalf("%d %s", a.status, a.body)
 		}
@@ -41,12 +42,12 @@ func TestAMoveInPartsKeepsItsLimit(t *testing.T) {
 		moved += o.Moved
 	}
 	if moved != limit {
-		t.Fatalf("%d messages are deleted with a limit of %d", moved, limit)
+		t.Fatalf("deleted %d messages, want %d", moved, limit)
 	}
 }
 
-// TestOperatorsAreNoClients: a user at max-channels may still look at a queue over HTTP.
-func TestOperatorsAreNoClients(t *testing.T) {
+// Management requests do not count towards a user's max-channels limit.
+func TestManagementIgnoresChannelLimit(t *testing.T) {
 	n := start(t)
 	n.fill("q", "one")
 	n.steps([]step{

@@ -39,7 +39,7 @@ var (
 	}
 	moveOptions = options{
 		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto"},
-		redundant: []string{"matched", "moved", "held", "kept", "reason"}, // merged in from the previous answer
+		redundant: []string{"matched", "moved", "held", "kept", "reason"}, // copied from the previous response
 	}
 )
 
@@ -92,7 +92,7 @@ func (o options) checkQuery(raw string) error {
 		for _, text := range query[name] {
 			value, ok := parseBool(text)
 			if !ok {
-				return badRequest("%s is true or false, not %.60q", name, text)
+				return badRequest("%s must be true or false, not %.60q", name, text)
 			}
 			if value != queryFlag(query, name) {
 				return badRequest("%s is given as both true and false", name)

@@ -12,13 +12,14 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// compatible is the RabbitMQ version whose API this is, for tools that decide by it what they call.
-const compatible = "3.13.7"
+// compatibleVersion is the RabbitMQ version that the API reports. Tools use it to choose which
+// endpoints to call.
+const compatibleVersion = "3.13.7"
 
-// nodePrefix makes node ids look as tools expect names of nodes.
+// nodePrefix turns a node ID into the name@host form that RabbitMQ tools expect.
 const nodePrefix = "warren@"
 
-// nodeName is this node's.
+// nodeName returns this node's name in RabbitMQ's format.
 func (a *api) nodeName() string {
 	self, _ := a.Broker.Self()
 	return nodePrefix + self.NodeID
@@ -40,9 +41,9 @@ var exchangeTypes = []object{
 func (c *call) overview() error {
 	var queues, exchanges int
 	var messages, held uint64
-	for _, v := range c.in.Vhosts() {
-		exchanges += len(c.in.Exchanges(v))
-		for _, q := range c.in.Queues(v) {
+	for _, v := range c.inspection.Vhosts() {
+		exchanges += len(c.inspection.Exchanges(v))
+		for _, q := range c.inspection.Queues(v) {
 			queues++
 			messages += q.Messages
 			held += min(q.Held, q.Messages)
@@ -50,7 +51,7 @@ func (c *call) overview() error {
 	}
 	s := c.Broker.Stats()
 	return c.one(object{
-		"management_version": compatible, "rabbitmq_version": compatible, "product_name": "Warren", "product_version": c.Version,
+		"management_version": compatibleVersion, "rabbitmq_version": compatibleVersion, "product_name": "Warren", "product_version": c.Version,
 		"erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(), "cluster_name": c.cluster(), "node": c.nodeName(),
 		"object_totals": object{"consumers": s.Consumers, "queues": queues, "exchanges": exchanges, "connections": s.Connections, "channels": s.Channels},
 		"queue_totals":  object{"messages": messages, "messages_ready": messages - held, "messages_unacknowledged": held},
@@ -62,14 +63,14 @@ func (c *call) overview() error {
 	})
 }
 
-// listeners are this node's.
+// listeners describes this node's listening addresses.
 func (c *call) listeners() []object {
 	self, _ := c.Broker.Self()
 	list := []object{}
 	for _, l := range []struct{ protocol, address string }{{"amqp", self.Clients.AMQP}, {"warren", self.Clients.Native},
 		{"http", self.Clients.HTTP}, {"clustering", self.Raft}} {
 		if l.address != "" {
-			host, port := split(l.address)
+			host, port := splitHostPort(l.address)
 			list = append(list, object{"node": c.nodeName(), "protocol": l.protocol, "ip_address": host, "port": port, "socket_opts": object{}})
 		}
 	}
@@ -77,7 +78,7 @@ func (c *call) listeners() []object {
 }
 
 func (c *call) nodeList() ([]object, error) {
-	status, err := c.Status(c.context)
+	status, err := c.Status(c.ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +102,7 @@ func (c *call) nodeObject(m *native.MemberStatus, self string) object {
 		{"name": "AMQPLAIN", "description": "AMQPLAIN mechanism", "enabled": true}}
 	o["mem_alarm"], o["disk_free_alarm"] = lowMemory(m.Short), lowDisk(m.Short)
 	o["disk_free"], o["disk_free_limit"] = m.DiskFree, m.MinDiskFree
-	if m.ID != self { // the rest is known of this node only
+	if m.ID != self { // the remaining fields are known only for this node
 		return o
 	}
 	var memory runtime.MemStats
@@ -136,22 +137,22 @@ func (c *call) node() error {
 
 func (c *call) clusterName() error { return c.ok(object{"name": c.cluster()}) }
 
-// alive is the queue of the aliveness test.
-const alive = "aliveness-test"
+// alivenessQueue is the queue that the aliveness test uses.
+const alivenessQueue = "aliveness-test"
 
-// aliveness sends a message through a queue of its own.
+// aliveness declares a test queue, publishes a message to it, waits for the confirm and purges it.
 func (c *call) aliveness() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
-	err = c.operate(v.Name, func(s *broker.Session) error {
-		if _, err := s.DeclareQueue(c.context, broker.Queue{Name: alive}); err != nil {
+	err = c.withSession(v.Name, func(s *broker.Session) error {
+		if _, err := s.DeclareQueue(c.ctx, broker.Queue{Name: alivenessQueue}); err != nil {
 			return err
 		}
 		confirmed := make(chan fsm.Result, 1)
 		done := broker.CompleterFunc(func(r fsm.Result) { confirmed <- r })
-		if err := s.Publish(c.context, []broker.Publication{{RoutingKey: alive, Body: []byte("alive")}}, done); err != nil {
+		if err := s.Publish(c.ctx, []broker.Publication{{RoutingKey: alivenessQueue, Body: []byte("alive")}}, done); err != nil {
 			return err
 		}
 		select {
@@ -159,17 +160,17 @@ func (c *call) aliveness() error {
 			if r.Code != fsm.OK || r.Routed != 1 {
 				return errNotAlive
 			}
-		case <-c.context.Done():
+		case <-c.ctx.Done():
 			return errNotAlive
 		}
-		_, err := s.Purge(c.context, alive)
+		_, err := s.Purge(c.ctx, alivenessQueue)
 		return err
 	})
 	if err != nil {
-		c.Logger.Warn("the aliveness test failed", "vhost", v.Name, "error", err)
+		c.Logger.Warn("aliveness test failed", "vhost", v.Name, "error", err)
 		return errNotAlive
 	}
 	return c.ok(object{"status": "ok"})
 }
 
-var errNotAlive = &failure{http.StatusServiceUnavailable, refusal{"failed", "a message did not come through; see the log"}}
+var errNotAlive = &httpError{http.StatusServiceUnavailable, errorBody{"failed", "the aliveness test could not publish a message; see the node's log"}}

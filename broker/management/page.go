@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	defaultPage = 100 // items
-	maxPage     = 500
-	maxPattern  = 1024 // bytes of a name filter
+	defaultPageSize = 100 // items
+	maxPageSize     = 500
+	maxPattern      = 1024 // bytes in a name filter
 )
 
-// list answers a list as the query asks for it: filtered, sorted, with certain columns, in pages.
+// list responds with items, after applying the query's filter, sort order, columns and pagination.
 func (c *call) list(items []object) error {
 	q := c.r.URL.Query()
-	page, err := pageOf(q)
+	page, err := parsePaging(q)
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (c *call) list(items []object) error {
 		})
 	}
 	if field := q.Get("sort"); field != "" {
-		slices.SortStableFunc(items, func(a, b object) int { return compare(at(a, field), at(b, field)) })
+		slices.SortStableFunc(items, func(a, b object) int { return compare(fieldAt(a, field), fieldAt(b, field)) })
 		if queryFlag(q, "sort_reverse") {
 			slices.Reverse(items)
 		}
@@ -45,38 +45,38 @@ func (c *call) list(items []object) error {
 		"page_size": page.size, "page_count": max(1, (filtered+page.size-1)/page.size), "items": items})
 }
 
-// one answers an object with the columns that were asked for.
+// one responds with a single object, reduced to the requested columns.
 func (c *call) one(o object) error {
 	return c.ok(columns([]object{o}, c.r.URL.Query().Get("columns"))[0])
 }
 
-// paging is what a query says of pages; number 0 means that it says nothing.
+// paging holds a query's pagination parameters. number is 0 if no page was requested.
 type paging struct {
 	number, size int
 	filter       func(name string) bool
 }
 
-func pageOf(q url.Values) (p paging, err error) {
+func parsePaging(q url.Values) (p paging, err error) {
 	if !q.Has("page") {
 		return p, nil
 	}
 	if p.number, err = strconv.Atoi(q.Get("page")); err != nil || p.number < 1 || p.number > 1<<30 {
-		return p, badRequest("page is a number from 1 on, not %.40q", q.Get("page"))
+		return p, badRequest("page must be a positive integer, not %.40q", q.Get("page"))
 	}
-	p.size = defaultPage
+	p.size = defaultPageSize
 	if text := q.Get("page_size"); text != "" {
-		if p.size, err = strconv.Atoi(text); err != nil || p.size < 1 || p.size > maxPage {
-			return p, badRequest("page_size is a number from 1 to %d, not %.40q", maxPage, text)
+		if p.size, err = strconv.Atoi(text); err != nil || p.size < 1 || p.size > maxPageSize {
+			return p, badRequest("page_size must be an integer between 1 and %d, not %.40q", maxPageSize, text)
 		}
 	}
 	name := q.Get("name")
 	if len(name) > maxPattern {
-		return p, badRequest("name has at most %d bytes", maxPattern)
+		return p, badRequest("name must not exceed %d bytes", maxPattern)
 	}
 	if name != "" && queryFlag(q, "use_regex") {
 		re, err := regexp.Compile("(?i)" + name)
 		if err != nil {
-			return p, badRequest("name is no regular expression: %v", err)
+			return p, badRequest("name is not a valid regular expression: %v", err)
 		}
 		p.filter = re.MatchString
 	} else if name != "" {
@@ -86,21 +86,22 @@ func pageOf(q url.Values) (p paging, err error) {
 	return p, nil
 }
 
-// columns keeps the named fields of each object; dots lead into objects. "" keeps everything.
+// columns reduces each object to the comma-separated fields in names, where dots select nested
+// fields. An empty names keeps all fields.
 func columns(items []object, names string) []object {
-	out := make([]object, len(items)) // never nil: an empty list is [] in JSON
+	out := make([]object, len(items)) // non-nil, so that an empty list encodes as []
 	for i, o := range items {
 		if out[i] = o; names != "" {
 			out[i] = object{}
 			for name := range strings.SplitSeq(names, ",") {
-				keep(out[i], o, strings.Split(name, "."))
+				copyField(out[i], o, strings.Split(name, "."))
 			}
 		}
 	}
 	return out
 }
 
-func keep(to, from object, path []string) {
+func copyField(to, from object, path []string) {
 	v, ok := from[path[0]]
 	if !ok {
 		return
@@ -115,11 +116,11 @@ func keep(to, from object, path []string) {
 		next = object{}
 		to[path[0]] = next
 	}
-	keep(next, inner, path[1:])
+	copyField(next, inner, path[1:])
 }
 
-// at returns a field; dots lead into objects.
-func at(o object, name string) any {
+// fieldAt returns the named field of an object. Dots in name select nested fields.
+func fieldAt(o object, name string) any {
 	for {
 		first, rest, more := strings.Cut(name, ".")
 		if !more {
@@ -130,7 +131,7 @@ func at(o object, name string) any {
 	}
 }
 
-// compare orders values of the kinds that lists have; others are equal.
+// compare orders strings, booleans and numbers. Values of other types compare as 0.
 func compare(a, b any) int {
 	switch a := a.(type) {
 	case string:
@@ -138,12 +139,12 @@ func compare(a, b any) int {
 		return cmp.Compare(a, b)
 	case bool:
 		b, _ := b.(bool)
-		return cmp.Compare(number(a), number(b))
+		return cmp.Compare(toFloat(a), toFloat(b))
 	}
-	return cmp.Compare(number(a), number(b))
+	return cmp.Compare(toFloat(a), toFloat(b))
 }
 
-func number(v any) float64 {
+func toFloat(v any) float64 {
 	switch v := v.(type) {
 	case int:
 		return float64(v)

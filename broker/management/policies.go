@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// policyEndpoints are those of users' and of operators' policies.
+// policyEndpoints returns the endpoints under base, for either regular or operator policies.
 func policyEndpoints(base string, operator bool) []endpoint {
 	as := func(f func(*call, bool) error) func(*call) error {
 		return func(c *call) error { return f(c, operator) }
@@ -33,7 +33,7 @@ func policyObject(p *fsm.PolicyInfo) object {
 func (c *call) policyList(operator bool, vhosts ...fsm.VhostInfo) error {
 	items := []object{}
 	for _, v := range vhosts {
-		rows := c.in.Policies(v, operator)
+		rows := c.inspection.Policies(v, operator)
 		for i := range rows {
 			items = append(items, policyObject(&rows[i]))
 		}
@@ -41,23 +41,23 @@ func (c *call) policyList(operator bool, vhosts ...fsm.VhostInfo) error {
 	return c.list(items)
 }
 
-func (c *call) policies(operator bool) error { return c.policyList(operator, c.in.Vhosts()...) }
+func (c *call) policies(operator bool) error { return c.policyList(operator, c.inspection.Vhosts()...) }
 
 func (c *call) vhostPolicies(operator bool) error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
 	return c.policyList(operator, v)
 }
 
-// policyOf finds the policy that the path names.
-func (c *call) policyOf(operator bool) (fsm.VhostInfo, fsm.PolicyInfo, error) {
-	v, err := c.vhostOf(c.args[0])
+// lookupPolicy returns the policy named in the request path.
+func (c *call) lookupPolicy(operator bool) (fsm.VhostInfo, fsm.PolicyInfo, error) {
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return v, fsm.PolicyInfo{}, err
 	}
-	p, ok := c.in.Policy(v, operator, c.args[1])
+	p, ok := c.inspection.Policy(v, operator, c.args[1])
 	if !ok {
 		return v, p, errNotFound
 	}
@@ -65,7 +65,7 @@ func (c *call) policyOf(operator bool) (fsm.VhostInfo, fsm.PolicyInfo, error) {
 }
 
 func (c *call) policy(operator bool) error {
-	_, p, err := c.policyOf(operator)
+	_, p, err := c.lookupPolicy(operator)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *call) policy(operator bool) error {
 }
 
 func (c *call) putPolicy(operator bool) error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
@@ -98,13 +98,13 @@ func (c *call) putPolicy(operator bool) error {
 	}
 	definition, ok := b["definition"].(map[string]any)
 	if !ok {
-		return badRequest("definition is an object, not %.60v", b["definition"])
+		return badRequest("definition must be an object, not %.60v", b["definition"])
 	}
 	if p.Definition, err = amqp091.AppendMap(nil, toTable(definition).(map[string]any)); err != nil {
 		return badRequest("definition: %v", err)
 	}
-	return c.operate(v.Name, func(s *broker.Session) error {
-		created, err := s.PutPolicy(c.context, p)
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		created, err := s.PutPolicy(c.ctx, p)
 		if err != nil {
 			return err
 		}
@@ -113,19 +113,19 @@ func (c *call) putPolicy(operator bool) error {
 }
 
 func (c *call) deletePolicy(operator bool) error {
-	v, p, err := c.policyOf(operator)
+	v, p, err := c.lookupPolicy(operator)
 	if err != nil {
 		return err
 	}
-	return c.operate(v.Name, func(s *broker.Session) error {
-		if err := s.DeletePolicy(c.context, operator, p.Name); err != nil {
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		if err := s.DeletePolicy(c.ctx, operator, p.Name); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)
 	})
 }
 
-// orNull is null for no name.
+// orNull returns name, or nil (JSON null) if it is empty.
 func orNull(name string) any {
 	if name == "" {
 		return nil
@@ -133,7 +133,8 @@ func orNull(name string) any {
 	return name
 }
 
-// integer returns a number without a fraction, which some tools send as a text; 0 when it is not there.
+// integer returns an integer field, or 0 if it is absent. It also accepts strings, which some tools
+// send.
 func (b body) integer(name string) (int64, error) {
 	var text string
 	switch v := b[name].(type) {
@@ -146,7 +147,7 @@ func (b body) integer(name string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return 0, badRequest("%s is an integer, not %.60v", name, b[name])
+		return 0, badRequest("%s must be an integer, not %.60v", name, b[name])
 	}
 	return n, nil
 }

@@ -20,18 +20,18 @@ func (c *call) queueObject(q *broker.QueueRow) object {
 		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition),
 		"exclusive_consumer_tag": nil, "single_active_consumer_tag": nil}
 	query := c.r.URL.Query()
-	bare := queryFlag(query, "disable_stats")
-	if !bare || queryFlag(query, "enable_queue_totals") {
+	noStats := queryFlag(query, "disable_stats")
+	if !noStats || queryFlag(query, "enable_queue_totals") {
 		unacked := min(q.Held, q.Messages)
 		o["messages"], o["messages_ready"], o["messages_unacknowledged"] = q.Messages, q.Messages-unacked, unacked
 	}
-	if bare {
+	if noStats {
 		return o
 	}
 	o["message_bytes"], o["consumers"] = q.MessageBytes, q.Consumers
 	o["leader"] = c.nodeName()
 	if q.Exclusive {
-		if owner := c.in.Owner(q.QueueInfo); owner != "" {
+		if owner := c.inspection.Owner(q.QueueInfo); owner != "" {
 			o["owner_pid_details"] = object{"name": owner}
 		}
 	}
@@ -41,7 +41,7 @@ func (c *call) queueObject(q *broker.QueueRow) object {
 func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 	items := []object{}
 	for _, v := range vhosts {
-		rows := c.in.Queues(v)
+		rows := c.inspection.Queues(v)
 		for i := range rows {
 			items = append(items, c.queueObject(&rows[i]))
 		}
@@ -49,23 +49,23 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 	return c.list(items)
 }
 
-func (c *call) queues() error { return c.queueList(c.in.Vhosts()) }
+func (c *call) queues() error { return c.queueList(c.inspection.Vhosts()) }
 
 func (c *call) vhostQueues() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
 	return c.queueList([]fsm.VhostInfo{v})
 }
 
-// queueOf finds the queue that the path names.
-func (c *call) queueOf() (fsm.VhostInfo, broker.QueueRow, error) {
-	v, err := c.vhostOf(c.args[0])
+// lookupQueue returns the queue named in the request path.
+func (c *call) lookupQueue() (fsm.VhostInfo, broker.QueueRow, error) {
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return v, broker.QueueRow{}, err
 	}
-	q, ok := c.in.Queue(v, c.args[1])
+	q, ok := c.inspection.Queue(v, c.args[1])
 	if !ok {
 		return v, q, errNotFound
 	}
@@ -73,7 +73,7 @@ func (c *call) queueOf() (fsm.VhostInfo, broker.QueueRow, error) {
 }
 
 func (c *call) queue() error {
-	_, q, err := c.queueOf()
+	_, q, err := c.lookupQueue()
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (c *call) queue() error {
 }
 
 func (c *call) putQueue() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
@@ -106,11 +106,11 @@ func (c *call) putQueue() error {
 		return err
 	}
 	if q.Name == "" {
-		return badRequest("a queue needs a name")
+		return badRequest("the queue name must not be empty")
 	}
-	_, existed := c.in.Queue(v, q.Name)
-	return c.operate(v.Name, func(s *broker.Session) error {
-		if _, err := s.DeclareQueue(c.context, q); err != nil {
+	_, existed := c.inspection.Queue(v, q.Name)
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		if _, err := s.DeclareQueue(c.ctx, q); err != nil {
 			return err
 		}
 		return c.put(existed)
@@ -118,13 +118,13 @@ func (c *call) putQueue() error {
 }
 
 func (c *call) deleteQueue() error {
-	v, q, err := c.queueOf()
+	v, q, err := c.lookupQueue()
 	if err != nil {
 		return err
 	}
 	query := c.r.URL.Query()
-	return c.operate(v.Name, func(s *broker.Session) error {
-		if _, err := s.DeleteQueue(c.context, q.Name, queryFlag(query, "if-unused"), queryFlag(query, "if-empty")); err != nil {
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		if _, err := s.DeleteQueue(c.ctx, q.Name, queryFlag(query, "if-unused"), queryFlag(query, "if-empty")); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)
@@ -132,12 +132,12 @@ func (c *call) deleteQueue() error {
 }
 
 func (c *call) purge() error {
-	v, q, err := c.queueOf()
+	v, q, err := c.lookupQueue()
 	if err != nil {
 		return err
 	}
-	return c.operate(v.Name, func(s *broker.Session) error {
-		if _, err := s.Purge(c.context, q.Name); err != nil {
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		if _, err := s.Purge(c.ctx, q.Name); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)

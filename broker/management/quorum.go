@@ -19,7 +19,7 @@ const (
 // caught up form a majority.
 func (c *call) quorumCritical() error {
 	self, _ := c.Broker.Self()
-	status, err := c.Status(c.context)
+	status, err := c.Status(c.ctx)
 	if err != nil {
 		return err
 	}
@@ -33,27 +33,27 @@ func (c *call) quorumCritical() error {
 		case q.voters == 1 && q.selfVotes:
 			return c.ok(object{"status": "ok", "reason": "single node cluster"})
 		case status.Leader == "":
-			return c.critical(append(q.problems, "no leader is known"))
+			return c.failQuorumCheck(append(q.problems, "no leader is known"))
 		case q.healthy > q.voters/2:
 			return c.healthy()
 		case q.healthy+len(q.behind) <= q.voters/2:
-			return c.critical(q.problems)
+			return c.failQuorumCheck(q.problems)
 		case time.Now().After(deadline):
-			return c.critical(append(q.problems, q.behind...))
+			return c.failQuorumCheck(append(q.problems, q.behind...))
 		}
 		select {
 		case <-time.After(catchUpPoll):
-		case <-c.context.Done():
-			return c.context.Err()
+		case <-c.ctx.Done():
+			return c.ctx.Err()
 		}
-		if status, err = c.Status(c.context); err != nil {
+		if status, err = c.Status(c.ctx); err != nil {
 			return err
 		}
 	}
 }
 
-func (c *call) critical(problems []string) error {
-	reason := "without this node the cluster has no majority"
+func (c *call) failQuorumCheck(problems []string) error {
+	reason := "the cluster would have no majority without this node"
 	if len(problems) > 0 {
 		reason += ": " + strings.Join(problems, ", ")
 	}

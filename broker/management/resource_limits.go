@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// limitEndpoints are those of the limits of vhosts and users.
+// limitEndpoints returns the endpoints for vhost and user limits.
 func limitEndpoints() []endpoint {
 	const del, put = http.MethodDelete, http.MethodPut
 	return []endpoint{
@@ -20,7 +20,7 @@ func limitEndpoints() []endpoint {
 	}
 }
 
-// limitsObject shows those that are set; nil when none is.
+// limitsObject returns the limits that are set as a JSON object, or nil if there are none.
 func limitsObject(of, name string, l fsm.Limits) object {
 	value := object{}
 	for name, n := range l.All {
@@ -35,17 +35,17 @@ func limitsObject(of, name string, l fsm.Limits) object {
 func (c *call) listVhostLimits(vhosts ...fsm.VhostInfo) error {
 	items := []object{}
 	for _, v := range vhosts {
-		if o := limitsObject("vhost", v.Name, c.in.VhostLimits(v)); o != nil {
+		if o := limitsObject("vhost", v.Name, c.inspection.VhostLimits(v)); o != nil {
 			items = append(items, o)
 		}
 	}
 	return c.list(items)
 }
 
-func (c *call) vhostLimits() error { return c.listVhostLimits(c.in.Vhosts()...) }
+func (c *call) vhostLimits() error { return c.listVhostLimits(c.inspection.Vhosts()...) }
 
 func (c *call) oneVhostLimits() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
@@ -55,18 +55,19 @@ func (c *call) oneVhostLimits() error {
 func (c *call) listUserLimits(users ...string) error {
 	items := []object{}
 	for _, user := range users {
-		if o := limitsObject("user", user, c.in.UserLimits(user)); o != nil {
+		if o := limitsObject("user", user, c.inspection.UserLimits(user)); o != nil {
 			items = append(items, o)
 		}
 	}
 	return c.list(items)
 }
 
-func (c *call) userLimits() error { return c.listUserLimits(c.in.LimitedUsers()...) }
+func (c *call) userLimits() error { return c.listUserLimits(c.inspection.LimitedUsers()...) }
 
 func (c *call) oneUserLimits() error { return c.listUserLimits(c.args[0]) }
 
-// limitValue reads the value of a limit; below 0 is none, as in RabbitMQ.
+// limitValue reads a limit's value from the request body. As in RabbitMQ, a negative value means
+// unlimited.
 func (c *call) limitValue() (int64, error) {
 	b, err := c.body()
 	if err != nil {
@@ -79,8 +80,8 @@ func (c *call) limitValue() (int64, error) {
 }
 
 func (c *call) setLimit(vhost string, limit fsm.PutLimit) error {
-	return c.operate(vhost, func(s *broker.Session) error {
-		if err := s.PutLimit(c.context, limit); err != nil {
+	return c.withSession(vhost, func(s *broker.Session) error {
+		if err := s.PutLimit(c.ctx, limit); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)
@@ -88,7 +89,7 @@ func (c *call) setLimit(vhost string, limit fsm.PutLimit) error {
 }
 
 func (c *call) putVhostLimit() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
@@ -100,7 +101,7 @@ func (c *call) putVhostLimit() error {
 }
 
 func (c *call) deleteVhostLimit() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}

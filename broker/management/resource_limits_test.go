@@ -11,7 +11,7 @@ func TestLimitsOfVhostsAndUsers(t *testing.T) {
 		{"PUT", v + "/max-connections", `{"value":9}`, 204, ""},
 		{"GET", v, "", 200, `[{"value":{"max-connections":9,"max-queues":2},"vhost":"/"}]`},
 		{"PUT", v + "/max-queues", `{}`, 400, "key_missing: value"},
-		{"PUT", v + "/max-queues", `{"value":"many"}`, 400, "value is an integer"},
+		{"PUT", v + "/max-queues", `{"value":"many"}`, 400, "value must be an integer"},
 		{"PUT", v + "/max-messages", `{"value":2}`, 400, "there is no limit 'max-messages'"},
 		{"PUT", "/api/vhost-limits/none/max-queues", `{"value":2}`, 404, ""},
 		{"PUT", "/api/queues/%2f/a", `{"durable":true}`, 201, ""},

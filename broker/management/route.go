@@ -9,10 +9,10 @@ import (
 	"unicode/utf8"
 )
 
-// endpoint is what is at a path. In a pattern {} stands for any one segment.
+// endpoint maps a path pattern to its handlers. In a pattern, {} matches any single segment.
 type endpoint struct {
 	pattern string
-	health  bool // about this node only, answered within healthLimit, without a leader too
+	health  bool // a health check: needs no leader, and times out after healthTimeout
 	methods methods
 }
 
@@ -29,13 +29,13 @@ type methods map[string]func(*call) error
 
 func get(f func(*call) error) methods { return methods{http.MethodGet: f} }
 
-// and adds a method.
+// and adds a handler for another HTTP method.
 func (m methods) and(method string, f func(*call) error) methods {
 	m[method] = f
 	return m
 }
 
-// endpoints is all there is.
+// endpoints returns the routing table. The first matching pattern wins.
 func endpoints() []endpoint {
 	const del, put, post = http.MethodDelete, http.MethodPut, http.MethodPost
 	return slices.Concat(policyEndpoints("policies", false), policyEndpoints("operator-policies", true), limitEndpoints(), []endpoint{
@@ -87,15 +87,16 @@ func endpoints() []endpoint {
 		{pattern: "vhosts/{}", methods: get((*call).vhost).and(put, (*call).putVhost).and(del, options{}.guard((*call).deleteVhost))},
 		{pattern: "vhosts/{}/permissions", methods: get((*call).vhostPermissions)},
 		{pattern: "users", methods: get((*call).users)},
-		{pattern: "users/{}", methods: get((*call).userNamed).and(put, (*call).putUser)},
+		{pattern: "users/{}", methods: get((*call).getUser).and(put, (*call).putUser)},
 		{pattern: "users/{}/permissions", methods: get((*call).userPermissions)},
 		{pattern: "permissions", methods: get((*call).permissions)},
 		{pattern: "permissions/{}/{}", methods: get((*call).permission).and(put, (*call).putPermission)},
 	})
 }
 
-// find splits the path as it came, then decodes each segment: names may have any character.
-func (a *api) find(escaped string) (*endpoint, []string, error) {
+// route returns the endpoint for a path and the segments that matched {}. It splits the path before
+// unescaping it, because names may contain slashes.
+func (a *api) route(escaped string) (*endpoint, []string, error) {
 	path, ok := strings.CutPrefix(escaped, "/api/")
 	if !ok {
 		return nil, nil, errNotFound
@@ -106,10 +107,11 @@ func (a *api) find(escaped string) (*endpoint, []string, error) {
 			for n := range args {
 				var err error
 				if args[n], err = url.PathUnescape(args[n]); err != nil {
-					return nil, nil, badRequest("the path has a wrong escape: %v", err)
+					return nil, nil, badRequest("invalid escape sequence in the path: %v", err)
 				}
-				if !utf8.ValidString(args[n]) || strings.ContainsAny(args[n], "\r\n") { // no client could name what is called so
-					return nil, nil, badRequest("a name is valid UTF-8 without line breaks, not %.60q", args[n])
+				// Reject names that AMQP clients could not refer to.
+				if !utf8.ValidString(args[n]) || strings.ContainsAny(args[n], "\r\n") {
+					return nil, nil, badRequest("a name must be valid UTF-8 without line breaks, not %.60q", args[n])
 				}
 			}
 			return &a.endpoints[i], args, nil

@@ -5,12 +5,14 @@ import (
 	"net/http"
 )
 
-// There is one user, the one of the configuration: whoever asks. It may do everything.
+// matchAll is the permission pattern of the only user, who is configured at startup and has full
+// access.
 
-const everything = ".*"
+const matchAll = ".*"
 
-var errNoUsers = &failure{http.StatusNotImplemented, refusal{"not_implemented",
-	"this version has one user, set with --default-user and --default-password; other users and permissions come later"}}
+var errNoUsers = &httpError{http.StatusNotImplemented, errorBody{"not_implemented",
+	"this version supports only one user, set with --default-user and --default-password; " +
+		"other users and permissions are planned for a later version"}}
 
 func (c *call) whoami() error {
 	return c.ok(object{"name": c.user, "tags": []string{"administrator"}})
@@ -22,7 +24,7 @@ func (c *call) userObject() object {
 
 func (c *call) users() error { return c.list([]object{c.userObject()}) }
 
-func (c *call) userNamed() error {
+func (c *call) getUser() error {
 	if c.args[0] != c.user {
 		return errNotFound
 	}
@@ -32,12 +34,12 @@ func (c *call) userNamed() error {
 func (c *call) putUser() error { return errNoUsers }
 
 func (c *call) permissionOn(vhost string) object {
-	return object{"user": c.user, "vhost": vhost, "configure": everything, "write": everything, "read": everything}
+	return object{"user": c.user, "vhost": vhost, "configure": matchAll, "write": matchAll, "read": matchAll}
 }
 
 func (c *call) permissions() error {
 	items := []object{}
-	for _, v := range c.in.Vhosts() {
+	for _, v := range c.inspection.Vhosts() {
 		items = append(items, c.permissionOn(v.Name))
 	}
 	return c.list(items)
@@ -51,23 +53,24 @@ func (c *call) userPermissions() error {
 }
 
 func (c *call) vhostPermissions() error {
-	if _, err := c.vhostOf(c.args[0]); err != nil {
+	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
 	return c.list([]object{c.permissionOn(c.args[0])})
 }
 
 func (c *call) permission() error {
-	if _, err := c.vhostOf(c.args[0]); err != nil || c.args[1] != c.user {
+	if _, err := c.lookupVhost(c.args[0]); err != nil || c.args[1] != c.user {
 		return errNotFound
 	}
 	return c.one(c.permissionOn(c.args[0]))
 }
 
-// putPermission accepts what is so already: tests and tools say it for safety.
+// putPermission accepts only a request that grants the full access that the user already has. Tools
+// often send one as a precaution.
 func (c *call) putPermission() error {
-	if _, err := c.vhostOf(c.args[0]); err != nil || c.args[1] != c.user {
-		return &failure{http.StatusBadRequest, refusal{"bad_request", "vhost_or_user_not_found"}}
+	if _, err := c.lookupVhost(c.args[0]); err != nil || c.args[1] != c.user {
+		return &httpError{http.StatusBadRequest, errorBody{"bad_request", "vhost_or_user_not_found"}}
 	}
 	b, err := c.body()
 	if err != nil {
@@ -77,7 +80,7 @@ func (c *call) putPermission() error {
 		if b[name] == nil {
 			return badRequest("key missing: %s", name)
 		}
-		if fmt.Sprint(b[name]) != everything {
+		if fmt.Sprint(b[name]) != matchAll {
 			return errNoUsers
 		}
 	}

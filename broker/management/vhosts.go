@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-func (c *call) vhostOf(name string) (fsm.VhostInfo, error) {
-	v, ok := c.in.Vhost(name)
+func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
+	v, ok := c.inspection.Vhost(name)
 	if !ok {
 		return v, errNotFound
 	}
@@ -17,10 +17,10 @@ func (c *call) vhostOf(name string) (fsm.VhostInfo, error) {
 
 func (c *call) vhostObject(v fsm.VhostInfo) object {
 	var messages, held, delayed uint64
-	for _, n := range c.in.Delayed(v) {
+	for _, n := range c.inspection.Delayed(v) {
 		delayed += n
 	}
-	for _, q := range c.in.Queues(v) {
+	for _, q := range c.inspection.Queues(v) {
 		messages += q.Messages
 		held += min(q.Held, q.Messages)
 	}
@@ -31,29 +31,29 @@ func (c *call) vhostObject(v fsm.VhostInfo) object {
 
 func (c *call) vhosts() error {
 	items := []object{}
-	for _, v := range c.in.Vhosts() {
+	for _, v := range c.inspection.Vhosts() {
 		items = append(items, c.vhostObject(v))
 	}
 	return c.list(items)
 }
 
 func (c *call) vhost() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
 	return c.one(c.vhostObject(v))
 }
 
-// putVhost creates a vhost. Descriptions, tags and a default queue type are passed over.
+// putVhost creates a vhost. It ignores the description, tags and default queue type.
 func (c *call) putVhost() error {
 	if _, err := c.body(); err != nil {
 		return err
 	}
-	_, existed := c.in.Vhost(c.args[0])
-	return c.operate("", func(s *broker.Session) error {
+	_, existed := c.inspection.Vhost(c.args[0])
+	return c.withSession("", func(s *broker.Session) error {
 		if !existed {
-			if err := s.PutVhost(c.context, c.args[0]); err != nil {
+			if err := s.PutVhost(c.ctx, c.args[0]); err != nil {
 				return err
 			}
 		}
@@ -62,11 +62,11 @@ func (c *call) putVhost() error {
 }
 
 func (c *call) deleteVhost() error {
-	v, err := c.vhostOf(c.args[0])
+	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
-	return c.operate("", func(s *broker.Session) error {
-		return s.DeleteVhost(c.context, v.Name, func() { _ = c.done(http.StatusNoContent) })
+	return c.withSession("", func(s *broker.Session) error {
+		return s.DeleteVhost(c.ctx, v.Name, func() { _ = c.done(http.StatusNoContent) })
 	})
 }

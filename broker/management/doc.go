@@ -1,0 +1,9 @@
+// Package management implements the commonly used subset of RabbitMQ's management HTTP API, plus
+// Warren's endpoints for peeking at and moving messages.
+//
+// Every request requires a login. The handler works on the local broker, so apart from health
+// checks it can only answer on the leader; package relay forwards requests from the other nodes. A
+// destructive request with an unknown option is rejected before it has any effect.
+//
+// The package has no goroutines or locks of its own.
+package management
