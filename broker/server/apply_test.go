@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// The first entry of a leadership is enough to be seen in the histogram of apply.
+// The first log entry of a new leader must already appear in the apply latency histogram.
 func TestApplyIsMeasured(t *testing.T) {
 	s, err := server.New(server.Config{Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
 		BootstrapExpect: 1}})
@@ -21,7 +21,7 @@ func TestApplyIsMeasured(t *testing.T) {
 	go func() { ended <- s.Run(ctx) }()
 	for end := time.Now().Add(time.Minute); s.Broker().Stats().Apply.Sum == 0; {
 		if time.Now().After(end) {
-			t.Error("nothing was measured")
+			t.Error("the apply histogram is still empty")
 			break
 		}
 		<-time.After(2 * time.Millisecond)

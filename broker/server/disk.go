@@ -14,51 +14,54 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Parts of Config.MinDiskFree.
+// Limits derived from Config.MinDiskFree.
 const (
-	// reserveParts: that part of it, on top of it, is kept in a file for when the disk is full all the same.
-	reserveParts = 4
-	// inFlightParts: what is on its way when publishes are held up still has to be written, twice.
-	inFlightParts = 4
-	leastInFlight = 1 << 20 // bytes
-	// logParts: what came since the last snapshot is in no message file, and has to be, before the log can be cut.
-	logParts    = 3
-	leastLogged = 1 << 20 // bytes
+	// The reserve file, which is released when the disk is full, takes MinDiskFree/reserveDivisor.
+	reserveDivisor = 4
+	// In-flight commands are limited to MinDiskFree/inFlightDivisor, because after a disk alarm
+	// they must still be written twice: to the log and to message files.
+	inFlightDivisor = 4
+	minInFlight     = 1 << 20 // bytes
+	// The log between two snapshots is limited to MinDiskFree/logDivisor, because its messages must
+	// be copied to message files before it can be truncated.
+	logDivisor  = 3
+	minLogBytes = 1 << 20 // bytes
 )
 
-// roomParts: copies that win space back may take that part of what is free.
-const roomParts = 2
+// Compaction may use 1/compactionDivisor of the free disk space for its copies.
+const compactionDivisor = 2
 
-// reserveFile is in the data directory.
+// reserveFile is the name of the disk reserve in the data directory.
 const reserveFile = "reserve"
 
-// disk is what the node knows of the room on its disk.
+// disk tracks the free space in the data directory's file system.
 type disk struct {
-	least   uint64 // Config.MinDiskFree
+	minFree uint64 // Config.MinDiskFree
 	dir     string
-	space   vfs.Spacer   // nil: not known
-	reserve *vfs.Reserve // nil without a bound
+	space   vfs.Spacer   // nil if the file system cannot report free space
+	reserve *vfs.Reserve // nil if minFree is 0 or space is nil
 
-	mu        sync.Mutex // guards reclaimed, settled
-	reclaimed uint64     // index of the last snapshot that reclaim took
-	settled   bool       // and the one after it, which lets go of what the one before it had still kept
+	mu        sync.Mutex // guards reclaimed and settled
+	reclaimed uint64     // applied index at the last snapshot taken by reclaim
+	settled   bool       // reclaim has taken a second snapshot at that index
 }
 
-// openDisk puts the reserve in front of the files.
+// openDisk initializes s.disk, and wraps files with the disk reserve if one is configured.
 func (s *Server) openDisk(files vfs.FS) (vfs.FS, error) {
 	c := s.config
-	s.disk = &disk{least: c.MinDiskFree, dir: c.Cluster.DataDir}
+	s.disk = &disk{minFree: c.MinDiskFree, dir: c.Cluster.DataDir}
 	s.disk.space, _ = c.Cluster.Files.(vfs.Spacer)
 	if s.disk.space == nil || c.MinDiskFree == 0 {
 		return files, nil
 	}
 	var err error
-	s.disk.reserve, err = vfs.NewReserve(files, filepath.Join(c.Cluster.DataDir, reserveFile), int64(c.MinDiskFree/reserveParts))
+	s.disk.reserve, err = vfs.NewReserve(files, filepath.Join(c.Cluster.DataDir, reserveFile), int64(c.MinDiskFree/reserveDivisor))
 	return s.disk.reserve, err
 }
 
-// free returns the bytes that the data directory's file system has left for this process. It makes the reserve whole when
-// publishes are held up anyway, for the reserve comes first, or need not be for it.
+// free returns the bytes available to this process in the data directory's file system. It also
+// refills a depleted reserve, provided that publishing is already blocked or that refilling will
+// not bring the disk close to the alarm threshold.
 func (d *disk) free() (uint64, error) {
 	if d.space == nil {
 		return 0, errors.ErrUnsupported
@@ -68,15 +71,16 @@ func (d *disk) free() (uint64, error) {
 		return free, err
 	}
 	missing := uint64(d.reserve.Missing())
-	if missing == 0 || free < 2*missing || free >= d.least && free < 2*d.least+missing || d.reserve.Fill() != nil {
+	if missing == 0 || free < 2*missing || free >= d.minFree && free < 2*d.minFree+missing || d.reserve.Fill() != nil {
 		return free, nil
 	}
 	return free - missing, nil
 }
 
-// room says what copies of message files may take, and whether space is short.
-func (d *disk) room() (bytes int64, short bool) {
-	if d.space == nil || d.least == 0 {
+// compactionBudget returns the bytes that compaction may use for copies of message files, and
+// whether disk space is low.
+func (d *disk) compactionBudget() (bytes int64, short bool) {
+	if d.space == nil || d.minFree == 0 {
 		return math.MaxInt64, false
 	}
 	free, err := d.space.Free(d.dir)
@@ -86,28 +90,30 @@ func (d *disk) room() (bytes int64, short bool) {
 	if d.reserve != nil {
 		free += uint64(d.reserve.Left())
 	}
-	return int64(min(free/roomParts, math.MaxInt64)), free < 2*d.least
+	return int64(min(free/compactionDivisor, math.MaxInt64)), free < 2*d.minFree
 }
 
-// logged bounds the bytes of log between two snapshots.
-func (d *disk) logged(bytes int64) int64 {
-	if d.least == 0 {
+// limitLogBytes caps the configured amount of log between two snapshots to fit MinDiskFree.
+func (d *disk) limitLogBytes(bytes int64) int64 {
+	if d.minFree == 0 {
 		return bytes
 	}
-	return min(bytes, max(int64(min(d.least/logParts, math.MaxInt64)), leastLogged))
+	return min(bytes, max(int64(min(d.minFree/logDivisor, math.MaxInt64)), minLogBytes))
 }
 
-// inFlight bounds what is on its way, so that it can be written when publishes have been held up.
-func (d *disk) inFlight(bytes int64) int64 {
-	most := max(int64(min(d.least/inFlightParts, math.MaxInt64)), leastInFlight)
-	if d.least == 0 || bytes > 0 && bytes < most {
+// limitInFlight caps the configured in-flight bytes, so that they still fit on disk after an alarm
+// has blocked publishing.
+func (d *disk) limitInFlight(bytes int64) int64 {
+	limit := max(int64(min(d.minFree/inFlightDivisor, math.MaxInt64)), minInFlight)
+	if d.minFree == 0 || bytes > 0 && bytes < limit {
 		return bytes
 	}
-	return most
+	return limit
 }
 
-// reclaim takes a snapshot if anything has happened since the last one, for what was consumed is on the disk until then,
-// and one more, for the one before it keeps that too; and as long as there was no room for every copy.
+// reclaim takes a snapshot to free the disk space of consumed messages. It takes two at each
+// applied index, because the previous snapshot is retained and still refers to the old files. It
+// takes more while compaction is incomplete for lack of space.
 func (s *Server) reclaim() error {
 	index, _ := s.machine.Hash()
 	d := s.disk
@@ -124,9 +130,9 @@ func (s *Server) reclaim() error {
 	return nil
 }
 
-// resources are this node's, for its status.
+// resources returns this node's alarm and disk space for the cluster status.
 func (s *Server) resources() cluster.Resources {
-	r := cluster.Resources{MinDiskFree: s.disk.least}
+	r := cluster.Resources{MinDiskFree: s.disk.minFree}
 	r.Alarm, r.Short = s.broker.Alarm()
 	if s.disk.space != nil {
 		r.DiskFree, _ = s.disk.space.Free(s.disk.dir)
@@ -134,22 +140,24 @@ func (s *Server) resources() cluster.Resources {
 	return r
 }
 
-// foreign says what to do when a file in the data directory belongs to another user: that of a first try by hand, or of who restored a backup.
-func (s *Server) foreign(err error) error {
+// explainPermission adds advice to a permission error on a file in the data directory. Such a file
+// usually belongs to another user after a manual first run or a restored backup.
+func (s *Server) explainPermission(err error) error {
 	var file *fs.PathError
 	var link *os.LinkError
 	dir := s.config.Cluster.DataDir
 	if !errors.Is(err, fs.ErrPermission) || !(errors.As(err, &file) && file.Path != dir || errors.As(err, &link)) {
 		return err
 	}
-	return fmt.Errorf("%w; everything in the data directory must belong to the user that the node runs as: chown -R USER %s", err, dir)
+	return fmt.Errorf("%w; all files in the data directory must belong to the user that runs the node: chown -R USER %s", err, dir)
 }
 
-// fullDisk says what an operator has to know when the node ended because the disk is full.
-func (s *Server) fullDisk(err error) error {
+// explainFullDisk adds advice for the operator to an error caused by a full disk.
+func (s *Server) explainFullDisk(err error) error {
 	if !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
-	return fmt.Errorf("the disk under %s is full and the node's reserve is used up; free some space and start the node again, nothing that was confirmed is lost: %w",
+	return fmt.Errorf("the disk that holds %s is full and the node's reserve is used up; free some space "+
+		"and restart the node (no confirmed message is lost): %w",
 		s.config.Cluster.DataDir, err)
 }

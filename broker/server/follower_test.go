@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// leading waits until one of the nodes serves and all the others know it, and returns it and them.
-func leading(t *testing.T, nodes []*member) (leader *member, followers []*member) {
+// awaitLeader waits until one node serves clients and all others know a leader.
+func awaitLeader(t *testing.T, nodes []*member) (leader *member, followers []*member) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; {
 		leader, followers = nil, nil
@@ -31,13 +31,13 @@ func leading(t *testing.T, nodes []*member) (leader *member, followers []*member
 			return leader, followers
 		}
 		if time.Now().After(end) {
-			t.Fatal("waited a minute in vain for a leader")
+			t.Fatal("timed out waiting for a leader")
 		}
 		<-time.After(5 * time.Millisecond)
 	}
 }
 
-// connections asks a node for the list.
+// connections fetches the connection list from a node's management API.
 func connections(t *testing.T, n *member) (list []struct {
 	Name, User, Protocol string
 }) {
@@ -59,12 +59,13 @@ func connections(t *testing.T, n *member) (list []struct {
 	return list
 }
 
-// A client of a follower is served by the leader, which sees its real address; it is told when leadership moves, and may
-// come back through the same node.
+// A follower relays its clients to the leader, which sees their real addresses. When the leader
+// changes, the connection is closed with CONNECTION_FORCED, and the client can reconnect to the
+// same follower.
 func TestFollowersServeClientsThroughTheLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		nodes := startNodes(t, 3, func(string) vfs.FS { return vfs.OS{} })
-		leader, followers := leading(t, nodes)
+		leader, followers := awaitLeader(t, nodes)
 		tcp := followers[0].connect(t)
 		c := amqptest.On(t, tcp)
 		c.Open(amqptest.Options{})
@@ -78,9 +79,9 @@ func TestFollowersServeClientsThroughTheLeader(t *testing.T) {
 		}
 		leader.stop()
 		if code := c.ExpectEnd(); code != amqp091.ConnectionForced {
-			t.Errorf("when leadership moved the connection was closed with %d", code)
+			t.Errorf("got close code %d after the leader change, want CONNECTION_FORCED", code)
 		}
-		again := followers[0].dial(t) // it may have to wait for a leader
+		again := followers[0].dial(t) // may wait for an election
 		again.Channel(1).Call(&amqp091.QueueDeclare{Queue: "q", Passive: true})
 		again.Close()
 	})

@@ -19,17 +19,17 @@ const (
 	diskFree = 16 << 20 // Config.MinDiskFree
 )
 
-// TestFullDisk: the disk of one node, or of a follower, becomes full: publishers wait and are told, consumers go on even when
-// nothing at all is left, and publishers go on by themselves when there is room. (Over real disks: TestFullDisk of
-// cmd/internal/test/failover.)
+// When the disk of a single node or of a follower fills up, publishers must be blocked and
+// notified, consumers must continue even with no space left, and publishing must resume once space
+// is freed. cmd/internal/test/failover runs the same scenario on real file systems.
 func TestFullDisk(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) { inVirtualTime(t, func(t *testing.T) { fullDisk(t, size) }) })
 	}
 }
 
-// onDisks starts nodes with a small disk each.
-func onDisks(t *testing.T, size int) (nodes []*member, disks []*vfstest.Small) {
+// startOnSmallDisks starts nodes that each have a disk of diskSize bytes.
+func startOnSmallDisks(t *testing.T, size int) (nodes []*member, disks []*vfstest.Small) {
 	t.Helper()
 	nodes = startNodes(t, size, func(dir string) vfs.FS {
 		disks = append(disks, vfstest.NewSmall(dir, diskSize))
@@ -39,8 +39,8 @@ func onDisks(t *testing.T, size int) (nodes []*member, disks []*vfstest.Small) {
 }
 
 func fullDisk(t *testing.T, size int) {
-	nodes, disks := onDisks(t, size)
-	leader, followers := leading(t, nodes)
+	nodes, disks := startOnSmallDisks(t, size)
+	leader, followers := awaitLeader(t, nodes)
 	small := leader
 	if size > 1 {
 		small = followers[0]
@@ -53,7 +53,7 @@ func fullDisk(t *testing.T, size int) {
 		}
 	}
 	reserve := filepath.Join(disk.Dir(), "reserve")
-	eventually(t, "a reserve", func() error { _, err := os.Stat(reserve); return err })
+	eventually(t, "the reserve file", func() error { _, err := os.Stat(reserve); return err })
 
 	c := small.dial(t)
 	ch := c.Channel(1)
@@ -65,8 +65,8 @@ func fullDisk(t *testing.T, size int) {
 	}
 	ch.Settled(1, messages)
 
-	disk.Take(int64(free(t, disk)) - diskFree/2) // others leave too little
-	eventually(t, "the alarm where publishes are taken", func() error {
+	disk.Take(int64(free(t, disk)) - diskFree/2) // drop below the alarm threshold
+	eventually(t, "the disk alarm on the leader", func() error {
 		reason, _ := leader.Broker().Flow()
 		if !strings.Contains(reason, "node '"+self.NodeID+"': the disk has less than 16 MiB free") {
 			return fmt.Errorf("the reason is %q", reason)
@@ -77,19 +77,19 @@ func fullDisk(t *testing.T, size int) {
 	if m := c.Expect(0, amqp091.ConnectionBlockedID).Method.(*amqp091.ConnectionBlocked); m.Reason != "low on disk" {
 		t.Errorf("the reason is %q", m.Reason)
 	}
-	for _, n := range nodes { // each of them tells of all
+	for _, n := range nodes { // every node reports the alarms of all members
 		status, err := n.Broker().Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range status.Members {
 			if (m.Alarm != "") != (m.ID == self.NodeID) || m.MinDiskFree != diskFree {
-				t.Errorf("of %s: %q, least %d", m.ID, m.Alarm, m.MinDiskFree)
+				t.Errorf("member %s: unexpected alarm %q or MinDiskFree %d", m.ID, m.Alarm, m.MinDiskFree)
 			}
 		}
 	}
 
-	disk.Take(diskSize) // and now nothing at all
+	disk.Take(diskSize) // fill the disk completely
 	consumer := small.dial(t).Channel(1)
 	consumer.Qos(10, false)
 	consumer.Consume(q, "t")
@@ -101,7 +101,7 @@ func fullDisk(t *testing.T, size int) {
 	consumer.ExpectDepth(q, 0)
 	select {
 	case <-small.Node().Failed():
-		t.Fatalf("the node ended: %v", small.Node().Err())
+		t.Fatalf("the node failed: %v", small.Node().Err())
 	default:
 	}
 
@@ -109,7 +109,7 @@ func fullDisk(t *testing.T, size int) {
 	c.Expect(0, amqp091.ConnectionUnblockedID)
 	ch.Settled(messages+1, messages+1)
 	consumer.ExpectDepth(q, 1)
-	eventually(t, "a whole reserve", func() error {
+	eventually(t, "the reserve to be refilled", func() error {
 		if info, err := os.Stat(reserve); err != nil || info.Size() != diskFree/4 {
 			return errors.Join(err, fmt.Errorf("it has %d bytes", info.Size()))
 		}
@@ -134,7 +134,7 @@ func eventually(t *testing.T, what string, ok func() error) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("waited in vain for %s: %v", what, err)
+			t.Fatalf("timed out waiting for %s: %v", what, err)
 		}
 	}
 }

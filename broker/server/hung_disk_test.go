@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// TestHungDisk: when the leader's disk hangs another node leads, clients are served there, also those that come through a
-// node that never led, and what was confirmed is there.
+// When the leader's disk hangs, another node must take over, serve clients through both remaining
+// nodes, and keep all confirmed messages.
 func TestHungDisk(t *testing.T) {
 	inVirtualTime(t, hungDisk)
 }
@@ -20,7 +20,7 @@ func hungDisk(t *testing.T) {
 		disks = append(disks, vfs.Faulty(vfs.OS{}))
 		return disks[len(disks)-1]
 	})
-	leader, followers := leading(t, nodes)
+	leader, followers := awaitLeader(t, nodes)
 	ch := followers[0].dial(t).Channel(1)
 	q := ch.Queue("q")
 	ch.Confirm()
@@ -28,7 +28,7 @@ func hungDisk(t *testing.T) {
 	ch.Settled(1, 1)
 
 	hang := make(chan struct{})
-	t.Cleanup(func() { close(hang) }) // before the nodes are stopped
+	t.Cleanup(func() { close(hang) }) // runs before the nodes are stopped
 	for i := range nodes {
 		if nodes[i] == leader {
 			disks[i].Add(vfs.Rule{Op: vfs.OpSync, Count: -1, Hang: hang})
@@ -39,11 +39,11 @@ func hungDisk(t *testing.T) {
 	select {
 	case <-leader.Node().Failed():
 	case <-time.After(10 * time.Second):
-		t.Fatal("nobody noticed that the leader's disk hangs")
+		t.Fatal("the watchdog did not detect the hung disk")
 	}
-	next, _ := leading(t, followers)
+	next, _ := awaitLeader(t, followers)
 	if next == leader {
-		t.Fatal("it leads still")
+		t.Fatal("the node with the hung disk is still the leader")
 	}
 	for _, n := range followers {
 		again := n.dial(t).Channel(1)
@@ -52,7 +52,7 @@ func hungDisk(t *testing.T) {
 		again.Settled(1, 1)
 	}
 	if d := next.dial(t).Channel(1).MustGet(q); d.Text() != "kept" {
-		t.Errorf("the first message is %q", d.Text())
+		t.Errorf("got first message %q, want kept", d.Text())
 	}
 	t.Logf("clients were served %v after the leader's disk hung", time.Since(began).Round(time.Millisecond))
 }

@@ -9,18 +9,20 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// lockFile is in the data directory. It is never removed: who holds its lock has the directory, not who made it.
+// lockFile is the name of the lock file in the data directory. The file is never removed: the lock
+// on it, not its existence, marks the directory as in use.
 const lockFile = "lock"
 
-// A process that was killed holds its lock until the system has taken its memory apart: its successor waits for that.
+// A killed process keeps its lock until the OS has freed its memory, so a restarted node retries
+// for up to lockWait.
 const (
 	lockWait  = 2 * time.Second
 	lockRetry = 20 * time.Millisecond
 )
 
-// lockDirectory keeps other processes out of the data directory until unlock or the end of this one. A second process
-// would count a start, remove the snapshot that the first is writing and make message files under the names that the
-// first uses next.
+// lockDirectory locks the data directory until unlock is called or the process exits. Without the
+// lock, a second process would increment the boot counter, delete the snapshot being written and
+// create message files with conflicting names.
 func (s *Server) lockDirectory() error {
 	files, ok := s.config.Cluster.Files.(vfs.Locker)
 	if !ok {
@@ -28,7 +30,7 @@ func (s *Server) lockDirectory() error {
 	}
 	dir := s.config.Cluster.DataDir
 	if err := s.config.Cluster.Files.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("make the data directory: %w; choose another --data-dir, or let this user write there", err)
+		return fmt.Errorf("create the data directory: %w; choose another --data-dir, or give this user write access", err)
 	}
 	lock, err := files.Lock(filepath.Join(dir, lockFile))
 	for until := time.Now().Add(lockWait); errors.Is(err, vfs.ErrLocked) && time.Now().Before(until); {
@@ -36,7 +38,7 @@ func (s *Server) lockDirectory() error {
 		lock, err = files.Lock(filepath.Join(dir, lockFile))
 	}
 	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("another process uses the data directory %s: stop that one, or give this node its own --data-dir", dir)
+		return fmt.Errorf("another process uses the data directory %s; stop that process, or give this node its own --data-dir", dir)
 	}
 	if err != nil {
 		return fmt.Errorf("lock the data directory: %w", err)

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// A second process on a data directory is refused before it has changed anything there.
-func TestDataDirectoryIsUsedOnce(t *testing.T) {
+// A second server on the same data directory must fail without modifying it.
+func TestDataDirectoryIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	config := server.Config{Cluster: cluster.Config{DataDir: dir, DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}, NativeAddr: "127.0.0.1:0"}
 	open := func() *server.Server {
@@ -52,7 +52,7 @@ func TestDataDirectoryIsUsedOnce(t *testing.T) {
 	stop(open())
 }
 
-func TestFilesOfAnotherUserAreNamed(t *testing.T) {
+func TestPermissionErrorSuggestsChown(t *testing.T) {
 	dir := t.TempDir()
 	denied := vfs.Hook(vfs.OS{}, func(op vfs.Op, name string, size int, call func(int) error) error {
 		if strings.Contains(name, "/log/") {
@@ -66,7 +66,7 @@ func TestFilesOfAnotherUserAreNamed(t *testing.T) {
 	}
 }
 
-// contents returns the names in a directory, and what is in the small files.
+// contents returns the paths under dir, and the contents of the identity file.
 func contents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}

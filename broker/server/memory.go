@@ -1,22 +1,23 @@
 package server
 
-// Memory is how a node's memory budget is divided, in bytes. A zero field leaves that bound out, or takes the default of
-// the package that keeps it.
+// Memory divides a node's memory budget. All fields are in bytes. A zero field disables that limit,
+// or selects the default of the package that enforces it.
 type Memory struct {
-	Live      uint64 // live heap, above which publishes are held up
-	Bodies    int64  // bodies that are in message files and stay in memory too
-	Stored    int64  // those bodies and the index of all messages together: the longer the index, the fewer bodies stay
-	Unwritten int64  // bodies that are in no message file yet, above which publishes are held up
-	InFlight  int64  // commands of all connections that are not applied yet
+	Live      uint64 // live heap size above which publishing is blocked
+	Bodies    int64  // cache for bodies that are already in message files
+	Stored    int64  // that cache plus the message index; a larger index shrinks the cache
+	Unwritten int64  // bodies not yet in a message file; publishing is blocked above it
+	InFlight  int64  // commands from all connections that are not applied yet
 }
 
-// snapshotsInUnwritten is how many snapshots' logs fit into Memory.Unwritten: one is being written while the next comes
-// in, and there is room for a disk that is slow for a while.
+// snapshotsInUnwritten is how many snapshot intervals fit in Memory.Unwritten: one being written,
+// one accumulating, and headroom for a temporarily slow disk.
 const snapshotsInUnwritten = 4
 
-// Divide divides a budget for the whole node. Stored and Unwritten together are less than three quarters of Live, where
-// publishers begin to be slowed. The quarter above Live is for what is garbage until it is collected, for
-// stacks and buffers: with the budget as the runtime's memory limit the process stays below it.
+// Divide splits a node's total memory budget. Live is three quarters of it; the rest is for
+// uncollected garbage, stacks and buffers, so the process stays within the budget if that is also
+// the Go runtime's memory limit. Stored and Unwritten together stay below three quarters of Live,
+// where publishers start to be throttled.
 func Divide(budget uint64) Memory {
 	part := func(of uint64) int64 { return int64(budget / of) }
 	return Memory{Live: budget / 4 * 3, Bodies: part(4), Stored: part(8) * 3, Unwritten: part(8), InFlight: part(16)}

@@ -17,8 +17,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// inVirtualTime runs a test with nodes side by side with others. However busy the machine is, nobody misses a heartbeat and no disk
-// seems to hang, so that the leader stays until the test does something to it.
+// inVirtualTime runs a parallel test in a synctest bubble. CPU load then causes no missed
+// heartbeats or disk timeouts, so the leader changes only when the test forces it.
 func inVirtualTime(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
@@ -28,15 +28,15 @@ func inVirtualTime(t *testing.T, test func(t *testing.T)) {
 // member is a running node.
 type member struct {
 	*server.Server
-	client *clustertest.Machine // where its clients are
-	stop   func()               // gracefully; waits
+	client *clustertest.Machine // the host that clients dial from
+	stop   func()               // stops the node gracefully and waits for it
 }
 
-// startNodes starts nodes with a file system each, on a network in memory.
+// startNodes starts a cluster on an in-memory network. files returns each node's file system.
 func startNodes(t *testing.T, size int, files func(dir string) vfs.FS) (nodes []*member) {
 	t.Helper()
 	network, gossip := clustertest.NewNetwork(), clustertest.NewDirectory()
-	network.Delay(time.Millisecond) // so that time passes while somebody asks again and again
+	network.Delay(time.Millisecond) // lets virtual time advance during retry loops
 	for i := range size {
 		name, dir := fmt.Sprintf("n%d", i+1), t.TempDir()
 		s, err := server.New(server.Config{NativeAddr: name + ":5670", AMQPAddr: name + ":5672", HTTPAddr: name + ":15672", MinDiskFree: diskFree,
@@ -55,7 +55,7 @@ func startNodes(t *testing.T, size int, files func(dir string) vfs.FS) (nodes []
 	return nodes
 }
 
-// connect opens a connection for AMQP, dial logs in as well.
+// connect opens a network connection to the node's AMQP port, without a handshake.
 func (m *member) connect(t *testing.T) net.Conn {
 	t.Helper()
 	c, err := m.client.Dial(t.Context(), m.AMQPAddr())

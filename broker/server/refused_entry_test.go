@@ -133,7 +133,8 @@ func (c *overlapCluster) expectQueue(want ...string) {
 }
 
 // Raft refuses entries during a leadership transfer and accepts them again, in the same term, when
-// the transfer fails. The client resends the refused publish, which must not end up behind the next.
+// the transfer fails. The client resends the refused publish, which must not end up behind the
+// next.
 func TestPublishOrderHoldsWhenRaftRefusesAnEntry(t *testing.T) {
 	for _, tracked := range []bool{true, false} {
 		t.Run(fmt.Sprint("tracked=", tracked), func(t *testing.T) {

@@ -1,5 +1,3 @@
-// Package server assembles one whole node: state machine, Raft node, broker, front ends and HTTP. The program's
-// serve command, tests and simulations all start this.
 package server
 
 import (
@@ -25,37 +23,45 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Config is what a node is started with.
+// Config configures a node.
 type Config struct {
-	// Cluster configures the Raft node. FSM, Unreadable, Incomplete, DamagedFile, Restoring, ObserveApply,
-	// Report, Commands, FeatureLevel and Clients are filled in by New.
+	// Cluster configures the Raft node. FSM, Unreadable, Incomplete, DamagedFile, Restoring,
+	// ObserveApply, Report, Commands, FeatureLevel and Clients are filled in by New.
 	Cluster cluster.Config
 
-	NativeAddr, AMQPAddr, HTTPAddr                string // listeners; "" leaves one out
-	NativeAdvertise, AMQPAdvertise, HTTPAdvertise string // "" takes the listener's own address
+	// NativeAddr, AMQPAddr and HTTPAddr are the listen addresses. An empty one disables that
+	// listener.
+	NativeAddr, AMQPAddr, HTTPAddr string
+	// NativeAdvertise, AMQPAdvertise and HTTPAdvertise are the addresses announced to clients and
+	// other nodes. Each defaults to the address of its listener.
+	NativeAdvertise, AMQPAdvertise, HTTPAdvertise string
 
-	Memory      Memory        // what the node may take
-	CloseWithin time.Duration // bound of a graceful stop, default 10 s
+	Memory      Memory        // memory limits; see Divide
+	CloseWithin time.Duration // timeout for a graceful stop; 10 s by default
 
-	// MinDiskFree is where publishes are held up, in bytes; a quarter of it more is kept in a file for when the disk is full
-	// all the same. 0 is no bound.
+	// MinDiskFree is the free disk space, in bytes, below which publishing is blocked. A reserve
+	// file of a quarter of this size is kept for when the disk fills up anyway. Zero disables both.
 	MinDiskFree uint64
 
-	CollectRecords int // message files are collected above so many records; 0 takes the default
-	// IndexMemoryMessages is how many messages of a queue have their index in memory whatever happens; 0 takes the default.
+	// CollectRecords is the record count above which message files are compacted. Zero selects the
+	// default.
+	CollectRecords int
+	// IndexMemoryMessages is the number of messages per queue whose index entries always stay in
+	// memory. Zero selects the default.
 	IndexMemoryMessages int
-	Broker              broker.Config
-	AMQP                amqp.Config // ClusterName, Version and Logger are filled in
-	Logger              *slog.Logger
+	Broker              broker.Config // New derives unset limits from Memory and MinDiskFree
+	AMQP                amqp.Config   // New sets ClusterName, Version and Logger
+	Logger              *slog.Logger  // nil discards logs
 
-	// WrapNode changes what the broker sees of the Raft node: the simulation plants faults with it. Nil changes nothing.
+	// WrapNode, if not nil, replaces the Raft node that the broker sees. Tests use it to inject
+	// faults.
 	WrapNode func(broker.Node, *broker.Broker) broker.Node
 }
 
-// defaultCloseWithin bounds a graceful stop.
+// defaultCloseWithin is the default timeout for a graceful stop.
 const defaultCloseWithin = 10 * time.Second
 
-// Server is one running node. Safe for concurrent use.
+// Server is a Warren node. Its methods are safe for concurrent use.
 type Server struct {
 	config     Config
 	log        *slog.Logger
@@ -64,18 +70,19 @@ type Server struct {
 	broker     *broker.Broker
 	native     *native.Server
 	amqp       *amqp.Server
-	relay      *relay.Server // in front of amqp: on a follower it brings clients to the leader
+	relay      *relay.Server // wraps amqp; on a follower, relays clients to the leader
 	web        *http.Server
-	management *relay.Web // brings management requests to the leader
+	management *relay.Web // forwards management requests to the leader
 
-	watch                                      *vfs.Watch // in front of the files
+	watch                                      *vfs.Watch // detects hung file operations
 	disk                                       *disk
-	lock                                       io.Closer // of the data directory; nil when nobody else can reach it
+	lock                                       io.Closer // on the data directory; nil if unsupported
 	nativeListener, amqpListener, httpListener net.Listener
-	fatal                                      chan error // capacity 1: the state machine cannot go on
+	fatal                                      chan error // capacity 1; receives a fatal state machine error
 }
 
-// New opens the data directory and all listeners and starts taking part in the cluster. Clients are served by Run.
+// New locks and opens the data directory, binds the listeners and starts the Raft node. The caller
+// must then call [Server.Run], which serves clients and releases these resources when it returns.
 func New(c Config) (*Server, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -99,7 +106,7 @@ func New(c Config) (*Server, error) {
 	return s, nil
 }
 
-// open does New's work.
+// open creates and connects the node's components, and releases them if any step fails.
 func (s *Server) open() (err error) {
 	c := s.config
 	defer func() {
@@ -111,7 +118,8 @@ func (s *Server) open() (err error) {
 			_ = s.unlock()
 		}
 	}()
-	if err = s.lockDirectory(); err != nil { // before anything in it is read, counted or tidied up
+	// Lock the directory before anything in it is read or modified.
+	if err = s.lockDirectory(); err != nil {
 		return err
 	}
 	c.Cluster.Commands = fsm.MaxFeatureLevel()
@@ -139,18 +147,18 @@ func (s *Server) open() (err error) {
 	if c.Broker.MaxInFlight == 0 {
 		c.Broker.MaxInFlight = int(c.Memory.InFlight)
 	}
-	c.Broker.MaxInFlight = int(s.disk.inFlight(int64(c.Broker.MaxInFlight)))
+	c.Broker.MaxInFlight = int(s.disk.limitInFlight(int64(c.Broker.MaxInFlight)))
 	if c.Broker.MaxSockets == 0 {
-		c.Broker.MaxSockets = sockets(vfs.OpenFiles())
+		c.Broker.MaxSockets = maxClientSockets(vfs.OpenFiles())
 	}
 	if n := c.Memory.Unwritten / snapshotsInUnwritten; n > 0 && (c.Cluster.SnapshotBytes == 0 || c.Cluster.SnapshotBytes > n) {
 		c.Cluster.SnapshotBytes = n
 	}
-	c.Cluster.SnapshotBytes = s.disk.logged(cmp.Or(c.Cluster.SnapshotBytes, cluster.DefaultSnapshotBytes))
+	c.Cluster.SnapshotBytes = s.disk.limitLogBytes(cmp.Or(c.Cluster.SnapshotBytes, cluster.DefaultSnapshotBytes))
 	s.broker = broker.New(c.Broker)
 	s.machine = fsm.New(fsm.Options{Observer: s.broker, OnFatal: s.stateFailed, Files: c.Cluster.Files,
-		Dir: filepath.Join(c.Cluster.DataDir, "messages"), BodyMemory: c.Memory.Bodies, Memory: c.Memory.Stored, CollectRecords: c.CollectRecords, Room: s.disk.room, Free: s.disk.free,
-		IndexMemoryMessages: c.IndexMemoryMessages, End: s.endNow})
+		Dir: filepath.Join(c.Cluster.DataDir, "messages"), BodyMemory: c.Memory.Bodies, Memory: c.Memory.Stored, CollectRecords: c.CollectRecords, Room: s.disk.compactionBudget, Free: s.disk.free,
+		IndexMemoryMessages: c.IndexMemoryMessages, End: s.exitNow})
 	c.Cluster.FSM, c.Cluster.Unreadable = s.machine.FSM(), fsm.Unreadable
 	c.Cluster.FeatureLevel = s.machine.FeatureLevel
 	c.Cluster.Incomplete = s.machine.Incomplete
@@ -185,7 +193,7 @@ func (s *Server) listen(what, address string) (net.Listener, error) {
 	}
 	l, err := listen(address)
 	if err != nil {
-		return nil, fmt.Errorf("listen for %s clients on %s: %w; choose another --%s-addr or stop what uses it", what, address, err, what)
+		return nil, fmt.Errorf("listen for %s clients on %s: %w; choose another --%s-addr or stop the process that uses the address", what, address, err, what)
 	}
 	return l, nil
 }
@@ -197,11 +205,11 @@ func advertised(address string, l net.Listener) string {
 	return address
 }
 
-// report is this node's view of its state machine.
+// report returns the status of this node's state machine and resources.
 func (s *Server) report() cluster.Report {
 	index, hash := s.machine.Hash()
 	hashIndex := index
-	if _, missing := s.machine.Damaged(); missing { // it differs, as this node knows
+	if _, missing := s.machine.Damaged(); missing { // an incomplete state has no comparable hash
 		hashIndex, hash = 0, 0
 	}
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
@@ -215,8 +223,9 @@ func (s *Server) stateFailed(err error) {
 	}
 }
 
-// Run serves until the context ends (then it stops gracefully and returns nil) or the node fails (then it stops at
-// once and returns why; ExitCode says how the process should end). It is called once.
+// Run serves clients until ctx ends or the node fails. When ctx ends, it transfers leadership,
+// stops gracefully and returns nil if that succeeds. After a failure it stops immediately and
+// returns the cause; see [ExitCode]. Run must be called only once.
 func (s *Server) Run(ctx context.Context) error {
 	serving, stop := context.WithCancel(context.Background())
 	var work sync.WaitGroup
@@ -230,18 +239,18 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.httpListener != nil {
 		work.Go(func() { _ = s.web.Serve(s.httpListener) })
 	}
-	return s.end(s.wait(ctx), func(err error) error { return s.shut(err, stop, &work) })
+	return s.stopWithTimeout(s.wait(ctx), func(err error) error { return s.shutdown(err, stop, &work) })
 }
 
-// shut stops everything: gracefully without an error, at once with one.
-func (s *Server) shut(err error, stop context.CancelFunc, work *sync.WaitGroup) error {
+// shutdown stops all components: gracefully if err is nil, and immediately otherwise.
+func (s *Server) shutdown(err error, stop context.CancelFunc, work *sync.WaitGroup) error {
 	within, cancel := context.WithTimeout(context.Background(), s.config.CloseWithin)
 	defer cancel()
 	if err != nil {
-		s.log.Error("this node cannot go on; it stops", "error", err)
+		s.log.Error("node failed; shutting down", "error", err)
 		cancel()
-	} else if handed := s.broker.HandOver(within); handed != nil && within.Err() == nil {
-		s.log.Info("leadership was not handed over", "reason", handed)
+	} else if transferErr := s.broker.HandOver(within); transferErr != nil && within.Err() == nil {
+		s.log.Info("leadership was not transferred before shutdown", "reason", transferErr)
 	}
 	s.closeListeners()
 	s.native.Close(within)
@@ -252,9 +261,9 @@ func (s *Server) shut(err error, stop context.CancelFunc, work *sync.WaitGroup) 
 	}
 	s.management.Close(within)
 	stop()
-	if until, _ := within.Deadline(); err == nil && time.Until(until) < nodeWithin {
+	if until, _ := within.Deadline(); err == nil && time.Until(until) < nodeCloseTimeout {
 		var ended context.CancelFunc
-		within, ended = context.WithTimeout(context.WithoutCancel(within), nodeWithin)
+		within, ended = context.WithTimeout(context.WithoutCancel(within), nodeCloseTimeout)
 		defer ended()
 	}
 	closed := s.node.Close(within)
@@ -270,9 +279,9 @@ func (s *Server) wait(ctx context.Context) error {
 		if len(s.fatal) > 0 { // a state machine failure is reported first, and then fails the node
 			return s.stateFailure(<-s.fatal)
 		}
-		return &failure{ExitDisk, s.fullDisk(s.node.Err())}
+		return &exitError{ExitDisk, s.explainFullDisk(s.node.Err())}
 	case <-s.watch.Hung():
-		return &failure{ExitDisk, s.watch.Err()}
+		return &exitError{ExitDisk, s.watch.Err()}
 	case err := <-s.fatal:
 		return s.stateFailure(err)
 	}
@@ -281,9 +290,9 @@ func (s *Server) wait(ctx context.Context) error {
 // stateFailure gives an error of the state machine the exit status of its cause.
 func (s *Server) stateFailure(err error) error {
 	if ExitCode(err) == ExitDisk {
-		return &failure{ExitDisk, s.fullDisk(err)}
+		return &exitError{ExitDisk, s.explainFullDisk(err)}
 	}
-	return &failure{ExitState, err}
+	return &exitError{ExitState, err}
 }
 
 func (s *Server) closeListeners() {
@@ -294,13 +303,13 @@ func (s *Server) closeListeners() {
 	}
 }
 
-// NativeAddr returns the address that the native listener is bound to, "" without one.
+// NativeAddr returns the address of the native listener, or "" if it is disabled.
 func (s *Server) NativeAddr() string { return advertised("", s.nativeListener) }
 
-// AMQPAddr returns the address that the AMQP listener is bound to, "" without one.
+// AMQPAddr returns the address of the AMQP listener, or "" if it is disabled.
 func (s *Server) AMQPAddr() string { return advertised("", s.amqpListener) }
 
-// HTTPAddr returns the address that the HTTP listener is bound to, "" without one.
+// HTTPAddr returns the address of the HTTP listener, or "" if it is disabled.
 func (s *Server) HTTPAddr() string { return advertised("", s.httpListener) }
 
 // Node returns the Raft node.
@@ -312,25 +321,26 @@ func (s *Server) Machine() *fsm.Machine { return s.machine }
 // Broker returns the broker.
 func (s *Server) Broker() *broker.Broker { return s.broker }
 
-// ExitDisk is the exit status of a process whose disk hung or failed (rule 19); ExitState of one whose state
-// machine could not go on.
+// Exit statuses of a failed node. ExitDisk means that the disk failed, hung or is full (rule 19).
+// ExitState means that the state machine failed for another reason.
 const (
 	ExitDisk  = 74
 	ExitState = 70
 )
 
-// failure is an error with the exit status that goes with it.
-type failure struct {
+// exitError is an error that carries the process's exit status.
+type exitError struct {
 	code int
 	err  error
 }
 
-func (f *failure) Error() string { return f.err.Error() }
-func (f *failure) Unwrap() error { return f.err }
+func (f *exitError) Error() string { return f.err.Error() }
+func (f *exitError) Unwrap() error { return f.err }
 
-// ExitCode returns the exit status that goes with an error of New or Run: 0 for nil, 1 for one that has none of its own.
+// ExitCode returns the process exit status for an error from [New] or [Server.Run]: 0 for nil,
+// [ExitDisk] or [ExitState] for those failures, and 1 for any other error.
 func ExitCode(err error) int {
-	var f *failure
+	var f *exitError
 	switch {
 	case err == nil:
 		return 0

@@ -1,13 +1,15 @@
 package server
 
-// ownFiles is how many open files a node has use for itself: message files that are read, its log and snapshots, other nodes, HTTP.
-const ownFiles = 640
+// reservedFiles is the number of file descriptors that a node keeps for message files, the log,
+// snapshots, peer connections and HTTP.
+const reservedFiles = 640
 
-// sockets is how many network connections clients may have where a process may open so many files; 0 is the default. A node that may open few
-// has less use for them, too.
-func sockets(openFiles uint64) int {
+// maxClientSockets returns the limit on client connections, given the process's limit on open
+// files. Clients get at least a quarter of that limit. If it is unknown or practically unlimited,
+// the result is 0, which selects the broker's default.
+func maxClientSockets(openFiles uint64) int {
 	if openFiles == 0 || openFiles > 1<<30 {
 		return 0
 	}
-	return int(max(openFiles/4, openFiles-min(openFiles, ownFiles)))
+	return int(max(openFiles/4, openFiles-min(openFiles, reservedFiles)))
 }

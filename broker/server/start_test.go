@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestABadDiskAtTheStart ends a node with the same status as later on.
-func TestABadDiskAtTheStart(t *testing.T) {
+// A disk error during startup must give the same exit status as one at run time.
+func TestDiskErrorAtStartupExitsWithExitDisk(t *testing.T) {
 	for _, bad := range []error{syscall.EIO, syscall.ENOSPC, syscall.EROFS} {
 		t.Run(bad.Error(), func(t *testing.T) {
 			disk := vfs.Faulty(vfs.OS{})

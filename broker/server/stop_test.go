@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// TestSlowClientsLeaveTheNodeTimeToStop: clients that take all the time of a graceful stop leave the node enough of it to
-// end with nothing written behind its back.
+// Even if clients use up the whole graceful stop timeout, the Raft node must get enough time to
+// close cleanly.
 func TestSlowClientsLeaveTheNodeTimeToStop(t *testing.T) {
 	s, err := server.New(server.Config{Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"},
 		NativeAddr: "127.0.0.1:0", CloseWithin: time.Nanosecond})

@@ -10,28 +10,29 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// The watchdog of the node's own stores (rule 19) ends a process whose log or vote cannot be written. Snapshots and
-// message files have a longer limit: much is written in one call there, and nobody's confirm waits for it.
+// The watchdog ends the process if a write to the Raft log or the stable store exceeds the disk
+// timeout (rule 19). Snapshots and message files get a longer timeout, because their writes are
+// large and no confirm waits for them.
 const (
 	defaultDiskTimeout = 2 * time.Second
-	filesTimeout       = 15 // times the disk timeout
+	fileTimeoutFactor  = 15 // multiplies the disk timeout
 )
 
-// Bounds of the time that a process takes to end beyond CloseWithin: whatever hangs in it must not keep it.
+// Shutdown timeouts, which keep a hung operation from delaying the exit of the process.
 const (
-	endWithin  = 5 * time.Second
-	nodeWithin = 4 * time.Second // of that, for the node itself, whatever its clients took
-	failWithin = 2 * time.Second // after a failure
+	exitGrace        = 5 * time.Second
+	nodeCloseTimeout = 4 * time.Second // minimum for closing the Raft node, however slow clients are
+	failureTimeout   = 2 * time.Second // for the whole shutdown after a failure
 )
 
-// openWatched opens the node. When the disk does not answer it returns and leaves the opening behind: the process is to
-// end.
+// openWatched runs open under the disk watchdog. If the disk hangs, it returns an error while open
+// continues in the background, and the caller is expected to exit.
 func (s *Server) openWatched() error {
 	limit := s.config.Cluster.DiskTimeout
 	if limit == 0 {
 		limit = defaultDiskTimeout
 	}
-	s.watch = vfs.NewWatch(s.config.Cluster.Files, filesTimeout*limit)
+	s.watch = vfs.NewWatch(s.config.Cluster.Files, fileTimeoutFactor*limit)
 	opened := make(chan error, 1)
 	go func() { opened <- s.open() }()
 	select {
@@ -39,46 +40,47 @@ func (s *Server) openWatched() error {
 		if err != nil {
 			s.watch.Stop()
 		}
-		return s.foreign(s.fullDisk(err))
+		return s.explainPermission(s.explainFullDisk(err))
 	case <-s.watch.Hung():
 	}
 	go func() {
 		if <-opened == nil {
-			_ = s.shut(s.watch.Err(), func() {}, new(sync.WaitGroup))
+			_ = s.shutdown(s.watch.Err(), func() {}, new(sync.WaitGroup))
 		}
 		s.watch.Stop()
 	}()
-	return &failure{ExitDisk, s.watch.Err()}
+	return &exitError{ExitDisk, s.watch.Err()}
 }
 
-// end runs what stops the node, for a while: a call of the disk that hangs may hold what it waits for. The lock of the
-// data directory is then held until the process has ended.
-func (s *Server) end(why error, shut func(error) error) error {
-	bound := s.config.CloseWithin + endWithin
-	if why != nil {
-		bound = failWithin
+// stopWithTimeout runs shutdown but stops waiting after a timeout, since a hung disk operation can
+// block it forever. In that case the data directory stays locked until the process exits.
+func (s *Server) stopWithTimeout(cause error, shutdown func(error) error) error {
+	timeout := s.config.CloseWithin + exitGrace
+	if cause != nil {
+		timeout = failureTimeout
 	}
 	done := make(chan error, 1)
 	go func() {
-		err := shut(why)
+		err := shutdown(cause)
 		s.watch.Stop()
 		done <- err
 	}()
-	late := time.NewTimer(bound)
-	defer late.Stop()
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
 	select {
 	case err := <-done:
-		return errors.Join(why, err)
-	case <-late.C:
+		return errors.Join(cause, err)
+	case <-timer.C:
 	}
-	if err := s.watch.Err(); why == nil && err != nil {
-		why = &failure{ExitDisk, err}
+	if err := s.watch.Err(); cause == nil && err != nil {
+		cause = &exitError{ExitDisk, err}
 	}
-	return errors.Join(why, fmt.Errorf("the node has not stopped within %v; what still runs ends with the process", bound))
+	return errors.Join(cause, fmt.Errorf("shutdown timed out after %v; the remaining work ends when the process exits", timeout))
 }
 
-// endNow ends the process: what it would go on with cannot be read, and whoever needs it holds the state's lock.
-func (s *Server) endNow(err error) {
-	s.log.Error("this node cannot go on; the process ends", "error", err)
+// exitNow terminates the process after an unrecoverable read error in the state machine. An orderly
+// shutdown is impossible, because the failing goroutine holds the state machine's lock.
+func (s *Server) exitNow(err error) {
+	s.log.Error("unrecoverable disk error; exiting", "error", err)
 	os.Exit(ExitDisk)
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/warrenmq/warren/broker"
 )
 
-// watermarks are what this process uses, against what it may.
+// watermarks connects the broker's memory and disk alarms to this node's limits and measurements.
 func (s *Server) watermarks() broker.Watermarks {
 	m := s.config.Memory
-	return broker.Watermarks{MemoryUsed: liveHeap, MaxMemory: m.Live, Unwritten: s.unwritten, MaxUnwritten: uint64(m.Unwritten), Taken: s.taken,
-		DiskFree: s.disk.free, MinDiskFree: s.disk.least, Relieve: s.relieve, Reclaim: s.reclaim}
+	return broker.Watermarks{MemoryUsed: liveHeap, MaxMemory: m.Live, Unwritten: s.unwritten, MaxUnwritten: uint64(m.Unwritten), Taken: s.ingested,
+		DiskFree: s.disk.free, MinDiskFree: s.disk.minFree, Relieve: s.freeMemory, Reclaim: s.reclaim}
 }
 
-// liveHeap returns the bytes that the last collection found in use: what has become garbage since does not count.
+// liveHeap returns the bytes that were reachable at the last garbage collection.
 func liveHeap() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(sample)
@@ -24,25 +24,28 @@ func liveHeap() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// unwritten returns the bytes of bodies that are in no message file yet.
+// unwritten returns the total size of the message bodies that are not in a message file yet.
 func (s *Server) unwritten() uint64 {
 	_, n := s.machine.Bodies()
 	return n
 }
 
-// snapshotDue reports whether a snapshot's part of what may wait to be written does. Small messages take more memory than
-// log. One is also due when the newest is damaged, or came from another node.
+// snapshotDue reports whether the unwritten bodies have reached one snapshot's share of
+// Memory.Unwritten. The log size alone is not a sufficient trigger, because small messages take
+// more memory than log. A snapshot is also due if the latest one is corrupt, or the state came from
+// another node.
 func (s *Server) snapshotDue() bool {
-	most := s.config.Memory.Unwritten
-	return most > 0 && s.unwritten() >= uint64(most/snapshotsInUnwritten) || s.machine.Mended()
+	limit := s.config.Memory.Unwritten
+	return limit > 0 && s.unwritten() >= uint64(limit/snapshotsInUnwritten) || s.machine.Mended()
 }
 
-// taken returns the bytes of messages that have come in since the start.
-func (s *Server) taken() uint64 { return s.machine.Taken() }
+// ingested returns the total size of the messages received since startup.
+func (s *Server) ingested() uint64 { return s.machine.Taken() }
 
-// relieve lets bodies leave memory and has what is free by now counted as free: a node that takes no publishes makes
-// little garbage, and might not find out by itself for minutes.
-func (s *Server) relieve() error {
+// freeMemory takes a snapshot so that bodies can be evicted, and forces a garbage collection to
+// update liveHeap. A blocked node allocates so little that the next collection could be minutes
+// away.
+func (s *Server) freeMemory() error {
 	err := s.node.Snapshot()
 	runtime.GC()
 	return err

@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/relay"
 )
 
-// newWeb returns what serves HTTP: the node's own paths here, management where the broker serves.
+// newWeb returns the HTTP server and the relay that forwards management requests to the leader.
+// Health, status and metrics are always served locally.
 func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	own := httpapi.New(httpapi.Config{
 		Live: s.node.Err, Ready: s.ready, Status: s.broker.Status, Barrier: s.node.Barrier, Remove: s.broker.Remove,
@@ -24,7 +25,8 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		switch path := r.URL.EscapedPath(); {
 		case management.Local(path):
 			here.ServeHTTP(w, r)
-		case strings.HasPrefix(path, "/api/"): // not through a ServeMux, which would change names like ".." in the path
+		case strings.HasPrefix(path, "/api/"):
+			// Avoid ServeMux, which would rewrite names such as ".." in the path.
 			leader.ServeHTTP(w, r)
 		default:
 			own.ServeHTTP(w, r)
@@ -38,7 +40,7 @@ func (s *Server) ready(ctx context.Context) error {
 		return err
 	}
 	if s.node.Leadership().Local && !s.broker.Where().Serving {
-		return errors.New("this node leads and is still taking over")
+		return errors.New("this node is the new leader and is not serving clients yet")
 	}
 	return nil
 }
