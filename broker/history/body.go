@@ -6,11 +6,12 @@ import (
 	"math/rand/v2"
 )
 
-// Body pads a message's id to a body; most bodies are small, some large, few travel in parts.
+// Body returns a message body of random size that encodes id. Most bodies are small, some are up to
+// 20 KiB, and a few are large enough to be sent in parts.
 func Body(r *rand.Rand, id string) []byte {
 	size := r.IntN(200)
 	switch n := r.IntN(1000); {
-	case n < 1: // costs a simulation as much as a thousand small ones do
+	case n < 1: // rare, because it is as costly to simulate as 1,000 small ones
 		size = 1<<20 + r.IntN(300<<10)
 	case n < 50:
 		size = r.IntN(20 << 10)
@@ -18,12 +19,12 @@ func Body(r *rand.Rand, id string) []byte {
 	return Small(id, size)
 }
 
-// Small pads a message's id with as many bytes as are asked for.
+// Small returns a message body that encodes id, followed by size bytes of padding.
 func Small(id string, size int) []byte {
 	return append(fmt.Appendf(nil, "%s|%d|", id, size), bytes.Repeat([]byte{'x'}, size)...)
 }
 
-// Read takes a body apart again; "" when it is not what was sent.
+// Read returns the ID in a body created by [Body] or [Small], or "" if the body is corrupt.
 func Read(body []byte) (id string) {
 	name, rest, _ := bytes.Cut(body, []byte("|"))
 	_, padding, _ := bytes.Cut(rest, []byte("|"))

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// Missing is how many messages have yet to be delivered from each queue, for the first time or again. It looks at everything.
+// Missing returns, by queue, the number of messages that must still be delivered or redelivered. It
+// scans the whole history.
 func (h *History) Missing() map[string]int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -21,23 +22,24 @@ func (h *History) Missing() map[string]int {
 	return missing
 }
 
-// lost reports whether a message that a queue took is unaccounted for.
+// lost reports whether a message is known to have entered a queue but is not accounted for.
 func (h *History) lost(m *message, queue string) bool {
-	return (m.confirmed || m.copy(queue).deliveries > 0) && !h.accounted(m, queue)
+	return (m.confirmed || m.inQueue(queue).deliveries > 0) && !h.accounted(m, queue)
 }
 
-// accounted reports whether a message has left a queue in a way that it may: a client got it, and did not only give it back.
+// accounted reports whether a message may legitimately have left a queue: it was delivered and
+// settled, was accounted for in the dead-letter queue, or the queue is lossy.
 func (h *History) accounted(m *message, queue string) bool {
-	r, c := h.rules[queue], m.copy(queue)
-	over := c.deliveries > 0 && (c.settling || !c.gone.IsZero())
-	if r.Dead != "" && (!over || c.died) {
+	r, c := h.rules[queue], m.inQueue(queue)
+	settled := c.deliveries > 0 && (c.settling || !c.removedAt.IsZero())
+	if r.Dead != "" && (!settled || c.deadLettered) {
 		return h.accounted(m, r.Dead)
 	}
-	return over || r.Lossy
+	return settled || r.Lossy
 }
 
-// Finish checks the whole, after all queues were drained. enqueued is how many messages each queue ever took, for those
-// queues of which that is known.
+// Finish runs the final checks and returns all violations found. Call it after all queues have been
+// drained. enqueued holds the total number of messages that each queue accepted, where known.
 func (h *History) Finish(enqueued map[string]uint64) (violations []string, counts Counts) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -48,10 +50,10 @@ func (h *History) Finish(enqueued map[string]uint64) (violations []string, count
 		for _, queue := range m.queues {
 			switch {
 			case !h.lost(m, queue):
-			case m.copy(queue).deliveries == 0:
+			case m.inQueue(queue).deliveries == 0:
 				h.violation("LOST: message %s was confirmed but never delivered from queue %s", m.id, queue)
 			default:
-				h.violation("LOST: message %s was delivered from queue %s and never acknowledged, but did not come again", m.id, queue)
+				h.violation("LOST: message %s was delivered from queue %s and never acknowledged, but was not redelivered", m.id, queue)
 			}
 		}
 		for _, c := range m.copies {
@@ -62,24 +64,24 @@ func (h *History) Finish(enqueued map[string]uint64) (violations []string, count
 	}
 	for _, queue := range slices.Sorted(maps.Keys(enqueued)) {
 		if enqueued[queue] != delivered[queue] {
-			h.violation("queue %s took %d messages, but %d different ones were delivered from it", queue, enqueued[queue], delivered[queue])
+			h.violation("queue %s accepted %d messages, but %d distinct messages were delivered from it", queue, enqueued[queue], delivered[queue])
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(h.groups)) {
-		h.whole(name, h.groups[name])
+	for _, name := range slices.Sorted(maps.Keys(h.transactions)) {
+		h.checkAtomic(name, h.transactions[name])
 	}
 	return h.violations, h.counts
 }
 
-// whole checks that a transaction took effect altogether or not at all.
-func (h *History) whole(name string, ids []string) {
+// checkAtomic checks that either all or none of a transaction's messages were enqueued.
+func (h *History) checkAtomic(name string, ids []string) {
 	var seen, missing []string
 	for _, id := range ids {
 		m := h.messages[id]
 		for _, queue := range m.queues {
 			switch {
 			case h.rules[queue].Lossy:
-			case m.copy(queue).deliveries > 0 || h.accounted(m, queue):
+			case m.inQueue(queue).deliveries > 0 || h.accounted(m, queue):
 				seen = append(seen, id)
 			default:
 				missing = append(missing, id)
@@ -87,6 +89,6 @@ func (h *History) whole(name string, ids []string) {
 		}
 	}
 	if len(seen) > 0 && len(missing) > 0 {
-		h.violation("transaction %s took effect in part: %v were delivered, %v were not", name, seen, missing)
+		h.violation("transaction %s was partially applied: %v were delivered, %v were not", name, seen, missing)
 	}
 }

@@ -1,5 +1,3 @@
-// Package history keeps what the clients of a cluster saw and checks it against what Warren promises. Simulations and
-// runs with real processes feed it.
 package history
 
 import (
@@ -10,112 +8,117 @@ import (
 	"time"
 )
 
-// maxAlike bounds the sentences kept of one kind of violation.
-const maxAlike = 4
+// maxPerKind limits how many violations of one kind are kept.
+const maxPerKind = 4
 
-// History is what clients saw, checked as it comes in and at the end. Safe for concurrent use.
+// History records the events that clients observe. It checks each event as it is recorded, and the
+// whole run in [History.Finish]. It is safe for concurrent use.
 type History struct {
 	start time.Time
 
-	mu         sync.Mutex // guards everything below
-	rules      map[string]Rules
-	messages   map[string]*message
-	clockSet   time.Time           // zero while it was not
-	order      map[place]int       // the number of the last first delivery
-	groups     map[string][]string // the messages of each transaction
-	record     io.Writer           // every event, one a line; nil for none
-	tell       func(string)        // is called with each violation that is kept; may be nil
-	violations []string
-	alike      map[string]int // by format
-	counts     Counts
+	mu           sync.Mutex // guards the fields below
+	rules        map[string]Rules
+	messages     map[string]*message
+	clockSet     time.Time           // time of the last ClockSet call, or zero
+	order        map[orderKey]int    // publish number of the latest first delivery
+	transactions map[string][]string // message IDs by transaction name
+	record       io.Writer           // event log; may be nil
+	onViolation  func(string)        // called with each kept violation; may be nil
+	violations   []string
+	perKind      map[string]int // violation count by format string
+	counts       Counts
 }
 
-// place is where first deliveries are in order.
-type place struct {
+// orderKey identifies a sequence of messages whose first deliveries must be in publish order.
+type orderKey struct {
 	consumer, queue, publisher string
 	level                      uint8
 }
 
-// Rules say what a queue is, where it is not a plain one: each message stays until it is acknowledged, in order.
+// Rules describe how a queue's expected behaviour differs from that of a plain queue, which
+// delivers in order and keeps each message until it is acknowledged.
 type Rules struct {
-	Dead      string // the queue that gets what dies in this one
-	Lossy     bool   // messages may go and nobody is told: they expire or are dropped, and no queue gets what dies
-	Unordered bool   // first deliveries come in another order than publishes
-	Once      bool   // each message is there once, whatever happens: it is drained at the end
-	Refuses   bool   // messages may be refused
+	Dead      string // name of the queue that receives its dead letters
+	Lossy     bool   // messages may expire or be dropped without being dead-lettered
+	Unordered bool   // first deliveries need not be in publish order
+	Once      bool   // the queue deduplicates, and is only drained at the end
+	Refuses   bool   // the queue may reject publishes
 
-	Life time.Duration // messages die of age alone, and none before this; 0: also of other causes
+	// Life, if not zero, is the message TTL of a queue that dead-letters only on expiry. No message
+	// may be dead-lettered earlier.
+	Life time.Duration
 }
 
-// Counts says how much happened.
+// Counts holds the number of events of each kind in a history.
 type Counts struct {
 	Published    int `json:"published"`
 	Confirmed    int `json:"confirmed"`
 	Refused      int `json:"refused"`
 	Delivered    int `json:"delivered"`
 	Redelivered  int `json:"redelivered"`
-	Acked        int `json:"settled"` // known to be
+	Acked        int `json:"settled"` // acks and rejects known to be applied
 	Transactions int `json:"transactions"`
 	Emptied      int `json:"queues_emptied"`
-	Abandoned    int `json:"queues_abandoned"` // for the broker to delete
+	Abandoned    int `json:"queues_abandoned"` // left for the broker to delete
 }
 
-// message is one publish.
+// message is the record of one published message.
 type message struct {
 	id        string
 	publisher string
 	number    int
-	queues    []string // it routes to
+	queues    []string // the queues that it is routed to
 	confirmed bool
 	refused   bool
-	settles   [2]string // the queue and message whose acknowledgement is in the same transaction
-	published time.Time // not later than it was
-	due       time.Time // it is not to be delivered before
-	level     uint8     // its priority
+	settles   [2]string // queue and ID of the message acknowledged in the same transaction
+	published time.Time // recorded just before the publish was sent
+	due       time.Time // earliest allowed delivery
+	level     uint8     // priority
 	copies    []*queued
 }
 
-// queued is one message in one queue.
+// queued is the state of one message in one queue.
 type queued struct {
-	queue      string
-	deliveries int
-	seen       time.Time // when the first of them arrived
-	firsts     int       // deliveries that were not marked as redelivered
-	settling   bool      // it may have left the queue, and not by dying: a client said so, and may have been heard
-	gone       time.Time // when it was known to have left the queue, zero while it is not
-	why        string    // it was known
-	died       bool      // it went by dying
+	queue        string
+	deliveries   int
+	firstSeen    time.Time // time of the first delivery
+	firsts       int       // deliveries that were not marked as redelivered
+	settling     bool      // a client sent a settlement that removes it without dead-lettering
+	removedAt    time.Time // when it was known to have left the queue, or zero
+	cause        string    // the event that removed it
+	deadLettered bool      // it was rejected or dead-lettered
 }
 
-// New returns an empty history that begins now.
+// New returns an empty history. Event times are relative to this call.
 func New() *History {
-	return &History{start: time.Now(), rules: map[string]Rules{}, messages: map[string]*message{}, order: map[place]int{},
-		groups: map[string][]string{}, alike: map[string]int{}}
+	return &History{start: time.Now(), rules: map[string]Rules{}, messages: map[string]*message{}, order: map[orderKey]int{},
+		transactions: map[string][]string{}, perKind: map[string]int{}}
 }
 
-// Record writes every event to w from now on, one a line, for those who look for the cause of a violation. It is called
-// before anything happens.
+// Record writes every event to w, one per line, to help find the cause of a violation. It must be
+// called before any event is recorded.
 func (h *History) Record(w io.Writer) { h.record = w }
 
-// Tell has a function called with each violation when it is found, but for further ones of a kind. The function must not use the
-// history. It is called before anything happens.
-func (h *History) Tell(f func(violation string)) { h.tell = f }
+// Tell sets a function that is called as soon as a violation is found, for the first few of each
+// kind. f must not use the history. Tell must be called before any event is recorded.
+func (h *History) Tell(f func(violation string)) { h.onViolation = f }
 
-// Note records something that explains what follows.
+// Note adds a line to the event log set by [History.Record].
 func (h *History) Note(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.note(format, args...)
 }
 
-// note writes an event. What cannot be written is missing.
+// note writes a line to the event log, ignoring write errors. The caller holds mu.
 func (h *History) note(format string, args ...any) {
 	if h.record != nil {
 		fmt.Fprintf(h.record, "%.4f "+format+"\n", append([]any{time.Since(h.start).Seconds()}, args...)...)
 	}
 }
 
-// Queue says what a queue is before anything is published to it; plain ones need not be named.
+// Queue sets the rules of a queue. Call it before publishing to the queue. Plain queues need no
+// call.
 func (h *History) Queue(name string, r Rules) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -124,31 +127,32 @@ func (h *History) Queue(name string, r Rules) {
 
 func (h *History) violation(format string, args ...any) {
 	h.note("VIOLATION "+format, args...)
-	if h.alike[format]++; h.alike[format] > maxAlike {
+	if h.perKind[format]++; h.perKind[format] > maxPerKind {
 		return
 	}
 	what := fmt.Sprintf(format, args...)
 	h.violations = append(h.violations, fmt.Sprintf("%9.4fs ", time.Since(h.start).Seconds())+what)
-	if h.tell != nil {
-		h.tell(what)
+	if h.onViolation != nil {
+		h.onViolation(what)
 	}
 }
 
-// Violation notes that something did not hold.
+// Violation records a violation that the caller has detected.
 func (h *History) Violation(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.violation(format, args...)
 }
 
-// Violated reports whether something did not hold so far.
+// Violated reports whether any violation has been recorded so far.
 func (h *History) Violated() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.violations) > 0
 }
 
-// Publishing notes a publish before it is sent. Numbers of one publisher rise; a publisher is a name for one channel.
+// Publishing records a publish before it is sent, and returns the message's ID. publisher
+// identifies one channel, and its numbers must increase.
 func (h *History) Publishing(publisher string, number int, queues ...string) (id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -159,7 +163,7 @@ func (h *History) Publishing(publisher string, number int, queues ...string) (id
 	return id
 }
 
-// Confirmed notes a confirm. There may be several of one message.
+// Confirmed records a publisher confirm. A message may be confirmed more than once.
 func (h *History) Confirmed(id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -170,49 +174,52 @@ func (h *History) Confirmed(id string) {
 	}
 }
 
-// Routed notes how many queues a message reached, if a confirm tells.
+// Routed checks the number of queues that a confirm reported for a message.
 func (h *History) Routed(id string, routed uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if m := h.messages[id]; int(routed) != len(m.queues) {
-		h.violation("message %s was confirmed as routed to %d queues, not to %v", id, routed, m.queues)
+		h.violation("message %s was confirmed as routed to %d queues, but should have been routed to %v", id, routed, m.queues)
 	}
 }
 
-// Delayed notes, before a message is published, when it may be delivered at the earliest.
+// Delayed records the earliest time at which a message may be delivered. Call it before the message
+// is sent.
 func (h *History) Delayed(id string, due time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.messages[id].due = due
 }
 
-// ClockSet notes that the broker's clock may have been set: what was published before may be early.
+// ClockSet records that the broker's clock may have jumped. Messages published before this call are
+// exempt from the checks for early delivery and early expiry.
 func (h *History) ClockSet() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.note("the broker's clock may be set")
+	h.note("the broker's clock may have jumped")
 	h.clockSet = time.Now()
 }
 
-// Ranked notes the priority of a message before it is published: others may overtake it.
+// Ranked records a message's priority. Order is only checked among messages of equal priority. Call
+// it before the message is sent.
 func (h *History) Ranked(id string, level uint8) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.messages[id].level = level
 }
 
-// Refused notes that the broker said that a message was not taken.
+// Refused records that the broker rejected a publish.
 func (h *History) Refused(id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	m := h.messages[id]
 	h.refuse(m)
 	if !h.mayRefuse(m) {
-		h.violation("message %s was refused, though it goes to %v", id, m.queues)
+		h.violation("message %s was refused, but none of its queues %v may refuse messages", id, m.queues)
 	}
 }
 
-// mayRefuse reports whether a message goes to a queue that may refuse it.
+// mayRefuse reports whether a message is routed to a queue that may reject it.
 func (h *History) mayRefuse(m *message) bool {
 	return slices.ContainsFunc(m.queues, func(queue string) bool { return h.rules[queue].Refuses })
 }
@@ -228,7 +235,8 @@ func (h *History) refuse(m *message) {
 	}
 }
 
-// Emptied notes that a queue was purged or deleted; abandoned is how many were left for the broker to delete.
+// Emptied counts a queue that was purged or deleted. abandoned is the number of queues that the
+// client left for the broker to delete.
 func (h *History) Emptied(abandoned int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -236,24 +244,25 @@ func (h *History) Emptied(abandoned int) {
 	h.counts.Abandoned += abandoned
 }
 
-// Transaction notes a transaction before it is sent; settles is the queue and message that it acknowledges, if any.
+// Transaction records a transaction that publishes ids, before it is sent. settles holds the queue
+// and ID of the message that it acknowledges, if any.
 func (h *History) Transaction(name string, settles [2]string, ids ...string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.groups[name] = ids
-	h.note("transaction %s is %v and acknowledges %v", name, ids, settles)
+	h.transactions[name] = ids
+	h.note("transaction %s publishes %v and acknowledges %v", name, ids, settles)
 	for _, id := range ids {
 		h.messages[id].settles = settles
 	}
 	h.counts.Transactions++
 }
 
-// Committed notes that a transaction was answered with success.
+// Committed records that the broker confirmed a transaction.
 func (h *History) Committed(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.note("transaction %s is committed", name)
-	for _, id := range h.groups[name] {
+	for _, id := range h.transactions[name] {
 		m := h.messages[id]
 		m.confirmed = true
 		h.counts.Confirmed++
@@ -261,41 +270,41 @@ func (h *History) Committed(name string) {
 	}
 }
 
-// RolledBack notes that a transaction has no effect, for it was never committed.
+// RolledBack records that a transaction was never committed, so it must have no effect.
 func (h *History) RolledBack(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.rollBack(name)
 }
 
-// TransactionRefused notes that the broker said that a transaction was not taken.
+// TransactionRefused records that the broker rejected a transaction.
 func (h *History) TransactionRefused(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.rollBack(name)
-	if !slices.ContainsFunc(h.groups[name], func(id string) bool { return h.mayRefuse(h.messages[id]) }) {
-		h.violation("transaction %s was refused, though all its queues take everything", name)
+	if !slices.ContainsFunc(h.transactions[name], func(id string) bool { return h.mayRefuse(h.messages[id]) }) {
+		h.violation("transaction %s was refused, but none of its queues may refuse messages", name)
 	}
 }
 
 func (h *History) rollBack(name string) {
-	for _, id := range h.groups[name] {
+	for _, id := range h.transactions[name] {
 		h.refuse(h.messages[id])
 	}
 }
 
-// Delivered notes a delivery to a consumer over a network connection that was opened at a time, zero if unknown. A
-// consumer is a name for one subscription over one connection.
+// Delivered records and checks a delivery. consumer identifies one subscription on one connection.
+// opened is when that network connection was opened, or zero if unknown.
 func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.note("%s is delivered from %s to %s, whose connection was opened at %.4f; redelivered %t", id, queue, consumer, opened.Sub(h.start).Seconds(), redelivered)
 	m := h.messages[id]
 	if m == nil || !h.leadsTo(m, queue) {
-		h.violation("queue %s delivered %q, which nobody published there", queue, id)
+		h.violation("queue %s delivered %q, which was never published to it", queue, id)
 		return
 	}
-	c := m.copy(queue)
+	c := m.inQueue(queue)
 	c.deliveries++
 	h.counts.Delivered++
 	if m.refused {
@@ -304,116 +313,121 @@ func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened
 	if early := time.Until(m.due); early > 0 && m.published.After(h.clockSet) {
 		h.violation("message %s was delivered from queue %s %v too early", id, queue, early)
 	}
-	if !c.gone.IsZero() && opened.After(c.gone) {
-		h.violation("message %s of queue %s, whose %s was known at %.4fs, was delivered to %s over a connection opened at %.4fs (redelivered %t)",
-			id, queue, c.why, c.gone.Sub(h.start).Seconds(), consumer, opened.Sub(h.start).Seconds(), redelivered)
+	if !c.removedAt.IsZero() && opened.After(c.removedAt) {
+		h.violation("message %s of queue %s, whose %s was known at %.4fs, was delivered to %s on a "+
+			"connection opened at %.4fs (redelivered %t)",
+			id, queue, c.cause, c.removedAt.Sub(h.start).Seconds(), consumer, opened.Sub(h.start).Seconds(), redelivered)
 	}
 	if c.deliveries == 1 {
-		c.seen = time.Now()
+		c.firstSeen = time.Now()
 		h.ack(m.settles)
-		h.diedBefore(m, queue)
+		h.recordDeadLetter(m, queue)
 	}
-	if h.rules[queue].Once && c.deliveries > 1 && !redelivered { // the leader may change at the end, too; a copy comes as if for the first time
+	// A failover during the drain causes marked redeliveries, whereas a duplicate is unmarked.
+	if h.rules[queue].Once && c.deliveries > 1 && !redelivered {
 		h.violation("message %s was in queue %s more than once", id, queue)
 	}
 	if redelivered {
 		h.counts.Redelivered++
 		return
 	}
-	// What an old leader had sent may be read after what the next one sent, but not over a connection opened after that.
-	if c.firsts++; c.firsts > 1 || c.deliveries > 1 && opened.After(c.seen) {
-		h.violation("message %s of queue %s was delivered to %s as if for the first time, but that was delivery %d", id, queue, consumer, c.deliveries)
+	// A client may read an old leader's first delivery after the new leader's redelivery, but not
+	// on a connection that was opened after that redelivery.
+	if c.firsts++; c.firsts > 1 || c.deliveries > 1 && opened.After(c.firstSeen) {
+		h.violation("message %s of queue %s was delivered to %s without the redelivered flag, but that was delivery %d", id, queue, consumer, c.deliveries)
 	}
-	h.inOrder(consumer, queue, m)
+	h.checkOrder(consumer, queue, m)
 }
 
-// inOrder checks the place of a first delivery.
-func (h *History) inOrder(consumer, queue string, m *message) {
+// checkOrder checks that a first delivery is in publish order.
+func (h *History) checkOrder(consumer, queue string, m *message) {
 	if h.rules[queue].Unordered {
 		return
 	}
-	key := place{consumer, queue, m.publisher, m.level}
+	key := orderKey{consumer, queue, m.publisher, m.level}
 	if last := h.order[key]; m.number <= last {
 		h.violation("queue %s delivered message %s to %s after number %d of the same publisher", queue, m.id, consumer, last)
 	}
 	h.order[key] = m.number
 }
 
-// leadsTo reports whether a message can be in a queue: it was published there, or it died on the way.
+// leadsTo reports whether a message can reach a queue, directly or by dead-lettering.
 func (h *History) leadsTo(m *message, queue string) bool {
 	return slices.ContainsFunc(m.queues, func(from string) bool { return from == queue || h.rules[from].Dead == queue })
 }
 
-// diedBefore notes, of a message delivered from a queue of dead letters, that it has left the one where it died.
-func (h *History) diedBefore(m *message, dead string) {
+// recordDeadLetter records that a message delivered from the dead-letter queue dead has left its
+// original queue, and checks that this was legitimate.
+func (h *History) recordDeadLetter(m *message, dead string) {
 	for _, from := range m.queues {
 		if h.rules[from].Dead != dead {
 			continue
 		}
-		c := m.copy(from)
+		c := m.inQueue(from)
 		if age := time.Since(m.published); age < h.rules[from].Life && m.published.After(h.clockSet) {
-			h.violation("message %s died in queue %s when it was %v old", m.id, from, age)
+			h.violation("message %s expired in queue %s after only %v", m.id, from, age)
 		}
-		if !c.gone.IsZero() && !c.died {
-			h.violation("message %s was delivered from queue %s as a dead letter, though its %s in queue %s was known", m.id, dead, c.why, from)
+		if !c.removedAt.IsZero() && !c.deadLettered {
+			h.violation("message %s was delivered from queue %s as a dead letter, though its %s in queue %s was known", m.id, dead, c.cause, from)
 		}
-		c.leave("death", true)
+		c.markRemoved("dead-lettering", true)
 	}
 }
 
-// Settling notes, before it is sent, an acknowledgement, or a rejection, outside of transactions. Without one a message stays in
-// its queue, whoever had it.
+// Settling records an acknowledgement or rejection outside a transaction, before it is sent.
+// Without such a record, a delivered message is expected to be redelivered.
 func (h *History) Settling(queue, id string, rejects bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !rejects || h.rules[queue].Dead == "" {
-		h.known(queue, id).settling = true
+		h.lookup(queue, id).settling = true
 	}
 }
 
-// Acked notes that an acknowledgement is known to be applied.
+// Acked records that the broker confirmed an acknowledgement.
 func (h *History) Acked(queue, id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ack([2]string{queue, id})
 }
 
-// Rejected notes that a rejection is known to be applied.
+// Rejected records that the broker confirmed a rejection.
 func (h *History) Rejected(queue, id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.counts.Acked++
 	h.note("%s of %s is known to be rejected", id, queue)
-	h.known(queue, id).leave("rejection", true)
+	h.lookup(queue, id).markRemoved("rejection", true)
 }
 
 func (h *History) ack(of [2]string) {
 	if of[0] == "" {
 		return
 	}
-	if c := h.known(of[0], of[1]); c.gone.IsZero() {
-		c.leave("acknowledgement", false)
+	if c := h.lookup(of[0], of[1]); c.removedAt.IsZero() {
+		c.markRemoved("acknowledgement", false)
 		h.counts.Acked++
 		h.note("%s of %s is known to be acknowledged", of[1], of[0])
 	}
 }
 
-func (c *queued) leave(why string, died bool) {
-	if c.gone.IsZero() {
-		c.gone, c.why, c.died = time.Now(), why, died
+func (c *queued) markRemoved(why string, died bool) {
+	if c.removedAt.IsZero() {
+		c.removedAt, c.cause, c.deadLettered = time.Now(), why, died
 	}
 }
 
-// known returns what is known of a message in a queue: nothing that lasts if nobody published it, which was a violation when it came.
-func (h *History) known(queue, id string) *queued {
+// lookup returns the state of a message in a queue. For an unknown ID, which Delivered has already
+// reported as a violation, it returns a throwaway value.
+func (h *History) lookup(queue, id string) *queued {
 	if m := h.messages[id]; m != nil {
-		return m.copy(queue)
+		return m.inQueue(queue)
 	}
 	return &queued{}
 }
 
-// copy returns what is known of a message in a queue.
-func (m *message) copy(queue string) *queued {
+// inQueue returns the message's state in a queue, creating it if necessary.
+func (m *message) inQueue(queue string) *queued {
 	for _, c := range m.copies {
 		if c.queue == queue {
 			return c

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// TestHistoryFinds tells the history a small story for each kind of violation, and one that is fine.
-func TestHistoryFinds(t *testing.T) {
+// TestHistoryDetectsViolations replays a short scenario for each kind of violation, and some valid
+// ones.
+func TestHistoryDetectsViolations(t *testing.T) {
 	publish := func(h *History, numbers ...int) {
 		for _, n := range numbers {
 			h.Confirmed(h.Publishing("p", n, "q"))
@@ -21,43 +22,43 @@ func TestHistoryFinds(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		name, finds string
-		took        uint64
-		story       func(h *History)
+		name, want string
+		enqueued   uint64
+		events     func(h *History)
 	}{
-		{"nothing", "", 2, func(h *History) {
+		{"valid history", "", 2, func(h *History) {
 			publish(h, 1, 2)
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Delivered("c", "q", "p.1", true, opened)
 			h.Acked("q", "p.1")
-			h.Delivered("d", "q", "p.1", true, opened) // on its way when it was acknowledged
+			h.Delivered("d", "q", "p.1", true, opened) // in flight when it was acknowledged
 			h.Delivered("c", "q", "p.2", false, opened)
 			acknowledge(h, "q", "p.2")
 		}},
-		{"a loss", "LOST: message p.2", 1, func(h *History) {
+		{"lost message", "LOST: message p.2", 1, func(h *History) {
 			publish(h, 1, 2)
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
-		{"a message that was given back and is gone", "LOST: message p.1 was delivered", 1, func(h *History) {
+		{"requeued message lost", "LOST: message p.1 was delivered", 1, func(h *History) {
 			publish(h, 1)
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
-		{"one that nobody confirmed", "LOST: message p.1 was delivered", 1, func(h *History) {
+		{"unconfirmed but delivered message lost", "LOST: message p.1 was delivered", 1, func(h *History) {
 			h.Publishing("p", 1, "q")
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
-		{"a rejected message that is no dead letter", "LOST: message p.1 was delivered", 1, func(h *History) {
+		{"rejected message not dead-lettered", "LOST: message p.1 was delivered", 1, func(h *History) {
 			publish(h, 1)
 			h.Queue("q", Rules{Dead: "dead"})
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Settling("q", "p.1", true)
 		}},
-		{"a transaction that only acknowledged", "LOST: message p.1 was delivered", 1, func(h *History) {
+		{"transaction applied only its ack", "LOST: message p.1 was delivered", 1, func(h *History) {
 			publish(h, 1)
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Transaction("t", [2]string{"q", "p.1"}, h.Publishing("t", 1, "r"))
 		}},
-		{"a ghost", "nobody published", 0, func(h *History) {
+		{"unknown message", "never published", 0, func(h *History) {
 			h.Delivered("c", "q", "p.7", false, opened)
 			acknowledge(h, "q", "p.7")
 			h.Acked("q", "p.7")
@@ -65,16 +66,16 @@ func TestHistoryFinds(t *testing.T) {
 			h.Transaction("t", [2]string{"q", "p.7"}, h.Publishing("t", 1, "r"))
 			h.Committed("t")
 		}},
-		{"another queue's", "nobody published there", 0, func(h *History) {
+		{"wrong queue", "never published to it", 0, func(h *History) {
 			h.Publishing("p", 1, "q")
 			h.Delivered("c", "r", "p.1", false, opened)
 		}},
-		{"a second first delivery", "as if for the first time", 1, func(h *History) {
+		{"a second first delivery", "without the redelivered flag", 1, func(h *History) {
 			publish(h, 1)
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Delivered("d", "q", "p.1", false, opened)
 		}},
-		{"a first delivery after a marked one", "as if for the first time", 1, func(h *History) {
+		{"a first delivery after a redelivery", "without the redelivered flag", 1, func(h *History) {
 			publish(h, 1)
 			h.Delivered("c", "q", "p.1", true, opened)
 			h.Delivered("d", "q", "p.1", false, time.Now().Add(time.Millisecond))
@@ -87,33 +88,33 @@ func TestHistoryFinds(t *testing.T) {
 			h.Delivered("d", "q", "p.1", false, d)
 			acknowledge(h, "q", "p.1")
 		}},
-		{"disorder", "after number 2", 2, func(h *History) {
+		{"out of order", "after number 2", 2, func(h *History) {
 			publish(h, 1, 2)
 			h.Delivered("c", "q", "p.2", false, opened)
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
-		{"an ack forgotten", "whose acknowledgement was known", 1, func(h *History) {
+		{"redelivery after an ack", "whose acknowledgement was known", 1, func(h *History) {
 			publish(h, 1)
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Acked("q", "p.1")
 			h.Delivered("c", "q", "p.1", true, time.Now().Add(time.Millisecond))
 		}},
-		{"a message twice in its queue", "took 2 messages, but 1", 2, func(h *History) {
+		{"a message twice in its queue", "accepted 2 messages, but 1", 2, func(h *History) {
 			publish(h, 1)
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
-		{"half a transaction", "in part", 1, func(h *History) {
+		{"partial transaction", "partially applied", 1, func(h *History) {
 			h.Transaction("t", [2]string{}, h.Publishing("t", 1, "q"), h.Publishing("t", 2, "q"))
 			h.Delivered("c", "q", "t.1", false, opened)
 		}},
-		{"an ack of a transaction that did not happen", "whose acknowledgement was known", 1, func(h *History) {
+		{"transaction applied only its publish", "whose acknowledgement was known", 1, func(h *History) {
 			publish(h, 1)
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Transaction("t", [2]string{"q", "p.1"}, h.Publishing("t", 1, "r"))
 			h.Delivered("c", "r", "t.1", false, opened)
 			h.Delivered("c", "q", "p.1", true, time.Now().Add(time.Millisecond))
 		}},
-		{"a wrong count", "routed to 2", 1, func(h *History) {
+		{"wrong routed count", "routed to 2", 1, func(h *History) {
 			h.Routed(h.Publishing("p", 1, "q"), 2)
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
@@ -122,13 +123,13 @@ func TestHistoryFinds(t *testing.T) {
 			h.Refused(h.Publishing("p", 1, "q"))
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
-		{"a refusal without a reason", "though it goes to", 0, func(h *History) { h.Refused(h.Publishing("p", 1, "q")) }},
+		{"a refusal without a reason", "none of its queues", 0, func(h *History) { h.Refused(h.Publishing("p", 1, "q")) }},
 		{"a transaction that a queue refused", "", 0, func(h *History) {
 			h.Queue("full", Rules{Refuses: true})
 			h.Transaction("t", [2]string{}, h.Publishing("t", 1, "q"), h.Publishing("t", 2, "full"))
 			h.TransactionRefused("t")
 		}},
-		{"a transaction refused without a reason", "though all its queues take everything", 0, func(h *History) {
+		{"a transaction refused without a reason", "none of its queues", 0, func(h *History) {
 			h.Transaction("t", [2]string{}, h.Publishing("t", 1, "q"), h.Publishing("t", 2, "r"))
 			h.TransactionRefused("t")
 		}},
@@ -137,18 +138,18 @@ func TestHistoryFinds(t *testing.T) {
 			h.RolledBack("t")
 			h.Delivered("c", "q", "t.1", false, opened)
 		}},
-		{"a delay cut short", "too early", 1, func(h *History) {
+		{"delayed message delivered early", "too early", 1, func(h *History) {
 			publish(h, 1)
 			h.Delayed("p.1", time.Now().Add(time.Second))
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
-		{"a death too early", "died in queue q when it was 1s old", 1, func(h *History) {
+		{"early expiry", "expired in queue q after only 1s", 1, func(h *History) {
 			h.Queue("q", Rules{Dead: "dead", Life: 2 * time.Second})
 			publish(h, 1)
 			time.Sleep(time.Second)
 			h.Delivered("c", "dead", "p.1", false, opened)
 		}},
-		{"a clock that was set", "", 0, func(h *History) {
+		{"clock jump", "", 0, func(h *History) {
 			h.Queue("q", Rules{Dead: "dead", Life: time.Second})
 			publish(h, 1)
 			h.Confirmed(h.Publishing("p", 2, "r"))
@@ -159,7 +160,7 @@ func TestHistoryFinds(t *testing.T) {
 			acknowledge(h, "dead", "p.1")
 			acknowledge(h, "r", "p.2")
 		}},
-		{"a refusal too late", "was refused after", 1, func(h *History) {
+		{"refusal after delivery", "was refused after", 1, func(h *History) {
 			h.Delivered("c", "q", h.Publishing("p", 1, "q"), false, opened)
 			h.Refused("p.1")
 		}},
@@ -182,35 +183,35 @@ func TestHistoryFinds(t *testing.T) {
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Rejected("q", "p.1")
 		}},
-		{"a dead letter of what was acknowledged", "as a dead letter, though", 1, func(h *History) {
+		{"acknowledged message dead-lettered", "as a dead letter, though", 1, func(h *History) {
 			publish(h, 1)
 			h.Queue("q", Rules{Dead: "dead"})
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Acked("q", "p.1")
 			h.Delivered("c", "dead", "p.1", false, opened)
 		}},
-		{"life after death", "whose death was known", 1, func(h *History) {
+		{"delivery after dead-lettering", "whose dead-lettering was known", 1, func(h *History) {
 			publish(h, 1)
 			h.Queue("q", Rules{Dead: "dead"})
 			h.Delivered("c", "dead", "p.1", false, opened)
 			h.Delivered("c", "q", "p.1", false, time.Now().Add(time.Millisecond))
 		}},
-		{"a copy", "more than once", 1, func(h *History) {
+		{"duplicate in a deduplicating queue", "more than once", 1, func(h *History) {
 			publish(h, 1)
 			h.Queue("q", Rules{Once: true})
 			h.Delivered("c", "q", "p.1", false, opened)
-			h.Delivered("c", "q", "p.1", true, opened.Add(time.Second)) // the leader has changed
+			h.Delivered("c", "q", "p.1", true, opened.Add(time.Second)) // after a failover
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := New()
-				c.story(h)
-				violations, _ := h.Finish(map[string]uint64{"q": c.took})
+				c.events(h)
+				violations, _ := h.Finish(map[string]uint64{"q": c.enqueued})
 				got := strings.Join(violations, "\n")
-				if c.finds == "" && got != "" || !strings.Contains(got, c.finds) {
-					t.Errorf("found %q, want %q", got, c.finds)
+				if c.want == "" && got != "" || !strings.Contains(got, c.want) {
+					t.Errorf("found %q, want %q", got, c.want)
 				}
 			})
 		})

@@ -10,21 +10,23 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// TestRule15ALeaderInTheMinorityStepsDown: its audits never contradict itself, so it has to ask.
+// Rule 15: a leader whose state differs from the majority's must step down. Its own audits always
+// match its state, so it has to ask the followers for their hashes.
 func TestRule15ALeaderInTheMinorityStepsDown(t *testing.T) {
 	withMessages(t, func(ctx context.Context, c *Cluster, _ *client.Connection, ch *client.Channel) {
 		wrong, index := c.Leader(), uint64(0)
 		if !await(time.Minute, func() bool {
-			synctest.Wait() // nothing happens from here on until time goes by
+			synctest.Wait() // the nodes stay idle until virtual time advances
 			index, _ = c.Server(0).Machine().Hash()
 			second, _ := c.Server(1).Machine().Hash()
 			third, _ := c.Server(2).Machine().Hash()
 			return second == index && third == index
 		}) {
-			t.Fatal("the followers are behind")
+			t.Fatal("the followers did not catch up")
 		}
 		for i := range Nodes {
-			if m := c.Server(i).Machine(); i != wrong { // they have something that the leader lacks
+			// Apply an entry on the followers that the leader never sees.
+			if m := c.Server(i).Machine(); i != wrong {
 				term := c.Server(wrong).Node().Leadership().Term
 				var b fsm.Batch
 				b.Begin(term, 0, time.Now().UnixMilli(), 0)
@@ -44,7 +46,7 @@ func TestRule15ALeaderInTheMinorityStepsDown(t *testing.T) {
 			leader := c.Leader()
 			return has && leader >= 0 && leader != wrong
 		}) {
-			t.Error("it leads on, or keeps its state")
+			t.Error("the diverged node is still the leader, or was not repaired")
 		}
 	})
 }

@@ -11,36 +11,37 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// Churn runs one client whose queues come and go: it purges and deletes one, and leaves exclusive and auto-delete ones
-// behind, over one connection after the other, until producing ends. None of its queues may be there in the end.
+// Churn starts a client that exercises queue lifecycles until the publishing phase ends. On each of
+// a series of connections it purges and deletes a queue, and may abandon an exclusive and an
+// auto-delete queue. None of its queues may exist at the end of the run.
 func (w *Workload) Churn(name string, r *rand.Rand) {
 	w.publishers.Go(func() {
-		for life := 1; w.producing.Err() == nil; life++ {
-			a := w.connect(w.producing, fmt.Sprintf("%s-%d", name, life), r)
+		for generation := 1; w.producing.Err() == nil; generation++ {
+			a := w.connect(w.producing, fmt.Sprintf("%s-%d", name, generation), r)
 			if a == nil {
 				return
 			}
-			if err := w.emptied(a, a.name+"-plain"); err != nil && w.patience.Err() == nil {
+			if err := w.checkEmptying(a, a.name+"-plain"); err != nil && w.waiting.Err() == nil {
 				w.history.Violation("%s: %v", a.name, err)
 			}
 			abandoned := 0
 			if r.IntN(2) == 0 {
-				abandoned = w.abandoned(a)
+				abandoned = w.abandonQueues(a)
 			}
 			w.history.Emptied(abandoned)
 			if r.IntN(2) == 0 {
 				w.cluster.Net.Reset(a.name)
 			}
-			_ = a.conn.Close(w.patience)
+			_ = a.conn.Close(w.waiting)
 			pause(w.producing, time.Duration(r.IntN(500))*time.Millisecond)
 		}
 	})
 }
 
-// emptied publishes to a queue, purges it or deletes it and declares it again, and looks whether anything is left. Each
-// step is known to have taken effect before the next.
-func (w *Workload) emptied(a *agent, queue string) error {
-	ctx := w.patience
+// checkEmptying publishes to a queue, purges or recreates it, and checks that it is empty. Each
+// step is confirmed before the next.
+func (w *Workload) checkEmptying(a *agent, queue string) error {
+	ctx := w.waiting
 	declare := func() error {
 		s, err := a.ch.DeclareQueue(ctx, client.Queue{Name: queue, Durable: true})
 		if err == nil && s.Messages > 0 {
@@ -78,10 +79,10 @@ func (w *Workload) emptied(a *agent, queue string) error {
 	return nil
 }
 
-// abandoned makes an exclusive queue, and an auto-delete one with a consumer, which go when the connection does. It
-// returns how many it left.
-func (w *Workload) abandoned(a *agent) (left int) {
-	ctx := w.patience
+// abandonQueues creates an exclusive queue and an auto-delete queue with a consumer. The broker
+// must delete both when the connection ends. It returns how many it created.
+func (w *Workload) abandonQueues(a *agent) (left int) {
+	ctx := w.waiting
 	exclusive, auto := a.name+"-exclusive", a.name+"-auto"
 	if _, err := a.ch.DeclareQueue(ctx, client.Queue{Name: exclusive, Exclusive: true}); err == nil {
 		left++
@@ -91,7 +92,7 @@ func (w *Workload) abandoned(a *agent) (left int) {
 		return left
 	}
 	consumer, err := a.ch.Consume(ctx, auto, client.ConsumeOptions{})
-	if err != nil { // a queue that never had a consumer stays
+	if err != nil { // an auto-delete queue that never had a consumer is not deleted
 		_, _ = a.ch.DeleteQueue(ctx, auto, false, false)
 		return left
 	}
@@ -108,8 +109,8 @@ func (w *Workload) abandoned(a *agent) (left int) {
 	return left + 1
 }
 
-// foreign returns the queues that are not the topology's.
-func (w *Workload) foreign(names []string) []string {
+// unplanned returns the names that do not belong to the run's planned queues.
+func (w *Workload) unplanned(names []string) []string {
 	return slices.DeleteFunc(names, func(n string) bool {
 		return slices.ContainsFunc(w.plans, func(p plan) bool { return p.name == n })
 	})

@@ -1,6 +1,3 @@
-// Package simulation runs a whole cluster of Warren nodes, with their clients, in virtual time: the network, the disks
-// and gossip are in memory, so inside testing/synctest hours of partitions and crashes pass in seconds. Its tests
-// draw faults from a seed, record what clients saw, and check it.
 package simulation
 
 import (
@@ -20,13 +17,14 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// dataDir is where each machine keeps its data.
+// dataDir is the data directory on each simulated machine.
 const dataDir = "data"
 
 // Nodes is the size of the cluster.
 const Nodes = 3
 
-// Sizes that make snapshots, collections and new segments happen within a short run.
+// These sizes are small enough for snapshots, compaction and segment rotation to occur in a short
+// run.
 const (
 	segmentBytes   = 64 << 10
 	snapshotBytes  = 48 << 10
@@ -34,43 +32,46 @@ const (
 	bodyMemory     = 16 << 10
 )
 
-// entryBytes are what fills an entry, by seed: what these clients have never fills one of the usual size, and two are on their way only then.
+// entryBytes lists the log entry size limits that a seed chooses from; 0 is the default. The
+// workload never fills an entry of the default size, and only full entries are pipelined.
 var entryBytes = [...]int{0, 256, 1024}
 
-// syncTimes are those of the nodes' disks: a leader may have the slowest one.
+// syncTimes are the nodes' fsync latencies. They differ so that the leader may have the slowest
+// disk.
 var syncTimes = [Nodes]time.Duration{200 * time.Microsecond, time.Millisecond, 5 * time.Millisecond}
 
-// Cluster is three machines, each with a disk and at most one running process. Its methods are called by one
-// goroutine at a time.
+// Cluster simulates three machines, each with a disk and at most one running node process. Nodes
+// are numbered from 0. A Cluster is not safe for concurrent use.
 type Cluster struct {
 	Net        *Net
 	Log        *slog.Logger
-	LyingDisks bool                 // a planted fault: syncs do nothing
-	Configure  func(*server.Config) // nil leaves the nodes as they are
-	Formed     func()               // called by Run when the topology stands; may be nil
+	LyingDisks bool                 // injected fault: fsync does nothing
+	Configure  func(*server.Config) // if not nil, adjusts a node's configuration at each start
+	Formed     func()               // if not nil, called by Run once the topology is declared
 
-	// Harm is what Run does to the cluster, instead of what a seed draws. What is down or cut off then is mended after it.
+	// Harm, if not nil, replaces the random faults of [Run]. Afterwards, Run heals the network and
+	// restarts any node that is down.
 	Harm func(context.Context, *Nemesis)
 
 	machines [Nodes]*machine
 	gossip   *gossip
 	rand     *rand.Rand
-	entry    int            // bytes that fill one
-	ended    sync.WaitGroup // the processes' goroutines
+	entry    int            // log entry size limit, from entryBytes
+	ended    sync.WaitGroup // counts the running Server.Run calls
 }
 
-// machine is what survives a crash.
+// machine is the state of a node that survives a crash.
 type machine struct {
 	name    string
 	disk    *vfs.Mem
 	stable  *stablestore.Store
-	port    int           // of Raft; a restarted node may have another
-	sync    time.Duration // what a sync of its log takes
-	clock   atomic.Int64  // by how many nanoseconds its wall clock is ahead
-	process *process      // nil while down
+	port    int           // Raft port offset; may change across restarts
+	sync    time.Duration // fsync latency of the log
+	clock   atomic.Int64  // wall clock offset in nanoseconds
+	process *process      // nil while the node is down
 }
 
-// process is one run of a node.
+// process is one run of a node, from its start to its stop or crash.
 type process struct {
 	machine  *machine
 	server   *server.Server
@@ -79,7 +80,7 @@ type process struct {
 	presence *presence
 	stop     context.CancelFunc
 	done     chan struct{} // closed when Run has returned
-	err      error         // of Run, set before done is closed
+	err      error         // result of Run; set before done is closed
 }
 
 // NewCluster returns a cluster whose nodes are all down.
@@ -93,7 +94,7 @@ func NewCluster(seed uint64, log *slog.Logger) *Cluster {
 	return c
 }
 
-// Start starts a node that is down.
+// Start starts node i. It does nothing if the node is running.
 func (c *Cluster) Start(i int) error {
 	m := c.machines[i]
 	if m.process != nil {
@@ -105,7 +106,7 @@ func (c *Cluster) Start(i int) error {
 	config := server.Config{
 		Cluster: cluster.Config{NodeID: m.name, DataDir: dataDir, RaftAddr: fmt.Sprintf("%s:%d", m.name, 5680+m.port), GossipAddr: m.name + ":5690",
 			BootstrapExpect: Nodes, SegmentBytes: segmentBytes, SnapshotBytes: snapshotBytes,
-			Files: &files{FS: m.disk, gate: p.gate, lies: c.LyingDisks, sync: m.sync}, Network: p.network,
+			Files: &files{FS: m.disk, gate: p.gate, skipSync: c.LyingDisks, sync: m.sync}, Network: p.network,
 			Stable: &stable{Store: m.stable, gate: p.gate},
 			Discovery: func(self cluster.Member) (cluster.Discovery, error) {
 				var err error
@@ -132,7 +133,7 @@ func (c *Cluster) Start(i int) error {
 	return nil
 }
 
-// Stop stops a node gracefully and waits for it.
+// Stop stops node i gracefully and waits for it to exit.
 func (c *Cluster) Stop(i int) error {
 	p := c.machines[i].process
 	if p == nil {
@@ -140,12 +141,13 @@ func (c *Cluster) Stop(i int) error {
 	}
 	p.stop()
 	<-p.done
-	c.leave(p)
+	c.detach(p)
 	return p.err
 }
 
-// Crash ends a node's process as kill -9 does when the power goes with it: what was not synced is lost, in part.
-// With a trip the process first runs on until it has made so many file calls, or a second has passed.
+// Crash simulates a power failure of node i: the process is killed, and a random part of its
+// unsynced writes is lost. If trip is positive, the process first continues for that many file
+// operations, or at most a second.
 func (c *Cluster) Crash(i int, trip int64) {
 	p := c.machines[i].process
 	if p == nil {
@@ -159,12 +161,12 @@ func (c *Cluster) Crash(i int, trip int64) {
 		}
 	}
 	p.gate.close()
-	c.leave(p)
+	c.detach(p)
 	p.machine.disk.Crash(c.rand)
 }
 
-// leave takes a process's access to everything; its goroutines end on their own.
-func (c *Cluster) leave(p *process) {
+// detach cuts a process off from its disk, the network and gossip. Its goroutines exit later.
+func (c *Cluster) detach(p *process) {
 	p.gate.close()
 	p.network.Kill()
 	_ = p.presence.Close()
@@ -172,14 +174,15 @@ func (c *Cluster) leave(p *process) {
 	p.machine.process = nil
 }
 
-// FailSync lets the next sync of a node's Raft log fail. (A snapshot that cannot be written is survived.)
+// FailSync makes the next fsync of node i's Raft log fail, which is fatal to the node. It does not
+// affect snapshots, whose failure a node survives.
 func (c *Cluster) FailSync(i int) {
 	if p := c.machines[i].process; p != nil {
 		p.gate.failing.Store(true)
 	}
 }
 
-// Wipe gives a node that is down an empty disk.
+// Wipe replaces the disk of node i, which must be down, with an empty one.
 func (c *Cluster) Wipe(i int) {
 	c.machines[i].disk, c.machines[i].stable = vfs.NewMem(), stablestore.NewMem()
 }
@@ -187,8 +190,9 @@ func (c *Cluster) Wipe(i int) {
 // Disk returns a node's disk.
 func (c *Cluster) Disk(i int) *vfs.Mem { return c.machines[i].disk }
 
-// Rot flips a bit in one file under a folder of a node that is down; false when there is none.
-func (c *Cluster) Rot(i int, folder string) (file string, rotten bool) {
+// Rot flips a random bit in a random file under folder, a subdirectory of node i's data directory.
+// The node must be down. Rot returns the file and whether it corrupted one.
+func (c *Cluster) Rot(i int, folder string) (file string, corrupted bool) {
 	disk := c.machines[i].disk
 	var files []string
 	var walk func(dir string)
@@ -215,13 +219,13 @@ func (c *Cluster) Rot(i int, folder string) (file string, rotten bool) {
 	return file, vfs.FlipBit(disk, file, c.rand.Int64N(8*info.Size())) == nil
 }
 
-// Move gives a node that is down another Raft address.
+// Move changes the Raft address of node i, which must be down.
 func (c *Cluster) Move(i int) { c.machines[i].port++ }
 
 // Wait waits for the goroutines of all processes that were stopped or crashed.
 func (c *Cluster) Wait() { c.ended.Wait() }
 
-// Up returns the numbers of the nodes that run.
+// Up returns the numbers of the running nodes.
 func (c *Cluster) Up() []int {
 	var up []int
 	for i, m := range c.machines {
@@ -232,7 +236,8 @@ func (c *Cluster) Up() []int {
 	return up
 }
 
-// Leader returns the number of the node that leads, -1 when none says so. Of several it is the one of the highest term.
+// Leader returns the number of the node that claims leadership in the highest term, or -1 if no
+// node does.
 func (c *Cluster) Leader() int {
 	leader, term := -1, uint64(0)
 	for _, i := range c.Up() {
@@ -243,10 +248,10 @@ func (c *Cluster) Leader() int {
 	return leader
 }
 
-// Server returns a running node.
+// Server returns the server of node i, which must be running.
 func (c *Cluster) Server(i int) *server.Server { return c.machines[i].process.server }
 
-// Ended returns what a running node's process ended with by itself, if it has.
+// Ended reports whether node i has exited without being stopped or crashed, and with which error.
 func (c *Cluster) Ended(i int) (err error, ended bool) {
 	p := c.machines[i].process
 	if p == nil {

@@ -17,10 +17,11 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// messages is how many withMessages publishes.
+// messages is the number of messages that withMessages publishes.
 const messages = 200
 
-// withMessages has a queue "q" with messages in a cluster whose nodes have taken snapshots of them, so that they are read from the disk.
+// withMessages runs do against a cluster with messages in the queue "q". The nodes have taken
+// snapshots, so they read the messages from disk.
 func withMessages(t *testing.T, do func(ctx context.Context, c *Cluster, conn *client.Connection, ch *client.Channel)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(1, logger())
@@ -63,39 +64,39 @@ func withMessages(t *testing.T, do func(ctx context.Context, c *Cluster, conn *c
 	})
 }
 
-// TestADamagedMessageFileOfTheLeaderStopsNobody lets a leader send a snapshot with a record that has rotted on its disk:
-// the node that installs it starts, now and after a restart, and gets the message from the third.
-func TestADamagedMessageFileOfTheLeaderStopsNobody(t *testing.T) {
+// If the leader sends a snapshot with a corrupt record, the receiver must still start, also after a
+// restart, and fetch the message from the third node.
+func TestCorruptSnapshotFromLeaderIsRepaired(t *testing.T) {
 	withMessages(t, func(_ context.Context, c *Cluster, _ *client.Connection, _ *client.Channel) {
 		leader := c.Leader()
-		if n := rotBody(t, c.machines[leader].disk, path.Join(dataDir, "snapshots"), "body 042 "); n == 0 {
+		if n := corruptBody(t, c.machines[leader].disk, path.Join(dataDir, "snapshots"), "body 042 "); n == 0 {
 			t.Fatal("no snapshot of the leader has the message")
 		}
-		hurt := (leader + 1) % Nodes
-		c.Crash(hurt, 0)
-		c.Wipe(hurt)
+		victim := (leader + 1) % Nodes
+		c.Crash(victim, 0)
+		c.Wipe(victim)
 		for range 2 {
-			if err := c.Start(hurt); err != nil {
+			if err := c.Start(victim); err != nil {
 				t.Fatal(err)
 			}
-			if !await(votesWithin, func() bool {
-				m := c.Server(hurt).Machine()
+			if !await(recoveryTimeout, func() bool {
+				m := c.Server(victim).Machine()
 				q, _ := m.Queue(1, "q")
 				damaged, missing := m.Damaged()
-				return q.Messages == messages && !missing && len(damaged) == 0 && c.Server(hurt).Node().CaughtUp()
+				return q.Messages == messages && !missing && len(damaged) == 0 && c.Server(victim).Node().CaughtUp()
 			}) {
-				q, _ := c.Server(hurt).Machine().Queue(1, "q")
-				damaged, missing := c.Server(hurt).Machine().Damaged()
-				t.Fatalf("%d messages of %d, damaged %v, missing %t", q.Messages, messages, damaged, missing)
+				q, _ := c.Server(victim).Machine().Queue(1, "q")
+				damaged, missing := c.Server(victim).Machine().Damaged()
+				t.Fatalf("got %d of %d messages; corrupt files %v, missing messages %t", q.Messages, messages, damaged, missing)
 			}
-			c.Crash(hurt, 0)
+			c.Crash(victim, 0)
 		}
 	})
 }
 
-// TestAnUnreadablePlaceOfTheLeaderKeepsNobodyOut: a leader whose disk cannot read a message file cannot send its state either. It must notice and
-// get a sound one from the third node, or an emptied one would never get back in.
-func TestAnUnreadablePlaceOfTheLeaderKeepsNobodyOut(t *testing.T) {
+// A leader that cannot read a message file cannot send a snapshot. It must detect this and repair
+// itself from the third node, or a wiped node could never rejoin.
+func TestWipedNodeRejoinsDespiteLeaderReadError(t *testing.T) {
 	withMessages(t, func(_ context.Context, c *Cluster, _ *client.Connection, _ *client.Channel) {
 		leader := c.Leader()
 		disk := c.machines[leader].disk
@@ -106,23 +107,24 @@ func TestAnUnreadablePlaceOfTheLeaderKeepsNobodyOut(t *testing.T) {
 		for name, at := range places {
 			disk.Spoil(name, at)
 		}
-		hurt := (leader + 1) % Nodes
-		c.Crash(hurt, 0)
-		c.Wipe(hurt)
-		if err := c.Start(hurt); err != nil {
+		victim := (leader + 1) % Nodes
+		c.Crash(victim, 0)
+		c.Wipe(victim)
+		if err := c.Start(victim); err != nil {
 			t.Fatal(err)
 		}
-		if !await(votesWithin, func() bool {
-			q, _ := c.Server(hurt).Machine().Queue(1, "q")
-			return q.Messages == messages && c.Server(hurt).Node().CaughtUp()
+		if !await(recoveryTimeout, func() bool {
+			q, _ := c.Server(victim).Machine().Queue(1, "q")
+			return q.Messages == messages && c.Server(victim).Node().CaughtUp()
 		}) {
-			t.Fatal("the emptied node is not back")
+			t.Fatal("the wiped node did not rejoin")
 		}
 	})
 }
 
-// TestTwoDamagedNodesDoNotPassLeadershipOn for ever while the third is down: neither has all that the other one lacks.
-func TestTwoDamagedNodesDoNotPassLeadershipOn(t *testing.T) {
+// While the third node is down, two corrupt nodes that cannot repair each other must not pass
+// leadership back and forth endlessly.
+func TestTwoCorruptNodesDoNotFlapLeadership(t *testing.T) {
 	withMessages(t, func(ctx context.Context, c *Cluster, conn *client.Connection, _ *client.Channel) {
 		first := c.Leader()
 		second, third := (first+1)%Nodes, (first+2)%Nodes
@@ -132,7 +134,7 @@ func TestTwoDamagedNodesDoNotPassLeadershipOn(t *testing.T) {
 			places := map[string]int64{}
 			findBody(t, disk, path.Join(dataDir, "messages"), body, func(name string, at int64) error { places[name] = at; return nil })
 			if len(places) == 0 {
-				t.Fatalf("no file of %d has %q", i, body)
+				t.Fatalf("no file of node %d contains %q", i, body)
 			}
 			for name, at := range places {
 				disk.Spoil(name, at)
@@ -141,7 +143,7 @@ func TestTwoDamagedNodesDoNotPassLeadershipOn(t *testing.T) {
 		term := c.Server(first).Node().Leadership().Term
 		for ctx.Err() == nil {
 			if err := conn.Peek(ctx, "q", client.Peek{}, func(*client.Peeked) error { return nil }); err == nil {
-				t.Fatal("nothing is damaged")
+				t.Fatal("peek succeeded despite the corruption")
 			}
 			time.Sleep(time.Second)
 		}
@@ -151,7 +153,7 @@ func TestTwoDamagedNodesDoNotPassLeadershipOn(t *testing.T) {
 		if err := c.Start(third); err != nil {
 			t.Fatal(err)
 		}
-		if !await(votesWithin, func() bool {
+		if !await(recoveryTimeout, func() bool {
 			for _, i := range []int{first, second} {
 				if damaged, missing := c.Server(i).Machine().Damaged(); missing || len(damaged) > 0 {
 					return false
@@ -159,13 +161,14 @@ func TestTwoDamagedNodesDoNotPassLeadershipOn(t *testing.T) {
 			}
 			return true
 		}) {
-			t.Error("the third node is back, and they are damaged still")
+			t.Error("the nodes were not repaired after the third node returned")
 		}
 	})
 }
 
-// TestWhoAsksForADamagedMessageGetsItFromAnotherNode lets a message rot on the disk of the node that leads, where it is read from.
-func TestWhoAsksForADamagedMessageGetsItFromAnotherNode(t *testing.T) {
+// If a message is corrupt on the leader's disk, a client that reads it must get it from another
+// node.
+func TestCorruptMessageIsServedByAnotherNode(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		ask  func(ctx context.Context, conn *client.Connection, ch *client.Channel) (n int, err error)
@@ -193,26 +196,28 @@ func TestWhoAsksForADamagedMessageGetsItFromAnotherNode(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			withMessages(t, func(ctx context.Context, cluster *Cluster, conn *client.Connection, ch *client.Channel) {
 				leader := cluster.Leader()
-				if n := rotBody(t, cluster.machines[leader].disk, path.Join(dataDir, "messages"), "body 142 "); n == 0 {
+				if n := corruptBody(t, cluster.machines[leader].disk, path.Join(dataDir, "messages"), "body 142 "); n == 0 {
 					t.Fatal("no message file of the leader has the message")
 				}
 				if n, err := c.ask(ctx, conn, ch); err != nil || n != messages {
-					t.Errorf("%d messages of %d, %v", n, messages, err)
+					t.Errorf("got %d of %d messages, error %v", n, messages, err)
 				}
 				if cluster.Leader() == leader {
-					t.Error("the damaged node leads still: the message was not read from its disk")
+					t.Error("the corrupt node is still the leader, so the message was not read from its disk")
 				}
 			})
 		})
 	}
 }
 
-// rotBody flips a bit of a body wherever it is on a disk and returns how many files that were.
-func rotBody(t *testing.T, disk *vfs.Mem, dir, body string) (rotten int) {
+// corruptBody flips a bit of body in every file under dir that contains it, and returns the number
+// of those files.
+func corruptBody(t *testing.T, disk *vfs.Mem, dir, body string) (corrupted int) {
 	return findBody(t, disk, dir, body, func(name string, at int64) error { return vfs.FlipBit(disk, name, 8*at) })
 }
 
-// findBody calls do with each file that has a body, and the body's offset, and returns how many files that were.
+// findBody calls do for each file under dir that contains body, with the body's offset. It returns
+// the number of those files.
 func findBody(t *testing.T, disk *vfs.Mem, dir, body string, do func(name string, at int64) error) (found int) {
 	names, _ := disk.ReadDir(dir)
 	for _, name := range names {

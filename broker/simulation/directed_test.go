@@ -13,19 +13,19 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// directed are branches that a seed meets rarely. Each does its harm while clients work, and tells whether the branch was
-// reached; then everything is checked as after any other run.
+// directed lists scenarios that random faults rarely produce. Each runs during the normal workload
+// and reports whether it reached the intended code path. The usual checks follow.
 var directed = []struct {
 	name string
 	do   func(d *director, ctx context.Context) (reached bool)
 }{
-	{"a crash between the name of a snapshot and the cut of the log", (*director).crashBeforeCut},
-	{"a crash while a state is installed", (*director).crashInInstall},
-	{"a snapshot far ahead of the log, after a crash", (*director).crashAfterInstall},
-	{"leadership is handed over while a state is installed", (*director).transferInInstall},
-	{"a leader is deposed with entries on their way", (*director).depose},
-	{"all lose power while the leader's disk works, and the only other node that has the entries comes back last", (*director).powerCutInSync},
-	{"no process is left of those that began, though there was always a majority", (*director).renewAll},
+	{"crash between snapshot rename and log truncation", (*director).crashBeforeTruncate},
+	{"crash during snapshot install", (*director).crashInInstall},
+	{"crash after installing a snapshot far ahead of the log", (*director).crashAfterInstall},
+	{"leadership transfer during snapshot install", (*director).transferInInstall},
+	{"leader deposed with entries in flight", (*director).depose},
+	{"power failure during the leader's fsync", (*director).powerCutInSync},
+	{"rolling restart is not a cold start", (*director).restartAll},
 }
 
 func TestDirected(t *testing.T) {
@@ -43,7 +43,7 @@ func TestDirected(t *testing.T) {
 				}
 			})
 			if !reached {
-				t.Error("the branch was not reached")
+				t.Error("the scenario did not reach its code path")
 			}
 			if len(r.Violations) > 0 {
 				t.Errorf("violations:\n%s", strings.Join(r.Violations, "\n"))
@@ -52,13 +52,13 @@ func TestDirected(t *testing.T) {
 	}
 }
 
-// director does harm at a chosen step of a node's work with its disk.
+// director injects a fault at a specific file operation of a node.
 type director struct {
 	*Nemesis
-	traps map[string]*trap // of each node's last process
+	traps map[string]*trap // by node name, for its latest process
 }
 
-// trap is called before each of a process's file calls.
+// trap holds a hook that runs before each file operation of a process.
 type trap struct {
 	gate   *gate
 	before atomic.Pointer[func(op vfs.Op, name string)]
@@ -75,26 +75,26 @@ func (d *director) watch(s *server.Config) {
 	})
 }
 
-// at calls a function once, before the first file call of a running node for which when is true, and returns a channel
-// that is closed then.
+// at calls do once, before the first file operation of node i that satisfies when. The returned
+// channel is closed at that moment.
 func (d *director) at(i int, when func(op vfs.Op, name string) bool, do func(*trap)) <-chan struct{} {
-	t, sprung := d.traps[d.cluster.machines[i].name], make(chan struct{})
+	t, triggered := d.traps[d.cluster.machines[i].name], make(chan struct{})
 	var once atomic.Bool
 	f := func(op vfs.Op, name string) {
 		if when(op, name) && once.CompareAndSwap(false, true) {
-			close(sprung)
+			close(triggered)
 			do(t)
 		}
 	}
 	t.before.Store(&f)
-	return sprung
+	return triggered
 }
 
-// powerOff ends a process's access to its disk.
+// powerOff cuts a process off from its disk.
 func powerOff(t *trap) { t.gate.close() }
 
-// comes waits for a channel to be closed.
-func comes(ctx context.Context, c <-chan struct{}) bool {
+// awaitClosed reports whether c is closed before ctx ends.
+func awaitClosed(ctx context.Context, c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -108,9 +108,9 @@ const (
 	logDir       = dataDir + "/log"
 )
 
-// installed reports, for a file call of a node that has applied entries up to an index, whether it belongs to a state that
-// comes from another node: the node's own snapshots are not ahead of it.
-func installed(name string, applied uint64) bool {
+// isInstall reports whether a file belongs to a snapshot received from another node. Such a
+// snapshot is ahead of the applied index, which the node's own snapshots never are.
+func isInstall(name string, applied uint64) bool {
 	var term, index uint64
 	id, _, _ := strings.Cut(strings.TrimPrefix(name, snapshotsDir+"/"), "/")
 	n, _ := fmt.Sscanf(id, "%d-%d-", &term, &index)
@@ -119,11 +119,13 @@ func installed(name string, applied uint64) bool {
 
 func (d *director) follower() int { return (d.cluster.Leader() + 1) % Nodes }
 
-// cuts is after how many snapshots nothing is left of the log that came before them: two are kept, and some log behind.
-const cuts = 4
+// snapshotsToTruncate is the number of snapshots after which all earlier log entries are gone. A
+// node retains two snapshots and some log before them.
+const snapshotsToTruncate = 4
 
-// behind crashes a follower, has the others cut from their logs what it lacks, and starts it again.
-func (d *director) behind(ctx context.Context) (i int, applied uint64) {
+// makeLagging crashes a follower and restarts it once the others have truncated the entries that it
+// lacks, so that it needs a snapshot.
+func (d *director) makeLagging(ctx context.Context) (i int, applied uint64) {
 	i = d.follower()
 	applied, _ = d.cluster.Server(i).Machine().Applied()
 	d.cluster.Crash(i, 0)
@@ -133,7 +135,7 @@ func (d *director) behind(ctx context.Context) (i int, applied uint64) {
 	}
 	await(10*time.Second, func() bool {
 		for j, before := range taken {
-			if d.cluster.Server(j).Node().Stats().Snapshots < before+cuts {
+			if d.cluster.Server(j).Node().Stats().Snapshots < before+snapshotsToTruncate {
 				return false
 			}
 		}
@@ -143,10 +145,10 @@ func (d *director) behind(ctx context.Context) (i int, applied uint64) {
 	return i, applied
 }
 
-func (d *director) crashBeforeCut(ctx context.Context) bool {
+func (d *director) crashBeforeTruncate(ctx context.Context) bool {
 	i := d.cluster.Leader()
 	var named, durable atomic.Bool
-	sprung := d.at(i, func(op vfs.Op, name string) bool {
+	triggered := d.at(i, func(op vfs.Op, name string) bool {
 		switch {
 		case op == vfs.OpRename && path.Dir(name) == snapshotsDir && !strings.HasSuffix(name, ".tmp"):
 			named.Store(true)
@@ -157,25 +159,25 @@ func (d *director) crashBeforeCut(ctx context.Context) bool {
 		}
 		return false
 	}, powerOff)
-	reached := comes(ctx, sprung)
+	reached := awaitClosed(ctx, triggered)
 	d.cluster.Crash(i, 0)
 	d.start(i)
 	return reached
 }
 
 func (d *director) crashInInstall(ctx context.Context) bool {
-	i, applied := d.behind(ctx)
-	reached := comes(ctx, d.at(i, func(op vfs.Op, name string) bool { return op == vfs.OpSync && installed(name, applied) }, powerOff))
+	i, applied := d.makeLagging(ctx)
+	reached := awaitClosed(ctx, d.at(i, func(op vfs.Op, name string) bool { return op == vfs.OpSync && isInstall(name, applied) }, powerOff))
 	d.cluster.Crash(i, 0)
 	d.start(i)
 	return reached
 }
 
 func (d *director) crashAfterInstall(ctx context.Context) bool {
-	i, applied := d.behind(ctx)
+	i, applied := d.makeLagging(ctx)
 	var named atomic.Bool
-	reached := comes(ctx, d.at(i, func(op vfs.Op, name string) bool {
-		if op == vfs.OpRename && installed(name, applied) {
+	reached := awaitClosed(ctx, d.at(i, func(op vfs.Op, name string) bool {
+		if op == vfs.OpRename && isInstall(name, applied) {
 			named.Store(true)
 		}
 		return named.Load() && strings.HasPrefix(name, logDir)
@@ -186,10 +188,10 @@ func (d *director) crashAfterInstall(ctx context.Context) bool {
 }
 
 func (d *director) transferInInstall(ctx context.Context) bool {
-	i, applied := d.behind(ctx)
+	i, applied := d.makeLagging(ctx)
 	leader, moved := d.cluster.Leader(), make(chan struct{})
-	sprung := d.at(i, func(op vfs.Op, name string) bool { return op == vfs.OpSync && installed(name, applied) }, func(*trap) { <-moved })
-	reached := comes(ctx, sprung)
+	triggered := d.at(i, func(op vfs.Op, name string) bool { return op == vfs.OpSync && isInstall(name, applied) }, func(*trap) { <-moved })
+	reached := awaitClosed(ctx, triggered)
 	d.transfer(ctx, 0)
 	reached = await(time.Second, func() bool { now := d.cluster.Leader(); return now >= 0 && now != leader }) && reached
 	close(moved)
@@ -207,23 +209,24 @@ func (d *director) depose(ctx context.Context) bool {
 	if !await(10*time.Second, func() bool { l := d.cluster.Leader(); return l >= 0 && l != i }) {
 		return false
 	}
-	sprung := d.at(i, func(op vfs.Op, name string) bool { return op == vfs.OpTruncate && strings.HasPrefix(name, logDir) }, func(*trap) {})
+	triggered := d.at(i, func(op vfs.Op, name string) bool { return op == vfs.OpTruncate && strings.HasPrefix(name, logDir) }, func(*trap) {})
 	d.cluster.Net.Heal()
-	return comes(ctx, sprung)
+	return awaitClosed(ctx, triggered)
 }
 
-// powerCutInSync: what the leader had not synced was on one node only, so nobody may have heard that it is confirmed.
+// powerCutInSync cuts all power while the leader's fsync is blocked and only one follower has the
+// newest entries. That follower restarts last, so those entries must not have been confirmed.
 func (d *director) powerCutInSync(ctx context.Context) bool {
 	leader, names := d.cluster.Leader(), d.cluster.Names()
 	behind, last := (leader+1)%Nodes, (leader+2)%Nodes
 	d.cutBoth(names[leader], names[behind])
 	over := make(chan struct{})
-	sprung := d.at(leader, func(op vfs.Op, name string) bool { return op == vfs.OpSync && strings.HasPrefix(name, logDir+"/seg-") }, func(t *trap) {
+	triggered := d.at(leader, func(op vfs.Op, name string) bool { return op == vfs.OpSync && strings.HasPrefix(name, logDir+"/seg-") }, func(t *trap) {
 		<-over
 		powerOff(t)
 	})
-	reached := comes(ctx, sprung)
-	pause(ctx, 200*time.Millisecond) // clients go on, and the last one has what they send
+	reached := awaitClosed(ctx, triggered)
+	pause(ctx, 200*time.Millisecond) // let more entries reach that follower
 	for i := range Nodes {
 		d.cluster.Crash(i, 0)
 	}
@@ -237,22 +240,22 @@ func (d *director) powerCutInSync(ctx context.Context) bool {
 	return reached
 }
 
-// renewAll restarts one node after the other, the leader last, as soon as each has caught up. That is no cold start: the cluster goes
-// on with its own clock and not with that of whoever leads then (rules 13 and 14).
-func (d *director) renewAll(ctx context.Context) bool {
+// restartAll restarts the nodes in quick succession, the leader last. That is not a cold start, so
+// the cluster must keep its own clock and not adopt the new leader's wall clock (rules 13 and 14).
+func (d *director) restartAll(ctx context.Context) bool {
 	const wrong = time.Hour
 	leader := d.cluster.Leader()
 	for off := range Nodes {
 		i := (leader + 1 + off) % Nodes
 		d.cluster.machines[i].clock.Store(int64(wrong))
-		if !d.renew(i) {
+		if !d.restartAndWait(i) {
 			return false
 		}
 	}
-	pause(ctx, 2*time.Second) // clients go on
+	pause(ctx, 2*time.Second) // let clients advance the cluster's clock
 	ahead := time.Until(time.UnixMilli(d.cluster.Server(d.cluster.Leader()).Machine().Clock()))
 	if ahead > wrong/2 {
-		d.history.Violation("the cluster took the wall clock of a node that came back: it is %v ahead", ahead)
+		d.history.Violation("the cluster adopted the wall clock of a restarted node and is %v ahead", ahead)
 	}
 	return true
 }

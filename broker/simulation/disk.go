@@ -12,19 +12,20 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// gate is what stands between a process and its machine's disk: once it is shut, the process, whose goroutines
-// may still be running, changes nothing any more. Safe for concurrent use.
+// gate controls a process's access to its machine's disk. Once it is closed, goroutines of the
+// crashed process that are still running can no longer modify the disk. It is safe for concurrent
+// use.
 type gate struct {
-	mu      sync.RWMutex  // held for reading during each call
+	mu      sync.RWMutex  // read-locked during each file operation
 	shut    bool          // guarded by mu
-	off     chan struct{} // closed when the gate shuts
-	trip    atomic.Int64  // calls until the gate shuts by itself, 0 for never
-	failing atomic.Bool   // the next sync of the log fails
+	off     chan struct{} // closed together with the gate
+	trip    atomic.Int64  // operations left until the gate closes itself; 0 for never
+	failing atomic.Bool   // makes the next fsync of the log fail
 }
 
 func newGate() *gate { return &gate{off: make(chan struct{})} }
 
-// close returns when no call is under way and none will come.
+// close waits for file operations in progress and makes all later ones fail.
 func (g *gate) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -34,7 +35,8 @@ func (g *gate) close() {
 	}
 }
 
-// tripAfter shuts the gate in the middle of whatever the process writes then, before the given number of calls.
+// tripAfter makes the gate close just before the given number of further operations is reached,
+// which interrupts whatever the process is writing.
 func (g *gate) tripAfter(calls int64) { g.trip.Store(calls) }
 
 func (g *gate) pass(call func() error) error {
@@ -54,12 +56,12 @@ func pass[T any](g *gate, call func() (T, error)) (v T, err error) {
 	return v, err
 }
 
-// files is the file system of one process.
+// files is one process's gated view of its machine's disk.
 type files struct {
 	vfs.FS
-	gate *gate
-	lies bool          // syncs do nothing: a planted fault
-	sync time.Duration // what a sync of the log takes
+	gate     *gate
+	skipSync bool          // injected fault: fsync does nothing
+	sync     time.Duration // fsync latency of the log
 }
 
 func (f *files) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
@@ -100,14 +102,15 @@ func (f *files) RemoveAll(name string) error {
 
 func (f *files) SyncDir(name string) error {
 	return f.gate.pass(func() error {
-		if f.lies {
+		if f.skipSync {
 			return nil
 		}
 		return f.FS.SyncDir(name)
 	})
 }
 
-// file is an open file of one process. Reads need no gate: they change nothing, and fail after a crash.
+// file is an open file of one process. Reads bypass the gate, since they modify nothing and already
+// fail after a crash.
 type file struct {
 	vfs.File
 	files *files
@@ -137,15 +140,15 @@ func (f *file) Sync() error {
 		if strings.HasPrefix(f.Name(), dataDir+"/log/") && f.files.gate.failing.CompareAndSwap(true, false) {
 			return syscall.EIO
 		}
-		if f.files.lies {
+		if f.files.skipSync {
 			return nil
 		}
 		return f.File.Sync()
 	})
 }
 
-// stable is the stable store of one process. Behind a shut gate it only seems to write: raft would panic at an error,
-// and nobody hears of the process any more.
+// stable is one process's gated stable store. Once the gate is closed, writes are silently dropped:
+// raft would panic on an error, and no peer can observe the crashed process.
 type stable struct {
 	*stablestore.Store
 	gate *gate

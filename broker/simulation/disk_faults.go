@@ -9,31 +9,32 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// Within these a node whose disk fails must have ended, and one with an empty disk vote.
+// Deadlines for a node to exit after a disk failure, and to recover from a restart or data loss.
 const (
-	endsWithin  = 10 * time.Second
-	votesWithin = 30 * time.Second
+	exitTimeout     = 10 * time.Second
+	recoveryTimeout = 30 * time.Second
 )
 
-// disk fails a sync: the node must not go on. It comes back with what it has on disk.
-func (n *Nemesis) disk(ctx context.Context, i int) {
+// failDisk fails an fsync and checks that the node exits. It then restarts the node on its disk.
+func (n *Nemesis) failDisk(ctx context.Context, i int) {
 	n.cluster.FailSync(i)
 	var err error
-	if !await(endsWithin, func() (ended bool) { err, ended = n.cluster.Ended(i); return ended }) {
-		n.history.Violation("node %s went on for %v after a sync had failed", n.cluster.machines[i].name, endsWithin)
+	if !await(exitTimeout, func() (ended bool) { err, ended = n.cluster.Ended(i); return ended }) {
+		n.history.Violation("node %s was still running %v after a failed fsync", n.cluster.machines[i].name, exitTimeout)
 	} else if server.ExitCode(err) != server.ExitDisk {
-		n.history.Violation("node %s, whose disk failed, ended with status %d: %v", n.cluster.machines[i].name, server.ExitCode(err), err)
+		n.history.Violation("node %s exited with status %d after a disk failure: %v", n.cluster.machines[i].name, server.ExitCode(err), err)
 	}
 	n.cluster.Crash(i, 0)
 	n.hold(ctx, time.Second)
 	n.start(i)
 }
 
-// wipe takes a node's data: it must join as a new server and be a voter in the end, instead of the one it was.
+// wipe erases a node's data, and checks that it rejoins as a new server that replaces its old
+// identity among the voters.
 func (n *Nemesis) wipe(ctx context.Context, _ int) {
-	i := n.bad
+	i := n.lossyNode
 	if n.cluster.machines[i].process == nil {
-		return // it could not be started, which is a violation already
+		return // its failure to start is already a violation
 	}
 	before := n.cluster.Server(i).Node().Self().Server
 	n.cluster.Crash(i, 0)
@@ -45,68 +46,69 @@ func (n *Nemesis) wipe(ctx context.Context, _ int) {
 	}
 	after := n.cluster.Server(i).Node().Self().Server
 	var voters []string
-	if !await(votesWithin, func() bool {
+	if !await(recoveryTimeout, func() bool {
 		if leader := n.cluster.Leader(); leader >= 0 {
 			voters = n.cluster.Server(leader).Node().Voters()
 		}
 		return slices.Contains(voters, after) && !slices.Contains(voters, before)
 	}) {
 		n.history.Violation("node %s came back with an empty disk as %s instead of %s, but %v later the voters are %v",
-			n.cluster.machines[i].name, after, before, votesWithin, voters)
+			n.cluster.machines[i].name, after, before, recoveryTimeout, voters)
 	}
 }
 
-// rot flips a bit of a message file or of a snapshot: the node must find that out when it needs it and mend it from
-// the others.
-func (n *Nemesis) rot(ctx context.Context, _ int) {
-	i := n.bad
+// corrupt flips a bit in a message file or snapshot. If the node detects the corruption, it must
+// repair it from its peers.
+func (n *Nemesis) corrupt(ctx context.Context, _ int) {
+	i := n.lossyNode
 	n.cluster.Crash(i, 0)
-	file, rotten := n.cluster.Rot(i, []string{"messages", "snapshots"}[n.rand.IntN(2)])
+	file, corrupted := n.cluster.Rot(i, []string{"messages", "snapshots"}[n.rand.IntN(2)])
 	n.start(i)
-	if n.cluster.machines[i].process == nil || !rotten {
+	if n.cluster.machines[i].process == nil || !corrupted {
 		return
 	}
-	n.cluster.Log.Info("NEMESIS", "rots", file)
+	n.cluster.Log.Info("nemesis corrupted a file", "rots", file)
 	var files []store.Damage
 	var missing bool
-	if !await(votesWithin, func() bool {
+	if !await(recoveryTimeout, func() bool {
 		s := n.cluster.Server(i)
 		files, missing = s.Machine().Damaged()
 		return s.Node().CaughtUp() && !s.Node().Quarantined() && !missing && len(files) == 0
 	}) {
-		n.history.Violation("node %s did not mend %s within %v: damaged %v, missing %t, quarantined %t", n.cluster.machines[i].name, file,
-			votesWithin, files, missing, n.cluster.Server(i).Node().Quarantined())
+		n.history.Violation("node %s did not repair %s within %v: corrupt files %v, missing messages %t, quarantined %t", n.cluster.machines[i].name, file,
+			recoveryTimeout, files, missing, n.cluster.Server(i).Node().Quarantined())
 	}
 }
 
-// oldData brings a node back with the disk that it had some seconds before.
-func (n *Nemesis) oldData(ctx context.Context, _ int) {
-	i := n.bad
+// restoreOldData restarts a node with a copy of its disk from a few seconds earlier.
+func (n *Nemesis) restoreOldData(ctx context.Context, _ int) {
+	i := n.lossyNode
 	m := n.cluster.machines[i]
 	n.cluster.Crash(i, 0)
 	disk, stable := m.disk.Clone(), m.stable.Clone()
 	n.start(i)
 	n.hold(ctx, 4*time.Second)
-	if !n.whole("before") { // else others might lack what this one forgets
+	if !n.awaitCaughtUp("before") { // otherwise the others might lack what this node loses
 		return
 	}
 	n.cluster.Crash(i, 0)
 	m.disk, m.stable = disk, stable
 	n.start(i)
-	n.whole("after")
+	n.awaitCaughtUp("after")
 }
 
-// whole waits until every node has what the leader had.
-func (n *Nemesis) whole(when string) bool {
+// awaitCaughtUp waits until all nodes are up, are not quarantined, and have applied everything that
+// the leader had applied when the wait began.
+func (n *Nemesis) awaitCaughtUp(when string) bool {
 	var applied uint64
-	if !await(votesWithin, func() bool {
+	if !await(recoveryTimeout, func() bool {
 		leader := n.cluster.Leader()
 		if leader < 0 {
 			return false
 		}
 		applied, _ = n.cluster.Server(leader).Machine().Applied()
 		return true
-	}) || !await(votesWithin, func() bool {
+	}) || !await(recoveryTimeout, func() bool {
 		for _, i := range n.cluster.Up() {
 			s := n.cluster.Server(i)
 			if has, _ := s.Machine().Applied(); has < applied || !s.Node().CaughtUp() || s.Node().Quarantined() {
@@ -115,7 +117,7 @@ func (n *Nemesis) whole(when string) bool {
 		}
 		return len(n.cluster.Up()) == Nodes
 	}) {
-		n.history.Violation("the cluster was not whole %v %s node %s came back with old data", votesWithin, when, n.cluster.machines[n.bad].name)
+		n.history.Violation("the nodes did not catch up within %v %s node %s restarted with old data", recoveryTimeout, when, n.cluster.machines[n.lossyNode].name)
 		return false
 	}
 	return true

@@ -7,28 +7,29 @@ import (
 	"sync"
 )
 
-// differences notes what nodes say of states that differ. They mend that, so it would not be seen at the end.
-type differences struct {
+// divergenceHandler collects the nodes' error logs about diverged states. The nodes repair a
+// divergence, so comparing the final states would not reveal it.
+type divergenceHandler struct {
 	slog.Handler
-	said *said
+	log *divergenceLog
 }
 
-type said struct {
+type divergenceLog struct {
 	mu    sync.Mutex // guards lines
 	lines []string
 }
 
-func (d differences) Enabled(ctx context.Context, level slog.Level) bool {
+func (d divergenceHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return level >= slog.LevelError || d.Handler.Enabled(ctx, level)
 }
 
-func (d differences) Handle(ctx context.Context, r slog.Record) error {
+func (d divergenceHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level >= slog.LevelError && strings.Contains(r.Message, "differ") {
 		line := r.Message
 		r.Attrs(func(a slog.Attr) bool { line += " " + a.String(); return true })
-		d.said.mu.Lock()
-		d.said.lines = append(d.said.lines, line)
-		d.said.mu.Unlock()
+		d.log.mu.Lock()
+		d.log.lines = append(d.log.lines, line)
+		d.log.mu.Unlock()
 	}
 	if !d.Handler.Enabled(ctx, r.Level) {
 		return nil
@@ -36,10 +37,10 @@ func (d differences) Handle(ctx context.Context, r slog.Record) error {
 	return d.Handler.Handle(ctx, r)
 }
 
-func (d differences) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return differences{d.Handler.WithAttrs(attrs), d.said}
+func (d divergenceHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return divergenceHandler{d.Handler.WithAttrs(attrs), d.log}
 }
 
-func (d differences) WithGroup(name string) slog.Handler {
-	return differences{d.Handler.WithGroup(name), d.said}
+func (d divergenceHandler) WithGroup(name string) slog.Handler {
+	return divergenceHandler{d.Handler.WithGroup(name), d.log}
 }

@@ -3,8 +3,8 @@ package simulation
 import "flag"
 
 var (
-	seeds   = flag.Int("seeds", 0, "how many seeds to run; 0 leaves it to each test")
-	first   = flag.Uint64("seed", 1, "the first seed")
-	mutate  = flag.Bool("mutate", false, "find each of the faults that are planted in the source, which takes minutes")
+	seeds   = flag.Int("seeds", 0, "number of seeds to run; 0 uses each test's default")
+	first   = flag.Uint64("seed", 1, "first seed to run")
+	mutate  = flag.Bool("mutate", false, "run TestMutants, which checks that each source mutation is detected (takes minutes)")
 	verbose = flag.Bool("nodelog", false, "print the nodes' logs")
 )

@@ -10,9 +10,10 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// gossip stands for memberlist: everybody who runs knows at once of everybody who runs. Safe for concurrent use.
+// gossip replaces memberlist: all running nodes see each other immediately. It is safe for
+// concurrent use.
 type gossip struct {
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards present
 	present map[*presence]cluster.Member
 }
 
@@ -28,7 +29,7 @@ func (g *gossip) join(self cluster.Member) (*presence, error) {
 	return p, p.Update(self)
 }
 
-// change edits who is present and tells everybody.
+// change applies edit to the membership and notifies all members.
 func (g *gossip) change(edit func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// loseFiles takes the message files of all snapshots from a node that is down.
+// loseFiles deletes the message files of all snapshots of a node that is down.
 func (c *Cluster) loseFiles(t *testing.T, i int) {
 	t.Helper()
 	disk, snapshots := c.machines[i].disk, path.Join(dataDir, "snapshots")
@@ -29,22 +29,22 @@ func (c *Cluster) loseFiles(t *testing.T, i int) {
 	}
 }
 
-// TestANodeThatLacksMessagesHelpsOneThatIsBehind: the leader goes for good when one of the others lacks messages, and the other one lacks the
-// end of the log. Together they have everything.
-func TestANodeThatLacksMessagesHelpsOneThatIsBehind(t *testing.T) {
+// The leader fails permanently while one follower is missing messages and the other is missing the
+// end of the log. Together they have all data, so the cluster must recover.
+func TestCorruptAndLaggingFollowersRecoverTogether(t *testing.T) {
 	withMessages(t, func(ctx context.Context, c *Cluster, _ *client.Connection, ch *client.Channel) {
 		const late = 20
 		leader := c.Leader()
-		hurt, behind := (leader+1)%Nodes, (leader+2)%Nodes
-		c.Crash(hurt, 0)
-		c.loseFiles(t, hurt)
-		if err := c.Start(hurt); err != nil {
+		victim, behind := (leader+1)%Nodes, (leader+2)%Nodes
+		c.Crash(victim, 0)
+		c.loseFiles(t, victim)
+		if err := c.Start(victim); err != nil {
 			t.Fatal(err)
 		}
-		if !await(2*time.Second, c.Server(hurt).Node().CaughtUp) {
-			t.Fatal("it does not follow")
+		if !await(2*time.Second, c.Server(victim).Node().CaughtUp) {
+			t.Fatal("the corrupted node did not catch up")
 		}
-		for _, name := range []string{c.Names()[leader], c.Names()[hurt]} {
+		for _, name := range []string{c.Names()[leader], c.Names()[victim]} {
 			c.Net.Cut(name, c.Names()[behind])
 			c.Net.Cut(c.Names()[behind], name)
 		}
@@ -53,25 +53,26 @@ func TestANodeThatLacksMessagesHelpsOneThatIsBehind(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, missing := c.Server(hurt).Machine().Damaged(); !missing {
-			t.Fatal("it has been repaired already")
+		if _, missing := c.Server(victim).Machine().Damaged(); !missing {
+			t.Fatal("the node was repaired too early for this scenario")
 		}
 		for _, m := range c.Server(leader).Node().Status(ctx) {
-			if m.NodeID == c.Names()[hurt] && (!m.Reachable || m.HashIndex != 0) {
-				t.Errorf("a node that lacks messages has a state hash at index %d for others to compare", m.HashIndex)
+			if m.NodeID == c.Names()[victim] && (!m.Reachable || m.HashIndex != 0) {
+				t.Errorf("a node with missing messages reports a state hash at index %d, want none", m.HashIndex)
 			}
 		}
 		c.Crash(leader, 0)
 		c.Net.Heal()
-		if !await(10*time.Second, func() bool { return c.Leader() >= 0 }) { // either: the other may be repaired before it has been handed on
-			t.Fatal("two of three nodes are there, and nobody leads")
+		// Either node may lead, depending on when the repair completes.
+		if !await(10*time.Second, func() bool { return c.Leader() >= 0 }) {
+			t.Fatal("no leader was elected although two of three nodes are up")
 		}
 		if !await(time.Minute, func() bool {
-			_, missing := c.Server(hurt).Machine().Damaged()
-			q, _ := c.Server(hurt).Machine().Queue(1, "q")
-			return !missing && q.Messages == messages+late && !c.Server(hurt).Node().Quarantined()
+			_, missing := c.Server(victim).Machine().Damaged()
+			q, _ := c.Server(victim).Machine().Queue(1, "q")
+			return !missing && q.Messages == messages+late && !c.Server(victim).Node().Quarantined()
 		}) {
-			t.Error("it has not got its messages back")
+			t.Error("the corrupted node did not recover its messages")
 		}
 	})
 }

@@ -19,29 +19,31 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// operation is what a client asks of the queue.
+// operation is a client's request to the queue.
 type operation struct {
-	kind byte   // 'p' publishes, 'g' gets and acknowledges, 'c' counts, 'e' empties, 'x' deletes, 'd' declares
-	body string // of what is published
+	kind byte   // 'p' publish, 'g' get and ack, 'c' count, 'e' purge, 'x' delete, 'd' declare
+	body string // for a publish
 }
 
-// answer is what it is told; an operation without an outcome may take effect later, or never.
-type answer struct {
-	body    string // of what was got, "" for none
-	count   int    // of messages; of a publish, of queues that it reached
-	missing bool   // there is no queue
+// outcome is the result of an operation. If it is unknown, the operation may take effect later or
+// never.
+type outcome struct {
+	body    string // for a get; "" if the queue was empty
+	count   int    // messages in the queue or, for a publish, queues routed to
+	missing bool   // the queue does not exist
 	unknown bool
 }
 
-// none is the state without a queue.
-const none = "-"
+// noQueue is the model's state while the queue does not exist.
+const noQueue = "-"
 
-// fifo is a queue as it would be on one machine with one client at a time. Its state is the bodies, each with a comma.
+// fifo is the sequential model of a queue. Its state is the message bodies, each followed by a
+// comma.
 var fifo = porcupine.NondeterministicModel{
 	Init: func() []any { return []any{""} },
 	Step: func(state, input, output any) []any {
-		queue, in, out := state.(string), input.(operation), output.(answer)
-		if queue == none {
+		queue, in, out := state.(string), input.(operation), output.(outcome)
+		if queue == noQueue {
 			return withoutQueue(in, out)
 		}
 		first, rest, _ := strings.Cut(queue, ",")
@@ -52,7 +54,9 @@ var fifo = porcupine.NondeterministicModel{
 			return []any{queue, queue + in.body + ","}
 		case in.kind == 'p' && out.count == 1:
 			return []any{queue + in.body + ","}
-		case in.kind == 'g' && out.unknown && out.body != "" && out.body != first: // it came, and its acknowledgement did not arrive
+		case in.kind == 'g' && out.unknown && out.body != "" && out.body != first:
+			// The reported message is not at the head, so its acknowledgement cannot have been
+			// applied.
 			return []any{queue}
 		case in.kind == 'g' && out.unknown:
 			return []any{queue, rest}
@@ -65,62 +69,62 @@ var fifo = porcupine.NondeterministicModel{
 		case in.kind == 'e' && holds:
 			return []any{""}
 		case in.kind == 'x' && out.unknown:
-			return []any{queue, none}
+			return []any{queue, noQueue}
 		case in.kind == 'x' && holds:
-			return []any{none}
+			return []any{noQueue}
 		}
 		return nil
 	},
 	DescribeOperation: func(in, out any) string { return fmt.Sprintf("%c%+v", in.(operation).kind, out) },
 }
 
-// withoutQueue is what an operation does when there is no queue.
-func withoutQueue(in operation, out answer) []any {
+// withoutQueue is the model's step function while the queue does not exist.
+func withoutQueue(in operation, out outcome) []any {
 	switch {
 	case in.kind == 'd' && out.unknown:
-		return []any{none, ""}
+		return []any{noQueue, ""}
 	case in.kind == 'd' && out.count == 0:
 		return []any{""}
 	case out.unknown, out.missing, out.count == 0 && (in.kind == 'p' || in.kind == 'x'):
-		return []any{none}
+		return []any{noQueue}
 	}
 	return nil
 }
 
-// TestAQueueIsLinearizable lets several clients publish to a queue, and one get, count, purge, delete and declare it, while
-// nodes are harmed.
-// What they saw must be explained by one order of all operations, each somewhere between its call and its answer.
+// During random faults, several clients publish to a queue while one gets, counts, purges, deletes
+// and declares it. Their results must fit a single order in which each operation takes effect
+// between its call and its return.
 func TestAQueueIsLinearizable(t *testing.T) {
 	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, scaled(1, 4))); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			var operations []porcupine.Operation
-			synctest.Test(t, func(t *testing.T) { operations = operate(t, seed) })
+			synctest.Test(t, func(t *testing.T) { operations = recordOperations(t, seed) })
 			switch porcupine.CheckOperationsTimeout(fifo.ToModel(), operations, 10*time.Second) {
 			case porcupine.Illegal:
-				t.Errorf("seed %d: no order explains what clients saw:\n%s", seed, describe(operations))
+				t.Errorf("seed %d: the history is not linearizable:\n%s", seed, describe(operations))
 			case porcupine.Unknown:
-				t.Logf("seed %d: %d operations are too many to tell", seed, len(operations))
+				t.Logf("seed %d: the check of %d operations timed out", seed, len(operations))
 			}
 		})
 	}
 }
 
-// TestACountWithoutAnswerSaysNothing has a client ask for a count when the run ends.
-func TestACountWithoutAnswerSaysNothing(t *testing.T) {
+// The model must accept a count that is still unanswered when the run ends.
+func TestModelAcceptsUnansweredCount(t *testing.T) {
 	if !porcupine.CheckOperations(fifo.ToModel(), []porcupine.Operation{
-		{Input: operation{kind: 'p', body: "a"}, Call: 0, Output: answer{count: 1}, Return: 1},
-		{Input: operation{kind: 'c'}, Call: 2, Output: answer{unknown: true}, Return: math.MaxInt64}}) {
-		t.Error("the model takes it for an empty queue")
+		{Input: operation{kind: 'p', body: "a"}, Call: 0, Output: outcome{count: 1}, Return: 1},
+		{Input: operation{kind: 'c'}, Call: 2, Output: outcome{unknown: true}, Return: math.MaxInt64}}) {
+		t.Error("the model treats an unanswered count as an empty queue")
 	}
 }
 
-// TestALostMessageIsNotLinearizable tells the model of a queue that is empty after a confirm.
+// The model must reject a history in which the queue is empty after a confirmed publish.
 func TestALostMessageIsNotLinearizable(t *testing.T) {
 	if porcupine.CheckOperations(fifo.ToModel(), []porcupine.Operation{
-		{Input: operation{kind: 'p', body: "a"}, Call: 0, Output: answer{count: 1}, Return: 1},
-		{Input: operation{kind: 'g'}, Call: 2, Output: answer{}, Return: 3}}) {
-		t.Error("the model takes it")
+		{Input: operation{kind: 'p', body: "a"}, Call: 0, Output: outcome{count: 1}, Return: 1},
+		{Input: operation{kind: 'g'}, Call: 2, Output: outcome{}, Return: 3}}) {
+		t.Error("the model accepts a lost message")
 	}
 }
 
@@ -132,8 +136,9 @@ func describe(operations []porcupine.Operation) string {
 	return b.String()
 }
 
-// operate runs a cluster with a queue, a nemesis and clients, and returns what these did.
-func operate(t *testing.T, seed uint64) (operations []porcupine.Operation) {
+// recordOperations runs clients against one queue during random faults, and returns their
+// operations.
+func recordOperations(t *testing.T, seed uint64) (operations []porcupine.Operation) {
 	c := NewCluster(seed, logger())
 	h := history.New()
 	for i := range Nodes {
@@ -142,7 +147,7 @@ func operate(t *testing.T, seed uint64) (operations []porcupine.Operation) {
 		}
 	}
 	w := &Workload{cluster: c, history: h, plans: []plan{{name: "q"}}}
-	forming, cancel := context.WithTimeout(t.Context(), formWithin)
+	forming, cancel := context.WithTimeout(t.Context(), formTimeout)
 	defer cancel()
 	a := w.connect(forming, "c0", rand.New(rand.NewPCG(seed, 5)))
 	if a == nil {
@@ -153,7 +158,7 @@ func operate(t *testing.T, seed uint64) (operations []porcupine.Operation) {
 	}
 	_ = a.conn.Close(forming)
 
-	ctx, stop := context.WithTimeout(t.Context(), harm)
+	ctx, stop := context.WithTimeout(t.Context(), faultDuration)
 	defer stop()
 	start := time.Now()
 	var mu sync.Mutex // guards operations
@@ -182,7 +187,9 @@ func operate(t *testing.T, seed uint64) (operations []porcupine.Operation) {
 				mu.Lock()
 				if out.unknown {
 					o.Return = math.MaxInt64
-				} else { // what an earlier leader was asked has no effect any more once a later one has answered (rule 1)
+				} else {
+					// Once a later leader has responded, a request to an earlier one can no longer
+					// take effect (rule 1).
 					for i := range operations {
 						if p := &operations[i]; p.ClientId == id && p.Return == math.MaxInt64 {
 							p.Return = o.Return
@@ -190,10 +197,12 @@ func operate(t *testing.T, seed uint64) (operations []porcupine.Operation) {
 					}
 				}
 				operations = append(operations, o)
-				if strings.ContainsRune("exd", rune(in.kind)) && !out.unknown && a.openedAt() != opened { // the client asked again, and may have been heard both times
-					o.Output = answer{unknown: true}
+				// The client resent the request, so it may have taken effect twice.
+				if strings.ContainsRune("exd", rune(in.kind)) && !out.unknown && a.openedAt() != opened {
+					o.Output = outcome{unknown: true}
 					operations = append(operations, o)
-					if in.kind == 'x' { // in between it declared again what it did not know to be deleted
+					// In between, the reconnection redeclared the queue.
+					if in.kind == 'x' {
 						o.Input = operation{kind: 'd'}
 						operations = append(operations, o)
 					}
@@ -207,7 +216,7 @@ func operate(t *testing.T, seed uint64) (operations []porcupine.Operation) {
 		})
 	}
 	n.Run(ctx)
-	n.mend()
+	n.healAll()
 	clients.Wait()
 	for i := range Nodes {
 		if err := c.Stop(i); err != nil {
@@ -221,8 +230,8 @@ func operate(t *testing.T, seed uint64) (operations []porcupine.Operation) {
 	return operations
 }
 
-// operate does one thing and waits for its outcome.
-func (a *agent) operate(ctx context.Context, in operation) (out answer) {
+// operate performs one operation and waits for its outcome.
+func (a *agent) operate(ctx context.Context, in operation) (out outcome) {
 	var err error
 	switch in.kind {
 	case 'p':

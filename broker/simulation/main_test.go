@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestMain has garbage collected less often: a cluster's few live megabytes make it a fifth of the work otherwise.
+// TestMain reduces the GC frequency. With the simulation's small live heap, garbage collection
+// would otherwise take a fifth of the CPU time.
 func TestMain(m *testing.M) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(300)

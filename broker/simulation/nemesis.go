@@ -8,18 +8,18 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 )
 
-// Nemesis does harm to a cluster, from a seed. At any time at most one node is down, cut off or hard of hearing; only
-// when the power goes, all are down at once (rule 25).
+// Nemesis injects seeded random faults into a cluster. At most one node at a time is down,
+// partitioned or delayed, except in a power failure, which takes down all nodes (rule 25).
 type Nemesis struct {
-	cluster *Cluster
-	history *history.History
-	rand    *rand.Rand
-	clients []string // hosts whose connections may be broken
-	bad     int      // the node whose disk loses data: damage that nobody has read yet is there for long
-	Did     map[string]int
+	cluster   *Cluster
+	history   *history.History
+	rand      *rand.Rand
+	clients   []string       // hosts whose connections may be reset
+	lossyNode int            // the only node that loses data, since corruption can stay latent
+	Did       map[string]int // number of injected faults, by name
 }
 
-// faults are what a nemesis can do to one node, with their weights.
+// faults lists the faults that a nemesis can inject, with their relative frequencies.
 var faults = []struct {
 	name   string
 	weight int
@@ -30,23 +30,23 @@ var faults = []struct {
 	{"one-way", 3, (*Nemesis).oneWay},
 	{"bridge", 2, (*Nemesis).bridge},
 	{"flapping", 2, (*Nemesis).flapping},
-	{"late", 2, (*Nemesis).late},
+	{"late", 2, (*Nemesis).addLatency},
 	{"crash", 6, (*Nemesis).crash},
 	{"vanish", 2, (*Nemesis).vanish},
 	{"power", 2, (*Nemesis).power},
 	{"restart", 3, (*Nemesis).restart},
-	{"rolling restart", 1, (*Nemesis).roll},
+	{"rolling restart", 1, (*Nemesis).rollingRestart},
 	{"transfer", 2, (*Nemesis).transfer},
 	{"snapshot", 3, (*Nemesis).snapshot},
 	{"reset", 2, (*Nemesis).reset},
-	{"clock", 3, (*Nemesis).clock},
-	{"disk", 1, (*Nemesis).disk},
+	{"clock", 3, (*Nemesis).skewClock},
+	{"disk", 1, (*Nemesis).failDisk},
 	{"wipe", 1, (*Nemesis).wipe},
-	{"old data", 1, (*Nemesis).oldData},
-	{"rot", 1, (*Nemesis).rot},
+	{"old data", 1, (*Nemesis).restoreOldData},
+	{"rot", 1, (*Nemesis).corrupt},
 }
 
-// Run does one thing after the other until the context ends.
+// Run injects one random fault after another until ctx ends.
 func (n *Nemesis) Run(ctx context.Context) {
 	total := 0
 	for _, f := range faults {
@@ -62,29 +62,29 @@ func (n *Nemesis) Run(ctx context.Context) {
 			if pick -= f.weight; pick < 0 {
 				i := n.victim()
 				if n.cluster.machines[i].process == nil {
-					break // it could not be started, which is a violation already
+					break // its failure to start is already a violation
 				}
-				n.cluster.Log.Info("NEMESIS", "does", f.name, "to", n.cluster.machines[i].name)
+				n.cluster.Log.Info("nemesis injects a fault", "does", f.name, "to", n.cluster.machines[i].name)
 				n.Did[f.name]++
 				f.do(n, ctx, i)
 				break
 			}
 		}
-		n.look()
+		n.checkNodes()
 	}
 }
 
-// mend undoes all.
-func (n *Nemesis) mend() {
+// healAll heals the network and starts all nodes that are down.
+func (n *Nemesis) healAll() {
 	n.cluster.Net.Heal()
 	n.startAll()
 }
 
-// look notes nodes that stopped by themselves, and starts them again.
-func (n *Nemesis) look() {
+// checkNodes records a violation for each node that exited unexpectedly, and restarts it.
+func (n *Nemesis) checkNodes() {
 	for _, i := range n.cluster.Up() {
 		if err, ended := n.cluster.Ended(i); ended {
-			n.history.Violation("node %s ended by itself: %v", n.cluster.machines[i].name, err)
+			n.history.Violation("node %s exited unexpectedly: %v", n.cluster.machines[i].name, err)
 			n.cluster.Crash(i, 0)
 		}
 	}
@@ -103,11 +103,11 @@ func (n *Nemesis) start(i int) {
 	}
 }
 
-func (n *Nemesis) between(least, most time.Duration) time.Duration {
-	return least + time.Duration(n.rand.Int64N(int64(most-least)))
+func (n *Nemesis) between(minimum, maximum time.Duration) time.Duration {
+	return minimum + time.Duration(n.rand.Int64N(int64(maximum-minimum)))
 }
 
-// victim is the leader half of the time.
+// victim picks the leader half of the time, and a random node otherwise.
 func (n *Nemesis) victim() int {
 	if leader := n.cluster.Leader(); leader >= 0 && n.rand.IntN(2) == 0 {
 		return leader
@@ -115,9 +115,9 @@ func (n *Nemesis) victim() int {
 	return n.rand.IntN(Nodes)
 }
 
-// hold lets a fault last, and now and then does something small meanwhile.
-func (n *Nemesis) hold(ctx context.Context, most time.Duration) {
-	pause(ctx, n.between(50*time.Millisecond, most))
+// hold lets a fault last for a random time, and sometimes injects a minor second fault meanwhile.
+func (n *Nemesis) hold(ctx context.Context, maximum time.Duration) {
+	pause(ctx, n.between(50*time.Millisecond, maximum))
 	switch i := n.rand.IntN(Nodes); n.rand.IntN(6) {
 	case 0:
 		n.transfer(ctx, i)
@@ -128,10 +128,10 @@ func (n *Nemesis) hold(ctx context.Context, most time.Duration) {
 	default:
 		return
 	}
-	pause(ctx, n.between(50*time.Millisecond, most))
+	pause(ctx, n.between(50*time.Millisecond, maximum))
 }
 
-// trip is after how many file calls a crash comes; 0 for at once.
+// trip picks the number of file operations before a crash; 0 means immediately.
 func (n *Nemesis) trip() int64 {
 	if n.rand.IntN(3) == 0 {
 		return 0
@@ -148,7 +148,7 @@ func (n *Nemesis) crash(ctx context.Context, i int) {
 	n.start(i)
 }
 
-// vanish is a crash of which nobody hears: the host is gone too.
+// vanish crashes a node and cuts off its host, so that peers see silence instead of a reset.
 func (n *Nemesis) vanish(ctx context.Context, i int) {
 	names := n.cluster.Names()
 	for _, other := range append(names, n.clients...) {
@@ -162,8 +162,9 @@ func (n *Nemesis) vanish(ctx context.Context, i int) {
 	n.start(i)
 }
 
-// power ends all nodes at once, under a few writes each. Their clocks are right afterwards: the first that leads goes by its
-// own (rule 14), and so catches up at once with what the cluster's clock was behind since a change of leader.
+// power crashes all nodes at once and restarts them. It also corrects their clocks, because after a
+// cold start the first leader adopts its own wall clock (rule 14). The cluster's clock then jumps
+// by the lag that it accumulated in leader changes.
 func (n *Nemesis) power(ctx context.Context, i int) {
 	n.cluster.Crash(i, n.trip())
 	for _, j := range n.rand.Perm(Nodes) {
@@ -193,33 +194,33 @@ func (n *Nemesis) stop(i int) {
 	}
 }
 
-// roll restarts one node after the other, each once the one before it has caught up. Without a leader in between it would be a
-// cold start.
-func (n *Nemesis) roll(ctx context.Context, _ int) {
+// rollingRestart restarts the nodes one at a time, waiting for each to catch up. Without that wait,
+// the cluster could go through a cold start.
+func (n *Nemesis) rollingRestart(ctx context.Context, _ int) {
 	for _, i := range n.rand.Perm(Nodes) {
-		if !n.renew(i) {
+		if !n.restartAndWait(i) {
 			return
 		}
 		pause(ctx, n.between(0, time.Second))
 	}
 }
 
-// renew restarts a node and waits until it has caught up.
-func (n *Nemesis) renew(i int) bool {
+// restartAndWait restarts a node and reports whether it caught up in time.
+func (n *Nemesis) restartAndWait(i int) bool {
 	n.stop(i)
 	n.start(i)
-	if n.cluster.machines[i].process == nil { // a violation already
+	if n.cluster.machines[i].process == nil { // its failure to start is already a violation
 		return false
 	}
-	if !await(votesWithin, func() bool { return n.cluster.Server(i).Node().CaughtUp() }) {
-		n.history.Violation("node %s had not caught up %v after a restart", n.cluster.machines[i].name, votesWithin)
+	if !await(recoveryTimeout, func() bool { return n.cluster.Server(i).Node().CaughtUp() }) {
+		n.history.Violation("node %s had not caught up %v after a restart", n.cluster.machines[i].name, recoveryTimeout)
 		return false
 	}
 	return true
 }
 
-// clock has a node's wall clock be wrong by a second to some hours, from now on.
-func (n *Nemesis) clock(_ context.Context, i int) {
+// skewClock offsets a node's wall clock by between one second and nine hours, in either direction.
+func (n *Nemesis) skewClock(_ context.Context, i int) {
 	wrong := time.Second << n.rand.IntN(16)
 	if n.rand.IntN(2) == 0 {
 		wrong = -wrong
@@ -227,7 +228,7 @@ func (n *Nemesis) clock(_ context.Context, i int) {
 	n.cluster.machines[i].clock.Store(int64(wrong))
 }
 
-// await waits for a condition; false when it does not come true in time.
+// await polls a condition and reports whether it became true within the timeout.
 func await(within time.Duration, condition func() bool) bool {
 	for deadline := time.Now().Add(within); !condition(); time.Sleep(poll) {
 		if time.Now().After(deadline) {

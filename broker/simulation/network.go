@@ -13,36 +13,37 @@ import (
 	"time"
 )
 
-// Delay of one packet, drawn between these. Without a delay virtual time would stand still while nodes talk.
+// The range of a packet's random delay. Without a delay, virtual time would not advance while nodes
+// exchange messages.
 const (
 	minDelay = 50 * time.Microsecond
 	maxDelay = 1500 * time.Microsecond
 )
 
-// windowBytes is how much one direction of a connection holds before its writer waits.
+// windowBytes is how much one direction of a connection buffers before writes block.
 const windowBytes = 256 << 10
 
-// Net is a network of named hosts in memory. What is sent over a cut path waits for the heal, as TCP would have it;
-// a dial over one waits too. Everything waits on channels and timers only, so that virtual time goes on. Safe for
-// concurrent use.
+// Net is an in-memory network of named hosts. As with TCP, data sent over a cut path is delivered
+// once the path heals, and a dial over it blocks until then. It blocks only on channels and timers,
+// so that virtual time can advance. It is safe for concurrent use.
 type Net struct {
-	mu        sync.Mutex // guards everything below
+	mu        sync.Mutex // guards the fields below
 	rand      *rand.Rand
 	listeners map[string]*listener     // by address
-	cut       map[[2]string]bool       // from, to
-	late      map[string]time.Duration // how much longer it takes what a host sends
-	conns     map[*conn]struct{}       // both ends of each
+	cut       map[[2]string]bool       // keyed by sending and receiving host
+	late      map[string]time.Duration // extra latency by sending host
+	conns     map[*conn]struct{}       // both ends of every connection
 	changed   chan struct{}            // closed and replaced when a path is cut or healed
 	ports     int
 }
 
-// NewNet returns a network whose delays follow a seed.
+// NewNet returns a network whose packet delays are drawn from seed.
 func NewNet(seed uint64) *Net {
 	return &Net{rand: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*listener{}, cut: map[[2]string]bool{}, late: map[string]time.Duration{},
 		conns: map[*conn]struct{}{}, changed: make(chan struct{})}
 }
 
-// Cut loses the path from one host to another, in that direction.
+// Cut blocks traffic from one host to another, in that direction only.
 func (n *Net) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -50,14 +51,14 @@ func (n *Net) Cut(from, to string) {
 	n.wake()
 }
 
-// Late has what a host sends take longer.
+// Late adds latency to everything that a host sends.
 func (n *Net) Late(from string, by time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.late[from] = by
 }
 
-// Heal mends all paths.
+// Heal undoes all calls of [Net.Cut] and [Net.Late].
 func (n *Net) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,7 +72,8 @@ func (n *Net) wake() {
 	n.changed = make(chan struct{})
 }
 
-// path reports whether bytes get from one host to another, and what is closed when that may have changed.
+// path reports whether traffic flows from one host to another. The returned channel is closed when
+// that may have changed.
 func (n *Net) path(from, to string) (open bool, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -84,8 +86,8 @@ func (n *Net) delay(from string) time.Duration {
 	return n.late[from] + minDelay + time.Duration(n.rand.Int64N(int64(maxDelay-minDelay)))
 }
 
-// Reset breaks every connection of a host, as a process's end does. A peer whose path from there is cut hears of it
-// only after the heal.
+// Reset breaks all connections of a host, as the exit of its process would. A peer behind a cut
+// path notices only after the path heals.
 func (n *Net) Reset(host string) {
 	n.mu.Lock()
 	var broken []*conn
@@ -100,7 +102,8 @@ func (n *Net) Reset(host string) {
 	}
 }
 
-// Attachment is one process's access to the network: cluster.Network, and a dialer for clients.
+// Attachment is one process's access to the network. It implements [cluster.Network], and its Dial
+// method also serves as a client's dialer.
 type Attachment struct {
 	net  *Net
 	host string
@@ -109,10 +112,10 @@ type Attachment struct {
 	dead bool // guarded by mu
 }
 
-// Attach gives a process on a host access.
+// Attach connects a new process on host to the network.
 func (n *Net) Attach(host string) *Attachment { return &Attachment{net: n, host: host} }
 
-// Kill ends the process's access: its listeners are gone, its connections broken.
+// Kill disconnects the process for good: it closes its listeners and resets its host's connections.
 func (a *Attachment) Kill() {
 	a.mu.Lock()
 	a.dead = true
@@ -153,7 +156,8 @@ func (a *Attachment) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to an address. It is refused when nobody listens there, and waits while either path is cut.
+// Dial connects to an address. It blocks while the path is cut in either direction, and fails with
+// ECONNREFUSED if the address has no listener.
 func (a *Attachment) Dial(ctx context.Context, address string) (net.Conn, error) {
 	host, _, _ := strings.Cut(address, ":")
 	fail := func(err error) (net.Conn, error) {
@@ -251,7 +255,7 @@ func (l *listener) Close() error {
 // conn is one end of a connection.
 type conn struct {
 	net           *Net
-	from, to      string // hosts, this end's first
+	from, to      string // local and remote host
 	local, remote addr
 	in, out       *stream
 }
@@ -276,10 +280,10 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// Close ends both directions: the peer reads what is on the way, then the end.
+// Close closes both directions. The peer reads the data in flight and then gets EOF.
 func (c *conn) Close() error {
 	c.out.change(func(s *stream) { s.ended, s.endsAt = true, time.Now().Add(maxDelay) })
-	c.in.change(func(s *stream) { s.unread = true })
+	c.in.change(func(s *stream) { s.readerClosed = true })
 	c.net.mu.Lock()
 	delete(c.net.conns, c)
 	c.net.mu.Unlock()
@@ -287,7 +291,7 @@ func (c *conn) Close() error {
 }
 
 func (c *conn) reset() {
-	c.in.change(func(s *stream) { s.broken, s.unread = true, true })
+	c.in.change(func(s *stream) { s.broken, s.readerClosed = true, true })
 	c.out.change(func(s *stream) { s.broken, s.ended = true, true })
 	c.net.mu.Lock()
 	delete(c.net.conns, c)
@@ -299,20 +303,20 @@ type stream struct {
 	net      *Net
 	from, to string
 
-	mu         sync.Mutex // guards everything below
-	chunks     []chunk
-	bytes      int
-	ended      bool // the writer has closed: no more than the chunks, and not before endsAt
-	endsAt     time.Time
-	unread     bool // the reader has closed
-	broken     bool
-	readUntil  time.Time
-	writeUntil time.Time
-	changed    chan struct{} // made by whoever waits for a change, closed and forgotten by wake; nil when nobody waits
+	mu           sync.Mutex // guards the fields below
+	chunks       []chunk
+	bytes        int
+	ended        bool // the writer has closed; EOF follows the chunks, at endsAt or later
+	endsAt       time.Time
+	readerClosed bool // the reader has closed
+	broken       bool
+	readUntil    time.Time
+	writeUntil   time.Time
+	changed      chan struct{} // created by a waiter, closed by wake; nil without waiters
 }
 
 type chunk struct {
-	at    time.Time // arrival
+	at    time.Time // arrival time
 	bytes []byte
 }
 
@@ -334,7 +338,8 @@ func (s *stream) wake() {
 	}
 }
 
-// await unlocks, waits for a change of the stream or the paths or for the time, if there is one, and locks again.
+// await releases mu and waits until the stream or a path changes, or until the given time if it is
+// not zero. It reacquires mu before returning.
 func (s *stream) await(until time.Time, healed <-chan struct{}) {
 	if s.changed == nil {
 		s.changed = make(chan struct{})
@@ -370,7 +375,7 @@ func (s *stream) read(b []byte) (int, error) {
 	for {
 		open, healed := s.net.path(s.from, s.to)
 		switch {
-		case s.unread:
+		case s.readerClosed:
 			return 0, net.ErrClosed
 		case s.broken && open:
 			return 0, syscall.ECONNRESET
@@ -404,7 +409,7 @@ func (s *stream) write(b []byte) (total int, err error) {
 		switch {
 		case s.ended:
 			return total, net.ErrClosed
-		case (s.broken || s.unread) && open:
+		case (s.broken || s.readerClosed) && open:
 			return total, syscall.EPIPE
 		case passed(s.writeUntil):
 			return total, os.ErrDeadlineExceeded

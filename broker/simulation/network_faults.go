@@ -10,7 +10,7 @@ func (n *Nemesis) cutBoth(a, b string) {
 	n.cluster.Net.Cut(b, a)
 }
 
-// partition takes a node from the other nodes; clients still reach it.
+// partition cuts a node off from the other nodes, but not from clients.
 func (n *Nemesis) partition(ctx context.Context, i int) {
 	names := n.cluster.Names()
 	for j, other := range names {
@@ -22,7 +22,7 @@ func (n *Nemesis) partition(ctx context.Context, i int) {
 	n.cluster.Net.Heal()
 }
 
-// isolate takes a node from everybody.
+// isolate cuts a node off from the other nodes and from the clients in n.clients.
 func (n *Nemesis) isolate(ctx context.Context, i int) {
 	names := n.cluster.Names()
 	for _, other := range append(names, n.clients...) {
@@ -34,7 +34,7 @@ func (n *Nemesis) isolate(ctx context.Context, i int) {
 	n.cluster.Net.Heal()
 }
 
-// oneWay loses what a node sends to, or hears from, one or both of the others.
+// oneWay cuts one direction of the paths between a node and one or both of its peers.
 func (n *Nemesis) oneWay(ctx context.Context, i int) {
 	names := n.cluster.Names()
 	hears, one := n.rand.IntN(2) == 0, n.rand.IntN(2) == 0
@@ -55,7 +55,7 @@ func (n *Nemesis) oneWay(ctx context.Context, i int) {
 	n.cluster.Net.Heal()
 }
 
-// bridge lets the two other nodes reach only this one.
+// bridge cuts the path between the other two nodes, so that each can reach only node i.
 func (n *Nemesis) bridge(ctx context.Context, i int) {
 	names := n.cluster.Names()
 	n.cutBoth(names[(i+1)%Nodes], names[(i+2)%Nodes])
@@ -63,7 +63,7 @@ func (n *Nemesis) bridge(ctx context.Context, i int) {
 	n.cluster.Net.Heal()
 }
 
-// flapping cuts a node off and lets it back in, again and again.
+// flapping repeatedly partitions a node and heals the network.
 func (n *Nemesis) flapping(ctx context.Context, i int) {
 	names := n.cluster.Names()
 	for range 2 + n.rand.IntN(9) {
@@ -78,8 +78,8 @@ func (n *Nemesis) flapping(ctx context.Context, i int) {
 	}
 }
 
-// late has all that a node sends arrive late.
-func (n *Nemesis) late(ctx context.Context, i int) {
+// addLatency delays everything that a node sends.
+func (n *Nemesis) addLatency(ctx context.Context, i int) {
 	n.cluster.Net.Late(n.cluster.Names()[i], n.between(5*time.Millisecond, 400*time.Millisecond))
 	n.hold(ctx, 2500*time.Millisecond)
 	n.cluster.Net.Heal()

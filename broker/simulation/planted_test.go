@@ -16,24 +16,24 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// within is in how many seeds a planted fault must be found.
+// within is the number of seeds within which a planted bug must be detected.
 const within = 200
 
-// hasty answers every entry when it is proposed instead of when it is applied, once it is told to begin.
-type hasty struct {
+// earlyConfirmNode reports each entry as applied as soon as it is proposed, once begun is set.
+type earlyConfirmNode struct {
 	broker.Node
 	broker *broker.Broker
 	begun  *atomic.Bool
 }
 
-// Places in an entry's head.
+// Offsets of fields in an entry's header.
 const (
 	entryTerm   = 4
 	entryNumber = entryTerm + 9
 	entryCount  = entryNumber + 9 + 9
 )
 
-func (h *hasty) Propose(entry []byte, done func(error)) {
+func (h *earlyConfirmNode) Propose(entry []byte, done func(error)) {
 	if h.begun.Load() {
 		results := make([]fsm.Result, binary.BigEndian.Uint32(entry[entryCount:]))
 		for i := range results {
@@ -45,34 +45,34 @@ func (h *hasty) Propose(entry []byte, done func(error)) {
 	h.Node.Propose(entry, done)
 }
 
-// TestPlantedConfirmBeforeCommit finds a broker that confirms before the entry is committed, by what is lost.
+// The simulation must detect the messages lost by a broker that confirms before the commit.
 func TestPlantedConfirmBeforeCommit(t *testing.T) {
-	found(t, "LOST", func(c *Cluster) {
+	expectDetected(t, "LOST", func(c *Cluster) {
 		var begun atomic.Bool
 		c.Formed = func() { begun.Store(true) }
 		c.Configure = func(s *server.Config) {
-			s.WrapNode = func(n broker.Node, b *broker.Broker) broker.Node { return &hasty{n, b, &begun} }
+			s.WrapNode = func(n broker.Node, b *broker.Broker) broker.Node { return &earlyConfirmNode{n, b, &begun} }
 		}
 	})
 }
 
-// TestPlantedLyingDisks finds disks that forget what they said they had synced.
+// The simulation must detect disks that ignore fsync.
 func TestPlantedLyingDisks(t *testing.T) {
-	found(t, "", func(c *Cluster) { c.LyingDisks = true })
+	expectDetected(t, "", func(c *Cluster) { c.LyingDisks = true })
 }
 
-// stale goes on leading for a while after it was deposed, and takes its lease for valid.
-type stale struct {
+// staleLeader keeps claiming leadership and a valid lease after it has been deposed.
+type staleLeader struct {
 	broker.Node
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards last and led
 	last cluster.Leadership
-	led  time.Time // when it did last
+	led  time.Time // when the node was last really the leader
 }
 
-// staleFor is for how long.
+// staleFor is how long a staleLeader claims leadership after losing it.
 const staleFor = 5 * time.Second
 
-func (s *stale) Leadership() cluster.Leadership {
+func (s *staleLeader) Leadership() cluster.Leadership {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.Node.Leadership()
@@ -84,8 +84,9 @@ func (s *stale) Leadership() cluster.Leadership {
 	return now
 }
 
-// Propose loses what only a leader can propose, and what failed since, for the broker would take that for the end.
-func (s *stale) Propose(entry []byte, done func(error)) {
+// Propose drops proposals and their errors while the node falsely claims leadership, because an
+// error would make the broker stop serving.
+func (s *staleLeader) Propose(entry []byte, done func(error)) {
 	if s.Node.Leadership().Local || !s.Leadership().Local {
 		s.Node.Propose(entry, func(err error) {
 			if err == nil || s.Node.Leadership().Local || !s.Leadership().Local {
@@ -95,22 +96,22 @@ func (s *stale) Propose(entry []byte, done func(error)) {
 	}
 }
 
-func (s *stale) LeaseValid() bool { return true }
+func (s *staleLeader) LeaseValid() bool { return true }
 
-func (s *stale) VerifyLeader(context.Context) error { return nil }
+func (s *staleLeader) VerifyLeader(context.Context) error { return nil }
 
-// TestPlantedStaleLeader finds a leader that delivers though another one has taken over.
+// The simulation must detect a deposed leader that keeps delivering messages.
 func TestPlantedStaleLeader(t *testing.T) {
-	found(t, "was known", func(c *Cluster) {
+	expectDetected(t, "was known", func(c *Cluster) {
 		c.Harm = scaled(deposeLeaders, nil) // random faults can take dozens of seeds to expose it
 		c.Configure = func(s *server.Config) {
-			s.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node { return &stale{Node: n} }
+			s.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node { return &staleLeader{Node: n} }
 		}
 	})
 }
 
-// deposeLeaders partitions one leader after the other. It keeps the leader's visitor away until a backlog
-// has built up and the next leader has delivered from it.
+// deposeLeaders partitions one leader after the other. It keeps the leader's visitor away until a
+// backlog has built up and the next leader has delivered from it.
 func deposeLeaders(ctx context.Context, n *Nemesis) {
 	const maxVisits = 500 // each visit comes from a new host
 	names := n.cluster.Names()
@@ -135,9 +136,9 @@ func deposeLeaders(ctx context.Context, n *Nemesis) {
 	}
 }
 
-func found(t *testing.T, what string, plant func(*Cluster)) {
+func expectDetected(t *testing.T, what string, plant func(*Cluster)) {
 	if testing.Short() {
-		t.Skip("only without -short, which is for data races: minutes of dozens of seeds say no more about them than four")
+		t.Skip("skipped with -short, which is meant for race detection: this test can need dozens of seeds")
 	}
 	for seed := *first; seed < *first+within; seed++ {
 		r := simulate(t, seed, plant)
@@ -148,5 +149,5 @@ func found(t *testing.T, what string, plant func(*Cluster)) {
 			}
 		}
 	}
-	t.Errorf("not found in %d seeds", within)
+	t.Errorf("the planted bug was not detected in %d seeds", within)
 }

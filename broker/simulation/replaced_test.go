@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// isWhole reports whether a node has all of withMessages' messages and can read them.
-func (c *Cluster) isWhole(i int) bool {
+// isIntact reports whether a node can read all messages that withMessages published.
+func (c *Cluster) isIntact(i int) bool {
 	m := c.Server(i).Machine()
 	q, _ := m.Queue(1, "q")
 	if damaged, missing := m.Damaged(); q.Messages != messages || missing || len(damaged) > 0 || !c.Server(i).Node().CaughtUp() {
@@ -21,9 +21,9 @@ func (c *Cluster) isWhole(i int) bool {
 	return err == nil && len(out) == messages
 }
 
-func (c *Cluster) areWhole() bool { return c.isWhole(0) && c.isWhole(1) && c.isWhole(2) }
+func (c *Cluster) allIntact() bool { return c.isIntact(0) && c.isIntact(1) && c.isIntact(2) }
 
-// replace has an empty node take the place of another one.
+// replace restarts a node with an empty disk.
 func (c *Cluster) replace(t *testing.T, i int) {
 	t.Helper()
 	c.Crash(i, 0)
@@ -33,28 +33,28 @@ func (c *Cluster) replace(t *testing.T, i int) {
 	}
 }
 
-// rotOne flips a bit of a message on a node's disk.
-func (c *Cluster) rotOne(t *testing.T, i int, body string) {
+// corruptMessage flips a bit of one message in a node's message files.
+func (c *Cluster) corruptMessage(t *testing.T, i int, body string) {
 	t.Helper()
-	if rotBody(t, c.machines[i].disk, path.Join(dataDir, "messages"), body) == 0 {
+	if corruptBody(t, c.machines[i].disk, path.Join(dataDir, "messages"), body) == 0 {
 		t.Fatal("no file has the message")
 	}
 }
 
-// TestARepairReachesTheDisk: a message rots on the node that leads, the two others are replaced by empty ones, and the power goes when each
-// node has all messages again.
-func TestARepairReachesTheDisk(t *testing.T) {
+// A repair must be durable. A message is corrupted on the leader, the other two nodes are replaced,
+// and all nodes lose power once each has all messages again.
+func TestRepairIsDurable(t *testing.T) {
 	withMessages(t, func(_ context.Context, c *Cluster, _ *client.Connection, _ *client.Channel) {
 		leader := c.Leader()
-		c.rotOne(t, leader, "body 042 ")
+		c.corruptMessage(t, leader, "body 042 ")
 		for step := 1; step < Nodes; step++ {
 			i := (leader + step) % Nodes
 			c.replace(t, i)
-			if !await(2*time.Minute, func() bool { return c.isWhole(i) && len(c.Server(i).Node().Voters()) == Nodes }) {
-				t.Fatalf("node %d has not got all messages", i)
+			if !await(2*time.Minute, func() bool { return c.isIntact(i) && len(c.Server(i).Node().Voters()) == Nodes }) {
+				t.Fatalf("node %d did not receive all messages", i)
 			}
 		}
-		if !await(2*time.Minute, c.areWhole) {
+		if !await(2*time.Minute, c.allIntact) {
 			t.Fatal("not all nodes have all messages")
 		}
 		for i := range Nodes {
@@ -65,36 +65,36 @@ func TestARepairReachesTheDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if !await(2*time.Minute, c.areWhole) {
+		if !await(2*time.Minute, c.allIntact) {
 			t.Error("not all nodes have all messages after the power cut")
 		}
 	})
 }
 
-// TestTwoDamagedNodesAndAnEmptyOne: each message has a good copy somewhere.
-func TestTwoDamagedNodesAndAnEmptyOne(t *testing.T) {
+// The cluster must recover as long as each message has an intact copy on some node.
+func TestTwoCorruptNodesAndAnEmptyOneRecover(t *testing.T) {
 	withMessages(t, func(_ context.Context, c *Cluster, _ *client.Connection, _ *client.Channel) {
 		leader := c.Leader()
-		c.rotOne(t, leader, "body 042 ")
-		c.rotOne(t, (leader+1)%Nodes, "body 142 ")
+		c.corruptMessage(t, leader, "body 042 ")
+		c.corruptMessage(t, (leader+1)%Nodes, "body 142 ")
 		c.replace(t, (leader+2)%Nodes)
-		if !await(5*time.Minute, c.areWhole) {
+		if !await(5*time.Minute, c.allIntact) {
 			t.Error("not all nodes have all messages")
 		}
 	})
 }
 
-// TestHandingOverWhenAFollowerHasJustDied: the one that died may be the one that the leader chooses.
-func TestHandingOverWhenAFollowerHasJustDied(t *testing.T) {
+// A leadership transfer must not stall publishing if it picks a follower that has just crashed.
+func TestLeadershipTransferAfterFollowerCrash(t *testing.T) {
 	for step := 1; step < Nodes; step++ {
 		withMessages(t, func(ctx context.Context, c *Cluster, _ *client.Connection, ch *client.Channel) {
 			leader := c.Leader()
-			time.Sleep(time.Second) // until both followers have everything
+			time.Sleep(time.Second) // let both followers catch up
 			c.Crash((leader+step)%Nodes, 0)
-			time.Sleep(100 * time.Millisecond) // a heartbeat has failed, and it still counts as there
+			time.Sleep(100 * time.Millisecond) // one heartbeat has failed, but it still counts as live
 			synctest.Wait()
 			began := time.Now()
-			_ = c.Server(leader).Node().TransferLeadership(ctx) // it may fail, and then this node goes on leading
+			_ = c.Server(leader).Node().TransferLeadership(ctx) // if this fails, the node remains the leader
 			if _, err := ch.Publish(ctx, "", "q", client.Message{Body: []byte("x")}); err != nil {
 				t.Fatal(err)
 			}

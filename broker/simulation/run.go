@@ -11,24 +11,26 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 )
 
-// Bounds of a run's phases, in virtual time.
+// Timeouts of a run's phases and the polling interval, in virtual time.
 const (
-	formWithin  = 20 * time.Second
-	drainWithin = 60 * time.Second
-	poll        = 50 * time.Millisecond
+	formTimeout  = 20 * time.Second
+	drainTimeout = 60 * time.Second
+	poll         = 50 * time.Millisecond
 )
 
-// Report is how a run went.
+// Report is the result of [Run]. The run passed if Violations is empty.
 type Report struct {
 	Violations []string
 	Counts     history.Counts
-	Did        map[string]int // what the nemesis did, how often
-	Virtual    time.Duration
+	Did        map[string]int // number of injected faults, by name
+	Virtual    time.Duration  // duration of the run in virtual time
 }
 
-// Run lets clients work on a cluster that a nemesis harms for some time, heals it, drains it and checks what was seen.
-// It is called inside a synctest bubble and returns when all is stopped.
-func Run(c *Cluster, seed uint64, harm time.Duration) (r Report) {
+// Run starts the cluster and runs a client workload while a nemesis injects faults for the given
+// duration. It then heals the cluster, drains the queues, compares the nodes' states and checks the
+// clients' history. Run must be called inside a synctest bubble, and returns after all nodes and
+// clients have stopped.
+func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	h := history.New()
 	start := time.Now()
 	defer func() { r.Virtual = time.Since(start) }()
@@ -37,19 +39,19 @@ func Run(c *Cluster, seed uint64, harm time.Duration) (r Report) {
 			h.Violation("%v", err)
 		}
 	}
-	w := &Workload{cluster: c, history: h, plans: draw(rand.New(rand.NewPCG(seed, 4)))}
-	var stopProducing, stopConsuming, calmDown, giveUp context.CancelFunc
+	w := &Workload{cluster: c, history: h, plans: choosePlans(rand.New(rand.NewPCG(seed, 4)))}
+	var stopProducing, stopConsuming, endFaultPhase, stopWaiting context.CancelFunc
 	w.producing, stopProducing = context.WithCancel(context.Background())
 	w.consuming, stopConsuming = context.WithCancel(context.Background())
-	w.calm, calmDown = context.WithCancel(context.Background())
-	w.patience, giveUp = context.WithCancel(context.Background())
+	w.faultPhase, endFaultPhase = context.WithCancel(context.Background())
+	w.waiting, stopWaiting = context.WithCancel(context.Background())
 	n := &Nemesis{cluster: c, history: h, rand: rand.New(rand.NewPCG(seed, 3)), Did: map[string]int{}}
-	n.bad = n.rand.IntN(Nodes)
+	n.lossyNode = n.rand.IntN(Nodes)
 
-	forming, cancel := context.WithTimeout(context.Background(), formWithin)
+	forming, cancel := context.WithTimeout(context.Background(), formTimeout)
 	if err := w.Declare(forming); err != nil {
 		h.Violation("the cluster did not form: %v", err)
-		harm = 0
+		duration = 0
 	}
 	cancel()
 	if c.Formed != nil {
@@ -57,13 +59,13 @@ func Run(c *Cluster, seed uint64, harm time.Duration) (r Report) {
 	}
 	stream := uint64(10)
 	next := func() *rand.Rand { stream++; return rand.New(rand.NewPCG(seed, stream)) }
-	if harm > 0 {
+	if duration > 0 {
 		for i := range 3 {
 			name := fmt.Sprintf("p%d", i+1)
 			n.clients = append(n.clients, name)
 			w.Publish(name, next())
 		}
-		for i, q := range append(w.those(func(p plan) bool { return p.consumed && p.name != steady }), queues[0]) {
+		for i, q := range append(w.queueNames(func(p plan) bool { return p.consumed && p.name != steady }), plainQueues[0]) {
 			w.Consume(fmt.Sprintf("s%d", i+1), q, next())
 		}
 		n.clients = append(n.clients, "g1")
@@ -74,13 +76,13 @@ func Run(c *Cluster, seed uint64, harm time.Duration) (r Report) {
 		n.clients = append(n.clients, "x1")
 		w.Churn("x1", next())
 		w.Stay("y1", next())
-		harming, cancel := context.WithTimeout(context.Background(), harm)
+		faultCtx, cancel := context.WithTimeout(context.Background(), duration)
 		if c.Harm == nil {
-			n.Run(harming)
+			n.Run(faultCtx)
 		} else {
-			c.Harm(harming, n)
+			c.Harm(faultCtx, n)
 		}
-		n.mend()
+		n.healAll()
 		cancel()
 	}
 	r.Did = n.Did
@@ -88,25 +90,26 @@ func Run(c *Cluster, seed uint64, harm time.Duration) (r Report) {
 	stopProducing()
 	ended := make(chan struct{})
 	go func() { w.publishers.Wait(); close(ended) }()
-	within := time.After(drainWithin)
+	within := time.After(drainTimeout)
 	select {
 	case <-ended:
 	case <-within:
-		h.Violation("publishes were still unconfirmed %v after the heal", drainWithin)
+		h.Violation("publishes were still unconfirmed %v after the faults ended", drainTimeout)
 	}
-	calmDown()
-	if harm > 0 {
-		for i, q := range w.those(func(p plan) bool { return !p.consumed }) {
+	endFaultPhase()
+	if duration > 0 {
+		for i, q := range w.queueNames(func(p plan) bool { return !p.consumed }) {
 			w.Consume(fmt.Sprintf("k%d", i+1), q, next())
 		}
 	}
 	enqueued := n.drain(w)
 	stopConsuming()
-	if harm > 0 {
-		n.compare()
+	if duration > 0 {
+		n.compareStates()
 	}
-	giveUp()
-	for i := range Nodes { // violations with everything down would have no cause
+	stopWaiting()
+	// Clients have stopped waiting, so stopping the nodes causes no false violations.
+	for i := range Nodes {
 		if err := c.Stop(i); err != nil {
 			h.Violation("stopping %s: %v", c.machines[i].name, err)
 		}
@@ -118,48 +121,49 @@ func Run(c *Cluster, seed uint64, harm time.Duration) (r Report) {
 	return r
 }
 
-// drain waits until the topology's queues are empty and all others gone, and returns how many messages each plain one ever took.
+// drain waits until the planned queues are empty and all other queues are deleted. It returns the
+// total number of messages that each plain queue accepted.
 func (n *Nemesis) drain(w *Workload) map[string]uint64 {
-	deadline := time.Now().Add(drainWithin)
+	deadline := time.Now().Add(drainTimeout)
 	var state string
 	for time.Now().Before(deadline) {
-		n.look()
+		n.checkNodes()
 		if leader := n.cluster.Leader(); leader >= 0 {
 			m := n.cluster.Server(leader).Machine()
-			left, took, names := uint64(0), map[string]uint64{}, []string(nil)
+			left, enqueued, names := uint64(0), map[string]uint64{}, []string(nil)
 			vhost, _ := m.Vhost("/")
 			for _, q := range m.Queues(vhost.Number) {
 				names = append(names, q.Name)
 				if slices.ContainsFunc(w.plans, func(p plan) bool { return p.name == q.Name }) {
 					left += q.Messages
 				}
-				if slices.Contains(queues, q.Name) {
-					took[q.Name] = q.Next - 1
+				if slices.Contains(plainQueues, q.Name) {
+					enqueued[q.Name] = q.Next - 1
 				}
 			}
-			others := w.foreign(names)
-			if state = fmt.Sprintf("%d messages are left, and the queues %v", left, others); left == 0 && len(others) == 0 && len(took) > 0 {
+			others := w.unplanned(names)
+			if state = fmt.Sprintf("%d messages remain; undeleted queues: %v", left, others); left == 0 && len(others) == 0 && len(enqueued) > 0 {
 				missing := n.history.Missing() // delayed messages are in no queue yet
 				if state = fmt.Sprintf("confirmed messages were not delivered: %v", missing); len(missing) == 0 {
-					return took
+					return enqueued
 				}
 			}
 		} else {
-			state = "nobody leads"
+			state = "no leader"
 		}
 		time.Sleep(poll)
 	}
-	n.history.Violation("the queues were not drained %v after the heal: %s", drainWithin, state)
+	n.history.Violation("the queues were not drained %v after the faults ended: %s", drainTimeout, state)
 	return nil
 }
 
-// compare waits until all nodes have applied the same and compares their states. One that knows of messages which it lost
-// to a fault of its disk is waited for: another node's state mends it.
-func (n *Nemesis) compare() {
-	deadline := time.Now().Add(drainWithin)
+// compareStates checks that all nodes have the same state hash at a common index. It first waits
+// for any node with known corruption to be repaired.
+func (n *Nemesis) compareStates() {
+	deadline := time.Now().Add(drainTimeout)
 	var state string
 	for time.Now().Before(deadline) {
-		n.look()
+		n.checkNodes()
 		lowest := ^uint64(0)
 		for _, i := range n.cluster.Up() {
 			index, _ := n.cluster.Server(i).Machine().Hash()
@@ -167,20 +171,20 @@ func (n *Nemesis) compare() {
 		}
 		var hashes []uint64
 		var lines []string
-		whole := true
+		intact := true
 		for _, i := range n.cluster.Up() {
 			m := n.cluster.Server(i).Machine()
 			applied, _ := m.Applied()
 			damaged, missing := m.Damaged()
-			whole = whole && len(damaged) == 0 && !missing
+			intact = intact && len(damaged) == 0 && !missing
 			hash, known := m.HashAt(lowest)
 			if known {
 				hashes = append(hashes, hash)
 			}
-			lines = append(lines, fmt.Sprintf("%s: applied %d, hash %016x at %d (known: %t), whole: %t", n.cluster.machines[i].name, applied, hash, lowest, known, !missing && len(damaged) == 0))
+			lines = append(lines, fmt.Sprintf("%s: applied %d, hash %016x at %d (known: %t), intact: %t", n.cluster.machines[i].name, applied, hash, lowest, known, !missing && len(damaged) == 0))
 		}
 		state = strings.Join(lines, "; ")
-		if whole && len(hashes) == Nodes {
+		if intact && len(hashes) == Nodes {
 			if slices.Min(hashes) != slices.Max(hashes) {
 				n.history.Violation("the nodes' states differ: %s", state)
 			}

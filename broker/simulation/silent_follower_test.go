@@ -10,8 +10,9 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// TestClientsOfALostFollower: what the clients of a follower hold returns when that is cut off, though they have no heartbeat.
-func TestClientsOfALostFollower(t *testing.T) {
+// When a follower is cut off, the unacknowledged messages of the clients it relayed must be
+// requeued, even if those clients use no heartbeats.
+func TestLostFollowerRequeuesRelayedDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(1, logger())
 		c.Configure = func(s *server.Config) {
@@ -59,13 +60,13 @@ func TestClientsOfALostFollower(t *testing.T) {
 		began := time.Now()
 		here.ConsumeWith(&amqp091.BasicConsume{Queue: q})
 		if d := here.ExpectBodies("held")[0]; !d.Redelivered {
-			t.Error("a second delivery is not marked")
+			t.Error("the second delivery is not marked as redelivered")
 		}
 		if took := time.Since(began); took > 30*time.Second {
-			t.Errorf("the message came back after %v", took)
+			t.Errorf("the message was redelivered after %v, want at most 30s", took)
 		}
 		if c.Leader() != leader {
-			t.Error("the leader has changed: this shows nothing")
+			t.Error("the leader changed, which invalidates the scenario")
 		}
 	})
 }

@@ -10,24 +10,24 @@ import (
 	"time"
 )
 
-// harm is for how long, in virtual time, a seed's nemesis is at work.
-const harm = 25 * time.Second
+// faultDuration is the virtual time for which the nemesis injects faults in one run.
+const faultDuration = 25 * time.Second
 
 func simulate(t *testing.T, seed uint64, prepare func(*Cluster)) (r Report) {
 	synctest.Test(t, func(t *testing.T) {
-		var differ said
-		c := NewCluster(seed, slog.New(differences{logger().Handler(), &differ}))
+		var differ divergenceLog
+		c := NewCluster(seed, slog.New(divergenceHandler{logger().Handler(), &differ}))
 		if prepare != nil {
 			prepare(c)
 		}
-		r = Run(c, seed, harm)
+		r = Run(c, seed, faultDuration)
 		r.Violations = append(r.Violations, differ.lines...)
 	})
 	return r
 }
 
-// TestSeeds runs the simulation for some seeds: see the flags. A seed fixes what is done and when; how goroutines
-// interleave is the scheduler's, so a failure may need a few runs to come again.
+// TestSeeds runs the simulation for the seeds selected by -seed and -seeds. A seed fixes the random
+// choices but not goroutine scheduling, so reproducing a failure may take several runs.
 func TestSeeds(t *testing.T) {
 	count := scaled(1, 200) // about a second of CPU time each
 	if testing.Short() {
@@ -44,7 +44,7 @@ func TestSeeds(t *testing.T) {
 			r := simulate(t, seed, prepare)
 			t.Logf("seed %d: %v of virtual time in %v; %+v; %v", seed, r.Virtual.Round(time.Millisecond), time.Since(began).Round(time.Millisecond), r.Counts, r.Did)
 			if len(r.Violations) > 0 {
-				t.Errorf("seed %d, violations:\n%s\nagain: go test ./broker/simulation -run TestSeeds -seeds 1 -seed %d -count 10",
+				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run TestSeeds -seeds 1 -seed %d -count 10",
 					seed, strings.Join(r.Violations, "\n"), seed)
 			}
 		})

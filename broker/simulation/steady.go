@@ -9,17 +9,18 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// steady is a queue with one consumer that stays from the beginning to the end, whoever leads: if it were forgotten nobody would empty the queue.
+// steady is a queue with a single consumer for the whole run. If a reconnection fails to restore
+// that consumer, the queue is not drained and the run fails.
 const steady = "steady"
 
-// Stay runs that consumer until consuming ends, and who publishes for it until producing ends.
+// Stay starts a consumer that must survive all faults, and a publisher that feeds its queue.
 func (w *Workload) Stay(name string, r *rand.Rand) {
 	w.consumers.Go(func() {
 		a := w.connect(w.consuming, name, r)
 		if a == nil {
 			return
 		}
-		defer a.conn.Close(w.patience)
+		defer a.conn.Close(w.waiting)
 		consumer, err := a.ch.Consume(w.consuming, steady, client.ConsumeOptions{})
 		for err != nil && w.consuming.Err() == nil {
 			pause(w.consuming, poll)
@@ -33,11 +34,11 @@ func (w *Workload) Stay(name string, r *rand.Rand) {
 			case d, ok := <-consumer.Deliveries():
 				if !ok {
 					if w.consuming.Err() == nil {
-						w.history.Violation("the consumer that was to stay was ended: %v", consumer.Err())
+						w.history.Violation("the long-lived consumer ended: %v", consumer.Err())
 					}
 					return
 				}
-				w.took(a, d)
+				w.recordDelivery(a, d)
 				w.ack(w.consuming, d)
 			case <-w.consuming.Done():
 				return
@@ -50,7 +51,7 @@ func (w *Workload) Stay(name string, r *rand.Rand) {
 		if a == nil {
 			return
 		}
-		defer a.conn.Close(w.patience)
+		defer a.conn.Close(w.waiting)
 		var confirms sync.WaitGroup
 		defer confirms.Wait()
 		for n := 1; w.producing.Err() == nil; n++ {

@@ -7,32 +7,32 @@ import (
 	"time"
 )
 
-// visited is a queue of which messages are taken one by one only, by clients that know a single node each.
-const visited = "visited"
+// visitedQueue is read with basic.get by clients that can each reach only one node.
+const visitedQueue = "visited"
 
-// Within these a visitor has found out whether its node leads, and has its message or gives up.
+// Timeouts of a visit: for connecting, and for getting and acknowledging a message.
 const (
-	knocks = 100 * time.Millisecond
-	stays  = 400 * time.Millisecond
+	visitDialTimeout = 100 * time.Millisecond
+	visitGetTimeout  = 400 * time.Millisecond
 )
 
-// Visit runs a client that reaches one node only. Time and again it opens a connection, takes a message if that node says
-// that it leads, and goes. Others move on to the next leader; this one asks the last one too, who must not answer with
-// what is settled elsewhere.
+// Visit starts a client that can reach only one node. It repeatedly connects, gets a message if
+// that node claims to be the leader, and disconnects. Unlike other clients it keeps querying a
+// deposed leader, which must not deliver messages that were settled through its successor.
 func (w *Workload) Visit(name string, node int, r *rand.Rand) {
 	address := w.cluster.Addresses()[node : node+1]
 	w.consumers.Go(func() {
-		for visit := 1; w.calm.Err() == nil; visit++ {
-			pause(w.calm, time.Duration(r.IntN(400))*time.Millisecond)
-			ctx, cancel := context.WithTimeout(w.calm, knocks)
+		for visit := 1; w.faultPhase.Err() == nil; visit++ {
+			pause(w.faultPhase, time.Duration(r.IntN(400))*time.Millisecond)
+			ctx, cancel := context.WithTimeout(w.faultPhase, visitDialTimeout)
 			a := w.connectTo(ctx, address, fmt.Sprintf("%s-%d", name, visit), r)
 			cancel()
 			if a == nil {
 				continue
 			}
-			ctx, cancel = context.WithTimeout(w.calm, stays)
-			if d, err := a.ch.Get(ctx, visited, false); err == nil && d != nil {
-				w.took(a, d)
+			ctx, cancel = context.WithTimeout(w.faultPhase, visitGetTimeout)
+			if d, err := a.ch.Get(ctx, visitedQueue, false); err == nil && d != nil {
+				w.recordDelivery(a, d)
 				w.ack(ctx, d)
 			}
 			cancel()

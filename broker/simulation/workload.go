@@ -15,22 +15,22 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// Workload is the clients of a run.
+// Workload runs the clients of a simulation. [Run] creates it.
 type Workload struct {
 	cluster *Cluster
 	history *history.History
-	plans   []plan // what is declared
+	plans   []plan // the queues of this run
 
-	producing context.Context // ends when nobody is to publish any more
-	consuming context.Context // ends when nobody is to consume any more
-	calm      context.Context // ends when consumers are to keep nothing back and stay
-	patience  context.Context // ends when confirms that are still missing will not come any more
+	producing  context.Context // ends when publishers should stop
+	consuming  context.Context // ends when consumers should stop
+	faultPhase context.Context // ends when consumers should stay connected and ack everything
+	waiting    context.Context // ends when clients should stop waiting for confirms
 
 	publishers sync.WaitGroup
 	consumers  sync.WaitGroup
 }
 
-// agent is one client's connection and what the history must know of it.
+// agent is one client's connection, with the dial times that the history needs.
 type agent struct {
 	name string
 	conn *client.Connection
@@ -46,7 +46,7 @@ func (w *Workload) connect(ctx context.Context, name string, r *rand.Rand, opts 
 	return w.connectTo(ctx, w.cluster.Addresses(), name, r, opts...)
 }
 
-// connectTo is connect for a client that reaches some nodes only.
+// connectTo is like connect, for a client that can reach only the given addresses.
 func (w *Workload) connectTo(ctx context.Context, addresses []string, name string, r *rand.Rand, opts ...client.Option) *agent {
 	a := &agent{name: name, rand: r, opened: map[string]time.Time{}}
 	attachment := w.cluster.Net.Attach(name)
@@ -81,7 +81,7 @@ func (w *Workload) connectTo(ctx context.Context, addresses []string, name strin
 	return nil
 }
 
-// openedAt returns when the connection in use was opened, zero if there is none.
+// openedAt returns when the current network connection was opened, or zero if there is none.
 func (a *agent) openedAt() time.Time {
 	address := a.conn.Leader()
 	a.mu.Lock()
@@ -96,7 +96,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// Publish runs one publisher until producing ends and everything it published is confirmed.
+// Publish starts a publisher that runs until the publishing phase ends and all its messages are
+// confirmed.
 func (w *Workload) Publish(name string, r *rand.Rand) {
 	w.publishers.Go(func() {
 		a := w.connect(w.producing, name, r, client.WithPublishWindow(5+r.IntN(60), 4<<20))
@@ -109,7 +110,7 @@ func (w *Workload) Publish(name string, r *rand.Rand) {
 				w.commit(a, fmt.Sprintf("t%s-%d", name, n))
 			}
 			p := w.compose(r, name, n)
-			if !w.send(a, p, &confirms) || p.key == once && r.IntN(2) == 0 && !w.send(a, p, &confirms) {
+			if !w.send(a, p, &confirms) || p.key == dedupQueue && r.IntN(2) == 0 && !w.send(a, p, &confirms) {
 				break
 			}
 			if r.IntN(3) > 0 {
@@ -117,15 +118,16 @@ func (w *Workload) Publish(name string, r *rand.Rand) {
 			}
 		}
 		confirms.Wait()
-		_ = a.conn.Close(w.patience)
+		_ = a.conn.Close(w.waiting)
 	})
 }
 
-// send publishes a message, whose outcome confirms waits for; false when no other can follow.
+// send publishes a message and awaits its confirm in a goroutine added to confirms. It returns
+// false if the client can no longer publish.
 func (w *Workload) send(a *agent, p publish, confirms *sync.WaitGroup) bool {
-	f, err := a.ch.PublishAsync(w.patience, p.exchange, p.key, p.Message)
+	f, err := a.ch.PublishAsync(w.waiting, p.exchange, p.key, p.Message)
 	if err != nil {
-		if w.patience.Err() == nil {
+		if w.waiting.Err() == nil {
 			w.history.Violation("%s could not publish %s: %v", a.name, p.MessageID, err)
 		}
 		return false
@@ -134,18 +136,18 @@ func (w *Workload) send(a *agent, p publish, confirms *sync.WaitGroup) bool {
 	return true
 }
 
-// confirm waits for the outcome of a publish.
+// confirm waits for the outcome of a publish and records it.
 func (w *Workload) confirm(f *client.Confirm, p publish) {
-	c, err := f.Wait(w.patience)
+	c, err := f.Wait(w.waiting)
 	switch {
-	case w.patience.Err() != nil:
+	case w.waiting.Err() != nil:
 	case errors.Is(err, client.ErrQueueFull):
 		w.history.Refused(p.MessageID)
 	case err != nil:
 		w.history.Violation("publish %s failed: %v", p.MessageID, err)
 	default:
 		w.history.Confirmed(p.MessageID)
-		if p.key != once { // a duplicate reaches nobody
+		if p.key != dedupQueue { // a duplicate is routed to no queue
 			w.history.Routed(p.MessageID, c.Routed)
 		}
 	}
@@ -156,7 +158,7 @@ func (w *Workload) commit(a *agent, name string) {
 	tx := a.ch.Tx()
 	var ids []string
 	for i := range 2 + a.rand.IntN(3) {
-		queue := queues[a.rand.IntN(len(queues))]
+		queue := plainQueues[a.rand.IntN(len(plainQueues))]
 		id := w.history.Publishing(name, i+1, queue)
 		ids = append(ids, id)
 		tx.Publish("", queue, client.Message{Body: history.Body(a.rand, id), MessageID: id})
@@ -169,31 +171,33 @@ func (w *Workload) commit(a *agent, name string) {
 	}
 }
 
-// Consume runs one consumer of a queue, over one connection after the other, until consuming ends.
+// Consume starts a consumer that reads a queue over a series of connections until the consuming
+// phase ends.
 func (w *Workload) Consume(name, queue string, r *rand.Rand) {
 	w.consumers.Go(func() {
-		for life := 1; w.consuming.Err() == nil; life++ {
-			a := w.connect(w.consuming, fmt.Sprintf("%s-%d", name, life), r)
+		for generation := 1; w.consuming.Err() == nil; generation++ {
+			a := w.connect(w.consuming, fmt.Sprintf("%s-%d", name, generation), r)
 			if a == nil {
 				return
 			}
-			w.live(a, queue)
+			w.consumeOnce(a, queue)
 			if r.IntN(2) == 0 {
 				w.cluster.Net.Reset(a.name)
 			}
-			_ = a.conn.Close(w.patience)
+			_ = a.conn.Close(w.waiting)
 		}
 	})
 }
 
-// live consumes over one client connection for a while.
-func (w *Workload) live(a *agent, queue string) {
+// consumeOnce consumes on one connection for a random time, or until the end during the final
+// drain.
+func (w *Workload) consumeOnce(a *agent, queue string) {
 	ctx, cancel := context.WithCancel(w.consuming)
 	defer cancel()
-	if w.calm.Err() == nil {
+	if w.faultPhase.Err() == nil {
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(200+a.rand.IntN(8000))*time.Millisecond)
 		defer cancel()
-		defer context.AfterFunc(w.calm, cancel)()
+		defer context.AfterFunc(w.faultPhase, cancel)()
 	}
 	if a.ch.Qos(ctx, uint32(1+a.rand.IntN(40)), false) != nil {
 		return
@@ -209,11 +213,11 @@ func (w *Workload) live(a *agent, queue string) {
 		case d, ok := <-consumer.Deliveries():
 			if !ok {
 				if err := consumer.Err(); err != nil {
-					w.history.Violation("consumer %s of %s was ended: %v", a.name, queue, err)
+					w.history.Violation("consumer %s of queue %s ended: %v", a.name, queue, err)
 				}
 				return
 			}
-			id := w.took(a, d)
+			id := w.recordDelivery(a, d)
 			how, number := a.rand.IntN(100), a.rand.IntN(1<<30)
 			settling.Go(func() { w.settle(ctx, a, d, id, how, number) })
 		case <-ctx.Done():
@@ -222,17 +226,17 @@ func (w *Workload) live(a *agent, queue string) {
 	}
 }
 
-// took notes a delivery at the moment it was taken.
-func (w *Workload) took(a *agent, d *client.Delivery) string {
+// recordDelivery verifies a delivery's body, records the delivery and returns its message ID.
+func (w *Workload) recordDelivery(a *agent, d *client.Delivery) string {
 	id := history.Read(d.Body)
 	if id != d.MessageID {
-		w.history.Violation("queue %s delivered a body that was not sent: message id %q, %d bytes", d.Queue, d.MessageID, len(d.Body))
+		w.history.Violation("queue %s delivered a corrupt body: message id %q, %d bytes", d.Queue, d.MessageID, len(d.Body))
 	}
 	w.history.Delivered(a.name, d.Queue, d.MessageID, d.Redelivered, a.openedAt())
 	return d.MessageID
 }
 
-// ack acknowledges a delivery.
+// ack acknowledges a delivery and records the attempt and its result.
 func (w *Workload) ack(ctx context.Context, d *client.Delivery) {
 	w.history.Settling(d.Queue, d.MessageID, false)
 	if d.Ack(ctx) == nil {
@@ -240,9 +244,10 @@ func (w *Workload) ack(ctx context.Context, d *client.Delivery) {
 	}
 }
 
-// settle does one of several things with a delivery.
+// settle acknowledges, rejects, ignores, forwards in a transaction or requeues a delivery,
+// depending on how, which is between 0 and 99.
 func (w *Workload) settle(ctx context.Context, a *agent, d *client.Delivery, id string, how, number int) {
-	if w.calm.Err() != nil {
+	if w.faultPhase.Err() != nil {
 		how = 0
 	}
 	switch {
@@ -253,9 +258,9 @@ func (w *Workload) settle(ctx context.Context, a *agent, d *client.Delivery, id 
 		if d.Reject(ctx) == nil {
 			w.history.Rejected(d.Queue, id)
 		}
-	case how < 84: // kept until the connection goes
+	case how < 84: // left unacknowledged until the connection ends
 	case how < 88:
-		to := queues[number%len(queues)]
+		to := plainQueues[number%len(plainQueues)]
 		name := fmt.Sprintf("f%s-%d-%d", a.name, d.DeliveryTag, number)
 		w.history.Publishing(name, 1, to)
 		forward := name + ".1"
@@ -271,25 +276,25 @@ func (w *Workload) settle(ctx context.Context, a *agent, d *client.Delivery, id 
 	}
 }
 
-// Get runs one client that takes single messages, until consuming ends.
+// Get starts a client that polls queues with basic.get until the consuming phase ends.
 func (w *Workload) Get(name string, r *rand.Rand) {
 	w.consumers.Go(func() {
 		a := w.connect(w.consuming, name, r)
 		if a == nil {
 			return
 		}
-		got := w.those(func(p plan) bool { return p.got })
+		got := w.queueNames(func(p plan) bool { return p.polled })
 		for w.consuming.Err() == nil {
 			pause(w.consuming, time.Duration(r.IntN(200))*time.Millisecond)
 			ctx, cancel := context.WithTimeout(w.consuming, 5*time.Second)
-			w.lookAtLimits(ctx, a)
+			w.checkLimits(ctx, a)
 			d, err := a.ch.Get(ctx, got[r.IntN(len(got))], false)
 			if err == nil && d != nil {
-				w.took(a, d)
+				w.recordDelivery(a, d)
 				w.ack(ctx, d)
 			}
 			cancel()
 		}
-		_ = a.conn.Close(w.patience)
+		_ = a.conn.Close(w.waiting)
 	})
 }
