@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -63,7 +64,7 @@ func (n *connection) openChannel(number uint16) error {
 			select { // the client did not wait for close-ok
 			case <-old.left:
 			case <-n.context.Done():
-				return errInterrupted
+				return netio.ErrInterrupted
 			}
 		}
 		if n.find(number) != nil {

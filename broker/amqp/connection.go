@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -18,7 +19,7 @@ import (
 type connection struct {
 	server  *Server
 	conn    net.Conn
-	reads   deadlineReader
+	reads   *netio.DeadlineReader
 	reader  *amqp091.Reader
 	out     *broker.Outgoing
 	context context.Context // ends with the connection, or with its first exception
@@ -63,10 +64,9 @@ type connection struct {
 
 func newConnection(s *Server, c net.Conn) *connection {
 	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), channels: map[uint16]*channel{}}
-	n.reads.conn = c
 	n.allotting = n.allot
-	n.reads.before = func() { n.leaveRoom(); n.tellUnfinished(); n.waitForRoom() }
-	n.reader = amqp091.NewReader(&n.reads, handshakeFrameMax)
+	n.reads = netio.NewDeadlineReader(c, func() { n.leaveRoom(); n.tellUnfinished(); n.waitForRoom() })
+	n.reader = amqp091.NewReader(n.reads, handshakeFrameMax)
 	n.out = s.broker.NewOutgoing(c, n.drained)
 	n.context, n.cancel = context.WithCancel(context.Background())
 	n.present, n.gone = context.WithCancel(n.context)
@@ -185,7 +185,7 @@ func (n *connection) raise(e *amqp091.Error) {
 	if n.context.Err() == nil {
 		n.failure = e
 		n.cancel()
-		n.reads.interrupt()
+		n.reads.Interrupt()
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -35,7 +36,7 @@ func (n *connection) endOf(err error) *ended {
 		return &ended{asked: true}
 	case errors.As(err, &e):
 		return &ended{exception: e, lost: e.Fatal}
-	case errors.Is(err, errInterrupted):
+	case errors.Is(err, netio.ErrInterrupted):
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		return &ended{exception: n.failure}
@@ -88,8 +89,8 @@ func (n *connection) awaitCloseOk() {
 	if n.heartbeat > 0 {
 		timeout = min(timeout, n.heartbeat)
 	}
-	n.reads.resume()
-	n.reads.within(time.Now().Add(timeout), 0)
+	n.reads.Resume()
+	n.reads.SetDeadline(time.Now().Add(timeout))
 	for {
 		f, err := n.reader.Next()
 		if err != nil {
@@ -113,14 +114,9 @@ func (n *connection) awaitCloseOk() {
 
 // linger reads and discards until the client closes its end, so that what was written last is not lost to a reset.
 func (n *connection) linger(timeout time.Duration) {
-	n.reads.resume()
-	n.reads.within(time.Now().Add(timeout), 0)
-	var b [4096]byte
-	for {
-		if _, err := n.reads.Read(b[:]); err != nil {
-			return
-		}
-	}
+	n.reads.Resume()
+	n.reads.SetDeadline(time.Now().Add(timeout))
+	_, _ = io.Copy(io.Discard, n.reads)
 }
 
 func forced(reason string) *amqp091.Error {

@@ -36,7 +36,7 @@ type client struct {
 // greet runs the handshake up to connection.open-ok (sections 1.1 and 1.6 to 1.9 of the reference). It returns nil when
 // the connection is open.
 func (n *connection) greet() *ended {
-	n.reads.within(time.Now().Add(n.server.config.HandshakeTimeout), 0)
+	n.reads.SetDeadline(time.Now().Add(n.server.config.HandshakeTimeout))
 	header, err := n.reader.ReadPreface()
 	if err != nil {
 		return gone
@@ -58,7 +58,7 @@ func (n *connection) greet() *ended {
 			return e
 		}
 	}
-	n.reads.within(time.Time{}, 2*n.heartbeat)
+	n.reads.SetIdleTimeout(2 * n.heartbeat)
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -22,7 +23,7 @@ type connection struct {
 	server  *Server
 	conn    net.Conn
 	reader  *native.Reader
-	reads   deadlineReader
+	reads   *netio.DeadlineReader
 	out     *broker.Outgoing
 	quit    chan struct{}   // closed by the server when it closes
 	context context.Context // ends with the connection
@@ -51,8 +52,8 @@ type connection struct {
 
 func newConnection(s *Server, c net.Conn) *connection {
 	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), quit: make(chan struct{}), channels: map[uint32]*channel{}, closing: map[uint32]*channel{}, opened: make(chan struct{})}
-	n.reads.conn, n.reads.before = c, n.tellUnfinished
-	n.reader = native.NewReader(&n.reads, helloFrameMax)
+	n.reads = netio.NewDeadlineReader(c, n.tellUnfinished)
+	n.reader = native.NewReader(n.reads, helloFrameMax)
 	n.out = s.broker.NewOutgoing(c, n.drained)
 	n.context, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -103,7 +104,7 @@ func (n *connection) drained() {
 
 // greet reads hello and answers it; false ends the connection.
 func (n *connection) greet() bool {
-	_ = n.conn.SetReadDeadline(time.Now().Add(helloTimeout))
+	n.reads.SetDeadline(time.Now().Add(helloTimeout))
 	t, payload, err := n.reader.Next()
 	h := &n.hello
 	switch {
@@ -137,10 +138,9 @@ func (n *connection) greet() bool {
 	n.send(&native.HelloOK{Reply: native.Reply{Head: h.Head, Of: native.TypeHello}, NodeID: self.NodeID, ClusterID: cluster,
 		Leader: where.Leader.Native, Members: n.members, FrameMax: frameMax, Heartbeat: heartbeat})
 	n.tellFlow() // before it can have a channel, on which it would publish again what another connection left open
-	_ = n.conn.SetReadDeadline(time.Time{})
+	every := time.Duration(heartbeat) * time.Second
+	n.reads.SetIdleTimeout(2 * every)
 	if heartbeat > 0 {
-		every := time.Duration(heartbeat) * time.Second
-		n.reads.timeout = 2 * every
 		n.out.Beat(every/2, func() { n.send(&native.Heartbeat{}) })
 	}
 	return true
