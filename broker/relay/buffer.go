@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// Sizes of a direction's buffer, in bytes: a connection that waits holds idleBuffer each way; while more has come than
-// fits, one of busyBuffer, which takes a whole frame of AMQP's default size.
+// Buffer sizes in bytes for one direction of a relayed connection. An idle connection holds only
+// idleBuffer. A busy one borrows a busyBuffer, which fits a frame of AMQP's default maximum size.
 const (
 	idleBuffer = 4 << 10
 	busyBuffer = 128 << 10
@@ -14,33 +14,35 @@ const (
 
 var busyBuffers = sync.Pool{New: func() any { return new([busyBuffer]byte) }}
 
-// buffer is one direction's: what came from a connection and is not passed on yet. There may be thousands, so a large buffer is
-// held only by those that have much to pass on, and not by those that wait.
+// buffer holds the bytes read from a connection and not yet forwarded. A node may relay thousands
+// of connections, so each holds a large buffer only while it has data to forward.
 type buffer struct {
 	idle [idleBuffer]byte
 	busy *[busyBuffer]byte
-	held int                 // bytes at the beginning
-	next func() (int, error) // reads behind them
+	held int                 // number of buffered bytes, at the start of the buffer
+	next func() (int, error) // reads more data after the buffered bytes
 }
 
 func newBuffer(from net.Conn) *buffer {
 	b := &buffer{}
-	if b.next = b.readerOf(from); b.next == nil {
+	if b.next = b.socketReader(from); b.next == nil {
 		b.next = b.plainReader(from)
 	}
 	return b
 }
 
-// read waits for something to come and returns all that is held then. What was held must be less than busyBuffer.
+// read waits for data and returns all buffered bytes. Fewer than busyBuffer bytes may be buffered
+// when it is called.
 func (b *buffer) read() ([]byte, error) {
 	n, err := b.next()
 	b.held += n
-	b.shrink() // it may take long to pass on
+	b.shrink() // forwarding may block for a long time
 	return b.space()[:b.held], err
 }
 
-// plainReader reads from connections that do not tell when something has come. How large the buffer must be is guessed: more waits, most
-// likely, when the last read has filled it.
+// plainReader returns a read function for connections that cannot signal readiness. It uses the
+// large buffer if the previous read filled the buffer, since more data is then likely to be
+// waiting.
 func (b *buffer) plainReader(from net.Conn) func() (int, error) {
 	full := false
 	return func() (int, error) {
@@ -49,14 +51,14 @@ func (b *buffer) plainReader(from net.Conn) func() (int, error) {
 		} else {
 			b.shrink()
 		}
-		room := b.space()[b.held:]
-		n, err := from.Read(room)
-		full = n == len(room)
+		free := b.space()[b.held:]
+		n, err := from.Read(free)
+		full = n == len(free)
 		return n, err
 	}
 }
 
-// drop forgets the first n bytes, which were passed on.
+// drop removes the first n bytes after they have been forwarded.
 func (b *buffer) drop(n int) {
 	all := b.space()[:b.held]
 	b.held = copy(all, all[n:])
@@ -69,7 +71,7 @@ func (b *buffer) space() []byte {
 	return b.idle[:]
 }
 
-// grow takes a large buffer.
+// grow switches to a large buffer from the pool.
 func (b *buffer) grow() {
 	if b.busy == nil {
 		b.busy = busyBuffers.Get().(*[busyBuffer]byte)
@@ -77,7 +79,7 @@ func (b *buffer) grow() {
 	}
 }
 
-// shrink gives the large buffer back unless it is needed for what is held.
+// shrink switches back to the small buffer if the buffered bytes fit in it.
 func (b *buffer) shrink() {
 	if b.held < idleBuffer {
 		copy(b.idle[:], b.space()[:b.held])
@@ -85,7 +87,7 @@ func (b *buffer) shrink() {
 	}
 }
 
-// release gives the large buffer back.
+// release returns the large buffer, if any, to the pool.
 func (b *buffer) release() {
 	if b.busy != nil {
 		busyBuffers.Put(b.busy)

@@ -4,5 +4,6 @@ package relay
 
 import "net"
 
-// readerOf returns nil, which selects plainReader: overlapped sockets have no non-blocking read.
-func (*buffer) readerOf(net.Conn) func() (int, error) { return nil }
+// socketReader returns nil, which selects plainReader: overlapped sockets have no non-blocking
+// read.
+func (*buffer) socketReader(net.Conn) func() (int, error) { return nil }

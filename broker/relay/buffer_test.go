@@ -7,12 +7,11 @@ import (
 	"testing"
 )
 
-// A client that got or sent a larger message, and nothing since, keeps no large buffer for that.
-func TestThoseWhoWaitHoldLittle(t *testing.T) {
-	n := newTown()
+func TestIdleConnectionsReleaseLargeBuffers(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
-	n.start(t, "a", polite("a"))
-	b := n.start(t, "b", polite("b"))
+	n.start(t, "a", echoFront("a"))
+	b := n.start(t, "b", echoFront("b"))
 	const clients = 200
 	var all []net.Conn
 	for range clients {
@@ -24,13 +23,14 @@ func TestThoseWhoWaitHoldLittle(t *testing.T) {
 	for _, c := range all {
 		_, _ = c.Write(large)
 		if got, err := readFrame(c); err != nil || !bytes.Equal(got, large) {
-			t.Fatalf("%d bytes came back: %v", len(got), err)
+			t.Fatalf("got a different frame of %d bytes, error %v", len(got), err)
 		}
 	}
-	eventually(t, "the buffers to be given back", func() bool { return heap() < before+clients*busyBuffer/8 })
+	eventually(t, "the large buffers to be released", func() bool { return heap() < before+clients*busyBuffer/8 })
 }
 
-// heap returns the bytes that are in use. What waits in a pool goes with the second collection.
+// heap returns the live heap size in bytes. It collects twice, because a sync.Pool is emptied only
+// by the second collection.
 func heap() uint64 {
 	runtime.GC()
 	runtime.GC()
@@ -39,8 +39,9 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// A connection that is no socket passes everything on, too, and holds a large buffer only while much comes.
-func TestABufferOfAnotherConnection(t *testing.T) {
+// The fallback for connections that are not sockets forwards all data and holds a large buffer only
+// while busy.
+func TestBufferWorksWithoutSocket(t *testing.T) {
 	near, far := net.Pipe()
 	defer far.Close()
 	sent := bytes.Repeat([]byte("0123456"), 100_000)
@@ -66,9 +67,9 @@ func TestABufferOfAnotherConnection(t *testing.T) {
 		}
 	}
 	if !bytes.Equal(got, sent) {
-		t.Errorf("%d bytes came, not the same as the %d that were sent", len(got), len(sent))
+		t.Errorf("got %d bytes that differ from the %d sent", len(got), len(sent))
 	}
 	if !grown || b.busy != nil {
-		t.Errorf("the large buffer was used: %v, is still held: %v", grown, b.busy != nil)
+		t.Errorf("large buffer used: %v, still held: %v; want true, false", grown, b.busy != nil)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// readerOf reads from a socket as its Read does, but has the large buffer only while something is there to be read. It is nil for
-// connections that are no sockets.
-func (b *buffer) readerOf(from net.Conn) func() (int, error) {
+// socketReader returns a read function that uses non-blocking reads, so that the large buffer is
+// not held while waiting for data. It returns nil if from is not a socket.
+func (b *buffer) socketReader(from net.Conn) func() (int, error) {
 	socket, ok := from.(syscall.Conn)
 	if !ok {
 		return nil
@@ -29,7 +29,7 @@ func (b *buffer) readerOf(from net.Conn) func() (int, error) {
 				break
 			}
 		}
-		if failed == syscall.EAGAIN { // called again when something has come
+		if failed == syscall.EAGAIN { // the runtime calls try again when the socket is readable
 			b.shrink()
 			return false
 		}

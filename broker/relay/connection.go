@@ -14,29 +14,32 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// maxLeaders is how many leaders a client's first bytes are sent to, should each be lost before it answers.
+// maxLeaders is the number of leaders that the relay tries for one client if each is lost before it
+// responds.
 const maxLeaders = 5
 
+// leaderChanged is the close reason sent to a client whose leader has been replaced.
 const leaderChanged = "the leader of the cluster has changed; connect again"
 
-// connection is a client's connection to a node that did not serve when it came. Its run reads the client's first
-// bytes and finds the leader; then one goroutine copies each way. Only the one from the leader writes to the client.
+// connection is a client connection accepted while this node was not serving. run reads the
+// protocol header and connects to the leader, then one goroutine copies in each direction. Only the
+// goroutine that reads from the leader writes to the client.
 type connection struct {
 	server *Server
 	client net.Conn
 
-	mu       sync.Mutex
-	upstream net.Conn    // to the leader; guarded by mu
-	leader   string      // the leader's Raft server id; guarded by mu
-	node     string      // its node id; guarded by mu
-	term     uint64      // guarded by mu
-	grace    *time.Timer // runs while the leader seems to be another one; guarded by mu
-	reason   string      // why the relay gives the leader up, as the client is told; guarded by mu
-	leaving  bool        // the client has ended its side; guarded by mu
-	sockets  int         // that it takes, with the one to the leader; run's
+	mu           sync.Mutex
+	upstream     net.Conn    // stream to the leader; guarded by mu
+	leader       string      // the leader's Raft server ID; guarded by mu
+	node         string      // the leader's node ID; guarded by mu
+	term         uint64      // the leader's term; guarded by mu
+	grace        *time.Timer // runs after a leader change was observed; guarded by mu
+	reason       string      // close reason for the client, set on abandon; guarded by mu
+	clientClosed bool        // the client has closed its side; guarded by mu
+	sockets      int         // sockets charged to the broker's limit; used only by run
 }
 
-// run serves the client until it is gone.
+// run serves the client until it disconnects.
 func (r *connection) run() {
 	defer r.client.Close()
 	s := r.server
@@ -44,45 +47,46 @@ func (r *connection) run() {
 	stop := context.AfterFunc(s.context, func() { _ = r.client.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	header := make([]byte, headerSize)
-	_ = r.client.SetReadDeadline(time.Now().Add(handshakeLimit))
+	_ = r.client.SetReadDeadline(time.Now().Add(handshakeTimeout))
 	if s.context.Err() != nil {
 		return
 	}
 	if _, err := io.ReadFull(r.client, header); err != nil {
 		return
 	}
-	if !known(header) {
+	if !isSupportedHeader(header) {
 		_, _ = r.client.Write(amqp091.ProtocolHeader[:])
 		return
 	}
-	if !stop() { // from here on find and carry hear of a shutdown
+	if !stop() { // from here on, connectToLeader and forward detect a shutdown
 		return
 	}
 	_ = r.client.SetReadDeadline(time.Time{})
 	for range maxLeaders {
-		upstream, err := r.find(s.context)
+		upstream, err := r.connectToLeader(s.context)
 		if err != nil {
-			turnAway(s.context, r.client, err.Error())
+			rejectClient(s.context, r.client, err.Error())
 			return
 		}
 		if upstream == nil {
 			s.broker.Greeted(r.client)
 			s.broker.Leave(1)
 			r.sockets--
-			s.front.ServeConn(&peer{Conn: r.client, first: header, remote: r.client.RemoteAddr(), local: r.client.LocalAddr()})
+			s.front.ServeConn(&clientConn{Conn: r.client, first: header, remote: r.client.RemoteAddr(), local: r.client.LocalAddr()})
 			return
 		}
-		if lost := r.carry(upstream, header); !lost {
+		if lost := r.forward(upstream, header); !lost {
 			return
 		}
 	}
-	turnAway(s.context, r.client, "the leader keeps changing; connect again")
+	rejectClient(s.context, r.client, "the leader keeps changing; connect again")
 }
 
-// find connects to the leader, waiting for one to be there. Nil without an error means that this node serves now.
-func (r *connection) find(ctx context.Context) (net.Conn, error) {
+// connectToLeader waits for a leader and connects to it. It returns nil, nil if this node has
+// started serving meanwhile.
+func (r *connection) connectToLeader(ctx context.Context) (net.Conn, error) {
 	s := r.server
-	ctx, cancel := context.WithTimeout(ctx, handshakeLimit)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	var failed error
 	for {
@@ -95,35 +99,35 @@ func (r *connection) find(ctx context.Context) (net.Conn, error) {
 			if err == nil {
 				return c, nil
 			}
-			failed = fmt.Errorf("node '%s' leads, but cannot be reached from here", at.Leader.NodeID)
-			s.log.Debug("a client could not be relayed", "leader", at.Leader.NodeID, "error", err)
+			failed = fmt.Errorf("the leader, node '%s', is unreachable from this node", at.Leader.NodeID)
+			s.log.Debug("failed to relay client to the leader", "leader", at.Leader.NodeID, "error", err)
 		} else {
-			failed = fmt.Errorf("no node leads now; a majority of the nodes must be up")
+			failed = fmt.Errorf("the cluster has no leader; a majority of the nodes must be up")
 		}
-		again := time.NewTimer(dialAgain)
+		retry := time.NewTimer(dialRetry)
 		select {
 		case <-changed:
-		case <-again.C:
+		case <-retry.C:
 		case <-ctx.Done():
-			again.Stop()
+			retry.Stop()
 			if s.context.Err() != nil {
 				failed = fmt.Errorf("this node is shutting down; connect to another one")
 			}
 			return nil, failed
 		}
-		again.Stop()
+		retry.Stop()
 	}
 }
 
-// dial connects to a leader once, until it says that it serves.
+// dial makes one attempt to connect to the leader and waits until the leader accepts the client.
 func (r *connection) dial(ctx context.Context, at cluster.Leadership) (net.Conn, error) {
-	c, err := r.server.reach(ctx, at.Server)
+	c, err := r.server.openStream(ctx, at.Server)
 	if err != nil {
 		return nil, err
 	}
-	_ = c.SetDeadline(time.Now().Add(dialLimit))
+	_ = c.SetDeadline(time.Now().Add(dialTimeout))
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
-	err = introduce(c, r.client)
+	err = introduceClient(c, r.client)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -138,9 +142,9 @@ func (r *connection) dial(ctx context.Context, at cluster.Leadership) (net.Conn,
 	return c, nil
 }
 
-// reach opens a stream to the leader, one of at most maxDials at once.
-func (s *Server) reach(ctx context.Context, server string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialLimit)
+// openStream opens a stream to the leader. At most maxDials calls dial concurrently.
+func (s *Server) openStream(ctx context.Context, server string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	select {
 	case s.dials <- struct{}{}:
@@ -151,7 +155,8 @@ func (s *Server) reach(ctx context.Context, server string) (net.Conn, error) {
 	return s.node.DialStream(ctx, server, streamAMQP)
 }
 
-// observe hears of the leadership as it is now. An old leader has a moment to tell its clients itself.
+// observe checks the current leadership against the leader that serves this connection. After a
+// change, the old leader has leaderGrace to close the connection itself before the relay does.
 func (r *connection) observe(at cluster.Leadership) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -164,25 +169,26 @@ func (r *connection) observe(at cluster.Leadership) {
 		r.grace = nil
 	case !same && r.grace == nil:
 		upstream := r.upstream
-		r.grace = time.AfterFunc(goneGrace, func() {
+		r.grace = time.AfterFunc(leaderGrace, func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			if r.upstream == upstream { // else the client is with another leader already, or gone
-				r.leave(leaderChanged)
+			if r.upstream == upstream { // otherwise the client has left or moved to another leader
+				r.abandonLocked(leaderChanged)
 			}
 		})
 	}
 }
 
-// abandon gives the leader up: the client is told why, and to go.
+// abandon closes the stream to the leader, which makes the relay close the client's connection with
+// the given reason.
 func (r *connection) abandon(reason string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.leave(reason)
+	r.abandonLocked(reason)
 }
 
-// leave is abandon for callers that hold mu.
-func (r *connection) leave(reason string) {
+// abandonLocked is abandon for callers that hold mu.
+func (r *connection) abandonLocked(reason string) {
 	if r.reason == "" {
 		r.reason = reason
 	}
@@ -191,9 +197,9 @@ func (r *connection) leave(reason string) {
 	}
 }
 
-// carry copies both ways until both are done. It reports true if the leader was lost before it said anything to the
-// client, which can then be carried to another one.
-func (r *connection) carry(upstream net.Conn, header []byte) (lost bool) {
+// forward copies data in both directions until both are finished. It returns true if the leader was
+// lost before it sent anything, in which case the client can be relayed to the next leader.
+func (r *connection) forward(upstream net.Conn, header []byte) (lost bool) {
 	defer func() {
 		_ = upstream.Close()
 		r.mu.Lock()
@@ -201,13 +207,13 @@ func (r *connection) carry(upstream net.Conn, header []byte) (lost bool) {
 			r.grace.Stop()
 			r.grace = nil
 		}
-		if lost && r.reason == leaderChanged { // it says nothing against the next one
+		if lost && r.reason == leaderChanged { // this reason does not apply to the next leader
 			r.reason = ""
 		}
 		r.mu.Unlock()
 	}()
 	r.mu.Lock()
-	if r.reason != "" { // abandoned while it was dialled
+	if r.reason != "" { // abandon was called during the dial
 		_ = upstream.Close()
 	}
 	r.mu.Unlock()
@@ -216,11 +222,11 @@ func (r *connection) carry(upstream net.Conn, header []byte) (lost bool) {
 		return true
 	}
 	up := make(chan uint64, 1)
-	go func() { up <- r.copyUp(upstream) }()
-	f := r.copyDown(upstream)
+	go func() { up <- r.copyToLeader(upstream) }()
+	f := r.copyToClient(upstream)
 	_ = upstream.Close()
-	reason := r.whyEnded(f)
-	if reason != "" && !f.begun {
+	reason := r.closeReason(f)
+	if reason != "" && !f.started {
 		_ = r.client.SetReadDeadline(time.Unix(1, 0))
 		if sent := <-up; sent > 0 || r.server.context.Err() != nil {
 			return false
@@ -229,20 +235,22 @@ func (r *connection) carry(upstream net.Conn, header []byte) (lost bool) {
 		return true
 	}
 	r.server.broker.Greeted(r.client)
-	if reason != "" && f.between() {
-		_ = r.client.SetWriteDeadline(time.Now().Add(lingerLimit))
-		_, _ = r.client.Write(forced(reason))
+	if reason != "" && f.atBoundary() {
+		_ = r.client.SetWriteDeadline(time.Now().Add(lingerTimeout))
+		_, _ = r.client.Write(forcedClose(reason))
 	}
-	// The client has time to read it: closing at once could take from it what was written last.
+	// Give the client time to read. Closing immediately could reset the connection and destroy the
+	// last frames written.
 	_ = closeWrite(r.client)
-	_ = r.client.SetReadDeadline(time.Now().Add(lingerLimit))
+	_ = r.client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	<-up
 	return false
 }
 
-// copyUp copies from the client to the leader until the client ends, and returns how much came. There is no limit to
-// how long the leader may take, for it holds up publishers that way. Once the leader is gone it reads on, to the end.
-func (r *connection) copyUp(upstream net.Conn) (sent uint64) {
+// copyToLeader copies from the client to the leader until the client's side ends, and returns the
+// number of bytes read. Writes have no timeout, because the leader applies backpressure by not
+// reading. If the leader is lost, the client's remaining input is discarded.
+func (r *connection) copyToLeader(upstream net.Conn) (sent uint64) {
 	b := newBuffer(r.client)
 	defer b.release()
 	for {
@@ -255,31 +263,31 @@ func (r *connection) copyUp(upstream net.Conn) (sent uint64) {
 		if err != nil {
 			if !errors.Is(err, os.ErrDeadlineExceeded) {
 				r.mu.Lock()
-				r.leaving = true
+				r.clientClosed = true
 				r.mu.Unlock()
 			}
-			_ = upstream.SetReadDeadline(time.Now().Add(lingerLimit))
+			_ = upstream.SetReadDeadline(time.Now().Add(lingerTimeout))
 			_ = closeWrite(upstream)
 			return sent
 		}
 	}
 }
 
-// copyDown copies from the leader to the client until one of them ends.
-func (r *connection) copyDown(upstream net.Conn) (f boundaries) {
+// copyToClient copies from the leader to the client until either side fails or closes.
+func (r *connection) copyToClient(upstream net.Conn) (f frameTracker) {
 	b := newBuffer(upstream)
 	defer b.release()
 	for {
 		held, err := b.read()
-		first := !f.begun
-		if whole := f.pass(held, busyBuffer); whole > 0 {
+		first := !f.started
+		if whole := f.advance(held, busyBuffer); whole > 0 {
 			if first {
 				r.server.broker.Greeted(r.client)
 			}
-			_ = r.client.SetWriteDeadline(time.Now().Add(writeLimit))
+			_ = r.client.SetWriteDeadline(time.Now().Add(writeTimeout))
 			if _, err := r.client.Write(held[:whole]); err != nil {
 				r.mu.Lock()
-				r.leaving = true
+				r.clientClosed = true
 				r.mu.Unlock()
 				return f
 			}
@@ -291,13 +299,15 @@ func (r *connection) copyDown(upstream net.Conn) (f boundaries) {
 	}
 }
 
-// whyEnded says why the relay must close the client's connection itself; "" when the client or the leader has done so.
-// A leader that closes without a word may mean it (a failed login), or may be dead: then it cannot be connected to.
-func (r *connection) whyEnded(f boundaries) string {
+// closeReason returns the reason for which the relay must send connection.close itself, or "" if
+// the client or the leader ended the connection deliberately. A leader that closes the stream
+// without connection.close may have rejected a login or may have crashed; dialling it again tells
+// the two apart.
+func (r *connection) closeReason(f frameTracker) string {
 	r.mu.Lock()
-	reason, leaving, server, node, term := r.reason, r.leaving, r.leader, r.node, r.term
+	reason, clientClosed, server, node, term := r.reason, r.clientClosed, r.leader, r.node, r.term
 	r.mu.Unlock()
-	if leaving || f.over {
+	if clientClosed || f.closed {
 		return ""
 	}
 	if reason != "" {
@@ -306,7 +316,7 @@ func (r *connection) whyEnded(f boundaries) string {
 	if at := r.server.node.Leadership(); at.Server != server || at.Term != term {
 		return leaderChanged
 	}
-	c, err := r.server.reach(r.server.context, server)
+	c, err := r.server.openStream(r.server.context, server)
 	if err != nil {
 		return fmt.Sprintf("the connection to the leader, node '%s', was lost; connect again", node)
 	}

@@ -9,27 +9,28 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// FuzzBoundaries cuts a stream anywhere: what is passed on is always the same, and ends where a frame ends.
+// FuzzBoundaries splits a stream at arbitrary points. The forwarded bytes must be unchanged, and
+// atBoundary must be true only at the end of a frame.
 func FuzzBoundaries(f *testing.F) {
-	stream := append(frame(3, []byte("body")), forced("gone")...)
+	stream := append(frame(3, []byte("body")), forcedClose("gone")...)
 	f.Add(stream, uint8(3), uint8(40))
 	f.Add(append(frame(3, make([]byte, 100)), frame(8, nil)...), uint8(7), uint8(60))
 	f.Add([]byte("AMQP\x00\x00\x09\x01"), uint8(2), uint8(30))
 	f.Fuzz(func(t *testing.T, stream []byte, step, small uint8) {
-		limit := int(small) + frameExtra
-		var cut boundaries
+		limit := int(small) + frameOverhead
+		var cut frameTracker
 		var got, held []byte
 		for rest := stream; len(rest) > 0; {
 			n := min(len(rest), max(int(step), 1), limit-len(held))
 			held, rest = append(held, rest[:n]...), rest[n:]
-			whole := cut.pass(held, limit)
+			whole := cut.advance(held, limit)
 			got = append(got, held[:whole]...)
 			held = append([]byte(nil), held[whole:]...)
 			if len(held) >= limit {
 				t.Fatalf("%d bytes are held, the limit is %d", len(held), limit)
 			}
-			if cut.between() && !ends(got) {
-				t.Fatalf("%x does not end with a frame", got)
+			if cut.atBoundary() && !endsAtBoundary(got) {
+				t.Fatalf("%x does not end at a frame boundary", got)
 			}
 		}
 		if !bytes.Equal(append(got, held...), stream) {
@@ -38,10 +39,10 @@ func FuzzBoundaries(f *testing.F) {
 	})
 }
 
-// ends walks over whole frames.
-func ends(b []byte) bool {
-	for len(b) >= frameHead {
-		total := uint64(binary.BigEndian.Uint32(b[3:])) + frameExtra
+// endsAtBoundary reports whether b consists of complete frames.
+func endsAtBoundary(b []byte) bool {
+	for len(b) >= frameHeaderSize {
+		total := uint64(binary.BigEndian.Uint32(b[3:])) + frameOverhead
 		if total > uint64(len(b)) {
 			return false
 		}
@@ -50,7 +51,7 @@ func ends(b []byte) bool {
 	return len(b) == 0
 }
 
-func FuzzReadPeer(f *testing.F) {
+func FuzzReadIntroduction(f *testing.F) {
 	f.Add([]byte("\x0e127.0.0.1:5672\x0a[::1]:5672"))
 	f.Add([]byte("\x41"))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -60,19 +61,19 @@ func FuzzReadPeer(f *testing.F) {
 			_, _ = far.Write(b)
 			_ = far.Close()
 		}()
-		if p, err := readPeer(near); err == nil && (len(p.RemoteAddr().String()) > 2*maxAddress || p.LocalAddr() == nil) {
+		if p, err := readIntroduction(near); err == nil && (len(p.RemoteAddr().String()) > 2*maxAddress || p.LocalAddr() == nil) {
 			t.Fatalf("%v", p.RemoteAddr())
 		}
 	})
 }
 
-func FuzzGreeting(f *testing.F) {
+func FuzzRejection(f *testing.F) {
 	f.Add(new(amqp091.ConnectionOpen).AppendFrame(new(amqp091.ConnectionStartOk).AppendFrame(nil, 0), 0))
 	f.Add([]byte{1, 0, 0, 255, 255, 255, 255})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r := amqp091.NewReader(bytes.NewReader(b), maxGreetingBytes)
-		for range maxGreetingFrames {
-			if _, last, err := refuseOpen(r, "x"); err != nil || last {
+		r := amqp091.NewReader(bytes.NewReader(b), maxRejectionBytes)
+		for range maxRejectionFrames {
+			if _, last, err := nextRejectionReply(r, "x"); err != nil || last {
 				return
 			}
 		}

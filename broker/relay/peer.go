@@ -11,25 +11,26 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// A relayed connection begins with the client's address and the one it connected to, each as a length and text; the
-// leader answers with one byte, once it can serve.
-const maxAddress = 64 // bytes of "[address%zone]:port"
+// A relay stream starts with the client's address and the address that the client connected to,
+// each as a length byte followed by text. The leader replies with one status byte.
+const maxAddress = 64 // maximum length in bytes of "[address%zone]:port"
 
 const (
-	statusServing = 0
-	statusNot     = 1 // it does not lead, or not in time
+	statusServing    = 0
+	statusNotServing = 1 // the node is not the leader, is not ready or is at its connection limit
 )
 
-var errNotServing = errors.New("the leader does not serve yet")
+var errNotServing = errors.New("the leader is not ready to serve clients")
 
-// peer is a connection whose addresses are those of the client's own, and whose first bytes may have been read already.
-type peer struct {
+// clientConn is a connection that reports the original client's addresses and replays bytes that
+// were already read from it.
+type clientConn struct {
 	net.Conn
-	first         []byte // read before; only Read uses it
+	first         []byte // bytes to replay; used only by Read
 	remote, local net.Addr
 }
 
-func (p *peer) Read(b []byte) (int, error) {
+func (p *clientConn) Read(b []byte) (int, error) {
 	if len(p.first) > 0 {
 		n := copy(b, p.first)
 		p.first = p.first[n:]
@@ -39,15 +40,15 @@ func (p *peer) Read(b []byte) (int, error) {
 }
 
 // RemoteAddr returns the client's address.
-func (p *peer) RemoteAddr() net.Addr { return p.remote }
+func (p *clientConn) RemoteAddr() net.Addr { return p.remote }
 
-// LocalAddr returns the address that the client connected to, maybe another node's.
-func (p *peer) LocalAddr() net.Addr { return p.local }
+// LocalAddr returns the address that the client connected to, which may belong to another node.
+func (p *clientConn) LocalAddr() net.Addr { return p.local }
 
-// CloseWrite ends one direction, where the connection can do that.
-func (p *peer) CloseWrite() error { return closeWrite(p.Conn) }
+// CloseWrite shuts down the sending side of the connection.
+func (p *clientConn) CloseWrite() error { return closeWrite(p.Conn) }
 
-// closeWrite says that nothing more comes. A connection that cannot is closed.
+// closeWrite shuts down the sending side of c, or closes c if it does not support half-close.
 func closeWrite(c net.Conn) error {
 	if half, ok := c.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -60,13 +61,13 @@ type textAddr string
 func (textAddr) Network() string  { return "relay" }
 func (a textAddr) String() string { return string(a) }
 
-// introduce tells the leader who the client is and waits until it serves.
-func introduce(upstream, client net.Conn) error {
+// introduceClient sends the client's addresses to the leader and waits for the leader's status.
+func introduceClient(upstream, client net.Conn) error {
 	var b []byte
 	for _, a := range []net.Addr{client.RemoteAddr(), client.LocalAddr()} {
 		text := a.String()
 		if len(text) > maxAddress {
-			return fmt.Errorf("the address %.80q is longer than %d bytes", text, maxAddress)
+			return fmt.Errorf("address %.80q is longer than %d bytes", text, maxAddress)
 		}
 		b = append(b, byte(len(text)))
 		b = append(b, text...)
@@ -84,9 +85,9 @@ func introduce(upstream, client net.Conn) error {
 	return nil
 }
 
-// readPeer reads what introduce wrote.
-func readPeer(c net.Conn) (*peer, error) {
-	p := &peer{Conn: c}
+// readIntroduction reads the addresses that introduceClient sent.
+func readIntroduction(c net.Conn) (*clientConn, error) {
+	p := &clientConn{Conn: c}
 	for _, a := range []*net.Addr{&p.remote, &p.local} {
 		var b [maxAddress + 1]byte
 		if _, err := io.ReadFull(c, b[:1]); err != nil {
@@ -94,7 +95,7 @@ func readPeer(c net.Conn) (*peer, error) {
 		}
 		n := int(b[0])
 		if n > maxAddress {
-			return nil, fmt.Errorf("an address of %d bytes exceeds %d", n, maxAddress)
+			return nil, fmt.Errorf("address length %d exceeds %d bytes", n, maxAddress)
 		}
 		if _, err := io.ReadFull(c, b[1:1+n]); err != nil {
 			return nil, err
@@ -102,20 +103,20 @@ func readPeer(c net.Conn) (*peer, error) {
 		text := string(b[1 : 1+n])
 		if address, err := netip.ParseAddrPort(text); err == nil {
 			*a = net.TCPAddrFromAddrPort(address)
-		} else { // a network of its own
+		} else { // not an IP address, as on a simulated network
 			*a = textAddr(text)
 		}
 	}
 	return p, nil
 }
 
-// arrive serves a connection that another node relays to this one.
-func (s *Server) arrive(from cluster.Member, c net.Conn) {
+// serveRelayed serves a client connection that another node relays to this node.
+func (s *Server) serveRelayed(from cluster.Member, c net.Conn) {
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(dialLimit))
-	p, err := readPeer(c)
+	_ = c.SetDeadline(time.Now().Add(dialTimeout))
+	p, err := readIntroduction(c)
 	if err != nil {
-		s.log.Debug("a relayed connection did not say whose it is", "error", err)
+		s.log.Debug("failed to read client addresses from relay stream", "error", err)
 		return
 	}
 	entered := s.broker.Enter(1)
@@ -123,24 +124,25 @@ func (s *Server) arrive(from cluster.Member, c net.Conn) {
 		defer s.broker.Leave(1)
 	}
 	status := byte(statusServing)
-	if !entered || !s.serves() {
-		status = statusNot
+	if !entered || !s.awaitServing() {
+		status = statusNotServing
 	}
 	if _, err := c.Write([]byte{status}); err != nil || status != statusServing {
 		return
 	}
 	_ = c.SetDeadline(time.Time{})
-	s.take(from.Server, c)
-	defer s.give(from.Server, c)
+	s.addStream(from.Server, c)
+	defer s.removeStream(from.Server, c)
 	s.front.ServeConn(p)
 }
 
-// serves waits a moment while this node takes over, and reports whether it serves.
-func (s *Server) serves() bool {
+// awaitServing reports whether this node serves clients. If the node has just been elected, it
+// waits briefly for the broker to become ready.
+func (s *Server) awaitServing() bool {
 	if s.context.Err() != nil {
 		return false
 	}
-	limit := time.NewTimer(dialLimit / 2)
+	limit := time.NewTimer(dialTimeout / 2)
 	defer limit.Stop()
 	for {
 		changed := s.broker.Changed()

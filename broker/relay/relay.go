@@ -1,6 +1,3 @@
-// Package relay lets clients connect to any node: on the node that serves it hands a connection to the protocol's
-// front end, on every other it carries the bytes to the leader and back, through the Raft port. It knows of AMQP 0-9-1
-// only where its frames end and how a connection is closed. HTTP requests go the same way (web.go).
 package relay
 
 import (
@@ -16,30 +13,41 @@ import (
 	"github.com/warrenmq/warren/cluster/strangers"
 )
 
-// Stream kinds between the nodes.
+// Kinds of node-to-node streams that this package uses.
 const (
 	streamAMQP cluster.StreamKind = 18
 	streamHTTP cluster.StreamKind = 19
 )
 
-// Bounds of a Server.
+// Limits and timeouts of a Server.
 const (
-	maxDials       = 16                     // connects to the leader under way, so that no storm keeps other nodes out of its port
-	handshakeLimit = 10 * time.Second       // for a client's first bytes, and then for a leader to be found
-	dialLimit      = 2 * time.Second        // of one try
-	dialAgain      = 200 * time.Millisecond // after a failed one, unless the leadership changes first
-	goneGrace      = time.Second            // for the old leader to say itself that it is none any more
-	writeLimit     = 30 * time.Second       // without a byte taken by the other side
-	lingerLimit    = 2 * time.Second        // for a client to close after it was told to
-	acceptAgain    = 20 * time.Millisecond
+	// maxDials limits concurrent dials to the leader, so that a burst of clients cannot crowd other
+	// nodes out of its Raft port.
+	maxDials = 16
+	// handshakeTimeout limits the wait for a client's protocol header, and then the wait for a
+	// leader.
+	handshakeTimeout = 10 * time.Second
+	// dialTimeout limits one attempt to reach the leader.
+	dialTimeout = 2 * time.Second
+	// dialRetry is the delay after a failed dial. A leader change ends it early.
+	dialRetry = 200 * time.Millisecond
+	// leaderGrace is how long a deposed leader has to close its connections before the relay does.
+	leaderGrace = time.Second
+	// writeTimeout limits one write to a client.
+	writeTimeout = 30 * time.Second
+	// lingerTimeout is how long a peer has to close its side after the relay has closed its own.
+	lingerTimeout = 2 * time.Second
+	acceptRetry   = 20 * time.Millisecond
 )
 
-// Front serves connections of a protocol on the node that leads. ServeConn owns c and returns when it has ended.
+// Front is the protocol front end that serves connections on the leader. ServeConn takes ownership
+// of c and returns when the connection has closed.
 type Front interface {
 	ServeConn(c net.Conn)
 }
 
-// Broker says who serves, and how many may come; *broker.Broker is one.
+// Broker reports whether this node serves clients and enforces its connection limits.
+// *broker.Broker implements it.
 type Broker interface {
 	Where() broker.Where
 	Changed() <-chan struct{}
@@ -49,7 +57,7 @@ type Broker interface {
 	Greeted(c net.Conn)
 }
 
-// Node reaches the other nodes; *cluster.Node is one.
+// Node reports the current leader and opens streams to other nodes. *cluster.Node implements it.
 type Node interface {
 	Leadership() cluster.Leadership
 	HandleStream(kind cluster.StreamKind, handler func(from cluster.Member, c net.Conn))
@@ -57,39 +65,45 @@ type Node interface {
 	Heard(server string) time.Time
 }
 
-// Server serves AMQP clients, here or through the leader. Safe for concurrent use.
+// Server accepts AMQP clients and either serves them locally or relays them to the leader. It is
+// safe for concurrent use.
 type Server struct {
 	broker Broker
 	node   Node
 	front  Front
 	log    *slog.Logger
 
-	context context.Context // ends when Close is called
-	cancel  context.CancelFunc
-	dials   chan struct{}     // a slot for each connect under way
-	work    sync.WaitGroup    // one for each connection, and the watchers
-	failing strangers.Warning // that connections cannot be accepted
+	context       context.Context // cancelled by Close
+	cancel        context.CancelFunc
+	dials         chan struct{}     // semaphore for dials in progress
+	work          sync.WaitGroup    // tracks the connections and the two watchers
+	acceptWarning strangers.Warning // rate-limits warnings about failed accepts
 
-	mu          sync.Mutex
-	closed      bool                     // guarded by mu
-	connections map[net.Conn]*connection // those that were accepted here, nil for those that front has; guarded by mu
-	through     map[string]*through      // nodes that relay clients to this one, by Raft server id; guarded by mu
+	mu     sync.Mutex
+	closed bool // guarded by mu
+	// connections holds the connections accepted by this node. The value is nil if the connection
+	// went straight to the front end. Guarded by mu.
+	connections map[net.Conn]*connection
+	// followers holds the nodes that relay clients to this node, by Raft server ID. Guarded by mu.
+	followers map[string]*follower
 }
 
-// NewServer returns a server and starts to accept what other nodes relay to this one. End it with Close.
+// NewServer returns a server that immediately accepts connections relayed by other nodes. The
+// caller must call Close.
 func NewServer(b Broker, n Node, f Front, log *slog.Logger) *Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{broker: b, node: n, front: f, log: log, dials: make(chan struct{}, maxDials), connections: map[net.Conn]*connection{}, through: map[string]*through{}}
+	s := &Server{broker: b, node: n, front: f, log: log, dials: make(chan struct{}, maxDials), connections: map[net.Conn]*connection{}, followers: map[string]*follower{}}
 	s.context, s.cancel = context.WithCancel(context.Background())
-	n.HandleStream(streamAMQP, s.arrive)
-	s.work.Go(s.watch)
-	s.work.Go(s.watchNodes)
+	n.HandleStream(streamAMQP, s.serveRelayed)
+	s.work.Go(s.watchLeader)
+	s.work.Go(s.watchFollowers)
 	return s
 }
 
-// Serve accepts clients until the listener is closed. It owns the connections, not the listener.
+// Serve accepts clients until l is closed. The server owns the accepted connections, and the caller
+// remains responsible for closing l.
 func (s *Server) Serve(l net.Listener) error {
 	for {
 		c, err := l.Accept()
@@ -97,10 +111,11 @@ func (s *Server) Serve(l net.Listener) error {
 			if errors.Is(err, net.ErrClosed) {
 				return nil
 			}
-			s.failing.Write(s.log, "could not accept a client's connection", "error", err) // out of file descriptors, most likely
+			// The most likely cause is that the process is out of file descriptors.
+			s.acceptWarning.Write(s.log, "failed to accept AMQP connection", "error", err)
 			select {
 			case <-s.context.Done():
-			case <-time.After(acceptAgain):
+			case <-time.After(acceptRetry):
 			}
 			continue
 		}
@@ -108,7 +123,8 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// start gives a connection to the front end if this node serves, else to a relay.
+// start passes a connection to the front end if this node serves clients, and otherwise starts
+// relaying it.
 func (s *Server) start(c net.Conn) {
 	serving, sockets := s.broker.Where().Serving, 1
 	if !serving {
@@ -128,7 +144,7 @@ func (s *Server) start(c net.Conn) {
 	if serving {
 		s.connections[c] = nil
 		s.work.Go(func() {
-			defer s.forget(c, 1)
+			defer s.remove(c, 1)
 			s.front.ServeConn(c)
 		})
 		return
@@ -137,12 +153,12 @@ func (s *Server) start(c net.Conn) {
 	s.connections[c] = r
 	s.broker.Await(c)
 	s.work.Go(func() {
-		defer func() { s.forget(c, r.sockets) }()
+		defer func() { s.remove(c, r.sockets) }()
 		r.run()
 	})
 }
 
-func (s *Server) forget(c net.Conn, sockets int) {
+func (s *Server) remove(c net.Conn, sockets int) {
 	s.mu.Lock()
 	delete(s.connections, c)
 	s.mu.Unlock()
@@ -162,8 +178,8 @@ func (s *Server) relayed() []*connection {
 	return list
 }
 
-// watch tells the relayed connections when their leader may be none any more.
-func (s *Server) watch() {
+// watchLeader notifies the relayed connections of leadership changes until Close is called.
+func (s *Server) watchLeader() {
 	for {
 		changed := s.broker.Changed()
 		at := s.node.Leadership()
@@ -178,8 +194,9 @@ func (s *Server) watch() {
 	}
 }
 
-// Close tells relayed clients to go and waits for all connections to end; when the context ends it cuts them off. The
-// front end's own clients are sent away by the front end's Close, which should come first.
+// Close sends connection.close to the relayed clients and waits for all connections to finish. If
+// ctx is cancelled first, it closes their sockets. Close the front end first, since it disconnects
+// the locally served clients.
 func (s *Server) Close(ctx context.Context) {
 	s.mu.Lock()
 	s.closed = true

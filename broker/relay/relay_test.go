@@ -13,41 +13,41 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-func TestTheLeaderServesAndFollowersRelay(t *testing.T) {
-	n := newTown()
+func TestLeaderServesAndFollowersRelay(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
-	a, b := n.start(t, "a", polite("a")), n.start(t, "b", polite("b"))
+	a, b := n.start(t, "a", echoFront("a")), n.start(t, "b", echoFront("b"))
 	for _, at := range []*node{a, b} {
-		c, said := greet(t, at)
-		if want := "a " + c.LocalAddr().String() + " " + at.address; said != want {
-			t.Errorf("through %s the leader saw %q, want %q", at.name, said, want)
+		c, got := greet(t, at)
+		if want := "a " + c.LocalAddr().String() + " " + at.address; got != want {
+			t.Errorf("through %s the leader saw %q, want %q", at.name, got, want)
 		}
 		for _, size := range []int{0, 1, 4088, 4089, 5000, busyBuffer - 8, busyBuffer - 7, 300_000, 10} {
 			sent := frame(3, bytes.Repeat([]byte{byte(size)}, size))
 			go func() { _, _ = c.Write(sent) }()
 			if got, err := readFrame(c); err != nil || !bytes.Equal(got, sent) {
-				t.Fatalf("%d bytes through %s came back as %d: %v", size, at.name, len(got), err)
+				t.Fatalf("sent %d bytes through %s, got %d, error %v", size, at.name, len(got), err)
 			}
 		}
 	}
 }
 
-func TestAStrangersHeaderIsAnsweredHere(t *testing.T) {
-	n := newTown()
-	b := n.start(t, "b", polite("b"))
+func TestUnsupportedHeaderIsAnsweredLocally(t *testing.T) {
+	n := newFakeCluster()
+	b := n.start(t, "b", echoFront("b"))
 	c := connect(t, b)
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\n\r\n")
 	got := make([]byte, headerSize)
 	if _, err := io.ReadFull(c, got); err != nil || string(got) != string(amqp091.ProtocolHeader[:]) {
-		t.Fatalf("%q %v", got, err)
+		t.Fatalf("got %q, %v; want the AMQP protocol header", got, err)
 	}
 }
 
-func TestALostLeaderIsTold(t *testing.T) {
-	n := newTown()
+func TestLeaderCrashClosesClientWithReason(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
-	n.start(t, "a", polite("a"))
-	b := n.start(t, "b", polite("b"))
+	n.start(t, "a", echoFront("a"))
+	b := n.start(t, "b", echoFront("b"))
 	c, _ := greet(t, b)
 	n.kill("a")
 	if text := expectForced(t, c); text != "CONNECTION_FORCED - the connection to the leader, node 'a', was lost; connect again" {
@@ -55,71 +55,71 @@ func TestALostLeaderIsTold(t *testing.T) {
 	}
 }
 
-func TestAChangeOfLeaderIsTold(t *testing.T) {
-	n := newTown()
+func TestLeaderChangeClosesClientWithReason(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
-	n.start(t, "a", polite("a")) // which says nothing by itself
-	b := n.start(t, "b", polite("b"))
+	n.start(t, "a", echoFront("a")) // this front end never closes the connection itself
+	b := n.start(t, "b", echoFront("b"))
 	c, _ := greet(t, b)
 	n.lead("b")
 	if text := expectForced(t, c); text != "CONNECTION_FORCED - "+leaderChanged {
 		t.Error(text)
 	}
-	if _, said := greet(t, b); !strings.HasPrefix(said, "b ") {
-		t.Errorf("the new leader says %q", said)
+	if _, got := greet(t, b); !strings.HasPrefix(got, "b ") {
+		t.Errorf("got greeting %q, want one from b", got)
 	}
 }
 
-// A leader that closes on purpose is not contradicted: with a close of its own, or without a word.
-func TestTheLeadersWordIsTheLast(t *testing.T) {
-	n := newTown()
+// If the leader closes a connection deliberately, with or without connection.close, the relay adds
+// no close of its own.
+func TestLeaderCloseIsForwardedUnchanged(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
 	n.start(t, "a", frontFunc(func(c net.Conn) {
 		defer c.Close()
 		_, _ = io.ReadFull(c, make([]byte, headerSize))
 		_, _ = c.Write(start(""))
 		if f, err := readFrame(c); err == nil && f[0] == 1 {
-			_, _ = c.Write(forced("x"))
+			_, _ = c.Write(forcedClose("x"))
 			n.lead("")
 		}
 	}))
-	b := n.start(t, "b", polite("b"))
+	b := n.start(t, "b", echoFront("b"))
 	mute, _ := greet(t, b)
 	_, _ = mute.Write(frame(99, nil))
 	if f, err := readFrame(mute); !errors.Is(err, io.EOF) {
-		t.Errorf("a silent close came as %q, %v", f, err)
+		t.Errorf("got %q, %v; want EOF", f, err)
 	}
 	loud, _ := greet(t, b)
 	_, _ = loud.Write(frame(1, nil))
 	if text := expectForced(t, loud); text != "CONNECTION_FORCED - x" {
-		t.Errorf("the leader's close came as %q", text)
+		t.Errorf("got close text %q, want the leader's", text)
 	}
 }
 
 func TestNewConnectionsWaitForALeader(t *testing.T) {
-	n := newTown()
-	b := n.start(t, "b", polite("b"))
-	n.start(t, "a", polite("a"))
-	said := make(chan string, 2)
+	n := newFakeCluster()
+	b := n.start(t, "b", echoFront("b"))
+	n.start(t, "a", echoFront("a"))
+	got := make(chan string, 2)
 	for _, leader := range []string{"a", "b"} {
 		n.lead("")
 		c := connect(t, b)
 		_, _ = c.Write(amqp091.ProtocolHeader[:])
 		go func() {
 			f, _ := readFrame(c)
-			said <- string(f)
+			got <- string(f)
 		}()
-		waiting(t, b, 1)
+		awaitPreHandshake(t, b, 1)
 		n.lead(leader)
-		if s := <-said; !strings.Contains(s, leader+" 127.0.0.1:") {
-			t.Errorf("after %s had become the leader the client got %q", leader, s)
+		if s := <-got; !strings.Contains(s, leader+" 127.0.0.1:") {
+			t.Errorf("after %s became the leader, got greeting %q", leader, s)
 		}
 	}
 }
 
-// A leader that is lost before it has said anything is replaced under the client.
-func TestALeaderLostBeforeTheFirstByteIsReplaced(t *testing.T) {
-	n := newTown()
+func TestClientFailsOverIfLeaderCrashesBeforeResponding(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
 	came := make(chan struct{})
 	n.start(t, "a", frontFunc(func(c net.Conn) {
@@ -127,20 +127,19 @@ func TestALeaderLostBeforeTheFirstByteIsReplaced(t *testing.T) {
 		close(came)
 		_, _ = c.Read(make([]byte, 1))
 	}))
-	b := n.start(t, "b", polite("b"))
+	b := n.start(t, "b", echoFront("b"))
 	c := connect(t, b)
 	_, _ = c.Write(amqp091.ProtocolHeader[:])
 	<-came
 	n.kill("a")
 	n.lead("b")
-	if said := expectStart(t, c); !strings.HasPrefix(said, "b ") {
-		t.Error(said)
+	if got := expectStart(t, c); !strings.HasPrefix(got, "b ") {
+		t.Error(got)
 	}
 }
 
-// A leader that hangs before it has said anything is given up, and its successor serves the client.
-func TestALeaderSilentFromTheBeginningIsReplaced(t *testing.T) {
-	n := newTown()
+func TestClientFailsOverIfLeaderHangsBeforeResponding(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
 	came := make(chan struct{})
 	n.start(t, "a", frontFunc(func(c net.Conn) {
@@ -148,29 +147,29 @@ func TestALeaderSilentFromTheBeginningIsReplaced(t *testing.T) {
 		close(came)
 		_, _ = c.Read(make([]byte, 1))
 	}))
-	b := n.start(t, "b", polite("b"))
-	n.start(t, "c", polite("c"))
+	b := n.start(t, "b", echoFront("b"))
+	n.start(t, "c", echoFront("c"))
 	c := connect(t, b)
 	_, _ = c.Write(amqp091.ProtocolHeader[:])
 	<-came
 	n.lead("c")
-	if said := expectStart(t, c); !strings.HasPrefix(said, "c ") {
-		t.Error(said)
+	if got := expectStart(t, c); !strings.HasPrefix(got, "c ") {
+		t.Error(got)
 	}
 }
 
-func TestWithoutALeaderTheClientIsToldInTheHandshake(t *testing.T) {
-	n := newTown()
+func TestClientIsRejectedInHandshakeWithoutLeader(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("nobody")
-	b := n.start(t, "b", polite("b"))
+	b := n.start(t, "b", echoFront("b"))
 	c := connect(t, b)
 	_, _ = c.Write(amqp091.ProtocolHeader[:])
-	eventually(t, "a try to reach the leader", func() bool {
+	eventually(t, "an attempt to dial the leader", func() bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		return n.dialled > 0
 	})
-	go b.close() // the other way to end the wait early
+	go b.close() // a shutdown ends the wait for a leader early
 	expect(t, c, amqp091.ConnectionStartID)
 	_, _ = c.Write(new(amqp091.ConnectionStartOk).AppendFrame(nil, 0))
 	expect(t, c, amqp091.ConnectionTuneID)
@@ -181,56 +180,56 @@ func TestWithoutALeaderTheClientIsToldInTheHandshake(t *testing.T) {
 	}
 }
 
-func TestClosingTellsRelayedClients(t *testing.T) {
-	n := newTown()
+func TestShutdownClosesRelayedClientsWithReason(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
-	n.start(t, "a", polite("a"))
-	b := n.start(t, "b", polite("b"))
+	n.start(t, "a", echoFront("a"))
+	b := n.start(t, "b", echoFront("b"))
 	c, _ := greet(t, b)
-	silent := connect(t, b) // must not hold it up
+	silent := connect(t, b) // must not delay the shutdown
 	defer silent.Close()
-	waiting(t, b, 1)
+	awaitPreHandshake(t, b, 1)
 	go b.close()
 	if text := expectForced(t, c); !strings.Contains(text, "shutting down") {
 		t.Error(text)
 	}
 }
 
-// A relayed client takes two network connections here, and one at the leader.
-func TestClientsHaveOnlySoManyNetworkConnections(t *testing.T) {
-	n := newTown()
+// A relayed client counts as two sockets on the follower and one on the leader.
+func TestSocketLimitCountsRelayedClients(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
-	n.most = 3
-	a, b := n.start(t, "a", polite("a")), n.start(t, "b", polite("b"))
+	n.maxSockets = 3
+	a, b := n.start(t, "a", echoFront("a")), n.start(t, "b", echoFront("b"))
 	greet(t, b)
 	if _, err := readFrame(connect(t, b)); err == nil {
-		t.Error("a second client was let in at the follower")
+		t.Error("the follower accepted a client above its socket limit")
 	}
 	greet(t, a)
 	greet(t, a)
 	if _, err := readFrame(connect(t, a)); err == nil {
-		t.Error("a third client was let in at the leader")
+		t.Error("the leader accepted a client above its socket limit")
 	}
 }
 
-// Nor does a client take two because it came before this node led.
-func TestWhoIsServedHereTakesOneNetworkConnection(t *testing.T) {
-	n := newTown()
-	n.most = 4
-	a := n.start(t, "a", polite("a"))
+// A client that connected before this node became the leader counts as one socket once it is served
+// locally.
+func TestLocallyServedClientCountsAsOneSocket(t *testing.T) {
+	n := newFakeCluster()
+	n.maxSockets = 4
+	a := n.start(t, "a", echoFront("a"))
 	for range 2 {
 		_, _ = connect(t, a).Write(amqp091.ProtocolHeader[:])
 	}
-	waiting(t, a, 2)
+	awaitPreHandshake(t, a, 2)
 	n.lead("a")
-	waiting(t, a, 0)
+	awaitPreHandshake(t, a, 0)
 	greet(t, a)
 	greet(t, a)
 }
 
-// A client that takes nothing stops the leader, whose writes wait.
-func TestASlowClientHoldsTheLeaderUp(t *testing.T) {
-	n := newTown()
+func TestSlowClientAppliesBackpressureToLeader(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
 	written := make(chan int, 1)
 	n.start(t, "a", frontFunc(func(c net.Conn) {
@@ -247,20 +246,21 @@ func TestASlowClientHoldsTheLeaderUp(t *testing.T) {
 			}
 		}
 	}))
-	b := n.start(t, "b", polite("b"))
+	b := n.start(t, "b", echoFront("b"))
 	c, _ := greet(t, b)
 	if total := <-written; total > 64<<20 {
-		t.Errorf("the leader could write %d bytes to a client that reads nothing", total)
+		t.Errorf("the leader wrote %d bytes to a client that does not read", total)
 	}
 	_ = c.Close()
 }
 
-// Storms of connections in all stages leave nothing behind (goleak and the two maps).
-func TestStorm(t *testing.T) {
-	n := newTown()
+// Connections dropped at every stage leak nothing. goleak checks the goroutines, and the test's
+// cleanup checks the socket counts.
+func TestConnectionChurnLeaksNothing(t *testing.T) {
+	n := newFakeCluster()
 	n.lead("a")
-	n.start(t, "a", polite("a"))
-	b := n.start(t, "b", polite("b"))
+	n.start(t, "a", echoFront("a"))
+	b := n.start(t, "b", echoFront("b"))
 	var work sync.WaitGroup
 	for i := range 200 {
 		work.Go(func() {
@@ -269,7 +269,7 @@ func TestStorm(t *testing.T) {
 				return
 			}
 			defer c.Close()
-			_ = c.SetDeadline(time.Now().Add(patience))
+			_ = c.SetDeadline(time.Now().Add(testTimeout))
 			_, _ = c.Write(amqp091.ProtocolHeader[:min(i%12, headerSize)])
 			switch i % 4 {
 			case 1:
@@ -288,28 +288,28 @@ func TestStorm(t *testing.T) {
 		}
 	}
 	work.Wait()
-	waiting(t, b, 0)
-	eventually(t, "all connections to be forgotten", func() bool {
+	awaitPreHandshake(t, b, 0)
+	eventually(t, "all connections to be removed", func() bool {
 		b.server.mu.Lock()
 		defer b.server.mu.Unlock()
 		return len(b.server.connections) == 0
 	})
 }
 
-func waiting(t *testing.T, n *node, want int) {
+func awaitPreHandshake(t *testing.T, n *node, want int) {
 	t.Helper()
-	eventually(t, "the connections that wait for a leader", func() bool {
+	eventually(t, "the expected number of pre-handshake connections", func() bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return len(n.silent[n.name]) == want
+		return len(n.preHandshake[n.name]) == want
 	})
 }
 
 func eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !cond(); {
+	for end := time.Now().Add(testTimeout); !cond(); {
 		if time.Now().After(end) {
-			t.Fatalf("waited %v in vain for %s", patience, what)
+			t.Fatalf("timed out after %v waiting for %s", testTimeout, what)
 		}
 		<-time.After(2 * time.Millisecond)
 	}
@@ -324,9 +324,9 @@ func BenchmarkRelay(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	r := &connection{server: &Server{broker: &resident{newTown(), "b"}}, client: far}
+	r := &connection{server: &Server{broker: &fakeNode{newFakeCluster(), "b"}}, client: far}
 	var work sync.WaitGroup
-	work.Go(func() { r.copyDown(up) })
+	work.Go(func() { r.copyToClient(up) })
 	work.Go(func() {
 		f := bytes.Repeat(frame(3, make([]byte, 256)), 200)
 		for range b.N {

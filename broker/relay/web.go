@@ -17,32 +17,34 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// Bounds of a Web.
+// Limits and timeouts of a Web.
 const (
-	webLeaderWait    = 900 * time.Millisecond // for a leader: who asks for health wants an answer within a second
-	webAnswerLimit   = 15 * time.Second       // for the leader's first byte
-	webIdleLimit     = 30 * time.Second
-	webConnections   = 64 // of one node to the leader
-	webHeaderLimit   = 5 * time.Second
-	webHeaderMaximum = 16 << 10
+	webLeaderWait      = 900 * time.Millisecond // wait for a leader; health checks expect a response within 1 s
+	webResponseTimeout = 15 * time.Second       // wait for the leader's response headers
+	webIdleTimeout     = 30 * time.Second
+	webConnections     = 64 // connections from one node to the leader
+	webHeaderTimeout   = 5 * time.Second
+	webMaxHeaderBytes  = 16 << 10
 )
 
-// peerHeader tells the leader which client asked. It is believed only when it comes from another node.
+// peerHeader carries the client's address to the leader. It is trusted only in requests from other
+// nodes.
 const peerHeader = "Warren-Peer"
 
-// Web is an HTTP handler that has every request answered where the broker serves: here, or by the leader, over the
-// Raft port. Safe for concurrent use.
+// Web is an HTTP handler that serves requests locally on the leader and proxies them to the leader,
+// through the Raft port, on other nodes. It is safe for concurrent use.
 type Web struct {
 	broker Broker
 	node   Node
 	local  http.Handler
 	proxy  *httputil.ReverseProxy
-	server *http.Server // of what other nodes send
+	server *http.Server // serves requests proxied by other nodes
 	queue  *streamListener
 	work   sync.WaitGroup
 }
 
-// NewWeb returns a handler in front of the one that answers on the leader. End it with Close.
+// NewWeb returns a Web that uses local to handle requests while this node is the leader. The caller
+// must call Close.
 func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	if l == nil {
 		l = slog.New(slog.DiscardHandler)
@@ -51,42 +53,45 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)
-			// ReverseProxy drops unparsable parameters, which would make a conditional delete unconditional.
+			// ReverseProxy drops unparsable parameters, which would make a conditional delete
+			// unconditional.
 			r.Out.URL.RawQuery = r.In.URL.RawQuery
 		},
 		Transport: &http.Transport{DialContext: w.dial, MaxConnsPerHost: webConnections, MaxIdleConnsPerHost: webConnections,
-			IdleConnTimeout: webIdleLimit, ResponseHeaderTimeout: webAnswerLimit, DisableCompression: true},
+			IdleConnTimeout: webIdleTimeout, ResponseHeaderTimeout: webResponseTimeout, DisableCompression: true},
 		ErrorHandler: func(rw http.ResponseWriter, _ *http.Request, err error) {
-			l.Debug("a request could not be passed to the leader", "error", err)
-			unavailable(rw, "the leader cannot be reached from here now")
+			l.Debug("failed to proxy HTTP request to the leader", "error", err)
+			writeUnavailable(rw, "the leader is unreachable from this node")
 		},
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
-	w.server = &http.Server{Handler: http.HandlerFunc(w.fromNode), ReadHeaderTimeout: webHeaderLimit, IdleTimeout: 2 * webIdleLimit,
-		MaxHeaderBytes: webHeaderMaximum + 1024, ErrorLog: log.New(io.Discard, "", 0)}
+	w.server = &http.Server{Handler: http.HandlerFunc(w.serveProxied), ReadHeaderTimeout: webHeaderTimeout, IdleTimeout: 2 * webIdleTimeout,
+		MaxHeaderBytes: webMaxHeaderBytes + 1024, ErrorLog: log.New(io.Discard, "", 0)}
 	n.HandleStream(streamHTTP, w.queue.put)
 	w.work.Go(func() { _ = w.server.Serve(w.queue) })
 	return w
 }
 
-// ServeHTTP answers a client.
+// ServeHTTP handles a client's request locally or proxies it to the leader.
 func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	server, here := w.where(r.Context())
+	server, here := w.findLeader(r.Context())
 	switch {
 	case here:
 		r.Header.Del(peerHeader)
 		w.local.ServeHTTP(rw, r)
 	case server == "":
-		unavailable(rw, "no node leads now; a majority of the nodes must be up")
+		writeUnavailable(rw, "the cluster has no leader; a majority of the nodes must be up")
 	default:
 		r = r.Clone(r.Context())
-		r.URL.Scheme, r.URL.Host = "http", hex.EncodeToString([]byte(server)) // the transport keeps its connections by this
+		// The transport pools connections by host, so the host name encodes the leader's server ID.
+		r.URL.Scheme, r.URL.Host = "http", hex.EncodeToString([]byte(server))
 		w.proxy.ServeHTTP(rw, r)
 	}
 }
 
-// where waits a moment for somebody to serve.
-func (w *Web) where(ctx context.Context) (server string, here bool) {
+// findLeader waits up to webLeaderWait for a leader. It returns here == true if this node serves
+// clients, and otherwise the leader's server ID, which is empty if there is no leader.
+func (w *Web) findLeader(ctx context.Context) (server string, here bool) {
 	limit := time.NewTimer(webLeaderWait)
 	defer limit.Stop()
 	for {
@@ -113,18 +118,19 @@ func (w *Web) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialLimit)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	return w.node.DialStream(ctx, string(server), streamHTTP)
 }
 
-// fromNode answers what another node was asked. It never passes it on, so that nothing goes in circles.
-func (w *Web) fromNode(rw http.ResponseWriter, r *http.Request) {
+// serveProxied handles a request proxied by another node. It never proxies the request again, which
+// prevents loops.
+func (w *Web) serveProxied(rw http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), webLeaderWait)
-	_, here := w.where(ctx)
+	_, here := w.findLeader(ctx)
 	cancel()
 	if !here {
-		unavailable(rw, "leadership is moving; try again")
+		writeUnavailable(rw, "a leader change is in progress; try again")
 		return
 	}
 	if peer := r.Header.Get(peerHeader); peer != "" {
@@ -134,7 +140,8 @@ func (w *Web) fromNode(rw http.ResponseWriter, r *http.Request) {
 	w.local.ServeHTTP(rw, r)
 }
 
-// Close waits for what other nodes have asked; when the context ends it cuts them off.
+// Close waits for the requests that other nodes have proxied to this node. If ctx is cancelled
+// first, it closes their connections.
 func (w *Web) Close(ctx context.Context) {
 	if w.server.Shutdown(ctx) != nil {
 		_ = w.server.Close()
@@ -143,8 +150,8 @@ func (w *Web) Close(ctx context.Context) {
 	w.proxy.Transport.(*http.Transport).CloseIdleConnections()
 }
 
-// unavailable answers as the management API does.
-func unavailable(rw http.ResponseWriter, reason string) {
+// writeUnavailable sends a 503 response in the management API's error format.
+func writeUnavailable(rw http.ResponseWriter, reason string) {
 	b, _ := json.Marshal(map[string]string{"error": "service_unavailable", "reason": reason}) // strings always encode
 	rw.Header().Set("Content-Type", "application/json")
 	rw.Header().Set("Retry-After", "1")
@@ -152,7 +159,7 @@ func unavailable(rw http.ResponseWriter, reason string) {
 	_, _ = rw.Write(b)
 }
 
-// streamListener is a net.Listener of streams from other nodes.
+// streamListener adapts streams from other nodes to net.Listener.
 type streamListener struct {
 	conns  chan net.Conn // never closed
 	closed chan struct{} // closed by Close
@@ -171,7 +178,7 @@ func (l *streamListener) put(_ cluster.Member, c net.Conn) {
 	}
 }
 
-// Accept returns the next stream.
+// Accept waits for the next stream from another node.
 func (l *streamListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
@@ -181,11 +188,11 @@ func (l *streamListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends Accept.
+// Close makes current and future calls of Accept fail.
 func (l *streamListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
-// Addr is of no use to anybody.
+// Addr returns a placeholder, since the listener has no address of its own.
 func (l *streamListener) Addr() net.Addr { return textAddr("nodes") }

@@ -6,7 +6,7 @@ import (
 )
 
 func TestUnparsableQueryReachesTheLeader(t *testing.T) {
-	n := newTown()
+	n := newFakeCluster()
 	n.startWeb(t, "a")
 	follower := n.startWeb(t, "b")
 	n.lead("a")

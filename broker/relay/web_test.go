@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// startWeb runs a handler on a node of the town that says its name, who asks and for what.
-func (n *town) startWeb(t *testing.T, name string) *httptest.Server {
-	r := &resident{n, name}
+// startWeb runs a Web on the named node. Its handler echoes the node's name and the request.
+func (n *fakeCluster) startWeb(t *testing.T, name string) *httptest.Server {
+	r := &fakeNode{n, name}
 	w := NewWeb(r, r, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		_, _ = io.WriteString(rw, strings.Join([]string{name, r.Method, r.URL.RequestURI(), r.Header.Get("Authorization"),
@@ -37,7 +37,7 @@ func ask(t *testing.T, s *httptest.Server, path, body string) (status int, answe
 		t.Fatal(err)
 	}
 	r.Header.Set("Authorization", "Basic x")
-	r.Header.Set(peerHeader, "10.0.0.1:1") // which nobody believes
+	r.Header.Set(peerHeader, "10.0.0.1:1") // a client's value must not be trusted
 	a, err := s.Client().Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -50,31 +50,31 @@ func ask(t *testing.T, s *httptest.Server, path, body string) (status int, answe
 	return a.StatusCode, string(b)
 }
 
-func TestTheLeaderAnswersRequests(t *testing.T) {
-	n := newTown()
+func TestHTTPRequestsAreProxiedToLeader(t *testing.T) {
+	n := newFakeCluster()
 	a, b := n.startWeb(t, "a"), n.startWeb(t, "b")
 	for _, leader := range []string{"a", "b", "a"} {
 		n.lead(leader)
 		for _, at := range []*httptest.Server{a, b} {
-			status, said := ask(t, at, "/api/queues/%2F/a%2fb", "{}")
-			if want := leader + " PUT /api/queues/%2F/a%2fb Basic x 127.0.0.1:"; status != 200 || !strings.HasPrefix(said, want) || !strings.HasSuffix(said, " {}") {
-				t.Errorf("%d %q, want %q", status, said, want)
+			status, got := ask(t, at, "/api/queues/%2F/a%2fb", "{}")
+			if want := leader + " PUT /api/queues/%2F/a%2fb Basic x 127.0.0.1:"; status != 200 || !strings.HasPrefix(got, want) || !strings.HasSuffix(got, " {}") {
+				t.Errorf("got %d %q, want %q", status, got, want)
 			}
-			if strings.Contains(said, "10.0.0.1") {
-				t.Errorf("a client's word for its address was passed on: %q", said)
+			if strings.Contains(got, "10.0.0.1") {
+				t.Errorf("the client's forged address reached the handler: %q", got)
 			}
 		}
 	}
 	n.lead("nobody")
-	if status, said := ask(t, b, "/api/overview", ""); status != 503 || !strings.Contains(said, `"reason":`) {
-		t.Errorf("%d %q", status, said)
+	if status, got := ask(t, b, "/api/overview", ""); status != 503 || !strings.Contains(got, `"reason":`) {
+		t.Errorf("got %d %q, want 503", status, got)
 	}
 	n.lead("")
 	began := time.Now()
-	if status, said := ask(t, b, "/api/overview", ""); status != 503 || !strings.Contains(said, "no node leads") {
-		t.Errorf("%d %q", status, said)
+	if status, got := ask(t, b, "/api/overview", ""); status != 503 || !strings.Contains(got, "has no leader") {
+		t.Errorf("got %d %q, want 503", status, got)
 	}
-	if took := time.Since(began); took > patience {
-		t.Errorf("without a leader the answer took %v", took)
+	if took := time.Since(began); took > testTimeout {
+		t.Errorf("without a leader the response took %v", took)
 	}
 }

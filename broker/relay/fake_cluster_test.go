@@ -17,37 +17,37 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// patience bounds every wait for what should come soon, on a machine that may be busy.
-const patience = time.Minute
+// testTimeout limits waits for events that should happen promptly, even on a loaded machine.
+const testTimeout = time.Minute
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// town is a cluster without Raft: it leads who the test says.
-type town struct {
-	work sync.WaitGroup // of handlers
+// fakeCluster is a cluster without Raft whose leader the test chooses.
+type fakeCluster struct {
+	work sync.WaitGroup // tracks the stream handlers
 
-	mu       sync.Mutex
-	leader   string
-	term     uint64
-	serving  bool
-	changed  chan struct{}
-	handlers map[string]map[cluster.StreamKind]func(cluster.Member, net.Conn)
-	streams  map[string][]net.Conn // that lead to a node
-	dead     map[string]bool
-	dialled  int
-	heard    map[string]time.Time         // of a node
-	sockets  map[string]int               // that clients have at a node
-	most     int                          // of them
-	silent   map[string]map[net.Conn]bool // those that have yet to say who they are
+	mu           sync.Mutex
+	leader       string
+	term         uint64
+	serving      bool
+	changed      chan struct{}
+	handlers     map[string]map[cluster.StreamKind]func(cluster.Member, net.Conn)
+	streams      map[string][]net.Conn // inbound streams by node
+	dead         map[string]bool
+	dialled      int
+	heard        map[string]time.Time         // last contact by node
+	sockets      map[string]int               // client sockets by node
+	maxSockets   int                          // limit per node
+	preHandshake map[string]map[net.Conn]bool // pre-handshake connections by node
 }
 
-func newTown() *town {
-	return &town{changed: make(chan struct{}), handlers: map[string]map[cluster.StreamKind]func(cluster.Member, net.Conn){},
-		streams: map[string][]net.Conn{}, heard: map[string]time.Time{}, dead: map[string]bool{}, sockets: map[string]int{}, most: 1000, silent: map[string]map[net.Conn]bool{}}
+func newFakeCluster() *fakeCluster {
+	return &fakeCluster{changed: make(chan struct{}), handlers: map[string]map[cluster.StreamKind]func(cluster.Member, net.Conn){},
+		streams: map[string][]net.Conn{}, heard: map[string]time.Time{}, dead: map[string]bool{}, sockets: map[string]int{}, maxSockets: 1000, preHandshake: map[string]map[net.Conn]bool{}}
 }
 
-// lead makes a node the leader in a new term; "" leaves the town without one.
-func (n *town) lead(server string) {
+// lead makes a node the leader in a new term. The empty name means that there is no leader.
+func (n *fakeCluster) lead(server string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.leader, n.serving = server, true
@@ -56,8 +56,8 @@ func (n *town) lead(server string) {
 	n.changed = make(chan struct{})
 }
 
-// kill ends a node as kill -9 does; nobody has noticed yet.
-func (n *town) kill(server string) {
+// kill simulates kill -9 of a node without changing the known leader.
+func (n *fakeCluster) kill(server string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.dead[server] = true
@@ -66,13 +66,13 @@ func (n *town) kill(server string) {
 	}
 }
 
-// resident is a node of the town.
-type resident struct {
-	*town
+// fakeNode is one node of a fakeCluster. It implements Broker and Node.
+type fakeNode struct {
+	*fakeCluster
 	name string
 }
 
-func (r *resident) Leadership() cluster.Leadership {
+func (r *fakeNode) Leadership() cluster.Leadership {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	l := cluster.Leadership{Term: r.term, Local: r.leader == r.name, Server: r.leader}
@@ -80,63 +80,63 @@ func (r *resident) Leadership() cluster.Leadership {
 	return l
 }
 
-func (r *resident) Where() broker.Where {
+func (r *fakeNode) Where() broker.Where {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return broker.Where{Serving: r.leader == r.name && r.serving}
 }
 
-func (r *resident) Changed() <-chan struct{} {
+func (r *fakeNode) Changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.changed
 }
 
-func (r *resident) Enter(sockets int) bool {
+func (r *fakeNode) Enter(sockets int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.sockets[r.name]+sockets > r.most {
+	if r.sockets[r.name]+sockets > r.maxSockets {
 		return false
 	}
 	r.sockets[r.name] += sockets
 	return true
 }
 
-func (r *resident) Leave(sockets int) {
+func (r *fakeNode) Leave(sockets int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.sockets[r.name] -= sockets
 }
 
-func (r *resident) Await(c net.Conn) {
+func (r *fakeNode) Await(c net.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.silent[r.name] == nil {
-		r.silent[r.name] = map[net.Conn]bool{}
+	if r.preHandshake[r.name] == nil {
+		r.preHandshake[r.name] = map[net.Conn]bool{}
 	}
-	r.silent[r.name][c] = true
+	r.preHandshake[r.name][c] = true
 }
 
-func (r *resident) Greeted(c net.Conn) {
+func (r *fakeNode) Greeted(c net.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.silent[r.name], c)
+	delete(r.preHandshake[r.name], c)
 }
 
-func (r *resident) Heard(server string) time.Time {
+func (r *fakeNode) Heard(server string) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.heard[server]
 }
 
-// hear has all nodes hear of one.
-func (n *town) hear(server string) {
+// recordContact records that the other nodes have just heard from server.
+func (n *fakeCluster) recordContact(server string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.heard[server] = time.Now()
 }
 
-func (r *resident) HandleStream(kind cluster.StreamKind, handler func(cluster.Member, net.Conn)) {
+func (r *fakeNode) HandleStream(kind cluster.StreamKind, handler func(cluster.Member, net.Conn)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.handlers[r.name] == nil {
@@ -145,7 +145,7 @@ func (r *resident) HandleStream(kind cluster.StreamKind, handler func(cluster.Me
 	r.handlers[r.name][kind] = handler
 }
 
-func (r *resident) DialStream(ctx context.Context, server string, kind cluster.StreamKind) (net.Conn, error) {
+func (r *fakeNode) DialStream(ctx context.Context, server string, kind cluster.StreamKind) (net.Conn, error) {
 	near, far, err := pair()
 	if err != nil {
 		return nil, err
@@ -177,17 +177,18 @@ func pair() (near, far net.Conn, err error) {
 	return near, far, err
 }
 
-// frontFunc is a front end.
+// frontFunc adapts a function to the Front interface.
 type frontFunc func(c net.Conn)
 
 func (f frontFunc) ServeConn(c net.Conn) { f(c) }
 
-// polite is a front end that reads a header, says start with its name, and then says back whatever frames come. A
-// frame of type 99 makes it close without a word.
-func polite(name string) frontFunc {
+// echoFront returns a front end that reads a protocol header, sends connection.start with its name
+// and the client's addresses, and then echoes frames. A frame of type 99 makes it close the socket
+// without connection.close.
+func echoFront(name string) frontFunc {
 	return func(c net.Conn) {
 		defer c.Close()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(testTimeout))
 		if _, err := io.ReadFull(c, make([]byte, headerSize)); err != nil {
 			return
 		}
@@ -204,7 +205,7 @@ func polite(name string) frontFunc {
 	}
 }
 
-// start returns a connection.start that says something.
+// start encodes a connection.start that carries text in its mechanisms field.
 func start(text string) []byte {
 	m := amqp091.ConnectionStart{VersionMinor: 9, Mechanisms: text}
 	return m.AppendFrame(nil, 0)
@@ -217,39 +218,39 @@ func frame(kind byte, payload []byte) []byte {
 }
 
 func readFrame(r io.Reader) ([]byte, error) {
-	head := make([]byte, frameHead)
+	head := make([]byte, frameHeaderSize)
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(head[3:])
 	if size > 1<<20 {
-		return nil, errors.New("no frame")
+		return nil, errors.New("invalid frame size")
 	}
 	f := append(head, make([]byte, size+1)...)
-	_, err := io.ReadFull(r, f[frameHead:])
+	_, err := io.ReadFull(r, f[frameHeaderSize:])
 	return f, err
 }
 
-// node is a relay on a listener.
+// node is a relay server with its listener.
 type node struct {
-	*resident
+	*fakeNode
 	server  *Server
 	address string
 	close   func()
 }
 
-// start runs a relay on a node of the town until the test ends.
-func (n *town) start(t *testing.T, name string, front Front) *node {
+// start runs a relay on the named node until the test ends.
+func (n *fakeCluster) start(t *testing.T, name string, front Front) *node {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &resident{n, name}
+	r := &fakeNode{n, name}
 	s := NewServer(r, r, front, nil)
 	var work sync.WaitGroup
 	work.Go(func() { _ = s.Serve(l) })
-	out := &node{resident: r, server: s, address: l.Addr().String()}
+	out := &node{fakeNode: r, server: s, address: l.Addr().String()}
 	out.close = sync.OnceFunc(func() {
 		_ = l.Close()
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
@@ -263,8 +264,8 @@ func (n *town) start(t *testing.T, name string, front Front) *node {
 		n.work.Wait()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if left, silent := r.sockets[name], len(r.silent[name]); left != 0 || silent != 0 {
-			t.Errorf("%s counts %d network connections of clients that are gone, and %d silent ones", name, left, silent)
+		if left, silent := r.sockets[name], len(r.preHandshake[name]); left != 0 || silent != 0 {
+			t.Errorf("node %s still counts %d sockets and %d pre-handshake connections", name, left, silent)
 		}
 	})
 	return out
@@ -278,11 +279,11 @@ func connect(t *testing.T, n *node) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(testTimeout))
 	return c
 }
 
-// greet dials a node, sends the header and returns what start says.
+// greet dials a node, sends the protocol header and returns the text in connection.start.
 func greet(t *testing.T, n *node) (net.Conn, string) {
 	t.Helper()
 	c := connect(t, n)
@@ -308,21 +309,21 @@ func expect(t *testing.T, c net.Conn, want amqp091.MethodID) string {
 	if err != nil {
 		t.Fatalf("waiting for %v: %v", want, err)
 	}
-	if got := method(f); got != want {
+	if got := connectionMethod(f); got != want {
 		t.Fatalf("got %v, want %v: %q", got, want, f)
 	}
-	return string(f[frameHead+4 : len(f)-1])
+	return string(f[frameHeaderSize+4 : len(f)-1])
 }
 
-// expectForced reads a connection.close 320 and then the end.
+// expectForced expects connection.close with code 320 followed by EOF, and returns the reply text.
 func expectForced(t *testing.T, c net.Conn) string {
 	t.Helper()
 	a := expect(t, c, amqp091.ConnectionCloseID)
 	if code := binary.BigEndian.Uint16([]byte(a)); code != uint16(amqp091.ConnectionForced) {
-		t.Fatalf("closed with %d: %q", code, a)
+		t.Fatalf("got close code %d with arguments %q, want 320", code, a)
 	}
 	if _, err := readFrame(c); !errors.Is(err, io.EOF) {
-		t.Fatalf("after the close came %v", err)
+		t.Fatalf("got %v after connection.close, want EOF", err)
 	}
 	return a[3 : len(a)-4]
 }

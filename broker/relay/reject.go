@@ -11,33 +11,35 @@ import (
 
 const headerSize = len(amqp091.ProtocolHeader)
 
-// oldHeader is the other one that clients of 0-9-1 begin with.
+// oldHeader is the AMQP 0-9 protocol header, which some 0-9-1 clients send.
 const oldHeader = "AMQP\x01\x01\x00\x09"
 
-func known(header []byte) bool {
+func isSupportedHeader(header []byte) bool {
 	return string(header) == string(amqp091.ProtocolHeader[:]) || string(header) == oldHeader
 }
 
-// serverVersion is for clients that insist on finding one of a kind that they know.
+// serverVersion is announced while rejecting a client, because some clients require a version
+// number that they can parse.
 const serverVersion = "4.1.0"
 
-// What a client may send while it is turned away.
+// Limits on a client's input while it is being rejected.
 const (
-	maxGreetingBytes  = 16 << 10 // of one frame
-	maxGreetingFrames = 16
+	maxRejectionBytes  = 16 << 10 // per frame
+	maxRejectionFrames = 16
 )
 
-// forced is the connection.close of a client that may connect again.
-func forced(reason string) []byte {
+// forcedClose encodes a connection.close frame with code 320, which tells the client to reconnect.
+func forcedClose(reason string) []byte {
 	m := amqp091.ConnectionClose{ReplyCode: uint16(amqp091.ConnectionForced), ReplyText: amqp091.ShortText("CONNECTION_FORCED - " + reason)}
 	return m.AppendFrame(nil, 0)
 }
 
-// turnAway refuses a client that has sent its header and that no leader can be found for. A client understands a close
-// only once it asks to open a virtual host, so it is taken through the handshake up to there.
-func turnAway(ctx context.Context, c net.Conn, reason string) {
-	_ = c.SetDeadline(time.Now().Add(handshakeLimit))
-	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now().Add(lingerLimit)) })()
+// rejectClient closes the connection of a client that has sent its protocol header but cannot be
+// relayed. Clients only report a close reason after sending connection.open, so it runs the
+// handshake up to that point.
+func rejectClient(ctx context.Context, c net.Conn, reason string) {
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now().Add(lingerTimeout)) })()
 	properties, err := amqp091.AppendMap(nil, amqp091.Map{"product": "Warren", "version": serverVersion, "capabilities": amqp091.Map{}})
 	if err != nil {
 		return
@@ -46,13 +48,13 @@ func turnAway(ctx context.Context, c net.Conn, reason string) {
 	if _, err := c.Write(start.AppendFrame(nil, 0)); err != nil {
 		return
 	}
-	r := amqp091.NewReader(c, maxGreetingBytes)
-	for range maxGreetingFrames {
-		answer, last, err := refuseOpen(r, reason)
+	r := amqp091.NewReader(c, maxRejectionBytes)
+	for range maxRejectionFrames {
+		reply, last, err := nextRejectionReply(r, reason)
 		if err != nil {
 			return
 		}
-		if _, err := c.Write(answer); err != nil {
+		if _, err := c.Write(reply); err != nil {
 			return
 		}
 		if last {
@@ -60,12 +62,13 @@ func turnAway(ctx context.Context, c net.Conn, reason string) {
 		}
 	}
 	_ = closeWrite(c)
-	_ = c.SetReadDeadline(time.Now().Add(lingerLimit))
+	_ = c.SetReadDeadline(time.Now().Add(lingerTimeout))
 	_, _ = io.Copy(io.Discard, c)
 }
 
-// refuseOpen reads a frame and returns what to answer; last says that nothing follows.
-func refuseOpen(r *amqp091.Reader, reason string) (answer []byte, last bool, err error) {
+// nextRejectionReply reads one handshake frame and returns the reply, if any. last is true if the
+// handshake ends with this reply.
+func nextRejectionReply(r *amqp091.Reader, reason string) (reply []byte, last bool, err error) {
 	f, err := r.Next()
 	if err != nil || f.Type != amqp091.FrameMethod {
 		return nil, false, err
@@ -80,7 +83,7 @@ func refuseOpen(r *amqp091.Reader, reason string) (answer []byte, last bool, err
 		m := amqp091.ConnectionTune{ChannelMax: 2047, FrameMax: 128 << 10, Heartbeat: 60}
 		return m.AppendFrame(nil, 0), false, err
 	case amqp091.ConnectionOpenID:
-		return forced(reason), true, err
+		return forcedClose(reason), true, err
 	case amqp091.ConnectionCloseID:
 		return new(amqp091.ConnectionCloseOk).AppendFrame(nil, 0), true, err
 	}

@@ -1,0 +1,20 @@
+// Package relay lets AMQP and HTTP clients connect to any node of a cluster. On the leader,
+// [Server] passes a connection to the AMQP front end. On a follower, it forwards the connection's
+// bytes to the leader through the Raft port. [Web] does the same for HTTP requests.
+//
+// # Guarantees
+//
+// The front end sees the original client's addresses. The relay does not interpret AMQP beyond
+// frame boundaries and the opening and closing handshakes. If the leader is lost before it has
+// responded, the relay tries the next leader without involving the client. If it is lost later, the
+// relay sends connection.close with code 320 (CONNECTION_FORCED), unless that would interrupt a
+// partly forwarded frame, and closes the connection.
+//
+// # Goroutines and locks
+//
+// A relayed connection has one goroutine for each direction. A Server also runs one goroutine that
+// watches for leader changes and one that detects unresponsive followers. A Web runs an HTTP server
+// for the requests of other nodes.
+//
+// Server.mu and connection.mu are never held together.
+package relay
