@@ -10,46 +10,47 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// check returns what is wrong with a request by itself, whatever there is in the broker: names and keys that AMQP 0-9-1
-// could not carry, arguments that are no field table, bodies that must come in parts. user is who sends it.
+// check validates a request without consulting the broker's state. It rejects names and keys that
+// AMQP 0-9-1 cannot represent, malformed argument tables, and bodies too large for one frame. user
+// is the authenticated user.
 func check(f native.Frame, user string) error {
 	switch f := f.(type) {
 	case *native.ExchangeDeclare:
-		return all(names(f.Name, f.Kind), arguments(f.Arguments))
+		return firstError(checkNames(f.Name, f.Kind), checkArguments(f.Arguments))
 	case *native.ExchangeDelete:
-		return names(f.Name)
+		return checkNames(f.Name)
 	case *native.QueueDeclare:
-		return all(names(f.Name), arguments(f.Arguments))
+		return firstError(checkNames(f.Name), checkArguments(f.Arguments))
 	case *native.QueueDelete:
-		return names(f.Name)
+		return checkNames(f.Name)
 	case *native.Purge:
-		return names(f.Name)
+		return checkNames(f.Name)
 	case *native.Bind:
 		return checkBinding(&f.Binding)
 	case *native.Unbind:
 		return checkBinding(&f.Binding)
 	case *native.Consume:
-		return all(names(f.Queue), key("a consumer tag", f.ConsumerTag), arguments(f.Arguments))
+		return firstError(checkNames(f.Queue), checkString("consumer tag", f.ConsumerTag), checkArguments(f.Arguments))
 	case *native.Cancel:
-		return key("a consumer tag", f.ConsumerTag)
+		return checkString("consumer tag", f.ConsumerTag)
 	case *native.Get:
-		return names(f.Queue)
+		return checkNames(f.Queue)
 	case *native.Peek:
-		return names(f.Queue)
+		return checkNames(f.Queue)
 	case *native.Move:
-		return all(names(f.Queue, f.To), key("a routing key", f.RoutingKey))
+		return firstError(checkNames(f.Queue, f.To), checkString("routing key", f.RoutingKey))
 	case *native.PolicyPut:
-		return all(names(f.Name), key("apply-to", f.ApplyTo), arguments(f.Definition))
+		return firstError(checkNames(f.Name), checkString("apply-to", f.ApplyTo), checkArguments(f.Definition))
 	case *native.PolicyDelete:
-		return names(f.Name)
+		return checkNames(f.Name)
 	case *native.LimitPut:
-		return names(f.User, f.Name)
+		return checkNames(f.User, f.Name)
 	case *native.VhostPut:
-		return names(f.Name)
+		return checkNames(f.Name)
 	case *native.VhostDelete:
-		return names(f.Name)
+		return checkNames(f.Name)
 	case *native.BodyPart:
-		return inline("a body part", f.Bytes)
+		return checkInlineSize("body part", f.Bytes)
 	case *native.Tx:
 		for i := range f.Operations {
 			if o := &f.Operations[i]; o.Kind == native.TypePublish {
@@ -63,40 +64,42 @@ func check(f native.Frame, user string) error {
 }
 
 func checkBinding(b *native.Binding) error {
-	return all(names(b.Destination, b.Exchange), key("a binding key", b.BindingKey), arguments(b.Arguments))
+	return firstError(checkNames(b.Destination, b.Exchange), checkString("binding key", b.BindingKey), checkArguments(b.Arguments))
 }
 
-// checkPublish is for each publish: it allocates nothing when all is well.
+// checkPublish validates a publish. It is on the hot path and does not allocate for a valid
+// message.
 func checkPublish(user, exchange, routingKey string, properties, body []byte, upload uint64) error {
-	if err := names(exchange); err != nil {
+	if err := checkNames(exchange); err != nil {
 		return err
 	}
-	if err := key("a routing key", routingKey); err != nil {
+	if err := checkString("routing key", routingKey); err != nil {
 		return err
 	}
 	if len(properties) > native.MaxPropertyBytes {
-		return refusal(native.ContentTooLarge, "CONTENT_TOO_LARGE - properties of %d bytes, at most %d are allowed: put what is large into the body", len(properties), native.MaxPropertyBytes)
+		return refusal(native.ContentTooLarge, "CONTENT_TOO_LARGE - message properties of %d bytes exceed the limit of %d; move large values into the body", len(properties), native.MaxPropertyBytes)
 	}
 	if err := native.CheckProperties(properties); err != nil {
 		return refusal(native.SyntaxError, "SYNTAX_ERROR - %v", err)
 	}
-	if id, ok := native.UserID(properties); ok && string(id) != user { // consumers take it for checked
+	// Consumers trust user_id because the broker has verified it.
+	if id, ok := native.UserID(properties); ok && string(id) != user {
 		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - user_id property set to '%s' but authenticated user was '%s'", id, user)
 	}
 	if !fsm.ValidExpiration(properties) {
-		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - an expiration is a number of milliseconds in digits, at most ten years")
+		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - expiration must be a number of milliseconds in decimal digits, at most ten years")
 	}
 	switch reply := broker.IsReply(exchange, routingKey); {
-	case reply && upload != 0: // parts go through the log, and a direct reply does not
-		return refusal(native.ContentTooLarge, "CONTENT_TOO_LARGE - a direct reply in parts: it comes in one frame")
+	case reply && upload != 0: // parts go through the log, but direct replies bypass it
+		return refusal(native.ContentTooLarge, "CONTENT_TOO_LARGE - a direct reply cannot be sent in parts; send it in one frame")
 	case reply:
 		return nil
 	}
-	return inline("a body", body)
+	return checkInlineSize("message body", body)
 }
 
-// all returns the first error.
-func all(errs ...error) error {
+// firstError returns the first non-nil error, or nil.
+func firstError(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
 			return err
@@ -105,39 +108,40 @@ func all(errs ...error) error {
 	return nil
 }
 
-// names checks names of objects: line breaks are not for AMQP clients, which have them taken out.
-func names(list ...string) error {
+// checkNames validates object names. Line breaks are rejected because the AMQP front end strips
+// them, so AMQP clients could not refer to such an object.
+func checkNames(list ...string) error {
 	for _, name := range list {
-		if err := key("a name", name); err != nil {
+		if err := checkString("name", name); err != nil {
 			return err
 		}
 		if strings.ContainsAny(name, "\r\n") {
-			return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - a name has no line breaks: %q", clip(name))
+			return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - name must not contain line breaks: %q", clip(name))
 		}
 	}
 	return nil
 }
 
-func key(what, s string) error {
+func checkString(field, s string) error {
 	if len(s) > fsm.MaxNameBytes {
-		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - %s has at most %d bytes, this one has %d", what, fsm.MaxNameBytes, len(s))
+		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - %s must be at most %d bytes, got %d", field, fsm.MaxNameBytes, len(s))
 	}
 	if !utf8.ValidString(s) {
-		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - %s is valid UTF-8, this one is not: %q", what, clip(s))
+		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - %s must be valid UTF-8: %q", field, clip(s))
 	}
 	return nil
 }
 
-func arguments(table []byte) error {
+func checkArguments(table []byte) error {
 	if err := native.CheckTable(table); err != nil {
-		return refusal(native.SyntaxError, "SYNTAX_ERROR - the arguments: %v", err)
+		return refusal(native.SyntaxError, "SYNTAX_ERROR - invalid arguments: %v", err)
 	}
 	return nil
 }
 
-func inline(what string, body []byte) error {
+func checkInlineSize(field string, body []byte) error {
 	if len(body) > native.MaxInlineBody {
-		return refusal(native.ContentTooLarge, "CONTENT_TOO_LARGE - %s of %d bytes in one frame, at most %d are allowed: send a larger body in parts", what, len(body), native.MaxInlineBody)
+		return refusal(native.ContentTooLarge, "CONTENT_TOO_LARGE - %s of %d bytes exceeds the limit of %d per frame; send a larger body in parts", field, len(body), native.MaxInlineBody)
 	}
 	return nil
 }
@@ -146,7 +150,7 @@ func refusal(code native.Code, format string, args ...any) error {
 	return &broker.Error{Code: fsm.Code(code), Message: fmt.Sprintf(format, args...)}
 }
 
-// clip keeps a client's text short in an answer to it.
+// clip truncates client-supplied text to 64 bytes for use in a response.
 func clip(s string) string { return clipTo(s, 64) }
 
 func clipTo(s string, n int) string {

@@ -17,57 +17,58 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// connection is one client. Its reader is run itself; its writer is the Outgoing's goroutine; a channel with requests
-// that wait for the log has a worker of its own, so that no channel delays another.
+// connection is the server side of one native connection. The goroutine that calls run reads
+// frames, and the Outgoing's goroutine writes them. Each channel runs slow requests on its own
+// worker, so that channels do not delay each other.
 type connection struct {
 	server  *Server
 	conn    net.Conn
 	reader  *native.Reader
 	reads   *netio.DeadlineReader
 	out     *broker.Outgoing
-	quit    chan struct{}   // closed by the server when it closes
-	context context.Context // ends with the connection
+	quit    chan struct{}   // closed by Server.Close
+	context context.Context // cancelled when the connection closes
 	cancel  context.CancelFunc
-	work    sync.WaitGroup // writer, watcher, workers
+	work    sync.WaitGroup // tracks the writer, the watcher and the channel workers
 
-	blocked  string        // why publishes are held up, as the client was told; greet's, then watch's
-	members  []string      // as the client was told; greet's, then watch's
-	frameMax int           // of what the client is sent, bytes of payload; greet sets it before there is anything to send
-	uploads  atomic.Uint64 // bodies sent in parts
+	blocked  string        // last blocked reason sent; used by handshake, then by watch
+	members  []string      // last member addresses sent; used by handshake, then by watch
+	frameMax int           // negotiated payload limit in bytes; constant after the handshake
+	uploads  atomic.Uint64 // counts the bodies sent to the client in parts
 	waiting  *broker.Waiting
 
-	// Only the reader uses these.
-	hello    native.Hello
-	user     string // as which the client logged in; empty: anonymous
-	session  *broker.Session
-	channels map[uint32]*channel // open
-	closing  map[uint32]*channel // those whose close may not be answered yet
-	pending  publishes
-	told     int // bytes of an unfinished frame, as the session knows
+	// Only the reader goroutine uses these fields.
+	hello      native.Hello
+	user       string // authenticated user; empty for an anonymous client
+	session    *broker.Session
+	channels   map[uint32]*channel // open channels
+	closing    map[uint32]*channel // closed channels whose response may be pending
+	batch      publishBatch
+	lastLeader int // bytes of an incomplete frame, as last reported to the session
 
 	mu      sync.Mutex
-	current *broker.Session // session, for the other goroutines; guarded by mu
+	current *broker.Session // copy of session for other goroutines; guarded by mu
 	opened  chan struct{}   // closed when current is set; guarded by mu
 }
 
 func newConnection(s *Server, c net.Conn) *connection {
 	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), quit: make(chan struct{}), channels: map[uint32]*channel{}, closing: map[uint32]*channel{}, opened: make(chan struct{})}
-	n.reads = netio.NewDeadlineReader(c, n.tellUnfinished)
+	n.reads = netio.NewDeadlineReader(c, n.reportUnfinished)
 	n.reader = native.NewReader(n.reads, helloFrameMax)
 	n.out = s.broker.NewOutgoing(c, n.drained)
 	n.context, n.cancel = context.WithCancel(context.Background())
 	return n
 }
 
-// run reads until the connection ends, then cleans up after it.
+// run serves the connection and returns when all its goroutines have exited.
 func (n *connection) run() {
-	defer n.server.forget(n)
+	defer n.server.remove(n)
 	n.work.Go(func() {
 		_ = n.out.Run()
 		n.cancel()
-		_ = n.conn.Close() // everything is written, or nothing can be: the reader ends too
+		_ = n.conn.Close() // the writer has finished or failed, so stop the reader too
 	})
-	if n.greet() {
+	if n.handshake() {
 		n.server.broker.Greeted(n.conn)
 		n.work.Go(n.watch)
 		n.read()
@@ -80,19 +81,19 @@ func (n *connection) run() {
 	n.work.Wait()
 }
 
-// tellUnfinished tells the broker what is kept of a large frame that has not come in completely.
-func (n *connection) tellUnfinished() {
+// reportUnfinished reports the memory held by a large incomplete frame to the session.
+func (n *connection) reportUnfinished() {
 	now := n.reader.Partial()
 	if now <= helloFrameMax {
 		now = 0
 	}
-	if n.session != nil && now != n.told {
-		n.session.Unfinished(int64(now - n.told))
-		n.told = now
+	if n.session != nil && now != n.lastLeader {
+		n.session.Unfinished(int64(now - n.lastLeader))
+		n.lastLeader = now
 	}
 }
 
-// drained tells the broker that deliveries may go on.
+// drained tells the session that the write buffer has capacity for deliveries again.
 func (n *connection) drained() {
 	n.mu.Lock()
 	s := n.current
@@ -102,8 +103,8 @@ func (n *connection) drained() {
 	}
 }
 
-// greet reads hello and answers it; false ends the connection.
-func (n *connection) greet() bool {
+// handshake reads the hello frame and responds. It returns false if the connection must close.
+func (n *connection) handshake() bool {
 	n.reads.SetDeadline(time.Now().Add(helloTimeout))
 	t, payload, err := n.reader.Next()
 	h := &n.hello
@@ -113,42 +114,43 @@ func (n *connection) greet() bool {
 	case err != nil:
 		return false
 	case t != native.TypeHello:
-		return n.refuse(t, payload, native.CommandInvalid, "COMMAND_INVALID - the first frame of a connection is hello, this one is "+t.String())
+		return n.refuse(t, payload, native.CommandInvalid, "COMMAND_INVALID - the first frame must be hello, got "+t.String())
 	}
 	if err := native.Decode(payload, h); err != nil {
 		return n.refuse(t, payload, native.SyntaxError, "SYNTAX_ERROR - "+err.Error())
 	}
 	switch {
 	case h.Version != native.ProtocolVersion:
-		return n.refuse(t, payload, native.NotImplemented, "NOT_IMPLEMENTED - this node speaks version 1 of the protocol; use a client that does")
-	case !n.authorized(h):
+		return n.refuse(t, payload, native.NotImplemented, "NOT_IMPLEMENTED - unsupported protocol version; use a client that supports version 1")
+	case !n.authenticate(h):
 		return n.refuse(t, payload, native.AccessRefused, "ACCESS_REFUSED - login was refused using authentication mechanism "+clip(h.Mechanism))
 	case h.FrameMax != 0 && h.FrameMax < native.MinFrameMax:
-		return n.refuse(t, payload, native.NotAllowed, "NOT_ALLOWED - the frame maximum is at least 65536 bytes")
+		return n.refuse(t, payload, native.NotAllowed, "NOT_ALLOWED - the maximum frame size must be at least 65536 bytes")
 	}
 	frameMax := uint32(native.DefaultFrameMax)
 	if h.FrameMax != 0 {
 		frameMax = min(frameMax, h.FrameMax)
 	}
 	heartbeat := min(h.Heartbeat, maxHeartbeat)
-	n.frameMax = int(frameMax) // the reader's is that from the first channel on
+	n.frameMax = int(frameMax) // the reader adopts this limit when the first channel opens
 	self, cluster := n.server.broker.Self()
 	where := n.server.broker.Where()
 	n.members = addresses(where)
 	n.send(&native.HelloOK{Reply: native.Reply{Head: h.Head, Of: native.TypeHello}, NodeID: self.NodeID, ClusterID: cluster,
 		Leader: where.Leader.Native, Members: n.members, FrameMax: frameMax, Heartbeat: heartbeat})
-	n.tellFlow() // before it can have a channel, on which it would publish again what another connection left open
-	every := time.Duration(heartbeat) * time.Second
-	n.reads.SetIdleTimeout(2 * every)
+	// Report an alarm before the client can open a channel and resend unconfirmed publishes.
+	n.sendFlow()
+	interval := time.Duration(heartbeat) * time.Second
+	n.reads.SetIdleTimeout(2 * interval)
 	if heartbeat > 0 {
-		n.out.Beat(every/2, func() { n.send(&native.Heartbeat{}) })
+		n.out.Beat(interval/2, func() { n.send(&native.Heartbeat{}) })
 	}
 	return true
 }
 
-// authorized reports whether a login is good. Until there are users and permissions, whoever does not say who it is
-// may do everything as well: the port belongs in a network that is trusted.
-func (n *connection) authorized(h *native.Hello) bool {
+// authenticate reports whether the login in h is accepted. Anonymous clients are accepted and have
+// full access, so the port must only be reachable from a trusted network.
+func (n *connection) authenticate(h *native.Hello) bool {
 	switch h.Mechanism {
 	case "ANONYMOUS", "":
 		return true
@@ -174,7 +176,8 @@ func addresses(w broker.Where) []string {
 	return list
 }
 
-// refuse answers a frame that ends the connection. It returns false, for its callers to return.
+// refuse sends an error response to a frame that closes the connection. It always returns false, so
+// that callers can return its result.
 func (n *connection) refuse(t native.Type, payload []byte, code native.Code, text string) bool {
 	n.server.broker.Rejected()
 	head, _ := native.PeekHead(payload)
@@ -182,21 +185,21 @@ func (n *connection) refuse(t native.Type, payload []byte, code native.Code, tex
 	return false
 }
 
-// send appends a frame to what goes out.
+// send appends a frame to the write buffer.
 func (n *connection) send(f native.Frame) {
 	n.out.Append(func(b []byte) []byte { return native.Append(b, f) })
 }
 
-// watch tells a client who leads whenever that changes, and ends the connection when the leadership that served it
-// does or the server closes. Now and then it looks whether the members are still those that the client knows: one that stays
-// for long would else find nobody once the last of these is gone.
+// watch sends leader changes and alarm changes to the client, and closes the connection when its
+// session ends or the server shuts down. It also polls the cluster's membership and sends updates,
+// so that a long-lived client can still reconnect after all the nodes it first knew are gone.
 func (n *connection) watch() {
-	told := ""
-	look := time.NewTicker(membersInterval)
-	defer look.Stop()
+	lastLeader := ""
+	ticker := time.NewTicker(membersInterval)
+	defer ticker.Stop()
 	for {
 		changed := n.server.broker.Changed()
-		flow := n.tellFlow()
+		flow := n.sendFlow()
 		n.mu.Lock()
 		s, opened := n.current, n.opened
 		n.mu.Unlock()
@@ -208,8 +211,8 @@ func (n *connection) watch() {
 		var ended <-chan struct{}
 		if s != nil {
 			ended, opened = s.Ended(), nil
-		} else if !where.Serving && where.Leader.Native != told {
-			told = where.Leader.Native
+		} else if !where.Serving && where.Leader.Native != lastLeader {
+			lastLeader = where.Leader.Native
 			n.redirect(where)
 		}
 		select {
@@ -225,15 +228,16 @@ func (n *connection) watch() {
 		case <-opened:
 		case <-changed:
 		case <-flow:
-		case <-look.C:
+		case <-ticker.C:
 		case <-n.context.Done():
 			return
 		}
 	}
 }
 
-// tellFlow tells the client when publishes are held up, and when they no longer are. What it returns is closed when that changes.
-func (n *connection) tellFlow() <-chan struct{} {
+// sendFlow sends a flow frame if publishing has become blocked or unblocked since the last call.
+// The returned channel is closed on the next change.
+func (n *connection) sendFlow() <-chan struct{} {
 	reason, changed := n.server.broker.Flow()
 	if reason != n.blocked {
 		n.blocked = reason
@@ -246,8 +250,8 @@ func (n *connection) redirect(w broker.Where) {
 	n.send(&native.Redirect{Leader: w.Leader.Native, Term: w.Term, Members: addresses(w)})
 }
 
-// open starts the session at the first channel.
-func (n *connection) open() error {
+// openSession starts the broker session when the client opens its first channel.
+func (n *connection) openSession() error {
 	client := broker.Client{Name: strings.ToValidUTF8(clipTo(n.hello.ClientName, fsm.MaxNameBytes), "?"), Peer: n.conn.RemoteAddr().String(),
 		Local: n.conn.LocalAddr().String(), User: n.user, Protocol: "native", Mechanism: n.hello.Mechanism}
 	s, err := n.server.broker.Open(client, n.hello.Vhost, n)
@@ -262,7 +266,7 @@ func (n *connection) open() error {
 	return nil
 }
 
-// read serves frames until the connection ends.
+// read handles frames until the connection closes.
 func (n *connection) read() {
 	defer n.flush()
 	for {
@@ -277,7 +281,7 @@ func (n *connection) read() {
 		}
 		if err != nil {
 			if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
-				n.server.log.Debug("a client's connection ended", "peer", n.conn.RemoteAddr().String(), "error", err)
+				n.server.log.Debug("native connection lost", "peer", n.conn.RemoteAddr().String(), "error", err)
 			}
 			return
 		}

@@ -7,23 +7,23 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// TestADeletedQueueStaysAway: who declared a queue and was told that it is gone does not bring it back with the next leader.
-// Nobody would consume what its bindings lead there.
-func TestADeletedQueueStaysAway(t *testing.T) {
+// A client that was told that its queue was deleted must not redeclare it after a leader change.
+// The queue would collect messages through its bindings and have no consumer.
+func TestClientDoesNotRedeclareDeletedQueue(t *testing.T) {
 	node := start(t)
 	_, ch := dial(t, node)
 	declare(t, ch, client.Queue{Name: "q", Durable: true})
-	ok(t, ch.Bind(within(t), "amq.fanout", "q", "", nil))
-	s := must[*client.Consumer](t)(ch.Consume(within(t), "q", client.ConsumeOptions{}))
+	ok(t, ch.Bind(testContext(t), "amq.fanout", "q", "", nil))
+	s := must[*client.Consumer](t)(ch.Consume(testContext(t), "q", client.ConsumeOptions{}))
 	_, operator := dial(t, node)
-	must[uint64](t)(operator.DeleteQueue(within(t), "q", false, false))
+	must[uint64](t)(operator.DeleteQueue(testContext(t), "q", false, false))
 	for range s.Deliveries() {
 	}
 	if !errors.Is(s.Err(), client.ErrCancelled) {
 		t.Fatal(s.Err())
 	}
 	node.lead(true)
-	if c := must[client.Confirmation](t)(ch.Publish(within(t), "amq.fanout", "", client.Message{})); c.Routed != 0 {
-		t.Fatal("the queue is back")
+	if c := must[client.Confirmation](t)(ch.Publish(testContext(t), "amq.fanout", "", client.Message{})); c.Routed != 0 {
+		t.Fatal("the deleted queue was redeclared")
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Bytes of a frame beside the texts, properties and body in it: at most so many.
+// Upper bounds on the bytes that a frame needs in addition to its strings, properties and body.
 const (
-	deliveryOverhead = 128 // of a deliver, a get response or a return
-	partOverhead     = 64  // of a body part
+	deliveryOverhead = 128 // deliver frames, get responses and return frames
+	partOverhead     = 64  // body part frames
 )
 
-// Deliver writes a delivery (broker.Receiver).
+// Deliver implements broker.Receiver by appending a delivery to the write buffer.
 func (n *connection) Deliver(d broker.Delivery) {
 	f := native.Deliver{Head: native.Head{Channel: d.Channel}, Delivery: delivery(&d)}
 	n.deliver(f.Head, &f.Delivery, func(b []byte) []byte { return native.AppendDeliver(b, &f) })
@@ -24,36 +24,40 @@ func delivery(d *broker.Delivery) native.Delivery {
 		RoutingKey: d.Message.RoutingKey, Queue: d.Queue, Properties: d.Message.Properties, Body: d.Message.Body, ID: d.Message.ID}
 }
 
-// deliver writes the frame of a delivery, and its body in parts in front of it when they do not go together. A message
-// that does not fit into the client's frames even so ends the connection: it stays for another client.
+// deliver writes a delivery frame, preceded by the body in parts if it does not fit in that frame.
+// If the message exceeds the client's frame size even without its body, the connection closes and
+// the message is requeued for other clients.
 func (n *connection) deliver(head native.Head, d *native.Delivery, frame func([]byte) []byte) {
-	around := len(d.ConsumerTag) + len(d.Exchange) + len(d.RoutingKey) + len(d.Queue) + len(d.Properties)
-	if around+deliveryOverhead > n.frameMax {
-		n.unfit(fmt.Sprintf("a message of queue '%s' has %d bytes of properties", clip(d.Queue), len(d.Properties)))
+	metadataBytes := len(d.ConsumerTag) + len(d.Exchange) + len(d.RoutingKey) + len(d.Queue) + len(d.Properties)
+	if metadataBytes+deliveryOverhead > n.frameMax {
+		n.closeOversized(fmt.Sprintf("a message in queue '%s' has %d bytes of properties", clip(d.Queue), len(d.Properties)))
 		return
 	}
-	n.out.Append(func(b []byte) []byte { return frame(n.body(b, head, around, &d.Body, &d.Upload)) })
+	n.out.Append(func(b []byte) []byte { return frame(n.appendBodyParts(b, head, metadataBytes, &d.Body, &d.Upload)) })
 }
 
-// giveBack returns a mandatory message that reached no queue. The publisher has the parts of a body that it sent in parts.
-func (n *connection) giveBack(f *native.Return) {
+// sendReturn returns an unroutable mandatory message to its publisher. A body that was uploaded in
+// parts is not sent back, because the publisher still has it.
+func (n *connection) sendReturn(f *native.Return) {
 	f.Code, f.Text = native.NoRoute, "NO_ROUTE"
-	around := len(f.Exchange) + len(f.RoutingKey) + len(f.Properties)
-	if around+deliveryOverhead > n.frameMax {
-		n.unfit(fmt.Sprintf("a message to be returned has %d bytes of properties", len(f.Properties)))
+	metadataBytes := len(f.Exchange) + len(f.RoutingKey) + len(f.Properties)
+	if metadataBytes+deliveryOverhead > n.frameMax {
+		n.closeOversized(fmt.Sprintf("a returned message has %d bytes of properties", len(f.Properties)))
 		return
 	}
-	n.out.Append(func(b []byte) []byte { return native.Append(n.body(b, f.Head, around, &f.Body, &f.Upload), f) })
+	n.out.Append(func(b []byte) []byte {
+		return native.Append(n.appendBodyParts(b, f.Head, metadataBytes, &f.Body, &f.Upload), f)
+	})
 }
 
-// body appends a body in parts and puts their upload number in its place, unless it can stay in the frame, which has
-// so many bytes around it.
-func (n *connection) body(b []byte, head native.Head, around int, body *[]byte, upload *uint64) []byte {
+// appendBodyParts appends *body to b as part frames, clears it and sets *upload. It does nothing if
+// the body fits in a frame together with metadataBytes of other fields.
+func (n *connection) appendBodyParts(b []byte, head native.Head, metadataBytes int, body *[]byte, upload *uint64) []byte {
 	whole := *body
-	if len(whole) <= min(native.MaxInlineBody, n.frameMax-around-deliveryOverhead) {
+	if len(whole) <= min(native.MaxInlineBody, n.frameMax-metadataBytes-deliveryOverhead) {
 		return b
 	}
-	*body, *upload = nil, 1<<63|n.uploads.Add(1) // the client's own numbers are not used
+	*body, *upload = nil, 1<<63|n.uploads.Add(1) // the top bit avoids the client's upload numbers
 	size := min(native.PartBytes, n.frameMax-partOverhead)
 	for at := 0; at < len(whole); at += size {
 		part := native.BodyPart{Head: native.Head{Channel: head.Channel}, Upload: *upload, Offset: uint64(at), Total: uint64(len(whole)), Bytes: whole[at:min(at+size, len(whole))]}
@@ -62,8 +66,9 @@ func (n *connection) body(b []byte, head native.Head, around int, body *[]byte, 
 	return b
 }
 
-func (n *connection) unfit(what string) {
+func (n *connection) closeOversized(what string) {
 	n.send(&native.Reply{Code: native.FrameError, Of: native.TypeDeliver,
-		Message: fmt.Sprintf("FRAME_ERROR - %s, and this connection agreed on frames of at most %d bytes: ask for more in hello", what, n.frameMax)})
+		Message: fmt.Sprintf("FRAME_ERROR - %s, which does not fit the negotiated frame size of %d bytes; request "+
+			"a larger frame size in hello", what, n.frameMax)})
 	n.out.Close()
 }

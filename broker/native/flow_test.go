@@ -15,28 +15,28 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// startFull starts a node whose memory use is what full says.
-func startFull(t *testing.T) (node *alone, full *atomic.Uint64) {
-	full = &atomic.Uint64{}
-	return startWith(t, broker.Config{Watermarks: broker.Watermarks{MemoryUsed: full.Load, MaxMemory: 1 << 20}}), full
+// startWithMemory starts a node that reports the returned value as its memory usage.
+func startWithMemory(t *testing.T) (node *fakeNode, memoryUsed *atomic.Uint64) {
+	memoryUsed = &atomic.Uint64{}
+	return startWith(t, broker.Config{Watermarks: broker.Watermarks{MemoryUsed: memoryUsed.Load, MaxMemory: 1 << 20}}), memoryUsed
 }
 
-// While publishes are held up, acknowledgements behind them go on, on the same channel too.
-func TestHeldUpPublishesHoldNothingElseUp(t *testing.T) {
-	node, full := startFull(t)
+// While publishes are blocked, later acks are still handled, even on the same channel.
+func TestBlockedPublishesDoNotBlockOtherRequests(t *testing.T) {
+	node, memoryUsed := startWithMemory(t)
 	r := connect(t, node)
 	h := native.Head{RID: 2, Channel: 1}
 	r.send(&native.QueueDeclare{Head: h, Name: "q"}, &native.Publish{Head: h, RoutingKey: "q"}, &native.ChannelOpen{Head: native.Head{RID: 3, Channel: 2}})
 	r.expect(0, 0, 0)
 	r.send(&native.Get{Head: h, Queue: "q"})
 	r.expect(0)
-	full.Store(2 << 20)
+	memoryUsed.Store(2 << 20)
 	if kind, payload := r.next(); kind != native.TypeFlow {
-		t.Fatalf("a %s came", kind)
+		t.Fatalf("got a %s frame, want flow", kind)
 	} else if f := (native.Flow{}); native.Decode(payload, &f) != nil || !f.Blocked || f.Reason == "" {
 		t.Fatalf("%+v", f)
 	}
-	const count = 5000 // more than a channel has room for requests
+	const count = 5000 // more than a channel's request queue holds
 	var publishes []native.Frame
 	for i := range uint64(count) {
 		publishes = append(publishes, &native.Publish{Head: native.Head{RID: 100 + i, Channel: 1}, RoutingKey: "q"})
@@ -44,16 +44,18 @@ func TestHeldUpPublishesHoldNothingElseUp(t *testing.T) {
 	r.send(publishes...)
 	r.send(&native.ChannelOpen{Head: native.Head{RID: 3, Channel: 3}})
 	r.expect(0)
-	r.send(&native.BodyPart{Head: native.Head{RID: 99, Channel: 3}, Upload: 1, Total: 2 << 20, Bytes: make([]byte, 100)}, // on a channel that did nothing before
+	// The body part goes to a channel with no earlier requests.
+	r.send(&native.BodyPart{Head: native.Head{RID: 99, Channel: 3}, Upload: 1, Total: 2 << 20, Bytes: make([]byte, 100)},
 		&native.Ack{Head: native.Head{RID: 4, Channel: 1}, Ranges: []native.Range{{From: 1, To: 1}}},
 		&native.QueueDeclare{Head: native.Head{RID: 5, Channel: 2}, Name: "q", Passive: true})
 	for range 2 {
 		if p := r.reply(); p.Code != 0 || p.Of == native.TypePublish {
-			t.Fatalf("a %s was answered with %d %s", p.Of, p.Code, p.Message)
+			t.Fatalf("%s: got unexpected response %d %s", p.Of, p.Code, p.Message)
 		}
 	}
-	full.Store(0)
-	for answers, free := 0, false; answers < count+1 || !free; { // in any order
+	memoryUsed.Store(0)
+	// The responses and the flow frame may arrive in any order.
+	for answers, free := 0, false; answers < count+1 || !free; {
 		kind, payload := r.next()
 		if kind == native.TypeFlow {
 			var f native.Flow
@@ -64,173 +66,176 @@ func TestHeldUpPublishesHoldNothingElseUp(t *testing.T) {
 			continue
 		}
 		if p := (native.Reply{Of: kind.Request()}); native.Decode(payload, &p) != nil || p.Code != 0 {
-			t.Fatalf("a %s was answered with %d %s", p.Of, p.Code, p.Message)
+			t.Fatalf("%s: got unexpected response %d %s", p.Of, p.Code, p.Message)
 		}
 		answers++
 	}
 }
 
-// The client keeps publishes to itself while the broker holds them up, and says why when that takes too long.
-func TestClientHonoursFlow(t *testing.T) {
-	node, full := startFull(t)
+// The client holds back publishes while the broker blocks them, and returns ErrBlocked if their
+// context expires.
+func TestClientHoldsPublishesWhileBlocked(t *testing.T) {
+	node, memoryUsed := startWithMemory(t)
 	conn, ch := dial(t, node)
 	declare(t, ch, client.Queue{Name: "q", Durable: true})
 	publish(t, ch, "q", "a")
-	d := must[*client.Delivery](t)(ch.Get(within(t), "q", false))
-	full.Store(2 << 20)
+	d := must[*client.Delivery](t)(ch.Get(testContext(t), "q", false))
+	memoryUsed.Store(2 << 20)
 	for conn.Blocked() == "" {
-		if err := within(t).Err(); err != nil {
+		if err := testContext(t).Err(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := ch.Publish(ctx, "", "q", client.Message{}); !errors.Is(err, client.ErrBlocked) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Fatalf("a publish while they are held up: %v", err)
+		t.Fatalf("blocked publish: got %v, want ErrBlocked and DeadlineExceeded", err)
 	}
-	ok(t, d.Ack(within(t)))
-	_, late := dial(t, node) // one that connects now is told too
+	ok(t, d.Ack(testContext(t)))
+	_, late := dial(t, node) // a client that connects during the alarm is blocked too
 	ctx, cancel = context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := late.Publish(ctx, "", "q", client.Message{}); !errors.Is(err, context.DeadlineExceeded) {
-		t.Fatalf("a publish while they are held up: %v", err)
+		t.Fatalf("blocked publish: got %v, want DeadlineExceeded", err)
 	}
 	waiting := make(chan error, 1)
 	go func() {
-		_, err := ch.Publish(within(t), "", "q", client.Message{})
+		_, err := ch.Publish(testContext(t), "", "q", client.Message{})
 		waiting <- err
 	}()
-	full.Store(0)
+	memoryUsed.Store(0)
 	ok(t, <-waiting)
 	if reason := conn.Blocked(); reason != "" {
-		t.Fatalf("still held up: %s", reason)
+		t.Fatalf("the client is still blocked: %s", reason)
 	}
 }
 
-// A client that comes back while publishes are held up keeps those that it has to repeat: acknowledgements behind them would not be read.
-func TestAcknowledgementsGoOnAfterAReconnection(t *testing.T) {
-	node, full := startFull(t)
+// A client that reconnects during an alarm must not resend its unconfirmed publishes yet, or the
+// broker would not read the acks that follow them.
+func TestAcksWorkAfterReconnectDuringAlarm(t *testing.T) {
+	node, memoryUsed := startWithMemory(t)
 	var away atomic.Bool
 	var network atomic.Pointer[net.Conn]
 	node.options = append(node.options, client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 		if away.Load() {
-			return nil, errors.New("no way there")
+			return nil, errors.New("network is unreachable")
 		}
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		network.Store(&c)
 		return c, err
 	}))
 	conn, ch := dial(t, node)
-	other := must[*client.Channel](t)(conn.Channel(within(t)))
+	other := must[*client.Channel](t)(conn.Channel(testContext(t)))
 	declare(t, ch, client.Queue{Name: "q", Durable: true})
 	publish(t, ch, "q", "a")
-	s := must[*client.Consumer](t)(ch.Consume(within(t), "q", client.ConsumeOptions{}))
+	s := must[*client.Consumer](t)(ch.Consume(testContext(t), "q", client.ConsumeOptions{}))
 	next(t, s)
 	away.Store(true)
 	(*network.Load()).Close()
-	for ctx := within(t); conn.Leader() != ""; runtime.Gosched() {
+	for ctx := testContext(t); conn.Leader() != ""; runtime.Gosched() {
 		ok(t, ctx.Err())
 	}
 	var confirms []*client.Confirm
-	for range 8 { // MiB, more than may wait on a channel
-		confirms = append(confirms, must[*client.Confirm](t)(ch.PublishAsync(within(t), "", "elsewhere", client.Message{Body: make([]byte, 1<<20)})))
+	for range 8 { // 8 MiB, more than a channel may queue
+		confirms = append(confirms, must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{Body: make([]byte, 1<<20)})))
 	}
 	r := connect(t, node)
-	full.Store(2 << 20)
+	memoryUsed.Store(2 << 20)
 	if kind, _ := r.next(); kind != native.TypeFlow {
-		t.Fatalf("a %s came", kind)
+		t.Fatalf("got a %s frame, want flow", kind)
 	}
 	away.Store(false)
 	again := next(t, s)
-	for ctx := within(t); conn.Leader() == ""; runtime.Gosched() {
+	for ctx := testContext(t); conn.Leader() == ""; runtime.Gosched() {
 		ok(t, ctx.Err())
 	}
-	declare(t, other, client.Queue{Name: "q", Passive: true}) // what would be sent again is in front of it
-	ok(t, again.Ack(within(t)))
-	full.Store(0)
+	declare(t, other, client.Queue{Name: "q", Passive: true}) // any resent publishes would precede this request
+	ok(t, again.Ack(testContext(t)))
+	memoryUsed.Store(0)
 	for _, confirm := range confirms {
-		must[client.Confirmation](t)(confirm.Wait(within(t)))
+		must[client.Confirmation](t)(confirm.Wait(testContext(t)))
 	}
 }
 
-// deaf is a client's end of a connection that can keep from it what the broker says.
-type deaf struct {
+// pausableConn is a client connection whose reads the test can pause.
+type pausableConn struct {
 	net.Conn
-	hears sync.Mutex   // held while it hears nothing
-	sent  atomic.Int64 // bytes
+	readGate sync.Mutex   // held while reads are paused
+	sent     atomic.Int64 // bytes written
 }
 
-func (d *deaf) Read(b []byte) (int, error) {
+func (d *pausableConn) Read(b []byte) (int, error) {
 	n, err := d.Conn.Read(b)
-	d.hears.Lock()
-	defer d.hears.Unlock()
+	d.readGate.Lock()
+	defer d.readGate.Unlock()
 	return n, err
 }
 
-func (d *deaf) Write(b []byte) (int, error) {
+func (d *pausableConn) Write(b []byte) (int, error) {
 	d.sent.Add(int64(len(b)))
 	return d.Conn.Write(b)
 }
 
-// What is on its way when the broker begins to hold publishes up is no more than it keeps: it reads the acknowledgements behind that.
-func TestAcknowledgementsPassLargePublishes(t *testing.T) {
-	const size = 5 << 20 // more than the broker keeps
+// The client limits its publishes in flight to what the broker will buffer. So when an alarm
+// starts, the broker can still read the acks that follow them.
+func TestAcksOvertakeLargeBlockedPublishes(t *testing.T) {
+	const size = 5 << 20 // more than the broker buffers
 	for name, begin := range map[string]func(*client.Channel) (wait func() error){
-		"a large one": func(ch *client.Channel) func() error {
-			confirm := must[*client.Confirm](t)(ch.PublishAsync(within(t), "", "elsewhere", client.Message{Body: make([]byte, size)}))
-			return func() error { _, err := confirm.Wait(within(t)); return err }
+		"one large message": func(ch *client.Channel) func() error {
+			confirm := must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{Body: make([]byte, size)}))
+			return func() error { _, err := confirm.Wait(testContext(t)); return err }
 		},
 		"many": func(ch *client.Channel) func() error {
 			var last *client.Confirm
 			for range size / native.MaxInlineBody {
-				last = must[*client.Confirm](t)(ch.PublishAsync(within(t), "", "elsewhere", client.Message{Body: make([]byte, native.MaxInlineBody)}))
+				last = must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{Body: make([]byte, native.MaxInlineBody)}))
 			}
-			return func() error { _, err := last.Wait(within(t)); return err }
+			return func() error { _, err := last.Wait(testContext(t)); return err }
 		},
 		"a transaction": func(ch *client.Channel) func() error {
 			tx, done := ch.Tx(), make(chan error, 1)
 			tx.Publish("", "elsewhere", client.Message{Body: make([]byte, size)})
 			go func() {
-				_, err := tx.Commit(within(t))
+				_, err := tx.Commit(testContext(t))
 				done <- err
 			}()
 			return func() error { return <-done }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			node, full := startFull(t)
-			var network *deaf
+			node, memoryUsed := startWithMemory(t)
+			var network *pausableConn
 			node.options = append(node.options, client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 				c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-				network = &deaf{Conn: c}
+				network = &pausableConn{Conn: c}
 				return network, err
 			}))
 			_, ch := dial(t, node)
 			declare(t, ch, client.Queue{Name: "q", Durable: true})
 			publish(t, ch, "q", "a")
-			d := must[*client.Delivery](t)(ch.Get(within(t), "q", false))
+			d := must[*client.Delivery](t)(ch.Get(testContext(t), "q", false))
 			r := connect(t, node)
-			t.Cleanup(func() { full.Store(0) }) // or the connection would not close
-			network.hears.Lock()
-			full.Store(2 << 20)
+			t.Cleanup(func() { memoryUsed.Store(0) }) // otherwise the connection would not close
+			network.readGate.Lock()
+			memoryUsed.Store(2 << 20)
 			if kind, _ := r.next(); kind != native.TypeFlow {
-				t.Fatalf("a %s came", kind)
+				t.Fatalf("got a %s frame, want flow", kind)
 			}
 			before := network.sent.Load()
 			wait := begin(ch)
-			for ctx := within(t); network.sent.Load() < before+1<<20; runtime.Gosched() {
+			for ctx := testContext(t); network.sent.Load() < before+1<<20; runtime.Gosched() {
 				ok(t, ctx.Err())
 			}
-			network.hears.Unlock()
-			ok(t, d.Ack(within(t)))
-			full.Store(0)
+			network.readGate.Unlock()
+			ok(t, d.Ack(testContext(t)))
+			memoryUsed.Store(0)
 			ok(t, wait())
 		})
 	}
 }
 
 // A transaction may be larger than a frame.
-func TestLargeTransactionGoesInParts(t *testing.T) {
+func TestLargeTransactionIsSentInParts(t *testing.T) {
 	node := start(t)
 	_, ch := dial(t, node)
 	declare(t, ch, client.Queue{Name: "q", Durable: true})
@@ -239,15 +244,15 @@ func TestLargeTransactionGoesInParts(t *testing.T) {
 	for range messages {
 		tx.Publish("", "q", client.Message{Body: make([]byte, native.MaxInlineBody)})
 	}
-	if routed := must[[]uint32](t)(tx.Commit(within(t))); len(routed) != messages {
-		t.Fatalf("routed %v", routed)
+	if routed := must[[]uint32](t)(tx.Commit(testContext(t))); len(routed) != messages {
+		t.Fatalf("got routed counts %v, want one per message", routed)
 	}
 	tx = ch.Tx()
 	for range 17 {
 		tx.Publish("", "q", client.Message{Headers: map[string]any{"h": make([]byte, 1<<20-100)}})
 	}
-	if _, err := tx.Commit(within(t)); !errors.Is(err, client.ErrContentTooLarge) {
-		t.Fatalf("a transaction with 17 MiB of headers: %v", err)
+	if _, err := tx.Commit(testContext(t)); !errors.Is(err, client.ErrContentTooLarge) {
+		t.Fatalf("commit with 17 MiB of headers: got %v, want ErrContentTooLarge", err)
 	}
 	if q := declare(t, ch, client.Queue{Name: "q", Passive: true}); q.Messages != messages {
 		t.Fatalf("%+v", q)

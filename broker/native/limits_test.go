@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// next reads the next frame but heartbeats.
-func (r *raw) next() (native.Type, []byte) {
+// next reads the next frame, skipping heartbeats.
+func (r *rawClient) next() (native.Type, []byte) {
 	r.t.Helper()
 	for {
 		t, payload, err := r.reader.Next()
@@ -23,32 +23,32 @@ func (r *raw) next() (native.Type, []byte) {
 	}
 }
 
-// agree says hello with a frame maximum, opens channel 1 and from then on accepts nothing larger.
-func agree(t testing.TB, node *alone, frameMax uint32) *raw {
+// connectWithFrameMax negotiates a frame size, opens channel 1 and rejects any larger frame.
+func connectWithFrameMax(t testing.TB, node *fakeNode, frameMax uint32) *rawClient {
 	t.Helper()
-	r := bare(t, node)
+	r := dialRaw(t, node)
 	r.reader.SetMax(frameMax)
 	r.send(&native.Hello{Version: native.ProtocolVersion, Vhost: "/", FrameMax: frameMax}, &native.ChannelOpen{Head: native.Head{RID: 1, Channel: 1}})
 	for range 2 {
 		if p := r.reply(); p.Code != 0 {
-			t.Fatalf("refused: %s", p.Message)
+			t.Fatalf("handshake failed: %s", p.Message)
 		}
 	}
 	return r
 }
 
 // expect reads responses and compares their codes.
-func (r *raw) expect(want ...native.Code) {
+func (r *rawClient) expect(want ...native.Code) {
 	r.t.Helper()
 	for i, code := range want {
 		if p := r.reply(); p.Code != code {
-			r.t.Fatalf("answer %d, to a %s: %d %s, want %d", i, p.Of, p.Code, p.Message, code)
+			r.t.Fatalf("response %d (%s): got %d %s, want %d", i, p.Of, p.Code, p.Message, code)
 		}
 	}
 }
 
-// A channel's number can be used again at once: the client need not wait for the answer to its close.
-func TestChannelNumberIsFreeBehindItsClose(t *testing.T) {
+// A client may reopen a channel number without waiting for the response to its close.
+func TestChannelCanBeReopenedBeforeCloseResponse(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
 	r.send(&native.QueueDeclare{Head: native.Head{RID: 2, Channel: 1}, Name: "q"})
@@ -70,7 +70,7 @@ func TestChannelNumberIsFreeBehindItsClose(t *testing.T) {
 	for range 4 * rounds {
 		p := r.reply()
 		if p.Code != 0 {
-			t.Fatalf("answer to a %s: %d %s", p.Of, p.Code, p.Message)
+			t.Fatalf("%s: got %d %s", p.Of, p.Code, p.Message)
 		}
 		if p.Of == native.TypeChannelOpen {
 			opened++
@@ -80,12 +80,12 @@ func TestChannelNumberIsFreeBehindItsClose(t *testing.T) {
 	t2, payload := r.next()
 	var ok native.QueueDeclareOK
 	if err := native.Decode(payload, &ok); err != nil || t2 != native.TypeQueueDeclare.Response() || ok.Messages != rounds || opened != rounds {
-		t.Fatalf("%d opened; the queue is %+v (%v)", opened, ok, err)
+		t.Fatalf("opened %d channels; got queue state %+v, error %v", opened, ok, err)
 	}
 }
 
-// Other numbers may be opened and closed without waiting too, however many while nothing is committed.
-func TestClosedChannelsThatWaitAreBounded(t *testing.T) {
+// A client may pipeline opens and closes of any number of channels, even while commits stall.
+func TestPipelinedChannelOpensAndClosesSucceed(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
 	held := make(chan struct{})
@@ -102,7 +102,7 @@ func TestClosedChannelsThatWaitAreBounded(t *testing.T) {
 		}
 		_, _ = r.conn.Write(b)
 	}()
-	r.expect(0) // the first open
+	r.expect(0) // the first channel open
 	close(held)
 	for range 2 * channels {
 		r.expect(0)
@@ -110,17 +110,18 @@ func TestClosedChannelsThatWaitAreBounded(t *testing.T) {
 	<-written
 }
 
-// What the client asked for in hello holds for all that it is sent: deliveries, gets and returns come in parts that fit.
-func TestAgreedFrameMaximumIsKept(t *testing.T) {
+// The frame size negotiated in hello applies to deliveries, get responses and returns. Larger
+// bodies are sent in parts.
+func TestNegotiatedFrameSizeIsRespected(t *testing.T) {
 	node := start(t)
 	_, ch := dial(t, node)
 	declare(t, ch, client.Queue{Name: "q", Durable: true})
 	bodies := map[int][]byte{}
 	for i, size := range []int{1000, 60_000, 65_000, 65_500, 65_536, 70_000, 200_000, 1 << 20, 1<<20 + 1} {
 		bodies[i] = bytes.Repeat([]byte{byte('a' + i)}, size)
-		must[client.Confirmation](t)(ch.Publish(within(t), "", "q", client.Message{Body: bodies[i], Headers: map[string]any{"n": strings.Repeat("h", 300)}}))
+		must[client.Confirmation](t)(ch.Publish(testContext(t), "", "q", client.Message{Body: bodies[i], Headers: map[string]any{"n": strings.Repeat("h", 300)}}))
 	}
-	r := agree(t, node, native.MinFrameMax)
+	r := connectWithFrameMax(t, node, native.MinFrameMax)
 	body := func(want native.Type) []byte {
 		t.Helper()
 		var parts []byte
@@ -144,7 +145,7 @@ func TestAgreedFrameMaximumIsKept(t *testing.T) {
 					d = f.Delivery
 				}
 				if d.Upload != upload {
-					t.Fatalf("names upload %d, the parts %d", d.Upload, upload)
+					t.Fatalf("the delivery refers to upload %d, but its parts to %d", d.Upload, upload)
 				}
 				return append(d.Body, parts...)
 			}
@@ -163,7 +164,7 @@ func TestAgreedFrameMaximumIsKept(t *testing.T) {
 			t.Fatalf("delivery %d has %d bytes, want %d", i, len(got), len(bodies[i]))
 		}
 	}
-	// A return has a little more around its body than the publish had.
+	// A return frame has slightly more overhead than the publish that it returns.
 	frame := &native.Publish{Head: native.Head{RID: 5, Channel: 1}, RoutingKey: "none", Mandatory: true}
 	frame.Body = make([]byte, native.MinFrameMax-len(native.Append(nil, frame)))
 	r.send(frame)
@@ -174,23 +175,25 @@ func TestAgreedFrameMaximumIsKept(t *testing.T) {
 	}
 }
 
-// A message whose properties alone are above the client's frame maximum ends the connection, which says why, and stays.
-func TestMessageThatFitsNoFrame(t *testing.T) {
+// If a message's properties alone exceed the client's frame size, the connection closes with an
+// error and the message stays in its queue.
+func TestOversizedPropertiesCloseConnectionAndRequeue(t *testing.T) {
 	node := start(t)
 	_, ch := dial(t, node)
 	declare(t, ch, client.Queue{Name: "q", Durable: true})
-	must[client.Confirmation](t)(ch.Publish(within(t), "", "q", client.Message{Headers: map[string]any{"n": strings.Repeat("h", 100_000)}}))
-	r := agree(t, node, native.MinFrameMax)
+	must[client.Confirmation](t)(ch.Publish(testContext(t), "", "q", client.Message{Headers: map[string]any{"n": strings.Repeat("h", 100_000)}}))
+	r := connectWithFrameMax(t, node, native.MinFrameMax)
 	r.send(&native.Consume{Head: native.Head{RID: 4, Channel: 1}, Queue: "q"})
 	r.expect(0, native.FrameError)
-	for ctx := within(t); ; { // it returns once the connection is gone
+	for ctx := testContext(t); ; { // the message is requeued once the connection has closed
 		if d := must[*client.Delivery](t)(ch.Get(ctx, "q", true)); d != nil {
 			break
 		}
 	}
 }
 
-// A body above the bound of inline ones is refused, alone and in a transaction, and costs nothing else.
+// A body above the inline limit is rejected, both alone and in a transaction, and the connection
+// stays usable.
 func TestLargeInlineBodyIsRefused(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
@@ -210,11 +213,12 @@ func TestLargeInlineBodyIsRefused(t *testing.T) {
 	_, payload := r.next()
 	var purged native.PurgeOK
 	if err := native.Decode(payload, &purged); err != nil || purged.Messages != 1 {
-		t.Fatalf("%+v, %v", purged, err)
+		t.Fatalf("got %+v, %v; want 1 message purged", purged, err)
 	}
 }
 
-// Names are valid UTF-8 of at most 255 bytes, without line breaks; anything else is refused and nothing comes of it.
+// Names must be valid UTF-8 of at most 255 bytes without line breaks. A request with any other name
+// is rejected and has no effect.
 func TestNamesAreChecked(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
@@ -232,7 +236,7 @@ func TestNamesAreChecked(t *testing.T) {
 			&native.Publish{Head: h, Exchange: bad}, &native.Publish{Head: h, Exchange: bad, Mandatory: true},
 			&native.Tx{Head: h, Operations: []native.Operation{{Kind: native.TypePublish, Exchange: bad}}},
 		}
-		if !strings.ContainsAny(bad, "\r\n") { // keys and tags may have them
+		if !strings.ContainsAny(bad, "\r\n") { // keys and consumer tags may contain line breaks
 			frames = append(frames, &native.Publish{Head: h, RoutingKey: bad}, &native.Bind{Head: h, Binding: native.Binding{Destination: "q", Exchange: "amq.topic", BindingKey: bad}},
 				&native.Consume{Head: h, Queue: "q", ConsumerTag: bad}, &native.Cancel{Head: h, ConsumerTag: bad},
 				&native.Tx{Head: h, Operations: []native.Operation{{Kind: native.TypePublish, RoutingKey: bad}}})
@@ -240,7 +244,7 @@ func TestNamesAreChecked(t *testing.T) {
 		for _, f := range frames {
 			r.send(f)
 			if p := r.reply(); p.Code != native.PreconditionFailed || len(p.Message) > 400 || p.Of != f.FrameType() {
-				t.Errorf("%s with a name %.10q: %d %.200s", f.FrameType(), bad, p.Code, p.Message)
+				t.Errorf("%s with name %.10q: got %d %.200s", f.FrameType(), bad, p.Code, p.Message)
 			}
 		}
 	}
@@ -252,11 +256,12 @@ func TestNamesAreChecked(t *testing.T) {
 	_, payload := r.next()
 	var list native.ListOK
 	if err := native.Decode(payload, &list); err != nil || list.Total != 0 {
-		t.Errorf("%d queues are left, %v", list.Total, err)
+		t.Errorf("got %d queues, %v; want 0", list.Total, err)
 	}
 }
 
-// Property bytes and arguments that are none are refused one by one: the publishes around them are confirmed.
+// A request with malformed properties or arguments is rejected individually. The publishes around
+// it are confirmed.
 func TestMalformedPropertiesAreRefused(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
@@ -285,7 +290,7 @@ func TestMalformedPropertiesAreRefused(t *testing.T) {
 			want = native.SyntaxError
 		}
 		if codes[rid].Code != want {
-			t.Errorf("publish %d: %d %s, want %d", rid, codes[rid].Code, codes[rid].Message, want)
+			t.Errorf("publish %d: got %d %s, want %d", rid, codes[rid].Code, codes[rid].Message, want)
 		}
 	}
 	h := native.Head{RID: 90, Channel: 1}
@@ -302,18 +307,18 @@ func TestMalformedPropertiesAreRefused(t *testing.T) {
 	}
 }
 
-// Properties that an AMQP consumer could not be sent are refused: some clients end their connection for a content header
-// above frame_max, and would with each delivery of the message.
-func TestPropertiesFitAFrameOfAMQP(t *testing.T) {
+// Properties too large for an AMQP frame are rejected. Some AMQP clients disconnect on a content
+// header above frame_max, and would do so on every redelivery.
+func TestPropertiesMustFitInAMQPFrame(t *testing.T) {
 	r := connect(t, start(t))
 	r.send(&native.QueueDeclare{Head: native.Head{RID: 2, Channel: 1}, Name: "q"})
 	r.expect(0)
 	properties := func(header int) []byte {
 		return must[[]byte](t)(native.AppendProperties(nil, &native.Properties{Headers: map[string]any{"n": strings.Repeat("h", header)}}))
 	}
-	const around = 7 + 2 + 2 + 8 + 1 // of the frame: its head, class, weight, size of the body, its end
-	room := 131_072 - around - len(properties(0))
-	for header, code := range map[int]native.Code{room: native.OK, room + 1: native.ContentTooLarge} {
+	const overhead = 7 + 2 + 2 + 8 + 1 // frame header, class, weight, body size and end byte
+	maxHeader := 131_072 - overhead - len(properties(0))
+	for header, code := range map[int]native.Code{maxHeader: native.OK, maxHeader + 1: native.ContentTooLarge} {
 		r.send(&native.Publish{Head: native.Head{RID: 3, Channel: 1}, RoutingKey: "q", Properties: properties(header)})
 		r.expect(code)
 		r.send(&native.Tx{Head: native.Head{RID: 4, Channel: 1}, Operations: []native.Operation{{Kind: native.TypePublish, RoutingKey: "q", Properties: properties(header)}}})

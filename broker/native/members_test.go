@@ -12,13 +12,13 @@ import (
 	"github.com/warrenmq/warren/cluster/clustertest"
 )
 
-// A client that is connected for long learns of nodes that came meanwhile: when the last one that it began with vanishes, which tells
-// nobody anything any more, it goes on with those.
-func TestNodesThatComeLaterAreKnown(t *testing.T) {
+// A long-lived client learns of nodes that join later, so it can reconnect to them when the last
+// node that it originally knew crashes.
+func TestClientLearnsOfNewNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := clustertest.NewNetwork()
 		network.Delay(time.Millisecond)
-		on := func(machine string) *alone {
+		on := func(machine string) *fakeNode {
 			return startOn(t, broker.Config{}, must[net.Listener](t)(network.Machine(machine).Listen(machine+":5670")))
 		}
 		old, fresh := on("old"), on("fresh")

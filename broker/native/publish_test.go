@@ -7,40 +7,41 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// A message with an expiration that is no time would live for ever: its publish is refused, as AMQP's is.
-func TestWrongExpirationsAreRefused(t *testing.T) {
+// A message with an unparsable expiration would never expire, so it is rejected, as over AMQP.
+func TestInvalidExpirationsAreRejected(t *testing.T) {
 	_, ch := dial(t, start(t))
 	for expiration, right := range map[string]bool{"": true, "0": true, "60000": true, "315360000000": true,
 		"5s": false, "-1": false, "1.5": false, " 1": false, "315360000001": false, "99999999999999999999": false} {
-		_, err := ch.Publish(within(t), "amq.fanout", "", client.Message{Expiration: expiration})
+		_, err := ch.Publish(testContext(t), "amq.fanout", "", client.Message{Expiration: expiration})
 		if right && err != nil || !right && !errors.Is(err, client.ErrPreconditionFailed) {
-			t.Errorf("expiration %q: %v", expiration, err)
+			t.Errorf("expiration %q: got unexpected result %v", expiration, err)
 		}
 	}
 }
 
-// TestUserIDIsThatOfTheLogin, as over AMQP: consumers take it for checked. Who did not log in is nobody.
-func TestUserIDIsThatOfTheLogin(t *testing.T) {
+// Consumers trust user_id, so it must match the login, as over AMQP. An anonymous client cannot set
+// it.
+func TestUserIDMustMatchLogin(t *testing.T) {
 	node := start(t)
 	for login, right := range map[string]string{"": "", "guest": "guest"} {
 		var o []client.Option
 		if login != "" {
 			o = append(o, client.WithCredentials(login, "guest"))
 		}
-		c := must[*client.Connection](t)(client.Dial(within(t), []string{node.address}, o...))
-		ch := must[*client.Channel](t)(c.Channel(within(t)))
+		c := must[*client.Connection](t)(client.Dial(testContext(t), []string{node.address}, o...))
+		ch := must[*client.Channel](t)(c.Channel(testContext(t)))
 		for _, user := range []string{"", "guest", "bob"} {
 			m := client.Message{UserID: user}
-			_, err := ch.Publish(within(t), "amq.fanout", "", m)
+			_, err := ch.Publish(testContext(t), "amq.fanout", "", m)
 			tx := ch.Tx()
 			tx.Publish("amq.fanout", "", m)
-			_, txErr := tx.Commit(within(t))
+			_, txErr := tx.Commit(testContext(t))
 			for _, err := range []error{err, txErr} {
 				if ok := user == "" || user == right; ok && err != nil || !ok && !errors.Is(err, client.ErrPreconditionFailed) {
-					t.Errorf("user_id %q of the login %q: %v", user, login, err)
+					t.Errorf("user_id %q with login %q: got unexpected result %v", user, login, err)
 				}
 			}
 		}
-		_ = c.Close(within(t))
+		_ = c.Close(testContext(t))
 	}
 }

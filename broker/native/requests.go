@@ -8,16 +8,16 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// serve handles one frame; false ends the connection.
+// serve handles one frame. It returns false if the connection must close.
 func (n *connection) serve(t native.Type, payload []byte) bool {
-	if t == native.TypePublish { // first: it is the one that counts
+	if t == native.TypePublish { // fast path for the most frequent frame
 		var p native.Publish
 		if err := native.DecodePublish(payload, &p); err != nil {
 			return n.refuse(t, payload, native.SyntaxError, "SYNTAX_ERROR - "+err.Error())
 		}
 		c := n.channels[p.Channel]
 		if c == nil {
-			return n.noChannel(t, p.Head)
+			return n.serveWithoutChannel(t, p.Head)
 		}
 		n.publish(c, &p, len(payload))
 		return true
@@ -26,9 +26,9 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	if t == native.TypeHeartbeat {
 		return true
 	}
-	f := request(t)
+	f := newRequest(t)
 	if f == nil {
-		return n.refuse(t, payload, native.CommandInvalid, "COMMAND_INVALID - a client does not send "+t.String())
+		return n.refuse(t, payload, native.CommandInvalid, "COMMAND_INVALID - unexpected frame from a client: "+t.String())
 	}
 	if err := native.Decode(payload, f); err != nil {
 		return n.refuse(t, payload, native.SyntaxError, "SYNTAX_ERROR - "+err.Error())
@@ -43,45 +43,47 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	}
 	c := n.channels[head.Channel]
 	if c == nil {
-		return n.noChannel(t, head)
+		return n.serveWithoutChannel(t, head)
 	}
 	if err := check(f, n.user); err != nil {
-		c.direct(len(payload), func() {
+		c.runOrEnqueue(len(payload), func() {
 			if tx, ok := f.(*native.Tx); ok {
-				n.abandon(tx)
+				n.abandonUploads(tx)
 			}
 			n.fail(t, head, err)
 		})
 		return true
 	}
-	switch f := f.(type) { // what needs no answer of the log goes on at once when nothing is in front of it
+	switch f := f.(type) { // acks and nacks do not block, so they can usually skip the worker
 	case *native.Ack:
-		c.settle(len(payload), func() { c.Settle(fsm.Acknowledge, ranges(f.Ranges), c.settled(t, f.RID)) })
+		c.settle(len(payload), func() { c.Settle(fsm.Acknowledge, ranges(f.Ranges), c.settleCallback(t, f.RID)) })
 		return true
 	case *native.Nack:
 		kind := fsm.Reject
 		if f.Requeue {
 			kind = fsm.Return
 		}
-		c.settle(len(payload), func() { c.Settle(kind, ranges(f.Ranges), c.settled(t, f.RID)) })
+		c.settle(len(payload), func() { c.Settle(kind, ranges(f.Ranges), c.settleCallback(t, f.RID)) })
 		return true
 	case *native.BodyPart:
-		c.requests.Do(len(payload), func() { // not here: it waits while publishes are held up
-			if err := n.session.BodyPart(n.context, f.Upload, f.Offset, f.Total, f.Bytes, f.RID, simple{c, t}); err != nil {
+		// Run on the worker, because BodyPart waits while publishing is blocked.
+		c.requests.Do(len(payload), func() {
+			if err := n.session.BodyPart(n.context, f.Upload, f.Offset, f.Total, f.Bytes, f.RID, plainCompleter{c, t}); err != nil {
 				n.fail(t, head, err)
 			}
 		})
 		return true
 	case *native.ChannelClose:
 		delete(n.channels, head.Channel)
-		n.retire(c)
+		n.trackClosing(c)
 	}
-	c.requests.Do(len(payload), func() { n.answer(c, t, head, f) })
+	c.requests.Do(len(payload), func() { n.response(c, t, head, f) })
 	return true
 }
 
-// direct runs a request now if nothing of its channel waits, else in its turn.
-func (c *channel) direct(bytes int, request func()) {
+// runOrEnqueue runs a request immediately if the channel's worker is idle, and enqueues it
+// otherwise.
+func (c *channel) runOrEnqueue(bytes int, request func()) {
 	if c.requests.Busy() {
 		c.requests.Do(bytes, request)
 		return
@@ -89,7 +91,8 @@ func (c *channel) direct(bytes int, request func()) {
 	request()
 }
 
-// settle is direct for acknowledgements. They pass publishes that the node holds up.
+// settle is like runOrEnqueue for acks and nacks, but lets them overtake blocked or throttled
+// publishes. They never overtake the reopening of the channel.
 func (c *channel) settle(bytes int, request func()) {
 	busy := c.requests.Busy()
 	if c.reopened = c.reopened && busy; busy && (c.reopened || !c.connection.session.HeldUp()) {
@@ -99,8 +102,9 @@ func (c *channel) settle(bytes int, request func()) {
 	request()
 }
 
-// request makes the value that a request of the type is decoded into; nil for what a client does not send.
-func request(t native.Type) native.Frame {
+// newRequest returns an empty frame of type t to decode into, or nil if t is not a request that
+// serve decodes this way.
+func newRequest(t native.Type) native.Frame {
 	switch t {
 	case native.TypeChannelOpen:
 		return &native.ChannelOpen{}
@@ -158,10 +162,10 @@ func request(t native.Type) native.Frame {
 	return nil
 }
 
-// openChannel opens a channel, and the session with the first one.
+// openChannel opens a channel. The first channel also starts the session.
 func (n *connection) openChannel(head native.Head, bytes int) {
 	if n.session == nil {
-		if err := n.open(); err != nil {
+		if err := n.openSession(); err != nil {
 			n.fail(native.TypeChannelOpen, head, err)
 			return
 		}
@@ -169,7 +173,7 @@ func (n *connection) openChannel(head native.Head, bytes int) {
 	}
 	if c := n.closing[head.Channel]; c != nil {
 		delete(n.closing, head.Channel)
-		if c.requests.Busy() { // its close is answered first
+		if c.requests.Busy() { // the earlier close must be answered first
 			n.channels[head.Channel], c.reopened = c, true
 			c.requests.Do(bytes, func() { n.reopen(c, head) })
 			return
@@ -184,27 +188,29 @@ func (n *connection) openChannel(head native.Head, bytes int) {
 	n.ok(native.TypeChannelOpen, head)
 }
 
-// reopen opens a channel again on its worker, behind its close.
+// reopen opens a channel number again. It runs on the channel's worker, after the close.
 func (n *connection) reopen(c *channel, head native.Head) {
 	b, err := n.session.Channel(head.Channel)
-	if err != nil { // what the client has sent behind it was for an open channel
+	if err != nil { // requests queued after this one assume an open channel, so disconnect
 		n.fail(native.TypeChannelOpen, head, err)
 		n.out.Close()
 		return
 	}
 	if n.context.Err() != nil {
-		b.Close() // the session may have closed its channels before this one came
+		b.Close() // the session may have closed its channels before this one was added
 		return
 	}
 	c.Channel = b
 	n.ok(native.TypeChannelOpen, head)
 }
 
-// maxClosing bounds the channels of a connection whose close is not answered yet; at it the socket is not read.
+// maxClosing limits the channels per connection whose close is unanswered. At the limit, the reader
+// waits for one of them before it reads more frames.
 const maxClosing = 256
 
-// retire keeps a channel that is being closed, so that its number can be opened again at once.
-func (n *connection) retire(c *channel) {
+// trackClosing remembers a closing channel, so that the client can reopen its number without
+// waiting for the response.
+func (n *connection) trackClosing(c *channel) {
 	if len(n.closing) >= maxClosing {
 		for number, old := range n.closing {
 			if !old.requests.Busy() {
@@ -222,9 +228,10 @@ func (n *connection) retire(c *channel) {
 	n.closing[c.number] = c
 }
 
-// noChannel answers a request on a channel that is not open: on a follower none is. The connection lives.
-func (n *connection) noChannel(t native.Type, head native.Head) bool {
-	if n.session == nil && t == native.TypeClusterStatus { // needed most when nobody leads
+// serveWithoutChannel responds to a request on a channel that is not open, which on a follower is
+// every request. The connection stays open.
+func (n *connection) serveWithoutChannel(t native.Type, head native.Head) bool {
+	if n.session == nil && t == native.TypeClusterStatus { // status must work without a leader
 		status, err := n.server.broker.Status(n.context)
 		if err != nil {
 			n.fail(t, head, err)
@@ -245,7 +252,7 @@ func (n *connection) ok(t native.Type, head native.Head) {
 	n.send(&native.Reply{Head: head, Of: t})
 }
 
-// maxText bounds the text of a refusal, in bytes: it may repeat what the client said.
+// maxText limits the length of an error text in bytes, since it may quote client input.
 const maxText = 2048
 
 func (n *connection) reply(t native.Type, head native.Head, code native.Code, text string) {
@@ -256,7 +263,7 @@ func (n *connection) reply(t native.Type, head native.Head, code native.Code, te
 
 func (n *connection) fail(t native.Type, head native.Head, err error) {
 	if n.context.Err() != nil {
-		return // nobody is there any more
+		return // the connection is closing
 	}
 	e := broker.AsError(err)
 	n.reply(t, head, native.Code(e.Code), e.Message)
@@ -270,25 +277,26 @@ func ranges(list []native.Range) []broker.Range {
 	return out
 }
 
-// answer serves a request on its channel's worker.
-func (n *connection) answer(c *channel, t native.Type, head native.Head, f native.Frame) {
-	answer, err := n.perform(n.context, c, head, f)
+// respond executes a request on its channel's worker and sends the response.
+func (n *connection) response(c *channel, t native.Type, head native.Head, f native.Frame) {
+	response, err := n.execute(n.context, c, head, f)
 	switch {
 	case err != nil:
 		n.fail(t, head, err)
-	case answer == sent:
-	case answer != nil:
-		n.send(answer)
+	case response == alreadySent:
+	case response != nil:
+		n.send(response)
 	default:
 		n.ok(t, head)
 	}
 }
 
-// sent stands for a response that was sent already, in front of what had to come after it.
-var sent native.Frame = &native.Heartbeat{}
+// alreadySent is a sentinel that execute returns if it has sent the response itself, because the
+// response had to precede other frames.
+var alreadySent native.Frame = &native.Heartbeat{}
 
-// perform does what a request asks and returns its response, nil for the plain one.
-func (n *connection) perform(ctx context.Context, c *channel, head native.Head, f native.Frame) (native.Frame, error) {
+// execute performs a request and returns its response, or nil for a plain success response.
+func (n *connection) execute(ctx context.Context, c *channel, head native.Head, f native.Frame) (native.Frame, error) {
 	s := n.session
 	reply := native.Reply{Head: head, Of: f.FrameType()}
 	switch f := f.(type) {
@@ -328,7 +336,7 @@ func (n *connection) perform(ctx context.Context, c *channel, head native.Head, 
 	case *native.VhostPut:
 		return nil, s.PutVhost(ctx, f.Name)
 	case *native.VhostDelete:
-		return sent, s.DeleteVhost(ctx, f.Name, func() { n.ok(f.FrameType(), head) })
+		return alreadySent, s.DeleteVhost(ctx, f.Name, func() { n.ok(f.FrameType(), head) })
 	case *native.PolicyPut:
 		_, err := s.PutPolicy(ctx, fsm.PutPolicy{Operator: f.Operator, Name: f.Name, Pattern: f.Pattern, ApplyTo: f.ApplyTo, Priority: f.Priority, Definition: f.Definition})
 		return nil, err
@@ -348,7 +356,7 @@ func (n *connection) perform(ctx context.Context, c *channel, head native.Head, 
 		if err := consumer.ReadArguments(s.Vhost.Name); err != nil {
 			return nil, err
 		}
-		return sent, c.Consume(ctx, consumer, func(tag string) {
+		return alreadySent, c.Consume(ctx, consumer, func(tag string) {
 			n.send(&native.ConsumeOK{Reply: reply, ConsumerTag: tag})
 		})
 	case *native.Get:

@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// TestRule7RefusedBodiesAreForgotten: all clients together have room for 1 GiB of bodies whose message has not come, so those
-// of publishes that are refused before the log sees them must not stay until the client goes.
-func TestRule7RefusedBodiesAreForgotten(t *testing.T) {
+// All clients share a budget of 1 GiB for uploads (rule 7). The upload of a publish that is
+// rejected before it reaches the log must be dropped while its client is still connected.
+func TestRule07RejectedUploadsAreDropped(t *testing.T) {
 	node := start(t)
 	_, ch := dial(t, node)
 	declare(t, ch, client.Queue{Name: "q", Durable: true})
@@ -20,27 +20,27 @@ func TestRule7RefusedBodiesAreForgotten(t *testing.T) {
 	refused := func(what string, err, want error) {
 		t.Helper()
 		if !errors.Is(err, want) {
-			t.Errorf("%s: %v, want %v", what, err, want)
+			t.Errorf("%s: got %v, want %v", what, err, want)
 		}
-		publish(t, ch, "q", "behind it")
+		publish(t, ch, "q", "marker")
 		if n := node.machine.Totals().UploadBytes; n != 0 {
-			t.Fatalf("%s left %d bytes", what, n)
+			t.Fatalf("%s left %d upload bytes, want 0", what, n)
 		}
 	}
-	_, err := ch.Publish(within(t), "", "q", soon)
-	refused("a wrong expiration", err, client.ErrPreconditionFailed)
-	_, err = ch.Publish(within(t), "", strings.Repeat("k", 256), large)
+	_, err := ch.Publish(testContext(t), "", "q", soon)
+	refused("an invalid expiration", err, client.ErrPreconditionFailed)
+	_, err = ch.Publish(testContext(t), "", strings.Repeat("k", 256), large)
 	refused("a long key", err, client.ErrPreconditionFailed)
 	tx := ch.Tx()
 	tx.Publish("", "q", large)
 	tx.Publish("", "q", soon)
-	_, err = tx.Commit(within(t))
-	refused("a transaction with a wrong expiration", err, client.ErrPreconditionFailed)
-	d := must[*client.Delivery](t)(ch.Get(within(t), "q", false))
-	ok(t, d.Ack(within(t)))
+	_, err = tx.Commit(testContext(t))
+	refused("a transaction with an invalid expiration", err, client.ErrPreconditionFailed)
+	d := must[*client.Delivery](t)(ch.Get(testContext(t), "q", false))
+	ok(t, d.Ack(testContext(t)))
 	tx = ch.Tx()
 	tx.Publish("", "q", large)
 	tx.Ack(d)
-	_, err = tx.Commit(within(t))
-	refused("a transaction with a wrong acknowledgement", err, client.ErrPreconditionFailed)
+	_, err = tx.Commit(testContext(t))
+	refused("a transaction with an invalid ack", err, client.ErrPreconditionFailed)
 }

@@ -11,36 +11,36 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// raw is a client that does as it likes.
-type raw struct {
+// rawClient is a frame-level client that can send invalid input.
+type rawClient struct {
 	t      testing.TB
 	conn   net.Conn
 	reader *native.Reader
 }
 
-// connect says hello and opens channel 1.
-func connect(t testing.TB, node *alone) *raw {
-	r := bare(t, node)
+// connect sends hello and opens channel 1.
+func connect(t testing.TB, node *fakeNode) *rawClient {
+	r := dialRaw(t, node)
 	r.send(&native.Hello{Version: native.ProtocolVersion, Vhost: "/"}, &native.ChannelOpen{Head: native.Head{RID: 1, Channel: 1}})
 	for range 2 {
 		if p := r.reply(); p.Code != 0 {
-			t.Fatalf("refused: %s", p.Message)
+			t.Fatalf("handshake failed: %s", p.Message)
 		}
 	}
 	return r
 }
 
-func bare(t testing.TB, node *alone) *raw {
+func dialRaw(t testing.TB, node *fakeNode) *rawClient {
 	c, err := net.Dial("tcp", node.address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
-	return &raw{t, c, native.NewReader(bufio.NewReader(c), native.DefaultFrameMax)}
+	return &rawClient{t, c, native.NewReader(bufio.NewReader(c), native.DefaultFrameMax)}
 }
 
-func (r *raw) send(frames ...native.Frame) {
+func (r *rawClient) send(frames ...native.Frame) {
 	r.t.Helper()
 	var b []byte
 	for _, f := range frames {
@@ -51,8 +51,8 @@ func (r *raw) send(frames ...native.Frame) {
 	}
 }
 
-// reply reads the next response, whatever it answers.
-func (r *raw) reply() native.Reply {
+// reply reads the next response to any request, skipping other frames.
+func (r *rawClient) reply() native.Reply {
 	r.t.Helper()
 	for {
 		t, payload, err := r.reader.Next()
@@ -69,8 +69,9 @@ func (r *raw) reply() native.Reply {
 	}
 }
 
-// TestGivingUpWhatNeverBeganCostsNothing: the log would be full of it, and one connection could hold up the others.
-func TestGivingUpWhatNeverBeganCostsNothing(t *testing.T) {
+// Dropping uploads that were never started must not write log entries, or one connection could
+// flood the log and delay the others.
+func TestDroppingUnknownUploadsWritesNoLogEntries(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
 	before, _ := node.machine.Applied()
@@ -80,34 +81,35 @@ func TestGivingUpWhatNeverBeganCostsNothing(t *testing.T) {
 	}
 	r.send(tx)
 	if p := r.reply(); p.Code == 0 {
-		t.Error("it was taken")
+		t.Error("the invalid transaction was accepted")
 	}
 	r.send(&native.QueueDeclare{Head: native.Head{RID: 3, Channel: 1}, Name: "q"})
 	r.reply()
 	if now, _ := node.machine.Applied(); now > before+2 {
-		t.Errorf("%d entries went to the log", now-before)
+		t.Errorf("%d log entries were written, want at most 2", now-before)
 	}
 }
 
-// TestNoLargeFrameComesBeforeAChannel: nobody knows yet whose memory it is.
-func TestNoLargeFrameComesBeforeAChannel(t *testing.T) {
+// Before the first channel opens, there is no session to charge a large frame's memory to.
+func TestLargeFrameIsRejectedBeforeFirstChannel(t *testing.T) {
 	node := start(t)
 	large := native.Append(nil, &native.Publish{Head: native.Head{RID: 2, Channel: 1}, RoutingKey: "q", Body: make([]byte, 1<<20)})
-	r := bare(t, node)
+	r := dialRaw(t, node)
 	r.send(&native.Hello{Version: native.ProtocolVersion, Vhost: "/"})
 	r.reply()
 	_, _ = r.conn.Write(large)
 	if p := r.reply(); p.Code != native.FrameError {
-		t.Errorf("before there was a channel it was answered %d", p.Code)
+		t.Errorf("got code %d, want FRAME_ERROR", p.Code)
 	}
 }
 
-// A client need not wait for answers, however many requests that makes: the socket is left unread until there is room.
-func TestPipelinedRequestsWaitForRoom(t *testing.T) {
+// A client may pipeline any number of requests. The server applies backpressure by not reading the
+// socket.
+func TestPipelinedRequestsGetBackpressure(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
 	held := make(chan struct{})
-	node.queue <- func() { <-held } // nothing is committed meanwhile
+	node.queue <- func() { <-held } // stalls all commits
 	const requests = 5000
 	var once sync.Once
 	go func() {
@@ -116,7 +118,7 @@ func TestPipelinedRequestsWaitForRoom(t *testing.T) {
 			b = native.Append(b, &native.QueueDeclare{Head: native.Head{RID: uint64(i), Channel: 1}, Name: "q", Durable: true})
 			b = native.Append(b, &native.Publish{Head: native.Head{RID: requests + uint64(i), Channel: 1}, RoutingKey: "q", Body: make([]byte, 1000)})
 		}
-		for len(b) > 0 { // slices, so that the client is a slow one
+		for len(b) > 0 { // write in chunks, to resume commits partway through
 			n := min(len(b), 1<<20)
 			if _, err := r.conn.Write(b[:n]); err != nil {
 				return
@@ -127,19 +129,19 @@ func TestPipelinedRequestsWaitForRoom(t *testing.T) {
 	}()
 	for i := range 2 * requests {
 		if p := r.reply(); p.Code != 0 {
-			t.Fatalf("answer %d, to a %s: %d %s", i, p.Of, p.Code, p.Message)
+			t.Fatalf("response %d (%s): got %d %s", i, p.Of, p.Code, p.Message)
 		}
 	}
 }
 
-// Answers that the client does not read are bounded: the requests behind them wait.
-func TestAnswersWaitForTheirReader(t *testing.T) {
+// Unread responses use bounded memory, because later requests wait until the client reads.
+func TestUnreadResponsesAreBounded(t *testing.T) {
 	node := start(t)
 	_, ch := dial(t, node)
 	declare(t, ch, client.Queue{Name: "q", Durable: true})
 	const messages = 64
 	for range messages {
-		must[client.Confirmation](t)(ch.Publish(within(t), "", "q", client.Message{Body: make([]byte, 1<<20)}))
+		must[client.Confirmation](t)(ch.Publish(testContext(t), "", "q", client.Message{Body: make([]byte, 1<<20)}))
 	}
 	r := connect(t, node)
 	gets := make([]native.Frame, messages)
@@ -150,7 +152,7 @@ func TestAnswersWaitForTheirReader(t *testing.T) {
 	for last, same := uint64(messages), 0; same < 200; same++ {
 		now := declare(t, ch, client.Queue{Name: "q", Passive: true}).Messages
 		if now < messages/2 {
-			t.Fatalf("%d MiB of answers wait for a client that reads nothing", messages-now)
+			t.Fatalf("%d MiB of responses are buffered for a client that does not read", messages-now)
 		}
 		if now != last {
 			last, same = now, 0
@@ -163,7 +165,8 @@ func TestAnswersWaitForTheirReader(t *testing.T) {
 	}
 }
 
-// What no log entry can say is refused before it is in one: each node would stop at such an entry, at every start.
+// A value that a log entry cannot represent must be rejected before it is proposed. Otherwise every
+// node would halt at that entry on every start.
 func TestUnknownDestinationKindIsRefused(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
@@ -173,7 +176,7 @@ func TestUnknownDestinationKindIsRefused(t *testing.T) {
 		&native.QueueDeclare{Head: native.Head{RID: 5, Channel: 1}, Name: "q", Passive: true})
 	for i, want := range []native.Code{0, native.PreconditionFailed, native.PreconditionFailed, 0} {
 		if p := r.reply(); p.Code != want {
-			t.Fatalf("answer %d, to a %s: %d %s, want %d", i, p.Of, p.Code, p.Message, want)
+			t.Fatalf("response %d (%s): got %d %s, want %d", i, p.Of, p.Code, p.Message, want)
 		}
 	}
 }

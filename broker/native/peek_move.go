@@ -7,7 +7,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// peekOverhead is how many bytes a peek's row has at most beside its texts, properties and body.
+// peekOverhead is an upper bound on the bytes that a peek row needs in addition to its strings,
+// properties and body.
 const peekOverhead = 256
 
 func filter(f native.Filter) broker.Filter {
@@ -18,29 +19,30 @@ func filter(f native.Filter) broker.Filter {
 	return out
 }
 
-// peek answers with as many messages as fit into a frame.
+// peek handles a peek request and returns as many messages as fit in one frame.
 func (n *connection) peek(ctx context.Context, f *native.Peek, reply native.Reply) (native.Frame, error) {
-	room := n.frameMax - 2*peekOverhead
+	capacity := n.frameMax - 2*peekOverhead
 	got, err := n.session.Peek(ctx, broker.Peek{Queue: f.Queue, Filter: filter(f.Filter), From: f.From, Skip: f.Skip, Limit: f.Limit,
-		Truncate: min(f.Truncate, uint32(room/2)), Room: room / 2})
+		Truncate: min(f.Truncate, uint32(capacity/2)), Room: capacity / 2})
 	if err != nil {
 		return nil, err
 	}
-	answer := &native.PeekOK{Reply: reply, Skipped: got.Skipped, Next: got.Next}
+	response := &native.PeekOK{Reply: reply, Skipped: got.Skipped, Next: got.Next}
 	for i := range got.Messages {
 		m := &got.Messages[i]
 		row := peekRow(m)
-		if len(row.Properties)+len(row.Body)+4*256+peekOverhead > room { // it is alone, and has large properties
+		// The message's properties are too large for a frame, so omit them.
+		if len(row.Properties)+len(row.Body)+4*256+peekOverhead > capacity {
 			row.Properties, row.Cut = nil, true
 		}
 		raw := native.AppendRow(nil, row)
-		if room -= len(raw); room < 0 { // those who hold them have long names
-			answer.Next = m.Sequence
+		if capacity -= len(raw); capacity < 0 { // long client and consumer names can fill the frame
+			response.Next = m.Sequence
 			break
 		}
-		answer.Rows = append(answer.Rows, raw)
+		response.Rows = append(response.Rows, raw)
 	}
-	return answer, nil
+	return response, nil
 }
 
 func peekRow(m *broker.PeekedMessage) *native.PeekRow {
@@ -57,7 +59,7 @@ func peekRow(m *broker.PeekedMessage) *native.PeekRow {
 	return row
 }
 
-// move does a part of a move.
+// move handles one step of a move request. The response tells the client where to continue.
 func (n *connection) move(ctx context.Context, f *native.Move, reply native.Reply) (native.Frame, error) {
 	got, err := n.session.Move(ctx, broker.Move{Queue: f.Queue, Filter: filter(f.Filter), Target: broker.Target(f.Target), To: f.To, Key: f.RoutingKey,
 		Restore: f.Restore, From: f.From, Upto: f.Upto, Limit: f.Limit, DryRun: f.DryRun})

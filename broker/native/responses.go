@@ -12,7 +12,8 @@ func binding(b native.Binding) broker.Binding {
 	return broker.Binding{Kind: fsm.DestinationKind(b.DestinationKind), Destination: b.Destination, Source: b.Exchange, Key: b.BindingKey, Arguments: b.Arguments}
 }
 
-// get answers with a message, or with Found false.
+// get handles a get request. It sends a message itself, or returns a response with Found false if
+// the queue is empty.
 func (n *connection) get(ctx context.Context, c *channel, f *native.Get, reply native.Reply) (native.Frame, error) {
 	if err := n.session.Settled(ctx); err != nil {
 		return nil, err
@@ -24,10 +25,10 @@ func (n *connection) get(ctx context.Context, c *channel, f *native.Get, reply n
 	if err == nil && !found {
 		return &native.GetOK{Reply: reply}, nil
 	}
-	return sent, err
+	return alreadySent, err
 }
 
-// commit applies a transaction and returns what its mandatory publishes did not reach.
+// commit applies a transaction and sends a return frame for each unroutable mandatory publish.
 func (n *connection) commit(ctx context.Context, c *channel, f *native.Tx, reply native.Reply) (native.Frame, error) {
 	operations := make([]broker.Operation, len(f.Operations))
 	for i := range f.Operations {
@@ -46,29 +47,30 @@ func (n *connection) commit(ctx context.Context, c *channel, f *native.Tx, reply
 	}
 	r, err := c.Commit(ctx, operations)
 	if err != nil {
-		n.abandon(f)
+		n.abandonUploads(f)
 		return nil, err
 	}
-	answer := &native.TxOK{Reply: reply}
+	response := &native.TxOK{Reply: reply}
 	for i := range f.Operations {
 		o := &f.Operations[i]
 		if o.Kind != native.TypePublish {
 			continue
 		}
 		routed := r.Parts[i].Routed
-		answer.Routed = append(answer.Routed, routed)
+		response.Routed = append(response.Routed, routed)
 		if o.Mandatory && routed == 0 {
 			n.server.broker.Returned()
-			n.giveBack(&native.Return{Head: reply.Head, Exchange: o.Exchange, RoutingKey: o.RoutingKey, Properties: o.Properties,
+			n.sendReturn(&native.Return{Head: reply.Head, Exchange: o.Exchange, RoutingKey: o.RoutingKey, Properties: o.Properties,
 				Body: o.Body, Upload: o.Upload})
 		}
 	}
-	return answer, nil
+	return response, nil
 }
 
-// abandon gives up the bodies that a refused transaction has sent ahead in parts: the log may not have seen it, and all
-// clients of the cluster together have room for fsm.MaxUploadBytes of them.
-func (n *connection) abandon(f *native.Tx) {
+// abandonUploads drops the bodies that a rejected transaction uploaded in parts. The state machine
+// may never see the transaction, and all clients of the cluster share a budget of
+// fsm.MaxUploadBytes.
+func (n *connection) abandonUploads(f *native.Tx) {
 	for i := range f.Operations {
 		if upload := f.Operations[i].Upload; upload != 0 {
 			n.session.DropUpload(upload)
@@ -76,7 +78,7 @@ func (n *connection) abandon(f *native.Tx) {
 	}
 }
 
-// list answers with a page of rows.
+// list handles a list request and returns one page of rows.
 func (n *connection) list(ctx context.Context, f *native.List, reply native.Reply) (native.Frame, error) {
 	rows, err := n.rows(ctx, f)
 	if err != nil {
@@ -86,17 +88,18 @@ func (n *connection) list(ctx context.Context, f *native.List, reply native.Repl
 	if size == 0 || size > native.MaxRows {
 		size = native.MaxRows
 	}
-	answer := &native.ListOK{Reply: reply, Total: uint64(len(rows))}
+	response := &native.ListOK{Reply: reply, Total: uint64(len(rows))}
 	from := min((page-1)*size, len(rows))
 	bytes := 0
 	for _, row := range rows[from:min(from+size, len(rows))] {
 		raw := native.AppendRow(nil, row)
 		if bytes += len(raw) + 5; bytes+deliveryOverhead > n.frameMax {
-			return nil, refusal(native.PreconditionFailed, "PRECONDITION_FAILED - the page is too large for a frame of %d bytes; ask for a smaller page size, or for larger frames in hello", n.frameMax)
+			return nil, refusal(native.PreconditionFailed, "PRECONDITION_FAILED - the page does not fit in a frame of %d bytes; request a "+
+				"smaller page size, or a larger frame size in hello", n.frameMax)
 		}
-		answer.Rows = append(answer.Rows, raw)
+		response.Rows = append(response.Rows, raw)
 	}
-	return answer, nil
+	return response, nil
 }
 
 func (n *connection) rows(ctx context.Context, f *native.List) (rows []native.Row, err error) {
@@ -159,6 +162,7 @@ func (n *connection) rows(ctx context.Context, f *native.List) (rows []native.Ro
 		}
 		return rows, nil
 	}
-	return nil, &broker.Error{Code: fsm.PreconditionFailed, Message: "PRECONDITION_FAILED - there is no list of '" + clip(f.Kind) +
-		"'; there are vhosts, exchanges, queues, bindings, consumers, connections, policies, operator policies and limits"}
+	return nil, &broker.Error{Code: fsm.PreconditionFailed, Message: "PRECONDITION_FAILED - unknown list kind '" + clip(f.Kind) +
+		"'; valid kinds are vhosts, exchanges, queues, bindings, consumers, connections, " +
+		"policies, operator policies and limits"}
 }

@@ -1,6 +1,3 @@
-// Package native is the front end of Warren's own protocol: it accepts connections, translates frames into calls of
-// package broker and back, and sends clients of a follower to the leader. It decides nothing that another front end
-// would have to decide again.
 package native
 
 import (
@@ -15,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/cluster/strangers"
 )
 
-// Bounds of the listener.
+// Limits and intervals of the server.
 const (
-	helloTimeout    = 10 * time.Second // from accept to a complete hello
-	helloFrameMax   = 64 << 10         // bytes of a frame before there is a channel
-	maxHeartbeat    = 60               // seconds
-	membersInterval = 10 * time.Second // between two looks at who is in the cluster
+	helloTimeout    = 10 * time.Second // time from accept to a complete hello frame
+	helloFrameMax   = 64 << 10         // frame size limit in bytes until the first channel opens
+	maxHeartbeat    = 60               // longest heartbeat interval, in seconds
+	membersInterval = 10 * time.Second // how often a connection checks for membership changes
 	acceptRetry     = 20 * time.Millisecond
 )
 
@@ -29,15 +26,15 @@ type Server struct {
 	broker *broker.Broker
 	log    *slog.Logger
 
-	failing strangers.Warning // that connections cannot be accepted
+	acceptWarning strangers.Warning // rate-limits warnings about failed accepts
 
 	mu          sync.Mutex
 	connections map[*connection]struct{} // guarded by mu
 	closed      bool                     // guarded by mu
-	work        sync.WaitGroup           // one for each connection
+	work        sync.WaitGroup           // counts running connections
 }
 
-// NewServer returns a server in front of a broker.
+// NewServer returns a server that serves clients from b. A nil log discards log messages.
 func NewServer(b *broker.Broker, log *slog.Logger) *Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -45,7 +42,8 @@ func NewServer(b *broker.Broker, log *slog.Logger) *Server {
 	return &Server{broker: b, log: log, connections: map[*connection]struct{}{}}
 }
 
-// Serve accepts connections until the listener is closed. It owns the listener's connections, not the listener.
+// Serve accepts connections until l is closed. The server owns the accepted connections, and the
+// caller remains responsible for closing l.
 func (s *Server) Serve(l net.Listener) error {
 	for {
 		c, err := l.Accept()
@@ -53,7 +51,8 @@ func (s *Server) Serve(l net.Listener) error {
 			if errors.Is(err, net.ErrClosed) {
 				return nil
 			}
-			s.failing.Write(s.log, "could not accept a client's connection", "error", err) // out of file descriptors, most likely
+			// The most likely cause is that the process is out of file descriptors.
+			s.acceptWarning.Write(s.log, "failed to accept native connection", "error", err)
 			time.Sleep(acceptRetry)
 			continue
 		}
@@ -79,7 +78,7 @@ func (s *Server) start(c net.Conn) {
 	s.work.Go(conn.run)
 }
 
-func (s *Server) forget(c *connection) {
+func (s *Server) remove(c *connection) {
 	s.mu.Lock()
 	delete(s.connections, c)
 	s.mu.Unlock()
@@ -87,7 +86,8 @@ func (s *Server) forget(c *connection) {
 	s.broker.Leave(1)
 }
 
-// Close sends every client away and waits for the connections to end; when the context ends it cuts them off.
+// Close tells every client to reconnect elsewhere and waits for the connections to finish. If ctx
+// is cancelled first, it closes their sockets.
 func (s *Server) Close(ctx context.Context) {
 	s.mu.Lock()
 	if !s.closed {

@@ -1,0 +1,20 @@
+// Package native is the front end for Warren's native protocol. It accepts connections, validates
+// requests, translates between frames and calls to package broker, and redirects the clients of a
+// follower to the leader. Behaviour that all protocols share belongs in package broker.
+//
+// # Guarantees
+//
+// The requests of a channel take effect in order, except that acks and nacks overtake publishes
+// that are blocked or throttled. An invalid request gets an error response and leaves the channel
+// open; a frame that cannot be decoded closes the connection. Names and message properties are
+// accepted only if AMQP 0-9-1 can represent them.
+//
+// # Goroutines and locks
+//
+// Each connection has a reader, a writer (broker.Outgoing) and a watcher for leader changes,
+// membership changes and alarms. A channel has a worker (broker.Requests) while it has queued
+// requests. The broker calls the broker.Receiver and broker.Completer methods from its own
+// goroutines, so these methods must not block.
+//
+// Server.mu and connection.mu are never held together.
+package native
