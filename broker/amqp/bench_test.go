@@ -15,13 +15,13 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// The benchmarks run a whole node, log and disk included, with a client in the same process that does next to nothing.
-// cpu-ns/op is the processor time of both: unlike ns/op it means something on a busy machine.
+// The benchmarks run a complete node, including its log and disk, with a minimal client in the same
+// process. cpu-ns/op is the CPU time of both; unlike ns/op, it is meaningful on a loaded machine.
 
-// window is how many publishes are unconfirmed at once, and the prefetch.
+// window is both the maximum number of unconfirmed publishes and the prefetch count.
 const window = 2000
 
-// BenchmarkPublish is publishes with confirms.
+// BenchmarkPublish measures publishing with confirms.
 func BenchmarkPublish(b *testing.B) {
 	for _, size := range []int{256, 4 << 10} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
@@ -32,7 +32,8 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// BenchmarkDeliver is what BenchmarkPublish is, and deliveries and acknowledgements beside it.
+// BenchmarkDeliver measures publishing with confirms while a consumer receives and acknowledges the
+// messages.
 func BenchmarkDeliver(b *testing.B) {
 	for _, size := range []int{256, 4 << 10, 64 << 10} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
@@ -42,7 +43,8 @@ func BenchmarkDeliver(b *testing.B) {
 	}
 }
 
-// BenchmarkFeatures is BenchmarkDeliver at 256 bytes with queues that do more, for what it costs.
+// BenchmarkFeatures measures the cost of queue features by running BenchmarkDeliver's workload with
+// 256-byte messages and various queue arguments.
 func BenchmarkFeatures(b *testing.B) {
 	for _, feature := range []struct {
 		name      string
@@ -68,15 +70,15 @@ func BenchmarkFeatures(b *testing.B) {
 	}
 }
 
-// BenchmarkSmallWrites is BenchmarkDeliver with four clients of each kind that write every publish, and an acknowledgement
-// of every second delivery, by itself: as RabbitMQ's Go client does.
+// BenchmarkSmallWrites runs BenchmarkDeliver's workload with four publishers and four consumers
+// that do not batch writes, like RabbitMQ's Go client. The consumers ack every second delivery.
 func BenchmarkSmallWrites(b *testing.B) {
 	node := start(b, server.Config{})
 	measureAll(b, 256, openLoads(b, node, 4), openLoads(b, node, 4), 1, 2)
 }
 
-// measureAll has all messages published and delivered once.
-func measureAll(b *testing.B, size int, publishers, consumers []*benchLoad, together, acknowledge int) {
+// measureAll measures publishing and consuming b.N messages.
+func measureAll(b *testing.B, size int, publishers, consumers []*benchLoad, batchSize, acknowledge int) {
 	for _, c := range consumers {
 		c.ch.Call(&amqp091.BasicQos{PrefetchCount: window})
 		c.ch.Call(&amqp091.BasicConsume{Queue: c.queue})
@@ -96,38 +98,38 @@ func measureAll(b *testing.B, size int, publishers, consumers []*benchLoad, toge
 		}
 		for i, p := range publishers {
 			count := (b.N + i) / len(publishers)
-			publishing.Go(func() { p.publish(count, size, together) })
+			publishing.Go(func() { p.publish(count, size, batchSize) })
 		}
 		publishing.Wait()
 		<-all
 		for _, c := range consumers {
-			c.over.Store(true)
+			c.finished.Store(true)
 			_ = c.socket.SetReadDeadline(time.Unix(1, 0))
 		}
 		consuming.Wait()
 	})
 }
 
-// measure times and counts processor time.
+// measure times run and reports its CPU time.
 func measure(b *testing.B, size int, run func()) {
 	b.SetBytes(int64(size))
 	b.ReportAllocs()
 	b.ResetTimer()
-	began := processorTime(b)
+	began := cpuTime(b)
 	run()
 	b.StopTimer()
-	b.ReportMetric(float64(processorTime(b)-began)/float64(b.N), "cpu-ns/op")
+	b.ReportMetric(float64(cpuTime(b)-began)/float64(b.N), "cpu-ns/op")
 }
 
-// benchLoad is a connection under load, with channel 1 open and confirming.
+// benchLoad is a benchmark connection with channel 1 open in confirm mode.
 type benchLoad struct {
-	b      *testing.B
-	queue  string
-	socket net.Conn
-	ch     *amqptest.Channel
-	reader *amqp091.Reader
-	over   atomic.Bool // everything was consumed
-	levels int         // of priority that its publishes have in turn; 0: none
+	b        *testing.B
+	queue    string
+	socket   net.Conn
+	ch       *amqptest.Channel
+	reader   *amqp091.Reader
+	finished atomic.Bool // all messages have been consumed
+	levels   int         // number of priorities that publishes cycle through; 0 for none
 }
 
 func openLoads(b *testing.B, n *node, count int) (all []*benchLoad) {
@@ -154,14 +156,14 @@ func openLoad(b *testing.B, n *node, queue string, arguments amqp091.Table) *ben
 	return l
 }
 
-// publish publishes and waits for all confirms. together is how many publishes are one write.
-func (l *benchLoad) publish(count, size, together int) {
+// publish publishes count messages, batchSize per write, and waits for all confirms.
+func (l *benchLoad) publish(count, size, batchSize int) {
 	_ = l.socket.SetDeadline(time.Time{})
-	frames := l.frames(size, kept)
-	batch := bytes.Repeat(frames, together)
+	frames := l.frames(size, persistentBytes)
+	batch := bytes.Repeat(frames, batchSize)
 	if l.levels > 0 {
 		batch = batch[:0]
-		for i := range together {
+		for i := range batchSize {
 			frames = l.frames(size, amqptest.Properties(l.b, amqp091.Properties{DeliveryMode: amqp091.Persistent, Priority: uint8(1 + i%l.levels)}))
 			batch = append(batch, frames...)
 		}
@@ -175,13 +177,13 @@ func (l *benchLoad) publish(count, size, together int) {
 				l.b.Error(err)
 				return
 			}
-			for ; settled < ack.DeliveryTag; settled++ { // in order, since there is one queue
+			for ; settled < ack.DeliveryTag; settled++ { // with one queue, confirms arrive in order
 				<-slots
 			}
 		}
 	})
 	for sent := 0; sent < count; {
-		n := min(together, count-sent)
+		n := min(batchSize, count-sent)
 		for range n {
 			slots <- struct{}{}
 		}
@@ -194,17 +196,17 @@ func (l *benchLoad) publish(count, size, together int) {
 	confirming.Wait()
 }
 
-// frames are those of one publish.
+// frames encodes one publish.
 func (l *benchLoad) frames(size int, p amqp091.PropertyBytes) []byte {
 	frames := (&amqp091.BasicPublish{RoutingKey: []byte(l.queue)}).AppendFrame(nil, 1)
 	return amqp091.AppendContent(frames, 1, p, make([]byte, size), 131_072)
 }
 
-// kept are properties with delivery mode 2 only.
-var kept = amqp091.PropertyBytes{0x10, 0x00, 2}
+// persistentBytes are encoded properties that set only delivery mode 2.
+var persistentBytes = amqp091.PropertyBytes{0x10, 0x00, 2}
 
-// consume takes deliveries until all are over, and acknowledges so many at once.
-func (l *benchLoad) consume(together int, take func()) {
+// consume receives deliveries until the benchmark ends and acks them in groups of batchSize.
+func (l *benchLoad) consume(batchSize int, take func()) {
 	_ = l.socket.SetDeadline(time.Time{})
 	for taken := 1; ; taken++ {
 		var d amqp091.BasicDeliver
@@ -212,11 +214,11 @@ func (l *benchLoad) consume(together int, take func()) {
 		if err == nil {
 			err = l.skipContent()
 		}
-		if err == nil && taken%together == 0 {
+		if err == nil && taken%batchSize == 0 {
 			_, err = l.socket.Write((&amqp091.BasicAck{DeliveryTag: d.DeliveryTag, Multiple: true}).AppendFrame(nil, 1))
 		}
 		if err != nil {
-			if !l.over.Load() {
+			if !l.finished.Load() {
 				l.b.Error(err)
 			}
 			return
@@ -225,7 +227,7 @@ func (l *benchLoad) consume(together int, take func()) {
 	}
 }
 
-// skipContent receives a content, which has a body.
+// skipContent reads and discards a content header and its body frames.
 func (l *benchLoad) skipContent() error {
 	if _, err := l.reader.Next(); err != nil {
 		return err
@@ -244,7 +246,7 @@ func (l *benchLoad) skipContent() error {
 	return nil
 }
 
-// next receives a method that must be the one wanted.
+// next reads a method frame and decodes it into m. It fails unless the method is want.
 func (l *benchLoad) next(want amqp091.MethodID, m interface{ Decode([]byte) error }) error {
 	if _, err := l.reader.Next(); err != nil {
 		return err
@@ -255,7 +257,7 @@ func (l *benchLoad) next(want amqp091.MethodID, m interface{ Decode([]byte) erro
 	}
 	id, args, err := amqp091.SplitMethod(payload)
 	if err == nil && id != want {
-		err = fmt.Errorf("%s came instead of %s", id, want)
+		err = fmt.Errorf("got %s, want %s", id, want)
 	}
 	if err != nil {
 		return err

@@ -11,63 +11,73 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// channel is one channel of a connection, from channel.open until its number is free again. Requests that wait for the
-// log run on its worker, in order; what comes after such a request waits behind it.
+// channel is an AMQP channel, from channel.open until its number can be reused. Requests that wait
+// for the Raft log run in order on the channel's worker, and later requests queue behind them.
 type channel struct {
 	*broker.Channel
 	number     uint16
 	connection *connection
 	requests   *broker.Requests
-	context    context.Context // ends with the channel
+	context    context.Context // cancelled when the channel closes
 	cancel     context.CancelFunc
 
-	publishing     context.Context // of what an alarm may hold up: ends with the channel, or before when that will not be made
+	// publishing is the context of operations that a resource alarm can block. It is cancelled with
+	// the channel, or earlier to abandon those operations.
+	publishing     context.Context
 	stopPublishing context.CancelFunc
 
-	// Only the reader uses these.
-	incoming   incoming // the message that is coming in
+	// Only the connection's reader goroutine uses these fields.
+	incoming   incoming // the message being received
 	confirming bool
-	published  uint64        // publishes since confirm.select
-	work       *transaction  // nil: not transactional
-	left       chan struct{} // closed when the client's channel.close is served; nil before it came
+	published  uint64        // number of publishes since confirm.select
+	tx         *transaction  // nil unless the channel is transactional
+	closeDone  chan struct{} // nil until the client sends channel.close; closed once it is handled
 
-	gathered   atomic.Int64 // bytes in the transaction
-	returnable atomic.Int32 // mandatory publishes that have no outcome yet
+	txBytes          atomic.Int64 // bytes buffered in the open transaction
+	pendingMandatory atomic.Int32 // mandatory publishes that await their result
 
-	lastQueue string // of the last declare; only requests in turn use it
+	lastQueue string // last declared queue; used only by requests on the worker
 	confirms  confirms
 	uploads   uploads
 
-	state  atomic.Uint32 // a state; it only goes up
-	silent bool          // its end is in the buffer: nothing goes out on the number behind it; guarded by the Outgoing's lock
+	state atomic.Uint32 // holds a state value and only increases
+	// closeSent is true once the channel's final method is in the write buffer. No frame may follow
+	// that method. Guarded by the Outgoing's lock.
+	closeSent bool
 
-	mu       sync.Mutex
-	failure  *amqp091.Error // the exception that ends it; guarded by mu
-	deleting bool           // a queue.delete is under way: the consumers that it ends are told of behind its answer; guarded by mu
-	ended    []string       // their tags; guarded by mu
+	mu              sync.Mutex
+	failure         *amqp091.Error // the exception that closes the channel; guarded by mu
+	deleting        bool           // a queue.delete is in progress; guarded by mu
+	deferredCancels []string       // tags of consumers to cancel after its reply; guarded by mu
 }
 
-// state is how far a channel is from its end.
+// state is a stage in the life cycle of a channel.
 type state uint32
 
 const (
-	open    state = iota
-	leaving       // the client closes it, or made a mistake: what comes in is dropped, what came in before is still served
-	failing       // an exception was raised: what comes in or waits is dropped, channel.close is about to be sent
-	closing       // channel.close or close-ok was sent: what comes in is dropped until the client has answered
+	stateOpen state = iota
+	// stateDraining: the client sent channel.close or an invalid request. New frames are discarded,
+	// but earlier requests still run.
+	stateDraining
+	// stateFailing: an exception was raised. New frames and queued requests are discarded, and
+	// channel.close is about to be sent.
+	stateFailing
+	// stateClosing: channel.close or close-ok was sent. Frames are discarded until the client
+	// replies.
+	stateClosing
 )
 
-// openChannel serves channel.open.
+// openChannel handles channel.open.
 func (n *connection) openChannel(number uint16) error {
-	if old := n.find(number); old != nil {
-		if old.left != nil {
-			select { // the client did not wait for close-ok
-			case <-old.left:
+	if old := n.findChannel(number); old != nil {
+		if old.closeDone != nil {
+			select { // the client reopened the channel without waiting for close-ok
+			case <-old.closeDone:
 			case <-n.context.Done():
 				return netio.ErrInterrupted
 			}
 		}
-		if n.find(number) != nil {
+		if n.findChannel(number) != nil {
 			return amqp091.Errorf(amqp091.ChannelError, amqp091.ChannelOpenID, "second 'channel.open' seen")
 		}
 	}
@@ -81,7 +91,7 @@ func (n *connection) openChannel(number uint16) error {
 	if err != nil {
 		return exceptionOf(err, amqp091.ChannelOpenID)
 	}
-	c := &channel{Channel: b, number: number, connection: n, requests: broker.NewRequests(&n.work, n.waiting, n.waitForRoom)}
+	c := &channel{Channel: b, number: number, connection: n, requests: broker.NewRequests(&n.work, n.waiting, n.waitForCapacity)}
 	c.context, c.cancel = context.WithCancel(n.context)
 	c.publishing, c.stopPublishing = context.WithCancel(c.context)
 	c.confirms.channel = c
@@ -94,7 +104,8 @@ func (n *connection) openChannel(number uint16) error {
 
 func (c *channel) is(s state) bool { return state(c.state.Load()) == s }
 
-// enter moves the state on; false when it was there already.
+// enter advances the channel to state s. It returns false if the channel is already in s or a later
+// state.
 func (c *channel) enter(s state) bool {
 	for {
 		now := c.state.Load()
@@ -107,36 +118,38 @@ func (c *channel) enter(s state) bool {
 	}
 }
 
-// ends notes the exception that ends the channel; false when it has failed or ended already.
-func (c *channel) ends(x *amqp091.Error) bool {
-	c.mu.Lock() // close looks for both
+// markFailed records the exception that closes the channel. It returns false if the channel has
+// already failed or closed.
+func (c *channel) markFailed(x *amqp091.Error) bool {
+	c.mu.Lock() // close must see the state and the failure change together
 	defer c.mu.Unlock()
-	if !c.enter(failing) {
+	if !c.enter(stateFailing) {
 		return false
 	}
 	c.failure = x
-	c.dropHeldUp()
+	c.abortBlockedPublishes()
 	return true
 }
 
-// inTurn runs a request on the worker, behind those before it. bytes is the memory that it keeps. A request of a
-// channel that has failed meanwhile is dropped.
-func (c *channel) inTurn(bytes int, request func() error) { c.inTurnThen(bytes, request, func() {}) }
+// enqueue runs a request on the channel's worker after all earlier requests. bytes is the memory
+// that the request retains while queued. The request is skipped if the channel fails first.
+func (c *channel) enqueue(bytes int, request func() error) { c.enqueueThen(bytes, request, func() {}) }
 
-// inTurnThen also calls a function at the end, of a dropped request too.
-func (c *channel) inTurnThen(bytes int, request func() error, then func()) {
+// enqueueThen is like enqueue but calls then afterwards, even if the request was skipped.
+func (c *channel) enqueueThen(bytes int, request func() error, then func()) {
 	c.requests.Do(bytes, func() {
 		defer then()
-		if c.is(open) || c.is(leaving) {
-			c.failed(request())
+		if c.is(stateOpen) || c.is(stateDraining) {
+			c.handleError(request())
 		}
 	})
 }
 
-// direct runs a request now if nothing of its channel waits, else in its turn. Its error ends the connection.
-func (c *channel) direct(bytes int, request func() error) error {
+// runOrEnqueue runs a request immediately if the channel's worker is idle, and enqueues it
+// otherwise. A returned error closes the connection.
+func (c *channel) runOrEnqueue(bytes int, request func() error) error {
 	if c.requests.Busy() {
-		c.inTurn(bytes, request)
+		c.enqueue(bytes, request)
 		return nil
 	}
 	var x *amqp091.Error
@@ -152,13 +165,14 @@ func (c *channel) direct(bytes int, request func() error) error {
 	return nil
 }
 
-// reply is direct for a request that is answered: what came before it is returned, if it must be, before the answer.
-func (c *channel) reply(bytes int, request func() error) error {
-	if c.returnable.Load() == 0 {
-		return c.direct(bytes, request)
+// runAfterReturns is like runOrEnqueue for a request that has a reply. It ensures that basic.return
+// for earlier mandatory publishes is sent before the reply.
+func (c *channel) runAfterReturns(bytes int, request func() error) error {
+	if c.pendingMandatory.Load() == 0 {
+		return c.runOrEnqueue(bytes, request)
 	}
-	c.inTurn(bytes, func() error {
-		if err := c.returned(); err != nil {
+	c.enqueue(bytes, func() error {
+		if err := c.awaitReturns(); err != nil {
 			return err
 		}
 		return request()
@@ -166,16 +180,18 @@ func (c *channel) reply(bytes int, request func() error) error {
 	return nil
 }
 
-// returned waits until the outcome of every mandatory publish is known and told.
-func (c *channel) returned() error {
-	if c.returnable.Load() == 0 {
+// awaitReturns waits until every mandatory publish has a result and any basic.return is in the
+// write buffer.
+func (c *channel) awaitReturns() error {
+	if c.pendingMandatory.Load() == 0 {
 		return nil
 	}
 	return c.connection.session.Settled(c.context)
 }
 
-// failed ends the channel or the connection for an error of a request; it runs where the channel's requests run.
-func (c *channel) failed(err error) {
+// handleError closes the channel or the connection if a request failed. It must run in order with
+// the channel's requests.
+func (c *channel) handleError(err error) {
 	var x *amqp091.Error
 	switch {
 	case err == nil || errors.Is(err, context.Canceled):
@@ -184,119 +200,124 @@ func (c *channel) failed(err error) {
 	case x.Hard():
 		c.connection.raise(x)
 	default:
-		if c.ends(x) {
+		if c.markFailed(x) {
 			c.close()
 		}
 	}
 }
 
-// fail ends the channel for a soft exception that the reader met, behind all that the client asked for before.
+// fail closes the channel for a channel-level exception that the reader detected. Requests received
+// earlier run first.
 func (c *channel) fail(x *amqp091.Error) {
 	c.connection.flush()
-	c.depart()
-	c.requests.Do(0, func() { c.failed(x) })
+	c.stopAccepting()
+	c.requests.Do(0, func() { c.handleError(x) })
 }
 
-// depart has frames that follow on the channel dropped. What came in before is still served.
-func (c *channel) depart() {
-	c.enter(leaving)
-	c.drop()
-	c.dropHeldUp()
+// stopAccepting makes the channel discard further frames. Requests already received still run.
+func (c *channel) stopAccepting() {
+	c.enter(stateDraining)
+	c.discardMessage()
+	c.abortBlockedPublishes()
 }
 
-// dropHeldUp is called once the channel is not open any more: publishes that an alarm holds up will not be made, or its end would wait for
-// them. Everything else that came in before is served.
-func (c *channel) dropHeldUp() {
-	if c.connection.server.broker.Blocked() { // if it comes to that later, watch does this
+// abortBlockedPublishes abandons the publishes that an alarm blocks on a closing channel, so that
+// the close does not wait for the alarm to clear. Other earlier requests still run.
+func (c *channel) abortBlockedPublishes() {
+	if c.connection.server.broker.Blocked() { // watch handles an alarm that starts later
 		c.stopPublishing()
 	}
 }
 
-// failLater is fail for goroutines that must not block.
-func (c *channel) failLater(x *amqp091.Error) {
+// failAsync closes the channel with an exception without blocking the caller.
+func (c *channel) failAsync(x *amqp091.Error) {
 	if x.Hard() {
 		c.connection.raise(x)
 		return
 	}
-	if c.ends(x) {
+	if c.markFailed(x) {
 		c.connection.spawn(func() { c.requests.Do(0, c.close) })
 	}
 }
 
-// close sends channel.close, once, behind the confirms of everything that was accepted before. What the channel held
-// returns to its queues at once. It runs where the channel's requests run.
+// close sends channel.close for a failed channel, at most once and after the confirms of all
+// accepted publishes. It requeues unacknowledged deliveries without waiting for close-ok. It must
+// run in order with the channel's requests.
 func (c *channel) close() {
 	n := c.connection
 	c.mu.Lock()
-	x, due := c.failure, c.is(failing)
+	x, due := c.failure, c.is(stateFailing)
 	c.mu.Unlock()
 	if !due {
 		return
 	}
 	c.Channel.Close()
-	c.forgetTransaction()
+	c.releaseTransactionBytes()
 	c.abandonUploads()
-	if n.session.Settled(n.context) != nil { // the connection ends
+	if n.session.Settled(n.context) != nil { // the connection is closing
 		return
 	}
-	n.server.log.Debug("closed an AMQP channel", "peer", n.name(), "channel", c.number, "code", uint16(x.Code), "reason", x.Text)
+	n.server.log.Debug("closed AMQP channel with an exception", "peer", n.peerAddr(), "channel", c.number, "code", uint16(x.Code), "reason", x.Text)
 	n.server.broker.Refused()
-	c.enter(closing)
+	c.enter(stateClosing)
 	m := amqp091.ChannelClose{ReplyCode: uint16(x.Code), ReplyText: x.ReplyText(), Cause: x.Cause}
-	c.last(&m)
+	c.sendFinal(&m)
 }
 
-// leave serves the client's channel.close, behind all that the client asked for: the number is free again when the answer
-// is on its way. If something of that fails, the client is told so first and has to answer, as when closes cross.
-func (c *channel) leave() {
+// handleClose handles the client's channel.close after all earlier requests, and frees the channel
+// number before it sends close-ok. If an earlier request fails, the server sends its own
+// channel.close first, which the client must answer as in a simultaneous close.
+func (c *channel) handleClose() {
 	n := c.connection
-	c.depart()
-	c.left = make(chan struct{})
+	c.stopAccepting()
+	c.closeDone = make(chan struct{})
 	c.requests.Do(0, func() {
-		defer close(c.left)
+		defer close(c.closeDone)
 		c.Channel.Close()
-		c.forgetTransaction()
+		c.releaseTransactionBytes()
 		c.abandonUploads()
-		if n.session.Settled(n.context) != nil { // the connection ends; an answer would say that all is done
+		// Settled fails if the connection is closing. A close-ok would then wrongly imply that all
+		// requests were applied.
+		if n.session.Settled(n.context) != nil {
 			return
 		}
-		if !c.state.CompareAndSwap(uint32(leaving), uint32(closing)) {
+		if !c.state.CompareAndSwap(uint32(stateDraining), uint32(stateClosing)) {
 			c.close()
 			n.send(c.number, &amqp091.ChannelCloseOk{})
 			return
 		}
 		c.cancel()
-		n.forget(c)
-		c.last(&amqp091.ChannelCloseOk{})
+		n.removeChannel(c)
+		c.sendFinal(&amqp091.ChannelCloseOk{})
 	})
 }
 
-// last sends the channel's last method, behind all that is pending.
-func (c *channel) last(m amqp091.Method) {
+// sendFinal sends the channel's final method after any pending confirms.
+func (c *channel) sendFinal(m amqp091.Method) {
 	c.connection.out.AppendBehind(func(b []byte) []byte {
-		c.silent = true
+		c.closeSent = true
 		return m.AppendFrame(b, c.number)
 	})
 }
 
-// send appends a method to what goes out, unless the channel's end is in it already: clients take what comes behind that
-// for an error of the connection.
+// send appends a method to the write buffer unless the channel's final method is already there.
+// Clients treat a frame on a closed channel as a connection error.
 func (c *channel) send(m amqp091.Method) {
 	c.append(func(b []byte) []byte { return m.AppendFrame(b, c.number) })
 }
 
-// append is send of more than a method.
+// append is like send, but calls add to encode the frames, such as a method with content.
 func (c *channel) append(add func(b []byte) []byte) {
 	c.connection.out.Append(func(b []byte) []byte {
-		if c.silent {
+		if c.closeSent {
 			return b
 		}
 		return add(b)
 	})
 }
 
-// forget frees the channel's number.
-func (n *connection) forget(c *channel) {
+// removeChannel frees the channel's number for reuse.
+func (n *connection) removeChannel(c *channel) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.channels[c.number] == c {
@@ -304,8 +325,8 @@ func (n *connection) forget(c *channel) {
 	}
 }
 
-// find returns the channel of a number, nil if it is not open.
-func (n *connection) find(number uint16) *channel {
+// findChannel returns the channel with the given number, or nil if there is none.
+func (n *connection) findChannel(number uint16) *channel {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.channels[number]

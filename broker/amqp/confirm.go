@@ -6,67 +6,70 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// confirms turns the outcomes of a channel's publishes into basic.ack and basic.nack. What has come together when the
-// connection's writer takes its buffer is told in as few frames as possible; nothing waits to be put together.
+// confirms turns the results of a channel's publishes into basic.ack and basic.nack frames. Results
+// that accumulate before the connection's next write are coalesced into as few frames as possible;
+// a confirm is never delayed to wait for others.
 type confirms struct {
 	channel *channel
 
-	mu      sync.Mutex
-	told    uint64              // all numbers up to it are settled, or will be by what is in due; guarded by mu
-	early   map[uint64]struct{} // settled numbers above told; bounded by what a session has in flight; guarded by mu
-	due     []confirm           // guarded by mu
-	pending bool                // the writer has been asked to call AppendPending; guarded by mu
+	mu         sync.Mutex
+	contiguous uint64 // all publishes up to this number are confirmed or listed in due; guarded by mu
+	// outOfOrder holds the settled numbers above contiguous. The session's limit on publishes in
+	// flight bounds its size. Guarded by mu.
+	outOfOrder map[uint64]struct{}
+	due        []confirm // frames not yet written; guarded by mu
+	pending    bool      // the writer will call AppendPending; guarded by mu
 }
 
-// confirm is a frame to be sent.
+// confirm is a basic.ack or basic.nack frame to be sent.
 type confirm struct {
 	number   uint64
 	multiple bool
-	refused  bool
+	nack     bool
 }
 
-// settle notes the outcome of a publish.
-func (c *confirms) settle(number uint64, refused bool) {
+// settle records the result of a publish and schedules its confirm.
+func (c *confirms) settle(number uint64, nack bool) {
 	c.mu.Lock()
 	last := len(c.due) - 1
 	switch {
-	case number != c.told+1: // another one below it has no outcome yet
-		if c.early == nil {
-			c.early = map[uint64]struct{}{}
+	case number != c.contiguous+1: // an earlier publish has no result yet
+		if c.outOfOrder == nil {
+			c.outOfOrder = map[uint64]struct{}{}
 		}
-		c.early[number] = struct{}{}
-		c.due = append(c.due, confirm{number: number, refused: refused})
-	case !refused && last >= 0 && !c.due[last].refused && c.due[last].number == c.told:
+		c.outOfOrder[number] = struct{}{}
+		c.due = append(c.due, confirm{number: number, nack: nack})
+	case !nack && last >= 0 && !c.due[last].nack && c.due[last].number == c.contiguous:
 		c.due[last] = confirm{number: number, multiple: true}
-		c.told = number
+		c.contiguous = number
 	default:
-		c.due = append(c.due, confirm{number: number, refused: refused})
-		c.told = number
+		c.due = append(c.due, confirm{number: number, nack: nack})
+		c.contiguous = number
 	}
-	for len(c.early) > 0 {
-		if _, ok := c.early[c.told+1]; !ok {
+	for len(c.outOfOrder) > 0 {
+		if _, ok := c.outOfOrder[c.contiguous+1]; !ok {
 			break
 		}
-		c.told++
-		delete(c.early, c.told)
+		c.contiguous++
+		delete(c.outOfOrder, c.contiguous)
 	}
-	ask := !c.pending
+	notify := !c.pending
 	c.pending = true
 	c.mu.Unlock()
-	if ask {
+	if notify {
 		c.channel.connection.out.Pend(c)
 	}
 }
 
-// AppendPending appends the frames that are due (broker.Pending).
+// AppendPending implements broker.Pending by appending the unsent confirms to b.
 func (c *confirms) AppendPending(b []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.channel.silent {
+	if c.channel.closeSent {
 		c.due = nil
 	}
 	for _, d := range c.due {
-		if d.refused {
+		if d.nack {
 			b = (&amqp091.BasicNack{DeliveryTag: d.number, Requeue: true}).AppendFrame(b, c.channel.number)
 		} else {
 			b = (&amqp091.BasicAck{DeliveryTag: d.number, Multiple: d.multiple}).AppendFrame(b, c.channel.number)

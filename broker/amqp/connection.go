@@ -14,157 +14,164 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// connection is one client. Its reader is run itself; its writer is the Outgoing's goroutine; a channel with requests
-// that wait for the log has a worker of its own, so that no channel delays another.
+// connection is the server side of one AMQP connection. The goroutine that calls run reads frames,
+// and the Outgoing's goroutine writes them. Each channel runs slow requests on its own worker, so
+// that channels do not delay each other.
 type connection struct {
 	server  *Server
 	conn    net.Conn
 	reads   *netio.DeadlineReader
 	reader  *amqp091.Reader
 	out     *broker.Outgoing
-	context context.Context // ends with the connection, or with its first exception
+	context context.Context // cancelled when the connection closes or raises an exception
 	cancel  context.CancelFunc
-	work    sync.WaitGroup // writer, watcher, workers of channels
+	work    sync.WaitGroup // tracks the writer, the watcher and the channel workers
 
-	// Set in the handshake, constant afterwards.
-	peer       client
-	frameMax   uint32 // bytes of a frame that goes out
+	// These fields are set during the handshake and are constant afterwards.
+	peer       clientInfo
+	frameMax   uint32 // maximum size of an outgoing frame, in bytes
 	channelMax int
 	heartbeat  time.Duration
 	session    *broker.Session
 
-	// Only the reader uses these.
-	partial int    // bytes of bodies that have not come in completely
-	told    int    // what the session was last told of these and the next
-	kept    int    // bytes of them that went to the log and may have to be returned
-	uploads uint64 // bodies that went to the log in parts
-	pending pending
+	// Only the reader goroutine uses these fields.
+	partialBytes  int    // buffered bytes of incomplete message bodies
+	reportedBytes int    // partialBytes+retainedBytes as last reported to the session
+	retainedBytes int    // bytes of incomplete uploads retained for basic.return
+	lastUpload    uint64 // last upload number assigned
+	batch         publishBatch
 
-	room     *room // that messages are put into; nil until the next one
-	allotted bool  // to the message whose header is being taken
-	lodged   int   // messages under way that lie in rooms
-	names    amqp091.Strings
+	arena              *arena // current arena; nil until a message needs one
+	usedArena          bool   // the frame being read was given arena memory
+	incompleteInArenas int    // incomplete messages stored in arenas
+	names              amqp091.Strings
 
-	allotting func(int) []byte // allot
+	allocateFunc func(int) []byte // n.allocate, bound once to avoid an allocation per message
 
 	waiting *broker.Waiting
-	queued  atomic.Int64 // publishes that wait on the channels
-	opened  atomic.Int64 // bytes of publishes in transactions that are not committed
+	queued  atomic.Int64 // publishes queued on channel workers
+	txBytes atomic.Int64 // bytes published in uncommitted transactions
 
-	present context.Context // ends when the client reads no more: it gets nothing
-	gone    context.CancelFunc
+	deliverable    context.Context // cancelled when the client can no longer receive messages
+	stopDeliveries context.CancelFunc
 
 	mu       sync.Mutex
-	channels map[uint16]*channel // only the reader adds to it; guarded by mu
-	failure  *amqp091.Error      // the exception that did not come from the reader; guarded by mu
-	blocked  bool                // connection.blocked was sent and not taken back; guarded by mu
-	leaving  bool                // nothing more is read, what came in is still served; guarded by mu
-	ending   bool                // nothing new may be started in work; guarded by mu
+	channels map[uint16]*channel // only the reader adds entries; guarded by mu
+	failure  *amqp091.Error      // exception raised outside the reader; guarded by mu
+	blocked  bool                // the client was sent connection.blocked; guarded by mu
+	draining bool                // reading has stopped, queued requests still run; guarded by mu
+	finished bool                // no goroutine may be added to work; guarded by mu
 }
 
 func newConnection(s *Server, c net.Conn) *connection {
 	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), channels: map[uint16]*channel{}}
-	n.allotting = n.allot
-	n.reads = netio.NewDeadlineReader(c, func() { n.leaveRoom(); n.tellUnfinished(); n.waitForRoom() })
+	n.allocateFunc = n.allocate
+	n.reads = netio.NewDeadlineReader(c, func() { n.releaseArena(); n.reportUnfinished(); n.waitForCapacity() })
 	n.reader = amqp091.NewReader(n.reads, handshakeFrameMax)
 	n.out = s.broker.NewOutgoing(c, n.drained)
 	n.context, n.cancel = context.WithCancel(context.Background())
-	n.present, n.gone = context.WithCancel(n.context)
+	n.deliverable, n.stopDeliveries = context.WithCancel(n.context)
 	return n
 }
 
-// run serves the connection until it has ended.
+// run serves the connection and returns when all its goroutines have exited.
 func (n *connection) run() {
 	written := make(chan struct{})
 	n.work.Go(func() {
 		defer close(written)
 		if n.out.Run() != nil {
-			n.cancel() // the reader may wait for what is held up
+			n.cancel() // the reader may be waiting for a blocked publish
 			_ = n.conn.Close()
 		}
 	})
-	end := n.greet()
+	end := n.handshake()
 	if end == nil {
 		n.server.broker.Greeted(n.conn)
 		n.work.Go(n.watch)
 		end = n.read()
-		if end == gone { // nothing is delivered any more
-			n.gone()
+		if end == disconnected { // stop deliveries to the disconnected client
+			n.stopDeliveries()
 			n.out.Close()
 		}
-		if !end.asked { // others want what it holds
-			defer time.AfterFunc(endTimeout, n.cancel).Stop()
+		// Limit the wait for queued requests, because other clients need the messages and exclusive
+		// queues that this connection holds.
+		if !end.byClient {
+			defer time.AfterFunc(cleanupTimeout, n.cancel).Stop()
 		}
-		n.rest()
+		n.drainRequests()
 	}
 	n.cancel()
-	if err := n.release(); err != nil && end.asked { // the client must not take it that all it asked for is done
-		end = &ended{exception: forced(leaderGone)}
+	// If the release failed, close-ok would wrongly imply that all requests were applied.
+	if err := n.release(); err != nil && end.byClient {
+		end = &closure{exception: forcedException(leaderChanged)}
 	}
-	n.end(end)
+	n.finish(end)
 	n.out.Close()
 	select {
 	case <-written:
-	case <-time.After(endTimeout): // the client does not read
+	case <-time.After(cleanupTimeout): // the client is not reading
 	}
 	_ = n.conn.Close()
 	n.mu.Lock()
-	n.ending = true
+	n.finished = true
 	n.mu.Unlock()
 	n.work.Wait()
 }
 
-// release gives back what the client holds: consumers end, deliveries return, exclusive queues go. It waits until that
-// is applied, so that a client may rely on it when it sees the end of its connection. It fails when the term is over: then
-// the next one does it.
+// release closes the session, which cancels its consumers, requeues its unacknowledged deliveries
+// and deletes its exclusive queues. It waits until these changes are applied, so that the client
+// can rely on them once its connection closes. It fails if the leadership ends first; the next
+// leader then cleans up.
 func (n *connection) release() error {
 	if n.session == nil {
 		return nil
 	}
 	n.session.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
 	return n.session.Settled(ctx)
 }
 
-// rest waits until all that the client asked for before the end is done. Publishes that are held up will not be made.
-func (n *connection) rest() {
+// drainRequests waits for the requests received before the connection started closing. Publishes
+// that an alarm blocks are abandoned.
+func (n *connection) drainRequests() {
 	n.mu.Lock()
-	n.leaving = true
+	n.draining = true
 	channels := slices.Collect(maps.Values(n.channels))
 	n.mu.Unlock()
-	if n.server.broker.Blocked() { // if it comes to that later, watch does this
-		n.giveUp()
+	if n.server.broker.Blocked() { // watch handles an alarm that starts later
+		n.abortBlockedPublishes()
 	}
 	for _, c := range channels {
-		c.drop()
+		c.discardMessage()
 		c.requests.Rest()
-		c.work = nil // this and what has not come in completely must not stay until the client has answered
+		c.tx = nil // free the transaction now instead of when the client sends close-ok
 	}
 }
 
-// giveUp ends the waiting of those who leave for publishes that are held up.
-func (n *connection) giveUp() {
+// abortBlockedPublishes abandons the blocked publishes of every closing channel, or of all channels
+// if the connection is closing.
+func (n *connection) abortBlockedPublishes() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range n.channels {
-		if n.leaving || !c.is(open) {
+		if n.draining || !c.is(stateOpen) {
 			c.stopPublishing()
 		}
 	}
 }
 
-// spawn runs a goroutine that run waits for; it does nothing when the connection has ended.
+// spawn runs f in a goroutine that run waits for. It does nothing once the connection has closed.
 func (n *connection) spawn(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.ending {
+	if !n.finished {
 		n.work.Go(f)
 	}
 }
 
-// read serves frames until the connection ends, and says how it ended.
-func (n *connection) read() *ended {
+// read handles frames until an error or connection.close, and returns how to close the connection.
+func (n *connection) read() *closure {
 	defer n.flush()
 	for {
 		f, err := n.reader.Next()
@@ -172,13 +179,13 @@ func (n *connection) read() *ended {
 			err = n.serve(f)
 		}
 		if err != nil {
-			return n.endOf(err)
+			return n.closureFor(err)
 		}
 	}
 }
 
-// raise ends the connection with an exception from a goroutine other than the reader's; it does nothing when the
-// connection is ending already. It does not block.
+// raise closes the connection with an exception from outside the reader goroutine. It does not
+// block, and does nothing if the connection is already closing.
 func (n *connection) raise(e *amqp091.Error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -189,47 +196,47 @@ func (n *connection) raise(e *amqp091.Error) {
 	}
 }
 
-// drained tells the broker that deliveries may go on.
+// drained tells the session that the write buffer has capacity for deliveries again.
 func (n *connection) drained() {
 	if s := n.session; s != nil {
 		s.Drained()
 	}
 }
 
-// waitForRoom waits until the client has read enough of what it asked for.
-func (n *connection) waitForRoom() { n.out.WaitForRoom(n.context.Done()) }
+// waitForCapacity applies backpressure: it blocks while the client has too much unread output.
+func (n *connection) waitForCapacity() { n.out.WaitForRoom(n.context.Done()) }
 
-// tellUnfinished tells the broker what is kept of messages that have not come in completely.
-func (n *connection) tellUnfinished() {
-	if now := n.partial + n.kept; now != n.told {
-		n.session.Unfinished(int64(now - n.told))
-		n.told = now
+// reportUnfinished reports the memory held by incomplete messages to the session.
+func (n *connection) reportUnfinished() {
+	if now := n.partialBytes + n.retainedBytes; now != n.reportedBytes {
+		n.session.Unfinished(int64(now - n.reportedBytes))
+		n.reportedBytes = now
 	}
 }
 
-// send appends a method to what goes out.
+// send appends a method to the write buffer.
 func (n *connection) send(channel uint16, m amqp091.Method) {
 	n.out.Append(func(b []byte) []byte { return m.AppendFrame(b, channel) })
 }
 
-// watch ends the connection when its leadership does or an operator says so, and tells a client that has been blocked
-// when it may go on.
+// watch closes the connection when its session ends, for example on a leader change or at an
+// operator's request. It also sends connection.blocked and unblocked when alarms change.
 func (n *connection) watch() {
 	for {
 		reason, changed := n.server.broker.Flow()
 		if reason == "" {
 			n.unblock()
 		} else {
-			n.giveUp()
-			n.blockHeld()
+			n.abortBlockedPublishes()
+			n.blockIfQueued()
 		}
 		select {
 		case <-n.session.Ended():
 			reason := n.session.Reason()
 			if reason == "" {
-				reason = leaderGone
+				reason = leaderChanged
 			}
-			n.raise(forced(reason))
+			n.raise(forcedException(reason))
 			return
 		case <-changed:
 		case <-n.context.Done():
@@ -238,10 +245,10 @@ func (n *connection) watch() {
 	}
 }
 
-// leaderGone is what a client reads when the leadership that served it is over.
-const leaderGone = "the leader of the cluster has changed, connect again"
+// leaderChanged is the close reason sent to clients when the leadership that served them ends.
+const leaderChanged = "the leader of the cluster has changed, connect again"
 
-// block tells the client, once, that its publishes wait (connection.blocked, section 1.10 of the reference).
+// block sends connection.blocked if the client supports it and is not already marked as blocked.
 func (n *connection) block(reason string) {
 	n.mu.Lock()
 	if !n.blocked && n.peer.blockedNotify && reason != "" {
@@ -249,14 +256,14 @@ func (n *connection) block(reason string) {
 		n.send(0, &amqp091.ConnectionBlocked{Reason: reason})
 	}
 	n.mu.Unlock()
-	if !n.server.broker.Blocked() { // watch may have seen the end of the alarm before this
+	if !n.server.broker.Blocked() { // watch may already have seen the alarm clear
 		n.unblock()
 	}
 }
 
-// blockHeld tells a client whose publishes have come in before and wait already: it may send no more until they are
-// confirmed.
-func (n *connection) blockHeld() {
+// blockIfQueued sends connection.blocked if an alarm blocks publishes that are already queued. The
+// client may be waiting for their confirms, so no further publish would trigger the notification.
+func (n *connection) blockIfQueued() {
 	if n.queued.Load() > 0 && n.server.broker.Blocked() {
 		n.block(n.server.broker.ShortOf())
 	}

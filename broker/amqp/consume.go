@@ -9,29 +9,30 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// giveUp is what a reject or a nack does with a message.
-func giveUp(requeue bool) fsm.SettleKind {
+// rejectKind returns the settlement for a basic.reject or basic.nack with the given requeue flag.
+func rejectKind(requeue bool) fsm.SettleKind {
 	if requeue {
 		return fsm.Return
 	}
 	return fsm.Reject
 }
 
-// settle serves ack, nack and reject. An ack does not wait behind the channel's requests, and nothing does while publishes
-// are held up, so that consuming goes on; what returns messages otherwise keeps its place, behind a purge say, and in a
-// transaction everything does.
+// settle handles basic.ack, basic.nack and basic.reject. An ack bypasses the channel's queued
+// requests. Nacks and rejects bypass them only while publishes are blocked or throttled, so that
+// consuming continues; otherwise they stay ordered after requests such as a purge. In a
+// transaction, all settlements stay in order.
 func (c *channel) settle(kind fsm.SettleKind, tag uint64, multiple bool, id amqp091.MethodID) *amqp091.Error {
 	settle := c.SettleTag
-	switch t := c.work; {
+	switch t := c.tx; {
 	case t != nil:
 		settle = t.settle
 	case kind == fsm.Acknowledge || c.connection.session.HeldUp():
 		if settle(kind, tag, multiple) == nil {
 			return nil
 		}
-		// It may be for what a basic.get in front of it has yet to bring: then its turn comes behind that.
+		// The tag may belong to a basic.get that is still queued, so retry after that request.
 	}
-	err := c.direct(0, func() error {
+	err := c.runOrEnqueue(0, func() error {
 		if err := settle(kind, tag, multiple); err != nil {
 			return exceptionOf(err, id)
 		}
@@ -42,7 +43,7 @@ func (c *channel) settle(kind fsm.SettleKind, tag uint64, multiple bool, id amqp
 	return x
 }
 
-// recover returns everything outstanding to its queues.
+// recover requeues all unacknowledged deliveries of the channel.
 func (c *channel) recover(answer bool) error {
 	if err := c.Recover(c.context); err != nil {
 		return exceptionOf(err, amqp091.BasicRecoverID)
@@ -59,14 +60,14 @@ func (c *channel) consume(ctx context.Context, m *amqp091.BasicConsume) error {
 			c.send(&amqp091.BasicConsumeOk{ConsumerTag: tag})
 		}
 	}
-	if cleaned(m.Queue) == broker.ReplyQueue {
+	if stripLineBreaks(m.Queue) == broker.ReplyQueue {
 		if !m.NoAck {
 			return refuse(amqp091.PreconditionFailed, "reply consumer cannot acknowledge")
 		}
 		_, err := c.ConsumeReplies(m.ConsumerTag, started)
 		return err
 	}
-	queue, err := c.queue(m.Queue)
+	queue, err := c.resolveQueue(m.Queue)
 	if err != nil {
 		return err
 	}
@@ -78,14 +79,14 @@ func (c *channel) consume(ctx context.Context, m *amqp091.BasicConsume) error {
 }
 
 func (c *channel) get(ctx context.Context, m *amqp091.BasicGet) error {
-	present := c.connection.present
-	if present.Err() != nil { // nobody would get it
-		return present.Err()
+	deliverable := c.connection.deliverable
+	if deliverable.Err() != nil { // the client has disconnected
+		return deliverable.Err()
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(present, cancel)()
-	queue, err := c.queue(m.Queue)
+	defer context.AfterFunc(deliverable, cancel)()
+	queue, err := c.resolveQueue(m.Queue)
 	if err != nil {
 		return err
 	}
@@ -94,7 +95,7 @@ func (c *channel) get(ctx context.Context, m *amqp091.BasicGet) error {
 			ok := amqp091.BasicGetOk{DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: d.Message.Exchange,
 				RoutingKey: d.Message.RoutingKey, MessageCount: clamp(ready)}
 			b = ok.AppendFrame(b, c.number)
-			return amqp091.AppendContent(b, c.number, properties(d), d.Message.Body, c.connection.frameMax)
+			return amqp091.AppendContent(b, c.number, deliveryProperties(d), d.Message.Body, c.connection.frameMax)
 		})
 	})
 	if err == nil && !found {

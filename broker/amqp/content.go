@@ -1,144 +1,153 @@
 package amqp
 
 import (
+	"errors"
+
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// Bounds of messages that are coming in, in bytes.
+// Limits on messages that are being received, in bytes.
 const (
-	partBytes  = 256 << 10 // a body that goes to the log in parts goes in parts of at least this
-	maxPartial = 16 << 20  // of incomplete bodies on one connection; above it they go to the log in parts
-	maxKept    = 256 << 20 // of bodies that went to the log, are incomplete and may have to be returned, on one connection
+	// partBytes is how much of a large body is buffered before it is sent to the log as a part.
+	partBytes = 256 << 10
+	// maxPartialBytes limits a connection's buffered incomplete bodies. Above it, bodies of any
+	// size are sent to the log in parts.
+	maxPartialBytes = 16 << 20
+	// maxRetainedBytes limits the incomplete uploads that a connection retains for basic.return.
+	maxRetainedBytes = 256 << 20
 )
 
-// incoming is the message that is coming in on a channel: basic.publish, then a header, then the body's frames. A body
-// above fsm.MaxInlineBody goes to the log in parts as it comes in and does not stay here.
+// incoming is the message being received on a channel: basic.publish, a content header, then body
+// frames. A body larger than fsm.MaxInlineBody is uploaded to the log in parts as it arrives.
 type incoming struct {
 	amqp091.Content
 	exchange, key        string
 	mandatory, immediate bool
-	upload               uint64 // number of the upload; 0: the body is inline
-	uploaded             uint64 // bytes that went to the log
-	kept                 []byte // a body that went to the log and may have to be returned
-	lodged               bool   // it lies in a room of the connection's
+	upload               uint64 // upload number; 0 if the body is inline
+	uploaded             uint64 // bytes sent to the log so far
+	retained             []byte // copy of an uploaded mandatory body, for basic.return
+	inArena              bool   // the message is stored in one of the connection's arenas
 }
 
-// begin takes basic.publish.
-func (c *channel) begin(p *amqp091.BasicPublish) {
+// beginMessage starts receiving the message announced by basic.publish.
+func (c *channel) beginMessage(p *amqp091.BasicPublish) {
 	n := c.connection
 	c.incoming = incoming{exchange: n.names.String(p.Exchange), key: n.names.String(p.RoutingKey), mandatory: p.Mandatory, immediate: p.Immediate}
-	c.incoming.MaxBytes, c.incoming.Allot = n.server.config.MaxMessage, n.allotting
+	c.incoming.MaxBytes, c.incoming.Allot = n.server.config.MaxMessage, n.allocateFunc
 	c.incoming.Begin(amqp091.BasicPublishID)
 }
 
-// drop gives up the message that is coming in.
-func (c *channel) drop() {
-	c.connection.partial -= len(c.incoming.Body)
-	c.connection.kept -= len(c.incoming.kept)
-	c.moveOut()
+// discardMessage discards the message that is being received.
+func (c *channel) discardMessage() {
+	c.connection.partialBytes -= len(c.incoming.Body)
+	c.connection.retainedBytes -= len(c.incoming.retained)
+	c.untrackArenaUse()
 	c.incoming = incoming{}
 }
 
-// moveOut is called when the message that is coming in has come in, or will not.
-func (c *channel) moveOut() {
-	if c.incoming.lodged {
-		c.connection.lodged--
+// untrackArenaUse removes a completed or discarded message from the connection's count of
+// incomplete messages in arenas.
+func (c *channel) untrackArenaUse() {
+	if c.incoming.inArena {
+		c.connection.incompleteInArenas--
 	}
 }
 
-// take takes a header or body frame.
-func (c *channel) take(f amqp091.Frame) error {
+// readContent reads a content header or body frame.
+func (c *channel) readContent(f amqp091.Frame) error {
 	m, n := &c.incoming, c.connection
 	before := len(m.Body)
 	complete, err := m.Take(n.reader, f)
-	n.partial += len(m.Body) - before
-	if n.allotted {
-		n.allotted, m.lodged = false, true
-		n.lodged++
+	n.partialBytes += len(m.Body) - before
+	if n.usedArena {
+		n.usedArena, m.inArena = false, true
+		n.incompleteInArenas++
 	}
 	switch {
 	case complete:
-		return c.complete()
+		return c.finishMessage()
 	case err != nil:
 		return c.failContent(err)
-	case broker.IsReply(m.exchange, m.key) && n.partial <= maxPartial+int(m.MaxBytes): // it does not go through the log
-	case n.partial > maxPartial && len(m.Body) > 0, m.Size > fsm.MaxInlineBody && len(m.Body) >= partBytes:
+	// Direct replies bypass the log, so they are buffered whole.
+	case broker.IsReply(m.exchange, m.key) && n.partialBytes <= maxPartialBytes+int(m.MaxBytes):
+	case n.partialBytes > maxPartialBytes && len(m.Body) > 0, m.Size > fsm.MaxInlineBody && len(m.Body) >= partBytes:
 		return c.sendPart()
 	}
 	return nil
 }
 
-// failContent ends the channel for a message that is larger than this server allows, and the connection for all else.
+// failContent closes the channel if err is a channel-level exception, such as an oversized message.
+// It returns any other error, which closes the connection.
 func (c *channel) failContent(err error) error {
 	var x *amqp091.Error
-	if !asException(err, &x) || x.Hard() {
+	if !errors.As(err, &x) || x.Hard() {
 		return err
 	}
-	c.drop()
+	c.discardMessage()
 	c.fail(x)
 	return nil
 }
 
-// sendPart hands what has come in of a body to the log.
+// sendPart submits the buffered bytes of the incoming body to the log as one part.
 func (c *channel) sendPart() error {
 	m, n := &c.incoming, c.connection
 	if m.upload == 0 {
-		n.uploads++
-		m.upload = n.uploads
-		c.uploads.begin(m.upload)
+		n.lastUpload++
+		m.upload = n.lastUpload
+		c.uploads.add(m.upload)
 	}
 	part := m.Pass()
-	n.partial -= len(part)
+	n.partialBytes -= len(part)
 	upload, offset, total := m.upload, m.uploaded, m.Size
 	m.uploaded += uint64(len(part))
 	if m.mandatory {
-		if n.kept += len(part); n.kept > maxKept {
-			n.kept -= len(part)
-			return c.failContent(amqp091.Errorf(amqp091.PreconditionFailed, amqp091.BasicPublishID, "incomplete mandatory messages on this connection have more than %d bytes", maxKept))
+		if n.retainedBytes += len(part); n.retainedBytes > maxRetainedBytes {
+			n.retainedBytes -= len(part)
+			return c.failContent(amqp091.Errorf(amqp091.PreconditionFailed, amqp091.BasicPublishID, "incomplete mandatory messages on this connection exceed %d bytes", maxRetainedBytes))
 		}
-		m.kept = append(m.kept, part...)
+		m.retained = append(m.retained, part...)
 	}
 	send := func() error {
-		return n.session.BodyPart(c.publishing, upload, offset, total, part, 0, partDone{c})
+		return n.session.BodyPart(c.publishing, upload, offset, total, part, 0, partCompleter{c})
 	}
 	n.flush()
 	if n.server.broker.Blocked() {
 		n.block(n.server.broker.ShortOf())
 	}
-	c.inTurn(len(part), send) // not here: it waits while publishes are held up or slowed
+	c.enqueue(len(part), send) // not on the reader: BodyPart waits while blocked or throttled
 	return nil
 }
 
-// complete publishes the message, all of which has come in.
-func (c *channel) complete() error {
+// finishMessage publishes the incoming message after its last frame.
+func (c *channel) finishMessage() error {
 	if m := &c.incoming; len(m.Body) > 0 && (m.upload != 0 || len(m.Body) > fsm.MaxInlineBody && !broker.IsReply(m.exchange, m.key)) {
 		if err := c.sendPart(); err != nil {
 			return err
 		}
 	}
-	if !c.is(open) { // that failed
-		c.drop()
+	if !c.is(stateOpen) { // the channel failed meanwhile
+		c.discardMessage()
 		return nil
 	}
 	m := c.incoming
 	n := c.connection
-	n.partial -= len(m.Body)
-	n.kept -= len(m.kept)
-	c.moveOut()
+	n.partialBytes -= len(m.Body)
+	n.retainedBytes -= len(m.retained)
+	c.untrackArenaUse()
 	c.incoming = incoming{}
 	return c.publish(m)
 }
 
-// partDone hears what became of a part.
-type partDone struct{ channel *channel }
+// partCompleter closes the channel if the state machine rejects a body part.
+type partCompleter struct{ channel *channel }
 
 // Complete implements broker.Completer.
-func (p partDone) Complete(_ uint64, r fsm.Result) {
+func (p partCompleter) Complete(_ uint64, r fsm.Result) {
 	if r.Code != fsm.OK {
-		p.channel.failLater(exceptionOfCode(r.Code, r.Message, amqp091.BasicPublishID))
+		p.channel.failAsync(exceptionOfCode(r.Code, r.Message, amqp091.BasicPublishID))
 	}
 }
 
-var _ broker.Completer = partDone{}
+var _ broker.Completer = partCompleter{}

@@ -10,13 +10,13 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// waiting returns properties that delay a message.
-func waiting(delay any) amqp091.Properties {
+// withDelay returns message properties with the given x-delay header.
+func withDelay(delay any) amqp091.Properties {
 	return amqp091.Properties{Headers: amqp091.Map{"x-delay": delay, "order": int32(7)}, DeliveryMode: 2}
 }
 
-// delaying declares an exchange as users of RabbitMQ's plugin do.
-func delaying(ch *amqptest.Channel, name string, inner any) *amqp091.ExchangeDeclare {
+// delayedExchange returns the exchange declaration that RabbitMQ's delayed message plugin expects.
+func delayedExchange(ch *amqptest.Channel, name string, inner any) *amqp091.ExchangeDeclare {
 	arguments := amqp091.Map{}
 	if inner != nil {
 		arguments["x-delayed-type"] = inner
@@ -24,8 +24,8 @@ func delaying(ch *amqptest.Channel, name string, inner any) *amqp091.ExchangeDec
 	return &amqp091.ExchangeDeclare{Exchange: name, Type: "x-delayed-message", Durable: true, Arguments: amqptest.Table(ch.T, arguments)}
 }
 
-// TestDelayedExchange: messages come in the order of their delays, never early, with the delay negated.
-func TestDelayedExchange(t *testing.T) {
+// Delayed messages arrive in the order of their due times and never early, with x-delay negated.
+func TestDelayedExchangeDeliversWhenDue(t *testing.T) {
 	for _, inner := range []string{"direct", "topic", "fanout", "headers"} {
 		t.Run(inner, func(t *testing.T) {
 			beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) { expectDelayed(t, ch, inner) })
@@ -35,14 +35,14 @@ func TestDelayedExchange(t *testing.T) {
 
 func expectDelayed(t *testing.T, ch *amqptest.Channel, inner string) {
 	x, q := name(t, "x"), ch.Queue(name(t, "q"))
-	ch.Call(delaying(ch, x, inner))
+	ch.Call(delayedExchange(ch, x, inner))
 	ch.Bind(q, x, "key", amqp091.Map{"order": int32(7)})
 	ch.Call(&amqp091.ConfirmSelect{})
 	began := time.Now()
-	ch.PutWith(x, "key", "late", waiting(int32(900)))
-	ch.PutWith(x, "key", "middle", waiting("600"))
-	ch.PutWith(x, "key", "soon", waiting(int64(300)))
-	ch.PutWith(x, "key", "now", waiting(int32(-900)))
+	ch.PutWith(x, "key", "late", withDelay(int32(900)))
+	ch.PutWith(x, "key", "middle", withDelay("600"))
+	ch.PutWith(x, "key", "soon", withDelay(int64(300)))
+	ch.PutWith(x, "key", "now", withDelay(int32(-900)))
 	for acked := 0; acked < 4; {
 		m := ch.Next().Method.(*amqp091.BasicAck)
 		if acked++; m.Multiple {
@@ -62,39 +62,39 @@ func expectDelayed(t *testing.T, ch *amqptest.Channel, inner string) {
 			delay = int64(small)
 		}
 		if d.Text() != want.text || delay != want.delay || headers(ch, d)["order"] != int32(7) || d.Exchange != x || d.Key != "key" {
-			t.Fatalf("got %q through %q, %q with %v, want %q with x-delay %d", d.Text(), d.Exchange, d.Key, headers(ch, d), want.text, want.delay)
+			t.Fatalf("got %q from exchange %q with key %q and headers %v, want %q with x-delay %d", d.Text(), d.Exchange, d.Key, headers(ch, d), want.text, want.delay)
 		}
 		if after := want.after * time.Millisecond; at < after || at > after+200*time.Millisecond {
-			t.Errorf("%q came after %v, want %v", want.text, at, after)
+			t.Errorf("%q arrived after %v, want %v", want.text, at, after)
 		}
 	}
 }
 
-// TestDelayedExchangeRefused: what the plugin answers to a wrong type.
-func TestDelayedExchangeRefused(t *testing.T) {
+// The error texts are those of RabbitMQ's delayed message plugin.
+func TestDelayedExchangeRejectsInvalidType(t *testing.T) {
 	c, ch := begin(t)
 	x := name(t, "x")
 	missing := "Invalid argument, 'x-delayed-type' must be an existing exchange type"
-	ch.Refused(delaying(ch, x, nil), amqp091.PreconditionFailed, missing)
-	ch.Refused(delaying(ch, x, int32(1)), amqp091.PreconditionFailed, missing)
-	ch.Refused(delaying(ch, x, "x-delayed-message"), amqp091.PreconditionFailed,
+	ch.Refused(delayedExchange(ch, x, nil), amqp091.PreconditionFailed, missing)
+	ch.Refused(delayedExchange(ch, x, int32(1)), amqp091.PreconditionFailed, missing)
+	ch.Refused(delayedExchange(ch, x, "x-delayed-message"), amqp091.PreconditionFailed,
 		"Invalid argument, 'x-delayed-message' can't be used for 'x-delayed-type'")
-	ch.Call(delaying(ch, x, "topic"))
-	ch.Call(delaying(ch, x, "topic"))
-	ch.Refused(delaying(ch, x, "fanout"), amqp091.PreconditionFailed, "inequivalent arg 'x-delayed-type' for exchange '"+x+
+	ch.Call(delayedExchange(ch, x, "topic"))
+	ch.Call(delayedExchange(ch, x, "topic"))
+	ch.Refused(delayedExchange(ch, x, "fanout"), amqp091.PreconditionFailed, "inequivalent arg 'x-delayed-type' for exchange '"+x+
 		"' in vhost '/': received 'fanout' but current is 'topic'")
-	ch.Fatal(delaying(ch, name(t, "odd"), "odd"), amqp091.CommandInvalid, "unknown exchange type 'odd'")
+	ch.Fatal(delayedExchange(ch, name(t, "odd"), "odd"), amqp091.CommandInvalid, "unknown exchange type 'odd'")
 	c.Cut()
 }
 
-// TestDelayedOnAnyExchange: a plain exchange delays, too, and the bindings of when a message is due decide where it goes;
-// the mandatory flag returns nothing, and there is no queue to be seen.
-func TestDelayedOnAnyExchange(t *testing.T) {
+// Ordinary exchanges also honour x-delay. A message is routed with the bindings that exist when it
+// is due, so the mandatory flag never returns it, and no queue shows it while it waits.
+func TestDelayWorksOnAnyExchange(t *testing.T) {
 	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		x, q := ch.Exchange(name(t, "x"), "topic"), name(t, "q")
 		ch.Call(&amqp091.ConfirmSelect{})
 		publish := func(exchange, key, body string, delay any) {
-			ch.PutMethod(&amqp091.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key), Mandatory: true}, body, waiting(delay))
+			ch.PutMethod(&amqp091.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key), Mandatory: true}, body, withDelay(delay))
 			ch.Expect(amqp091.BasicAckID)
 		}
 		publish(x, "a.b", "topic", int32(3000))
@@ -102,43 +102,42 @@ func TestDelayedOnAnyExchange(t *testing.T) {
 		ch.Queue(q)
 		ch.Bind(q, x, "a.*", nil)
 		if n := ch.Look(q).MessageCount; n != 0 {
-			t.Fatalf("%d messages came at once", n)
+			t.Fatalf("got %d messages before the delay elapsed, want 0", n)
 		}
 		for _, want := range []string{"topic", "default"} {
 			if d := await(ch, q); d.Text() != want {
 				t.Fatalf("got %q, want %q", d.Text(), want)
 			}
 		}
-		// With its exchange gone a message is dropped when it is due; one behind it is not.
+		// A message whose exchange was deleted is dropped when due. Later messages are unaffected.
 		gone := ch.Exchange(name(t, "gone"), "fanout")
 		ch.Bind(q, gone, "", nil)
 		publish(gone, "", "dropped", int32(2000))
 		ch.Call(&amqp091.ExchangeDelete{Exchange: gone})
 		publish("", q, "kept", int32(2100))
 		if d := await(ch, q); d.Text() != "kept" {
-			t.Fatalf("got %q", d.Text())
+			t.Fatalf("got %q, want kept", d.Text())
 		}
 	})
 }
 
-// TestDelayedDeadLetter: what has waited once does not wait again when it is dead-lettered through a delayed exchange.
-func TestDelayedDeadLetter(t *testing.T) {
+func TestDeadLetterIsNotDelayedAgain(t *testing.T) {
 	_, ch := begin(t)
 	x, q, dead := name(t, "x"), name(t, "q"), ch.Queue(name(t, "dead"))
-	ch.Call(delaying(ch, x, "fanout"))
+	ch.Call(delayedExchange(ch, x, "fanout"))
 	ch.Bind(dead, x, "", nil)
 	ch.Declare(&amqp091.QueueDeclare{Queue: q, Durable: true, Arguments: table(t, amqp091.Map{"x-dead-letter-exchange": x})})
-	ch.PutWith("", q, "m", waiting("100"))
+	ch.PutWith("", q, "m", withDelay("100"))
 	ch.ExpectDepth(q, 1)
 	reject(ch, q)
 	if d := await(ch, dead); d.Text() != "m" || headers(ch, d)["x-delay"] != int64(-100) {
-		t.Fatalf("got %q with %v", d.Text(), headers(ch, d))
+		t.Fatalf("got %q with headers %v, want m with x-delay -100", d.Text(), headers(ch, d))
 	}
 }
 
-// TestRetryBackOff: a returned message comes again after its wait, which doubles, others are not held up, and in the end it
-// is dead-lettered.
-func TestRetryBackOff(t *testing.T) {
+// A requeued message is redelivered after a delay that doubles each time, without delaying other
+// messages. At the delivery limit it is dead-lettered.
+func TestRetryDelayGrowsExponentially(t *testing.T) {
 	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		q, dead := name(t, "q"), ch.Queue(name(t, "dead"))
 		ch.Declare(&amqp091.QueueDeclare{Queue: q, Durable: true, Arguments: table(t, amqp091.Map{"x-delayed-retry-min": int32(200), "x-delayed-retry-multiplier": int32(2),
@@ -153,34 +152,34 @@ func TestRetryBackOff(t *testing.T) {
 				ch.Put("", q, "good")
 				good := ch.Deliver()
 				if good.Text() != "good" {
-					t.Fatalf("got %q, which was to wait", good.Text())
+					t.Fatalf("got %q during its retry delay, want good", good.Text())
 				}
 				ch.Send(&amqp091.BasicAck{DeliveryTag: good.Tag})
 			}
 			d = ch.Deliver()
 			if after := time.Since(returned); d.Text() != "poison" || !d.Redelivered || after < wait || after > wait+200*time.Millisecond {
-				t.Fatalf("%q came %v after it was returned, redelivered %v; want %v", d.Text(), after, d.Redelivered, wait)
+				t.Fatalf("%q arrived %v after the nack, redelivered %v; want %v", d.Text(), after, d.Redelivered, wait)
 			}
 		}
 		ch.Send(&amqp091.BasicNack{DeliveryTag: d.Tag, Requeue: true})
 		if got := await(ch, dead); got.Text() != "poison" {
-			t.Fatalf("got %q", got.Text())
+			t.Fatalf("got dead letter %q, want poison", got.Text())
 		}
 		ch.ExpectDepth(q, 0)
 	})
 }
 
-// TestDelaysOverAFailover: delayed messages come when they are due, or when there is a leader again.
-func TestDelaysOverAFailover(t *testing.T) {
+// Delayed messages arrive when they are due or, during a failover, once there is a new leader.
+func TestDelaysSurviveFailover(t *testing.T) {
 	const messages, every, slack = 100, 100 * time.Millisecond, 200 * time.Millisecond
-	inTrio(t, nil, func(t *testing.T, c *trio) {
+	withCluster(t, nil, func(t *testing.T, c *testCluster) {
 		leader, through := c.leader(), c.followers()[0]
 		conn, ch := c.dial(through)
 		q := ch.Queue("q")
 		ch.Confirm()
 		began := time.Now()
 		for i := range messages {
-			ch.PutWith("", q, fmt.Sprint(i), waiting(int64(i+1)*every.Milliseconds()))
+			ch.PutWith("", q, fmt.Sprint(i), withDelay(int64(i+1)*every.Milliseconds()))
 		}
 		ch.Settled(1, messages)
 		confirmed, leads := time.Since(began), time.Duration(0)
@@ -189,11 +188,12 @@ func TestDelaysOverAFailover(t *testing.T) {
 			if n, err := strconv.Atoi(d.Text()); err != nil || n > next {
 				t.Fatalf("got %q, want %d", d.Text(), next)
 			} else if n < next && d.Redelivered {
-				continue // the old leader gave it away, and died before anybody knew
+				continue // the old leader delivered it but crashed before committing that
 			}
 			due := time.Duration(next+1) * every
-			if at := time.Since(began); at < due*9/10 || at > max(due+confirmed, leads)+slack { // a cluster's clock may gain a tenth
-				t.Fatalf("message %d came after %v, want %v", next, at, due)
+			// The cluster's clock may run up to 10% fast.
+			if at := time.Since(began); at < due*9/10 || at > max(due+confirmed, leads)+slack {
+				t.Fatalf("message %d arrived after %v, want %v", next, at, due)
 			}
 			if next++; next == messages/2 {
 				c.kill(leader)

@@ -5,63 +5,65 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// The connection as the broker writes to it (broker.Receiver). Nothing here blocks or calls back.
+// The broker delivers messages through these methods. They must not block or call back into it.
 var _ broker.Receiver = (*connection)(nil)
 
-// Deliver writes a delivery.
+// Deliver appends basic.deliver and the message to the write buffer.
 func (n *connection) Deliver(d broker.Delivery) {
 	n.out.Append(func(b []byte) []byte {
 		m := d.Message
 		deliver := amqp091.BasicDeliver{ConsumerTag: d.ConsumerTag, DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey}
 		b = deliver.AppendFrame(b, uint16(d.Channel))
-		return amqp091.AppendContent(b, uint16(d.Channel), properties(&d), m.Body, n.frameMax)
+		return amqp091.AppendContent(b, uint16(d.Channel), deliveryProperties(&d), m.Body, n.frameMax)
 	})
 }
 
-// deliveryCount is the field that x-delivery-count becomes, for AppendWithField.
+// deliveryCount is the name of the header that counts a message's earlier deliveries.
 const deliveryCount = "x-delivery-count"
 
-// properties are those of the message, with the number of earlier deliveries if its queue tells it.
-func properties(d *broker.Delivery) amqp091.PropertyBytes {
+// deliveryProperties returns the message's properties, adding x-delivery-count for a redelivery
+// from a quorum queue.
+func deliveryProperties(d *broker.Delivery) amqp091.PropertyBytes {
 	m := d.Message
 	if !d.Quorum || m.DeliveryCount == 0 {
 		return m.Properties
 	}
 	field, err := amqp091.AppendField(nil, deliveryCount, int64(m.DeliveryCount))
-	if err != nil { // it cannot be: the name is short and the value a number
+	if err != nil { // unreachable: a short name and an integer always encode
 		return m.Properties
 	}
 	return amqp091.PropertyBytes(m.Properties).AppendWithField(nil, field)
 }
 
-// Writable reports whether the connection takes more deliveries.
+// Writable reports whether the write buffer has capacity for more deliveries.
 func (n *connection) Writable() bool { return n.out.Writable() }
 
-// Full reports whether the connection takes no more answers to gets either.
+// Full reports whether the write buffer is too full even for basic.get replies.
 func (n *connection) Full() bool { return n.out.Full() }
 
-// Cancelled says that the broker ended a consumer. Its channel is still open: after the call the number may be another one's.
-func (n *connection) Cancelled(gone broker.Cancellation) {
-	c := n.find(uint16(gone.Channel))
+// Cancelled tells the client that the broker cancelled a consumer. It must act before it returns,
+// because the channel number may be reused afterwards.
+func (n *connection) Cancelled(cancelled broker.Cancellation) {
+	c := n.findChannel(uint16(cancelled.Channel))
 	switch {
 	case c == nil:
 	case n.peer.cancelNotify:
-		if !c.holdBack(gone.ConsumerTag) {
-			c.send(&amqp091.BasicCancel{ConsumerTag: gone.ConsumerTag, NoWait: true})
+		if !c.deferCancel(cancelled.ConsumerTag) {
+			c.send(&amqp091.BasicCancel{ConsumerTag: cancelled.ConsumerTag, NoWait: true})
 		}
-	case gone.Cause == broker.AckTimeout:
-		c.failLater(amqp091.Errorf(amqp091.PreconditionFailed, 0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
-			"This timeout value can be configured, see consumers doc guide to learn more", c.number, gone.Timeout.Milliseconds()))
+	case cancelled.Cause == broker.AckTimeout:
+		c.failAsync(amqp091.Errorf(amqp091.PreconditionFailed, 0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
+			"This timeout value can be configured, see consumers doc guide to learn more", c.number, cancelled.Timeout.Milliseconds()))
 	}
 }
 
-// holdBack keeps the end of a consumer until the queue.delete that is under way on the channel is answered; false when
-// none is.
-func (c *channel) holdBack(tag string) bool {
+// deferCancel postpones a consumer's basic.cancel until the channel's queue.delete has been
+// answered. It returns false if no queue.delete is in progress.
+func (c *channel) deferCancel(tag string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.deleting {
-		c.ended = append(c.ended, tag)
+		c.deferredCancels = append(c.deferredCancels, tag)
 	}
 	return c.deleting
 }

@@ -9,50 +9,51 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// What connection.start shows as product and version. Clients choose by them how they encode tables, what a prefetch means
-// and what they may ask for, so they name whose behaviour this is; information and platform say who speaks.
+// The product and version announced in connection.start. Clients use them to choose table
+// encodings, prefetch semantics and features, so they name the broker that Warren imitates. The
+// platform and information properties identify Warren.
 const (
 	compatibleProduct = "RabbitMQ"
 	compatibleVersion = "3.13.7"
 )
 
-// mechanisms of login that are offered.
+// The supported SASL mechanisms.
 const (
-	plain    = "PLAIN"
-	amqplain = "AMQPLAIN"
+	mechanismPlain    = "PLAIN"
+	mechanismAMQPlain = "AMQPLAIN"
 )
 
-// client is what a client says of itself.
-type client struct {
+// clientInfo holds the identity and capabilities that a client announced in the handshake.
+type clientInfo struct {
 	user         string
 	mechanism    string
 	name         string
-	properties   []byte // field table
-	cancelNotify bool   // it understands basic.cancel from the server
+	properties   []byte // client properties, as an encoded field table
+	cancelNotify bool   // the client accepts basic.cancel from the server
 	blockedNotify,
 	refusalNotify bool
 }
 
-// greet runs the handshake up to connection.open-ok (sections 1.1 and 1.6 to 1.9 of the reference). It returns nil when
-// the connection is open.
-func (n *connection) greet() *ended {
+// handshake runs the AMQP handshake up to connection.open-ok. It returns nil if the connection is
+// open, and otherwise how to close it.
+func (n *connection) handshake() *closure {
 	n.reads.SetDeadline(time.Now().Add(n.server.config.HandshakeTimeout))
 	header, err := n.reader.ReadPreface()
 	if err != nil {
-		return gone
+		return disconnected
 	}
-	minor, ok := spoken(header)
+	minor, ok := checkProtocolHeader(header)
 	if !ok {
 		n.server.broker.Refused()
-		n.server.foreign.Tell(n.server.log, "refused a connection that does not speak AMQP 0-9-1", "peer", n.name(), "header", fmt.Sprintf("%q", header[:]))
+		n.server.protocolWarning.Tell(n.server.log, "rejected connection: protocol header is not AMQP 0-9-1", "peer", n.peerAddr(), "header", fmt.Sprintf("%q", header[:]))
 		n.out.Append(func(b []byte) []byte { return append(b, amqp091.ProtocolHeader[:]...) })
-		return &ended{quiet: time.Millisecond}
+		return &closure{delay: time.Millisecond}
 	}
-	n.send(0, n.start(minor))
-	for _, step := range []func(id amqp091.MethodID, args []byte) *ended{n.login, n.tune, n.open} {
-		id, args, err := n.turn()
+	n.send(0, n.startMethod(minor))
+	for _, step := range []func(id amqp091.MethodID, args []byte) *closure{n.login, n.tune, n.open} {
+		id, args, err := n.readHandshakeMethod()
 		if err != nil {
-			return n.endOf(err)
+			return n.closureFor(err)
 		}
 		if e := step(id, args); e != nil {
 			return e
@@ -62,9 +63,9 @@ func (n *connection) greet() *ended {
 	return nil
 }
 
-// spoken reports whether a protocol header is one that this server speaks, and the minor version to answer with: the
-// header of 0-9 is taken for 0-9-1.
-func spoken(header [8]byte) (minor byte, ok bool) {
+// checkProtocolHeader reports whether a protocol header is supported and returns the minor version
+// to announce. The AMQP 0-9 header is treated as 0-9-1.
+func checkProtocolHeader(header [8]byte) (minor byte, ok bool) {
 	switch header {
 	case amqp091.ProtocolHeader:
 		return 9, true
@@ -74,8 +75,8 @@ func spoken(header [8]byte) (minor byte, ok bool) {
 	return 0, false
 }
 
-// start makes connection.start (section 1.7).
-func (n *connection) start(minor byte) *amqp091.ConnectionStart {
+// startMethod builds connection.start.
+func (n *connection) startMethod(minor byte) *amqp091.ConnectionStart {
 	c := &n.server.config
 	properties := amqp091.Map{
 		"capabilities": amqp091.Map{"publisher_confirms": true, "exchange_exchange_bindings": true, "basic.nack": true,
@@ -88,14 +89,15 @@ func (n *connection) start(minor byte) *amqp091.ConnectionStart {
 		properties["cluster_name"] = c.ClusterName()
 	}
 	table, err := amqp091.AppendMap(nil, properties)
-	if err != nil { // a name that is no text
-		n.server.log.Error("the server properties cannot be written; clients get none", "error", err)
+	if err != nil { // for example, a cluster name that cannot be encoded
+		n.server.log.Error("failed to encode AMQP server properties; sending none", "error", err)
 	}
-	return &amqp091.ConnectionStart{VersionMinor: minor, ServerProperties: table, Mechanisms: plain + " " + amqplain, Locales: "en_US"}
+	return &amqp091.ConnectionStart{VersionMinor: minor, ServerProperties: table, Mechanisms: mechanismPlain + " " + mechanismAMQPlain, Locales: "en_US"}
 }
 
-// turn reads the next method of the handshake; 0 is a frame that is none, or not on channel 0.
-func (n *connection) turn() (id amqp091.MethodID, args []byte, err error) {
+// readHandshakeMethod reads the next frame other than a heartbeat. It returns ID 0 unless that
+// frame is a method on channel 0.
+func (n *connection) readHandshakeMethod() (id amqp091.MethodID, args []byte, err error) {
 	for {
 		f, err := n.reader.Next()
 		switch {
@@ -114,31 +116,32 @@ func (n *connection) turn() (id amqp091.MethodID, args []byte, err error) {
 	}
 }
 
-// outOfTurn ends a connection that sends something else than its turn: it is closed without a frame.
-func (n *connection) outOfTurn(id amqp091.MethodID, state string) *ended {
+// rejectUnexpected logs an unexpected handshake frame and returns a closure that drops the
+// connection without a reply.
+func (n *connection) rejectUnexpected(id amqp091.MethodID, state string) *closure {
 	n.server.broker.Refused()
-	n.server.refused.Write(n.server.log, "an AMQP client sent something else than its handshake's turn", "peer", n.name(), "state", state, "method", id.String())
-	return &ended{quiet: penalty}
+	n.server.handshakeWarning.Write(n.server.log, "rejected AMQP connection: unexpected frame during handshake", "peer", n.peerAddr(), "state", state, "method", id.String())
+	return &closure{delay: rejectDelay}
 }
 
-// login reads start-ok.
-func (n *connection) login(id amqp091.MethodID, args []byte) *ended {
+// login handles connection.start-ok: it authenticates the client and sends connection.tune.
+func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 	var m amqp091.ConnectionStartOk
 	if id != m.ID() {
-		return n.outOfTurn(id, "starting")
+		return n.rejectUnexpected(id, "starting")
 	}
 	if err := m.Decode(args); err != nil {
-		return n.endOf(err)
+		return n.closureFor(err)
 	}
 	n.peer.read(m.ClientProperties)
-	user, password, ok := credentials(m.Mechanism, []byte(m.Response))
+	user, password, ok := parseCredentials(m.Mechanism, []byte(m.Response))
 	if !ok {
 		n.server.broker.Refused()
-		n.server.refused.Write(n.server.log, "an AMQP client's login cannot be understood", "peer", n.name(), "mechanism", amqp091.ShortText(m.Mechanism))
-		return &ended{quiet: penalty}
+		n.server.handshakeWarning.Write(n.server.log, "rejected AMQP connection: unsupported SASL mechanism or malformed credentials", "peer", n.peerAddr(), "mechanism", amqp091.ShortText(m.Mechanism))
+		return &closure{delay: rejectDelay}
 	}
 	if err := n.server.broker.Login(user, password, n.conn.RemoteAddr()); err != nil {
-		return n.refused(m.Mechanism)
+		return n.rejectLogin(m.Mechanism)
 	}
 	n.peer.user, n.peer.mechanism = user, m.Mechanism
 	c := &n.server.config
@@ -146,46 +149,47 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *ended {
 	return nil
 }
 
-// refused ends a connection whose login is no good. The pause is a brake for whoever guesses passwords.
-func (n *connection) refused(mechanism string) *ended {
+// rejectLogin reports a failed login to a client that supports authentication_failure_close. The
+// socket is closed after a delay, to slow down password guessing.
+func (n *connection) rejectLogin(mechanism string) *closure {
 	n.server.broker.Refused()
 	if n.peer.refusalNotify {
 		n.send(0, &amqp091.ConnectionClose{ReplyCode: uint16(amqp091.AccessRefused),
 			ReplyText: "ACCESS_REFUSED - Login was refused using authentication mechanism " + mechanism + ". For details see the broker logfile."})
 	}
-	return &ended{quiet: penalty}
+	return &closure{delay: rejectDelay}
 }
 
-// credentials takes a login apart (section 1.8).
-func credentials(mechanism string, response []byte) (user, password string, ok bool) {
+// parseCredentials extracts the user and password from a SASL response.
+func parseCredentials(mechanism string, response []byte) (user, password string, ok bool) {
 	switch mechanism {
-	case plain:
+	case mechanismPlain:
 		parts := bytes.Split(response, []byte{0})
 		if len(parts) == 3 && len(parts[0]) == 0 {
 			return string(parts[1]), string(parts[2]), true
 		}
-	case amqplain:
-		return amqplainCredentials(response)
+	case mechanismAMQPlain:
+		return parseAMQPlain(response)
 	}
 	return "", "", false
 }
 
-// tune reads tune-ok.
-func (n *connection) tune(id amqp091.MethodID, args []byte) *ended {
+// tune handles connection.tune-ok: it validates and applies the negotiated limits.
+func (n *connection) tune(id amqp091.MethodID, args []byte) *closure {
 	var m amqp091.ConnectionTuneOk
 	if id != m.ID() {
-		return n.outOfTurn(id, "tuning")
+		return n.rejectUnexpected(id, "tuning")
 	}
 	if err := m.Decode(args); err != nil {
-		return n.endOf(err)
+		return n.closureFor(err)
 	}
 	c := &n.server.config
-	wrong := bound("frame_max", uint64(m.FrameMax), minFrameMax, uint64(c.FrameMax))
-	if wrong == "" {
-		wrong = bound("channel_max", uint64(m.ChannelMax), 1, uint64(c.ChannelMax))
+	problem := checkNegotiated("frame_max", uint64(m.FrameMax), minFrameMax, uint64(c.FrameMax))
+	if problem == "" {
+		problem = checkNegotiated("channel_max", uint64(m.ChannelMax), 1, uint64(c.ChannelMax))
 	}
-	if wrong != "" {
-		return &ended{exception: amqp091.Errorf(amqp091.NotAllowed, amqp091.ConnectionTuneID, "%s", wrong)}
+	if problem != "" {
+		return &closure{exception: amqp091.Errorf(amqp091.NotAllowed, amqp091.ConnectionTuneID, "%s", problem)}
 	}
 	n.frameMax, n.channelMax = m.FrameMax, int(m.ChannelMax)
 	n.reader.SetFrameMax(m.FrameMax)
@@ -196,12 +200,13 @@ func (n *connection) tune(id amqp091.MethodID, args []byte) *ended {
 	return nil
 }
 
-// bound says what is wrong with a negotiated value.
-func bound(field string, value, low, high uint64) string {
+// checkNegotiated returns RabbitMQ's error text if a negotiated value is out of range, or "" if the
+// value is valid.
+func checkNegotiated(field string, value, low, high uint64) string {
 	switch {
 	case value == 0 && field == "channel_max":
 		return fmt.Sprintf("negotiated %s = 0 (no limit) is higher than the maximum allowed value (%d)", field, high)
-	case value == 0: // it stands for no limit as well
+	case value == 0: // 0 means unlimited for frame_max too
 		return fmt.Sprintf("negotiated %s = 0 is higher than the maximum allowed value (%d)", field, high)
 	case value < low:
 		return fmt.Sprintf("negotiated %s = %d is lower than the minimum allowed value (%d)", field, value, low)
@@ -211,34 +216,34 @@ func bound(field string, value, low, high uint64) string {
 	return ""
 }
 
-// open reads connection.open and starts the session.
-func (n *connection) open(id amqp091.MethodID, args []byte) *ended {
+// open handles connection.open and starts the broker session.
+func (n *connection) open(id amqp091.MethodID, args []byte) *closure {
 	var m amqp091.ConnectionOpen
 	switch id {
 	case m.ID():
 	case amqp091.ConnectionCloseID:
-		return &ended{asked: true}
+		return &closure{byClient: true}
 	case 0:
-		return n.outOfTurn(id, "opening")
+		return n.rejectUnexpected(id, "opening")
 	default:
-		return &ended{exception: amqp091.Errorf(amqp091.ChannelError, id, "unexpected method in connection state opening")}
+		return &closure{exception: amqp091.Errorf(amqp091.ChannelError, id, "unexpected method in connection state opening")}
 	}
 	if err := m.Decode(args); err != nil {
-		return n.endOf(err)
+		return n.closureFor(err)
 	}
-	c := broker.Client{Name: n.peer.name, Peer: n.name(), Local: n.conn.LocalAddr().String(), User: n.peer.user, Protocol: "AMQP 0-9-1",
+	c := broker.Client{Name: n.peer.name, Peer: n.peerAddr(), Local: n.conn.LocalAddr().String(), User: n.peer.user, Protocol: "AMQP 0-9-1",
 		Mechanism: n.peer.mechanism, Properties: n.peer.properties, ChannelMax: uint16(n.channelMax), FrameMax: n.frameMax, Heartbeat: n.heartbeat}
 	s, err := n.server.broker.Open(c, m.VirtualHost, n)
 	if err != nil {
-		return &ended{exception: exceptionOf(err, id)}
+		return &closure{exception: exceptionOf(err, id)}
 	}
 	n.session = s
 	n.send(0, &amqp091.ConnectionOpenOk{})
 	return nil
 }
 
-// read takes what the server goes by out of the client properties.
-func (c *client) read(properties amqp091.Table) {
+// parseProperties extracts the connection name and capabilities from the client properties.
+func (c *clientInfo) read(properties amqp091.Table) {
 	c.properties = properties
 	if v, ok := properties.Lookup("connection_name"); ok {
 		if name, ok := v.Text(); ok {
@@ -256,8 +261,8 @@ func (c *client) read(properties amqp091.Table) {
 	c.refusalNotify = can("authentication_failure_close")
 }
 
-// amqplainCredentials reads the response of AMQPLAIN: a table without its length.
-func amqplainCredentials(response []byte) (user, password string, ok bool) {
+// parseAMQPlain parses an AMQPLAIN response, which is a field table without its length prefix.
+func parseAMQPlain(response []byte) (user, password string, ok bool) {
 	t := amqp091.Table(response)
 	if t.Check() != nil {
 		return "", "", false

@@ -22,16 +22,18 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// against lets the rows be checked themselves: those that need nothing of this package's own run against any broker.
-var against = flag.String("against", "", "run the tests against the broker at this address, which has to have user guest")
+// against validates the tests themselves by running them against another broker, such as RabbitMQ.
+// Tests that need Warren's internals still use their own node or are skipped.
+var against = flag.String("against", "", "run the tests against the broker at this address, which must accept the user guest")
 
-// common is the node that tests share. They use names of their own and can run side by side.
+// common is the node that tests share. Each test uses unique names, so they can run in parallel.
 var common struct {
 	once sync.Once
 	node *node
 }
 
-// TestMain lets the tests, most of which wait, run side by side, and looks for what is left when the node has stopped.
+// TestMain raises the parallelism, since most tests spend their time waiting, and checks for leaked
+// goroutines after the shared node has stopped.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if fuzzing() {
@@ -41,7 +43,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	if *against != "" {
-		run = "." + rand.Text()[:8]
+		runSuffix = "." + rand.Text()[:8]
 	}
 	code := m.Run()
 	if common.node != nil {
@@ -55,7 +57,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// fuzzing reports whether this process is a fuzzer or one of its workers, which are ended without notice.
+// fuzzing reports whether this process is a fuzzing coordinator or worker, which may be killed
+// without cleanup.
 func fuzzing() bool {
 	return flag.Lookup("test.fuzz").Value.String() != "" || flag.Lookup("test.fuzzworker").Value.String() == "true"
 }
@@ -99,7 +102,7 @@ func (n *node) stop() {
 	<-n.done
 }
 
-// start starts a node for one test.
+// start starts a dedicated node that stops when the test ends.
 func start(t testing.TB, config server.Config) *node {
 	t.Helper()
 	if config.Cluster.DataDir == "" {
@@ -119,13 +122,14 @@ func start(t testing.TB, config server.Config) *node {
 func shared(t testing.TB) *node {
 	t.Helper()
 	common.once.Do(func() {
-		// Small segments: a large file in memory moves as it grows, which on a busy machine takes as long as a disk that hangs.
+		// Use small segments. A large in-memory file is copied as it grows, which on a loaded
+		// machine can take long enough to look like a disk stall.
 		config := server.Config{Cluster: cluster.Config{DataDir: "data", Files: vfs.NewMem(), Stable: stablestore.NewMem(), SegmentBytes: 4 << 20},
 			CloseWithin: 2 * time.Second}
 		var err error
-		if !fuzzing() { // what takes the time that a disk takes shows more
+		if !fuzzing() { // real disk latency exposes more races
 			config.Cluster = cluster.Config{}
-			if config.Cluster.DataDir, err = os.MkdirTemp("", "amqp-rows"); err != nil {
+			if config.Cluster.DataDir, err = os.MkdirTemp("", "amqp-test"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -140,7 +144,7 @@ func shared(t testing.TB) *node {
 	return common.node
 }
 
-// address is where the broker under test listens.
+// address returns the address of the broker under test.
 func address(t testing.TB) string {
 	t.Helper()
 	if *against != "" {
@@ -149,8 +153,9 @@ func address(t testing.TB) string {
 	return shared(t).AMQPAddr()
 }
 
-// configured serves the shared node's broker with another configuration as well.
-func configured(t testing.TB, config amqp.Config) (address string) {
+// serveWithConfig starts an additional front end for the shared node with the given configuration
+// and returns its address.
+func serveWithConfig(t testing.TB, config amqp.Config) (address string) {
 	t.Helper()
 	s := amqp.NewServer(shared(t).Broker(), config)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -183,7 +188,7 @@ func dial(t testing.TB) *amqptest.Conn {
 	return amqptest.Dial(t, address(t))
 }
 
-// begin is how most tests begin: side by side with others, with a connection that has channel 1 open.
+// begin marks the test as parallel and returns a connection with channel 1 open.
 func begin(t *testing.T) (*amqptest.Conn, *amqptest.Channel) {
 	t.Helper()
 	t.Parallel()
@@ -191,15 +196,15 @@ func begin(t *testing.T) (*amqptest.Conn, *amqptest.Channel) {
 	return c, c.Channel(1)
 }
 
-// run tells this run's names from those of other runs against a broker that lives on.
-var run string
+// runSuffix makes names unique across test runs against an external broker.
+var runSuffix string
 
-// name makes a name that no other test has.
+// name returns a queue or exchange name that is unique to the test.
 func name(t testing.TB, suffix string) string {
-	return strings.ReplaceAll(t.Name(), "/", ".") + run + "." + suffix
+	return strings.ReplaceAll(t.Name(), "/", ".") + runSuffix + "." + suffix
 }
 
-// each runs a row's parts side by side.
+// each runs f as a parallel subtest for each entry of parts.
 func each[V any](t *testing.T, parts map[string]V, f func(t *testing.T, v V)) {
 	for name, v := range parts {
 		t.Run(name, func(t *testing.T) {

@@ -10,19 +10,20 @@ import (
 )
 
 const (
-	// maxPending is how many publishes the reader collects before it hands them on.
+	// maxPending is the maximum number of publishes that the reader batches before submitting them.
 	maxPending = 256
-	// maxExpiration is the longest time that a message may have to live, in ms: ten years.
+	// maxExpiration is the maximum per-message TTL in milliseconds: ten years.
 	maxExpiration = 315_360_000_000
 )
 
-// pending are publishes that the reader has read of one channel and not handed on yet.
-type pending struct {
+// publishBatch holds consecutive publishes of one channel that the reader has not submitted yet.
+type publishBatch struct {
 	channel *channel
 	list    []broker.Publication
 }
 
-// publish does with a message what section 4.2 of the reference says, in its order.
+// publish validates a complete message and submits it. In the common case the message joins the
+// reader's batch; otherwise it goes through publishInOrder.
 func (c *channel) publish(m incoming) error {
 	n := c.connection
 	if m.immediate {
@@ -37,92 +38,95 @@ func (c *channel) publish(m incoming) error {
 		p.Token = c.published
 	}
 	if n.server.broker.Blocked() {
-		n.keepRoom()
+		n.pinArena()
 		n.block(n.server.broker.ShortOf())
-		return c.publishInTurn(p, m.mandatory, m.kept) // it will wait there, and the reader goes on
+		return c.publishInOrder(p, m.mandatory, m.retained) // waits on the worker, not on the reader
 	}
-	if m.mandatory || m.upload != 0 || c.work != nil || c.requests.Busy() || !n.session.LetIn(1) {
-		n.keepRoom()
-		err := c.publishInTurn(p, m.mandatory, m.kept)
-		n.blockHeld() // if it has come to that meanwhile
+	if m.mandatory || m.upload != 0 || c.tx != nil || c.requests.Busy() || !n.session.LetIn(1) {
+		n.pinArena()
+		err := c.publishInOrder(p, m.mandatory, m.retained)
+		n.blockIfQueued() // an alarm may have started meanwhile
 		return err
 	}
-	if x := c.admit(&p); x != nil {
+	if x := c.preparePublish(&p); x != nil {
 		x.Cause = amqp091.BasicPublishID
 		c.fail(x)
 		return nil
 	}
-	if n.pending.channel != c {
+	if n.batch.channel != c {
 		n.flush()
-		n.pending.channel = c
+		n.batch.channel = c
 	}
-	if n.pending.list = append(n.pending.list, p); len(n.pending.list) >= maxPending {
+	if n.batch.list = append(n.batch.list, p); len(n.batch.list) >= maxPending {
 		n.flush()
 	}
 	return nil
 }
 
-// publishInTurn publishes a message behind what its channel waits for. kept is the body of an upload that may be returned.
-func (c *channel) publishInTurn(p broker.Publication, returned bool, kept []byte) error {
+// publishInOrder publishes one message after the channel's queued requests. If isMandatory is true
+// and the body was uploaded in parts, retained is the copy to use for basic.return.
+func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retained []byte) error {
 	n := c.connection
 	n.flush()
 	var done broker.Completer = c
 	body := p.Body
-	if returned {
+	if isMandatory {
 		if p.Upload != 0 {
-			body = kept
+			body = retained
 		}
 		done = &mandatory{channel: c, publication: p, body: body}
 	}
-	work := c.work
-	if returned && work == nil {
-		c.returnable.Add(1)
+	tx := c.tx
+	if isMandatory && tx == nil {
+		c.pendingMandatory.Add(1)
 	}
 	send := n.session.Publish
 	publish := func() error {
-		if x := c.admit(&p); x != nil {
+		if x := c.preparePublish(&p); x != nil {
 			x.Cause = amqp091.BasicPublishID
 			return x
 		}
-		if work != nil {
-			return work.publish(p, returned, done)
+		if tx != nil {
+			return tx.publish(p, isMandatory, done)
 		}
 		err := send(c.publishing, []broker.Publication{p}, done)
 		if err == nil && p.Upload != 0 {
-			c.uploads.followed(p.Upload)
+			c.uploads.remove(p.Upload)
 		}
 		return err
 	}
-	if c.requests.Busy() || work != nil && n.session.HeldUp() || work == nil && !n.session.LetIn(1) {
+	if c.requests.Busy() || tx != nil && n.session.HeldUp() || tx == nil && !n.session.LetIn(1) {
 		n.queued.Add(1)
-		c.inTurnThen(len(body)+len(p.Properties), publish, func() { n.queued.Add(-1) })
+		c.enqueueThen(len(body)+len(p.Properties), publish, func() { n.queued.Add(-1) })
 		return nil
 	}
 	send = n.session.Submit
-	return c.direct(0, publish)
+	return c.runOrEnqueue(0, publish)
 }
 
-// flush hands on what publish collected.
+// flush submits the reader's batch of publishes.
 func (n *connection) flush() {
-	if len(n.pending.list) == 0 {
+	if len(n.batch.list) == 0 {
 		return
 	}
-	c := n.pending.channel
+	c := n.batch.channel
 	var done broker.Completer = c
-	if r := n.room; r != nil {
-		r.open.Add(int64(len(n.pending.list)))
-		done = &lodger{c, r}
+	if r := n.arena; r != nil {
+		r.refs.Add(int64(len(n.batch.list)))
+		done = &arenaCompleter{c, r}
 	}
-	err := n.session.Submit(c.context, n.pending.list, done) // the reader must not wait for an alarm that came meanwhile
-	clear(n.pending.list)
-	n.pending.list = n.pending.list[:0]
+	// Unlike Publish, Submit does not block the reader if an alarm has started meanwhile.
+	err := n.session.Submit(c.context, n.batch.list, done)
+	clear(n.batch.list)
+	n.batch.list = n.batch.list[:0]
 	if err != nil {
-		c.failed(exceptionOf(err, amqp091.BasicPublishID))
+		c.handleError(exceptionOf(err, amqp091.BasicPublishID))
 	}
 }
 
-// admit checks a message against the state and completes its properties; what it refuses closes the channel.
-func (c *channel) admit(p *broker.Publication) *amqp091.Error {
+// preparePublish checks a message's exchange and properties and fills in the direct reply-to
+// address. A returned exception closes the channel.
+func (c *channel) preparePublish(p *broker.Publication) *amqp091.Error {
 	n := c.connection
 	e, ok := n.session.FindExchange(p.Exchange)
 	switch {
@@ -140,7 +144,7 @@ func (c *channel) admit(p *broker.Publication) *amqp091.Error {
 		p.Properties = properties.AppendWith(nil, amqp091.PropertyReplyTo, []byte(address))
 	}
 	if text, ok := properties.Value(amqp091.PropertyExpiration); ok {
-		if reason := wrongExpiration(string(text)); reason != "" {
+		if reason := checkExpiration(string(text)); reason != "" {
 			return refuse(amqp091.PreconditionFailed, "invalid expiration '%s': %s", text, reason)
 		}
 	}
@@ -153,8 +157,8 @@ func (c *channel) admit(p *broker.Publication) *amqp091.Error {
 	return nil
 }
 
-// wrongExpiration returns RabbitMQ's reason against an expiration, or "".
-func wrongExpiration(s string) string {
+// checkExpiration returns RabbitMQ's error reason if s is not a valid expiration, or "" if it is.
+func checkExpiration(s string) string {
 	digits := s
 	if s != "" && (s[0] == '+' || s[0] == '-') {
 		digits = s[1:]
@@ -177,7 +181,8 @@ func wrongExpiration(s string) string {
 	return ""
 }
 
-// Complete hears what became of a publish (broker.Completer); the token is its number, 0 when no confirm is wanted.
+// Complete implements broker.Completer for publishes. number is the publish's confirm sequence
+// number, or 0 if confirms are disabled.
 func (c *channel) Complete(number uint64, r fsm.Result) {
 	switch {
 	case r.Code == fsm.OK:
@@ -189,12 +194,14 @@ func (c *channel) Complete(number uint64, r fsm.Result) {
 			c.confirms.settle(number, true)
 		}
 	case r.Code < 600:
-		c.failLater(exceptionOfCode(r.Code, r.Message, amqp091.BasicPublishID))
+		c.failAsync(exceptionOfCode(r.Code, r.Message, amqp091.BasicPublishID))
 	}
-	// Anything else means that the outcome is unknown or the leadership over: no confirm, and the connection ends.
+	// Any other code means that the outcome is unknown or the leadership has ended. No confirm is
+	// sent, and the connection is about to close.
 }
 
-// mandatory hears what became of a publish that is returned when it reached no queue, before its confirm.
+// mandatory is the completer of a mandatory publish. If the message was routed to no queue, it
+// sends basic.return before the confirm.
 type mandatory struct {
 	channel     *channel
 	publication broker.Publication
@@ -204,14 +211,14 @@ type mandatory struct {
 // Complete implements broker.Completer.
 func (m *mandatory) Complete(number uint64, r fsm.Result) {
 	if r.Code == fsm.OK && r.Routed == 0 {
-		m.giveBack()
+		m.sendReturn()
 	}
 	m.channel.Complete(number, r)
-	m.channel.returnable.Add(-1)
+	m.channel.pendingMandatory.Add(-1)
 }
 
-// giveBack sends basic.return.
-func (m *mandatory) giveBack() {
+// sendReturn sends the message back to its publisher with basic.return.
+func (m *mandatory) sendReturn() {
 	c, p := m.channel, &m.publication
 	n := c.connection
 	n.server.broker.Returned()

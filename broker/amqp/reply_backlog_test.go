@@ -21,9 +21,9 @@ func TestDirectRepliesWaitForARequesterThatReadsLate(t *testing.T) {
 			requester.PutWith("", q, "request", amqp091.Properties{ReplyTo: replies})
 		}
 		responder.ExpectDepth(q, requests)
-		for i := 0; i < requests; i += 2 { // over both protocols in turn
+		for i := 0; i < requests; i += 2 { // alternate between the two protocols
 			if refused := put(responder, uint64(i/2), "", replyTo(responder.MustGet(q)), body(i)); len(refused) > 0 {
-				t.Fatalf("reply %d was refused", i)
+				t.Fatalf("reply %d was nacked", i)
 			}
 			_, err := native.Publish(t.Context(), "", replyTo(responder.MustGet(q)), client.Message{Body: []byte(body(i + 1))})
 			noError(t, err)

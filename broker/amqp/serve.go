@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// serve handles one frame; an error ends the connection.
+// serve handles one frame. A returned error closes the connection.
 func (n *connection) serve(f amqp091.Frame) error {
 	switch f.Type {
 	case amqp091.FrameHeartbeat:
@@ -28,14 +28,14 @@ func (n *connection) serve(f amqp091.Frame) error {
 		}
 		return n.serveChannel(f.Channel, id, args)
 	}
-	c := n.find(f.Channel)
+	c := n.findChannel(f.Channel)
 	switch {
 	case c == nil:
 		return amqp091.Errorf(amqp091.ChannelError, 0, "expected 'channel.open'")
-	case !c.is(open):
+	case !c.is(stateOpen):
 		return n.reader.Skip()
 	}
-	return c.take(f)
+	return c.readContent(f)
 }
 
 // serveConnection handles a method on channel 0.
@@ -46,13 +46,13 @@ func (n *connection) serveConnection(id amqp091.MethodID, args []byte) error {
 		if err := m.Decode(args); err != nil {
 			return err
 		}
-		return errAsked
+		return errClientClose
 	case amqp091.ConnectionUpdateSecretID:
 		var m amqp091.ConnectionUpdateSecret
 		if err := m.Decode(args); err != nil {
 			return err
 		}
-		n.send(0, &amqp091.ConnectionUpdateSecretOk{}) // the user is known here, and no secret of its expires
+		n.send(0, &amqp091.ConnectionUpdateSecretOk{}) // a no-op: Warren's credentials do not expire
 		return nil
 	}
 	if !id.Known() {
@@ -61,10 +61,10 @@ func (n *connection) serveConnection(id amqp091.MethodID, args []byte) error {
 	return amqp091.Errorf(amqp091.ChannelError, id, "unexpected method in connection state running")
 }
 
-// serveChannel handles a method on a channel.
+// serveChannel handles a method on a channel other than 0.
 func (n *connection) serveChannel(number uint16, id amqp091.MethodID, args []byte) error {
-	if id == amqp091.BasicPublishID || id == amqp091.BasicAckID { // they are the ones that count
-		if c := n.find(number); c != nil && c.is(open) && c.incoming.Pending() == 0 {
+	if id == amqp091.BasicPublishID || id == amqp091.BasicAckID { // fast path for the most frequent methods
+		if c := n.findChannel(number); c != nil && c.is(stateOpen) && c.incoming.Pending() == 0 {
 			if id == amqp091.BasicAckID {
 				return c.ack(args)
 			}
@@ -72,24 +72,25 @@ func (n *connection) serveChannel(number uint16, id amqp091.MethodID, args []byt
 			if err := m.Decode(args); err != nil {
 				return err
 			}
-			c.begin(&m)
+			c.beginMessage(&m)
 			return nil
 		}
 	}
 	n.flush()
-	c := n.find(number)
+	c := n.findChannel(number)
 	switch {
 	case !id.Known():
 		return amqp091.Errorf(amqp091.CommandInvalid, id, "unknown method %s", id)
-	case c != nil && !c.is(open) && id != amqp091.ChannelOpenID:
-		c.serveEnded(id)
+	case c != nil && !c.is(stateOpen) && id != amqp091.ChannelOpenID:
+		c.serveClosing(id)
 		return nil
 	case !id.FromClient() || id.Class() == classConnection:
 		e := amqp091.Errorf(amqp091.CommandInvalid, id, "unimplemented method")
 		if c == nil {
 			return e
 		}
-		return c.direct(0, func() error { return e }) // if it is not dropped because of what is served before it
+		// Keep the error in order: it is skipped if an earlier request closes the channel.
+		return c.runOrEnqueue(0, func() error { return e })
 	case id == amqp091.ChannelOpenID:
 		var m amqp091.ChannelOpen
 		if err := m.Decode(args); err != nil {
@@ -107,23 +108,24 @@ func (n *connection) serveChannel(number uint16, id amqp091.MethodID, args []byt
 
 const classConnection = 10
 
-// serveEnded handles a method on a channel that has failed or is being closed: everything is dropped but the end itself.
-func (c *channel) serveEnded(id amqp091.MethodID) {
+// serveClosing handles a method on a closing channel. It ignores everything except channel.close
+// and close-ok.
+func (c *channel) serveClosing(id amqp091.MethodID) {
 	n := c.connection
 	switch id {
 	case amqp091.ChannelCloseID:
-		if c.left == nil { // it crossed ours, and is answered behind it
+		if c.closeDone == nil { // both sides are closing; send close-ok after the server's close
 			c.requests.Do(0, func() {
 				c.close()
 				n.send(c.number, &amqp091.ChannelCloseOk{})
 			})
 		}
 	case amqp091.ChannelCloseOkID:
-		if c.is(closing) {
-			c.drop()
-			c.abandonUploads() // what came in while the channel failed
+		if c.is(stateClosing) {
+			c.discardMessage()
+			c.abandonUploads() // parts may have arrived while the channel was failing
 			c.cancel()
-			n.forget(c)
+			n.removeChannel(c)
 		}
 	}
 }
@@ -140,25 +142,25 @@ func (c *channel) serve(id amqp091.MethodID, args []byte) error {
 	bytes := len(args)
 	switch m := m.(type) {
 	case *amqp091.BasicNack:
-		return c.settled(c.settle(giveUp(m.Requeue), m.DeliveryTag, m.Multiple, id))
+		return c.handleSettleError(c.settle(rejectKind(m.Requeue), m.DeliveryTag, m.Multiple, id))
 	case *amqp091.BasicReject:
-		return c.settled(c.settle(giveUp(m.Requeue), m.DeliveryTag, false, id))
+		return c.handleSettleError(c.settle(rejectKind(m.Requeue), m.DeliveryTag, false, id))
 	case *amqp091.BasicPublish:
-		c.begin(m)
+		c.beginMessage(m)
 	case *amqp091.ChannelClose:
-		c.leave()
+		c.handleClose()
 	case *amqp091.ChannelFlow:
 		if !m.Active {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "active=false")
 		}
-		return c.reply(bytes, func() error { c.send(&amqp091.ChannelFlowOk{Active: true}); return nil })
+		return c.runAfterReturns(bytes, func() error { c.send(&amqp091.ChannelFlowOk{Active: true}); return nil })
 	case *amqp091.AccessRequest:
-		return c.reply(bytes, func() error { c.send(&amqp091.AccessRequestOk{Ticket: 1}); return nil })
+		return c.runAfterReturns(bytes, func() error { c.send(&amqp091.AccessRequestOk{Ticket: 1}); return nil })
 	case *amqp091.BasicQos:
 		if m.PrefetchSize != 0 {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "prefetch_size!=0 (%d)", m.PrefetchSize)
 		}
-		return c.reply(bytes, func() error {
+		return c.runAfterReturns(bytes, func() error {
 			c.Qos(uint32(m.PrefetchCount), m.Global)
 			c.send(&amqp091.BasicQosOk{})
 			return nil
@@ -175,23 +177,23 @@ func (c *channel) serve(id amqp091.MethodID, args []byte) error {
 		if !m.Requeue {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "requeue=false")
 		}
-		c.inTurn(bytes, func() error { return c.recover(true) })
+		c.enqueue(bytes, func() error { return c.recover(true) })
 	case *amqp091.BasicRecoverAsync:
 		if !m.Requeue {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "requeue=false")
 		}
-		c.inTurn(bytes, func() error { return c.recover(false) })
+		c.enqueue(bytes, func() error { return c.recover(false) })
 	default:
 		request := c.request(m)
-		if request == nil { // a client's method that nobody asked for, such as channel.close-ok
+		if request == nil { // an unsolicited reply, such as channel.close-ok
 			return amqp091.Errorf(amqp091.CommandInvalid, id, "unimplemented method")
 		}
-		c.inTurn(bytes, func() error {
-			err := c.returned()
+		c.enqueue(bytes, func() error {
+			err := c.awaitReturns()
 			if err == nil {
 				err = request()
 			}
-			if err != nil && !errors.Is(err, context.Canceled) { // else who asked has gone
+			if err != nil && !errors.Is(err, context.Canceled) { // Canceled means the client has left
 				return exceptionOf(err, id)
 			}
 			return err
@@ -200,17 +202,18 @@ func (c *channel) serve(id amqp091.MethodID, args []byte) error {
 	return nil
 }
 
-// ack serves basic.ack.
+// ack handles basic.ack.
 func (c *channel) ack(args []byte) error {
 	var m amqp091.BasicAck
 	if err := m.Decode(args); err != nil {
 		return err
 	}
-	return c.settled(c.settle(fsm.Acknowledge, m.DeliveryTag, m.Multiple, amqp091.BasicAckID))
+	return c.handleSettleError(c.settle(fsm.Acknowledge, m.DeliveryTag, m.Multiple, amqp091.BasicAckID))
 }
 
-// settled passes hard errors to the reader; soft ones close the channel.
-func (c *channel) settled(x *amqp091.Error) error {
+// handleSettleError closes the channel for a channel-level exception and returns a connection-level
+// exception to the reader.
+func (c *channel) handleSettleError(x *amqp091.Error) error {
 	switch {
 	case x == nil:
 		return nil
@@ -221,9 +224,9 @@ func (c *channel) settled(x *amqp091.Error) error {
 	return nil
 }
 
-// confirmSelect serves confirm.select: publishes are counted from now on.
+// confirmSelect handles confirm.select. Later publishes are numbered from 1.
 func (c *channel) confirmSelect(m *amqp091.ConfirmSelect) error {
-	if c.work != nil {
+	if c.tx != nil {
 		c.fail(amqp091.Errorf(amqp091.PreconditionFailed, m.ID(), "cannot switch from tx to confirm mode"))
 		return nil
 	}
@@ -232,29 +235,30 @@ func (c *channel) confirmSelect(m *amqp091.ConfirmSelect) error {
 	if m.NoWait {
 		return nil
 	}
-	return c.reply(0, func() error { c.send(&amqp091.ConfirmSelectOk{}); return nil })
+	return c.runAfterReturns(0, func() error { c.send(&amqp091.ConfirmSelectOk{}); return nil })
 }
 
-// txSelect serves tx.select.
+// txSelect handles tx.select.
 func (c *channel) txSelect() error {
 	if c.confirming {
 		c.fail(amqp091.Errorf(amqp091.PreconditionFailed, amqp091.TxSelectID, "cannot switch from confirm to tx mode"))
 		return nil
 	}
-	if c.work == nil {
-		c.work = &transaction{channel: c}
+	if c.tx == nil {
+		c.tx = &transaction{channel: c}
 		c.SetMode(broker.Mode{Transactional: true})
 	}
-	return c.reply(0, func() error { c.send(&amqp091.TxSelectOk{}); return nil })
+	return c.runAfterReturns(0, func() error { c.send(&amqp091.TxSelectOk{}); return nil })
 }
 
-// inTransaction runs a commit or a rollback in turn.
+// inTransaction enqueues a commit or rollback. It closes the channel if the channel is not
+// transactional.
 func (c *channel) inTransaction(id amqp091.MethodID, f func(t *transaction) error) error {
-	t := c.work
+	t := c.tx
 	if t == nil {
 		c.fail(amqp091.Errorf(amqp091.PreconditionFailed, id, "channel is not transactional"))
 		return nil
 	}
-	c.inTurn(0, func() error { return f(t) })
+	c.enqueue(0, func() error { return f(t) })
 	return nil
 }

@@ -1,6 +1,3 @@
-// Package amqp is the AMQP 0-9-1 front end: it translates the frames of RabbitMQ's clients into calls of package broker
-// and back. It decides nothing that another front end would have to decide again. It serves on the leader only; on a
-// follower package relay brings the connections here.
 package amqp
 
 import (
@@ -14,19 +11,29 @@ import (
 	"github.com/warrenmq/warren/cluster/strangers"
 )
 
-// Config is what the server offers and allows. Zero values take the defaults in brackets.
+// Config holds the server's limits and identity. Zero values select the defaults.
 type Config struct {
-	FrameMax         uint32        // offered, bytes [131,072]
-	ChannelMax       uint16        // channels of a connection, offered [2,047]
-	Heartbeat        uint16        // offered, seconds [60]
-	MaxMessage       uint64        // bytes of a message's body [128 MiB], at most 512 MiB
-	HandshakeTimeout time.Duration // from the first byte to open-ok [10 s]
-	Version          string        // of Warren, shown in connection.start ["devel"]
-	ClusterName      func() string // shown in connection.start; nil shows none
-	Logger           *slog.Logger  // nil says nothing
+	// FrameMax is the largest frame size offered to clients, in bytes. The default is 131,072.
+	FrameMax uint32
+	// ChannelMax is the number of channels offered per connection. The default is 2,047.
+	ChannelMax uint16
+	// Heartbeat is the heartbeat timeout offered to clients, in seconds. The default is 60.
+	Heartbeat uint16
+	// MaxMessage is the largest message body, in bytes. The default is 128 MiB, and values above
+	// 512 MiB are reduced to that.
+	MaxMessage uint64
+	// HandshakeTimeout limits the time from accepting a connection to connection.open-ok. The
+	// default is 10 seconds.
+	HandshakeTimeout time.Duration
+	// Version is the Warren version shown in connection.start. The default is "devel".
+	Version string
+	// ClusterName returns the cluster name shown in connection.start. If nil, no name is shown.
+	ClusterName func() string
+	// Logger receives the server's log messages. If nil, they are discarded.
+	Logger *slog.Logger
 }
 
-// Defaults and fixed bounds of a connection.
+// Defaults and fixed limits of a connection.
 const (
 	defaultFrameMax   = 131_072
 	defaultChannelMax = 2047
@@ -34,31 +41,41 @@ const (
 	defaultMaxMessage = 128 << 20
 	defaultHandshake  = 10 * time.Second
 
-	warnings          = 10 // of clients that do not get through the handshake, in 10 s
-	minFrameMax       = 4096
-	handshakeFrameMax = 16 << 10         // a login may carry a long token
-	maxBody           = 512 << 20        // bytes; more is a frame error whatever the configuration says
-	penalty           = 3 * time.Second  // before the socket of a refused login, or of one that lost its framing, is closed
-	closeOkTimeout    = 30 * time.Second // for a client to answer connection.close
-	endTimeout        = 10 * time.Second // for what a connection leaves behind to be applied
-	lingerTimeout     = 2 * time.Second  // for a client to close its end after close-ok
+	// maxWarnings is the number of failed handshakes logged per 10 seconds.
+	maxWarnings = 10
+	minFrameMax = 4096
+	// handshakeFrameMax is the frame size limit before tuning. It allows for a long login token.
+	handshakeFrameMax = 16 << 10
+	// maxBody is the body size in bytes above which a message is a frame error, regardless of
+	// Config.MaxMessage.
+	maxBody = 512 << 20
+	// rejectDelay is the delay before the socket is closed after a failed login or a framing error.
+	rejectDelay = 3 * time.Second
+	// closeOkTimeout is how long a client has to answer connection.close.
+	closeOkTimeout = 30 * time.Second
+	// cleanupTimeout limits each step of closing a connection: finishing its requests, releasing
+	// its session and writing its last frames.
+	cleanupTimeout = 10 * time.Second
+	// lingerTimeout is how long a client has to close its socket after connection.close-ok.
+	lingerTimeout = 2 * time.Second
 )
 
-// Server serves AMQP connections. Safe for concurrent use.
+// Server serves AMQP 0-9-1 connections. It is safe for concurrent use.
 type Server struct {
 	broker *broker.Broker
 	config Config
 	log    *slog.Logger
 
-	foreign, refused strangers.Warning // of clients that speak something else, or out of turn
+	// Rate limiters for the warnings about other protocols and about failed handshakes.
+	protocolWarning, handshakeWarning strangers.Warning
 
 	mu          sync.Mutex
 	connections map[*connection]struct{} // guarded by mu
 	closed      bool                     // guarded by mu
-	work        sync.WaitGroup           // one for each connection
+	work        sync.WaitGroup           // counts running connections
 }
 
-// NewServer returns a server in front of a broker.
+// NewServer returns a server that serves clients from b.
 func NewServer(b *broker.Broker, c Config) *Server {
 	if c.FrameMax == 0 {
 		c.FrameMax = defaultFrameMax
@@ -82,11 +99,11 @@ func NewServer(b *broker.Broker, c Config) *Server {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Server{broker: b, config: c, log: c.Logger, refused: strangers.Warning{Most: warnings}, connections: map[*connection]struct{}{}}
+	return &Server{broker: b, config: c, log: c.Logger, handshakeWarning: strangers.Warning{Most: maxWarnings}, connections: map[*connection]struct{}{}}
 }
 
-// ServeConn serves one client and returns when its connection has ended and nothing of it is left behind. It owns the
-// connection. The address that counts is its RemoteAddr.
+// ServeConn takes ownership of c and serves it. It returns once the connection is closed and its
+// resources are released. c.RemoteAddr identifies the client for logins and logs.
 func (s *Server) ServeConn(c net.Conn) {
 	n := newConnection(s, c)
 	s.mu.Lock()
@@ -109,14 +126,15 @@ func (s *Server) ServeConn(c net.Conn) {
 	n.run()
 }
 
-// Close tells every client that the node stops and waits for the connections to end; when the context ends it cuts
-// them off. Connections that come later are closed at once.
+// Close sends connection.close to every client and waits for the connections to finish. If ctx is
+// cancelled first, it closes their sockets. Later calls of ServeConn close their connection
+// immediately.
 func (s *Server) Close(ctx context.Context) {
 	s.mu.Lock()
 	if !s.closed {
 		s.closed = true
 		for n := range s.connections {
-			n.raise(forced("broker forced connection closure with reason 'shutdown'"))
+			n.raise(forcedException("broker forced connection closure with reason 'shutdown'"))
 		}
 	}
 	s.mu.Unlock()

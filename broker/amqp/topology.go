@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// request returns what serves a method that has to wait for the log or for the state; nil when nothing does. It runs in
-// its channel's turn.
+// request returns the handler for a method that must wait for the log or the replicated state, or
+// nil if m is not such a method. The handler runs on the channel's worker.
 func (c *channel) request(m amqp091.Method) func() error {
 	ctx := c.context
 	switch m := m.(type) {
@@ -19,17 +19,17 @@ func (c *channel) request(m amqp091.Method) func() error {
 		return func() error { return c.declareExchange(ctx, m) }
 	case *amqp091.ExchangeDelete:
 		return func() error {
-			return c.answer(c.connection.session.DeleteExchange(ctx, cleaned(m.Exchange), m.IfUnused), m.NoWait, &amqp091.ExchangeDeleteOk{})
+			return c.replyIfOK(c.connection.session.DeleteExchange(ctx, stripLineBreaks(m.Exchange), m.IfUnused), m.NoWait, &amqp091.ExchangeDeleteOk{})
 		}
 	case *amqp091.ExchangeBind:
-		b := broker.Binding{Kind: fsm.ToExchange, Destination: cleaned(m.Destination), Source: cleaned(m.Source), Key: m.RoutingKey, Arguments: m.Arguments}
+		b := broker.Binding{Kind: fsm.ToExchange, Destination: stripLineBreaks(m.Destination), Source: stripLineBreaks(m.Source), Key: m.RoutingKey, Arguments: m.Arguments}
 		return func() error {
-			return c.answer(c.connection.session.Bind(ctx, b), m.NoWait, &amqp091.ExchangeBindOk{})
+			return c.replyIfOK(c.connection.session.Bind(ctx, b), m.NoWait, &amqp091.ExchangeBindOk{})
 		}
 	case *amqp091.ExchangeUnbind:
-		b := broker.Binding{Kind: fsm.ToExchange, Destination: cleaned(m.Destination), Source: cleaned(m.Source), Key: m.RoutingKey, Arguments: m.Arguments}
+		b := broker.Binding{Kind: fsm.ToExchange, Destination: stripLineBreaks(m.Destination), Source: stripLineBreaks(m.Source), Key: m.RoutingKey, Arguments: m.Arguments}
 		return func() error {
-			return c.answer(c.connection.session.Unbind(ctx, b), m.NoWait, &amqp091.ExchangeUnbindOk{})
+			return c.replyIfOK(c.connection.session.Unbind(ctx, b), m.NoWait, &amqp091.ExchangeUnbindOk{})
 		}
 	case *amqp091.QueueDeclare:
 		return func() error { return c.declareQueue(ctx, m) }
@@ -39,7 +39,7 @@ func (c *channel) request(m amqp091.Method) func() error {
 			if err != nil {
 				return err
 			}
-			return c.answer(c.connection.session.Bind(ctx, b), m.NoWait, &amqp091.QueueBindOk{})
+			return c.replyIfOK(c.connection.session.Bind(ctx, b), m.NoWait, &amqp091.QueueBindOk{})
 		}
 	case *amqp091.QueueUnbind:
 		return func() error {
@@ -47,16 +47,16 @@ func (c *channel) request(m amqp091.Method) func() error {
 			if err != nil {
 				return err
 			}
-			return c.answer(c.connection.session.Unbind(ctx, b), false, &amqp091.QueueUnbindOk{})
+			return c.replyIfOK(c.connection.session.Unbind(ctx, b), false, &amqp091.QueueUnbindOk{})
 		}
 	case *amqp091.QueuePurge:
 		return func() error {
-			queue, err := c.queue(m.Queue)
+			queue, err := c.resolveQueue(m.Queue)
 			if err != nil {
 				return err
 			}
 			count, err := c.connection.session.Purge(ctx, queue)
-			return c.answer(err, m.NoWait, &amqp091.QueuePurgeOk{MessageCount: clamp(count)})
+			return c.replyIfOK(err, m.NoWait, &amqp091.QueuePurgeOk{MessageCount: clamp(count)})
 		}
 	case *amqp091.QueueDelete:
 		return func() error { return c.deleteQueue(ctx, m) }
@@ -64,7 +64,7 @@ func (c *channel) request(m amqp091.Method) func() error {
 		return func() error { return c.consume(ctx, m) }
 	case *amqp091.BasicCancel:
 		return func() error {
-			return c.answer(c.Cancel(ctx, m.ConsumerTag), m.NoWait, &amqp091.BasicCancelOk{ConsumerTag: m.ConsumerTag})
+			return c.replyIfOK(c.Cancel(ctx, m.ConsumerTag), m.NoWait, &amqp091.BasicCancelOk{ConsumerTag: m.ConsumerTag})
 		}
 	case *amqp091.BasicGet:
 		return func() error { return c.get(ctx, m) }
@@ -72,8 +72,8 @@ func (c *channel) request(m amqp091.Method) func() error {
 	return nil
 }
 
-// answer sends the reply to a request that succeeded, unless the client wants none.
-func (c *channel) answer(err error, noWait bool, reply amqp091.Method) error {
+// replyIfOK sends reply if err is nil and the client did not set no-wait. It returns err.
+func (c *channel) replyIfOK(err error, noWait bool, reply amqp091.Method) error {
 	if err == nil && !noWait {
 		c.send(reply)
 	}
@@ -81,7 +81,7 @@ func (c *channel) answer(err error, noWait bool, reply amqp091.Method) error {
 }
 
 func (c *channel) declareExchange(ctx context.Context, m *amqp091.ExchangeDeclare) error {
-	s, name := c.connection.session, cleaned(m.Exchange)
+	s, name := c.connection.session, stripLineBreaks(m.Exchange)
 	var err error
 	switch {
 	case name == "":
@@ -92,11 +92,11 @@ func (c *channel) declareExchange(ctx context.Context, m *amqp091.ExchangeDeclar
 		err = s.DeclareExchange(ctx, broker.Exchange{Name: name, Kind: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete,
 			Internal: m.Internal, Arguments: m.Arguments})
 	}
-	return c.answer(err, m.NoWait, &amqp091.ExchangeDeclareOk{})
+	return c.replyIfOK(err, m.NoWait, &amqp091.ExchangeDeclareOk{})
 }
 
 func (c *channel) declareQueue(ctx context.Context, m *amqp091.QueueDeclare) error {
-	s, name := c.connection.session, cleaned(m.Queue)
+	s, name := c.connection.session, stripLineBreaks(m.Queue)
 	var q broker.QueueState
 	var err error
 	switch {
@@ -108,12 +108,13 @@ func (c *channel) declareQueue(ctx context.Context, m *amqp091.QueueDeclare) err
 	if err == nil {
 		c.lastQueue = q.Name
 	}
-	return c.answer(err, m.NoWait, &amqp091.QueueDeclareOk{Queue: q.Name, MessageCount: clamp(q.Ready), ConsumerCount: q.Consumers})
+	return c.replyIfOK(err, m.NoWait, &amqp091.QueueDeclareOk{Queue: q.Name, MessageCount: clamp(q.Ready), ConsumerCount: q.Consumers})
 }
 
-// deleteQueue answers before the channel's consumers of the queue are told that they have ended.
+// deleteQueue handles queue.delete. It sends delete-ok before the basic.cancel notifications for
+// this channel's consumers of the queue.
 func (c *channel) deleteQueue(ctx context.Context, m *amqp091.QueueDelete) error {
-	queue, err := c.queue(m.Queue)
+	queue, err := c.resolveQueue(m.Queue)
 	if err != nil {
 		return err
 	}
@@ -121,10 +122,10 @@ func (c *channel) deleteQueue(ctx context.Context, m *amqp091.QueueDelete) error
 	c.deleting = true
 	c.mu.Unlock()
 	count, err := c.connection.session.DeleteQueue(ctx, queue, m.IfUnused, m.IfEmpty)
-	err = c.answer(err, m.NoWait, &amqp091.QueueDeleteOk{MessageCount: clamp(count)})
+	err = c.replyIfOK(err, m.NoWait, &amqp091.QueueDeleteOk{MessageCount: clamp(count)})
 	c.mu.Lock()
-	ended := c.ended
-	c.deleting, c.ended = false, nil
+	ended := c.deferredCancels
+	c.deleting, c.deferredCancels = false, nil
 	c.mu.Unlock()
 	for _, tag := range ended {
 		c.send(&amqp091.BasicCancel{ConsumerTag: tag, NoWait: true})
@@ -132,9 +133,10 @@ func (c *channel) deleteQueue(ctx context.Context, m *amqp091.QueueDelete) error
 	return err
 }
 
-// queue resolves the empty name, which stands for the channel's last declared queue.
-func (c *channel) queue(name string) (string, error) {
-	if name = cleaned(name); name != "" {
+// resolveQueue returns the queue that name refers to. The empty name means the queue last declared
+// on the channel.
+func (c *channel) resolveQueue(name string) (string, error) {
+	if name = stripLineBreaks(name); name != "" {
 		return name, nil
 	}
 	if c.lastQueue == "" {
@@ -143,20 +145,21 @@ func (c *channel) queue(name string) (string, error) {
 	return c.lastQueue, nil
 }
 
-// queueBinding makes the binding of queue.bind and queue.unbind: with neither queue nor key, the key is the queue's name.
+// queueBinding builds the binding for queue.bind or queue.unbind. If both the queue name and the
+// key are empty, the key is the name of the last declared queue.
 func (c *channel) queueBinding(name, exchange, key string, arguments amqp091.Table) (broker.Binding, error) {
-	queue, err := c.queue(name)
+	queue, err := c.resolveQueue(name)
 	if err != nil {
 		return broker.Binding{}, err
 	}
 	if name == "" && key == "" {
 		key = queue
 	}
-	return broker.Binding{Kind: fsm.ToQueue, Destination: queue, Source: cleaned(exchange), Key: key, Arguments: arguments}, nil
+	return broker.Binding{Kind: fsm.ToQueue, Destination: queue, Source: stripLineBreaks(exchange), Key: key, Arguments: arguments}, nil
 }
 
-// cleaned is a name without line breaks, which RabbitMQ drops from names.
-func cleaned(name string) string {
+// stripLineBreaks removes CR and LF from a queue or exchange name, as RabbitMQ does.
+func stripLineBreaks(name string) string {
 	if !strings.ContainsAny(name, "\r\n") {
 		return name
 	}
@@ -165,7 +168,7 @@ func cleaned(name string) string {
 
 func clamp(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
 
-// refuse makes a refusal of the request at hand; exceptionOf adds its method.
+// refuse returns an exception without a causing method; exceptionOf fills that in.
 func refuse(code amqp091.Code, format string, args ...any) *amqp091.Error {
 	return amqp091.Errorf(code, 0, format, args...)
 }

@@ -9,26 +9,27 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// transaction is what a transactional channel has gathered since its last commit or rollback. Publishes and
-// acknowledgements take effect at commit as one log entry, all or none. Only the channel's requests, in turn, use it.
+// transaction buffers a channel's publishes and acknowledgements since its last commit or rollback.
+// A commit applies them atomically as one log entry. It is only used in order with the channel's
+// requests, so it needs no lock.
 type transaction struct {
 	channel    *channel
 	operations []broker.Operation
-	mandatory  map[int]*mandatory // by index in operations
+	mandatory  map[int]*mandatory // keyed by index in operations
 }
 
-// publish takes a message into the transaction.
-func (t *transaction) publish(p broker.Publication, returned bool, done broker.Completer) error {
+// publish adds a message to the transaction.
+func (t *transaction) publish(p broker.Publication, isMandatory bool, done broker.Completer) error {
 	bytes := int64(len(p.Body) + len(p.Properties) + len(p.Exchange) + len(p.RoutingKey))
-	if returned && p.Upload != 0 {
+	if isMandatory && p.Upload != 0 {
 		bytes += int64(len(done.(*mandatory).body))
 	}
-	t.channel.gathered.Add(bytes)
+	t.channel.txBytes.Add(bytes)
 	t.channel.connection.session.Unfinished(bytes)
-	if t.channel.connection.opened.Add(bytes) > fsm.MaxTransactionBytes || len(t.operations) >= fsm.MaxTransactionOperations {
+	if t.channel.connection.txBytes.Add(bytes) > fsm.MaxTransactionBytes || len(t.operations) >= fsm.MaxTransactionOperations {
 		return t.tooLarge(amqp091.BasicPublishID)
 	}
-	if returned {
+	if isMandatory {
 		if t.mandatory == nil {
 			t.mandatory = map[int]*mandatory{}
 		}
@@ -38,7 +39,8 @@ func (t *transaction) publish(p broker.Publication, returned bool, done broker.C
 	return nil
 }
 
-// settle takes the end of deliveries into the transaction: their tags are used up at once.
+// settle adds an ack, nack or reject to the transaction. The delivery tags become invalid
+// immediately, so they cannot be settled twice.
 func (t *transaction) settle(kind fsm.SettleKind, tag uint64, multiple bool) error {
 	if len(t.operations) >= fsm.MaxTransactionOperations {
 		return t.tooLarge(0)
@@ -47,7 +49,7 @@ func (t *transaction) settle(kind fsm.SettleKind, tag uint64, multiple bool) err
 	if err != nil {
 		return err
 	}
-	if held.Empty() { // everything, when nothing is outstanding
+	if held.Empty() { // tag 0 with multiple set, but no unacknowledged deliveries
 		t.channel.PutBack(held)
 		return nil
 	}
@@ -56,17 +58,18 @@ func (t *transaction) settle(kind fsm.SettleKind, tag uint64, multiple bool) err
 }
 
 func (t *transaction) tooLarge(id amqp091.MethodID) error {
-	return amqp091.Errorf(amqp091.PreconditionFailed, id, "a transaction holds at most %d operations, and those of a connection %d bytes", fsm.MaxTransactionOperations, fsm.MaxTransactionBytes)
+	return amqp091.Errorf(amqp091.PreconditionFailed, id, "transaction too large: the limits are %d operations per transaction and %d uncommitted bytes per connection", fsm.MaxTransactionOperations, fsm.MaxTransactionBytes)
 }
 
-// commit applies everything and answers. When a publish is refused nothing has taken effect.
+// commit applies the transaction and sends commit-ok. If any publish is rejected, no operation
+// takes effect.
 func (t *transaction) commit(ctx context.Context) error {
-	c, operations, returned := t.channel, t.operations, t.mandatory
+	c, operations, mandatories := t.channel, t.operations, t.mandatory
 	t.operations, t.mandatory = nil, nil
-	defer c.forgetTransaction()
+	defer c.releaseTransactionBytes()
 	if len(operations) > 0 {
 		r, err := c.Commit(ctx, operations)
-		if errors.Is(err, context.Canceled) { // the client has left
+		if errors.Is(err, context.Canceled) { // the client has disconnected or closed the channel
 			return err
 		}
 		if err != nil {
@@ -78,10 +81,10 @@ func (t *transaction) commit(ctx context.Context) error {
 		}
 		for i := range operations {
 			if upload := operations[i].Upload; upload != 0 {
-				c.uploads.followed(upload)
+				c.uploads.remove(upload)
 			}
-			if m := returned[i]; m != nil && r.Parts[i].Routed == 0 {
-				m.giveBack()
+			if m := mandatories[i]; m != nil && r.Parts[i].Routed == 0 {
+				m.sendReturn()
 			}
 		}
 	}
@@ -89,7 +92,8 @@ func (t *transaction) commit(ctx context.Context) error {
 	return nil
 }
 
-// rollback drops the publishes and makes the settled tags outstanding again.
+// rollback discards the buffered publishes and marks the settled deliveries as unacknowledged
+// again.
 func (t *transaction) rollback() {
 	for _, o := range t.operations {
 		if o.Settle {
@@ -103,13 +107,14 @@ func (t *transaction) rollback() {
 
 func (t *transaction) reset() {
 	t.operations, t.mandatory = nil, nil
-	t.channel.forgetTransaction()
+	t.channel.releaseTransactionBytes()
 }
 
-// forgetTransaction gives back what the channel's transaction had of the connection's bytes.
-func (c *channel) forgetTransaction() {
-	if bytes := c.gathered.Swap(0); bytes > 0 {
-		c.connection.opened.Add(-bytes)
+// releaseTransactionBytes subtracts the channel's transaction from the memory charged to the
+// connection and its session.
+func (c *channel) releaseTransactionBytes() {
+	if bytes := c.txBytes.Swap(0); bytes > 0 {
+		c.connection.txBytes.Add(-bytes)
 		c.connection.session.Unfinished(-bytes)
 	}
 }

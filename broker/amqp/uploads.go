@@ -6,15 +6,16 @@ import (
 	"sync"
 )
 
-// uploads are a channel's bodies that go to the log in parts and whose message is not in the log yet. All clients of the cluster together
-// have room for fsm.MaxUploadBytes of them, so those whose message will not come must not stay until the connection ends. The zero
-// value is empty. Safe for concurrent use.
+// uploads tracks a channel's bodies that are being sent to the log in parts and whose publish has
+// not been submitted yet. All clients of the cluster share a budget of fsm.MaxUploadBytes, so an
+// abandoned upload must be dropped without waiting for its connection to close. The zero value is
+// empty. It is safe for concurrent use.
 type uploads struct {
 	mu      sync.Mutex
 	numbers map[uint64]struct{}
 }
 
-func (u *uploads) begin(number uint64) {
+func (u *uploads) add(number uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.numbers == nil {
@@ -23,15 +24,16 @@ func (u *uploads) begin(number uint64) {
 	u.numbers[number] = struct{}{}
 }
 
-// followed notes that the message is on its way into the log, which forgets the upload whatever becomes of that.
-func (u *uploads) followed(number uint64) {
+// remove stops tracking an upload. Once its publish is submitted, the state machine drops the
+// upload whatever the result.
+func (u *uploads) remove(number uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.numbers, number)
 }
 
-// take empties u.
-func (u *uploads) take() []uint64 {
+// takeAll removes and returns all upload numbers in ascending order.
+func (u *uploads) takeAll() []uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	numbers := slices.Sorted(maps.Keys(u.numbers))
@@ -39,17 +41,17 @@ func (u *uploads) take() []uint64 {
 	return numbers
 }
 
-// abandonUpload gives up a body whose message will not come; 0 is none.
+// abandonUpload drops an upload that will not be published. It does nothing if number is 0.
 func (c *channel) abandonUpload(number uint64) {
 	if number != 0 {
-		c.uploads.followed(number)
+		c.uploads.remove(number)
 		c.connection.session.DropUpload(number)
 	}
 }
 
-// abandonUploads does so with all that a channel which ends has left.
+// abandonUploads drops all remaining uploads of a closing channel.
 func (c *channel) abandonUploads() {
-	for _, number := range c.uploads.take() {
+	for _, number := range c.uploads.takeAll() {
 		c.connection.session.DropUpload(number)
 	}
 }

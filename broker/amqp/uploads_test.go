@@ -11,8 +11,9 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// TestLargeBodiesWithoutAMessage leave the state though their connection lives on: all clients together have room for a gibibyte.
-func TestLargeBodiesWithoutAMessage(t *testing.T) {
+// All clients share a budget of 1 GiB for uploads, so an upload that is never published must be
+// dropped while its connection is still open.
+func TestAbandonedUploadsAreDropped(t *testing.T) {
 	large := strings.Repeat("x", 2<<20)
 	n := start(t, server.Config{})
 	c := amqptest.Dial(t, n.AMQPAddr())
@@ -22,7 +23,7 @@ func TestLargeBodiesWithoutAMessage(t *testing.T) {
 			ch.Put("", "q", large)
 			ch.Call(&amqp091.TxRollback{})
 		},
-		"the exchange is not there": func(ch *amqptest.Channel) {
+		"the exchange does not exist": func(ch *amqptest.Channel) {
 			ch.Put("none", "q", large)
 			ch.ExpectClose(amqp091.NotFound, amqp091.BasicPublishID, "")
 		},
@@ -37,10 +38,10 @@ func TestLargeBodiesWithoutAMessage(t *testing.T) {
 			way(ch)
 			other := c.Channel(2)
 			other.Confirm()
-			other.Put("", "q", "behind it in the log")
+			other.Put("", "q", "marker")
 			other.Settled(1, 1)
 			if left := n.Machine().Totals().UploadBytes; left != 0 {
-				t.Errorf("%d bytes are left", left)
+				t.Errorf("%d upload bytes remain, want 0", left)
 			}
 			other.Leave()
 			if what == "a transaction is rolled back" {
@@ -50,8 +51,9 @@ func TestLargeBodiesWithoutAMessage(t *testing.T) {
 	}
 }
 
-// TestWhoStopsWithinAMessageGivesWay while others wait for the memory that it takes, and is told why. So does who leaves a transaction open.
-func TestWhoStopsWithinAMessageGivesWay(t *testing.T) {
+// During a memory alarm, the broker closes a connection that holds memory with an incomplete
+// message or an open transaction, and tells the client why.
+func TestAlarmClosesClientWithUnfinishedMessage(t *testing.T) {
 	for what, begin := range map[string]func(ch *amqptest.Channel, message []byte){
 		"message": func(ch *amqptest.Channel, message []byte) { ch.Raw(message[:len(message)/2]) },
 		"transaction": func(ch *amqptest.Channel, message []byte) {

@@ -6,13 +6,13 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// Channel is one channel of a connection.
+// Channel is an open AMQP channel of a Conn.
 type Channel struct {
 	*Conn
 	Number uint16
 }
 
-// Channel opens a channel.
+// Channel opens the channel with the given number.
 func (c *Conn) Channel(number uint16) *Channel {
 	c.T.Helper()
 	ch := &Channel{c, number}
@@ -20,40 +20,41 @@ func (c *Conn) Channel(number uint16) *Channel {
 	return ch
 }
 
-// Send writes methods.
+// Send writes methods on the channel without waiting for replies.
 func (ch *Channel) Send(methods ...amqp091.Method) {
 	ch.T.Helper()
 	ch.Conn.Send(ch.Number, methods...)
 }
 
-// Next returns the next event.
+// Next waits for the channel's next event and returns it.
 func (ch *Channel) Next() *Event {
 	ch.T.Helper()
 	return ch.Conn.Next(ch.Number)
 }
 
-// Expect returns the next event, whose method must be the one given.
+// Expect returns the channel's next event and fails the test unless its method has the given ID.
 func (ch *Channel) Expect(id amqp091.MethodID) *Event {
 	ch.T.Helper()
 	return ch.Conn.Expect(ch.Number, id)
 }
 
-// answer is the method that answers one.
-func answer(id amqp091.MethodID) amqp091.MethodID {
+// replyID returns the ID of the method that replies to the request id.
+func replyID(id amqp091.MethodID) amqp091.MethodID {
 	if id == amqp091.ExchangeUnbindID {
 		return amqp091.ExchangeUnbindOkID
 	}
 	return id + 1
 }
 
-// Call sends a request and returns its answer, which must be the next that comes.
+// Call sends a request and returns its reply, which must be the channel's next event.
 func (ch *Channel) Call(m amqp091.Method) amqp091.Method {
 	ch.T.Helper()
 	ch.Send(m)
-	return ch.Expect(answer(m.ID())).Method
+	return ch.Expect(replyID(m.ID())).Method
 }
 
-// Pass sends a request and returns its answer and what came before it, as when deliveries are under way.
+// Pass sends a request and returns its reply and the events that preceded the reply. Use it instead
+// of Call when deliveries may be in flight.
 func (ch *Channel) Pass(m amqp091.Method) (amqp091.Method, []*Event) {
 	ch.T.Helper()
 	ch.Send(m)
@@ -61,16 +62,17 @@ func (ch *Channel) Pass(m amqp091.Method) (amqp091.Method, []*Event) {
 	for {
 		e := ch.Next()
 		switch e.Method.ID() {
-		case answer(m.ID()):
+		case replyID(m.ID()):
 			return e.Method, before
 		case amqp091.ChannelCloseID:
-			ch.T.Fatalf("%s was answered with %s", m.ID(), Describe(e.Method))
+			ch.T.Fatalf("sent %s, got %s", m.ID(), Describe(e.Method))
 		}
 		before = append(before, e)
 	}
 }
 
-// Refused sends a method and expects the channel to be closed for it. Then it opens the channel again.
+// Refused sends a method, expects the broker to close the channel with the given code and text, and
+// reopens the channel.
 func (ch *Channel) Refused(m amqp091.Method, code amqp091.Code, text string) {
 	ch.T.Helper()
 	ch.Send(m)
@@ -78,8 +80,8 @@ func (ch *Channel) Refused(m amqp091.Method, code amqp091.Code, text string) {
 	ch.Reopen()
 }
 
-// ExpectClose waits for channel.close, checks it and answers it. The text is the part behind the code's name; "" is any. What
-// came on the channel before is dropped.
+// ExpectClose waits for channel.close, checks it and sends close-ok. text is the reply text after
+// the code's name; "" matches any text. It returns the events that preceded the close.
 func (ch *Channel) ExpectClose(code amqp091.Code, cause amqp091.MethodID, text string) []*Event {
 	ch.T.Helper()
 	before := ch.ReceiveClose(code, cause, text)
@@ -87,7 +89,7 @@ func (ch *Channel) ExpectClose(code amqp091.Code, cause amqp091.MethodID, text s
 	return before
 }
 
-// ReceiveClose is ExpectClose without the answer. It returns what came before.
+// ReceiveClose is like ExpectClose but does not send close-ok.
 func (ch *Channel) ReceiveClose(code amqp091.Code, cause amqp091.MethodID, text string) (before []*Event) {
 	ch.T.Helper()
 	for {
@@ -104,34 +106,35 @@ func (ch *Channel) ReceiveClose(code amqp091.Code, cause amqp091.MethodID, text 
 	}
 }
 
-// Reopen opens the channel's number again.
+// Reopen opens the channel again after it was closed.
 func (ch *Channel) Reopen() {
 	ch.T.Helper()
 	ch.Call(&amqp091.ChannelOpen{})
 }
 
-// Leave closes the channel.
+// Leave closes the channel and waits for close-ok.
 func (ch *Channel) Leave() {
 	ch.T.Helper()
 	ch.Pass(&amqp091.ChannelClose{ReplyCode: 200})
 }
 
-// Fatal sends a method and expects the connection to be closed for it.
+// Fatal sends a method and expects the broker to close the connection with the given code and text.
 func (ch *Channel) Fatal(m amqp091.Method, code amqp091.Code, text string) {
 	ch.T.Helper()
 	ch.Send(m)
 	ch.Conn.ExpectClose(code, m.ID(), text)
 }
 
-// Quiet checks that nothing has come on the channel: the answer to a request is the next thing.
+// Quiet makes a round trip on the channel and fails the test if any event precedes the reply.
 func (ch *Channel) Quiet() {
 	ch.T.Helper()
 	if e := ch.Idle(); e != nil {
-		ch.T.Fatalf("on a quiet channel came %s", Describe(e.Method))
+		ch.T.Fatalf("got %s, want no event on the channel", Describe(e.Method))
 	}
 }
 
-// Idle is Quiet for channels on which something may have come: it returns the first such event.
+// Idle makes a round trip on the channel and returns the first event that precedes the reply, or
+// nil if there is none.
 func (ch *Channel) Idle() *Event {
 	ch.T.Helper()
 	_, before := ch.Pass(&amqp091.ChannelFlow{Active: true})
@@ -141,10 +144,11 @@ func (ch *Channel) Idle() *Event {
 	return nil
 }
 
-// Nothing checks that nothing comes for a time, for what only time can tell.
+// Nothing fails the test if an event arrives on the channel within d. Prefer Quiet unless the test
+// depends on elapsed time.
 func (ch *Channel) Nothing(d time.Duration) {
 	ch.T.Helper()
 	if e := ch.NextWithin(ch.Number, d); e != nil {
-		ch.T.Fatalf("on a quiet channel came %s", Describe(e.Method))
+		ch.T.Fatalf("got %s, want no event on the channel", Describe(e.Method))
 	}
 }

@@ -1,5 +1,3 @@
-// Package amqptest is a client for tests of the AMQP 0-9-1 front end. It works on frames, so that a test can send
-// everything, wrong things included, and sees everything that comes back. A connection belongs to one goroutine.
 package amqptest
 
 import (
@@ -14,26 +12,27 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// Patience bounds every wait for something that should come at once, on a machine that may be busy.
+// Patience is the timeout for events that should arrive promptly. It is long enough for a heavily
+// loaded machine.
 const Patience = time.Minute
 
-// Conn is a connection to a broker.
+// Conn is a frame-level AMQP connection to a broker. Only one goroutine may use it.
 type Conn struct {
 	T        testing.TB
-	FrameMax uint32 // as negotiated; bodies are cut to it
-	// Beats counts the heartbeats that were received.
+	FrameMax uint32 // negotiated frame_max; published bodies are split to fit
+	// Beats counts the heartbeat frames received.
 	Beats int
-	// Bytes is how many bytes have been received.
+	// Bytes counts the bytes received.
 	Bytes int64
 
-	conn    net.Conn
-	reader  *amqp091.Reader
-	early   []byte                   // what was read to see whether something comes
-	waiting map[uint16][]*Event      // what was received for channels that nobody has asked for yet
-	partial map[uint16]*partialEvent // messages that are coming in
+	conn      net.Conn
+	reader    *amqp091.Reader
+	readAhead []byte                   // bytes read ahead by wait
+	waiting   map[uint16][]*Event      // received events that the test has not asked for yet
+	partial   map[uint16]*partialEvent // partly received messages, by channel
 }
 
-// Event is a method that was received, with its message if it has one.
+// Event is a received method and, if the method carries content, its message.
 type Event struct {
 	Channel    uint16
 	Method     amqp091.Method
@@ -48,7 +47,8 @@ type partialEvent struct {
 	header bool
 }
 
-// Connect opens a TCP connection, which the end of the test closes, and says nothing yet.
+// Connect opens a TCP connection without starting the AMQP handshake. The connection is closed when
+// the test ends.
 func Connect(t testing.TB, address string) *Conn {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", address, Patience)
@@ -58,21 +58,21 @@ func Connect(t testing.TB, address string) *Conn {
 	return On(t, conn)
 }
 
-// On talks over a connection that exists already. The end of the test closes it.
+// On wraps an existing network connection, which is closed when the test ends.
 func On(t testing.TB, conn net.Conn) *Conn {
 	t.Cleanup(func() { _ = conn.Close() })
 	c := &Conn{T: t, conn: conn, waiting: map[uint16][]*Event{}, partial: map[uint16]*partialEvent{}}
-	c.reader = amqp091.NewReader(counting{c}, 0)
+	c.reader = amqp091.NewReader(countingReader{c}, 0)
 	return c
 }
 
-// counting notes how much has come in.
-type counting struct{ c *Conn }
+// countingReader returns the read-ahead bytes first and counts the bytes read from the socket.
+type countingReader struct{ c *Conn }
 
-func (r counting) Read(b []byte) (int, error) {
-	if len(r.c.early) > 0 {
-		n := copy(b, r.c.early)
-		r.c.early = r.c.early[n:]
+func (r countingReader) Read(b []byte) (int, error) {
+	if len(r.c.readAhead) > 0 {
+		n := copy(b, r.c.readAhead)
+		r.c.readAhead = r.c.readAhead[n:]
 		return n, nil
 	}
 	n, err := r.c.conn.Read(b)
@@ -80,16 +80,17 @@ func (r counting) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Raw writes bytes as they are. It fails the test when the broker does not take them, unless it has closed.
+// Raw writes bytes unchanged. It fails the test if the write times out, and ignores other errors
+// such as the broker having closed the connection.
 func (c *Conn) Raw(b []byte) {
 	c.T.Helper()
 	_ = c.conn.SetWriteDeadline(time.Now().Add(Patience))
 	if _, err := c.conn.Write(b); errors.Is(err, os.ErrDeadlineExceeded) {
-		c.T.Fatal("the broker does not read")
+		c.T.Fatal("write timed out: the broker is not reading")
 	}
 }
 
-// Send writes methods of a channel.
+// Send writes methods on the given channel without waiting for replies.
 func (c *Conn) Send(channel uint16, methods ...amqp091.Method) {
 	c.T.Helper()
 	var b []byte
@@ -99,7 +100,7 @@ func (c *Conn) Send(channel uint16, methods ...amqp091.Method) {
 	c.Raw(b)
 }
 
-// next receives the next method of any channel. An io.EOF says that the broker has closed.
+// next returns the next event on any channel, or io.EOF if the broker closed the socket.
 func (c *Conn) next(until time.Time) (*Event, error) {
 	for {
 		if err := c.wait(until); err != nil {
@@ -107,36 +108,38 @@ func (c *Conn) next(until time.Time) (*Event, error) {
 		}
 		f, err := c.reader.Next()
 		if err != nil {
-			return nil, closedOr(err)
+			return nil, normalizeError(err)
 		}
 		payload, err := c.reader.Payload()
 		if err != nil {
-			return nil, closedOr(err)
+			return nil, normalizeError(err)
 		}
-		if e, err := c.take(f, payload); e != nil || err != nil {
+		if e, err := c.assemble(f, payload); e != nil || err != nil {
 			return e, err
 		}
 	}
 }
 
-// wait waits until something comes. A frame that has begun may take longer: it cannot be given up and taken up again.
+// wait blocks until data is available or the deadline passes. The rest of the frame then gets the
+// Patience timeout, because the reader cannot resume in the middle of a frame.
 func (c *Conn) wait(until time.Time) error {
-	if c.reader.Buffered() == 0 && len(c.early) == 0 {
+	if c.reader.Buffered() == 0 && len(c.readAhead) == 0 {
 		_ = c.conn.SetReadDeadline(until)
 		b := make([]byte, 4096)
 		n, err := c.conn.Read(b)
 		c.Bytes += int64(n)
 		if n == 0 {
-			return closedOr(err)
+			return normalizeError(err)
 		}
-		c.early = b[:n]
+		c.readAhead = b[:n]
 	}
 	_ = c.conn.SetReadDeadline(time.Now().Add(Patience))
 	return nil
 }
 
-// closedOr makes one error of all the ways in which a peer can close.
-func closedOr(err error) error {
+// normalizeError maps every error except timeouts and protocol errors to io.EOF, since a closed
+// socket can surface as several different errors.
+func normalizeError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
@@ -147,8 +150,8 @@ func closedOr(err error) error {
 	return io.EOF
 }
 
-// take takes one frame; an event when it completes one.
-func (c *Conn) take(f amqp091.Frame, payload []byte) (*Event, error) {
+// assemble consumes one frame. It returns an event if the frame completes one, and nil otherwise.
+func (c *Conn) assemble(f amqp091.Frame, payload []byte) (*Event, error) {
 	p := c.partial[f.Channel]
 	switch {
 	case f.Type == amqp091.FrameHeartbeat:
@@ -172,7 +175,7 @@ func (c *Conn) take(f amqp091.Frame, payload []byte) (*Event, error) {
 		}
 		p.Properties = amqp091.PropertyBytes(payload[12:]).Clone()
 		if err := p.Properties.Check(); err != nil {
-			return nil, fmt.Errorf("the broker's content header: %w", err)
+			return nil, fmt.Errorf("the broker sent an invalid content header: %w", err)
 		}
 	case f.Type == amqp091.FrameBody && p != nil && p.header:
 		if len(payload) == 0 {
@@ -180,30 +183,30 @@ func (c *Conn) take(f amqp091.Frame, payload []byte) (*Event, error) {
 		}
 		p.Body, p.Frames = append(p.Body, payload...), append(p.Frames, len(payload))
 	default:
-		return nil, fmt.Errorf("the broker sent a frame of type %d out of turn on channel %d", f.Type, f.Channel)
+		return nil, fmt.Errorf("the broker sent an unexpected frame of type %d on channel %d", f.Type, f.Channel)
 	}
 	if uint64(len(p.Body)) < p.size {
 		return nil, nil
 	}
 	delete(c.partial, f.Channel)
 	if uint64(len(p.Body)) > p.size {
-		return nil, fmt.Errorf("the broker sent %d bytes of a body of %d", len(p.Body), p.size)
+		return nil, fmt.Errorf("the broker sent %d body bytes but announced %d", len(p.Body), p.size)
 	}
 	return p.Event, nil
 }
 
-// Next returns the next method of a channel. What comes for others meanwhile is kept for them; a connection.close in
-// between fails the test.
+// Next returns the next event on a channel and queues events for other channels. It fails the test
+// if the broker closes the connection first.
 func (c *Conn) Next(channel uint16) *Event {
 	c.T.Helper()
 	e := c.NextWithin(channel, Patience)
 	if e == nil {
-		c.T.Fatalf("nothing came on channel %d", channel)
+		c.T.Fatalf("timed out waiting for an event on channel %d", channel)
 	}
 	return e
 }
 
-// NextWithin is Next with a time; nil when it is over.
+// NextWithin is like Next but returns nil if no event arrives within d.
 func (c *Conn) NextWithin(channel uint16, d time.Duration) *Event {
 	c.T.Helper()
 	if w := c.waiting[channel]; len(w) > 0 {
@@ -217,34 +220,36 @@ func (c *Conn) NextWithin(channel uint16, d time.Duration) *Event {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			return nil
 		case err == io.EOF:
-			c.T.Fatalf("the broker closed the connection; channel %d waited", channel)
+			c.T.Fatalf("waiting on channel %d: the broker closed the connection", channel)
 		case err != nil:
-			c.T.Fatalf("channel %d waited: %v", channel, err)
+			c.T.Fatalf("waiting on channel %d: %v", channel, err)
 		case e.Channel == channel:
 			return e
 		case e.Method.ID() == amqp091.ConnectionCloseID:
-			c.T.Fatalf("channel %d waited and the broker closed the connection: %s", channel, Describe(e.Method))
+			c.T.Fatalf("waiting on channel %d: the broker closed the connection: %s", channel, Describe(e.Method))
 		}
 		c.waiting[e.Channel] = append(c.waiting[e.Channel], e)
 	}
 }
 
-// ExpectClosed waits until the broker closes without a word; heartbeats are let pass. It returns how long that took.
+// ExpectClosed waits for the broker to close the socket without sending anything but heartbeats. It
+// returns the time that it waited.
 func (c *Conn) ExpectClosed(within time.Duration) time.Duration {
 	c.T.Helper()
 	began := time.Now()
 	switch e, err := c.next(began.Add(within)); {
 	case err == io.EOF:
 	case err != nil:
-		c.T.Fatalf("the broker did not close within %v: %v", within, err)
+		c.T.Fatalf("the broker did not close the socket within %v: %v", within, err)
 	default:
-		c.T.Fatalf("instead of closing the broker sent %s", Describe(e.Method))
+		c.T.Fatalf("got %s, want the socket to be closed", Describe(e.Method))
 	}
 	return time.Since(began)
 }
 
-// ExpectClose waits for connection.close, on any channel's behalf, checks it, answers it and waits for the end of the connection.
-// The text is the part behind the code's name; "" is any. What came for channels before is dropped.
+// ExpectClose waits for connection.close, checks it, sends close-ok and waits for the socket to
+// close. text is the reply text after the code's name; "" matches any text. Events that precede the
+// close are discarded.
 func (c *Conn) ExpectClose(code amqp091.Code, cause amqp091.MethodID, text string) {
 	c.T.Helper()
 	c.ReceiveClose(code, cause, text)
@@ -252,14 +257,14 @@ func (c *Conn) ExpectClose(code amqp091.Code, cause amqp091.MethodID, text strin
 	c.ExpectClosed(Patience)
 }
 
-// ReceiveClose is ExpectClose without the answer.
+// ReceiveClose is like ExpectClose but returns as soon as it has checked connection.close.
 func (c *Conn) ReceiveClose(code amqp091.Code, cause amqp091.MethodID, text string) {
 	c.T.Helper()
 	until := time.Now().Add(Patience)
 	for {
 		e, err := c.next(until)
 		if err != nil {
-			c.T.Fatalf("waited for connection.close %d: %v", code, err)
+			c.T.Fatalf("waiting for connection.close %d: %v", code, err)
 		}
 		m, ok := e.Method.(*amqp091.ConnectionClose)
 		if !ok {
@@ -272,7 +277,8 @@ func (c *Conn) ReceiveClose(code amqp091.Code, cause amqp091.MethodID, text stri
 	}
 }
 
-// Verdict waits for connection.close and returns its code, 0 when the broker closes without one.
+// Verdict waits for connection.close and returns its reply code without answering. It returns 0 if
+// the broker closes the socket without connection.close.
 func (c *Conn) Verdict() amqp091.Code {
 	c.T.Helper()
 	until := time.Now().Add(Patience)
@@ -281,14 +287,15 @@ func (c *Conn) Verdict() amqp091.Code {
 		case err == io.EOF:
 			return 0
 		case err != nil:
-			c.T.Fatalf("waited for the end of the connection: %v", err)
+			c.T.Fatalf("waiting for the connection to close: %v", err)
 		case e.Method.ID() == amqp091.ConnectionCloseID:
 			return amqp091.Code(e.Method.(*amqp091.ConnectionClose).ReplyCode)
 		}
 	}
 }
 
-// ExpectEnd waits until the connection has ended, with connection.close before it or without, and returns its code, 0 for none.
+// ExpectEnd waits for the socket to close, answering connection.close if the broker sends it. It
+// returns the reply code, or 0 if there was no connection.close.
 func (c *Conn) ExpectEnd() amqp091.Code {
 	c.T.Helper()
 	until := time.Now().Add(Patience)
@@ -298,7 +305,7 @@ func (c *Conn) ExpectEnd() amqp091.Code {
 		case err == io.EOF:
 			return code
 		case err != nil:
-			c.T.Fatalf("waited for the end of the connection: %v", err)
+			c.T.Fatalf("waiting for the connection to close: %v", err)
 		case e.Method.ID() == amqp091.ConnectionCloseID:
 			code = amqp091.Code(e.Method.(*amqp091.ConnectionClose).ReplyCode)
 			c.Send(0, &amqp091.ConnectionCloseOk{})
@@ -306,14 +313,14 @@ func (c *Conn) ExpectEnd() amqp091.Code {
 	}
 }
 
-// Close closes the connection as a client should.
+// Close closes the connection gracefully: it sends connection.close and waits for close-ok.
 func (c *Conn) Close() {
 	c.T.Helper()
 	c.Send(0, &amqp091.ConnectionClose{ReplyCode: 200, ReplyText: "bye"})
 	for {
 		e, err := c.next(time.Now().Add(Patience))
 		if err != nil {
-			c.T.Fatalf("waited for connection.close-ok: %v", err)
+			c.T.Fatalf("waiting for connection.close-ok: %v", err)
 		}
 		if e.Method.ID() == amqp091.ConnectionCloseOkID {
 			break
@@ -322,7 +329,7 @@ func (c *Conn) Close() {
 	_ = c.conn.Close()
 }
 
-// Cut drops the TCP connection.
+// Cut resets the TCP connection without an AMQP close handshake.
 func (c *Conn) Cut() {
 	if tcp, ok := c.conn.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
@@ -330,7 +337,7 @@ func (c *Conn) Cut() {
 	_ = c.conn.Close()
 }
 
-// Describe shows a method with its arguments.
+// Describe formats a method and its arguments for failure messages.
 func Describe(m amqp091.Method) string {
 	switch m := m.(type) {
 	case *amqp091.ConnectionClose:
@@ -345,32 +352,33 @@ func describe(code uint16, text string, cause amqp091.MethodID) string {
 	return fmt.Sprintf("close %d %q of %d.%d", code, text, cause.Class(), cause.Method())
 }
 
-// AnyMethod as a cause matches every one.
+// AnyMethod matches any failing method when passed as the expected cause of a close.
 const AnyMethod = amqp091.MethodID(0xffffffff)
 
-// Frame reads one frame as it is. It must not be mixed with reads of methods that are under way.
+// Frame reads one raw frame. It must not be called while a message is partly received.
 func (c *Conn) Frame() (amqp091.Frame, []byte) {
 	c.T.Helper()
 	_ = c.conn.SetReadDeadline(time.Now().Add(Patience))
 	f, err := c.reader.Next()
 	if err != nil {
-		c.T.Fatalf("waited for a frame: %v", err)
+		c.T.Fatalf("waiting for a frame: %v", err)
 	}
 	payload, err := c.reader.Payload()
 	if err != nil {
-		c.T.Fatalf("waited for a frame's payload: %v", err)
+		c.T.Fatalf("waiting for a frame's payload: %v", err)
 	}
 	return f, payload
 }
 
-// RawFrame makes a frame of any kind.
+// RawFrame encodes a frame with any type and payload, valid or not.
 func RawFrame(kind uint8, channel uint16, payload []byte) []byte {
 	n := len(payload)
 	b := []byte{kind, byte(channel >> 8), byte(channel), byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}
 	return append(append(b, payload...), 0xce)
 }
 
-// Waiting returns what was received for a channel and not asked for, nil for nothing.
+// Waiting returns the first event queued for a channel without removing it, or nil if there is
+// none. It does not read from the socket.
 func (c *Conn) Waiting(channel uint16) *Event {
 	if w := c.waiting[channel]; len(w) > 0 {
 		return w[0]
@@ -378,7 +386,7 @@ func (c *Conn) Waiting(channel uint16) *Event {
 	return nil
 }
 
-// ClosedWithin reports whether the broker closes within a time; whatever comes before is dropped.
+// ClosedWithin reports whether the broker closes the socket within d. It discards any events.
 func (c *Conn) ClosedWithin(d time.Duration) bool {
 	c.T.Helper()
 	until := time.Now().Add(d)
@@ -392,12 +400,12 @@ func (c *Conn) ClosedWithin(d time.Duration) bool {
 	}
 }
 
-// TryRaw is Raw with a time; false when the broker does not take all of it by then, or has closed.
+// TryRaw writes bytes unchanged and reports whether the whole write succeeded within d.
 func (c *Conn) TryRaw(b []byte, d time.Duration) bool {
 	_ = c.conn.SetWriteDeadline(time.Now().Add(d))
 	_, err := c.conn.Write(b)
 	return err == nil
 }
 
-// CloseWrite says that nothing more comes.
+// CloseWrite shuts down the sending side of the TCP connection.
 func (c *Conn) CloseWrite() { _ = c.conn.(*net.TCPConn).CloseWrite() }

@@ -8,31 +8,32 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// Options say how a client logs in. Zero values take what the broker offers, and a client that can do everything.
+// Options configures the handshake. By default the client announces all capabilities, accepts the
+// broker's limits and disables heartbeats.
 type Options struct {
-	Vhost        string // "/"
-	Mechanism    string // PLAIN
-	Response     string // guest's
+	Vhost        string // default "/"
+	Mechanism    string // SASL mechanism; default PLAIN
+	Response     string // SASL response; default user guest, password guest
 	Capabilities amqp091.Map
 	FrameMax     uint32
 	ChannelMax   uint16
-	Heartbeat    uint16 // 0 is none
+	Heartbeat    uint16 // seconds; 0 disables heartbeats
 }
 
-// Everything is what a modern client announces.
+// Everything is the set of capabilities that a current client library announces.
 var Everything = amqp091.Map{"publisher_confirms": true, "consumer_cancel_notify": true, "connection.blocked": true,
 	"authentication_failure_close": true, "basic.nack": true, "exchange_exchange_bindings": true}
 
-// Nothing is what a client of the old days announces.
+// Nothing is the empty set of capabilities, as announced by a legacy client.
 var Nothing = amqp091.Map{}
 
-// Dial opens a connection as a client that can do everything.
+// Dial connects and completes the handshake with the default Options.
 func Dial(t testing.TB, address string) *Conn {
 	t.Helper()
 	return DialWith(t, address, Options{})
 }
 
-// DialWith opens a connection.
+// DialWith connects and completes the handshake with the given Options.
 func DialWith(t testing.TB, address string, o Options) *Conn {
 	t.Helper()
 	c := Connect(t, address)
@@ -40,14 +41,15 @@ func DialWith(t testing.TB, address string, o Options) *Conn {
 	return c
 }
 
-// Open does the whole handshake.
+// Open performs the whole handshake, from the protocol header to connection.open-ok.
 func (c *Conn) Open(o Options) {
 	c.T.Helper()
 	c.Login(o)
 	c.OpenVhost(o)
 }
 
-// TryOpen is Open; false when the connection is closed with 320 instead, as while leadership changes.
+// TryOpen is like Open for the vhost "/", but returns false if the broker closes the connection
+// with 320 (CONNECTION_FORCED), as it does during a leader change.
 func (c *Conn) TryOpen(o Options) bool {
 	c.T.Helper()
 	c.Login(o)
@@ -59,14 +61,14 @@ func (c *Conn) TryOpen(o Options) bool {
 		if m.ReplyCode == uint16(Conn320) {
 			return false
 		}
-		c.T.Fatalf("instead of opening the broker sent %s", Describe(m))
+		c.T.Fatalf("got %s, want connection.open-ok", Describe(m))
 	default:
-		c.T.Fatalf("instead of opening the broker sent %s", Describe(m))
+		c.T.Fatalf("got %s, want connection.open-ok", Describe(m))
 	}
 	return false
 }
 
-// Login goes as far as tune-ok.
+// Login performs the handshake up to and including connection.tune-ok.
 func (c *Conn) Login(o Options) {
 	c.T.Helper()
 	tune := c.StartOk(o)
@@ -81,7 +83,7 @@ func (c *Conn) Login(o Options) {
 	c.Send(0, ok)
 }
 
-// OpenVhost opens the virtual host.
+// OpenVhost sends connection.open and waits for open-ok.
 func (c *Conn) OpenVhost(o Options) {
 	c.T.Helper()
 	if o.Vhost == "" {
@@ -91,14 +93,14 @@ func (c *Conn) OpenVhost(o Options) {
 	c.Expect(0, amqp091.ConnectionOpenOkID)
 }
 
-// Start sends the protocol header and returns the broker's start.
+// Start sends the protocol header and returns the broker's connection.start.
 func (c *Conn) Start() *amqp091.ConnectionStart {
 	c.T.Helper()
 	c.Raw(amqp091.ProtocolHeader[:])
 	return c.Expect(0, amqp091.ConnectionStartID).Method.(*amqp091.ConnectionStart)
 }
 
-// SendStartOk sends start-ok.
+// SendStartOk sends connection.start-ok with the credentials and capabilities in o.
 func (c *Conn) SendStartOk(o Options) {
 	c.T.Helper()
 	if o.Mechanism == "" {
@@ -114,7 +116,8 @@ func (c *Conn) SendStartOk(o Options) {
 		Mechanism: o.Mechanism, Response: o.Response, Locale: "en_US"})
 }
 
-// StartOk goes as far as tune.
+// StartOk performs the handshake up to connection.start-ok and returns the broker's
+// connection.tune.
 func (c *Conn) StartOk(o Options) *amqp091.ConnectionTune {
 	c.T.Helper()
 	c.Start()
@@ -122,27 +125,27 @@ func (c *Conn) StartOk(o Options) *amqp091.ConnectionTune {
 	return c.Expect(0, amqp091.ConnectionTuneID).Method.(*amqp091.ConnectionTune)
 }
 
-// Expect returns the next method of a channel, which must be the one given.
+// Expect returns the next event on a channel and fails the test unless its method has the given ID.
 func (c *Conn) Expect(channel uint16, id amqp091.MethodID) *Event {
 	c.T.Helper()
 	e := c.Next(channel)
 	if e.Method.ID() != id {
-		c.T.Fatalf("channel %d waited for %s, got %s", channel, id, Describe(e.Method))
+		c.T.Fatalf("channel %d: expected %s, got %s", channel, id, Describe(e.Method))
 	}
 	return e
 }
 
-// ExpectBytes reads exactly these bytes and then the end of the connection.
+// ExpectBytes reads until the socket closes and fails the test unless it received exactly want.
 func (c *Conn) ExpectBytes(want []byte) {
 	c.T.Helper()
 	_ = c.conn.SetReadDeadline(time.Now().Add(Patience))
 	got, err := io.ReadAll(io.LimitReader(c.conn, 1<<16))
 	if string(got) != string(want) {
-		c.T.Fatalf("the broker sent %q (then %v), want %q", got, err, want)
+		c.T.Fatalf("got %q (read error: %v), want %q", got, err, want)
 	}
 }
 
-// Table makes a field table.
+// Table encodes m as an AMQP field table.
 func Table(t testing.TB, m amqp091.Map) amqp091.Table {
 	t.Helper()
 	if m == nil {
@@ -155,7 +158,7 @@ func Table(t testing.TB, m amqp091.Map) amqp091.Table {
 	return b
 }
 
-// Properties makes property bytes.
+// Properties encodes message properties for a content header.
 func Properties(t testing.TB, p amqp091.Properties) amqp091.PropertyBytes {
 	t.Helper()
 	b, err := amqp091.AppendProperties(nil, &p)

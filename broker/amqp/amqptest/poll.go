@@ -9,15 +9,16 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// What Poll says of a connection, besides the codes of connection.close.
+// Connection states that Poll returns in addition to the reply codes of connection.close.
 const (
 	Open    amqp091.Code = 0
-	Closed  amqp091.Code = 1 // without a word
+	Closed  amqp091.Code = 1 // the socket closed without connection.close
 	Conn320              = amqp091.ConnectionForced
 )
 
-// Poll returns the next event of any channel, nil when none comes within a time, and whether the connection is still open, for
-// tests in which it may end at any time.
+// Poll returns the next event on any channel, or nil if none arrives within d, and the state of the
+// connection. It answers connection.close. Use it in tests where the connection may close at any
+// time.
 func (c *Conn) Poll(d time.Duration) (*Event, amqp091.Code) {
 	c.T.Helper()
 	e, err := c.next(time.Now().Add(d))

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// Quorum makes a queue that is declared with an explicit type.
+// Quorum returns the declaration of a durable queue with x-queue-type set to quorum.
 func Quorum(name string) *amqp091.QueueDeclare {
 	return &amqp091.QueueDeclare{Queue: name, Durable: true, Arguments: quorum}
 }
@@ -19,7 +19,7 @@ var quorum = func() amqp091.Table {
 	return b
 }()
 
-// Declare declares a queue.
+// Declare sends queue.declare and returns the reply.
 func (ch *Channel) Declare(q *amqp091.QueueDeclare) *amqp091.QueueDeclareOk {
 	ch.T.Helper()
 	return ch.Call(q).(*amqp091.QueueDeclareOk)
@@ -38,26 +38,26 @@ func (ch *Channel) Exchange(name, kind string) string {
 	return name
 }
 
-// Bind binds a queue.
+// Bind binds a queue to an exchange.
 func (ch *Channel) Bind(queue, exchange, key string, arguments amqp091.Map) {
 	ch.T.Helper()
 	ch.Call(&amqp091.QueueBind{Queue: queue, Exchange: exchange, RoutingKey: key, Arguments: Table(ch.T, arguments)})
 }
 
-// BindExchange binds an exchange to another.
+// BindExchange binds the destination exchange to the source exchange.
 func (ch *Channel) BindExchange(destination, source, key string) {
 	ch.T.Helper()
 	ch.Call(&amqp091.ExchangeBind{Destination: destination, Source: source, RoutingKey: key})
 }
 
-// Look declares a queue passively.
+// Look returns a queue's message and consumer counts, using a passive declare.
 func (ch *Channel) Look(queue string) *amqp091.QueueDeclareOk {
 	ch.T.Helper()
 	m, _ := ch.Pass(&amqp091.QueueDeclare{Queue: queue, Passive: true})
 	return m.(*amqp091.QueueDeclareOk)
 }
 
-// ExpectDepth waits until a queue has so many ready messages.
+// ExpectDepth waits until a queue has the given number of ready messages.
 func (ch *Channel) ExpectDepth(queue string, ready uint32) {
 	ch.T.Helper()
 	var got uint32
@@ -69,7 +69,7 @@ func (ch *Channel) ExpectDepth(queue string, ready uint32) {
 	ch.T.Fatalf("queue %s has %d ready messages, want %d", queue, got, ready)
 }
 
-// ExpectConsumers waits until a queue has so many consumers.
+// ExpectConsumers waits until a queue has the given number of consumers.
 func (ch *Channel) ExpectConsumers(queue string, consumers uint32) {
 	ch.T.Helper()
 	var got uint32
@@ -81,7 +81,7 @@ func (ch *Channel) ExpectConsumers(queue string, consumers uint32) {
 	ch.T.Fatalf("queue %s has %d consumers, want %d", queue, got, consumers)
 }
 
-// Exists asks whether a queue exists; the channel survives.
+// Exists reports whether a queue exists. It reopens the channel if the passive declare closes it.
 func (ch *Channel) Exists(queue string) bool {
 	ch.T.Helper()
 	ch.Send(&amqp091.QueueDeclare{Queue: queue, Passive: true})
@@ -91,7 +91,7 @@ func (ch *Channel) Exists(queue string) bool {
 			return true
 		case *amqp091.ChannelClose:
 			if m.ReplyCode != uint16(amqp091.NotFound) && m.ReplyCode != uint16(amqp091.ResourceLocked) {
-				ch.T.Fatalf("looked for queue %s: %s", queue, Describe(m))
+				ch.T.Fatalf("passive declare of queue %s: %s", queue, Describe(m))
 			}
 			ch.Send(&amqp091.ChannelCloseOk{})
 			ch.Reopen()
@@ -100,65 +100,66 @@ func (ch *Channel) Exists(queue string) bool {
 	}
 }
 
-// ExpectGone waits until a queue does not exist.
+// ExpectGone waits until a queue no longer exists.
 func (ch *Channel) ExpectGone(queue string) {
 	ch.T.Helper()
 	// Each passive declare renews an x-expires lease, so the pauses grow until one outlasts it.
 	for until, pause := time.Now().Add(Patience), time.Millisecond; ch.Exists(queue); pause *= 2 {
 		if time.Now().After(until) {
-			ch.T.Fatalf("queue %s is still there", queue)
+			ch.T.Fatalf("queue %s still exists", queue)
 		}
 		time.Sleep(pause)
 	}
 }
 
-// Message appends the frames of a publish.
+// Message appends the method, header and body frames of a publish to b.
 func (ch *Channel) Message(b []byte, m *amqp091.BasicPublish, properties amqp091.PropertyBytes, body []byte) []byte {
 	return amqp091.AppendContent(m.AppendFrame(b, ch.Number), ch.Number, properties, body, ch.FrameMax)
 }
 
-// Put publishes a message and waits for nothing.
+// Put publishes a message without waiting for a confirm.
 func (ch *Channel) Put(exchange, key, body string) {
 	ch.T.Helper()
 	ch.PutWith(exchange, key, body, amqp091.Properties{})
 }
 
-// PutWith is Put with properties.
+// PutWith is like Put but sets message properties.
 func (ch *Channel) PutWith(exchange, key, body string, p amqp091.Properties) {
 	ch.T.Helper()
 	ch.PutMethod(&amqp091.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key)}, body, p)
 }
 
-// PutMandatory is Put with the mandatory flag.
+// PutMandatory is like Put but sets the mandatory flag.
 func (ch *Channel) PutMandatory(exchange, key, body string) {
 	ch.T.Helper()
 	ch.PutMethod(&amqp091.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key), Mandatory: true}, body, amqp091.Properties{})
 }
 
-// PutMethod publishes a message and waits for nothing.
+// PutMethod publishes a message with the given basic.publish method, without waiting for a confirm.
 func (ch *Channel) PutMethod(m *amqp091.BasicPublish, body string, p amqp091.Properties) {
 	ch.T.Helper()
 	ch.Raw(ch.Message(nil, m, Properties(ch.T, p), []byte(body)))
 }
 
-// Confirm selects confirm mode.
+// Confirm enables publisher confirms on the channel.
 func (ch *Channel) Confirm() {
 	ch.T.Helper()
 	ch.Call(&amqp091.ConfirmSelect{})
 }
 
-// Settled waits until the publishes from..to of a channel in confirm mode are settled, each once, and fails the test if one is
-// refused. It returns what else came.
+// Settled waits for the confirms of the publishes numbered from through to, and fails the test if
+// any is nacked or confirmed twice. It returns the other events received meanwhile.
 func (ch *Channel) Settled(from, to uint64) []*Event {
 	ch.T.Helper()
 	refused, others := ch.Outcomes(from, to)
 	if len(refused) > 0 {
-		ch.T.Fatalf("the broker refused the publishes %v", refused)
+		ch.T.Fatalf("the broker nacked publishes %v", refused)
 	}
 	return others
 }
 
-// Outcomes waits until the publishes from..to are settled, each once, and returns those that were refused and what else came.
+// Outcomes waits until each publish numbered from through to is acked or nacked exactly once. It
+// returns the nacked numbers and the other events received meanwhile.
 func (ch *Channel) Outcomes(from, to uint64) (refused []uint64, others []*Event) {
 	ch.T.Helper()
 	settled := make(map[uint64]bool)
@@ -168,7 +169,7 @@ func (ch *Channel) Outcomes(from, to uint64) (refused []uint64, others []*Event)
 			first = from
 		}
 		if tag > to || tag < from {
-			ch.T.Fatalf("the broker confirmed number %d, which was not published (%d to %d were)", tag, from, to)
+			ch.T.Fatalf("got a confirm for publish %d, want %d to %d", tag, from, to)
 		}
 		for n := first; n <= tag; n++ {
 			switch {
@@ -178,7 +179,7 @@ func (ch *Channel) Outcomes(from, to uint64) (refused []uint64, others []*Event)
 					refused = append(refused, n)
 				}
 			case n == tag || !multiple:
-				ch.T.Fatalf("the broker confirmed number %d twice", n)
+				ch.T.Fatalf("the broker confirmed publish %d twice", n)
 			}
 		}
 	}
@@ -189,7 +190,7 @@ func (ch *Channel) Outcomes(from, to uint64) (refused []uint64, others []*Event)
 		case *amqp091.BasicNack:
 			settle(m.DeliveryTag, m.Multiple, true)
 		case *amqp091.ChannelClose:
-			ch.T.Fatalf("waited for confirms up to %d, got %s", to, Describe(m))
+			ch.T.Fatalf("waiting for confirms up to %d: got %s", to, Describe(m))
 		default:
 			others = append(others, e)
 		}
@@ -197,8 +198,8 @@ func (ch *Channel) Outcomes(from, to uint64) (refused []uint64, others []*Event)
 	return refused, others
 }
 
-// Fill publishes bodies to a queue through the default exchange and returns when all are in it. It uses a channel of its own,
-// number 999.
+// Fill publishes bodies to a queue through the default exchange and waits for their confirms. It
+// uses channel 999, which must not be open.
 func (c *Conn) Fill(queue string, bodies ...string) {
 	c.T.Helper()
 	ch := c.Channel(999)
@@ -220,35 +221,35 @@ func (ch *Channel) Consume(queue, tag string) string {
 	return ch.ConsumeWith(&amqp091.BasicConsume{Queue: queue, ConsumerTag: tag})
 }
 
-// ConsumeWith starts a consumer and returns its tag.
+// ConsumeWith sends the given basic.consume and returns the consumer's tag.
 func (ch *Channel) ConsumeWith(m *amqp091.BasicConsume) string {
 	ch.T.Helper()
 	return ch.Call(m).(*amqp091.BasicConsumeOk).ConsumerTag
 }
 
-// Qos limits what is under way.
+// Qos sets the prefetch count of consumers started later or, if global is true, of the channel.
 func (ch *Channel) Qos(count uint16, global bool) {
 	ch.T.Helper()
 	ch.Pass(&amqp091.BasicQos{PrefetchCount: count, Global: global})
 }
 
-// Delivery is a message that was received.
+// Delivery is a message received through basic.deliver or basic.get-ok.
 type Delivery struct {
 	*Event
-	Consumer      string // "" of basic.get
+	Consumer      string // consumer tag; empty for basic.get
 	Tag           uint64
 	Redelivered   bool
 	Exchange, Key string
-	Left          uint32 // in the queue, of basic.get
+	Left          uint32 // messages left in the queue; only for basic.get
 }
 
-// Text is the body.
+// Text returns the body as a string.
 func (d *Delivery) Text() string { return string(d.Body) }
 
-// Headers are the headers.
+// Headers returns the message's headers table.
 func (d *Delivery) Headers() amqp091.Table { return d.Properties.Headers() }
 
-// Deliver waits for a delivery.
+// Deliver returns the channel's next event, which must be a basic.deliver.
 func (ch *Channel) Deliver() *Delivery {
 	ch.T.Helper()
 	e := ch.Expect(amqp091.BasicDeliverID)
@@ -269,7 +270,7 @@ func (ch *Channel) ExpectBodies(bodies ...string) (all []*Delivery) {
 	return all
 }
 
-// Get takes a message, nil when the queue is empty.
+// Get fetches a message with basic.get. It returns nil if the queue is empty.
 func (ch *Channel) Get(queue string, noAck bool) *Delivery {
 	ch.T.Helper()
 	ch.Send(&amqp091.BasicGet{Queue: queue, NoAck: noAck})
@@ -279,12 +280,12 @@ func (ch *Channel) Get(queue string, noAck bool) *Delivery {
 		return &Delivery{e, "", m.DeliveryTag, m.Redelivered, m.Exchange, m.RoutingKey, m.MessageCount}
 	case *amqp091.BasicGetEmpty:
 	default:
-		ch.T.Fatalf("basic.get of %s was answered with %s", queue, Describe(e.Method))
+		ch.T.Fatalf("basic.get from queue %s: got %s", queue, Describe(e.Method))
 	}
 	return nil
 }
 
-// MustGet takes a message that is there.
+// MustGet fetches a message without acknowledging it and fails the test if the queue is empty.
 func (ch *Channel) MustGet(queue string) *Delivery {
 	ch.T.Helper()
 	d := ch.Get(queue, false)
@@ -294,7 +295,7 @@ func (ch *Channel) MustGet(queue string) *Delivery {
 	return d
 }
 
-// Drain takes everything out of a queue and returns the bodies.
+// Drain removes all ready messages from a queue and returns their bodies.
 func (ch *Channel) Drain(queue string) []string {
 	ch.T.Helper()
 	bodies := []string{}
@@ -304,13 +305,13 @@ func (ch *Channel) Drain(queue string) []string {
 	return bodies
 }
 
-// Ack acknowledges; multiple is for everything up to the tag.
+// Ack acknowledges a delivery or, if multiple is true, all deliveries up to and including tag.
 func (ch *Channel) Ack(tag uint64, multiple bool) {
 	ch.T.Helper()
 	ch.Send(&amqp091.BasicAck{DeliveryTag: tag, Multiple: multiple})
 }
 
-// Nack gives a message back, or up.
+// Nack sends basic.nack, which requeues deliveries or, if requeue is false, rejects them.
 func (ch *Channel) Nack(tag uint64, multiple, requeue bool) {
 	ch.T.Helper()
 	ch.Send(&amqp091.BasicNack{DeliveryTag: tag, Multiple: multiple, Requeue: requeue})

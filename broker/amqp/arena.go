@@ -1,0 +1,85 @@
+package amqp
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// arenaBytes is the size of an arena. It equals the largest read that the frame reader makes.
+const arenaBytes = 64 << 10
+
+// arena is pooled memory for the messages that a busy connection received in one socket read. It
+// saves an allocation per message, and is reused once all its messages are in the log.
+type arena struct {
+	memory [arenaBytes]byte
+	used   int
+	refs   atomic.Int64 // publishes without a result, plus one for the reader
+	pinned atomic.Bool  // may still be referenced, so it must not return to the pool
+}
+
+var arenaPool = sync.Pool{New: func() any { return new(arena) }}
+
+// allocate returns an empty slice with the given capacity for amqp091.Content. Small allocations of
+// a busy connection come from its arena.
+func (n *connection) allocate(size int) []byte {
+	if !n.reader.Busy() || size > arenaBytes/4 {
+		return make([]byte, 0, size)
+	}
+	if n.arena != nil && n.arena.used+size > arenaBytes {
+		n.releaseArena()
+	}
+	if n.arena == nil {
+		n.arena = arenaPool.Get().(*arena)
+		n.arena.used = 0
+		n.arena.pinned.Store(false)
+		n.arena.refs.Store(1)
+	}
+	n.usedArena = true
+	a := n.arena
+	a.used += size
+	return a.memory[a.used-size : a.used-size : a.used]
+}
+
+// releaseArena submits the batched publishes and drops the reader's reference to the current arena.
+// The arena is not reused if it may hold an incomplete message.
+func (n *connection) releaseArena() {
+	n.flush()
+	if a := n.arena; a != nil {
+		if n.incompleteInArenas > 0 {
+			a.pinned.Store(true)
+		}
+		n.arena = nil
+		a.release(1)
+	}
+}
+
+// pinArena prevents reuse of the current arena, because one of its messages may be read after it
+// has been written to the log.
+func (n *connection) pinArena() {
+	if n.arena != nil {
+		n.arena.pinned.Store(true)
+	}
+}
+
+func (a *arena) release(publishes int64) {
+	if a.refs.Add(-publishes) == 0 && !a.pinned.Load() {
+		arenaPool.Put(a)
+	}
+}
+
+// arenaCompleter completes a channel's publishes and releases their references to an arena.
+type arenaCompleter struct {
+	*channel
+	arena *arena
+}
+
+// Complete implements broker.Completer.
+func (a *arenaCompleter) Complete(number uint64, r fsm.Result) {
+	a.channel.Complete(number, r)
+	if r.Code >= 600 { // the outcome is unknown, so the proposer may still be encoding the message
+		a.arena.pinned.Store(true)
+	}
+	a.arena.release(1)
+}

@@ -1,0 +1,96 @@
+package amqp_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// disconnectTolerantTB wraps a test for a walker whose connection may close at any time. Such a
+// close ends the walker's goroutine without failing the test.
+type disconnectTolerantTB struct{ testing.TB }
+
+func (m disconnectTolerantTB) Fatalf(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !strings.Contains(text, "closed the connection") && !strings.Contains(text, "connection close 320") {
+		m.TB.Errorf("%s", text)
+	}
+	runtime.Goexit()
+}
+
+func (m disconnectTolerantTB) Fatal(args ...any) { m.Fatalf("%s", fmt.Sprint(args...)) }
+
+// The random walk runs through all three nodes while leadership is transferred. Confirmed messages
+// must survive, no exclusive queue may outlive its connection, and the nodes must converge.
+func TestRandomWalkThroughFollowers(t *testing.T) {
+	seed := *walkSeed
+	if seed == 0 {
+		seed = rand.Uint64()
+	}
+	withCluster(t, func(config *server.Config) { config.CloseWithin = 5 * time.Second }, func(t *testing.T, c *testCluster) {
+		t.Logf("-seed %d", seed)
+		_, ch := c.dial(c.members[0])
+		ch.Declare(amqptest.Quorum("healthy"))
+		end := make(chan struct{})
+		var walking sync.WaitGroup
+		for i := range 3 {
+			random := rand.New(rand.NewPCG(seed, uint64(i)))
+			walking.Go(func() {
+				for {
+					select {
+					case <-end:
+						return
+					default:
+					}
+					var life sync.WaitGroup
+					life.Go(func() { // a separate goroutine, because the walk may call runtime.Goexit
+						w := &walker{chooser: random, prefix: fmt.Sprint("walk", random.IntN(2))}
+						conn := amqptest.On(disconnectTolerantTB{t}, c.connect(c.members[i]))
+						w.walk(conn, 1+random.IntN(100))
+						conn.Cut()
+					})
+					life.Wait()
+				}
+			})
+		}
+		confirmed := 0
+		for range 2 {
+			leader := c.leader()
+			_, ch := c.dial(c.followers()[0])
+			var trying atomic.Bool
+			var moving sync.WaitGroup
+			sent, settled := publishUntilClosed(ch, "healthy", func(n int) {
+				// A transfer can fail, so retry until the connection closes.
+				if n > 100 && !trying.Swap(true) {
+					moving.Go(func() {
+						_ = leader.process.Broker().HandOver(t.Context())
+						trying.Store(false)
+					})
+				}
+			})
+			moving.Wait()
+			t.Logf("%d sent, %d confirmed", sent, settled)
+			confirmed += settled
+		}
+		close(end)
+		walking.Wait()
+		c.leader()
+		_, ch = c.dial(c.followers()[0])
+		if n := ch.Look("healthy").MessageCount; int(n) < confirmed {
+			t.Errorf("%d messages were confirmed, but the queue has %d", confirmed, n)
+		}
+		for _, q := range []string{"walk0a", "walk0b", "walk0c", "walk0none", "walk1a", "walk1b", "walk1c", "walk1none"} {
+			deleteEventually(ch, q)
+		}
+		ch.Call(&amqp091.ChannelFlow{Active: true})
+		c.awaitConvergence()
+	})
+}

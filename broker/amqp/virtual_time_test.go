@@ -1,0 +1,76 @@
+package amqp_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/clustertest"
+	"github.com/warrenmq/warren/cluster/stablestore"
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+// networkDelay is the latency of each write in virtual time. Virtual time advances only while all
+// goroutines are blocked, so this delay lets it advance while a test polls.
+const networkDelay = time.Millisecond
+
+// inVirtualTime runs a timing test in parallel against a dedicated node in a synctest bubble, so
+// that machine load cannot affect the measured durations.
+func inVirtualTime(t *testing.T, test func(t *testing.T, connect func() *amqptest.Conn)) {
+	t.Helper()
+	t.Parallel()
+	if *against != "" {
+		test(t, func() *amqptest.Conn { return amqptest.Connect(t, *against) })
+		return
+	}
+	inVirtualTimeWith(t, broker.Watermarks{}, test)
+}
+
+// inVirtualTimeWith runs a test in virtual time against a node with the given watermarks.
+func inVirtualTimeWith(t *testing.T, watermarks broker.Watermarks, test func(t *testing.T, connect func() *amqptest.Conn)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		network := clustertest.NewNetwork()
+		network.Delay(networkDelay)
+		s, err := server.New(server.Config{AMQPAddr: "n1:5672", Cluster: cluster.Config{NodeID: "n1", DataDir: "data", Files: vfs.NewMem(), Stable: stablestore.NewMem(),
+			SegmentBytes: 1 << 20, RaftAddr: "n1:5680", GossipAddr: "n1:5690", BootstrapExpect: 1, Network: network.Machine("n1"), Discovery: clustertest.NewDirectory().Join},
+			Broker: broker.Config{LoopbackUsers: []string{}, Watermarks: watermarks}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(context.Background())
+		done := make(chan error, 1)
+		go func() { done <- s.Run(ctx) }()
+		t.Cleanup(func() {
+			stop()
+			if err := <-done; err != nil {
+				t.Error(err)
+			}
+		})
+		for changed := s.Broker().Changed(); !s.Broker().Where().Serving; changed = s.Broker().Changed() {
+			<-changed
+		}
+		test(t, func() *amqptest.Conn {
+			conn, err := network.Machine("localhost").Dial(t.Context(), "n1:5672")
+			if err != nil {
+				t.Fatal(err)
+			}
+			return amqptest.On(t, conn)
+		})
+	})
+}
+
+// beginInVirtualTime is like inVirtualTime but passes the test a connection with channel 1 open.
+func beginInVirtualTime(t *testing.T, test func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel)) {
+	t.Helper()
+	inVirtualTime(t, func(t *testing.T, connect func() *amqptest.Conn) {
+		c := connect()
+		c.Open(amqptest.Options{})
+		test(t, c, c.Channel(1))
+	})
+}
