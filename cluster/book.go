@@ -7,28 +7,31 @@ import (
 	"sync"
 )
 
-// book knows where the servers are: by gossip, and by the prefaces of their connections. Gossip holds for whom it thinks
-// alive, also when the boot counter went down because an old data directory was brought back (rule 18); of two prefaces
-// the one with the higher boot counter does.
+// AddressBook maps server IDs to addresses, learned from gossip and from connection handshakes. It
+// is safe for concurrent use.
+//
+// Gossip is authoritative for the members it reports alive, even if a boot counter decreased
+// because an old data directory was restored (rule 18). Between two handshakes, the higher boot
+// counter wins.
 type book struct {
 	mu      sync.Mutex
-	members map[string]Member // by server id
-	alive   map[string]bool   // whom gossip thinks alive
-	changed chan struct{}     // closed and replaced at a change
+	members map[string]Member // by server ID
+	alive   map[string]bool   // servers that gossip reports alive
+	changed chan struct{}     // closed and replaced on every change
 
 	isMember func(server string) bool
 }
 
-// maxBook bounds the entries learnt, for a cluster has few servers and strangers must not fill memory. Beyond it those are forgotten that
-// are gone: neither alive nor members.
+// MaxServers bounds the address book, so that unknown peers cannot exhaust memory. At the limit,
+// servers that are neither alive nor cluster members are evicted.
 const maxBook = 1024
 
 func newBook(isMember func(server string) bool) *book {
 	return &book{members: map[string]Member{}, alive: map[string]bool{}, changed: make(chan struct{}), isMember: isMember}
 }
 
-// learn notes what a connection or gossip says of a member.
-func (b *book) learn(m Member) {
+// Learn records a member that a handshake identified.
+func (b *book) Learn(m Member) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.learnLocked(m)
@@ -54,8 +57,8 @@ func (b *book) signal() {
 	b.changed = make(chan struct{})
 }
 
-// gossip replaces who is thought alive.
-func (b *book) gossip(members []Member) {
+// SetAlive replaces the set of members that gossip reports alive, and records their addresses.
+func (b *book) SetAlive(members []Member) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	alive := make(map[string]bool, len(members))
@@ -71,15 +74,15 @@ func (b *book) gossip(members []Member) {
 	}
 }
 
-func (b *book) find(server string) (Member, bool) {
+func (b *book) Lookup(server string) (Member, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m, ok := b.members[server]
 	return m, ok
 }
 
-// present returns the members that gossip thinks alive, by node id.
-func (b *book) present() []Member {
+// Alive returns the members that gossip reports alive, sorted by node ID.
+func (b *book) Alive() []Member {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var out []Member
@@ -92,13 +95,13 @@ func (b *book) present() []Member {
 	return out
 }
 
-func (b *book) isAlive(server string) bool {
+func (b *book) IsAlive(server string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.alive[server]
 }
 
-func (b *book) change() <-chan struct{} {
+func (b *book) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.changed

@@ -12,35 +12,36 @@ import (
 	"github.com/warrenmq/warren/cluster/strangers"
 )
 
-// othersToJoin is the join list without this node's own gossip address.
-func (n *Node) othersToJoin() []string {
+// joinPeers returns the join list without this node's own gossip addresses.
+func (n *Node) joinPeers() []string {
 	return slices.DeleteFunc(slices.Clone(n.config.Join), func(a string) bool {
-		return a == "" || a == n.fixed.Gossip || a == n.config.GossipAddr || a == n.config.GossipAdvertise
+		return a == "" || a == n.static.Gossip || a == n.config.GossipAddr || a == n.config.GossipAdvertise
 	})
 }
 
-// maybeBootstrap forms the cluster if it is this node's part (rule 23): everybody expected is here, nobody belongs to a
-// cluster, and this node has the smallest id. It happens once ever; the founders are written down first, so that a
-// crash in between leads to the same cluster.
+// maybeBootstrap forms the cluster if all expected nodes are present, none belongs to a cluster,
+// and this node has the smallest ID (rule 23). The initial voters are persisted first, so a crash
+// during the bootstrap leads to the same cluster after the restart.
 func (n *Node) maybeBootstrap() error {
-	v := n.identity.get()
+	v := n.identity.Get()
 	if v.Quarantined != "" {
-		return nil // the others have the state; a founder that was alone would lead without it
+		// A quarantined node must fetch the state from its peers. If it was the only initial voter, it would otherwise lead with an empty state.
+		return nil
 	}
 	if len(v.Founders) == 0 {
-		founders := n.founders()
+		founders := n.initialVoters()
 		if founders == nil {
 			return nil
 		}
-		err := n.identity.change(func(v *identityRecord) {
-			if v.ClusterID == "" { // else another cluster has just taken this node in
+		err := n.identity.Update(func(v *identityRecord) {
+			if v.ClusterID == "" { // otherwise another cluster has just added this node
 				v.ClusterID, v.Founders = randomHex(8), founders
 			}
 		})
 		if err != nil {
 			return err
 		}
-		if v = n.identity.get(); len(v.Founders) == 0 {
+		if v = n.identity.Get(); len(v.Founders) == 0 {
 			return nil
 		}
 		n.log.Info("forming a new cluster", "cluster", v.ClusterID, "voters", founders)
@@ -50,79 +51,80 @@ func (n *Node) maybeBootstrap() error {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(s), Address: raft.ServerAddress(s)})
 	}
 	if err := n.raft.BootstrapCluster(c).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-		return fmt.Errorf("form the cluster: %w", err)
+		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
 	n.empty.Store(false)
-	n.poke()
+	n.notifyRaftChanged()
 	return nil
 }
 
-// tellWaiting says who is here while this node waits for others, whenever that is not what was told before. It returns
-// what is told now.
-func (n *Node) tellWaiting(told string) string {
+// logWaiting logs which nodes are present while this node has no cluster. It logs only if the list
+// differs from previous, and returns the current list.
+func (n *Node) logWaiting(previous string) string {
 	if !n.empty.Load() || n.ClusterID() != "" {
-		return told
+		return previous
 	}
-	var here []string
-	for _, m := range n.book.present() {
-		here = append(here, m.NodeID)
+	var nodeIDs []string
+	for _, m := range n.book.Alive() {
+		nodeIDs = append(nodeIDs, m.NodeID)
 	}
-	now := strings.Join(here, " ")
-	if now != told && now != "" { // nobody, not even this node, is here when it leaves
-		n.log.Info("waiting for other nodes, to form a cluster with them or to be taken into theirs", "here", now,
+	now := strings.Join(nodeIDs, " ")
+	if now != previous && now != "" { // the list is empty while this node leaves gossip
+		n.log.Info("waiting for other nodes before forming or joining a cluster", "here", now,
 			"expected", n.config.BootstrapExpect, "join", strings.Join(n.config.Join, ","))
 	}
 	return now
 }
 
-// forgetHalfBootstrap makes a bootstrap possible that a crash cut short: raft writes term 1 before the first entry, and
-// would take the term alone for a state. A founder in term 1 that has voted for nobody, with neither log nor snapshot,
-// was never part of a cluster.
+// UndoPartialBootstrap lets a bootstrap that was interrupted by a crash run again. Raft writes term
+// 1 before the first log entry, and would treat that term alone as existing state. A bootstrapping
+// node in term 1 with no vote, log or snapshot was never part of a running cluster, so its term can
+// be reset.
 func (n *Node) forgetHalfBootstrap() error {
-	v := n.identity.get()
+	v := n.identity.Get()
 	if len(v.Founders) == 0 || v.Quarantined != "" {
 		return nil
 	}
-	last, err := n.stores.log.LastIndex()
+	last, err := n.stores.Log.LastIndex()
 	if err != nil || last > 0 {
 		return err
 	}
-	newest, err := n.stores.newestSnapshot()
+	newest, err := n.stores.NewestSnapshot()
 	if err != nil || newest > 0 {
 		return err
 	}
 	term, voted := uint64(0), uint64(0)
 	for key, value := range map[string]*uint64{"CurrentTerm": &term, "LastVoteTerm": &voted} {
-		if *value, err = n.stores.stable.GetUint64([]byte(key)); err != nil && err.Error() != "not found" {
+		if *value, err = n.stores.Stable.GetUint64([]byte(key)); err != nil && err.Error() != "not found" {
 			return err
 		}
 	}
 	if term != 1 || voted != 0 {
 		return nil
 	}
-	return n.stores.stable.SetUint64([]byte("CurrentTerm"), 0)
+	return n.stores.Stable.SetUint64([]byte("CurrentTerm"), 0)
 }
 
-// founders returns the first voters if this node is to bootstrap with them, nil if not.
-func (n *Node) founders() []string {
+// initialVoters returns the first voters if this node should bootstrap the cluster, or nil.
+func (n *Node) initialVoters() []string {
 	if n.ClusterID() != "" || n.config.BootstrapExpect == 0 || !n.empty.Load() {
 		return nil
 	}
 	if n.config.BootstrapExpect == 1 {
-		if len(n.othersToJoin()) > 0 {
-			return nil // it is to join them
+		if len(n.joinPeers()) > 0 {
+			return nil // this node joins the listed nodes instead
 		}
 		return []string{n.server}
 	}
 	var out []string
 	ids := map[string]bool{}
-	present := n.book.present()
+	present := n.book.Alive()
 	for _, m := range present {
 		if m.ClusterID != "" {
-			return nil // which takes this node in
+			return nil // the existing cluster will add this node
 		}
 		if ids[m.NodeID] {
-			n.tellTwins(m.NodeID)
+			n.warnDuplicateID(m.NodeID)
 			return nil
 		}
 		ids[m.NodeID] = true
@@ -132,36 +134,39 @@ func (n *Node) founders() []string {
 	if len(out) < n.config.BootstrapExpect {
 		return nil
 	}
-	if (len(out) > n.config.BootstrapExpect || len(n.othersToJoin()) >= n.config.BootstrapExpect) && !n.stay(out) {
+	if (len(out) > n.config.BootstrapExpect || len(n.joinPeers()) >= n.config.BootstrapExpect) && !n.isSettled(out) {
 		return nil
 	}
-	out = out[:n.config.BootstrapExpect] // present is sorted by node id; the others join afterwards
+	out = out[:n.config.BootstrapExpect] // present is sorted by node ID; the rest join later
 	if out[0] != n.server {
 		return nil
 	}
 	return out
 }
 
-// gatheredFor is for how long the same nodes are here before more than are expected form a cluster: another full set among them may be doing so,
-// and its cluster id on its way.
-const gatheredFor = time.Second
+// bootstrapSettleTime is how long the set of present nodes must stay unchanged before a bootstrap
+// when there may be more nodes than expected. Another subset may be bootstrapping at the same time,
+// and gossip needs time to deliver its cluster ID.
+const bootstrapSettleTime = time.Second
 
-// stay reports whether these nodes have been here, and nobody else, for that long.
-func (n *Node) stay(present []string) bool {
+// isSettled reports whether exactly these servers have been present for bootstrapSettleTime.
+func (n *Node) isSettled(present []string) bool {
 	if !slices.Equal(present, n.gathered) {
 		n.gathered, n.gatheredAt = slices.Clone(present), time.Now()
 	}
-	return time.Since(n.gatheredAt) >= gatheredFor
+	return time.Since(n.gatheredAt) >= bootstrapSettleTime
 }
 
-// tellTwins says that an id is here twice, now and then, for no cluster is formed meanwhile. Gossip takes a node that was emptied and started
-// again for two at first.
-func (n *Node) tellTwins(nodeID string) {
+// warnDuplicateID periodically warns that a duplicate node ID blocks the bootstrap. The first
+// warning is delayed, because gossip briefly lists a node twice after it restarts with an empty
+// data directory.
+func (n *Node) warnDuplicateID(nodeID string) {
 	switch {
 	case n.twinsSince.IsZero():
 		n.twinsSince = time.Now()
 	case time.Since(n.twinsSince) >= strangers.WarningEvery:
-		n.twins.Write(n.log, "two nodes have the same node id, so no cluster is formed: start one of them with another --node-id and an empty data directory",
+		n.duplicateIDLog.Write(n.log, "duplicate node ID prevents forming the cluster; restart one of the two nodes with a "+
+			"different --node-id and an empty data directory",
 			"node", nodeID)
 	}
 }

@@ -6,26 +6,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// mostDoublings is how often the time for an election is doubled at the most.
-const mostDoublings = 3
+// maxElectionDoublings limits how many times the election timeout is doubled.
+const maxElectionDoublings = 3
 
-// candidacy has this node wait twice as long for votes after each election that nobody won. Who votes waits for four syncs of its disk, one after the
-// other, and so does the candidate, whose time has begun by then: where they are slow it would be over before the votes are there, each time.
-type candidacy struct {
-	raft  *raft.Raft
-	least time.Duration // raft's election timeout
-	led   uint64        // the last term with a leader
+// electionBackoff doubles the election timeout after each election without a winner. A voter needs
+// four sequential fsyncs to grant a vote, and the candidate needs as many while its timer is
+// already running. On slow disks, a fixed timeout would end every election before the votes arrive.
+type electionBackoff struct {
+	raft        *raft.Raft
+	base        time.Duration // the configured election timeout
+	lastLedTerm uint64        // the last term that had a leader
 }
 
-// look is called whenever something may have changed.
-func (c *candidacy) look(now Leadership) {
-	if now.Server != "" || c.led == 0 {
-		c.led = now.Term
+// update adjusts the election timeout to the current leadership.
+func (c *electionBackoff) update(now Leadership) {
+	if now.Server != "" || c.lastLedTerm == 0 {
+		c.lastLedTerm = now.Term
 	}
-	timeout := c.least << min(now.Term-c.led, mostDoublings) // of the next one, when one goes on
+	// A running election keeps its timeout; the new value applies to the next election.
+	timeout := c.base << min(now.Term-c.lastLedTerm, maxElectionDoublings)
 	config := c.raft.ReloadableConfig()
 	if config.ElectionTimeout != timeout {
 		config.ElectionTimeout = timeout
-		_ = c.raft.ReloadConfig(config) // it is no less than it was at first
+		_ = c.raft.ReloadConfig(config) // cannot fail: the timeout is never below the configured one
 	}
 }

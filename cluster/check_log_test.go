@@ -11,21 +11,21 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestALogIsCheckedAgainstTheSnapshotAtStart: it has entries 3 to 10 of term 1.
-func TestALogIsCheckedAgainstTheSnapshotAtStart(t *testing.T) {
+// The log in each case holds entries 3 to 10 of term 1.
+func TestCheckLogAgainstSnapshot(t *testing.T) {
 	for _, c := range []struct {
 		name     string
-		restored restored
+		restored restoreResult
 		want     string
 	}{
-		{"it goes on behind the snapshot", restored{index: 7, term: 1, newest: 7}, "3-10"},
-		{"it begins right behind it", restored{index: 2, term: 1, newest: 2}, "3-10"},
-		{"it begins later", restored{index: 1, term: 1, newest: 1}, "missing"},
-		{"it ends before it", restored{index: 12, term: 1, newest: 12}, "0-0"},
-		{"it has another entry there", restored{index: 7, term: 2, newest: 7}, "0-0"},
-		{"the newest snapshot cannot be read, and the log has it all", restored{index: 7, term: 1, newest: 10}, "3-10"},
-		{"the newest snapshot cannot be read, and the log ends before", restored{index: 7, term: 1, newest: 11}, "missing"},
-		{"the newest snapshot cannot be read, and the log is another history", restored{index: 7, term: 2, newest: 9}, "missing"},
+		{"log overlaps the snapshot", restoreResult{index: 7, term: 1, newest: 7}, "3-10"},
+		{"log starts right after the snapshot", restoreResult{index: 2, term: 1, newest: 2}, "3-10"},
+		{"gap after the snapshot", restoreResult{index: 1, term: 1, newest: 1}, "missing"},
+		{"log ends before the snapshot", restoreResult{index: 12, term: 1, newest: 12}, "0-0"},
+		{"log conflicts with the snapshot", restoreResult{index: 7, term: 2, newest: 7}, "0-0"},
+		{"newest snapshot unreadable, log covers it", restoreResult{index: 7, term: 1, newest: 10}, "3-10"},
+		{"newest snapshot unreadable, log too short", restoreResult{index: 7, term: 1, newest: 11}, "missing"},
+		{"newest snapshot unreadable, log conflicts", restoreResult{index: 7, term: 2, newest: 9}, "missing"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			files := vfs.NewMem()
@@ -46,7 +46,7 @@ func TestALogIsCheckedAgainstTheSnapshotAtStart(t *testing.T) {
 			first, _ := log.FirstIndex()
 			last, _ := log.LastIndex()
 			got := fmt.Sprintf("%d-%d", first, last)
-			if isDamage(err) {
+			if isLogCorruption(err) {
 				got = "missing"
 			} else if err != nil {
 				t.Fatal(err)

@@ -14,13 +14,13 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Config is what a node needs. Zero values take the documented defaults; Files, Network, Discovery and Stable are
-// for tests that run whole clusters in memory.
+// Config configures a Node. Zero values select the documented defaults. Files, Network, Discovery
+// and Stable let tests run whole clusters in memory.
 type Config struct {
-	NodeID  string // stable name of the node; "" takes the one on disk, or makes one
+	NodeID  string // stable name of the node; "" uses the stored ID or generates one
 	DataDir string
-	Version string // of the program, shown to operators
-	// Commands is the highest feature level that the state machine supports; gossiped.
+	Version string // program version, shown to operators
+	// Commands is the highest feature level that the state machine supports. It is gossiped.
 	Commands uint16
 	// FeatureLevel returns the state machine's current level; nil means 0. Peers that do not support
 	// it are refused. It must not block.
@@ -28,116 +28,125 @@ type Config struct {
 	// MaxFeatureLevel, if set, keeps the cluster from rising above that level. It never lowers it.
 	MaxFeatureLevel *uint16
 
-	RaftAddr        string // listens here, "127.0.0.1:5680"
-	RaftAdvertise   string // others dial here; "" is the listener's address
+	RaftAddr        string // listen address for Raft; default DefaultRaftAddr
+	RaftAdvertise   string // address that peers dial; "" uses the listener's address
 	GossipAddr      string
 	GossipAdvertise string
-	// Clients are the advertised client addresses, gossiped so that every node can name every node's.
+	// Clients holds the advertised client addresses. They are gossiped, so that any node can direct
+	// a client to any other node.
 	Clients Addresses
 
-	BootstrapExpect int      // voters of the first set; 1 bootstraps alone
-	Join            []string // gossip addresses, own one may be among them
+	BootstrapExpect int      // number of initial voters; 1 bootstraps a single node
+	Join            []string // gossip addresses to join; may include this node's own
 
 	Timing        Timing
 	LogStore      string // "segments" (default) or "bolt"
-	SegmentBytes  int64  // default 64 MiB
-	SnapshotBytes int64  // log bytes that trigger a snapshot, default 64 MiB
+	SegmentBytes  int64  // size of a log segment; default 64 MiB
+	SnapshotBytes int64  // log bytes that trigger a snapshot; default 64 MiB
 	SnapshotAge   time.Duration
-	SnapshotRate  int64         // bytes a second of the state sent to followers that need all of it, together; 0 is no bound, else at least MinSnapshotRate
-	DiskTimeout   time.Duration // the watchdog's limit, default 2 s
+	// SnapshotRate limits the combined rate of snapshot transfers to followers, in bytes per second. It is 0 for no limit, or at least MinSnapshotRate.
+	SnapshotRate int64
+	DiskTimeout  time.Duration // time after which a disk operation fails the node; default 2 s
 
-	// FSM may have a method Reset() error: it is called when no snapshot could be restored at start, so that the machine
-	// takes the log's first entry.
+	// FSM is the replicated state machine. If it has a method Reset() error, Open calls it when
+	// every snapshot failed to restore, so that the log can be applied from its first entry.
 	FSM raft.FSM
-	// Unreadable reports whether an error of FSM.Restore says that the snapshot is damaged, so that another one, or
-	// another node's, is taken instead; after any other error Open fails. Nil takes every error for damage.
+	// Unreadable reports whether an error from FSM.Restore means that the snapshot is corrupt. The
+	// node then falls back to an older snapshot or to a peer's; any other error fails Open. If
+	// Unreadable is nil, every error counts as corruption.
 	Unreadable func(error) bool
 
-	// Incomplete, if set, says what the state machine could not restore though it restored the rest. A node that has
-	// others votes and serves nobody then until it returns nil; one that is alone takes an older snapshot, or Open fails.
+	// Incomplete, if set, returns an error describing the data that a partial restore left out.
+	// Until it returns nil, a node with peers votes but does not serve clients. A node without
+	// peers falls back to an older snapshot, or Open fails.
 	Incomplete func() error
 
-	// DamagedFile, if set, is told of a file that FSM.Persist referred to and that cannot be read any more: the next snapshot
-	// would have the same damage. It must not block.
+	// DamagedFile, if set, is called when a file that FSM.Persist referenced turns out to be
+	// corrupt, because the next snapshot would reference the same file. It must not block.
 	DamagedFile func(name string, offset int64, what string)
 
-	// Restoring, if set, says how far FSM.Restore is, for the log; it is called meanwhile.
+	// Restoring, if set, returns the progress of FSM.Restore for logging. It is called concurrently
+	// with FSM.Restore.
 	Restoring func() Progress
 
-	// ObserveApply is told how long the state machine took for each log entry; nil for nobody. It must not block.
+	// ObserveApply, if set, receives the time taken to apply each log entry. It must not block.
 	ObserveApply func(time.Duration)
-	Report       func() Report // this node's view of its state machine, for status
+	Report       func() Report // returns the local state machine's status
 	Logger       *slog.Logger
 	Files        vfs.FS
 	Network      Network
-	// Discovery replaces memberlist; nil uses it.
+	// Discovery, if set, replaces memberlist gossip.
 	Discovery func(self Member) (Discovery, error)
-	// Stable replaces the bolt file; nil uses it.
+	// Stable, if set, replaces the bolt file that stores the term and vote.
 	Stable raft.StableStore
 }
 
-// Timing holds Raft's timeouts. Default: heartbeat and election 500 ms, lease 400 ms. Fast: 200/200/180.
+// Timing holds Raft's timeouts. The defaults are 500 ms for Heartbeat and Election and 400 ms for
+// Lease. See also FastTiming.
 type Timing struct{ Heartbeat, Election, Lease time.Duration }
 
 // Addresses are a node's client addresses.
 type Addresses struct{ Native, AMQP, HTTP string }
 
-// Report is what a node says of its state machine.
+// Report is the status of a node's state machine.
 type Report struct {
 	AppliedIndex uint64
 	StateHash    uint64
-	HashIndex    uint64 // the index StateHash belongs to; 0 while messages are missing
-	ClusterID    string // as written in the state, "" when not yet
-	Bytes        uint64 // of what snapshots keep on disk and may let go of
-	SnapshotDue  bool   // a snapshot would free memory that is soon needed
+	HashIndex    uint64 // log index of StateHash; 0 while messages are missing
+	ClusterID    string // cluster ID in the replicated state; "" until it is written
+	Bytes        uint64 // size of the state that snapshots store on disk
+	SnapshotDue  bool   // a snapshot would free memory that is needed soon
 	Resources
 }
 
-// Resources is what a node says of its memory and disk.
+// Resources is the memory and disk status of a node.
 type Resources struct {
-	Alarm       string // why it takes no publishes, "" when it does
-	Short       string // of what: memory, disk, both
+	Alarm       string // why the node blocks publishes; "" if it accepts them
+	Short       string // the resource that is low: memory, disk or both
 	DiskFree    uint64 // bytes
-	MinDiskFree uint64 // bytes; it takes no publishes below
+	MinDiskFree uint64 // bytes; the node blocks publishes below this much free space
 }
 
-// Network opens the node's stream listener and connections. Nil in Config is TCP.
+// Network opens the listener and the connections of the Raft port. The default is TCP.
 type Network interface {
 	Listen(address string) (net.Listener, error)
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Discovery tells a node of the others' presence. It is a hint only: Raft decides who leads and who is a member.
+// Discovery reports which nodes are present. It is only a hint: Raft decides leadership and
+// membership.
 type Discovery interface {
-	// Members returns everybody known and thought alive, this node included.
+	// Members returns all nodes believed to be alive, including this one.
 	Members() []Member
-	// Changed is signalled (capacity 1) after Members may have changed; it is closed by Close.
+	// Changed returns a channel (capacity 1) that is signalled when Members may have changed. Close
+	// closes it.
 	Changed() <-chan struct{}
-	// Update replaces what is gossiped of this node.
+	// Update replaces the metadata that this node advertises.
 	Update(self Member) error
 	// Leave announces a planned departure.
 	Leave(timeout time.Duration) error
 	Close() error
 }
 
-// Member is one node as gossip and Raft know it.
+// Member describes one node as gossip and Raft know it.
 type Member struct {
 	NodeID    string
-	Server    string // Raft server id: node id plus the data directory's incarnation (rule 4)
-	ClusterID string // "" while it belongs to none
-	Raft      string // addresses
+	Server    string // Raft server ID: the node ID plus the data directory's incarnation (rule 4)
+	ClusterID string // "" until the node belongs to a cluster
+	Raft      string // address of the Raft port
 	Gossip    string
 	Clients   Addresses
 	Version   string
-	// Commands is the highest feature level that its release supports.
+	// Commands is the highest feature level that the node's release supports.
 	Commands uint16
-	Empty    bool   // it has no Raft state yet and waits to be taken in
-	Boots    uint64 // how often its data directory was started, and counted as started; the higher of two reports is the newer
-	// Voter and Leader are Raft's view, false in gossip.
+	Empty    bool // the node has no Raft state yet and is waiting to be added
+	// Boots is the boot counter of the node's data directory. It increases at every start and periodically while the log grows, so the higher of two reports is the newer.
+	Boots uint64
+	// Voter and Leader come from Raft. They are always false in gossip.
 	Voter, Leader bool
 }
 
-// Defaults of Config.
+// Defaults for Config.
 const (
 	DefaultRaftAddr      = "127.0.0.1:5680"
 	DefaultGossipAddr    = "127.0.0.1:5690"
@@ -146,29 +155,30 @@ const (
 	DefaultSnapshotAge   = time.Hour
 )
 
-// FastTiming replaces a vanished leader in about half a second, on machines that are never busy for long.
+// FastTiming replaces an unresponsive leader in about half a second. Use it only on machines that
+// never stall for long.
 var FastTiming = Timing{200 * time.Millisecond, 200 * time.Millisecond, 180 * time.Millisecond}
 
-var nodeIDs = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+var nodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// withDefaults fills in what was left out and returns all problems at once.
+// withDefaults fills in unset fields and returns all validation errors at once.
 func (c Config) withDefaults() (Config, error) {
 	var problems []error
-	wrong := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
-	if c.NodeID != "" && !nodeIDs.MatchString(c.NodeID) {
-		wrong("node id %q: use 1 to 63 letters, digits, '.', '_' or '-', beginning with a letter or digit", c.NodeID)
+	invalid := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
+	if c.NodeID != "" && !nodeIDPattern.MatchString(c.NodeID) {
+		invalid("invalid node ID %q: use 1 to 63 letters, digits, '.', '_' or '-', beginning with a letter or digit", c.NodeID)
 	}
 	if c.DataDir == "" {
-		wrong("no data directory given")
+		invalid("no data directory given")
 	}
 	if c.FSM == nil {
-		wrong("no state machine given")
+		invalid("no state machine given")
 	}
 	if c.BootstrapExpect < 0 || c.BootstrapExpect > 9 {
-		wrong("bootstrap-expect %d: use 1, 3, 5, 7 or 9", c.BootstrapExpect)
+		invalid("invalid bootstrap-expect %d: use 1, 3, 5, 7 or 9", c.BootstrapExpect)
 	}
 	if c.LogStore != "" && c.LogStore != "segments" && c.LogStore != "bolt" {
-		wrong("log store %q: use \"segments\" or \"bolt\"", c.LogStore)
+		invalid("invalid log store %q: use \"segments\" or \"bolt\"", c.LogStore)
 	}
 	def := func(v *string, d string) {
 		if *v == "" {
@@ -197,10 +207,10 @@ func (c Config) withDefaults() (Config, error) {
 		c.Timing.Lease = c.Timing.Heartbeat * 4 / 5
 	}
 	if t := c.Timing; t.Lease > t.Heartbeat || t.Election < t.Heartbeat || t.Lease < 5*time.Millisecond {
-		wrong("timing %v/%v/%v: the lease must be at least 5ms and not exceed the heartbeat, nor the heartbeat the election", t.Heartbeat, t.Election, t.Lease)
+		invalid("invalid timing %v/%v/%v (heartbeat/election/lease): need 5ms <= lease <= heartbeat <= election", t.Heartbeat, t.Election, t.Lease)
 	}
 	if c.SnapshotRate < 0 || c.SnapshotRate > 0 && c.SnapshotRate < MinSnapshotRate {
-		wrong("snapshot rate %d: use 0 for no bound, or at least %d bytes a second", c.SnapshotRate, MinSnapshotRate)
+		invalid("invalid snapshot rate %d: use 0 for no limit, or at least %d bytes per second", c.SnapshotRate, MinSnapshotRate)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -11,48 +11,55 @@ import (
 )
 
 const (
-	secondDial  = 5 * time.Millisecond   // between two dials that must both be refused
-	standInLine = 150 * time.Millisecond // by which each further follower waits for those before it
-	crashTries  = 50                     // for the others to see the same, about half a second: then heartbeats have shown it
-	crashLimit  = 2 * time.Second        // for one examination
-	crashEvery  = 30 * time.Second       // so at most twice a minute
+	// crashRetryDelay is the pause between two checks of the leader.
+	secondDial = 5 * time.Millisecond
+	// candidateStagger is how long a follower waits for each follower ahead of it in line.
+	candidateStagger = 150 * time.Millisecond
+	// maxCrashChecks allows about half a second for other voters to see the crash too. After that, the heartbeat timeout detects it anyway.
+	maxCrashChecks = 50
+	// crashCheckTimeout bounds one run of checkLeader.
+	crashCheckTimeout = 2 * time.Second
+	// crashElectionInterval limits crash-triggered elections to two per minute.
+	crashElectionInterval = 30 * time.Second
 )
 
-// connectionEnded is called when the last incoming connection of a server has ended. If that was the leader's, its
-// process may be gone.
-func (n *Node) connectionEnded(server string) {
+// peerDisconnected is called when the last inbound Raft connection from a server ends. If that
+// server is the leader, its process may have crashed.
+func (n *Node) peerDisconnected(server string) {
 	l := n.Leadership()
 	if l.Server != server || l.Local {
 		return
 	}
-	n.spawn(func() { n.examineLeader(l) })
+	n.spawn(func() { n.checkLeader(l) })
 }
 
-// examineLeader stands for election at once if the leader's process is certainly gone (rule 21): heartbeats would
-// take a second to show it.
-func (n *Node) examineLeader(l Leadership) {
-	ctx, cancel := context.WithTimeout(n.ctx, crashLimit)
+// checkLeader starts an election at once if the leader's process has certainly exited (rule 21).
+// The heartbeat timeout would take about a second to detect that.
+func (n *Node) checkLeader(l Leadership) {
+	ctx, cancel := context.WithTimeout(n.ctx, crashCheckTimeout)
 	defer cancel()
 	others := slices.DeleteFunc(n.Voters(), func(s string) bool { return s == l.Server })
 	slices.SortFunc(others, func(a, b string) int { return cmp.Compare(a, b) })
 	place := slices.Index(others, n.server)
-	if place < 0 || n.crashLimited(l.Term) {
-		return // leave it to the heartbeats
+	if place < 0 || n.isRateLimited(l.Term) {
+		return // fall back to the heartbeat timeout
 	}
-	for began := time.Now(); time.Since(began) < time.Duration(n.inLine(others[:place], l.Term))*standInLine; {
+	for began := time.Now(); time.Since(began) < time.Duration(n.countAhead(others[:place], l.Term))*candidateStagger; {
 		select {
 		case <-time.After(2 * secondDial):
 		case <-ctx.Done():
 			return
 		}
 	}
-	for try := 0; ; try++ { // the others' connections, and the listener of the process, end a moment sooner or later than this connection
-		if now := n.lookAtRaft(); try == crashTries || now.Term != l.Term || n.streams.connected(l.Server) {
+	// Retry, because the leader's listener and its connections to other followers close slightly earlier or later than its connection to this node.
+	for try := 0; ; try++ {
+		if now := n.lookAtRaft(); try == maxCrashChecks || now.Term != l.Term || n.streams.IsConnected(l.Server) {
 			return
 		}
 		pause, grants := 2*secondDial, n.candidaciesGranted()
-		if n.transport.mayLead() == nil && n.dialRefused(ctx, l.Server) && n.confirmed(ctx, l, others) && n.mayReplace(l) { // who is asked lets this one go first
-			wait := n.crashTurn()
+		// A voter that confirms the crash also lets this node run first.
+		if n.transport.mayLead() == nil && n.dialRefused(ctx, l.Server) && n.isCrashConfirmed(ctx, l, others) && n.mayReplace(l) {
+			wait := n.remainingHeadStart()
 			if wait <= 0 && n.claimCandidacy(l, grants) {
 				break
 			}
@@ -64,20 +71,22 @@ func (n *Node) examineLeader(l Leadership) {
 			return
 		}
 	}
-	n.log.Warn("the leader's process is gone, standing for election", "leader", nodeIDOf(l.Server), "term", l.Term)
-	n.transport.standForElection(n.ctx.Done())
+	n.log.Warn("leader process has exited; starting an election", "leader", nodeIDOf(l.Server), "term", l.Term)
+	n.transport.StartElection(n.ctx.Done())
 }
 
-// fallsBehind notes that a server which would replace the leader of a term has less of the log than this one.
-func (n *Node) fallsBehind(server string, term uint64) {
+// markBehind records that a would-be successor of the given term's leader has a shorter log than
+// this node.
+func (n *Node) markBehind(server string, term uint64) {
 	n.crashMu.Lock()
 	defer n.crashMu.Unlock()
 	maps.DeleteFunc(n.crashBehind, func(_ string, other uint64) bool { return other != term })
 	n.crashBehind[server] = term
 }
 
-// inLine is how many of the servers before this one may still replace the leader of a term: who has less of the log does not get this node's vote.
-func (n *Node) inLine(before []string, term uint64) (count int) {
+// countAhead counts the servers in before that can still replace the given term's leader. Servers
+// with a shorter log are excluded, because this node would not vote for them.
+func (n *Node) countAhead(before []string, term uint64) (count int) {
 	n.crashMu.Lock()
 	defer n.crashMu.Unlock()
 	for _, s := range before {
@@ -88,16 +97,17 @@ func (n *Node) inLine(before []string, term uint64) (count int) {
 	return count
 }
 
-// crashLimited reports whether this node has stood for election in this term already, or too often.
-func (n *Node) crashLimited(term uint64) bool {
+// isRateLimited reports whether this node has already started an election for this term, or has
+// started too many recently.
+func (n *Node) isRateLimited(term uint64) bool {
 	n.crashMu.Lock()
 	defer n.crashMu.Unlock()
-	return term <= n.crashTerm || len(n.crashTimes) == 2 && time.Since(n.crashTimes[0]) < 2*crashEvery
+	return term <= n.crashTerm || len(n.crashTimes) == 2 && time.Since(n.crashTimes[0]) < 2*crashElectionInterval
 }
 
-// grantCandidacy reports whether server may stand in place of a crashed leader. It may not if this node
-// stands itself, however long the fsync of the new term takes: two candidates would split the vote.
-// A server earlier in line also gets time to go first.
+// grantCandidacy reports whether server may run to replace a crashed leader. It refuses while this
+// node is running itself, however long the fsync of the new term takes, because two candidates
+// would split the vote. A server ahead in line also gets a head start.
 func (n *Node) grantCandidacy(server, leader string) bool {
 	n.crashMu.Lock()
 	defer n.crashMu.Unlock()
@@ -117,9 +127,9 @@ func (n *Node) candidaciesGranted() uint64 {
 	return n.crashGrants
 }
 
-// claimCandidacy records that this node stands in place of l. grants is candidaciesGranted from before
-// it asked the other voters. The claim fails after a later grant, so of two nodes that ask each other at
-// most one stands.
+// claimCandidacy records that this node runs to replace the leader l. grants is the result of
+// candidaciesGranted from before this node asked the other voters. The claim fails if there was a
+// grant since, so at most one of two nodes that ask each other becomes a candidate.
 func (n *Node) claimCandidacy(l Leadership, grants uint64) bool {
 	n.crashMu.Lock()
 	defer n.crashMu.Unlock()
@@ -132,22 +142,26 @@ func (n *Node) claimCandidacy(l Leadership, grants uint64) bool {
 	return true
 }
 
-// crashTurn is how long this node still leaves the election to one earlier in line, whose votes may be slow to come.
-func (n *Node) crashTurn() time.Duration {
+// remainingHeadStart returns how long this node still leaves the election to a server ahead in
+// line, whose votes may be slow to arrive.
+func (n *Node) remainingHeadStart() time.Duration {
 	n.crashMu.Lock()
 	defer n.crashMu.Unlock()
-	return time.Until(n.crashOther.Add(2 * standInLine))
+	return time.Until(n.crashOther.Add(2 * candidateStagger))
 }
 
-// mayReplace reads state and term anew. A leader would abdicate and a non-voter would only raise everybody's term.
+// mayReplace rechecks, against Raft's current state and term, that this node may replace the leader
+// l. Raft itself checks nothing: a leader would step down, and a non-voter would only raise the
+// term on every node.
 func (n *Node) mayReplace(l Leadership) bool {
 	now := n.lookAtRaft()
 	return now.Term == l.Term && now.Server == l.Server && !now.Local && n.raft.State() == raft.Follower &&
-		n.isVoter(n.server) && n.transport.mayLead() == nil && now.Server != "" && n.hasApplied(n.transport.heard.Load()) && !n.streams.connected(l.Server)
+		n.isVoter(n.server) && n.transport.mayLead() == nil && now.Server != "" && n.hasApplied(n.transport.leaderCommit.Load()) && !n.streams.IsConnected(l.Server)
 }
 
-// confirmed asks the other voters whether they see the same, and have no more of the log; one must.
-func (n *Node) confirmed(ctx context.Context, l Leadership, others []string) bool {
+// isCrashConfirmed reports whether at least one other voter also sees that the leader has exited
+// and has no longer log than this node.
+func (n *Node) isCrashConfirmed(ctx context.Context, l Leadership, others []string) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers := make(chan bool, len(others))
@@ -158,7 +172,7 @@ func (n *Node) confirmed(ctx context.Context, l Leadership, others []string) boo
 			continue
 		}
 		if n.spawn(func() {
-			r, err := n.ask(ctx, s, request{Op: opLeaderGone, Server: l.Server, LastTerm: term, LastIndex: index})
+			r, err := n.sendRequest(ctx, s, request{Op: opLeaderGone, Server: l.Server, LastTerm: term, LastIndex: index})
 			answers <- err == nil && r.Gone
 		}) {
 			asked++
@@ -172,9 +186,10 @@ func (n *Node) confirmed(ctx context.Context, l Leadership, others []string) boo
 	return false
 }
 
-// dialRefused reports whether two dials of a server's current address are both refused. A time-out says nothing.
+// RefusesConnections reports whether two consecutive dials of the server's current address are both
+// refused, which shows that its process has exited. A timeout proves nothing.
 func (n *Node) dialRefused(ctx context.Context, server string) bool {
-	m, ok := n.book.find(server)
+	m, ok := n.book.Lookup(server)
 	if !ok || m.Raft == "" {
 		return false
 	}
@@ -191,7 +206,7 @@ func (n *Node) dialRefused(ctx context.Context, server string) bool {
 			_ = c.Close()
 			return false
 		}
-		if !isRefused(err) {
+		if !isConnRefused(err) {
 			return false
 		}
 	}

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// without returns the nodes but one.
+// without returns all nodes except n.
 func without(nodes []*testNode, n *testNode) []*testNode {
 	return slices.DeleteFunc(slices.Clone(nodes), func(o *testNode) bool { return o == n })
 }
 
-// The leader's listener and connections end as those of a killed process do.
-func TestRule21ACrashedLeaderIsReplacedWithoutWaitingForHeartbeats(t *testing.T) {
+// Failing the leader closes its listener and connections, as killing its process would.
+func TestRule21CrashedLeaderIsReplacedBeforeHeartbeatTimeout(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		for i := range configs {
 			configs[i].Timing = Timing{Heartbeat: 20 * time.Second}
@@ -34,9 +34,9 @@ func TestRule21ACrashedLeaderIsReplacedWithoutWaitingForHeartbeats(t *testing.T)
 		leader.fail(errors.New("killed"))
 		next := leaderOf(t, rest)
 		took := time.Since(began)
-		t.Logf("a new leader after %v", took)
-		if took > standInLine {
-			t.Errorf("a new leader took %v", took)
+		t.Logf("new leader after %v", took)
+		if took > candidateStagger {
+			t.Errorf("electing a new leader took %v, want at most candidateStagger", took)
 		}
 		if err := next.propose(t, "b"); err != nil {
 			t.Fatal(err)
@@ -44,29 +44,30 @@ func TestRule21ACrashedLeaderIsReplacedWithoutWaitingForHeartbeats(t *testing.T)
 	})
 }
 
-func TestRule21NeitherLeaderNorNonVoterStandsForElection(t *testing.T) {
+func TestRule21RunningLeaderIsNotReplaced(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		if leader.mayReplace(leader.lookAtRaft()) {
-			t.Error("a leader would replace itself")
+			t.Error("the leader may replace itself")
 		}
 		for _, n := range without(nodes, leader) {
 			if n.mayReplace(n.lookAtRaft()) {
-				t.Error("a follower would replace a leader whose connection lives")
+				t.Error("a follower may replace a leader that is still connected")
 			}
 			if n.dialRefused(t.Context(), leader.server) {
-				t.Error("a living leader's dial counts as refused")
+				t.Error("a running leader is reported as refusing connections")
 			}
 		}
 	})
 }
 
-// TestWhoHasMoreOfTheLogLetsNobodyGoFirst: it would not vote for who lacks an entry, and nobody would lead until the heartbeats show it.
-func TestWhoHasMoreOfTheLogLetsNobodyGoFirst(t *testing.T) {
+// A follower would not vote for a candidate with a shorter log. If it let that candidate run first,
+// there would be no leader until the heartbeat timeout.
+func TestFollowerDoesNotYieldToShorterLog(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		for i := range configs {
-			configs[i].Timing.Heartbeat = 10 * time.Second // no election by heartbeat during the test
+			configs[i].Timing.Heartbeat = 10 * time.Second // no heartbeat timeout during the test
 		}
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
@@ -74,31 +75,32 @@ func TestWhoHasMoreOfTheLogLetsNobodyGoFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		rest := without(nodes, leader)
-		if err := rest[1].Barrier(t.Context()); err != nil { // it has the entry
+		if err := rest[1].Barrier(t.Context()); err != nil { // rest[1] now has the entry
 			t.Fatal(err)
 		}
-		term := leader.Leadership().Term // of that entry: what follows may go again
+		term := leader.Leadership().Term // the term of that entry
 		gone := func(term, index uint64) bool {
-			r, err := rest[0].ask(t.Context(), rest[1].server, request{Op: opLeaderGone, Server: leader.server, LastTerm: term, LastIndex: index})
+			r, err := rest[0].sendRequest(t.Context(), rest[1].server, request{Op: opLeaderGone, Server: leader.server, LastTerm: term, LastIndex: index})
 			return err == nil && r.Gone
 		}
 		line := []string{rest[0].server, "another"}
-		if before := rest[1].inLine(line, term); gone(term, 1) || before != 2 || rest[1].inLine(line, term) != 1 {
-			t.Error("it waits in line for who lacks an entry")
+		if before := rest[1].countAhead(line, term); gone(term, 1) || before != 2 || rest[1].countAhead(line, term) != 1 {
+			t.Error("the follower still waits for a candidate with a shorter log")
 		}
 		for _, n := range rest {
-			n.transport.quarantined.Store(true) // neither stands for election: only the test asks
+			n.transport.quarantined.Store(true) // neither starts an election; only the test asks
 		}
 		leader.fail(errors.New("killed"))
-		eventually(t, "the other to see that the leader is gone", func() bool { return gone(100, 1) })
+		eventually(t, "the follower to confirm the crash", func() bool { return gone(100, 1) })
 		if gone(term, 1) || gone(term-1, 1000) {
-			t.Error("it lets go first who lacks an entry")
+			t.Error("the follower confirmed the crash to a candidate with a shorter log")
 		}
 	})
 }
 
-// TestTheLogEndsWithTheStateThatWasSent until an entry comes: else that node would get no vote, nor stand for election.
-func TestTheLogEndsWithTheStateThatWasSent(t *testing.T) {
+// After a snapshot install the log is empty, so the snapshot's last entry must count. The node
+// would otherwise never get a vote or run for election.
+func TestLastEntryIncludesSnapshot(t *testing.T) {
 	for _, c := range []struct{ logTerm, log, snapshotTerm, snapshot, term, index string }{
 		{"0", "0", "3", "7", "3", "7"},
 		{"3", "8", "3", "7", "3", "8"},
@@ -107,7 +109,7 @@ func TestTheLogEndsWithTheStateThatWasSent(t *testing.T) {
 	} {
 		term, index := lastEntry(map[string]string{"last_log_term": c.logTerm, "last_log_index": c.log, "last_snapshot_term": c.snapshotTerm, "last_snapshot_index": c.snapshot})
 		if fmt.Sprint(term, index) != c.term+" "+c.index {
-			t.Errorf("%+v: term %d, index %d", c, term, index)
+			t.Errorf("%+v: got term %d, index %d", c, term, index)
 		}
 	}
 }

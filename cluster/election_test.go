@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// TestAnElectionAfterAFollowerWasRestarted: the connections that a node kept to it since it last led are dead, and must not cost it the vote.
-func TestAnElectionAfterAFollowerWasRestarted(t *testing.T) {
+// A former leader keeps pooled connections to a follower that has since restarted. Those dead
+// connections must not cost it the follower's vote.
+func TestElectionAfterFollowerRestart(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		var sum, worst time.Duration
 		runs := scaled(1, 5)
@@ -34,7 +35,7 @@ func TestAnElectionAfterAFollowerWasRestarted(t *testing.T) {
 				}
 				<-time.After(40 * time.Second)
 				if s.leader() != leader {
-					t.Fatal("another leader")
+					t.Fatal("the leader changed unexpectedly")
 				}
 				s.crash(leader)
 				began := time.Now()
@@ -46,7 +47,7 @@ func TestAnElectionAfterAFollowerWasRestarted(t *testing.T) {
 		}
 		mean := sum / time.Duration(runs)
 		if t.Logf("restarted %t: mean %v, worst %v", restart, mean, worst); mean > 200*time.Millisecond {
-			t.Error("nobody led for long")
+			t.Error("mean failover time exceeds 200ms")
 		}
 	}
 }

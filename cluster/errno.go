@@ -12,13 +12,13 @@ const (
 	wsaConnRefused = syscall.Errno(10061)
 )
 
-// isRefused reports whether a dial failed because nothing listens at the address.
-func isRefused(err error) bool {
+// isConnRefused reports whether a dial failed because nothing listens at the address.
+func isConnRefused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaConnRefused)
 }
 
-// isReset reports whether a read or write failed because the peer dropped the connection.
-func isReset(err error) bool {
+// isConnReset reports whether a read or write failed because the peer dropped the connection.
+func isConnReset(err error) bool {
 	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
 		errors.Is(err, wsaConnReset) || errors.Is(err, wsaConnAborted)
 }

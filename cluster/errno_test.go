@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/cluster/loopback"
 )
 
-func TestSocketErrorsOfThisSystemAreRecognized(t *testing.T) {
+func TestPlatformSocketErrorsAreRecognized(t *testing.T) {
 	free, err := loopback.Addresses(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := net.Dial("tcp", free[0]); !isRefused(err) || isReset(err) {
+	if _, err := net.Dial("tcp", free[0]); !isConnRefused(err) || isConnReset(err) {
 		t.Errorf("dial without a listener: %v, want a refusal", err)
 	}
 	l, err := net.Listen("tcp", free[0])
@@ -33,7 +33,7 @@ func TestSocketErrorsOfThisSystemAreRecognized(t *testing.T) {
 	if err := errors.Join(peer.(*net.TCPConn).SetLinger(0), peer.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Read(make([]byte, 1)); !isReset(err) || isRefused(err) {
+	if _, err := c.Read(make([]byte, 1)); !isConnReset(err) || isConnRefused(err) {
 		t.Errorf("read from an aborted connection: %v, want a reset", err)
 	}
 }

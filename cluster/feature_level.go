@@ -29,7 +29,7 @@ func CheckDataDir(files vfs.FS, dir string, supported uint16) error {
 // featureLevel returns the highest feature level that this node knows its cluster has reached.
 // The identity file supplies it while the log is still being replayed.
 func (n *Node) featureLevel() uint16 {
-	level := n.identity.get().FeatureLevel
+	level := n.identity.Get().FeatureLevel
 	if n.config.FeatureLevel != nil {
 		level = max(level, n.config.FeatureLevel())
 	}
@@ -42,11 +42,11 @@ func (n *Node) featureLevel() uint16 {
 // existing data, and so may have run that release, therefore also takes a snapshot.
 func (n *Node) recordFeatureLevel() error {
 	level := n.featureLevel()
-	if level == n.identity.get().FeatureLevel {
+	if level == n.identity.Get().FeatureLevel {
 		return nil
 	}
 	n.snap.outdated.Store(n.restarted)
-	err := n.identity.change(func(v *identityRecord) { v.FeatureLevel = max(v.FeatureLevel, level) })
+	err := n.identity.Update(func(v *identityRecord) { v.FeatureLevel = max(v.FeatureLevel, level) })
 	if err != nil {
 		return fmt.Errorf("record feature level %d: %w", level, err)
 	}

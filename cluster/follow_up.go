@@ -7,60 +7,63 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// followUpLeast is how long, at least, the log behind a snapshot that a follower was sent is kept for it.
-const followUpLeast = time.Minute
+// minRetention is the minimum time for which the log after a sent snapshot is retained.
+const minRetention = time.Minute
 
-// followUps are the followers that were sent a snapshot and have not caught up since. Under load the log would be cut
-// beyond that snapshot before they have read on from it: they would need the next one, and so for ever. A snapshot that
-// is leased keeps the log behind it (keptLog). Safe for concurrent use.
-type followUps struct {
-	mu sync.Mutex // guards of
-	of map[raft.ServerID]followUp
+// retentionLeases retains the log for followers that were sent a snapshot and have not caught up
+// yet. Under load, compaction would otherwise remove the entries after that snapshot before the
+// follower has read them, and the follower would need one snapshot after another. A lease on the
+// snapshot prevents that compaction. The type is safe for concurrent use.
+type retentionLeases struct {
+	mu     sync.Mutex
+	leases map[raft.ServerID]retentionLease
 }
 
-type followUp struct {
+type retentionLease struct {
 	term    uint64
-	last    uint64 // the end of the follower's log, as far as it has told
+	last    uint64 // the last log index that the follower reported
 	until   time.Time
-	release func() // ends the lease of the snapshot
+	release func() // releases the lease on the snapshot
 }
 
-// begin keeps the log for a follower, for twice as long as its snapshot took to send.
-func (f *followUps) begin(id raft.ServerID, term uint64, took time.Duration, release func()) {
+// add retains the log for a follower for twice the time that its snapshot transfer took, and at
+// least minRetention. It replaces the follower's previous lease.
+func (f *retentionLeases) add(id raft.ServerID, term uint64, took time.Duration, release func()) {
 	f.mu.Lock()
-	before, ok := f.of[id]
-	if f.of == nil {
-		f.of = map[raft.ServerID]followUp{}
+	before, ok := f.leases[id]
+	if f.leases == nil {
+		f.leases = map[raft.ServerID]retentionLease{}
 	}
-	f.of[id] = followUp{term: term, until: time.Now().Add(max(followUpLeast, 2*took)), release: release}
+	f.leases[id] = retentionLease{term: term, until: time.Now().Add(max(minRetention, 2*took)), release: release}
 	f.mu.Unlock()
 	if ok {
 		before.release()
 	}
 }
 
-// heard notes where a follower's log ends.
-func (f *followUps) heard(id raft.ServerID, last uint64) {
+// recordProgress records a follower's last log index.
+func (f *retentionLeases) recordProgress(id raft.ServerID, last uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if u, ok := f.of[id]; ok {
-		u.last = last
-		f.of[id] = u
+	if lease, ok := f.leases[id]; ok {
+		lease.last = last
+		f.leases[id] = lease
 	}
 }
 
-// end lets go of the log that is kept for followers whose log reaches the newest snapshot, of another term, or too slow.
-func (f *followUps) end(term, newest uint64) {
+// expire releases the leases that have timed out, that belong to another term, or whose follower
+// has reached the newest snapshot's index.
+func (f *retentionLeases) expire(term, newest uint64) {
 	f.mu.Lock()
-	var over []func()
-	for id, u := range f.of {
-		if u.last >= newest || u.term != term || time.Now().After(u.until) {
-			over = append(over, u.release)
-			delete(f.of, id)
+	var expired []func()
+	for id, lease := range f.leases {
+		if lease.last >= newest || lease.term != term || time.Now().After(lease.until) {
+			expired = append(expired, lease.release)
+			delete(f.leases, id)
 		}
 	}
 	f.mu.Unlock()
-	for _, release := range over {
+	for _, release := range expired {
 		release()
 	}
 }

@@ -6,9 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// endWith has a future of raft's end when a channel closes: raft leaves some unanswered at its shutdown, and who waits for them would do so
-// for ever. Each has a field for such a channel, which raft sets only in some of them. The caller has not waited for it yet.
-func endWith(f raft.Future, end chan struct{}) {
+// resolveOnShutdown makes a Raft future return when end is closed. Raft leaves some futures
+// unanswered at shutdown, which would block their callers forever. Every future has a ShutdownCh
+// field for this purpose, but Raft sets it only on some. Call this before waiting on the future.
+func resolveOnShutdown(f raft.Future, end chan struct{}) {
 	if v := reflect.Indirect(reflect.ValueOf(f)); v.Kind() == reflect.Struct {
 		if field := v.FieldByName("ShutdownCh"); field.CanSet() {
 			field.Set(reflect.ValueOf(end))

@@ -14,21 +14,21 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// stuck is a state machine that applies nothing until it is let go.
-type stuck struct {
-	tape
-	free chan struct{}
+// blockingFSM applies nothing until unblock is closed.
+type blockingFSM struct {
+	recordingFSM
+	unblock chan struct{}
 }
 
-func (s *stuck) Apply(l *raft.Log) any {
-	<-s.free
-	return s.tape.Apply(l)
+func (s *blockingFSM) Apply(l *raft.Log) any {
+	<-s.unblock
+	return s.recordingFSM.Apply(l)
 }
 
-// TestCloseEndsWhoAwaitsOutcomes: raft forgets what is committed and not applied when it is shut down.
-func TestCloseEndsWhoAwaitsOutcomes(t *testing.T) {
+// At shutdown, Raft never resolves the futures of entries that are committed but not yet applied.
+func TestCloseResolvesPendingProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &stuck{free: make(chan struct{})}
+		s := &blockingFSM{unblock: make(chan struct{})}
 		n, err := cluster.Open(cluster.Config{NodeID: "n1", DataDir: "/data", RaftAddr: "n1:0", BootstrapExpect: 1, Files: vfs.NewMem(), Stable: stablestore.NewMem(),
 			Network: clustertest.NewNetwork().Machine("n1"), Discovery: clustertest.NewDirectory().Join, FSM: s, Report: s.report})
 		if err != nil {
@@ -40,17 +40,17 @@ func TestCloseEndsWhoAwaitsOutcomes(t *testing.T) {
 		outcomes := make(chan error, 20)
 		for range cap(outcomes) {
 			n.Propose([]byte("entry"), func(err error) { outcomes <- err })
-			time.Sleep(10 * time.Millisecond) // an entry each
+			time.Sleep(10 * time.Millisecond) // keep the proposals in separate batches
 		}
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close(context.Background()) }()
 		time.Sleep(10 * time.Second)
-		close(s.free)
+		close(s.unblock)
 		if err := <-closed; err != nil {
 			t.Error(err)
 		}
 		if len(outcomes) < cap(outcomes) {
-			t.Errorf("%d of %d entries have an outcome", len(outcomes), cap(outcomes))
+			t.Errorf("got %d outcomes, want %d", len(outcomes), cap(outcomes))
 		}
 	})
 }

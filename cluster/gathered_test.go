@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestMoreNodesThanExpectedFormOneCluster: three of four may have formed theirs a moment ago, and the fourth, whose id is the smallest, does not
-// know that yet.
+// Three of four nodes may have just formed a cluster without the fourth, which has the smallest ID,
+// knowing it yet.
 func TestMoreNodesThanExpectedFormOneCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &Node{config: Config{BootstrapExpect: 3, Join: []string{"a", "b", "c", "d"}}, log: slog.New(slog.DiscardHandler), book: newBook(nil), server: "n1@1"}
@@ -20,18 +20,18 @@ func TestMoreNodesThanExpectedFormOneCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		all := []Member{{NodeID: "n1", Server: "n1@1"}, {NodeID: "n2", Server: "n2@1"}, {NodeID: "n3", Server: "n3@1"}, {NodeID: "n4", Server: "n4@1"}}
-		n.book.gossip(all[:3])
-		if n.founders() != nil {
-			t.Fatal("it founds a cluster before the fourth is here")
+		n.book.SetAlive(all[:3])
+		if n.initialVoters() != nil {
+			t.Fatal("bootstrapped before the fourth node appeared")
 		}
-		time.Sleep(gatheredFor - membershipTick)
-		n.book.gossip(all)
-		if n.founders() != nil {
-			t.Fatal("it founds a cluster when the fourth has just come")
+		time.Sleep(bootstrapSettleTime - membershipTick)
+		n.book.SetAlive(all)
+		if n.initialVoters() != nil {
+			t.Fatal("bootstrapped right after the fourth node appeared")
 		}
-		time.Sleep(gatheredFor)
-		if got := n.founders(); len(got) != 3 || got[0] != "n1@1" {
-			t.Errorf("the founders are %v", got)
+		time.Sleep(bootstrapSettleTime)
+		if got := n.initialVoters(); len(got) != 3 || got[0] != "n1@1" {
+			t.Errorf("got initial voters %v, want three starting with n1@1", got)
 		}
 	})
 }

@@ -10,36 +10,37 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// What a node keeps beside its identity may be gone: a check of the file system took it, or somebody who wanted room and read "log".
-func TestANodeWhoseLogOrVoteIsGoneIsQuarantined(t *testing.T) {
+// A store can disappear while the identity file survives, for example through fsck or an operator
+// who deletes "log" to free space.
+func TestMissingStoreQuarantinesNode(t *testing.T) {
 	for _, gone := range [][]string{{"log"}, {"stable"}, {"log", "stable", "snapshots"}} {
 		t.Run(filepath.Join(gone...), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, configs []Config) {
 				nodes := startThree(t, configs)
 				leader := leaderOf(t, nodes)
 				proposeMany(t, leader, 0, 20)
-				hurt := without(nodes, leader)[0]
-				if err := hurt.Barrier(t.Context()); err != nil {
+				victim := without(nodes, leader)[0]
+				if err := victim.Barrier(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				hurt.stop(t)
+				victim.stop(t)
 				for _, name := range gone {
-					if err := os.RemoveAll(filepath.Join(hurt.config.DataDir, name)); err != nil {
+					if err := os.RemoveAll(filepath.Join(victim.config.DataDir, name)); err != nil {
 						t.Fatal(err)
 					}
 				}
-				back := start(t, hurt.config)
-				if !back.transport.quarantined.Load() {
-					t.Error("it votes, and has forgotten what it acknowledged")
+				restarted := start(t, victim.config)
+				if !restarted.transport.quarantined.Load() {
+					t.Error("the node is not quarantined although it lost acknowledged state")
 				}
-				caughtUp(t, back, leader)
+				requireRecovered(t, restarted, leader)
 			})
 		})
 	}
 }
 
-// A log of the other kind is empty: whoever began with that would lose what it had.
-func TestANodeKeepsTheKindOfLogThatItWasMadeWith(t *testing.T) {
+// Switching to the other log store type would start with an empty log and lose data.
+func TestNodeKeepsItsLogStoreType(t *testing.T) {
 	for _, kinds := range [][2]string{{"segments", "bolt"}, {"bolt", "segments"}} {
 		t.Run(kinds[0], func(t *testing.T) {
 			t.Parallel()
@@ -58,21 +59,22 @@ func TestANodeKeepsTheKindOfLogThatItWasMadeWith(t *testing.T) {
 			n = start(t, c)
 			eventually(t, "leadership", func() bool { return n.Leadership().Local })
 			if err := n.Barrier(t.Context()); err != nil || !slices.Equal(n.fsm.all(), had) {
-				t.Errorf("%v, %d entries of %d", err, len(n.fsm.all()), len(had))
+				t.Errorf("barrier error %v; got %d entries, want %d", err, len(n.fsm.all()), len(had))
 			}
 		})
 	}
 }
 
-// A node that was damaged while it waited for the others has lost nothing: it forms the cluster with them.
-func TestANodeThatWasDamagedBeforeThereWasAClusterBeginsAnew(t *testing.T) {
-	for _, damage := range []struct {
+// A node that is corrupted before the cluster forms has lost nothing, and takes part in the
+// bootstrap.
+func TestCorruptionBeforeBootstrapStartsEmpty(t *testing.T) {
+	for _, corruption := range []struct {
 		what string
 		do   func(dir string) error
 	}{
-		{"its log is gone", func(dir string) error { return os.RemoveAll(filepath.Join(dir, "log")) }},
-		{"its vote is gone", func(dir string) error { return os.RemoveAll(filepath.Join(dir, "stable")) }},
-		{"its log is damaged", func(dir string) error {
+		{"log missing", func(dir string) error { return os.RemoveAll(filepath.Join(dir, "log")) }},
+		{"stable store missing", func(dir string) error { return os.RemoveAll(filepath.Join(dir, "stable")) }},
+		{"log corrupt", func(dir string) error {
 			segments, err := filepath.Glob(filepath.Join(dir, "log", "seg-*"))
 			if err != nil || len(segments) == 0 {
 				return errors.Join(err, errors.New("no segments"))
@@ -80,28 +82,29 @@ func TestANodeThatWasDamagedBeforeThereWasAClusterBeginsAnew(t *testing.T) {
 			return vfs.FlipBit(vfs.OS{}, segments[0], 8)
 		}},
 	} {
-		t.Run(damage.what, func(t *testing.T) {
+		t.Run(corruption.what, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, configs []Config) {
 				first := start(t, configs[0])
 				first.stop(t)
-				if err := damage.do(configs[0].DataDir); err != nil {
+				if err := corruption.do(configs[0].DataDir); err != nil {
 					t.Fatal(err)
 				}
 				nodes := startThree(t, configs)
-				eventually(t, "a cluster of all three", func() bool { return len(nodes[0].Voters()) == 3 })
+				eventually(t, "three voters", func() bool { return len(nodes[0].Voters()) == 3 })
 				leaderOf(t, nodes)
 			})
 		})
 	}
 }
 
-// A node may be damaged when it has met the cluster and was not taken in yet: the leader takes in only who is empty.
-func TestANodeThatWasDamagedBeforeItWasTakenInBeginsAnew(t *testing.T) {
+// A node that adopted the cluster ID but was not added yet must start empty after corruption,
+// because the leader adds only empty nodes.
+func TestCorruptionBeforeJoinStartsEmpty(t *testing.T) {
 	configs := threeConfigs(t)
 	leader := leaderOf(t, startThree(t, configs))
 	c := Config{NodeID: "n4", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 3}
 	fourth := start(t, c)
-	if _, belongs, err := fourth.identity.adopt(leader.ClusterID()); !belongs || err != nil {
+	if _, belongs, err := fourth.identity.AdoptCluster(leader.ClusterID()); !belongs || err != nil {
 		t.Fatal(err)
 	}
 	fourth.stop(t)
@@ -110,5 +113,5 @@ func TestANodeThatWasDamagedBeforeItWasTakenInBeginsAnew(t *testing.T) {
 	}
 	c.Join = configs[0].Join
 	fourth = start(t, c)
-	eventually(t, "it to vote", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
+	eventually(t, "the fourth node to become a voter", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
 }

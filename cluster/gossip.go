@@ -18,37 +18,40 @@ import (
 )
 
 const (
-	gossipLabel    = "warren" // keeps other programs' gossip out
-	rejoinEvery    = time.Second
-	maxGossipMeta  = memberlist.MetaMaxSize // bytes
+	gossipLabel    = "warren" // rejects gossip from other programs
+	rejoinInterval = time.Second
+	maxMeta        = memberlist.MetaMaxSize // bytes
 	clusterIDBytes = 16
-	// maxSeen is how many nodes are looked for. That takes seconds for an address that does not answer.
+	// maxSeen limits how many missing nodes are retried, because each unresponsive address takes
+	// seconds to time out.
 	maxSeen = 64
 )
 
-// gossip is Discovery by memberlist. Its name of a node is the server and its boot, so that a node that comes back
-// under another address is never in conflict with its former self.
+// Gossip discovers peers with memberlist. A node's memberlist name is its server ID plus its boot
+// counter, so a node that restarts at another address never conflicts with its own old entry.
 type gossip struct {
-	list    *memberlist.Memberlist
-	log     *slog.Logger
-	join    []string
-	expect  int
-	changed chan struct{}
-	stop    chan struct{}
-	done    sync.WaitGroup
-	once    sync.Once
-	copies  strangers.Warning // what is said of two nodes with one data directory
+	list     *memberlist.Memberlist
+	log      *slog.Logger
+	join     []string
+	expect   int
+	changed  chan struct{}
+	stop     chan struct{}
+	done     sync.WaitGroup
+	once     sync.Once
+	cloneLog strangers.Warning // warns about nodes that run on copies of one data directory
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	meta []byte
-	// alive are the members by memberlist's name. memberlist's own list is written while it is read.
+	// alive holds the live members by memberlist name. It is a copy, because memberlist mutates the
+	// nodes it returns while callers read them.
 	alive map[string]Member
-	// seen has who was ever here, each node once, where it was last; who was here last is at the end. They are looked for when they are missing.
+	// seen holds the last known address of each node seen so far, most recent last. rejoinLoop
+	// contacts those that are missing.
 	seen []Member
 }
 
 func newGossip(c Config, self Member, logger *slog.Logger) (*gossip, error) {
-	meta, err := gossipMeta(self)
+	meta, err := encodeMeta(self)
 	if err != nil {
 		return nil, err
 	}
@@ -61,48 +64,49 @@ func newGossip(c Config, self Member, logger *slog.Logger) (*gossip, error) {
 	mc.Label = gossipLabel
 	mc.Logger = log.New(debugWriter{g.log}, "", 0)
 	mc.Delegate, mc.Events, mc.Conflict = g, g, g
-	if mc.BindAddr, mc.BindPort, err = splitHost(c.GossipAddr); err != nil {
-		return nil, fmt.Errorf("gossip address %q: %w", c.GossipAddr, err)
+	if mc.BindAddr, mc.BindPort, err = resolveHostPort(c.GossipAddr); err != nil {
+		return nil, fmt.Errorf("invalid gossip address %q: %w", c.GossipAddr, err)
 	}
 	mc.AdvertisePort = mc.BindPort
 	if c.GossipAdvertise != "" {
-		host, port, err := splitHost(c.GossipAdvertise)
+		host, port, err := resolveHostPort(c.GossipAdvertise)
 		if err != nil {
-			return nil, fmt.Errorf("advertised gossip address %q: %w", c.GossipAdvertise, err)
+			return nil, fmt.Errorf("invalid advertised gossip address %q: %w", c.GossipAdvertise, err)
 		}
 		mc.AdvertiseAddr, mc.AdvertisePort = host, port
 	}
 	if g.list, err = memberlist.Create(mc); err != nil {
-		return nil, fmt.Errorf("gossip on %s: %w; choose another --gossip-addr or stop what uses it", c.GossipAddr, err)
+		return nil, fmt.Errorf("listen for gossip on %s: %w; choose another --gossip-addr or stop the process that uses it", c.GossipAddr, err)
 	}
 	g.done.Add(1)
-	go g.keepJoining()
+	go g.rejoinLoop()
 	return g, nil
 }
 
-// gossipMeta encodes a member within memberlist's size limit. It omits a version that does not fit:
+// encodeMeta encodes a member within memberlist's size limit. It omits a version that does not fit:
 // the version is only displayed, and handshakes and status reports carry it too.
-func gossipMeta(self Member) ([]byte, error) {
+func encodeMeta(self Member) ([]byte, error) {
 	meta, err := encodeMember(self)
 	if err != nil {
 		return nil, err
 	}
 	size := len(meta)
 	if self.ClusterID == "" {
-		size += clusterIDBytes // it must fit when the node has joined, too
+		size += clusterIDBytes // reserve space for the cluster ID, which is added on joining
 	}
 	switch {
-	case size <= maxGossipMeta:
+	case size <= maxMeta:
 		return meta, nil
 	case self.Version != "":
 		self.Version = ""
-		return gossipMeta(self)
+		return encodeMeta(self)
 	}
-	return nil, fmt.Errorf("what this node gossips takes %d bytes of %d: use shorter ids and addresses", size, maxGossipMeta)
+	return nil, fmt.Errorf("gossip metadata is %d bytes, but the limit is %d: use shorter IDs and addresses", size, maxMeta)
 }
 
-// splitHost resolves the host, for memberlist takes only IP addresses.
-func splitHost(address string) (host string, port int, err error) {
+// resolveHostPort splits an address and resolves its host, because memberlist accepts only IP
+// addresses.
+func resolveHostPort(address string) (host string, port int, err error) {
 	host, p, err := net.SplitHostPort(address)
 	if err != nil {
 		return "", 0, err
@@ -123,26 +127,27 @@ func splitHost(address string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-// address is the one this node's gossip is reached at.
-func (g *gossip) address() string {
+// Address returns the gossip address that this node advertises.
+func (g *gossip) Address() string {
 	n := g.list.LocalNode()
 	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 }
 
-// keepJoining contacts the join list and everybody heard of before who is not there now: memberlist forgets the dead,
-// so two halves of a healed network would not find each other.
-func (g *gossip) keepJoining() {
+// rejoinLoop periodically contacts every missing node from the join list or seen earlier.
+// memberlist forgets dead nodes, so the two sides of a healed partition would not otherwise find
+// each other.
+func (g *gossip) rejoinLoop() {
 	defer g.done.Done()
 	wait := time.Duration(0)
-	var lonely strangers.Warning
+	var unreachableLog strangers.Warning
 	for {
 		select {
 		case <-time.After(wait):
 		case <-g.stop:
 			return
 		}
-		first := wait == 0 // the others may be starting
-		wait = rejoinEvery
+		first := wait == 0 // do not warn yet: the other nodes may still be starting
+		wait = rejoinInterval
 		missing, alone := g.missing()
 		var failed []string
 		for _, a := range missing {
@@ -152,17 +157,17 @@ func (g *gossip) keepJoining() {
 			default:
 			}
 			if _, err := g.list.Join([]string{a}); err != nil {
-				g.log.Debug("joining failed", "address", a, "error", err)
+				g.log.Debug("failed to join gossip peer", "address", a, "error", err)
 				failed = append(failed, strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "), "1 error occurred: * "))
 			}
 		}
 		if len(failed) > 0 && alone && !first {
-			lonely.Write(g.log, "no other node is reached: check that they run, and --join", "tried", strings.Join(failed, "; "))
+			unreachableLog.Write(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct", "tried", strings.Join(failed, "; "))
 		}
 	}
 }
 
-// missing returns where to look for those who are not here, and whether nobody else is.
+// missing returns the addresses of the absent nodes, and whether this node is alone.
 func (g *gossip) missing() (addresses []string, alone bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -196,7 +201,7 @@ func (g *gossip) Members() []Member {
 func (g *gossip) Changed() <-chan struct{} { return g.changed }
 
 func (g *gossip) Update(self Member) error {
-	meta, err := gossipMeta(self)
+	meta, err := encodeMeta(self)
 	if err != nil {
 		return err
 	}
@@ -229,7 +234,7 @@ func (g *gossip) signal() {
 	}
 }
 
-// memberlist's delegates; it calls them on its own goroutines.
+// delegate implements memberlist's callbacks, which run on memberlist's goroutines.
 
 func (g *gossip) NodeMeta(int) []byte {
 	g.mu.Lock()
@@ -241,14 +246,15 @@ func (g *gossip) NotifyMsg([]byte)                {}
 func (g *gossip) GetBroadcasts(int, int) [][]byte { return nil }
 func (g *gossip) LocalState(bool) []byte          { return nil }
 func (g *gossip) MergeRemoteState([]byte, bool)   {}
-func (g *gossip) NotifyJoin(n *memberlist.Node)   { g.note(n) }
-func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.note(n) }
+func (g *gossip) NotifyJoin(n *memberlist.Node)   { g.record(n) }
+func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.record(n) }
 
-// NotifyConflict hears of a second address for one start of one data directory.
-func (g *gossip) NotifyConflict(here, other *memberlist.Node) {
-	server, _, _ := strings.Cut(here.Name, "#")
-	g.copies.Write(g.log, "another node runs with a copy of the same data directory: stop one of them, empty its directory, and start it with another --node-id",
-		"node", nodeIDOf(server), "gossip", here.Address(), "other", other.Address())
+// NotifyConflict is called when two addresses claim the same server ID and boot counter.
+func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
+	server, _, _ := strings.Cut(existing.Name, "#")
+	g.cloneLog.Write(g.log, "two nodes run on copies of the same data directory; stop one, empty its directory, "+
+		"and restart it with a different --node-id",
+		"node", nodeIDOf(server), "gossip", existing.Address(), "other", other.Address())
 }
 
 func (g *gossip) NotifyLeave(n *memberlist.Node) {
@@ -258,11 +264,11 @@ func (g *gossip) NotifyLeave(n *memberlist.Node) {
 	g.signal()
 }
 
-// note keeps a copy of what memberlist tells.
-func (g *gossip) note(n *memberlist.Node) {
+// record stores a copy of a node's metadata.
+func (g *gossip) record(n *memberlist.Node) {
 	m, err := decodeMember(n.Meta)
 	if err != nil {
-		g.log.Debug("a member's gossip cannot be read", "member", n.Name, "error", err)
+		g.log.Debug("failed to decode a member's gossip metadata", "member", n.Name, "error", err)
 		return
 	}
 	m.Gossip = n.Address()

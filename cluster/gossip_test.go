@@ -12,15 +12,16 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// TestGossipFitsOnceANodeHasJoined: what a node tells grows by the cluster's id then, and if that did not fit, the others would never hear of it.
-func TestGossipFitsOnceANodeHasJoined(t *testing.T) {
+// The metadata grows by the cluster ID when the node joins. If it no longer fit, peers would never
+// learn that ID, so the check must happen at startup.
+func TestMetadataReservesSpaceForClusterID(t *testing.T) {
 	self := Member{NodeID: "n", Server: "n@0123456789abcdef"}
 	for {
-		told, err := encodeMember(self)
+		meta, err := encodeMember(self)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(told) == maxGossipMeta {
+		if len(meta) == maxMeta {
 			break
 		}
 		self.Raft += "r"
@@ -29,14 +30,14 @@ func TestGossipFitsOnceANodeHasJoined(t *testing.T) {
 	if err == nil {
 		_ = g.Close()
 	}
-	if err == nil || !strings.Contains(err.Error(), "use shorter ids and addresses") {
-		t.Errorf("error %v", err)
+	if err == nil || !strings.Contains(err.Error(), "use shorter IDs and addresses") {
+		t.Errorf("got error %v, want a size limit error", err)
 	}
 }
 
-// TestAMissingNodeIsLookedForWhereItWasLast: with each of its former addresses, of which a container has a new one at each start, it would take seconds
-// more until two halves of a healed network find each other.
-func TestAMissingNodeIsLookedForWhereItWasLast(t *testing.T) {
+// A container gets a new address at every start. Retrying every former address would delay the
+// healing of a partition by seconds each.
+func TestMissingNodeIsRetriedAtLastAddress(t *testing.T) {
 	g := &gossip{log: slog.New(slog.DiscardHandler), join: []string{"n1:1"}, changed: make(chan struct{}, 1), alive: map[string]Member{}}
 	visit := func(id, address string) {
 		meta, err := encodeMember(Member{NodeID: id, Server: id + "@" + address})
@@ -52,17 +53,18 @@ func TestAMissingNodeIsLookedForWhereItWasLast(t *testing.T) {
 		visit("n2", fmt.Sprintf("10.0.0.%d", i))
 	}
 	if got, alone := g.missing(); !slices.Equal(got, []string{"10.0.0.8:1", "n1:1"}) || !alone {
-		t.Errorf("%v, alone %t", got, alone)
+		t.Errorf("got %v, alone %t; want the last address and the join address, alone", got, alone)
 	}
-	for i := range 2 * maxSeen { // without a name of its own it has another at each start, too
+	// A node without a configured ID also gets a new ID at every start.
+	for i := range 2 * maxSeen {
 		visit(fmt.Sprint("node-", i), fmt.Sprintf("10.0.1.%d", i))
 	}
 	if got, _ := g.missing(); len(got) != maxSeen+1 || !slices.Contains(got, fmt.Sprintf("10.0.1.%d:1", 2*maxSeen-1)) {
-		t.Errorf("%d addresses: %v", len(got), got)
+		t.Errorf("got %d addresses, want maxSeen+1 including the newest: %v", len(got), got)
 	}
 }
 
-// logged keeps the log. Safe for concurrent use.
+// logBuffer collects log output. It is safe for concurrent use.
 type logged struct {
 	mu sync.Mutex // guards b
 	b  strings.Builder
@@ -80,8 +82,9 @@ func (l *logged) has(s string) bool {
 	return strings.Contains(l.b.String(), s)
 }
 
-// TestCopiesOfOneDataDirectoryAreTold: machines that were cloned after the first start are one server to each other, and wait for others.
-func TestCopiesOfOneDataDirectoryAreTold(t *testing.T) {
+// Machines cloned after the first start share one server ID, and would silently wait for more
+// nodes.
+func TestClonedDataDirectoryIsLogged(t *testing.T) {
 	t.Parallel()
 	addresses := freeAddresses(t, 2)
 	logs := make([]logged, 2)
@@ -92,5 +95,5 @@ func TestCopiesOfOneDataDirectoryAreTold(t *testing.T) {
 		}
 		defer g.Close()
 	}
-	eventually(t, "one of them to tell", func() bool { return logs[0].has("a copy of the same") || logs[1].has("a copy of the same") })
+	eventually(t, "a warning from either node", func() bool { return logs[0].has("copies of the same") || logs[1].has("copies of the same") })
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// A cluster may begin with one node, whose settings name no others for ever.
-func TestTheFirstNodeOfAGrownClusterIsMendedByTheOthers(t *testing.T) {
+// A cluster can grow from a single node, whose configuration never names any peers.
+func TestFirstNodeOfGrownClusterRecoversFromPeers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		configs[0].BootstrapExpect, configs[0].Join = 1, nil
 		first := start(t, configs[0])
@@ -24,7 +24,7 @@ func TestTheFirstNodeOfAGrownClusterIsMendedByTheOthers(t *testing.T) {
 		if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
 			t.Fatal(err)
 		}
-		back := start(t, first.config)
-		caughtUp(t, back, leaderOf(t, []*testNode{back, nodes[1], nodes[2]}))
+		restarted := start(t, first.config)
+		requireRecovered(t, restarted, leaderOf(t, []*testNode{restarted, nodes[1], nodes[2]}))
 	})
 }

@@ -25,53 +25,59 @@ import (
 const (
 	identityFile   = "identity"
 	identityHeader = "warren identity 1 "
-	// maxPeers is how many servers' starts are kept before those are forgotten that are no members: a node that loses its data directory at
-	// each start is another server each time.
+	// maxPeers is the number of peer boot records at which the records of non-members are dropped.
+	// A node that loses its data directory at every start appears as a new server each time.
 	maxPeers = 64
 )
 
-// identity is who this node is, kept in one small file of the data directory. The file is replaced whole and is
-// durable before a change is used.
+// Identity is the node's persistent identity, stored in one small file in the data directory. The
+// file is replaced atomically, and a change is durable before it becomes visible. Identity is safe
+// for concurrent use.
 type identity struct {
 	files    vfs.FS
 	dir      string
-	isMember func(server string) bool // set before anybody is met
+	isMember func(server string) bool
 
-	mu     sync.Mutex                     // held from a look at the record until its change is on the disk
-	record atomic.Pointer[identityRecord] // replaced, never changed: who reads it does not wait for the disk
+	mu     sync.Mutex                     // serializes changes, including the disk write
+	record atomic.Pointer[identityRecord] // immutable once stored, so readers never wait for the disk
 }
 
-// identityRecord is the file's content.
+// Record is the content of the identity file. Its field names are the JSON keys on disk.
 type identityRecord struct {
-	NodeID      string
-	Incarnation string // random, made with the data directory: an emptied node is a new server (rule 4)
-	ClusterID   string // "" before a cluster was formed or joined; never changes after, but for forgetUnused
-	Boots       uint64 // starts of this directory, and what counts as such: see Node.countAnew (rule 18)
-	// Founders are the server ids of the first voters when this node bootstraps. They are written before Raft's
-	// first entry, so that a start after a crash in between does the same again.
-	Founders []string `json:",omitempty"`
-	// Log is the kind of log that this directory was made with, "" until its stores were made: from then on none of them may be missing.
-	Log string `json:",omitempty"`
-	// Quarantined says why this node must not vote, "" when it may (rule 18).
-	Quarantined string `json:",omitempty"`
-	// FeatureLevel is the highest level that this node has applied: see CheckDataDir.
-	FeatureLevel uint16 `json:",omitempty"`
-	// Peers holds the latest start seen of each server (rule 18).
-	Peers map[string]peerStart `json:",omitempty"`
-}
-
-// peerStart is a start of another node's data directory.
-type peerStart struct {
+	NodeID string
+	// Incarnation is a random value created with the data directory, so a node that restarts with an empty directory is a new Raft server (rule 4).
+	Incarnation string
+	// ClusterID is "" until the node forms or joins a cluster. It is cleared only if storage is found corrupt before the node has taken part in that cluster.
+	ClusterID string
+	// Boots is the boot counter. It increases at every start and periodically while the log grows, which lets peers detect a restored old copy of the directory (rule 18).
 	Boots uint64
-	Boot  []byte // the process's boot id
+	// Founders lists the server IDs of the initial voters if this node bootstrapped the cluster. It
+	// is written before Raft's first entry, so an interrupted bootstrap is repeated identically.
+	Founders []string `json:",omitempty"`
+	// Log is the type of log store in this directory, or "" until the stores have been created.
+	// Once it is set, a missing store counts as data loss.
+	Log string `json:",omitempty"`
+	// Quarantined is the reason why this node must not vote, or "" if it may (rule 18).
+	Quarantined string `json:",omitempty"`
+	// FeatureLevel is the highest feature level that this node has applied.
+	FeatureLevel uint16 `json:",omitempty"`
+	// Peers holds the latest known boot of each other server (rule 18).
+	Peers map[string]Boot `json:",omitempty"`
 }
 
-// openIdentity reads or makes the identity and counts this start. isNew says that it was made.
+// Boot identifies one start of a peer's data directory.
+type Boot struct {
+	Boots uint64
+	Boot  []byte // the random boot ID of the process
+}
+
+// OpenIdentity loads or creates the identity in dir and increments its boot counter. isNew reports
+// whether it was created. isMember selects the peers whose boot records are always kept.
 func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, err error) {
 	if err := files.MkdirAll(dir, 0o755); err != nil {
-		return nil, false, fmt.Errorf("make the data directory: %w; choose another --data-dir, or let this user write there", err)
+		return nil, false, fmt.Errorf("create the data directory: %w; choose another --data-dir or grant this user write access", err)
 	}
-	// An error only means that this system does not sync directories that one may not read.
+	// Ignore a permission error: a directory cannot be fsynced without read access.
 	if err := files.SyncDir(filepath.ToSlash(filepath.Dir(filepath.Clean(dir)))); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return nil, false, fmt.Errorf("sync the parent of the data directory: %w", err)
 	}
@@ -80,7 +86,7 @@ func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, e
 	data, err := readFile(files, path.Join(dir, identityFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if err := refuseWithout(files, dir); err != nil {
+		if err := checkNoState(files, dir); err != nil {
 			return nil, false, err
 		}
 		isNew = true
@@ -92,7 +98,7 @@ func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, e
 		return nil, false, fmt.Errorf("read the node's identity: %w", err)
 	default:
 		if v, err = decodeIdentity(data); err != nil {
-			return nil, false, fmt.Errorf("%s: %w; move the data directory aside and start again, the node then joins as new", path.Join(dir, identityFile), err)
+			return nil, false, fmt.Errorf("%s: %w; move the data directory aside and restart the node to join as a new member", path.Join(dir, identityFile), err)
 		}
 		if nodeID != "" && nodeID != v.NodeID {
 			return nil, false, fmt.Errorf("data directory %s belongs to node %q, not %q: a node keeps its id, so start it "+
@@ -100,19 +106,21 @@ func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, e
 		}
 	}
 	id.record.Store(&v)
-	return id, isNew, id.change(func(v *identityRecord) { v.Boots++ })
+	return id, isNew, id.Update(func(v *identityRecord) { v.Boots++ })
 }
 
-// refuseWithout refuses a directory that holds a node's state but no identity. The identity is written before anything
-// else, so it was lost; if a new one was made, the next start would take the log for another node's.
-func refuseWithout(files vfs.FS, dir string) error {
+// checkNoState returns an error if a directory without an identity file holds Raft state. The
+// identity is written first, so it must have been lost, and a new one would attribute the existing
+// log to a different server.
+func checkNoState(files vfs.FS, dir string) error {
 	names, err := files.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("read the data directory: %w", err)
 	}
 	for _, name := range names {
 		if slices.Contains([]string{"log", "log.db", "stable", "snapshots"}, name) {
-			return fmt.Errorf("%s is missing beside %s: restore that file, or move the whole directory aside to join as new",
+			return fmt.Errorf("%s is missing but %s exists: restore the missing file, or move the whole directory "+
+				"aside to join as a new member",
 				path.Join(dir, identityFile), path.Join(dir, name))
 		}
 	}
@@ -123,16 +131,16 @@ func decodeIdentity(data []byte) (v identityRecord, err error) {
 	head, body, ok := bytes.Cut(data, []byte("\n"))
 	sum, isOurs := strings.CutPrefix(string(head), identityHeader)
 	if !ok || !isOurs {
-		return v, errors.New("is not an identity file of this version")
+		return v, errors.New("not an identity file of a supported version")
 	}
 	if sum != checksum(body) {
-		return v, errors.New("the checksum is wrong, the file is damaged")
+		return v, errors.New("checksum mismatch: the file is damaged")
 	}
 	if err := json.Unmarshal(body, &v); err != nil {
 		return v, err
 	}
 	if v.NodeID == "" || v.Incarnation == "" {
-		return v, errors.New("names no node")
+		return v, errors.New("the node ID or incarnation is missing")
 	}
 	return v, nil
 }
@@ -141,16 +149,16 @@ func checksum(b []byte) string {
 	return fmt.Sprintf("%08x", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// get returns a copy; its map must not be written.
-func (id *identity) get() identityRecord { return *id.record.Load() }
+// Get returns a copy of the record. The caller must not modify its map or slice.
+func (id *identity) Get() identityRecord { return *id.record.Load() }
 
-// server returns the Raft server id.
-func (id *identity) server() string {
-	v := id.get()
+// ServerID returns the Raft server ID: the node ID and the incarnation, joined by "@".
+func (id *identity) ServerID() string {
+	v := id.Get()
 	return v.NodeID + "@" + v.Incarnation
 }
 
-// nodeIDOf returns the node id in a Raft server id.
+// NodeID returns the node ID part of a Raft server ID.
 func nodeIDOf(server string) string {
 	if i := strings.LastIndexByte(server, '@'); i >= 0 {
 		return server[:i]
@@ -158,15 +166,16 @@ func nodeIDOf(server string) string {
 	return server
 }
 
-// change edits the record and returns when that is durable. After an error nothing has changed.
-func (id *identity) change(edit func(*identityRecord)) error {
+// Update edits the record and returns once the change is durable. On error, Get still returns the
+// old record.
+func (id *identity) Update(edit func(*identityRecord)) error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	return id.changeLocked(edit)
+	return id.updateLocked(edit)
 }
 
-func (id *identity) changeLocked(edit func(*identityRecord)) error {
-	v := id.get()
+func (id *identity) updateLocked(edit func(*identityRecord)) error {
+	v := id.Get()
 	edit(&v)
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -179,29 +188,32 @@ func (id *identity) changeLocked(edit func(*identityRecord)) error {
 	return nil
 }
 
-// adopt takes a cluster id if there is none yet and reports whether the node belongs to that cluster now.
-func (id *identity) adopt(cluster string) (adopted, belongs bool, err error) {
-	if mine := id.get().ClusterID; mine != "" { // it never changes
+// AdoptCluster stores the cluster ID if the node has none yet. adopted reports whether it did, and
+// belongs whether the node is now part of that cluster.
+func (id *identity) AdoptCluster(cluster string) (adopted, belongs bool, err error) {
+	if mine := id.Get().ClusterID; mine != "" { // fast path: the ID is already set
 		return false, mine == cluster, nil
 	}
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	if mine := id.get().ClusterID; mine != "" {
+	if mine := id.Get().ClusterID; mine != "" {
 		return false, mine == cluster, nil
 	}
-	err = id.changeLocked(func(v *identityRecord) { v.ClusterID = cluster })
+	err = id.updateLocked(func(v *identityRecord) { v.ClusterID = cluster })
 	return err == nil, err == nil, err
 }
 
-// seenStart records a start of a peer's data directory and returns the highest boot counter known of it. One more than its own says that
-// another process has counted as far: an old copy that had been started once since it was made is started for the second time.
-func (id *identity) seenStart(server string, boots uint64, boot [16]byte) (known uint64, err error) {
-	if last := id.get().Peers[server]; last.Boots == boots && bytes.Equal(last.Boot, boot[:]) {
-		return boots, nil // as nearly always: no handshake waits for the disk then
+// ObserveBoot records a peer's boot and returns the highest boot counter known for that server. A
+// result above boots means that the peer runs on an old copy of its data directory. If a different
+// process already reported the same counter, the result is boots+1: the copy was taken exactly one
+// start ago.
+func (id *identity) ObserveBoot(server string, boots uint64, boot [16]byte) (known uint64, err error) {
+	if last := id.Get().Peers[server]; last.Boots == boots && bytes.Equal(last.Boot, boot[:]) {
+		return boots, nil // the common case, in which a handshake does not wait for the disk
 	}
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	switch last := id.get().Peers[server]; {
+	switch last := id.Get().Peers[server]; {
 	case last.Boots > boots:
 		return last.Boots, nil
 	case last.Boots == boots && !bytes.Equal(last.Boot, boot[:]):
@@ -209,20 +221,19 @@ func (id *identity) seenStart(server string, boots uint64, boot [16]byte) (known
 	case last.Boots == boots:
 		return boots, nil
 	}
-	return boots, id.changeLocked(func(v *identityRecord) {
+	return boots, id.updateLocked(func(v *identityRecord) {
 		v.Peers = maps.Clone(v.Peers)
 		if v.Peers == nil {
-			v.Peers = map[string]peerStart{}
+			v.Peers = map[string]Boot{}
 		}
 		if len(v.Peers) >= maxPeers {
-			maps.DeleteFunc(v.Peers, func(s string, _ peerStart) bool { return !id.isMember(s) })
+			maps.DeleteFunc(v.Peers, func(s string, _ Boot) bool { return !id.isMember(s) })
 		}
-		v.Peers[server] = peerStart{boots, boot[:]}
+		v.Peers[server] = Boot{boots, boot[:]}
 	})
 }
 
-// replaceFile writes a file so that after a crash either the old or the new one is there, and returns when the new
-// one is durable.
+// replaceFile atomically replaces a file and returns once the new content is durable.
 func replaceFile(files vfs.FS, dir, name string, data []byte) error {
 	tmp := path.Join(dir, name+".tmp")
 	f, err := files.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)

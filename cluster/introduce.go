@@ -7,26 +7,29 @@ import (
 )
 
 const (
-	introduceEvery = 250 * time.Millisecond
-	introduceLimit = 2 * time.Second // for one round
-	// countEvery is how often a node that has taken entries counts as started anew: see countAnew.
-	countEvery = 10 * time.Second
+	announceInterval = 250 * time.Millisecond
+	announceTimeout  = 2 * time.Second // for one round of announcements
+	// bootBumpInterval is how often the boot counter is incremented while the log grows.
+	bootBumpInterval = 10 * time.Second
 )
 
-// introduce tells every member of this start, again and again until it has heard. Whoever knows a later start of this
-// data directory says so in its answer (rule 18). A leader that dials first learns that this is an old copy, but only a
-// connection of this node's own tells this node, and ends what the others hold against it once it has caught up.
-func (n *Node) introduce() {
-	tick := time.NewTicker(introduceEvery)
+// announceBoots tells every member this node's boot counter, retrying until each has received it. A
+// member that knows a higher counter returns it in the handshake (rule 18).
+//
+// Inbound connections are not enough. A leader that dials this node learns that it runs on an old
+// copy, but this node finds out only on a connection that it dials itself. Such a connection also
+// makes peers accept its votes again once it has caught up.
+func (n *Node) announceBoots() {
+	tick := time.NewTicker(announceInterval)
 	defer tick.Stop()
-	counted, last := time.Now(), n.raft.LastIndex()
+	bumped, last := time.Now(), n.raft.LastIndex()
 	for {
-		if now := n.raft.LastIndex(); now != last && time.Since(counted) >= countEvery {
-			counted, last = time.Now(), now
-			n.countAnew()
+		if now := n.raft.LastIndex(); now != last && time.Since(bumped) >= bootBumpInterval {
+			bumped, last = time.Now(), now
+			n.bumpBootCounter()
 		}
 		if n.ClusterID() != "" {
-			n.introduceOnce()
+			n.announceOnce()
 		}
 		select {
 		case <-tick.C:
@@ -36,26 +39,29 @@ func (n *Node) introduce() {
 	}
 }
 
-// countAnew has this process count as another start of its data directory, of which the others are told, too. So a copy that was taken
-// before shows when it is brought back, though no other process has run since: one of a volume, say, or of a virtual machine.
-func (n *Node) countAnew() {
+// bumpBootCounter increments the boot counter without a restart. That lets peers detect a restored
+// volume or virtual machine snapshot even if the node has not restarted since the snapshot was
+// taken.
+func (n *Node) bumpBootCounter() {
 	if n.transport.quarantined.Load() {
 		return
 	}
-	if err := n.identity.change(func(v *identityRecord) { v.Boots++ }); err != nil { // on a full disk; a bad one shows elsewhere
-		n.log.Debug("this start could not be counted anew", "error", err)
+	// An error here usually means a full disk. The watchdog detects a failing one.
+	if err := n.identity.Update(func(v *identityRecord) { v.Boots++ }); err != nil {
+		n.log.Debug("failed to increment the boot counter", "error", err)
 	}
 }
 
-// introduceOnce asks those who do not know of this start yet, all at once. The preface says all there is to say.
-func (n *Node) introduceOnce() {
-	boots := n.identity.get().Boots
-	ctx, cancel := context.WithTimeout(n.ctx, introduceLimit)
+// announceOnce concurrently contacts the members that have not seen the current boot counter. The
+// handshake carries the counter, so the reply is ignored.
+func (n *Node) announceOnce() {
+	boots := n.identity.Get().Boots
+	ctx, cancel := context.WithTimeout(n.ctx, announceTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, s := range n.configuration() {
-		if server := string(s.ID); server != n.server && !n.streams.hasTold(server, boots) {
-			wg.Go(func() { _, _ = n.ask(ctx, server, request{Op: opStatus}) })
+		if server := string(s.ID); server != n.server && !n.streams.HasAnnounced(server, boots) {
+			wg.Go(func() { _, _ = n.sendRequest(ctx, server, request{Op: opStatus}) })
 		}
 	}
 	wg.Wait()

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// emptyLog has a log and a place for snapshots on a disk in memory.
-func emptyLog(t *testing.T) *keptLog {
+// emptyLog returns an empty log with a snapshot store, both on an in-memory disk.
+func emptyLog(t *testing.T) *retainedLog {
 	files := vfs.NewMem()
 	if err := errors.Join(files.MkdirAll("/data", 0o750), files.SyncDir("/")); err != nil {
 		t.Fatal(err)
@@ -27,20 +27,20 @@ func emptyLog(t *testing.T) *keptLog {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	return &keptLog{LogStore: log, snapshots: snapshots, segments: log}
+	return &retainedLog{LogStore: log, snapshots: snapshots, segments: log}
 }
 
-// TestWhatIsBehindAnInstalledSnapshotStays: raft empties the log after an install, and then goes on behind the last entry that it had.
-func TestWhatIsBehindAnInstalledSnapshotStays(t *testing.T) {
+// Raft deletes the whole log after an install, but then appends after the last entry it had.
+func TestEntriesAfterInstalledSnapshotAreKept(t *testing.T) {
 	for _, c := range []struct {
-		snapshot uint64 // the index of its last entry
+		snapshot uint64 // last index of the snapshot
 		want     string
 	}{
-		{12, "0-0"}, // the usual one, which is ahead
-		{7, "8-10"}, // one that ends in the middle
-		{10, "0-0"}, // one that ends where the log does
-		{1, "2-10"}, // one that ends where it begins
-		{0, "0-0"},  // none
+		{12, "0-0"}, // the usual case: the snapshot is ahead of the log
+		{7, "8-10"}, // the snapshot ends inside the log
+		{10, "0-0"}, // the snapshot ends at the last entry
+		{1, "2-10"}, // the snapshot ends at the first entry
+		{0, "0-0"},  // no snapshot
 	} {
 		t.Run(fmt.Sprint(c.snapshot), func(t *testing.T) {
 			kept := emptyLog(t)
@@ -65,14 +65,15 @@ func TestWhatIsBehindAnInstalledSnapshotStays(t *testing.T) {
 			first, _ := log.FirstIndex()
 			last, _ := log.LastIndex()
 			if got := fmt.Sprintf("%d-%d", first, last); got != c.want {
-				t.Errorf("the log has %s, want %s", got, c.want)
+				t.Errorf("got log range %s, want %s", got, c.want)
 			}
 		})
 	}
 }
 
-// TestCompactingAnEmptyLogEnds: after an install raft counts entries that the log has not got, and may take a snapshot before the next append.
-func TestCompactingAnEmptyLogEnds(t *testing.T) {
+// After an install, Raft counts entries that are not stored, and may take a snapshot before the
+// next append.
+func TestCompactingEmptyLogTerminates(t *testing.T) {
 	kept := emptyLog(t)
 	kept.trailing = 1
 	if err := kept.DeleteRange(0, 10); err != nil {
@@ -80,8 +81,9 @@ func TestCompactingAnEmptyLogEnds(t *testing.T) {
 	}
 }
 
-// TestWhatRaftOnlyCountsIsReplaced: a leader's entry takes the place of one that is missing, and nothing else does.
-func TestWhatRaftOnlyCountsIsReplaced(t *testing.T) {
+// An entry that Raft counts but that is not stored reads as a placeholder, only until the leader's
+// entry arrives.
+func TestMissingTailReadsAsPlaceholder(t *testing.T) {
 	files := vfs.NewMem()
 	if err := errors.Join(files.MkdirAll("/log", 0o750), files.SyncDir("/")); err != nil {
 		t.Fatal(err)
@@ -91,19 +93,19 @@ func TestWhatRaftOnlyCountsIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	kept := &keptLog{LogStore: log, segments: log}
+	kept := &retainedLog{LogStore: log, segments: log}
 	var entry raft.Log
 	if err := kept.GetLog(5, &entry); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("a missing entry: %v", err)
+		t.Errorf("missing entry: got %v, want ErrLogNotFound", err)
 	}
-	kept.counted.Store(true)
+	kept.missingTail.Store(true)
 	if err := kept.GetLog(5, &entry); err != nil || entry.Term != 0 {
-		t.Errorf("one that raft counts has term %d, %v", entry.Term, err)
+		t.Errorf("placeholder: got term %d, error %v; want term 0", entry.Term, err)
 	}
 	if err := kept.StoreLogs([]*raft.Log{{Index: 5, Term: 2}}); err != nil {
 		t.Fatal(err)
 	}
 	if err := kept.GetLog(4, &entry); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("once the leader's is there, the one before it: %v", err)
+		t.Errorf("missing entry after an append: got %v, want ErrLogNotFound", err)
 	}
 }

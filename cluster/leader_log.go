@@ -9,26 +9,33 @@ import (
 	"github.com/warrenmq/warren/cluster/watchdog"
 )
 
-// maxUnsynced is how many bytes of entries a leader sends on before it has synced them.
+// maxUnsynced is the size in bytes of the largest batch that a leader replicates before its own
+// fsync.
 const maxUnsynced = 1 << 20
 
-// leaderLog has the leader's disk work while the followers' do. raft has a leader sync an entry before it sends it on, so that each
-// confirm waits for two syncs, one after the other. Here commands that this node appends as a leader are written and sent on at once, and synced
-// meanwhile (Raft thesis, section 10.2.1). raft counts them as stored too early then, so whatever it could conclude from that waits:
+// leaderLog overlaps the leader's fsync with replication (Raft thesis, section 10.2.1).
+// hashicorp/raft makes a leader fsync an entry before sending it, so each confirm would wait for
+// two fsyncs in sequence. Instead, leaderLog writes a leader's commands, returns at once, and
+// fsyncs in the background. Raft then counts the entries as stored too early, so every consequence
+// of that is held back:
 //
-//   - the state machine applies nothing that is not synced here (machine.Apply), so no confirm, read or snapshot has it;
-//   - followers are told of no later commit than that (transport), so they do not apply it either;
-//   - a node that has lost the leadership shows raft such an entry only once it is synced, for its leader counts it then.
+//   - The state machine applies only locally fsynced entries (Stores.WaitSynced), so no confirm,
+//     read or snapshot includes an unsynced one.
+//   - The commit index sent to followers is capped at the last fsynced entry (Stores.Synced).
+//   - A deposed leader lets Raft read such an entry only after its fsync, because the new leader
+//     then counts this node's copy.
 //
-// Until then the entry is in this process's memory, so no candidate without it gets this node's vote; when the process is gone, so is all
-// that raft concluded. Configurations and the first entry of a term are synced at once: raft acts on their commit by itself.
+// Until the fsync, the entry is in this process's memory, so no candidate without it gets this
+// node's vote. If the process dies, everything that Raft concluded from the entry is lost with it.
+// Configuration entries and the first entry of a term are fsynced immediately, because Raft acts on
+// their commit internally.
 type leaderLog struct {
-	raft.LogStore // syncs what it stores
+	raft.LogStore // fsyncs before StoreLogs returns
 	segments      *logstore.Store
 	watchdog      *watchdog.Watchdog
-	leads         func() bool   // whether this node leads, on the goroutine that calls StoreLogs
-	fail          func(error)   // takes the node out
-	written       chan struct{} // there is something to sync; capacity 1
+	isLeader      func() bool   // exact when called from StoreLogs, on Raft's main goroutine
+	fail          func(error)   // fails the node
+	written       chan struct{} // signals syncLoop; capacity 1
 }
 
 func (l *leaderLog) IsMonotonic() bool { return true }
@@ -42,7 +49,7 @@ func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
 			return l.LogStore.StoreLogs(logs)
 		}
 	}
-	if !l.leads() {
+	if !l.isLeader() {
 		return l.LogStore.StoreLogs(logs)
 	}
 	if err := l.watchdog.Do("WriteLogs", func() error { return l.segments.WriteLogs(logs) }); err != nil {
@@ -55,28 +62,32 @@ func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// GetLog is raft's on any of its goroutines.
+// GetLog reads an entry. Unless this node is the leader, it first waits for the entry's fsync. Raft
+// calls it from several goroutines.
 func (l *leaderLog) GetLog(index uint64, log *raft.Log) error {
-	if !l.leads() {
-		_ = l.await(index) // a store that failed says so below
+	if !l.isLeader() {
+		_ = l.waitSynced(index) // if the store has failed, the read below returns the error
 	}
 	return l.LogStore.GetLog(index, log)
 }
 
-// await returns once the entries up to index are synced, those that there are. Most often keepSynced is about to.
-func (l *leaderLog) await(index uint64) error {
+// waitSynced returns once all written entries up to index are fsynced. Usually syncLoop is already
+// doing that.
+func (l *leaderLog) waitSynced(index uint64) error {
 	if l.segments.Synced(index) == index {
 		return nil
 	}
 	return l.segments.SyncTo(index)
 }
 
-// keepSynced syncs what was written until done closes. Who needs an entry synced after that does it.
-func (l *leaderLog) keepSynced(done <-chan struct{}) {
+// syncLoop fsyncs written entries until done is closed. After that, waitSynced does the fsync
+// itself.
+func (l *leaderLog) syncLoop(done <-chan struct{}) {
 	for {
 		select {
 		case <-l.written:
-			if err := l.segments.Sync(); err != nil && !errors.Is(err, logstore.ErrClosed) { // of a write that nobody watches, too
+			// The error may also come from a background write that the watchdog does not see.
+			if err := l.segments.Sync(); err != nil && !errors.Is(err, logstore.ErrClosed) {
 				l.fail(err)
 			}
 		case <-done:

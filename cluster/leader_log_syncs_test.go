@@ -10,17 +10,18 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestLeaderLogSyncs: which entries are synced when raft has stored them, and when it looks at them.
+// TestLeaderLogSyncs checks which entries are fsynced by StoreLog, and that a follower's GetLog
+// fsyncs the rest.
 func TestLeaderLogSyncs(t *testing.T) {
 	segments, err := logstore.Open(logstore.Options{FS: vfs.NewMem(), Dir: "log"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer segments.Close()
-	dog := watchdog.New(watchdog.Options{Limit: patience})
+	dog := watchdog.New(watchdog.Options{Limit: testTimeout})
 	defer dog.Close()
 	leads := false
-	log := &leaderLog{LogStore: dog.Log(segments), segments: segments, watchdog: dog, leads: func() bool { return leads }, written: make(chan struct{}, 1)}
+	log := &leaderLog{LogStore: dog.Log(segments), segments: segments, watchdog: dog, isLeader: func() bool { return leads }, written: make(chan struct{}, 1)}
 	index := uint64(0)
 	for _, c := range []struct {
 		what   string
@@ -41,14 +42,14 @@ func TestLeaderLogSyncs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if synced := segments.Synced(index) == index; synced != c.synced {
-			t.Errorf("%s is stored, and synced: %t", c.what, synced)
+			t.Errorf("%s: unexpected synced=%t after StoreLog", c.what, synced)
 		}
 		for _, leads = range []bool{true, false} {
 			if err := log.GetLog(index, new(raft.Log)); err != nil {
 				t.Fatal(err)
 			}
 			if synced := segments.Synced(index) == index; !leads && !synced {
-				t.Errorf("a follower reads %s, which is not synced", c.what)
+				t.Errorf("a follower read %s before it was fsynced", c.what)
 			}
 		}
 	}

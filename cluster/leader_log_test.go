@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// TestALeaderSendsOnWhatItHasNotSynced: a follower has the entry meanwhile, but nobody applies it before the leader's disk has it too.
-func TestALeaderSendsOnWhatItHasNotSynced(t *testing.T) {
+// Followers store the entry during the leader's fsync, but no node applies it before that fsync
+// ends.
+func TestLeaderReplicatesBeforeItsFsync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
@@ -16,26 +17,26 @@ func TestALeaderSendsOnWhatItHasNotSynced(t *testing.T) {
 		if err := s.put(leader, "first"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second) // everybody knows that it is committed
+		time.Sleep(time.Second) // let all nodes learn the commit
 		held := make(chan struct{})
-		leader.syncs.Store(&held)
+		leader.syncGate.Store(&held)
 		outcome := make(chan error, 1)
 		leader.node.Propose([]byte("second"), func(err error) { outcome <- err })
 		time.Sleep(time.Second)
 		for _, m := range s.machines {
 			if status := m.node.Stats(); status.LastIndex != leader.node.Stats().LastIndex {
-				t.Errorf("%s has the log up to %d, the leader up to %d", m.name, status.LastIndex, leader.node.Stats().LastIndex)
+				t.Errorf("%s: got last index %d, want the leader's %d", m.name, status.LastIndex, leader.node.Stats().LastIndex)
 			}
 			if got := m.fsm.all(); !slices.Equal(got, []string{"first"}) {
-				t.Errorf("%s has applied %q, before the leader's disk had it", m.name, got)
+				t.Errorf("%s applied %q before the leader's fsync", m.name, got)
 			}
 		}
 		select {
 		case err := <-outcome:
-			t.Errorf("the outcome is told before the leader's disk has the entry: %v", err)
+			t.Errorf("got outcome %v before the leader's fsync", err)
 		default:
 		}
-		leader.syncs.Store(nil)
+		leader.syncGate.Store(nil)
 		close(held)
 		if err := <-outcome; err != nil {
 			t.Error(err)
@@ -43,14 +44,14 @@ func TestALeaderSendsOnWhatItHasNotSynced(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, m := range s.machines {
 			if got := m.fsm.all(); !slices.Equal(got, []string{"first", "second"}) {
-				t.Errorf("%s has applied %q", m.name, got)
+				t.Errorf("%s applied %q, want first and second", m.name, got)
 			}
 		}
 	})
 }
 
-// TestWhatADeposedLeaderHasNotSyncedDoesNotCount: the next leader commits it when the old one's disk has it.
-func TestWhatADeposedLeaderHasNotSyncedDoesNotCount(t *testing.T) {
+// The new leader commits the entry only after the old leader has fsynced it.
+func TestDeposedLeadersUnsyncedEntryDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
@@ -60,9 +61,9 @@ func TestWhatADeposedLeaderHasNotSyncedDoesNotCount(t *testing.T) {
 		}
 		others := slices.DeleteFunc(slices.Clone(s.machines), func(m *machine) bool { return m == old })
 		next := others[0]
-		s.crash(others[1]) // it takes both that are left to commit anything
+		s.crash(others[1]) // a commit now needs both remaining nodes
 		held := make(chan struct{})
-		old.syncs.Store(&held)
+		old.syncGate.Store(&held)
 		old.node.Propose([]byte("second"), func(error) {})
 		time.Sleep(100 * time.Millisecond)
 		if err := old.node.TransferLeadership(t.Context()); err != nil {
@@ -70,14 +71,14 @@ func TestWhatADeposedLeaderHasNotSyncedDoesNotCount(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if got := next.fsm.all(); !slices.Equal(got, []string{"first"}) {
-			t.Errorf("the next leader has applied %q, of which its own disk only has all", got)
+			t.Errorf("the new leader applied %q, but only its own disk has the second entry", got)
 		}
-		old.syncs.Store(nil)
+		old.syncGate.Store(nil)
 		close(held)
 		time.Sleep(5 * time.Second)
 		for _, m := range []*machine{old, next} {
 			if got := m.fsm.all(); !slices.Equal(got, []string{"first", "second"}) {
-				t.Errorf("%s has applied %q", m.name, got)
+				t.Errorf("%s applied %q, want first and second", m.name, got)
 			}
 		}
 	})

@@ -11,17 +11,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// leadershipTick is how often the term is compared even if raft has told of no change: a follower's term may change
-// without the leader changing.
+// leadershipTick is how often the term is polled. Raft sends no notification when a follower's term
+// changes but its leader does not.
 const leadershipTick = 50 * time.Millisecond
 
-// Leadership is who leads in which term, as this node knows it. A leadership is (node, term): the same node
-// leading again in a later term is another leadership (rule 1).
+// Leadership identifies the leader and term that this node knows. The same node leading in a later
+// term is a different leadership (rule 1).
 type Leadership struct {
 	Term   uint64
-	Local  bool   // this node leads
-	Server string // the leader's Raft server id, "" when unknown
-	Leader Member // its addresses, as far as gossip has them
+	Local  bool   // this node is the leader
+	Server string // the leader's Raft server ID; "" if unknown
+	Leader Member // the leader's addresses, if known
 }
 
 // Leadership returns the current leadership.
@@ -29,9 +29,9 @@ func (n *Node) Leadership() Leadership {
 	n.leaderMu.Lock()
 	l := n.leader
 	n.leaderMu.Unlock()
-	// What was true at the last look may be over: a leader must not be told that it leads when raft knows otherwise.
+	// The cached value may be stale. Never report this node as leader once Raft disagrees.
 	if l.Local && (n.raft.State() != raft.Leader || n.raft.CurrentTerm() != l.Term) {
-		n.poke()
+		n.notifyRaftChanged()
 		l = Leadership{Term: l.Term}
 	}
 	if l.Server != "" {
@@ -40,31 +40,32 @@ func (n *Node) Leadership() Leadership {
 	return l
 }
 
-// LeadershipChanged returns a channel that is closed at the next change of term, leader or locality.
+// LeadershipChanged returns a channel that is closed when the term or the leader next changes.
 func (n *Node) LeadershipChanged() <-chan struct{} {
 	n.leaderMu.Lock()
 	defer n.leaderMu.Unlock()
 	return n.leaderChanged
 }
 
-// observeRaft is called on raft's own goroutines and must not wait.
+// observeRaft is a Raft observer filter. It runs on Raft's goroutines and must not block.
 func (n *Node) observeRaft(o *raft.Observation) bool {
 	switch o.Data.(type) {
 	case raft.RaftState, raft.LeaderObservation, raft.RequestVoteRequest, raft.PeerObservation:
-		n.poke()
+		n.notifyRaftChanged()
 	}
 	return false
 }
 
-func (n *Node) poke() {
+func (n *Node) notifyRaftChanged() {
 	select {
-	case n.poked <- struct{}{}:
+	case n.raftChanged <- struct{}{}:
 	default:
 	}
 }
 
-// lookAtRaft reads a leadership that was true at one moment: the term is raised only while a node does not lead, so
-// equal terms before and after belong to the state between.
+// leadership returns a consistent view of the term and leader. The term increases only while a node
+// is not the leader, so if it is the same before and after reading the state, the state belongs to
+// that term.
 func (n *Node) lookAtRaft() Leadership {
 	for {
 		term := n.raft.CurrentTerm()
@@ -76,37 +77,37 @@ func (n *Node) lookAtRaft() Leadership {
 		if local {
 			id = raft.ServerID(n.server)
 		} else if string(id) == n.server {
-			id = "" // lost, and raft has not yet said so
+			id = "" // this node stepped down, but Raft has not cleared the leader yet
 		}
 		return Leadership{Term: term, Local: local, Server: string(id)}
 	}
 }
 
-// watchLeadership publishes every change. A leadership that was lost and won again between two looks has a higher
-// term, so none is missed (rule 1).
+// watchLeadership publishes leadership changes until the node closes. A leadership lost and
+// regained between two polls has a higher term, so the change is not missed (rule 1).
 func (n *Node) watchLeadership() {
 	tick := time.NewTicker(leadershipTick)
 	defer tick.Stop()
-	led := time.Now()
-	candidacy := candidacy{raft: n.raft, least: n.config.Timing.Election}
+	leaderSeen := time.Now()
+	backoff := electionBackoff{raft: n.raft, base: n.config.Timing.Election}
 	for {
 		now := n.lookAtRaft()
-		candidacy.look(now)
+		backoff.update(now)
 		if now.Server != "" {
-			led = time.Now()
+			leaderSeen = time.Now()
 		}
-		n.transport.needed.Store(time.Since(led) >= neededAfter*n.config.Timing.Election)
+		n.transport.needed.Store(time.Since(leaderSeen) >= leaderlessTimeouts*n.config.Timing.Election)
 		if now.Local && n.transport.incomplete.Load() {
-			n.handOn()
-			now = Leadership{Term: now.Term} // as far as clients are concerned
+			n.yieldLeadership()
+			now = Leadership{Term: now.Term} // clients must not see this node as the leader
 		}
-		n.noteLeadership(now)
+		n.publishLeadership(now)
 		select {
-		case <-n.poked:
+		case <-n.raftChanged:
 		case <-tick.C:
-			n.endQuarantine()
+			n.maybeEndQuarantine()
 			if n.empty.Load() && !n.isEmpty() {
-				n.wake()
+				n.wakeMembership()
 			}
 		case <-n.ctx.Done():
 			return
@@ -114,30 +115,33 @@ func (n *Node) watchLeadership() {
 	}
 }
 
-// neededAfter is for how many election timeouts nobody leads before a node that lacks messages stands, too.
-const neededAfter = 4
+// leaderlessTimeouts is the number of election timeouts without a leader after which a node with
+// missing messages may also run for election.
+const leaderlessTimeouts = 4
 
-// handOn has the others get the log of a node that lacks messages, and one of them lead: it tries until that is done, or this node has all
-// messages again.
-func (n *Node) handOn() {
-	if n.handing.Swap(true) {
+// yieldLeadership starts a background leadership transfer, which first replicates this node's log
+// to the successor. watchLeadership keeps calling it while this node leads with messages missing
+// from its state.
+func (n *Node) yieldLeadership() {
+	if n.transferCtx.Swap(true) {
 		return
 	}
 	n.spawn(func() {
-		defer n.handing.Store(false)
-		ctx, cancel := context.WithTimeout(n.ctx, changeLimit)
+		defer n.transferCtx.Store(false)
+		ctx, cancel := context.WithTimeout(n.ctx, configChangeTimeout)
 		defer cancel()
 		if err := n.TransferLeadership(ctx); err != nil {
-			n.log.Debug("this node leads without serving clients, and could not hand that on", "error", err)
+			n.log.Debug("leader with missing messages failed to transfer leadership", "error", err)
 			select {
-			case <-time.After(n.config.Timing.Heartbeat): // nobody has answered yet in this term, or nobody may
+			// Back off: no follower has responded in this term yet, or none may lead.
+			case <-time.After(n.config.Timing.Heartbeat):
 			case <-n.ctx.Done():
 			}
 		}
 	})
 }
 
-func (n *Node) noteLeadership(now Leadership) {
+func (n *Node) publishLeadership(now Leadership) {
 	n.leaderMu.Lock()
 	before := n.leader
 	if now == before {
@@ -153,18 +157,19 @@ func (n *Node) noteLeadership(now Leadership) {
 	}
 	switch {
 	case now.Local:
-		n.log.Info("this node leads", "term", now.Term)
+		n.log.Info("became leader", "term", now.Term)
 	case before.Local:
-		n.log.Warn("this node leads no more", "term", now.Term)
+		n.log.Warn("lost leadership", "term", now.Term)
 	case now.Server != "" && (now.Server != before.Server || now.Term != before.Term):
 		n.log.Info("following a leader", "leader", nodeIDOf(now.Server), "term", now.Term)
 	case now.Server == "" && before.Server != "":
 		n.log.Info("no leader is known", "term", now.Term)
 	}
-	n.wake()
+	n.wakeMembership()
 }
 
-// LeaseValid reports whether a majority was heard of within the lease, by the monotonic clock (rule 10).
+// LeaseValid reports whether this node is the leader and has heard from a majority within the lease
+// timeout, measured by the monotonic clock (rule 10).
 func (n *Node) LeaseValid() bool {
 	if n.raft.State() != raft.Leader {
 		return false
@@ -172,8 +177,8 @@ func (n *Node) LeaseValid() bool {
 	return n.hasMajority(n.raft.CurrentTerm(), time.Now().Add(-n.config.Timing.Lease))
 }
 
-// hasMajority reports whether a majority of the voters, this node included, answered calls of a term that were not sent
-// before a time.
+// hasMajority reports whether a majority of the voters, counting this node, answered an RPC of the
+// given term that was sent at or after since.
 func (n *Node) hasMajority(term uint64, since time.Time) bool {
 	voters, heard := 0, 0
 	for _, s := range n.configuration() {
@@ -181,18 +186,20 @@ func (n *Node) hasMajority(term uint64, since time.Time) bool {
 			continue
 		}
 		voters++
-		if string(s.ID) == n.server || n.transport.contacted(s.ID, term, since) {
+		if string(s.ID) == n.server || n.transport.Contacted(s.ID, term, since) {
 			heard++
 		}
 	}
 	return heard > voters/2
 }
 
-// VerifyLeader returns nil once a majority has confirmed, after the call, that this node still leads. To raft an answer counts
-// that arrives after the call, also if the follower gave it long before; here only those to what was sent after it.
+// VerifyLeader returns nil once a majority has confirmed, after the call began, that this node is
+// still the leader. It counts only responses to RPCs sent after the call began. Raft's own check
+// also counts delayed responses to earlier RPCs.
 func (n *Node) VerifyLeader(ctx context.Context) error {
 	for began := time.Now(); ; {
-		err := n.wait(ctx, func() raft.Future { return n.raft.VerifyLeader() }) // sends heartbeats at once
+		// Raft's VerifyLeader sends heartbeats immediately.
+		err := n.callRaft(ctx, func() raft.Future { return n.raft.VerifyLeader() })
 		if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) {
 			return fmt.Errorf("%w (%v)", ErrNotWritten, err)
 		}
@@ -202,10 +209,12 @@ func (n *Node) VerifyLeader(ctx context.Context) error {
 	}
 }
 
-// wait calls raft and waits for the future, neither of which knows a context.
-func (n *Node) wait(ctx context.Context, call func() raft.Future) error {
+// callRaft runs call and waits for its future. It returns early if ctx ends or the node closes,
+// which Raft's API does not support itself.
+func (n *Node) callRaft(ctx context.Context, call func() raft.Future) error {
 	n.calls.Add(1)
-	if n.ctx.Err() != nil { // looked at after the call was counted, as Close counts after the end of ctx
+	// Check after incrementing: Close cancels n.ctx first and then waits for the counter.
+	if n.ctx.Err() != nil {
 		n.calls.Add(-1)
 		return ErrClosed
 	}
@@ -213,7 +222,7 @@ func (n *Node) wait(ctx context.Context, call func() raft.Future) error {
 	go func() {
 		defer n.calls.Add(-1)
 		future := call()
-		endWith(future, n.ended)
+		resolveOnShutdown(future, n.raftStopped)
 		done <- future.Error()
 	}()
 	select {
@@ -229,8 +238,8 @@ func (n *Node) wait(ctx context.Context, call func() raft.Future) error {
 	}
 }
 
-// Barrier returns nil once everything committed before the call is applied here; on a follower it first asks the
-// leader for its applied index. It serves reads on any node.
+// Barrier returns nil once this node has applied everything that was committed before the call. A
+// follower asks the leader for its applied index first. This allows consistent reads on any node.
 func (n *Node) Barrier(ctx context.Context) error {
 	for {
 		change := n.LeadershipChanged()
@@ -242,18 +251,18 @@ func (n *Node) Barrier(ctx context.Context) error {
 			index, err = n.readIndex(ctx)
 		case l.Server != "":
 			var r reply
-			r, err = n.ask(ctx, l.Server, request{Op: opReadIndex})
+			r, err = n.sendRequest(ctx, l.Server, request{Op: opReadIndex})
 			index = r.Index
 		default:
 			err = ErrNoLeader
 		}
 		if err == nil {
-			if n.machine.wait(index, ctx.Done()) {
+			if n.machine.waitApplied(index, ctx.Done()) {
 				return nil
 			}
 			return ctx.Err()
 		}
-		select { // another leader may answer
+		select { // retry: another leader may answer
 		case <-change:
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
@@ -264,15 +273,16 @@ func (n *Node) Barrier(ctx context.Context) error {
 	}
 }
 
-// readIndex returns the index of the last command this leader has applied, sure that it led after the call began and
-// that everything of earlier terms is applied. Everything acknowledged to anybody before the call is at or below it.
+// readIndex returns the index of the last command that this leader has applied, after confirming
+// that it is still the leader and has applied all entries of earlier terms. Every entry
+// acknowledged before the call is at or below that index.
 func (n *Node) readIndex(ctx context.Context) (uint64, error) {
 	term := n.raft.CurrentTerm()
 	if n.raft.State() != raft.Leader {
 		return 0, ErrNotWritten
 	}
 	if n.barrierTerm.Load() != term {
-		if err := n.wait(ctx, func() raft.Future { return n.raft.Barrier(0) }); err != nil {
+		if err := n.callRaft(ctx, func() raft.Future { return n.raft.Barrier(0) }); err != nil {
 			return 0, err
 		}
 		n.barrierTerm.Store(term)
@@ -281,47 +291,53 @@ func (n *Node) readIndex(ctx context.Context) (uint64, error) {
 	return index, n.VerifyLeader(ctx)
 }
 
-// TransferLeadership hands leadership to the best follower; pause proposing first.
+// TransferLeadership transfers leadership to the most up-to-date reachable voter. The caller should
+// stop proposing first.
 func (n *Node) TransferLeadership(ctx context.Context) error {
-	var there []raft.ServerID
+	var reachable []raft.ServerID
 	absent := false
 	term, since := n.raft.CurrentTerm(), time.Now().Add(-n.config.Timing.Heartbeat)
 	for _, s := range n.Voters() {
 		switch {
 		case s == n.server:
-		case n.transport.contacted(raft.ServerID(s), term, since):
-			there = append(there, raft.ServerID(s))
+		case n.transport.Contacted(raft.ServerID(s), term, since):
+			reachable = append(reachable, raft.ServerID(s))
 		default:
 			absent = true
 		}
 	}
-	if len(there) == 0 {
-		return fmt.Errorf("hand leadership over: %w", errNobodyThere)
+	if len(reachable) == 0 {
+		return fmt.Errorf("transfer leadership: %w", errNoReachableVoter)
 	}
-	slices.SortStableFunc(there, func(a, b raft.ServerID) int { return cmp.Compare(n.transport.lastLog(b), n.transport.lastLog(a)) })
+	slices.SortStableFunc(reachable, func(a, b raft.ServerID) int {
+		return cmp.Compare(n.transport.FollowerLastIndex(b), n.transport.FollowerLastIndex(a))
+	})
 	var transfers []func() raft.Future
 	if !absent {
-		transfers = append(transfers, n.raft.LeadershipTransfer) // to whom raft knows to be furthest
+		// With all voters reachable, let Raft choose the most up-to-date one first.
+		transfers = append(transfers, n.raft.LeadershipTransfer)
 	}
-	for _, id := range there {
+	for _, id := range reachable {
 		transfers = append(transfers, func() raft.Future { return n.raft.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
 	}
 	var err error
-	for _, transfer := range transfers { // one that lacks messages refuses
-		if err = n.transfer(ctx, transfer); err == nil {
+	// A follower with missing messages refuses, so try each in turn.
+	for _, transfer := range transfers {
+		if err = n.tryTransfer(ctx, transfer); err == nil {
 			return nil
 		}
-		if ctx.Err() != nil || !n.leads() {
+		if ctx.Err() != nil || !n.isLeader() {
 			break
 		}
 	}
-	return fmt.Errorf("hand leadership over: %w", err)
+	return fmt.Errorf("transfer leadership: %w", err)
 }
 
-// transfer waits for the end of the transfer before, which raft answers a moment earlier.
-func (n *Node) transfer(ctx context.Context, call func() raft.Future) error {
+// tryTransfer runs a leadership transfer, retrying while the previous one is still in progress.
+// Raft resolves a transfer's future slightly before it accepts the next transfer.
+func (n *Node) tryTransfer(ctx context.Context, call func() raft.Future) error {
 	for {
-		err := n.wait(ctx, call)
+		err := n.callRaft(ctx, call)
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			return err
 		}
@@ -333,4 +349,4 @@ func (n *Node) transfer(ctx context.Context, call func() raft.Future) error {
 	}
 }
 
-var errNobodyThere = errors.New("no other voter answers")
+var errNoReachableVoter = errors.New("no other voter is reachable")

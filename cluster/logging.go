@@ -9,8 +9,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger passes raft's log on. An operator sees what this package says of elections, joins and damage; raft's
-// own lines are for debugging, except errors that are not merely another node being away.
+// Raft returns an hclog.Logger that forwards Raft's output to log. Errors become warnings, unless
+// they only mean that a peer is unreachable. Everything else is logged at debug level, because
+// package cluster logs elections, membership changes and corruption itself.
 func raftLogger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
 	l.RegisterSink(raftSink{log.With("from", "raft")})
@@ -19,15 +20,16 @@ func raftLogger(log *slog.Logger) hclog.Logger {
 
 type raftSink struct{ log *slog.Logger }
 
-// expected begins errors that raft logs in the ordinary course of a peer's absence or an election.
-var expected = []string{"failed to heartbeat", "failed to appendEntries", "failed to make requestVote", "failed to pipeline",
+// routineErrors holds the prefixes of the errors that Raft logs during a normal election or while a
+// peer is down.
+var routineErrors = []string{"failed to heartbeat", "failed to appendEntries", "failed to make requestVote", "failed to pipeline",
 	"peer has newer term", "failed to start pipeline", "peer ", "error while", "failed to accept"}
 
 func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	if level >= hclog.Error {
 		to = slog.LevelWarn
-		for _, e := range expected {
+		for _, e := range routineErrors {
 			if strings.HasPrefix(msg, e) {
 				to = slog.LevelDebug
 			}
@@ -36,7 +38,7 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	s.log.Log(context.Background(), to, msg, args...)
 }
 
-// debugWriter passes lines of a log.Logger on at debug level.
+// debugWriter logs each write at debug level.
 type debugWriter struct{ log *slog.Logger }
 
 func (w debugWriter) Write(p []byte) (int, error) {

@@ -11,28 +11,30 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// machine stands between raft and the state machine. It counts what is applied and lets others wait for an index:
-// raft's own applied index runs ahead, it is that of entries handed over.
+// machine wraps the state machine for Raft. It tracks the applied index and lets goroutines wait
+// for it. Raft's own applied index runs ahead, because it counts entries when they are queued for
+// the state machine.
 type machine struct {
-	fsm     raft.FSM
-	observe func(time.Duration) // may be nil
-	report  func() Report
-	fatal   func(error)
-	newest  func() uint64 // index of the newest snapshot
+	fsm            raft.FSM
+	observe        func(time.Duration) // may be nil
+	report         func() Report
+	fatal          func(error)
+	newestSnapshot func() uint64 // returns the index of the newest snapshot
 
-	progress func() Progress // of a restore; may be nil
+	progress func() Progress // returns the progress of a restore; may be nil
 	log      *slog.Logger
 
-	await  func(index uint64) bool // until an entry is synced here, false when it never will be; see leaderLog
-	halted bool                    // an entry was not applied for that reason; used by raft's goroutine for the state machine
+	// waitSynced blocks until the entry is fsynced locally, and returns false if it never will be. A leader commits entries before its own fsync has finished.
+	waitSynced func(index uint64) bool
+	halted     bool // waitSynced has failed; used only on Raft's FSM goroutine
 
-	restored func() // a snapshot of the leader's was restored
+	onInstall func() // called after restoring a snapshot sent by the leader
 
-	bytes   atomic.Int64  // of entries applied since the last snapshot began
-	applied atomic.Uint64 // last command applied
-	waiting atomic.Int32
+	logBytes atomic.Int64  // log bytes applied since the last snapshot began
+	applied  atomic.Uint64 // index of the last applied command
+	waiting  atomic.Int32
 
-	replaced atomic.Bool // a snapshot of the leader's has taken the place of what was restored at the start
+	replaced atomic.Bool // a snapshot from the leader has replaced the state restored at startup
 
 	mu      sync.Mutex // guards changed
 	changed chan struct{}
@@ -43,10 +45,10 @@ var (
 	_ raft.ConfigurationStore = (*machine)(nil)
 )
 
-var errHalted = errors.New("the log has failed; restart the node once the disk is sound")
+var errHalted = errors.New("the Raft log store has failed; restart the node once the disk is healthy")
 
 func (m *machine) Apply(l *raft.Log) any {
-	if m.halted = m.halted || !m.await(l.Index); m.halted {
+	if m.halted = m.halted || !m.waitSynced(l.Index); m.halted {
 		return errHalted
 	}
 	began := time.Now()
@@ -57,7 +59,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	if err, failed := result.(error); failed {
 		m.fatal(err)
 	}
-	m.bytes.Add(int64(len(l.Data)))
+	m.logBytes.Add(int64(len(l.Data)))
 	m.advance(l.Index)
 	return result
 }
@@ -75,7 +77,8 @@ func (m *machine) advance(index uint64) {
 	}
 }
 
-// StoreConfiguration makes a snapshot possible after a change of membership without traffic (rule 16).
+// StoreConfiguration implements raft.ConfigurationStore. Without it, Raft refuses to take a
+// snapshot between a membership change and the next command (rule 16).
 func (m *machine) StoreConfiguration(index uint64, c raft.Configuration) {
 	if s, ok := m.fsm.(raft.ConfigurationStore); ok {
 		s.StoreConfiguration(index, c)
@@ -86,29 +89,29 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.halted {
 		return nil, errHalted
 	}
-	m.bytes.Store(0)
+	m.logBytes.Store(0)
 	return m.fsm.Snapshot()
 }
 
-// Restore is raft's, of a snapshot that the leader sent.
+// Restore is called by Raft to install a snapshot from the leader.
 func (m *machine) Restore(r io.ReadCloser) error {
 	m.replaced.Store(true)
-	err := m.restore(r, m.newest())
+	err := m.restore(r, m.newestSnapshot())
 	if err == nil {
-		m.restored()
+		m.onInstall()
 	}
 	return err
 }
 
-// restore restores a snapshot that was taken at an index.
+// restore replaces the state with a snapshot that was taken at index.
 func (m *machine) restore(r io.ReadCloser, index uint64) error {
-	done := m.tellRestore()
+	done := m.logRestore()
 	err := m.fsm.Restore(r)
 	done(err)
 	if err != nil {
 		return err
 	}
-	m.bytes.Store(0)
+	m.logBytes.Store(0)
 	if m.report != nil {
 		index = m.report().AppliedIndex
 	}
@@ -116,8 +119,8 @@ func (m *machine) restore(r io.ReadCloser, index uint64) error {
 	return nil
 }
 
-// wait returns true once the index is applied, false when done closes first.
-func (m *machine) wait(index uint64, done <-chan struct{}) bool {
+// waitApplied returns true once index is applied, or false if done is closed first.
+func (m *machine) waitApplied(index uint64, done <-chan struct{}) bool {
 	m.waiting.Add(1)
 	defer m.waiting.Add(-1)
 	for {

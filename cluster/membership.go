@@ -12,62 +12,63 @@ import (
 )
 
 const (
-	membershipTick = 250 * time.Millisecond
-	changeLimit    = 5 * time.Second // for one change of the configuration
-	inquiryLimit   = time.Second
+	membershipTick      = 250 * time.Millisecond
+	configChangeTimeout = 5 * time.Second // for one Raft configuration change
+	probeTimeout        = time.Second
 )
 
-// inquiry asks a node that is to be taken in how it is, while the membership loop goes on: one that cannot be reached holds up no other.
-type inquiry struct {
+// statusProbe is a status request to a joining node. It runs in the background, so that an
+// unreachable node does not delay the membership loop.
+type statusProbe struct {
 	began     time.Time
-	committed uint64     // what this node knew to be committed then
-	answer    chan reply // capacity 1; closed when there is none to come
+	committed uint64     // the commit index when the probe started
+	reply     chan reply // capacity 1; closed when the probe ends
 }
 
-// wake makes the membership loop look again.
-func (n *Node) wake() {
+// wakeMembership triggers another pass of the membership loop.
+func (n *Node) wakeMembership() {
 	select {
-	case n.woken <- struct{}{}:
+	case n.membershipChanged <- struct{}{}:
 	default:
 	}
 }
 
-// keepMembership follows gossip: it keeps the book, tells the others of this node, forms the cluster, and on the leader
-// takes new nodes in.
-func (n *Node) keepMembership() {
+// runMembership is the membership loop. It copies gossip into the address book, advertises this
+// node's metadata, bootstraps the cluster and, on the leader, adds new members.
+func (n *Node) runMembership() {
 	tick := time.NewTicker(membershipTick)
 	defer tick.Stop()
 	changed := n.discovery.Changed()
 	told, waiting, strangers := n.Self(), "", ""
 	committed := uint64(0)
 	for {
-		n.book.gossip(n.discovery.Members())
+		n.book.SetAlive(n.discovery.Members())
 		if now := n.Self(); now != told {
 			if err := n.discovery.Update(now); err != nil {
-				n.log.Debug("telling the others of this node failed", "error", err)
+				n.log.Debug("failed to update gossip metadata", "error", err)
 			} else {
 				told = now
 			}
 		}
 		if n.empty.Load() {
 			if err := n.maybeBootstrap(); err != nil {
-				n.log.Error("cannot form the cluster", "error", err)
+				n.log.Error("failed to bootstrap the cluster", "error", err)
 			}
-			waiting = n.tellWaiting(waiting)
+			waiting = n.logWaiting(waiting)
 		}
-		strangers = n.tellStrangers(strangers)
+		strangers = n.logForeignNodes(strangers)
 		n.committed.Store(committed)
-		committed = n.transport.heard.Load()
+		committed = n.transport.leaderCommit.Load()
 		if n.Leadership().Local {
 			committed = n.raft.CommitIndex()
-			n.takeIn()
+			n.addMembers()
 		}
 		select {
 		case _, open := <-changed:
 			if !open {
 				changed = nil
 			}
-		case <-n.woken:
+		case <-n.membershipChanged:
 		case <-tick.C:
 		case <-n.ctx.Done():
 			return
@@ -75,39 +76,44 @@ func (n *Node) keepMembership() {
 	}
 }
 
-// tellStrangers says which nodes of other clusters gossip has brought here, whenever that is not what was told before; it returns what is told
-// now. Whoever starts nodes alone first, and then has them join each other, has several clusters, each of which serves clients.
-func (n *Node) tellStrangers(told string) string {
+// logForeignNodes warns about gossip peers that belong to another cluster. It logs only if the list
+// differs from previous, and returns the current list. This happens when nodes are first started
+// standalone and later pointed at each other: each remains its own cluster and serves clients.
+func (n *Node) logForeignNodes(told string) string {
 	mine := n.ClusterID()
-	var here []string
-	for _, m := range n.book.present() {
+	var nodeIDs []string
+	for _, m := range n.book.Alive() {
 		if mine != "" && m.ClusterID != "" && m.ClusterID != mine {
-			here = append(here, m.NodeID)
+			nodeIDs = append(nodeIDs, m.NodeID)
 		}
 	}
-	now := strings.Join(here, " ")
+	now := strings.Join(nodeIDs, " ")
 	if now != told && now != "" {
-		n.log.Warn("these nodes belong to another cluster, and clusters never merge; to have a node join this one, start it with an empty data directory",
+		n.log.Warn("found nodes of another cluster, and clusters never merge; to add such a node to this "+
+			"cluster, start it with an empty data directory",
 			"nodes", now, "cluster", mine)
 	}
 	return now
 }
 
-// takeIn makes one step for each node that waits: new → non-voter → (the server it replaces goes) → voter.
-func (n *Node) takeIn() {
-	maps.DeleteFunc(n.inquiries, func(_ string, q *inquiry) bool { return time.Since(q.began) > 2*inquiryLimit }) // it may be another node by now
-	for _, m := range n.book.present() {
+// addMembers advances each joining node by one step. A new node is added as a non-voter; once it
+// has caught up, the server it replaces (if any) is removed and it becomes a voter.
+func (n *Node) addMembers() {
+	// Discard old probes, because the node may have changed since it answered.
+	maps.DeleteFunc(n.probes, func(_ string, q *statusProbe) bool { return time.Since(q.began) > 2*probeTimeout })
+	for _, m := range n.book.Alive() {
 		if n.ctx.Err() != nil {
 			return
 		}
 		switch server := n.find(m.Server); {
 		case m.Server == n.server:
 		case server == nil:
-			if n.waits(m) {
-				n.replace(m, raft.Nonvoter) // one that is lost again before it votes would else leave a member each time
-				n.log.Info("taking a new node in", "node", m.NodeID, "raft", m.Raft)
-				n.change("take in "+m.NodeID, func() raft.Future {
-					return n.raft.AddNonvoter(raft.ServerID(m.Server), raft.ServerAddress(m.Server), 0, changeLimit)
+			if n.wantsToJoin(m) {
+				// Remove earlier non-voters with this node ID. A node that repeatedly loses its data before its promotion would otherwise leave a member behind each time.
+				n.removeReplaced(m, raft.Nonvoter)
+				n.log.Info("adding a new node as a non-voter", "node", m.NodeID, "raft", m.Raft)
+				n.changeConfiguration("take in "+m.NodeID, func() raft.Future {
+					return n.raft.AddNonvoter(raft.ServerID(m.Server), raft.ServerAddress(m.Server), 0, configChangeTimeout)
 				})
 			}
 		case server.Suffrage == raft.Nonvoter:
@@ -116,37 +122,38 @@ func (n *Node) takeIn() {
 	}
 }
 
-// inquire asks a node, or returns what it has answered since, and what was committed when it was asked; ok is false when there is no
-// answer yet.
-func (n *Node) inquire(server string) (r reply, committed uint64, ok bool) {
-	q := n.inquiries[server]
+// pollStatus starts a status probe of the server unless one exists, without blocking. If the probe
+// has been answered, it returns the reply, the commit index at the probe's start, and true.
+func (n *Node) pollStatus(server string) (r reply, committed uint64, ok bool) {
+	q := n.probes[server]
 	if q == nil {
-		q = &inquiry{began: time.Now(), committed: n.committed.Load(), answer: make(chan reply, 1)}
-		n.inquiries[server] = q
+		q = &statusProbe{began: time.Now(), committed: n.committed.Load(), reply: make(chan reply, 1)}
+		n.probes[server] = q
 		n.spawn(func() {
-			defer close(q.answer)
-			ctx, cancel := context.WithTimeout(n.ctx, inquiryLimit)
+			defer close(q.reply)
+			ctx, cancel := context.WithTimeout(n.ctx, probeTimeout)
 			defer cancel()
-			if r, err := n.ask(ctx, server, request{Op: opStatus}); err == nil {
-				q.answer <- r
+			if r, err := n.sendRequest(ctx, server, request{Op: opStatus}); err == nil {
+				q.reply <- r
 			}
 		})
 	}
 	select {
-	case r, ok = <-q.answer:
-		delete(n.inquiries, server)
+	case r, ok = <-q.reply:
+		delete(n.probes, server)
 	default:
 	}
 	return r, q.committed, ok
 }
 
-// waits asks a node that gossip calls empty whether it still is, and makes it belong to this cluster. A node that was
-// removed is not empty and does not come back by itself.
-func (n *Node) waits(m Member) bool {
+// wantsToJoin confirms with a status probe that a node gossiped as empty is still empty. The
+// probe's handshake also makes the node adopt this cluster's ID. A removed node is not empty, so it
+// never rejoins by itself.
+func (n *Node) wantsToJoin(m Member) bool {
 	if !m.Empty || m.ClusterID != "" && m.ClusterID != n.ClusterID() {
 		return false
 	}
-	r, _, ok := n.inquire(m.Server)
+	r, _, ok := n.pollStatus(m.Server)
 	return ok && r.Member.Empty
 }
 
@@ -159,36 +166,39 @@ func (n *Node) find(server string) *raft.Server {
 	return nil
 }
 
-// promote makes a non-voter a voter once it has caught up (see CaughtUp); AddVoter itself would not wait for that. The server
-// whose node id it took over goes first, so that no majority ever needs one node more.
+// promote makes a non-voter a voter once it has caught up (see CaughtUp), which Raft's AddVoter
+// does not wait for. The old server with the same node ID is removed first, so that the quorum size
+// never grows during a replacement.
 func (n *Node) promote(m Member) {
-	r, committed, ok := n.inquire(m.Server)
+	r, committed, ok := n.pollStatus(m.Server)
 	if !ok || committed == 0 || r.LastIndex < committed || r.CommitIndex+1024 < committed || r.Quarantined != "" {
 		return
 	}
-	if !n.replace(m, raft.Voter, raft.Nonvoter) {
+	if !n.removeReplaced(m, raft.Voter, raft.Nonvoter) {
 		return
 	}
-	if n.change("make "+m.NodeID+" a voter", func() raft.Future {
-		return n.raft.AddVoter(raft.ServerID(m.Server), raft.ServerAddress(m.Server), 0, changeLimit)
+	if n.changeConfiguration("make "+m.NodeID+" a voter", func() raft.Future {
+		return n.raft.AddVoter(raft.ServerID(m.Server), raft.ServerAddress(m.Server), 0, configChangeTimeout)
 	}) {
-		n.log.Info("a node has caught up and votes", "node", m.NodeID)
+		n.log.Info("promoted a caught-up node to voter", "node", m.NodeID)
 	}
 }
 
-// replace removes the servers whose node id a new one took over; false when one of them is there, or stays.
-func (n *Node) replace(m Member, which ...raft.ServerSuffrage) bool {
+// removeReplaced removes the other servers that have m's node ID and one of the given suffrages. It
+// returns false if one of them is still running or cannot be removed.
+func (n *Node) removeReplaced(m Member, suffrages ...raft.ServerSuffrage) bool {
 	for _, s := range n.configuration() {
-		if string(s.ID) == m.Server || nodeIDOf(string(s.ID)) != m.NodeID || !slices.Contains(which, s.Suffrage) {
+		if string(s.ID) == m.Server || nodeIDOf(string(s.ID)) != m.NodeID || !slices.Contains(suffrages, s.Suffrage) {
 			continue
 		}
-		if string(s.ID) == n.server || n.book.isAlive(string(s.ID)) && n.answers(n.ctx, string(s.ID)) {
-			n.twins.Write(n.log, "a second node was started under a node id that is taken: stop it, remove it with warren cluster remove, and start it "+
-				"with another --node-id and an empty data directory", "node", m.NodeID, "second", m.Raft)
+		if string(s.ID) == n.server || n.book.IsAlive(string(s.ID)) && n.isReachable(n.ctx, string(s.ID)) {
+			n.duplicateIDLog.Write(n.log, "a second node was started with a node ID that is in use; stop it, remove it with "+
+				"warren cluster remove, and restart it with a different --node-id and an empty data "+
+				"directory", "node", m.NodeID, "second", m.Raft)
 			return false
 		}
-		n.log.Info("removing a server that was replaced", "node", m.NodeID, "server", s.ID)
-		if !n.change("remove the replaced "+m.NodeID, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, changeLimit) }) {
+		n.log.Info("removing a replaced server", "node", m.NodeID, "server", s.ID)
+		if !n.changeConfiguration("remove the replaced "+m.NodeID, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, configChangeTimeout) }) {
 			return false
 		}
 	}
@@ -196,38 +206,38 @@ func (n *Node) replace(m Member, which ...raft.ServerSuffrage) bool {
 }
 
 func (n *Node) reachable(ctx context.Context, server string) bool {
-	_, err := n.ask(ctx, server, request{Op: opStatus})
+	_, err := n.sendRequest(ctx, server, request{Op: opStatus})
 	return err == nil
 }
 
-func (n *Node) change(what string, call func() raft.Future) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, changeLimit)
+func (n *Node) changeConfiguration(what string, call func() raft.Future) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, configChangeTimeout)
 	defer cancel()
-	if err := n.wait(ctx, call); err != nil {
+	if err := n.callRaft(ctx, call); err != nil {
 		n.log.Warn("could not "+what, "error", err)
 		return false
 	}
 	return true
 }
 
-// Remove takes a member out of the cluster by node id. Leader only.
+// Remove removes the member with the given node ID from the cluster. It works only on the leader.
 func (n *Node) Remove(ctx context.Context, nodeID string) error {
 	if !n.Leadership().Local {
 		return fmt.Errorf("remove %s: %w", nodeID, ErrNotWritten)
 	}
-	servers := n.named(ctx, nodeID)
+	servers := n.serversToRemove(ctx, nodeID)
 	for _, s := range servers {
 		if string(s.ID) == n.server {
-			return fmt.Errorf("remove %s: it leads; stop or restart it, then remove it once another node leads", nodeID)
+			return fmt.Errorf("remove %s: the node is the leader; stop or restart it, then remove it once another node leads", nodeID)
 		}
-		if s.Suffrage == raft.Voter && !n.canSpare(ctx, s.ID) {
-			return fmt.Errorf("remove %s: too few of the other nodes answer, so nobody could lead without it; "+
-				"bring them back or remove those first that are gone", nodeID)
+		if s.Suffrage == raft.Voter && !n.hasQuorumWithout(ctx, s.ID) {
+			return fmt.Errorf("remove %s: too few of the remaining nodes are reachable to form a majority without "+
+				"it; restart the unreachable nodes or remove them first", nodeID)
 		}
-		if err := n.wait(ctx, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, changeLimit) }); err != nil {
+		if err := n.callRaft(ctx, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, configChangeTimeout) }); err != nil {
 			return fmt.Errorf("remove %s: %w", nodeID, err)
 		}
-		n.log.Warn("a node was removed from the cluster on command", "node", nodeID, "server", s.ID)
+		n.log.Warn("removed a node from the cluster on request", "node", nodeID, "server", s.ID)
 	}
 	if len(servers) == 0 {
 		return fmt.Errorf("remove %s: no such member", nodeID)
@@ -235,16 +245,16 @@ func (n *Node) Remove(ctx context.Context, nodeID string) error {
 	return nil
 }
 
-// named returns the servers that are meant by a node id. When a second node was started under an id that is taken, it is that one, not the
-// voter, unless that one is gone.
-func (n *Node) named(ctx context.Context, nodeID string) []raft.Server {
+// serversToRemove returns the servers that Remove should remove for a node ID. If the ID is
+// duplicated, it spares a running voter and returns the others.
+func (n *Node) serversToRemove(ctx context.Context, nodeID string) []raft.Server {
 	var all, others []raft.Server
 	for _, s := range n.configuration() {
 		if nodeIDOf(string(s.ID)) != nodeID {
 			continue
 		}
 		all = append(all, s)
-		if s.Suffrage != raft.Voter || string(s.ID) != n.server && !n.book.isAlive(string(s.ID)) && !n.answers(ctx, string(s.ID)) {
+		if s.Suffrage != raft.Voter || string(s.ID) != n.server && !n.book.IsAlive(string(s.ID)) && !n.isReachable(ctx, string(s.ID)) {
 			others = append(others, s)
 		}
 	}
@@ -254,37 +264,38 @@ func (n *Node) named(ctx context.Context, nodeID string) []raft.Server {
 	return all
 }
 
-func (n *Node) answers(ctx context.Context, server string) bool {
+func (n *Node) isReachable(ctx context.Context, server string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	return n.reachable(ctx, server)
 }
 
-// canSpare reports whether a majority of the other voters answers; it waits two heartbeat timeouts for that at the most. raft counts by the new
-// configuration at once: without a majority of it, it could neither commit the change nor take it back.
-func (n *Node) canSpare(ctx context.Context, server raft.ServerID) bool {
+// hasQuorumWithout reports whether a majority of the voters other than server responds within two
+// heartbeat timeouts. Raft switches to a new configuration immediately, so without such a majority
+// it could neither commit the removal nor undo it.
+func (n *Node) hasQuorumWithout(ctx context.Context, server raft.ServerID) bool {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, 2*n.config.Timing.Heartbeat)
 	defer cancel()
-	look := time.NewTicker(n.config.Timing.Heartbeat / 20)
-	defer look.Stop()
+	tick := time.NewTicker(n.config.Timing.Heartbeat / 20)
+	defer tick.Stop()
 	for {
-		voters, there := 0, 0
+		voters, reachable := 0, 0
 		term := n.raft.CurrentTerm()
 		for _, s := range n.configuration() {
 			if s.Suffrage != raft.Voter || s.ID == server {
 				continue
 			}
 			voters++
-			if string(s.ID) == n.server || n.transport.contacted(s.ID, term, began) {
-				there++
+			if string(s.ID) == n.server || n.transport.Contacted(s.ID, term, began) {
+				reachable++
 			}
 		}
-		if there > voters/2 {
+		if reachable > voters/2 {
 			return true
 		}
 		select {
-		case <-look.C:
+		case <-tick.C:
 		case <-ctx.Done():
 			return false
 		}

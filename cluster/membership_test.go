@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-func TestRule04NodesComeBackUnderNewAddresses(t *testing.T) {
+func TestRule04NodesRestartAtNewAddresses(t *testing.T) {
 	configs := threeConfigs(t)
 	nodes := startThree(t, configs)
 	leader := leaderOf(t, nodes)
@@ -21,7 +21,7 @@ func TestRule04NodesComeBackUnderNewAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster := leader.ClusterID()
-	eventually(t, "everybody's entry", func() bool {
+	eventually(t, "all nodes to apply the entry", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.fsm.all()) != 1 })
 	})
 	for _, n := range nodes {
@@ -36,10 +36,10 @@ func TestRule04NodesComeBackUnderNewAddresses(t *testing.T) {
 	}
 	began := time.Now()
 	leaderOf(t, nodes)
-	t.Logf("a leader after %v", time.Since(began))
+	t.Logf("leader elected after %v", time.Since(began))
 	for _, n := range nodes {
 		if err := n.Barrier(t.Context()); err != nil || !slices.Equal(n.fsm.all(), []string{"kept"}) || n.ClusterID() != cluster {
-			t.Errorf("%s: %v %v cluster %s", n.fixed.NodeID, n.fsm.all(), err, n.ClusterID())
+			t.Errorf("%s after the restart: entries %v, barrier error %v, cluster %s", n.static.NodeID, n.fsm.all(), err, n.ClusterID())
 		}
 	}
 }
@@ -47,20 +47,20 @@ func TestRule04NodesComeBackUnderNewAddresses(t *testing.T) {
 func TestRule23OnlyTheCompleteSetBootstraps(t *testing.T) {
 	configs := threeConfigs(t)
 	a, b := start(t, configs[2]), start(t, configs[1])
-	eventually(t, "the two to meet", func() bool { return len(a.book.present()) == 2 && len(b.book.present()) == 2 })
+	eventually(t, "the two nodes to discover each other", func() bool { return len(a.book.Alive()) == 2 && len(b.book.Alive()) == 2 })
 	for range 4 {
 		<-time.After(membershipTick)
 		if a.ClusterID() != "" || b.ClusterID() != "" {
-			t.Fatal("two of three formed a cluster")
+			t.Fatal("two of three expected nodes formed a cluster")
 		}
 	}
 	c := start(t, configs[0])
 	leaderOf(t, []*testNode{a, b, c})
 	if a.ClusterID() == "" || a.ClusterID() != b.ClusterID() || b.ClusterID() != c.ClusterID() {
-		t.Error("not one cluster")
+		t.Error("the nodes do not share one cluster ID")
 	}
-	if len(c.identity.get().Founders) != 3 || len(a.identity.get().Founders) != 0 || len(b.identity.get().Founders) != 0 {
-		t.Error("not the smallest id has bootstrapped")
+	if len(c.identity.Get().Founders) != 3 || len(a.identity.Get().Founders) != 0 || len(b.identity.Get().Founders) != 0 {
+		t.Error("want only the node with the smallest ID to bootstrap")
 	}
 }
 
@@ -70,25 +70,25 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	a := start(t, Config{NodeID: "a", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: gossip[0], BootstrapExpect: 1})
 	c := Config{NodeID: "b", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: gossip[1], BootstrapExpect: 1}
 	b := start(t, c)
-	eventually(t, "both to lead", func() bool { return a.Leadership().Local && b.Leadership().Local })
+	eventually(t, "both nodes to lead", func() bool { return a.Leadership().Local && b.Leadership().Local })
 	b.stop(t)
 	c.Join = gossip
 	b = start(t, c)
-	eventually(t, "the two to meet", func() bool { return len(a.book.present()) == 2 && len(b.book.present()) == 2 })
-	eventually(t, "b to lead its own", func() bool { return b.Leadership().Local })
-	if told := a.tellStrangers(""); told != "b" {
-		t.Errorf("a tells of strangers %q", told)
+	eventually(t, "the two nodes to discover each other", func() bool { return len(a.book.Alive()) == 2 && len(b.book.Alive()) == 2 })
+	eventually(t, "b to lead its own cluster", func() bool { return b.Leadership().Local })
+	if foreign := a.logForeignNodes(""); foreign != "b" {
+		t.Errorf("got foreign nodes %q, want b", foreign)
 	}
 	_, err := b.DialStream(t.Context(), a.server, streamRequest)
 	if err == nil || !strings.Contains(err.Error(), "never merge") {
-		t.Errorf("a stranger's dial: %v", err)
+		t.Errorf("dial from another cluster: got %v, want a refusal", err)
 	}
 	if len(a.Members()) != 1 || len(b.Members()) != 1 || a.ClusterID() == b.ClusterID() {
-		t.Errorf("members %v and %v", a.Members(), b.Members())
+		t.Errorf("got members %v and %v, want two separate clusters", a.Members(), b.Members())
 	}
 }
 
-func TestAnEmptiedNodeReplacesItsFormerSelf(t *testing.T) {
+func TestEmptiedNodeReplacesItsOldServer(t *testing.T) {
 	configs := threeConfigs(t)
 	nodes := startThree(t, configs)
 	leader := leaderOf(t, nodes)
@@ -107,28 +107,29 @@ func TestAnEmptiedNodeReplacesItsFormerSelf(t *testing.T) {
 	lost.stop(t)
 	c := lost.config
 	c.DataDir = t.TempDir()
-	back := start(t, c)
-	eventually(t, "the replacement to vote and its former self to be gone", func() bool {
+	restarted := start(t, c)
+	eventually(t, "the new server to replace the old one as a voter", func() bool {
 		v := leader.Voters()
-		return len(v) == 3 && slices.Contains(v, back.server) && !slices.Contains(v, former)
+		return len(v) == 3 && slices.Contains(v, restarted.server) && !slices.Contains(v, former)
 	})
-	if err := back.Barrier(t.Context()); err != nil || len(back.fsm.all()) != 10 {
-		t.Errorf("%v, applied %d", err, len(back.fsm.all()))
+	if err := restarted.Barrier(t.Context()); err != nil || len(restarted.fsm.all()) != 10 {
+		t.Errorf("barrier error %v; got %d entries, want 10", err, len(restarted.fsm.all()))
 	}
 	c = lost.config
-	c.RaftAddr = back.Self().Raft // where the others look for its successor
-	back.stop(t)
+	c.RaftAddr = restarted.Self().Raft // the address at which peers dial the replacement
+	restarted.stop(t)
 	old := start(t, c)
-	eventually(t, "the replaced data directory to say what to do", func() bool {
+	eventually(t, "the node with the replaced data directory to log advice", func() bool {
 		old.streams.mu.Lock()
 		defer old.streams.mu.Unlock()
-		return strings.Contains(old.streams.refusedWhy, "start it with that one, or with an empty one")
+		return strings.Contains(old.streams.refusedReason, "start it with that directory, or with an empty one")
 	})
 }
 
-// A disk that is slower than a majority's has never synced what that has just committed. The node must vote all the same: else
-// who replaces a node under load has no spare one until the load ends.
-func TestANewNodeWithASlowerDiskVotesUnderLoad(t *testing.T) {
+// Under load, a node with a slower disk than the majority never has the latest commit. It must
+// still be promoted, or replacing a node would leave the cluster without redundancy until the load
+// ends.
+func TestSlowNewNodeIsPromotedUnderLoad(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
@@ -157,7 +158,7 @@ func TestANewNodeWithASlowerDiskVotesUnderLoad(t *testing.T) {
 		c := joining(t, "n4", configs[0])
 		c.Files = slow
 		fourth := start(t, c)
-		eventually(t, "it to vote", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
+		eventually(t, "the fourth node to become a voter", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
 		behind := 0
 		for range 100 {
 			<-time.After(5 * time.Millisecond)
@@ -166,12 +167,12 @@ func TestANewNodeWithASlowerDiskVotesUnderLoad(t *testing.T) {
 			}
 		}
 		if behind > 80 {
-			t.Errorf("it says that it has not caught up, %d of 100 times", behind)
+			t.Errorf("CaughtUp was false in %d of 100 checks, want at most 80", behind)
 		}
 	})
 }
 
-func TestAFourthNodeJoinsAndIsRemoved(t *testing.T) {
+func TestFourthNodeJoinsAndIsRemoved(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
@@ -180,78 +181,78 @@ func TestAFourthNodeJoinsAndIsRemoved(t *testing.T) {
 		if err := leader.Remove(t.Context(), "n4"); err != nil {
 			t.Fatal(err)
 		}
-		for range 4 { // it must not come back by itself
+		for range 4 { // the removed node must not rejoin by itself
 			<-time.After(membershipTick)
 			if len(leader.Members()) != 3 {
-				t.Fatalf("members %v", leader.Members())
+				t.Fatalf("got members %v, want 3", leader.Members())
 			}
 		}
 		for _, m := range leader.Status(t.Context()) {
 			if m.AppliedIndex != m.CommitIndex {
-				t.Errorf("%s has applied %d of %d, though nothing is left to apply", m.NodeID, m.AppliedIndex, m.CommitIndex)
+				t.Errorf("%s: got applied index %d, want the commit index %d", m.NodeID, m.AppliedIndex, m.CommitIndex)
 			}
 		}
 		if err := leader.Remove(t.Context(), "nobody"); err == nil {
-			t.Error("a stranger was removed")
+			t.Error("removing an unknown node succeeded")
 		}
-		eventually(t, "it to know that it was removed", fourth.Removed)
+		eventually(t, "the fourth node to detect its removal", fourth.Removed)
 		for _, n := range nodes {
 			if n.Removed() {
-				t.Errorf("%s takes itself for removed", n.fixed.NodeID)
+				t.Errorf("%s wrongly reports that it was removed", n.static.NodeID)
 			}
 		}
 	})
 }
 
-// TestASecondNodeOfAnIDIsRemoved, and not the first, which the operator wants to keep.
-func TestASecondNodeOfAnIDIsRemoved(t *testing.T) {
+// With a duplicate node ID, Remove must remove the newcomer and keep the running voter.
+func TestRemoveTargetsDuplicateNodeID(t *testing.T) {
 	configs := threeConfigs(t)
 	leader := leaderOf(t, startThree(t, configs))
 	voters := leader.Voters()
-	for _, id := range []string{"n1", "n2"} { // one of them may lead
+	for _, id := range []string{"n1", "n2"} { // at least one of them is a follower
 		c := joining(t, id, configs[0])
 		second := start(t, c)
-		eventually(t, "it to be taken in", func() bool { return leader.isMember(second.server) })
+		eventually(t, "the duplicate to be added", func() bool { return leader.isMember(second.server) })
 		if err := leader.Remove(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		if left := leader.Voters(); !slices.Equal(left, voters) || leader.isMember(second.server) {
-			t.Errorf("%v vote, and %v did before; the second is a member: %t", left, voters, leader.isMember(second.server))
+			t.Errorf("got voters %v, want %v; duplicate is still a member: %t", left, voters, leader.isMember(second.server))
 		}
 	}
 }
 
-func TestRubbishOnTheRaftPortIsRefused(t *testing.T) {
+func TestInvalidConnectionsAreRefused(t *testing.T) {
 	t.Parallel()
 	n := start(t, Config{NodeID: "solo", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1})
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
-	for _, rubbish := range []string{"GET / HTTP/1.1\r\n\r\n", "WRRN\x02\x01\x00\x00", "WRRN\x01\x01\xff\xff", "WRRN\x01\x01\x00\x04\xde\xff\xff\xff"} {
-		c, err := net.Dial("tcp", n.fixed.Raft)
+	for _, invalid := range []string{"GET / HTTP/1.1\r\n\r\n", "WRRN\x02\x01\x00\x00", "WRRN\x01\x01\xff\xff", "WRRN\x01\x01\x00\x04\xde\xff\xff\xff"} {
+		c, err := net.Dial("tcp", n.static.Raft)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = c.Write([]byte(rubbish))
-		_ = c.SetReadDeadline(time.Now().Add(patience))
+		_, _ = c.Write([]byte(invalid))
+		_ = c.SetReadDeadline(time.Now().Add(testTimeout))
 		if b, err := io.ReadAll(c); err == nil && len(b) > 0 {
-			t.Errorf("%q was answered %q", rubbish, b)
+			t.Errorf("%q got the response %q, want none", invalid, b)
 		}
 		_ = c.Close()
 	}
-	// Half-open connections are bounded in number and in time.
+	// Connections that send nothing are limited in number and time out.
 	var open []net.Conn
 	for range maxUnknown + 20 {
-		c, err := net.Dial("tcp", n.fixed.Raft)
+		c, err := net.Dial("tcp", n.static.Raft)
 		if err != nil {
 			t.Fatal(err)
 		}
 		open = append(open, c)
 	}
 	for _, c := range open {
-		_ = c.SetReadDeadline(time.Now().Add(patience))
+		_ = c.SetReadDeadline(time.Now().Add(testTimeout))
 		if _, err := c.Read(make([]byte, 1)); err == nil {
-			t.Error("a silent connection was answered")
+			t.Error("an idle connection got a response")
 		} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
-			t.Error("a silent connection stayed open")
+			t.Error("an idle connection stayed open")
 		}
 		_ = c.Close()
 	}

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// progressLimit is how long a connection between nodes may stand still in the middle of a transfer (rule 20).
-const progressLimit = 5 * time.Second
+// stallTimeout is how long a transfer between nodes may make no progress (rule 20).
+const stallTimeout = 5 * time.Second
 
-// tcp is the Network of a real node.
+// TCP is the Network that production nodes use.
 type tcp struct{}
 
 func (tcp) Listen(address string) (net.Listener, error) { return net.Listen("tcp", address) }
@@ -20,30 +20,35 @@ func (tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// progressConn breaks a transfer that stands still. An incoming connection may be silent between requests; once a
-// request has begun, which it has until something is written in reply, each read must bring a byte in time. Writes
-// must always take bytes in time, and may go on for as long as they do: raft would give up a call after 5 s, though it has to send up to 128 MiB in one,
-// and send the same again, for ever. So its deadlines for whole calls count for the answer, which has that time once the call is sent.
+// progressConn fails a transfer that stalls, but lets a slow one continue.
+//
+// An inbound connection may be idle between requests. From the first byte of a request until the
+// reply is written, every read must return data within stallTimeout.
+//
+// A write may take any time as long as it makes progress. Raft gives a whole RPC 5 s even though it
+// can carry 128 MiB, so on a slow link it would resend the same RPC forever. Raft's deadline
+// therefore applies only to the response, and is extended after each write.
 type progressConn struct {
 	net.Conn
 	incoming bool
 	onClose  func()
 	once     sync.Once
 
-	begun    bool       // owned by the reader and writer, which are one goroutine on an incoming connection
-	broken   error      // of a read that failed; owned likewise. raft drains an install after an error, which must not wait again
-	mu       sync.Mutex // guards deadline
-	deadline time.Time  // of the answer, zero for none
+	// The next two fields belong to the single goroutine that serves an inbound connection.
+	inRequest bool
+	readErr   error      // sticky, so that Raft's draining of a failed snapshot does not wait again
+	mu        sync.Mutex // guards deadline
+	deadline  time.Time  // for reading the response; zero for none
 }
 
 func (c *progressConn) Read(b []byte) (int, error) {
-	if c.broken != nil {
-		return 0, c.broken
+	if c.readErr != nil {
+		return 0, c.readErr
 	}
 	if c.incoming {
 		limit := time.Time{}
-		if c.begun {
-			limit = time.Now().Add(progressLimit)
+		if c.inRequest {
+			limit = time.Now().Add(stallTimeout)
 		}
 		if err := c.Conn.SetReadDeadline(limit); err != nil {
 			return 0, err
@@ -51,26 +56,26 @@ func (c *progressConn) Read(b []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(b)
 	if c.incoming && n > 0 {
-		c.begun = true
+		c.inRequest = true
 	}
 	if c.incoming {
-		c.broken = err
+		c.readErr = err
 	}
 	return n, err
 }
 
-// writeStep is the most that one limit must suffice for.
-const writeStep = 64 << 10
+// writeChunk is the most bytes that must be written within one stallTimeout.
+const writeChunk = 64 << 10
 
 func (c *progressConn) Write(b []byte) (total int, err error) {
 	if c.incoming {
-		c.begun = false
+		c.inRequest = false
 	}
 	for len(b) > 0 {
-		if err := c.Conn.SetWriteDeadline(time.Now().Add(progressLimit)); err != nil {
+		if err := c.Conn.SetWriteDeadline(time.Now().Add(stallTimeout)); err != nil {
 			return total, err
 		}
-		n, err := c.Conn.Write(b[:min(len(b), writeStep)])
+		n, err := c.Conn.Write(b[:min(len(b), writeChunk)])
 		total += n
 		if err != nil {
 			return total, err
@@ -79,9 +84,9 @@ func (c *progressConn) Write(b []byte) (total int, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if least := time.Now().Add(progressLimit); !c.deadline.IsZero() && c.deadline.Before(least) {
-		c.deadline = least
-		err = c.Conn.SetReadDeadline(least)
+	if earliest := time.Now().Add(stallTimeout); !c.deadline.IsZero() && c.deadline.Before(earliest) {
+		c.deadline = earliest
+		err = c.Conn.SetReadDeadline(earliest)
 	}
 	return total, err
 }
@@ -93,7 +98,7 @@ func (c *progressConn) SetDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// SetWriteDeadline does nothing: see Write.
+// SetWriteDeadline does nothing, because Write sets its own deadlines.
 func (c *progressConn) SetWriteDeadline(time.Time) error { return nil }
 
 func (c *progressConn) Close() error {

@@ -19,46 +19,47 @@ import (
 	"github.com/warrenmq/warren/cluster/loopback"
 )
 
-// patience bounds every wait for what should come soon. It costs nothing while all is well, and a busy machine may be slow.
-const patience = time.Minute
+// testTimeout bounds every wait in these tests. It is generous, because a busy machine may be slow.
+const testTimeout = time.Minute
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "6") // most of these tests wait most of the time; the command line may still say otherwise
+	// These tests mostly wait, so run more of them in parallel. The command line overrides this.
+	_ = flag.Set("test.parallel", "6")
 	goleak.VerifyTestMain(m)
 }
 
-// lines is a state machine that keeps entries.
-type lines struct {
+// linesFSM is a state machine that records its entries.
+type linesFSM struct {
 	mu    sync.Mutex
 	lines []string
 	index uint64
 }
 
-func (f *lines) Apply(l *raft.Log) any {
+func (f *linesFSM) Apply(l *raft.Log) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lines, f.index = append(f.lines, string(l.Data)), l.Index
 	return nil
 }
 
-func (f *lines) all() []string {
+func (f *linesFSM) all() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.lines)
 }
 
-func (f *lines) Snapshot() (raft.FSMSnapshot, error) {
+func (f *linesFSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return &linesSnapshot{slices.Clone(f.lines), f.index}, nil
 }
 
-func (f *lines) Restore(r io.ReadCloser) error {
+func (f *linesFSM) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lines = nil
-	in := bufio.NewReader(r) // else Fscanln reads byte by byte
+	in := bufio.NewReader(r) // Fscanln would otherwise read byte by byte
 	if _, err := fmt.Fscanln(in, &f.index); err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (f *lines) Restore(r io.ReadCloser) error {
 	}
 }
 
-func (f *lines) report() Report {
+func (f *linesFSM) report() Report {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return Report{AppliedIndex: f.index}
@@ -96,20 +97,20 @@ func (s *linesSnapshot) Release() {}
 
 type testNode struct {
 	*Node
-	fsm    *lines
+	fsm    *linesFSM
 	config Config
 }
 
-// start opens a node and closes it at the end of the test. Neither is a leader lost nor a disk taken for one that hangs because
-// the machine is busy, unless the test says so.
+// start opens a node that is closed when the test ends. Unless c sets them, the heartbeat and disk
+// timeouts are long enough for a busy machine.
 func start(t *testing.T, c Config) *testNode {
 	t.Helper()
-	f := &lines{}
+	f := &linesFSM{}
 	if c.Timing == (Timing{}) {
 		c.Timing.Heartbeat = time.Second
 	}
 	if c.DiskTimeout == 0 {
-		c.DiskTimeout = patience
+		c.DiskTimeout = testTimeout
 	}
 	c.FSM, c.Report = f, f.report
 	if testing.Verbose() {
@@ -129,7 +130,7 @@ func start(t *testing.T, c Config) *testNode {
 }
 
 func (n *testNode) stop(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := n.Close(ctx); err != nil {
 		t.Errorf("close: %v", err)
@@ -138,15 +139,15 @@ func (n *testNode) stop(t *testing.T) {
 
 func eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !cond(); {
+	for end := time.Now().Add(testTimeout); !cond(); {
 		if time.Now().After(end) {
-			t.Fatalf("waited %v in vain for %s", patience, what)
+			t.Fatalf("timed out after %v waiting for %s", testTimeout, what)
 		}
 		<-time.After(2 * time.Millisecond)
 	}
 }
 
-// propose waits for the outcome.
+// propose proposes an entry and waits for its outcome.
 func (n *testNode) propose(t *testing.T, entry string) error {
 	t.Helper()
 	done := make(chan error, 1)
@@ -154,8 +155,8 @@ func (n *testNode) propose(t *testing.T, entry string) error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(patience):
-		t.Fatalf("no outcome within %v", patience)
+	case <-time.After(testTimeout):
+		t.Fatalf("no outcome within %v", testTimeout)
 		return nil
 	}
 }
@@ -169,8 +170,8 @@ func freeAddresses(t *testing.T, n int) []string {
 	return out
 }
 
-// threeConfigs configures three nodes for a parallel test that needs real sockets or gossip; others use
-// inVirtualTime. The long heartbeat keeps the leader in place on a busy machine.
+// threeConfigs configures three nodes for a parallel test that needs real sockets or gossip. Other
+// tests use inVirtualTime. The long heartbeat keeps the leader in place on a busy machine.
 func threeConfigs(t *testing.T) []Config {
 	t.Parallel()
 	gossip := freeAddresses(t, 3)
@@ -190,10 +191,11 @@ func startThree(t *testing.T, configs []Config) []*testNode {
 	return out
 }
 
-// leaderOf waits until all follow a leader, and have its log as far as the voters: before that nobody else can be elected.
+// leaderOf waits until all nodes follow one leader and have received the voter configuration,
+// without which they could not elect a successor.
 func leaderOf(t *testing.T, nodes []*testNode) (leader *testNode) {
 	t.Helper()
-	eventually(t, "a leader that all follow", func() bool {
+	eventually(t, "all nodes to follow one leader", func() bool {
 		leader = nil
 		for _, n := range nodes {
 			if n.Leadership().Local {
@@ -213,14 +215,14 @@ func TestOneNodeLeads(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !n.LeaseValid() || n.VerifyLeader(t.Context()) != nil || n.Barrier(t.Context()) != nil {
-		t.Error("a lone leader has no lease")
+		t.Error("a single-node leader cannot confirm its leadership")
 	}
 	id := n.ClusterID()
 	n.stop(t)
 	n = start(t, c)
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
 	if err := n.Barrier(t.Context()); err != nil || !slices.Equal(n.fsm.all(), []string{"a"}) || n.ClusterID() != id {
-		t.Errorf("after the restart: %v, %v, cluster %s of %s", n.fsm.all(), err, n.ClusterID(), id)
+		t.Errorf("after the restart: entries %v, barrier error %v, cluster %s (want %s)", n.fsm.all(), err, n.ClusterID(), id)
 	}
 }
 
@@ -237,14 +239,14 @@ func TestThreeNodesElectProposeAndApply(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := len(n.fsm.all()); got != 100 {
-			t.Errorf("%s applied %d of 100", n.fixed.NodeID, got)
+			t.Errorf("%s applied %d entries, want 100", n.static.NodeID, got)
 		}
 		if len(n.Members()) != 3 || len(n.Voters()) != 3 || n.ClusterID() != leader.ClusterID() {
-			t.Errorf("members %v", n.Members())
+			t.Errorf("got members %v, want three voters of one cluster", n.Members())
 		}
 	}
 	if len(leader.Boots()) != 3 {
-		t.Errorf("the leader knows the boots %v", leader.Boots())
+		t.Errorf("got boot IDs %v on the leader, want 3", leader.Boots())
 	}
 	for _, s := range leader.Status(t.Context()) {
 		if !s.Reachable || s.AppliedIndex == 0 {

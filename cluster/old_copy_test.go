@@ -11,30 +11,31 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// oldCopyOfTheSameStart rolls the disk of one of five nodes back to a copy that was taken while its process ran, when another one dies. What
-// three had stored must still be there. With again, the node was started once more since it was copied.
-func oldCopyOfTheSameStart(t *testing.T, again bool) (lost bool) {
+// rollBackDisk restores one of five nodes from a disk copy taken while it was running, and crashes
+// the leader at the same time. It reports whether an entry that three nodes had stored was lost. If
+// restart is set, the node was restarted once after the copy was taken.
+func rollBackDisk(t *testing.T, restart bool) (lost bool) {
 	s := newSimulationOf(t, 5, 0)
 	defer s.close()
 	leader := s.leader()
 	if err := s.put(leader, "a"); err != nil {
 		t.Fatal(err)
 	}
-	<-time.After(5 * time.Second) // everybody has met everybody
+	<-time.After(5 * time.Second) // let all nodes complete their handshakes
 	leader = s.leader()
 	others := slices.DeleteFunc(slices.Clone(s.machines), func(m *machine) bool { return m == leader })
-	old, slow := others[0], others[1:3] // the last one goes on and has everything
+	old, slow := others[0], others[1:3] // the remaining follower keeps running and has every entry
 	disk, stable := old.disk.Clone(), old.stable.Clone()
-	if again {
+	if restart {
 		s.crash(old)
 		s.net.Heal()
 		s.start(old)
 		<-time.After(10 * time.Second)
 		if s.leader() != leader {
-			t.Fatal("another leader")
+			t.Fatal("the leader changed unexpectedly")
 		}
 	}
-	for i := range 10 { // the copy is half a minute old
+	for i := range 10 { // let the copy age by half a minute
 		if err := s.put(leader, fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +48,7 @@ func oldCopyOfTheSameStart(t *testing.T, again bool) (lost bool) {
 	if err := s.put(leader, "confirmed"); err != nil {
 		t.Fatal(err)
 	}
-	s.net.Heal() // from here on two nodes of five are harmed
+	s.net.Heal() // two of the five nodes fail next
 	s.crash(leader)
 	s.crash(old)
 	old.disk, old.stable = disk, stable
@@ -60,27 +61,28 @@ func oldCopyOfTheSameStart(t *testing.T, again bool) (lost bool) {
 	return !slices.Contains(next.fsm.all(), "confirmed")
 }
 
-// TestAnOldCopyOfTheSameStart: a node that comes back with a copy of its disk has forgotten what it acknowledged, and must not vote.
-func TestAnOldCopyOfTheSameStart(t *testing.T) {
-	for _, again := range []bool{true, false} {
-		t.Run(fmt.Sprintf("started again=%t", again), func(t *testing.T) {
+// A node restored from a disk copy has lost entries that it acknowledged, and must not vote.
+func TestRestoredDiskCopyLosesNoEntry(t *testing.T) {
+	for _, restart := range []bool{true, false} {
+		t.Run(fmt.Sprintf("restarted=%t", restart), func(t *testing.T) {
 			lost, runs := 0, scaled(1, 5)
 			for range runs {
 				synctest.Test(t, func(t *testing.T) {
-					if oldCopyOfTheSameStart(t, again) {
+					if rollBackDisk(t, restart) {
 						lost++
 					}
 				})
 			}
 			if lost > 0 {
-				t.Errorf("a confirmed entry was lost in %d runs of %d", lost, runs)
+				t.Errorf("a confirmed entry was lost in %d of %d runs", lost, runs)
 			}
 		})
 	}
 }
 
-// TestAnOldCopyAfterAPowerCut: all three lose power, one comes back with a copy of its disk, and the one that led is the last to start.
-func TestAnOldCopyAfterAPowerCut(t *testing.T) {
+// All three nodes lose power. One restarts from an old disk copy, and the former leader starts
+// last.
+func TestRestoredDiskCopyAfterPowerFailure(t *testing.T) {
 	lost, runs := 0, 5
 	for range runs {
 		synctest.Test(t, func(t *testing.T) {
@@ -123,6 +125,6 @@ func TestAnOldCopyAfterAPowerCut(t *testing.T) {
 		})
 	}
 	if lost > 0 {
-		t.Errorf("a confirmed entry was lost in %d runs of %d", lost, runs)
+		t.Errorf("a confirmed entry was lost in %d of %d runs", lost, runs)
 	}
 }

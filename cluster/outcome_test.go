@@ -13,9 +13,9 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// A follower's refusal says that nothing was written; a leader that is cut off, and one that is closed, cannot say what
-// becomes of an entry, and nobody waits for ever to hear it.
-func TestRule06AnOutcomeIsNotWrittenOrUnknown(t *testing.T) {
+// A follower reports ErrNotWritten. A partitioned or closing leader cannot know an entry's fate,
+// and reports that instead of blocking forever.
+func TestRule06FailedProposalIsNotWrittenOrUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
@@ -30,12 +30,12 @@ func TestRule06AnOutcomeIsNotWrittenOrUnknown(t *testing.T) {
 				continue
 			}
 			if err := <-outcome(m, "refused"); !errors.Is(err, cluster.ErrNotWritten) || errors.Is(err, cluster.ErrOutcomeUnknown) {
-				t.Errorf("a follower answers %v", err)
+				t.Errorf("follower: got %v, want ErrNotWritten", err)
 			}
 		}
 		s.net.Isolate(leader.name, s.names()...)
 		if err := <-outcome(leader, "unknown"); !errors.Is(err, cluster.ErrOutcomeUnknown) || errors.Is(err, cluster.ErrNotWritten) {
-			t.Errorf("a leader without a majority answers %v", err)
+			t.Errorf("leader without a majority: got %v, want ErrOutcomeUnknown", err)
 		}
 		s.net.Heal()
 		next := s.leader()
@@ -43,20 +43,21 @@ func TestRule06AnOutcomeIsNotWrittenOrUnknown(t *testing.T) {
 			t.Error(err)
 		}
 		if err := next.node.Barrier(t.Context()); err != nil || slices.Contains(next.fsm.all(), "refused") || !slices.Contains(next.fsm.all(), "written") {
-			t.Errorf("%v, %v", next.fsm.all(), err)
+			t.Errorf("got entries %v, barrier error %v; want written but not refused", next.fsm.all(), err)
 		}
 		s.net.Isolate(next.name, s.names()...)
 		var waiting []<-chan error
 		for range 3 {
 			waiting = append(waiting, outcome(next, "late"))
 		}
-		s.crash(next) // with Close, which must return though raft may never answer
+		s.crash(next) // calls Close, which must return even if Raft never answers
 		for _, w := range waiting {
 			select {
 			case err := <-w:
-				// Close tries to hand leadership over first: what raft has not taken by then is not written.
+				// Close first tries to transfer leadership, so entries that Raft has not accepted
+				// yet are not written.
 				if !errors.Is(err, cluster.ErrOutcomeUnknown) && !errors.Is(err, cluster.ErrNotWritten) {
-					t.Errorf("the outcome of an entry under way at the end is %v", err)
+					t.Errorf("entry in flight at Close: got %v, want ErrOutcomeUnknown or ErrNotWritten", err)
 				}
 			default:
 			}
@@ -64,9 +65,9 @@ func TestRule06AnOutcomeIsNotWrittenOrUnknown(t *testing.T) {
 	})
 }
 
-// A node that installs a snapshot does so on Raft's main goroutine and does not vote meanwhile. When the leader's packets
-// vanish in the middle of it, its vote is needed.
-func TestRule20APartitionDuringAnInstallCostsTenSecondsAtMost(t *testing.T) {
+// A node installs a snapshot on Raft's main goroutine and cannot vote meanwhile. If the leader is
+// partitioned during the install, that node's vote is needed.
+func TestRule20PartitionDuringInstallElectsWithinTenSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 3, 256<<10)
 		defer s.close()
@@ -88,7 +89,7 @@ func TestRule20APartitionDuringAnInstallCostsTenSecondsAtMost(t *testing.T) {
 		s.start(behind)
 		for end := time.Now().Add(time.Minute); !installing(behind); <-time.After(time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatal("no install within a virtual minute")
+				t.Fatal("no snapshot install within a virtual minute")
 			}
 		}
 		s.net.Isolate(leader.name, s.names()...)
@@ -103,19 +104,19 @@ func TestRule20APartitionDuringAnInstallCostsTenSecondsAtMost(t *testing.T) {
 			}
 		}
 		if took := time.Since(began); next == nil || took > 10*time.Second {
-			t.Fatalf("there was no leader for %v", took)
+			t.Fatalf("no leader for %v, want one within 10s", took)
 		}
-		t.Logf("a leader after %v", time.Since(began))
+		t.Logf("new leader after %v", time.Since(began))
 		s.net.Heal()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := behind.node.Barrier(ctx); err != nil || len(behind.fsm.all()) != 48 {
-			t.Errorf("%v, it applied %d entries", err, len(behind.fsm.all()))
+			t.Errorf("barrier error %v; got %d entries, want 48", err, len(behind.fsm.all()))
 		}
 	})
 }
 
-// installing reports whether a snapshot is being received and has not come to its end.
+// installing reports whether the machine is in the middle of receiving a snapshot.
 func installing(m *machine) bool {
 	names, _ := m.disk.ReadDir("/data/snapshots")
 	return slices.ContainsFunc(names, func(n string) bool {

@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// Raft goes by the snapshot that was finished last. With one that had begun before an install, a leader did not know the term of the entry that its log
-// begins behind, and sent the same snapshot again and again.
-func TestASnapshotThatAnInstallHasOvertaken(t *testing.T) {
+// Raft uses whichever snapshot finished last. If that is a local snapshot begun before an install,
+// the node would not know the term of the entry before its log. As leader it would then resend the
+// same snapshot forever.
+func TestLocalSnapshotOvertakenByInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 3, 256<<10)
 		defer s.close()
@@ -30,18 +31,18 @@ func TestASnapshotThatAnInstallHasOvertaken(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		<-time.After(time.Minute) // until the leader has given up on an older snapshot that it was sending when the last one was taken
+		<-time.After(time.Minute) // let the leader give up on the older snapshot it was sending
 		s.net.Heal()
 		for end := time.Now().Add(time.Minute); !installing(behind); <-time.After(time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatal("no install within a virtual minute")
+				t.Fatal("no snapshot install within a virtual minute")
 			}
 		}
 		taken := make(chan error, 1)
 		go func() { taken <- behind.node.Snapshot() }()
 		s.crash(third)
-		<-taken                       // it may be refused
-		<-time.After(5 * time.Second) // until the install is done; the leader may have lost its lease by then
+		<-taken                       // the snapshot may be refused
+		<-time.After(5 * time.Second) // let the install finish; the leader may lose its lease meanwhile
 		if err := s.put(s.leader(), "last"); err != nil {
 			t.Fatal(err)
 		}
@@ -49,7 +50,7 @@ func TestASnapshotThatAnInstallHasOvertaken(t *testing.T) {
 		s.start(third)
 		<-time.After(5 * time.Second)
 		if err := s.put(s.leader(), "again"); err != nil {
-			t.Errorf("two of three nodes are there, and nothing is committed: %v", err)
+			t.Errorf("cannot commit with two of three nodes running: %v", err)
 		}
 	})
 }

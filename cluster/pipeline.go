@@ -6,34 +6,36 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// AppendEntriesPipeline is raft's, made safe against a deadlock in it: raft stops reading responses at the first one
-// that is not a success, though its sender may be waiting for a slot that only a read response frees. The sender then
-// never learns that the pipeline has failed, and the follower gets heartbeats but no entries for the rest of the term.
+// AppendEntriesPipeline wraps Raft's pipeline to avoid a deadlock. Raft stops reading responses
+// after the first unsuccessful one, while its sender may be waiting for a slot that only reading a
+// response frees. The sender would never notice the failure, and the follower would get heartbeats
+// but no entries for the rest of the term.
 func (t *transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
 	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, to)
 	if err != nil {
 		return nil, err
 	}
-	return newPipeline(inner, t.prepare), nil
+	return newPipeline(inner, t.prepareAppend), nil
 }
 
-// pipeline passes responses on up to the first failure and takes the rest itself, so that no sender waits for long.
+// pipeline forwards responses up to and including the first failure and discards the rest, so that
+// the sender never blocks for long.
 type pipeline struct {
 	raft.AppendPipeline
 	prepare   func(*raft.AppendEntriesRequest) error // called before a request is sent
 	failed    atomic.Bool
 	responses chan raft.AppendFuture
 	closed    chan struct{} // closed by Close, which raft calls once
-	ended     chan struct{} // closed by pass
+	ended     chan struct{} // closed when forwardResponses returns
 }
 
 func newPipeline(inner raft.AppendPipeline, prepare func(*raft.AppendEntriesRequest) error) *pipeline {
 	p := &pipeline{AppendPipeline: inner, prepare: prepare, responses: make(chan raft.AppendFuture), closed: make(chan struct{}), ended: make(chan struct{})}
-	go p.pass()
+	go p.forwardResponses()
 	return p
 }
 
-func (p *pipeline) pass() {
+func (p *pipeline) forwardResponses() {
 	defer close(p.ended)
 	for {
 		var f raft.AppendFuture
@@ -56,7 +58,7 @@ func (p *pipeline) pass() {
 	}
 }
 
-// AppendEntries sends a request; it fails once a response was not a success.
+// AppendEntries sends a request. It fails once any response has been unsuccessful.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.failed.Load() {
 		return nil, raft.ErrPipelineShutdown
@@ -67,7 +69,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
-// Consumer returns the responses.
+// Consumer returns the channel of responses.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // Close ends the pipeline and waits for its goroutine.

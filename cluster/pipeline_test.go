@@ -8,19 +8,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// refusing is raft's pipeline in front of a follower that refuses everything: a request is handed over only when the
-// response before it was read.
-type refusing struct {
+// rejectingPipeline imitates Raft's pipeline to a follower that rejects every append. It accepts a
+// request only after the previous response has been read.
+type rejectingPipeline struct {
 	sent      chan raft.AppendFuture
 	responses chan raft.AppendFuture
 	closed    chan struct{}
 }
 
-type refusal struct{ raft.AppendFuture }
+type rejection struct{ raft.AppendFuture }
 
-func (refusal) Response() *raft.AppendEntriesResponse { return &raft.AppendEntriesResponse{} }
+func (rejection) Response() *raft.AppendEntriesResponse { return &raft.AppendEntriesResponse{} }
 
-func (r *refusing) answer() {
+func (r *rejectingPipeline) answer() {
 	for {
 		select {
 		case f := <-r.sent:
@@ -35,22 +35,22 @@ func (r *refusing) answer() {
 	}
 }
 
-func (r *refusing) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (r *rejectingPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	select {
-	case r.sent <- refusal{}:
-		return refusal{}, nil
+	case r.sent <- rejection{}:
+		return rejection{}, nil
 	case <-r.closed:
 		return nil, raft.ErrPipelineShutdown
 	}
 }
 
-func (r *refusing) Consumer() <-chan raft.AppendFuture { return r.responses }
-func (r *refusing) Close() error                       { close(r.closed); return nil }
+func (r *rejectingPipeline) Consumer() <-chan raft.AppendFuture { return r.responses }
+func (r *rejectingPipeline) Close() error                       { close(r.closed); return nil }
 
-// TestFailedPipelineFreesItsSender reads one response, as raft does, and goes on sending.
-func TestFailedPipelineFreesItsSender(t *testing.T) {
+// Like Raft, the test reads one response and keeps sending.
+func TestFailedPipelineUnblocksSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		inner := &refusing{sent: make(chan raft.AppendFuture), responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
+		inner := &rejectingPipeline{sent: make(chan raft.AppendFuture), responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
 		go inner.answer()
 		p := newPipeline(inner, func(*raft.AppendEntriesRequest) error { return nil })
 		read := make(chan struct{})
@@ -63,12 +63,12 @@ func TestFailedPipelineFreesItsSender(t *testing.T) {
 					return
 				}
 			}
-			t.Error("five requests went through a pipeline that has failed")
+			t.Error("a failed pipeline accepted five requests")
 		}()
 		select {
 		case <-done:
 		case <-time.After(time.Minute):
-			t.Error("the sender waits for ever")
+			t.Error("the sender is blocked")
 		}
 		<-read
 		_ = p.Close()

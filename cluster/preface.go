@@ -10,22 +10,24 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Every connection to the Raft port begins with a preface, which says who dials whom, and an answer:
+// Every connection to the Raft port starts with a handshake. The dialer sends a preface that
+// identifies both ends, and the listener answers:
 //
-//	preface = "WRRN" version kind length(2) hello      answer = "WRRN" version status length(2) welcome
+//	preface = "WRRN" version kind   length(2) hello
+//	answer  = "WRRN" version status length(2) welcome
 //
-// hello and welcome are msgpack arrays.
+// hello and welcome are msgpack arrays, so their fields cannot change.
 const (
-	prefaceMagic   = "WRRN"
-	prefaceVersion = 1
-	prefaceHead    = 8
-	maxPreface     = 4096 // bytes of hello or welcome
+	prefaceMagic     = "WRRN"
+	prefaceVersion   = 1
+	prefaceHeaderLen = 8
+	maxPreface       = 4096 // maximum encoded size of hello or welcome, in bytes
 )
 
-// Stream kinds of the node's own.
+// Stream kinds reserved for the cluster's own use.
 const (
-	streamRaft    StreamKind = 1 // hashicorp/raft's transport
-	streamRequest StreamKind = 2 // one request and its reply, see request.go
+	streamRaft    StreamKind = 1 // hashicorp/raft RPCs
+	streamRequest StreamKind = 2 // one request and its reply
 	firstAppKind  StreamKind = 16
 )
 
@@ -38,7 +40,7 @@ type hello struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
 	From     wireMember
-	To       string // the server id that is meant
+	To       string // the server ID that the dialer expects to reach
 	Boot     [16]byte
 }
 
@@ -47,11 +49,12 @@ type welcome struct {
 	_msgpack struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
 	From     wireMember
 	Boot     [16]byte
-	Reason   string // why refused
-	Known    uint64 // the highest boot counter known of the one who dialled (rule 18)
+	Reason   string // why the connection was refused
+	Known    uint64 // the highest boot counter known for the dialer (rule 18)
 }
 
-// wireMember is a Member as gossip and prefaces carry it: an array, for memberlist allows 512 bytes.
+// WireMember is the encoding of a Member in gossip, handshakes and status replies. It is a msgpack
+// array to fit memberlist's 512-byte limit, so its fields cannot change.
 type wireMember struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack            struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
@@ -79,21 +82,21 @@ func (w wireMember) member() Member {
 		Clients: Addresses{w.Native, w.AMQP, w.HTTP}, Version: w.Version, Commands: w.Commands, Empty: w.Empty, Boots: w.Boots}
 }
 
-// EncodeMember and DecodeMember are the gossip form of a member.
+// EncodeMember encodes a member as gossip metadata.
 func encodeMember(m Member) ([]byte, error) { return msgpack.Marshal(toWire(m)) }
 
 func decodeMember(b []byte) (Member, error) {
 	var w wireMember
 	if err := msgpack.Unmarshal(b, &w); err != nil {
-		return Member{}, fmt.Errorf("a member's gossip: %w", err)
+		return Member{}, fmt.Errorf("decode gossip metadata: %w", err)
 	}
 	return w.member(), nil
 }
 
-var errPreface = errors.New("not a Warren node's connection")
+var errPreface = errors.New("not a connection from a Warren node")
 
-// Caller reads the preface of a connection to a Raft port and returns the id of the node that dials, for relays between
-// nodes; they pass on what was read, also when that is no preface.
+// ReadCaller reads a connection's preface and returns the dialer's node ID and, even on error, all
+// bytes consumed.
 func Caller(r io.Reader) (nodeID string, read []byte, err error) {
 	var b bytes.Buffer
 	var h hello
@@ -101,8 +104,9 @@ func Caller(r io.Reader) (nodeID string, read []byte, err error) {
 	return h.From.NodeID, b.Bytes(), err
 }
 
-// writePreface writes a preface (second is the kind) or an answer (second is the status).
-func writePreface(w io.Writer, second byte, body any) error {
+// writePreface writes one handshake message. tag is the stream kind in a preface and the status in
+// an answer.
+func writePreface(w io.Writer, tag byte, body any) error {
 	b, err := msgpack.Marshal(body)
 	if err != nil {
 		return err
@@ -110,17 +114,18 @@ func writePreface(w io.Writer, second byte, body any) error {
 	if len(b) > maxPreface {
 		return fmt.Errorf("preface of %d bytes exceeds %d", len(b), maxPreface)
 	}
-	out := make([]byte, 0, prefaceHead+len(b))
+	out := make([]byte, 0, prefaceHeaderLen+len(b))
 	out = append(out, prefaceMagic...)
-	out = append(out, prefaceVersion, second)
+	out = append(out, prefaceVersion, tag)
 	out = binary.BigEndian.AppendUint16(out, uint16(len(b)))
 	_, err = w.Write(append(out, b...))
 	return err
 }
 
-// readPreface reads no byte beyond the preface, and allocates only once the head has been found right.
-func readPreface(r io.Reader, body any) (second byte, err error) {
-	var head [prefaceHead]byte
+// readPreface reads one handshake message and returns its tag. It never reads past the message, and
+// validates the header before it allocates.
+func readPreface(r io.Reader, body any) (tag byte, err error) {
+	var head [prefaceHeaderLen]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, err
 	}
@@ -128,7 +133,7 @@ func readPreface(r io.Reader, body any) (second byte, err error) {
 		return 0, errPreface
 	}
 	if head[4] != prefaceVersion {
-		return 0, fmt.Errorf("%w: preface version %d, this node speaks %d", errPreface, head[4], prefaceVersion)
+		return 0, fmt.Errorf("%w: preface version %d, but this node supports version %d", errPreface, head[4], prefaceVersion)
 	}
 	n := binary.BigEndian.Uint16(head[6:])
 	if n > maxPreface {

@@ -13,40 +13,40 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-func someMember() Member {
+func longMember() Member {
 	return Member{NodeID: strings.Repeat("n", 63), Server: strings.Repeat("n", 63) + "@0123456789abcdef", ClusterID: "0123456789abcdef",
 		Raft: "broker-1.warren.example.internal:5680", Gossip: "broker-1.warren.example.internal:5690", Version: "v1.2.3-rc.4+0123456789",
 		Clients:  Addresses{"broker-1.warren.example.internal:5670", "broker-1.warren.example.internal:5672", "broker-1.warren.example.internal:15672"},
 		Commands: 7, Boots: 12, Empty: true}
 }
 
-func TestAMembersGossipFitsMemberlistsLimit(t *testing.T) {
-	m := someMember()
+func TestEncodedMemberFitsMemberlistLimit(t *testing.T) {
+	m := longMember()
 	b, err := encodeMember(m)
-	if err != nil || len(b) > maxGossipMeta {
-		t.Fatalf("%d bytes, %v", len(b), err)
+	if err != nil || len(b) > maxMeta {
+		t.Fatalf("got %d bytes, error %v; want at most memberlist's limit", len(b), err)
 	}
-	if back, err := decodeMember(b); err != nil || back != m {
-		t.Errorf("%+v, %v", back, err)
+	if restarted, err := decodeMember(b); err != nil || restarted != m {
+		t.Errorf("decoded %+v, error %v; want the original member", restarted, err)
 	}
 }
 
-func TestACallerSaysWhoItIs(t *testing.T) {
+func TestCallerReadsOnlyThePreface(t *testing.T) {
 	var b bytes.Buffer
-	if err := writePreface(&b, byte(streamRaft), &hello{From: toWire(someMember()), To: "n1@0"}); err != nil {
+	if err := writePreface(&b, byte(streamRaft), &hello{From: toWire(longMember()), To: "n1@0"}); err != nil {
 		t.Fatal(err)
 	}
 	preface := b.String()
 	b.WriteString("and more")
 	id, read, err := Caller(&b)
-	if err != nil || id != someMember().NodeID || string(read) != preface || b.String() != "and more" {
-		t.Errorf("%q, %v; %q was read, %q is left", id, err, read, b.String())
+	if err != nil || id != longMember().NodeID || string(read) != preface || b.String() != "and more" {
+		t.Errorf("got node %q, error %v; consumed %q, left %q", id, err, read, b.String())
 	}
 }
 
 func FuzzPreface(f *testing.F) {
 	var b bytes.Buffer
-	if err := writePreface(&b, byte(streamRaft), &hello{From: toWire(someMember()), To: "n1@0"}); err != nil {
+	if err := writePreface(&b, byte(streamRaft), &hello{From: toWire(longMember()), To: "n1@0"}); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(b.Bytes())
@@ -58,10 +58,10 @@ func FuzzPreface(f *testing.F) {
 			var again bytes.Buffer
 			var h2 hello
 			if err := writePreface(&again, kind, &h); err != nil {
-				return // longer than allowed once fields are written in full
+				return // the canonical encoding can exceed the size limit
 			}
 			if k2, err := readPreface(&again, &h2); err != nil || k2 != kind || h2 != h {
-				t.Errorf("%+v came back as %+v, %v", h, h2, err)
+				t.Errorf("%+v round-tripped as %+v, error %v", h, h2, err)
 			}
 		}
 		var w welcome
@@ -73,7 +73,7 @@ func FuzzPreface(f *testing.F) {
 	})
 }
 
-func TestIdentityIsRefusedWhenDamaged(t *testing.T) {
+func TestOpenIdentityRejectsCorruptOrForeignFile(t *testing.T) {
 	disk := vfs.NewMem()
 	id, isNew, err := openIdentity(disk, "/data", "n1")
 	if err != nil || !isNew {
@@ -81,11 +81,11 @@ func TestIdentityIsRefusedWhenDamaged(t *testing.T) {
 	}
 	disk.Crash(nil)
 	again, isNew, err := openIdentity(disk, "/data", "")
-	if err != nil || isNew || again.server() != id.server() || again.get().Boots != 2 {
+	if err != nil || isNew || again.ServerID() != id.ServerID() || again.Get().Boots != 2 {
 		t.Fatalf("after a crash: %+v, %v", again, err)
 	}
 	if _, _, err := openIdentity(disk, "/data", "n2"); err == nil {
-		t.Error("another node's directory was taken")
+		t.Error("opened another node's data directory")
 	}
 	if err := vfs.FlipBit(disk, "/data/identity", 8*40); err != nil {
 		t.Fatal(err)
@@ -94,19 +94,20 @@ func TestIdentityIsRefusedWhenDamaged(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := disk.OpenFile("/data/identity", os.O_RDONLY, 0); err != nil {
-		t.Error("the damaged file is gone:", err)
+		t.Error("the corrupt file was removed:", err)
 	}
 }
 
-// An install runs on the receiver's main goroutine, which can neither vote nor shut down meanwhile.
-func TestRule20ATransferThatStandsStillEnds(t *testing.T) {
+// A snapshot install runs on the receiver's main Raft goroutine, which can neither vote nor shut
+// down meanwhile.
+func TestRule20StalledTransferFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
 		c := &progressConn{Conn: near, incoming: true}
 		defer c.Close()
 		go func() {
-			<-time.After(time.Hour) // silence between requests is allowed
+			<-time.After(time.Hour) // a connection may be idle between requests
 			_, _ = far.Write([]byte("begin"))
 		}()
 		b := make([]byte, 8)
@@ -115,47 +116,47 @@ func TestRule20ATransferThatStandsStillEnds(t *testing.T) {
 		}
 		began := time.Now()
 		if _, err := c.Read(b); err == nil {
-			t.Error("it read on")
+			t.Error("a stalled read succeeded")
 		}
-		if took := time.Since(began); took != progressLimit {
-			t.Errorf("a transfer stood still for %v", took)
+		if took := time.Since(began); took != stallTimeout {
+			t.Errorf("a stalled read failed after %v, want stallTimeout", took)
 		}
 		out := &progressConn{Conn: near}
 		_ = out.SetDeadline(time.Now().Add(time.Hour))
 		began = time.Now()
-		if _, err := out.Write(b); err == nil || time.Since(began) != progressLimit {
-			t.Errorf("a write that nobody takes: %v after %v", err, time.Since(began))
+		if _, err := out.Write(b); err == nil || time.Since(began) != stallTimeout {
+			t.Errorf("stalled write: got %v after %v, want an error after stallTimeout", err, time.Since(began))
 		}
 	})
 }
 
-// raft allows 5 s for a call, however much it has to send.
-func TestRule20ATransferThatGoesOnDoesNotEnd(t *testing.T) {
+// Raft allows 5 s for an RPC regardless of its size.
+func TestRule20SlowTransferContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
 		go func() {
-			b := make([]byte, writeStep)
+			b := make([]byte, writeChunk)
 			for range 1000 {
 				if _, err := io.ReadFull(far, b); err != nil {
 					return
 				}
 				time.Sleep(10 * time.Millisecond)
 			}
-			time.Sleep(progressLimit / 2)
+			time.Sleep(stallTimeout / 2)
 			_, _ = far.Write([]byte("answer"))
 		}()
 		c := &progressConn{Conn: near}
 		defer c.Close()
 		_ = c.SetDeadline(time.Now().Add(rpcTimeout))
-		if n, err := c.Write(make([]byte, 1000*writeStep)); err != nil {
+		if n, err := c.Write(make([]byte, 1000*writeChunk)); err != nil {
 			t.Fatalf("%v after %d bytes", err, n)
 		}
 		if n, err := c.Read(make([]byte, 8)); err != nil || n != 6 {
-			t.Errorf("the answer has %d bytes, %v", n, err)
+			t.Errorf("got a response of %d bytes, error %v; want 6 bytes", n, err)
 		}
 		if _, err := c.Read(make([]byte, 8)); err == nil {
-			t.Error("it waits for an answer for ever")
+			t.Error("a read past the deadline succeeded")
 		}
 	})
 }

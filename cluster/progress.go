@@ -7,10 +7,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// progressEvery is how often it is told how far a restore or a replay is.
-const progressEvery = time.Second
+// progressInterval is how often the progress of a restore or replay is logged.
+const progressInterval = time.Second
 
-// Progress is how far the state machine is with a restore, in messages and bytes of them.
+// Progress describes a running restore: Messages of Of messages, and Bytes of OfBytes bytes, have
+// been restored.
 type Progress struct{ Messages, Of, Bytes, OfBytes uint64 }
 
 func (p Progress) percent() uint64 {
@@ -20,17 +21,17 @@ func (p Progress) percent() uint64 {
 	return min(100*p.Messages/p.Of, 100)
 }
 
-// everySecond calls tell once a second until stop is called.
-func everySecond(tell func()) (stop func()) {
+// everySecond calls f once per second until stop is called.
+func everySecond(f func()) (stop func()) {
 	ended := make(chan struct{})
-	var telling sync.WaitGroup
-	telling.Go(func() {
-		tick := time.NewTicker(progressEvery)
+	var running sync.WaitGroup
+	running.Go(func() {
+		tick := time.NewTicker(progressInterval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
-				tell()
+				f()
 			case <-ended:
 				return
 			}
@@ -38,12 +39,13 @@ func everySecond(tell func()) (stop func()) {
 	})
 	return func() {
 		close(ended)
-		telling.Wait()
+		running.Wait()
 	}
 }
 
-// tellRestore says in the log, once a second until done is called, how far a restore is, and then how long it took.
-func (m *machine) tellRestore() (done func(error)) {
+// logRestore logs the progress of a restore every second until done is called, and then its
+// duration.
+func (m *machine) logRestore() (done func(error)) {
 	if m.progress == nil {
 		return func(error) {}
 	}
@@ -56,7 +58,7 @@ func (m *machine) tellRestore() (done func(error)) {
 	return func(err error) {
 		stop()
 		if err != nil {
-			return // others tell of it
+			return // the caller reports the error
 		}
 		p := m.progress()
 		m.log.Info("restored the state", "phase", "snapshot", "percent", 100, "messages", p.Of, "bytes", p.OfBytes,
@@ -64,21 +66,23 @@ func (m *machine) tellRestore() (done func(error)) {
 	}
 }
 
-// replay is the tail of the log that a node finds at its start: it is applied once a leader says that it is committed.
+// Replay is the part of the log after the snapshot restored at startup. It is applied once a leader
+// reports it committed.
 type replay struct {
-	from, to uint64 // commands behind from, up to to
+	from, to uint64 // the entries after From, up to and including To
 	bytes    func(after uint64) int64
 }
 
-// tailOf returns what is to be replayed of a log; ok is false for nothing.
-func (s *stores) tailOf(restored uint64) (r replay, ok bool, err error) {
-	last, err := s.log.LastIndex()
+// PendingReplay returns the commands in the log after the index restored. ok is false if there are
+// none.
+func (s *stores) PendingReplay(restored uint64) (r replay, ok bool, err error) {
+	last, err := s.Log.LastIndex()
 	if err != nil {
 		return r, false, err
 	}
-	for ; last > restored; last-- { // those behind the last command are applied by raft itself
+	for ; last > restored; last-- { // skip trailing entries that the state machine never sees
 		var entry raft.Log
-		if err := s.log.GetLog(last, &entry); err != nil {
+		if err := s.Log.GetLog(last, &entry); err != nil {
 			return r, false, err
 		}
 		if entry.Type == raft.LogCommand {
@@ -92,22 +96,22 @@ func (s *stores) tailOf(restored uint64) (r replay, ok bool, err error) {
 	return r, last > restored, nil
 }
 
-// tellReplay says in the log, once a second while it goes on, how far the replay of a log is, and when it is over. It
-// returns then, or with the node.
-func (n *Node) tellReplay(r replay) {
+// logReplay logs the progress of the startup replay every second, and its completion. It returns
+// when the replay ends or the node closes.
+func (n *Node) logReplay(r replay) {
 	began, total, before := time.Now(), r.bytes(r.from), r.from
 	stop := everySecond(func() {
 		now := min(n.machine.applied.Load(), r.to)
 		if now <= before {
-			return // nobody leads
+			return // no progress, usually because there is no leader yet
 		}
 		before = now
 		n.log.Info("replaying the log", "phase", "log", "percent", 100*(now-r.from)/(r.to-r.from), "entries", now-r.from, "of", r.to-r.from,
 			"bytes", total-r.bytes(now), "of_bytes", total)
 	})
-	over := n.machine.wait(r.to, n.ctx.Done())
+	finished := n.machine.waitApplied(r.to, n.ctx.Done())
 	stop()
-	if over && !n.machine.replaced.Load() {
+	if finished && !n.machine.replaced.Load() {
 		n.log.Info("replayed the log", "phase", "log", "percent", 100, "entries", r.to-r.from, "bytes", total, "took", time.Since(began).Round(time.Millisecond))
 	}
 }

@@ -11,38 +11,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slow is a state machine whose restore and first entries wait until the log tells of them.
-type slow struct {
-	lines
-	told func(words ...string) // waits
-	said sync.Once
+// slowFSM blocks its restore and its second entry until their progress has been logged.
+type slowFSM struct {
+	linesFSM
+	awaitLog func(words ...string) // blocks until a log line contains all the words
+	once     sync.Once
 }
 
-func (s *slow) Restore(r io.ReadCloser) error {
-	s.told("restoring the state", "phase=snapshot", "percent=40", "messages=4", "of=10", "bytes=400")
-	return s.lines.Restore(r)
+func (s *slowFSM) Restore(r io.ReadCloser) error {
+	s.awaitLog("restoring the state", "phase=snapshot", "percent=40", "messages=4", "of=10", "bytes=400")
+	return s.linesFSM.Restore(r)
 }
 
-func (s *slow) Apply(l *raft.Log) any {
+func (s *slowFSM) Apply(l *raft.Log) any {
 	if strings.HasPrefix(string(l.Data), "second") {
-		s.said.Do(func() { s.told("replaying the log", "phase=log", "percent=50", "entries=1", "of=2") })
+		s.once.Do(func() { s.awaitLog("replaying the log", "phase=log", "percent=50", "entries=1", "of=2") })
 	}
-	return s.lines.Apply(l)
+	return s.linesFSM.Apply(l)
 }
 
-// written is what a log has so far.
-type written struct {
+// logBuffer collects log output. It is safe for concurrent use.
+type logBuffer struct {
 	mu sync.Mutex // guards b
 	b  bytes.Buffer
 }
 
-func (w *written) Write(p []byte) (int, error) {
+func (w *logBuffer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.b.Write(p)
 }
 
-func (w *written) has(words ...string) bool {
+func (w *logBuffer) has(words ...string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 lines:
@@ -57,8 +57,8 @@ lines:
 	return false
 }
 
-// A start that takes long tells once a second how far it is: first with the snapshot, then with the log behind it.
-func TestAStartTellsHowFarItIs(t *testing.T) {
+// A slow startup logs its progress every second, first for the snapshot and then for the log.
+func TestStartupLogsProgress(t *testing.T) {
 	c := soloConfig(t)
 	c.SnapshotBytes = 1 << 20
 	n := start(t, c)
@@ -74,13 +74,13 @@ func TestAStartTellsHowFarItIs(t *testing.T) {
 	}
 	n.stop(t)
 
-	log := new(written)
-	told := func(words ...string) {
+	log := new(logBuffer)
+	awaitLog := func(words ...string) {
 		t.Helper()
 		eventually(t, strings.Join(words, " "), func() bool { return log.has(words...) })
 	}
 	c = n.config
-	machine := &slow{told: told}
+	machine := &slowFSM{awaitLog: awaitLog}
 	c.FSM, c.Report, c.Logger = machine, machine.report, slog.New(slog.NewTextHandler(log, nil))
 	c.Restoring = func() Progress { return Progress{Messages: 4, Of: 10, Bytes: 400, OfBytes: 1000} }
 	again, err := Open(c)
@@ -92,6 +92,6 @@ func TestAStartTellsHowFarItIs(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	told("restored the state", "percent=100", "took=")
-	told("replayed the log", "percent=100", "entries=2", "took=")
+	awaitLog("restored the state", "percent=100", "took=")
+	awaitLog("replayed the log", "percent=100", "entries=2", "took=")
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxProposals bounds the entries that wait for raft and those whose outcome is awaited; Propose then blocks. The
-// broker has two on their way at most.
+// maxProposals bounds the proposals that are waiting for their outcome; beyond it, Propose blocks.
+// The broker has at most two in flight.
 const maxProposals = 64
 
 type proposal struct {
@@ -16,15 +16,18 @@ type proposal struct {
 	done  func(error)
 }
 
-type pending struct {
+type pendingProposal struct {
 	proposal
 	future raft.ApplyFuture
 }
 
-// Propose appends an entry to the log. It returns at once; done is called exactly once, from another goroutine,
-// unless the node shuts down: with nil when the entry was committed and applied here, an error wrapping
-// ErrNotWritten when it certainly was not written, and one wrapping ErrOutcomeUnknown otherwise. Entries proposed by one
-// goroutine are appended in that order. Results travel through the state machine's observer, not through done.
+// Propose appends an entry to the log without waiting for the outcome. Entries proposed by one
+// goroutine are appended in order.
+//
+// Unless the node shuts down, done is called exactly once, on another goroutine. Its argument is
+// nil if the entry was committed and applied locally, wraps ErrNotWritten if the entry was
+// definitely not written, and wraps ErrOutcomeUnknown otherwise. The state machine delivers command
+// results itself; done does not carry them.
 //
 // Raft may refuse one entry and commit the next in the same term, when a leadership transfer fails
 // between the two. To rule out such a gap, wait for done or use ProposeTracked.
@@ -47,17 +50,17 @@ func (n *Node) ProposeTracked(entry []byte, accepted func(), done func(error)) {
 	}
 }
 
-// hand passes proposals to raft in order. raft takes none while its main goroutine writes to the disk, which is why
-// the proposer does not do it itself.
-func (n *Node) hand() {
+// submitProposals passes proposals to Raft in order. It has its own goroutine because Raft's Apply
+// blocks while Raft's main goroutine writes to disk, and the proposer must not.
+func (n *Node) submitProposals() {
 	defer close(n.pending)
 	for {
 		select {
 		case p := <-n.proposals:
 			future := n.raft.Apply(p.entry, 0)
-			endWith(future, n.ended)
+			resolveOnShutdown(future, n.raftStopped)
 			select {
-			case n.pending <- pending{p, future}:
+			case n.pending <- pendingProposal{p, future}:
 			case <-n.ctx.Done():
 				return
 			}
@@ -67,23 +70,23 @@ func (n *Node) hand() {
 	}
 }
 
-// await reports outcomes in order.
-func (n *Node) await() {
-	defer close(n.awaited)
+// reportOutcomes waits for each proposal's outcome and calls its callback, in order.
+func (n *Node) reportOutcomes() {
+	defer close(n.outcomesDone)
 	for p := range n.pending {
 		err := p.future.Error()
 		if err == nil && p.future.Response() == errHalted {
 			err = errHalted
 		}
-		err = outcome(err)
+		err = classifyOutcome(err)
 		n.accepting.take(p.entry) // still registered if Raft refused it
 		n.inFlight.Add(-1)
 		p.done(err)
 	}
 }
 
-// outcome sorts raft's errors into the two kinds of rule 6.
-func outcome(err error) error {
+// classifyOutcome maps a Raft error to ErrNotWritten or ErrOutcomeUnknown (rule 6).
+func classifyOutcome(err error) error {
 	switch {
 	case err == nil:
 		return nil

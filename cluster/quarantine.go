@@ -9,100 +9,110 @@ import (
 	"github.com/warrenmq/warren/cluster/watchdog"
 )
 
-// refuseAlone returns an error when there is nobody to fetch the state from. A node that began alone names no others in its settings, though
-// some may have joined it since.
-func (n *Node) refuseAlone(damage error) error {
-	if n.config.BootstrapExpect <= 1 && len(n.othersToJoin()) == 0 && len(n.identity.get().Peers) == 0 {
-		return fmt.Errorf("%w; this node is alone, so nobody has the lost entries: restore the data directory from a backup", damage)
+// checkRecoverable returns an error if the node has no peer to fetch lost data from. The first node
+// of a cluster may be configured as standalone even though others joined later, so peers recorded
+// in the identity count too.
+func (n *Node) checkRecoverable(corruption error) error {
+	if n.config.BootstrapExpect <= 1 && len(n.joinPeers()) == 0 && len(n.identity.Get().Peers) == 0 {
+		return fmt.Errorf("%w; this node runs alone, so no peer has the lost entries: restore the data directory from a backup", corruption)
 	}
 	return nil
 }
 
-// outdated is called when a peer knows a later start of this data directory: an old copy was brought back (rule 18).
-func (n *Node) outdated(known uint64, peer string) {
+// quarantineOutdated is called when a peer knows a higher boot counter for this data directory,
+// which means that an old copy was restored (rule 18).
+func (n *Node) quarantineOutdated(known uint64, peer string) {
 	reason := fmt.Sprintf("%s has seen start %d of this data directory, which counts less: an old copy was brought back", peer, known)
 	n.knownBoots.Store(max(known, n.knownBoots.Load()))
 	n.quarantine(reason)
 }
 
-// quarantine takes this node out of elections until it has applied what a leader seen since has committed. If it leads, the transport ends
-// that: see maySend.
+// quarantine excludes this node from elections until it has caught up with a current leader. If
+// this node is the leader, the transport stops replicating, so that its lease expires.
 func (n *Node) quarantine(reason string) {
 	if n.transport.quarantined.Swap(true) {
 		return
 	}
-	n.log.Error("this node takes no part in elections until it has caught up", "reason", reason)
-	if err := n.identity.change(func(v *identityRecord) { v.Quarantined = reason }); err != nil {
+	n.log.Error("node is quarantined and will not take part in elections until it has caught up", "reason", reason)
+	if err := n.identity.Update(func(v *identityRecord) { v.Quarantined = reason }); err != nil {
 		n.fail(err)
 	}
 }
 
-// restoredState looks at what came of a snapshot that the leader sent.
-func (n *Node) restoredState() {
+// checkRestoredState checks for missing messages after a snapshot from the leader was restored.
+func (n *Node) checkRestoredState() {
 	if lost := n.incomplete(); lost != nil {
-		n.leaveLeading(lost)
+		n.markIncomplete(lost)
 	}
 }
 
-// leaveLeading has this node serve nobody until its state has all messages again. Its log is whole, so it votes: one
-// that lacks messages and one that is gone must not keep the third from leading. When that one lacks the end of the log, this one leads
-// until it has it: see handOn.
-func (n *Node) leaveLeading(lost error) {
+// markIncomplete stops this node from serving clients until its missing messages are repaired.
+//
+// The node still votes, because its log is intact: one incomplete node and one failed node must not
+// prevent the third from leading. If that third node's log is behind, this node leads just long
+// enough to replicate to it (see yieldLeadership).
+func (n *Node) markIncomplete(lost error) {
 	if n.transport.incomplete.Swap(true) {
 		return
 	}
-	n.log.Error("this node does not serve clients until it has all messages again", "missing", lost)
+	n.log.Error("messages are missing from the state; node will not serve clients until they are repaired", "missing", lost)
 	if n.raft != nil && n.raft.State() == raft.Leader {
 		n.raft.LeadershipTransfer()
 	}
 }
 
-// release is when a quarantine ends. What this node had acknowledged before it was damaged may be committed only now, by a
-// leader that stood still meanwhile; so the commit index counts that is heard a while after the leader was first seen. It
-// does not move on from there: under load a majority with faster disks is always ahead of this node.
-type release struct {
-	seen   time.Time // the leader, for the first time
-	commit uint64    // must be applied; 0 while that is not known
+// catchUpTarget is the commit index that a quarantined node must apply before it votes again.
+//
+// An entry that the node acknowledged before its data loss may be committed only later, by a leader
+// that was stalled. The target is therefore the commit index reported catchUpDelay after a leader
+// was first seen. It then stays fixed, because under load a majority with faster disks is always
+// ahead of this node.
+type catchUpTarget struct {
+	seen   time.Time // when a leader was first seen
+	commit uint64    // the index to apply; 0 until it is chosen
 }
 
-// seenFor is that while: longer than two syncs take, for a leader tells of a commit once its own disk has it, and an entry may wait for
-// the sync before its own.
-const seenFor = 2 * watchdog.DefaultLimit
+// catchUpDelay covers two fsyncs of maximum duration. A leader announces a commit only after its
+// own fsync, and an entry may first have to wait for the previous fsync.
+const catchUpDelay = 2 * watchdog.DefaultLimit
 
-// released looks whether the quarantine may end. Only watchLeadership calls it.
-func (n *Node) released() bool {
-	r := &n.release
-	switch heard := n.transport.heard.Load(); {
+// canEndQuarantine advances the catch-up target and reports whether it has been reached. Only
+// watchLeadership's goroutine calls it.
+func (n *Node) canEndQuarantine() bool {
+	r := &n.catchUp
+	switch heard := n.transport.leaderCommit.Load(); {
 	case heard == 0 || n.Leadership().Server == "":
-		*r = release{}
+		*r = catchUpTarget{}
 	case r.seen.IsZero():
 		r.seen = time.Now()
-	case r.commit == 0 && time.Since(r.seen) >= seenFor:
+	case r.commit == 0 && time.Since(r.seen) >= catchUpDelay:
 		r.commit = heard
 	}
-	return n.hasApplied(r.commit) && n.followsLeader()
+	return n.hasApplied(r.commit) && n.logEndsInCurrentTerm()
 }
 
-// followsLeader is false while the log ends with an entry that this term's leader has not sent. Behind an installed snapshot there may
-// be some of an older term, which raft would vote by: for a node without what the snapshot has.
-func (n *Node) followsLeader() bool {
+// logEndsInCurrentTerm reports whether the last log entry comes from the current leader. Entries of
+// an older term can survive a snapshot install. Raft would compare candidates against those, and
+// could vote for a node that lacks the snapshot's entries.
+func (n *Node) logEndsInCurrentTerm() bool {
 	s := n.raft.Stats()
 	return s["last_log_term"] == s["term"]
 }
 
-// endQuarantine lets the node vote again once it is caught up, and lead once it has all messages.
-func (n *Node) endQuarantine() {
+// maybeEndQuarantine lets the node lead again once its messages are repaired, and vote again once
+// it has also caught up.
+func (n *Node) maybeEndQuarantine() {
 	if n.transport.incomplete.Load() && n.incomplete() == nil {
 		n.transport.incomplete.Store(false)
-		n.log.Warn("this node has all messages again and may lead")
+		n.log.Warn("missing messages are repaired; node may lead again")
 	}
 	if !n.transport.quarantined.Load() {
 		return
 	}
-	if !n.released() || n.incomplete() != nil {
+	if !n.canEndQuarantine() || n.incomplete() != nil {
 		return
 	}
-	err := n.identity.change(func(v *identityRecord) {
+	err := n.identity.Update(func(v *identityRecord) {
 		v.Quarantined = ""
 		if known := n.knownBoots.Load(); v.Boots <= known {
 			v.Boots = known + 1
@@ -112,23 +122,27 @@ func (n *Node) endQuarantine() {
 		n.fail(err)
 		return
 	}
-	n.log.Warn("this node has caught up and votes again", "index", n.release.commit)
-	n.release = release{}
+	n.log.Warn("quarantine ended; node has caught up and votes again", "index", n.catchUp.commit)
+	n.catchUp = catchUpTarget{}
 	n.transport.quarantined.Store(false)
-	n.transport.CloseStreams() // new connections tell the peers of the new boot counter, as introduce does
+	// Force new handshakes, which tell the peers the new boot counter.
+	n.transport.CloseStreams()
 }
 
-// Quarantined reports whether this node may not lead because something that it had is missing.
+// Quarantined reports whether this node may not lead because it has lost log entries, its vote or
+// messages.
 func (n *Node) Quarantined() bool {
 	return n.transport.quarantined.Load() || n.transport.incomplete.Load()
 }
 
-// CaughtUp reports whether this node knows a leader and has applied what was committed a moment ago. What is committed now it
-// may never have, for the same reason.
+// CaughtUp reports whether this node knows a leader and has applied everything that was committed a
+// moment ago. It does not use the current commit index, which a follower with a slow disk may never
+// reach under load.
 func (n *Node) CaughtUp() bool {
 	l := n.Leadership()
 	return l.Local || l.Server != "" && n.hasApplied(n.committed.Load())
 }
 
-// hasApplied is false while the index is not known.
+// hasApplied reports whether Raft has applied the index commit. It returns false for 0, which
+// stands for an unknown index.
 func (n *Node) hasApplied(commit uint64) bool { return commit > 0 && n.raft.AppliedIndex() >= commit }

@@ -2,8 +2,8 @@ package cluster
 
 import "testing"
 
-// TestALeaderInQuarantineLeadsNoMore: a voter whose answer came late may tell it that its data directory is an old copy.
-func TestALeaderInQuarantineLeadsNoMore(t *testing.T) {
+// A leader can learn from a voter's late handshake that its own data directory is an old copy.
+func TestQuarantinedLeaderStepsDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)

@@ -15,87 +15,88 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Each test is named after an issue of hashicorp/raft that is open or was closed without a remedy.
+// These tests cover hashicorp/raft issues that are open or were closed without a fix.
 
-// Issue 404: AddVoter does not wait until the new server has caught up. A node whose disk hangs cannot catch up: it is
-// a member meanwhile and no voter.
-func TestRaftIssue404ANodeVotesOnlyWhenCaughtUp(t *testing.T) {
+// Issue 404: AddVoter does not wait for the new server to catch up. A node whose disk hangs cannot
+// catch up, and must stay a non-voter.
+func TestRaftIssue404NodeVotesOnlyWhenCaughtUp(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		proposeMany(t, leader, 0, 20)
 		fault, released := vfs.Faulty(vfs.OS{}), make(chan struct{})
-		fault.Add(vfs.Rule{Op: vfs.OpSync, Path: "seg-*", Nth: 2, Count: -1, Hang: released}) // the first is of an empty segment
+		// The first fsync is that of the new, empty segment.
+		fault.Add(vfs.Rule{Op: vfs.OpSync, Path: "seg-*", Nth: 2, Count: -1, Hang: released})
 		slow := joining(t, "n4", configs[0])
 		slow.Files = fault
 		fourth := start(t, slow)
-		eventually(t, "it to be a member", func() bool { return len(leader.Members()) == 4 })
+		eventually(t, "the fourth node to become a member", func() bool { return len(leader.Members()) == 4 })
 		for range 4 {
 			<-time.After(membershipTick)
 			if len(leader.Voters()) != 3 {
-				t.Errorf("voters are %v", leader.Voters())
+				t.Errorf("got voters %v, want 3", leader.Voters())
 			}
 		}
 		close(released)
-		eventually(t, "it to vote", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
-		last, _ := fourth.stores.log.LastIndex()
+		eventually(t, "the fourth node to become a voter", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
+		last, _ := fourth.stores.Log.LastIndex()
 		if commit := leader.raft.CommitIndex(); last+1024 < commit {
-			t.Errorf("it votes with a log up to %d, %d is committed", last, commit)
+			t.Errorf("promoted at last index %d, too far behind commit index %d", last, commit)
 		}
 	})
 }
 
-// Issue 522: a snapshot of the leader that cannot be read is sent again and again, and the followers that need it never
+// Issue 522: the leader resends an unreadable snapshot forever, so the followers that need it never
 // catch up.
-func TestRaftIssue522AnUnreadableSnapshotOfTheLeaderIsReplaced(t *testing.T) {
+func TestRaftIssue522LeaderReplacesUnreadableSnapshot(t *testing.T) {
 	for _, c := range []struct {
 		file string
 		bad  int
 	}{{"stream", 1}, {"layout", keptSnapshots}} {
 		t.Run(c.file, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, configs []Config) {
-				nodes := startThree(t, small(configs))
+				nodes := startThree(t, withSmallLog(configs))
 				leader := leaderOf(t, nodes)
 				behind := without(nodes, leader)[0]
-				last, _ := behind.stores.log.LastIndex()
+				last, _ := behind.stores.Log.LastIndex()
 				behind.stop(t)
-				eventually(t, "the leader's log to begin behind the other's", func() bool {
+				eventually(t, "the leader to compact its log past the follower's end", func() bool {
 					proposeMany(t, leader, 0, 30)
 					_ = leader.Snapshot()
-					first, _ := leader.stores.log.FirstIndex()
+					first, _ := leader.stores.Log.FirstIndex()
 					return first > last+1
 				})
-				damageSnapshots(t, leader, c.file, c.bad)
-				back := start(t, behind.config)
-				within, cancel := context.WithTimeout(t.Context(), patience)
+				corruptSnapshots(t, leader, c.file, c.bad)
+				restarted := start(t, behind.config)
+				within, cancel := context.WithTimeout(t.Context(), testTimeout)
 				defer cancel()
-				if err := back.Barrier(within); err != nil || !slices.Equal(back.fsm.all(), leader.fsm.all()) {
-					t.Errorf("%v: applied %d of %d", err, len(back.fsm.all()), len(leader.fsm.all()))
+				if err := restarted.Barrier(within); err != nil || !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
+					t.Errorf("barrier error %v; got %d entries, want %d", err, len(restarted.fsm.all()), len(leader.fsm.all()))
 				}
 				aside, _ := filepath.Glob(filepath.Join(leader.config.DataDir, "snapshots", "*.damaged"))
 				if len(aside) == 0 {
-					t.Error("the leader has not set the damaged snapshot aside")
+					t.Error("the leader did not set the corrupt snapshot aside")
 				}
 			})
 		})
 	}
 }
 
-// Issue 524: a server that was removed and does not know it stands for election with ever higher terms.
-func TestRaftIssue524ARemovedServerDoesNotUnsettleTheLeader(t *testing.T) {
+// Issue 524: a server that is unaware of its removal runs for election with ever higher terms.
+func TestRaftIssue524RemovedServerDoesNotDisruptLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		removed := without(nodes, leader)[0]
 		before := leader.Leadership()
-		if err := leader.Remove(t.Context(), removed.fixed.NodeID); err != nil {
+		if err := leader.Remove(t.Context(), removed.static.NodeID); err != nil {
 			t.Fatal(err)
 		}
 		election := leader.Node.config.Timing.Election
 		for round := range 2 {
 			for end := time.Now().Add(4 * election); time.Now().Before(end); <-time.After(10 * time.Millisecond) {
 				if now := leader.Leadership(); now.Term != before.Term || !now.Local {
-					t.Fatalf("round %d: the leadership was %+v and is %+v", round, before, now)
+					t.Fatalf("round %d: leadership changed from %+v to %+v", round, before, now)
 				}
 			}
 			if err := leader.propose(t, "x"); err != nil {
@@ -109,8 +110,8 @@ func TestRaftIssue524ARemovedServerDoesNotUnsettleTheLeader(t *testing.T) {
 	})
 }
 
-// Issue 696: a leadership transfer that does not come to its end leaves a leader that takes no entries.
-func TestRaftIssue696AFailedTransferLeavesALeaderThatWorks(t *testing.T) {
+// Issue 696: a leadership transfer that never completes leaves a leader that accepts no entries.
+func TestRaftIssue696LeaderWorksAfterFailedTransfer(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes, faults := startFaulty(t, configs, time.Minute)
 		leader := leaderOf(t, nodes)
@@ -118,16 +119,16 @@ func TestRaftIssue696AFailedTransferLeavesALeaderThatWorks(t *testing.T) {
 		answer := make(chan struct{})
 		faults[hung].Add(vfs.Rule{Op: vfs.OpSync, Path: "seg-*", Count: -1, Hang: answer})
 		defer close(answer)
-		if err := leader.propose(t, "what the target cannot write"); err != nil {
+		if err := leader.propose(t, "unwritable on the target"); err != nil {
 			t.Fatal(err)
 		}
-		err := leader.wait(t.Context(), func() raft.Future {
+		err := leader.callRaft(t.Context(), func() raft.Future {
 			return leader.raft.LeadershipTransferToServer(raft.ServerID(hung.server), raft.ServerAddress(hung.server))
 		})
 		if err == nil {
-			t.Fatal("leadership went to a node that cannot write")
+			t.Fatal("leadership was transferred to a node that cannot write")
 		}
-		eventually(t, "an entry to be taken", func() bool {
+		eventually(t, "a proposal to succeed", func() bool {
 			n := leaderOf(t, without(nodes, hung))
 			err := n.propose(t, "after")
 			if err != nil && !errors.Is(err, ErrNotWritten) {
@@ -138,36 +139,36 @@ func TestRaftIssue696AFailedTransferLeavesALeaderThatWorks(t *testing.T) {
 	})
 }
 
-// Issue 695: a heartbeat of a new term ends a leadership on raft's main goroutine only.
-func TestRaftIssue695HeartbeatsThatChangeTheTerm(t *testing.T) {
+// Issue 695: a heartbeat of a new term must depose a leader only on Raft's main goroutine.
+func TestRaftIssue695NewTermHeartbeatSkipsFastPath(t *testing.T) {
 	n := start(t, Config{NodeID: "solo", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1,
-		Timing: Timing{time.Minute, time.Minute, time.Minute}}) // it does not stand for election by itself meanwhile
+		Timing: Timing{time.Minute, time.Minute, time.Minute}}) // no election timeout during the test
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
-	send := func(term uint64) (aside bool) {
+	send := func(term uint64) (fast bool) {
 		answers := make(chan raft.RPCResponse, 1)
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("other"), Addr: []byte("other")}
-		n.transport.heartbeats(func(raft.RPC) { aside = true })(raft.RPC{RespChan: answers,
+		n.transport.guardFastPath(func(raft.RPC) { fast = true })(raft.RPC{RespChan: answers,
 			Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term}})
-		if !aside {
+		if !fast {
 			<-answers
 		}
-		return aside
+		return fast
 	}
 	next := n.raft.CurrentTerm() + 1
 	if send(next) {
-		t.Error("a new leader's first heartbeat is answered beside the main goroutine")
+		t.Error("a heartbeat of a new term took the fast path")
 	}
 	if n.raft.State() != raft.Follower || n.raft.CurrentTerm() != next {
-		t.Errorf("after it the node is %v in term %d", n.raft.State(), n.raft.CurrentTerm())
+		t.Errorf("got state %v in term %d, want a follower in the new term", n.raft.State(), n.raft.CurrentTerm())
 	}
 	if !send(next) {
-		t.Error("the next one waits for the main goroutine")
+		t.Error("a heartbeat of the current term did not take the fast path")
 	}
 }
 
-// A leader that did not hear the answer sends its snapshot to a follower that has more, a change of membership included. raft would go back to the
-// state and the configuration of that moment.
-func TestASnapshotThatIsSentAgainChangesNothing(t *testing.T) {
+// After a lost response, a leader sends its snapshot to a follower that is already further,
+// including a membership change. Raft alone would roll the follower's state and configuration back.
+func TestResentSnapshotIsIgnored(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
@@ -176,16 +177,16 @@ func TestASnapshotThatIsSentAgainChangesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		fourth := start(t, joining(t, "n4", configs[0]))
-		eventually(t, "it to vote", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
+		eventually(t, "the fourth node to become a voter", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
 		proposeMany(t, leader, 20, 30)
 		f := without(nodes, leader)[0]
-		eventually(t, "the follower to have all", func() bool { return slices.Equal(f.fsm.all(), leader.fsm.all()) && len(f.Voters()) == 4 })
+		eventually(t, "the follower to catch up", func() bool { return slices.Equal(f.fsm.all(), leader.fsm.all()) && len(f.Voters()) == 4 })
 
-		list, err := leader.stores.snapshots.List()
+		list, err := leader.stores.Snapshots.List()
 		if err != nil {
 			t.Fatal(err)
 		}
-		meta, r, err := leader.stores.snapshots.Open(list[0].ID)
+		meta, r, err := leader.stores.Snapshots.Open(list[0].ID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -194,31 +195,31 @@ func TestASnapshotThatIsSentAgainChangesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		term, applied := leader.raft.CurrentTerm(), f.raft.AppliedIndex()
-		again := func() {
+		resend := func() {
 			t.Helper()
 			req := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.server), Addr: []byte(leader.server)},
 				SnapshotVersion: meta.Version, Term: term, Leader: []byte(leader.server), LastLogIndex: meta.Index, LastLogTerm: meta.Term,
 				Size: meta.Size, Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex}
 			answer := make(chan raft.RPCResponse, 1)
 			rpc := raft.RPC{Command: req, Reader: bytes.NewReader(state), RespChan: answer}
-			if f.transport.examine(&rpc) {
+			if f.transport.filter(&rpc) {
 				f.transport.rpcs <- rpc
 			}
 			if a := <-answer; a.Error != nil || !a.Response.(*raft.InstallSnapshotResponse).Success {
-				t.Errorf("it answers %+v, %v", a.Response, a.Error)
+				t.Errorf("got response %+v, error %v; want success", a.Response, a.Error)
 			}
 			if now := f.raft.AppliedIndex(); now < applied {
-				t.Errorf("it had applied up to %d, now %d", applied, now)
+				t.Errorf("the applied index went back from %d to %d", applied, now)
 			}
 			if now := len(f.raft.GetConfiguration().Configuration().Servers); now != 4 {
-				t.Errorf("it knows %d members of 4", now)
+				t.Errorf("got %d members, want 4", now)
 			}
 		}
-		again()
+		resend()
 		for _, n := range append(without(nodes, f), fourth) {
 			n.fail(errors.New("cut off"))
 		}
-		eventually(t, "it to stand for election", func() bool { return f.raft.State() == raft.Candidate })
-		again()
+		eventually(t, "the follower to become a candidate", func() bool { return f.raft.State() == raft.Candidate })
+		resend()
 	})
 }

@@ -7,37 +7,37 @@ import (
 	"time"
 )
 
-// MinSnapshotRate is the least Config.SnapshotRate but 0, in bytes a second: it may be shared by several followers, and raft
-// gives a transfer 5 s for each 256 KiB.
+// MinSnapshotRate is the lowest nonzero Config.SnapshotRate, in bytes per second. Several followers
+// may share the rate, and Raft allows a transfer only 5 s per 256 KiB.
 const MinSnapshotRate = 1 << 20
 
-// rateSteps is in how many parts a second's bytes go: so short is each wait.
-const rateSteps = 16
+// readsPerSecond splits one second's budget into small reads, which keeps each wait short.
+const readsPerSecond = 16
 
-// rate is how many bytes a second go through all its readers together. It is safe for concurrent use.
-type rate struct {
-	bytes int64 // 0 is no bound
+// rateLimiter limits the combined throughput of its readers. It is safe for concurrent use.
+type rateLimiter struct {
+	bytesPerSecond int64 // 0 means no limit
 
-	mu   sync.Mutex // guards free
-	free time.Time  // when all that went has had its time
+	mu   sync.Mutex // guards next
+	next time.Time  // when the next read may proceed
 }
 
-// reader returns r at this rate. A Read that waits ends with the context.
-func (r *rate) reader(ctx context.Context, of io.Reader) io.Reader {
-	if r.bytes == 0 {
-		return of
+// reader returns a rate-limited view of src. A waiting Read fails when ctx ends.
+func (r *rateLimiter) reader(ctx context.Context, src io.Reader) io.Reader {
+	if r.bytesPerSecond == 0 {
+		return src
 	}
-	return &ratedReader{of, r, ctx}
+	return &limitedReader{src, r, ctx}
 }
 
-// spend waits until so many bytes may go.
-func (r *rate) spend(ctx context.Context, n int) error {
+// wait reserves n bytes of the budget and blocks until they may be sent.
+func (r *rateLimiter) wait(ctx context.Context, n int) error {
 	r.mu.Lock()
-	if now := time.Now(); r.free.Before(now) {
-		r.free = now
+	if now := time.Now(); r.next.Before(now) {
+		r.next = now
 	}
-	wait := time.Until(r.free)
-	r.free = r.free.Add(time.Duration(float64(n) / float64(r.bytes) * float64(time.Second)))
+	wait := time.Until(r.next)
+	r.next = r.next.Add(time.Duration(float64(n) / float64(r.bytesPerSecond) * float64(time.Second)))
 	r.mu.Unlock()
 	if wait <= 0 {
 		return ctx.Err()
@@ -52,17 +52,17 @@ func (r *rate) spend(ctx context.Context, n int) error {
 	}
 }
 
-type ratedReader struct {
+type limitedReader struct {
 	io.Reader
-	rate *rate
-	ctx  context.Context // of the node
+	rate *rateLimiter
+	ctx  context.Context // ends when the node closes
 }
 
-func (r *ratedReader) Read(b []byte) (int, error) {
-	n, err := r.Reader.Read(b[:min(int64(len(b)), r.rate.bytes/rateSteps)])
+func (r *limitedReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b[:min(int64(len(b)), r.rate.bytesPerSecond/readsPerSecond)])
 	if n > 0 {
-		if late := r.rate.spend(r.ctx, n); late != nil {
-			return 0, late
+		if ctxErr := r.rate.wait(r.ctx, n); ctxErr != nil {
+			return 0, ctxErr
 		}
 	}
 	return n, err

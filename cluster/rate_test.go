@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestReadersShareARate(t *testing.T) {
+func TestReadersShareRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &rate{bytes: 1 << 20}
+		r := &rateLimiter{bytesPerSecond: 1 << 20}
 		began := time.Now()
 		var reading sync.WaitGroup
 		for range 2 {
@@ -27,24 +27,25 @@ func TestReadersShareARate(t *testing.T) {
 		}
 		reading.Wait()
 		if took := time.Since(began); took < 7900*time.Millisecond || took > 8*time.Second {
-			t.Errorf("8 MiB at 1 MiB a second took %v", took)
+			t.Errorf("8 MiB at 1 MiB/s took %v, want about 8s", took)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := io.Copy(io.Discard, r.reader(ctx, strings.NewReader(strings.Repeat("x", 4<<20)))); err == nil || time.Since(began) > 9100*time.Millisecond {
-			t.Errorf("%v, after %v: a reader outlives its node", err, time.Since(began))
+			t.Errorf("got %v after %v, want the read to fail when its context ends", err, time.Since(began))
 		}
 	})
 }
 
-// The log that a follower needs once its snapshot has come is kept until it has caught up, for a while.
-func TestTheLogBehindASentSnapshotIsKept(t *testing.T) {
+// The log after a sent snapshot is retained until the follower catches up, the term changes or the
+// lease times out.
+func TestRetentionLeaseExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var f followUps
+		var f retentionLeases
 		kept := map[string]bool{}
 		keep := func(id raft.ServerID, name string) {
 			kept[name] = true
-			f.begin(id, 7, time.Second, func() { kept[name] = false })
+			f.add(id, 7, time.Second, func() { kept[name] = false })
 		}
 		expect := func(when string, names ...string) {
 			t.Helper()
@@ -54,26 +55,26 @@ func TestTheLogBehindASentSnapshotIsKept(t *testing.T) {
 					want = want || n == name
 				}
 				if is != want {
-					t.Errorf("%s: %s is kept: %v", when, name, is)
+					t.Errorf("%s: lease %s: unexpected held=%v", when, name, is)
 				}
 			}
 		}
 		keep("a", "first")
 		keep("b", "second")
-		f.heard("a", 10)
-		f.heard("b", 5)
-		f.heard("c", 99)
-		f.end(7, 8)
-		expect("a has caught up", "second")
+		f.recordProgress("a", 10)
+		f.recordProgress("b", 5)
+		f.recordProgress("c", 99)
+		f.expire(7, 8)
+		expect("after a caught up", "second")
 		keep("b", "third")
-		expect("b needed another", "third")
-		f.end(7, 8)
-		expect("nothing is known of b", "third")
-		<-time.After(followUpLeast + time.Second)
-		f.end(7, 8)
-		expect("b was too slow")
+		expect("after a second snapshot for b", "third")
+		f.expire(7, 8)
+		expect("without progress from b", "third")
+		<-time.After(minRetention + time.Second)
+		f.expire(7, 8)
+		expect("after b timed out")
 		keep("a", "fourth")
-		f.end(8, 1<<60)
-		expect("another term")
+		f.expire(8, 1<<60)
+		expect("after a term change")
 	})
 }

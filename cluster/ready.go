@@ -25,11 +25,10 @@ func (n *Node) readyLocally() error {
 	case n.Err() != nil:
 		return n.Err()
 	case n.Removed():
-		return errors.New("this node was removed from the cluster, or replaced: stop it, or move its " +
-			"data directory aside and start it again to join as new")
+		return errors.New("this node was removed from the cluster or replaced: stop it, or move its data " +
+			"directory aside and restart it to join as a new member")
 	case n.Leadership().Server == "":
-		return errors.New("no leader is known: wait for an election, or check that a majority of the " +
-			"nodes runs and can be reached")
+		return errors.New("no leader is known: wait for an election, or check that a majority of the nodes is running and reachable")
 	case quarantine != "" && len(n.Voters()) != 1: // the only voter keeps serving
 		return fmt.Errorf("this node is quarantined until it has recovered from the others: %s", quarantine)
 	case !n.CaughtUp():
@@ -40,11 +39,11 @@ func (n *Node) readyLocally() error {
 	return nil
 }
 
-// quarantineReason says why this node cannot take over as leader, or "" if it can.
+// quarantineReason returns why this node cannot become leader, or "" if it can.
 func (n *Node) quarantineReason() string {
 	switch {
 	case n.transport.quarantined.Load():
-		return or(n.identity.get().Quarantined, "its log may be incomplete")
+		return or(n.identity.Get().Quarantined, "its log may be incomplete")
 	case n.transport.incomplete.Load():
 		return "messages are missing from its state"
 	}

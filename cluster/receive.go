@@ -11,37 +11,41 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The first byte of a call says which it is. It and the encoding are those of raft's own transport, which makes the calls.
+// The first byte of an RPC is its type. The values and the encoding must match
+// raft.NetworkTransport, which sends the RPCs.
 const (
-	callAppendEntries = iota
-	callRequestVote
-	callInstallSnapshot
-	callTimeoutNow
-	callRequestPreVote
+	rpcAppendEntries = iota
+	rpcRequestVote
+	rpcInstallSnapshot
+	rpcTimeoutNow
+	rpcRequestPreVote
 )
 
 const (
-	// receiveBuffer is what is read ahead. Most of a large entry is not: it goes from the socket to where it stays.
+	// receiveBuffer is the read-ahead size in bytes. Most of a large entry bypasses the buffer and
+	// is read directly into its final slice.
 	receiveBuffer = 32 << 10
-	// receiveAtOnce is the memory that an entry gets because its head says so; a larger one gets more as it comes in.
-	receiveAtOnce = 8 << 20
+	// maxPrealloc is the most memory allocated for an entry on the strength of its declared length.
+	// A larger entry grows as its bytes arrive.
+	maxPrealloc = 8 << 20
 )
 
-// receive serves the calls that another node's raft makes over a connection, one after the other, until the connection or this node
-// ends. raft's transport could do that, but gives each entry 256 KiB at a time and copies what it has so far: 2.5 MiB of memory for 1 MiB.
+// receive serves a peer's Raft RPCs, one at a time, until the connection or the node closes. It
+// replaces the server side of raft.NetworkTransport, which grows each entry in 256 KiB steps and so
+// allocates 2.5 MiB for a 1 MiB entry.
 func (t *transport) receive(c net.Conn) {
 	defer func() { _ = c.Close() }()
 	format := &codec.MsgpackHandle{}
-	format.MaxInitLen = receiveAtOnce
+	format.MaxInitLen = maxPrealloc
 	in, out := bufio.NewReaderSize(c, receiveBuffer), bufio.NewWriter(c)
-	calls, answers := codec.NewDecoder(in, format), codec.NewEncoder(out, format)
+	decoder, encoder := codec.NewDecoder(in, format), codec.NewEncoder(out, format)
 	for {
-		answer, err := t.receiveCall(in, calls)
+		answer, err := t.serveRPC(in, decoder)
 		if err == nil {
-			err = errors.Join(answers.Encode(errorText(answer.Error)), answers.Encode(answer.Response), out.Flush())
+			err = errors.Join(encoder.Encode(errorText(answer.Error)), encoder.Encode(answer.Response), out.Flush())
 		}
 		if err != nil {
-			t.streams.n.log.Debug("a connection from another node has ended", "remote", c.RemoteAddr(), "error", err)
+			t.streams.n.log.Debug("inbound Raft connection closed", "remote", c.RemoteAddr(), "error", err)
 			return
 		}
 	}
@@ -54,8 +58,8 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// receiveCall reads a call and has raft answer it.
-func (t *transport) receiveCall(in *bufio.Reader, calls *codec.Decoder) (raft.RPCResponse, error) {
+// serveRPC reads one RPC and returns Raft's response.
+func (t *transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPCResponse, error) {
 	kind, err := in.ReadByte()
 	if err != nil {
 		return raft.RPCResponse{}, err
@@ -63,20 +67,20 @@ func (t *transport) receiveCall(in *bufio.Reader, calls *codec.Decoder) (raft.RP
 	answer := make(chan raft.RPCResponse, 1)
 	rpc := raft.RPC{RespChan: answer}
 	switch kind {
-	case callAppendEntries:
+	case rpcAppendEntries:
 		rpc.Command = &raft.AppendEntriesRequest{}
-	case callRequestVote:
+	case rpcRequestVote:
 		rpc.Command = &raft.RequestVoteRequest{}
-	case callRequestPreVote:
+	case rpcRequestPreVote:
 		rpc.Command = &raft.RequestPreVoteRequest{}
-	case callInstallSnapshot:
+	case rpcInstallSnapshot:
 		rpc.Command = &raft.InstallSnapshotRequest{}
-	case callTimeoutNow:
+	case rpcTimeoutNow:
 		rpc.Command = &raft.TimeoutNowRequest{}
 	default:
-		return raft.RPCResponse{}, fmt.Errorf("%d is no kind of call", kind)
+		return raft.RPCResponse{}, fmt.Errorf("unknown Raft RPC type %d", kind)
 	}
-	if err := calls.Decode(rpc.Command); err != nil {
+	if err := decoder.Decode(rpc.Command); err != nil {
 		return raft.RPCResponse{}, err
 	}
 	if install, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
@@ -100,7 +104,8 @@ func (t *transport) receiveCall(in *bufio.Reader, calls *codec.Decoder) (raft.RP
 	}
 }
 
-// isHeartbeat tells the appends that only keep the leadership, which raft answers while it writes others: they say nothing of a log.
+// isHeartbeat reports whether an RPC is an append without any log information. Raft can answer
+// those while it is writing other entries.
 func isHeartbeat(command any) bool {
 	r, ok := command.(*raft.AppendEntriesRequest)
 	return ok && r.Term != 0 && r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// TestRemovingANodeThatTheMajorityNeeds: one of three nodes is down, and the wrong one of the others is removed. The two that are well go on.
-func TestRemovingANodeThatTheMajorityNeeds(t *testing.T) {
+// One of three nodes is down, and the operator removes a healthy one by mistake. The two healthy
+// nodes must keep working.
+func TestRemoveRefusesToBreakQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
@@ -29,7 +30,7 @@ func TestRemovingANodeThatTheMajorityNeeds(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		if leader.node.Remove(ctx, others[1].name) == nil {
-			t.Error("it was not refused")
+			t.Error("the removal was not refused")
 		}
 		for range 60 {
 			<-time.After(time.Second)
@@ -39,12 +40,12 @@ func TestRemovingANodeThatTheMajorityNeeds(t *testing.T) {
 				}
 			}
 		}
-		t.Errorf("two of three nodes are well, and nobody leads; members: %v", len(leader.node.Members()))
+		t.Errorf("no leader although two of three nodes are healthy; %v members", len(leader.node.Members()))
 	})
 }
 
-// TestANodeLearnsOfItsRemovalFromTheLeader, though it cannot reach those before it.
-func TestANodeLearnsOfItsRemovalFromTheLeader(t *testing.T) {
+// The removed node can reach only the leader, which is not the first node it would ask.
+func TestNodeLearnsOfRemovalFromLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 5, 0)
 		defer s.close()
@@ -65,7 +66,7 @@ func TestANodeLearnsOfItsRemovalFromTheLeader(t *testing.T) {
 		}
 		<-time.After(10 * time.Second)
 		if !removed.node.Removed() {
-			t.Error("it does not know")
+			t.Error("the node did not detect its removal")
 		}
 	})
 }

@@ -8,14 +8,15 @@ import (
 )
 
 const (
-	removedEvery = time.Second
-	removedLimit = time.Second // for one round
+	removalCheckInterval = time.Second
+	removalCheckTimeout  = time.Second // for one round of requests
 )
 
-// learnRemoval finds out that this node is no member any more. Nobody tells it: a leader sends nothing to a server that it has removed, and
-// one that was down meanwhile has the old configuration. To both it looks as if there were no leader, for ever.
-func (n *Node) learnRemoval() {
-	tick := time.NewTicker(removedEvery)
+// watchRemoval detects that this node has been removed from the cluster. It has to ask: a leader
+// sends nothing to a removed server, and a server that was down during its removal still has the
+// old configuration. Either would otherwise wait for a leader forever.
+func (n *Node) watchRemoval() {
+	tick := time.NewTicker(removalCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -26,34 +27,35 @@ func (n *Node) learnRemoval() {
 		switch {
 		case n.Leadership().Server != "":
 			n.removed.Store(false)
-		case !n.isEmpty() && !n.removed.Load() && n.leaderDisowns():
+		case !n.isEmpty() && !n.removed.Load() && n.leaderReportsRemoval():
 			n.removed.Store(true)
-			n.log.Error("this node was removed from the cluster, or replaced, and does nothing; stop it, or move its data directory aside and start it " +
-				"again to join as new")
+			n.log.Error("this node was removed from the cluster or replaced, and is idle; stop it, or move " +
+				"its data directory aside and restart it to join as a new member")
 		}
 	}
 }
 
-// leaderDisowns asks everybody present, all at once. Only the leader knows for sure.
-func (n *Node) leaderDisowns() bool {
-	ctx, cancel := context.WithTimeout(n.ctx, removedLimit)
+// leaderReportsRemoval asks all live peers concurrently whether this node is still a member. Only
+// the leader's answer counts.
+func (n *Node) leaderReportsRemoval() bool {
+	ctx, cancel := context.WithTimeout(n.ctx, removalCheckTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
-	var disowned atomic.Bool
-	for _, m := range n.book.present() {
+	var removed atomic.Bool
+	for _, m := range n.book.Alive() {
 		if m.Server == n.server || m.ClusterID != n.ClusterID() {
 			continue
 		}
 		asked.Go(func() {
-			if r, err := n.ask(ctx, m.Server, request{Op: opStatus}); err == nil && r.Disowned {
-				disowned.Store(true)
+			if r, err := n.sendRequest(ctx, m.Server, request{Op: opStatus}); err == nil && r.NotMember {
+				removed.Store(true)
 				cancel()
 			}
 		})
 	}
 	asked.Wait()
-	return disowned.Load()
+	return removed.Load()
 }
 
-// Removed reports whether the leader has said that this node is no member any more.
+// Removed reports whether the leader has confirmed that this node is no longer a member.
 func (n *Node) Removed() bool { return n.removed.Load() }

@@ -13,50 +13,54 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// A stream of kind 2 carries one request and its reply, each a length (4 bytes) and msgpack. The
-// arrays are frozen, because msgpack requires their exact field count: see replyExtension.
+// requestOp is the type of a node-to-node request. A stream of kind transport.KindRequest carries
+// one request and its reply, each a 4-byte length followed by msgpack. The arrays are frozen,
+// because msgpack requires their exact field count: see replyExtension.
 
 type requestOp uint8
 
 const (
-	opStatus     requestOp = 1 // how are you?
-	opReadIndex  requestOp = 2 // leader: which index must be applied to see all that was acknowledged?
-	opLeaderGone requestOp = 3 // is this leader's process gone as you see it, and may I replace it? (rule 21)
+	// opStatus asks for the node's status.
+	opStatus requestOp = 1
+	// opReadIndex asks the leader for an index that covers every acknowledged entry.
+	opReadIndex requestOp = 2
+	// opLeaderGone asks a voter to confirm that the leader's process has exited and that the sender may replace it (rule 21).
+	opLeaderGone requestOp = 3
 )
 
 const (
-	maxRequest   = 4096            // bytes
-	requestLimit = 5 * time.Second // for one request, on the side that serves it
+	maxRequest     = 4096            // bytes
+	requestTimeout = 5 * time.Second // for one request and its reply
 )
 
 type request struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack  struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
 	Op        requestOp
-	Server    string // opLeaderGone: whom
-	LastTerm  uint64 // opLeaderGone: where the log of who asks ends
+	Server    string // opLeaderGone: the suspected leader
+	LastTerm  uint64 // opLeaderGone: the end of the sender's log
 	LastIndex uint64
 }
 
 type reply struct {
 	//lint:ignore U1000 msgpack reads its tag
-	_msgpack           struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
-	Error              string
-	Member             wireMember
-	Voter, Leader      bool
-	AppliedIndex       uint64
-	CommitIndex        uint64
-	LastIndex          uint64
-	LastTerm           uint64
-	Term               uint64
-	StateHash          uint64
-	HashIndex          uint64
-	Quarantined        string
-	KnowsLeader, Heard bool   // a leader is known; one was heard of since the start
-	Index              uint64 // opReadIndex
-	Gone               bool   // opLeaderGone
-	Resources          wireResources
-	Disowned           bool // who asks is no member, says the leader
+	_msgpack               struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
+	Error                  string
+	Member                 wireMember
+	Voter, Leader          bool
+	AppliedIndex           uint64
+	CommitIndex            uint64
+	LastIndex              uint64
+	LastTerm               uint64
+	Term                   uint64
+	StateHash              uint64
+	HashIndex              uint64
+	Quarantined            string
+	KnowsLeader, SawLeader bool   // a leader is known now; a leader has been seen since startup
+	Index                  uint64 // opReadIndex
+	Gone                   bool   // opLeaderGone
+	Resources              wireResources
+	NotMember              bool // set by the leader if the sender is not a member
 
 	extension replyExtension // encoded after the array
 }
@@ -113,15 +117,15 @@ func readMessage(r io.Reader, v any, optional ...any) error {
 	return err
 }
 
-// ask sends one request to a server.
-func (n *Node) ask(ctx context.Context, server string, q request) (r reply, err error) {
-	c, err := n.streams.open(ctx, server, streamRequest)
+// sendRequest sends one request to a server and returns its reply.
+func (n *Node) sendRequest(ctx context.Context, server string, q request) (r reply, err error) {
+	c, err := n.streams.Open(ctx, server, streamRequest)
 	if err != nil {
 		return r, err
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
-	_ = c.SetDeadline(time.Now().Add(requestLimit))
+	_ = c.SetDeadline(time.Now().Add(requestTimeout))
 	if ctx.Err() != nil {
 		return r, ctx.Err()
 	}
@@ -137,36 +141,38 @@ func (n *Node) ask(ctx context.Context, server string, q request) (r reply, err 
 	return r, nil
 }
 
-// answer serves one request.
-func (n *Node) answer(from Member, c net.Conn) {
+// serveRequest answers one request and closes the connection.
+func (n *Node) serveRequest(from Member, c net.Conn) {
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(requestLimit))
+	_ = c.SetDeadline(time.Now().Add(requestTimeout))
 	var q request
 	if err := readMessage(c, &q); err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, requestLimit)
+	ctx, cancel := context.WithTimeout(n.ctx, requestTimeout)
 	defer cancel()
 	var r reply
 	switch q.Op {
 	case opStatus:
-		r = n.report()
-		r.Disowned = r.Leader && !n.isMember(from.Server)
+		r = n.statusReply()
+		r.NotMember = r.Leader && !n.isMember(from.Server)
 	case opReadIndex:
 		index, err := n.readIndex(ctx)
 		if r.Index = index; err != nil {
 			r.Error = err.Error()
 		}
 	case opLeaderGone:
-		// Who has more of the log would not vote for who asks, and has to stand itself (Raft, section 5.4.1).
+		// A node with a longer log would not vote for the sender, and must run for election itself
+		// (Raft paper, section 5.4.1).
 		term, index := n.lastLog()
-		less := q.LastTerm < term || q.LastTerm == term && q.LastIndex < index
-		r.Gone = !less && !n.streams.connected(q.Server) && n.dialRefused(ctx, q.Server) && n.grantCandidacy(from.Server, q.Server)
-		if l := n.Leadership(); less && l.Server == q.Server { // who asks too late says nothing about the next leader
-			n.fallsBehind(from.Server, l.Term)
+		behind := q.LastTerm < term || q.LastTerm == term && q.LastIndex < index
+		r.Gone = !behind && !n.streams.IsConnected(q.Server) && n.dialRefused(ctx, q.Server) && n.grantCandidacy(from.Server, q.Server)
+		// A late request about a previous leader says nothing about the current term.
+		if l := n.Leadership(); behind && l.Server == q.Server {
+			n.markBehind(from.Server, l.Term)
 		}
 	default:
-		r.Error = fmt.Sprintf("request %d is not known here", q.Op)
+		r.Error = fmt.Sprintf("unsupported request type %d", q.Op)
 	}
 	_ = writeMessage(c, &r, &r.extension)
 }

@@ -6,14 +6,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader that did not hear an answer sends again what a follower has. Where that is no longer in the follower's log, because a snapshot
-// holds it, raft refuses, and is sent the leader's snapshot over and over: with each it goes back to an older state and configuration, and
-// removes entries that it has acknowledged. But what a node has applied is committed, so every later leader has the same (Raft paper,
-// section 5.4.3), and nothing of it need be compared or installed.
+// When a response is lost, the leader resends entries that the follower already has. If the
+// follower has compacted them into a snapshot, Raft rejects the append, and the leader sends its
+// own snapshot repeatedly. Each install would roll the follower back to an older state and
+// configuration and remove entries that it has acknowledged.
+//
+// Applied entries are committed, so every later leader has the same ones (Raft paper, section
+// 5.4.3). The code in this file therefore skips them without comparing or installing anything.
 
-// trim takes from an append what this node has applied and has no longer in its log. It also keeps raft from taking for committed what the
-// append does not reach (Raft paper, figure 2): this node's log may go on differently.
-func (t *transport) trim(r *raft.AppendEntriesRequest) {
+// trimAppend removes from an append the entries that this node has applied and compacted. It also
+// caps the commit index at the end of the append (Raft paper, figure 2), because the local log may
+// diverge after that point.
+func (t *transport) trimAppend(r *raft.AppendEntriesRequest) {
 	n := t.streams.n
 	end := r.PrevLogEntry
 	if len(r.Entries) > 0 {
@@ -21,18 +25,19 @@ func (t *transport) trim(r *raft.AppendEntriesRequest) {
 	}
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, end)
 	applied := n.raft.AppliedIndex()
-	first, err := n.stores.log.FirstIndex()
+	first, err := n.stores.Log.FirstIndex()
 	if err != nil || end == 0 || first > 0 && (first <= r.PrevLogEntry || r.PrevLogEntry > applied) {
 		return
 	}
-	if r.PrevLogEntry > applied { // raft may count on, from before the log was emptied: nothing else than it says so
+	// The log is empty, but Raft may still have a cached last index from before it was emptied. Force a mismatch, because no stored entry backs that index.
+	if r.PrevLogEntry > applied {
 		r.PrevLogTerm = 0
 		return
 	}
 	counted := n.raft.LastIndex()
 	missing := first == 0 && counted > applied
-	if n.stores.kept.counted.Store(missing); missing {
-		n.log.Warn("entries are missing in the log; the leader sends them again", "after", applied, "up_to", counted)
+	if n.stores.retained.missingTail.Store(missing); missing {
+		n.log.Warn("log entries are missing; the leader will resend them", "after", applied, "up_to", counted)
 	}
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0
 	for len(r.Entries) > 0 && r.Entries[0].Index <= applied {
@@ -40,10 +45,11 @@ func (t *transport) trim(r *raft.AppendEntriesRequest) {
 	}
 }
 
-// decline answers a leader that sends a snapshot of what this node has: it goes on behind that. False: raft shall install it.
-func (t *transport) decline(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool {
+// skipInstall acknowledges and discards a snapshot whose entries this node already has, so that the
+// leader continues after it. It returns false if Raft should install the snapshot.
+func (t *transport) skipInstall(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool {
 	n := t.streams.n
-	if !t.idle() || n.raft.CurrentTerm() > r.Term || !n.has(r.LastLogIndex, r.LastLogTerm) {
+	if !t.waitIdle() || n.raft.CurrentTerm() > r.Term || !n.hasEntry(r.LastLogIndex, r.LastLogTerm) {
 		return false
 	}
 	data, answer := rpc.Reader, *rpc
@@ -53,23 +59,25 @@ func (t *transport) decline(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool 
 	})
 }
 
-// has reports whether an entry, and so all before it, is applied or in this node's log for good.
-func (n *Node) has(index, term uint64) bool {
+// hasEntry reports whether an entry, and therefore every earlier one, is applied or durably stored
+// in the local log.
+func (n *Node) hasEntry(index, term uint64) bool {
 	if index <= n.raft.AppliedIndex() {
 		return true
 	}
 	var entry raft.Log
-	return n.stores.log.GetLog(index, &entry) == nil && entry.Term == term && n.stores.await(index)
+	return n.stores.Log.GetLog(index, &entry) == nil && entry.Term == term && n.stores.WaitSynced(index)
 }
 
-// idle returns once raft has done with the calls that it was given before: with an append, perhaps, whose disk is slow. False: the
-// node is being closed.
-func (t *transport) idle() bool {
+// waitIdle returns true once Raft has finished the RPCs passed to it earlier, such as an append
+// waiting for a slow disk. It returns false if the node closes first.
+func (t *transport) waitIdle() bool {
 	done := t.streams.n.ctx.Done()
 	answer := make(chan raft.RPCResponse, 1)
-	outdated := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}} // term 0: answered at once
+	// Raft rejects an append of term 0 immediately and without side effects.
+	noop := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	select {
-	case t.rpcs <- raft.RPC{Command: outdated, RespChan: answer}:
+	case t.rpcs <- raft.RPC{Command: noop, RespChan: answer}:
 	case <-done:
 		return false
 	}

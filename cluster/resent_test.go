@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// runAhead has a leader cut its log several times, so that who has missed it needs a snapshot.
+// runAhead makes the leader compact its log several times, so that an absent follower needs a
+// snapshot.
 func (s *simulation) runAhead(leader *machine) {
 	for i := range 10 {
 		if err := s.put(leader, fmt.Sprint(i, strings.Repeat("x", 5000))); err != nil {
@@ -19,26 +20,26 @@ func (s *simulation) runAhead(leader *machine) {
 	}
 }
 
-// loseAnswer has a machine store an entry that the others commit, while the answer to the leader gets lost.
-func (s *simulation) loseAnswer(leader, of *machine, entry string) {
+// loseResponse makes a follower store a committed entry while its response to the leader is lost.
+func (s *simulation) loseResponse(leader, follower *machine, entry string) {
 	held := make(chan struct{})
-	of.syncs.Store(&held)
+	follower.syncGate.Store(&held)
 	if err := s.put(leader, entry); err != nil {
 		s.t.Fatal(err)
 	}
 	time.Sleep(50 * time.Millisecond)
-	s.net.Break(leader.name, of.name)
-	of.syncs.Store(nil)
+	s.net.Break(leader.name, follower.name)
+	follower.syncGate.Store(nil)
 	close(held)
 }
 
-func (s *simulation) others(than ...*machine) []*machine {
-	return slices.DeleteFunc(slices.Clone(s.machines), func(m *machine) bool { return slices.Contains(than, m) })
+func (s *simulation) others(except ...*machine) []*machine {
+	return slices.DeleteFunc(slices.Clone(s.machines), func(m *machine) bool { return slices.Contains(except, m) })
 }
 
-// TestALostAnswerAfterAnInstall: the log of a node that had a snapshot installed begins behind that, so it cannot tell the leader that it has
-// the entry before.
-func TestALostAnswerAfterAnInstall(t *testing.T) {
+// After an install, the follower's log starts after the snapshot, so it cannot match the previous
+// entry of a resent append.
+func TestLostResponseAfterInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 3, 4096)
 		defer s.close()
@@ -48,25 +49,25 @@ func TestALostAnswerAfterAnInstall(t *testing.T) {
 		s.runAhead(leader)
 		s.start(late)
 		time.Sleep(5 * time.Second)
-		s.loseAnswer(leader, late, "first")
+		s.loseResponse(leader, late, "first")
 		time.Sleep(10 * time.Second)
 		if !slices.Equal(late.fsm.all(), leader.fsm.all()) {
-			t.Fatalf("10 s later it has applied %d of %d entries", len(late.fsm.all()), len(leader.fsm.all()))
+			t.Fatalf("after 10s: got %d entries, want %d", len(late.fsm.all()), len(leader.fsm.all()))
 		}
 		s.crash(leader)
 		next := s.leader()
 		if err := s.put(next, "second"); err != nil {
-			t.Fatal("with one of three gone:", err)
+			t.Fatal("with one of three nodes down:", err)
 		}
 		if all := next.fsm.all(); !slices.Equal(all[len(all)-2:], []string{"first", "second"}) {
-			t.Errorf("the next leader has %q at the end", all[len(all)-2:])
+			t.Errorf("the new leader's last entries are %q, want first and second", all[len(all)-2:])
 		}
 	})
 }
 
-// TestAConfirmedEntryOutlivesAMinorityAfterInstalls: the same with five nodes, two of which had a snapshot installed and have the entry, and are what is
-// left of those that have it.
-func TestAConfirmedEntryOutlivesAMinorityAfterInstalls(t *testing.T) {
+// Of five nodes, the only survivors with a confirmed entry are two that recently installed a
+// snapshot.
+func TestConfirmedEntrySurvivesMinorityFailureAfterInstalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 5, 4096)
 		defer s.close()
@@ -80,25 +81,25 @@ func TestAConfirmedEntryOutlivesAMinorityAfterInstalls(t *testing.T) {
 		s.start(alsoLate)
 		time.Sleep(5 * time.Second)
 		s.net.Isolate(cutOff.name, s.names()...)
-		s.loseAnswer(leader, late, "confirmed")
+		s.loseResponse(leader, late, "confirmed")
 		time.Sleep(2 * time.Second)
 		s.crash(leader)
 		s.crash(gone)
 		s.net.Heal()
 		if err := s.put(s.leader(), "more"); err != nil {
-			t.Fatal("with two of five gone:", err)
+			t.Fatal("with two of five nodes down:", err)
 		}
 		time.Sleep(5 * time.Second)
 		for _, m := range []*machine{late, alsoLate, cutOff} {
 			if !slices.Contains(m.fsm.all(), "confirmed") {
-				t.Errorf("%s does not have the confirmed entry", m.name)
+				t.Errorf("%s lost the confirmed entry", m.name)
 			}
 		}
 	})
 }
 
-// TestAFormerLeaderWithEntriesOfItsOwnTakesASnapshot: they reach further than the snapshot.
-func TestAFormerLeaderWithEntriesOfItsOwnTakesASnapshot(t *testing.T) {
+// The former leader's uncommitted entries extend beyond the snapshot that it is sent.
+func TestFormerLeaderWithUncommittedEntriesInstallsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 3, 4096)
 		defer s.close()
@@ -114,27 +115,28 @@ func TestAFormerLeaderWithEntriesOfItsOwnTakesASnapshot(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		next := s.leader()
 		s.runAhead(next)
-		s.crash(next) // so that its log is not kept for who may come back soon
+		s.crash(next) // a restart drops the log retained for the absent follower
 		s.start(next)
 		next = s.leader()
 		if had, sent := old.node.Stats().LastIndex, next.node.Stats().SnapshotIndex; had <= sent {
-			t.Fatalf("the entries end at %d, the snapshot at %d", had, sent)
+			t.Fatalf("bad setup: the old leader's log ends at %d, not beyond the snapshot at %d", had, sent)
 		}
 		s.net.Heal()
 		time.Sleep(10 * time.Second)
 		if got, want := old.fsm.all(), next.fsm.all(); !slices.Equal(got, want) {
-			t.Fatalf("10 s later it has applied %d of %d entries", len(got), len(want))
+			t.Fatalf("after 10s: got %d entries, want %d", len(got), len(want))
 		}
 		s.crash(s.others(old, next)[0])
 		if err := s.put(next, "last"); err != nil {
-			t.Error("with the third gone:", err)
+			t.Error("with the third node down:", err)
 		}
 	})
 }
 
-// TestAnOldCopyWithEntriesOfItsOwnDoesNotVoteByThem: a directory that was copied while its node was cut off as a leader comes back, and is sent a
-// snapshot that ends before those entries. Of the two nodes that confirmed the last entry, it is the one that stays.
-func TestAnOldCopyWithEntriesOfItsOwnDoesNotVoteByThem(t *testing.T) {
+// A directory copied from a partitioned leader is restored later, and is sent a snapshot that ends
+// before its uncommitted entries. It is the only survivor of the two nodes that confirmed the last
+// entry, so it must not vote by those stale entries.
+func TestRestoredCopyDoesNotVoteByStaleEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 3, 4096)
 		defer s.close()
@@ -155,7 +157,7 @@ func TestAnOldCopyWithEntriesOfItsOwnDoesNotVoteByThem(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		leader := s.leader()
 		if leader == copied {
-			t.Fatal("the node that was behind leads")
+			t.Fatal("bad setup: the lagging node became leader")
 		}
 		behind := s.others(leader, copied)[0]
 		if err := s.put(leader, "second"); err != nil {
@@ -174,10 +176,11 @@ func TestAnOldCopyWithEntriesOfItsOwnDoesNotVoteByThem(t *testing.T) {
 		s.crash(copied)
 		copied.disk = old
 		s.start(copied)
-		time.Sleep(5 * time.Second) // it may catch up before it is told that it is an old copy, and needs the leader to be trusted again
+		// The node may catch up before it learns that it is an old copy, and then needs the leader to end its quarantine.
+		time.Sleep(5 * time.Second)
 		for end := time.Now().Add(time.Minute); copied.node.Quarantined() || !slices.Contains(copied.fsm.all(), "confirmed"); time.Sleep(time.Second) {
 			if time.Now().After(end) {
-				t.Fatal("the old copy has not caught up within a minute")
+				t.Fatal("the old copy did not catch up within a minute")
 			}
 		}
 		s.crash(leader)
@@ -188,7 +191,7 @@ func TestAnOldCopyWithEntriesOfItsOwnDoesNotVoteByThem(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		for _, m := range []*machine{copied, behind} {
 			if !slices.Contains(m.fsm.all(), "confirmed") {
-				t.Errorf("%s does not have the confirmed entry", m.name)
+				t.Errorf("%s lost the confirmed entry", m.name)
 			}
 		}
 	})

@@ -12,47 +12,48 @@ import (
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 )
 
-// restored is what restoreNewest found. Raft would do the same, but ends at the first start at which no snapshot can
-// be read, and takes an older one without asking whether the log goes on from there.
-type restored struct {
-	index  uint64   // of the snapshot that the state machine has, 0 for none
-	term   uint64   // of its last entry
-	newest uint64   // of the newest snapshot, readable or not: this node has acknowledged everything up to it
-	broken []string // ids of those that cannot be read
-	why    error    // of the first of them; nil when there is none
-	lost   error    // what the state machine does not have of the restored snapshot
+// restoreResult is the outcome of restoreNewest. Raft's own restore is not used, because it fails
+// when no snapshot is readable and falls back to an older snapshot without checking that the log
+// continues from there.
+type restoreResult struct {
+	index      uint64   // last index of the restored snapshot; 0 if none was restored
+	term       uint64   // term of that index
+	newest     uint64   // last index of the newest snapshot, even if unreadable; all acknowledged
+	unreadable []string // IDs of the unreadable snapshots
+	cause      error    // why a snapshot was unreadable; nil if none was
+	lost       error    // what the state machine could not restore from the snapshot
 }
 
-// missing is a log that lacks entries which this node had acknowledged.
-type missing struct{ what string }
+// missingEntriesError reports that the log lacks entries which this node had acknowledged.
+type missingEntriesError struct{ what string }
 
-func (m *missing) Error() string { return m.what }
+func (m *missingEntriesError) Error() string { return m.what }
 
-// isDamage reports whether an error says that what is on disk is not what was written.
-func isDamage(err error) bool {
+// isLogCorruption reports whether err means that the log is corrupt or has lost entries.
+func isLogCorruption(err error) bool {
 	var log *logstore.DamageError
-	var gone *missing
+	var gone *missingEntriesError
 	return errors.As(err, &log) || errors.As(err, &gone)
 }
 
-// unreadable reports whether a snapshot failed because of its own bytes.
-func (n *Node) unreadable(err error) bool {
-	var damage *snapshotstore.ErrDamaged
-	return errors.As(err, &damage) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) || n.config.Unreadable == nil || n.config.Unreadable(err)
+// isSnapshotCorruption reports whether a restore failed because of the snapshot's own content.
+func (n *Node) isSnapshotCorruption(err error) bool {
+	var corruption *snapshotstore.ErrDamaged
+	return errors.As(err, &corruption) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) || n.config.Unreadable == nil || n.config.Unreadable(err)
 }
 
-// restoreNewest gives the state machine the newest snapshot that can be read. Those that cannot stay where they are
-// until it is known what their loss means.
-func (n *Node) restoreNewest(snapshots *snapshotstore.Store) (found restored, err error) {
+// restoreNewest restores the newest readable snapshot into the state machine. Unreadable snapshots
+// stay in place until the log has been checked against them.
+func (n *Node) restoreNewest(snapshots *snapshotstore.Store) (found restoreResult, err error) {
 	list, broken, err := snapshots.Look()
 	if err != nil {
 		return found, fmt.Errorf("list the snapshots: %w", err)
 	}
 	for _, b := range broken {
-		found.broken = append(found.broken, b.ID)
+		found.unreadable = append(found.unreadable, b.ID)
 		found.newest = max(found.newest, snapshotstore.IndexOf(b.ID))
-		found.why = fmt.Errorf("snapshot %s has a meta file that cannot be read: %w", b.ID, b.Err)
-		n.log.Error("a snapshot cannot be read", "error", found.why)
+		found.cause = fmt.Errorf("snapshot %s has a meta file that cannot be read: %w", b.ID, b.Err)
+		n.log.Error("snapshot is unreadable", "error", found.cause)
 	}
 	failed := false
 	for _, meta := range list {
@@ -62,22 +63,22 @@ func (n *Node) restoreNewest(snapshots *snapshotstore.Store) (found restored, er
 		}
 		err := n.restoreOne(snapshots, meta)
 		lost := n.incomplete()
-		if err == nil && (lost == nil || n.refuseAlone(lost) == nil) {
+		if err == nil && (lost == nil || n.checkRecoverable(lost) == nil) {
 			found.index, found.term, found.lost = meta.Index, meta.Term, lost
 			continue
 		}
-		if err != nil && !n.unreadable(err) {
+		if err != nil && !n.isSnapshotCorruption(err) {
 			return found, fmt.Errorf("restore snapshot %s: %w", meta.ID, err)
 		}
 		if err == nil {
 			err = lost
 		}
 		err = fmt.Errorf("restore snapshot %s: %w", meta.ID, err)
-		n.log.Error("a snapshot cannot be read", "error", err)
+		n.log.Error("snapshot is unreadable", "error", err)
 		failed = true
-		found.broken = append(found.broken, meta.ID)
-		if found.why == nil {
-			found.why = err
+		found.unreadable = append(found.unreadable, meta.ID)
+		if found.cause == nil {
+			found.cause = err
 		}
 	}
 	if f, ok := n.config.FSM.(interface{ Reset() error }); ok && failed && found.index == 0 {
@@ -101,10 +102,13 @@ func (n *Node) restoreOne(snapshots *snapshotstore.Store, meta *raft.SnapshotMet
 	return errors.Join(n.machine.restore(r, meta.Index), r.Close())
 }
 
-// checkLog returns an error when the log does not begin right behind the restored snapshot or before, or when both
-// end before the newest snapshot. It empties a log that raft would go on with behind a gap (rule 17), or that has another entry than the snapshot
-// ends with: the crash came before the installed state's leader could replace it.
-func (r *restored) checkLog(log raft.LogStore) error {
+// checkLog returns an error if there is a gap between the restored snapshot and the log, or if both
+// end before the newest snapshot.
+//
+// It empties a log that ends before the restored snapshot, because Raft would append after a gap
+// (rule 17). It also empties a log that conflicts with the snapshot's last entry, which happens
+// after a crash between an install and the leader's next append.
+func (r *restoreResult) checkLog(log raft.LogStore) error {
 	first, err := log.FirstIndex()
 	if err != nil {
 		return err
@@ -114,25 +118,25 @@ func (r *restored) checkLog(log raft.LogStore) error {
 		return err
 	}
 	if first > r.index+1 {
-		return &missing{fmt.Sprintf("the log begins at %d, but the newest snapshot that can be read ends at %d", first, r.index)}
+		return &missingEntriesError{fmt.Sprintf("the log begins at %d, but the newest snapshot that can be read ends at %d", first, r.index)}
 	}
-	useless := last > 0 && r.index > last
+	discard := last > 0 && r.index > last
 	if first > 0 && first <= r.index && r.index <= last {
 		var end raft.Log
 		err := log.GetLog(r.index, &end)
-		if err != nil && !errors.Is(err, raft.ErrLogNotFound) { // bolt can have gaps
+		if err != nil && !errors.Is(err, raft.ErrLogNotFound) { // a bolt log can have gaps
 			return err
 		}
-		useless = err == nil && end.Term != r.term
+		discard = err == nil && end.Term != r.term
 	}
 	end := max(last, r.index)
-	if useless {
+	if discard {
 		end = r.index
 	}
 	if end < r.newest {
-		return &missing{fmt.Sprintf("a snapshot held everything up to %d, but what can be read ends at %d", r.newest, end)}
+		return &missingEntriesError{fmt.Sprintf("a snapshot held everything up to %d, but what can be read ends at %d", r.newest, end)}
 	}
-	if !useless {
+	if !discard {
 		return nil
 	}
 	if s, ok := log.(*logstore.Store); ok {
@@ -141,19 +145,20 @@ func (r *restored) checkLog(log raft.LogStore) error {
 	return log.DeleteRange(first, last)
 }
 
-// setAside takes the snapshots that cannot be read out of the way. Whatever their loss means is durable by now.
-func (n *Node) setAside(s *stores, found restored) error {
-	for _, id := range found.broken {
-		to, err := s.snapshots.SetAside(id)
+// setAsideSnapshots renames the unreadable snapshots. Any quarantine that their loss requires is
+// already durable.
+func (n *Node) setAsideSnapshots(s *stores, found restoreResult) error {
+	for _, id := range found.unreadable {
+		to, err := s.Snapshots.SetAside(id)
 		if err != nil {
 			return err
 		}
-		n.log.Error("a damaged snapshot was moved aside", "snapshot", id, "moved_to", to, "restored_index", found.index)
+		n.log.Error("moved a corrupt snapshot aside", "snapshot", id, "moved_to", to, "restored_index", found.index)
 	}
-	// raft takes the newest for what the state machine has, without restoring it again.
-	newest, err := s.newestSnapshot()
+	// Raft assumes that the state machine holds the newest snapshot and does not restore it again.
+	newest, err := s.NewestSnapshot()
 	if err == nil && newest != found.index {
-		err = fmt.Errorf("the newest snapshot ends at %d, the one restored at %d; start again", newest, found.index)
+		err = fmt.Errorf("the newest snapshot ends at index %d, but the restored one at %d; restart the node", newest, found.index)
 	}
 	return err
 }

@@ -23,40 +23,40 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// tape is a state machine that keeps the entries with their indexes.
-type tape struct {
+// recordingFSM is a state machine that records its entries and the last index.
+type recordingFSM struct {
 	mu      sync.Mutex
 	entries []string
 	index   uint64
 }
 
-func (t *tape) Apply(l *raft.Log) any {
+func (t *recordingFSM) Apply(l *raft.Log) any {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.entries, t.index = append(t.entries, string(l.Data)), l.Index
 	return nil
 }
 
-func (t *tape) report() cluster.Report {
+func (t *recordingFSM) report() cluster.Report {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return cluster.Report{AppliedIndex: t.index}
 }
 
-func (t *tape) all() []string {
+func (t *recordingFSM) all() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clone(t.entries)
 }
 
-func (t *tape) Snapshot() (raft.FSMSnapshot, error) {
+func (t *recordingFSM) Snapshot() (raft.FSMSnapshot, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return &tapeSnapshot{Index: t.index, Entries: slices.Clone(t.entries)}, nil
+	return &recordingSnapshot{Index: t.index, Entries: slices.Clone(t.entries)}, nil
 }
 
-func (t *tape) Restore(r io.ReadCloser) error {
-	var s tapeSnapshot
+func (t *recordingFSM) Restore(r io.ReadCloser) error {
+	var s recordingSnapshot
 	if err := errors.Join(json.NewDecoder(r).Decode(&s), r.Close()); err != nil {
 		return err
 	}
@@ -66,36 +66,36 @@ func (t *tape) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-type tapeSnapshot struct {
+type recordingSnapshot struct {
 	Index   uint64
 	Entries []string
 }
 
-func (s *tapeSnapshot) Persist(sink raft.SnapshotSink) error {
+func (s *recordingSnapshot) Persist(sink raft.SnapshotSink) error {
 	return errors.Join(json.NewEncoder(sink).Encode(s), sink.Close())
 }
 
-func (s *tapeSnapshot) Release() {}
+func (s *recordingSnapshot) Release() {}
 
-// machine is a simulated machine: what survives its processes, and the process.
+// machine is a simulated machine: its durable storage and the node running on it.
 type machine struct {
-	name   string
-	disk   *vfs.Mem
-	stable *stablestore.Store
-	node   *cluster.Node
-	fsm    *tape
-	syncs  atomic.Pointer[chan struct{}] // of the log wait until this is closed; nil when they do not
-	slow   atomic.Int64                  // how long each sync of the log's segments, or of their names, takes, in nanoseconds
-	votes  atomic.Int64                  // how long each write of term or vote takes, in nanoseconds
+	name      string
+	disk      *vfs.Mem
+	stable    *stablestore.Store
+	node      *cluster.Node
+	fsm       *recordingFSM
+	syncGate  atomic.Pointer[chan struct{}] // if set, log fsyncs block until it is closed
+	syncDelay atomic.Int64                  // duration of each log fsync, in nanoseconds
+	voteDelay atomic.Int64                  // duration of each term or vote write, in nanoseconds
 }
 
-// files is the machine's disk.
+// files returns the machine's disk with the configured delays.
 func (m *machine) files() vfs.FS {
 	return vfs.Hook(m.disk, func(op vfs.Op, name string, size int, call func(int) error) error {
-		if held := m.syncs.Load(); held != nil && op == vfs.OpSync && strings.Contains(name, "/log/seg-") {
+		if held := m.syncGate.Load(); held != nil && op == vfs.OpSync && strings.Contains(name, "/log/seg-") {
 			<-*held
 		}
-		if slow := m.slow.Load(); slow > 0 && (op == vfs.OpSync && strings.Contains(name, "/log/seg-") || op == vfs.OpSyncDir && strings.HasSuffix(name, "/log")) {
+		if slow := m.syncDelay.Load(); slow > 0 && (op == vfs.OpSync && strings.Contains(name, "/log/seg-") || op == vfs.OpSyncDir && strings.HasSuffix(name, "/log")) {
 			time.Sleep(time.Duration(slow))
 		}
 		return call(size)
@@ -103,22 +103,22 @@ func (m *machine) files() vfs.FS {
 }
 
 type simulation struct {
-	t        *testing.T
-	snapshot int64 // bytes of log that trigger one; 0 for the default
-	size     int   // machines
-	net      *clustertest.Network
-	dir      *clustertest.Directory
-	machines []*machine
+	t             *testing.T
+	snapshotBytes int64 // Config.SnapshotBytes; 0 for the default
+	size          int   // number of machines
+	net           *clustertest.Network
+	dir           *clustertest.Directory
+	machines      []*machine
 }
 
 func newSimulation(t *testing.T) *simulation { return newSimulationOf(t, 3, 0) }
 
-// simulatedRate is the simulation's bound of the rate at which snapshots are sent.
+// simulatedRate is the simulation's Config.SnapshotRate.
 const simulatedRate = 1 << 20
 
-// newSimulationOf starts so many nodes that take a snapshot after so many bytes of log.
-func newSimulationOf(t *testing.T, size int, snapshot int64) *simulation {
-	s := &simulation{t: t, snapshot: snapshot, size: size, net: clustertest.NewNetwork(), dir: clustertest.NewDirectory()}
+// newSimulationOf starts size nodes that take a snapshot every snapshotBytes of log.
+func newSimulationOf(t *testing.T, size int, snapshotBytes int64) *simulation {
+	s := &simulation{t: t, snapshotBytes: snapshotBytes, size: size, net: clustertest.NewNetwork(), dir: clustertest.NewDirectory()}
 	for i := range size {
 		m := &machine{name: fmt.Sprintf("n%d", i+1), disk: vfs.NewMem(), stable: stablestore.NewMem()}
 		s.machines = append(s.machines, m)
@@ -128,17 +128,17 @@ func newSimulationOf(t *testing.T, size int, snapshot int64) *simulation {
 }
 
 func (s *simulation) start(m *machine) {
-	m.fsm = &tape{}
+	m.fsm = &recordingFSM{}
 	m.stable = m.stable.Reopen()
 	var err error
-	m.node, err = cluster.Open(cluster.Config{NodeID: m.name, DataDir: "/data", RaftAddr: m.name + ":0", BootstrapExpect: s.size, Files: m.files(), Stable: slowStable{m.stable, &m.votes},
-		Network: s.net.Machine(m.name), Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshot, SnapshotRate: simulatedRate})
+	m.node, err = cluster.Open(cluster.Config{NodeID: m.name, DataDir: "/data", RaftAddr: m.name + ":0", BootstrapExpect: s.size, Files: m.files(), Stable: slowStable{m.stable, &m.voteDelay},
+		Network: s.net.Machine(m.name), Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshotBytes, SnapshotRate: simulatedRate})
 	if err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-// crash ends the process at once and takes the power away.
+// crash simulates a power failure: the process ends and unsynced writes are lost.
 func (s *simulation) crash(m *machine) {
 	s.net.Kill(m.name)
 	m.disk.Crash(nil)
@@ -167,7 +167,7 @@ func (s *simulation) leader() *machine {
 	return nil
 }
 
-// put proposes and waits for at most a virtual second.
+// put proposes an entry and waits up to one virtual second for the outcome.
 func (s *simulation) put(m *machine, entry string) error {
 	done := make(chan error, 1)
 	m.node.Propose([]byte(entry), func(err error) { done <- err })
@@ -192,7 +192,7 @@ func (s *simulation) close() {
 	}
 }
 
-// Every entry whose commit was reported is there at the end, on all nodes, in one order, whatever was cut and killed.
+// After random partitions and crashes, all nodes hold every committed entry in the same order.
 func TestSeededPartitionsAndCrashesLoseNothingCommitted(t *testing.T) {
 	seeds := scaled(2, 8)
 	if testing.Short() {
@@ -229,7 +229,7 @@ func partitions(t *testing.T, seed uint64) {
 			victim = leader
 			s.net.Isolate(leader.name, s.names()...)
 			if err := s.put(leader, fmt.Sprintf("%d.cut", round)); err == nil {
-				t.Errorf("seed %d: a leader without a majority committed", seed)
+				t.Errorf("seed %d: a leader without a majority committed an entry", seed)
 			}
 		case 2:
 			s.crash(victim)
@@ -254,7 +254,7 @@ func partitions(t *testing.T, seed uint64) {
 			}
 		}
 		if first := s.machines[0].fsm.all(); !slices.Equal(all[:min(len(all), len(first))], first[:min(len(all), len(first))]) {
-			t.Errorf("seed %d: %s applied another order", seed, m.name)
+			t.Errorf("seed %d: %s applied the entries in a different order", seed, m.name)
 		}
 	}
 	if len(committed) < 20 {
@@ -262,8 +262,8 @@ func partitions(t *testing.T, seed uint64) {
 	}
 }
 
-// A leader that is cut off must know within its lease that it leads no more.
-func TestRule10ALeaderWithoutMajorityLosesItsLease(t *testing.T) {
+// A partitioned leader must stop acting as leader within its lease timeout.
+func TestRule10LeaderWithoutMajorityLosesLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
@@ -271,22 +271,22 @@ func TestRule10ALeaderWithoutMajorityLosesItsLease(t *testing.T) {
 		s.net.Isolate(leader.name, s.names()...)
 		<-time.After(450 * time.Millisecond)
 		if leader.node.LeaseValid() {
-			t.Error("the lease outlived the contact with the majority")
+			t.Error("the lease is still valid without a majority")
 		}
 		<-time.After(time.Second)
 		if leader.node.Leadership().Local {
-			t.Error("it still leads")
+			t.Error("the partitioned node still reports itself as leader")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if leader.node.VerifyLeader(ctx) == nil {
-			t.Error("it was verified")
+			t.Error("VerifyLeader succeeded without a majority")
 		}
 	})
 }
 
-// LeaderCh keeps one value, so a leadership lost and won again would not show there.
-func TestRule01EveryTermIsALeadershipOfItsOwn(t *testing.T) {
+// Raft's LeaderCh keeps only one value, so it would hide a leadership that was lost and regained.
+func TestRule01EachTermIsSeparateLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
@@ -302,20 +302,20 @@ func TestRule01EveryTermIsALeadershipOfItsOwn(t *testing.T) {
 			s.net.Isolate(leader.name, s.names()...)
 			<-changed
 			if leader.node.Leadership() == l {
-				t.Error("nothing has changed")
+				t.Error("LeadershipChanged fired without a change")
 			}
 			<-time.After(2 * time.Second)
 			s.net.Heal()
 		}
 		if len(seen) < 5 {
-			t.Errorf("only %d terms", len(seen))
+			t.Errorf("got %d terms, want at least 5", len(seen))
 		}
 	})
 }
 
-// The power goes while the cluster forms: raft writes a term before it writes the first entry, and would take the term
-// for a state that must not be bootstrapped again.
-func TestRule23ACrashWhileTheClusterFormsIsNotItsEnd(t *testing.T) {
+// The power fails during the bootstrap. Raft writes a term before the first entry, and would treat
+// that term as existing state that forbids another bootstrap.
+func TestRule23BootstrapSurvivesCrash(t *testing.T) {
 	for range 60 {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSimulation(t)
@@ -331,7 +331,7 @@ func TestRule23ACrashWhileTheClusterFormsIsNotItsEnd(t *testing.T) {
 	}
 }
 
-func TestOneNodeLeadsAtOnce(t *testing.T) {
+func TestSingleNodeLeadsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 1, 0)
 		defer s.close()
@@ -339,7 +339,7 @@ func TestOneNodeLeadsAtOnce(t *testing.T) {
 			began := time.Now()
 			leader := s.leader()
 			if took := time.Since(began); took > 400*time.Millisecond {
-				t.Errorf("leading took %v", took)
+				t.Errorf("the election took %v, want at most 400ms", took)
 			}
 			s.crash(leader)
 			s.start(leader)
@@ -347,21 +347,21 @@ func TestOneNodeLeadsAtOnce(t *testing.T) {
 	})
 }
 
-// All nodes start again together: nobody waits for heartbeats that cannot come.
-func TestRule22AStartWithEverybodyThereDoesNotWait(t *testing.T) {
+// When all nodes start together, they elect a leader without waiting for the heartbeat timeout.
+func TestRule22SimultaneousStartElectsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
 		began := time.Now()
 		leader := s.leader()
 		if took := time.Since(began); took > 400*time.Millisecond {
-			t.Errorf("the first leader took %v", took)
+			t.Errorf("the first election took %v, want at most 400ms", took)
 		}
 		if err := s.put(leader, "a"); err != nil {
 			t.Fatal(err)
 		}
-		// Two nodes may stand at the same moment and split the vote, which costs an election by heartbeat; three times in
-		// a row they do not.
+		// Two nodes may run at the same moment and split the vote, which costs a heartbeat timeout.
+		// That is unlikely to happen three times in a row.
 		took := time.Hour
 		for try := 0; try < 3 && took > 400*time.Millisecond; try++ {
 			for _, m := range s.machines {
@@ -375,16 +375,16 @@ func TestRule22AStartWithEverybodyThereDoesNotWait(t *testing.T) {
 			took = time.Since(began)
 		}
 		if took > 400*time.Millisecond {
-			t.Errorf("the next leader took %v, three times", took)
+			t.Errorf("the election took %v on the third try, want at most 400ms", took)
 		}
 		if err := leader.node.Barrier(t.Context()); err != nil || !slices.Equal(leader.fsm.all(), []string{"a"}) {
-			t.Errorf("%v, %v", leader.fsm.all(), err)
+			t.Errorf("got entries %v, barrier error %v; want [a]", leader.fsm.all(), err)
 		}
 	})
 }
 
-// A time-out says nothing: only a refused dial shows that the process is gone.
-func TestRule21ACutOffLeaderIsReplacedByHeartbeatOnly(t *testing.T) {
+// Only a refused dial proves that the leader's process has exited. A timeout does not.
+func TestRule21PartitionedLeaderIsReplacedOnlyByTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
@@ -394,12 +394,12 @@ func TestRule21ACutOffLeaderIsReplacedByHeartbeatOnly(t *testing.T) {
 		<-time.After(450 * time.Millisecond)
 		for _, m := range s.machines {
 			if l := m.node.Leadership(); m != leader && l.Term != term {
-				t.Errorf("%s is in term %d before the heartbeats can have shown anything", m.name, l.Term)
+				t.Errorf("%s moved to term %d before the heartbeat timeout", m.name, l.Term)
 			}
 		}
 		<-time.After(2 * time.Second)
 		if next := s.leader(); next == leader {
-			t.Error("nobody took over")
+			t.Error("no other node became leader")
 		}
 	})
 }

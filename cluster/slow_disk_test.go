@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// TestRule19ASlowDiskIsNotTakenForAHungOne: an entry that begins a segment of the log waits for several syncs, on all nodes. Each of them takes
-// half of the time after which a disk counts as hung.
-func TestRule19ASlowDiskIsNotTakenForAHungOne(t *testing.T) {
+// An entry that starts a log segment waits for several fsyncs on every node. Each fsync here takes
+// half of the disk timeout, which applies per operation.
+func TestRule19SlowDiskDoesNotFailNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
 		leader := s.leader()
 		for _, m := range s.machines {
-			m.slow.Store(int64(time.Second))
-			defer m.slow.Store(0)
+			m.syncDelay.Store(int64(time.Second))
+			defer m.syncDelay.Store(0)
 		}
-		for range 6 { // of which two fill a segment
+		for range 6 { // two entries fill a segment
 			outcome := make(chan error, 1)
 			leader.node.Propose(make([]byte, 30<<10), func(err error) { outcome <- err })
 			select {

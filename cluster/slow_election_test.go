@@ -9,25 +9,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowStable takes some time for each write of term or vote. (The vote's term is held in memory until the vote comes.)
+// slowStable delays each write of the term or vote. LastVoteTerm is not delayed, because the store
+// buffers it until the vote itself is written.
 type slowStable struct {
 	raft.StableStore
-	takes *atomic.Int64 // nanoseconds
+	delay *atomic.Int64 // nanoseconds
 }
 
 func (s slowStable) Set(key, value []byte) error {
-	time.Sleep(time.Duration(s.takes.Load()))
+	time.Sleep(time.Duration(s.delay.Load()))
 	return s.StableStore.Set(key, value)
 }
 
 func (s slowStable) SetUint64(key []byte, value uint64) error {
 	if string(key) != "LastVoteTerm" {
-		time.Sleep(time.Duration(s.takes.Load()))
+		time.Sleep(time.Duration(s.delay.Load()))
 	}
 	return s.StableStore.SetUint64(key, value)
 }
 
-// TestSlowDisksElectALeader: two syncs of 180 ms each make a write, and a candidate waits for four writes, of which raft counts three.
+// Each write takes two fsyncs of 180 ms. A candidate waits for four writes, three of them within
+// Raft's election timeout.
 func TestSlowDisksElectALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
@@ -37,8 +39,8 @@ func TestSlowDisksElectALeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range s.machines {
-			m.votes.Store(int64(360 * time.Millisecond))
-			defer m.votes.Store(0)
+			m.voteDelay.Store(int64(360 * time.Millisecond))
+			defer m.voteDelay.Store(0)
 		}
 		s.crash(leader)
 		s.leader()

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestAFollowerCatchesUpOverASlowLink: raft sends up to 64 entries at once, here 48 MiB over a connection that takes 7 MiB a second.
-func TestAFollowerCatchesUpOverASlowLink(t *testing.T) {
+// Raft sends up to 64 entries in one RPC: here 48 MiB over a link that carries 7 MiB/s.
+func TestFollowerCatchesUpOverSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 3, 1<<30)
 		defer s.close()
@@ -24,7 +24,7 @@ func TestAFollowerCatchesUpOverASlowLink(t *testing.T) {
 		s.net.Heal()
 		for end := time.Now().Add(time.Minute); len(behind.fsm.all()) < 48; time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("after a minute it has %d of 48 entries", len(behind.fsm.all()))
+				t.Fatalf("after a minute: got %d entries, want 48", len(behind.fsm.all()))
 			}
 		}
 		s.net.Delay(0)

@@ -13,34 +13,35 @@ import (
 
 const (
 	snapshotTick = 250 * time.Millisecond
-	// releaseAfter is how long after a snapshot of a state that had become smaller the next one replaces the older one
-	// of the two, which keeps on disk what is gone.
-	releaseAfter = 10 * time.Second
-	// collectAfter is how many bytes of log a snapshot must have taken over for their memory to be collected at once: the heap would grow to twice
-	// its size first, and memory that is touched for the first time costs more than all else that is done with a large message.
-	collectAfter = 32 << 20
+	// reclaimDelay is the wait before a second snapshot after the state has shrunk. Two snapshots
+	// are retained, so the deleted data stays on disk until the older one is replaced.
+	reclaimDelay = 10 * time.Second
+	// gcThreshold is the number of log bytes covered by a snapshot from which a garbage collection
+	// is forced. The heap would otherwise double before their memory is reused, and first-touch
+	// page faults cost more than all other work on a large message.
+	gcThreshold = 32 << 20
 )
 
-// snapshotting is when the last snapshot was taken and what it cost.
+// snapshotter decides when to take snapshots and keeps statistics about the last one.
 type snapshotting struct {
 	outdated atomic.Bool // a snapshot is due because the feature level rose
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	index uint64
 	at    time.Time
 	took  time.Duration
 	taken uint64
-	// Bytes of the state at the last snapshot and at the one before it, the two that are kept.
+	// The state's size in bytes at the last snapshot and at the one before, which are both
+	// retained.
 	bytes, before uint64
 }
 
-// keepSnapshots takes a snapshot after so many bytes of log or so much time, if anything happened. raft itself would
-// count entries.
+// run takes a snapshot whenever one is due, until ctx ends. It calls onTick before each check.
 func (n *Node) keepSnapshots() {
 	tick := time.NewTicker(snapshotTick)
 	defer tick.Stop()
-	var again time.Time
-	failed := false // what was due stays due
+	var retryAt time.Time
+	failed := false // a failed snapshot stays due
 	for {
 		select {
 		case <-tick.C:
@@ -48,38 +49,41 @@ func (n *Node) keepSnapshots() {
 			return
 		}
 		n.endFollowUps()
-		if err := n.recordFeatureLevel(); err != nil { // on a full disk; retried at the next tick
+		// An error usually means a full disk. The next tick retries.
+		if err := n.recordFeatureLevel(); err != nil {
 			n.log.Debug("failed to store the feature level", "error", err)
 		}
-		bytes := n.machine.bytes.Load()
-		if !failed && !n.snapshotDue(bytes) || time.Now().Before(again) {
+		bytes := n.machine.logBytes.Load()
+		if !failed && !n.snapshotDue(bytes) || time.Now().Before(retryAt) {
 			continue
 		}
 		err := n.Snapshot()
 		if failed = err != nil; failed {
-			n.log.Warn("taking a snapshot failed", "error", err)
-			again = time.Now().Add(10 * time.Second)
-			n.machine.bytes.Add(bytes)
-		} else if bytes >= collectAfter {
+			n.log.Warn("failed to take a snapshot", "error", err)
+			retryAt = time.Now().Add(10 * time.Second)
+			n.machine.logBytes.Add(bytes)
+		} else if bytes >= gcThreshold {
 			runtime.GC()
 		}
 	}
 }
 
-// endFollowUps lets go of the log that is kept for followers that no longer need it.
+// maintainSnapshots runs before each check for a due snapshot. It releases the log retained for
+// followers that no longer need it, and stores a raised feature level.
 func (n *Node) endFollowUps() {
 	n.snap.mu.Lock()
 	newest := n.snap.index
 	n.snap.mu.Unlock()
-	n.transport.followUps.end(n.Leadership().Term, newest)
+	n.transport.retention.expire(n.Leadership().Term, newest)
 }
 
-// snapshotDue reports whether it is time for a snapshot, so many bytes of log after the last one. Acknowledging a
-// backlog takes next to no log: what snapshots still keep of it on disk counts too.
+// isDue reports whether to take a snapshot, given the log bytes applied since the last one. A
+// shrinking state also counts: acknowledging a backlog writes very little log, but its messages
+// stay on disk until the snapshots that hold them are replaced.
 func (n *Node) snapshotDue(bytes int64) bool {
-	least := uint64(n.config.SnapshotBytes)
+	threshold := uint64(n.config.SnapshotBytes)
 	state := n.stateReport()
-	held := state.Bytes
+	stateBytes := state.Bytes
 	n.snap.mu.Lock()
 	defer n.snap.mu.Unlock()
 	since := time.Since(n.snap.at)
@@ -88,10 +92,10 @@ func (n *Node) snapshotDue(bytes int64) bool {
 		return true
 	case bytes >= n.config.SnapshotBytes, bytes > 0 && since >= n.config.SnapshotAge:
 		return true
-	case held+max(least, n.snap.bytes/4) <= n.snap.bytes:
+	case stateBytes+max(threshold, n.snap.bytes/4) <= n.snap.bytes:
 		return true
 	default:
-		return n.snap.bytes+least <= n.snap.before && since >= releaseAfter
+		return n.snap.bytes+threshold <= n.snap.before && since >= reclaimDelay
 	}
 }
 
@@ -109,19 +113,19 @@ func (n *Node) snapshot(ctx context.Context) (err error) {
 	if n.snap.outdated.Load() {
 		defer func() { n.snap.outdated.Store(err != nil) }()
 	}
-	began, held := time.Now(), n.stateReport().Bytes
-	err = n.wait(ctx, func() raft.Future { return n.raft.Snapshot() })
+	began, stateBytes := time.Now(), n.stateReport().Bytes
+	err = n.callRaft(ctx, func() raft.Future { return n.raft.Snapshot() })
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	index, err := n.stores.newestSnapshot()
+	index, err := n.stores.NewestSnapshot()
 	n.snap.mu.Lock()
 	defer n.snap.mu.Unlock()
 	n.snap.index, n.snap.at, n.snap.took = index, time.Now(), time.Since(began)
 	n.snap.taken++
-	n.snap.bytes, n.snap.before = held, n.snap.bytes
+	n.snap.bytes, n.snap.before = stateBytes, n.snap.bytes
 	return err
 }

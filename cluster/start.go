@@ -9,25 +9,26 @@ import (
 )
 
 const (
-	startTry   = 30 * time.Millisecond
-	startLimit = 10 * time.Second // after that elections go by heartbeat alone
+	startupElectionRetry  = 30 * time.Millisecond
+	startupElectionWindow = 10 * time.Second // afterwards only the heartbeat timeout starts elections
 )
 
-// electAtStart ends the wait for a first leader (rule 22): when a majority of the voters is there and none of them has
-// heard of a leader since it started, the one with the best log stands for election at once. It does so once.
+// electAtStart shortens the first election (rule 22). If a majority of the voters is reachable and
+// none has seen a leader since it started, the voter with the most up-to-date log runs for election
+// immediately. This happens at most once.
 func (n *Node) electAtStart() {
-	giveUp := time.After(startLimit)
+	giveUp := time.After(startupElectionWindow)
 	for {
-		if n.transport.heardTerm.Load() > 0 || n.Leadership().Server != "" {
+		if n.transport.leaderTerm.Load() > 0 || n.Leadership().Server != "" {
 			return
 		}
-		if n.bestOfMajority() {
-			n.log.Debug("a majority is here and nobody leads, standing for election")
-			n.transport.standForElection(n.ctx.Done())
+		if n.isBestFirstCandidate() {
+			n.log.Debug("a majority is reachable and has no leader; starting an election")
+			n.transport.StartElection(n.ctx.Done())
 			return
 		}
 		select {
-		case <-time.After(startTry):
+		case <-time.After(startupElectionRetry):
 		case <-giveUp:
 			return
 		case <-n.ctx.Done():
@@ -36,8 +37,10 @@ func (n *Node) electAtStart() {
 	}
 }
 
-// bestOfMajority asks all other voters.
-func (n *Node) bestOfMajority() bool {
+// isBestFirstCandidate asks the other voters for their status, and reports whether a leaderless
+// majority is reachable in which this node has the most up-to-date log. The smallest server ID wins
+// a tie.
+func (n *Node) isBestFirstCandidate() bool {
 	voters := n.Voters()
 	if !n.isVoter(n.server) || n.transport.mayLead() != nil {
 		return false
@@ -45,14 +48,14 @@ func (n *Node) bestOfMajority() bool {
 	ctx, cancel := context.WithTimeout(n.ctx, 500*time.Millisecond)
 	defer cancel()
 	var mu sync.Mutex
-	reports := map[string]reply{n.server: n.report()}
+	reports := map[string]reply{n.server: n.statusReply()}
 	var wg sync.WaitGroup
 	for _, s := range voters {
 		if s == n.server {
 			continue
 		}
 		wg.Go(func() {
-			if r, err := n.ask(ctx, s, request{Op: opStatus}); err == nil {
+			if r, err := n.sendRequest(ctx, s, request{Op: opStatus}); err == nil {
 				mu.Lock()
 				reports[s] = r
 				mu.Unlock()
@@ -65,7 +68,7 @@ func (n *Node) bestOfMajority() bool {
 	}
 	mine := reports[n.server]
 	for s, r := range reports {
-		if r.Heard || r.KnowsLeader || r.Quarantined != "" && len(reports)-1 <= len(voters)/2 {
+		if r.SawLeader || r.KnowsLeader || r.Quarantined != "" && len(reports)-1 <= len(voters)/2 {
 			return false
 		}
 		if r.LastTerm > mine.LastTerm || r.LastTerm == mine.LastTerm && (r.LastIndex > mine.LastIndex || r.LastIndex == mine.LastIndex && s < n.server) {
@@ -73,5 +76,5 @@ func (n *Node) bestOfMajority() bool {
 		}
 	}
 	now := n.lookAtRaft()
-	return now.Term == mine.Term && now.Server == "" && n.raft.State() == raft.Follower && n.transport.heardTerm.Load() == 0
+	return now.Term == mine.Term && now.Server == "" && n.raft.State() == raft.Follower && n.transport.leaderTerm.Load() == 0
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// A follower that needs the whole state gets it at the rate that is set, from the beginning again when the connection
-// breaks or its process ends in the middle. Meanwhile the leader goes on and nobody stands for election.
-func TestAStateThatBreaksOffInTheMiddleComesAgain(t *testing.T) {
+// A snapshot is sent at the configured rate, and restarts from the beginning if the connection
+// breaks or the follower crashes. Meanwhile the leader keeps committing and no election starts.
+func TestInterruptedSnapshotTransferRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 3, 256<<10)
 		defer s.close()
@@ -42,7 +42,8 @@ func TestAStateThatBreaksOffInTheMiddleComesAgain(t *testing.T) {
 			cut = !slices.Contains(names, "seg-0000000000000001")
 		}
 		term := leader.node.Leadership().Term
-		streams, interrupted := map[string]int{}, 0 // how often each was seen; the node's own snapshots take no time
+		// streams counts how often each temporary snapshot was seen. The node's own snapshots take no virtual time.
+		streams, interrupted := map[string]int{}, 0
 		receiving := func() (name string, size int64) {
 			names, _ := behind.disk.ReadDir("/data/snapshots")
 			for _, n := range names {
@@ -56,10 +57,10 @@ func TestAStateThatBreaksOffInTheMiddleComesAgain(t *testing.T) {
 		began := time.Now()
 		for end := time.Now().Add(2 * time.Minute); len(behind.fsm.all()) < puts; {
 			if time.Now().After(end) {
-				t.Fatalf("it has applied %d of %d within two virtual minutes, %d streams", len(behind.fsm.all()), puts, len(streams))
+				t.Fatalf("after two virtual minutes: got %d entries, want %d; %d transfers", len(behind.fsm.all()), puts, len(streams))
 			}
 			if puts < 120 {
-				put() // 1 MiB a second or so
+				put() // about 1 MiB/s
 			}
 			<-time.After(100 * time.Millisecond)
 			name, size := receiving()
@@ -78,16 +79,16 @@ func TestAStateThatBreaksOffInTheMiddleComesAgain(t *testing.T) {
 			interrupted++
 			for wait := time.Now().Add(10 * time.Second); ; <-time.After(10 * time.Millisecond) {
 				if now, _ := receiving(); now != name {
-					break // what was received is gone
+					break // the partial snapshot was removed
 				}
 				if time.Now().After(wait) {
-					t.Fatal("what has been received of the broken stream is still there")
+					t.Fatal("the partial snapshot was not removed")
 				}
 			}
 		}
-		t.Logf("%d KiB came within %v, after two streams that were broken off", 128*puts, time.Since(began))
+		t.Logf("received %d KiB in %v, after two interrupted transfers", 128*puts, time.Since(began))
 		if now := leader.node.Leadership(); now.Term != term || !now.Local {
-			t.Errorf("there was an election: term %d has become %d", term, now.Term)
+			t.Errorf("unexpected election: the term changed from %d to %d", term, now.Term)
 		}
 		seen := 0
 		for name, times := range streams {
@@ -96,12 +97,12 @@ func TestAStateThatBreaksOffInTheMiddleComesAgain(t *testing.T) {
 			}
 		}
 		if interrupted != 2 || seen != 3 {
-			t.Errorf("%d streams came, %d of them were interrupted", seen, interrupted)
+			t.Errorf("got %d transfers with %d interrupted, want 3 with 2 interrupted", seen, interrupted)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := behind.node.Barrier(ctx); err != nil || len(behind.fsm.all()) != puts {
-			t.Errorf("%v, it applied %d entries of %d", err, len(behind.fsm.all()), puts)
+			t.Errorf("barrier error %v; got %d entries, want %d", err, len(behind.fsm.all()), puts)
 		}
 	})
 }

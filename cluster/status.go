@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// configuration is Raft's latest, without waiting.
+// servers returns the servers in Raft's latest configuration, without blocking.
 func (n *Node) configuration() []raft.Server {
 	f := n.raft.GetConfiguration()
 	if f.Error() != nil {
@@ -30,7 +30,7 @@ func (n *Node) isVoter(server string) bool {
 	})
 }
 
-// Voters returns the Raft server ids of the voters.
+// Voters returns the Raft server IDs of the voters.
 func (n *Node) Voters() []string {
 	var out []string
 	for _, s := range n.configuration() {
@@ -41,7 +41,8 @@ func (n *Node) Voters() []string {
 	return out
 }
 
-// Members returns the servers of Raft's latest configuration with gossip's addresses, sorted by node id.
+// Members returns the servers in Raft's latest configuration with their known addresses, sorted by
+// node ID.
 func (n *Node) Members() []Member {
 	leader := n.Leadership().Server
 	var out []Member
@@ -54,21 +55,21 @@ func (n *Node) Members() []Member {
 	return out
 }
 
-// member is a server as far as it is known.
+// member returns what is known about a server.
 func (n *Node) member(server string) Member {
 	if server == n.server {
 		return n.Self()
 	}
-	if m, ok := n.book.find(server); ok {
+	if m, ok := n.book.Lookup(server); ok {
 		return m
 	}
 	return Member{NodeID: nodeIDOf(server), Server: server, ClusterID: n.ClusterID()}
 }
 
-// Self returns this node as others see it.
+// Self returns this node as it is advertised to its peers.
 func (n *Node) Self() Member {
-	v := n.identity.get()
-	m := n.fixed
+	v := n.identity.Get()
+	m := n.static
 	m.ClusterID, m.Boots, m.Empty = v.ClusterID, v.Boots, n.isEmpty()
 	return m
 }
@@ -81,10 +82,11 @@ func (n *Node) isEmpty() bool {
 	return n.empty.Load()
 }
 
-// ClusterID returns the id of the cluster this node belongs to, "" before it was formed or joined.
-func (n *Node) ClusterID() string { return n.identity.get().ClusterID }
+// ClusterID returns the ID of this node's cluster, or "" until it has formed or joined one.
+func (n *Node) ClusterID() string { return n.identity.Get().ClusterID }
 
-// MemberStatus is a member's own report, or why there is none.
+// MemberStatus is the status that a member reports about itself. If Reachable is false, the
+// reported fields are zero.
 type MemberStatus struct {
 	Member
 	Reachable    bool
@@ -93,7 +95,7 @@ type MemberStatus struct {
 	LastIndex    uint64
 	StateHash    uint64
 	HashIndex    uint64
-	Quarantined  string // why this node may not vote, "" when it may
+	Quarantined  string // why the member may not vote; "" if it may
 	Incomplete   bool   // messages are missing from its state: it votes, but cannot serve clients
 	// MaxFeatureLevel is the highest level that the member supports and its settings allow.
 	MaxFeatureLevel uint16
@@ -103,10 +105,11 @@ type MemberStatus struct {
 	Resources
 }
 
-// lastLog returns where this node's log ends.
+// FollowerLastIndex returns the term and index of the end of the local log.
 func (n *Node) lastLog() (term, index uint64) { return lastEntry(n.raft.Stats()) }
 
-// lastEntry is the end of a log as raft compares it in elections: the snapshot's, when nothing has come since.
+// lastEntry returns the end of the log as Raft compares it in elections: the last entry, or the
+// snapshot's last entry if that is later.
 func lastEntry(stats map[string]string) (term, index uint64) {
 	for _, end := range []string{"last_snapshot_", "last_log_"} {
 		if i, _ := strconv.ParseUint(stats[end+"index"], 10, 64); i >= index {
@@ -117,34 +120,35 @@ func lastEntry(stats map[string]string) (term, index uint64) {
 	return term, index
 }
 
-// report is this node's answer to a status request.
-func (n *Node) report() reply {
+// statusReply builds this node's reply to a status request.
+func (n *Node) statusReply() reply {
 	l := n.Leadership()
 	r := reply{Member: toWire(n.Self()), Voter: n.isVoter(n.server), Leader: l.Local, Term: n.raft.CurrentTerm(),
 		AppliedIndex: n.machine.applied.Load(), CommitIndex: n.raft.CommitIndex(),
-		Quarantined: n.identity.get().Quarantined, KnowsLeader: l.Server != "", Heard: n.transport.heardTerm.Load() > 0 || l.Local}
+		Quarantined: n.identity.Get().Quarantined, KnowsLeader: l.Server != "", SawLeader: n.transport.leaderTerm.Load() > 0 || l.Local}
 	r.LastTerm, r.LastIndex = n.lastLog()
 	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.transport.incomplete.Load()}
 	if n.config.Report != nil {
 		s := n.config.Report()
 		r.AppliedIndex, r.StateHash, r.HashIndex = s.AppliedIndex, s.StateHash, s.HashIndex
-		r.AppliedIndex = n.beyondOthers(r.AppliedIndex, r.CommitIndex)
+		r.AppliedIndex = n.skipNonCommands(r.AppliedIndex, r.CommitIndex)
 		r.Resources = wireResources{Alarm: s.Alarm, Short: s.Short, DiskFree: s.DiskFree, MinDiskFree: s.MinDiskFree}
 	}
 	return r
 }
 
-// beyondOthers counts committed entries as applied that follow what is applied and are nothing for the state machine, such as a change of
-// membership: else a cluster at rest would seem to be behind after one, until the next command.
-func (n *Node) beyondOthers(applied, committed uint64) uint64 {
+// skipNonCommands advances applied over committed entries that never reach the state machine, such
+// as membership changes. An idle cluster would otherwise appear to lag until the next command.
+func (n *Node) skipNonCommands(applied, committed uint64) uint64 {
 	var entry raft.Log
-	for applied < committed && n.stores.log.GetLog(applied+1, &entry) == nil && entry.Type != raft.LogCommand {
+	for applied < committed && n.stores.Log.GetLog(applied+1, &entry) == nil && entry.Type != raft.LogCommand {
 		applied++
 	}
 	return applied
 }
 
-// Status asks every member for its report, all at once, and waits for no one longer than the context.
+// Status asks all members for their status concurrently. A member that does not answer before ctx
+// ends is reported as unreachable.
 func (n *Node) Status(ctx context.Context) []MemberStatus {
 	members := n.Members()
 	out := make([]MemberStatus, len(members))
@@ -155,9 +159,9 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 			out[i].FeatureLevel = n.featureLevel()
 		}
 		wg.Go(func() {
-			r, err := n.report(), error(nil)
+			r, err := n.statusReply(), error(nil)
 			if m.Server != n.server {
-				r, err = n.ask(ctx, m.Server, request{Op: opStatus})
+				r, err = n.sendRequest(ctx, m.Server, request{Op: opStatus})
 			}
 			if err != nil {
 				return
@@ -174,23 +178,23 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 	return out
 }
 
-// Stats are figures for metrics.
+// Stats holds a node's Raft statistics, for metrics.
 type Stats struct {
-	State                        string // leader, follower, candidate, shutdown
+	State                        string // leader, follower, candidate or shutdown
 	Term, CommitIndex, LastIndex uint64
 	LogBytes                     int64
 	SnapshotIndex                uint64
 	SnapshotAge, SnapshotTook    time.Duration
-	Snapshots                    uint64 // taken by this process
+	Snapshots                    uint64 // snapshots taken by this process
 	LastContact                  time.Duration
 	Elections, Syncs             uint64
 	SyncSeconds                  float64
 }
 
-// Stats returns current figures.
+// Stats returns the current statistics.
 func (n *Node) Stats() Stats {
-	s := Stats{State: lower(n.raft.State()), Term: n.raft.CurrentTerm(), CommitIndex: n.raft.CommitIndex(), LastIndex: n.raft.LastIndex(),
-		LogBytes: n.stores.logBytes(), Elections: n.elections.Load(), Syncs: n.syncs.Load(), SyncSeconds: time.Duration(n.syncTime.Load()).Seconds()}
+	s := Stats{State: stateName(n.raft.State()), Term: n.raft.CurrentTerm(), CommitIndex: n.raft.CommitIndex(), LastIndex: n.raft.LastIndex(),
+		LogBytes: n.stores.LogBytes(), Elections: n.elections.Load(), Syncs: n.syncs.Load(), SyncSeconds: time.Duration(n.syncTime.Load()).Seconds()}
 	n.snap.mu.Lock()
 	s.SnapshotIndex, s.SnapshotTook, s.Snapshots = n.snap.index, n.snap.took, n.snap.taken
 	if !n.snap.at.IsZero() {
@@ -203,7 +207,7 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-func lower(s raft.RaftState) string {
+func stateName(s raft.RaftState) string {
 	switch s {
 	case raft.Leader:
 		return "leader"

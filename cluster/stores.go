@@ -19,42 +19,44 @@ import (
 )
 
 const (
-	// keptSnapshots: if the newest cannot be read, raft takes the older.
+	// RetainedSnapshots is the number of snapshots kept. The older one is the fallback if the
+	// newest is unreadable.
 	keptSnapshots = 2
-	// logCacheEntries is small because an entry is a batch.
+	// logCacheEntries is small because each entry is a whole batch of commands.
 	logCacheEntries = 64
-	// opSync is what the watchdog calls the syncs of the segmented log.
+	// OpSync is the operation name that Options.Observe receives for an fsync of the segmented log.
 	opSync = "Sync"
 )
 
-// stores are where this node's durable state lies, opened and watched.
+// Stores holds a node's open Raft stores. The watchdog monitors the log and the stable store.
 type stores struct {
-	log       raft.LogStore // under watch, trimmed by bytes, with the newest entries in memory
-	ahead     *leaderLog    // the same; nil with bolt
-	kept      *keptLog      // below it
-	stable    raft.StableStore
-	snapshots *snapshotstore.Store
-	watchdog  *watchdog.Watchdog
-	segments  *logstore.Store // nil with bolt
-	closers   []io.Closer     // in the order of opening
-	damage    []string        // what was found damaged, moved aside and begun anew
-	lost      error           // what is missing from the restored state
+	Log        raft.LogStore // under watch, trimmed by bytes, with the newest entries in memory
+	leaderLog  *leaderLog    // the same; nil with bolt
+	retained   *retainedLog  // below it
+	Stable     raft.StableStore
+	Snapshots  *snapshotstore.Store
+	watchdog   *watchdog.Watchdog
+	segments   *logstore.Store // nil with bolt
+	closers    []io.Closer     // in the order of opening
+	corruption []string        // what was found damaged, moved aside and begun anew
+	lost       error           // what is missing from the restored state
 }
 
-// openStores opens the data directory. Damaged logs and votes are moved aside: the node must then be quarantined.
+// Open opens the stores and restores the newest readable snapshot. A corrupt log or stable store is
+// moved aside, and the identity is then marked as quarantined.
 func (n *Node) openStores() (s *stores, err error) {
 	c := n.config
 	s = &stores{}
 	defer func() {
 		if err != nil {
-			_ = s.close()
+			_ = s.Close()
 		}
 	}()
-	s.watchdog = watchdog.New(watchdog.Options{Limit: c.DiskTimeout, OnFailure: n.fail, Stopped: n.silent, Observe: n.observeSync})
-	if s.snapshots, err = snapshotstore.New(c.Files, path.Join(c.DataDir, "snapshots"), keptSnapshots, raftLogger(n.log)); err != nil {
+	s.watchdog = watchdog.New(watchdog.Options{Limit: c.DiskTimeout, OnFailure: n.fail, Stopped: n.disconnected, Observe: n.observeDiskOp})
+	if s.Snapshots, err = snapshotstore.New(c.Files, path.Join(c.DataDir, "snapshots"), keptSnapshots, raftLogger(n.log)); err != nil {
 		return s, fmt.Errorf("open the snapshots: %w", err)
 	}
-	found, err := n.restoreNewest(s.snapshots)
+	found, err := n.restoreNewest(s.Snapshots)
 	if err != nil {
 		return s, err
 	}
@@ -66,40 +68,41 @@ func (n *Node) openStores() (s *stores, err error) {
 	if err != nil {
 		return s, err
 	}
-	if err = n.setAside(s, found); err != nil {
+	if err = n.setAsideSnapshots(s, found); err != nil {
 		return s, err
 	}
 	watched := s.watchdog.Log
 	if s.segments != nil {
 		watched = s.watchdog.LogInParts
 	}
-	kept := &keptLog{LogStore: watched(log), snapshots: s.snapshots, segments: s.segments, trailing: c.SnapshotBytes}
-	s.kept = kept
+	retained := &retainedLog{LogStore: watched(log), snapshots: s.Snapshots, segments: s.segments, trailing: c.SnapshotBytes}
+	s.retained = retained
 	if s.segments == nil {
-		s.log, err = raft.NewLogCache(logCacheEntries, kept)
+		s.Log, err = raft.NewLogCache(logCacheEntries, retained)
 		return s, err
 	}
-	s.ahead = &leaderLog{LogStore: kept, segments: s.segments, watchdog: s.watchdog, leads: n.leads, fail: n.fail, written: make(chan struct{}, 1)}
-	s.log = s.ahead
+	s.leaderLog = &leaderLog{LogStore: retained, segments: s.segments, watchdog: s.watchdog, isLeader: n.isLeader, fail: n.fail, written: make(chan struct{}, 1)}
+	s.Log = s.leaderLog
 	return s, nil
 }
 
-// hasStores reports whether the log and the vote must be there. In a quarantine, or before there was a cluster, they may have been moved aside.
-func (n *Node) hasStores() bool {
-	v := n.identity.get()
+// mustExist reports whether a missing log or stable store means data loss. During a quarantine, or
+// before the node has a cluster, they may have been moved aside on purpose.
+func (n *Node) mustExist() bool {
+	v := n.identity.Get()
 	return v.Log != "" && v.ClusterID != "" && v.Quarantined == ""
 }
 
 func (n *Node) openStable(s *stores) error {
 	if n.config.Stable != nil {
-		s.stable = s.watchdog.Stable(n.config.Stable)
+		s.Stable = s.watchdog.Stable(n.config.Stable)
 		return nil
 	}
 	dir := path.Join(n.config.DataDir, "stable")
-	stable, err := stablestore.Open(n.config.Files, dir, n.hasStores())
-	var damage *stablestore.DamageError
-	if errors.As(err, &damage) {
-		if err := n.moveAside("stable", s, damage); err != nil {
+	stable, err := stablestore.Open(n.config.Files, dir, n.mustExist())
+	var corruption *stablestore.DamageError
+	if errors.As(err, &corruption) {
+		if err := n.moveAside("stable", s, corruption); err != nil {
 			return err
 		}
 		stable, err = stablestore.Open(n.config.Files, dir, false)
@@ -108,13 +111,13 @@ func (n *Node) openStable(s *stores) error {
 		return err
 	}
 	s.closers = append(s.closers, stable)
-	s.stable = s.watchdog.Stable(stable)
+	s.Stable = s.watchdog.Stable(stable)
 	return nil
 }
 
-// openLog opens the log. One that is damaged, or that does not go on where the restored snapshot ends, or that ends
-// before what this node once had, is moved aside.
-func (n *Node) openLog(s *stores, found restored) (raft.LogStore, error) {
+// openLog opens the log. It moves the log aside and starts a new one if the log is corrupt, does
+// not continue from the restored snapshot, or ends before entries that this node acknowledged.
+func (n *Node) openLog(s *stores, found restoreResult) (raft.LogStore, error) {
 	name, open := "log", func() (raft.LogStore, error) { return n.openSegments(s, found.index) }
 	if n.config.LogStore == "bolt" {
 		name, open = "log.db", func() (raft.LogStore, error) { return n.openBolt(s) }
@@ -123,7 +126,7 @@ func (n *Node) openLog(s *stores, found restored) (raft.LogStore, error) {
 	if err == nil {
 		err = found.checkLog(log)
 	}
-	if !isDamage(err) {
+	if !isLogCorruption(err) {
 		return log, err
 	}
 	if log != nil {
@@ -131,8 +134,8 @@ func (n *Node) openLog(s *stores, found restored) (raft.LogStore, error) {
 			return nil, err
 		}
 	}
-	if found.why != nil {
-		err = fmt.Errorf("%w; and so: %w", found.why, err)
+	if found.cause != nil {
+		err = fmt.Errorf("%w; and so: %w", found.cause, err)
 	}
 	if err := n.moveAside(name, s, err); err != nil {
 		return nil, err
@@ -142,8 +145,8 @@ func (n *Node) openLog(s *stores, found restored) (raft.LogStore, error) {
 
 func (n *Node) openBolt(s *stores) (raft.LogStore, error) {
 	name := path.Join(n.config.DataDir, "log.db")
-	if _, err := n.config.Files.Stat(name); errors.Is(err, fs.ErrNotExist) && n.hasStores() {
-		return nil, &missing{"the log " + name + " is gone"}
+	if _, err := n.config.Files.Stat(name); errors.Is(err, fs.ErrNotExist) && n.mustExist() {
+		return nil, &missingEntriesError{"the log " + name + " is gone"}
 	}
 	bolt, err := stablestore.OpenBoltLog(name)
 	if err != nil {
@@ -158,97 +161,103 @@ func (n *Node) openSegments(s *stores, restored uint64) (raft.LogStore, error) {
 		return s.watchdog.Part(string(op)+" "+name, func() error { return call(size) })
 	})
 	store, err := logstore.Open(logstore.Options{FS: files, Dir: path.Join(n.config.DataDir, "log"),
-		SegmentSize: n.config.SegmentBytes, Made: n.hasStores(), SnapshotIndex: restored, NewestSnapshot: s.newestSnapshot,
+		SegmentSize: n.config.SegmentBytes, Made: n.mustExist(), SnapshotIndex: restored, NewestSnapshot: s.NewestSnapshot,
 		Watch: func(sync func() error) error { return s.watchdog.Do(opSync, sync) }})
 	if err != nil {
 		return nil, fmt.Errorf("open the raft log: %w", err)
 	}
-	if damage := store.Dropped(); damage != nil {
-		n.log.Error("the beginning of the log is damaged and was dropped; the snapshot has all that was in it", "damage", damage)
+	if corruption := store.Dropped(); corruption != nil {
+		n.log.Error("dropped a corrupt prefix of the log; the snapshot covers all its entries", "damage", corruption)
 	}
 	s.segments = store
 	s.closers = append(s.closers, store)
 	return store, nil
 }
 
-// moveAside renames what is damaged; nothing is deleted. A node that belongs to no cluster yet has acknowledged nothing: it begins anew.
-func (n *Node) moveAside(name string, s *stores, damage error) error {
-	if err := n.forgetUnused(s); err != nil {
+// moveAside renames a corrupt store and quarantines the node. Nothing is deleted. A node without a
+// cluster has acknowledged nothing, so it starts empty instead of quarantined.
+func (n *Node) moveAside(name string, s *stores, corruption error) error {
+	if err := n.clearUnusedClusterID(s); err != nil {
 		return err
 	}
-	had := n.ClusterID() != ""
-	if had {
-		if err := n.refuseAlone(damage); err != nil {
+	hasCluster := n.ClusterID() != ""
+	if hasCluster {
+		if err := n.checkRecoverable(corruption); err != nil {
 			return err
 		}
-		// The mark comes first: after a crash in between, the node must not find an empty log and think it new.
-		if err := n.identity.change(func(v *identityRecord) { v.Quarantined = damage.Error() }); err != nil {
+		// Persist the quarantine first. Otherwise a crash after the rename would leave an empty log
+		// that looks like a new node's.
+		if err := n.identity.Update(func(v *identityRecord) { v.Quarantined = corruption.Error() }); err != nil {
 			return err
 		}
 	}
-	aside := fmt.Sprintf("%s.damaged-%d", name, n.identity.get().Boots)
-	if err := n.config.Files.Rename(path.Join(n.config.DataDir, name), path.Join(n.config.DataDir, aside)); err != nil && !errors.Is(err, fs.ErrNotExist) { // it may be gone
+	aside := fmt.Sprintf("%s.damaged-%d", name, n.identity.Get().Boots)
+	// The store may be missing altogether.
+	if err := n.config.Files.Rename(path.Join(n.config.DataDir, name), path.Join(n.config.DataDir, aside)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("move the damaged %s aside: %w", name, err)
 	}
 	if err := n.config.Files.SyncDir(n.config.DataDir); err != nil {
 		return err
 	}
-	s.damage = append(s.damage, damage.Error())
-	if !had {
-		n.log.Warn("durable state was damaged before this node belonged to a cluster; it begins anew", "damage", damage, "moved_to", aside)
+	s.corruption = append(s.corruption, corruption.Error())
+	if !hasCluster {
+		n.log.Warn("Raft storage was corrupted before this node joined a cluster; starting empty", "damage", corruption, "moved_to", aside)
 		return nil
 	}
-	n.log.Error("durable state is damaged; this node takes no part in elections until it has fetched the state from the others",
-		"damage", damage, "moved_to", aside)
+	n.log.Error("Raft storage is corrupt; node is quarantined until it has fetched the state from its peers",
+		"damage", corruption, "moved_to", aside)
 	return nil
 }
 
-// forgetUnused has a node that met a cluster and was not taken in yet belong to none: a leader takes in only who is empty, not who is in quarantine.
-// raft writes the term down before it votes or stores an entry.
-func (n *Node) forgetUnused(s *stores) error {
-	if v := n.identity.get(); s.stable == nil || v.ClusterID == "" || v.Quarantined != "" { // without the vote, or with a new one, nobody knows
+// clearUnusedClusterID clears the cluster ID of a node that adopted it but never took part in Raft.
+// The leader adds only empty nodes, so such a node would stay quarantined forever. Term 0 proves
+// that it took no part, because Raft persists the term before it votes or stores an entry.
+func (n *Node) clearUnusedClusterID(s *stores) error {
+	// A lost or recreated stable store proves nothing about the term.
+	if v := n.identity.Get(); s.Stable == nil || v.ClusterID == "" || v.Quarantined != "" {
 		return nil
 	}
-	if term, err := s.stable.GetUint64([]byte("CurrentTerm")); term > 0 || err != nil && err.Error() != "not found" {
+	if term, err := s.Stable.GetUint64([]byte("CurrentTerm")); term > 0 || err != nil && err.Error() != "not found" {
 		return err
 	}
-	return n.identity.change(func(v *identityRecord) { v.ClusterID, v.Founders = "", nil })
+	return n.identity.Update(func(v *identityRecord) { v.ClusterID, v.Founders = "", nil })
 }
 
-func (s *stores) newestSnapshot() (uint64, error) {
-	list, err := s.snapshots.List()
+func (s *stores) NewestSnapshot() (uint64, error) {
+	list, err := s.Snapshots.List()
 	if err != nil || len(list) == 0 {
 		return 0, err
 	}
 	return list[0].Index, nil
 }
 
-// synced returns index, or the last entry before it that this node has synced.
-func (s *stores) synced(index uint64) uint64 {
-	if s.ahead == nil {
+// Synced returns the highest index, up to the given one, that is fsynced locally.
+func (s *stores) Synced(index uint64) uint64 {
+	if s.leaderLog == nil {
 		return index
 	}
-	return s.ahead.segments.Synced(index)
+	return s.leaderLog.segments.Synced(index)
 }
 
-// await returns once an entry is synced here. After a store has failed it returns false, when the node talks to nobody any more: raft
-// may have been given an entry without effect in place of one that could not be read.
-func (s *stores) await(index uint64) bool {
-	if s.watchdog.Err() == nil && (s.ahead == nil || s.ahead.await(index) == nil) {
+// WaitSynced returns true once the entry at index is fsynced locally. After a store failure it
+// waits until the node is disconnected from its peers and returns false. The entry must not be
+// applied then, because the watchdog may have given Raft a no-op in place of an unreadable entry.
+func (s *stores) WaitSynced(index uint64) bool {
+	if s.watchdog.Err() == nil && (s.leaderLog == nil || s.leaderLog.waitSynced(index) == nil) {
 		return true
 	}
 	s.watchdog.Hold()
 	return false
 }
 
-func (s *stores) logBytes() int64 {
+func (s *stores) LogBytes() int64 {
 	if s.segments == nil {
 		return 0
 	}
 	return s.segments.Size()
 }
 
-// closeLast closes what was opened last.
+// closeLast closes the most recently opened store.
 func (s *stores) closeLast() error {
 	last := len(s.closers) - 1
 	c := s.closers[last]
@@ -256,8 +265,8 @@ func (s *stores) closeLast() error {
 	return c.Close()
 }
 
-// close closes what was opened, last first.
-func (s *stores) close() error {
+// Close closes the stores in reverse order of opening and stops the watchdog.
+func (s *stores) Close() error {
 	var errs []error
 	for i := len(s.closers) - 1; i >= 0; i-- {
 		errs = append(errs, s.closers[i].Close())
@@ -268,40 +277,47 @@ func (s *stores) close() error {
 	return errors.Join(errs...)
 }
 
-// keptLog keeps more of the log than raft would: back to the oldest kept snapshot, for if the newest is unreadable
-// raft starts from the older one and needs what follows it (rule 16), and a number of bytes, so that what is written
-// while a follower installs a snapshot is still there afterwards. The entry at a snapshot's index stays too: raft wants its
-// term when it sends what follows to a follower that has installed an older snapshot than the newest. raft itself counts entries, which vary in size a
-// millionfold.
-type keptLog struct {
+// retainedLog compacts the log less than Raft requests. Raft counts entries, whose sizes vary a
+// millionfold. retainedLog keeps:
+//
+//   - All entries after the oldest retained snapshot, which is the fallback if the newest is
+//     unreadable (rule 16).
+//   - The entry at that snapshot's index, whose term Raft needs to replicate to a follower that
+//     installed the snapshot.
+//   - A minimum number of trailing bytes, so that the entries written during a follower's snapshot
+//     install are still available afterwards.
+type retainedLog struct {
 	raft.LogStore
-	snapshots *snapshotstore.Store
-	segments  *logstore.Store
-	trailing  int64       // bytes
-	counted   atomic.Bool // raft counts entries that are not there; until the next append
+	snapshots   *snapshotstore.Store
+	segments    *logstore.Store
+	trailing    int64       // minimum bytes of log to retain
+	missingTail atomic.Bool // Raft's last index is beyond the stored log; cleared by the next append
 }
 
-// GetLog has a missing entry that raft counts differ from any leader's, so that raft takes that in its place.
-func (k *keptLog) GetLog(index uint64, log *raft.Log) error {
+// GetLog substitutes a term-0 no-op for an entry that Raft believes it has but that is not stored.
+// The no-op conflicts with any leader's entry, so Raft replaces it.
+func (k *retainedLog) GetLog(index uint64, log *raft.Log) error {
 	err := k.LogStore.GetLog(index, log)
-	if errors.Is(err, raft.ErrLogNotFound) && k.counted.Load() {
+	if errors.Is(err, raft.ErrLogNotFound) && k.missingTail.Load() {
 		*log = raft.Log{Index: index, Type: raft.LogNoop}
 		return nil
 	}
 	return err
 }
 
-func (k *keptLog) StoreLogs(logs []*raft.Log) error {
-	k.counted.Store(false) // before anything is applied
+func (k *retainedLog) StoreLogs(logs []*raft.Log) error {
+	k.missingTail.Store(false) // clear before any of the entries can be applied
 	return k.LogStore.StoreLogs(logs)
 }
 
-// IsMonotonic has raft empty the log after an install, whatever the store: the entries before may be another history's.
-func (k *keptLog) IsMonotonic() bool { return true }
+// IsMonotonic returns true for every store type, so that Raft empties the log after a snapshot
+// install. The earlier entries may belong to a divergent history.
+func (k *retainedLog) IsMonotonic() bool { return true }
 
-// DeleteRange passes the truncation of a suffix on as it is. After an install raft empties the log, but goes on to count entries that it had
-// behind what was installed. They stay: the next append removes them if the leader has others.
-func (k *keptLog) DeleteRange(lo, hi uint64) error {
+// DeleteRange limits a prefix compaction to the retention rules, and passes a suffix truncation
+// through. After a snapshot install, Raft deletes the whole log but still counts the entries beyond
+// the snapshot. Those entries are kept; the next append removes them if they conflict.
+func (k *retainedLog) DeleteRange(lo, hi uint64) error {
 	last, err := k.LastIndex()
 	if err != nil {
 		return err
@@ -316,18 +332,19 @@ func (k *keptLog) DeleteRange(lo, hi uint64) error {
 		}
 		return k.LogStore.DeleteRange(lo, hi)
 	}
-	end := hi + 1 // of what is cut, so that there is no number below the first one
+	end := hi + 1 // exclusive, so that it cannot underflow
 	for _, s := range list {
 		end = min(end, s.Index)
 	}
-	if end = k.trail(lo, end); end <= lo {
+	if end = k.keepTrailing(lo, end); end <= lo {
 		return nil
 	}
 	return k.LogStore.DeleteRange(lo, end-1)
 }
 
-// trail lowers end until the bytes from there on are enough. An empty log is asked for entries from 0 on: raft may still count some.
-func (k *keptLog) trail(lo, end uint64) uint64 {
+// keepTrailing lowers end until at least the trailing bytes remain from end onwards. For an empty
+// log, lo is 0, and Raft may still pass a higher end.
+func (k *retainedLog) keepTrailing(lo, end uint64) uint64 {
 	if k.segments == nil || end <= lo {
 		return end
 	}

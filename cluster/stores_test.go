@@ -28,7 +28,7 @@ func proposeMany(t *testing.T, n *testNode, from, to int) {
 	}
 }
 
-func TestRule16SnapshotsGoByBytesAndTheLogIsKeptBackToTheOldestOne(t *testing.T) {
+func TestRule16LogIsRetainedBackToOldestSnapshot(t *testing.T) {
 	t.Parallel()
 	n := start(t, Config{NodeID: "solo", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1,
 		SnapshotBytes: 20 << 10, SegmentBytes: 8 << 10})
@@ -42,20 +42,20 @@ func TestRule16SnapshotsGoByBytesAndTheLogIsKeptBackToTheOldestOne(t *testing.T)
 		})
 		indexes = append(indexes, n.Stats().SnapshotIndex)
 	}
-	list, err := n.stores.snapshots.List()
+	list, err := n.stores.Snapshots.List()
 	if err != nil || len(list) != keptSnapshots {
-		t.Fatalf("%d snapshots, %v", len(list), err)
+		t.Fatalf("got %d snapshots, error %v; want RetainedSnapshots", len(list), err)
 	}
-	first, err := n.stores.log.FirstIndex()
+	first, err := n.stores.Log.FirstIndex()
 	if oldest := list[len(list)-1].Index; err != nil || first > oldest+1 {
-		t.Errorf("the log begins at %d, behind the oldest snapshot at %d", first, oldest)
+		t.Errorf("the log starts at %d, leaving a gap after the oldest snapshot at %d", first, oldest)
 	}
 	if first <= 1 {
-		t.Error("the log was never cut")
+		t.Error("the log was never compacted")
 	}
 }
 
-func TestAFollowerFarBehindTakesASnapshot(t *testing.T) {
+func TestLaggingFollowerInstallsSnapshot(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		for i := range configs {
 			configs[i].SnapshotBytes, configs[i].SegmentBytes = 16<<10, 8<<10
@@ -65,31 +65,31 @@ func TestAFollowerFarBehindTakesASnapshot(t *testing.T) {
 		behind := without(nodes, leader)[0]
 		behind.stop(t)
 		proposeMany(t, leader, 0, 150)
-		eventually(t, "the leader's log to be cut", func() bool {
+		eventually(t, "the leader's log to be compacted", func() bool {
 			_ = leader.Snapshot()
-			first, _ := leader.stores.log.FirstIndex()
+			first, _ := leader.stores.Log.FirstIndex()
 			if first <= 20 {
 				_ = leader.propose(t, strings.Repeat("y", 1000))
 			}
 			return first > 20
 		})
-		back := start(t, behind.config)
-		if err := back.Barrier(t.Context()); err != nil {
+		restarted := start(t, behind.config)
+		if err := restarted.Barrier(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if !slices.Equal(back.fsm.all(), leader.fsm.all()) {
-			t.Errorf("applied %d of %d", len(back.fsm.all()), len(leader.fsm.all()))
+		if !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
+			t.Errorf("got %d entries, want %d", len(restarted.fsm.all()), len(leader.fsm.all()))
 		}
-		eventually(t, "its log to begin behind the snapshot", func() bool {
-			first, _ := back.stores.log.FirstIndex()
+		eventually(t, "the follower's log to start after the snapshot", func() bool {
+			first, _ := restarted.stores.Log.FirstIndex()
 			return first == 0 || first > 20
 		})
 	})
 }
 
-func TestALogInBoltLastsOverRestarts(t *testing.T) {
+func TestBoltLogSurvivesRestarts(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
-		configs = small(configs)
+		configs = withSmallLog(configs)
 		for i := range configs {
 			configs[i].LogStore = "bolt"
 		}
@@ -109,76 +109,77 @@ func TestALogInBoltLastsOverRestarts(t *testing.T) {
 			leaderOf(t, nodes)
 			for _, n := range nodes {
 				if err := n.Barrier(t.Context()); err != nil || !slices.Equal(n.fsm.all(), want) {
-					t.Errorf("%s: %v, applied %d of %d", n.fixed.NodeID, err, len(n.fsm.all()), len(want))
+					t.Errorf("%s: barrier error %v; got %d entries, want %d", n.static.NodeID, err, len(n.fsm.all()), len(want))
 				}
 			}
 		}
 	})
 }
 
-func TestRule18ADamagedNodeIsQuarantinedUntilItHasCaughtUp(t *testing.T) {
+func TestRule18CorruptLogQuarantinesUntilCaughtUp(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		proposeMany(t, leader, 0, 20)
-		hurt := without(nodes, leader)[0]
-		if err := hurt.Barrier(t.Context()); err != nil {
+		victim := without(nodes, leader)[0]
+		if err := victim.Barrier(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		hurt.stop(t)
-		segments, err := filepath.Glob(filepath.Join(hurt.config.DataDir, "log", "seg-*"))
+		victim.stop(t)
+		segments, err := filepath.Glob(filepath.Join(victim.config.DataDir, "log", "seg-*"))
 		if err != nil || len(segments) == 0 {
 			t.Fatal(err, "no segments")
 		}
 		if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
 			t.Fatal(err)
 		}
-		back := start(t, hurt.config)
-		if !back.transport.quarantined.Load() {
-			t.Fatal("it is not quarantined")
+		restarted := start(t, victim.config)
+		if !restarted.transport.quarantined.Load() {
+			t.Fatal("the node is not quarantined")
 		}
-		if _, err := os.Stat(filepath.Join(hurt.config.DataDir, "log.damaged-2")); err != nil {
-			t.Error("the damaged log was not kept:", err)
+		if _, err := os.Stat(filepath.Join(victim.config.DataDir, "log.damaged-2")); err != nil {
+			t.Error("the corrupt log was not kept:", err)
 		}
-		eventually(t, "the end of the quarantine", func() bool { return !back.transport.quarantined.Load() })
-		if err := back.Barrier(t.Context()); err != nil || !slices.Equal(back.fsm.all(), leader.fsm.all()) {
-			t.Errorf("%v: applied %d of %d", err, len(back.fsm.all()), len(leader.fsm.all()))
+		eventually(t, "the end of the quarantine", func() bool { return !restarted.transport.quarantined.Load() })
+		if err := restarted.Barrier(t.Context()); err != nil || !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
+			t.Errorf("barrier error %v; got %d entries, want %d", err, len(restarted.fsm.all()), len(leader.fsm.all()))
 		}
-		if back.identity.get().Quarantined != "" || !slices.Contains(leader.Voters(), back.server) {
-			t.Error("it is not what it was")
-		}
-	})
-}
-
-// A disk that cannot read a place any more is found out at the start, at the latest: until then nobody reads the log.
-func TestRule18ANodeWhoseDiskCannotReadItsLogIsQuarantinedUntilItHasCaughtUp(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, configs []Config) {
-		nodes := startThree(t, configs)
-		leader := leaderOf(t, nodes)
-		proposeMany(t, leader, 0, 20)
-		hurt := without(nodes, leader)[0]
-		hurt.stop(t)
-		hurt.config.Files = vfs.Faulty(vfs.OS{}, vfs.Rule{Op: vfs.OpRead, Path: "seg-*", Nth: 2}) // behind the header
-		back := start(t, hurt.config)
-		if reason := back.identity.get().Quarantined; !strings.Contains(reason, "input/output error") {
-			t.Fatalf("it is not quarantined for it: %q", reason)
-		}
-		eventually(t, "the end of the quarantine", func() bool { return !back.transport.quarantined.Load() })
-		if err := back.Barrier(t.Context()); err != nil || !slices.Equal(back.fsm.all(), leader.fsm.all()) {
-			t.Errorf("%v: applied %d of %d", err, len(back.fsm.all()), len(leader.fsm.all()))
+		if restarted.identity.Get().Quarantined != "" || !slices.Contains(leader.Voters(), restarted.server) {
+			t.Error("the node is still marked as quarantined, or is no longer a voter")
 		}
 	})
 }
 
-// A node that does not know its vote any more, because both places are damaged, might vote twice in a term.
-func TestRule18ANodeThatLostItsVoteIsQuarantinedUntilItHasCaughtUp(t *testing.T) {
+// An unreadable sector is detected at the next start at the latest, when the whole log is read.
+func TestRule18UnreadableLogQuarantinesUntilCaughtUp(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		proposeMany(t, leader, 0, 20)
-		hurt := without(nodes, leader)[0]
-		hurt.stop(t)
-		dir := filepath.Join(hurt.config.DataDir, "stable")
+		victim := without(nodes, leader)[0]
+		victim.stop(t)
+		// The read after the header fails.
+		victim.config.Files = vfs.Faulty(vfs.OS{}, vfs.Rule{Op: vfs.OpRead, Path: "seg-*", Nth: 2})
+		restarted := start(t, victim.config)
+		if reason := restarted.identity.Get().Quarantined; !strings.Contains(reason, "input/output error") {
+			t.Fatalf("got quarantine reason %q, want an I/O error", reason)
+		}
+		eventually(t, "the end of the quarantine", func() bool { return !restarted.transport.quarantined.Load() })
+		if err := restarted.Barrier(t.Context()); err != nil || !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
+			t.Errorf("barrier error %v; got %d entries, want %d", err, len(restarted.fsm.all()), len(leader.fsm.all()))
+		}
+	})
+}
+
+// A node that has lost both copies of its vote could vote twice in one term.
+func TestRule18LostVoteQuarantinesUntilCaughtUp(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		nodes := startThree(t, configs)
+		leader := leaderOf(t, nodes)
+		proposeMany(t, leader, 0, 20)
+		victim := without(nodes, leader)[0]
+		victim.stop(t)
+		dir := filepath.Join(victim.config.DataDir, "stable")
 		for _, name := range []string{"stable.db", "copy"} {
 			info, err := os.Stat(filepath.Join(dir, name))
 			if err == nil {
@@ -188,18 +189,18 @@ func TestRule18ANodeThatLostItsVoteIsQuarantinedUntilItHasCaughtUp(t *testing.T)
 				t.Fatal(err)
 			}
 		}
-		back := start(t, hurt.config)
-		if !back.transport.quarantined.Load() || !strings.Contains(back.identity.get().Quarantined, filepath.Join(dir, "stable.db")) {
-			t.Fatalf("it is not quarantined for it: %q", back.identity.get().Quarantined)
+		restarted := start(t, victim.config)
+		if !restarted.transport.quarantined.Load() || !strings.Contains(restarted.identity.Get().Quarantined, filepath.Join(dir, "stable.db")) {
+			t.Fatalf("got quarantine reason %q, want one that names stable.db", restarted.identity.Get().Quarantined)
 		}
-		eventually(t, "the end of the quarantine", func() bool { return !back.transport.quarantined.Load() })
-		if err := back.Barrier(t.Context()); err != nil || !slices.Equal(back.fsm.all(), leader.fsm.all()) {
-			t.Errorf("%v: applied %d of %d", err, len(back.fsm.all()), len(leader.fsm.all()))
+		eventually(t, "the end of the quarantine", func() bool { return !restarted.transport.quarantined.Load() })
+		if err := restarted.Barrier(t.Context()); err != nil || !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
+			t.Errorf("barrier error %v; got %d entries, want %d", err, len(restarted.fsm.all()), len(leader.fsm.all()))
 		}
 	})
 }
 
-func TestRule18AQuarantinedNodeNeitherVotesNorStands(t *testing.T) {
+func TestRule18QuarantineBlocksElectionRPCs(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
@@ -208,101 +209,103 @@ func TestRule18AQuarantinedNodeNeitherVotesNorStands(t *testing.T) {
 		defer n.transport.quarantined.Store(false)
 		for _, c := range []any{&raft.RequestVoteRequest{}, &raft.RequestPreVoteRequest{}, &raft.TimeoutNowRequest{}} {
 			answer := make(chan raft.RPCResponse, 1)
-			if n.transport.examine(&raft.RPC{Command: c, RespChan: answer}) {
-				t.Errorf("%T reaches raft", c)
+			if n.transport.filter(&raft.RPC{Command: c, RespChan: answer}) {
+				t.Errorf("%T reached Raft", c)
 			} else if r := <-answer; r.Error == nil {
-				t.Errorf("%T was answered %v", c, r.Response)
+				t.Errorf("%T got the response %v, want an error", c, r.Response)
 			}
 		}
 		for _, c := range []any{&raft.AppendEntriesRequest{}, &raft.InstallSnapshotRequest{}} {
-			if !n.transport.examine(&raft.RPC{Command: c}) {
-				t.Errorf("%T does not reach raft", c)
+			if !n.transport.filter(&raft.RPC{Command: c}) {
+				t.Errorf("%T did not reach Raft", c)
 			}
 		}
 		id, to := raft.ServerID(leader.server), raft.ServerAddress(leader.server)
 		if n.transport.RequestVote(id, to, &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}) == nil ||
 			n.transport.RequestPreVote(id, to, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{}) == nil ||
 			n.transport.TimeoutNow(id, to, &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}) == nil {
-			t.Error("it sends votes")
+			t.Error("a quarantined node sent an election RPC")
 		}
 	})
 }
 
-// startAgain starts a node again, twice, and waits until the leader knows of that.
-func startAgain(t *testing.T, n, leader *testNode) *testNode {
+// restartTwice restarts a node twice, waiting each time until the leader has recorded the boot.
+func restartTwice(t *testing.T, n, leader *testNode) *testNode {
 	t.Helper()
 	for range 2 {
 		n.stop(t)
 		n = start(t, n.config)
-		eventually(t, "the leader to know of this start", func() bool {
-			return leader.identity.get().Peers[n.server].Boots == n.identity.get().Boots
+		eventually(t, "the leader to record the boot", func() bool {
+			return leader.identity.Get().Peers[n.server].Boots == n.identity.Get().Boots
 		})
 	}
 	return n
 }
 
-// A copy of a data directory that was taken before later starts is brought back: two starts ago, or one, when the copy counts as far as
-// the directory did.
-func TestRule18AnOldDataDirectoryVotesOnlyWhenCaughtUp(t *testing.T) {
+// The restored copy is two starts old, or one start old. In the second case its boot counter ties
+// with the one that peers know.
+func TestRule18OutdatedDirectoryVotesOnlyWhenCaughtUp(t *testing.T) {
 	for _, ago := range []uint64{2, 1} {
 		t.Run(fmt.Sprint(ago), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, configs []Config) {
 				nodes := startThree(t, configs)
 				leader := leaderOf(t, nodes)
 				n := without(nodes, leader)[0]
-				n = startAgain(t, n, leader)
+				n = restartTwice(t, n, leader)
 				proposeMany(t, leader, 0, 5)
 				n.stop(t)
-				last := n.identity.get().Boots
-				if err := n.identity.change(func(v *identityRecord) { v.Boots, v.Peers = last-ago, nil }); err != nil {
+				last := n.identity.Get().Boots
+				if err := n.identity.Update(func(v *identityRecord) { v.Boots, v.Peers = last-ago, nil }); err != nil {
 					t.Fatal(err)
 				}
-				back := start(t, n.config)
-				eventually(t, "more starts than anybody has seen, and the vote", func() bool {
-					return back.identity.get().Boots > last && !back.transport.quarantined.Load() && !leader.streams.isStale(back.server)
+				restarted := start(t, n.config)
+				eventually(t, "a higher boot counter and the end of the quarantine", func() bool {
+					return restarted.identity.Get().Boots > last && !restarted.transport.quarantined.Load() && !leader.streams.IsStale(restarted.server)
 				})
 			})
 		})
 	}
 }
 
-// gated is a network on which a node reaches nobody while the gate is shut, though everybody reaches it.
-type gated struct {
+// gatedNetwork fails outbound dials until open is set. Inbound connections always work.
+type gatedNetwork struct {
 	Network
 	open atomic.Bool
 }
 
-func (g *gated) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (g *gatedNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if !g.open.Load() {
-		return nil, errors.New("the gate is shut")
+		return nil, errors.New("outbound connections are blocked")
 	}
 	return g.Network.Dial(ctx, address)
 }
 
-// A node that has a leader at once asks nobody for anything, and yet must hear that its data directory is old.
-func TestRule18AnOldDataDirectoryIsToldSoThoughTheLeaderComesFirst(t *testing.T) {
+// A node that the leader contacts right away has no other reason to dial, but must still learn that
+// its data directory is outdated.
+func TestRule18OutdatedDirectoryIsDetectedWhenLeaderDialsFirst(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		n := without(nodes, leader)[0]
-		n = startAgain(t, n, leader)
+		n = restartTwice(t, n, leader)
 		n.stop(t)
-		if err := n.identity.change(func(v *identityRecord) { v.Boots, v.Peers = 1, nil }); err != nil {
+		if err := n.identity.Update(func(v *identityRecord) { v.Boots, v.Peers = 1, nil }); err != nil {
 			t.Fatal(err)
 		}
-		gate := &gated{Network: n.config.Network}
+		gate := &gatedNetwork{Network: n.config.Network}
 		n.config.Network = gate
-		back := start(t, n.config)
-		eventually(t, "a leader", func() bool { return back.Leadership().Server == leader.server })
+		restarted := start(t, n.config)
+		eventually(t, "a leader", func() bool { return restarted.Leadership().Server == leader.server })
 		gate.open.Store(true)
-		eventually(t, "more starts than anybody has seen, and the vote", func() bool {
-			return back.identity.get().Boots > 3 && !back.transport.quarantined.Load() && !leader.streams.isStale(back.server)
+		eventually(t, "a higher boot counter and the end of the quarantine", func() bool {
+			return restarted.identity.Get().Boots > 3 && !restarted.transport.quarantined.Load() && !leader.streams.IsStale(restarted.server)
 		})
 	})
 }
 
-// Two handshakes with one process may be looked at in the wrong order, so that the later tells of fewer starts.
-func TestRule18AHandshakeThatIsLateMakesNobodyStale(t *testing.T) {
+// Two handshakes with one process may be handled out of order, so that the later one carries the
+// lower boot counter.
+func TestRule18LateHandshakeDoesNotMakePeerStale(t *testing.T) {
 	n := start(t, Config{NodeID: "solo", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1})
 	process, copied := [16]byte{1}, [16]byte{2}
 	for _, c := range []struct {
@@ -310,19 +313,19 @@ func TestRule18AHandshakeThatIsLateMakesNobodyStale(t *testing.T) {
 		boots, known uint64
 		stale        bool
 	}{
-		{process, 2, 3, true},  // an old data directory
-		{process, 4, 4, false}, // which has caught up
-		{process, 2, 4, false}, // and had dialled before that
-		{copied, 2, 4, true},   // it came back once more
+		{process, 2, 3, true},  // an outdated data directory
+		{process, 4, 4, false}, // the same process after catching up
+		{process, 2, 4, false}, // a delayed handshake from before it caught up
+		{copied, 2, 4, true},   // the old copy is restored again
 	} {
-		n.streams.met(Member{NodeID: "other", Server: "other@1", Boots: c.boots}, c.boot, c.known)
-		if got := n.streams.isStale("other@1"); got != c.stale {
-			t.Errorf("a process that tells of %d starts, of which %d are known: stale is %v", c.boots, c.known, got)
+		n.streams.seen(Member{NodeID: "other", Server: "other@1", Boots: c.boots}, c.boot, c.known)
+		if got := n.streams.IsStale("other@1"); got != c.stale {
+			t.Errorf("boot counter %d with %d known: unexpected stale=%v", c.boots, c.known, got)
 		}
 	}
 }
 
-func TestDamageOfALoneNodeIsRefused(t *testing.T) {
+func TestStandaloneNodeRefusesCorruptLog(t *testing.T) {
 	c := Config{NodeID: "solo", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1}
 	n := start(t, c)
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
@@ -332,14 +335,14 @@ func TestDamageOfALoneNodeIsRefused(t *testing.T) {
 	if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
 		t.Fatal(err)
 	}
-	c.FSM = &lines{}
+	c.FSM = &linesFSM{}
 	if _, err := Open(c); err == nil || !strings.Contains(err.Error(), "backup") {
-		t.Errorf("opened with a damaged log: %v", err)
+		t.Errorf("with a corrupt log: got %v, want advice to restore a backup", err)
 	}
 }
 
-// What the snapshot has is no loss, and a node alone has nobody else to get it from.
-func TestDamageThatTheSnapshotCoversIsNoHarm(t *testing.T) {
+// Corrupt entries that the snapshot covers are no loss, so even a standalone node must start.
+func TestCorruptionCoveredBySnapshotIsTolerated(t *testing.T) {
 	c := Config{NodeID: "solo", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1, SegmentBytes: 8 << 10}
 	n := start(t, c)
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
@@ -357,11 +360,11 @@ func TestDamageThatTheSnapshotCoversIsNoHarm(t *testing.T) {
 	again := start(t, c)
 	eventually(t, "leadership", func() bool { return again.Leadership().Local })
 	if err := again.Barrier(t.Context()); err != nil || !slices.Equal(again.fsm.all(), want) {
-		t.Errorf("%v: applied %d of %d", err, len(again.fsm.all()), len(want))
+		t.Errorf("barrier error %v; got %d entries, want %d", err, len(again.fsm.all()), len(want))
 	}
 }
 
-// startFaulty starts three nodes whose disks can be made to fail; a timeout of 0 is long.
+// startFaulty starts three nodes with fault-injecting disks. A timeout of 0 selects testTimeout.
 func startFaulty(t *testing.T, configs []Config, timeout time.Duration) ([]*testNode, map[*testNode]*vfs.Fault) {
 	faults := map[*testNode]*vfs.Fault{}
 	var nodes []*testNode
@@ -374,20 +377,21 @@ func startFaulty(t *testing.T, configs []Config, timeout time.Duration) ([]*test
 	return nodes, faults
 }
 
-// hashicorp/raft's issues 503, 614, 666 and 683: a leader whose disk hangs or fails keeps its heartbeats going.
-func TestRule19ALeaderWhoseDiskFailsIsReplacedAndSaysSo(t *testing.T) {
+// hashicorp/raft issues 503, 614, 666 and 683: a leader whose disk hangs or fails keeps sending
+// heartbeats.
+func TestRule19LeaderWithFailingDiskIsReplaced(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes, faults := startFaulty(t, configs, 0)
 		leader := leaderOf(t, nodes)
-		proposeMany(t, leader, 0, 1) // until then only the leader may know who is a member
+		proposeMany(t, leader, 0, 1) // make sure that the followers have the configuration
 		faults[leader].Add(vfs.Rule{Op: vfs.OpSync, Path: "seg-*", Count: -1, Err: errors.New("input/output error")})
 		if err := leader.propose(t, "x"); err == nil {
-			t.Error("an entry was committed by a leader that cannot write")
+			t.Error("a leader that cannot write committed an entry")
 		}
 		select {
 		case <-leader.Failed():
-		case <-time.After(patience):
-			t.Fatal("it has not failed")
+		case <-time.After(testTimeout):
+			t.Fatal("the node did not fail")
 		}
 		if leader.Err() == nil || !strings.Contains(leader.Err().Error(), "input/output") {
 			t.Error(leader.Err())
@@ -399,8 +403,8 @@ func TestRule19ALeaderWhoseDiskFailsIsReplacedAndSaysSo(t *testing.T) {
 	})
 }
 
-// A hung sync is worse: the call does not return, and raft's main goroutine with it.
-func TestRule19ALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
+// A hung fsync never returns, and can block Raft's main goroutine.
+func TestRule19LeaderWithHungDiskIsReplaced(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes, faults := startFaulty(t, configs, 2*time.Second)
 		leader := leaderOf(t, nodes)
@@ -410,8 +414,8 @@ func TestRule19ALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
 		leader.Propose([]byte("x"), func(error) {})
 		select {
 		case <-leader.Failed():
-		case <-time.After(patience):
-			t.Fatal("it has not failed")
+		case <-time.After(testTimeout):
+			t.Fatal("the node did not fail")
 		}
 		if next := leaderOf(t, without(nodes, leader)); next.propose(t, "y") != nil {
 			t.Error("the new leader cannot commit")
@@ -419,20 +423,20 @@ func TestRule19ALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
 	})
 }
 
-// TestRule19ANodeThatCannotKeepItsTermStopsAndSaysSo: raft panics on that, and the process would end without a reason
-// that an operator or a service manager understands.
-func TestRule19ANodeThatCannotKeepItsTermStopsAndSaysSo(t *testing.T) {
+// Raft panics if it cannot persist its term. The node must fail with an error that an operator or
+// service manager can act on.
+func TestRule19FailedTermWriteFailsNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes, faults := startFaulty(t, configs, 0)
 		follower := without(nodes, leaderOf(t, nodes))[0]
 		faults[follower].Add(vfs.Rule{Op: vfs.OpSync, Path: "copy", Count: -1, Err: errors.New("input/output error")})
 		leader := leaderOf(t, nodes)
 		next := without(without(nodes, leader), follower)[0]
-		leader.stop(t) // another term begins, with the follower's vote or without
+		leader.stop(t) // starts a new term, with or without the follower's vote
 		select {
 		case <-follower.Failed():
-		case <-time.After(patience):
-			t.Fatal("it has not failed")
+		case <-time.After(testTimeout):
+			t.Fatal("the node did not fail")
 		}
 		if follower.Err() == nil || !strings.Contains(follower.Err().Error(), "input/output") {
 			t.Error(follower.Err())

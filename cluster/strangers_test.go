@@ -8,87 +8,88 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node whose data directory is lost at each start, as in a container without a volume, is another server each time.
+// A node that loses its data directory at every start, such as a container without a volume, is a
+// new server each time. These tests check that the records about such servers stay bounded.
 
-// TestTheIdentityForgetsWhoIsNoMember: beyond 1 MiB it would count as damaged, on all nodes alike.
-func TestTheIdentityForgetsWhoIsNoMember(t *testing.T) {
+// An identity file above 1 MiB would be treated as corrupt, on all nodes at once.
+func TestIdentityDropsNonMembers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leaderOf(t, nodes)
 		n := nodes[0]
-		eventually(t, "it to know the others", func() bool { return len(n.identity.get().Peers) == 2 })
+		eventually(t, "the node to record both peers", func() bool { return len(n.identity.Get().Peers) == 2 })
 		for i := range 3 * maxPeers {
-			if _, err := n.identity.seenStart(fmt.Sprintf("lost@%d", i), 1, [16]byte{1}); err != nil {
+			if _, err := n.identity.ObserveBoot(fmt.Sprintf("lost@%d", i), 1, [16]byte{1}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		peers := n.identity.get().Peers
+		peers := n.identity.Get().Peers
 		if len(peers) > maxPeers {
-			t.Errorf("it knows %d servers", len(peers))
+			t.Errorf("got %d peer records, want at most MaxBootRecords", len(peers))
 		}
 		for _, s := range n.Voters() {
 			if _, known := peers[s]; !known && s != n.server {
-				t.Errorf("it has forgotten %s, which is a member", s)
+				t.Errorf("the record of member %s was dropped", s)
 			}
 		}
 	})
 }
 
-// TestThereIsRoomForANewServerInPlaceOfThoseThatAreGone: else the cluster would take in no node any more.
-func TestThereIsRoomForANewServerInPlaceOfThoseThatAreGone(t *testing.T) {
+// A full address book must evict departed servers, or the cluster could never add another node.
+func TestFullAddressBookAdmitsNewServer(t *testing.T) {
 	configs := threeConfigs(t)
 	nodes := startThree(t, configs)
 	leader := leaderOf(t, nodes)
 	for _, n := range nodes {
-		eventually(t, "it to know the others", func() bool { return len(n.Boots()) == 3 })
+		eventually(t, "the node to know all boot IDs", func() bool { return len(n.Boots()) == 3 })
 		for i := range maxBook {
-			n.streams.met(Member{NodeID: "lost", Server: fmt.Sprintf("lost@%d", i), Raft: "127.0.0.1:1", Boots: 1}, [16]byte{1}, 1)
+			n.streams.seen(Member{NodeID: "lost", Server: fmt.Sprintf("lost@%d", i), Raft: "127.0.0.1:1", Boots: 1}, [16]byte{1}, 1)
 		}
 	}
 	fourth := start(t, joining(t, "n4", configs[0]))
 	eventually(t, "four voters", func() bool { return len(leader.Voters()) == 4 })
 	for _, n := range nodes {
-		eventually(t, "its process to be known", func() bool { return n.Boots()[fourth.server] == fourth.boot })
+		eventually(t, "the fourth node's boot ID to be known", func() bool { return n.Boots()[fourth.server] == fourth.boot })
 		boots := n.Boots()
 		for _, other := range nodes {
 			if boots[other.server] != other.boot {
-				t.Errorf("%s has forgotten %s", n.fixed.NodeID, other.fixed.NodeID)
+				t.Errorf("%s lost the boot ID of %s", n.static.NodeID, other.static.NodeID)
 			}
 		}
 	}
 }
 
-// TestANodeThatStartsEmptyAgainAndAgainIsOneMember also if it never gets as far as to vote.
-func TestANodeThatStartsEmptyAgainAndAgainIsOneMember(t *testing.T) {
+// Each restart leaves a non-voter behind if the node never gets promoted.
+func TestRepeatedlyEmptiedNodeIsOneMember(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		for i := range 3 {
 			lost := fmt.Sprintf("n4@%d", i)
-			if err := leader.raft.AddNonvoter(raft.ServerID(lost), raft.ServerAddress(lost), 0, patience).Error(); err != nil {
+			if err := leader.raft.AddNonvoter(raft.ServerID(lost), raft.ServerAddress(lost), 0, testTimeout).Error(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		fourth := start(t, joining(t, "n4", configs[0]))
-		eventually(t, "it to be taken in", func() bool { return leader.isMember(fourth.server) })
+		eventually(t, "the fourth node to be added", func() bool { return leader.isMember(fourth.server) })
 		if members := leader.Members(); len(members) != 4 {
-			t.Errorf("%d members: %v", len(members), members)
+			t.Errorf("got %d members, want 4: %v", len(members), members)
 		}
 	})
 }
 
-// TestWhoIsSilentKeepsNoNodeOut of the Raft port: without a leader nobody could be elected.
-func TestWhoIsSilentKeepsNoNodeOut(t *testing.T) {
+// Idle connections must not lock peers out of the Raft port, which would prevent elections.
+func TestIdleConnectionsDoNotBlockPeers(t *testing.T) {
 	nodes := startThree(t, threeConfigs(t))
 	leaderOf(t, nodes)
-	eventually(t, "a node to get through", func() bool { // at once, unless the machine is busy
+	eventually(t, "a node to get through", func() bool { // succeeds at once unless the machine is busy
 		for range 2 * maxUnknown {
-			c, err := net.Dial("tcp", nodes[0].fixed.Raft)
+			c, err := net.Dial("tcp", nodes[0].static.Raft)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer c.Close()
 		}
-		return nodes[1].streams.reach(nodes[0].server) == nil
+		return nodes[1].streams.Probe(nodes[0].server) == nil
 	})
 }

@@ -14,58 +14,60 @@ import (
 )
 
 const (
-	// maxUnknown bounds the connections that have not said yet who they are.
+	// MaxHandshakes bounds the inbound connections that have not completed the handshake.
 	maxUnknown = 128
-	// prefaceLimit is how long one may take to say it.
-	prefaceLimit = 2 * time.Second
-	// dialPatience is how long a dial by raft goes on trying. raft waits up to 10 s after a dozen failed calls; as long
-	// as the dial itself waits, a server that comes back is found at once.
-	dialPatience = 30 * time.Second
-	dialRetry    = 100 * time.Millisecond
-	refusalEvery = 10 * time.Second // in the log
+	// handshakeTimeout bounds one handshake.
+	handshakeTimeout = 2 * time.Second
+	// dialRetryWindow is how long Dial keeps retrying. After a dozen failed RPCs, Raft backs off
+	// for up to 10 s. Retrying inside Dial avoids that, so a restarted server is reached at once.
+	dialRetryWindow    = 30 * time.Second
+	dialRetry          = 100 * time.Millisecond
+	refusalLogInterval = 10 * time.Second // between log lines for the same reason
 )
 
-// streams is everything that comes and goes through the Raft port. It is raft's StreamLayer for streams of kind 1.
+// Streams multiplexes all connections of the Raft port. It is Raft's StreamLayer for streams of
+// KindRaft, and is safe for concurrent use.
 type streams struct {
-	refused strangers.Warning // what is said of connections that are none of ours
-	failing strangers.Warning // that connections cannot be accepted
+	invalidLog strangers.Warning // what is said of connections that are none of ours
+	acceptLog  strangers.Warning // that connections cannot be accepted
 
-	n        *Node
-	listener net.Listener
-	unknown  chan struct{}          // a slot for each connection before its preface is checked
-	silent   *strangers.Connections // those before their preface
-	gone     func(server string)
-	renewed  chan struct{} // see Node.BootsRenewed
+	n               *Node
+	listener        net.Listener
+	handshakes      chan struct{}          // a slot for each connection before its preface is checked
+	awaitingPreface *strangers.Connections // those before their preface
+	gone            func(server string)
+	renewed         chan struct{} // see Node.BootsRenewed
 
-	mu       sync.Mutex // guards what follows
-	conns    map[net.Conn]struct{}
-	inbound  map[string]int // open raft connections by the server that dialled
-	boots    map[string][16]byte
-	told     map[string]uint64 // the boot counter of this node that a server was last told of
-	starts   map[string]uint64 // the highest boot counter of a server's present process, whose boot id is in boots
+	mu        sync.Mutex // guards what follows
+	conns     map[net.Conn]struct{}
+	inbound   map[string]int // open raft connections by the server that dialled
+	bootIDs   map[string][16]byte
+	announced map[string]uint64 // the boot counter of this node that a server was last told of
+	// The highest boot counter of a server's present process, whose boot id is in boots.
+	counters map[string]uint64
 	handlers map[StreamKind]func(Member, net.Conn)
 	stale    map[string]bool // servers that came with a boot counter lower than one known (rule 18)
 	closed   bool
-	// refusedAt and refusedWhy are of the last refusal that was logged.
-	refusedAt  time.Time
-	refusedWhy string
+	// refusedAt and refusedReason are of the last refusal that was logged.
+	refusedAt     time.Time
+	refusedReason string
 }
 
 func newStreams(n *Node, l net.Listener) *streams {
-	return &streams{n: n, listener: l, unknown: make(chan struct{}, maxUnknown), silent: strangers.NewConnections(maxUnknown / 2), renewed: make(chan struct{}, 1),
-		conns: map[net.Conn]struct{}{}, inbound: map[string]int{}, boots: map[string][16]byte{}, told: map[string]uint64{},
-		starts: map[string]uint64{}, stale: map[string]bool{}, handlers: map[StreamKind]func(Member, net.Conn){}}
+	return &streams{n: n, listener: l, handshakes: make(chan struct{}, maxUnknown), awaitingPreface: strangers.NewConnections(maxUnknown / 2), renewed: make(chan struct{}, 1),
+		conns: map[net.Conn]struct{}{}, inbound: map[string]int{}, bootIDs: map[string][16]byte{}, announced: map[string]uint64{},
+		counters: map[string]uint64{}, stale: map[string]bool{}, handlers: map[StreamKind]func(Member, net.Conn){}}
 }
 
-// serve accepts until the listener is closed.
-func (s *streams) serve() {
+// Serve accepts connections until the listener is closed.
+func (s *streams) Serve() {
 	for {
 		c, err := s.listener.Accept()
 		if err != nil {
 			if s.n.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			s.failing.Write(s.n.log, "accepting a connection from another node failed", "error", err)
+			s.acceptLog.Write(s.n.log, "failed to accept a connection on the Raft port", "error", err)
 			select {
 			case <-s.n.ctx.Done():
 				return
@@ -73,20 +75,21 @@ func (s *streams) serve() {
 				continue
 			}
 		}
-		s.silent.Add(c) // at most half of the slots are theirs, so this waits for nodes only
+		// Connections without a preface hold at most half of the slots, so the select below waits only for real handshakes.
+		s.awaitingPreface.Add(c)
 		select {
-		case s.unknown <- struct{}{}:
+		case s.handshakes <- struct{}{}:
 		case <-s.n.ctx.Done():
 			_ = c.Close()
 			return
 		}
-		if !s.n.spawn(func() { s.greet(c) }) {
+		if !s.n.spawn(func() { s.serveConn(c) }) {
 			_ = c.Close()
 		}
 	}
 }
 
-// track makes sure that Close ends a connection; untrack undoes it.
+// track registers a connection for Shutdown to close. It returns false after Shutdown.
 func (s *streams) track(c net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,32 +106,32 @@ func (s *streams) untrack(c net.Conn) {
 	delete(s.conns, c)
 }
 
-// greet reads who dials and for what, and passes the connection on.
-func (s *streams) greet(c net.Conn) {
-	release := sync.OnceFunc(func() { <-s.unknown })
+// serveConn performs the handshake of an inbound connection and passes it to its handler.
+func (s *streams) serveConn(c net.Conn) {
+	release := sync.OnceFunc(func() { <-s.handshakes })
 	defer release()
 	if !s.track(c) {
 		_ = c.Close()
 		return
 	}
 	refuse := func() { s.untrack(c); _ = c.Close() }
-	_ = c.SetDeadline(time.Now().Add(prefaceLimit))
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	var h hello
-	second, err := readPreface(c, &h)
-	s.silent.Remove(c)
+	tag, err := readPreface(c, &h)
+	s.awaitingPreface.Remove(c)
 	if err != nil {
 		if errors.Is(err, errPreface) {
-			s.refused.Write(s.n.log, "refused a connection to the Raft port", "remote", c.RemoteAddr(), "error", err)
+			s.invalidLog.Write(s.n.log, "refused an invalid connection to the Raft port", "remote", c.RemoteAddr(), "error", err)
 		}
 		refuse()
 		return
 	}
-	kind, from := StreamKind(second), h.From.member()
+	kind, from := StreamKind(tag), h.From.member()
 	w := welcome{From: toWire(s.n.Self()), Boot: s.n.boot}
 	handler, reason := s.admit(kind, from, h)
 	if reason == "" {
-		if w.Known, err = s.n.identity.seenStart(from.Server, from.Boots, h.Boot); err != nil {
-			reason = "this node cannot write its data directory"
+		if w.Known, err = s.n.identity.ObserveBoot(from.Server, from.Boots, h.Boot); err != nil {
+			reason = "the accepting node cannot write to its data directory"
 		}
 	}
 	if reason != "" {
@@ -138,8 +141,8 @@ func (s *streams) greet(c net.Conn) {
 		refuse()
 		return
 	}
-	s.met(from, h.Boot, w.Known)
-	w.From = toWire(s.n.Self()) // with the cluster id, if it was adopted just now
+	s.seen(from, h.Boot, w.Known)
+	w.From = toWire(s.n.Self()) // includes the cluster ID if it was just adopted
 	if err := writePreface(c, statusOK, &w); err != nil {
 		refuse()
 		return
@@ -154,48 +157,50 @@ func (s *streams) greet(c net.Conn) {
 	s.mu.Lock()
 	s.inbound[from.Server]++
 	s.mu.Unlock()
-	s.n.transport.receive(&progressConn{Conn: c, incoming: true, onClose: func() { s.untrack(c); s.left(from.Server) }})
+	s.n.transport.receive(&progressConn{Conn: c, incoming: true, onClose: func() { s.untrack(c); s.inboundClosed(from.Server) }})
 }
 
-// logRefusal says so once in refusalEvery, for refused nodes try again at once.
+// logRefusal logs a refused connection. It logs a repeated reason only once per refusalLogInterval,
+// because refused nodes retry immediately.
 func (s *streams) logRefusal(c net.Conn, from Member, reason string) {
 	s.mu.Lock()
-	quiet := time.Since(s.refusedAt) < refusalEvery && s.refusedWhy == reason
+	quiet := time.Since(s.refusedAt) < refusalLogInterval && s.refusedReason == reason
 	if !quiet {
-		s.refusedAt, s.refusedWhy = time.Now(), reason
+		s.refusedAt, s.refusedReason = time.Now(), reason
 	}
 	s.mu.Unlock()
 	if !quiet {
-		s.n.log.Warn("refused a node's connection", "peer", from.NodeID, "remote", c.RemoteAddr(), "reason", reason)
+		s.n.log.Warn("refused a connection with another node", "peer", from.NodeID, "remote", c.RemoteAddr(), "reason", reason)
 	}
 }
 
-// admit decides on a connection; a reason refuses it.
+// admit returns the handler for an inbound connection, or a nonempty reason to refuse it. The
+// reason is logged on both nodes. The handler is nil for KindRaft.
 func (s *streams) admit(kind StreamKind, from Member, h hello) (handler func(Member, net.Conn), reason string) {
 	n := s.n
 	if h.To != n.server && nodeIDOf(h.To) == nodeIDOf(n.server) && !n.empty.Load() {
-		return nil, fmt.Sprintf("the cluster has another data directory for this node (it looks for server %s, this is %s): "+
-			"start it with that one, or with an empty one to be taken in anew", h.To, n.server)
+		return nil, fmt.Sprintf("the cluster knows this node by a different data directory (expected server %s, found "+
+			"%s): start it with that directory, or with an empty one to rejoin as a new member", h.To, n.server)
 	}
 	if h.To != n.server {
-		return nil, fmt.Sprintf("it looks for server %s, this is %s", h.To, n.server)
+		return nil, fmt.Sprintf("the dialing node expected server %s but reached %s", h.To, n.server)
 	}
 	if from.ClusterID == "" {
-		return nil, "it belongs to no cluster yet"
+		return nil, "the dialing node belongs to no cluster yet"
 	}
-	adopted, belongs, err := n.identity.adopt(from.ClusterID)
+	adopted, belongs, err := n.identity.AdoptCluster(from.ClusterID)
 	if err != nil {
-		return nil, "this node cannot write its data directory"
+		return nil, "the accepting node cannot write to its data directory"
 	}
 	if !belongs {
-		return nil, fmt.Sprintf("it belongs to cluster %s, this node to cluster %s; two clusters never merge", from.ClusterID, n.ClusterID())
+		return nil, fmt.Sprintf("the dialing node belongs to cluster %s and the accepting node to cluster %s; clusters never merge", from.ClusterID, n.ClusterID())
 	}
 	if err := n.checkPeerLevel(from); err != nil {
 		return nil, err.Error()
 	}
 	if adopted {
 		n.log.Info("joined the cluster", "cluster", from.ClusterID, "through", from.NodeID)
-		n.wake()
+		n.wakeMembership()
 	}
 	if kind == streamRaft {
 		return nil, ""
@@ -204,22 +209,24 @@ func (s *streams) admit(kind StreamKind, from Member, h hello) (handler func(Mem
 	handler = s.handlers[kind]
 	s.mu.Unlock()
 	if handler == nil {
-		return nil, fmt.Sprintf("streams of kind %d are not served here", kind)
+		return nil, fmt.Sprintf("unsupported stream kind %d", kind)
 	}
 	if kind >= firstAppKind && !n.isMember(from.Server) {
-		return nil, "it is no member of this cluster"
+		return nil, "the dialing node is not a member of this cluster"
 	}
 	return handler, ""
 }
 
-// met notes what a handshake told of a server.
-func (s *streams) met(m Member, boot [16]byte, known uint64) {
-	s.n.book.learn(m)
+// recordHandshake records a peer's address, boot ID and boot counter. The peer is marked stale if
+// its counter is below known, the highest counter seen for that server.
+func (s *streams) seen(m Member, boot [16]byte, known uint64) {
+	s.n.book.Learn(m)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	boots := m.Boots
-	if s.boots[m.Server] == boot { // of two handshakes with one process the later one may be looked at first, or be known and not met yet
-		if boots = max(boots, s.starts[m.Server]); !s.stale[m.Server] {
+	// Handshakes with the same process can be handled out of order, and a newer one may already have raised known without having been recorded here. Neither makes the peer stale.
+	if s.bootIDs[m.Server] == boot {
+		if boots = max(boots, s.counters[m.Server]); !s.stale[m.Server] {
 			boots = max(boots, known)
 		}
 	} else {
@@ -228,52 +235,53 @@ func (s *streams) met(m Member, boot [16]byte, known uint64) {
 		default:
 		}
 	}
-	if _, met := s.boots[m.Server]; !met && len(s.boots) >= maxBook {
-		s.forgetGone()
+	if _, seen := s.bootIDs[m.Server]; !seen && len(s.bootIDs) >= maxBook {
+		s.evictUnknownLocked()
 	}
-	s.boots[m.Server], s.starts[m.Server] = boot, boots
+	s.bootIDs[m.Server], s.counters[m.Server] = boot, boots
 	if stale := boots < known; stale != s.stale[m.Server] {
 		s.stale[m.Server] = stale
 		if stale {
-			s.n.log.Error("a node came back with an older data directory; its votes are refused until it has caught up",
+			s.n.log.Error("peer restarted with an outdated data directory; ignoring its votes until it has caught up",
 				"node", m.NodeID, "boots", boots, "known", known)
 		}
 	}
 }
 
-// forgetGone keeps what is known of the servers in the book, which bounds it. It is called with mu held.
-func (s *streams) forgetGone() {
-	for server := range s.boots {
-		if _, ok := s.n.book.find(server); !ok {
-			delete(s.boots, server)
-			delete(s.starts, server)
-			delete(s.told, server)
+// evictUnknownLocked drops the records of servers that are no longer in the address book, which
+// bounds their number. The caller holds mu.
+func (s *streams) evictUnknownLocked() {
+	for server := range s.bootIDs {
+		if _, ok := s.n.book.Lookup(server); !ok {
+			delete(s.bootIDs, server)
+			delete(s.counters, server)
+			delete(s.announced, server)
 			delete(s.stale, server)
 		}
 	}
 }
 
-// hasTold reports whether a server was told of a boot counter of this node.
-func (s *streams) hasTold(server string, boots uint64) bool {
+// HasAnnounced reports whether boots is the boot counter that this node last sent to server.
+func (s *streams) HasAnnounced(server string, boots uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.told[server] == boots
+	return s.announced[server] == boots
 }
 
-func (s *streams) isStale(server string) bool {
+func (s *streams) IsStale(server string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.stale[server]
 }
 
-func (s *streams) connected(server string) bool {
+func (s *streams) IsConnected(server string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.inbound[server] > 0
 }
 
-// left is called when an incoming raft connection has ended.
-func (s *streams) left(server string) {
+// inboundClosed is called when an inbound Raft connection ends.
+func (s *streams) inboundClosed(server string) {
 	s.mu.Lock()
 	s.inbound[server]--
 	last := s.inbound[server] <= 0
@@ -286,11 +294,12 @@ func (s *streams) left(server string) {
 	}
 }
 
-// open dials a server once and shakes hands. The error of a refused dial satisfies isRefused.
-func (s *streams) open(ctx context.Context, server string, kind StreamKind) (net.Conn, error) {
-	m, ok := s.n.book.find(server)
+// Open dials a server once and performs the handshake. If the server rejects the handshake, the
+// error wraps a *RefusedError.
+func (s *streams) Open(ctx context.Context, server string, kind StreamKind) (net.Conn, error) {
+	m, ok := s.n.book.Lookup(server)
 	if !ok || m.Raft == "" {
-		return nil, fmt.Errorf("where is %s? gossip has not told yet", server)
+		return nil, fmt.Errorf("no known address for server %s", server)
 	}
 	c, err := s.n.config.Network.Dial(ctx, m.Raft)
 	if err != nil {
@@ -298,7 +307,7 @@ func (s *streams) open(ctx context.Context, server string, kind StreamKind) (net
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	self := s.n.Self()
-	w, err := s.shake(c, server, kind, self)
+	w, err := s.handshake(c, server, kind, self)
 	if err == nil && !stop() {
 		err = context.Cause(ctx)
 	}
@@ -307,23 +316,23 @@ func (s *streams) open(ctx context.Context, server string, kind StreamKind) (net
 		_ = c.Close()
 		return nil, fmt.Errorf("connect to %s at %s: %w", server, m.Raft, err)
 	}
-	known, err := s.n.identity.seenStart(server, w.From.Boots, w.Boot)
+	known, err := s.n.identity.ObserveBoot(server, w.From.Boots, w.Boot)
 	if err != nil {
 		_ = c.Close()
 		return nil, err
 	}
-	s.met(w.From.member(), w.Boot, known)
+	s.seen(w.From.member(), w.Boot, known)
 	s.mu.Lock()
-	s.told[server] = self.Boots // the book, which has the server's address, bounds it
+	s.announced[server] = self.Boots // bounded by the address book, which contains server
 	s.mu.Unlock()
-	if w.Known > s.n.identity.get().Boots {
-		s.n.outdated(w.Known, w.From.NodeID)
+	if w.Known > s.n.identity.Get().Boots {
+		s.n.quarantineOutdated(w.Known, w.From.NodeID)
 	}
 	return c, nil
 }
 
-func (s *streams) shake(c net.Conn, server string, kind StreamKind, self Member) (w welcome, err error) {
-	_ = c.SetDeadline(time.Now().Add(prefaceLimit))
+func (s *streams) handshake(c net.Conn, server string, kind StreamKind, self Member) (w welcome, err error) {
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := writePreface(c, byte(kind), &hello{From: toWire(self), To: server, Boot: s.n.boot}); err != nil {
 		return w, err
 	}
@@ -335,7 +344,7 @@ func (s *streams) shake(c net.Conn, server string, kind StreamKind, self Member)
 		return w, &RefusedError{Server: server, Reason: w.Reason}
 	}
 	if w.From.ClusterID != s.n.ClusterID() {
-		return w, &RefusedError{Server: server, Reason: "it answers for cluster " + w.From.ClusterID}
+		return w, &RefusedError{Server: server, Reason: "the accepting node belongs to cluster " + w.From.ClusterID}
 	}
 	// Not a RefusedError: Dial keeps trying, and reaches the peer as soon as it is upgraded.
 	if err := s.n.checkPeerLevel(w.From.member()); err != nil {
@@ -345,18 +354,19 @@ func (s *streams) shake(c net.Conn, server string, kind StreamKind, self Member)
 	return w, c.SetDeadline(time.Time{})
 }
 
-// RefusedError is another node's refusal to talk.
+// RefusedError reports that a peer rejected the handshake.
 type RefusedError struct{ Server, Reason string }
 
 func (e *RefusedError) Error() string { return e.Server + " refused: " + e.Reason }
 
-// Accept is raft's, which gets nothing from it: transport.receive serves what comes in.
+// Accept blocks until the node closes. Raft's network transport calls it, but inbound connections
+// are served by Transport.receive instead.
 func (s *streams) Accept() (net.Conn, error) {
 	<-s.n.ctx.Done()
 	return nil, net.ErrClosed
 }
 
-// Close ends what raft's transport cannot: the node does the rest.
+// Close does nothing. Raft's network transport calls it, but the node calls Shutdown itself.
 func (s *streams) Close() error { return nil }
 
 type serverAddr string
@@ -364,17 +374,18 @@ type serverAddr string
 func (serverAddr) Network() string  { return "warren" }
 func (a serverAddr) String() string { return string(a) }
 
-// Addr is the server id, which raft takes for an address (rule 4).
+// Addr returns the server ID, which Raft uses as this node's address (rule 4).
 func (s *streams) Addr() net.Addr { return serverAddr(s.n.server) }
 
-// Dial is raft's. It waits for a server that is down, so that raft does not count failures meanwhile.
+// Dial opens a Raft stream to the server whose ID is address. It retries while a member is down, so
+// that Raft does not count failures and back off.
 func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	patience, cancel := context.WithTimeout(s.n.ctx, dialPatience)
+	window, cancel := context.WithTimeout(s.n.ctx, dialRetryWindow)
 	defer cancel()
 	for {
-		changed := s.n.book.change()
-		ctx, cancel := context.WithTimeout(patience, timeout)
-		c, err := s.open(ctx, string(address), streamRaft)
+		changed := s.n.book.Changed()
+		ctx, cancel := context.WithTimeout(window, timeout)
+		c, err := s.Open(ctx, string(address), streamRaft)
 		cancel()
 		if err == nil {
 			if !s.track(c) {
@@ -388,7 +399,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 			return nil, err
 		}
 		select {
-		case <-patience.Done():
+		case <-window.Done():
 			return nil, err
 		case <-changed:
 		case <-time.After(dialRetry):
@@ -396,19 +407,19 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 	}
 }
 
-// reach reports whether a server answers at once.
-func (s *streams) reach(server string) error {
+// Probe returns nil if the server completes a handshake within ProbeTimeout, without retrying.
+func (s *streams) Probe(server string) error {
 	ctx, cancel := context.WithTimeout(s.n.ctx, s.n.config.Timing.Election)
 	defer cancel()
-	c, err := s.open(ctx, server, streamRaft)
+	c, err := s.Open(ctx, server, streamRaft)
 	if err != nil {
 		return err
 	}
 	return c.Close()
 }
 
-// shut closes the listener and every connection.
-func (s *streams) shut() {
+// Shutdown closes the listener and all tracked connections.
+func (s *streams) Shutdown() {
 	_ = s.listener.Close()
 	s.mu.Lock()
 	s.closed = true
@@ -422,28 +433,29 @@ func (s *streams) shut() {
 	}
 }
 
-// HandleStream sets who serves incoming streams of a kind. Only members get through. The handler owns the connection.
+// HandleStream sets the handler for inbound streams of the given kind. Only cluster members are
+// admitted. The handler must close the connection.
 func (n *Node) HandleStream(kind StreamKind, handler func(from Member, c net.Conn)) {
 	n.streams.mu.Lock()
 	defer n.streams.mu.Unlock()
 	n.streams.handlers[kind] = handler
 }
 
-// DialStream opens a stream of a kind to a member by Raft server id.
+// DialStream opens a stream of the given kind to the member with the given Raft server ID.
 func (n *Node) DialStream(ctx context.Context, server string, kind StreamKind) (net.Conn, error) {
-	return n.streams.open(ctx, server, kind)
+	return n.streams.Open(ctx, server, kind)
 }
 
-// BootsRenewed returns a channel that has something to receive when Boots may tell of a process that it did not know.
+// BootsRenewed returns a channel that is signalled when Boots may contain a new boot ID.
 func (n *Node) BootsRenewed() <-chan struct{} { return n.streams.renewed }
 
-// Boots returns the boot ids of the members whose Raft connections are or were open since this process started,
-// this node's included, by Raft server id (rule 13).
+// Boots returns the boot IDs of this node and of every peer it has connected with since it started,
+// by Raft server ID (rule 13).
 func (n *Node) Boots() map[string][16]byte {
 	n.streams.mu.Lock()
 	defer n.streams.mu.Unlock()
 	out := map[string][16]byte{n.server: n.boot}
-	for s, b := range n.streams.boots {
+	for s, b := range n.streams.bootIDs {
 		out[s] = b
 	}
 	return out

@@ -11,43 +11,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// rpcTimeout bounds raft's calls; an install may take that much for each 256 KiB.
+// rpcTimeout bounds a Raft RPC. A snapshot install gets this much time per 256 KiB.
 const rpcTimeout = 5 * time.Second
 
-// maxPool is how many idle connections raft's transport keeps to each server.
+// maxPool is the number of idle connections that Raft's transport keeps to each server.
 const maxPool = 3
 
 var (
-	errQuarantined = errors.New("this node is quarantined and takes no part in elections")
-	errIncomplete  = errors.New("this node lacks messages and does not stand for election")
-	errStalePeer   = errors.New("a node with an older data directory than known takes no part in elections")
+	errQuarantined = errors.New("this node is quarantined and does not take part in elections")
+	errIncomplete  = errors.New("this node has missing messages and cannot run for election")
+	errStalePeer   = errors.New("a peer with an outdated data directory cannot take part in elections")
 )
 
-// transport stands between raft and its network transport. It keeps a quarantined node out of elections (rule 18),
-// notes contact with followers for the lease (rule 10), notes what leaders have committed, and is where this node
-// tells itself to stand for election (rule 21).
+// Transport wraps Raft's network transport. It keeps a quarantined node out of elections (rule 18),
+// records follower contact for the leader lease (rule 10), tracks the commit index that leaders
+// report, and lets the node start an election on demand (rule 21).
 type transport struct {
 	*raft.NetworkTransport
 	streams   *streams
 	heartbeat atomic.Pointer[func(raft.RPC)] // answers heartbeats
 	incoming  chan raft.RPC                  // from receive
 	rpcs      chan raft.RPC
-	now       chan raft.RPC // TimeoutNow to oneself
+	local     chan raft.RPC // TimeoutNow to oneself
 
-	quarantined atomic.Bool
-	incomplete  atomic.Bool   // its log is whole, its state is not: it votes, and does not serve
-	needed      atomic.Bool   // nobody has led for a while: its log may be what the others lack
-	heard       atomic.Uint64 // highest commit index a leader has told since the start
-	heardTerm   atomic.Uint64 // highest term of an append or install since the start; 0 is none
-	installing  atomic.Int32
-	rate        rate // of snapshots sent
-	followUps   followUps
+	quarantined  atomic.Bool
+	incomplete   atomic.Bool   // its log is whole, its state is not: it votes, and does not serve
+	needed       atomic.Bool   // nobody has led for a while: its log may be what the others lack
+	leaderCommit atomic.Uint64 // highest commit index a leader has told since the start
+	leaderTerm   atomic.Uint64 // highest term of an append or install since the start; 0 is none
+	installing   atomic.Int32
+	rate         rateLimiter // of snapshots sent
+	retention    retentionLeases
 
 	mu       sync.Mutex // guards contacts
 	contacts map[raft.ServerID]contact
 }
 
-// contact is when a call was sent that a follower answered as such, in which term, and where its log ended.
+// contact records the latest RPC that a follower answered: its term, when it was sent, and the
+// follower's last log index.
 type contact struct {
 	term uint64
 	sent time.Time
@@ -55,8 +56,8 @@ type contact struct {
 }
 
 func newTransport(nt *raft.NetworkTransport, s *streams) *transport {
-	return &transport{NetworkTransport: nt, streams: s, incoming: make(chan raft.RPC), rpcs: make(chan raft.RPC), now: make(chan raft.RPC), contacts: map[raft.ServerID]contact{},
-		rate: rate{bytes: s.n.config.SnapshotRate}}
+	return &transport{NetworkTransport: nt, streams: s, incoming: make(chan raft.RPC), rpcs: make(chan raft.RPC), local: make(chan raft.RPC), contacts: map[raft.ServerID]contact{},
+		rate: rateLimiter{bytesPerSecond: s.n.config.SnapshotRate}}
 }
 
 var (
@@ -65,19 +66,19 @@ var (
 	_ raft.WithClose   = (*transport)(nil)
 )
 
-// Consumer returns where raft takes incoming calls from.
+// Consumer returns the channel from which Raft receives inbound RPCs.
 func (t *transport) Consumer() <-chan raft.RPC { return t.rpcs }
 
-// forward passes incoming calls on until done closes.
-func (t *transport) forward(done <-chan struct{}) {
+// Run filters inbound RPCs and forwards them to Raft until done is closed.
+func (t *transport) Run(done <-chan struct{}) {
 	for {
 		var rpc raft.RPC
 		select {
 		case rpc = <-t.incoming:
-			if !t.examine(&rpc) {
+			if !t.filter(&rpc) {
 				continue
 			}
-		case rpc = <-t.now:
+		case rpc = <-t.local:
 		case <-done:
 			return
 		}
@@ -87,20 +88,21 @@ func (t *transport) forward(done <-chan struct{}) {
 			return
 		}
 		if _, install := rpc.Command.(*raft.InstallSnapshotRequest); install {
-			t.idle() // the next call is examined by what the log has then
+			t.waitIdle() // filter the next RPC against the log as it is after the install
 		}
 	}
 }
 
-// SetHeartbeatHandler is called by raft, whose handler answers heartbeats while its main goroutine is busy. At a new term it would also take
-// the leadership from that goroutine in the middle of what it does: the entries that a leader is appending would then be those of the next leader's term
-// (hashicorp/raft issue 695). So only heartbeats that change nothing go that way.
+// SetHeartbeatHandler registers Raft's fast path, which answers heartbeats while Raft's main
+// goroutine is busy. Only heartbeats of the current term on a follower take that path. A heartbeat
+// of a new term would depose a leader in the middle of an append, and its entries would be stamped
+// with the next leader's term (hashicorp/raft issue 695).
 func (t *transport) SetHeartbeatHandler(answer func(raft.RPC)) {
-	heartbeat := t.heartbeats(answer)
+	heartbeat := t.guardFastPath(answer)
 	t.heartbeat.Store(&heartbeat)
 }
 
-func (t *transport) heartbeats(answer func(raft.RPC)) func(raft.RPC) {
+func (t *transport) guardFastPath(answer func(raft.RPC)) func(raft.RPC) {
 	return func(rpc raft.RPC) {
 		n := t.streams.n
 		heartbeat, ok := rpc.Command.(*raft.AppendEntriesRequest)
@@ -116,24 +118,25 @@ func (t *transport) heartbeats(answer func(raft.RPC)) func(raft.RPC) {
 	}
 }
 
-// examine reports whether raft shall see an incoming call; else it has answered it.
-func (t *transport) examine(rpc *raft.RPC) bool {
+// filter reports whether an inbound RPC should reach Raft. If not, filter takes care of the
+// response.
+func (t *transport) filter(rpc *raft.RPC) bool {
 	switch r := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		t.hear(r.Term, r.LeaderCommitIndex)
-		t.trim(r)
+		t.observeLeader(r.Term, r.LeaderCommitIndex)
+		t.trimAppend(r)
 	case *raft.InstallSnapshotRequest:
-		t.hear(r.Term, r.LastLogIndex)
-		if t.decline(rpc, r) {
+		t.observeLeader(r.Term, r.LastLogIndex)
+		if t.skipInstall(rpc, r) {
 			return false
 		}
 	case *raft.RequestVoteRequest:
-		if err := t.mayVote(string(r.ID)); err != nil {
+		if err := t.checkVote(string(r.ID)); err != nil {
 			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
 			return false
 		}
 	case *raft.RequestPreVoteRequest:
-		if err := t.mayVote(string(r.ID)); err != nil {
+		if err := t.checkVote(string(r.ID)); err != nil {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
 			return false
 		}
@@ -146,14 +149,14 @@ func (t *transport) examine(rpc *raft.RPC) bool {
 	return true
 }
 
-func (t *transport) hear(term, commit uint64) {
-	for old := t.heardTerm.Load(); term > old && !t.heardTerm.CompareAndSwap(old, term); old = t.heardTerm.Load() {
+func (t *transport) observeLeader(term, commit uint64) {
+	for old := t.leaderTerm.Load(); term > old && !t.leaderTerm.CompareAndSwap(old, term); old = t.leaderTerm.Load() {
 	}
-	for old := t.heard.Load(); commit > old && !t.heard.CompareAndSwap(old, commit); old = t.heard.Load() {
+	for old := t.leaderCommit.Load(); commit > old && !t.leaderCommit.CompareAndSwap(old, commit); old = t.leaderCommit.Load() {
 	}
 }
 
-// mayLead says why this node does not stand for election.
+// CheckLead returns an error if the node may not run for election.
 func (t *transport) mayLead() error {
 	if t.quarantined.Load() {
 		return errQuarantined
@@ -164,43 +167,45 @@ func (t *transport) mayLead() error {
 	return nil
 }
 
-// mayVote says why no votes pass between this node and a peer.
-func (t *transport) mayVote(peer string) error {
+// checkVote returns an error if this node and the server may not exchange votes.
+func (t *transport) checkVote(peer string) error {
 	if t.quarantined.Load() {
 		return errQuarantined
 	}
-	if t.streams.isStale(peer) {
+	if t.streams.IsStale(peer) {
 		return errStalePeer
 	}
 	return nil
 }
 
 func (t *transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if err := cmp.Or(t.mayLead(), t.mayVote(string(id))); err != nil {
+	if err := cmp.Or(t.mayLead(), t.checkVote(string(id))); err != nil {
 		return err
 	}
-	if err := t.alive(func() error { return t.NetworkTransport.RequestVote(id, to, args, resp) }); err != nil {
+	if err := t.retryDeadConns(func() error { return t.NetworkTransport.RequestVote(id, to, args, resp) }); err != nil {
 		return err
 	}
-	return t.mayVote(string(id)) // what the handshake told counts too
+	// Check again: the handshake may have revealed an outdated data directory.
+	return t.checkVote(string(id))
 }
 
 func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if err := cmp.Or(t.mayLead(), t.mayVote(string(id))); err != nil {
+	if err := cmp.Or(t.mayLead(), t.checkVote(string(id))); err != nil {
 		return err
 	}
-	if err := t.alive(func() error { return t.NetworkTransport.RequestPreVote(id, to, args, resp) }); err != nil {
+	if err := t.retryDeadConns(func() error { return t.NetworkTransport.RequestPreVote(id, to, args, resp) }); err != nil {
 		return err
 	}
-	return t.mayVote(string(id))
+	return t.checkVote(string(id))
 }
 
-// alive repeats a call that failed because its connection was dead: raft's transport keeps some to each server, also when the process that
-// they led to is gone, and each of them would cost an election.
-func (t *transport) alive(call func() error) error {
-	for kept := maxPool; ; kept-- {
+// retryDeadConns repeats an RPC that failed on a dead pooled connection. Raft's transport keeps
+// pooled connections after the peer's process has exited, and each would otherwise cost one
+// election.
+func (t *transport) retryDeadConns(call func() error) error {
+	for retries := maxPool; ; retries-- {
 		err := call()
-		if !isDeadConnection(err) || kept == 0 || t.streams.n.ctx.Err() != nil {
+		if !isDeadConnection(err) || retries == 0 || t.streams.n.ctx.Err() != nil {
 			return err
 		}
 	}
@@ -212,29 +217,31 @@ func isDeadConnection(err error) bool {
 	if errors.As(err, &codecError) {
 		return isDeadConnection(codecError.Cause())
 	}
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || isReset(err)
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || isConnReset(err)
 }
 
 func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	if err := t.mayVote(string(id)); err != nil {
+	if err := t.checkVote(string(id)); err != nil {
 		return err
 	}
-	if err := t.streams.reach(string(to)); err != nil { // raft takes no entries until this returns, and Dial waits long for a server that has just died
+	// Probe first. Raft accepts no entries until this call returns, and Dial would keep retrying a server that has just crashed.
+	if err := t.streams.Probe(string(to)); err != nil {
 		return err
 	}
 	return t.NetworkTransport.TimeoutNow(id, to, args, resp)
 }
 
-// AppendEntries notes the contact. Heartbeats come this way; pipelined appends do not, and need not.
+// AppendEntries sends an append and records the contact with the follower. Pipelined appends bypass
+// this method, but heartbeats use it, which is enough for the lease.
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
-	if err := t.prepare(args); err != nil {
+	if err := t.prepareAppend(args); err != nil {
 		return err
 	}
 	if err := t.NetworkTransport.AppendEntries(id, to, args, resp); err != nil {
 		return err
 	}
-	t.followUps.heard(id, resp.LastLog)
+	t.retention.recordProgress(id, resp.LastLog)
 	if resp.Term <= args.Term {
 		t.mu.Lock()
 		if c := t.contacts[id]; args.Term > c.term || args.Term == c.term && sent.After(c.sent) {
@@ -245,26 +252,28 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 	return nil
 }
 
-// maySend says why a leader sends its followers nothing. In quarantine it leads no more once its lease is over, and the others elect who has
-// most of the log; handing leadership over would bring them this node's log first, which lacks something. The only voter leads on, for nobody
-// else can.
-func (t *transport) maySend() error {
+// checkReplicate returns an error if this node must not send anything to its followers. A
+// quarantined leader goes silent, so its lease expires and the others elect the node with the best
+// log. A leadership transfer would first replicate this node's incomplete log. A sole voter keeps
+// leading, because no other node can.
+func (t *transport) checkReplicate() error {
 	if t.quarantined.Load() && len(t.streams.n.Voters()) > 1 {
 		return errQuarantined
 	}
 	return nil
 }
 
-// prepare is called before entries are sent. It has a follower apply only what this node has synced, too: see leaderLog.
-func (t *transport) prepare(args *raft.AppendEntriesRequest) error {
-	args.LeaderCommitIndex = t.streams.n.stores.synced(args.LeaderCommitIndex)
-	return t.maySend()
+// prepareAppend runs before every outbound append. It caps the commit index at the last locally
+// fsynced entry, because a leader replicates entries before its own fsync has finished.
+func (t *transport) prepareAppend(args *raft.AppendEntriesRequest) error {
+	args.LeaderCommitIndex = t.streams.n.stores.Synced(args.LeaderCommitIndex)
+	return t.checkReplicate()
 }
 
-// InstallSnapshot sends a snapshot at the rate that is set. raft calls it on a goroutine of the follower's own: heartbeats
-// and the other followers go on meanwhile.
+// InstallSnapshot sends a snapshot at the configured rate. Raft calls it on the follower's own
+// goroutine, so heartbeats and other followers are not delayed.
 func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if err := t.maySend(); err != nil {
+	if err := t.checkReplicate(); err != nil {
 		return err
 	}
 	t.installing.Add(1)
@@ -272,45 +281,48 @@ func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 	began := time.Now()
 	err := t.NetworkTransport.InstallSnapshot(id, to, args, resp, t.rate.reader(t.streams.n.ctx, data))
 	if err == nil && resp.Success {
-		t.streams.n.raft.Barrier(0) // an entry behind the snapshot, which shows the follower what else it must replace
+		// Append an entry after the snapshot, so that the follower detects and replaces any conflicting entries it still has.
+		t.streams.n.raft.Barrier(0)
 	}
 	if s, ok := data.(*servedSnapshot); ok && err == nil && resp.Success {
-		t.followUps.begin(id, args.Term, time.Since(began), s.store.Lease(s.id))
+		t.retention.add(id, args.Term, time.Since(began), s.store.Lease(s.id))
 	}
 	return err
 }
 
-// contacted reports whether a server answered a call of this term that was not sent before a time.
-func (t *transport) contacted(id raft.ServerID, term uint64, since time.Time) bool {
+// Contacted reports whether a server answered an RPC of the given term that was sent at or after
+// since.
+func (t *transport) Contacted(id raft.ServerID, term uint64, since time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.contacts[id]
 	return c.term == term && !c.sent.Before(since)
 }
 
-// Heard returns when this node, as the leader, last sent a member a call that was answered; zero when it never did.
+// Heard returns when this node, as leader, last sent an RPC that the given server answered. It
+// returns the zero time if there was none.
 func (n *Node) Heard(server string) time.Time {
 	n.transport.mu.Lock()
 	defer n.transport.mu.Unlock()
 	return n.transport.contacts[raft.ServerID(server)].sent
 }
 
-// lastLog returns where a follower's log ended at the last contact.
-func (t *transport) lastLog(id raft.ServerID) uint64 {
+// FollowerLastIndex returns the last log index that a follower reported at the latest contact.
+func (t *transport) FollowerLastIndex(id raft.ServerID) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.contacts[id].last
 }
 
-// standForElection makes this node a candidate at once. The caller has checked everything that rule 21 asks for: the
-// handler in raft checks nothing.
-func (t *transport) standForElection(done <-chan struct{}) {
+// StartElection makes this node a candidate immediately. The caller must have checked the
+// conditions of rule 21, because Raft's TimeoutNow handler checks nothing.
+func (t *transport) StartElection(done <-chan struct{}) {
 	if t.mayLead() != nil {
 		return
 	}
 	answer := make(chan raft.RPCResponse, 1)
 	select {
-	case t.now <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: answer}:
+	case t.local <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: answer}:
 	case <-done:
 		return
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestTwoNodesOfAnIDAreToldAgainAndAgain while they keep a cluster from being formed: else it looks as if the nodes just waited.
-func TestTwoNodesOfAnIDAreToldAgainAndAgain(t *testing.T) {
+// Without repeated warnings, the nodes would seem to be merely waiting for each other.
+func TestDuplicateNodeIDIsLoggedRepeatedly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		n := &Node{config: Config{BootstrapExpect: 3}, log: slog.New(slog.NewTextHandler(&log, nil)), book: newBook(nil), server: "n1@1"}
@@ -21,31 +21,31 @@ func TestTwoNodesOfAnIDAreToldAgainAndAgain(t *testing.T) {
 		if n.identity, _, err = openIdentity(vfs.NewMem(), "/data", "n1"); err != nil {
 			t.Fatal(err)
 		}
-		here := func(servers ...string) {
+		setAlive := func(servers ...string) {
 			var members []Member
 			for _, s := range servers {
 				members = append(members, Member{NodeID: nodeIDOf(s), Server: s})
 			}
-			n.book.gossip(members)
+			n.book.SetAlive(members)
 		}
-		wait := func(d time.Duration) (told int) {
+		wait := func(d time.Duration) (warnings int) {
 			log.Reset()
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(membershipTick) {
-				if n.founders() != nil {
-					t.Fatal("a cluster is formed")
+				if n.initialVoters() != nil {
+					t.Fatal("bootstrapped despite a duplicate or missing node")
 				}
 			}
-			return strings.Count(log.String(), "same node id")
+			return strings.Count(log.String(), "duplicate node ID")
 		}
-		here("n1@1", "n2@1", "n2@2")
-		if told := wait(5 * time.Second); told != 0 {
-			t.Errorf("a node that was emptied and started again is told of %d times", told)
+		setAlive("n1@1", "n2@1", "n2@2")
+		if warnings := wait(5 * time.Second); warnings != 0 {
+			t.Errorf("got %d warnings for a briefly duplicated ID, want none", warnings)
 		}
-		here("n1@1", "n2@2")
+		setAlive("n1@1", "n2@2")
 		wait(5 * time.Second)
-		here("n1@1", "n2@2", "n2@3")
-		if told := wait(time.Minute); told < 3 || told > 6 {
-			t.Errorf("told %d times in a minute", told)
+		setAlive("n1@1", "n2@2", "n2@3")
+		if warnings := wait(time.Minute); warnings < 3 || warnings > 6 {
+			t.Errorf("got %d warnings in a minute, want 3 to 6", warnings)
 		}
 	})
 }

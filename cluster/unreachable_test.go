@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestUnreachableNodesHoldUpNoOther: gossip tells of some whose Raft port a firewall closes, or that advertise a wrong one. Another one joins
-// as fast as without them.
-func TestUnreachableNodesHoldUpNoOther(t *testing.T) {
+// Gossip can report nodes whose Raft port is firewalled or wrongly advertised. They must not delay
+// another node's join.
+func TestUnreachableNodesDoNotDelayJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
@@ -34,7 +34,7 @@ func TestUnreachableNodesHoldUpNoOther(t *testing.T) {
 			<-time.After(10 * time.Millisecond)
 		}
 		if took := time.Since(began); took > 3*time.Second {
-			t.Errorf("it had a vote after %v", took)
+			t.Errorf("the promotion took %v, want at most 3s", took)
 		}
 	})
 }

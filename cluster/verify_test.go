@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// stalling is a network on which what a node dialled for brings no answers while it is stalled, and takes nothing once it is
-// cut.
-type stalling struct {
+// stallingNetwork holds back the responses on outbound connections while stalled is set, and drops
+// writes once cut is set.
+type stallingNetwork struct {
 	Network
-	stalled atomic.Pointer[chan struct{}] // closed when the answers may go on
-	waiting atomic.Int32                  // connections whose answer has come and is held
+	stalled atomic.Pointer[chan struct{}] // closed to release the responses
+	waiting atomic.Int32                  // connections with a response being held
 	cut     atomic.Bool
 }
 
 type stallingConn struct {
 	net.Conn
-	n *stalling
+	n *stallingNetwork
 }
 
-func (n *stalling) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (n *stallingNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, err := n.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, err
@@ -50,13 +50,13 @@ func (c *stallingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Answers that the followers gave before the call say nothing of the time after it.
-func TestRule10OldAnswersDoNotVerifyALeader(t *testing.T) {
+// A response that a follower sent before the call proves nothing about the time after it.
+func TestRule10OldResponsesDoNotVerifyLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		var nodes []*testNode
-		networks := map[*testNode]*stalling{}
+		networks := map[*testNode]*stallingNetwork{}
 		for _, c := range configs {
-			network := &stalling{Network: c.Network}
+			network := &stallingNetwork{Network: c.Network}
 			c.Network, c.Timing = network, Timing{Heartbeat: time.Second}
 			n := start(t, c)
 			nodes, networks[n] = append(nodes, n), network
@@ -65,22 +65,22 @@ func TestRule10OldAnswersDoNotVerifyALeader(t *testing.T) {
 		if err := leader.VerifyLeader(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		network, goOn := networks[leader], make(chan struct{})
-		network.stalled.Store(&goOn)
-		eventually(t, "answers of both followers", func() bool { return network.waiting.Load() >= 2 })
+		network, resume := networks[leader], make(chan struct{})
+		network.stalled.Store(&resume)
+		eventually(t, "responses from both followers", func() bool { return network.waiting.Load() >= 2 })
 		network.cut.Store(true)
 		verified := make(chan error, 1)
 		go func() { verified <- leader.VerifyLeader(context.Background()) }()
-		<-time.After(50 * time.Millisecond) // raft's main goroutine has taken it up, or else there is nothing to see
-		close(goOn)
+		<-time.After(50 * time.Millisecond) // let Raft's main goroutine pick up the request
+		close(resume)
 		if err := <-verified; !errors.Is(err, ErrNotWritten) {
-			t.Errorf("a leader that is cut off was verified: %v", err)
+			t.Errorf("partitioned leader: got %v, want ErrNotWritten", err)
 		}
 	})
 }
 
-// What raft has not answered at its shutdown it never answers.
-func TestRule06CloseLeavesNoCallBehind(t *testing.T) {
+// Raft never resolves the futures that are outstanding at its shutdown.
+func TestRule06CloseResolvesAllRaftCalls(t *testing.T) {
 	nodes := startThree(t, threeConfigs(t))
 	for range 3 {
 		leader := leaderOf(t, nodes)
@@ -94,7 +94,7 @@ func TestRule06CloseLeavesNoCallBehind(t *testing.T) {
 		leader.stop(t)
 		asking.Wait()
 		if left := leader.calls.Load(); left != 0 {
-			t.Errorf("%d calls are left behind", left)
+			t.Errorf("%d Raft calls are still outstanding after Close", left)
 		}
 		i := slices.Index(nodes, leader)
 		nodes[i] = start(t, leader.config)

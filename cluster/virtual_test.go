@@ -16,7 +16,7 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, configs []Config)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		common := InMemory()
-		common.Join = []string{DefaultGossipAddr} // never dialled: it tells a node that it has peers
+		common.Join = []string{DefaultGossipAddr} // never dialed; only marks the node as having peers
 		var configs []Config
 		for i := range 3 {
 			configs = append(configs, joining(t, fmt.Sprintf("n%d", i+1), common))

@@ -30,8 +30,8 @@ func (s slowTerms) SetUint64(key []byte, value uint64) error {
 }
 
 // The second follower in line must not become a candidate while the first writes its new term.
-func TestASlowFsyncDoesNotSplitTheVoteAfterACrash(t *testing.T) {
-	for _, fsync := range []time.Duration{standInLine, 3 * standInLine, 3 * time.Second} {
+func TestSlowFsyncDoesNotSplitVoteAfterCrash(t *testing.T) {
+	for _, fsync := range []time.Duration{candidateStagger, 3 * candidateStagger, 3 * time.Second} {
 		t.Run(fmt.Sprint(fsync), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, configs []Config) {
 				var delay atomic.Int64
@@ -47,19 +47,19 @@ func TestASlowFsyncDoesNotSplitTheVoteAfterACrash(t *testing.T) {
 				delay.Store(int64(fsync))
 				leader.fail(errors.New("killed"))
 				next := leaderOf(t, without(nodes, leader)).Leadership().Term
-				if took := time.Since(began); next != term+1 || took > 2*fsync+standInLine {
-					t.Errorf("a new leader took %d elections and %v", next-term, took)
+				if took := time.Since(began); next != term+1 || took > 2*fsync+candidateStagger {
+					t.Errorf("a new leader took %d elections and %v, want one prompt election", next-term, took)
 				}
 			})
 		})
 	}
 }
 
-func TestAVoteRequestIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
+func TestVoteRequestIsRetriedOnlyAfterDeadConnection(t *testing.T) {
 	tr := &transport{streams: &streams{n: &Node{ctx: t.Context()}}}
 	for cause, want := range map[error]int{syscall.ECONNRESET: 1 + maxPool, syscall.EPIPE: 1 + maxPool, syscall.ETIMEDOUT: 1} {
 		calls := 0
-		err := tr.alive(func() error {
+		err := tr.retryDeadConns(func() error {
 			calls++
 			conn := iotest.ErrReader(&net.OpError{Op: "read", Err: cause})
 			return codec.NewDecoder(conn, &codec.MsgpackHandle{}).Decode(new(string))
@@ -70,7 +70,7 @@ func TestAVoteRequestIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
 	}
 }
 
-func TestFollowersThatAskEachOtherDoNotBothStand(t *testing.T) {
+func TestFollowersThatAskEachOtherDoNotBothRun(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
@@ -83,7 +83,7 @@ func TestFollowersThatAskEachOtherDoNotBothStand(t *testing.T) {
 			t.Error("the second follower cannot take over from the stalled one")
 		}
 		if a.claimCandidacy(l, aAsked) || b.grantCandidacy(a.server, l.Server) {
-			t.Error("the stalled follower may stand as well")
+			t.Error("the stalled follower may run for election as well")
 		}
 	})
 }
