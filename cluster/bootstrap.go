@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 // joinPeers returns the join list without this node's own gossip addresses.
@@ -164,8 +164,8 @@ func (n *Node) warnDuplicateID(nodeID string) {
 	switch {
 	case n.twinsSince.IsZero():
 		n.twinsSince = time.Now()
-	case time.Since(n.twinsSince) >= strangers.WarningEvery:
-		n.duplicateIDLog.Write(n.log, "duplicate node ID prevents forming the cluster; restart one of the two nodes with a "+
+	case time.Since(n.twinsSince) >= ratelog.Interval:
+		n.duplicateIDLog.Warn(n.log, "duplicate node ID prevents forming the cluster; restart one of the two nodes with a "+
 			"different --node-id and an empty data directory",
 			"node", nodeID)
 	}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 const (
@@ -38,7 +38,7 @@ type gossip struct {
 	stop     chan struct{}
 	done     sync.WaitGroup
 	once     sync.Once
-	cloneLog strangers.Warning // warns about nodes that run on copies of one data directory
+	cloneLog ratelog.Limiter // warns about nodes that run on copies of one data directory
 
 	mu   sync.Mutex // guards the fields below
 	meta []byte
@@ -139,7 +139,7 @@ func (g *gossip) Address() string {
 func (g *gossip) rejoinLoop() {
 	defer g.done.Done()
 	wait := time.Duration(0)
-	var unreachableLog strangers.Warning
+	var unreachableLog ratelog.Limiter
 	for {
 		select {
 		case <-time.After(wait):
@@ -162,7 +162,7 @@ func (g *gossip) rejoinLoop() {
 			}
 		}
 		if len(failed) > 0 && alone && !first {
-			unreachableLog.Write(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct", "tried", strings.Join(failed, "; "))
+			unreachableLog.Warn(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct", "tried", strings.Join(failed, "; "))
 		}
 	}
 }
@@ -252,7 +252,7 @@ func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.record(n) }
 // NotifyConflict is called when two addresses claim the same server ID and boot counter.
 func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
 	server, _, _ := strings.Cut(existing.Name, "#")
-	g.cloneLog.Write(g.log, "two nodes run on copies of the same data directory; stop one, empty its directory, "+
+	g.cloneLog.Warn(g.log, "two nodes run on copies of the same data directory; stop one, empty its directory, "+
 		"and restart it with a different --node-id",
 		"node", nodeIDOf(server), "gossip", existing.Address(), "other", other.Address())
 }

@@ -192,7 +192,7 @@ func (n *Node) removeReplaced(m Member, suffrages ...raft.ServerSuffrage) bool {
 			continue
 		}
 		if string(s.ID) == n.server || n.book.IsAlive(string(s.ID)) && n.isReachable(n.ctx, string(s.ID)) {
-			n.duplicateIDLog.Write(n.log, "a second node was started with a node ID that is in use; stop it, remove it with "+
+			n.duplicateIDLog.Warn(n.log, "a second node was started with a node ID that is in use; stop it, remove it with "+
 				"warren cluster remove, and restart it with a different --node-id and an empty data "+
 				"directory", "node", m.NodeID, "second", m.Raft)
 			return false

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 // Errors that callers can test for with errors.Is.
@@ -93,9 +93,9 @@ type Node struct {
 	knownBoots     atomic.Uint64 // a higher boot counter that a peer told of
 	elections      atomic.Uint64
 	syncs          atomic.Uint64
-	syncTime       atomic.Int64      // nanoseconds
-	slowDiskLog    strangers.Warning // what is said of a slow disk
-	duplicateIDLog strangers.Warning // of two nodes with one id
+	syncTime       atomic.Int64    // nanoseconds
+	slowDiskLog    ratelog.Limiter // what is said of a slow disk
+	duplicateIDLog ratelog.Limiter // of two nodes with one id
 	// When two with one id were first here before there was a cluster; used by maybeBootstrap.
 	twinsSince time.Time
 	gathered   []string  // who was here when maybeBootstrap last looked, if it had to wait
@@ -315,7 +315,7 @@ const slowDiskThreshold = time.Second
 func (n *Node) observeDiskOp(op string, d time.Duration) {
 	if d >= slowDiskThreshold {
 		n.spawn(func() { // log asynchronously, because the watchdog waits for this callback
-			n.slowDiskLog.Write(n.log, "slow disk operation delayed publisher confirms", "call", op, "took", d.Round(time.Millisecond))
+			n.slowDiskLog.Warn(n.log, "slow disk operation delayed publisher confirms", "call", op, "took", d.Round(time.Millisecond))
 		})
 	}
 	// Count only explicit syncs for the segmented log. Bolt has none and fsyncs inside its other operations, so count those instead.

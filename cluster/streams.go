@@ -10,7 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/connlimit"
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 const (
@@ -28,13 +29,13 @@ const (
 // Streams multiplexes all connections of the Raft port. It is Raft's StreamLayer for streams of
 // KindRaft, and is safe for concurrent use.
 type streams struct {
-	invalidLog strangers.Warning // what is said of connections that are none of ours
-	acceptLog  strangers.Warning // that connections cannot be accepted
+	invalidLog ratelog.Limiter // what is said of connections that are none of ours
+	acceptLog  ratelog.Limiter // that connections cannot be accepted
 
 	n               *Node
 	listener        net.Listener
-	handshakes      chan struct{}          // a slot for each connection before its preface is checked
-	awaitingPreface *strangers.Connections // those before their preface
+	handshakes      chan struct{}  // a slot for each connection before its preface is checked
+	awaitingPreface *connlimit.Set // those before their preface
 	gone            func(server string)
 	renewed         chan struct{} // see Node.BootsRenewed
 
@@ -54,7 +55,7 @@ type streams struct {
 }
 
 func newStreams(n *Node, l net.Listener) *streams {
-	return &streams{n: n, listener: l, handshakes: make(chan struct{}, maxUnknown), awaitingPreface: strangers.NewConnections(maxUnknown / 2), renewed: make(chan struct{}, 1),
+	return &streams{n: n, listener: l, handshakes: make(chan struct{}, maxUnknown), awaitingPreface: connlimit.New(maxUnknown / 2), renewed: make(chan struct{}, 1),
 		conns: map[net.Conn]struct{}{}, inbound: map[string]int{}, bootIDs: map[string][16]byte{}, announced: map[string]uint64{},
 		counters: map[string]uint64{}, stale: map[string]bool{}, handlers: map[StreamKind]func(Member, net.Conn){}}
 }
@@ -67,7 +68,7 @@ func (s *streams) Serve() {
 			if s.n.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			s.acceptLog.Write(s.n.log, "failed to accept a connection on the Raft port", "error", err)
+			s.acceptLog.Warn(s.n.log, "failed to accept a connection on the Raft port", "error", err)
 			select {
 			case <-s.n.ctx.Done():
 				return
@@ -121,7 +122,7 @@ func (s *streams) serveConn(c net.Conn) {
 	s.awaitingPreface.Remove(c)
 	if err != nil {
 		if errors.Is(err, errPreface) {
-			s.invalidLog.Write(s.n.log, "refused an invalid connection to the Raft port", "remote", c.RemoteAddr(), "error", err)
+			s.invalidLog.Warn(s.n.log, "refused an invalid connection to the Raft port", "remote", c.RemoteAddr(), "error", err)
 		}
 		refuse()
 		return

@@ -1,0 +1,3 @@
+// Package ratelog limits how often a message is logged, so that an event which remote clients can
+// trigger at will does not flood the log. The package starts no goroutines.
+package ratelog
