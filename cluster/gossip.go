@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"log"
 	"log/slog"
 	"maps"
 	"net"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -62,7 +62,7 @@ func newGossip(c Config, self Member, logger *slog.Logger) (*gossip, error) {
 	mc.ProbeInterval, mc.ProbeTimeout, mc.SuspicionMult = 300*time.Millisecond, 150*time.Millisecond, 3
 	mc.TCPTimeout = 2 * time.Second
 	mc.Label = gossipLabel
-	mc.Logger = log.New(debugWriter{g.log}, "", 0)
+	mc.Logger = logadapter.Debug(g.log)
 	mc.Delegate, mc.Events, mc.Conflict = g, g, g
 	if mc.BindAddr, mc.BindPort, err = resolveHostPort(c.GossipAddr); err != nil {
 		return nil, fmt.Errorf("invalid gossip address %q: %w", c.GossipAddr, err)

@@ -123,11 +123,11 @@ const leaderlessTimeouts = 4
 // to the successor. watchLeadership keeps calling it while this node leads with messages missing
 // from its state.
 func (n *Node) yieldLeadership() {
-	if n.transferCtx.Swap(true) {
+	if n.yielding.Swap(true) {
 		return
 	}
 	n.spawn(func() {
-		defer n.transferCtx.Store(false)
+		defer n.yielding.Store(false)
 		ctx, cancel := context.WithTimeout(n.ctx, configChangeTimeout)
 		defer cancel()
 		if err := n.TransferLeadership(ctx); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -68,7 +69,7 @@ type Node struct {
 	raftChanged       chan struct{} // raft may have changed; capacity 1
 	membershipChanged chan struct{} // membership may have changed; capacity 1
 
-	transferCtx atomic.Bool // yieldLeadership is at work
+	yielding atomic.Bool // yieldLeadership is at work
 
 	probes map[string]*statusProbe // by server; used by runMembership
 
@@ -192,7 +193,7 @@ func (n *Node) open() error {
 	n.snap.at = time.Now()
 	n.snap.bytes = n.stateReport().Bytes
 	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: n.streams, MaxPool: maxPool,
-		MaxRPCsInFlight: 2, Timeout: rpcTimeout, Logger: raftLogger(n.log)}), n.streams)
+		MaxRPCsInFlight: 2, Timeout: rpcTimeout, Logger: logadapter.Raft(n.log)}), n.streams)
 	if reason := n.identity.Get().Quarantined; reason != "" {
 		n.transport.quarantined.Store(true)
 		n.log.Error("node is quarantined and will not take part in elections until it has caught up", "reason", reason)
@@ -252,7 +253,7 @@ func (n *Node) raftConfig() *raft.Config {
 	c.MaxAppendEntries = 64
 	c.NoLegacyTelemetry = true
 	c.ShutdownOnRemove = false
-	c.Logger = raftLogger(n.log)
+	c.Logger = logadapter.Raft(n.log)
 	c.NoSnapshotRestoreOnStart = true // storage.Open has already restored the snapshot
 	// Disable Raft's entry-count thresholds: snapshots and log compaction are driven by bytes.
 	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = math.MaxUint64, 24*time.Hour, 1

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/logstore"
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/cluster/stablestore"
@@ -30,16 +31,15 @@ const (
 
 // Stores holds a node's open Raft stores. The watchdog monitors the log and the stable store.
 type stores struct {
-	Log        raft.LogStore // under watch, trimmed by bytes, with the newest entries in memory
-	leaderLog  *leaderLog    // the same; nil with bolt
-	retained   *retainedLog  // below it
-	Stable     raft.StableStore
-	Snapshots  *snapshotstore.Store
-	watchdog   *watchdog.Watchdog
-	segments   *logstore.Store // nil with bolt
-	closers    []io.Closer     // in the order of opening
-	corruption []string        // what was found damaged, moved aside and begun anew
-	lost       error           // what is missing from the restored state
+	Log       raft.LogStore // under watch, trimmed by bytes, with the newest entries in memory
+	leaderLog *leaderLog    // the same; nil with bolt
+	retained  *retainedLog  // below it
+	Stable    raft.StableStore
+	Snapshots *snapshotstore.Store
+	watchdog  *watchdog.Watchdog
+	segments  *logstore.Store // nil with bolt
+	closers   []io.Closer     // in the order of opening
+	lost      error           // what is missing from the restored state
 }
 
 // Open opens the stores and restores the newest readable snapshot. A corrupt log or stable store is
@@ -53,7 +53,7 @@ func (n *Node) openStores() (s *stores, err error) {
 		}
 	}()
 	s.watchdog = watchdog.New(watchdog.Options{Limit: c.DiskTimeout, OnFailure: n.fail, Stopped: n.disconnected, Observe: n.observeDiskOp})
-	if s.Snapshots, err = snapshotstore.New(c.Files, path.Join(c.DataDir, "snapshots"), keptSnapshots, raftLogger(n.log)); err != nil {
+	if s.Snapshots, err = snapshotstore.New(c.Files, path.Join(c.DataDir, "snapshots"), keptSnapshots, logadapter.Raft(n.log)); err != nil {
 		return s, fmt.Errorf("open the snapshots: %w", err)
 	}
 	found, err := n.restoreNewest(s.Snapshots)
@@ -199,7 +199,6 @@ func (n *Node) moveAside(name string, s *stores, corruption error) error {
 	if err := n.config.Files.SyncDir(n.config.DataDir); err != nil {
 		return err
 	}
-	s.corruption = append(s.corruption, corruption.Error())
 	if !hasCluster {
 		n.log.Warn("Raft storage was corrupted before this node joined a cluster; starting empty", "damage", corruption, "moved_to", aside)
 		return nil

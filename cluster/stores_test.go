@@ -318,7 +318,7 @@ func TestRule18LateHandshakeDoesNotMakePeerStale(t *testing.T) {
 		{process, 2, 4, false}, // a delayed handshake from before it caught up
 		{copied, 2, 4, true},   // the old copy is restored again
 	} {
-		n.streams.seen(Member{NodeID: "other", Server: "other@1", Boots: c.boots}, c.boot, c.known)
+		n.streams.recordHandshake(Member{NodeID: "other", Server: "other@1", Boots: c.boots}, c.boot, c.known)
 		if got := n.streams.IsStale("other@1"); got != c.stale {
 			t.Errorf("boot counter %d with %d known: unexpected stale=%v", c.boots, c.known, got)
 		}

@@ -43,7 +43,7 @@ func TestFullAddressBookAdmitsNewServer(t *testing.T) {
 	for _, n := range nodes {
 		eventually(t, "the node to know all boot IDs", func() bool { return len(n.Boots()) == 3 })
 		for i := range maxBook {
-			n.streams.seen(Member{NodeID: "lost", Server: fmt.Sprintf("lost@%d", i), Raft: "127.0.0.1:1", Boots: 1}, [16]byte{1}, 1)
+			n.streams.recordHandshake(Member{NodeID: "lost", Server: fmt.Sprintf("lost@%d", i), Raft: "127.0.0.1:1", Boots: 1}, [16]byte{1}, 1)
 		}
 	}
 	fourth := start(t, joining(t, "n4", configs[0]))

@@ -142,7 +142,7 @@ func (s *streams) serveConn(c net.Conn) {
 		refuse()
 		return
 	}
-	s.seen(from, h.Boot, w.Known)
+	s.recordHandshake(from, h.Boot, w.Known)
 	w.From = toWire(s.n.Self()) // includes the cluster ID if it was just adopted
 	if err := writePreface(c, statusOK, &w); err != nil {
 		refuse()
@@ -220,7 +220,7 @@ func (s *streams) admit(kind StreamKind, from Member, h hello) (handler func(Mem
 
 // recordHandshake records a peer's address, boot ID and boot counter. The peer is marked stale if
 // its counter is below known, the highest counter seen for that server.
-func (s *streams) seen(m Member, boot [16]byte, known uint64) {
+func (s *streams) recordHandshake(m Member, boot [16]byte, known uint64) {
 	s.n.book.Learn(m)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -322,7 +322,7 @@ func (s *streams) Open(ctx context.Context, server string, kind StreamKind) (net
 		_ = c.Close()
 		return nil, err
 	}
-	s.seen(w.From.member(), w.Boot, known)
+	s.recordHandshake(w.From.member(), w.Boot, known)
 	s.mu.Lock()
 	s.announced[server] = self.Boots // bounded by the address book, which contains server
 	s.mu.Unlock()

@@ -1,20 +1,21 @@
-package cluster
+package logadapter
 
 import (
 	"context"
 	"io"
+	"log"
 	"log/slog"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
 )
 
-// Raft returns an hclog.Logger that forwards Raft's output to log. Errors become warnings, unless
+// Raft returns an hclog.Logger that forwards Raft's output to logger. Errors become warnings, unless
 // they only mean that a peer is unreachable. Everything else is logged at debug level, because
 // package cluster logs elections, membership changes and corruption itself.
-func raftLogger(log *slog.Logger) hclog.Logger {
+func Raft(logger *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
-	l.RegisterSink(raftSink{log.With("from", "raft")})
+	l.RegisterSink(raftSink{logger.With("from", "raft")})
 	return l
 }
 
@@ -37,6 +38,9 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	}
 	s.log.Log(context.Background(), to, msg, args...)
 }
+
+// Debug returns a standard library logger that forwards each line to logger at debug level.
+func Debug(logger *slog.Logger) *log.Logger { return log.New(debugWriter{logger}, "", 0) }
 
 // debugWriter logs each write at debug level.
 type debugWriter struct{ log *slog.Logger }
