@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -33,9 +34,9 @@ func (n *Node) maybeBootstrap() error {
 		if founders == nil {
 			return nil
 		}
-		err := n.identity.Update(func(v *identityRecord) {
+		err := n.identity.Update(func(v *peer.Record) {
 			if v.ClusterID == "" { // otherwise another cluster has just added this node
-				v.ClusterID, v.Founders = randomHex(8), founders
+				v.ClusterID, v.Founders = peer.NewClusterID(), founders
 			}
 		})
 		if err != nil {

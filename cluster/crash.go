@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 const (
@@ -71,7 +73,7 @@ func (n *Node) checkLeader(l Leadership) {
 			return
 		}
 	}
-	n.log.Warn("leader process has exited; starting an election", "leader", nodeIDOf(l.Server), "term", l.Term)
+	n.log.Warn("leader process has exited; starting an election", "leader", peer.NodeID(l.Server), "term", l.Term)
 	n.transport.StartElection(n.ctx.Done())
 }
 

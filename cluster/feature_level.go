@@ -2,26 +2,22 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"path"
 
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // CheckDataDir returns an error if the data directory needs a feature level above supported. It
 // only reads, so call it before anything writes there. Corruption is left for Open to report.
 func CheckDataDir(files vfs.FS, dir string, supported uint16) error {
-	data, err := readFile(files, path.Join(dir, identityFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return fmt.Errorf("read the node's identity: %w", err)
+	level, err := peer.StoredFeatureLevel(files, dir)
+	if err != nil {
+		return err
 	}
-	if record, err := decodeIdentity(data); err == nil && record.FeatureLevel > supported {
+	if level > supported {
 		return fmt.Errorf("data directory %s is at feature level %d, this release supports up to %d: it was "+
-			"written by a newer release of Warren and is unchanged; upgrade this node", dir, record.FeatureLevel, supported)
+			"written by a newer release of Warren and is unchanged; upgrade this node", dir, level, supported)
 	}
 	return nil
 }
@@ -46,7 +42,7 @@ func (n *Node) recordFeatureLevel() error {
 		return nil
 	}
 	n.snap.outdated.Store(n.restarted)
-	err := n.identity.Update(func(v *identityRecord) { v.FeatureLevel = max(v.FeatureLevel, level) })
+	err := n.identity.Update(func(v *peer.Record) { v.FeatureLevel = max(v.FeatureLevel, level) })
 	if err != nil {
 		return fmt.Errorf("record feature level %d: %w", level, err)
 	}
@@ -65,8 +61,8 @@ func (n *Node) flushFeatureLevel(ctx context.Context) {
 }
 
 // checkPeerLevel refuses a peer whose release cannot apply this cluster's log.
-func (n *Node) checkPeerLevel(peer Member) error {
-	if level := n.featureLevel(); peer.Commands < level {
+func (n *Node) checkPeerLevel(m peer.Member) error {
+	if level := n.featureLevel(); m.Commands < level {
 		return fmt.Errorf("the cluster is at feature level %d, which the node's release does not "+
 			"support: upgrade the node and keep its data directory", level)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -44,19 +45,19 @@ type gossip struct {
 	meta []byte
 	// alive holds the live members by memberlist name. It is a copy, because memberlist mutates the
 	// nodes it returns while callers read them.
-	alive map[string]Member
+	alive map[string]peer.Member
 	// seen holds the last known address of each node seen so far, most recent last. rejoinLoop
 	// contacts those that are missing.
-	seen []Member
+	seen []peer.Member
 }
 
-func newGossip(c Config, self Member, logger *slog.Logger) (*gossip, error) {
+func newGossip(c Config, self peer.Member, logger *slog.Logger) (*gossip, error) {
 	meta, err := encodeMeta(self)
 	if err != nil {
 		return nil, err
 	}
 	g := &gossip{log: logger.With("from", "gossip"), join: c.Join, expect: c.BootstrapExpect, meta: meta, changed: make(chan struct{}, 1),
-		stop: make(chan struct{}), alive: map[string]Member{}}
+		stop: make(chan struct{}), alive: map[string]peer.Member{}}
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = self.Server + "#" + strconv.FormatUint(self.Boots, 10)
 	mc.ProbeInterval, mc.ProbeTimeout, mc.SuspicionMult = 300*time.Millisecond, 150*time.Millisecond, 3
@@ -85,8 +86,8 @@ func newGossip(c Config, self Member, logger *slog.Logger) (*gossip, error) {
 
 // encodeMeta encodes a member within memberlist's size limit. It omits a version that does not fit:
 // the version is only displayed, and handshakes and status reports carry it too.
-func encodeMeta(self Member) ([]byte, error) {
-	meta, err := encodeMember(self)
+func encodeMeta(self peer.Member) ([]byte, error) {
+	meta, err := peer.EncodeMember(self)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +175,7 @@ func (g *gossip) missing() (addresses []string, alone bool) {
 	present := map[string]bool{}
 	for _, m := range g.alive {
 		present[m.Gossip] = true
-		g.seen = append(slices.DeleteFunc(g.seen, func(s Member) bool { return s.NodeID == m.NodeID || s.Gossip == m.Gossip }), m)
+		g.seen = append(slices.DeleteFunc(g.seen, func(s peer.Member) bool { return s.NodeID == m.NodeID || s.Gossip == m.Gossip }), m)
 	}
 	g.seen = g.seen[max(0, len(g.seen)-maxSeen):]
 	addresses = slices.Clone(g.join)
@@ -186,10 +187,10 @@ func (g *gossip) missing() (addresses []string, alone bool) {
 	return slices.Compact(addresses), len(present) <= 1
 }
 
-func (g *gossip) Members() []Member {
+func (g *gossip) Members() []peer.Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	newest := map[string]Member{}
+	newest := map[string]peer.Member{}
 	for _, m := range g.alive {
 		if other, twice := newest[m.Server]; !twice || other.Boots < m.Boots {
 			newest[m.Server] = m
@@ -200,7 +201,7 @@ func (g *gossip) Members() []Member {
 
 func (g *gossip) Changed() <-chan struct{} { return g.changed }
 
-func (g *gossip) Update(self Member) error {
+func (g *gossip) Update(self peer.Member) error {
 	meta, err := encodeMeta(self)
 	if err != nil {
 		return err
@@ -254,7 +255,7 @@ func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
 	server, _, _ := strings.Cut(existing.Name, "#")
 	g.cloneLog.Warn(g.log, "two nodes run on copies of the same data directory; stop one, empty its directory, "+
 		"and restart it with a different --node-id",
-		"node", nodeIDOf(server), "gossip", existing.Address(), "other", other.Address())
+		"node", peer.NodeID(server), "gossip", existing.Address(), "other", other.Address())
 }
 
 func (g *gossip) NotifyLeave(n *memberlist.Node) {
@@ -266,14 +267,14 @@ func (g *gossip) NotifyLeave(n *memberlist.Node) {
 
 // record stores a copy of a node's metadata.
 func (g *gossip) record(n *memberlist.Node) {
-	m, err := decodeMember(n.Meta)
+	m, err := peer.DecodeMember(n.Meta)
 	if err != nil {
 		g.log.Debug("failed to decode a member's gossip metadata", "member", n.Name, "error", err)
 		return
 	}
 	m.Gossip = n.Address()
 	g.mu.Lock()
-	if len(g.alive) < maxBook {
+	if len(g.alive) < peer.MaxServers {
 		g.alive[n.Name] = m
 	}
 	g.mu.Unlock()

@@ -4,16 +4,18 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 func TestLongVersionDoesNotPreventGossip(t *testing.T) {
 	const version = "v0.0.0-20260102030405-0123456789ab+dirty"
-	short := Member{NodeID: "n1", Server: "n1@1", Version: "devel", ClusterID: strings.Repeat("c", clusterIDBytes)}
+	short := peer.Member{NodeID: "n1", Server: "n1@1", Version: "devel", ClusterID: strings.Repeat("c", clusterIDBytes)}
 	full := short // fills the metadata with a short version
-	for meta := []byte(nil); len(meta) < maxMeta; meta, _ = encodeMember(full) {
+	for meta := []byte(nil); len(meta) < maxMeta; meta, _ = peer.EncodeMember(full) {
 		full.Raft += "h"
 	}
-	for gossiped, joined := range map[string]Member{version: short, "": full} {
+	for gossiped, joined := range map[string]peer.Member{version: short, "": full} {
 		joined.Version = version
 		fresh := joined
 		fresh.ClusterID = ""
@@ -27,7 +29,7 @@ func TestLongVersionDoesNotPreventGossip(t *testing.T) {
 		}
 		want := joined
 		want.Version = gossiped
-		if got, err := decodeMember(g.NodeMeta(maxMeta)); err != nil || got != want {
+		if got, err := peer.DecodeMember(g.NodeMeta(maxMeta)); err != nil || got != want {
 			t.Errorf("gossiped %+v (%v), want %+v", got, err, want)
 		}
 	}

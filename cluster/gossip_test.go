@@ -10,14 +10,16 @@ import (
 	"testing"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 // The metadata grows by the cluster ID when the node joins. If it no longer fit, peers would never
 // learn that ID, so the check must happen at startup.
 func TestMetadataReservesSpaceForClusterID(t *testing.T) {
-	self := Member{NodeID: "n", Server: "n@0123456789abcdef"}
+	self := peer.Member{NodeID: "n", Server: "n@0123456789abcdef"}
 	for {
-		meta, err := encodeMember(self)
+		meta, err := peer.EncodeMember(self)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,9 +40,9 @@ func TestMetadataReservesSpaceForClusterID(t *testing.T) {
 // A container gets a new address at every start. Retrying every former address would delay the
 // healing of a partition by seconds each.
 func TestMissingNodeIsRetriedAtLastAddress(t *testing.T) {
-	g := &gossip{log: slog.New(slog.DiscardHandler), join: []string{"n1:1"}, changed: make(chan struct{}, 1), alive: map[string]Member{}}
+	g := &gossip{log: slog.New(slog.DiscardHandler), join: []string{"n1:1"}, changed: make(chan struct{}, 1), alive: map[string]peer.Member{}}
 	visit := func(id, address string) {
-		meta, err := encodeMember(Member{NodeID: id, Server: id + "@" + address})
+		meta, err := peer.EncodeMember(peer.Member{NodeID: id, Server: id + "@" + address})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +91,7 @@ func TestClonedDataDirectoryIsLogged(t *testing.T) {
 	addresses := freeAddresses(t, 2)
 	logs := make([]logged, 2)
 	for i, a := range addresses {
-		g, err := newGossip(Config{GossipAddr: a, Join: addresses}, Member{NodeID: "n1", Server: "n1@1", Boots: 2}, slog.New(slog.NewTextHandler(&logs[i], nil)))
+		g, err := newGossip(Config{GossipAddr: a, Join: addresses}, peer.Member{NodeID: "n1", Server: "n1@1", Boots: 2}, slog.New(slog.NewTextHandler(&logs[i], nil)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 const (
@@ -47,7 +49,7 @@ func (n *Node) bumpBootCounter() {
 		return
 	}
 	// An error here usually means a full disk. The watchdog detects a failing one.
-	if err := n.identity.Update(func(v *identityRecord) { v.Boots++ }); err != nil {
+	if err := n.identity.Update(func(v *peer.Record) { v.Boots++ }); err != nil {
 		n.log.Debug("failed to increment the boot counter", "error", err)
 	}
 }

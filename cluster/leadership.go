@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 // leadershipTick is how often the term is polled. Raft sends no notification when a follower's term
@@ -161,7 +163,7 @@ func (n *Node) publishLeadership(now Leadership) {
 	case before.Local:
 		n.log.Warn("lost leadership", "term", now.Term)
 	case now.Server != "" && (now.Server != before.Server || now.Term != before.Term):
-		n.log.Info("following a leader", "leader", nodeIDOf(now.Server), "term", now.Term)
+		n.log.Info("following a leader", "leader", peer.NodeID(now.Server), "term", now.Term)
 	case now.Server == "" && before.Server != "":
 		n.log.Info("no leader is known", "term", now.Term)
 	}

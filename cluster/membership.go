@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 const (
@@ -39,11 +41,11 @@ func (n *Node) runMembership() {
 	tick := time.NewTicker(membershipTick)
 	defer tick.Stop()
 	changed := n.discovery.Changed()
-	told, waiting, strangers := n.Self(), "", ""
+	told, waiting, strangers := n.self(), "", ""
 	committed := uint64(0)
 	for {
 		n.book.SetAlive(n.discovery.Members())
-		if now := n.Self(); now != told {
+		if now := n.self(); now != told {
 			if err := n.discovery.Update(now); err != nil {
 				n.log.Debug("failed to update gossip metadata", "error", err)
 			} else {
@@ -149,7 +151,7 @@ func (n *Node) pollStatus(server string) (r reply, committed uint64, ok bool) {
 // wantsToJoin confirms with a status probe that a node gossiped as empty is still empty. The
 // probe's handshake also makes the node adopt this cluster's ID. A removed node is not empty, so it
 // never rejoins by itself.
-func (n *Node) wantsToJoin(m Member) bool {
+func (n *Node) wantsToJoin(m peer.Member) bool {
 	if !m.Empty || m.ClusterID != "" && m.ClusterID != n.ClusterID() {
 		return false
 	}
@@ -169,7 +171,7 @@ func (n *Node) find(server string) *raft.Server {
 // promote makes a non-voter a voter once it has caught up (see CaughtUp), which Raft's AddVoter
 // does not wait for. The old server with the same node ID is removed first, so that the quorum size
 // never grows during a replacement.
-func (n *Node) promote(m Member) {
+func (n *Node) promote(m peer.Member) {
 	r, committed, ok := n.pollStatus(m.Server)
 	if !ok || committed == 0 || r.LastIndex < committed || r.CommitIndex+1024 < committed || r.Quarantined != "" {
 		return
@@ -186,9 +188,9 @@ func (n *Node) promote(m Member) {
 
 // removeReplaced removes the other servers that have m's node ID and one of the given suffrages. It
 // returns false if one of them is still running or cannot be removed.
-func (n *Node) removeReplaced(m Member, suffrages ...raft.ServerSuffrage) bool {
+func (n *Node) removeReplaced(m peer.Member, suffrages ...raft.ServerSuffrage) bool {
 	for _, s := range n.configuration() {
-		if string(s.ID) == m.Server || nodeIDOf(string(s.ID)) != m.NodeID || !slices.Contains(suffrages, s.Suffrage) {
+		if string(s.ID) == m.Server || peer.NodeID(string(s.ID)) != m.NodeID || !slices.Contains(suffrages, s.Suffrage) {
 			continue
 		}
 		if string(s.ID) == n.server || n.book.IsAlive(string(s.ID)) && n.isReachable(n.ctx, string(s.ID)) {
@@ -250,7 +252,7 @@ func (n *Node) Remove(ctx context.Context, nodeID string) error {
 func (n *Node) serversToRemove(ctx context.Context, nodeID string) []raft.Server {
 	var all, others []raft.Server
 	for _, s := range n.configuration() {
-		if nodeIDOf(string(s.ID)) != nodeID {
+		if peer.NodeID(string(s.ID)) != nodeID {
 			continue
 		}
 		all = append(all, s)

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -38,10 +39,10 @@ type StreamKind uint8
 type Node struct {
 	config   Config
 	log      *slog.Logger
-	identity *identity
+	identity *peer.Identity
 	server   string // the Raft server id
 	boot     [16]byte
-	static   Member // of Self, what never changes in this process
+	static   peer.Member // of Self, what never changes in this process
 	empty    atomic.Bool
 
 	restarted bool // the data directory held Raft state at Open
@@ -50,8 +51,8 @@ type Node struct {
 	streams   *streams
 	transport *transport
 	machine   *machine
-	book      *book
-	discovery Discovery
+	book      *peer.AddressBook
+	discovery discovery
 	raft      *raft.Raft
 	running   atomic.Pointer[raft.Raft] // the same, for what raft calls while it is being made
 	snap      snapshotting
@@ -125,7 +126,7 @@ func Open(c Config) (*Node, error) {
 	n := &Node{config: c, log: c.Logger, proposals: make(chan proposal), pending: make(chan pendingProposal, maxProposals),
 		stopping: make(chan struct{}), disconnected: make(chan struct{}), outcomesDone: make(chan struct{}), raftStopped: make(chan struct{}), raftChanged: make(chan struct{}, 1), membershipChanged: make(chan struct{}, 1), leaderChanged: make(chan struct{}),
 		failed: make(chan struct{}), probes: map[string]*statusProbe{}, crashBehind: map[string]uint64{}}
-	n.book = newBook(n.isMember)
+	n.book = peer.NewAddressBook(n.isMember)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	_, _ = rand.Read(n.boot[:])
 	if err := n.open(); err != nil {
@@ -141,10 +142,9 @@ func (n *Node) open() error {
 	if err != nil {
 		return err
 	}
-	if n.identity, _, err = openIdentity(c.Files, c.DataDir, c.NodeID); err != nil {
+	if n.identity, _, err = peer.OpenIdentity(c.Files, c.DataDir, c.NodeID, n.isMember); err != nil {
 		return err
 	}
-	n.identity.isMember = n.isMember
 	n.server = n.identity.ServerID()
 	id := n.identity.Get()
 	n.log = n.log.With("node", id.NodeID)
@@ -158,7 +158,7 @@ func (n *Node) open() error {
 		return err
 	}
 	if id.Log == "" {
-		if err := n.identity.Update(func(v *identityRecord) { v.Log = n.config.LogStore }); err != nil {
+		if err := n.identity.Update(func(v *peer.Record) { v.Log = n.config.LogStore }); err != nil {
 			return err
 		}
 	}
@@ -183,8 +183,8 @@ func (n *Node) open() error {
 	n.streams = newStreams(n, listener)
 	n.streams.gone = n.peerDisconnected
 	n.streams.handlers[streamRequest] = n.serveRequest
-	n.static = Member{NodeID: id.NodeID, Server: n.server, Raft: or(c.RaftAdvertise, listener.Addr().String()),
-		Gossip: or(c.GossipAdvertise, c.GossipAddr), Clients: c.Clients, Version: c.Version, Commands: c.Commands}
+	n.static = peer.Member{NodeID: id.NodeID, Server: n.server, Raft: or(c.RaftAdvertise, listener.Addr().String()),
+		Gossip: or(c.GossipAdvertise, c.GossipAddr), Clients: peer.Addresses(c.Clients), Version: c.Version, Commands: c.Commands}
 
 	if err := n.startDiscovery(); err != nil {
 		return err
@@ -260,12 +260,15 @@ func (n *Node) raftConfig() *raft.Config {
 	return c
 }
 
-func (n *Node) startDiscovery() (err error) {
+func (n *Node) startDiscovery() error {
 	if n.config.Discovery != nil {
-		n.discovery, err = n.config.Discovery(n.Self())
+		d, err := n.config.Discovery(n.Self())
+		if d != nil {
+			n.discovery = customDiscovery{d}
+		}
 		return err
 	}
-	g, err := newGossip(n.config, n.Self(), n.log)
+	g, err := newGossip(n.config, n.self(), n.log)
 	if err != nil {
 		return err
 	}

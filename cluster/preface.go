@@ -8,6 +8,8 @@ import (
 	"io"
 
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 // Every connection to the Raft port starts with a handshake. The dialer sends a preface that
@@ -39,7 +41,7 @@ const (
 type hello struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
-	From     wireMember
+	From     peer.WireMember
 	To       string // the server ID that the dialer expects to reach
 	Boot     [16]byte
 }
@@ -47,50 +49,10 @@ type hello struct {
 type welcome struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
-	From     wireMember
+	From     peer.WireMember
 	Boot     [16]byte
 	Reason   string // why the connection was refused
 	Known    uint64 // the highest boot counter known for the dialer (rule 18)
-}
-
-// WireMember is the encoding of a Member in gossip, handshakes and status replies. It is a msgpack
-// array to fit memberlist's 512-byte limit, so its fields cannot change.
-type wireMember struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack            struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
-	NodeID, Incarnation string
-	ClusterID           string
-	Raft, Gossip        string
-	Native, AMQP, HTTP  string
-	Version             string
-	Commands            uint16
-	Empty               bool
-	Boots               uint64
-}
-
-func toWire(m Member) wireMember {
-	w := wireMember{NodeID: m.NodeID, ClusterID: m.ClusterID, Raft: m.Raft, Gossip: m.Gossip, Native: m.Clients.Native,
-		AMQP: m.Clients.AMQP, HTTP: m.Clients.HTTP, Version: m.Version, Commands: m.Commands, Empty: m.Empty, Boots: m.Boots}
-	if len(m.Server) > len(m.NodeID) {
-		w.Incarnation = m.Server[len(m.NodeID)+1:]
-	}
-	return w
-}
-
-func (w wireMember) member() Member {
-	return Member{NodeID: w.NodeID, Server: w.NodeID + "@" + w.Incarnation, ClusterID: w.ClusterID, Raft: w.Raft, Gossip: w.Gossip,
-		Clients: Addresses{w.Native, w.AMQP, w.HTTP}, Version: w.Version, Commands: w.Commands, Empty: w.Empty, Boots: w.Boots}
-}
-
-// EncodeMember encodes a member as gossip metadata.
-func encodeMember(m Member) ([]byte, error) { return msgpack.Marshal(toWire(m)) }
-
-func decodeMember(b []byte) (Member, error) {
-	var w wireMember
-	if err := msgpack.Unmarshal(b, &w); err != nil {
-		return Member{}, fmt.Errorf("decode gossip metadata: %w", err)
-	}
-	return w.member(), nil
 }
 
 var errPreface = errors.New("not a connection from a Warren node")

@@ -4,36 +4,35 @@ import (
 	"bytes"
 	"io"
 	"net"
-	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/fsm/store/vfs"
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
-func longMember() Member {
-	return Member{NodeID: strings.Repeat("n", 63), Server: strings.Repeat("n", 63) + "@0123456789abcdef", ClusterID: "0123456789abcdef",
+func longMember() peer.Member {
+	return peer.Member{NodeID: strings.Repeat("n", 63), Server: strings.Repeat("n", 63) + "@0123456789abcdef", ClusterID: "0123456789abcdef",
 		Raft: "broker-1.warren.example.internal:5680", Gossip: "broker-1.warren.example.internal:5690", Version: "v1.2.3-rc.4+0123456789",
-		Clients:  Addresses{"broker-1.warren.example.internal:5670", "broker-1.warren.example.internal:5672", "broker-1.warren.example.internal:15672"},
+		Clients:  peer.Addresses{"broker-1.warren.example.internal:5670", "broker-1.warren.example.internal:5672", "broker-1.warren.example.internal:15672"},
 		Commands: 7, Boots: 12, Empty: true}
 }
 
 func TestEncodedMemberFitsMemberlistLimit(t *testing.T) {
 	m := longMember()
-	b, err := encodeMember(m)
+	b, err := peer.EncodeMember(m)
 	if err != nil || len(b) > maxMeta {
 		t.Fatalf("got %d bytes, error %v; want at most memberlist's limit", len(b), err)
 	}
-	if restarted, err := decodeMember(b); err != nil || restarted != m {
+	if restarted, err := peer.DecodeMember(b); err != nil || restarted != m {
 		t.Errorf("decoded %+v, error %v; want the original member", restarted, err)
 	}
 }
 
 func TestCallerReadsOnlyThePreface(t *testing.T) {
 	var b bytes.Buffer
-	if err := writePreface(&b, byte(streamRaft), &hello{From: toWire(longMember()), To: "n1@0"}); err != nil {
+	if err := writePreface(&b, byte(streamRaft), &hello{From: peer.ToWire(longMember()), To: "n1@0"}); err != nil {
 		t.Fatal(err)
 	}
 	preface := b.String()
@@ -46,7 +45,7 @@ func TestCallerReadsOnlyThePreface(t *testing.T) {
 
 func FuzzPreface(f *testing.F) {
 	var b bytes.Buffer
-	if err := writePreface(&b, byte(streamRaft), &hello{From: toWire(longMember()), To: "n1@0"}); err != nil {
+	if err := writePreface(&b, byte(streamRaft), &hello{From: peer.ToWire(longMember()), To: "n1@0"}); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(b.Bytes())
@@ -66,36 +65,10 @@ func FuzzPreface(f *testing.F) {
 		}
 		var w welcome
 		_, _ = readPreface(bytes.NewReader(data), &w)
-		_, _ = decodeMember(data)
+		_, _ = peer.DecodeMember(data)
 		var r reply
 		_ = readMessage(bytes.NewReader(data), &r, &r.extension)
-		_, _ = decodeIdentity(data)
 	})
-}
-
-func TestOpenIdentityRejectsCorruptOrForeignFile(t *testing.T) {
-	disk := vfs.NewMem()
-	id, isNew, err := openIdentity(disk, "/data", "n1")
-	if err != nil || !isNew {
-		t.Fatal(isNew, err)
-	}
-	disk.Crash(nil)
-	again, isNew, err := openIdentity(disk, "/data", "")
-	if err != nil || isNew || again.ServerID() != id.ServerID() || again.Get().Boots != 2 {
-		t.Fatalf("after a crash: %+v, %v", again, err)
-	}
-	if _, _, err := openIdentity(disk, "/data", "n2"); err == nil {
-		t.Error("opened another node's data directory")
-	}
-	if err := vfs.FlipBit(disk, "/data/identity", 8*40); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := openIdentity(disk, "/data", "n1"); err == nil || !strings.Contains(err.Error(), "damaged") {
-		t.Error(err)
-	}
-	if _, err := disk.OpenFile("/data/identity", os.O_RDONLY, 0); err != nil {
-		t.Error("the corrupt file was removed:", err)
-	}
 }
 
 // A snapshot install runs on the receiver's main Raft goroutine, which can neither vote nor shut

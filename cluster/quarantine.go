@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/watchdog"
 )
 
@@ -21,8 +22,8 @@ func (n *Node) checkRecoverable(corruption error) error {
 
 // quarantineOutdated is called when a peer knows a higher boot counter for this data directory,
 // which means that an old copy was restored (rule 18).
-func (n *Node) quarantineOutdated(known uint64, peer string) {
-	reason := fmt.Sprintf("%s has seen start %d of this data directory, which counts less: an old copy was brought back", peer, known)
+func (n *Node) quarantineOutdated(known uint64, seenBy string) {
+	reason := fmt.Sprintf("%s has seen start %d of this data directory, which counts less: an old copy was brought back", seenBy, known)
 	n.knownBoots.Store(max(known, n.knownBoots.Load()))
 	n.quarantine(reason)
 }
@@ -34,7 +35,7 @@ func (n *Node) quarantine(reason string) {
 		return
 	}
 	n.log.Error("node is quarantined and will not take part in elections until it has caught up", "reason", reason)
-	if err := n.identity.Update(func(v *identityRecord) { v.Quarantined = reason }); err != nil {
+	if err := n.identity.Update(func(v *peer.Record) { v.Quarantined = reason }); err != nil {
 		n.fail(err)
 	}
 }
@@ -112,7 +113,7 @@ func (n *Node) maybeEndQuarantine() {
 	if !n.canEndQuarantine() || n.incomplete() != nil {
 		return
 	}
-	err := n.identity.Update(func(v *identityRecord) {
+	err := n.identity.Update(func(v *peer.Record) {
 		v.Quarantined = ""
 		if known := n.knownBoots.Load(); v.Boots <= known {
 			v.Boots = known + 1

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 // requestOp is the type of a node-to-node request. A stream of kind transport.KindRequest carries
@@ -46,7 +48,7 @@ type reply struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack               struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
 	Error                  string
-	Member                 wireMember
+	Member                 peer.WireMember
 	Voter, Leader          bool
 	AppliedIndex           uint64
 	CommitIndex            uint64
@@ -142,7 +144,7 @@ func (n *Node) sendRequest(ctx context.Context, server string, q request) (r rep
 }
 
 // serveRequest answers one request and closes the connection.
-func (n *Node) serveRequest(from Member, c net.Conn) {
+func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(requestTimeout))
 	var q request

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 // servers returns the servers in Raft's latest configuration, without blocking.
@@ -61,13 +63,15 @@ func (n *Node) member(server string) Member {
 		return n.Self()
 	}
 	if m, ok := n.book.Lookup(server); ok {
-		return m
+		return exportMember(m)
 	}
-	return Member{NodeID: nodeIDOf(server), Server: server, ClusterID: n.ClusterID()}
+	return Member{NodeID: peer.NodeID(server), Server: server, ClusterID: n.ClusterID()}
 }
 
 // Self returns this node as it is advertised to its peers.
-func (n *Node) Self() Member {
+func (n *Node) Self() Member { return exportMember(n.self()) }
+
+func (n *Node) self() peer.Member {
 	v := n.identity.Get()
 	m := n.static
 	m.ClusterID, m.Boots, m.Empty = v.ClusterID, v.Boots, n.isEmpty()
@@ -123,7 +127,7 @@ func lastEntry(stats map[string]string) (term, index uint64) {
 // statusReply builds this node's reply to a status request.
 func (n *Node) statusReply() reply {
 	l := n.Leadership()
-	r := reply{Member: toWire(n.Self()), Voter: n.isVoter(n.server), Leader: l.Local, Term: n.raft.CurrentTerm(),
+	r := reply{Member: peer.ToWire(n.self()), Voter: n.isVoter(n.server), Leader: l.Local, Term: n.raft.CurrentTerm(),
 		AppliedIndex: n.machine.applied.Load(), CommitIndex: n.raft.CommitIndex(),
 		Quarantined: n.identity.Get().Quarantined, KnowsLeader: l.Server != "", SawLeader: n.transport.leaderTerm.Load() > 0 || l.Local}
 	r.LastTerm, r.LastIndex = n.lastLog()

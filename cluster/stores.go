@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/logstore"
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/cluster/stablestore"
@@ -187,7 +188,7 @@ func (n *Node) moveAside(name string, s *stores, corruption error) error {
 		}
 		// Persist the quarantine first. Otherwise a crash after the rename would leave an empty log
 		// that looks like a new node's.
-		if err := n.identity.Update(func(v *identityRecord) { v.Quarantined = corruption.Error() }); err != nil {
+		if err := n.identity.Update(func(v *peer.Record) { v.Quarantined = corruption.Error() }); err != nil {
 			return err
 		}
 	}
@@ -219,7 +220,7 @@ func (n *Node) clearUnusedClusterID(s *stores) error {
 	if term, err := s.Stable.GetUint64([]byte("CurrentTerm")); term > 0 || err != nil && err.Error() != "not found" {
 		return err
 	}
-	return n.identity.Update(func(v *identityRecord) { v.ClusterID, v.Founders = "", nil })
+	return n.identity.Update(func(v *peer.Record) { v.ClusterID, v.Founders = "", nil })
 }
 
 func (s *stores) NewestSnapshot() (uint64, error) {

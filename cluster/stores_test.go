@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -255,7 +256,7 @@ func TestRule18OutdatedDirectoryVotesOnlyWhenCaughtUp(t *testing.T) {
 				proposeMany(t, leader, 0, 5)
 				n.stop(t)
 				last := n.identity.Get().Boots
-				if err := n.identity.Update(func(v *identityRecord) { v.Boots, v.Peers = last-ago, nil }); err != nil {
+				if err := n.identity.Update(func(v *peer.Record) { v.Boots, v.Peers = last-ago, nil }); err != nil {
 					t.Fatal(err)
 				}
 				restarted := start(t, n.config)
@@ -289,7 +290,7 @@ func TestRule18OutdatedDirectoryIsDetectedWhenLeaderDialsFirst(t *testing.T) {
 		n := without(nodes, leader)[0]
 		n = restartTwice(t, n, leader)
 		n.stop(t)
-		if err := n.identity.Update(func(v *identityRecord) { v.Boots, v.Peers = 1, nil }); err != nil {
+		if err := n.identity.Update(func(v *peer.Record) { v.Boots, v.Peers = 1, nil }); err != nil {
 			t.Fatal(err)
 		}
 		gate := &gatedNetwork{Network: n.config.Network}
@@ -318,7 +319,7 @@ func TestRule18LateHandshakeDoesNotMakePeerStale(t *testing.T) {
 		{process, 2, 4, false}, // a delayed handshake from before it caught up
 		{copied, 2, 4, true},   // the old copy is restored again
 	} {
-		n.streams.recordHandshake(Member{NodeID: "other", Server: "other@1", Boots: c.boots}, c.boot, c.known)
+		n.streams.recordHandshake(peer.Member{NodeID: "other", Server: "other@1", Boots: c.boots}, c.boot, c.known)
 		if got := n.streams.IsStale("other@1"); got != c.stale {
 			t.Errorf("boot counter %d with %d known: unexpected stale=%v", c.boots, c.known, got)
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 // A node that loses its data directory at every start, such as a container without a volume, is a
@@ -18,13 +20,13 @@ func TestIdentityDropsNonMembers(t *testing.T) {
 		leaderOf(t, nodes)
 		n := nodes[0]
 		eventually(t, "the node to record both peers", func() bool { return len(n.identity.Get().Peers) == 2 })
-		for i := range 3 * maxPeers {
+		for i := range 3 * peer.MaxBootRecords {
 			if _, err := n.identity.ObserveBoot(fmt.Sprintf("lost@%d", i), 1, [16]byte{1}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		peers := n.identity.Get().Peers
-		if len(peers) > maxPeers {
+		if len(peers) > peer.MaxBootRecords {
 			t.Errorf("got %d peer records, want at most MaxBootRecords", len(peers))
 		}
 		for _, s := range n.Voters() {
@@ -42,8 +44,8 @@ func TestFullAddressBookAdmitsNewServer(t *testing.T) {
 	leader := leaderOf(t, nodes)
 	for _, n := range nodes {
 		eventually(t, "the node to know all boot IDs", func() bool { return len(n.Boots()) == 3 })
-		for i := range maxBook {
-			n.streams.recordHandshake(Member{NodeID: "lost", Server: fmt.Sprintf("lost@%d", i), Raft: "127.0.0.1:1", Boots: 1}, [16]byte{1}, 1)
+		for i := range peer.MaxServers {
+			n.streams.recordHandshake(peer.Member{NodeID: "lost", Server: fmt.Sprintf("lost@%d", i), Raft: "127.0.0.1:1", Boots: 1}, [16]byte{1}, 1)
 		}
 	}
 	fourth := start(t, joining(t, "n4", configs[0]))

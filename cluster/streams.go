@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/connlimit"
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -46,7 +47,7 @@ type streams struct {
 	announced map[string]uint64 // the boot counter of this node that a server was last told of
 	// The highest boot counter of a server's present process, whose boot id is in boots.
 	counters map[string]uint64
-	handlers map[StreamKind]func(Member, net.Conn)
+	handlers map[StreamKind]func(peer.Member, net.Conn)
 	stale    map[string]bool // servers that came with a boot counter lower than one known (rule 18)
 	closed   bool
 	// refusedAt and refusedReason are of the last refusal that was logged.
@@ -57,7 +58,7 @@ type streams struct {
 func newStreams(n *Node, l net.Listener) *streams {
 	return &streams{n: n, listener: l, handshakes: make(chan struct{}, maxUnknown), awaitingPreface: connlimit.New(maxUnknown / 2), renewed: make(chan struct{}, 1),
 		conns: map[net.Conn]struct{}{}, inbound: map[string]int{}, bootIDs: map[string][16]byte{}, announced: map[string]uint64{},
-		counters: map[string]uint64{}, stale: map[string]bool{}, handlers: map[StreamKind]func(Member, net.Conn){}}
+		counters: map[string]uint64{}, stale: map[string]bool{}, handlers: map[StreamKind]func(peer.Member, net.Conn){}}
 }
 
 // Serve accepts connections until the listener is closed.
@@ -127,8 +128,8 @@ func (s *streams) serveConn(c net.Conn) {
 		refuse()
 		return
 	}
-	kind, from := StreamKind(tag), h.From.member()
-	w := welcome{From: toWire(s.n.Self()), Boot: s.n.boot}
+	kind, from := StreamKind(tag), h.From.Member()
+	w := welcome{From: peer.ToWire(s.n.self()), Boot: s.n.boot}
 	handler, reason := s.admit(kind, from, h)
 	if reason == "" {
 		if w.Known, err = s.n.identity.ObserveBoot(from.Server, from.Boots, h.Boot); err != nil {
@@ -143,7 +144,7 @@ func (s *streams) serveConn(c net.Conn) {
 		return
 	}
 	s.recordHandshake(from, h.Boot, w.Known)
-	w.From = toWire(s.n.Self()) // includes the cluster ID if it was just adopted
+	w.From = peer.ToWire(s.n.self()) // includes the cluster ID if it was just adopted
 	if err := writePreface(c, statusOK, &w); err != nil {
 		refuse()
 		return
@@ -163,7 +164,7 @@ func (s *streams) serveConn(c net.Conn) {
 
 // logRefusal logs a refused connection. It logs a repeated reason only once per refusalLogInterval,
 // because refused nodes retry immediately.
-func (s *streams) logRefusal(c net.Conn, from Member, reason string) {
+func (s *streams) logRefusal(c net.Conn, from peer.Member, reason string) {
 	s.mu.Lock()
 	quiet := time.Since(s.refusedAt) < refusalLogInterval && s.refusedReason == reason
 	if !quiet {
@@ -177,9 +178,9 @@ func (s *streams) logRefusal(c net.Conn, from Member, reason string) {
 
 // admit returns the handler for an inbound connection, or a nonempty reason to refuse it. The
 // reason is logged on both nodes. The handler is nil for KindRaft.
-func (s *streams) admit(kind StreamKind, from Member, h hello) (handler func(Member, net.Conn), reason string) {
+func (s *streams) admit(kind StreamKind, from peer.Member, h hello) (handler func(peer.Member, net.Conn), reason string) {
 	n := s.n
-	if h.To != n.server && nodeIDOf(h.To) == nodeIDOf(n.server) && !n.empty.Load() {
+	if h.To != n.server && peer.NodeID(h.To) == peer.NodeID(n.server) && !n.empty.Load() {
 		return nil, fmt.Sprintf("the cluster knows this node by a different data directory (expected server %s, found "+
 			"%s): start it with that directory, or with an empty one to rejoin as a new member", h.To, n.server)
 	}
@@ -220,7 +221,7 @@ func (s *streams) admit(kind StreamKind, from Member, h hello) (handler func(Mem
 
 // recordHandshake records a peer's address, boot ID and boot counter. The peer is marked stale if
 // its counter is below known, the highest counter seen for that server.
-func (s *streams) recordHandshake(m Member, boot [16]byte, known uint64) {
+func (s *streams) recordHandshake(m peer.Member, boot [16]byte, known uint64) {
 	s.n.book.Learn(m)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +237,7 @@ func (s *streams) recordHandshake(m Member, boot [16]byte, known uint64) {
 		default:
 		}
 	}
-	if _, seen := s.bootIDs[m.Server]; !seen && len(s.bootIDs) >= maxBook {
+	if _, seen := s.bootIDs[m.Server]; !seen && len(s.bootIDs) >= peer.MaxServers {
 		s.evictUnknownLocked()
 	}
 	s.bootIDs[m.Server], s.counters[m.Server] = boot, boots
@@ -307,7 +308,7 @@ func (s *streams) Open(ctx context.Context, server string, kind StreamKind) (net
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
-	self := s.n.Self()
+	self := s.n.self()
 	w, err := s.handshake(c, server, kind, self)
 	if err == nil && !stop() {
 		err = context.Cause(ctx)
@@ -322,7 +323,7 @@ func (s *streams) Open(ctx context.Context, server string, kind StreamKind) (net
 		_ = c.Close()
 		return nil, err
 	}
-	s.recordHandshake(w.From.member(), w.Boot, known)
+	s.recordHandshake(w.From.Member(), w.Boot, known)
 	s.mu.Lock()
 	s.announced[server] = self.Boots // bounded by the address book, which contains server
 	s.mu.Unlock()
@@ -332,9 +333,9 @@ func (s *streams) Open(ctx context.Context, server string, kind StreamKind) (net
 	return c, nil
 }
 
-func (s *streams) handshake(c net.Conn, server string, kind StreamKind, self Member) (w welcome, err error) {
+func (s *streams) handshake(c net.Conn, server string, kind StreamKind, self peer.Member) (w welcome, err error) {
 	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
-	if err := writePreface(c, byte(kind), &hello{From: toWire(self), To: server, Boot: s.n.boot}); err != nil {
+	if err := writePreface(c, byte(kind), &hello{From: peer.ToWire(self), To: server, Boot: s.n.boot}); err != nil {
 		return w, err
 	}
 	status, err := readPreface(c, &w)
@@ -348,8 +349,8 @@ func (s *streams) handshake(c net.Conn, server string, kind StreamKind, self Mem
 		return w, &RefusedError{Server: server, Reason: "the accepting node belongs to cluster " + w.From.ClusterID}
 	}
 	// Not a RefusedError: Dial keeps trying, and reaches the peer as soon as it is upgraded.
-	if err := s.n.checkPeerLevel(w.From.member()); err != nil {
-		s.logRefusal(c, w.From.member(), err.Error())
+	if err := s.n.checkPeerLevel(w.From.Member()); err != nil {
+		s.logRefusal(c, w.From.Member(), err.Error())
 		return w, err
 	}
 	return w, c.SetDeadline(time.Time{})
@@ -434,14 +435,6 @@ func (s *streams) Shutdown() {
 	}
 }
 
-// HandleStream sets the handler for inbound streams of the given kind. Only cluster members are
-// admitted. The handler must close the connection.
-func (n *Node) HandleStream(kind StreamKind, handler func(from Member, c net.Conn)) {
-	n.streams.mu.Lock()
-	defer n.streams.mu.Unlock()
-	n.streams.handlers[kind] = handler
-}
-
 // DialStream opens a stream of the given kind to the member with the given Raft server ID.
 func (n *Node) DialStream(ctx context.Context, server string, kind StreamKind) (net.Conn, error) {
 	return n.streams.Open(ctx, server, kind)
@@ -460,4 +453,12 @@ func (n *Node) Boots() map[string][16]byte {
 		out[s] = b
 	}
 	return out
+}
+
+// HandleStream sets the handler for inbound streams of the given kind. Only cluster members are
+// admitted. The handler must close the connection.
+func (n *Node) HandleStream(kind StreamKind, handler func(from Member, c net.Conn)) {
+	n.streams.mu.Lock()
+	defer n.streams.mu.Unlock()
+	n.streams.handlers[kind] = func(from peer.Member, c net.Conn) { handler(exportMember(from), c) }
 }

@@ -168,11 +168,11 @@ func (t *transport) mayLead() error {
 }
 
 // checkVote returns an error if this node and the server may not exchange votes.
-func (t *transport) checkVote(peer string) error {
+func (t *transport) checkVote(server string) error {
 	if t.quarantined.Load() {
 		return errQuarantined
 	}
-	if t.streams.IsStale(peer) {
+	if t.streams.IsStale(server) {
 		return errStalePeer
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -15,16 +16,16 @@ import (
 func TestDuplicateNodeIDIsLoggedRepeatedly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		n := &Node{config: Config{BootstrapExpect: 3}, log: slog.New(slog.NewTextHandler(&log, nil)), book: newBook(nil), server: "n1@1"}
+		n := &Node{config: Config{BootstrapExpect: 3}, log: slog.New(slog.NewTextHandler(&log, nil)), book: peer.NewAddressBook(nil), server: "n1@1"}
 		n.empty.Store(true)
 		var err error
-		if n.identity, _, err = openIdentity(vfs.NewMem(), "/data", "n1"); err != nil {
+		if n.identity, _, err = peer.OpenIdentity(vfs.NewMem(), "/data", "n1", nil); err != nil {
 			t.Fatal(err)
 		}
 		setAlive := func(servers ...string) {
-			var members []Member
+			var members []peer.Member
 			for _, s := range servers {
-				members = append(members, Member{NodeID: nodeIDOf(s), Server: s})
+				members = append(members, peer.Member{NodeID: peer.NodeID(s), Server: s})
 			}
 			n.book.SetAlive(members)
 		}

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 // Gossip is authoritative for the members it reports alive, even if a boot counter decreased
 // because an old data directory was restored (rule 18). Between two handshakes, the higher boot
 // counter wins.
-type book struct {
+type AddressBook struct {
 	mu      sync.Mutex
 	members map[string]Member // by server ID
 	alive   map[string]bool   // servers that gossip reports alive
@@ -22,29 +22,31 @@ type book struct {
 	isMember func(server string) bool
 }
 
-// MaxServers bounds the address book, so that unknown peers cannot exhaust memory. At the limit,
+// MaxServers bounds the address AddressBook, so that unknown peers cannot exhaust memory. At the limit,
 // servers that are neither alive nor cluster members are evicted.
-const maxBook = 1024
+const MaxServers = 1024
 
-func newBook(isMember func(server string) bool) *book {
-	return &book{members: map[string]Member{}, alive: map[string]bool{}, changed: make(chan struct{}), isMember: isMember}
+// NewAddressBook returns an empty address book. isMember selects the servers that are never
+// evicted, and is called with the book's lock held.
+func NewAddressBook(isMember func(server string) bool) *AddressBook {
+	return &AddressBook{members: map[string]Member{}, alive: map[string]bool{}, changed: make(chan struct{}), isMember: isMember}
 }
 
 // Learn records a member that a handshake identified.
-func (b *book) Learn(m Member) {
+func (b *AddressBook) Learn(m Member) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.learnLocked(m)
 }
 
-func (b *book) learnLocked(m Member) {
+func (b *AddressBook) learnLocked(m Member) {
 	old, known := b.members[m.Server]
 	if m == old || known && m.Boots < old.Boots {
 		return
 	}
-	if !known && len(b.members) >= maxBook {
+	if !known && len(b.members) >= MaxServers {
 		maps.DeleteFunc(b.members, func(s string, _ Member) bool { return !b.alive[s] && !b.isMember(s) })
-		if len(b.members) >= maxBook {
+		if len(b.members) >= MaxServers {
 			return
 		}
 	}
@@ -52,13 +54,13 @@ func (b *book) learnLocked(m Member) {
 	b.signal()
 }
 
-func (b *book) signal() {
+func (b *AddressBook) signal() {
 	close(b.changed)
 	b.changed = make(chan struct{})
 }
 
 // SetAlive replaces the set of members that gossip reports alive, and records their addresses.
-func (b *book) SetAlive(members []Member) {
+func (b *AddressBook) SetAlive(members []Member) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	alive := make(map[string]bool, len(members))
@@ -74,7 +76,8 @@ func (b *book) SetAlive(members []Member) {
 	}
 }
 
-func (b *book) Lookup(server string) (Member, bool) {
+// Lookup returns the last known metadata of a server.
+func (b *AddressBook) Lookup(server string) (Member, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m, ok := b.members[server]
@@ -82,7 +85,7 @@ func (b *book) Lookup(server string) (Member, bool) {
 }
 
 // Alive returns the members that gossip reports alive, sorted by node ID.
-func (b *book) Alive() []Member {
+func (b *AddressBook) Alive() []Member {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var out []Member
@@ -95,13 +98,15 @@ func (b *book) Alive() []Member {
 	return out
 }
 
-func (b *book) IsAlive(server string) bool {
+// IsAlive reports whether gossip believes the server to be alive.
+func (b *AddressBook) IsAlive(server string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.alive[server]
 }
 
-func (b *book) Changed() <-chan struct{} {
+// Changed returns a channel that is closed when a server is added or its metadata changes.
+func (b *AddressBook) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.changed

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"bytes"
@@ -25,25 +25,25 @@ import (
 const (
 	identityFile   = "identity"
 	identityHeader = "warren identity 1 "
-	// maxPeers is the number of peer boot records at which the records of non-members are dropped.
+	// MaxBootRecords is the number of peer boot records at which the records of non-members are dropped.
 	// A node that loses its data directory at every start appears as a new server each time.
-	maxPeers = 64
+	MaxBootRecords = 64
 )
 
 // Identity is the node's persistent identity, stored in one small file in the data directory. The
 // file is replaced atomically, and a change is durable before it becomes visible. Identity is safe
 // for concurrent use.
-type identity struct {
+type Identity struct {
 	files    vfs.FS
 	dir      string
 	isMember func(server string) bool
 
-	mu     sync.Mutex                     // serializes changes, including the disk write
-	record atomic.Pointer[identityRecord] // immutable once stored, so readers never wait for the disk
+	mu     sync.Mutex             // serializes changes, including the disk write
+	record atomic.Pointer[Record] // immutable once stored, so readers never wait for the disk
 }
 
 // Record is the content of the identity file. Its field names are the JSON keys on disk.
-type identityRecord struct {
+type Record struct {
 	NodeID string
 	// Incarnation is a random value created with the data directory, so a node that restarts with an empty directory is a new Raft server (rule 4).
 	Incarnation string
@@ -73,7 +73,7 @@ type Boot struct {
 
 // OpenIdentity loads or creates the identity in dir and increments its boot counter. isNew reports
 // whether it was created. isMember selects the peers whose boot records are always kept.
-func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, err error) {
+func OpenIdentity(files vfs.FS, dir, nodeID string, isMember func(server string) bool) (id *Identity, isNew bool, err error) {
 	if err := files.MkdirAll(dir, 0o755); err != nil {
 		return nil, false, fmt.Errorf("create the data directory: %w; choose another --data-dir or grant this user write access", err)
 	}
@@ -81,8 +81,8 @@ func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, e
 	if err := files.SyncDir(filepath.ToSlash(filepath.Dir(filepath.Clean(dir)))); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return nil, false, fmt.Errorf("sync the parent of the data directory: %w", err)
 	}
-	id = &identity{files: files, dir: dir}
-	var v identityRecord
+	id = &Identity{files: files, dir: dir, isMember: isMember}
+	var v Record
 	data, err := readFile(files, path.Join(dir, identityFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -93,7 +93,7 @@ func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, e
 		if nodeID == "" {
 			nodeID = "node-" + randomHex(4)
 		}
-		v = identityRecord{NodeID: nodeID, Incarnation: randomHex(8)}
+		v = Record{NodeID: nodeID, Incarnation: randomHex(8)}
 	case err != nil:
 		return nil, false, fmt.Errorf("read the node's identity: %w", err)
 	default:
@@ -106,7 +106,7 @@ func openIdentity(files vfs.FS, dir, nodeID string) (id *identity, isNew bool, e
 		}
 	}
 	id.record.Store(&v)
-	return id, isNew, id.Update(func(v *identityRecord) { v.Boots++ })
+	return id, isNew, id.Update(func(v *Record) { v.Boots++ })
 }
 
 // checkNoState returns an error if a directory without an identity file holds Raft state. The
@@ -127,7 +127,7 @@ func checkNoState(files vfs.FS, dir string) error {
 	return nil
 }
 
-func decodeIdentity(data []byte) (v identityRecord, err error) {
+func decodeIdentity(data []byte) (v Record, err error) {
 	head, body, ok := bytes.Cut(data, []byte("\n"))
 	sum, isOurs := strings.CutPrefix(string(head), identityHeader)
 	if !ok || !isOurs {
@@ -150,31 +150,23 @@ func checksum(b []byte) string {
 }
 
 // Get returns a copy of the record. The caller must not modify its map or slice.
-func (id *identity) Get() identityRecord { return *id.record.Load() }
+func (id *Identity) Get() Record { return *id.record.Load() }
 
 // ServerID returns the Raft server ID: the node ID and the incarnation, joined by "@".
-func (id *identity) ServerID() string {
+func (id *Identity) ServerID() string {
 	v := id.Get()
 	return v.NodeID + "@" + v.Incarnation
 }
 
-// NodeID returns the node ID part of a Raft server ID.
-func nodeIDOf(server string) string {
-	if i := strings.LastIndexByte(server, '@'); i >= 0 {
-		return server[:i]
-	}
-	return server
-}
-
 // Update edits the record and returns once the change is durable. On error, Get still returns the
 // old record.
-func (id *identity) Update(edit func(*identityRecord)) error {
+func (id *Identity) Update(edit func(*Record)) error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	return id.updateLocked(edit)
 }
 
-func (id *identity) updateLocked(edit func(*identityRecord)) error {
+func (id *Identity) updateLocked(edit func(*Record)) error {
 	v := id.Get()
 	edit(&v)
 	body, err := json.Marshal(v)
@@ -190,7 +182,7 @@ func (id *identity) updateLocked(edit func(*identityRecord)) error {
 
 // AdoptCluster stores the cluster ID if the node has none yet. adopted reports whether it did, and
 // belongs whether the node is now part of that cluster.
-func (id *identity) AdoptCluster(cluster string) (adopted, belongs bool, err error) {
+func (id *Identity) AdoptCluster(cluster string) (adopted, belongs bool, err error) {
 	if mine := id.Get().ClusterID; mine != "" { // fast path: the ID is already set
 		return false, mine == cluster, nil
 	}
@@ -199,7 +191,7 @@ func (id *identity) AdoptCluster(cluster string) (adopted, belongs bool, err err
 	if mine := id.Get().ClusterID; mine != "" {
 		return false, mine == cluster, nil
 	}
-	err = id.updateLocked(func(v *identityRecord) { v.ClusterID = cluster })
+	err = id.updateLocked(func(v *Record) { v.ClusterID = cluster })
 	return err == nil, err == nil, err
 }
 
@@ -207,7 +199,7 @@ func (id *identity) AdoptCluster(cluster string) (adopted, belongs bool, err err
 // result above boots means that the peer runs on an old copy of its data directory. If a different
 // process already reported the same counter, the result is boots+1: the copy was taken exactly one
 // start ago.
-func (id *identity) ObserveBoot(server string, boots uint64, boot [16]byte) (known uint64, err error) {
+func (id *Identity) ObserveBoot(server string, boots uint64, boot [16]byte) (known uint64, err error) {
 	if last := id.Get().Peers[server]; last.Boots == boots && bytes.Equal(last.Boot, boot[:]) {
 		return boots, nil // the common case, in which a handshake does not wait for the disk
 	}
@@ -221,12 +213,12 @@ func (id *identity) ObserveBoot(server string, boots uint64, boot [16]byte) (kno
 	case last.Boots == boots:
 		return boots, nil
 	}
-	return boots, id.updateLocked(func(v *identityRecord) {
+	return boots, id.updateLocked(func(v *Record) {
 		v.Peers = maps.Clone(v.Peers)
 		if v.Peers == nil {
 			v.Peers = map[string]Boot{}
 		}
-		if len(v.Peers) >= maxPeers {
+		if len(v.Peers) >= MaxBootRecords {
 			maps.DeleteFunc(v.Peers, func(s string, _ Boot) bool { return !id.isMember(s) })
 		}
 		v.Peers[server] = Boot{boots, boot[:]}
@@ -262,6 +254,25 @@ func readFile(files vfs.FS, name string) ([]byte, error) {
 	return data, errors.Join(err, f.Close())
 }
 
+// StoredFeatureLevel returns the feature level in dir's identity file without writing anything. It
+// returns 0 if the file is missing or corrupt; OpenIdentity reports corruption.
+func StoredFeatureLevel(files vfs.FS, dir string) (uint16, error) {
+	data, err := readFile(files, path.Join(dir, identityFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	} else if err != nil {
+		return 0, fmt.Errorf("read the node's identity: %w", err)
+	}
+	if record, err := decodeIdentity(data); err == nil {
+		return record.FeatureLevel, nil
+	}
+	return 0, nil
+}
+
+// NewClusterID returns a random cluster ID of 16 hexadecimal digits.
+func NewClusterID() string { return randomHex(8) }
+
+// randomHex returns n random bytes in hexadecimal.
 func randomHex(n int) string {
 	b := make([]byte, n)
 	_, _ = rand.Read(b) // never fails
