@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/gossip"
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/ratelog"
@@ -268,7 +269,10 @@ func (n *Node) startDiscovery() error {
 		}
 		return err
 	}
-	g, err := newGossip(n.config, n.self(), n.log)
+	g, err := gossip.Start(n.self(), gossip.Options{
+		Addr: n.config.GossipAddr, Advertise: n.config.GossipAdvertise, Join: n.config.Join,
+		Logger: n.log,
+	})
 	if err != nil {
 		return err
 	}

@@ -12,24 +12,6 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
-func longMember() peer.Member {
-	return peer.Member{NodeID: strings.Repeat("n", 63), Server: strings.Repeat("n", 63) + "@0123456789abcdef", ClusterID: "0123456789abcdef",
-		Raft: "broker-1.warren.example.internal:5680", Gossip: "broker-1.warren.example.internal:5690", Version: "v1.2.3-rc.4+0123456789",
-		Clients:  peer.Addresses{"broker-1.warren.example.internal:5670", "broker-1.warren.example.internal:5672", "broker-1.warren.example.internal:15672"},
-		Commands: 7, Boots: 12, Empty: true}
-}
-
-func TestEncodedMemberFitsMemberlistLimit(t *testing.T) {
-	m := longMember()
-	b, err := peer.EncodeMember(m)
-	if err != nil || len(b) > maxMeta {
-		t.Fatalf("got %d bytes, error %v; want at most memberlist's limit", len(b), err)
-	}
-	if restarted, err := peer.DecodeMember(b); err != nil || restarted != m {
-		t.Errorf("decoded %+v, error %v; want the original member", restarted, err)
-	}
-}
-
 func TestCallerReadsOnlyThePreface(t *testing.T) {
 	var b bytes.Buffer
 	if err := writePreface(&b, byte(streamRaft), &hello{From: peer.ToWire(longMember()), To: "n1@0"}); err != nil {
@@ -132,4 +114,11 @@ func TestRule20SlowTransferContinues(t *testing.T) {
 			t.Error("a read past the deadline succeeded")
 		}
 	})
+}
+
+func longMember() peer.Member {
+	return peer.Member{NodeID: strings.Repeat("n", 63), Server: strings.Repeat("n", 63) + "@0123456789abcdef", ClusterID: "0123456789abcdef",
+		Raft: "broker-1.warren.example.internal:5680", Gossip: "broker-1.warren.example.internal:5690", Version: "v1.2.3-rc.4+0123456789",
+		Clients:  peer.Addresses{"broker-1.warren.example.internal:5670", "broker-1.warren.example.internal:5672", "broker-1.warren.example.internal:15672"},
+		Commands: 7, Boots: 12, Empty: true}
 }

@@ -1,4 +1,4 @@
-package cluster
+package gossip
 
 import (
 	"fmt"
@@ -30,11 +30,10 @@ const (
 
 // Gossip discovers peers with memberlist. A node's memberlist name is its server ID plus its boot
 // counter, so a node that restarts at another address never conflicts with its own old entry.
-type gossip struct {
+type Gossip struct {
 	list     *memberlist.Memberlist
 	log      *slog.Logger
 	join     []string
-	expect   int
 	changed  chan struct{}
 	stop     chan struct{}
 	done     sync.WaitGroup
@@ -51,12 +50,21 @@ type gossip struct {
 	seen []peer.Member
 }
 
-func newGossip(c Config, self peer.Member, logger *slog.Logger) (*gossip, error) {
+// Options configures Start.
+type Options struct {
+	Addr      string   // listen address
+	Advertise string   // address that peers use; "" derives it from Addr
+	Join      []string // addresses to join; may include this node's own
+	Logger    *slog.Logger
+}
+
+// Start listens for gossip, advertises self, and starts joining the other nodes in the background.
+func Start(self peer.Member, opt Options) (*Gossip, error) {
 	meta, err := encodeMeta(self)
 	if err != nil {
 		return nil, err
 	}
-	g := &gossip{log: logger.With("from", "gossip"), join: c.Join, expect: c.BootstrapExpect, meta: meta, changed: make(chan struct{}, 1),
+	g := &Gossip{log: opt.Logger.With("from", "gossip"), join: opt.Join, meta: meta, changed: make(chan struct{}, 1),
 		stop: make(chan struct{}), alive: map[string]peer.Member{}}
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = self.Server + "#" + strconv.FormatUint(self.Boots, 10)
@@ -64,20 +72,20 @@ func newGossip(c Config, self peer.Member, logger *slog.Logger) (*gossip, error)
 	mc.TCPTimeout = 2 * time.Second
 	mc.Label = gossipLabel
 	mc.Logger = logadapter.Debug(g.log)
-	mc.Delegate, mc.Events, mc.Conflict = g, g, g
-	if mc.BindAddr, mc.BindPort, err = resolveHostPort(c.GossipAddr); err != nil {
-		return nil, fmt.Errorf("invalid gossip address %q: %w", c.GossipAddr, err)
+	mc.Delegate, mc.Events, mc.Conflict = delegate{g}, delegate{g}, delegate{g}
+	if mc.BindAddr, mc.BindPort, err = resolveHostPort(opt.Addr); err != nil {
+		return nil, fmt.Errorf("invalid gossip address %q: %w", opt.Addr, err)
 	}
 	mc.AdvertisePort = mc.BindPort
-	if c.GossipAdvertise != "" {
-		host, port, err := resolveHostPort(c.GossipAdvertise)
+	if opt.Advertise != "" {
+		host, port, err := resolveHostPort(opt.Advertise)
 		if err != nil {
-			return nil, fmt.Errorf("invalid advertised gossip address %q: %w", c.GossipAdvertise, err)
+			return nil, fmt.Errorf("invalid advertised gossip address %q: %w", opt.Advertise, err)
 		}
 		mc.AdvertiseAddr, mc.AdvertisePort = host, port
 	}
 	if g.list, err = memberlist.Create(mc); err != nil {
-		return nil, fmt.Errorf("listen for gossip on %s: %w; choose another --gossip-addr or stop the process that uses it", c.GossipAddr, err)
+		return nil, fmt.Errorf("listen for gossip on %s: %w; choose another --gossip-addr or stop the process that uses it", opt.Addr, err)
 	}
 	g.done.Add(1)
 	go g.rejoinLoop()
@@ -129,7 +137,7 @@ func resolveHostPort(address string) (host string, port int, err error) {
 }
 
 // Address returns the gossip address that this node advertises.
-func (g *gossip) Address() string {
+func (g *Gossip) Address() string {
 	n := g.list.LocalNode()
 	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 }
@@ -137,7 +145,7 @@ func (g *gossip) Address() string {
 // rejoinLoop periodically contacts every missing node from the join list or seen earlier.
 // memberlist forgets dead nodes, so the two sides of a healed partition would not otherwise find
 // each other.
-func (g *gossip) rejoinLoop() {
+func (g *Gossip) rejoinLoop() {
 	defer g.done.Done()
 	wait := time.Duration(0)
 	var unreachableLog ratelog.Limiter
@@ -169,7 +177,7 @@ func (g *gossip) rejoinLoop() {
 }
 
 // missing returns the addresses of the absent nodes, and whether this node is alone.
-func (g *gossip) missing() (addresses []string, alone bool) {
+func (g *Gossip) missing() (addresses []string, alone bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	present := map[string]bool{}
@@ -187,7 +195,9 @@ func (g *gossip) missing() (addresses []string, alone bool) {
 	return slices.Compact(addresses), len(present) <= 1
 }
 
-func (g *gossip) Members() []peer.Member {
+// Members returns the live nodes, including this one. If a server is listed twice because it has
+// restarted, the higher boot counter wins.
+func (g *Gossip) Members() []peer.Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	newest := map[string]peer.Member{}
@@ -199,9 +209,12 @@ func (g *gossip) Members() []peer.Member {
 	return slices.Collect(maps.Values(newest))
 }
 
-func (g *gossip) Changed() <-chan struct{} { return g.changed }
+// Changed returns a channel (capacity 1) that is signalled when Members may have changed.
+func (g *Gossip) Changed() <-chan struct{} { return g.changed }
 
-func (g *gossip) Update(self peer.Member) error {
+// Update replaces the metadata that this node advertises. It waits up to one second for the
+// broadcast; a timeout is not an error.
+func (g *Gossip) Update(self peer.Member) error {
 	meta, err := encodeMeta(self)
 	if err != nil {
 		return err
@@ -216,9 +229,11 @@ func (g *gossip) Update(self peer.Member) error {
 	return nil
 }
 
-func (g *gossip) Leave(timeout time.Duration) error { return g.list.Leave(timeout) }
+// Leave announces a planned departure.
+func (g *Gossip) Leave(timeout time.Duration) error { return g.list.Leave(timeout) }
 
-func (g *gossip) Close() error {
+// Close stops gossiping and waits for the rejoin goroutine.
+func (g *Gossip) Close() error {
 	var err error
 	g.once.Do(func() {
 		close(g.stop)
@@ -228,7 +243,7 @@ func (g *gossip) Close() error {
 	return err
 }
 
-func (g *gossip) signal() {
+func (g *Gossip) signal() {
 	select {
 	case g.changed <- struct{}{}:
 	default:
@@ -236,29 +251,30 @@ func (g *gossip) signal() {
 }
 
 // delegate implements memberlist's callbacks, which run on memberlist's goroutines.
+type delegate struct{ *Gossip }
 
-func (g *gossip) NodeMeta(int) []byte {
+func (g delegate) NodeMeta(int) []byte {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.meta
 }
 
-func (g *gossip) NotifyMsg([]byte)                {}
-func (g *gossip) GetBroadcasts(int, int) [][]byte { return nil }
-func (g *gossip) LocalState(bool) []byte          { return nil }
-func (g *gossip) MergeRemoteState([]byte, bool)   {}
-func (g *gossip) NotifyJoin(n *memberlist.Node)   { g.record(n) }
-func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.record(n) }
+func (g delegate) NotifyMsg([]byte)                {}
+func (g delegate) GetBroadcasts(int, int) [][]byte { return nil }
+func (g delegate) LocalState(bool) []byte          { return nil }
+func (g delegate) MergeRemoteState([]byte, bool)   {}
+func (g delegate) NotifyJoin(n *memberlist.Node)   { g.record(n) }
+func (g delegate) NotifyUpdate(n *memberlist.Node) { g.record(n) }
 
 // NotifyConflict is called when two addresses claim the same server ID and boot counter.
-func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
+func (g delegate) NotifyConflict(existing, other *memberlist.Node) {
 	server, _, _ := strings.Cut(existing.Name, "#")
 	g.cloneLog.Warn(g.log, "two nodes run on copies of the same data directory; stop one, empty its directory, "+
 		"and restart it with a different --node-id",
 		"node", peer.NodeID(server), "gossip", existing.Address(), "other", other.Address())
 }
 
-func (g *gossip) NotifyLeave(n *memberlist.Node) {
+func (g delegate) NotifyLeave(n *memberlist.Node) {
 	g.mu.Lock()
 	delete(g.alive, n.Name)
 	g.mu.Unlock()
@@ -266,7 +282,7 @@ func (g *gossip) NotifyLeave(n *memberlist.Node) {
 }
 
 // record stores a copy of a node's metadata.
-func (g *gossip) record(n *memberlist.Node) {
+func (g *Gossip) record(n *memberlist.Node) {
 	m, err := peer.DecodeMember(n.Meta)
 	if err != nil {
 		g.log.Debug("failed to decode a member's gossip metadata", "member", n.Name, "error", err)

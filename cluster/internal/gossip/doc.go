@@ -1,0 +1,9 @@
+// Package gossip discovers the other nodes and their addresses with hashicorp/memberlist.
+//
+// Gossip is only a hint about which nodes are alive; Raft decides membership and leadership. The
+// metadata is a peer.WireMember, and must stay readable by earlier releases.
+//
+// Besides memberlist's own goroutines, one goroutine keeps contacting missing nodes until Close.
+// memberlist invokes the callbacks with its own locks held, so Gossip never calls memberlist while
+// holding its mutex.
+package gossip
