@@ -77,35 +77,6 @@ func (n *Node) logWaiting(previous string) string {
 	return now
 }
 
-// UndoPartialBootstrap lets a bootstrap that was interrupted by a crash run again. Raft writes term
-// 1 before the first log entry, and would treat that term alone as existing state. A bootstrapping
-// node in term 1 with no vote, log or snapshot was never part of a running cluster, so its term can
-// be reset.
-func (n *Node) forgetHalfBootstrap() error {
-	v := n.identity.Get()
-	if len(v.Founders) == 0 || v.Quarantined != "" {
-		return nil
-	}
-	last, err := n.stores.Log.LastIndex()
-	if err != nil || last > 0 {
-		return err
-	}
-	newest, err := n.stores.NewestSnapshot()
-	if err != nil || newest > 0 {
-		return err
-	}
-	term, voted := uint64(0), uint64(0)
-	for key, value := range map[string]*uint64{"CurrentTerm": &term, "LastVoteTerm": &voted} {
-		if *value, err = n.stores.Stable.GetUint64([]byte(key)); err != nil && err.Error() != "not found" {
-			return err
-		}
-	}
-	if term != 1 || voted != 0 {
-		return nil
-	}
-	return n.stores.Stable.SetUint64([]byte("CurrentTerm"), 0)
-}
-
 // initialVoters returns the first voters if this node should bootstrap the cluster, or nil.
 func (n *Node) initialVoters() []string {
 	if n.ClusterID() != "" || n.config.BootstrapExpect == 0 || !n.empty.Load() {

@@ -67,3 +67,9 @@ func (f *retentionLeases) expire(term, newest uint64) {
 		release()
 	}
 }
+
+// leaser is implemented by the snapshot readers that Raft passes to InstallSnapshot.
+type leaser interface {
+	// Lease keeps the snapshot and the log after it until release is called.
+	Lease() (release func())
+}

@@ -6,14 +6,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/storage"
 )
 
 // Without the warning, an operator could not explain delayed confirms.
 func TestSlowDiskOperationIsLogged(t *testing.T) {
 	var out bytes.Buffer
 	n := &Node{log: slog.New(slog.NewTextHandler(&out, nil))}
-	n.observeDiskOp(opSync, slowDiskThreshold-1)
-	n.observeDiskOp(opSync, 11*time.Second)
+	n.observeDiskOp(storage.OpSync, slowDiskThreshold-1)
+	n.observeDiskOp(storage.OpSync, 11*time.Second)
 	n.wg.Wait()
 	if got := out.String(); strings.Count(got, "slow") != 1 || !strings.Contains(got, "took=11s") {
 		t.Errorf("%s", got)

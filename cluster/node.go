@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/gossip"
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -48,7 +49,7 @@ type Node struct {
 
 	restarted bool // the data directory held Raft state at Open
 
-	stores    *stores
+	stores    *storage.Stores
 	streams   *streams
 	transport *transport
 	machine   *machine
@@ -155,7 +156,7 @@ func (n *Node) open() error {
 		n.log.Warn("keeping the existing log store type; changing it requires an empty data directory", "log_store", id.Log, "asked_for", c.LogStore)
 		n.config.LogStore = id.Log
 	}
-	if n.stores, err = n.openStores(); err != nil {
+	if n.stores, err = storage.Open(n.storageOptions()); err != nil {
 		return err
 	}
 	if id.Log == "" {
@@ -163,7 +164,7 @@ func (n *Node) open() error {
 			return err
 		}
 	}
-	if err := n.forgetHalfBootstrap(); err != nil {
+	if err := n.stores.UndoPartialBootstrap(); err != nil {
 		return fmt.Errorf("recover from an interrupted bootstrap: %w", err)
 	}
 	used, err := raft.HasExistingState(n.stores.Log, n.stores.Stable, n.stores.Snapshots)
@@ -199,15 +200,14 @@ func (n *Node) open() error {
 		n.transport.quarantined.Store(true)
 		n.log.Error("node is quarantined and will not take part in elections until it has caught up", "reason", reason)
 	}
-	if lost := n.stores.lost; lost != nil {
+	if lost := n.stores.Incomplete(); lost != nil {
 		n.markIncomplete(lost)
 	}
-	served := &servedSnapshots{n.stores.Snapshots, n.snapshotReadFailed}
 	tail, found, err := n.stores.PendingReplay(n.snap.index)
 	if err != nil {
 		return fmt.Errorf("read the end of the log: %w", err)
 	}
-	if err := n.startRaft(served); err != nil {
+	if err := n.startRaft(); err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	if found {
@@ -218,17 +218,46 @@ func (n *Node) open() error {
 	return nil
 }
 
+func (n *Node) storageOptions() storage.Options {
+	c := n.config
+	opt := storage.Options{
+		Files:          c.Files,
+		DataDir:        c.DataDir,
+		Identity:       n.identity,
+		Logger:         n.log,
+		LogStore:       c.LogStore,
+		SegmentBytes:   c.SegmentBytes,
+		TrailingBytes:  c.SnapshotBytes,
+		DiskTimeout:    c.DiskTimeout,
+		Stable:         c.Stable,
+		Standalone:     c.BootstrapExpect <= 1 && len(n.joinPeers()) == 0,
+		Restore:        n.machine.restore,
+		Unreadable:     c.Unreadable,
+		Incomplete:     n.incomplete,
+		IsLeader:       n.isLeader,
+		OnFailure:      n.fail,
+		Disconnected:   n.disconnected,
+		Observe:        n.observeDiskOp,
+		OnCorruptFile:  c.DamagedFile,
+		OnSnapshotLost: func() { n.machine.logBytes.Add(c.SnapshotBytes) }, // makes a snapshot due
+	}
+	if fsm, ok := c.FSM.(interface{ Reset() error }); ok {
+		opt.Reset = fsm.Reset
+	}
+	return opt
+}
+
 // startRaft starts Raft. NewRaft panics on an unreadable log entry, so the panic is converted to an
 // error. Once Raft is running, the watchdog intercepts such read errors.
-func (n *Node) startRaft(snapshots raft.SnapshotStore) (err error) {
+func (n *Node) startRaft() (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("read the raft log: %v", p)
 		}
 	}()
-	n.raft, err = raft.NewRaft(n.raftConfig(), n.machine, acceptanceLog{n.stores.Log, &n.accepting}, n.stores.Stable, snapshots, n.transport)
+	n.raft, err = raft.NewRaft(n.raftConfig(), n.machine, acceptanceLog{n.stores.Log, &n.accepting}, n.stores.Stable, n.stores.RaftSnapshots(), n.transport)
 	n.running.Store(n.raft)
-	n.stores.watchdog.Run()
+	n.stores.RaftStarted()
 	return err
 }
 
@@ -297,9 +326,7 @@ func (n *Node) run() {
 	n.spawn(n.announceBoots)
 	n.spawn(n.watchRemoval)
 	n.spawn(n.submitProposals)
-	if log := n.stores.leaderLog; log != nil {
-		n.spawn(func() { log.syncLoop(n.ctx.Done()) })
-	}
+	n.spawn(func() { n.stores.RunSyncer(n.ctx.Done()) })
 	go n.reportOutcomes()
 }
 
@@ -327,7 +354,7 @@ func (n *Node) observeDiskOp(op string, d time.Duration) {
 		})
 	}
 	// Count only explicit syncs for the segmented log. Bolt has none and fsyncs inside its other operations, so count those instead.
-	if (op == opSync) == (n.config.LogStore == "bolt") {
+	if (op == storage.OpSync) == (n.config.LogStore == "bolt") {
 		return
 	}
 	n.syncs.Add(1)

@@ -4,10 +4,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
+	"github.com/warrenmq/warren/cluster/internal/storage"
 )
 
-// progressInterval is how often the progress of a restore or replay is logged.
+// progressInterval is how often the progress of a restore or storage.Replay is logged.
 const progressInterval = time.Second
 
 // Progress describes a running restore: Messages of Of messages, and Bytes of OfBytes bytes, have
@@ -66,52 +66,22 @@ func (m *machine) logRestore() (done func(error)) {
 	}
 }
 
-// Replay is the part of the log after the snapshot restored at startup. It is applied once a leader
-// reports it committed.
-type replay struct {
-	from, to uint64 // the entries after From, up to and including To
-	bytes    func(after uint64) int64
-}
-
-// PendingReplay returns the commands in the log after the index restored. ok is false if there are
-// none.
-func (s *stores) PendingReplay(restored uint64) (r replay, ok bool, err error) {
-	last, err := s.Log.LastIndex()
-	if err != nil {
-		return r, false, err
-	}
-	for ; last > restored; last-- { // skip trailing entries that the state machine never sees
-		var entry raft.Log
-		if err := s.Log.GetLog(last, &entry); err != nil {
-			return r, false, err
-		}
-		if entry.Type == raft.LogCommand {
-			break
-		}
-	}
-	r = replay{from: restored, to: last, bytes: func(uint64) int64 { return 0 }}
-	if s.segments != nil {
-		r.bytes = s.segments.BytesSince
-	}
-	return r, last > restored, nil
-}
-
 // logReplay logs the progress of the startup replay every second, and its completion. It returns
 // when the replay ends or the node closes.
-func (n *Node) logReplay(r replay) {
-	began, total, before := time.Now(), r.bytes(r.from), r.from
+func (n *Node) logReplay(r storage.Replay) {
+	began, total, before := time.Now(), r.BytesAfter(r.From), r.From
 	stop := everySecond(func() {
-		now := min(n.machine.applied.Load(), r.to)
+		now := min(n.machine.applied.Load(), r.To)
 		if now <= before {
 			return // no progress, usually because there is no leader yet
 		}
 		before = now
-		n.log.Info("replaying the log", "phase", "log", "percent", 100*(now-r.from)/(r.to-r.from), "entries", now-r.from, "of", r.to-r.from,
-			"bytes", total-r.bytes(now), "of_bytes", total)
+		n.log.Info("replaying the log", "phase", "log", "percent", 100*(now-r.From)/(r.To-r.From), "entries", now-r.From, "of", r.To-r.From,
+			"bytes", total-r.BytesAfter(now), "of_bytes", total)
 	})
-	finished := n.machine.waitApplied(r.to, n.ctx.Done())
+	finished := n.machine.waitApplied(r.To, n.ctx.Done())
 	stop()
 	if finished && !n.machine.replaced.Load() {
-		n.log.Info("replayed the log", "phase", "log", "percent", 100, "entries", r.to-r.from, "bytes", total, "took", time.Since(began).Round(time.Millisecond))
+		n.log.Info("replayed the log", "phase", "log", "percent", 100, "entries", r.To-r.From, "bytes", total, "took", time.Since(began).Round(time.Millisecond))
 	}
 }

@@ -10,16 +10,6 @@ import (
 	"github.com/warrenmq/warren/cluster/watchdog"
 )
 
-// checkRecoverable returns an error if the node has no peer to fetch lost data from. The first node
-// of a cluster may be configured as standalone even though others joined later, so peers recorded
-// in the identity count too.
-func (n *Node) checkRecoverable(corruption error) error {
-	if n.config.BootstrapExpect <= 1 && len(n.joinPeers()) == 0 && len(n.identity.Get().Peers) == 0 {
-		return fmt.Errorf("%w; this node runs alone, so no peer has the lost entries: restore the data directory from a backup", corruption)
-	}
-	return nil
-}
-
 // quarantineOutdated is called when a peer knows a higher boot counter for this data directory,
 // which means that an old copy was restored (rule 18).
 func (n *Node) quarantineOutdated(known uint64, seenBy string) {
@@ -147,3 +137,11 @@ func (n *Node) CaughtUp() bool {
 // hasApplied reports whether Raft has applied the index commit. It returns false for 0, which
 // stands for an unknown index.
 func (n *Node) hasApplied(commit uint64) bool { return commit > 0 && n.raft.AppliedIndex() >= commit }
+
+// incomplete returns what is missing from the state machine, or nil.
+func (n *Node) incomplete() error {
+	if n.config.Incomplete == nil {
+		return nil
+	}
+	return n.config.Incomplete()
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -52,7 +53,7 @@ func TestRaftIssue522LeaderReplacesUnreadableSnapshot(t *testing.T) {
 	for _, c := range []struct {
 		file string
 		bad  int
-	}{{"stream", 1}, {"layout", keptSnapshots}} {
+	}{{"stream", 1}, {"layout", storage.RetainedSnapshots}} {
 		t.Run(c.file, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, configs []Config) {
 				nodes := startThree(t, withSmallLog(configs))

@@ -25,7 +25,7 @@ func (t *transport) trimAppend(r *raft.AppendEntriesRequest) {
 	}
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, end)
 	applied := n.raft.AppliedIndex()
-	first, err := n.stores.Log.FirstIndex()
+	first, err := n.stores.FirstIndex()
 	if err != nil || end == 0 || first > 0 && (first <= r.PrevLogEntry || r.PrevLogEntry > applied) {
 		return
 	}
@@ -36,7 +36,7 @@ func (t *transport) trimAppend(r *raft.AppendEntriesRequest) {
 	}
 	counted := n.raft.LastIndex()
 	missing := first == 0 && counted > applied
-	if n.stores.retained.missingTail.Store(missing); missing {
+	if n.stores.SetMissingTail(missing); missing {
 		n.log.Warn("log entries are missing; the leader will resend them", "after", applied, "up_to", counted)
 	}
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0
@@ -65,8 +65,7 @@ func (n *Node) hasEntry(index, term uint64) bool {
 	if index <= n.raft.AppliedIndex() {
 		return true
 	}
-	var entry raft.Log
-	return n.stores.Log.GetLog(index, &entry) == nil && entry.Term == term && n.stores.WaitSynced(index)
+	return n.stores.HasDurableEntry(index, term)
 }
 
 // waitIdle returns true once Raft has finished the RPCs passed to it earlier, such as an append

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -39,7 +40,7 @@ func compactLog(t *testing.T, leader, n *testNode) {
 		_ = n.Snapshot()
 		first, _ := n.stores.Log.FirstIndex()
 		list, _ := n.stores.Snapshots.List()
-		return first > 1 && len(list) == keptSnapshots
+		return first > 1 && len(list) == storage.RetainedSnapshots
 	})
 }
 
@@ -83,9 +84,9 @@ func TestRule18NodeWithoutReadableSnapshotFetchesState(t *testing.T) {
 				victim := without(nodes, leader)[0]
 				compactLog(t, leader, victim)
 				victim.stop(t)
-				corruptSnapshots(t, victim, c.file, keptSnapshots)
+				corruptSnapshots(t, victim, c.file, storage.RetainedSnapshots)
 				restarted := start(t, victim.config)
-				if s, l := countMovedAside(t, restarted); s != keptSnapshots || l != 1 {
+				if s, l := countMovedAside(t, restarted); s != storage.RetainedSnapshots || l != 1 {
 					t.Errorf("%d snapshots and %d logs were moved aside", s, l)
 				}
 				requireRecovered(t, restarted, leader)
@@ -174,7 +175,7 @@ func TestCorruptSnapshotsOnStandaloneNode(t *testing.T) {
 
 	refused := n.config
 	refused.FSM = &linesFSM{}
-	corruptSnapshots(t, n, "stream", keptSnapshots)
+	corruptSnapshots(t, n, "stream", storage.RetainedSnapshots)
 	refused.Unreadable = func(error) bool { return false }
 	if _, err := Open(refused); err == nil || !strings.Contains(err.Error(), "restore snapshot") {
 		t.Errorf("got %v, want Open to fail on a restore error that is not corruption", err)

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -44,7 +45,7 @@ func TestRule16LogIsRetainedBackToOldestSnapshot(t *testing.T) {
 		indexes = append(indexes, n.Stats().SnapshotIndex)
 	}
 	list, err := n.stores.Snapshots.List()
-	if err != nil || len(list) != keptSnapshots {
+	if err != nil || len(list) != storage.RetainedSnapshots {
 		t.Fatalf("got %d snapshots, error %v; want RetainedSnapshots", len(list), err)
 	}
 	first, err := n.stores.Log.FirstIndex()

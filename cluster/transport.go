@@ -284,8 +284,8 @@ func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 		// Append an entry after the snapshot, so that the follower detects and replaces any conflicting entries it still has.
 		t.streams.n.raft.Barrier(0)
 	}
-	if s, ok := data.(*servedSnapshot); ok && err == nil && resp.Success {
-		t.retention.add(id, args.Term, time.Since(began), s.store.Lease(s.id))
+	if s, ok := data.(leaser); ok && err == nil && resp.Success {
+		t.retention.add(id, args.Term, time.Since(began), s.Lease())
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package cluster
+package storage
 
 import (
 	"errors"
@@ -18,7 +18,7 @@ func emptyLog(t *testing.T) *retainedLog {
 	if err := errors.Join(files.MkdirAll("/data", 0o750), files.SyncDir("/")); err != nil {
 		t.Fatal(err)
 	}
-	snapshots, err := snapshotstore.New(files, "/data/snapshots", keptSnapshots, nil)
+	snapshots, err := snapshotstore.New(files, "/data/snapshots", RetainedSnapshots, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,8 +43,8 @@ func TestEntriesAfterInstalledSnapshotAreKept(t *testing.T) {
 		{0, "0-0"},  // no snapshot
 	} {
 		t.Run(fmt.Sprint(c.snapshot), func(t *testing.T) {
-			kept := emptyLog(t)
-			log, snapshots := kept.segments, kept.snapshots
+			retained := emptyLog(t)
+			log, snapshots := retained.segments, retained.snapshots
 			for i := range uint64(10) {
 				if err := log.StoreLog(&raft.Log{Index: i + 1, Term: 1}); err != nil {
 					t.Fatal(err)
@@ -59,7 +59,7 @@ func TestEntriesAfterInstalledSnapshotAreKept(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if err := kept.DeleteRange(1, 10); err != nil {
+			if err := retained.DeleteRange(1, 10); err != nil {
 				t.Fatal(err)
 			}
 			first, _ := log.FirstIndex()
@@ -74,9 +74,9 @@ func TestEntriesAfterInstalledSnapshotAreKept(t *testing.T) {
 // After an install, Raft counts entries that are not stored, and may take a snapshot before the
 // next append.
 func TestCompactingEmptyLogTerminates(t *testing.T) {
-	kept := emptyLog(t)
-	kept.trailing = 1
-	if err := kept.DeleteRange(0, 10); err != nil {
+	retained := emptyLog(t)
+	retained.trailing = 1
+	if err := retained.DeleteRange(0, 10); err != nil {
 		t.Error(err)
 	}
 }
@@ -93,19 +93,19 @@ func TestMissingTailReadsAsPlaceholder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	kept := &retainedLog{LogStore: log, segments: log}
+	retained := &retainedLog{LogStore: log, segments: log}
 	var entry raft.Log
-	if err := kept.GetLog(5, &entry); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := retained.GetLog(5, &entry); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("missing entry: got %v, want ErrLogNotFound", err)
 	}
-	kept.missingTail.Store(true)
-	if err := kept.GetLog(5, &entry); err != nil || entry.Term != 0 {
+	retained.missingTail.Store(true)
+	if err := retained.GetLog(5, &entry); err != nil || entry.Term != 0 {
 		t.Errorf("placeholder: got term %d, error %v; want term 0", entry.Term, err)
 	}
-	if err := kept.StoreLogs([]*raft.Log{{Index: 5, Term: 2}}); err != nil {
+	if err := retained.StoreLogs([]*raft.Log{{Index: 5, Term: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := kept.GetLog(4, &entry); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := retained.GetLog(4, &entry); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("missing entry after an append: got %v, want ErrLogNotFound", err)
 	}
 }

@@ -1,4 +1,4 @@
-package cluster
+package storage
 
 import (
 	"errors"
@@ -17,6 +17,11 @@ type servedSnapshots struct {
 	onError func(id string, err error)
 }
 
+// RaftSnapshots returns the snapshot store to give to Raft.
+func (s *Stores) RaftSnapshots() raft.SnapshotStore {
+	return &servedSnapshots{s.Snapshots, s.snapshotReadFailed}
+}
+
 func (s *servedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := s.Store.Open(id)
 	if err != nil {
@@ -26,6 +31,7 @@ func (s *servedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 	return meta, &servedSnapshot{r, s, id}, nil
 }
 
+// servedSnapshot is an open snapshot whose read errors are reported to its store.
 type servedSnapshot struct {
 	io.ReadCloser
 	store *servedSnapshots
@@ -34,6 +40,9 @@ type servedSnapshot struct {
 
 // WrappedReadCloser gives the state machine access to the snapshot store's own reader.
 func (s *servedSnapshot) WrappedReadCloser() io.ReadCloser { return s.ReadCloser }
+
+// Lease keeps the snapshot, and therefore the log after it, until release is called.
+func (s *servedSnapshot) Lease() (release func()) { return s.store.Lease(s.id) }
 
 func (s *servedSnapshot) Read(b []byte) (int, error) {
 	n, err := s.ReadCloser.Read(b)
@@ -46,15 +55,15 @@ func (s *servedSnapshot) Read(b []byte) (int, error) {
 // snapshotReadFailed sets a snapshot aside if a read found it corrupt, and requests a new one.
 // Until then, followers receive the previous snapshot. Corruption in a file that the next snapshot
 // would share is also reported to the state machine.
-func (n *Node) snapshotReadFailed(id string, err error) {
+func (s *Stores) snapshotReadFailed(id string, err error) {
 	var corruption *snapshotstore.ErrDamaged
 	if !errors.As(err, &corruption) {
 		return
 	}
-	if corruption.Referred() && n.config.DamagedFile != nil {
-		n.config.DamagedFile(corruption.File, corruption.Offset, corruption.What)
+	if corruption.Referred() && s.opt.OnCorruptFile != nil {
+		s.opt.OnCorruptFile(corruption.File, corruption.Offset, corruption.What)
 	}
-	to, aside := n.stores.Snapshots.SetAside(id)
-	n.log.Error("snapshot is corrupt; taking a new one", "error", err, "moved_to", to, "aside", aside)
-	n.machine.logBytes.Add(n.config.SnapshotBytes)
+	to, moveErr := s.Snapshots.SetAside(id)
+	s.opt.Logger.Error("snapshot is corrupt; taking a new one", "error", err, "moved_to", to, "aside", moveErr)
+	s.opt.OnSnapshotLost()
 }

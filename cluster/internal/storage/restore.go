@@ -1,4 +1,4 @@
-package cluster
+package storage
 
 import (
 	"errors"
@@ -37,15 +37,15 @@ func isLogCorruption(err error) bool {
 }
 
 // isSnapshotCorruption reports whether a restore failed because of the snapshot's own content.
-func (n *Node) isSnapshotCorruption(err error) bool {
+func (s *Stores) isSnapshotCorruption(err error) bool {
 	var corruption *snapshotstore.ErrDamaged
-	return errors.As(err, &corruption) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) || n.config.Unreadable == nil || n.config.Unreadable(err)
+	return errors.As(err, &corruption) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) || s.opt.Unreadable == nil || s.opt.Unreadable(err)
 }
 
 // restoreNewest restores the newest readable snapshot into the state machine. Unreadable snapshots
 // stay in place until the log has been checked against them.
-func (n *Node) restoreNewest(snapshots *snapshotstore.Store) (found restoreResult, err error) {
-	list, broken, err := snapshots.Look()
+func (s *Stores) restoreNewest() (found restoreResult, err error) {
+	list, broken, err := s.Snapshots.Look()
 	if err != nil {
 		return found, fmt.Errorf("list the snapshots: %w", err)
 	}
@@ -53,7 +53,7 @@ func (n *Node) restoreNewest(snapshots *snapshotstore.Store) (found restoreResul
 		found.unreadable = append(found.unreadable, b.ID)
 		found.newest = max(found.newest, snapshotstore.IndexOf(b.ID))
 		found.cause = fmt.Errorf("snapshot %s has a meta file that cannot be read: %w", b.ID, b.Err)
-		n.log.Error("snapshot is unreadable", "error", found.cause)
+		s.opt.Logger.Error("snapshot is unreadable", "error", found.cause)
 	}
 	failed := false
 	for _, meta := range list {
@@ -61,45 +61,38 @@ func (n *Node) restoreNewest(snapshots *snapshotstore.Store) (found restoreResul
 		if found.index > 0 {
 			continue
 		}
-		err := n.restoreOne(snapshots, meta)
-		lost := n.incomplete()
-		if err == nil && (lost == nil || n.checkRecoverable(lost) == nil) {
+		err := s.restoreOne(meta)
+		lost := s.opt.Incomplete()
+		if err == nil && (lost == nil || s.checkRecoverable(lost) == nil) {
 			found.index, found.term, found.lost = meta.Index, meta.Term, lost
 			continue
 		}
-		if err != nil && !n.isSnapshotCorruption(err) {
+		if err != nil && !s.isSnapshotCorruption(err) {
 			return found, fmt.Errorf("restore snapshot %s: %w", meta.ID, err)
 		}
 		if err == nil {
 			err = lost
 		}
 		err = fmt.Errorf("restore snapshot %s: %w", meta.ID, err)
-		n.log.Error("snapshot is unreadable", "error", err)
+		s.opt.Logger.Error("snapshot is unreadable", "error", err)
 		failed = true
 		found.unreadable = append(found.unreadable, meta.ID)
 		if found.cause == nil {
 			found.cause = err
 		}
 	}
-	if f, ok := n.config.FSM.(interface{ Reset() error }); ok && failed && found.index == 0 {
-		return found, f.Reset()
+	if s.opt.Reset != nil && failed && found.index == 0 {
+		return found, s.opt.Reset()
 	}
 	return found, nil
 }
 
-func (n *Node) incomplete() error {
-	if n.config.Incomplete == nil {
-		return nil
-	}
-	return n.config.Incomplete()
-}
-
-func (n *Node) restoreOne(snapshots *snapshotstore.Store, meta *raft.SnapshotMeta) error {
-	_, r, err := snapshots.Open(meta.ID)
+func (s *Stores) restoreOne(meta *raft.SnapshotMeta) error {
+	_, r, err := s.Snapshots.Open(meta.ID)
 	if err != nil {
 		return err
 	}
-	return errors.Join(n.machine.restore(r, meta.Index), r.Close())
+	return errors.Join(s.opt.Restore(r, meta.Index), r.Close())
 }
 
 // checkLog returns an error if there is a gap between the restored snapshot and the log, or if both
@@ -147,13 +140,13 @@ func (r *restoreResult) checkLog(log raft.LogStore) error {
 
 // setAsideSnapshots renames the unreadable snapshots. Any quarantine that their loss requires is
 // already durable.
-func (n *Node) setAsideSnapshots(s *stores, found restoreResult) error {
+func (s *Stores) setAsideSnapshots(found restoreResult) error {
 	for _, id := range found.unreadable {
 		to, err := s.Snapshots.SetAside(id)
 		if err != nil {
 			return err
 		}
-		n.log.Error("moved a corrupt snapshot aside", "snapshot", id, "moved_to", to, "restored_index", found.index)
+		s.opt.Logger.Error("moved a corrupt snapshot aside", "snapshot", id, "moved_to", to, "restored_index", found.index)
 	}
 	// Raft assumes that the state machine holds the newest snapshot and does not restore it again.
 	newest, err := s.NewestSnapshot()

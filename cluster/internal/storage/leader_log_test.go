@@ -1,7 +1,8 @@
-package cluster
+package storage
 
 import (
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -18,10 +19,10 @@ func TestLeaderLogSyncs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer segments.Close()
-	dog := watchdog.New(watchdog.Options{Limit: testTimeout})
-	defer dog.Close()
+	monitor := watchdog.New(watchdog.Options{Limit: time.Minute})
+	defer monitor.Close()
 	leads := false
-	log := &leaderLog{LogStore: dog.Log(segments), segments: segments, watchdog: dog, isLeader: func() bool { return leads }, written: make(chan struct{}, 1)}
+	log := &leaderLog{LogStore: monitor.Log(segments), segments: segments, watchdog: monitor, isLeader: func() bool { return leads }, written: make(chan struct{}, 1)}
 	index := uint64(0)
 	for _, c := range []struct {
 		what   string

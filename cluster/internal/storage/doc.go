@@ -1,0 +1,16 @@
+// Package storage opens a node's Raft log, stable store and snapshots, and adapts them for Raft.
+//
+// Open restores the newest readable snapshot and checks the log against it. It never deletes
+// corrupt data: a corrupt store is moved aside, and the node is first marked as quarantined so that
+// it does not vote with what it has lost (rule 18). If no peer can have the lost data, Open fails.
+//
+// The log that Raft sees has these layers, from the top:
+//
+//   - leaderLog overlaps a leader's fsync with replication. A bolt log has an entry cache instead.
+//   - retainedLog limits compaction by bytes and by the retained snapshots (rule 16).
+//   - The watchdog fails the node if an operation fails or hangs (rule 19).
+//   - The segmented log or the bolt file stores the entries.
+//
+// The watchdog has its own goroutine, and the caller runs RunSyncer on another. The package has no
+// locks of its own.
+package storage

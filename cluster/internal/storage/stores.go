@@ -1,0 +1,120 @@
+package storage
+
+import (
+	"errors"
+	"io"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/logstore"
+	"github.com/warrenmq/warren/cluster/snapshotstore"
+	"github.com/warrenmq/warren/cluster/watchdog"
+)
+
+const (
+	// RetainedSnapshots is the number of snapshots kept. The older one is the fallback if the
+	// newest is unreadable.
+	RetainedSnapshots = 2
+	// logCacheEntries is small because each entry is a whole batch of commands.
+	logCacheEntries = 64
+	// OpSync is the operation name that Options.Observe receives for an fsync of the segmented log.
+	OpSync = "Sync"
+)
+
+// Stores holds a node's open Raft stores. The watchdog monitors the log and the stable store.
+type Stores struct {
+	Log       raft.LogStore
+	Stable    raft.StableStore
+	Snapshots *snapshotstore.Store
+
+	opt       Options
+	leaderLog *leaderLog      // the same as Log; nil with bolt
+	retained  *retainedLog    // the layer below leaderLog or the bolt cache
+	segments  *logstore.Store // nil with bolt
+	watchdog  *watchdog.Watchdog
+	closers   []io.Closer // in order of opening
+	lost      error       // what is missing from the restored state
+}
+
+// Incomplete returns what the state machine could not restore during Open, or nil.
+func (s *Stores) Incomplete() error { return s.lost }
+
+// RaftStarted tells the watchdog that Raft is running and must not see store errors any more.
+func (s *Stores) RaftStarted() { s.watchdog.Run() }
+
+// RunSyncer fsyncs a leader's entries in the background until done is closed. With a bolt log it
+// returns immediately.
+func (s *Stores) RunSyncer(done <-chan struct{}) {
+	if s.leaderLog != nil {
+		s.leaderLog.syncLoop(done)
+	}
+}
+
+// FirstIndex returns the first index in the log, or 0 if the log is empty.
+func (s *Stores) FirstIndex() (uint64, error) { return s.Log.FirstIndex() }
+
+// HasDurableEntry reports whether the log holds the given entry, and waits for its fsync if so.
+func (s *Stores) HasDurableEntry(index, term uint64) bool {
+	var entry raft.Log
+	return s.Log.GetLog(index, &entry) == nil && entry.Term == term && s.WaitSynced(index)
+}
+
+// SetMissingTail sets whether Raft's last index is beyond the stored log. Until the next append,
+// missing entries then read as placeholders that conflict with any leader's entries.
+func (s *Stores) SetMissingTail(missing bool) { s.retained.missingTail.Store(missing) }
+
+// NewestSnapshot returns the last index of the newest snapshot, or 0 if there is none.
+func (s *Stores) NewestSnapshot() (uint64, error) {
+	list, err := s.Snapshots.List()
+	if err != nil || len(list) == 0 {
+		return 0, err
+	}
+	return list[0].Index, nil
+}
+
+// Synced returns the highest index, up to the given one, that is fsynced locally.
+func (s *Stores) Synced(index uint64) uint64 {
+	if s.leaderLog == nil {
+		return index
+	}
+	return s.leaderLog.segments.Synced(index)
+}
+
+// WaitSynced returns true once the entry at index is fsynced locally. After a store failure it
+// waits until the node is disconnected from its peers and returns false. The entry must not be
+// applied then, because the watchdog may have given Raft a no-op in place of an unreadable entry.
+func (s *Stores) WaitSynced(index uint64) bool {
+	if s.watchdog.Err() == nil && (s.leaderLog == nil || s.leaderLog.waitSynced(index) == nil) {
+		return true
+	}
+	s.watchdog.Hold()
+	return false
+}
+
+// LogBytes returns the size of the segmented log, or 0 for a bolt log.
+func (s *Stores) LogBytes() int64 {
+	if s.segments == nil {
+		return 0
+	}
+	return s.segments.Size()
+}
+
+// closeLast closes the most recently opened store.
+func (s *Stores) closeLast() error {
+	last := len(s.closers) - 1
+	c := s.closers[last]
+	s.closers = s.closers[:last]
+	return c.Close()
+}
+
+// Close closes the stores in reverse order of opening and stops the watchdog.
+func (s *Stores) Close() error {
+	var errs []error
+	for i := len(s.closers) - 1; i >= 0; i-- {
+		errs = append(errs, s.closers[i].Close())
+	}
+	if s.watchdog != nil {
+		s.watchdog.Close()
+	}
+	return errors.Join(errs...)
+}
