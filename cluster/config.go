@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/transport"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -219,7 +220,11 @@ func (c Config) withDefaults() (Config, error) {
 		c.Files = vfs.OS{}
 	}
 	if c.Network == nil {
-		c.Network = tcp{}
+		c.Network = transport.TCP{}
 	}
 	return c, errors.Join(problems...)
 }
+
+// MinSnapshotRate is the lowest nonzero Config.SnapshotRate, in bytes per second. Several followers
+// may share the rate, and Raft allows a transfer only 5 s per 256 KiB.
+const MinSnapshotRate = 1 << 20

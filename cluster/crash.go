@@ -14,7 +14,7 @@ import (
 
 const (
 	// crashRetryDelay is the pause between two checks of the leader.
-	secondDial = 5 * time.Millisecond
+	crashRetryDelay = 10 * time.Millisecond
 	// candidateStagger is how long a follower waits for each follower ahead of it in line.
 	candidateStagger = 150 * time.Millisecond
 	// maxCrashChecks allows about half a second for other voters to see the crash too. After that, the heartbeat timeout detects it anyway.
@@ -48,7 +48,7 @@ func (n *Node) checkLeader(l Leadership) {
 	}
 	for began := time.Now(); time.Since(began) < time.Duration(n.countAhead(others[:place], l.Term))*candidateStagger; {
 		select {
-		case <-time.After(2 * secondDial):
+		case <-time.After(crashRetryDelay):
 		case <-ctx.Done():
 			return
 		}
@@ -58,9 +58,9 @@ func (n *Node) checkLeader(l Leadership) {
 		if now := n.lookAtRaft(); try == maxCrashChecks || now.Term != l.Term || n.streams.IsConnected(l.Server) {
 			return
 		}
-		pause, grants := 2*secondDial, n.candidaciesGranted()
+		pause, grants := crashRetryDelay, n.candidaciesGranted()
 		// A voter that confirms the crash also lets this node run first.
-		if n.transport.mayLead() == nil && n.dialRefused(ctx, l.Server) && n.isCrashConfirmed(ctx, l, others) && n.mayReplace(l) {
+		if n.eligibility.CheckLead() == nil && n.streams.RefusesConnections(ctx, l.Server) && n.isCrashConfirmed(ctx, l, others) && n.mayReplace(l) {
 			wait := n.remainingHeadStart()
 			if wait <= 0 && n.claimCandidacy(l, grants) {
 				break
@@ -158,7 +158,7 @@ func (n *Node) remainingHeadStart() time.Duration {
 func (n *Node) mayReplace(l Leadership) bool {
 	now := n.lookAtRaft()
 	return now.Term == l.Term && now.Server == l.Server && !now.Local && n.raft.State() == raft.Follower &&
-		n.isVoter(n.server) && n.transport.mayLead() == nil && now.Server != "" && n.hasApplied(n.transport.leaderCommit.Load()) && !n.streams.IsConnected(l.Server)
+		n.isVoter(n.server) && n.eligibility.CheckLead() == nil && now.Server != "" && n.hasApplied(n.transport.LeaderCommit()) && !n.streams.IsConnected(l.Server)
 }
 
 // isCrashConfirmed reports whether at least one other voter also sees that the leader has exited
@@ -186,31 +186,4 @@ func (n *Node) isCrashConfirmed(ctx context.Context, l Leadership, others []stri
 		}
 	}
 	return false
-}
-
-// RefusesConnections reports whether two consecutive dials of the server's current address are both
-// refused, which shows that its process has exited. A timeout proves nothing.
-func (n *Node) dialRefused(ctx context.Context, server string) bool {
-	m, ok := n.book.Lookup(server)
-	if !ok || m.Raft == "" {
-		return false
-	}
-	for i := range 2 {
-		if i > 0 {
-			select {
-			case <-time.After(secondDial):
-			case <-ctx.Done():
-				return false
-			}
-		}
-		c, err := n.config.Network.Dial(ctx, m.Raft)
-		if err == nil {
-			_ = c.Close()
-			return false
-		}
-		if !isConnRefused(err) {
-			return false
-		}
-	}
-	return true
 }

@@ -55,7 +55,7 @@ func TestRule21RunningLeaderIsNotReplaced(t *testing.T) {
 			if n.mayReplace(n.lookAtRaft()) {
 				t.Error("a follower may replace a leader that is still connected")
 			}
-			if n.dialRefused(t.Context(), leader.server) {
+			if n.streams.RefusesConnections(t.Context(), leader.server) {
 				t.Error("a running leader is reported as refusing connections")
 			}
 		}
@@ -88,7 +88,7 @@ func TestFollowerDoesNotYieldToShorterLog(t *testing.T) {
 			t.Error("the follower still waits for a candidate with a shorter log")
 		}
 		for _, n := range rest {
-			n.transport.quarantined.Store(true) // neither starts an election; only the test asks
+			n.eligibility.Quarantined.Store(true) // neither starts an election; only the test asks
 		}
 		leader.fail(errors.New("killed"))
 		eventually(t, "the follower to confirm the crash", func() bool { return gone(100, 1) })

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"errors"
 	"time"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/transport"
 )
 
 // This file maps between the released types of this package and those of its internal packages.
@@ -48,3 +50,21 @@ func (d customDiscovery) Members() []peer.Member {
 func (d customDiscovery) Update(self peer.Member) error {
 	return d.Discovery.Update(exportMember(self))
 }
+
+// exportDialError makes errors.As find a *RefusedError in place of the transport's own type. The
+// error's text is unchanged.
+func exportDialError(err error) error {
+	var refused *transport.RefusedError
+	if errors.As(err, &refused) {
+		return &dialError{text: err.Error(), cause: (*RefusedError)(refused)}
+	}
+	return err
+}
+
+type dialError struct {
+	text  string
+	cause error
+}
+
+func (e *dialError) Error() string { return e.text }
+func (e *dialError) Unwrap() error { return e.cause }

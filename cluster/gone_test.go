@@ -30,7 +30,7 @@ func TestMissingStoreQuarantinesNode(t *testing.T) {
 					}
 				}
 				restarted := start(t, victim.config)
-				if !restarted.transport.quarantined.Load() {
+				if !restarted.eligibility.Quarantined.Load() {
 					t.Error("the node is not quarantined although it lost acknowledged state")
 				}
 				requireRecovered(t, restarted, leader)

@@ -45,7 +45,7 @@ func (n *Node) announceBoots() {
 // volume or virtual machine snapshot even if the node has not restarted since the snapshot was
 // taken.
 func (n *Node) bumpBootCounter() {
-	if n.transport.quarantined.Load() {
+	if n.eligibility.Quarantined.Load() {
 		return
 	}
 	// An error here usually means a full disk. The watchdog detects a failing one.

@@ -98,8 +98,8 @@ func (n *Node) watchLeadership() {
 		if now.Server != "" {
 			leaderSeen = time.Now()
 		}
-		n.transport.needed.Store(time.Since(leaderSeen) >= leaderlessTimeouts*n.config.Timing.Election)
-		if now.Local && n.transport.incomplete.Load() {
+		n.eligibility.Leaderless.Store(time.Since(leaderSeen) >= leaderlessTimeouts*n.config.Timing.Election)
+		if now.Local && n.eligibility.Incomplete.Load() {
 			n.yieldLeadership()
 			now = Leadership{Term: now.Term} // clients must not see this node as the leader
 		}
@@ -352,3 +352,7 @@ func (n *Node) tryTransfer(ctx context.Context, call func() raft.Future) error {
 }
 
 var errNoReachableVoter = errors.New("no other voter is reachable")
+
+// Heard returns when this node, as leader, last sent an RPC that the given server answered. It
+// returns the zero time if there was none.
+func (n *Node) Heard(server string) time.Time { return n.transport.LastContact(raft.ServerID(server)) }

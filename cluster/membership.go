@@ -60,7 +60,7 @@ func (n *Node) runMembership() {
 		}
 		strangers = n.logForeignNodes(strangers)
 		n.committed.Store(committed)
-		committed = n.transport.leaderCommit.Load()
+		committed = n.transport.LeaderCommit()
 		if n.Leadership().Local {
 			committed = n.raft.CommitIndex()
 			n.addMembers()

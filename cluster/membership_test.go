@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/transport"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -79,8 +82,9 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	if foreign := a.logForeignNodes(""); foreign != "b" {
 		t.Errorf("got foreign nodes %q, want b", foreign)
 	}
-	_, err := b.DialStream(t.Context(), a.server, streamRequest)
-	if err == nil || !strings.Contains(err.Error(), "never merge") {
+	_, err := b.DialStream(t.Context(), a.server, StreamKind(transport.KindRequest))
+	var refused *RefusedError
+	if !errors.As(err, &refused) || refused.Server != a.server || !strings.Contains(err.Error(), "never merge") {
 		t.Errorf("dial from another cluster: got %v, want a refusal", err)
 	}
 	if len(a.Members()) != 1 || len(b.Members()) != 1 || a.ClusterID() == b.ClusterID() {
@@ -118,11 +122,11 @@ func TestEmptiedNodeReplacesItsOldServer(t *testing.T) {
 	c = lost.config
 	c.RaftAddr = restarted.Self().Raft // the address at which peers dial the replacement
 	restarted.stop(t)
-	old := start(t, c)
+	var log logBuffer
+	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	start(t, c)
 	eventually(t, "the node with the replaced data directory to log advice", func() bool {
-		old.streams.mu.Lock()
-		defer old.streams.mu.Unlock()
-		return strings.Contains(old.streams.refusedReason, "start it with that directory, or with an empty one")
+		return log.has("start it with that directory, or with an empty one")
 	})
 }
 
@@ -240,7 +244,7 @@ func TestInvalidConnectionsAreRefused(t *testing.T) {
 	}
 	// Connections that send nothing are limited in number and time out.
 	var open []net.Conn
-	for range maxUnknown + 20 {
+	for range transport.MaxHandshakes + 20 {
 		c, err := net.Dial("tcp", n.static.Raft)
 		if err != nil {
 			t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/internal/storage"
+	"github.com/warrenmq/warren/cluster/internal/transport"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -33,10 +34,6 @@ var (
 	ErrClosed = errors.New("the node is shut down")
 )
 
-// StreamKind identifies the purpose of a connection to the Raft port. Kinds below 16 are reserved;
-// the rest are available to the application.
-type StreamKind uint8
-
 // Node is one member of the cluster. All methods are safe for concurrent use.
 type Node struct {
 	config   Config
@@ -49,15 +46,16 @@ type Node struct {
 
 	restarted bool // the data directory held Raft state at Open
 
-	stores    *storage.Stores
-	streams   *streams
-	transport *transport
-	machine   *machine
-	book      *peer.AddressBook
-	discovery discovery
-	raft      *raft.Raft
-	running   atomic.Pointer[raft.Raft] // the same, for what raft calls while it is being made
-	snap      snapshotting
+	stores      *storage.Stores
+	streams     *transport.Streams
+	transport   *transport.Transport
+	eligibility transport.Eligibility
+	machine     *machine
+	book        *peer.AddressBook
+	discovery   discovery
+	raft        *raft.Raft
+	running     atomic.Pointer[raft.Raft] // the same, for what raft calls while it is being made
+	snap        snapshotting
 
 	proposals    chan proposal
 	pending      chan pendingProposal // closed by hand
@@ -182,9 +180,11 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("listen for other nodes on %s: %w; choose another --raft-addr or stop the process that uses it", c.RaftAddr, err)
 	}
-	n.streams = newStreams(n, listener)
-	n.streams.gone = n.peerDisconnected
-	n.streams.handlers[streamRequest] = n.serveRequest
+	n.streams = transport.NewStreams(n.ctx, transport.StreamOptions{
+		Listener: listener, Network: c.Network, Identity: n.identity, Book: n.book, BootID: n.boot,
+		Membership: membershipHooks{n}, ProbeTimeout: c.Timing.Election, Logger: n.log, Spawn: n.spawn,
+	})
+	n.streams.Handle(transport.KindRequest, n.serveRequest)
 	n.static = peer.Member{NodeID: id.NodeID, Server: n.server, Raft: or(c.RaftAdvertise, listener.Addr().String()),
 		Gossip: or(c.GossipAdvertise, c.GossipAddr), Clients: peer.Addresses(c.Clients), Version: c.Version, Commands: c.Commands}
 
@@ -194,10 +194,11 @@ func (n *Node) open() error {
 	n.snap.index, _ = n.stores.NewestSnapshot()
 	n.snap.at = time.Now()
 	n.snap.bytes = n.stateReport().Bytes
-	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: n.streams, MaxPool: maxPool,
-		MaxRPCsInFlight: 2, Timeout: rpcTimeout, Logger: logadapter.Raft(n.log)}), n.streams)
+	n.transport = transport.New(n.streams, transport.Options{
+		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
+	})
 	if reason := n.identity.Get().Quarantined; reason != "" {
-		n.transport.quarantined.Store(true)
+		n.eligibility.Quarantined.Store(true)
 		n.log.Error("node is quarantined and will not take part in elections until it has caught up", "reason", reason)
 	}
 	if lost := n.stores.Incomplete(); lost != nil {
@@ -259,6 +260,14 @@ func (n *Node) startRaft() (err error) {
 	n.running.Store(n.raft)
 	n.stores.RaftStarted()
 	return err
+}
+
+// raftState returns Raft, or nil while it is being created.
+func (n *Node) raftState() transport.RaftState {
+	if r := n.running.Load(); r != nil {
+		return r
+	}
+	return nil
 }
 
 // isLeader reports whether Raft is in the leader state. The result is exact on Raft's main

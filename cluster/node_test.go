@@ -113,7 +113,7 @@ func start(t *testing.T, c Config) *testNode {
 		c.DiskTimeout = testTimeout
 	}
 	c.FSM, c.Report = f, f.report
-	if testing.Verbose() {
+	if testing.Verbose() && c.Logger == nil {
 		level := slog.LevelInfo
 		if os.Getenv("DEBUG") != "" {
 			level = slog.LevelDebug

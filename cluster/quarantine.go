@@ -21,7 +21,7 @@ func (n *Node) quarantineOutdated(known uint64, seenBy string) {
 // quarantine excludes this node from elections until it has caught up with a current leader. If
 // this node is the leader, the transport stops replicating, so that its lease expires.
 func (n *Node) quarantine(reason string) {
-	if n.transport.quarantined.Swap(true) {
+	if n.eligibility.Quarantined.Swap(true) {
 		return
 	}
 	n.log.Error("node is quarantined and will not take part in elections until it has caught up", "reason", reason)
@@ -43,7 +43,7 @@ func (n *Node) checkRestoredState() {
 // prevent the third from leading. If that third node's log is behind, this node leads just long
 // enough to replicate to it (see yieldLeadership).
 func (n *Node) markIncomplete(lost error) {
-	if n.transport.incomplete.Swap(true) {
+	if n.eligibility.Incomplete.Swap(true) {
 		return
 	}
 	n.log.Error("messages are missing from the state; node will not serve clients until they are repaired", "missing", lost)
@@ -71,7 +71,7 @@ const catchUpDelay = 2 * watchdog.DefaultLimit
 // watchLeadership's goroutine calls it.
 func (n *Node) canEndQuarantine() bool {
 	r := &n.catchUp
-	switch heard := n.transport.leaderCommit.Load(); {
+	switch heard := n.transport.LeaderCommit(); {
 	case heard == 0 || n.Leadership().Server == "":
 		*r = catchUpTarget{}
 	case r.seen.IsZero():
@@ -93,11 +93,11 @@ func (n *Node) logEndsInCurrentTerm() bool {
 // maybeEndQuarantine lets the node lead again once its messages are repaired, and vote again once
 // it has also caught up.
 func (n *Node) maybeEndQuarantine() {
-	if n.transport.incomplete.Load() && n.incomplete() == nil {
-		n.transport.incomplete.Store(false)
+	if n.eligibility.Incomplete.Load() && n.incomplete() == nil {
+		n.eligibility.Incomplete.Store(false)
 		n.log.Warn("missing messages are repaired; node may lead again")
 	}
-	if !n.transport.quarantined.Load() {
+	if !n.eligibility.Quarantined.Load() {
 		return
 	}
 	if !n.canEndQuarantine() || n.incomplete() != nil {
@@ -115,7 +115,7 @@ func (n *Node) maybeEndQuarantine() {
 	}
 	n.log.Warn("quarantine ended; node has caught up and votes again", "index", n.catchUp.commit)
 	n.catchUp = catchUpTarget{}
-	n.transport.quarantined.Store(false)
+	n.eligibility.Quarantined.Store(false)
 	// Force new handshakes, which tell the peers the new boot counter.
 	n.transport.CloseStreams()
 }
@@ -123,7 +123,7 @@ func (n *Node) maybeEndQuarantine() {
 // Quarantined reports whether this node may not lead because it has lost log entries, its vote or
 // messages.
 func (n *Node) Quarantined() bool {
-	return n.transport.quarantined.Load() || n.transport.incomplete.Load()
+	return n.eligibility.Quarantined.Load() || n.eligibility.Incomplete.Load()
 }
 
 // CaughtUp reports whether this node knows a leader and has applied everything that was committed a

@@ -148,8 +148,11 @@ func TestRaftIssue695NewTermHeartbeatSkipsFastPath(t *testing.T) {
 	send := func(term uint64) (fast bool) {
 		answers := make(chan raft.RPCResponse, 1)
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("other"), Addr: []byte("other")}
-		n.transport.guardFastPath(func(raft.RPC) { fast = true })(raft.RPC{RespChan: answers,
-			Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term}})
+		n.transport.SetHeartbeatHandler(func(raft.RPC) { fast = true })
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: header, Term: term}
+		if err := n.transport.Deliver(raft.RPC{Command: heartbeat, RespChan: answers}); err != nil {
+			t.Fatal(err)
+		}
 		if !fast {
 			<-answers
 		}
@@ -203,8 +206,8 @@ func TestResentSnapshotIsIgnored(t *testing.T) {
 				Size: meta.Size, Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex}
 			answer := make(chan raft.RPCResponse, 1)
 			rpc := raft.RPC{Command: req, Reader: bytes.NewReader(state), RespChan: answer}
-			if f.transport.filter(&rpc) {
-				f.transport.rpcs <- rpc
+			if err := f.transport.Deliver(rpc); err != nil {
+				t.Fatal(err)
 			}
 			if a := <-answer; a.Error != nil || !a.Response.(*raft.InstallSnapshotResponse).Success {
 				t.Errorf("got response %+v, error %v; want success", a.Response, a.Error)

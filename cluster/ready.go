@@ -42,9 +42,9 @@ func (n *Node) readyLocally() error {
 // quarantineReason returns why this node cannot become leader, or "" if it can.
 func (n *Node) quarantineReason() string {
 	switch {
-	case n.transport.quarantined.Load():
+	case n.eligibility.Quarantined.Load():
 		return or(n.identity.Get().Quarantined, "its log may be incomplete")
-	case n.transport.incomplete.Load():
+	case n.eligibility.Incomplete.Load():
 		return "messages are missing from its state"
 	}
 	return ""

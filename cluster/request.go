@@ -13,6 +13,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/transport"
 )
 
 // requestOp is the type of a node-to-node request. A stream of kind transport.KindRequest carries
@@ -121,7 +122,7 @@ func readMessage(r io.Reader, v any, optional ...any) error {
 
 // sendRequest sends one request to a server and returns its reply.
 func (n *Node) sendRequest(ctx context.Context, server string, q request) (r reply, err error) {
-	c, err := n.streams.Open(ctx, server, streamRequest)
+	c, err := n.DialStream(ctx, server, StreamKind(transport.KindRequest))
 	if err != nil {
 		return r, err
 	}
@@ -168,7 +169,7 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 		// (Raft paper, section 5.4.1).
 		term, index := n.lastLog()
 		behind := q.LastTerm < term || q.LastTerm == term && q.LastIndex < index
-		r.Gone = !behind && !n.streams.IsConnected(q.Server) && n.dialRefused(ctx, q.Server) && n.grantCandidacy(from.Server, q.Server)
+		r.Gone = !behind && !n.streams.IsConnected(q.Server) && n.streams.RefusesConnections(ctx, q.Server) && n.grantCandidacy(from.Server, q.Server)
 		// A late request about a previous leader says nothing about the current term.
 		if l := n.Leadership(); behind && l.Server == q.Server {
 			n.markBehind(from.Server, l.Term)

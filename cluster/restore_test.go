@@ -65,7 +65,7 @@ func countMovedAside(t *testing.T, n *testNode) (snapshots, logs int) {
 // requireRecovered waits for a node's quarantine to end and compares its entries with the leader's.
 func requireRecovered(t *testing.T, restarted, leader *testNode) {
 	t.Helper()
-	eventually(t, "the end of the quarantine", func() bool { return !restarted.transport.quarantined.Load() })
+	eventually(t, "the end of the quarantine", func() bool { return !restarted.eligibility.Quarantined.Load() })
 	if err := restarted.Barrier(t.Context()); err != nil || !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
 		t.Errorf("barrier error %v; got %d entries, want %d", err, len(restarted.fsm.all()), len(leader.fsm.all()))
 	}
@@ -105,7 +105,7 @@ func TestCorruptNewestSnapshotFallsBackToOlder(t *testing.T) {
 		victim.stop(t)
 		corruptSnapshots(t, victim, "stream", 1)
 		restarted := start(t, victim.config)
-		if restarted.transport.quarantined.Load() {
+		if restarted.eligibility.Quarantined.Load() {
 			t.Error("the node is quarantined although nothing is missing")
 		}
 		if s, l := countMovedAside(t, restarted); s != 1 || l != 0 {

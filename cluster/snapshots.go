@@ -74,7 +74,7 @@ func (n *Node) endFollowUps() {
 	n.snap.mu.Lock()
 	newest := n.snap.index
 	n.snap.mu.Unlock()
-	n.transport.retention.expire(n.Leadership().Term, newest)
+	n.transport.ExpireLeases(n.Leadership().Term, newest)
 }
 
 // isDue reports whether to take a snapshot, given the log bytes applied since the last one. A

@@ -19,7 +19,7 @@ const (
 func (n *Node) electAtStart() {
 	giveUp := time.After(startupElectionWindow)
 	for {
-		if n.transport.leaderTerm.Load() > 0 || n.Leadership().Server != "" {
+		if n.transport.SawLeader() || n.Leadership().Server != "" {
 			return
 		}
 		if n.isBestFirstCandidate() {
@@ -42,7 +42,7 @@ func (n *Node) electAtStart() {
 // a tie.
 func (n *Node) isBestFirstCandidate() bool {
 	voters := n.Voters()
-	if !n.isVoter(n.server) || n.transport.mayLead() != nil {
+	if !n.isVoter(n.server) || n.eligibility.CheckLead() != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, 500*time.Millisecond)
@@ -76,5 +76,5 @@ func (n *Node) isBestFirstCandidate() bool {
 		}
 	}
 	now := n.lookAtRaft()
-	return now.Term == mine.Term && now.Server == "" && n.raft.State() == raft.Follower && n.transport.leaderTerm.Load() == 0
+	return now.Term == mine.Term && now.Server == "" && n.raft.State() == raft.Follower && !n.transport.SawLeader()
 }

@@ -129,9 +129,9 @@ func (n *Node) statusReply() reply {
 	l := n.Leadership()
 	r := reply{Member: peer.ToWire(n.self()), Voter: n.isVoter(n.server), Leader: l.Local, Term: n.raft.CurrentTerm(),
 		AppliedIndex: n.machine.applied.Load(), CommitIndex: n.raft.CommitIndex(),
-		Quarantined: n.identity.Get().Quarantined, KnowsLeader: l.Server != "", SawLeader: n.transport.leaderTerm.Load() > 0 || l.Local}
+		Quarantined: n.identity.Get().Quarantined, KnowsLeader: l.Server != "", SawLeader: n.transport.SawLeader() || l.Local}
 	r.LastTerm, r.LastIndex = n.lastLog()
-	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.transport.incomplete.Load()}
+	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.eligibility.Incomplete.Load()}
 	if n.config.Report != nil {
 		s := n.config.Report()
 		r.AppliedIndex, r.StateHash, r.HashIndex = s.AppliedIndex, s.StateHash, s.HashIndex

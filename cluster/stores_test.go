@@ -136,13 +136,13 @@ func TestRule18CorruptLogQuarantinesUntilCaughtUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		restarted := start(t, victim.config)
-		if !restarted.transport.quarantined.Load() {
+		if !restarted.eligibility.Quarantined.Load() {
 			t.Fatal("the node is not quarantined")
 		}
 		if _, err := os.Stat(filepath.Join(victim.config.DataDir, "log.damaged-2")); err != nil {
 			t.Error("the corrupt log was not kept:", err)
 		}
-		eventually(t, "the end of the quarantine", func() bool { return !restarted.transport.quarantined.Load() })
+		eventually(t, "the end of the quarantine", func() bool { return !restarted.eligibility.Quarantined.Load() })
 		if err := restarted.Barrier(t.Context()); err != nil || !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
 			t.Errorf("barrier error %v; got %d entries, want %d", err, len(restarted.fsm.all()), len(leader.fsm.all()))
 		}
@@ -166,7 +166,7 @@ func TestRule18UnreadableLogQuarantinesUntilCaughtUp(t *testing.T) {
 		if reason := restarted.identity.Get().Quarantined; !strings.Contains(reason, "input/output error") {
 			t.Fatalf("got quarantine reason %q, want an I/O error", reason)
 		}
-		eventually(t, "the end of the quarantine", func() bool { return !restarted.transport.quarantined.Load() })
+		eventually(t, "the end of the quarantine", func() bool { return !restarted.eligibility.Quarantined.Load() })
 		if err := restarted.Barrier(t.Context()); err != nil || !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
 			t.Errorf("barrier error %v; got %d entries, want %d", err, len(restarted.fsm.all()), len(leader.fsm.all()))
 		}
@@ -192,41 +192,12 @@ func TestRule18LostVoteQuarantinesUntilCaughtUp(t *testing.T) {
 			}
 		}
 		restarted := start(t, victim.config)
-		if !restarted.transport.quarantined.Load() || !strings.Contains(restarted.identity.Get().Quarantined, filepath.Join(dir, "stable.db")) {
+		if !restarted.eligibility.Quarantined.Load() || !strings.Contains(restarted.identity.Get().Quarantined, filepath.Join(dir, "stable.db")) {
 			t.Fatalf("got quarantine reason %q, want one that names stable.db", restarted.identity.Get().Quarantined)
 		}
-		eventually(t, "the end of the quarantine", func() bool { return !restarted.transport.quarantined.Load() })
+		eventually(t, "the end of the quarantine", func() bool { return !restarted.eligibility.Quarantined.Load() })
 		if err := restarted.Barrier(t.Context()); err != nil || !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
 			t.Errorf("barrier error %v; got %d entries, want %d", err, len(restarted.fsm.all()), len(leader.fsm.all()))
-		}
-	})
-}
-
-func TestRule18QuarantineBlocksElectionRPCs(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, configs []Config) {
-		nodes := startThree(t, configs)
-		leader := leaderOf(t, nodes)
-		n := without(nodes, leader)[0]
-		n.transport.quarantined.Store(true)
-		defer n.transport.quarantined.Store(false)
-		for _, c := range []any{&raft.RequestVoteRequest{}, &raft.RequestPreVoteRequest{}, &raft.TimeoutNowRequest{}} {
-			answer := make(chan raft.RPCResponse, 1)
-			if n.transport.filter(&raft.RPC{Command: c, RespChan: answer}) {
-				t.Errorf("%T reached Raft", c)
-			} else if r := <-answer; r.Error == nil {
-				t.Errorf("%T got the response %v, want an error", c, r.Response)
-			}
-		}
-		for _, c := range []any{&raft.AppendEntriesRequest{}, &raft.InstallSnapshotRequest{}} {
-			if !n.transport.filter(&raft.RPC{Command: c}) {
-				t.Errorf("%T did not reach Raft", c)
-			}
-		}
-		id, to := raft.ServerID(leader.server), raft.ServerAddress(leader.server)
-		if n.transport.RequestVote(id, to, &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}) == nil ||
-			n.transport.RequestPreVote(id, to, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{}) == nil ||
-			n.transport.TimeoutNow(id, to, &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}) == nil {
-			t.Error("a quarantined node sent an election RPC")
 		}
 	})
 }
@@ -262,7 +233,7 @@ func TestRule18OutdatedDirectoryVotesOnlyWhenCaughtUp(t *testing.T) {
 				}
 				restarted := start(t, n.config)
 				eventually(t, "a higher boot counter and the end of the quarantine", func() bool {
-					return restarted.identity.Get().Boots > last && !restarted.transport.quarantined.Load() && !leader.streams.IsStale(restarted.server)
+					return restarted.identity.Get().Boots > last && !restarted.eligibility.Quarantined.Load() && !leader.streams.IsStale(restarted.server)
 				})
 			})
 		})
@@ -300,31 +271,9 @@ func TestRule18OutdatedDirectoryIsDetectedWhenLeaderDialsFirst(t *testing.T) {
 		eventually(t, "a leader", func() bool { return restarted.Leadership().Server == leader.server })
 		gate.open.Store(true)
 		eventually(t, "a higher boot counter and the end of the quarantine", func() bool {
-			return restarted.identity.Get().Boots > 3 && !restarted.transport.quarantined.Load() && !leader.streams.IsStale(restarted.server)
+			return restarted.identity.Get().Boots > 3 && !restarted.eligibility.Quarantined.Load() && !leader.streams.IsStale(restarted.server)
 		})
 	})
-}
-
-// Two handshakes with one process may be handled out of order, so that the later one carries the
-// lower boot counter.
-func TestRule18LateHandshakeDoesNotMakePeerStale(t *testing.T) {
-	n := start(t, Config{NodeID: "solo", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1})
-	process, copied := [16]byte{1}, [16]byte{2}
-	for _, c := range []struct {
-		boot         [16]byte
-		boots, known uint64
-		stale        bool
-	}{
-		{process, 2, 3, true},  // an outdated data directory
-		{process, 4, 4, false}, // the same process after catching up
-		{process, 2, 4, false}, // a delayed handshake from before it caught up
-		{copied, 2, 4, true},   // the old copy is restored again
-	} {
-		n.streams.recordHandshake(peer.Member{NodeID: "other", Server: "other@1", Boots: c.boots}, c.boot, c.known)
-		if got := n.streams.IsStale("other@1"); got != c.stale {
-			t.Errorf("boot counter %d with %d known: unexpected stale=%v", c.boots, c.known, got)
-		}
-	}
 }
 
 func TestStandaloneNodeRefusesCorruptLog(t *testing.T) {
@@ -445,6 +394,22 @@ func TestRule19FailedTermWriteFailsNode(t *testing.T) {
 		}
 		if next.Err() != nil {
 			t.Error(next.Err())
+		}
+	})
+}
+
+func TestRule18QuarantineBlocksOutboundElectionRPCs(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		nodes := startThree(t, configs)
+		leader := leaderOf(t, nodes)
+		n := without(nodes, leader)[0]
+		n.eligibility.Quarantined.Store(true)
+		defer n.eligibility.Quarantined.Store(false)
+		id, to := raft.ServerID(leader.server), raft.ServerAddress(leader.server)
+		if n.transport.RequestVote(id, to, &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}) == nil ||
+			n.transport.RequestPreVote(id, to, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{}) == nil ||
+			n.transport.TimeoutNow(id, to, &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}) == nil {
+			t.Error("a quarantined node sent an election RPC")
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/transport"
 )
 
 // A node that loses its data directory at every start, such as a container without a volume, is a
@@ -45,7 +46,7 @@ func TestFullAddressBookAdmitsNewServer(t *testing.T) {
 	for _, n := range nodes {
 		eventually(t, "the node to know all boot IDs", func() bool { return len(n.Boots()) == 3 })
 		for i := range peer.MaxServers {
-			n.streams.recordHandshake(peer.Member{NodeID: "lost", Server: fmt.Sprintf("lost@%d", i), Raft: "127.0.0.1:1", Boots: 1}, [16]byte{1}, 1)
+			n.book.Learn(peer.Member{NodeID: "lost", Server: fmt.Sprintf("lost@%d", i), Raft: "127.0.0.1:1", Boots: 1})
 		}
 	}
 	fourth := start(t, joining(t, "n4", configs[0]))
@@ -85,7 +86,7 @@ func TestIdleConnectionsDoNotBlockPeers(t *testing.T) {
 	nodes := startThree(t, threeConfigs(t))
 	leaderOf(t, nodes)
 	eventually(t, "a node to get through", func() bool { // succeeds at once unless the machine is busy
-		for range 2 * maxUnknown {
+		for range 2 * transport.MaxHandshakes {
 			c, err := net.Dial("tcp", nodes[0].static.Raft)
 			if err != nil {
 				t.Fatal(err)

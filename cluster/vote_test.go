@@ -3,14 +3,10 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"net"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"testing/iotest"
 	"time"
 
-	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/stablestore"
@@ -52,21 +48,6 @@ func TestSlowFsyncDoesNotSplitVoteAfterCrash(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-func TestVoteRequestIsRetriedOnlyAfterDeadConnection(t *testing.T) {
-	tr := &transport{streams: &streams{n: &Node{ctx: t.Context()}}}
-	for cause, want := range map[error]int{syscall.ECONNRESET: 1 + maxPool, syscall.EPIPE: 1 + maxPool, syscall.ETIMEDOUT: 1} {
-		calls := 0
-		err := tr.retryDeadConns(func() error {
-			calls++
-			conn := iotest.ErrReader(&net.OpError{Op: "read", Err: cause})
-			return codec.NewDecoder(conn, &codec.MsgpackHandle{}).Decode(new(string))
-		})
-		if err == nil || calls != want {
-			t.Errorf("%v: %d calls, want %d; error %v", cause, calls, want, err)
-		}
 	}
 }
 

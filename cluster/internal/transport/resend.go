@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"io"
@@ -17,15 +17,14 @@ import (
 // trimAppend removes from an append the entries that this node has applied and compacted. It also
 // caps the commit index at the end of the append (Raft paper, figure 2), because the local log may
 // diverge after that point.
-func (t *transport) trimAppend(r *raft.AppendEntriesRequest) {
-	n := t.streams.n
+func (t *Transport) trimAppend(r *raft.AppendEntriesRequest) {
 	end := r.PrevLogEntry
 	if len(r.Entries) > 0 {
 		end = r.Entries[len(r.Entries)-1].Index
 	}
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, end)
-	applied := n.raft.AppliedIndex()
-	first, err := n.stores.FirstIndex()
+	applied := t.opt.Raft().AppliedIndex()
+	first, err := t.opt.Log.FirstIndex()
 	if err != nil || end == 0 || first > 0 && (first <= r.PrevLogEntry || r.PrevLogEntry > applied) {
 		return
 	}
@@ -34,10 +33,10 @@ func (t *transport) trimAppend(r *raft.AppendEntriesRequest) {
 		r.PrevLogTerm = 0
 		return
 	}
-	counted := n.raft.LastIndex()
-	missing := first == 0 && counted > applied
-	if n.stores.SetMissingTail(missing); missing {
-		n.log.Warn("log entries are missing; the leader will resend them", "after", applied, "up_to", counted)
+	cachedLast := t.opt.Raft().LastIndex()
+	missing := first == 0 && cachedLast > applied
+	if t.opt.Log.SetMissingTail(missing); missing {
+		t.streams.opt.Logger.Warn("log entries are missing; the leader will resend them", "after", applied, "up_to", cachedLast)
 	}
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0
 	for len(r.Entries) > 0 && r.Entries[0].Index <= applied {
@@ -47,13 +46,12 @@ func (t *transport) trimAppend(r *raft.AppendEntriesRequest) {
 
 // skipInstall acknowledges and discards a snapshot whose entries this node already has, so that the
 // leader continues after it. It returns false if Raft should install the snapshot.
-func (t *transport) skipInstall(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool {
-	n := t.streams.n
-	if !t.waitIdle() || n.raft.CurrentTerm() > r.Term || !n.hasEntry(r.LastLogIndex, r.LastLogTerm) {
+func (t *Transport) skipInstall(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool {
+	if !t.waitIdle() || t.opt.Raft().CurrentTerm() > r.Term || !t.hasEntry(r.LastLogIndex, r.LastLogTerm) {
 		return false
 	}
 	data, answer := rpc.Reader, *rpc
-	return n.spawn(func() {
+	return t.streams.opt.Spawn(func() {
 		_, err := io.Copy(io.Discard, data)
 		answer.Respond(&raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: err == nil}, err)
 	})
@@ -61,17 +59,17 @@ func (t *transport) skipInstall(rpc *raft.RPC, r *raft.InstallSnapshotRequest) b
 
 // hasEntry reports whether an entry, and therefore every earlier one, is applied or durably stored
 // in the local log.
-func (n *Node) hasEntry(index, term uint64) bool {
-	if index <= n.raft.AppliedIndex() {
+func (t *Transport) hasEntry(index, term uint64) bool {
+	if index <= t.opt.Raft().AppliedIndex() {
 		return true
 	}
-	return n.stores.HasDurableEntry(index, term)
+	return t.opt.Log.HasDurableEntry(index, term)
 }
 
 // waitIdle returns true once Raft has finished the RPCs passed to it earlier, such as an append
 // waiting for a slow disk. It returns false if the node closes first.
-func (t *transport) waitIdle() bool {
-	done := t.streams.n.ctx.Done()
+func (t *Transport) waitIdle() bool {
+	done := t.streams.ctx.Done()
 	answer := make(chan raft.RPCResponse, 1)
 	// Raft rejects an append of term 0 immediately and without side effects.
 	noop := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}

@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"context"
@@ -6,10 +6,6 @@ import (
 	"sync"
 	"time"
 )
-
-// MinSnapshotRate is the lowest nonzero Config.SnapshotRate, in bytes per second. Several followers
-// may share the rate, and Raft allows a transfer only 5 s per 256 KiB.
-const MinSnapshotRate = 1 << 20
 
 // readsPerSecond splits one second's budget into small reads, which keeps each wait short.
 const readsPerSecond = 16

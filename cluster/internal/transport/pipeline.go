@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"sync/atomic"
@@ -10,7 +10,7 @@ import (
 // after the first unsuccessful one, while its sender may be waiting for a slot that only reading a
 // response frees. The sender would never notice the failure, and the follower would get heartbeats
 // but no entries for the rest of the term.
-func (t *transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
+func (t *Transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
 	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, to)
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"bufio"
@@ -33,7 +33,7 @@ const (
 // receive serves a peer's Raft RPCs, one at a time, until the connection or the node closes. It
 // replaces the server side of raft.NetworkTransport, which grows each entry in 256 KiB steps and so
 // allocates 2.5 MiB for a 1 MiB entry.
-func (t *transport) receive(c net.Conn) {
+func (t *Transport) receive(c net.Conn) {
 	defer func() { _ = c.Close() }()
 	format := &codec.MsgpackHandle{}
 	format.MaxInitLen = maxPrealloc
@@ -45,7 +45,7 @@ func (t *transport) receive(c net.Conn) {
 			err = errors.Join(encoder.Encode(errorText(answer.Error)), encoder.Encode(answer.Response), out.Flush())
 		}
 		if err != nil {
-			t.streams.n.log.Debug("inbound Raft connection closed", "remote", c.RemoteAddr(), "error", err)
+			t.streams.opt.Logger.Debug("inbound Raft connection closed", "remote", c.RemoteAddr(), "error", err)
 			return
 		}
 	}
@@ -59,7 +59,7 @@ func errorText(err error) string {
 }
 
 // serveRPC reads one RPC and returns Raft's response.
-func (t *transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPCResponse, error) {
+func (t *Transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPCResponse, error) {
 	kind, err := in.ReadByte()
 	if err != nil {
 		return raft.RPCResponse{}, err
@@ -86,21 +86,29 @@ func (t *transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPC
 	if install, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
 		rpc.Reader = io.LimitReader(in, install.Size)
 	}
-	ended := t.streams.n.ctx.Done()
-	if heartbeat := t.heartbeat.Load(); heartbeat != nil && isHeartbeat(rpc.Command) {
-		(*heartbeat)(rpc)
-	} else {
-		select {
-		case t.incoming <- rpc:
-		case <-ended:
-			return raft.RPCResponse{}, raft.ErrTransportShutdown
-		}
+	if err := t.Deliver(rpc); err != nil {
+		return raft.RPCResponse{}, err
 	}
 	select {
 	case r := <-answer:
 		return r, nil
-	case <-ended:
+	case <-t.streams.ctx.Done():
 		return raft.RPCResponse{}, raft.ErrTransportShutdown
+	}
+}
+
+// Deliver passes an inbound RPC to the heartbeat fast path or queues it for Run. The response
+// arrives on rpc.RespChan. Deliver fails only if the node is closing.
+func (t *Transport) Deliver(rpc raft.RPC) error {
+	if heartbeat := t.heartbeat.Load(); heartbeat != nil && isHeartbeat(rpc.Command) {
+		(*heartbeat)(rpc)
+		return nil
+	}
+	select {
+	case t.incoming <- rpc:
+		return nil
+	case <-t.streams.ctx.Done():
+		return raft.ErrTransportShutdown
 	}
 }
 

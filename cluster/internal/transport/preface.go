@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"bytes"
@@ -26,11 +26,15 @@ const (
 	maxPreface       = 4096 // maximum encoded size of hello or welcome, in bytes
 )
 
+// Kind identifies the purpose of a stream. Kinds from 16 on belong to the application, and are
+// accepted only from cluster members.
+type Kind uint8
+
 // Stream kinds reserved for the cluster's own use.
 const (
-	streamRaft    StreamKind = 1 // hashicorp/raft RPCs
-	streamRequest StreamKind = 2 // one request and its reply
-	firstAppKind  StreamKind = 16
+	KindRaft     Kind = 1 // hashicorp/raft RPCs
+	KindRequest  Kind = 2 // one request and its reply
+	firstAppKind Kind = 16
 )
 
 const (
@@ -38,6 +42,7 @@ const (
 	statusRefused = 1
 )
 
+// hello is the body of the dialer's preface.
 type hello struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
@@ -46,6 +51,7 @@ type hello struct {
 	Boot     [16]byte
 }
 
+// welcome is the body of the listener's answer.
 type welcome struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
@@ -59,7 +65,7 @@ var errPreface = errors.New("not a connection from a Warren node")
 
 // ReadCaller reads a connection's preface and returns the dialer's node ID and, even on error, all
 // bytes consumed.
-func Caller(r io.Reader) (nodeID string, read []byte, err error) {
+func ReadCaller(r io.Reader) (nodeID string, read []byte, err error) {
 	var b bytes.Buffer
 	var h hello
 	_, err = readPreface(io.TeeReader(r, &b), &h)

@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"context"
@@ -10,12 +10,14 @@ import (
 // stallTimeout is how long a transfer between nodes may make no progress (rule 20).
 const stallTimeout = 5 * time.Second
 
-// TCP is the Network that production nodes use.
-type tcp struct{}
+// TCP is the network that production nodes use.
+type TCP struct{}
 
-func (tcp) Listen(address string) (net.Listener, error) { return net.Listen("tcp", address) }
+// Listen opens a TCP listener.
+func (TCP) Listen(address string) (net.Listener, error) { return net.Listen("tcp", address) }
 
-func (tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
+// Dial opens a TCP connection with keep-alive probes.
+func (TCP) Dial(ctx context.Context, address string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}}
 	return d.DialContext(ctx, "tcp", address)
 }

@@ -1,0 +1,127 @@
+package transport
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+var (
+	errQuarantined = errors.New("this node is quarantined and does not take part in elections")
+	errIncomplete  = errors.New("this node has missing messages and cannot run for election")
+	errStalePeer   = errors.New("a peer with an outdated data directory cannot take part in elections")
+)
+
+// Eligibility holds the conditions that restrict a node's part in elections. The node sets them,
+// and the transport enforces them. The zero value imposes no restriction.
+type Eligibility struct {
+	// Quarantined means that the node has lost log entries or its vote. It neither votes nor runs
+	// for election (rule 18).
+	Quarantined atomic.Bool
+	// Incomplete means that the log is intact but the state lacks messages. The node votes, but
+	// runs for election only if Leaderless is set.
+	Incomplete atomic.Bool
+	// Leaderless means that there has been no leader for a while, so the other nodes may need this
+	// node's log.
+	Leaderless atomic.Bool
+}
+
+// CheckLead returns an error if the node may not run for election.
+func (e *Eligibility) CheckLead() error {
+	if e.Quarantined.Load() {
+		return errQuarantined
+	}
+	if e.Incomplete.Load() && !e.Leaderless.Load() {
+		return errIncomplete
+	}
+	return nil
+}
+
+// checkVote returns an error if this node and the server may not exchange votes.
+func (t *Transport) checkVote(server string) error {
+	if t.opt.Eligibility.Quarantined.Load() {
+		return errQuarantined
+	}
+	if t.streams.IsStale(server) {
+		return errStalePeer
+	}
+	return nil
+}
+
+// RequestVote sends a vote request, unless either node is excluded from elections.
+func (t *Transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if err := cmp.Or(t.opt.Eligibility.CheckLead(), t.checkVote(string(id))); err != nil {
+		return err
+	}
+	if err := t.retryDeadConns(func() error { return t.NetworkTransport.RequestVote(id, to, args, resp) }); err != nil {
+		return err
+	}
+	// Check again: the handshake may have revealed an outdated data directory.
+	return t.checkVote(string(id))
+}
+
+// RequestPreVote sends a pre-vote request, unless either node is excluded from elections.
+func (t *Transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if err := cmp.Or(t.opt.Eligibility.CheckLead(), t.checkVote(string(id))); err != nil {
+		return err
+	}
+	if err := t.retryDeadConns(func() error { return t.NetworkTransport.RequestPreVote(id, to, args, resp) }); err != nil {
+		return err
+	}
+	return t.checkVote(string(id))
+}
+
+// retryDeadConns repeats an RPC that failed on a dead pooled connection. Raft's transport keeps
+// pooled connections after the peer's process has exited, and each would otherwise cost one
+// election.
+func (t *Transport) retryDeadConns(call func() error) error {
+	for retries := maxPool; ; retries-- {
+		err := call()
+		if !isDeadConnection(err) || retries == 0 || t.streams.ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// isDeadConnection reports whether a call failed because the peer had closed the connection.
+func isDeadConnection(err error) bool {
+	var codecError interface{ Cause() error } // go-msgpack's errors have no Unwrap
+	if errors.As(err, &codecError) {
+		return isDeadConnection(codecError.Cause())
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || isConnReset(err)
+}
+
+// TimeoutNow asks a follower to take over leadership, unless either node is excluded from
+// elections.
+func (t *Transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	if err := t.checkVote(string(id)); err != nil {
+		return err
+	}
+	// Probe first. Raft accepts no entries until this call returns, and Dial would keep retrying a server that has just crashed.
+	if err := t.streams.Probe(string(to)); err != nil {
+		return err
+	}
+	return t.NetworkTransport.TimeoutNow(id, to, args, resp)
+}
+
+// StartElection makes this node a candidate immediately. The caller must have checked the
+// conditions of rule 21, because Raft's TimeoutNow handler checks nothing.
+func (t *Transport) StartElection(done <-chan struct{}) {
+	if t.opt.Eligibility.CheckLead() != nil {
+		return
+	}
+	answer := make(chan raft.RPCResponse, 1)
+	select {
+	case t.local <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: answer}:
+	case <-done:
+		return
+	}
+	select {
+	case <-answer:
+	case <-done:
+	}
+}

@@ -1,0 +1,187 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
+)
+
+// serveConn performs the handshake of an inbound connection and passes it to its handler.
+func (s *Streams) serveConn(c net.Conn) {
+	release := sync.OnceFunc(func() { <-s.handshakes })
+	defer release()
+	if !s.track(c) {
+		_ = c.Close()
+		return
+	}
+	refuse := func() { s.untrack(c); _ = c.Close() }
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+	var h hello
+	tag, err := readPreface(c, &h)
+	s.awaitingPreface.Remove(c)
+	if err != nil {
+		if errors.Is(err, errPreface) {
+			s.invalidLog.Warn(s.opt.Logger, "refused an invalid connection to the Raft port", "remote", c.RemoteAddr(), "error", err)
+		}
+		refuse()
+		return
+	}
+	kind, from := Kind(tag), h.From.Member()
+	w := welcome{From: peer.ToWire(s.opt.Membership.Self()), Boot: s.opt.BootID}
+	handler, reason := s.admit(kind, from, h)
+	if reason == "" {
+		if w.Known, err = s.opt.Identity.ObserveBoot(from.Server, from.Boots, h.Boot); err != nil {
+			reason = "the accepting node cannot write to its data directory"
+		}
+	}
+	if reason != "" {
+		s.logRefusal(c, from, reason)
+		w.Reason = reason
+		_ = writePreface(c, statusRefused, &w)
+		refuse()
+		return
+	}
+	s.recordHandshake(from, h.Boot, w.Known)
+	w.From = peer.ToWire(s.opt.Membership.Self()) // includes the cluster ID if it was just adopted
+	if err := writePreface(c, statusOK, &w); err != nil {
+		refuse()
+		return
+	}
+	_ = c.SetDeadline(time.Time{})
+	release()
+	if kind != KindRaft {
+		defer s.untrack(c)
+		handler(from, c)
+		return
+	}
+	s.mu.Lock()
+	s.inbound[from.Server]++
+	s.mu.Unlock()
+	s.serveRaft(&progressConn{Conn: c, incoming: true, onClose: func() { s.untrack(c); s.inboundClosed(from.Server) }})
+}
+
+// admit returns the handler for an inbound connection, or a nonempty reason to refuse it. The
+// reason is logged on both nodes. The handler is nil for KindRaft.
+func (s *Streams) admit(kind Kind, from peer.Member, h hello) (handler Handler, reason string) {
+	if h.To != s.server && peer.NodeID(h.To) == peer.NodeID(s.server) && !s.opt.Membership.IsEmpty() {
+		return nil, fmt.Sprintf("the cluster knows this node by a different data directory (expected server %s, found "+
+			"%s): start it with that directory, or with an empty one to rejoin as a new member", h.To, s.server)
+	}
+	if h.To != s.server {
+		return nil, fmt.Sprintf("the dialing node expected server %s but reached %s", h.To, s.server)
+	}
+	if from.ClusterID == "" {
+		return nil, "the dialing node belongs to no cluster yet"
+	}
+	adopted, belongs, err := s.opt.Identity.AdoptCluster(from.ClusterID)
+	if err != nil {
+		return nil, "the accepting node cannot write to its data directory"
+	}
+	if !belongs {
+		return nil, fmt.Sprintf("the dialing node belongs to cluster %s and the accepting node to cluster %s; clusters never merge", from.ClusterID, s.opt.Identity.Get().ClusterID)
+	}
+	if err := s.opt.Membership.CheckPeer(from); err != nil {
+		return nil, err.Error()
+	}
+	if adopted {
+		s.opt.Logger.Info("joined the cluster", "cluster", from.ClusterID, "through", from.NodeID)
+		s.opt.Membership.Joined()
+	}
+	if kind == KindRaft {
+		return nil, ""
+	}
+	s.mu.Lock()
+	handler = s.handlers[kind]
+	s.mu.Unlock()
+	if handler == nil {
+		return nil, fmt.Sprintf("unsupported stream kind %d", kind)
+	}
+	if kind >= firstAppKind && !s.opt.Membership.IsMember(from.Server) {
+		return nil, "the dialing node is not a member of this cluster"
+	}
+	return handler, ""
+}
+
+// logRefusal logs a refused connection. It logs a repeated reason only once per refusalLogInterval,
+// because refused nodes retry immediately.
+func (s *Streams) logRefusal(c net.Conn, from peer.Member, reason string) {
+	s.mu.Lock()
+	quiet := time.Since(s.refusedAt) < refusalLogInterval && s.refusedReason == reason
+	if !quiet {
+		s.refusedAt, s.refusedReason = time.Now(), reason
+	}
+	s.mu.Unlock()
+	if !quiet {
+		s.opt.Logger.Warn("refused a connection with another node", "peer", from.NodeID, "remote", c.RemoteAddr(), "reason", reason)
+	}
+}
+
+// Open dials a server once and performs the handshake. If the server rejects the handshake, the
+// error wraps a *RefusedError.
+func (s *Streams) Open(ctx context.Context, server string, kind Kind) (net.Conn, error) {
+	m, ok := s.opt.Book.Lookup(server)
+	if !ok || m.Raft == "" {
+		return nil, fmt.Errorf("no known address for server %s", server)
+	}
+	c, err := s.opt.Network.Dial(ctx, m.Raft)
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
+	self := s.opt.Membership.Self()
+	w, err := s.handshake(c, server, kind, self)
+	if err == nil && !stop() {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		stop()
+		_ = c.Close()
+		return nil, fmt.Errorf("connect to %s at %s: %w", server, m.Raft, err)
+	}
+	known, err := s.opt.Identity.ObserveBoot(server, w.From.Boots, w.Boot)
+	if err != nil {
+		_ = c.Close()
+		return nil, err
+	}
+	s.recordHandshake(w.From.Member(), w.Boot, known)
+	s.mu.Lock()
+	s.announced[server] = self.Boots // bounded by the address book, which contains server
+	s.mu.Unlock()
+	if w.Known > s.opt.Identity.Get().Boots {
+		s.opt.Membership.Outdated(w.Known, w.From.NodeID)
+	}
+	return c, nil
+}
+
+func (s *Streams) handshake(c net.Conn, server string, kind Kind, self peer.Member) (w welcome, err error) {
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+	if err := writePreface(c, byte(kind), &hello{From: peer.ToWire(self), To: server, Boot: s.opt.BootID}); err != nil {
+		return w, err
+	}
+	status, err := readPreface(c, &w)
+	if err != nil {
+		return w, err
+	}
+	if status != statusOK {
+		return w, &RefusedError{Server: server, Reason: w.Reason}
+	}
+	if w.From.ClusterID != s.opt.Identity.Get().ClusterID {
+		return w, &RefusedError{Server: server, Reason: "the accepting node belongs to cluster " + w.From.ClusterID}
+	}
+	// Not a RefusedError: Dial keeps trying, and reaches the peer as soon as it is upgraded.
+	if err := s.opt.Membership.CheckPeer(w.From.Member()); err != nil {
+		s.logRefusal(c, w.From.Member(), err.Error())
+		return w, err
+	}
+	return w, c.SetDeadline(time.Time{})
+}
+
+// RefusedError reports that a peer rejected the handshake.
+type RefusedError struct{ Server, Reason string }
+
+func (e *RefusedError) Error() string { return e.Server + " refused: " + e.Reason }

@@ -1,0 +1,281 @@
+package transport
+
+import (
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/logadapter"
+)
+
+// rpcTimeout bounds a Raft RPC. A snapshot install gets this much time per 256 KiB.
+const rpcTimeout = 5 * time.Second
+
+// maxPool is the number of idle connections that Raft's transport keeps to each server.
+const maxPool = 3
+
+// RaftState is the part of *raft.Raft that the transport uses.
+type RaftState interface {
+	State() raft.RaftState
+	CurrentTerm() uint64
+	AppliedIndex() uint64
+	LastIndex() uint64
+	Barrier(timeout time.Duration) raft.Future
+}
+
+// Log is the part of *storage.Stores that the transport uses.
+type Log interface {
+	FirstIndex() (uint64, error)
+	Synced(index uint64) uint64
+	HasDurableEntry(index, term uint64) bool
+	SetMissingTail(missing bool)
+}
+
+// Options configures New.
+type Options struct {
+	// Raft returns the Raft instance, which is created after its transport. It may return nil until
+	// Streams.Serve and Run are called.
+	Raft         func() RaftState
+	Log          Log
+	Eligibility  *Eligibility
+	SnapshotRate int64 // bytes per second for all snapshot transfers together; 0 for no limit
+}
+
+// Transport wraps Raft's network transport. It keeps a quarantined node out of elections (rule 18),
+// records follower contact for the leader lease (rule 10), tracks the commit index that leaders
+// report, and lets the node start an election on demand (rule 21).
+type Transport struct {
+	*raft.NetworkTransport // sends outbound RPCs
+
+	opt     Options
+	streams *Streams
+
+	heartbeat atomic.Pointer[func(raft.RPC)] // the heartbeat fast path
+	incoming  chan raft.RPC                  // RPCs from peers, before filtering
+	local     chan raft.RPC                  // TimeoutNow requests from StartElection
+	rpcs      chan raft.RPC                  // read by Raft
+
+	leaderCommit atomic.Uint64 // see LeaderCommit
+	leaderTerm   atomic.Uint64 // highest term of an append or install since startup; 0 if none
+	rate         rateLimiter   // for outbound snapshots
+	retention    retentionLeases
+
+	mu       sync.Mutex // guards contacts
+	contacts map[raft.ServerID]contact
+}
+
+// New returns a Raft transport over s, and makes it the server for the inbound Raft streams of s.
+func New(s *Streams, opt Options) *Transport {
+	t := &Transport{
+		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream: s, MaxPool: maxPool, MaxRPCsInFlight: 2, Timeout: rpcTimeout,
+			Logger: logadapter.Raft(s.opt.Logger),
+		}),
+		opt:      opt,
+		streams:  s,
+		incoming: make(chan raft.RPC),
+		local:    make(chan raft.RPC),
+		rpcs:     make(chan raft.RPC),
+		rate:     rateLimiter{bytesPerSecond: opt.SnapshotRate},
+		contacts: map[raft.ServerID]contact{},
+	}
+	s.serveRaft = t.receive
+	return t
+}
+
+// contact records the latest RPC that a follower answered: its term, when it was sent, and the
+// follower's last log index.
+type contact struct {
+	term uint64
+	sent time.Time
+	last uint64
+}
+
+var (
+	_ raft.Transport   = (*Transport)(nil)
+	_ raft.WithPreVote = (*Transport)(nil)
+	_ raft.WithClose   = (*Transport)(nil)
+)
+
+// Consumer returns the channel from which Raft receives inbound RPCs.
+func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
+
+// Run filters inbound RPCs and forwards them to Raft until done is closed.
+func (t *Transport) Run(done <-chan struct{}) {
+	for {
+		var rpc raft.RPC
+		select {
+		case rpc = <-t.incoming:
+			if !t.filter(&rpc) {
+				continue
+			}
+		case rpc = <-t.local:
+		case <-done:
+			return
+		}
+		select {
+		case t.rpcs <- rpc:
+		case <-done:
+			return
+		}
+		if _, install := rpc.Command.(*raft.InstallSnapshotRequest); install {
+			t.waitIdle() // filter the next RPC against the log as it is after the install
+		}
+	}
+}
+
+// SetHeartbeatHandler registers Raft's fast path, which answers heartbeats while Raft's main
+// goroutine is busy. Only heartbeats of the current term on a follower take that path. A heartbeat
+// of a new term would depose a leader in the middle of an append, and its entries would be stamped
+// with the next leader's term (hashicorp/raft issue 695).
+func (t *Transport) SetHeartbeatHandler(answer func(raft.RPC)) {
+	heartbeat := t.guardFastPath(answer)
+	t.heartbeat.Store(&heartbeat)
+}
+
+func (t *Transport) guardFastPath(answer func(raft.RPC)) func(raft.RPC) {
+	return func(rpc raft.RPC) {
+		heartbeat, ok := rpc.Command.(*raft.AppendEntriesRequest)
+		if r := t.opt.Raft(); ok && r != nil && r.State() == raft.Follower && r.CurrentTerm() == heartbeat.Term {
+			answer(rpc)
+			return
+		}
+		select {
+		case t.rpcs <- rpc:
+		case <-t.streams.ctx.Done():
+			rpc.Respond(nil, raft.ErrRaftShutdown)
+		}
+	}
+}
+
+// filter reports whether an inbound RPC should reach Raft. If not, filter takes care of the
+// response.
+func (t *Transport) filter(rpc *raft.RPC) bool {
+	switch r := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		t.observeLeader(r.Term, r.LeaderCommitIndex)
+		t.trimAppend(r)
+	case *raft.InstallSnapshotRequest:
+		t.observeLeader(r.Term, r.LastLogIndex)
+		if t.skipInstall(rpc, r) {
+			return false
+		}
+	case *raft.RequestVoteRequest:
+		if err := t.checkVote(string(r.ID)); err != nil {
+			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
+			return false
+		}
+	case *raft.RequestPreVoteRequest:
+		if err := t.checkVote(string(r.ID)); err != nil {
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
+			return false
+		}
+	case *raft.TimeoutNowRequest:
+		if err := t.opt.Eligibility.CheckLead(); err != nil {
+			rpc.Respond(&raft.TimeoutNowResponse{}, err)
+			return false
+		}
+	}
+	return true
+}
+
+// observeLeader raises the highest term and commit index seen from a leader.
+func (t *Transport) observeLeader(term, commit uint64) {
+	for old := t.leaderTerm.Load(); term > old && !t.leaderTerm.CompareAndSwap(old, term); old = t.leaderTerm.Load() {
+	}
+	for old := t.leaderCommit.Load(); commit > old && !t.leaderCommit.CompareAndSwap(old, commit); old = t.leaderCommit.Load() {
+	}
+}
+
+// AppendEntries sends an append and records the contact with the follower. Pipelined appends bypass
+// this method, but heartbeats use it, which is enough for the lease.
+func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	sent := time.Now()
+	if err := t.prepareAppend(args); err != nil {
+		return err
+	}
+	if err := t.NetworkTransport.AppendEntries(id, to, args, resp); err != nil {
+		return err
+	}
+	t.retention.recordProgress(id, resp.LastLog)
+	if resp.Term <= args.Term {
+		t.mu.Lock()
+		if c := t.contacts[id]; args.Term > c.term || args.Term == c.term && sent.After(c.sent) {
+			t.contacts[id] = contact{args.Term, sent, resp.LastLog}
+		}
+		t.mu.Unlock()
+	}
+	return nil
+}
+
+// checkReplicate returns an error if this node must not send anything to its followers. A
+// quarantined leader goes silent, so its lease expires and the others elect the node with the best
+// log. A leadership transfer would first replicate this node's incomplete log. A sole voter keeps
+// leading, because no other node can.
+func (t *Transport) checkReplicate() error {
+	if t.opt.Eligibility.Quarantined.Load() && t.streams.opt.Membership.VoterCount() > 1 {
+		return errQuarantined
+	}
+	return nil
+}
+
+// prepareAppend runs before every outbound append. It caps the commit index at the last locally
+// fsynced entry, because a leader replicates entries before its own fsync has finished.
+func (t *Transport) prepareAppend(args *raft.AppendEntriesRequest) error {
+	args.LeaderCommitIndex = t.opt.Log.Synced(args.LeaderCommitIndex)
+	return t.checkReplicate()
+}
+
+// InstallSnapshot sends a snapshot at the configured rate. Raft calls it on the follower's own
+// goroutine, so heartbeats and other followers are not delayed.
+func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if err := t.checkReplicate(); err != nil {
+		return err
+	}
+	began := time.Now()
+	err := t.NetworkTransport.InstallSnapshot(id, to, args, resp, t.rate.reader(t.streams.ctx, data))
+	if err == nil && resp.Success {
+		// Append an entry after the snapshot, so that the follower detects and replaces any conflicting entries it still has.
+		t.opt.Raft().Barrier(0)
+	}
+	if s, ok := data.(leaser); ok && err == nil && resp.Success {
+		t.retention.add(id, args.Term, time.Since(began), s.Lease())
+	}
+	return err
+}
+
+// Contacted reports whether a server answered an RPC of the given term that was sent at or after
+// since.
+func (t *Transport) Contacted(id raft.ServerID, term uint64, since time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.contacts[id]
+	return c.term == term && !c.sent.Before(since)
+}
+
+// LastContact returns when the latest RPC that a server answered was sent, or the zero time.
+func (t *Transport) LastContact(id raft.ServerID) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.contacts[id].sent
+}
+
+// LeaderCommit returns the highest commit index that a leader has reported since startup.
+func (t *Transport) LeaderCommit() uint64 { return t.leaderCommit.Load() }
+
+// SawLeader reports whether a leader has sent entries or a snapshot since startup.
+func (t *Transport) SawLeader() bool { return t.leaderTerm.Load() > 0 }
+
+// ExpireLeases releases the log retained for followers that were sent a snapshot and no longer need
+// it. term is the current term, and newest the last index of the newest snapshot.
+func (t *Transport) ExpireLeases(term, newest uint64) { t.retention.expire(term, newest) }
+
+// FollowerLastIndex returns the last log index that a follower reported at the latest contact.
+func (t *Transport) FollowerLastIndex(id raft.ServerID) uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.contacts[id].last
+}
