@@ -3,8 +3,10 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,28 +15,43 @@ import (
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
-// joinPeers returns the join list without this node's own gossip addresses.
-func (n *Node) joinPeers() []string {
-	return slices.DeleteFunc(slices.Clone(n.config.Join), func(a string) bool {
-		return a == "" || a == n.static.Gossip || a == n.config.GossipAddr || a == n.config.GossipAdvertise
-	})
+// bootstrapper forms a new cluster once the expected nodes are present (rule 23). After Open, only
+// the membership loop uses it.
+type bootstrapper struct {
+	log            *slog.Logger
+	duplicateIDLog *ratelog.Limiter
+	server         string   // this node's server ID
+	expect         int      // Config.BootstrapExpect
+	join           []string // Config.Join
+	joinPeers      int      // number of addresses in join that are not this node's
+	identity       *peer.Identity
+	book           *peer.AddressBook
+	raft           *raft.Raft
+	empty          *atomic.Bool // the node has no Raft state; cleared by a bootstrap
+	onBootstrap    func()
+
+	present        []string  // the servers at the last call of isSettled
+	presentSince   time.Time // when that list last changed
+	duplicateSince time.Time // when a duplicate node ID appeared; zero if there is none
+	logged         string    // the node IDs that logWaiting last saw
 }
 
 // maybeBootstrap forms the cluster if all expected nodes are present, none belongs to a cluster,
 // and this node has the smallest ID (rule 23). The initial voters are persisted first, so a crash
 // during the bootstrap leads to the same cluster after the restart.
-func (n *Node) maybeBootstrap() error {
-	v := n.identity.Get()
+func (b *bootstrapper) maybeBootstrap() error {
+	v := b.identity.Get()
 	if v.Quarantined != "" {
-		// A quarantined node must fetch the state from its peers. If it was the only initial voter, it would otherwise lead with an empty state.
+		// A quarantined node must fetch the state from its peers. If it was the only initial voter,
+		// it would otherwise lead with an empty state.
 		return nil
 	}
 	if len(v.Founders) == 0 {
-		founders := n.initialVoters()
+		founders := b.initialVoters()
 		if founders == nil {
 			return nil
 		}
-		err := n.identity.Update(func(v *peer.Record) {
+		err := b.identity.Update(func(v *peer.Record) {
 			if v.ClusterID == "" { // otherwise another cluster has just added this node
 				v.ClusterID, v.Founders = peer.NewClusterID(), founders
 			}
@@ -42,75 +59,75 @@ func (n *Node) maybeBootstrap() error {
 		if err != nil {
 			return err
 		}
-		if v = n.identity.Get(); len(v.Founders) == 0 {
+		if v = b.identity.Get(); len(v.Founders) == 0 {
 			return nil
 		}
-		n.log.Info("forming a new cluster", "cluster", v.ClusterID, "voters", founders)
+		b.log.Info("forming a new cluster", "cluster", v.ClusterID, "voters", founders)
 	}
 	var c raft.Configuration
 	for _, s := range v.Founders {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(s), Address: raft.ServerAddress(s)})
 	}
-	if err := n.raft.BootstrapCluster(c).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
+	if err := b.raft.BootstrapCluster(c).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
-	n.empty.Store(false)
-	n.notifyRaftChanged()
+	b.empty.Store(false)
+	b.onBootstrap()
 	return nil
 }
 
-// logWaiting logs which nodes are present while this node has no cluster. It logs only if the list
-// differs from previous, and returns the current list.
-func (n *Node) logWaiting(previous string) string {
-	if !n.empty.Load() || n.ClusterID() != "" {
-		return previous
+// logWaiting logs which nodes are present while this node has no cluster, whenever that list
+// changes.
+func (b *bootstrapper) logWaiting() {
+	if !b.empty.Load() || b.identity.Get().ClusterID != "" {
+		return
 	}
 	var nodeIDs []string
-	for _, m := range n.book.Alive() {
+	for _, m := range b.book.Alive() {
 		nodeIDs = append(nodeIDs, m.NodeID)
 	}
 	now := strings.Join(nodeIDs, " ")
-	if now != previous && now != "" { // the list is empty while this node leaves gossip
-		n.log.Info("waiting for other nodes before forming or joining a cluster", "here", now,
-			"expected", n.config.BootstrapExpect, "join", strings.Join(n.config.Join, ","))
+	if now != b.logged && now != "" { // the list is empty while this node leaves gossip
+		b.log.Info("waiting for other nodes before forming or joining a cluster", "here", now,
+			"expected", b.expect, "join", strings.Join(b.join, ","))
 	}
-	return now
+	b.logged = now
 }
 
 // initialVoters returns the first voters if this node should bootstrap the cluster, or nil.
-func (n *Node) initialVoters() []string {
-	if n.ClusterID() != "" || n.config.BootstrapExpect == 0 || !n.empty.Load() {
+func (b *bootstrapper) initialVoters() []string {
+	if b.identity.Get().ClusterID != "" || b.expect == 0 || !b.empty.Load() {
 		return nil
 	}
-	if n.config.BootstrapExpect == 1 {
-		if len(n.joinPeers()) > 0 {
+	if b.expect == 1 {
+		if b.joinPeers > 0 {
 			return nil // this node joins the listed nodes instead
 		}
-		return []string{n.server}
+		return []string{b.server}
 	}
 	var out []string
 	ids := map[string]bool{}
-	present := n.book.Alive()
+	present := b.book.Alive()
 	for _, m := range present {
 		if m.ClusterID != "" {
 			return nil // the existing cluster will add this node
 		}
 		if ids[m.NodeID] {
-			n.warnDuplicateID(m.NodeID)
+			b.warnDuplicateID(m.NodeID)
 			return nil
 		}
 		ids[m.NodeID] = true
 		out = append(out, m.Server)
 	}
-	n.twinsSince = time.Time{}
-	if len(out) < n.config.BootstrapExpect {
+	b.duplicateSince = time.Time{}
+	if len(out) < b.expect {
 		return nil
 	}
-	if (len(out) > n.config.BootstrapExpect || len(n.joinPeers()) >= n.config.BootstrapExpect) && !n.isSettled(out) {
+	if (len(out) > b.expect || b.joinPeers >= b.expect) && !b.isSettled(out) {
 		return nil
 	}
-	out = out[:n.config.BootstrapExpect] // present is sorted by node ID; the rest join later
-	if out[0] != n.server {
+	out = out[:b.expect] // present is sorted by node ID; the rest join later
+	if out[0] != b.server {
 		return nil
 	}
 	return out
@@ -122,22 +139,22 @@ func (n *Node) initialVoters() []string {
 const bootstrapSettleTime = time.Second
 
 // isSettled reports whether exactly these servers have been present for bootstrapSettleTime.
-func (n *Node) isSettled(present []string) bool {
-	if !slices.Equal(present, n.gathered) {
-		n.gathered, n.gatheredAt = slices.Clone(present), time.Now()
+func (b *bootstrapper) isSettled(present []string) bool {
+	if !slices.Equal(present, b.present) {
+		b.present, b.presentSince = slices.Clone(present), time.Now()
 	}
-	return time.Since(n.gatheredAt) >= bootstrapSettleTime
+	return time.Since(b.presentSince) >= bootstrapSettleTime
 }
 
 // warnDuplicateID periodically warns that a duplicate node ID blocks the bootstrap. The first
 // warning is delayed, because gossip briefly lists a node twice after it restarts with an empty
 // data directory.
-func (n *Node) warnDuplicateID(nodeID string) {
+func (b *bootstrapper) warnDuplicateID(nodeID string) {
 	switch {
-	case n.twinsSince.IsZero():
-		n.twinsSince = time.Now()
-	case time.Since(n.twinsSince) >= ratelog.Interval:
-		n.duplicateIDLog.Warn(n.log, "duplicate node ID prevents forming the cluster; restart one of the two nodes with a "+
+	case b.duplicateSince.IsZero():
+		b.duplicateSince = time.Now()
+	case time.Since(b.duplicateSince) >= ratelog.Interval:
+		b.duplicateIDLog.Warn(b.log, "duplicate node ID prevents forming the cluster; restart one of the two nodes with a "+
 			"different --node-id and an empty data directory",
 			"node", nodeID)
 	}

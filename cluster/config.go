@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,8 +24,8 @@ type Config struct {
 	Version string // program version, shown to operators
 	// Commands is the highest feature level that the state machine supports. It is gossiped.
 	Commands uint16
-	// FeatureLevel returns the state machine's current level; nil means 0. Peers that do not support
-	// it are refused. It must not block.
+	// FeatureLevel returns the state machine's current level; nil means 0. Peers that do not
+	// support it are refused. It must not block.
 	FeatureLevel func() uint16
 	// MaxFeatureLevel, if set, keeps the cluster from rising above that level. It never lowers it.
 	MaxFeatureLevel *uint16
@@ -45,7 +46,8 @@ type Config struct {
 	SegmentBytes  int64  // size of a log segment; default 64 MiB
 	SnapshotBytes int64  // log bytes that trigger a snapshot; default 64 MiB
 	SnapshotAge   time.Duration
-	// SnapshotRate limits the combined rate of snapshot transfers to followers, in bytes per second. It is 0 for no limit, or at least MinSnapshotRate.
+	// SnapshotRate limits the combined rate of snapshot transfers to followers, in bytes per
+	// second. It is 0 for no limit, or at least MinSnapshotRate.
 	SnapshotRate int64
 	DiskTimeout  time.Duration // time after which a disk operation fails the node; default 2 s
 
@@ -141,7 +143,8 @@ type Member struct {
 	// Commands is the highest feature level that the node's release supports.
 	Commands uint16
 	Empty    bool // the node has no Raft state yet and is waiting to be added
-	// Boots is the boot counter of the node's data directory. It increases at every start and periodically while the log grows, so the higher of two reports is the newer.
+	// Boots is the boot counter of the node's data directory. It increases at every start and
+	// periodically while the log grows, so the higher of two reports is the newer.
 	Boots uint64
 	// Voter and Leader come from Raft. They are always false in gossip.
 	Voter, Leader bool
@@ -228,3 +231,11 @@ func (c Config) withDefaults() (Config, error) {
 // MinSnapshotRate is the lowest nonzero Config.SnapshotRate, in bytes per second. Several followers
 // may share the rate, and Raft allows a transfer only 5 s per 256 KiB.
 const MinSnapshotRate = 1 << 20
+
+// joinPeers returns the join list without this node's own gossip addresses. bound is the address
+// that gossip actually advertises, or "" if gossip has not started yet.
+func (c *Config) joinPeers(bound string) []string {
+	return slices.DeleteFunc(slices.Clone(c.Join), func(a string) bool {
+		return a == "" || a == bound || a == c.GossipAddr || a == c.GossipAdvertise
+	})
+}

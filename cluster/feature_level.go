@@ -41,7 +41,7 @@ func (n *Node) recordFeatureLevel() error {
 	if level == n.identity.Get().FeatureLevel {
 		return nil
 	}
-	n.snap.outdated.Store(n.restarted)
+	n.snapshots.outdated.Store(n.restarted)
 	err := n.identity.Update(func(v *peer.Record) { v.FeatureLevel = max(v.FeatureLevel, level) })
 	if err != nil {
 		return fmt.Errorf("record feature level %d: %w", level, err)
@@ -52,8 +52,8 @@ func (n *Node) recordFeatureLevel() error {
 // flushFeatureLevel finishes recording a level that rose just before the node stops.
 func (n *Node) flushFeatureLevel(ctx context.Context) {
 	err := n.recordFeatureLevel()
-	if err == nil && n.snap.outdated.Load() {
-		err = n.snapshot(ctx)
+	if err == nil && n.snapshots.outdated.Load() {
+		err = n.snapshots.take(ctx)
 	}
 	if err != nil {
 		n.log.Warn("failed to store the feature level before stopping", "error", err)

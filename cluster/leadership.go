@@ -65,35 +65,15 @@ func (n *Node) notifyRaftChanged() {
 	}
 }
 
-// leadership returns a consistent view of the term and leader. The term increases only while a node
-// is not the leader, so if it is the same before and after reading the state, the state belongs to
-// that term.
-func (n *Node) lookAtRaft() Leadership {
-	for {
-		term := n.raft.CurrentTerm()
-		local := n.raft.State() == raft.Leader
-		_, id := n.raft.LeaderWithID()
-		if n.raft.CurrentTerm() != term {
-			continue
-		}
-		if local {
-			id = raft.ServerID(n.server)
-		} else if string(id) == n.server {
-			id = "" // this node stepped down, but Raft has not cleared the leader yet
-		}
-		return Leadership{Term: term, Local: local, Server: string(id)}
-	}
-}
-
 // watchLeadership publishes leadership changes until the node closes. A leadership lost and
 // regained between two polls has a higher term, so the change is not missed (rule 1).
 func (n *Node) watchLeadership() {
 	tick := time.NewTicker(leadershipTick)
 	defer tick.Stop()
 	leaderSeen := time.Now()
-	backoff := electionBackoff{raft: n.raft, base: n.config.Timing.Election}
+	backoff := electionBackoff{raft: n.raft.Raft, base: n.config.Timing.Election}
 	for {
-		now := n.lookAtRaft()
+		now := n.raft.leadership()
 		backoff.update(now)
 		if now.Server != "" {
 			leaderSeen = time.Now()
@@ -183,7 +163,7 @@ func (n *Node) LeaseValid() bool {
 // given term that was sent at or after since.
 func (n *Node) hasMajority(term uint64, since time.Time) bool {
 	voters, heard := 0, 0
-	for _, s := range n.configuration() {
+	for _, s := range n.raft.servers() {
 		if s.Suffrage != raft.Voter {
 			continue
 		}

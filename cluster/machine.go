@@ -24,7 +24,8 @@ type machine struct {
 	progress func() Progress // returns the progress of a restore; may be nil
 	log      *slog.Logger
 
-	// waitSynced blocks until the entry is fsynced locally, and returns false if it never will be. A leader commits entries before its own fsync has finished.
+	// waitSynced blocks until the entry is fsynced locally, and returns false if it never will be.
+	// A leader commits entries before its own fsync has finished.
 	waitSynced func(index uint64) bool
 	halted     bool // waitSynced has failed; used only on Raft's FSM goroutine
 

@@ -41,25 +41,25 @@ func (n *Node) runMembership() {
 	tick := time.NewTicker(membershipTick)
 	defer tick.Stop()
 	changed := n.discovery.Changed()
-	told, waiting, strangers := n.self(), "", ""
+	advertised, foreign := n.self(), ""
 	committed := uint64(0)
 	for {
 		n.book.SetAlive(n.discovery.Members())
-		if now := n.self(); now != told {
+		if now := n.self(); now != advertised {
 			if err := n.discovery.Update(now); err != nil {
 				n.log.Debug("failed to update gossip metadata", "error", err)
 			} else {
-				told = now
+				advertised = now
 			}
 		}
 		if n.empty.Load() {
-			if err := n.maybeBootstrap(); err != nil {
+			if err := n.bootstrap.maybeBootstrap(); err != nil {
 				n.log.Error("failed to bootstrap the cluster", "error", err)
 			}
-			waiting = n.logWaiting(waiting)
+			n.bootstrap.logWaiting()
 		}
-		strangers = n.logForeignNodes(strangers)
-		n.committed.Store(committed)
+		foreign = n.logForeignNodes(foreign)
+		n.committed.Store(committed) // deliberately one pass behind: see CaughtUp
 		committed = n.transport.LeaderCommit()
 		if n.Leadership().Local {
 			committed = n.raft.CommitIndex()
@@ -81,7 +81,7 @@ func (n *Node) runMembership() {
 // logForeignNodes warns about gossip peers that belong to another cluster. It logs only if the list
 // differs from previous, and returns the current list. This happens when nodes are first started
 // standalone and later pointed at each other: each remains its own cluster and serves clients.
-func (n *Node) logForeignNodes(told string) string {
+func (n *Node) logForeignNodes(previous string) string {
 	mine := n.ClusterID()
 	var nodeIDs []string
 	for _, m := range n.book.Alive() {
@@ -90,7 +90,7 @@ func (n *Node) logForeignNodes(told string) string {
 		}
 	}
 	now := strings.Join(nodeIDs, " ")
-	if now != told && now != "" {
+	if now != previous && now != "" {
 		n.log.Warn("found nodes of another cluster, and clusters never merge; to add such a node to this "+
 			"cluster, start it with an empty data directory",
 			"nodes", now, "cluster", mine)
@@ -107,14 +107,15 @@ func (n *Node) addMembers() {
 		if n.ctx.Err() != nil {
 			return
 		}
-		switch server := n.find(m.Server); {
+		switch server := n.raft.find(m.Server); {
 		case m.Server == n.server:
 		case server == nil:
 			if n.wantsToJoin(m) {
-				// Remove earlier non-voters with this node ID. A node that repeatedly loses its data before its promotion would otherwise leave a member behind each time.
+				// Remove earlier non-voters with this node ID. A node that repeatedly loses its
+				// data before its promotion would otherwise leave a member behind each time.
 				n.removeReplaced(m, raft.Nonvoter)
 				n.log.Info("adding a new node as a non-voter", "node", m.NodeID, "raft", m.Raft)
-				n.changeConfiguration("take in "+m.NodeID, func() raft.Future {
+				n.changeConfiguration("add "+m.NodeID+" as a non-voter", func() raft.Future {
 					return n.raft.AddNonvoter(raft.ServerID(m.Server), raft.ServerAddress(m.Server), 0, configChangeTimeout)
 				})
 			}
@@ -159,15 +160,6 @@ func (n *Node) wantsToJoin(m peer.Member) bool {
 	return ok && r.Member.Empty
 }
 
-func (n *Node) find(server string) *raft.Server {
-	for _, s := range n.configuration() {
-		if string(s.ID) == server {
-			return &s
-		}
-	}
-	return nil
-}
-
 // promote makes a non-voter a voter once it has caught up (see CaughtUp), which Raft's AddVoter
 // does not wait for. The old server with the same node ID is removed first, so that the quorum size
 // never grows during a replacement.
@@ -179,7 +171,7 @@ func (n *Node) promote(m peer.Member) {
 	if !n.removeReplaced(m, raft.Voter, raft.Nonvoter) {
 		return
 	}
-	if n.changeConfiguration("make "+m.NodeID+" a voter", func() raft.Future {
+	if n.changeConfiguration("promote "+m.NodeID+" to voter", func() raft.Future {
 		return n.raft.AddVoter(raft.ServerID(m.Server), raft.ServerAddress(m.Server), 0, configChangeTimeout)
 	}) {
 		n.log.Info("promoted a caught-up node to voter", "node", m.NodeID)
@@ -189,7 +181,7 @@ func (n *Node) promote(m peer.Member) {
 // removeReplaced removes the other servers that have m's node ID and one of the given suffrages. It
 // returns false if one of them is still running or cannot be removed.
 func (n *Node) removeReplaced(m peer.Member, suffrages ...raft.ServerSuffrage) bool {
-	for _, s := range n.configuration() {
+	for _, s := range n.raft.servers() {
 		if string(s.ID) == m.Server || peer.NodeID(string(s.ID)) != m.NodeID || !slices.Contains(suffrages, s.Suffrage) {
 			continue
 		}
@@ -200,23 +192,20 @@ func (n *Node) removeReplaced(m peer.Member, suffrages ...raft.ServerSuffrage) b
 			return false
 		}
 		n.log.Info("removing a replaced server", "node", m.NodeID, "server", s.ID)
-		if !n.changeConfiguration("remove the replaced "+m.NodeID, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, configChangeTimeout) }) {
+		if !n.changeConfiguration("remove the replaced server of "+m.NodeID, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, configChangeTimeout) }) {
 			return false
 		}
 	}
 	return true
 }
 
-func (n *Node) reachable(ctx context.Context, server string) bool {
-	_, err := n.sendRequest(ctx, server, request{Op: opStatus})
-	return err == nil
-}
-
+// changeConfiguration runs a Raft configuration change and reports whether it succeeded. what
+// describes the change in the log if it fails.
 func (n *Node) changeConfiguration(what string, call func() raft.Future) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, configChangeTimeout)
 	defer cancel()
 	if err := n.callRaft(ctx, call); err != nil {
-		n.log.Warn("could not "+what, "error", err)
+		n.log.Warn("failed to "+what, "error", err)
 		return false
 	}
 	return true
@@ -251,7 +240,7 @@ func (n *Node) Remove(ctx context.Context, nodeID string) error {
 // duplicated, it spares a running voter and returns the others.
 func (n *Node) serversToRemove(ctx context.Context, nodeID string) []raft.Server {
 	var all, others []raft.Server
-	for _, s := range n.configuration() {
+	for _, s := range n.raft.servers() {
 		if peer.NodeID(string(s.ID)) != nodeID {
 			continue
 		}
@@ -266,10 +255,12 @@ func (n *Node) serversToRemove(ctx context.Context, nodeID string) []raft.Server
 	return all
 }
 
+// isReachable reports whether a server answers a status request within one second.
 func (n *Node) isReachable(ctx context.Context, server string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	return n.reachable(ctx, server)
+	_, err := n.sendRequest(ctx, server, request{Op: opStatus})
+	return err == nil
 }
 
 // hasQuorumWithout reports whether a majority of the voters other than server responds within two
@@ -284,7 +275,7 @@ func (n *Node) hasQuorumWithout(ctx context.Context, server raft.ServerID) bool 
 	for {
 		voters, reachable := 0, 0
 		term := n.raft.CurrentTerm()
-		for _, s := range n.configuration() {
+		for _, s := range n.raft.servers() {
 			if s.Suffrage != raft.Voter || s.ID == server {
 				continue
 			}

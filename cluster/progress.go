@@ -67,21 +67,21 @@ func (m *machine) logRestore() (done func(error)) {
 }
 
 // logReplay logs the progress of the startup replay every second, and its completion. It returns
-// when the replay ends or the node closes.
-func (n *Node) logReplay(r storage.Replay) {
+// when the replay ends or done is closed.
+func (m *machine) logReplay(r storage.Replay, done <-chan struct{}) {
 	began, total, before := time.Now(), r.BytesAfter(r.From), r.From
 	stop := everySecond(func() {
-		now := min(n.machine.applied.Load(), r.To)
+		now := min(m.applied.Load(), r.To)
 		if now <= before {
 			return // no progress, usually because there is no leader yet
 		}
 		before = now
-		n.log.Info("replaying the log", "phase", "log", "percent", 100*(now-r.From)/(r.To-r.From), "entries", now-r.From, "of", r.To-r.From,
+		m.log.Info("replaying the log", "phase", "log", "percent", 100*(now-r.From)/(r.To-r.From), "entries", now-r.From, "of", r.To-r.From,
 			"bytes", total-r.BytesAfter(now), "of_bytes", total)
 	})
-	finished := n.machine.waitApplied(r.To, n.ctx.Done())
+	finished := m.waitApplied(r.To, done)
 	stop()
-	if finished && !n.machine.replaced.Load() {
-		n.log.Info("replayed the log", "phase", "log", "percent", 100, "entries", r.To-r.From, "bytes", total, "took", time.Since(began).Round(time.Millisecond))
+	if finished && !m.replaced.Load() {
+		m.log.Info("replayed the log", "phase", "log", "percent", 100, "entries", r.To-r.From, "bytes", total, "took", time.Since(began).Round(time.Millisecond))
 	}
 }

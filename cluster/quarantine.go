@@ -10,6 +10,8 @@ import (
 	"github.com/warrenmq/warren/cluster/watchdog"
 )
 
+const quarantineMessage = "node is quarantined and will not take part in elections until it has caught up"
+
 // quarantineOutdated is called when a peer knows a higher boot counter for this data directory,
 // which means that an old copy was restored (rule 18).
 func (n *Node) quarantineOutdated(known uint64, seenBy string) {
@@ -24,7 +26,7 @@ func (n *Node) quarantine(reason string) {
 	if n.eligibility.Quarantined.Swap(true) {
 		return
 	}
-	n.log.Error("node is quarantined and will not take part in elections until it has caught up", "reason", reason)
+	n.log.Error(quarantineMessage, "reason", reason)
 	if err := n.identity.Update(func(v *peer.Record) { v.Quarantined = reason }); err != nil {
 		n.fail(err)
 	}
@@ -79,15 +81,7 @@ func (n *Node) canEndQuarantine() bool {
 	case r.commit == 0 && time.Since(r.seen) >= catchUpDelay:
 		r.commit = heard
 	}
-	return n.hasApplied(r.commit) && n.logEndsInCurrentTerm()
-}
-
-// logEndsInCurrentTerm reports whether the last log entry comes from the current leader. Entries of
-// an older term can survive a snapshot install. Raft would compare candidates against those, and
-// could vote for a node that lacks the snapshot's entries.
-func (n *Node) logEndsInCurrentTerm() bool {
-	s := n.raft.Stats()
-	return s["last_log_term"] == s["term"]
+	return n.raft.hasApplied(r.commit) && n.raft.logEndsInCurrentTerm()
 }
 
 // maybeEndQuarantine lets the node lead again once its messages are repaired, and vote again once
@@ -131,12 +125,8 @@ func (n *Node) Quarantined() bool {
 // reach under load.
 func (n *Node) CaughtUp() bool {
 	l := n.Leadership()
-	return l.Local || l.Server != "" && n.hasApplied(n.committed.Load())
+	return l.Local || l.Server != "" && n.raft.hasApplied(n.committed.Load())
 }
-
-// hasApplied reports whether Raft has applied the index commit. It returns false for 0, which
-// stands for an unknown index.
-func (n *Node) hasApplied(commit uint64) bool { return commit > 0 && n.raft.AppliedIndex() >= commit }
 
 // incomplete returns what is missing from the state machine, or nil.
 func (n *Node) incomplete() error {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ func (n *Node) readyLocally() error {
 		return fmt.Errorf("this node is quarantined until it has recovered from the others: %s", quarantine)
 	case !n.CaughtUp():
 		return errors.New("this node is still catching up with the leader's log")
-	case !n.isVoter(n.server):
+	case !n.raft.isVoter(n.server):
 		return errors.New("this node is still joining and does not vote yet")
 	}
 	return nil
@@ -43,7 +44,7 @@ func (n *Node) readyLocally() error {
 func (n *Node) quarantineReason() string {
 	switch {
 	case n.eligibility.Quarantined.Load():
-		return or(n.identity.Get().Quarantined, "its log may be incomplete")
+		return cmp.Or(n.identity.Get().Quarantined, "its log may be incomplete")
 	case n.eligibility.Incomplete.Load():
 		return "messages are missing from its state"
 	}

@@ -27,7 +27,8 @@ const (
 	opStatus requestOp = 1
 	// opReadIndex asks the leader for an index that covers every acknowledged entry.
 	opReadIndex requestOp = 2
-	// opLeaderGone asks a voter to confirm that the leader's process has exited and that the sender may replace it (rule 21).
+	// opLeaderGone asks a voter to confirm that the leader's process has exited and that the sender
+	// may replace it (rule 21).
 	opLeaderGone requestOp = 3
 )
 
@@ -165,15 +166,7 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 			r.Error = err.Error()
 		}
 	case opLeaderGone:
-		// A node with a longer log would not vote for the sender, and must run for election itself
-		// (Raft paper, section 5.4.1).
-		term, index := n.lastLog()
-		behind := q.LastTerm < term || q.LastTerm == term && q.LastIndex < index
-		r.Gone = !behind && !n.streams.IsConnected(q.Server) && n.streams.RefusesConnections(ctx, q.Server) && n.grantCandidacy(from.Server, q.Server)
-		// A late request about a previous leader says nothing about the current term.
-		if l := n.Leadership(); behind && l.Server == q.Server {
-			n.markBehind(from.Server, l.Term)
-		}
+		r.Gone = n.crashes.confirmCrash(ctx, from.Server, q)
 	default:
 		r.Error = fmt.Sprintf("unsupported request type %d", q.Op)
 	}

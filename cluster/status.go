@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -13,42 +12,18 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
-// servers returns the servers in Raft's latest configuration, without blocking.
-func (n *Node) configuration() []raft.Server {
-	f := n.raft.GetConfiguration()
-	if f.Error() != nil {
-		return nil
-	}
-	return f.Configuration().Servers
-}
-
-func (n *Node) isMember(server string) bool {
-	return slices.ContainsFunc(n.configuration(), func(s raft.Server) bool { return string(s.ID) == server })
-}
-
-func (n *Node) isVoter(server string) bool {
-	return slices.ContainsFunc(n.configuration(), func(s raft.Server) bool {
-		return string(s.ID) == server && s.Suffrage == raft.Voter
-	})
-}
+// isMember reports whether a server is in Raft's latest configuration.
+func (n *Node) isMember(server string) bool { return n.raft.find(server) != nil }
 
 // Voters returns the Raft server IDs of the voters.
-func (n *Node) Voters() []string {
-	var out []string
-	for _, s := range n.configuration() {
-		if s.Suffrage == raft.Voter {
-			out = append(out, string(s.ID))
-		}
-	}
-	return out
-}
+func (n *Node) Voters() []string { return n.raft.voters() }
 
 // Members returns the servers in Raft's latest configuration with their known addresses, sorted by
 // node ID.
 func (n *Node) Members() []Member {
 	leader := n.Leadership().Server
 	var out []Member
-	for _, s := range n.configuration() {
+	for _, s := range n.raft.servers() {
 		m := n.member(string(s.ID))
 		m.Voter, m.Leader = s.Suffrage == raft.Voter, m.Server == leader
 		out = append(out, m)
@@ -109,28 +84,13 @@ type MemberStatus struct {
 	Resources
 }
 
-// FollowerLastIndex returns the term and index of the end of the local log.
-func (n *Node) lastLog() (term, index uint64) { return lastEntry(n.raft.Stats()) }
-
-// lastEntry returns the end of the log as Raft compares it in elections: the last entry, or the
-// snapshot's last entry if that is later.
-func lastEntry(stats map[string]string) (term, index uint64) {
-	for _, end := range []string{"last_snapshot_", "last_log_"} {
-		if i, _ := strconv.ParseUint(stats[end+"index"], 10, 64); i >= index {
-			index = i
-			term, _ = strconv.ParseUint(stats[end+"term"], 10, 64)
-		}
-	}
-	return term, index
-}
-
 // statusReply builds this node's reply to a status request.
 func (n *Node) statusReply() reply {
 	l := n.Leadership()
-	r := reply{Member: peer.ToWire(n.self()), Voter: n.isVoter(n.server), Leader: l.Local, Term: n.raft.CurrentTerm(),
+	r := reply{Member: peer.ToWire(n.self()), Voter: n.raft.isVoter(n.server), Leader: l.Local, Term: n.raft.CurrentTerm(),
 		AppliedIndex: n.machine.applied.Load(), CommitIndex: n.raft.CommitIndex(),
 		Quarantined: n.identity.Get().Quarantined, KnowsLeader: l.Server != "", SawLeader: n.transport.SawLeader() || l.Local}
-	r.LastTerm, r.LastIndex = n.lastLog()
+	r.LastTerm, r.LastIndex = n.raft.lastLog()
 	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.eligibility.Incomplete.Load()}
 	if n.config.Report != nil {
 		s := n.config.Report()
@@ -199,12 +159,7 @@ type Stats struct {
 func (n *Node) Stats() Stats {
 	s := Stats{State: stateName(n.raft.State()), Term: n.raft.CurrentTerm(), CommitIndex: n.raft.CommitIndex(), LastIndex: n.raft.LastIndex(),
 		LogBytes: n.stores.LogBytes(), Elections: n.elections.Load(), Syncs: n.syncs.Load(), SyncSeconds: time.Duration(n.syncTime.Load()).Seconds()}
-	n.snap.mu.Lock()
-	s.SnapshotIndex, s.SnapshotTook, s.Snapshots = n.snap.index, n.snap.took, n.snap.taken
-	if !n.snap.at.IsZero() {
-		s.SnapshotAge = time.Since(n.snap.at)
-	}
-	n.snap.mu.Unlock()
+	n.snapshots.fillStats(&s)
 	if at := n.raft.LastContact(); s.State != "leader" && !at.IsZero() {
 		s.LastContact = time.Since(at)
 	}

@@ -57,13 +57,13 @@ func TestFollowersThatAskEachOtherDoNotBothRun(t *testing.T) {
 		leader := leaderOf(t, nodes)
 		l, rest := leader.Leadership(), without(nodes, leader)
 		a, b := rest[0], rest[1]
-		aAsked := a.candidaciesGranted()
-		b.grantCandidacy(a.server, l.Server) // a stalls before it reads the answer
-		bAsked := b.candidaciesGranted()
-		if !a.grantCandidacy(b.server, l.Server) || !b.claimCandidacy(l, bAsked) {
+		aAsked := a.crashes.candidaciesGranted()
+		b.crashes.grantCandidacy(a.server, l.Server) // a stalls before it reads the answer
+		bAsked := b.crashes.candidaciesGranted()
+		if !a.crashes.grantCandidacy(b.server, l.Server) || !b.crashes.claimCandidacy(l, bAsked) {
 			t.Error("the second follower cannot take over from the stalled one")
 		}
-		if a.claimCandidacy(l, aAsked) || b.grantCandidacy(a.server, l.Server) {
+		if a.crashes.claimCandidacy(l, aAsked) || b.crashes.grantCandidacy(a.server, l.Server) {
 			t.Error("the stalled follower may run for election as well")
 		}
 	})

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Raft returns an hclog.Logger that forwards Raft's output to logger. Errors become warnings, unless
-// they only mean that a peer is unreachable. Everything else is logged at debug level, because
-// package cluster logs elections, membership changes and corruption itself.
+// Raft returns an hclog.Logger that forwards Raft's output to logger. Errors become warnings,
+// unless they only mean that a peer is unreachable. Everything else is logged at debug level,
+// because package cluster logs elections, membership changes and corruption itself.
 func Raft(logger *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
 	l.RegisterSink(raftSink{logger.With("from", "raft")})

@@ -22,8 +22,8 @@ type AddressBook struct {
 	isMember func(server string) bool
 }
 
-// MaxServers bounds the address AddressBook, so that unknown peers cannot exhaust memory. At the limit,
-// servers that are neither alive nor cluster members are evicted.
+// MaxServers bounds the address AddressBook, so that unknown peers cannot exhaust memory. At the
+// limit, servers that are neither alive nor cluster members are evicted.
 const MaxServers = 1024
 
 // NewAddressBook returns an empty address book. isMember selects the servers that are never

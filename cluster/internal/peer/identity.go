@@ -25,8 +25,9 @@ import (
 const (
 	identityFile   = "identity"
 	identityHeader = "warren identity 1 "
-	// MaxBootRecords is the number of peer boot records at which the records of non-members are dropped.
-	// A node that loses its data directory at every start appears as a new server each time.
+	// MaxBootRecords is the number of peer boot records at which the records of non-members are
+	// dropped. A node that loses its data directory at every start appears as a new server each
+	// time.
 	MaxBootRecords = 64
 )
 
@@ -45,11 +46,14 @@ type Identity struct {
 // Record is the content of the identity file. Its field names are the JSON keys on disk.
 type Record struct {
 	NodeID string
-	// Incarnation is a random value created with the data directory, so a node that restarts with an empty directory is a new Raft server (rule 4).
+	// Incarnation is a random value created with the data directory, so a node that restarts with
+	// an empty directory is a new Raft server (rule 4).
 	Incarnation string
-	// ClusterID is "" until the node forms or joins a cluster. It is cleared only if storage is found corrupt before the node has taken part in that cluster.
+	// ClusterID is "" until the node forms or joins a cluster. It is cleared only if storage is
+	// found corrupt before the node has taken part in that cluster.
 	ClusterID string
-	// Boots is the boot counter. It increases at every start and periodically while the log grows, which lets peers detect a restored old copy of the directory (rule 18).
+	// Boots is the boot counter. It increases at every start and periodically while the log grows,
+	// which lets peers detect a restored old copy of the directory (rule 18).
 	Boots uint64
 	// Founders lists the server IDs of the initial voters if this node bootstrapped the cluster. It
 	// is written before Raft's first entry, so an interrupted bootstrap is repeated identically.

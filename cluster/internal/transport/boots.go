@@ -13,7 +13,8 @@ func (s *Streams) recordHandshake(m peer.Member, boot [16]byte, known uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	boots := m.Boots
-	// Handshakes with the same process can be handled out of order, and a newer one may already have raised known without having been recorded here. Neither makes the peer stale.
+	// Handshakes with the same process can be handled out of order, and a newer one may already
+	// have raised known without having been recorded here. Neither makes the peer stale.
 	if s.bootIDs[m.Server] == boot {
 		if boots = max(boots, s.counters[m.Server]); !s.stale[m.Server] {
 			boots = max(boots, known)

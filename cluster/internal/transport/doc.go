@@ -1,9 +1,9 @@
 // Package transport carries all traffic on a node's Raft port.
 //
 // Streams accepts and dials connections. Each begins with a handshake that checks the server ID,
-// cluster ID and feature level, and exchanges boot counters (rules 4, 13 and 18). The connection then
-// carries Raft RPCs or is passed to the Handler for its Kind. The handshake and the RPC encoding must
-// stay compatible with earlier releases.
+// cluster ID and feature level, and exchanges boot counters (rules 4, 13 and 18). The connection
+// then carries Raft RPCs or is passed to the Handler for its Kind. The handshake and the RPC
+// encoding must stay compatible with earlier releases.
 //
 // Transport is the raft.Transport on top of Streams. It enforces the node's Eligibility for
 // elections, records follower contact, limits the rate of snapshot transfers, and works around
@@ -14,6 +14,6 @@
 // The caller runs Streams.Serve and Transport.Run on one goroutine each. Serve spawns a goroutine
 // per inbound connection, and each replication pipeline has one more.
 //
-// Streams.mu may be held while the address book is locked, never the reverse. The package's other
-// mutexes are leaves.
+// Streams.mu is acquired before the address book's mutex. No other lock is acquired while one of
+// the package's other mutexes is held.
 package transport

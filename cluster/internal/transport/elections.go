@@ -101,7 +101,8 @@ func (t *Transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *ra
 	if err := t.checkVote(string(id)); err != nil {
 		return err
 	}
-	// Probe first. Raft accepts no entries until this call returns, and Dial would keep retrying a server that has just crashed.
+	// Probe first. Raft accepts no entries until this call returns, and Dial would keep retrying a
+	// server that has just crashed.
 	if err := t.streams.Probe(string(to)); err != nil {
 		return err
 	}

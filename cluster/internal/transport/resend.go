@@ -28,7 +28,8 @@ func (t *Transport) trimAppend(r *raft.AppendEntriesRequest) {
 	if err != nil || end == 0 || first > 0 && (first <= r.PrevLogEntry || r.PrevLogEntry > applied) {
 		return
 	}
-	// The log is empty, but Raft may still have a cached last index from before it was emptied. Force a mismatch, because no stored entry backs that index.
+	// The log is empty, but Raft may still have a cached last index from before it was emptied.
+	// Force a mismatch, because no stored entry backs that index.
 	if r.PrevLogEntry > applied {
 		r.PrevLogTerm = 0
 		return

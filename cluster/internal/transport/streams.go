@@ -147,7 +147,8 @@ func (s *Streams) Serve() {
 				continue
 			}
 		}
-		// Connections without a preface hold at most half of the slots, so the select below waits only for real handshakes.
+		// Connections without a preface hold at most half of the slots, so the select below waits
+		// only for real handshakes.
 		s.awaitingPreface.Add(c)
 		select {
 		case s.handshakes <- struct{}{}:

@@ -238,7 +238,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 	began := time.Now()
 	err := t.NetworkTransport.InstallSnapshot(id, to, args, resp, t.rate.reader(t.streams.ctx, data))
 	if err == nil && resp.Success {
-		// Append an entry after the snapshot, so that the follower detects and replaces any conflicting entries it still has.
+		// Append an entry after the snapshot, so that the follower detects and replaces any
+		// conflicting entries it still has.
 		t.opt.Raft().Barrier(0)
 	}
 	if s, ok := data.(leaser); ok && err == nil && resp.Success {

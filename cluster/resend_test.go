@@ -176,7 +176,8 @@ func TestRestoredCopyDoesNotVoteByStaleEntries(t *testing.T) {
 		s.crash(copied)
 		copied.disk = old
 		s.start(copied)
-		// The node may catch up before it learns that it is an old copy, and then needs the leader to end its quarantine.
+		// The node may catch up before it learns that it is an old copy, and then needs the leader
+		// to end its quarantine.
 		time.Sleep(5 * time.Second)
 		for end := time.Now().Add(time.Minute); copied.node.Quarantined() || !slices.Contains(copied.fsm.all(), "confirmed"); time.Sleep(time.Second) {
 			if time.Now().After(end) {

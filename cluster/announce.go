@@ -61,7 +61,7 @@ func (n *Node) announceOnce() {
 	ctx, cancel := context.WithTimeout(n.ctx, announceTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, s := range n.configuration() {
+	for _, s := range n.raft.servers() {
 		if server := string(s.ID); server != n.server && !n.streams.HasAnnounced(server, boots) {
 			wg.Go(func() { _, _ = n.sendRequest(ctx, server, request{Op: opStatus}) })
 		}

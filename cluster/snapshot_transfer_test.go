@@ -42,7 +42,8 @@ func TestInterruptedSnapshotTransferRestarts(t *testing.T) {
 			cut = !slices.Contains(names, "seg-0000000000000001")
 		}
 		term := leader.node.Leadership().Term
-		// streams counts how often each temporary snapshot was seen. The node's own snapshots take no virtual time.
+		// streams counts how often each temporary snapshot was seen. The node's own snapshots take
+		// no virtual time.
 		streams, interrupted := map[string]int{}, 0
 		receiving := func() (name string, size int64) {
 			names, _ := behind.disk.ReadDir("/data/snapshots")

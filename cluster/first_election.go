@@ -42,7 +42,7 @@ func (n *Node) electAtStart() {
 // a tie.
 func (n *Node) isBestFirstCandidate() bool {
 	voters := n.Voters()
-	if !n.isVoter(n.server) || n.eligibility.CheckLead() != nil {
+	if !n.raft.isVoter(n.server) || n.eligibility.CheckLead() != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, 500*time.Millisecond)
@@ -75,6 +75,6 @@ func (n *Node) isBestFirstCandidate() bool {
 			return false
 		}
 	}
-	now := n.lookAtRaft()
+	now := n.raft.leadership()
 	return now.Term == mine.Term && now.Server == "" && n.raft.State() == raft.Follower && !n.transport.SawLeader()
 }

@@ -48,11 +48,11 @@ func TestRule21RunningLeaderIsNotReplaced(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
-		if leader.mayReplace(leader.lookAtRaft()) {
+		if leader.crashes.mayReplace(leader.raft.leadership()) {
 			t.Error("the leader may replace itself")
 		}
 		for _, n := range without(nodes, leader) {
-			if n.mayReplace(n.lookAtRaft()) {
+			if n.crashes.mayReplace(n.raft.leadership()) {
 				t.Error("a follower may replace a leader that is still connected")
 			}
 			if n.streams.RefusesConnections(t.Context(), leader.server) {
@@ -84,7 +84,7 @@ func TestFollowerDoesNotYieldToShorterLog(t *testing.T) {
 			return err == nil && r.Gone
 		}
 		line := []string{rest[0].server, "another"}
-		if before := rest[1].countAhead(line, term); gone(term, 1) || before != 2 || rest[1].countAhead(line, term) != 1 {
+		if before := rest[1].crashes.countAhead(line, term); gone(term, 1) || before != 2 || rest[1].crashes.countAhead(line, term) != 1 {
 			t.Error("the follower still waits for a candidate with a shorter log")
 		}
 		for _, n := range rest {

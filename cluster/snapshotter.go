@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	snapshotTick = 250 * time.Millisecond
+	// reclaimDelay is the wait before a second snapshot after the state has shrunk. Two snapshots
+	// are retained, so the deleted data stays on disk until the older one is replaced.
+	reclaimDelay = 10 * time.Second
+	// gcThreshold is the number of log bytes covered by a snapshot from which a garbage collection
+	// is forced. The heap would otherwise double before their memory is reused, and first-touch
+	// page faults cost more than all other work on a large message.
+	gcThreshold = 32 << 20
+)
+
+// snapshotter decides when to take snapshots and keeps statistics about the last one. It goes by
+// bytes and age, whereas Raft would count entries. It is safe for concurrent use.
+type snapshotter struct {
+	log          *slog.Logger
+	maxLogBytes  int64                       // Config.SnapshotBytes
+	maxAge       time.Duration               // Config.SnapshotAge
+	logBytes     *atomic.Int64               // log bytes applied since the last snapshot began
+	report       func() Report               // the state machine's status
+	raftSnapshot func(context.Context) error // makes Raft take a snapshot
+	newest       func() (uint64, error)      // the last index of the newest stored snapshot
+
+	outdated atomic.Bool // a snapshot is due because the feature level rose
+
+	mu    sync.Mutex    // guards the fields below
+	index uint64        // last index of the last snapshot
+	at    time.Time     // when it finished, or when the node started
+	took  time.Duration // how long it took
+	taken uint64        // snapshots taken by this process
+	// The state's size at the last snapshot and at the one before, which are both retained.
+	stateBytes, prevStateBytes uint64
+}
+
+// run takes a snapshot whenever one is due, until ctx ends. It calls onTick before each check.
+func (s *snapshotter) run(ctx context.Context, onTick func()) {
+	tick := time.NewTicker(snapshotTick)
+	defer tick.Stop()
+	var retryAt time.Time
+	failed := false // a failed snapshot stays due
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		onTick()
+		bytes := s.logBytes.Load()
+		if !failed && !s.isDue(bytes) || time.Now().Before(retryAt) {
+			continue
+		}
+		err := s.take(ctx)
+		if failed = err != nil; failed {
+			s.log.Warn("failed to take a snapshot", "error", err)
+			retryAt = time.Now().Add(10 * time.Second)
+			s.logBytes.Add(bytes)
+		} else if bytes >= gcThreshold {
+			runtime.GC()
+		}
+	}
+}
+
+// isDue reports whether to take a snapshot, given the log bytes applied since the last one. A
+// shrinking state also counts: acknowledging a backlog writes very little log, but its messages
+// stay on disk until the snapshots that hold them are replaced.
+func (s *snapshotter) isDue(bytes int64) bool {
+	threshold := uint64(s.maxLogBytes)
+	state := s.report()
+	stateBytes := state.Bytes
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	since := time.Since(s.at)
+	switch {
+	case s.outdated.Load(), state.SnapshotDue && bytes > 0:
+		return true
+	case bytes >= s.maxLogBytes, bytes > 0 && since >= s.maxAge:
+		return true
+	case stateBytes+max(threshold, s.stateBytes/4) <= s.stateBytes:
+		return true
+	default:
+		return s.stateBytes+threshold <= s.prevStateBytes && since >= reclaimDelay
+	}
+}
+
+// take takes a snapshot now. It is not an error if nothing was applied since the last one.
+func (s *snapshotter) take(ctx context.Context) (err error) {
+	if s.outdated.Load() {
+		defer func() { s.outdated.Store(err != nil) }()
+	}
+	began, stateBytes := time.Now(), s.report().Bytes
+	err = s.raftSnapshot(ctx)
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	index, err := s.newest()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.index, s.at, s.took = index, time.Now(), time.Since(began)
+	s.taken++
+	s.stateBytes, s.prevStateBytes = stateBytes, s.stateBytes
+	return err
+}
+
+// lastIndex returns the last index of the last snapshot.
+func (s *snapshotter) lastIndex() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.index
+}
+
+// fillStats sets the snapshot fields of stats.
+func (s *snapshotter) fillStats(stats *Stats) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stats.SnapshotIndex, stats.SnapshotTook, stats.Snapshots = s.index, s.took, s.taken
+	stats.SnapshotAge = time.Since(s.at)
+}
+
+// Snapshot takes a snapshot now.
+func (n *Node) Snapshot() error { return n.snapshots.take(n.ctx) }
+
+// maintainSnapshots runs before each check for a due snapshot. It releases the log retained for
+// followers that no longer need it, and stores a raised feature level.
+func (n *Node) maintainSnapshots() {
+	newest := n.snapshots.lastIndex()
+	n.transport.ExpireLeases(n.Leadership().Term, newest)
+	// An error usually means a full disk. The next tick retries.
+	if err := n.recordFeatureLevel(); err != nil {
+		n.log.Debug("failed to store the feature level", "error", err)
+	}
+}
