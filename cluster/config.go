@@ -45,7 +45,8 @@ type Config struct {
 	LogStore      string // "segments" (default) or "bolt"
 	SegmentBytes  int64  // size of a log segment; default 64 MiB
 	SnapshotBytes int64  // log bytes that trigger a snapshot; default 64 MiB
-	SnapshotAge   time.Duration
+	// SnapshotAge is the age after which a snapshot is taken if the log has grown; default 1 h.
+	SnapshotAge time.Duration
 	// SnapshotRate limits the combined rate of snapshot transfers to followers, in bytes per
 	// second. It is 0 for no limit, or at least MinSnapshotRate.
 	SnapshotRate int64
@@ -170,7 +171,8 @@ func (c Config) withDefaults() (Config, error) {
 	var problems []error
 	invalid := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	if c.NodeID != "" && !nodeIDPattern.MatchString(c.NodeID) {
-		invalid("invalid node ID %q: use 1 to 63 letters, digits, '.', '_' or '-', beginning with a letter or digit", c.NodeID)
+		invalid("invalid node ID %q: use 1 to 63 letters, digits, '.', '_' or '-', beginning with a letter or digit",
+			c.NodeID)
 	}
 	if c.DataDir == "" {
 		invalid("no data directory given")
@@ -211,10 +213,12 @@ func (c Config) withDefaults() (Config, error) {
 		c.Timing.Lease = c.Timing.Heartbeat * 4 / 5
 	}
 	if t := c.Timing; t.Lease > t.Heartbeat || t.Election < t.Heartbeat || t.Lease < 5*time.Millisecond {
-		invalid("invalid timing %v/%v/%v (heartbeat/election/lease): need 5ms <= lease <= heartbeat <= election", t.Heartbeat, t.Election, t.Lease)
+		invalid("invalid timing %v/%v/%v (heartbeat/election/lease): need 5ms <= lease <= heartbeat <= election",
+			t.Heartbeat, t.Election, t.Lease)
 	}
 	if c.SnapshotRate < 0 || c.SnapshotRate > 0 && c.SnapshotRate < MinSnapshotRate {
-		invalid("invalid snapshot rate %d: use 0 for no limit, or at least %d bytes per second", c.SnapshotRate, MinSnapshotRate)
+		invalid("invalid snapshot rate %d: use 0 for no limit, or at least %d bytes per second",
+			c.SnapshotRate, MinSnapshotRate)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

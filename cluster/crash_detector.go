@@ -24,7 +24,7 @@ const (
 	maxCrashChecks = 50
 	// crashCheckTimeout bounds one run of checkLeader.
 	crashCheckTimeout = 2 * time.Second
-	// crashElectionInterval limits crash-triggered elections to two per minute.
+	// crashElectionInterval is the shortest average time between crash-triggered elections.
 	crashElectionInterval = 30 * time.Second
 )
 
@@ -209,8 +209,8 @@ func (d *crashDetector) mayReplace(l Leadership) bool {
 		!d.streams.IsConnected(l.Server)
 }
 
-// isCrashConfirmed reports whether at least one other voter also sees that the leader has exited
-// and that its own log is not ahead of this node's.
+// isCrashConfirmed reports whether at least one other voter also sees that the leader has exited.
+// A voter whose log is ahead of this node's does not confirm.
 func (d *crashDetector) isCrashConfirmed(ctx context.Context, l Leadership, others []string) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -19,15 +19,15 @@ type electionBackoff struct {
 }
 
 // update adjusts the election timeout to the current leadership.
-func (c *electionBackoff) update(now Leadership) {
-	if now.Server != "" || c.lastLedTerm == 0 {
-		c.lastLedTerm = now.Term
+func (b *electionBackoff) update(now Leadership) {
+	if now.Server != "" || b.lastLedTerm == 0 {
+		b.lastLedTerm = now.Term
 	}
 	// A running election keeps its timeout; the new value applies to the next election.
-	timeout := c.base << min(now.Term-c.lastLedTerm, maxElectionDoublings)
-	config := c.raft.ReloadableConfig()
+	timeout := b.base << min(now.Term-b.lastLedTerm, maxElectionDoublings)
+	config := b.raft.ReloadableConfig()
 	if config.ElectionTimeout != timeout {
 		config.ElectionTimeout = timeout
-		_ = c.raft.ReloadConfig(config) // cannot fail: the timeout is never below the configured one
+		_ = b.raft.ReloadConfig(config) // cannot fail: the timeout is never below the configured one
 	}
 }

@@ -71,7 +71,8 @@ func (n *Node) isBestFirstCandidate() bool {
 		if r.SawLeader || r.KnowsLeader || r.Quarantined != "" && len(reports)-1 <= len(voters)/2 {
 			return false
 		}
-		if r.LastTerm > mine.LastTerm || r.LastTerm == mine.LastTerm && (r.LastIndex > mine.LastIndex || r.LastIndex == mine.LastIndex && s < n.server) {
+		if r.LastTerm > mine.LastTerm || r.LastTerm == mine.LastTerm &&
+			(r.LastIndex > mine.LastIndex || r.LastIndex == mine.LastIndex && s < n.server) {
 			return false
 		}
 	}

@@ -59,7 +59,7 @@ func (r *localRaft) leadership() Leadership {
 	}
 }
 
-// FollowerLastIndex returns the term and index of the end of the local log.
+// lastLog returns the term and index of the end of the local log.
 func (r *localRaft) lastLog() (term, index uint64) { return lastEntry(r.Stats()) }
 
 // lastEntry returns the end of the log as Raft compares it in elections: the last entry, or the

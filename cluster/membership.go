@@ -78,9 +78,10 @@ func (n *Node) runMembership() {
 	}
 }
 
-// logForeignNodes warns about gossip peers that belong to another cluster. It logs only if the list
-// differs from previous, and returns the current list. This happens when nodes are first started
-// standalone and later pointed at each other: each remains its own cluster and serves clients.
+// logForeignNodes warns about gossip peers that belong to another cluster. They appear when nodes
+// are first started standalone and later pointed at each other: each remains its own cluster and
+// serves clients. It logs only if the list of node IDs differs from previous, and returns the
+// current list.
 func (n *Node) logForeignNodes(previous string) string {
 	mine := n.ClusterID()
 	var nodeIDs []string
@@ -116,7 +117,8 @@ func (n *Node) addMembers() {
 				n.removeReplaced(m, raft.Nonvoter)
 				n.log.Info("adding a new node as a non-voter", "node", m.NodeID, "raft", m.Raft)
 				n.changeConfiguration("add "+m.NodeID+" as a non-voter", func() raft.Future {
-					return n.raft.AddNonvoter(raft.ServerID(m.Server), raft.ServerAddress(m.Server), 0, configChangeTimeout)
+					return n.raft.AddNonvoter(raft.ServerID(m.Server), raft.ServerAddress(m.Server),
+						0, configChangeTimeout)
 				})
 			}
 		case server.Suffrage == raft.Nonvoter:
@@ -219,7 +221,8 @@ func (n *Node) Remove(ctx context.Context, nodeID string) error {
 	servers := n.serversToRemove(ctx, nodeID)
 	for _, s := range servers {
 		if string(s.ID) == n.server {
-			return fmt.Errorf("remove %s: the node is the leader; stop or restart it, then remove it once another node leads", nodeID)
+			return fmt.Errorf("remove %s: the node is the leader; stop or restart it, then remove it once another node leads",
+				nodeID)
 		}
 		if s.Suffrage == raft.Voter && !n.hasQuorumWithout(ctx, s.ID) {
 			return fmt.Errorf("remove %s: too few of the remaining nodes are reachable to form a majority without "+
@@ -245,7 +248,8 @@ func (n *Node) serversToRemove(ctx context.Context, nodeID string) []raft.Server
 			continue
 		}
 		all = append(all, s)
-		if s.Suffrage != raft.Voter || string(s.ID) != n.server && !n.book.IsAlive(string(s.ID)) && !n.isReachable(ctx, string(s.ID)) {
+		if s.Suffrage != raft.Voter || string(s.ID) != n.server && !n.book.IsAlive(string(s.ID)) &&
+			!n.isReachable(ctx, string(s.ID)) {
 			others = append(others, s)
 		}
 	}

@@ -52,7 +52,8 @@ type Node struct {
 	bootstrap *bootstrapper
 	snapshots *snapshotter
 
-	// running is the same instance as raft, for callbacks that Raft makes before NewRaft returns.
+	// running is the same instance as raft, or nil until NewRaft has returned. Callbacks that Raft
+	// can make before then must use it instead of raft.
 	running atomic.Pointer[raft.Raft]
 
 	// Proposals.
@@ -143,7 +144,8 @@ const slowDiskThreshold = time.Second
 func (n *Node) observeDiskOp(op string, d time.Duration) {
 	if d >= slowDiskThreshold {
 		n.spawn(func() { // log asynchronously, because the watchdog waits for this callback
-			n.slowDiskLog.Warn(n.log, "slow disk operation delayed publisher confirms", "call", op, "took", d.Round(time.Millisecond))
+			n.slowDiskLog.Warn(n.log, "slow disk operation delayed publisher confirms",
+				"call", op, "took", d.Round(time.Millisecond))
 		})
 	}
 	// Count only explicit syncs for the segmented log. Bolt has none and fsyncs inside its other

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/storage"
 )
 
-// progressInterval is how often the progress of a restore or storage.Replay is logged.
+// progressInterval is how often the progress of a restore or replay is logged.
 const progressInterval = time.Second
 
 // Progress describes a running restore: Messages of Of messages, and Bytes of OfBytes bytes, have
@@ -76,12 +76,14 @@ func (m *machine) logReplay(r storage.Replay, done <-chan struct{}) {
 			return // no progress, usually because there is no leader yet
 		}
 		before = now
-		m.log.Info("replaying the log", "phase", "log", "percent", 100*(now-r.From)/(r.To-r.From), "entries", now-r.From, "of", r.To-r.From,
+		m.log.Info("replaying the log", "phase", "log", "percent", 100*(now-r.From)/(r.To-r.From),
+			"entries", now-r.From, "of", r.To-r.From,
 			"bytes", total-r.BytesAfter(now), "of_bytes", total)
 	})
 	finished := m.waitApplied(r.To, done)
 	stop()
 	if finished && !m.replaced.Load() {
-		m.log.Info("replayed the log", "phase", "log", "percent", 100, "entries", r.To-r.From, "bytes", total, "took", time.Since(began).Round(time.Millisecond))
+		m.log.Info("replayed the log", "phase", "log", "percent", 100, "entries", r.To-r.From,
+			"bytes", total, "took", time.Since(began).Round(time.Millisecond))
 	}
 }

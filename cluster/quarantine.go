@@ -15,7 +15,9 @@ const quarantineMessage = "node is quarantined and will not take part in electio
 // quarantineOutdated is called when a peer knows a higher boot counter for this data directory,
 // which means that an old copy was restored (rule 18).
 func (n *Node) quarantineOutdated(known uint64, seenBy string) {
-	reason := fmt.Sprintf("%s has seen start %d of this data directory, which counts less: an old copy was brought back", seenBy, known)
+	// The reason is stored in the identity file.
+	reason := fmt.Sprintf("%s has seen start %d of this data directory, which counts less: an old copy was brought back",
+		seenBy, known)
 	n.knownBoots.Store(max(known, n.knownBoots.Load()))
 	n.quarantine(reason)
 }
@@ -48,7 +50,8 @@ func (n *Node) markIncomplete(lost error) {
 	if n.eligibility.Incomplete.Swap(true) {
 		return
 	}
-	n.log.Error("messages are missing from the state; node will not serve clients until they are repaired", "missing", lost)
+	n.log.Error("messages are missing from the state; node will not serve clients until they are repaired",
+		"missing", lost)
 	if n.raft != nil && n.raft.State() == raft.Leader {
 		n.raft.LeadershipTransfer()
 	}

@@ -87,7 +87,7 @@ func TestRule18NodeWithoutReadableSnapshotFetchesState(t *testing.T) {
 				corruptSnapshots(t, victim, c.file, storage.RetainedSnapshots)
 				restarted := start(t, victim.config)
 				if s, l := countMovedAside(t, restarted); s != storage.RetainedSnapshots || l != 1 {
-					t.Errorf("%d snapshots and %d logs were moved aside", s, l)
+					t.Errorf("unexpected files moved aside: %d snapshots and %d logs", s, l)
 				}
 				requireRecovered(t, restarted, leader)
 			})
@@ -109,7 +109,7 @@ func TestCorruptNewestSnapshotFallsBackToOlder(t *testing.T) {
 			t.Error("the node is quarantined although nothing is missing")
 		}
 		if s, l := countMovedAside(t, restarted); s != 1 || l != 0 {
-			t.Errorf("%d snapshots and %d logs were moved aside", s, l)
+			t.Errorf("unexpected files moved aside: %d snapshots and %d logs", s, l)
 		}
 		requireRecovered(t, restarted, leader)
 	})
@@ -145,7 +145,7 @@ func TestRule18OlderSnapshotWithoutLogQuarantinesNode(t *testing.T) {
 		corruptSnapshots(t, victim, "stream", 1)
 		restarted := start(t, victim.config)
 		if s, l := countMovedAside(t, restarted); s != 1 || l != 1 {
-			t.Errorf("%d snapshots and %d logs were moved aside", s, l)
+			t.Errorf("unexpected files moved aside: %d snapshots and %d logs", s, l)
 		}
 		requireRecovered(t, restarted, leader)
 	})
@@ -187,7 +187,7 @@ func TestCorruptSnapshotsOnStandaloneNode(t *testing.T) {
 		}
 	}
 	if s, l := countMovedAside(t, n); s != 1 || l != 0 {
-		t.Errorf("%d snapshots and %d logs were moved aside", s, l)
+		t.Errorf("unexpected files moved aside: %d snapshots and %d logs", s, l)
 	}
 }
 

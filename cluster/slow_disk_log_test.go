@@ -18,6 +18,6 @@ func TestSlowDiskOperationIsLogged(t *testing.T) {
 	n.observeDiskOp(storage.OpSync, 11*time.Second)
 	n.wg.Wait()
 	if got := out.String(); strings.Count(got, "slow") != 1 || !strings.Contains(got, "took=11s") {
-		t.Errorf("%s", got)
+		t.Errorf("want one warning with took=11s, got:\n%s", got)
 	}
 }

@@ -87,9 +87,11 @@ type MemberStatus struct {
 // statusReply builds this node's reply to a status request.
 func (n *Node) statusReply() reply {
 	l := n.Leadership()
-	r := reply{Member: peer.ToWire(n.self()), Voter: n.raft.isVoter(n.server), Leader: l.Local, Term: n.raft.CurrentTerm(),
+	r := reply{Member: peer.ToWire(n.self()), Voter: n.raft.isVoter(n.server), Leader: l.Local,
+		Term:         n.raft.CurrentTerm(),
 		AppliedIndex: n.machine.applied.Load(), CommitIndex: n.raft.CommitIndex(),
-		Quarantined: n.identity.Get().Quarantined, KnowsLeader: l.Server != "", SawLeader: n.transport.SawLeader() || l.Local}
+		Quarantined: n.identity.Get().Quarantined, KnowsLeader: l.Server != "", SawLeader: n.transport.SawLeader() ||
+			l.Local}
 	r.LastTerm, r.LastIndex = n.raft.lastLog()
 	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.eligibility.Incomplete.Load()}
 	if n.config.Report != nil {
@@ -157,7 +159,8 @@ type Stats struct {
 
 // Stats returns the current statistics.
 func (n *Node) Stats() Stats {
-	s := Stats{State: stateName(n.raft.State()), Term: n.raft.CurrentTerm(), CommitIndex: n.raft.CommitIndex(), LastIndex: n.raft.LastIndex(),
+	s := Stats{State: stateName(n.raft.State()), Term: n.raft.CurrentTerm(),
+		CommitIndex: n.raft.CommitIndex(), LastIndex: n.raft.LastIndex(),
 		LogBytes: n.stores.LogBytes(), Elections: n.elections.Load(), Syncs: n.syncs.Load(), SyncSeconds: time.Duration(n.syncTime.Load()).Seconds()}
 	n.snapshots.fillStats(&s)
 	if at := n.raft.LastContact(); s.State != "leader" && !at.IsZero() {

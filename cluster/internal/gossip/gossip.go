@@ -85,7 +85,8 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 		mc.AdvertiseAddr, mc.AdvertisePort = host, port
 	}
 	if g.list, err = memberlist.Create(mc); err != nil {
-		return nil, fmt.Errorf("listen for gossip on %s: %w; choose another --gossip-addr or stop the process that uses it", opt.Addr, err)
+		return nil, fmt.Errorf("listen for gossip on %s: %w; choose another --gossip-addr or stop the process that uses it",
+			opt.Addr, err)
 	}
 	g.done.Add(1)
 	go g.rejoinLoop()
@@ -110,7 +111,8 @@ func encodeMeta(self peer.Member) ([]byte, error) {
 		self.Version = ""
 		return encodeMeta(self)
 	}
-	return nil, fmt.Errorf("gossip metadata is %d bytes, but the limit is %d: use shorter IDs and addresses", size, maxMeta)
+	return nil, fmt.Errorf("gossip metadata is %d bytes, but the limit is %d: use shorter IDs and addresses",
+		size, maxMeta)
 }
 
 // resolveHostPort splits an address and resolves its host, because memberlist accepts only IP
@@ -167,11 +169,13 @@ func (g *Gossip) rejoinLoop() {
 			}
 			if _, err := g.list.Join([]string{a}); err != nil {
 				g.log.Debug("failed to join gossip peer", "address", a, "error", err)
-				failed = append(failed, strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "), "1 error occurred: * "))
+				failed = append(failed, strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "),
+					"1 error occurred: * "))
 			}
 		}
 		if len(failed) > 0 && alone && !first {
-			unreachableLog.Warn(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct", "tried", strings.Join(failed, "; "))
+			unreachableLog.Warn(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct",
+				"tried", strings.Join(failed, "; "))
 		}
 	}
 }

@@ -23,7 +23,8 @@ type raftSink struct{ log *slog.Logger }
 
 // routineErrors holds the prefixes of the errors that Raft logs during a normal election or while a
 // peer is down.
-var routineErrors = []string{"failed to heartbeat", "failed to appendEntries", "failed to make requestVote", "failed to pipeline",
+var routineErrors = []string{"failed to heartbeat",
+	"failed to appendEntries", "failed to make requestVote", "failed to pipeline",
 	"peer has newer term", "failed to start pipeline", "peer ", "error while", "failed to accept"}
 
 func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {

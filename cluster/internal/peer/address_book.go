@@ -22,14 +22,15 @@ type AddressBook struct {
 	isMember func(server string) bool
 }
 
-// MaxServers bounds the address AddressBook, so that unknown peers cannot exhaust memory. At the
+// MaxServers bounds the address book, so that unknown peers cannot exhaust memory. At the
 // limit, servers that are neither alive nor cluster members are evicted.
 const MaxServers = 1024
 
 // NewAddressBook returns an empty address book. isMember selects the servers that are never
 // evicted, and is called with the book's lock held.
 func NewAddressBook(isMember func(server string) bool) *AddressBook {
-	return &AddressBook{members: map[string]Member{}, alive: map[string]bool{}, changed: make(chan struct{}), isMember: isMember}
+	return &AddressBook{members: map[string]Member{}, alive: map[string]bool{},
+		changed: make(chan struct{}), isMember: isMember}
 }
 
 // Learn records a member that a handshake identified.

@@ -79,10 +79,12 @@ type Boot struct {
 // whether it was created. isMember selects the peers whose boot records are always kept.
 func OpenIdentity(files vfs.FS, dir, nodeID string, isMember func(server string) bool) (id *Identity, isNew bool, err error) {
 	if err := files.MkdirAll(dir, 0o755); err != nil {
-		return nil, false, fmt.Errorf("create the data directory: %w; choose another --data-dir or grant this user write access", err)
+		return nil, false, fmt.Errorf("create the data directory: %w; choose another --data-dir or grant this user write access",
+			err)
 	}
 	// Ignore a permission error: a directory cannot be fsynced without read access.
-	if err := files.SyncDir(filepath.ToSlash(filepath.Dir(filepath.Clean(dir)))); err != nil && !errors.Is(err, fs.ErrPermission) {
+	if err := files.SyncDir(filepath.ToSlash(filepath.Dir(filepath.Clean(dir)))); err != nil &&
+		!errors.Is(err, fs.ErrPermission) {
 		return nil, false, fmt.Errorf("sync the parent of the data directory: %w", err)
 	}
 	id = &Identity{files: files, dir: dir, isMember: isMember}
@@ -102,10 +104,11 @@ func OpenIdentity(files vfs.FS, dir, nodeID string, isMember func(server string)
 		return nil, false, fmt.Errorf("read the node's identity: %w", err)
 	default:
 		if v, err = decodeIdentity(data); err != nil {
-			return nil, false, fmt.Errorf("%s: %w; move the data directory aside and restart the node to join as a new member", path.Join(dir, identityFile), err)
+			return nil, false, fmt.Errorf("%s: %w; move the data directory aside and restart the node to join as a new member",
+				path.Join(dir, identityFile), err)
 		}
 		if nodeID != "" && nodeID != v.NodeID {
-			return nil, false, fmt.Errorf("data directory %s belongs to node %q, not %q: a node keeps its id, so start it "+
+			return nil, false, fmt.Errorf("data directory %s belongs to node %q, not %q: a node keeps its ID, so start it "+
 				"with --node-id %s or without --node-id; a different node needs its own directory", dir, v.NodeID, nodeID, v.NodeID)
 		}
 	}
@@ -177,7 +180,8 @@ func (id *Identity) updateLocked(edit func(*Record)) error {
 	if err != nil {
 		return err
 	}
-	if err := replaceFile(id.files, id.dir, identityFile, []byte(identityHeader+checksum(body)+"\n"+string(body))); err != nil {
+	if err := replaceFile(id.files, id.dir, identityFile,
+		[]byte(identityHeader+checksum(body)+"\n"+string(body))); err != nil {
 		return fmt.Errorf("write the node's identity: %w", err)
 	}
 	id.record.Store(&v)

@@ -1,8 +1,8 @@
 // Package storage opens a node's Raft log, stable store and snapshots, and adapts them for Raft.
 //
-// Open restores the newest readable snapshot and checks the log against it. It never deletes
-// corrupt data: a corrupt store is moved aside, and the node is first marked as quarantined so that
-// it does not vote with what it has lost (rule 18). If no peer can have the lost data, Open fails.
+// Open restores the newest readable snapshot and checks the log against it. A corrupt store is
+// moved aside, and the node is first marked as quarantined so that it does not vote with what it
+// has lost (rule 18). If no peer can have the lost data, Open fails.
 //
 // The log that Raft sees has these layers, from the top:
 //

@@ -76,8 +76,10 @@ func Open(opt Options) (*Stores, error) {
 
 func (s *Stores) open() (err error) {
 	c := s.opt
-	s.watchdog = watchdog.New(watchdog.Options{Limit: c.DiskTimeout, OnFailure: c.OnFailure, Stopped: c.Disconnected, Observe: c.Observe})
-	if s.Snapshots, err = snapshotstore.New(c.Files, path.Join(c.DataDir, "snapshots"), RetainedSnapshots, logadapter.Raft(s.opt.Logger)); err != nil {
+	s.watchdog = watchdog.New(watchdog.Options{Limit: c.DiskTimeout, OnFailure: c.OnFailure,
+		Stopped: c.Disconnected, Observe: c.Observe})
+	if s.Snapshots, err = snapshotstore.New(c.Files, path.Join(c.DataDir, "snapshots"),
+		RetainedSnapshots, logadapter.Raft(s.opt.Logger)); err != nil {
 		return fmt.Errorf("open the snapshots: %w", err)
 	}
 	found, err := s.restoreNewest()
@@ -99,13 +101,15 @@ func (s *Stores) open() (err error) {
 	if s.segments != nil {
 		watched = s.watchdog.LogInParts
 	}
-	retained := &retainedLog{LogStore: watched(log), snapshots: s.Snapshots, segments: s.segments, trailing: c.TrailingBytes}
+	retained := &retainedLog{LogStore: watched(log), snapshots: s.Snapshots, segments: s.segments,
+		trailing: c.TrailingBytes}
 	s.retained = retained
 	if s.segments == nil {
 		s.Log, err = raft.NewLogCache(logCacheEntries, retained)
 		return err
 	}
-	s.leaderLog = &leaderLog{LogStore: retained, segments: s.segments, watchdog: s.watchdog, isLeader: c.IsLeader, fail: c.OnFailure, written: make(chan struct{}, 1)}
+	s.leaderLog = &leaderLog{LogStore: retained, segments: s.segments, watchdog: s.watchdog,
+		isLeader: c.IsLeader, fail: c.OnFailure, written: make(chan struct{}, 1)}
 	s.Log = s.leaderLog
 	return nil
 }
@@ -191,7 +195,8 @@ func (s *Stores) openSegments(restored uint64) (raft.LogStore, error) {
 		return nil, fmt.Errorf("open the raft log: %w", err)
 	}
 	if corruption := store.Dropped(); corruption != nil {
-		s.opt.Logger.Error("dropped a corrupt prefix of the log; the snapshot covers all its entries", "damage", corruption)
+		s.opt.Logger.Error("dropped a corrupt prefix of the log; the snapshot covers all its entries",
+			"damage", corruption)
 	}
 	s.segments = store
 	s.closers = append(s.closers, store)

@@ -28,14 +28,16 @@ func (s *Stores) moveAside(name string, corruption error) error {
 	}
 	aside := fmt.Sprintf("%s.damaged-%d", name, s.opt.Identity.Get().Boots)
 	// The store may be missing altogether.
-	if err := s.opt.Files.Rename(path.Join(s.opt.DataDir, name), path.Join(s.opt.DataDir, aside)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := s.opt.Files.Rename(path.Join(s.opt.DataDir, name), path.Join(s.opt.DataDir, aside)); err != nil &&
+		!errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("move the damaged %s aside: %w", name, err)
 	}
 	if err := s.opt.Files.SyncDir(s.opt.DataDir); err != nil {
 		return err
 	}
 	if !hasCluster {
-		s.opt.Logger.Warn("Raft storage was corrupted before this node joined a cluster; starting empty", "damage", corruption, "moved_to", aside)
+		s.opt.Logger.Warn("Raft storage was corrupted before this node joined a cluster; starting empty",
+			"damage", corruption, "moved_to", aside)
 		return nil
 	}
 	s.opt.Logger.Error("Raft storage is corrupt; node is quarantined until it has fetched the state from its peers",
@@ -62,7 +64,8 @@ func (s *Stores) clearUnusedClusterID() error {
 // in the identity count too.
 func (s *Stores) checkRecoverable(corruption error) error {
 	if s.opt.Standalone && len(s.opt.Identity.Get().Peers) == 0 {
-		return fmt.Errorf("%w; this node runs alone, so no peer has the lost entries: restore the data directory from a backup", corruption)
+		return fmt.Errorf("%w; this node runs alone, so no peer has the lost entries: restore the data directory from a backup",
+			corruption)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 type restoreResult struct {
 	index      uint64   // last index of the restored snapshot; 0 if none was restored
 	term       uint64   // term of that index
-	newest     uint64   // last index of the newest snapshot, even if unreadable; all acknowledged
+	newest     uint64   // last index of the newest snapshot, even if it is unreadable
 	unreadable []string // IDs of the unreadable snapshots
 	cause      error    // why a snapshot was unreadable; nil if none was
 	lost       error    // what the state machine could not restore from the snapshot
@@ -27,7 +27,7 @@ type restoreResult struct {
 // missingEntriesError reports that the log lacks entries which this node had acknowledged.
 type missingEntriesError struct{ what string }
 
-func (m *missingEntriesError) Error() string { return m.what }
+func (e *missingEntriesError) Error() string { return e.what }
 
 // isLogCorruption reports whether err means that the log is corrupt or has lost entries.
 func isLogCorruption(err error) bool {
@@ -39,7 +39,8 @@ func isLogCorruption(err error) bool {
 // isSnapshotCorruption reports whether a restore failed because of the snapshot's own content.
 func (s *Stores) isSnapshotCorruption(err error) bool {
 	var corruption *snapshotstore.ErrDamaged
-	return errors.As(err, &corruption) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) || s.opt.Unreadable == nil || s.opt.Unreadable(err)
+	return errors.As(err, &corruption) || errors.Is(err, fs.ErrNotExist) ||
+		errors.Is(err, syscall.EIO) || s.opt.Unreadable == nil || s.opt.Unreadable(err)
 }
 
 // restoreNewest restores the newest readable snapshot into the state machine. Unreadable snapshots
@@ -111,7 +112,8 @@ func (r *restoreResult) checkLog(log raft.LogStore) error {
 		return err
 	}
 	if first > r.index+1 {
-		return &missingEntriesError{fmt.Sprintf("the log begins at %d, but the newest snapshot that can be read ends at %d", first, r.index)}
+		return &missingEntriesError{fmt.Sprintf("the log begins at %d, but the newest snapshot that can be read ends at %d",
+			first, r.index)}
 	}
 	discard := last > 0 && r.index > last
 	if first > 0 && first <= r.index && r.index <= last {
@@ -127,7 +129,8 @@ func (r *restoreResult) checkLog(log raft.LogStore) error {
 		end = r.index
 	}
 	if end < r.newest {
-		return &missingEntriesError{fmt.Sprintf("a snapshot held everything up to %d, but what can be read ends at %d", r.newest, end)}
+		return &missingEntriesError{fmt.Sprintf("a snapshot held everything up to %d, but what can be read ends at %d",
+			r.newest, end)}
 	}
 	if !discard {
 		return nil
@@ -146,12 +149,14 @@ func (s *Stores) setAsideSnapshots(found restoreResult) error {
 		if err != nil {
 			return err
 		}
-		s.opt.Logger.Error("moved a corrupt snapshot aside", "snapshot", id, "moved_to", to, "restored_index", found.index)
+		s.opt.Logger.Error("moved a corrupt snapshot aside",
+			"snapshot", id, "moved_to", to, "restored_index", found.index)
 	}
 	// Raft assumes that the state machine holds the newest snapshot and does not restore it again.
 	newest, err := s.NewestSnapshot()
 	if err == nil && newest != found.index {
-		err = fmt.Errorf("the newest snapshot ends at index %d, but the restored one at %d; restart the node", newest, found.index)
+		err = fmt.Errorf("the newest snapshot ends at index %d, but the restored one at %d; restart the node",
+			newest, found.index)
 	}
 	return err
 }

@@ -39,7 +39,8 @@ type Stores struct {
 // Incomplete returns what the state machine could not restore during Open, or nil.
 func (s *Stores) Incomplete() error { return s.lost }
 
-// RaftStarted tells the watchdog that Raft is running and must not see store errors any more.
+// RaftStarted tells the watchdog that Raft is running, so that it withholds the store errors on
+// which Raft would panic.
 func (s *Stores) RaftStarted() { s.watchdog.Run() }
 
 // RunSyncer fsyncs a leader's entries in the background until done is closed. With a bolt log it

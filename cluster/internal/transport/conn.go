@@ -18,7 +18,8 @@ func (TCP) Listen(address string) (net.Listener, error) { return net.Listen("tcp
 
 // Dial opens a TCP connection with keep-alive probes.
 func (TCP) Dial(ctx context.Context, address string) (net.Conn, error) {
-	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}}
+	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second,
+		Interval: 2 * time.Second, Count: 3}}
 	return d.DialContext(ctx, "tcp", address)
 }
 
@@ -36,7 +37,7 @@ type progressConn struct {
 	onClose  func()
 	once     sync.Once
 
-	// The next two fields belong to the single goroutine that serves an inbound connection.
+	// inRequest and readErr belong to the single goroutine that serves an inbound connection.
 	inRequest bool
 	readErr   error      // sticky, so that Raft's draining of a failed snapshot does not wait again
 	mu        sync.Mutex // guards deadline
@@ -66,7 +67,7 @@ func (c *progressConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// writeChunk is the most bytes that must be written within one stallTimeout.
+// writeChunk is the size of the writes to which stallTimeout applies.
 const writeChunk = 64 << 10
 
 func (c *progressConn) Write(b []byte) (total int, err error) {

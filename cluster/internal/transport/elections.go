@@ -92,7 +92,8 @@ func isDeadConnection(err error) bool {
 	if errors.As(err, &codecError) {
 		return isDeadConnection(codecError.Cause())
 	}
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || isConnReset(err)
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, io.ErrClosedPipe) || isConnReset(err)
 }
 
 // TimeoutNow asks a follower to take over leadership, unless either node is excluded from
@@ -117,7 +118,8 @@ func (t *Transport) StartElection(done <-chan struct{}) {
 	}
 	answer := make(chan raft.RPCResponse, 1)
 	select {
-	case t.local <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: answer}:
+	case t.local <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}},
+		RespChan: answer}:
 	case <-done:
 		return
 	}

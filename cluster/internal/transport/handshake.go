@@ -26,7 +26,8 @@ func (s *Streams) serveConn(c net.Conn) {
 	s.awaitingPreface.Remove(c)
 	if err != nil {
 		if errors.Is(err, errPreface) {
-			s.invalidLog.Warn(s.opt.Logger, "refused an invalid connection to the Raft port", "remote", c.RemoteAddr(), "error", err)
+			s.invalidLog.Warn(s.opt.Logger, "refused an invalid connection to the Raft port",
+				"remote", c.RemoteAddr(), "error", err)
 		}
 		refuse()
 		return
@@ -83,7 +84,8 @@ func (s *Streams) admit(kind Kind, from peer.Member, h hello) (handler Handler, 
 		return nil, "the accepting node cannot write to its data directory"
 	}
 	if !belongs {
-		return nil, fmt.Sprintf("the dialing node belongs to cluster %s and the accepting node to cluster %s; clusters never merge", from.ClusterID, s.opt.Identity.Get().ClusterID)
+		return nil, fmt.Sprintf("the dialing node belongs to cluster %s and the accepting node to cluster %s; clusters never merge",
+			from.ClusterID, s.opt.Identity.Get().ClusterID)
 	}
 	if err := s.opt.Membership.CheckPeer(from); err != nil {
 		return nil, err.Error()
@@ -117,7 +119,8 @@ func (s *Streams) logRefusal(c net.Conn, from peer.Member, reason string) {
 	}
 	s.mu.Unlock()
 	if !quiet {
-		s.opt.Logger.Warn("refused a connection with another node", "peer", from.NodeID, "remote", c.RemoteAddr(), "reason", reason)
+		s.opt.Logger.Warn("refused a connection with another node",
+			"peer", from.NodeID, "remote", c.RemoteAddr(), "reason", reason)
 	}
 }
 

@@ -25,12 +25,13 @@ type pipeline struct {
 	prepare   func(*raft.AppendEntriesRequest) error // called before a request is sent
 	failed    atomic.Bool
 	responses chan raft.AppendFuture
-	closed    chan struct{} // closed by Close, which raft calls once
+	closed    chan struct{} // closed by Close, which Raft calls once
 	ended     chan struct{} // closed when forwardResponses returns
 }
 
 func newPipeline(inner raft.AppendPipeline, prepare func(*raft.AppendEntriesRequest) error) *pipeline {
-	p := &pipeline{AppendPipeline: inner, prepare: prepare, responses: make(chan raft.AppendFuture), closed: make(chan struct{}), ended: make(chan struct{})}
+	p := &pipeline{AppendPipeline: inner, prepare: prepare, responses: make(chan raft.AppendFuture),
+		closed: make(chan struct{}), ended: make(chan struct{})}
 	go p.forwardResponses()
 	return p
 }

@@ -101,7 +101,8 @@ func readPreface(r io.Reader, body any) (tag byte, err error) {
 		return 0, errPreface
 	}
 	if head[4] != prefaceVersion {
-		return 0, fmt.Errorf("%w: preface version %d, but this node supports version %d", errPreface, head[4], prefaceVersion)
+		return 0, fmt.Errorf("%w: preface version %d, but this node supports version %d",
+			errPreface, head[4], prefaceVersion)
 	}
 	n := binary.BigEndian.Uint16(head[6:])
 	if n > maxPreface {

@@ -25,7 +25,7 @@ const (
 	// receiveBuffer is the read-ahead size in bytes. Most of a large entry bypasses the buffer and
 	// is read directly into its final slice.
 	receiveBuffer = 32 << 10
-	// maxPrealloc is the most memory allocated for an entry on the strength of its declared length.
+	// maxPrealloc limits the memory allocated for an entry based only on its declared length.
 	// A larger entry grows as its bytes arrive.
 	maxPrealloc = 8 << 20
 )
@@ -116,5 +116,6 @@ func (t *Transport) Deliver(rpc raft.RPC) error {
 // those while it is writing other entries.
 func isHeartbeat(command any) bool {
 	r, ok := command.(*raft.AppendEntriesRequest)
-	return ok && r.Term != 0 && r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
+	return ok && r.Term != 0 && r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 &&
+		r.LeaderCommitIndex == 0
 }

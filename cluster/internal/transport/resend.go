@@ -37,7 +37,8 @@ func (t *Transport) trimAppend(r *raft.AppendEntriesRequest) {
 	cachedLast := t.opt.Raft().LastIndex()
 	missing := first == 0 && cachedLast > applied
 	if t.opt.Log.SetMissingTail(missing); missing {
-		t.streams.opt.Logger.Warn("log entries are missing; the leader will resend them", "after", applied, "up_to", cachedLast)
+		t.streams.opt.Logger.Warn("log entries are missing; the leader will resend them",
+			"after", applied, "up_to", cachedLast)
 	}
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0
 	for len(r.Entries) > 0 && r.Entries[0].Index <= applied {

@@ -28,41 +28,41 @@ type retentionLease struct {
 
 // add retains the log for a follower for twice the time that its snapshot transfer took, and at
 // least minRetention. It replaces the follower's previous lease.
-func (f *retentionLeases) add(id raft.ServerID, term uint64, took time.Duration, release func()) {
-	f.mu.Lock()
-	before, ok := f.leases[id]
-	if f.leases == nil {
-		f.leases = map[raft.ServerID]retentionLease{}
+func (r *retentionLeases) add(id raft.ServerID, term uint64, took time.Duration, release func()) {
+	r.mu.Lock()
+	before, ok := r.leases[id]
+	if r.leases == nil {
+		r.leases = map[raft.ServerID]retentionLease{}
 	}
-	f.leases[id] = retentionLease{term: term, until: time.Now().Add(max(minRetention, 2*took)), release: release}
-	f.mu.Unlock()
+	r.leases[id] = retentionLease{term: term, until: time.Now().Add(max(minRetention, 2*took)), release: release}
+	r.mu.Unlock()
 	if ok {
 		before.release()
 	}
 }
 
 // recordProgress records a follower's last log index.
-func (f *retentionLeases) recordProgress(id raft.ServerID, last uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if lease, ok := f.leases[id]; ok {
+func (r *retentionLeases) recordProgress(id raft.ServerID, last uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if lease, ok := r.leases[id]; ok {
 		lease.last = last
-		f.leases[id] = lease
+		r.leases[id] = lease
 	}
 }
 
 // expire releases the leases that have timed out, that belong to another term, or whose follower
 // has reached the newest snapshot's index.
-func (f *retentionLeases) expire(term, newest uint64) {
-	f.mu.Lock()
+func (r *retentionLeases) expire(term, newest uint64) {
+	r.mu.Lock()
 	var expired []func()
-	for id, lease := range f.leases {
+	for id, lease := range r.leases {
 		if lease.last >= newest || lease.term != term || time.Now().After(lease.until) {
 			expired = append(expired, lease.release)
-			delete(f.leases, id)
+			delete(r.leases, id)
 		}
 	}
-	f.mu.Unlock()
+	r.mu.Unlock()
 	for _, release := range expired {
 		release()
 	}
