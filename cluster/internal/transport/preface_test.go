@@ -50,6 +50,10 @@ func FuzzPreface(f *testing.F) {
 func longMember() peer.Member {
 	return peer.Member{NodeID: strings.Repeat("n", 63), Server: strings.Repeat("n", 63) + "@0123456789abcdef", ClusterID: "0123456789abcdef",
 		Raft: "broker-1.warren.example.internal:5680", Gossip: "broker-1.warren.example.internal:5690", Version: "v1.2.3-rc.4+0123456789",
-		Clients:  peer.Addresses{"broker-1.warren.example.internal:5670", "broker-1.warren.example.internal:5672", "broker-1.warren.example.internal:15672"},
+		Clients: peer.Addresses{
+			Native: "broker-1.warren.example.internal:5670",
+			AMQP:   "broker-1.warren.example.internal:5672",
+			HTTP:   "broker-1.warren.example.internal:15672",
+		},
 		Commands: 7, Boots: 12, Empty: true}
 }
