@@ -45,7 +45,7 @@ func (n *connection) handshake() *closure {
 	minor, ok := checkProtocolHeader(header)
 	if !ok {
 		n.server.broker.Refused()
-		n.server.protocolWarning.Tell(n.server.log, "rejected connection: protocol header is not AMQP 0-9-1", "peer", n.peerAddr(), "header", fmt.Sprintf("%q", header[:]))
+		n.server.protocolWarning.Info(n.server.log, "rejected connection: protocol header is not AMQP 0-9-1", "peer", n.peerAddr(), "header", fmt.Sprintf("%q", header[:]))
 		n.out.Append(func(b []byte) []byte { return append(b, amqp091.ProtocolHeader[:]...) })
 		return &closure{delay: time.Millisecond}
 	}
@@ -120,7 +120,7 @@ func (n *connection) readHandshakeMethod() (id amqp091.MethodID, args []byte, er
 // connection without a reply.
 func (n *connection) rejectUnexpected(id amqp091.MethodID, state string) *closure {
 	n.server.broker.Refused()
-	n.server.handshakeWarning.Write(n.server.log, "rejected AMQP connection: unexpected frame during handshake", "peer", n.peerAddr(), "state", state, "method", id.String())
+	n.server.handshakeWarning.Warn(n.server.log, "rejected AMQP connection: unexpected frame during handshake", "peer", n.peerAddr(), "state", state, "method", id.String())
 	return &closure{delay: rejectDelay}
 }
 
@@ -137,7 +137,7 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 	user, password, ok := parseCredentials(m.Mechanism, []byte(m.Response))
 	if !ok {
 		n.server.broker.Refused()
-		n.server.handshakeWarning.Write(n.server.log, "rejected AMQP connection: unsupported SASL mechanism or malformed credentials", "peer", n.peerAddr(), "mechanism", amqp091.ShortText(m.Mechanism))
+		n.server.handshakeWarning.Warn(n.server.log, "rejected AMQP connection: unsupported SASL mechanism or malformed credentials", "peer", n.peerAddr(), "mechanism", amqp091.ShortText(m.Mechanism))
 		return &closure{delay: rejectDelay}
 	}
 	if err := n.server.broker.Login(user, password, n.conn.RemoteAddr()); err != nil {

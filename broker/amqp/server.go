@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 // Config holds the server's limits and identity. Zero values select the defaults.
@@ -67,7 +67,7 @@ type Server struct {
 	log    *slog.Logger
 
 	// Rate limiters for the warnings about other protocols and about failed handshakes.
-	protocolWarning, handshakeWarning strangers.Warning
+	protocolWarning, handshakeWarning ratelog.Limiter
 
 	mu          sync.Mutex
 	connections map[*connection]struct{} // guarded by mu
@@ -99,7 +99,7 @@ func NewServer(b *broker.Broker, c Config) *Server {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Server{broker: b, config: c, log: c.Logger, handshakeWarning: strangers.Warning{Most: maxWarnings}, connections: map[*connection]struct{}{}}
+	return &Server{broker: b, config: c, log: c.Logger, handshakeWarning: ratelog.Limiter{Burst: maxWarnings}, connections: map[*connection]struct{}{}}
 }
 
 // ServeConn takes ownership of c and serves it. It returns once the connection is closed and its

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/connlimit"
 )
 
 // Limits on the resources that HTTP clients can occupy.
@@ -25,7 +25,7 @@ const (
 // the connection that has been idle or in one request the longest, so health probes always get
 // through.
 func NewServer(handler http.Handler) *http.Server {
-	connections := strangers.NewConnections(maxConnections)
+	connections := connlimit.New(maxConnections)
 	return &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: readHeaderTimeout,

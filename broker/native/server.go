@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 // Limits and intervals of the server.
@@ -26,7 +26,7 @@ type Server struct {
 	broker *broker.Broker
 	log    *slog.Logger
 
-	acceptWarning strangers.Warning // rate-limits warnings about failed accepts
+	acceptWarning ratelog.Limiter // rate-limits warnings about failed accepts
 
 	mu          sync.Mutex
 	connections map[*connection]struct{} // guarded by mu
@@ -52,7 +52,7 @@ func (s *Server) Serve(l net.Listener) error {
 				return nil
 			}
 			// The most likely cause is that the process is out of file descriptors.
-			s.acceptWarning.Write(s.log, "failed to accept native connection", "error", err)
+			s.acceptWarning.Warn(s.log, "failed to accept native connection", "error", err)
 			time.Sleep(acceptRetry)
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/cluster"
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 // Kinds of node-to-node streams that this package uses.
@@ -75,9 +75,9 @@ type Server struct {
 
 	context       context.Context // cancelled by Close
 	cancel        context.CancelFunc
-	dials         chan struct{}     // semaphore for dials in progress
-	work          sync.WaitGroup    // tracks the connections and the two watchers
-	acceptWarning strangers.Warning // rate-limits warnings about failed accepts
+	dials         chan struct{}   // semaphore for dials in progress
+	work          sync.WaitGroup  // tracks the connections and the two watchers
+	acceptWarning ratelog.Limiter // rate-limits warnings about failed accepts
 
 	mu     sync.Mutex
 	closed bool // guarded by mu
@@ -112,7 +112,7 @@ func (s *Server) Serve(l net.Listener) error {
 				return nil
 			}
 			// The most likely cause is that the process is out of file descriptors.
-			s.acceptWarning.Write(s.log, "failed to accept AMQP connection", "error", err)
+			s.acceptWarning.Warn(s.log, "failed to accept AMQP connection", "error", err)
 			select {
 			case <-s.context.Done():
 			case <-time.After(acceptRetry):
