@@ -97,14 +97,14 @@ type oneByte struct{ r io.Reader }
 
 func (o oneByte) Read(b []byte) (int, error) { return o.r.Read(b[:min(1, len(b))]) }
 
-func TestRow44UnknownFrameType(t *testing.T) {
+func TestUnknownFrameTypeIsRejected(t *testing.T) {
 	for _, kind := range []uint8{0, 4, 7, 9, 255} {
 		wantHardError(t, FrameError, 0, false, frame(kind, 1, 1, 2, 3))
 	}
 	wantHardError(t, FrameError, 0, false, frame(FrameMethod, 1, 0, 10, 0)) // too short for a method ID
 }
 
-func TestRow45WrongEndByteIsFatal(t *testing.T) {
+func TestWrongEndByteIsFatal(t *testing.T) {
 	b := publishFrame(1)
 	b[len(b)-1] = 0
 	wantHardError(t, FrameError, 0, true, b)
@@ -116,7 +116,7 @@ func TestRow45WrongEndByteIsFatal(t *testing.T) {
 	wantHardError(t, FrameError, 0, true, b)
 }
 
-func TestRow46FrameMaxHasSlack(t *testing.T) {
+func TestFrameMaxToleratesEightExtraBytes(t *testing.T) {
 	for size, good := range map[int]bool{4088: true, 4096: true, 4097: false} {
 		input := slices.Concat(publishFrame(1), frame(FrameHeader, 1, header(uint64(size), 0, 0)...), frame(FrameBody, 1, make([]byte, size)...))
 		got, err := readMessages(NewReader(bytes.NewReader(input), 4096))
@@ -128,12 +128,12 @@ func TestRow46FrameMaxHasSlack(t *testing.T) {
 	wantHardError(t, FrameError, 0, true, []byte{FrameMethod, 0, 0, 0, 2, 0, 1})
 }
 
-func TestRow47HeartbeatWithChannelOrPayload(t *testing.T) {
+func TestHeartbeatWithChannelOrPayloadIsRejected(t *testing.T) {
 	wantHardError(t, UnexpectedFrame, 0, false, frame(FrameHeartbeat, 1))
 	wantHardError(t, FrameError, 0, false, frame(FrameHeartbeat, 0, 1))
 }
 
-func TestRow48ContentWithoutPublish(t *testing.T) {
+func TestContentWithoutPublishIsRejected(t *testing.T) {
 	wantHardError(t, UnexpectedFrame, 0, false, frame(FrameHeader, 1, header(2, 0, 0)...))
 	wantHardError(t, UnexpectedFrame, 0, false, frame(FrameBody, 1, 1, 2))
 	wantHardError(t, UnexpectedFrame, 0, false, (&BasicAck{DeliveryTag: 1}).AppendFrame(nil, 1), frame(FrameHeader, 1, header(2, 0, 0)...))
@@ -141,14 +141,14 @@ func TestRow48ContentWithoutPublish(t *testing.T) {
 	wantHardError(t, UnexpectedFrame, 0, false, frame(FrameBody, 0, 1, 2))
 }
 
-func TestRow49MethodInsteadOfContent(t *testing.T) {
+func TestOutOfOrderContentFramesAreRejected(t *testing.T) {
 	wantHardError(t, UnexpectedFrame, BasicPublishID, false, publishFrame(1), publishFrame(1))
 	wantHardError(t, UnexpectedFrame, BasicPublishID, false, publishFrame(1), frame(FrameBody, 1, 1))
 	wantHardError(t, UnexpectedFrame, BasicPublishID, false, publishFrame(1), frame(FrameHeader, 1, header(2, 0, 0)...), publishFrame(1))
 	wantHardError(t, UnexpectedFrame, BasicPublishID, false, publishFrame(1), frame(FrameHeader, 1, header(2, 0, 0)...), frame(FrameHeader, 1, header(2, 0, 0)...))
 }
 
-func TestRow50HeaderOfAnotherClassOrWithWeight(t *testing.T) {
+func TestHeaderWithWrongClassOrWeightIsRejected(t *testing.T) {
 	b := header(0, 0, 0)
 	b[1] = 10
 	wantHardError(t, UnexpectedFrame, BasicPublishID, false, publishFrame(1), frame(FrameHeader, 1, b...))
@@ -157,13 +157,13 @@ func TestRow50HeaderOfAnotherClassOrWithWeight(t *testing.T) {
 	wantHardError(t, UnexpectedFrame, BasicPublishID, false, publishFrame(1), frame(FrameHeader, 1, b...))
 }
 
-func TestRow51MoreBodyThanAnnounced(t *testing.T) {
+func TestBodyLongerThanDeclaredIsRejected(t *testing.T) {
 	head := frame(FrameHeader, 1, header(3, 0, 0)...)
 	wantHardError(t, UnexpectedFrame, BasicPublishID, false, publishFrame(1), head, frame(FrameBody, 1, 1, 2, 3, 4))
 	wantHardError(t, UnexpectedFrame, BasicPublishID, false, publishFrame(1), head, frame(FrameBody, 1, 1, 2), frame(FrameBody, 1, 3, 4))
 }
 
-func TestRow52EmptyBody(t *testing.T) {
+func TestEmptyBodyHasNoBodyFrame(t *testing.T) {
 	input := slices.Concat(publishFrame(1), frame(FrameHeader, 1, header(0, 0, 0)...))
 	if got, err := readMessages(newTestReader(input)); err != nil || len(got) != 1 || len(got[0].content.Body) != 0 {
 		t.Fatal(got, err)
@@ -171,7 +171,7 @@ func TestRow52EmptyBody(t *testing.T) {
 	wantHardError(t, UnexpectedFrame, 0, false, input, frame(FrameBody, 1))
 }
 
-func TestRow53EmptyBodyFramesInside(t *testing.T) {
+func TestEmptyBodyFramesWithinBodyAreAccepted(t *testing.T) {
 	got, err := readMessages(newTestReader(slices.Concat(publishFrame(1), frame(FrameHeader, 1, header(2, 0, 0)...), frame(FrameBody, 1),
 		frame(FrameBody, 1, 'h'), frame(FrameBody, 1), frame(FrameBody, 1, 'i'))))
 	if err != nil || len(got) != 1 || string(got[0].content.Body) != "hi" {
@@ -179,15 +179,15 @@ func TestRow53EmptyBodyFramesInside(t *testing.T) {
 	}
 }
 
-func TestRow54BodyAbove512MiB(t *testing.T) {
+func TestBodyAbove512MiBIsRejected(t *testing.T) {
 	for _, size := range []uint64{MaxBodyBytes + 1, 1 << 32, 1 << 63, 1<<64 - 1} {
 		wantHardError(t, FrameError, BasicPublishID, false, publishFrame(1), frame(FrameHeader, 1, header(size, 0, 0)...))
 	}
 }
 
-// TestRow55BodyAboveTheConfiguredSize checks that the error closes only the channel, and that the
-// connection remains readable.
-func TestRow55BodyAboveTheConfiguredSize(t *testing.T) {
+// TestBodyAboveConfiguredSizeClosesChannel checks that the error closes only the channel, and that
+// the connection remains readable.
+func TestBodyAboveConfiguredSizeClosesChannel(t *testing.T) {
 	r := newTestReader(slices.Concat(publishFrame(1), frame(FrameHeader, 1, header(11, 0, 0)...), frame(FrameBody, 1, make([]byte, 11)...)))
 	c := Content{MaxBytes: 10}
 	if _, err := r.Next(); err != nil {
@@ -210,7 +210,7 @@ func TestRow55BodyAboveTheConfiguredSize(t *testing.T) {
 	}
 }
 
-func TestRow56WrongLengthOfArguments(t *testing.T) {
+func TestWrongArgumentLengthIsRejected(t *testing.T) {
 	whole := (&QueueDeclare{Queue: "q", Arguments: Table(unhex(t, "01 61 42 01"))}).Append(nil)
 	for n := 4; n < len(whole); n++ {
 		wantHardError(t, FrameError, QueueDeclareID, false, frame(FrameMethod, 1, whole[:n]...))
@@ -221,9 +221,9 @@ func TestRow56WrongLengthOfArguments(t *testing.T) {
 	wantHardError(t, FrameError, QueueDeclareID, false, frame(FrameMethod, 1, whole...))
 }
 
-// TestRow57InvalidUTF8InShortStrings checks that invalid UTF-8 is rejected only in methods without
-// content. RabbitMQ accepts any bytes in routing keys and properties.
-func TestRow57InvalidUTF8InShortStrings(t *testing.T) {
+// TestInvalidUTF8InShortStringsIsRejected checks that invalid UTF-8 is rejected only in methods
+// without content. RabbitMQ accepts any bytes in routing keys and properties.
+func TestInvalidUTF8InShortStringsIsRejected(t *testing.T) {
 	wantHardError(t, FrameError, 0, false, (&QueueDeclare{Queue: "q\xff"}).AppendFrame(nil, 1))
 	wantHardError(t, FrameError, 0, false, (&BasicConsume{ConsumerTag: "\xc0\x80"}).AppendFrame(nil, 1))
 	key := (&BasicPublish{RoutingKey: []byte("\xff")}).AppendFrame(nil, 1)
@@ -233,7 +233,7 @@ func TestRow57InvalidUTF8InShortStrings(t *testing.T) {
 	}
 }
 
-func TestRow58UnknownFieldTag(t *testing.T) {
+func TestInvalidFieldTableIsSyntaxError(t *testing.T) {
 	for _, table := range []string{"01 61 55 0001", "01 61 63", "01 61 41 00000002 7A 00"} {
 		b := unhex(t, table)
 		wantHardError(t, SyntaxError, QueueDeclareID, false, (&QueueDeclare{Queue: "q", Arguments: b}).AppendFrame(nil, 1))
@@ -248,7 +248,7 @@ func TestRow58UnknownFieldTag(t *testing.T) {
 	}
 }
 
-func TestRow60MalformedProperties(t *testing.T) {
+func TestMalformedPropertiesAreRejected(t *testing.T) {
 	for _, properties := range []string{"", "80", "0001 0000", "8001 0161 0000", "8000", "8000 0561", "1000", "0040 00000000", "2000 00000005 0161", "0000 00", "1000 02 01"} {
 		wantHardError(t, FrameError, BasicPublishID, false, publishFrame(1), frame(FrameHeader, 1, header(0, unhex(t, properties)...)...))
 	}
@@ -259,9 +259,9 @@ func TestRow60MalformedProperties(t *testing.T) {
 	}
 }
 
-// TestRow62BodiesAreSplit checks that body frames are exactly frame_max bytes long, except for the
-// last, and never empty.
-func TestRow62BodiesAreSplit(t *testing.T) {
+// TestBodiesAreSplitAtFrameMax checks that body frames are exactly frame_max bytes long, except for
+// the last, and never empty.
+func TestBodiesAreSplitAtFrameMax(t *testing.T) {
 	for frameMax, want := range map[uint32][]uint32{131072: {131064, 131064, 37872}, 0: {300_000}} {
 		body := bytes.Repeat([]byte("0123456789"), 30_000)
 		r := NewReader(bytes.NewReader(AppendContent(nil, 3, nil, body, frameMax)), frameMax)
@@ -292,7 +292,7 @@ func TestRow62BodiesAreSplit(t *testing.T) {
 	}
 }
 
-func TestRow63UnknownMethod(t *testing.T) {
+func TestUnknownMethodIsRejected(t *testing.T) {
 	for _, id := range []MethodID{MakeMethodID(60, 41), MakeMethodID(110, 10), MakeMethodID(0, 0), MakeMethodID(40, 41)} {
 		wantHardError(t, CommandInvalid, id, false, frame(FrameMethod, 1, be.AppendUint32(nil, uint32(id))...))
 	}
@@ -302,7 +302,7 @@ func TestRow63UnknownMethod(t *testing.T) {
 	}
 }
 
-func TestRow64ChannelsInterleave(t *testing.T) {
+func TestChannelsMayInterleaveContent(t *testing.T) {
 	got, err := readMessages(newTestReader(slices.Concat(publishFrame(1), publishFrame(2), frame(FrameHeader, 2, header(2, 0, 0)...), AppendHeartbeat(nil),
 		frame(FrameHeader, 1, header(4, 0, 0)...), frame(FrameBody, 1, 'o', 'n'), frame(FrameBody, 2, 't', 'w'), frame(FrameBody, 1, 'e', '.'))))
 	if err != nil || len(got) != 2 || string(got[0].content.Body) != "tw" || string(got[1].content.Body) != "one." {

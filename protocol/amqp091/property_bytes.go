@@ -58,19 +58,19 @@ func (p PropertyBytes) Check() error {
 	if p[1]&flagMore != 0 {
 		return fmt.Errorf("%w: more than one flags word", ErrProperties)
 	}
-	w := p.cursor()
-	for w.next() {
-		if w.property == PropertyHeaders {
-			if err := Table(w.value).Check(); err != nil {
+	c := p.cursor()
+	for c.next() {
+		if c.property == PropertyHeaders {
+			if err := Table(c.value).Check(); err != nil {
 				return fmt.Errorf("%w: headers: %w", ErrProperties, err)
 			}
 		}
 	}
 	switch {
-	case w.truncated:
+	case c.truncated:
 		return fmt.Errorf("%w: the values are truncated", ErrProperties)
-	case len(w.rest) > 0:
-		return fmt.Errorf("%w: %d trailing bytes after the last value", ErrProperties, len(w.rest))
+	case len(c.rest) > 0:
+		return fmt.Errorf("%w: %d trailing bytes after the last value", ErrProperties, len(c.rest))
 	}
 	return nil
 }
@@ -93,37 +93,37 @@ func (p PropertyBytes) cursor() propertyCursor {
 }
 
 // next advances to the next value. It returns false at the end or if the value is truncated.
-func (w *propertyCursor) next() bool {
-	if w.flags == 0 {
+func (c *propertyCursor) next() bool {
+	if c.flags == 0 {
 		return false
 	}
-	w.property = Property(1 << 15)
-	for w.flags&uint16(w.property) == 0 {
-		w.property >>= 1
+	c.property = Property(1 << 15)
+	for c.flags&uint16(c.property) == 0 {
+		c.property >>= 1
 	}
-	w.flags &^= uint16(w.property)
-	b, n := w.rest, uint64(0)
-	w.prefix = 0
-	switch w.property {
+	c.flags &^= uint16(c.property)
+	b, n := c.rest, uint64(0)
+	c.prefix = 0
+	switch c.property {
 	case PropertyDeliveryMode, PropertyPriority:
 		n = 1
 	case PropertyTimestamp:
 		n = 8
 	case PropertyHeaders:
-		if w.prefix = 4; len(b) >= 4 {
+		if c.prefix = 4; len(b) >= 4 {
 			n = uint64(be.Uint32(b))
 		}
 	default:
-		if w.prefix = 1; len(b) >= 1 {
+		if c.prefix = 1; len(b) >= 1 {
 			n = uint64(b[0])
 		}
 	}
-	if uint64(len(b)) < uint64(w.prefix)+n {
-		w.flags, w.truncated = 0, true
+	if uint64(len(b)) < uint64(c.prefix)+n {
+		c.flags, c.truncated = 0, true
 		return false
 	}
-	to := w.prefix + int(n)
-	w.value, w.rest = b[w.prefix:to:to], b[to:]
+	to := c.prefix + int(n)
+	c.value, c.rest = b[c.prefix:to:to], b[to:]
 	return true
 }
 
@@ -131,8 +131,8 @@ func (w *propertyCursor) next() bool {
 // prefix.
 func (p PropertyBytes) All() iter.Seq2[Property, []byte] {
 	return func(yield func(Property, []byte) bool) {
-		for w := p.cursor(); w.next(); {
-			if !yield(w.property, w.value) {
+		for c := p.cursor(); c.next(); {
+			if !yield(c.property, c.value) {
 				return
 			}
 		}
@@ -151,9 +151,9 @@ func (p PropertyBytes) Value(property Property) (value []byte, found bool) {
 	if !p.Has(property) {
 		return nil, false
 	}
-	for w := p.cursor(); w.next(); {
-		if w.property == property {
-			return w.value, true
+	for c := p.cursor(); c.next(); {
+		if c.property == property {
+			return c.value, true
 		}
 	}
 	return nil, false
@@ -177,13 +177,13 @@ func (p PropertyBytes) Headers() Table {
 // span returns the byte range of a property's value, including its length prefix. For an absent
 // property it returns the empty range where the value would be inserted.
 func (p PropertyBytes) span(property Property) (from, to int) {
-	w := p.cursor()
-	for at := len(p) - len(w.rest); ; at = len(p) - len(w.rest) {
-		if !w.next() || w.property < property {
+	c := p.cursor()
+	for at := len(p) - len(c.rest); ; at = len(p) - len(c.rest) {
+		if !c.next() || c.property < property {
 			return at, at
 		}
-		if w.property == property {
-			return at, len(p) - len(w.rest)
+		if c.property == property {
+			return at, len(p) - len(c.rest)
 		}
 	}
 }

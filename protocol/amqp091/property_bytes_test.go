@@ -25,9 +25,9 @@ func drawProperties(t *rapid.T) Properties {
 	return p
 }
 
-// TestRow61AllPropertiesRoundTrip checks that properties round-trip as Go values, and byte for byte
+// TestAllPropertiesRoundTrip checks that properties round-trip as Go values, and byte for byte
 // through content frames.
-func TestRow61AllPropertiesRoundTrip(t *testing.T) {
+func TestAllPropertiesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawProperties(t)
 		b, err := AppendProperties(nil, &want)

@@ -50,9 +50,9 @@ func TestMapsRoundTrip(t *testing.T) {
 	})
 }
 
-// TestRow59AllFieldTagsRoundTrip checks that every field type round-trips byte for byte, also
+// TestAllFieldTagsRoundTrip checks that every field type round-trips byte for byte, also
 // inside tables and arrays. The exception is 'L', which is re-encoded as 'l'.
-func TestRow59AllFieldTagsRoundTrip(t *testing.T) {
+func TestAllFieldTagsRoundTrip(t *testing.T) {
 	for _, c := range []struct {
 		name, bytes string
 		value       any
