@@ -123,7 +123,7 @@ type Discovery interface {
 	// Members returns all nodes believed to be alive, including this one.
 	Members() []Member
 	// Changed returns a channel (capacity 1) that is signalled when Members may have changed. Close
-	// closes it.
+	// may close it.
 	Changed() <-chan struct{}
 	// Update replaces the metadata that this node advertises.
 	Update(self Member) error

@@ -103,7 +103,7 @@ func (n *Node) logForeignNodes(previous string) string {
 // has caught up, the server it replaces (if any) is removed and it becomes a voter.
 func (n *Node) addMembers() {
 	// Discard old probes, because the node may have changed since it answered.
-	maps.DeleteFunc(n.probes, func(_ string, q *statusProbe) bool { return time.Since(q.began) > 2*probeTimeout })
+	maps.DeleteFunc(n.probes, func(_ string, probe *statusProbe) bool { return time.Since(probe.began) > 2*probeTimeout })
 	for _, m := range n.book.Alive() {
 		if n.ctx.Err() != nil {
 			return
@@ -130,25 +130,25 @@ func (n *Node) addMembers() {
 // pollStatus starts a status probe of the server unless one exists, without blocking. If the probe
 // has been answered, it returns the reply, the commit index at the probe's start, and true.
 func (n *Node) pollStatus(server string) (r reply, committed uint64, ok bool) {
-	q := n.probes[server]
-	if q == nil {
-		q = &statusProbe{began: time.Now(), committed: n.committed.Load(), reply: make(chan reply, 1)}
-		n.probes[server] = q
+	probe := n.probes[server]
+	if probe == nil {
+		probe = &statusProbe{began: time.Now(), committed: n.committed.Load(), reply: make(chan reply, 1)}
+		n.probes[server] = probe
 		n.spawn(func() {
-			defer close(q.reply)
+			defer close(probe.reply)
 			ctx, cancel := context.WithTimeout(n.ctx, probeTimeout)
 			defer cancel()
 			if r, err := n.sendRequest(ctx, server, request{Op: opStatus}); err == nil {
-				q.reply <- r
+				probe.reply <- r
 			}
 		})
 	}
 	select {
-	case r, ok = <-q.reply:
+	case r, ok = <-probe.reply:
 		delete(n.probes, server)
 	default:
 	}
-	return r, q.committed, ok
+	return r, probe.committed, ok
 }
 
 // wantsToJoin confirms with a status probe that a node gossiped as empty is still empty. The

@@ -90,8 +90,9 @@ func classifyOutcome(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err,
-		raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
+	case errors.Is(err, raft.ErrNotLeader),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress),
+		errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w (%v)", ErrNotWritten, err)
 	}
 	return fmt.Errorf("%w (%v)", ErrOutcomeUnknown, err)

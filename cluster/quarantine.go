@@ -16,8 +16,8 @@ const quarantineMessage = "node is quarantined and will not take part in electio
 // which means that an old copy was restored (rule 18).
 func (n *Node) quarantineOutdated(known uint64, seenBy string) {
 	// The reason is stored in the identity file.
-	reason := fmt.Sprintf("%s has seen start %d of this data directory, which counts less: an old copy was brought back",
-		seenBy, known)
+	reason := fmt.Sprintf("the data directory was restored from an old copy: node %s has seen the "+
+		"higher boot counter %d", seenBy, known)
 	n.knownBoots.Store(max(known, n.knownBoots.Load()))
 	n.quarantine(reason)
 }
@@ -75,16 +75,16 @@ const catchUpDelay = 2 * watchdog.DefaultLimit
 // canEndQuarantine advances the catch-up target and reports whether it has been reached. Only
 // watchLeadership's goroutine calls it.
 func (n *Node) canEndQuarantine() bool {
-	r := &n.catchUp
-	switch heard := n.transport.LeaderCommit(); {
-	case heard == 0 || n.Leadership().Server == "":
-		*r = catchUpTarget{}
-	case r.seen.IsZero():
-		r.seen = time.Now()
-	case r.commit == 0 && time.Since(r.seen) >= catchUpDelay:
-		r.commit = heard
+	target := &n.catchUp
+	switch commit := n.transport.LeaderCommit(); {
+	case commit == 0 || n.Leadership().Server == "":
+		*target = catchUpTarget{}
+	case target.seen.IsZero():
+		target.seen = time.Now()
+	case target.commit == 0 && time.Since(target.seen) >= catchUpDelay:
+		target.commit = commit
 	}
-	return n.raft.hasApplied(r.commit) && n.raft.logEndsInCurrentTerm()
+	return n.raft.hasApplied(target.commit) && n.raft.logEndsInCurrentTerm()
 }
 
 // maybeEndQuarantine lets the node lead again once its messages are repaired, and vote again once

@@ -12,7 +12,7 @@ func TestQuarantinedLeaderStepsDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
-		leader.quarantine("an old copy was brought back")
+		leader.quarantine("the data directory was restored from an old copy")
 		eventually(t, "another leader", func() bool {
 			l := leader.Leadership()
 			return l.Server != "" && !l.Local && leader.raft.State().String() == "Follower"

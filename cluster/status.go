@@ -87,11 +87,17 @@ type MemberStatus struct {
 // statusReply builds this node's reply to a status request.
 func (n *Node) statusReply() reply {
 	l := n.Leadership()
-	r := reply{Member: peer.ToWire(n.self()), Voter: n.raft.isVoter(n.server), Leader: l.Local,
+	r := reply{
+		Member:       peer.ToWire(n.self()),
+		Voter:        n.raft.isVoter(n.server),
+		Leader:       l.Local,
 		Term:         n.raft.CurrentTerm(),
-		AppliedIndex: n.machine.applied.Load(), CommitIndex: n.raft.CommitIndex(),
-		Quarantined: n.identity.Get().Quarantined, KnowsLeader: l.Server != "", SawLeader: n.transport.SawLeader() ||
-			l.Local}
+		AppliedIndex: n.machine.applied.Load(),
+		CommitIndex:  n.raft.CommitIndex(),
+		Quarantined:  n.identity.Get().Quarantined,
+		KnowsLeader:  l.Server != "",
+		SawLeader:    n.transport.SawLeader() || l.Local,
+	}
 	r.LastTerm, r.LastIndex = n.raft.lastLog()
 	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.eligibility.Incomplete.Load()}
 	if n.config.Report != nil {

@@ -131,11 +131,11 @@ func (s *Store) Look() (metas []*raft.SnapshotMeta, broken []Broken, err error) 
 
 // IndexOf returns the log index in a snapshot ID, or 0 if id is not a snapshot ID.
 func IndexOf(id string) uint64 {
-	var term, index, at, made uint64
+	var term, index, at, counter uint64
 	if strings.Contains(id, ".") { // temporary or set aside
 		return 0
 	}
-	if n, err := fmt.Sscanf(id, idFormat, &term, &index, &at, &made); err != nil || n < 4 {
+	if n, err := fmt.Sscanf(id, idFormat, &term, &index, &at, &counter); err != nil || n < 4 {
 		return 0
 	}
 	return index

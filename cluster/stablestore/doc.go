@@ -1,7 +1,7 @@
 // Package stablestore stores the values that a Raft node must never forget: its term, its vote and
-// its boot counter. It keeps them in a raft-boltdb database and in a small copy file next to it,
-// and survives the loss of either (rule 18). Raft writes a vote as two values; the store commits
-// them atomically (rule 4).
+// an optional boot counter. It keeps them in a raft-boltdb database and in a small copy file next
+// to it, and survives the loss of either (rule 18). Raft writes a vote as two values; the store
+// commits them atomically (rule 4).
 //
 // A write goes to the copy and then to the database, and returns when both are durable. Every value
 // starts with a number that never decreases, so Open can tell which file has the newer version.

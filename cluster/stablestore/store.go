@@ -47,7 +47,7 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	what := "everything"
+	what := "every value"
 	if e.Key != "" {
 		what = fmt.Sprintf("%q", e.Key)
 	}
@@ -387,7 +387,8 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// Boot durably increments the boot counter and returns it. The first call returns 1.
+// Boot durably increments the boot counter and returns it. The first call returns 1. Package
+// cluster does not call it, because it keeps its own boot counter in the identity file.
 func (s *Store) Boot() (uint64, error) {
 	n, err := s.GetUint64(keyBoots)
 	if err != nil && err.Error() != errNotFound.Error() {

@@ -34,16 +34,16 @@ type Page struct {
 }
 
 // NewPages returns a Pages that uses name for its temporary file, and removes any such file left by
-// an earlier process. end is called when a page is unreadable or corrupt; it must terminate the
-// process and not return. A nil end panics instead.
-func NewPages(fs vfs.FS, name string, end func(error)) *Pages {
-	if end == nil {
-		end = func(err error) { panic(err) }
+// an earlier process. fatal is called when a page is unreadable or corrupt; it must terminate the
+// process and not return. A nil fatal panics instead.
+func NewPages(fs vfs.FS, name string, fatal func(error)) *Pages {
+	if fatal == nil {
+		fatal = func(err error) { panic(err) }
 	}
 	if _, err := fs.Stat(name); err == nil {
 		_ = fs.Remove(name) // on failure, the next Write truncates the file
 	}
-	return &Pages{fs: fs, name: name, fatal: end}
+	return &Pages{fs: fs, name: name, fatal: fatal}
 }
 
 // Bytes returns the total size of all pages, including unreachable ones that have not been garbage

@@ -60,10 +60,11 @@ func ToWire(m Member) WireMember {
 
 // Member converts the wire form back to a Member.
 func (w WireMember) Member() Member {
-	return Member{NodeID: w.NodeID, Server: w.NodeID + "@" + w.Incarnation, ClusterID: w.ClusterID,
-		Raft: w.Raft, Gossip: w.Gossip,
-		Clients: Addresses{w.Native, w.AMQP,
-			w.HTTP}, Version: w.Version, Commands: w.Commands, Empty: w.Empty, Boots: w.Boots}
+	return Member{
+		NodeID: w.NodeID, Server: w.NodeID + "@" + w.Incarnation, ClusterID: w.ClusterID,
+		Raft: w.Raft, Gossip: w.Gossip, Clients: Addresses{w.Native, w.AMQP, w.HTTP},
+		Version: w.Version, Commands: w.Commands, Empty: w.Empty, Boots: w.Boots,
+	}
 }
 
 // EncodeMember encodes a member as gossip metadata.

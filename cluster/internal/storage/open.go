@@ -163,7 +163,7 @@ func (s *Stores) openLog(found restoreResult) (raft.LogStore, error) {
 		}
 	}
 	if found.cause != nil {
-		err = fmt.Errorf("%w; and so: %w", found.cause, err)
+		err = fmt.Errorf("%w; the log cannot replace that snapshot: %w", found.cause, err)
 	}
 	if err := s.moveAside(name, err); err != nil {
 		return nil, err
@@ -174,7 +174,7 @@ func (s *Stores) openLog(found restoreResult) (raft.LogStore, error) {
 func (s *Stores) openBolt() (raft.LogStore, error) {
 	name := path.Join(s.opt.DataDir, "log.db")
 	if _, err := s.opt.Files.Stat(name); errors.Is(err, fs.ErrNotExist) && s.mustExist() {
-		return nil, &missingEntriesError{"the log " + name + " is gone"}
+		return nil, &missingEntriesError{"the log file " + name + " is missing"}
 	}
 	bolt, err := stablestore.OpenBoltLog(name)
 	if err != nil {

@@ -31,9 +31,9 @@ func (e *missingEntriesError) Error() string { return e.what }
 
 // isLogCorruption reports whether err means that the log is corrupt or has lost entries.
 func isLogCorruption(err error) bool {
-	var log *logstore.DamageError
-	var gone *missingEntriesError
-	return errors.As(err, &log) || errors.As(err, &gone)
+	var corruption *logstore.DamageError
+	var missing *missingEntriesError
+	return errors.As(err, &corruption) || errors.As(err, &missing)
 }
 
 // isSnapshotCorruption reports whether a restore failed because of the snapshot's own content.
@@ -53,7 +53,7 @@ func (s *Stores) restoreNewest() (found restoreResult, err error) {
 	for _, b := range broken {
 		found.unreadable = append(found.unreadable, b.ID)
 		found.newest = max(found.newest, snapshotstore.IndexOf(b.ID))
-		found.cause = fmt.Errorf("snapshot %s has a meta file that cannot be read: %w", b.ID, b.Err)
+		found.cause = fmt.Errorf("read the meta file of snapshot %s: %w", b.ID, b.Err)
 		s.opt.Logger.Error("snapshot is unreadable", "error", found.cause)
 	}
 	failed := false
@@ -112,7 +112,8 @@ func (r *restoreResult) checkLog(log raft.LogStore) error {
 		return err
 	}
 	if first > r.index+1 {
-		return &missingEntriesError{fmt.Sprintf("the log begins at %d, but the newest snapshot that can be read ends at %d",
+		return &missingEntriesError{fmt.Sprintf(
+			"the log begins at index %d, but the newest readable snapshot ends at index %d",
 			first, r.index)}
 	}
 	discard := last > 0 && r.index > last
@@ -129,7 +130,8 @@ func (r *restoreResult) checkLog(log raft.LogStore) error {
 		end = r.index
 	}
 	if end < r.newest {
-		return &missingEntriesError{fmt.Sprintf("a snapshot held everything up to %d, but what can be read ends at %d",
+		return &missingEntriesError{fmt.Sprintf(
+			"the newest snapshot ended at index %d, but the readable data ends at index %d",
 			r.newest, end)}
 	}
 	if !discard {

@@ -65,13 +65,13 @@ func (d *Disk) Calls() []Call {
 // Start starts a simulated process and returns its file system. down is closed if an injected fault
 // cuts the power. After a power loss or Kill, all of the process's calls fail with EIO.
 func (d *Disk) Start() (files vfs.FS, down <-chan struct{}) {
-	b := &process{down: make(chan struct{}), killed: make(chan struct{})}
+	proc := &process{down: make(chan struct{}), killed: make(chan struct{})}
 	d.power.Lock()
-	d.process = b
+	d.process = proc
 	d.power.Unlock()
 	return vfs.Hook(d.Mem, func(op vfs.Op, name string, size int, call func(int) error) error {
-		return d.around(b, op, name, size, call)
-	}), b.down
+		return d.around(proc, op, name, size, call)
+	}), proc.down
 }
 
 // Kill kills the running process. Its completed writes remain, its later calls fail, and its hung
@@ -98,24 +98,24 @@ func (d *Disk) Cut() {
 	d.Mem.Crash(nil)
 }
 
-func (d *Disk) around(b *process, op vfs.Op, name string, size int, call func(int) error) error {
+func (d *Disk) around(proc *process, op vfs.Op, name string, size int, call func(int) error) error {
 	picked := d.record(op, name)
 	fail := func(err error) error { return &os.PathError{Op: string(op), Path: name, Err: err} }
 	if picked && d.kind == Hangs {
 		if d.EndHung {
 			d.Kill()
 		}
-		<-b.killed
+		<-proc.killed
 		return fail(syscall.EIO)
 	}
 	if picked && d.kind.Crash() {
-		d.crash(b, op, size, call)
+		d.crash(proc, op, size, call)
 		return fail(syscall.EIO)
 	}
 	d.power.RLock()
 	defer d.power.RUnlock()
 	switch {
-	case d.process != b:
+	case d.process != proc:
 		return fail(syscall.EIO)
 	case picked && d.kind == Short:
 		if err := call(size / 2); err != nil {
@@ -129,10 +129,10 @@ func (d *Disk) around(b *process, op vfs.Op, name string, size int, call func(in
 }
 
 // crash kills the process and cuts the power before, during or after a call.
-func (d *Disk) crash(b *process, op vfs.Op, size int, call func(int) error) {
+func (d *Disk) crash(proc *process, op vfs.Op, size int, call func(int) error) {
 	d.power.Lock()
 	defer d.power.Unlock()
-	if d.process != b {
+	if d.process != proc {
 		return
 	}
 	var part *rand.Rand
@@ -145,8 +145,8 @@ func (d *Disk) crash(b *process, op vfs.Op, size int, call func(int) error) {
 	}
 	d.process = nil
 	d.Mem.Crash(part)
-	close(b.killed)
-	close(b.down)
+	close(proc.killed)
+	close(proc.down)
 }
 
 // record counts a call and reports whether it is the one selected by Pick.
