@@ -5,23 +5,23 @@ import (
 	"slices"
 )
 
-// apply applies one entry. The results are the machine's answer; what else the entry did is in s.grown and so on.
-// After an error the state is unusable. The results lie in room as far as it reaches.
+// apply applies one log entry and returns a result for each command, reusing buf if it is large
+// enough. The entry's other effects are left in s.entry. After an error the state is unusable.
 func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, room []Result) (Header, []Result, error) {
 	d := decoder{b: entry}
 	h := d.header()
 	if h.Version != entryVersion && len(entry) > 0 {
-		return h, nil, fmt.Errorf("%w: entry %d has format version %d, this version of Warren knows %d: upgrade this node", ErrEntry, index, entry[0], entryVersion)
+		return h, nil, fmt.Errorf("%w: entry %d has format version %d, but this release supports version %d: upgrade this node", ErrEntry, index, entry[0], entryVersion)
 	}
 	if d.bad {
-		return h, nil, fmt.Errorf("%w: entry %d has a damaged header", ErrEntry, index)
+		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
 	s.index, s.term, s.position, s.dropped = index, term, 0, 0
 	s.grown, s.deleted, s.died, s.deadly, s.suspect, s.overran, s.limited, s.relimited = nil, nil, nil, nil, nil, false, nil, false
 	results := slices.Grow(room[:0], int(h.Count))[:h.Count]
-	if h.Term != term { // rule 1
+	if h.Term != term { // the batch was built by another leadership (rule 1)
 		for i := range results {
-			results[i] = Result{Code: StaleTerm, Message: "STALE_TERM - the leadership that made this ended before it was committed"}
+			results[i] = Result{Code: StaleTerm, Message: "STALE_TERM - the leader changed before the command was committed"}
 		}
 		ring.put(index, s.hash())
 		return h, results, nil
@@ -54,17 +54,18 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, room []R
 	return h, results, nil
 }
 
-// next decodes and applies one command. The frequent ones are decoded into the same struct again.
+// applyNext decodes and applies one command. Publish and Settle are decoded into reused structs to
+// avoid allocations.
 func (s *state) next(d *decoder, ring *hashRing) (Result, error) {
 	switch op := Opcode(d.byte()); op {
 	case OpPublish:
 		if d.decodePublish(&s.publish); d.bad {
-			return Result{}, fmt.Errorf("%w: a publish cannot be decoded", ErrEntry)
+			return Result{}, fmt.Errorf("%w: cannot decode publish command", ErrEntry)
 		}
 		return s.applyPublish(&s.publish), nil
 	case OpSettle:
 		if d.decodeSettle(&s.settle); d.bad {
-			return Result{}, fmt.Errorf("%w: a settle cannot be decoded", ErrEntry)
+			return Result{}, fmt.Errorf("%w: cannot decode settle command", ErrEntry)
 		}
 		return s.applySettle(&s.settle), nil
 	default:
@@ -86,7 +87,8 @@ func (s *state) next(d *decoder, ring *hashRing) (Result, error) {
 	}
 }
 
-// audit compares a stated hash with this node's own. What is not known gives no verdict (rule 15).
+// audit compares the leader's hash with this node's hash at the same index. An unknown index or
+// hash version is not treated as a mismatch (rule 15).
 func (s *state) audit(a *Audit, ring *hashRing) {
 	if own, ok := ring.audit(a.Index); ok && a.Version == s.hashVersion() && own != a.Hash {
 		s.suspect = a

@@ -40,7 +40,7 @@ func BenchmarkEncodePublish(b *testing.B) {
 	}
 }
 
-// benchPublish measures apply alone: the queue is emptied outside the timing.
+// benchPublish measures only Apply. Encoding and purging the queue happen outside the timer.
 func benchPublish(b *testing.B, p *Publish, sequences bool) {
 	m := New(Options{})
 	q := mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true}, PutBinding{Vhost: 1, Source: "amq.topic", Destination: "q", Key: "a.#"})[0].Queue
@@ -85,7 +85,8 @@ func BenchmarkApplyPublishProducer(b *testing.B) {
 	benchPublish(b, &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2), Body: make([]byte, 256), Producer: []byte("producer-0001")}, true)
 }
 
-// BenchmarkApplySettle acknowledges messages one by one and in runs; the time is per message.
+// BenchmarkApplySettle measures the time per message to acknowledge every message or every other
+// one.
 func BenchmarkApplySettle(b *testing.B) {
 	for _, gap := range []uint64{1, 2} {
 		b.Run(fmt.Sprintf("every-%d", gap), func(b *testing.B) {
@@ -124,8 +125,9 @@ func BenchmarkApplySettle(b *testing.B) {
 	}
 }
 
-// BenchmarkManyBindings reports what 100,000 topic bindings on 10,000 queues, one of which has 10,000, and 100,000
-// producers cost: a bind, a publish, a snapshot, the deletion of the large queue. Run it with -benchtime 1x.
+// BenchmarkManyBindings measures binding, publishing, snapshots and queue deletion with 100,000
+// producers and 100,000 topic bindings on 10,000 queues, one of which has 10,000 bindings. Run it
+// with -benchtime 1x.
 func BenchmarkManyBindings(b *testing.B) {
 	for b.Loop() {
 		m := New(Options{})

@@ -2,31 +2,33 @@ package fsm
 
 import "bytes"
 
-// Header is the head of a log entry.
+// Header is the header of a log entry.
 type Header struct {
-	Version uint8  // of the entry format
-	Term    uint64 // of the leadership that made it; apply drops the batch if the entry's own term differs (rule 1)
-	Number  uint64 // counts the batches of that leadership from 1; the proposer finds its waiters by it
-	Clock   int64  // the leader's batch clock, Unix ms (rule 14)
-	Count   uint32 // commands that follow
+	Version uint8  // entry format version
+	Term    uint64 // term in which the batch was built; must match the entry's term (rule 1)
+	Number  uint64 // position among the term's batches, from 1; identifies the proposal
+	Clock   int64  // the leader's batch clock, in Unix ms (rule 14)
+	Count   uint32 // number of commands that follow
 }
 
-// An entry is [version][kind][msgpack array: term, number, clock, count][commands]. The four numbers have a fixed
-// width, since the count is known last. A command is [opcode][msgpack fields][raw bytes].
+// An entry is encoded as [version][kind][msgpack array: term, number, clock, count][commands]. The
+// four numbers have a fixed width so that the count can be filled in last. A command is encoded as
+// [opcode][msgpack fields][raw bytes].
 const (
 	entryVersion = 1
 	entryBatch   = 1
 	headerBytes  = 2 + 1 + 9 + 9 + 9 + 5
 )
 
-// Batch builds one log entry. Not safe for concurrent use. The slices of a command are copied into the entry by
-// Append and may be reused after it.
+// Batch builds one log entry. It is not safe for concurrent use. Append copies a command's slices
+// into the entry, so the caller may reuse them afterwards.
 type Batch struct {
 	buf    []byte
 	header Header
 }
 
-// Begin starts a new entry in a fresh buffer of the given capacity in bytes (raft keeps the old one).
+// Begin starts a new entry with the given capacity in bytes. It allocates a new buffer because Raft
+// retains the previous one.
 func (b *Batch) Begin(term, number uint64, clock int64, capacity int) {
 	b.header = Header{Version: entryVersion, Term: term, Number: number, Clock: clock}
 	b.buf = make([]byte, 0, max(capacity, headerBytes))
@@ -36,20 +38,21 @@ func (b *Batch) Begin(term, number uint64, clock int64, capacity int) {
 	b.buf = append(big.AppendUint64(b.buf, uint64(clock)), 0xce, 0, 0, 0, 0)
 }
 
-// Append adds a command.
+// Append adds a command to the entry.
 func (b *Batch) Append(c Command) {
 	b.buf = c.appendTo(append(b.buf, byte(c.opcode())))
 	b.header.Count++
 }
 
-// AppendPublish is Append without the interface, for the hot path.
+// AppendPublish is like Append but avoids the interface call on the hot path.
 func (b *Batch) AppendPublish(p *Publish) {
 	b.buf = p.encode(append(b.buf, byte(OpPublish)))
 	b.header.Count++
 }
 
-// Check returns an error for a command that Append would take and apply could not read: an entry with it would stop
-// every node, at every start. Whoever fills a command with what a client said asks this first.
+// Check returns an error if Append would encode c in a form that Apply cannot decode. Such an entry
+// would stop every node on every start, so commands built from client input must be checked before
+// they are proposed.
 func Check(c Command) error {
 	d := decoder{b: c.appendTo(nil)}
 	_, err := d.command(c.opcode())
@@ -59,14 +62,14 @@ func Check(c Command) error {
 	return err
 }
 
-// Count returns the number of commands so far.
+// Count returns the number of commands appended so far.
 func (b *Batch) Count() int { return int(b.header.Count) }
 
-// Len returns the bytes of the entry so far.
+// Len returns the current size of the entry in bytes.
 func (b *Batch) Len() int { return len(b.buf) }
 
-// Finish completes the header and returns the entry, which now belongs to the caller. Messages keep it in memory until
-// they are in a file, so what was left over of its capacity is given back if it is much.
+// Finish completes the header and returns the entry, which the caller then owns. Messages keep the
+// entry in memory until they are written to a file, so Finish trims excess capacity.
 func (b *Batch) Finish() []byte {
 	big.PutUint32(b.buf[headerBytes-4:], b.header.Count)
 	entry := b.buf
@@ -82,7 +85,7 @@ func (d *decoder) header() (h Header) {
 	kind := d.byte()
 	d.want(4)
 	h.Term, h.Number, h.Clock, h.Count = d.fixed(0xcf, 8), d.fixed(0xcf, 8), int64(d.fixed(0xcf, 8)), uint32(d.fixed(0xce, 4))
-	if kind != entryBatch || uint64(h.Count)*2 > uint64(len(d.b)) { // a command has two bytes at least
+	if kind != entryBatch || uint64(h.Count)*2 > uint64(len(d.b)) { // each command takes at least two bytes
 		d.fail()
 	}
 	return h

@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// The lists that a binding is in.
+// The lists that contain a binding. They index binding.at.
 const (
-	listFrom = iota // of its source
-	listInto        // of its destination
-	listSlot        // of its source's routing structure: direct by key, topic node
+	listFrom = iota // the source's outgoing bindings
+	listInto        // the destination's incoming bindings
+	listSlot        // the source's list for one direct key or topic node
 	listKinds
 )
 
-// bindingList is a list in which each binding knows its place, so that one leaves in constant time. Its order means
-// nothing.
+// bindingList is an unordered list of bindings. Each binding stores its index, so removal takes
+// constant time.
 type bindingList []*binding
 
 func (l *bindingList) add(b *binding, kind int) {
@@ -49,7 +49,7 @@ func (b *binding) intoList() *bindingList {
 	return &b.exchange.into
 }
 
-// insertBinding adds a binding whose fields are complete, derived ones excepted.
+// insertBinding adds b to the state and computes its derived fields.
 func (s *state) insertBinding(b *binding) {
 	e := b.source
 	e.vhost.bindings[b.identity()] = b
@@ -80,7 +80,8 @@ func (s *state) insertBinding(b *binding) {
 	s.sum += b.hash
 }
 
-// deleteBinding removes a binding, and its source if that is auto-delete and this was its last one.
+// deleteBinding removes a binding. If it was the last binding of an auto-delete source exchange,
+// the exchange is deleted too.
 func (s *state) deleteBinding(b *binding) {
 	s.removeBinding(b)
 	if b.source.abandoned() {
@@ -110,10 +111,11 @@ func (s *state) removeBinding(b *binding) {
 	s.sum -= b.hash
 }
 
-// replyTo begins the names of queues that are none: direct reply-to is the front end's.
+// replyToPrefix starts the names of direct reply-to pseudo-queues, which the front end implements.
 const replyTo = "amq.rabbitmq.reply-to"
 
-// ends finds the two ends of a binding; the exchanges come first, as in RabbitMQ.
+// resolveBinding looks up the source and destination of a binding. Like RabbitMQ, it reports a
+// missing exchange before a missing queue.
 func (s *state) ends(c *PutBinding) (b *binding, refused Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {

@@ -2,7 +2,7 @@ package fsm
 
 import "testing"
 
-// TestOrderOfBindingsMeansNothing: what a command answers does not depend on which queue a message reaches first.
+// A command's result must not depend on which queue a message reaches first.
 func TestOrderOfBindingsMeansNothing(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -21,13 +21,13 @@ func TestOrderOfBindingsMeansNothing(t *testing.T) {
 	longest := func(p *Publish, queue string, bytes uint64) {
 		t.Helper()
 		if got, want := l.apply(p)[0].Longest, (Backlog{mustQueue(t, m, queue), bytes}); got != want {
-			t.Errorf("the longest queue is %+v, want %+v", got, want)
+			t.Errorf("longest queue = %+v, want %+v", got, want)
 		}
 	}
-	longest(to("full", "", "8 bytes."), "a", 8) // b has as many
+	longest(to("full", "", "8 bytes."), "a", 8) // b is equally long
 	longest(to("", "c", "10 bytes.."), "c", 10)
 	longest(to("", "d", "8 bytes."), "d", 8)
-	longest(to("long", "", "8 bytes."), "d", 16) // c had 18 before it made room
+	longest(to("long", "", "8 bytes."), "d", 16) // c had 18 bytes before it dropped its head
 
 	from := mustQueue(t, m, "from")
 	l.apply(to("", "from", "1"), to("", "from", "2"), &Settle{Queue: from, Kind: Reject, Runs: []Run{{2, 2}}})
@@ -41,7 +41,7 @@ func TestOrderOfBindingsMeansNothing(t *testing.T) {
 			r = r.Parts[0]
 		}
 		if r.Code != QueueFull {
-			t.Errorf("%T: %+v", c, r)
+			t.Errorf("%T: got %+v, want QueueFull", c, r)
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// BenchmarkMillionMessages reports how long one command holds up all queues when its queue has 1,000,000 messages: the
-// best and the worst of the rounds, in ms. Run it with -benchtime 3x.
+// BenchmarkMillionMessages reports the best and worst time, in ms, for which one command blocks
+// Apply on a queue of 1,000,000 messages. Run it with -benchtime 3x.
 func BenchmarkMillionMessages(b *testing.B) {
 	const count = 1_000_000
 	all := []Run{{1, count}}

@@ -7,18 +7,19 @@ import (
 	"sync/atomic"
 )
 
-// maxKeptBytes bounds the entries that are kept for a state on its way from another node.
+// maxBufferedBytes limits the log entries buffered while a state is transferred from another node.
 const maxKeptBytes = 256 << 20
 
-// ErrOutrun is what Replace fails with when more was applied than is kept while the state was on its way: another node's would be, too.
-var ErrOutrun = errors.New("more entries were applied while the state was on its way than are kept for it")
+// ErrOutrun is returned by Replace when more entries were applied during the transfer than Keep can
+// buffer. A transfer from a different node would fail in the same way.
+var ErrOutrun = errors.New("too many entries were applied during the state transfer to catch up")
 
-// kept is the entries applied since some moment, in order, as long as they are not too many.
+// entryBuffer holds, in order, the entries applied since Keep was called, up to maxBufferedBytes.
 type kept struct {
-	from    uint64 // they follow this index
+	from    uint64 // index of the last entry applied before buffering began
 	entries []keptEntry
 	bytes   int
-	outrun  atomic.Bool // they were too many, and are gone
+	outrun  atomic.Bool // the limit was exceeded and the entries were discarded
 }
 
 type keptEntry struct {
@@ -35,8 +36,9 @@ func (k *kept) add(index, term uint64, entry []byte) {
 	k.entries = append(k.entries, keptEntry{index, term, entry})
 }
 
-// Keep has the machine remember what it applies from now on, until release is called: a state that is asked for after this call
-// is older than the present one when it arrives, and Replace brings it up to date. One caller at a time.
+// Keep makes the machine buffer the entries it applies until release is called. A state requested
+// from another node after this call may be stale when it arrives, and Replace uses the buffered
+// entries to bring it up to date. Only one caller may use Keep at a time.
 func (m *Machine) Keep() (release func()) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -48,7 +50,8 @@ func (m *Machine) Keep() (release func()) {
 	}
 }
 
-// whileKept ends the stream of a state as soon as that cannot be brought up to date any more: the rest would come for nothing.
+// abortOnOverflow wraps the stream of a transferred state so that reads fail as soon as the entry
+// buffer overflows, because the rest of the transfer would be useless.
 func (m *Machine) whileKept(r io.Reader) io.Reader {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -70,7 +73,8 @@ func (r *keptReader) Read(b []byte) (int, error) {
 	return r.Reader.Read(b)
 }
 
-// catchUp applies to a state of another node what this one has applied since. The caller holds applying.
+// catchUp replays on next, a state received from another node, the entries that this node has
+// applied beyond it. The caller must hold m.applying.
 func (m *Machine) catchUp(next *state) error {
 	now := m.state.index
 	if next.index >= now {
@@ -81,7 +85,7 @@ func (m *Machine) catchUp(next *state) error {
 		return ErrOutrun
 	}
 	if k == nil || next.index < k.from {
-		return fmt.Errorf("the state offered is at index %d, this one already at %d", next.index, now)
+		return fmt.Errorf("received state is at index %d, behind the local state at index %d", next.index, now)
 	}
 	for _, e := range k.entries {
 		if e.index <= next.index {

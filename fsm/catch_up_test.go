@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// onTheWay is the stream of a state, with something that happens after its first read.
+// hookedReader calls a function after its first read.
 type onTheWay struct {
 	io.Reader
 	meanwhile func()
@@ -25,7 +25,7 @@ func (o *onTheWay) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// exported is a state with a mebibyte of messages.
+// exported fills the machines with 1 MiB of messages and returns an export of the first.
 func exported(t *testing.T, machines ...*Machine) *bytes.Buffer {
 	t.Helper()
 	commands := []Command{PutQueue{Vhost: 1, Name: "q", Durable: true}}
@@ -40,7 +40,7 @@ func exported(t *testing.T, machines ...*Machine) *bytes.Buffer {
 	return b
 }
 
-// A state that can no longer be brought up to date is not received to its end.
+// Replace stops reading a state as soon as it can no longer catch up.
 func TestAStateThatIsOutrunIsBrokenOff(t *testing.T) {
 	m := New(Options{})
 	stream := exported(t, m)
@@ -50,27 +50,27 @@ func TestAStateThatIsOutrunIsBrokenOff(t *testing.T) {
 		applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, m)
 	}})
 	if !errors.Is(err, ErrOutrun) {
-		t.Errorf("the state was taken: %v", err)
+		t.Errorf("Replace returned %v, want ErrOutrun", err)
 	}
 	if stream.Len() < 512<<10 {
-		t.Errorf("only %d bytes were not received", stream.Len())
+		t.Errorf("%d bytes left unread, want at least 512 KiB", stream.Len())
 	}
 }
 
-// A state for which there is no room is not written at all.
+// Replace writes nothing if the state would not fit on the disk.
 func TestAStateWithoutRoomIsNotBegun(t *testing.T) {
 	files := vfs.Faulty(vfs.NewMem())
-	free := uint64(1 << 20) // the records have heads, too
+	free := uint64(1 << 20) // enough for the bodies, but not for the record headers
 	m := New(Options{Files: files, Dir: "/data/messages", Free: func() (uint64, error) { return free, nil }})
 	defer m.Close()
 	stream := exported(t, m).Bytes()
-	files.Add(vfs.Rule{Op: vfs.OpWrite, Count: -1, Err: errors.New("it was begun")})
+	files.Add(vfs.Rule{Op: vfs.OpWrite, Count: -1, Err: errors.New("unexpected write")})
 	if err := m.Replace(bytes.NewReader(stream)); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("without room: %v", err)
+		t.Errorf("Replace with too little space returned %v, want ENOSPC", err)
 	}
 	files.Clear()
 	free = 2 << 20
 	if err := m.Replace(bytes.NewReader(stream)); err != nil {
-		t.Errorf("with room: %v", err)
+		t.Errorf("Replace with enough space: %v", err)
 	}
 }

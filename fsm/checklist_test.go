@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// The tests named TestRow… hold the machine to the rows of the AMQP 0-9-1 checklist with these numbers, as far as the
-// machine decides them.
+// The tests in this file check the parts of AMQP 0-9-1 and RabbitMQ compatibility that the state
+// machine decides.
 
-// answers applies commands one by one and compares what each is answered: "" for success, else code and text.
+// outcomeCase is a command and its expected outcome: "" for success, or the code and error text.
 type answer struct {
 	command Command
 	want    string
@@ -30,12 +30,12 @@ func (w *world) answers(list ...answer) {
 		}
 		switch a.command.(type) {
 		case PutQueue, PutExchange, DeleteExchange:
-			w.is("the answer of Check", before, Result{Code: r.Code, Message: r.Message})
+			w.is("result of Check", before, Result{Code: r.Code, Message: r.Message})
 		}
 	}
 }
 
-// exchanges and queues name what there is beside what each vhost has.
+// exchanges returns the names of the exchanges that are not predeclared.
 func (w *world) exchanges() string {
 	var names []string
 	for _, e := range w.Exchanges(1) {
@@ -62,7 +62,7 @@ func bindExchange(source, destination, key string) PutBinding {
 	return PutBinding{Vhost: 1, Source: source, Kind: ToExchange, Destination: destination, Key: key}
 }
 
-// sent publishes and returns how many queues the message reached.
+// routed publishes a message and returns the number of queues that it reached.
 func (w *world) sent(exchange, key string, headers ...any) uint32 {
 	w.Helper()
 	r := w.one(&Publish{Vhost: 1, Exchange: exchange, RoutingKey: key, Properties: properties(table(headers...), 2)})
@@ -98,7 +98,7 @@ func TestRow77DefaultExchange(t *testing.T) {
 		answer{DeleteBinding(bindExchange("amq.topic", "", "")), onDefault}, answer{bindQueue("", "none", ""), onDefault},
 		answer{bindQueue("amq.topic", "amq.rabbitmq.reply-to", ""), onReplyTo}, answer{bindQueue("amq.topic", "amq.rabbitmq.reply-to.g1h2", ""), onReplyTo},
 		answer{DeleteBinding(bindQueue("amq.topic", "amq.rabbitmq.reply-to.g1h2", "")), onReplyTo})
-	w.is("routed by name", w.sent("", "q"), uint32(1))
+	w.is("routed by queue name", w.sent("", "q"), uint32(1))
 }
 
 func TestRow78ReservedExchangeNames(t *testing.T) {
@@ -165,20 +165,20 @@ func TestRow86And87AutoDeleteExchanges(t *testing.T) {
 	w.queue("q")
 	w.queue("r")
 	w.do(autoDelete("a"), bindQueue("a", "q", "1"), bindQueue("a", "q", "2"), DeleteBinding(bindQueue("a", "q", "1")))
-	w.is("one binding is left", w.exchanges(), "a")
+	w.is("exchanges with one binding left", w.exchanges(), "a")
 	w.do(DeleteBinding(bindQueue("a", "q", "2")))
-	w.is("after the last unbind", w.exchanges(), "")
+	w.is("exchanges after the last unbind", w.exchanges(), "")
 	w.do(autoDelete("a"), autoDelete("b"), autoDelete("c"), autoDelete("never"), exchangeNamed("stays", fanout), bindExchange("a", "b", ""), bindExchange("b", "c", ""),
 		bindQueue("c", "r", ""), bindExchange("stays", "c", ""), bindExchange("stays", "never", ""))
 	w.do(DeleteQueue{Vhost: 1, Name: "r"})
-	w.is("the chain goes with the queue", w.exchanges(), "never stays")
+	w.is("exchanges after deleting the queue at the end of a chain", w.exchanges(), "never stays")
 	w.is("bindings", len(w.Bindings(1)), 1)
 	w.do(autoDelete("a"), autoDelete("b"), bindExchange("a", "b", ""), bindExchange("b", "a", ""), bindExchange("a", "a", "self"), DeleteExchange{Vhost: 1, Name: "b"})
-	w.is("a circle, and a binding to itself", w.exchanges(), "a never stays")
+	w.is("exchanges after breaking a cycle with a self-binding", w.exchanges(), "a never stays")
 	w.do(DeleteBinding(bindExchange("a", "a", "self")))
-	w.is("the binding to itself was the last", w.exchanges(), "never stays")
+	w.is("exchanges after removing the self-binding", w.exchanges(), "never stays")
 	w.do(autoDelete("a"), bindExchange("a", "never", ""), DeleteExchange{Vhost: 1, Name: "never"})
-	w.is("its destination is deleted", w.exchanges(), "stays")
+	w.is("exchanges after deleting a destination", w.exchanges(), "stays")
 }
 
 func TestRow86ALongChainGoesAsWell(t *testing.T) {
@@ -236,7 +236,7 @@ func TestRow128And133UnroutableAndModeThree(t *testing.T) {
 	q := w.queue("q")
 	w.is("unroutable", w.one(&Publish{Vhost: 1, RoutingKey: "none"}), Result{})
 	w.is("mode 3", w.one(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 3)}), Result{Routed: 1})
-	w.is("is transient", w.state.queues[q].messages.transient(new(opened), 1), true)
+	w.is("transient", w.state.queues[q].messages.transient(new(opened), 1), true)
 }
 
 func TestRow134DirectAndFanout(t *testing.T) {
@@ -284,9 +284,9 @@ func TestRow136HeadersExchange(t *testing.T) {
 		w.is(fmt.Sprint(c.arguments, " and ", c.headers), w.sent("amq.headers", "", c.headers...), c.want)
 	}
 	yes := field{tag: 't', value: []byte{2}}
-	newWorld(t).is("any other than 0 is true", yes.equal(&field{tag: 't', value: []byte{1}}), true)
+	newWorld(t).is("any non-zero boolean equals true", yes.equal(&field{tag: 't', value: []byte{1}}), true)
 	long := field{tag: 'L', value: []byte{255, 255, 255, 255, 255, 255, 255, 255}}
-	newWorld(t).is("L is signed", long.describe(), "the value '-1' of type 'long'")
+	newWorld(t).is("L is signed", long.describe(), "description of a negative 'L' value")
 }
 
 func TestRow137HeadersBindingErrors(t *testing.T) {
@@ -323,15 +323,15 @@ func TestRow139And140AlternateExchanges(t *testing.T) {
 	w.queue("lost")
 	w.do(exchangeNamed("a", direct, "alternate-exchange", "b"), exchangeNamed("b", topic, "alternate-exchange", "c"), exchangeNamed("c", fanout), exchangeNamed("d", direct, "alternate-exchange", "none"),
 		exchangeNamed("e", fanout), bindExchange("e", "d", ""), bindQueue("a", "q", "k"), bindQueue("c", "lost", ""))
-	w.is("matched: not through the alternate", w.sent("a", "k"), uint32(1))
-	w.is("the alternate's alternate", w.sent("a", "other"), uint32(1))
-	w.is("a missing alternate", w.sent("d", "k"), uint32(0))
-	w.is("behind another exchange", w.sent("e", "k"), uint32(0))
+	w.is("routed without the alternate exchange", w.sent("a", "k"), uint32(1))
+	w.is("routed through two alternate exchanges", w.sent("a", "other"), uint32(1))
+	w.is("routed with a missing alternate exchange", w.sent("d", "k"), uint32(0))
+	w.is("routed with a missing alternate behind another exchange", w.sent("e", "k"), uint32(0))
 	w.do(exchangeNamed("none", fanout), bindQueue("none", "lost", ""))
-	w.is("declared later", w.sent("d", "k"), uint32(1))
+	w.is("routed after the alternate exchange is declared", w.sent("d", "k"), uint32(1))
 	lost, _ := w.Queue(1, "lost")
 	m, _, _ := w.Get(lost.Number, 1)
 	w.is("exchange", m.Exchange, "a")
 	w.do(exchangeNamed("self", direct, "alternate-exchange", "self"))
-	w.is("its own alternate", w.sent("self", "k"), uint32(0))
+	w.is("routed by an exchange that is its own alternate", w.sent("self", "k"), uint32(0))
 }

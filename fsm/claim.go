@@ -1,14 +1,20 @@
 package fsm
 
-// Claim says, of a queue whose length is limited, what consumers are about to get (rule 3): a claimed message is none of
-// the ready ones, which alone the limits count, and neither a publish nor an operator takes it away. The delivery leaves
-// when this is applied. Settling a message ends its claim, and so does a new leadership.
+// Claim reserves messages of a length-limited queue for delivery (rule 3). A claimed message is not
+// ready: it does not count towards the limits, and neither a publish nor an operator can remove it.
+// The broker delivers it once the Claim is applied. A claim ends when the message is settled or a
+// new leadership starts.
 //
-// The messages in Runs are claimed, those that are not live any more or claimed already passed over; Result.Messages is
-// how many were. More is for consumers that wait: so many messages more are claimed, first those that are there from the
-// sequence From on and could be delivered now, in the order in which a queue gives them, and the others as they come, until
-// a later Less takes that back; then Result.Messages is how many of them had not come. So what comes while the command is on its
-// way takes none of the room that the limits leave. Runs, More and Less take effect in that order.
+// The fields take effect in this order:
+//
+//   - Runs claims the listed messages, skipping those that are not live or already claimed.
+//   - More claims that many further messages for waiting consumers. It first takes deliverable
+//     messages from sequence From on, in delivery order. The remainder become pending claims, which
+//     messages take as they arrive, so that they use none of the queue's capacity.
+//   - Less cancels up to that many pending claims.
+//
+// Result.Messages is the number of messages claimed or, if Less is set, the number of pending
+// claims cancelled.
 type Claim struct {
 	Queue      uint64
 	Runs       []Run
@@ -16,7 +22,7 @@ type Claim struct {
 	From       uint64
 }
 
-// MaxAwaited bounds the messages of a queue that are to be claimed as they come.
+// MaxAwaited is the maximum number of pending claims of one queue. See Claim.More.
 const MaxAwaited = 1 << 20
 
 func (Claim) opcode() Opcode { return OpClaim }
@@ -55,8 +61,9 @@ func (s *state) applyClaim(c *Claim) Result {
 	return Result{Messages: n}
 }
 
-// claimNow claims up to a number of the messages from a sequence on that can be delivered at a batch clock value, the
-// highest level first and in it the oldest, and returns how many.
+// ClaimDeliverable claims up to limit messages with sequences of at least from that are deliverable
+// at batch clock now, and returns how many it claimed. It takes the highest priority first, and the
+// oldest message within a priority. defaultLevel is as for LevelCodes.
 func (q *queue) claimNow(from, most uint64, now int64) (n uint64) {
 	if most == 0 || from > q.messages.last {
 		return 0
@@ -79,7 +86,7 @@ func (q *queue) claimNow(from, most uint64, now int64) (n uint64) {
 	return n
 }
 
-// claimNext claims a message that has just arrived or been requeued if a consumer waits for it.
+// claimNext claims a newly enqueued or requeued message if the queue has a pending claim.
 func (q *queue) claimNext(sequence uint64) {
 	if q.awaited > 0 {
 		q.awaited--

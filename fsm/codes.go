@@ -1,10 +1,10 @@
 package fsm
 
-// Code says how a command ended. Zero is success; the others are AMQP 0-9-1 reply codes (section 1.1 of the
-// specification's constants), so that both protocols can pass them on, and a few of Warren's own from 600 on.
+// Code is the outcome of a command. Zero is success. Codes below 600 are AMQP 0-9-1 reply codes,
+// which both protocols pass on to clients; codes from 600 on are specific to Warren.
 type Code uint16
 
-// The codes a command can end with.
+// The outcomes of a command.
 const (
 	OK                 Code = 0
 	NoRoute            Code = 312
@@ -17,13 +17,14 @@ const (
 	NotAllowed         Code = 530
 	NotImplemented     Code = 540
 	InternalError      Code = 541
-	// StaleTerm: the command's batch was made under another leadership than the one that committed it; it had
-	// no effect (rule 1).
+	// StaleTerm means that the command had no effect because its batch was built in one term and
+	// committed in another (rule 1).
 	StaleTerm Code = 610
-	// SequenceTooOld: a publish's producer sequence lies below the deduplication window; it had no effect (rule 5).
+	// SequenceTooOld means that a publish had no effect because its producer sequence is below the
+	// deduplication window (rule 5).
 	SequenceTooOld Code = 611
-	// QueueFull: a queue that the publish leads to refused it for want of room (x-overflow); other queues may have it. Or the
-	// vhost has no room for it (max-bytes), and no queue has it.
-	// It does not count as having taken effect (rule 5).
+	// QueueFull means that a full destination queue refused the message (x-overflow), although
+	// other queues may have accepted it, or that the vhost's max-bytes limit refused it for all
+	// queues. The publish does not count as successful (rule 5).
 	QueueFull Code = 612
 )

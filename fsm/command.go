@@ -1,9 +1,10 @@
 package fsm
 
-// Opcode identifies a command in a log entry. Numbers are written by hand and never reused.
+// Opcode identifies a command in a log entry. Opcodes are assigned explicitly and never reused.
 type Opcode uint8
 
-// The commands. Those from 64 on are reserved for access control, policies and limits.
+// The opcodes of all commands. Values from 64 on are reserved for access control, policies and
+// limits.
 const (
 	OpPutVhost         Opcode = 1
 	OpDeleteVhost      Opcode = 2
@@ -44,33 +45,34 @@ const (
 	OpRaiseFeatureLevel Opcode = 60
 )
 
-// Command is one change of state, a struct of this package. A Batch carries commands; the machine applies each of
-// them exactly once, in order, on every node, and gives each its own Result.
+// Command is one state change, implemented by the command structs of this package. A Batch carries
+// commands. Every node applies each command exactly once, in order, and produces a Result for it.
 type Command interface {
 	opcode() Opcode
 	appendTo(b []byte) []byte
 }
 
-// Session names a client connection for as long as the cluster exists: the term of the leadership that accepted it
-// and its number within that term.
+// Session identifies a client connection for the lifetime of the cluster, by the term of the
+// leadership that accepted the connection and its number within that term.
 type Session struct {
 	Term   uint64
 	Number uint64
 }
 
-// Run is a range of sequence numbers, both ends included.
+// Run is an inclusive range of sequence numbers.
 type Run struct{ From, To uint64 }
 
-// PutVhost creates a virtual host. It succeeds when it exists already.
+// PutVhost creates a virtual host. It also succeeds if the virtual host already exists.
 type PutVhost struct{ Name string }
 
-// DeleteVhost removes a virtual host with all that is in it. NotFound when it does not exist.
+// DeleteVhost removes a virtual host and everything in it. It fails with NotFound if the virtual
+// host does not exist.
 type DeleteVhost struct{ Name string }
 
-// PutExchange declares an exchange (AMQP exchange.declare): absent, it is created; present and equivalent, it
-// succeeds; different, PreconditionFailed. Arguments are AMQP field-table bytes without their length prefix.
-// The names that begin with "amq." and the default exchange are refused with AccessRefused unless they exist and
-// are equivalent.
+// PutExchange declares an exchange (AMQP exchange.declare). It creates a missing exchange, succeeds
+// if an equivalent one exists, and otherwise fails with PreconditionFailed. Arguments is an AMQP
+// field table without its length prefix. Declaring the default exchange, or a new exchange whose
+// name starts with "amq.", fails with AccessRefused.
 type PutExchange struct {
 	Vhost      uint64
 	Name       string
@@ -81,17 +83,19 @@ type PutExchange struct {
 	Arguments  []byte
 }
 
-// DeleteExchange removes an exchange and its bindings. Deleting one that does not exist succeeds (as in RabbitMQ).
-// With IfUnused a source of bindings is refused with PreconditionFailed.
+// DeleteExchange removes an exchange and its bindings. As in RabbitMQ, deleting a missing exchange
+// succeeds. With IfUnused it fails with PreconditionFailed if the exchange is the source of a
+// binding.
 type DeleteExchange struct {
 	Vhost    uint64
 	Name     string
 	IfUnused bool
 }
 
-// PutQueue declares a queue. The name is never empty: the broker makes names. Result.Queue, Name, Messages and
-// Created are set. Finding an existing queue renews its x-expires lease (a quorum queue's only from feature
-// level 1). An exclusive queue belongs to Owner; another session gets ResourceLocked.
+// PutQueue declares a queue. Name must not be empty; the broker generates the names of server-named
+// queues. The result carries Queue, Messages and Created. Redeclaring a queue renews its x-expires
+// lease (for a quorum queue, only from feature level 1). An exclusive queue belongs to Owner, and
+// other sessions get ResourceLocked.
 type PutQueue struct {
 	Vhost      uint64
 	Name       string
@@ -102,10 +106,10 @@ type PutQueue struct {
 	Owner      Session
 }
 
-// DeleteQueue removes a queue, its bindings and its messages; Result.Messages is how many were ready. Deleting one
-// that does not exist succeeds. Held are the runs of sequence numbers that consumers hold when the batch is cut:
-// IfEmpty looks at ready messages only (rule 3). Number, when not zero, must be the queue's number, else nothing
-// happens (the queue meant is gone already).
+// DeleteQueue removes a queue with its bindings and messages. Result.Messages is the number of
+// ready messages removed. Deleting a missing queue succeeds. Held lists the messages that were
+// unacknowledged when the batch was built; IfEmpty ignores them (rule 3). If Number is neither zero
+// nor the queue's number, the intended queue is already gone and the command has no effect.
 type DeleteQueue struct {
 	Vhost   uint64
 	Name    string
@@ -115,18 +119,18 @@ type DeleteQueue struct {
 	Session Session
 }
 
-// DestinationKind says what a binding leads to.
+// DestinationKind tells whether a binding's destination is a queue or an exchange.
 type DestinationKind uint8
 
-// The kinds of destination, numbered as in the native protocol.
+// The destination kinds, numbered as in the native protocol.
 const (
 	ToQueue    DestinationKind = 0
 	ToExchange DestinationKind = 1
 )
 
-// PutBinding binds a queue or an exchange to a source exchange. Both ends must exist (NotFound). Binding twice with
-// the same key and arguments, in any order of their fields, is one binding. The default exchange is refused with
-// AccessRefused.
+// PutBinding binds a queue or an exchange to a source exchange. It fails with NotFound unless both
+// exist, and with AccessRefused for the default exchange. Bindings with the same ends, key and
+// arguments are identical, regardless of the order of the arguments.
 type PutBinding struct {
 	Vhost       uint64
 	Source      string
@@ -137,8 +141,8 @@ type PutBinding struct {
 	Session     Session
 }
 
-// DeleteBinding removes the binding with exactly these fields. One that does not exist succeeds (as in RabbitMQ).
-// Removing the last binding of an auto-delete exchange deletes the exchange.
+// DeleteBinding removes the binding with exactly these fields. As in RabbitMQ, deleting a missing
+// binding succeeds. Removing the last binding of an auto-delete exchange deletes the exchange.
 type DeleteBinding struct {
 	Vhost       uint64
 	Source      string
@@ -149,18 +153,21 @@ type DeleteBinding struct {
 	Session     Session
 }
 
-// Purge removes the ready messages of a queue: those live and not in Held. Result.Messages is how many.
+// Purge removes the ready messages of a queue, that is, the live messages that are neither claimed
+// nor in Held. Result.Messages is the number removed.
 type Purge struct {
 	Queue uint64
 	Held  []Run
 }
 
-// Publish routes one message, also to the keys in the arrays of its headers CC and BCC. Properties are AMQP 0-9-1
-// property bytes (flags word first); what CheckProperties has against them is refused. The body is Body, or
-// the parts sent before under Upload when Upload is not zero. With a Producer the publish takes effect at most once
-// for each Sequence (rule 5). Result.Routed is the number of queues it reached; a message that reaches none is
-// dropped with Result.Routed 0 and OK: returning a mandatory one is the broker's part. With a number above 0, in ms, in
-// its header x-delay it waits, which is a Result.Routed of 1, and is routed by a Release.
+// Publish routes one message by RoutingKey and by the keys in its CC and BCC headers. Properties
+// holds the encoded AMQP 0-9-1 properties, starting with the flags word, and must pass
+// CheckProperties. The body is Body or, if Upload is not zero, the parts previously sent under that
+// upload number. If Producer is set, the publish takes effect at most once per Sequence (rule 5).
+//
+// Result.Routed is the number of queues reached. An unroutable message is dropped with code OK and
+// Routed 0; the broker is responsible for returning mandatory messages. A message with a positive
+// x-delay header (in ms) is stored with Routed 1 and routed later by a Release.
 type Publish struct {
 	Vhost      uint64
 	Exchange   string
@@ -168,111 +175,123 @@ type Publish struct {
 	Properties []byte
 	Body       []byte
 	Upload     uint64
-	Session    Session // of the upload
+	Session    Session // the session that owns Upload
 	Producer   []byte  // at most MaxProducerBytes
 	Sequence   uint64
 }
 
-// SettleKind says what happens to the messages of a Settle.
+// SettleKind selects what a Settle does to its messages.
 type SettleKind uint8
 
 // The kinds of settlement.
 const (
-	Acknowledge SettleKind = 0 // gone for good
-	Reject      SettleKind = 1 // gone; dead-lettered if the queue does that
-	Return      SettleKind = 2 // stays live, its delivery count is raised; above the queue's delivery limit it dies
-	Unclaim     SettleKind = 3 // stays live, and was not delivered: only its claim ends
+	Acknowledge SettleKind = 0 // remove the message
+	Reject      SettleKind = 1 // remove it, dead-lettering it if the queue is so configured
+	Return      SettleKind = 2 // requeue it and count the delivery against the delivery limit
+	Unclaim     SettleKind = 3 // release the claim on a message that was not delivered
 )
 
-// Settle ends the delivery of messages of one queue. Sequences that are not live are passed over (rule 2).
-// Result.Messages is how many were live.
+// Settle ends the delivery of messages of one queue. Sequences that are not live are skipped (rule
+// 2). Result.Messages is the number of messages affected.
 type Settle struct {
 	Queue uint64
 	Kind  SettleKind
-	Runs  []Run // ascending, disjoint
+	Runs  []Run // ascending and disjoint
 }
 
-// Expire ends the messages in Runs that have expired at the batch's clock; all others are passed over (rule 3: none in
-// Runs may be held by a consumer, nor may one be handed out before this is applied). Result.Messages is how many.
+// Expire removes the messages in Runs that have expired at the batch clock and skips the others.
+// Result.Messages is the number removed. No message in Runs may be unacknowledged, or be delivered
+// before the command is applied (rule 3).
 type Expire struct {
 	Queue uint64
 	Runs  []Run
 }
 
-// DeadLetter routes what a dying message becomes: in one entry it leaves its queue and is in those that it reaches. It
-// has no effect when the message is not dying there. Message is the message as it was published: Exchange, RoutingKey,
-// Properties with BCC, and Body or Upload; where it goes, and what becomes of its headers, apply decides. Deaths is the
-// number of entries at the front of its x-death header that are true: a client may have written the others, which
-// count on but say nothing about cycles. Result.Routed is how many queues it reached. When it reached none it is gone,
-// or, on a queue that keeps such messages (x-dead-letter-strategy at-least-once), it stays and the result is NotFound.
+// DeadLetter atomically removes a dying message from its queue and routes it to the queue's
+// dead-letter exchange. It has no effect if the message is not dying.
+//
+// Message is the message as it was published: Exchange, RoutingKey, Properties including BCC, and
+// Body or Upload. Apply derives the destinations and the new headers. Deaths is the number of
+// leading x-death entries that the broker wrote. A client may have written the others, so their
+// counts are continued but cycle detection ignores them.
+//
+// Result.Routed is the number of queues reached. An unroutable message is dropped, unless the queue
+// has x-dead-letter-strategy at-least-once: then it stays, and the result is NotFound.
 type DeadLetter struct {
 	Queue, Sequence uint64
 	Deaths          uint8
 	Message         Publish
 }
 
-// Release routes a delayed message whose time has come by the batch's clock: in one entry it leaves the vhost's queue of
-// delayed messages and is in those that it reaches, with its header x-delay negated. It has no effect when the message is
-// not there, or not due. Message is the message as it was published: Exchange, RoutingKey, Properties with BCC, and Body or
-// Upload. Result.Messages is 1 when it was due; Result.Routed is how many queues it reached. When it reached none, its
-// exchange being gone or nothing bound to it, it is gone.
+// Release atomically removes a due message from the vhost's delay queue and routes it, with its
+// x-delay header negated. It has no effect if the message is missing or not yet due at the batch
+// clock.
+//
+// Message is the message as it was published: Exchange, RoutingKey, Properties including BCC, and
+// Body or Upload. Result.Messages is 1 if the message was due, and Result.Routed is the number of
+// queues reached. The message is dropped if its exchange is gone or no binding matches.
 type Release struct {
 	Queue, Sequence uint64
 	Message         Publish
 }
 
-// Transaction applies publishes and settles at one index, all or none: when one publish would be refused, none of
-// it takes effect and the result is that refusal. Result.Parts has a Result for each operation, in order.
+// Transaction applies publishes and settles atomically. If any publish would be refused, nothing
+// takes effect and the result is that refusal. Otherwise Result.Parts holds the result of each
+// operation, in order.
 type Transaction struct {
 	Operations []Command // *Publish and *Settle only, at most MaxTransactionOperations
 }
 
-// ClientGone ends a session: its exclusive queues and uploads go.
+// ClientGone ends a session and deletes its exclusive queues and uploads.
 type ClientGone struct{ Session Session }
 
-// LeaderStarted is the first command of each leadership. Apply sets every queue's suspicion (rule 11), makes the
-// queues in use, and at a cold start all, unused-since-now, drops uploads, and records the boot ids. Cold says that the whole cluster was
-// down (rule 13): then the batch's clock is the wall clock and DropTransient follows.
+// LeaderStarted is the first command of each leadership. It sets every queue's redelivery watermark
+// (rule 11), drops all uploads and records the boot IDs. Queues that were in use, or all queues
+// after a cold start, become unused as of now. Cold means that the whole cluster was down (rule
+// 13); the batch clock is then the wall clock, and DropTransient follows.
 type LeaderStarted struct {
 	Leader string
 	Cold   bool
 	Boots  []MemberBoot
 }
 
-// MemberBoot is the boot id of a member's process, seen in the preface of a Raft connection.
+// MemberBoot is the boot ID of a member's process, as sent in the preface of a Raft connection.
 type MemberBoot struct {
 	Server string
 	Boot   [16]byte
 }
 
-// MemberBoots records boot ids seen after the start of the term.
+// MemberBoots records boot IDs observed after the start of the term.
 type MemberBoots struct{ Boots []MemberBoot }
 
-// DropExclusive deletes up to Limit exclusive queues of earlier terms; Result.Messages is how many remain. The
-// broker repeats it until none does, before it serves.
+// DropExclusive deletes up to Limit exclusive queues from earlier terms. Result.Messages is the
+// number that remain. The broker repeats the command until none remain before it serves clients.
 type DropExclusive struct{ Limit uint32 }
 
-// DropTransient deletes, after a cold start, up to Limit transient things (non-durable exchanges and queues with
-// their bindings, transient messages in durable queues); Result.Messages is how many remain.
+// DropTransient deletes up to Limit transient objects after a cold start: non-durable exchanges and
+// queues with their bindings, and transient messages in durable queues. Result.Messages is non-zero
+// until none remain.
 type DropTransient struct{ Limit uint32 }
 
-// ConsumerPresence says that a queue got its first consumer (Present) or lost its last one. A queue that is
-// auto-delete goes with its last consumer.
+// ConsumerPresence records that a queue got its first consumer (Present) or lost its last one. An
+// auto-delete queue is deleted when it loses its last consumer.
 type ConsumerPresence struct {
 	Queue   uint64
 	Present bool
 }
 
-// DeleteUnused deletes a queue that has had no consumer since a batch clock value not after Since, in ms.
+// DeleteUnused deletes a queue if it has been unused since batch clock Since (in ms) or earlier.
 type DeleteUnused struct {
 	Queue uint64
 	Since int64
 }
 
-// UseQueue renews the x-expires lease of a queue without consumers, after a get or a passive declare.
+// UseQueue renews the x-expires lease of a queue without consumers after a get or a passive
+// declare.
 type UseQueue struct{ Queue uint64 }
 
-// BodyPart is a piece of a body above 1 MiB (rule 7). Parts of an upload arrive in order of Offset.
+// BodyPart carries part of a body larger than 1 MiB (rule 7). The parts of an upload must arrive in
+// order of Offset.
 type BodyPart struct {
 	Session Session
 	Upload  uint64
@@ -281,32 +300,36 @@ type BodyPart struct {
 	Bytes   []byte
 }
 
-// DropUpload forgets the parts of an upload.
+// DropUpload discards the parts of an upload.
 type DropUpload struct {
 	Session Session
 	Upload  uint64
 }
 
-// Mark lets a queue deliver up to Upto in this term (rule 11).
+// Mark raises a queue's delivery mark, allowing deliveries up to sequence Upto in this term (rule
+// 11).
 type Mark struct {
 	Queue uint64
 	Upto  uint64
 }
 
-// Audit states the leader's state hash at an index (rule 15).
+// Audit publishes the leader's state hash at an index so that every node can compare it with its
+// own (rule 15).
 type Audit struct {
 	Index   uint64
-	Version uint16 // of the hash
+	Version uint16 // hash version
 	Hash    uint64
 }
 
-// FoundCluster writes the cluster id into the state; a second one has no effect.
+// FoundCluster sets the cluster ID. It has no effect once the ID is set.
 type FoundCluster struct{ ID string }
 
-// PutPolicy sets a policy: the settings in Definition apply to the queues and exchanges of a vhost whose names match
-// Pattern, from now on, to those that exist as well. Of several that match, the one with the highest priority counts, the
-// first by name among equals; beside it one of Operator's, which caps it. Definition is a field table of arguments
-// without their "x-". PreconditionFailed says what is wrong with it. Result.Created: there was none of that name.
+// PutPolicy creates or replaces a policy. The settings in Definition apply to all existing and
+// future queues and exchanges of the vhost whose names match Pattern. If several policies match,
+// the highest priority wins, then the first name. One operator policy applies in addition and caps
+// the user policy. Definition is a field table of argument names without the "x-" prefix.
+//
+// An invalid policy fails with PreconditionFailed. Result.Created is true if the name was new.
 type PutPolicy struct {
 	Vhost      uint64
 	Operator   bool
@@ -317,22 +340,22 @@ type PutPolicy struct {
 	Definition []byte
 }
 
-// DeletePolicy removes a policy; NotFound when it does not exist.
+// DeletePolicy removes a policy. It fails with NotFound if the policy does not exist.
 type DeletePolicy struct {
 	Vhost    uint64
 	Operator bool
 	Name     string
 }
 
-// Bounds of what a command may hold.
+// Size limits of commands.
 const (
 	MaxNameBytes             = 255
 	MaxProducerBytes         = 64
 	MaxTransactionOperations = 65_536
 	MaxTransactionBytes      = 128 << 20
-	MaxInlineBody            = 1 << 20   // a larger body travels in parts
-	MaxBody                  = 512 << 20 // with its parts
-	MaxUploadBytes           = 1 << 30   // of all unfinished uploads together
+	MaxInlineBody            = 1 << 20   // a larger body is sent as BodyPart commands
+	MaxBody                  = 512 << 20 // sum of a body's parts
+	MaxUploadBytes           = 1 << 30   // sum of all unfinished uploads
 	MaxProducers             = 1_000_000
 	ProducerWindow           = 65_536
 )

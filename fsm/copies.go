@@ -6,23 +6,25 @@ import (
 	"slices"
 )
 
-// A message has more routing keys than its own in the header arrays CC and BCC. It keeps both headers as they were
-// published, since a dead-lettered message goes to the same keys again; BCC is left out where a message is read.
+// The CC and BCC header arrays give a message additional routing keys. Both headers are stored as
+// published, because a dead-lettered message is routed by the same keys again. BCC is removed when
+// the message is read for delivery.
 
-// copyHeaders are the names as they stand in a field table, each after its length.
+// copyHeaders holds the names CC and BCC as encoded in a field table, with their length prefixes.
 var copyHeaders = [...][]byte{[]byte("\x02CC"), []byte("\x03BCC")}
 
 func haveHeaders(properties []byte) bool {
 	return len(properties) > 2 && properties[0]&(headersFlag>>8) != 0
 }
 
-// mayHaveCopies reports whether one of the headers can be in property bytes, without decoding them.
+// MayHaveCC reports, without decoding the properties, whether they might contain a CC or BCC
+// header.
 func mayHaveCopies(properties []byte) bool {
 	return haveHeaders(properties) && (bytes.Contains(properties, copyHeaders[0]) || bytes.Contains(properties, copyHeaders[1]))
 }
 
-// CheckProperties returns what a publish is refused with because of its properties, or OK: a CC or BCC header must
-// be an array. It takes some nanoseconds when there is neither.
+// CheckProperties returns the refusal that a publish with these properties would get, or an OK
+// result. A CC or BCC header must be an array. The check takes nanoseconds if neither is present.
 func CheckProperties(properties []byte) Result {
 	if !mayHaveCopies(properties) {
 		return Result{}
@@ -36,8 +38,8 @@ func CheckProperties(properties []byte) Result {
 	return Result{}
 }
 
-// appendCopies appends the strings in the CC and BCC arrays, other elements passed over, and leaves each key in the
-// list once.
+// AppendCC appends the strings in the CC and BCC headers to keys and returns the sorted list
+// without duplicates. Elements that are not strings are skipped.
 func appendCopies(keys []string, properties []byte) []string {
 	fields := messageHeaders(properties, nil)
 	for _, header := range copyHeaders {
@@ -47,7 +49,7 @@ func appendCopies(keys []string, properties []byte) []string {
 	return slices.Compact(keys)
 }
 
-// textsIn returns the strings in an array; there are none in what is no array.
+// Strings returns the string elements of an array field, or nil if f is nil or not an array.
 func textsIn(f *field) (texts []string) {
 	if f == nil || f.tag != 'A' {
 		return nil
@@ -65,9 +67,9 @@ func textsIn(f *field) (texts []string) {
 	return texts
 }
 
-// StripBCC returns property bytes without the BCC header, which only the broker may see: the same slice when there is
-// none, at the cost of a search for its name, otherwise a copy. Read and Get have done it; a message that goes back
-// to its publisher needs it too.
+// StripBCC returns the properties without the BCC header, which only the broker may see. It returns
+// the same slice if there is no such header, and a copy otherwise. Read and Get already strip the
+// header; callers must do so for a message that is returned to its publisher.
 func StripBCC(properties []byte) []byte {
 	if !haveHeaders(properties) || !bytes.Contains(properties, copyHeaders[1]) {
 		return properties

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// array encodes the values of a table as an array, which it takes for the name.
+// array encodes a table field with the given name whose value is an array.
 func array(name string, values ...any) []byte {
 	var elements []byte
 	for _, v := range values {
@@ -43,7 +43,7 @@ func TestRow131CopiesGoToMoreKeys(t *testing.T) {
 		{"", "none", copies(array("CC")), ""},
 		{"", "none", copies(array("cc", "cc"), array("XCC", "cc"), table("CCC", "cc")), ""},
 		{"d", "cc", copies(array("CC", "bcc")), "cc bcc both"},
-		{"d", "none", copies(array("BCC", "bcc")), "bcc both"}, // an alternate exchange only when no key matches
+		{"d", "none", copies(array("BCC", "bcc")), "bcc both"}, // the alternate exchange is used only if no key matches
 		{"d", "none", copies(array("BCC", "nor this")), "own other"},
 		{"t", "x.own", copies(array("CC", "bcc.1", "bcc.2"), array("BCC", "z.own")), "own bcc both"},
 		{"f", "none", copies(array("CC", "cc")), "own other"},
@@ -61,12 +61,12 @@ func TestRow131CopiesGoToMoreKeys(t *testing.T) {
 			if q.Messages > 0 {
 				reached = append(reached, name)
 			}
-			w.is("one copy", q.Messages <= 1, true)
+			w.is("at most one copy", q.Messages <= 1, true)
 			for at := q.FirstLive; at < q.Next; at++ {
 				m, _, _ := w.Get(q.Number, at)
 				w.is("exchange and key", m.Exchange+" "+m.RoutingKey, c.exchange+" "+c.key)
 				if h := messageHeaders(m.Properties, nil); find(h, "BCC") != nil || bytes.Contains(c.headers, []byte("\x02CC")) != (find(h, "CC") != nil) {
-					t.Errorf("%q is read with %q", c.headers, m.Properties)
+					t.Errorf("published headers %q, read properties %q: want CC kept and BCC removed", c.headers, m.Properties)
 				}
 			}
 		}
@@ -103,10 +103,10 @@ func TestStripBCC(t *testing.T) {
 	} {
 		in := bytes.Clone(c.in)
 		if got := StripBCC(c.in); !bytes.Equal(got, c.want) {
-			t.Errorf("%q is stripped to %q, want %q", c.in, got, c.want)
+			t.Errorf("StripBCC(%q) = %q, want %q", c.in, got, c.want)
 		}
 		if !bytes.Equal(in, c.in) {
-			t.Errorf("%q is changed to %q", in, c.in)
+			t.Errorf("StripBCC modified its input %q to %q", in, c.in)
 		}
 	}
 }
@@ -128,16 +128,17 @@ func TestRow132CopiesMustBeArrays(t *testing.T) {
 		p := properties(c.headers, 2)
 		r := w.one(&Publish{Vhost: 1, RoutingKey: "q", Properties: p})
 		w.is("message", r.Message, c.want)
-		w.is("checked before", CheckProperties(p), Result{Code: r.Code, Message: r.Message})
+		w.is("result of CheckProperties", CheckProperties(p), Result{Code: r.Code, Message: r.Message})
 		if c.want != "" {
 			w.is("in a transaction", w.one(&Transaction{Operations: []Command{&Publish{Vhost: 1, RoutingKey: "q"}, &Publish{Vhost: 1, RoutingKey: "q", Properties: p}}}), r)
 		}
 	}
-	w.is("in the queue", w.Totals().Messages, uint64(2))
-	w.is("a missing exchange comes first", w.one(&Publish{Vhost: 1, Exchange: "none", Properties: properties(table("CC", "q"), 2)}).Code, NotFound)
+	w.is("messages enqueued", w.Totals().Messages, uint64(2))
+	w.is("code with both a missing exchange and an invalid CC", w.one(&Publish{Vhost: 1, Exchange: "none", Properties: properties(table("CC", "q"), 2)}).Code, NotFound)
 }
 
-// TestManyCopiesAreBounded publishes with as many keys as one frame holds to an exchange with many bindings.
+// TestManyCCKeysAreBounded publishes as many CC keys as fit in one frame to an exchange with many
+// bindings.
 func TestManyCopiesAreBounded(t *testing.T) {
 	w := newWorld(t)
 	w.queue("q")
@@ -150,7 +151,7 @@ func TestManyCopiesAreBounded(t *testing.T) {
 	for i := range keys {
 		keys[i] = fmt.Sprint(i % 10_000)
 	}
-	// keys times bindings would be 400 million steps
+	// Matching every key against every binding would take 400 million steps.
 	w.is("routed", w.one(&Publish{Vhost: 1, Exchange: "amq.topic", Properties: properties(array("CC", keys...), 2)}), Result{Routed: 1})
 }
 
@@ -174,7 +175,7 @@ func FuzzCopies(f *testing.F) {
 		appendCopies(nil, p)
 		stripped := StripBCC(p)
 		if again := StripBCC(stripped); !bytes.Equal(again, stripped) {
-			t.Errorf("%q is stripped to %q, then to %q", p, stripped, again)
+			t.Errorf("StripBCC is not idempotent: %q became %q, then %q", p, stripped, again)
 		}
 		kept := 0
 		for _, x := range messageHeaders(p, nil) {
@@ -184,7 +185,7 @@ func FuzzCopies(f *testing.F) {
 		}
 		left := messageHeaders(stripped, nil)
 		if find(left, "BCC") != nil || len(left) != kept {
-			t.Errorf("%q is stripped to %q", p, stripped)
+			t.Errorf("StripBCC(%q) = %q, want only the BCC fields removed", p, stripped)
 		}
 	})
 }

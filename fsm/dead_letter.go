@@ -2,7 +2,8 @@ package fsm
 
 import "slices"
 
-// die ends a live message: it waits for its dead letter, or is gone in a queue without a dead letter exchange.
+// kill ends a live message. If the queue has a dead-letter exchange, the message stays until a
+// DeadLetter command routes it; otherwise it is removed.
 func (s *state) die(q *queue, sequence uint64, why Reason) {
 	if !q.rules.deadLetter {
 		q.messages.remove(sequence)
@@ -20,7 +21,8 @@ func (s *state) die(q *queue, sequence uint64, why Reason) {
 	}
 }
 
-// killRuns ends the live messages in ascending runs, as rejected, and returns how many there were.
+// rejectRuns kills the live messages in the ascending runs with reason Rejected and returns their
+// number.
 func (s *state) killRuns(q *queue, runs []Run) (n uint64) {
 	for _, r := range runs {
 		for at, ok := q.messages.next(r.From); ok && at <= r.To; at, ok = q.messages.next(at + 1) {
@@ -31,7 +33,7 @@ func (s *state) killRuns(q *queue, runs []Run) (n uint64) {
 	return n
 }
 
-// applyDeadLetter moves a dying message to where its queue's rules lead it.
+// applyDeadLetter moves a dying message to the queues that the dead-letter exchange routes it to.
 func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	p := &c.Message
 	if p.Upload != 0 {
@@ -49,7 +51,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if p.Upload != 0 {
 		u := s.upload(p.Session, p.Upload)
 		if u == nil || u.received != u.total {
-			return refuse(PreconditionFailed, "the body parts of upload %d are not all there", p.Upload)
+			return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
 		}
 		body = u.body()
 	}
@@ -90,9 +92,10 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	return Result{Routed: uint32(len(queues))}
 }
 
-// leads returns where a dead letter with a body of so many bytes goes, or why it stays in its queue.
+// routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
+// or the reason why the message must stay in q.
 func (s *state) leads(q *queue, d *death, body uint64) (e *exchange, queues []*queue, stays Result) {
-	if q.rules.deadLetter { // a policy may have gone since it died
+	if q.rules.deadLetter { // the policy may have been removed since the message died
 		e = q.vhost.exchanges[q.rules.deadExchange]
 	}
 	if e != nil {
@@ -102,18 +105,18 @@ func (s *state) leads(q *queue, d *death, body uint64) (e *exchange, queues []*q
 		return e, queues, stays
 	}
 	if full := withoutRoom(queues, body, q); full != nil {
-		return e, nil, refuse(QueueFull, "queue '%s' in vhost '%s' has no room for the dead letters of queue '%s'", full.name, full.vhost.name, q.name)
+		return e, nil, refuse(QueueFull, "queue '%s' in vhost '%s' is full and cannot accept dead letters from queue '%s'", full.name, full.vhost.name, q.name)
 	}
 	if len(queues) == 0 {
-		return e, nil, refuse(NotFound, "no queue for the dead letters of queue '%s' in vhost '%s'", q.name, q.vhost.name)
+		return e, nil, refuse(NotFound, "dead letters from queue '%s' in vhost '%s' are unroutable", q.name, q.vhost.name)
 	}
 	return e, queues, stays
 }
 
-// Stays reports whether the dead letter of a dying message, as ReadDying returns it, would stay in its queue now. It costs less
-// than an entry that carries the message in vain.
+// Stays reports whether a DeadLetter command for msg, as returned by ReadDying, would currently
+// leave the message in its queue. Asking is cheaper than proposing an entry that has no effect.
 func (m *Machine) Stays(number uint64, msg *Message) bool {
-	m.mu.Lock() // routing marks what it visits
+	m.mu.Lock() // routing writes to the objects it visits
 	defer m.mu.Unlock()
 	s := m.state
 	q := s.dying[number]
@@ -129,7 +132,8 @@ func (m *Machine) Stays(number uint64, msg *Message) bool {
 	return stays.Code != OK
 }
 
-// DyingQueues returns the numbers of the queues with messages whose dead letters are to be routed, ascending.
+// DyingQueues returns, in ascending order, the numbers of the queues that have messages awaiting
+// dead-lettering.
 func (m *Machine) DyingQueues() (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -140,9 +144,10 @@ func (m *Machine) DyingQueues() (numbers []uint64) {
 	return numbers
 }
 
-// ReadDying returns dying messages of a queue with sequences from 'from' on, in order, until count messages or bytes of
-// bodies are reached, at least one if there is one. It leaves out a set of them, all of which must be dying, without a look at
-// their bodies. Properties are as published, BCC included. Errors are those of Read.
+// ReadDying returns a queue's messages that await dead-lettering, in order, starting at sequence
+// from. It stops at count messages or the given bytes of bodies, but returns at least one message
+// if there is one. It skips the messages in without, which must all be dying, and does not read
+// their bodies. Properties are as published, including BCC. Errors are the same as for Read.
 func (m *Machine) ReadDying(number, from uint64, without DyingSet, count, bytes int) (out []Message, err error) {
 	err = m.reading(number, &out, func(q *queue) (loads []pending) {
 		out, loads = q.messages.listDying(from, without, count, max(bytes, 1))

@@ -5,33 +5,35 @@ import (
 )
 
 const (
-	// maxDeaths bounds what the number of true entries in an x-death header can say.
+	// maxDeaths is the maximum of DeadLetter.Deaths, the count of broker-written x-death entries.
 	maxDeaths = 255
-	// maxDeathEntries bounds an x-death header: the entries of the longest ago go.
+	// maxDeathEntries limits the length of an x-death header. The oldest entries are dropped.
 	maxDeathEntries = 255
-	// maxLetterBytes is what the properties of a dead letter may have for all the keys of a death to be told in them, deathBytes of it for what
-	// else a death adds: as many as a message may come with, for clients take them in one frame. A long CC would be in them once more with
-	// each queue in which the message dies.
+	// maxDeadLetterProperties limits a dead letter's properties, in bytes, to what a publisher may
+	// send, because clients must receive them in one frame. Without the limit, every death would
+	// add another copy of a long CC header. deathOverheadBytes of the limit are reserved for the
+	// other fields that a death adds.
 	maxLetterBytes = 131_052
 	deathBytes     = 4096
 )
 
-// death is one death of a message: what its dead letter looks like, and which queues it must not reach.
+// death describes one dead-lettering of a message: its new routing key and properties, and the
+// history used for cycle detection.
 type death struct {
 	key        string
-	properties []byte // with a BCC header, if there was one
+	properties []byte // includes the BCC header, if any
 	deaths     uint8
-	history    []deathEntry // newest first; the first deaths of them are true
+	history    []deathEntry // newest first; the broker wrote the first deaths entries
 }
 
-// deathEntry is an entry of an x-death header.
+// deathEntry is one entry of an x-death header.
 type deathEntry struct {
 	queue, reason string
-	bytes         []byte // a table with its fields
+	bytes         []byte // the encoded field table
 }
 
-// newDeath records a death in the message's headers. An earlier entry of the same queue and reason counts on and goes to
-// the front; all else in it stays as it was at the first (AMQP reference, section on dead lettering).
+// newDeath records a death in the message's headers. An existing entry with the same queue and
+// reason moves to the front and has its count incremented; its other fields are unchanged.
 func newDeath(q *queue, why Reason, c *DeadLetter, clock int64) *death {
 	p := &c.Message
 	fields := messageHeaders(p.Properties, nil)
@@ -58,8 +60,8 @@ func newDeath(q *queue, why Reason, c *DeadLetter, clock int64) *death {
 	return d
 }
 
-// cycle reports whether a queue is on the message's way already without anybody having rejected it since: it would go
-// round for ever.
+// wouldCycle reports whether the message already died in q and has not been rejected since. Routing
+// it to q again would loop forever.
 func (d *death) cycle(q *queue) bool {
 	for _, e := range d.history[:d.deaths] {
 		if e.reason == Rejected.String() {
@@ -72,7 +74,7 @@ func (d *death) cycle(q *queue) bool {
 	return false
 }
 
-// headers returns the table of headers with the death in it.
+// headers returns the message's encoded headers with this death added.
 func (d *death) headers(q *queue, why Reason, p *Publish, fields []field) (table []byte) {
 	first := find(fields, "x-first-death-queue") == nil
 	for i := range fields {
@@ -107,7 +109,7 @@ func (d *death) headers(q *queue, why Reason, p *Publish, fields []field) (table
 	return table
 }
 
-// deathsIn returns the entries of an x-death header; what is none is passed over.
+// parseDeaths returns the entries of the x-death header, skipping elements that are not tables.
 func deathsIn(fields []field) (entries []deathEntry) {
 	f := find(fields, "x-death")
 	if f == nil || f.tag != 'A' {
@@ -135,7 +137,7 @@ func deathsIn(fields []field) (entries []deathEntry) {
 	return entries
 }
 
-// countOn returns an entry's table with its count raised by one.
+// incrementCount returns a copy of an encoded x-death entry with its count increased by one.
 func countOn(table []byte) (out []byte) {
 	fields, _ := parseTable(table, nil)
 	count := int64(0)
@@ -151,7 +153,8 @@ func countOn(table []byte) (out []byte) {
 	return out
 }
 
-// newEntry returns the table of a first death. The message's own key is always in it, those of its header CC as far as there is room.
+// newDeathEntry encodes the x-death entry for a first death. The entry always lists the message's
+// routing key, followed by as many CC keys as fit.
 func newEntry(q *queue, why Reason, p *Publish, fields []field, clock int64) (table []byte) {
 	var keys []byte
 	for i, key := range append([]string{p.RoutingKey}, textsIn(find(fields, "CC"))...) {

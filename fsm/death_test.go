@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestDeathsFitAFrame: a message with many keys in its header CC dies in one queue after the other. Its properties do not grow by these keys each
-// time: no AMQP client could take them.
+// A message with a long CC header dies in many queues in turn. Its properties must not grow by the
+// CC keys each time, or no AMQP client could receive them.
 func TestDeathsFitAFrame(t *testing.T) {
 	var copies []any
 	for i := range 300 {
@@ -17,12 +17,12 @@ func TestDeathsFitAFrame(t *testing.T) {
 	for i := range 20 {
 		d := newDeath(&queue{name: fmt.Sprint("q", i), rules: queueRules{deadLetter: true}}, Rejected, c, 1)
 		if c.Deaths, c.Message.Properties = d.deaths, d.properties; len(d.properties) > maxLetterBytes {
-			t.Fatalf("after %d deaths the properties have %d bytes", i+1, len(d.properties))
+			t.Fatalf("after %d deaths the properties have %d bytes, which exceeds the limit", i+1, len(d.properties))
 		}
 		told, _ := parseTable(d.history[0].bytes, nil)
 		texts := textsIn(find(told, "routing-keys"))
 		if len(texts) == 0 || texts[0] != "own" || i == 0 && len(texts) != 1+len(copies) {
-			t.Fatalf("death %d tells %d keys", i+1, len(texts))
+			t.Fatalf("x-death entry %d lists %d routing keys", i+1, len(texts))
 		}
 	}
 }

@@ -11,7 +11,7 @@ var codeNames = map[Code]string{ContentTooLarge: "CONTENT_TOO_LARGE", AccessRefu
 	ResourceLocked: "RESOURCE_LOCKED", PreconditionFailed: "PRECONDITION_FAILED", CommandInvalid: "COMMAND_INVALID",
 	NotAllowed: "NOT_ALLOWED", StaleTerm: "STALE_TERM", SequenceTooOld: "SEQUENCE_TOO_OLD", QueueFull: "QUEUE_FULL"}
 
-// refuse makes the result of a command without effect.
+// refuse returns the result of a failed command, with the message prefixed by the code's name.
 func refuse(code Code, format string, arguments ...any) Result {
 	return Result{Code: code, Message: codeNames[code] + " - " + fmt.Sprintf(format, arguments...)}
 }
@@ -40,13 +40,13 @@ func inequivalent(argument, kind, name string, v *vhost, received, current any) 
 	return refuse(PreconditionFailed, "inequivalent arg '%s' for %s '%s' in vhost '%s': received %v but current is %v", argument, kind, name, v.name, received, current)
 }
 
-// quoted is a flag as the error texts of declarations show it.
+// quoted formats a value in single quotes, as RabbitMQ's declaration errors do.
 func quoted(v any) string { return fmt.Sprintf("'%v'", v) }
 
-// maxArgumentBytes bounds the arguments of one object.
+// maxArgumentBytes limits the encoded arguments of a queue, exchange or binding.
 const maxArgumentBytes = 128 << 10
 
-// checkNames refuses names and arguments that cannot be kept.
+// checkNames refuses names that are too long and arguments that are too long or malformed.
 func checkNames(arguments []byte, names ...string) Result {
 	for _, name := range names {
 		if len(name) > MaxNameBytes {
@@ -62,7 +62,7 @@ func checkNames(arguments []byte, names ...string) Result {
 	return Result{}
 }
 
-// createVhost makes a vhost with the exchanges that each has.
+// createVhost creates a vhost with the default and amq.* exchanges.
 func (s *state) createVhost(name string) *vhost {
 	v := s.insertVhost(s.nextNumber(), name, resourceLimits{})
 	for _, e := range []struct {
@@ -107,7 +107,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 		s.deleteQueue(q)
 	}
 	for _, q := range s.dying {
-		if q.vhost == v { // there is nowhere to go for its dead letters
+		if q.vhost == v { // its dead letters can no longer be routed
 			s.removeQueue(q)
 		}
 	}
@@ -129,7 +129,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	return Result{}
 }
 
-// insertExchange adds an exchange whose fields are complete, derived ones excepted.
+// insertExchange adds e to the state and computes its derived fields.
 func (s *state) insertExchange(e *exchange) {
 	e.routes = e.kind
 	e.policies = e.vhost.govern(e.governed())
@@ -149,7 +149,8 @@ func (s *state) insertExchange(e *exchange) {
 	s.sum += e.hash
 }
 
-// checkPutExchange returns the exchange that exists, or a refusal.
+// checkPutExchange validates a declaration. It returns the vhost and the existing exchange, if any,
+// or a refusal.
 func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
@@ -206,7 +207,7 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 	return v, e, Result{}
 }
 
-// exchangeArguments are those in which equivalent exchanges are the same.
+// exchangeArguments lists the arguments that must match when an exchange is redeclared.
 var exchangeArguments = []string{"alternate-exchange", "x-deduplication-header", "x-deduplication-window", "x-deduplication-size"}
 
 func same(a, b *field) bool {
@@ -226,7 +227,8 @@ func (s *state) applyPutExchange(c *PutExchange) Result {
 	return Result{Created: true}
 }
 
-// checkDeleteExchange returns the exchange to delete, nil when there is nothing to do, or a refusal.
+// checkDeleteExchange returns the exchange to delete, or nil if it is missing or the command is
+// refused.
 func (s *state) checkDeleteExchange(c *DeleteExchange) (*exchange, Result) {
 	v := s.vhosts[c.Vhost]
 	switch {
@@ -252,8 +254,9 @@ func (s *state) applyDeleteExchange(c *DeleteExchange) Result {
 	return r
 }
 
-// deleteExchange removes an exchange, its bindings, and the auto-delete exchanges that thereby lose their last one. It
-// does not call itself: a client could make a chain that is longer than any stack.
+// deleteExchange removes an exchange, its bindings, and any auto-delete exchanges that thereby lose
+// their last binding. It is iterative because a client could build a chain long enough to overflow
+// the stack.
 func (s *state) deleteExchange(e *exchange) {
 	for pending := []*exchange{e}; len(pending) > 0; {
 		e, pending = pending[len(pending)-1], pending[:len(pending)-1]
@@ -273,7 +276,7 @@ func (s *state) deleteExchange(e *exchange) {
 	}
 }
 
-// abandoned reports whether an exchange goes with the binding that it lost.
+// shouldAutoDelete reports whether e is an auto-delete exchange with no outgoing bindings left.
 func (e *exchange) abandoned() bool { return e.autoDelete && len(e.from) == 0 }
 
 func (s *state) removeExchange(e *exchange) {

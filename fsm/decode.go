@@ -5,10 +5,10 @@ import (
 	"fmt"
 )
 
-// ErrEntry says that a log entry is not one that a Batch of a known version makes.
+// ErrEntry means that a log entry was not produced by a Batch of a supported version.
 var ErrEntry = errors.New("malformed log entry")
 
-// decodePublish reads a publish into p.
+// decodePublish decodes a Publish into p.
 func (d *decoder) decodePublish(p *Publish) {
 	n := d.array()
 	if n != 5 && n != 10 {
@@ -18,14 +18,14 @@ func (d *decoder) decodePublish(p *Publish) {
 	properties, body := d.uint(), d.uint()
 	if n == 10 {
 		p.Upload, p.Session, p.Producer, p.Sequence = d.uint(), d.session(), d.bin(), d.uint()
-		if p.Upload == 0 && len(p.Producer) == 0 { // the short form says that
+		if p.Upload == 0 && len(p.Producer) == 0 { // the encoder would have used the short form
 			d.fail()
 		}
 	}
 	p.Properties, p.Body = d.take(properties), d.take(body)
 }
 
-// decodeSettle reads a settle into s, whose runs are used again.
+// decodeSettle decodes a Settle into s, reusing s.Runs.
 func (d *decoder) decodeSettle(s *Settle) {
 	d.want(3)
 	s.Queue = d.uint()
@@ -91,7 +91,7 @@ func (d *decoder) boots() (boots []MemberBoot) {
 	return boots
 }
 
-// command reads a command whose opcode has been read. Its strings and slices alias the entry.
+// command decodes the command that follows opcode op. Its strings and slices alias the entry.
 func (d *decoder) command(op Opcode) (Command, error) {
 	var c Command
 	switch op {
@@ -217,10 +217,10 @@ func (d *decoder) command(op Opcode) (Command, error) {
 		d.want(1)
 		c = &FoundCluster{ID: d.string()}
 	default:
-		return nil, fmt.Errorf("%w: command %d is unknown to this version of Warren: upgrade this node to the version the leader runs", ErrEntry, op)
+		return nil, fmt.Errorf("%w: command %d is unknown to this release: upgrade this node to the leader's version", ErrEntry, op)
 	}
 	if d.bad {
-		return nil, fmt.Errorf("%w: command %d cannot be decoded", ErrEntry, op)
+		return nil, fmt.Errorf("%w: cannot decode command %d", ErrEntry, op)
 	}
 	return c, nil
 }

@@ -5,23 +5,25 @@ import (
 	"math"
 )
 
-// The bounds of what is remembered of messages that are to come through once.
+// Defaults and limits of header-based deduplication.
 const (
 	defaultDeduplicationWindow = 10 * 60 * 1000 // ms
-	defaultDeduplicationSize   = 100_000        // values of an exchange or a queue
+	defaultDeduplicationSize   = 100_000        // values per exchange or queue
 	maxDeduplicationSize       = 1_000_000
-	// maxRemembered bounds the values of all exchanges and queues together, at about 60 bytes of memory each. Beyond it
-	// the one with the most forgets its oldest.
+	// maxDedupEntries limits the values in all deduplication windows together, at about 60 bytes of
+	// memory each. Above the limit, the largest window evicts its oldest values.
 	maxRemembered = 4 << 20
-	// rememberedDropped is how many values go at once then, and how many that are too old go with one entry.
+	// dedupEvictBatch is the number of values evicted at once above the limit, and the maximum
+	// number that one log entry expires.
 	rememberedDropped = 1000
 )
 
-// deduplication says which messages of an exchange or a queue are the same: those with equal values of a header.
+// deduplication configures how an exchange or a queue detects duplicates: messages are duplicates
+// if they have equal values in one header.
 type deduplication struct {
-	header string // "": none are
-	window int64  // ms after which a value is new again; 0: never
-	size   uint64 // values after which it is
+	header string // empty if deduplication is off
+	window int64  // ms after which a value is forgotten; 0 means never
+	size   uint64 // number of later values after which a value is forgotten
 }
 
 func (s *settings) deduplication() (d deduplication) {
@@ -37,11 +39,12 @@ func (s *settings) deduplication() (d deduplication) {
 	return d
 }
 
-// valueKey stands for a value of a header. Two values have the same if they are equal as headers exchanges compare
-// them, and no others do: 128 bits of a cryptographic hash.
+// valueKey identifies a header value by 128 bits of a cryptographic hash. Two values have the same
+// key exactly when a headers exchange would consider them equal.
 type valueKey [2]uint64
 
-// keyOf returns the key of a message's value; ok is false when it has none.
+// keyOf returns the key of the message's deduplication header. ok is false if the header is missing
+// or void.
 func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 	tag, value, ok := headerOf(properties, d.header)
 	if !ok || tag == 'V' {
@@ -53,7 +56,7 @@ func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 	if x, ok := f.integer(); ok {
 		class, bytes = 'l', big.AppendUint64(wide[:0], uint64(x))
 	} else if x, ok := f.float(); ok {
-		class, bytes = 'd', big.AppendUint64(wide[:0], math.Float64bits(x+0)) // -0 is 0
+		class, bytes = 'd', big.AppendUint64(wide[:0], math.Float64bits(x+0)) // adding 0 normalizes -0
 	} else if tag == 't' && value[0] != 0 {
 		bytes = append(wide[:0], 1)
 	}
@@ -62,7 +65,7 @@ func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 	return valueKey{big.Uint64(sum[:]), big.Uint64(sum[8:])}, true
 }
 
-// headerOf finds a header in property bytes.
+// Header looks up one header in encoded properties without allocating.
 func headerOf(properties []byte, name string) (tag byte, value []byte, ok bool) {
 	if len(properties) == 0 {
 		return 0, nil, false
@@ -86,8 +89,8 @@ func headerOf(properties []byte, name string) (tag byte, value []byte, ok bool) 
 	return 0, nil, false
 }
 
-// repeats reports whether a message with these properties came through before, as far as the window goes, and counts
-// it if it did. A nil window has no memory.
+// checkDuplicate reports whether w has already seen a message with these properties, and counts the
+// duplicate if so. A nil window reports no duplicates.
 func (s *state) repeats(w *window, properties []byte) bool {
 	if w == nil {
 		return false
@@ -107,7 +110,8 @@ func (s *state) repeats(w *window, properties []byte) bool {
 	return true
 }
 
-// remember notes that a message with these properties came through. boundRemembered follows.
+// recordSeen adds the message's deduplication value to w. The caller must call enforceDedupLimit
+// afterwards.
 func (s *state) remember(w *window, properties []byte) {
 	if w == nil {
 		return
@@ -117,7 +121,7 @@ func (s *state) remember(w *window, properties []byte) {
 		return
 	}
 	s.addRemembered(w, remembered{k, s.clock})
-	for range 2 { // so that it shrinks when it must
+	for range 2 { // evict more than was added, so that an oversized window shrinks
 		if w.first == w.next || !w.isOver(w.first, s.clock) {
 			break
 		}
@@ -125,8 +129,9 @@ func (s *state) remember(w *window, properties []byte) {
 	}
 }
 
-// boundRemembered forgets values while there are too many. It comes once all queues of a message remember it: which window
-// has the most before that depends on the order in which they were reached, and nodes do not share it.
+// enforceDedupLimit evicts values until the global limit is met. It must run only after all
+// destination queues have recorded a message. Before that, the largest window depends on the
+// routing order, which differs between nodes.
 func (s *state) boundRemembered() {
 	for s.remembered > s.rememberable {
 		most := s.largestWindow()
@@ -136,9 +141,9 @@ func (s *state) boundRemembered() {
 	}
 }
 
-// deduplicate returns the queues that have not had a message with these properties and a body of so many bytes. They have
-// now, those excepted that will refuse it for want of room; and so has the exchange if the message reaches any queue and
-// none refuses it.
+// deduplicate returns the queues that have not seen the message, and records it in those that have
+// capacity for its body. The exchange records the message too if it is routable and no queue will
+// refuse it.
 func (s *state) deduplicate(e *exchange, queues []*queue, properties []byte, body uint64) []*queue {
 	reached := len(queues) > 0
 	fresh, refused := s.fresh(queues, properties, body)
@@ -148,9 +153,10 @@ func (s *state) deduplicate(e *exchange, queues []*queue, properties []byte, bod
 	return fresh
 }
 
-// fresh returns the queues that have not had a message with these properties. They have now, unless they refuse it.
+// filterDuplicates returns the queues that have not seen the message, and records it in those that
+// will accept it. refused is true if any of them is full.
 func (s *state) fresh(queues []*queue, properties []byte, body uint64) (fresh []*queue, refused bool) {
-	fresh = queues[:0] // the scratch of routing
+	fresh = queues[:0] // filter in place; queues is the router's scratch slice
 	for _, q := range queues {
 		if s.repeats(q.window, properties) {
 			continue
@@ -165,7 +171,7 @@ func (s *state) fresh(queues []*queue, properties []byte, body uint64) (fresh []
 	return fresh, refused
 }
 
-// largestWindow returns the window with the most values, of several the youngest object's.
+// largestWindow returns the window with the most values. Ties go to the newest exchange or queue.
 func (s *state) largestWindow() (most *window) {
 	for _, w := range s.windows {
 		if most == nil || w.count() > most.count() || w.count() == most.count() && w.number > most.number {
@@ -175,7 +181,7 @@ func (s *state) largestWindow() (most *window) {
 	return most
 }
 
-// dropOldRemembered forgets values whose time is over, so that what nobody publishes to any more takes no memory.
+// expireDedupEntries evicts a batch of expired values, so that idle windows release their memory.
 func (s *state) dropOldRemembered() {
 	for range rememberedDropped {
 		if len(s.aging) == 0 || s.aging[0].due() > s.clock {

@@ -18,8 +18,8 @@ func TestDeduplicationArgumentsAreChecked(t *testing.T) {
 		reason    string
 	}{
 		{table("x-deduplication-header", int32(1)), "{unacceptable_type,signedint}"},
-		{table("x-deduplication-header", ""), `"a header's name has 1 to 255 bytes, this has 0"`},
-		{table("x-deduplication-window", int32(1)), `"it means nothing without x-deduplication-header"`},
+		{table("x-deduplication-header", ""), `"header name must be 1 to 255 bytes long, got 0"`},
+		{table("x-deduplication-window", int32(1)), `"requires x-deduplication-header"`},
 		{table("x-deduplication-header", "id", "x-deduplication-window", int32(-1)), "{value_negative,-1}"},
 		{table("x-deduplication-header", "id", "x-deduplication-size", int32(0)), "{value_zero,0}"},
 		{table("x-deduplication-header", "id", "x-deduplication-size", int32(1_000_001)), "{value_too_large,1000001}"},
@@ -28,18 +28,18 @@ func TestDeduplicationArgumentsAreChecked(t *testing.T) {
 		r := l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: c.arguments}, PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: c.arguments})
 		for i, kind := range []string{"queue 'q'", "exchange 'e'"} {
 			if r[i].Code != PreconditionFailed || !strings.HasSuffix(r[i].Message, kind+" in vhost '/': "+c.reason) {
-				t.Errorf("%s: %q, want the reason %s", kind, r[i].Message, c.reason)
+				t.Errorf("%s: got %q, want reason %s", kind, r[i].Message, c.reason)
 			}
 		}
 	}
 	once := table("x-deduplication-header", "id")
 	r := l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: once}, PutExchange{Vhost: 1, Name: "e", Type: fanout})
 	if r[0].Code != OK || r[1].Message != "PRECONDITION_FAILED - inequivalent arg 'x-deduplication-header' for exchange 'e' in vhost '/': received none but current is the value 'id' of type 'longstr'" {
-		t.Errorf("declared as %+v, again without as %+v", r[0], r[1])
+		t.Errorf("declare returned %+v, redeclare without the argument returned %+v", r[0], r[1])
 	}
 }
 
-// TestDuplicatesByTypeAndValue: which values are the same.
+// TestDuplicatesByTypeAndValue checks which header values count as equal.
 func TestDuplicatesByTypeAndValue(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -61,8 +61,8 @@ func TestDuplicatesByTypeAndValue(t *testing.T) {
 	}
 }
 
-// TestDeduplicationOfAnExchangeAndOfAQueue: an exchange that had a message sends it nowhere; a queue that had it leaves it
-// to the others. Dead letters come through, and what reached no queue is new the next time.
+// An exchange drops a duplicate entirely, whereas a queue drops it only for itself. Dead letters
+// bypass deduplication, and an unroutable message is not recorded.
 func TestDeduplicationOfAnExchangeAndOfAQueue(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m, New(Options{})}}
@@ -73,13 +73,13 @@ func TestDeduplicationOfAnExchangeAndOfAQueue(t *testing.T) {
 		a, _ := m.Queue(1, "a")
 		b, _ := m.Queue(1, "b")
 		if e.Duplicates != exchange || a.Messages != one || b.Messages != other || m.Totals().Deduplicated != total {
-			t.Fatalf("%d duplicates at the exchange, %d and %d messages, %d duplicates in all; want %d, %d, %d, %d", e.Duplicates, a.Messages, b.Messages, m.Totals().Deduplicated,
+			t.Fatalf("got %d exchange duplicates, %d and %d messages, %d total duplicates; want %d, %d, %d, %d", e.Duplicates, a.Messages, b.Messages, m.Totals().Deduplicated,
 				exchange, one, other, total)
 		}
 	}
 	l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: once}, PutExchange{Vhost: 1, Name: "f", Type: fanout})
 	if r := l.apply(headed("e", "", "id", "1")); r[0].Routed != 0 || r[0].Duplicate {
-		t.Fatalf("without a queue: %+v", r[0])
+		t.Fatalf("unroutable publish: got %+v, want neither routed nor duplicate", r[0])
 	}
 	l.apply(PutQueue{Vhost: 1, Name: "a", Durable: true, Arguments: once}, PutQueue{Vhost: 1, Name: "b", Durable: true},
 		PutQueue{Vhost: 1, Name: "d", Durable: true, Arguments: table("x-dead-letter-exchange", "e")},
@@ -91,17 +91,17 @@ func TestDeduplicationOfAnExchangeAndOfAQueue(t *testing.T) {
 	}
 	expect(1, 1, 1, 1)
 	if r := l.apply(headed("f", "", "id", "1")); r[0].Routed != 2 || r[0].Duplicate {
-		t.Fatalf("to a queue that had it and one that takes all: %+v", r[0])
+		t.Fatalf("publish that is a duplicate in one of two queues: got %+v, want Routed 2", r[0])
 	}
 	expect(1, 1, 2, 2)
 	l.apply(headed("", "d", "id", "1"), Settle{Queue: mustQueue(t, m, "d"), Kind: Reject, Runs: []Run{{1, 1}}})
 	if r := l.apply(&DeadLetter{Queue: mustQueue(t, m, "d"), Sequence: 1, Message: *headed("", "d", "id", "1")}); r[0].Routed != 2 {
-		t.Fatalf("the dead letter: %+v", r[0])
+		t.Fatalf("dead letter: got %+v, want Routed 2", r[0])
 	}
 	expect(1, 2, 3, 2)
 	l.apply(DeleteExchange{Vhost: 1, Name: "e"}, DeleteQueue{Vhost: 1, Name: "a"})
 	if len(m.state.windows) != 0 || m.state.remembered != 0 || len(m.state.aging) != 0 {
-		t.Fatalf("%d windows with %d values are left", len(m.state.windows), m.state.remembered)
+		t.Fatalf("got %d windows with %d values, want none", len(m.state.windows), m.state.remembered)
 	}
 }
 
@@ -109,13 +109,13 @@ func mustQueue(t *testing.T, m *Machine, name string) uint64 {
 	t.Helper()
 	q, ok := m.Queue(1, name)
 	if !ok {
-		t.Fatalf("there is no queue %s", name)
+		t.Fatalf("queue %s does not exist", name)
 	}
 	return q.Number
 }
 
-// TestDeduplicationWindow: a value is new again after the time and after the count, exactly; what is too old takes no memory,
-// and a snapshot keeps what counts.
+// A value is forgotten exactly at the time limit and the size limit, expired values release their
+// memory, and snapshots preserve the window.
 func TestDeduplicationWindow(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -128,27 +128,27 @@ func TestDeduplicationWindow(t *testing.T) {
 	}
 	for id := range 3000 {
 		if !publish(id) {
-			t.Fatalf("value %d is new and was not taken", id)
+			t.Fatalf("new value %d was dropped as a duplicate", id)
 		}
 	}
 	if publish(0) || !publish(3000) || !publish(0) || publish(2) {
-		t.Fatal("it does not remember 3000 values")
+		t.Fatal("the window does not hold exactly the last 3000 values")
 	}
 	l.addRestored()
 	for _, m := range l.machines {
 		if n := m.state.remembered; n != 3000 {
-			t.Fatalf("%d values are remembered", n)
+			t.Fatalf("got %d recorded values, want 3000", n)
 		}
 	}
-	l.index += 10_000 // of which each takes 10 ms
+	l.index += 10_000 // each entry advances the clock by 10 ms
 	if !publish(1500) || publish(1500) {
-		t.Fatal("after the window a value is not new once")
+		t.Fatal("an expired value was not accepted exactly once")
 	}
 	l.apply()
 	l.apply()
 	for _, m := range l.machines {
 		if n := m.state.remembered; n > 1001 {
-			t.Fatalf("%d values are still remembered", n)
+			t.Fatalf("got %d recorded values, want at most 1001", n)
 		}
 		checkHash(t, m)
 	}
@@ -157,12 +157,12 @@ func TestDeduplicationWindow(t *testing.T) {
 	l.apply()
 	for _, m := range l.machines {
 		if n := m.state.remembered; n != 0 || len(m.state.aging) != 0 {
-			t.Fatalf("%d values are still remembered", n)
+			t.Fatalf("got %d recorded values, want 0", n)
 		}
 	}
 }
 
-// TestDeduplicationIsBounded: all windows together have a bound, and the one with the most makes room.
+// When all windows together exceed the global limit, the largest one evicts values.
 func TestDeduplicationIsBounded(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -175,12 +175,11 @@ func TestDeduplicationIsBounded(t *testing.T) {
 	}
 	l.apply(headed("", "b", "id", "1"))
 	if a, b := s.windows[mustQueue(t, m, "a")].count(), s.windows[mustQueue(t, m, "b")].count(); a != 500 || b != 1 || s.remembered != 501 {
-		t.Fatalf("%d and %d values are left, %d in all", a, b, s.remembered)
+		t.Fatalf("got windows of %d and %d values, %d in total; want 500, 1, 501", a, b, s.remembered)
 	}
 }
 
-// TestDeduplicationForgetsTheSameOnAllNodes: what goes when there are too many values does not depend on which queue a
-// message reached first.
+// Eviction must not depend on which queue a message reached first.
 func TestDeduplicationForgetsTheSameOnAllNodes(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -190,18 +189,18 @@ func TestDeduplicationForgetsTheSameOnAllNodes(t *testing.T) {
 		PutBinding{Vhost: 1, Source: "e", Destination: "b"}, PutBinding{Vhost: 1, Source: "e", Destination: "a"})
 	l.addRestored()
 	for _, m := range l.machines {
-		m.state.rememberable = 3000 // the queue that is reached first makes it too many
+		m.state.rememberable = 3000 // exceeded by whichever queue is reached first
 	}
 	for id := range 1100 {
 		l.apply(headed("e", "", "id", fmt.Sprint(id)))
 		if n := m.state.remembered; n > 3000 {
-			t.Fatalf("%d values are remembered", n)
+			t.Fatalf("got %d recorded values, want at most 3000", n)
 		}
 	}
 	l.apply(headed("e", "", "id", "0"), headed("", "a", "id", "0"), headed("", "b", "id", "0"))
 }
 
-// TestDeduplicationRulesChange: other bounds count at once for what is remembered, another header begins anew.
+// New limits apply immediately to the recorded values. A new header starts an empty window.
 func TestDeduplicationRulesChange(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -221,24 +220,24 @@ func TestDeduplicationRulesChange(t *testing.T) {
 	}
 	change(deduplication{header: "id", size: 2})
 	if fresh("3") || fresh("4") || !fresh("2") {
-		t.Fatal("not the last two count")
+		t.Fatal("the window does not hold exactly the last two values")
 	}
 	change(deduplication{header: "id", size: 10, window: 50})
 	if fresh("2") || len(m.state.aging) != 1 {
-		t.Fatal("what was remembered is gone, or does not age")
+		t.Fatal("after adding a time limit, the values were lost or do not expire")
 	}
 	l.index += 10
 	if !fresh("2") {
-		t.Fatal("the time does not count")
+		t.Fatal("the value did not expire")
 	}
 	change(deduplication{header: "other", size: 10})
 	if !fresh("2") || fresh("2") || len(m.state.aging) != 0 {
-		t.Fatal("another header did not begin anew")
+		t.Fatal("changing the header did not reset the window")
 	}
 	change(deduplication{})
 	for range 2 {
 		if !fresh("2") || q.window != nil || m.state.remembered != 0 {
-			t.Fatal("without a header something is remembered")
+			t.Fatal("values are still recorded with deduplication off")
 		}
 	}
 }

@@ -6,32 +6,32 @@ import (
 	"slices"
 )
 
-// rememberedTogether is how many values a part of a window has.
+// dedupBlockSize is the number of values in one block of a deduplication window.
 const rememberedTogether = 1024
 
-// window is what an exchange or a queue remembers of the messages that came through: the values of their header, in
-// the order in which they came. A value that comes again while it is remembered does not change its place.
+// dedupWindow holds the deduplication header values that an exchange or a queue has seen, in
+// arrival order. A duplicate does not refresh the position of its value.
 type window struct {
-	number     uint64 // of the exchange or the queue
+	number     uint64 // number of the owning exchange or queue
 	rules      deduplication
-	duplicates uint64 // messages that were not let through
+	duplicates uint64 // number of messages dropped as duplicates
 	first      uint64 // position of the oldest value
-	next       uint64 // position of the next value; never goes back
+	next       uint64 // position of the next value; never decreases
 
-	// derived
-	parts     []*[rememberedTogether]remembered // from that of first on; a snapshot may read below its next
-	positions map[valueKey]uint64               // where each value came last
-	sum       uint64                            // of the values
-	place     int                               // in state.aging, if it is there
+	// Derived fields.
+	parts     []*[rememberedTogether]remembered // starts with the block that contains first; shared with snapshots
+	positions map[valueKey]uint64               // latest position of each value
+	sum       uint64                            // sum of the values' digests
+	place     int                               // index in state.expiringWindows, if present
 }
 
-// remembered is a value and when it came, by the batch clock.
+// dedupEntry is a header value and the batch clock at which it was seen.
 type remembered struct {
 	key valueKey
 	at  int64
 }
 
-// had returns how many messages a window has not let through; nil is none.
+// duplicateCount returns the number of messages that w dropped as duplicates, or 0 if w is nil.
 func (w *window) had() uint64 {
 	if w == nil {
 		return 0
@@ -45,15 +45,17 @@ func (w *window) of(position uint64) *remembered {
 	return &w.parts[position/rememberedTogether-w.first/rememberedTogether][position%rememberedTogether]
 }
 
-// isOver reports whether the value at a position counts no more. What is over is gone a little later.
+// isExpired reports whether the value at position is outside the window's size or time limit.
+// Expired values are evicted lazily.
 func (w *window) isOver(position uint64, clock int64) bool {
 	return position < w.first || position+w.rules.size < w.next || w.rules.window > 0 && w.of(position).at+w.rules.window <= clock
 }
 
-// due is when the oldest value is over. There is one.
+// nextExpiry returns the batch clock at which the oldest value expires. The window must not be
+// empty.
 func (w *window) due() int64 { return w.of(w.first).at + w.rules.window }
 
-// digest covers what is there beside the values; a window that has had none is nothing.
+// digest hashes the window's counters, but not its values. It is 0 until the first value is added.
 func (w *window) digest() uint64 {
 	if w.next == 0 {
 		return 0
@@ -66,7 +68,8 @@ func (w *window) digestAt(position uint64) uint64 {
 	return mix(mix(mix(mix(mix(seedRemembered, w.number), position), r.key[0]), r.key[1]), uint64(r.at))
 }
 
-// insertWindow makes the window of an exchange or a queue; nil when its rules ask for none.
+// insertWindow creates the deduplication window of an exchange or a queue. It returns nil if the
+// rules disable deduplication.
 func (s *state) insertWindow(number uint64, rules deduplication) *window {
 	if rules.header == "" {
 		return nil
@@ -76,8 +79,9 @@ func (s *state) insertWindow(number uint64, rules deduplication) *window {
 	return w
 }
 
-// changeWindow gives an exchange or a queue other rules, and returns what is its window then. Another header is another
-// window; with the same one what is remembered stays, and the new bounds count for it too.
+// changeWindow applies new rules and returns the resulting window. A different header starts an
+// empty window. With the same header, the recorded values are kept and the new limits apply to
+// them.
 func (s *state) changeWindow(number uint64, w *window, rules deduplication) *window {
 	if w == nil || w.rules.header != rules.header {
 		s.removeWindow(w)
@@ -92,7 +96,7 @@ func (s *state) changeWindow(number uint64, w *window, rules deduplication) *win
 	return w
 }
 
-// removeWindow forgets everything.
+// removeWindow discards a window and all its values. w may be nil.
 func (s *state) removeWindow(w *window) {
 	if w == nil {
 		return
@@ -105,10 +109,11 @@ func (s *state) removeWindow(w *window) {
 	s.sum -= w.digest() + w.sum
 }
 
-// isAging reports whether the window is in state.aging.
+// hasExpiry reports whether the window has values that expire, and is therefore in
+// state.expiringWindows.
 func (w *window) isAging() bool { return w.rules.window > 0 && w.count() > 0 }
 
-// addRemembered puts a value behind all others.
+// addDedupEntry appends a value to w and updates the state hash.
 func (s *state) addRemembered(w *window, r remembered) {
 	s.sum -= w.digest()
 	w.put(r)
@@ -130,7 +135,7 @@ func (w *window) put(r remembered) {
 	w.positions[r.key] = w.next - 1
 }
 
-// dropRemembered forgets the oldest value. There is one.
+// dropOldestDedupEntry evicts the oldest value of w, which must not be empty.
 func (s *state) dropRemembered(w *window) {
 	gone := w.digestAt(w.first)
 	w.sum -= gone
@@ -153,11 +158,11 @@ func (s *state) dropRemembered(w *window) {
 		heap.Fix(&s.aging, w.place)
 	}
 	if w.count() == 0 {
-		w.positions = map[valueKey]uint64{} // a map does not shrink
+		w.positions = map[valueKey]uint64{} // Go maps do not release memory when emptied
 	}
 }
 
-// agingWindows are the windows with values that will be too old, in a heap: the one whose oldest is due first.
+// windowHeap is a min-heap of deduplication windows, ordered by when their oldest value expires.
 type agingWindows []*window
 
 func (h agingWindows) Len() int { return len(h) }
@@ -183,7 +188,8 @@ func (h *agingWindows) Pop() any {
 	return last
 }
 
-// windowView is a window at one moment. It may be read by any goroutine without a lock: what it has is not written again.
+// windowView is a point-in-time view of a window. It can be read without a lock because the values
+// it covers are never overwritten.
 type windowView struct {
 	number, duplicates, first, next uint64
 	parts                           []*[rememberedTogether]remembered
@@ -193,7 +199,7 @@ func (w *window) view() windowView {
 	return windowView{w.number, w.duplicates, w.first, w.next, slices.Clone(w.parts)}
 }
 
-// windowImage is a window in a snapshot.
+// windowImage is a deduplication window as encoded in a snapshot.
 type windowImage struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
@@ -201,7 +207,7 @@ type windowImage struct {
 	Number     uint64
 	Duplicates uint64
 	First      uint64
-	Values     []byte // of each: its key, 16 bytes, and how much later than the one before it came, as a varint
+	Values     []byte // per value: the 16-byte key, then a varint of the ms since the previous value
 }
 
 func (v *windowView) image() windowImage {
@@ -216,7 +222,7 @@ func (v *windowView) image() windowImage {
 	return i
 }
 
-// restoreWindow fills a window from its image, and reports whether that is one.
+// restoreWindow fills a window from its image. It returns false if the image is invalid.
 func (s *state) restoreWindow(i *windowImage) bool {
 	w := s.windows[i.Number]
 	if w == nil {

@@ -6,13 +6,14 @@ import (
 	"strconv"
 )
 
-// A message with a delay waits in a hidden queue of its vhost, which has no name, and is routed when its time has come, by
-// the bindings of then. The queue comes with the first such message and goes with the vhost; nobody can name it.
+// A delayed message waits in its vhost's delay queue and is routed when it is due, using the
+// bindings that exist at that time. The delay queue has no name, so clients cannot refer to it. It
+// is created for the first delayed message and deleted with the vhost.
 
-// delayHeader is the name of the header as it stands in a field table, after its length.
+// delayHeader is the name x-delay as encoded in a field table, with its length prefix.
 var delayHeader = []byte("\x07x-delay")
 
-// delayOf returns for how many ms a message waits before it is routed, 0 when it does not.
+// delayOf returns the message's delay in ms, or 0 if it has no valid delay.
 func delayOf(properties []byte) int64 {
 	if !haveHeaders(properties) || !bytes.Contains(properties, delayHeader) {
 		return 0
@@ -23,7 +24,7 @@ func delayOf(properties []byte) int64 {
 	return 0
 }
 
-// delayIn returns the number in the header x-delay: of any integer or float type, or a text.
+// parseDelay returns the value of the x-delay header, which may be an integer, a float or a string.
 func delayIn(fields []field) (ms int64, ok bool) {
 	f := find(fields, "x-delay")
 	if f == nil {
@@ -42,7 +43,8 @@ func delayIn(fields []field) (ms int64, ok bool) {
 	return 0, false
 }
 
-// delayed returns property bytes that say that the message has waited: the header has its number negated.
+// negateDelay returns the properties with the x-delay header negated, which marks the message as
+// released.
 func delayed(properties []byte) []byte {
 	fields := messageHeaders(properties, nil)
 	ms, ok := delayIn(fields)
@@ -60,8 +62,8 @@ func delayed(properties []byte) []byte {
 	return withHeaders(properties, table)
 }
 
-// checkDelays refuses an exchange of the type x-delayed-message that does not say which type it is otherwise, with the
-// answers of RabbitMQ's plugin.
+// checkDelayedType validates the x-delayed-type argument of an x-delayed-message exchange. The
+// error texts match those of RabbitMQ's plugin.
 func checkDelays(kind string, arguments []field) Result {
 	if kind != delays {
 		return Result{}
@@ -80,10 +82,10 @@ func checkDelays(kind string, arguments []field) Result {
 	}
 }
 
-// hidden reports whether messages wait in the queue until they are routed.
+// isDelayQueue reports whether q is a vhost's internal queue of delayed messages.
 func (q *queue) hidden() bool { return q.name == "" }
 
-// hiddenQueues is how many there are.
+// countDelayQueues returns the number of vhosts that have a delay queue.
 func (s *state) hiddenQueues() (n int) {
 	for _, v := range s.vhosts {
 		if v.delayed != nil {
@@ -93,14 +95,15 @@ func (s *state) hiddenQueues() (n int) {
 	return n
 }
 
-// hide enters a vhost's queue of delayed messages.
+// initDelayQueue makes q the delay queue of its vhost.
 func (s *state) hide(q *queue) {
 	q.vhost.delayed = q
-	q.keepAll = true // what waits is kept whatever its delivery mode says
+	q.keepAll = true // delayed messages survive a cold start regardless of delivery mode
 	q.messages.scheduleAll()
 }
 
-// delay lets a message wait.
+// delay stores a published message in the vhost's delay queue for ms milliseconds and returns that
+// queue.
 func (s *state) delay(e *exchange, p *Publish, ms int64) *queue {
 	q := e.vhost.delayed
 	if q == nil {
@@ -119,7 +122,7 @@ func (s *state) delay(e *exchange, p *Publish, ms int64) *queue {
 	return q
 }
 
-// wait puts a message into a hidden queue for so many ms.
+// appendDelayed appends a message that is due in ms milliseconds to the delay queue q.
 func (s *state) wait(q *queue, exchange string, p *Publish, body []byte, ms int64) {
 	c := s.content(len(body))
 	*c = content{exchange: exchange, routingKey: p.RoutingKey, properties: p.Properties, body: body, id: [2]uint64{s.index, s.position}}
@@ -129,22 +132,25 @@ func (s *state) wait(q *queue, exchange string, p *Publish, body []byte, ms int6
 	s.taken += contentBytes + uint64(len(c.body)+len(c.properties))
 }
 
-// loses reports whether the queue would refuse a message that comes by itself, and nobody hears of it.
+// wouldDrop reports whether q is full and would refuse a released message without dead-lettering
+// it. The message would be lost, because no publisher is waiting for the refusal.
 func (q *queue) loses(properties []byte, body uint64, now int64) bool {
 	dies := q.rules.overflow == rejectDead && q.rules.deadLetter
 	return !dies && !q.hasRoom(1, body) && !q.window.has(properties, now)
 }
 
-// retriedBytes are the bytes of bodies that wait again in a ms, at most.
+// retryBytesPerMS limits the rate, in body bytes per ms, at which delayed messages are retried.
 const retriedBytes = 8 << 10
 
-// longer is for how many ms a message waits again that a queue has no room for. The more wait, and the larger they are, the
-// longer: so they are no more than a thousand, nor than 8 MiB, a second, for each goes through the log again.
+// retryDelay returns the additional delay in ms for a message whose destination is full. Each retry
+// passes through the log, so the delay grows with the backlog to keep retries below 1,000 messages
+// and 8 MiB per second.
 func (q *queue) longer() int64 {
 	return int64(max(1000, q.messages.count, q.messages.bytes/retriedBytes))
 }
 
-// waits counts the messages of an exchange that wait. What it adds to the state's sum is the same for each of them.
+// countDelayed adds n to the number of delayed messages published to an exchange. Each message adds
+// the same amount to the state hash.
 func (s *state) waits(v *vhost, exchange string, n int) {
 	now := v.waiting[exchange] + uint64(n)
 	if now == 0 {
@@ -176,7 +182,7 @@ func (s *state) applyRelease(c *Release) Result {
 	if p.Upload != 0 {
 		u := s.upload(p.Session, p.Upload)
 		if u == nil || u.received != u.total {
-			return refuse(PreconditionFailed, "the body parts of upload %d are not all there", p.Upload)
+			return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
 		}
 		body = u.body()
 	}
@@ -206,7 +212,7 @@ func (s *state) applyRelease(c *Release) Result {
 		*m = content{exchange: e.name, routingKey: p.RoutingKey, properties: properties, body: body,
 			id: [2]uint64{s.index, s.position}, transient: isTransient(properties)}
 		m.hash = m.digest()
-		refused, _ := s.enqueue(queues, m) // by a queue in which it dies then
+		refused, _ := s.enqueue(queues, m) // a queue that refuses here dead-letters the message
 		s.counters.routed += uint64(len(queues) - refused)
 		routed -= uint32(refused)
 	}
@@ -221,7 +227,8 @@ func (s *state) applyRelease(c *Release) Result {
 	return Result{Messages: 1, Routed: routed}
 }
 
-// scheduleAll makes the queue one whose messages are found by when they are due, one by one.
+// EnableSchedule switches the queue to tracking each message's due time individually, as a delay
+// queue requires. A message's own expiry time then serves as its due time.
 func (m *messages) scheduleAll() {
 	m.schedule, m.expiring = new(schedule), nil
 	for _, c := range m.chunks {
@@ -232,7 +239,7 @@ func (m *messages) scheduleAll() {
 	m.schedule.heapify()
 }
 
-// keepAppointments takes what is gone off the front of the schedule.
+// PruneSchedule drops removed messages from the front of the schedule.
 func (m *messages) keepAppointments() {
 	for len(*m.schedule) > 0 {
 		if _, _, ok := m.at((*m.schedule)[0].sequence); ok {
@@ -242,7 +249,8 @@ func (m *messages) keepAppointments() {
 	}
 }
 
-// Delaying returns the numbers of the queues in which delayed messages are due at a batch clock value, in ms, ascending.
+// Delaying returns, in ascending order, the numbers of the delay queues that have messages due at
+// batch clock now, in ms.
 func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -258,9 +266,10 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	return numbers
 }
 
-// ReadDelayed returns delayed messages of a queue of Delaying that are due at a batch clock value, in ms, in the order in
-// which they are, until count messages or bytes of bodies are reached, at least one if there is one. Properties are as
-// published, BCC included; Expires is when the message is due. Errors are those of Read.
+// ReadDelayed returns the messages of a delay queue that are due at batch clock now, earliest
+// first. It stops at count messages or the given bytes of bodies, but returns at least one message
+// if there is one. Properties are as published, including BCC, and Expires holds the due time.
+// Errors are the same as for Read.
 func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out []Message, err error) {
 	err = m.reading(number, &out, func(q *queue) (loads []pending) {
 		if out = nil; q.messages.schedule == nil {
@@ -287,7 +296,8 @@ func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out [
 	return out, err
 }
 
-// Delayed returns how many messages wait in a vhost, by the name of the exchange that they were published to.
+// Delayed returns the number of delayed messages in a vhost, keyed by the exchange they were
+// published to.
 func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

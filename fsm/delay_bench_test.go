@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// BenchmarkDelayed measures what a delayed message costs when a million of them wait with random delays within ten minutes:
-// "delay" its publish, "release" finding it, reading it and routing it when it is due, in batches of what is due in 100 ms.
+// BenchmarkDelayed measures the cost per delayed message with a backlog of a million, delayed
+// randomly by up to ten minutes. "delay" measures the publish. "release" measures finding, reading
+// and routing the message, in batches of 100 ms.
 func BenchmarkDelayed(b *testing.B) {
 	const pending, span = 1_000_000, 600_000
 	m := New(Options{})
@@ -40,7 +41,7 @@ func BenchmarkDelayed(b *testing.B) {
 			numbers := m.Delaying(clock)
 			if len(numbers) == 0 {
 				if clock += 100; m.Totals().Waiting == 0 {
-					b.Fatalf("only %d waited", n)
+					b.Fatalf("ran out of delayed messages after %d", n)
 				}
 				continue
 			}

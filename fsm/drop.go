@@ -2,17 +2,20 @@ package fsm
 
 import "container/list"
 
-// dropLooks is how many queues and messages DropTransient looks at for each thing it may delete.
+// dropScanFactor is the number of queues and messages that DropTransient may examine per unit of
+// its Limit.
 const dropLooks = 64
 
-// numbered is a list of objects ascending by number: numbers only grow, so what is added last has the highest.
+// orderedList is a list of objects in ascending order of number. Numbers only grow, so appending
+// preserves the order.
 type numbered = list.List
 
-// droppable is what can be deleted in steps. Finding the next of it takes constant time, however much there is.
+// dropIndex lists the objects that DropExclusive and DropTransient delete in steps, so that the
+// next one is found in constant time.
 type droppable struct {
-	exclusive map[uint64]*numbered // exclusive queues by their owner's term
-	queues    numbered             // transient ones, exclusive ones included
-	exchanges numbered             // transient ones
+	exclusive map[uint64]*numbered // exclusive queues, by the term of their owner
+	queues    numbered             // non-durable queues, including exclusive ones
+	exchanges numbered             // non-durable exchanges
 }
 
 func (d *droppable) addQueue(q *queue) {
@@ -47,8 +50,9 @@ func (d *droppable) removeQueue(q *queue) {
 	}
 }
 
-// before returns the exclusive queues of the lowest term that is below one, nil when there are none, and how many
-// queues there are in all such terms. Leaderships that left queues behind are few.
+// exclusiveBefore returns the exclusive queues of the lowest term below term, or nil if there are
+// none, and the number of exclusive queues in all terms below term. Few terms leave queues behind,
+// so the scan is cheap.
 func (d *droppable) before(term uint64) (lowest *numbered, count int) {
 	first := term
 	for t, queues := range d.exclusive {
@@ -63,7 +67,7 @@ func (d *droppable) before(term uint64) (lowest *numbered, count int) {
 	return lowest, count
 }
 
-// applyDropExclusive deletes the queues of the lowest term first, in it the lowest number first.
+// applyDropExclusive deletes exclusive queues of earlier terms, ordered by term and then by number.
 func (s *state) applyDropExclusive(c *DropExclusive, term uint64) Result {
 	queues, remain := s.drop.before(term)
 	for limit := c.Limit; limit > 0 && remain > 0; limit-- {
@@ -75,8 +79,9 @@ func (s *state) applyDropExclusive(c *DropExclusive, term uint64) Result {
 	return Result{Messages: uint64(remain)}
 }
 
-// applyDropTransient deletes non-durable queues, then non-durable exchanges, then transient messages, lowest number
-// first, looking at a bounded number of them. Result.Messages is at least 1 until nothing transient remains.
+// applyDropTransient deletes non-durable queues, then non-durable exchanges, then transient
+// messages, each in ascending order, and examines a bounded number of them. Result.Messages is at
+// least 1 until nothing transient remains.
 func (s *state) applyDropTransient(c *DropTransient) Result {
 	limit := int(c.Limit)
 	for ; limit > 0 && s.drop.queues.Len() > 0; limit-- {
@@ -94,7 +99,8 @@ func (s *state) applyDropTransient(c *DropTransient) Result {
 	return Result{}
 }
 
-// dropTransientMessages goes on from the cursor and reports whether it came to the end.
+// dropTransientMessages removes up to limit transient messages, resuming at s.cursor. It reports
+// whether the scan is complete.
 func (s *state) dropTransientMessages(limit int) bool {
 	looks := limit * dropLooks
 	var open opened
@@ -103,7 +109,7 @@ func (s *state) dropTransientMessages(limit int) bool {
 			return false
 		}
 		q := e.Value.(*queue)
-		if q.hidden() { // it keeps everything
+		if q.hidden() { // delayed messages are always persistent
 			continue
 		}
 		looks--
@@ -130,8 +136,8 @@ func (s *state) dropTransientMessages(limit int) bool {
 	return true
 }
 
-// queueFrom returns the place of the first queue with at least a number. Only when the queue with that number is
-// gone does it search.
+// queueFrom returns the list element of the first queue whose number is at least number. It
+// searches only if the queue with that number is gone.
 func (s *state) queueFrom(number uint64) *list.Element {
 	if q := s.queues[number]; q != nil {
 		return q.inAll

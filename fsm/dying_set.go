@@ -1,16 +1,16 @@
 package fsm
 
-// DyingSet is a set of dying messages of a queue, for who reads the others (see ReadDying). A million neighbours take half a
-// megabyte. The zero value is empty.
+// SequenceSet is a set of sequence numbers of one queue. A million consecutive numbers take about
+// half a megabyte. The zero value is an empty set.
 type DyingSet struct {
-	chunks map[uint64]slotSet // by index; none empty
+	chunks map[uint64]slotSet // keyed by chunk index; no set is empty
 	count  int
 }
 
-// Len returns how many there are.
+// Len returns the number of sequences in the set.
 func (d *DyingSet) Len() int { return d.count }
 
-// Add puts a message into the set.
+// Add adds a sequence to the set.
 func (d *DyingSet) Add(sequence uint64) {
 	index, position := (sequence-1)/chunkSlots, int((sequence-1)%chunkSlots)
 	c := d.chunks[index]
@@ -25,7 +25,7 @@ func (d *DyingSet) Add(sequence uint64) {
 	d.count++
 }
 
-// Remove takes a message out of the set.
+// Remove removes a sequence from the set.
 func (d *DyingSet) Remove(sequence uint64) {
 	index, position := (sequence-1)/chunkSlots, int((sequence-1)%chunkSlots)
 	c := d.chunks[index]

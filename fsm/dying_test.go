@@ -2,8 +2,7 @@ package fsm
 
 import "testing"
 
-// TestWhatDiedOutlivesItsQueue: a message that was rejected, or whose time was over, becomes a dead letter though its queue is
-// deleted right behind, however that comes about.
+// A dying message is dead-lettered even if its queue is deleted first, whatever deletes the queue.
 func TestWhatDiedOutlivesItsQueue(t *testing.T) {
 	w := newWorld(t)
 	dead := w.queue("dead")
@@ -28,12 +27,12 @@ func TestWhatDiedOutlivesItsQueue(t *testing.T) {
 		}
 		w.one(c.gone(q))
 		_, known := w.Queue(1, "q")
-		w.is("the queue is there", known, false)
+		w.is("queue exists", known, false)
 		w.swapped()
 		w.is("queues with dead letters", len(w.DyingQueues()), 1)
 		dying, err := w.ReadDying(q, 0, DyingSet{}, 10, 1000)
 		if err != nil || len(dying) != 2 {
-			t.Fatalf("%d messages died, %v", len(dying), err)
+			t.Fatalf("got %d dying messages, error %v; want 2", len(dying), err)
 		}
 		for _, m := range dying {
 			w.is("dead letter", w.one(&DeadLetter{Queue: q, Sequence: m.Sequence, Message: Publish{RoutingKey: "q", Properties: m.Properties, Body: m.Body}}), Result{Routed: 1})

@@ -83,7 +83,7 @@ func (c Purge) appendTo(b []byte) []byte {
 
 func (c Publish) appendTo(b []byte) []byte { return c.encode(b) }
 
-// encode writes the short form when there is neither an upload nor a producer.
+// encode appends p to b. It uses the short form if p has neither an upload nor a producer.
 func (p *Publish) encode(b []byte) []byte {
 	long := p.Upload != 0 || len(p.Producer) > 0
 	if long {
@@ -100,7 +100,7 @@ func (p *Publish) encode(b []byte) []byte {
 	return append(append(b, p.Properties...), p.Body...)
 }
 
-// EncodedSize is how many bytes AppendPublish adds to an entry.
+// EncodedSize returns the number of bytes that AppendPublish adds to an entry for p.
 func (p *Publish) EncodedSize() int {
 	n := 2 + uintSize(p.Vhost) + stringSize(len(p.Exchange)) + stringSize(len(p.RoutingKey))
 	n += uintSize(uint64(len(p.Properties))) + uintSize(uint64(len(p.Body))) + len(p.Properties) + len(p.Body)
@@ -187,7 +187,8 @@ func (c Audit) appendTo(b []byte) []byte {
 
 func (c FoundCluster) appendTo(b []byte) []byte { return appendString(appendArray(b, 1), c.ID) }
 
-// ascending returns the runs ascending and disjoint, which they mostly are.
+// NormalizeRuns returns runs sorted, with overlaps merged and empty runs removed. It returns the
+// same slice if the runs are already in that form.
 func ascending(runs []Run) []Run {
 	good := true
 	for i, r := range runs {
@@ -215,9 +216,9 @@ func ascending(runs []Run) []Run {
 	return out
 }
 
-// Size returns an upper bound of what Append(c) adds, in bytes.
+// Size returns an upper bound on the number of bytes that Batch.Append adds for c.
 func Size(c Command) int {
-	const fixed = 128 // opcode, heads and numbers of any command
+	const fixed = 128 // covers the opcode, type markers and numbers of any command
 	switch c := c.(type) {
 	case *Publish:
 		return fixed + len(c.Exchange) + len(c.RoutingKey) + len(c.Properties) + len(c.Body) + len(c.Producer)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// samples has each command at least once, every field set in one of them.
+// samples returns every command at least once, with each field set in at least one sample.
 func samples() []Command {
 	s, runs := Session{3, 300}, []Run{{1, 4}, {7, 7}, {70_000, 1 << 40}}
 	boots := []MemberBoot{{"n1", [16]byte{1}}, {"n2", [16]byte{2}}}
@@ -43,15 +43,15 @@ func TestCommandsSurviveTheirEncoding(t *testing.T) {
 		d := decoder{b: b}
 		got, err := d.command(c.opcode())
 		if err != nil || len(d.b) != 0 || !reflect.DeepEqual(got, c) {
-			t.Errorf("%+v came back as %+v, %v, %d bytes left", c, got, err, len(d.b))
+			t.Errorf("%+v decoded as %+v, error %v, %d bytes left", c, got, err, len(d.b))
 		}
 		if Size(c) < len(b)+1 {
-			t.Errorf("Size(%T) is %d, it takes %d", c, Size(c), len(b)+1)
+			t.Errorf("Size(%T) = %d, want at least %d", c, Size(c), len(b)+1)
 		}
 	}
 }
 
-// TestEncodedSize makes entries without a byte to spare.
+// EncodedSize must be exact, so that entries can be allocated without spare capacity.
 func TestEncodedSize(t *testing.T) {
 	long := strings.Repeat("x", 300)
 	for _, p := range []Publish{{}, {Vhost: 1, Exchange: "logs", RoutingKey: "a.b", Properties: []byte{0, 0}, Body: []byte("x")},
@@ -62,14 +62,15 @@ func TestEncodedSize(t *testing.T) {
 		before := b.Len()
 		b.AppendPublish(&p)
 		if got, want := p.EncodedSize(), b.Len()-before; got != want {
-			t.Errorf("a publish of %d bytes is said to have %d", want, got)
+			t.Errorf("publish takes %d bytes, but EncodedSize = %d", want, got)
 		}
 	}
 }
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
-// TestCommandsGolden pins the bytes of each command and of an entry's head: logs are read by later releases.
+// TestCommandsGolden pins the encoding of each command and of the entry header, because later
+// releases must read existing logs.
 func TestCommandsGolden(t *testing.T) {
 	var b strings.Builder
 	for _, c := range samples() {
@@ -92,7 +93,7 @@ func TestCommandsGolden(t *testing.T) {
 	}
 	got, lines := strings.Split(b.String(), "\n"), strings.Split(string(want), "\n")
 	if len(got) != len(lines) {
-		t.Fatalf("%d lines, golden %d", len(got), len(lines))
+		t.Fatalf("got %d lines, want %d", len(got), len(lines))
 	}
 	for i := range got {
 		if got[i] != lines[i] {
@@ -101,7 +102,7 @@ func TestCommandsGolden(t *testing.T) {
 	}
 }
 
-// decodeEntry is what apply does with an entry, without applying it.
+// decodeEntry decodes an entry as Apply does, without applying it.
 func decodeEntry(entry []byte) (h Header, commands []Command, ok bool) {
 	d := decoder{b: entry}
 	if h = d.header(); d.bad || h.Version != entryVersion {
@@ -117,7 +118,7 @@ func decodeEntry(entry []byte) (h Header, commands []Command, ok bool) {
 	return h, commands, len(d.b) == 0
 }
 
-// FuzzEntry applies any bytes. Those that decode are exactly those that a Batch makes.
+// FuzzEntry applies arbitrary bytes and checks that only the output of a Batch decodes.
 func FuzzEntry(f *testing.F) {
 	var all Batch
 	all.Begin(1, 1, 5, 0)
@@ -139,13 +140,13 @@ func FuzzEntry(f *testing.F) {
 				b.Append(c)
 			}
 			if again := b.Finish(); !bytes.Equal(again, entry) {
-				t.Fatalf("%x is accepted, a Batch makes %x", entry, again)
+				t.Fatalf("%x decodes, but re-encodes as %x", entry, again)
 			}
 		}
 		m := New(Options{})
 		_, err := m.Apply(1, h.Term, entry)
 		if (err == nil) != ok && h.Term == 1 {
-			t.Fatalf("decodes: %v, applies: %v", ok, err)
+			t.Fatalf("decoding succeeded: %v, but Apply returned %v", ok, err)
 		}
 		if err == nil {
 			checkHash(t, m)
@@ -163,7 +164,7 @@ func FuzzRuns(f *testing.F) {
 			return
 		}
 		if again := appendRuns(nil, ascending(runs)); !bytes.Equal(again, b[:len(b)-len(d.b)]) {
-			t.Fatalf("%v came from %x, encodes as %x", runs, b, again)
+			t.Fatalf("%v was decoded from %x, but re-encodes as %x", runs, b, again)
 		}
 		var q messages
 		for range 10 {
@@ -193,16 +194,16 @@ func FuzzTable(f *testing.F) {
 			_, _ = x.describe(), x.text()
 		}
 		if ok && size != len(b) {
-			t.Fatalf("%d bytes gave fields of %d", len(b), size)
+			t.Fatalf("a table of %d bytes parsed into fields of %d bytes", len(b), size)
 		}
 		if sorted, _ := parseTable(sortedTable(b), nil); ok && (len(sorted) != len(fields) || !slices.IsSortedFunc(sorted, func(a, b field) int { return strings.Compare(a.name, b.name) })) {
-			t.Fatalf("%q is sorted to %q", b, sortedTable(b))
+			t.Fatalf("Sorted(%q) = %q, want the same fields in order", b, sortedTable(b))
 		}
 		isTransient(message)
 		if c, r := parseCriteria(b); r.Code == OK {
 			c.match(byName(messageHeaders(message, nil)))
 		} else if r.Message == "" {
-			t.Fatal("a refusal without a reason")
+			t.Fatal("refusal has no message")
 		}
 		m := New(Options{})
 		applyTo(t, 1, []Command{PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: b}, PutExchange{Vhost: 1, Name: "e", Type: "fanout", Arguments: b}}, m)
@@ -222,7 +223,7 @@ func TestRule5Window(t *testing.T) {
 	}{{5, false, OK}, {3, false, OK}, {4, false, OK}, {3, true, OK}, {70_000, false, OK}, {4463, false, SequenceTooOld},
 		{4464, false, OK}, {4464, true, OK}, {70_000, true, OK}} {
 		if r := publish(c.sequence); r.Duplicate != c.duplicate || r.Code != c.code {
-			t.Errorf("sequence %d gave %+v", c.sequence, r)
+			t.Errorf("sequence %d: unexpected result %+v", c.sequence, r)
 		}
 	}
 }

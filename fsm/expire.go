@@ -2,8 +2,8 @@ package fsm
 
 import "slices"
 
-// expiry returns when a message that comes now expires by itself (see Message.Expires); own is its own time to live in ms,
-// below 0 without one. What its queue says comes on top: see lifetime.
+// expiry returns the Message.Expires value of a message enqueued now with a per-message TTL of ttl
+// ms, which is negative if there is none. The queue's TTL is applied separately.
 func (s *state) expiry(own int64) int64 {
 	switch now := max(s.clock, 1); {
 	case own < 0:
@@ -39,8 +39,8 @@ func (s *state) applyExpire(c *Expire) Result {
 	return Result{Messages: n}
 }
 
-// expire ends those of some messages of a chunk that have expired and that nobody has claimed, together, and returns how
-// many there were.
+// expireChunk ends those of the named messages in one chunk that have expired and are not claimed,
+// and returns their number. See Expire for kill.
 func (s *state) expire(q *queue, where int, named slotSet) uint64 {
 	m := &q.messages
 	c := m.chunks[where]
@@ -64,8 +64,8 @@ func (s *state) expire(q *queue, where int, named slotSet) uint64 {
 	return uint64(over.count())
 }
 
-// Due returns up to limit numbers of queues in which messages may have expired at a batch clock value, in ms, ascending.
-// Its time follows the queues with messages that expire.
+// Due returns, in ascending order, up to limit numbers of queues that may have expired messages at
+// batch clock now, in ms. Its cost is proportional to the number of queues with expiring messages.
 func (m *Machine) Due(now int64, limit int) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -78,11 +78,11 @@ func (m *Machine) Due(now int64, limit int) (numbers []uint64) {
 	return numbers[:min(len(numbers), limit)]
 }
 
-// LifetimesVersion is another one whenever a queue lets its messages live for longer or shorter since: what was read before
-// of when they expire may be wrong. It costs nothing.
+// LifetimesVersion returns a counter that changes whenever a queue's message TTL changes. Expiry
+// times read before a change may be stale. It does not lock.
 func (m *Machine) LifetimesVersion() uint64 { return m.lifetimes.Load() }
 
-// ExpiryOf returns when a live message of a queue expires (see Message.Expires), 0 when it is not live.
+// ExpiryOf returns the Message.Expires value of a live message, or 0 if the message is not live.
 func (m *Machine) ExpiryOf(queue, sequence uint64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -94,7 +94,7 @@ func (m *Machine) ExpiryOf(queue, sequence uint64) int64 {
 	return 0
 }
 
-// LastSequence returns the last sequence that a queue has given, 0 for one that is gone.
+// LastSequence returns the last sequence that a queue assigned, or 0 if the queue does not exist.
 func (m *Machine) LastSequence(queue uint64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -104,7 +104,8 @@ func (m *Machine) LastSequence(queue uint64) uint64 {
 	return 0
 }
 
-// ExpiredIn returns up to limit live messages of a queue that have expired at a batch clock value, in ms.
+// ExpiredIn returns the sequences of up to limit live messages of a queue that have expired at
+// batch clock now, in ms.
 func (m *Machine) ExpiredIn(queue uint64, now int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

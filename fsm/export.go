@@ -5,7 +5,8 @@ import (
 	"io"
 )
 
-// Export writes the whole state at one index as a stream that Replace reads. It does not hold up Apply.
+// Export writes the whole state at one index as a stream that Replace can read. Apply continues
+// while the stream is written.
 func (m *Machine) Export(w io.Writer) (index uint64, err error) {
 	s, err := m.takeSnapshot()
 	if err != nil {
@@ -15,12 +16,13 @@ func (m *Machine) Export(w io.Writer) (index uint64, err error) {
 	return s.index, s.stream(w)
 }
 
-// Replace swaps the whole state for an exported one; entries up to its index are ignored from then on. On an error,
-// and when the present state is newer by more than Keep remembers, the old state stays.
+// Replace replaces the whole state with an exported one. Apply then skips entries up to that
+// state's index. The current state is kept if Replace fails, which includes the case that the
+// export is behind and the entries buffered by Keep do not close the gap.
 func (m *Machine) Replace(r io.Reader) error {
 	err := m.restore(m.whileKept(r), true)
 	if errors.Is(err, ErrOutrun) {
-		return ErrOutrun // and nothing is wrong with the stream that was broken off
+		return ErrOutrun // drop the wrapping, which would report the aborted stream as corrupt
 	}
 	return err
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// BenchmarkFanOut reports what a snapshot writes of 20,000 messages of 1 KiB that each went to several queues: when nobody
-// has consumed them, when all queues but one have been, and when all have. Run it with -benchtime 1x.
+// BenchmarkFanOut reports how much a snapshot writes for 20,000 messages of 1 KiB fanned out to
+// several queues, when none, all but one, or all of the queues have been consumed. Run it with
+// -benchtime 1x.
 func BenchmarkFanOut(b *testing.B) {
 	const count, size = 20_000, 1024
 	for _, queues := range []int{1, 4, 16} {

@@ -16,8 +16,8 @@ func MaxFeatureLevel() uint16 { return uint16(len(featureLevels) - 1) }
 
 // featureLevel describes what one level introduces. A released level never changes.
 type featureLevel struct {
-	imageVersion uint16       // of snapshots and exports written at this level
-	hashVersion  uint16       // of the state hash at this level
+	imageVersion uint16       // version of the snapshots and exports written at this level
+	hashVersion  uint16       // version of the state hash at this level
 	opcodes      []Opcode     // commands that are refused below this level
 	migrate      func(*state) // runs in apply when the state reaches this level; may be nil
 }
@@ -58,7 +58,7 @@ func requiredLevel(c Command) uint16 {
 // leader must call it before proposing: an older member stops at a command that it cannot decode.
 func (m *Machine) CheckFeatureLevel(c Command) Result {
 	if requiredLevel(c) == 0 {
-		return Result{} // without waiting for apply's lock
+		return Result{} // the common case needs no level lookup
 	}
 	return checkLevel(c, m.FeatureLevel())
 }

@@ -2,17 +2,17 @@ package fsm
 
 import "crypto/sha256"
 
-// GroupByRoutingKey is the value of x-group-key that makes groups of the messages with the same routing key; any other
-// is the name of a header.
+// GroupByRoutingKey is the x-group-key value that groups messages by routing key. Any other value
+// names a header.
 const GroupByRoutingKey = "routing-key"
 
-// Grouping says which messages of a queue belong together (x-group-key).
+// Grouping assigns the messages of a queue to message groups, as configured by x-group-key.
 type Grouping struct{ by deduplication }
 
-// Group stands for a group of a queue.
+// Group identifies a message group within a queue.
 type Group [2]uint64
 
-// Grouping returns the queue's; ok is false without one.
+// Grouping returns the queue's grouping. ok is false if the queue has no x-group-key.
 func (q *QueueInfo) Grouping() (g Grouping, ok bool) {
 	f := q.argument("x-group-key")
 	if f == nil || f.tag != 'S' || len(f.value) == 0 {
@@ -22,8 +22,8 @@ func (q *QueueInfo) Grouping() (g Grouping, ok bool) {
 	return g, true
 }
 
-// Of returns the group of a message; ok is false when it belongs to none, since it does not have the header. Values are
-// the same as for deduplication.
+// Of returns the group of a message. ok is false if the message lacks the group header. Header
+// values are compared as for deduplication.
 func (g Grouping) Of(m *Message) (group Group, ok bool) {
 	if g.by.header == GroupByRoutingKey {
 		sum := sha256.Sum256([]byte(m.RoutingKey))

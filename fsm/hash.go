@@ -6,14 +6,16 @@ import "github.com/cespare/xxhash/v2"
 // needs a new level with a new version; Machine.HashVersion returns the one in use.
 const HashVersion = 3
 
-// How many (index, hash) pairs a machine remembers (rule 15): those of the last entries, and those that the last audits
-// were about. Who judges an audit asks for its hash a second or more later, when thousands of entries may have followed.
+// The machine retains the hashes of the most recent entries and of the most recently audited ones
+// (rule 15). Nodes exchange an audited hash a second or more later, when thousands of entries may
+// have followed.
 const (
 	hashesKept  = 1024
 	auditedKept = 8
 )
 
-// Where the hash of an object begins: objects of different kinds with the same fields differ.
+// Each kind of object starts its hash from a different seed, so that objects of different kinds
+// with equal fields hash differently.
 const (
 	seedState      = 0x1f83d9abfb41bd6b
 	seedVhost      = 0x9e3779b97f4a7c15
@@ -32,7 +34,7 @@ const (
 	seedArrival    = 0xe220a8397b1dcdaf
 )
 
-// mix folds a word into a hash; the order of words matters.
+// Mix folds the word x into the hash h. The result depends on the order of the words.
 func mix(h, x uint64) uint64 {
 	h = (h ^ x) * 0x9fb21c651e98df25
 	h = (h ^ h>>32) * 0xd6e8feb86659fd93
@@ -66,14 +68,14 @@ func (b *binding) digest() uint64 {
 	return mixBytes(mixString(h, b.key), b.arguments)
 }
 
-// fixedDigest covers what never changes of a queue.
+// fixedDigest hashes the immutable fields of a queue.
 func (q *queue) fixedDigest() uint64 {
 	h := mixString(mix(mix(seedQueue, q.number), q.vhost.number), q.name)
 	h = mixBytes(mixBools(h, q.durable, q.exclusive, q.autoDelete), q.arguments)
 	return mix(mix(h, q.owner.Term), q.owner.Number)
 }
 
-// digest costs the same however many messages there are.
+// digest hashes a queue and its messages in constant time.
 func (q *queue) digest() uint64 {
 	h := mixBools(q.fixed, q.hadConsumer, q.inUse, q.lingers)
 	h = mix(mix(mix(h, q.mark), q.suspicion), uint64(q.unusedSince))
@@ -86,7 +88,8 @@ func (q *queue) digest() uint64 {
 	return mix(mix(mix(h, q.messages.last), q.messages.count), q.messages.sum)
 }
 
-// digest covers a message but for its sequence and delivery count, which its queue adds.
+// Digest computes the value of c.Hash. It does not cover the sequence or delivery count, which the
+// queue adds.
 func (c *content) digest() uint64 {
 	h := mixString(mixString(seedMessage, c.exchange), c.routingKey)
 	h = mixBytes(mixBytes(h, c.properties), c.body)
@@ -96,7 +99,8 @@ func (c *content) digest() uint64 {
 	return mix(mix(h, c.id[0]), c.id[1])
 }
 
-// hash returns the state hash: the sum over all objects, so that each can come and go alone, and what there is once.
+// hash returns the state hash: a hash of the global fields plus the sum of all objects' hashes.
+// Using a sum lets objects be added and removed incrementally.
 func (s *state) hash() uint64 {
 	h := mixString(mixString(mix(seedState, uint64(s.clock)), s.cluster), s.leader)
 	for _, b := range s.boots {
@@ -115,7 +119,7 @@ func (s *state) hash() uint64 {
 	return h + s.sum
 }
 
-// hashRing remembers the last hashes. They are this node's own and no part of the state.
+// hashRing holds this node's recent state hashes. It is not replicated.
 type hashRing struct {
 	index, hash [hashesKept]uint64
 	audited     [auditedKept]struct{ index, hash uint64 }
@@ -142,7 +146,7 @@ func (r *hashRing) get(index uint64) (uint64, bool) {
 	return 0, false
 }
 
-// audit is get for an audit, whose hash is kept for those who ask later.
+// audit is like get, but also retains the hash for later lookups by other nodes.
 func (r *hashRing) audit(index uint64) (hash uint64, ok bool) {
 	if hash, ok = r.get(index); ok {
 		r.audited[r.audits%auditedKept] = struct{ index, hash uint64 }{index, hash}

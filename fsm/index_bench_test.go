@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// BenchmarkIndex reports what a message costs in memory when its body is on disk only, also after many others have been
-// acknowledged, and what finding and acknowledging it costs. Run it with -benchtime 1x.
+// BenchmarkIndex reports the index memory per message whose body is only on disk, before and after
+// many acknowledgements, and the time to list and acknowledge a message. Run it with -benchtime 1x.
 func BenchmarkIndex(b *testing.B) {
 	table := properties(nil, 2)
 	for _, of := range []struct {
@@ -45,7 +45,7 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 	}
 	heap := func() float64 {
 		runtime.GC()
-		runtime.GC() // what finalizers let go
+		runtime.GC() // collect what finalizers released
 		var stats runtime.MemStats
 		runtime.ReadMemStats(&stats)
 		return float64(stats.HeapAlloc)
@@ -99,7 +99,7 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 	}
 	per("list-ns/message", count, began)
 	began = time.Now()
-	for n := uint64(1); n < 100_000; n += 100 { // as two consumers acknowledge
+	for n := uint64(1); n < 100_000; n += 100 { // interleaved, as two consumers would acknowledge
 		var runs []Run
 		for at := n; at < n+100; at += 2 {
 			runs = append(runs, Run{at, at})

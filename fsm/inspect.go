@@ -14,35 +14,36 @@ func (m *Machine) Applied() (index, term uint64) {
 	return m.state.index, m.state.term
 }
 
-// Clock returns the batch clock of the last applied entry, Unix ms.
+// Clock returns the batch clock of the last applied entry, in Unix ms.
 func (m *Machine) Clock() int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.state.clock
 }
 
-// Hash returns the state hash with the index it belongs to; HashVersion is its definition's number.
+// Hash returns the last applied index and the state hash at that index. See also HashVersion.
 func (m *Machine) Hash() (index, hash uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.state.index, m.state.hash()
 }
 
-// HashAt returns the hash after the entry at index, for the last 1,024 entries.
+// HashAt returns the state hash after the entry at index. ok is true only for the last 1,024
+// entries and for recently audited ones.
 func (m *Machine) HashAt(index uint64) (hash uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.hashes.get(index)
 }
 
-// ClusterID returns the id that FoundCluster wrote, or "".
+// ClusterID returns the ID set by FoundCluster, or "" if there is none yet.
 func (m *Machine) ClusterID() string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.state.cluster
 }
 
-// Boots returns the boot ids recorded in the state, sorted by server.
+// Boots returns the recorded boot IDs, sorted by server.
 func (m *Machine) Boots() []MemberBoot {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -51,7 +52,8 @@ func (m *Machine) Boots() []MemberBoot {
 	return boots
 }
 
-// Totals returns sums over the state; its time follows the vhosts.
+// Totals returns object counts and counters for the whole state. Its cost is proportional to the
+// number of vhosts.
 func (m *Machine) Totals() Totals {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -70,7 +72,7 @@ func (m *Machine) Totals() Totals {
 		DroppedMaxLength: s.counters.droppedMaxLength, RefusedMaxLength: s.counters.refusedMaxLength, RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploadBytes}
 }
 
-// UploadBytes returns the bytes of a session's large bodies whose message has not followed yet.
+// UploadBytes returns the bytes that a session has uploaded as body parts but not yet published.
 func (m *Machine) UploadBytes(id Session) (n uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -82,7 +84,7 @@ func (m *Machine) UploadBytes(id Session) (n uint64) {
 	return n
 }
 
-// Vhost finds a vhost by name.
+// Vhost looks up a vhost by name.
 func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -93,7 +95,7 @@ func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 	return VhostInfo{Number: v.number, Name: v.name}, true
 }
 
-// Vhosts lists the vhosts by name.
+// Vhosts returns all vhosts, sorted by name.
 func (m *Machine) Vhosts() []VhostInfo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -104,7 +106,7 @@ func (m *Machine) Vhosts() []VhostInfo {
 	return list
 }
 
-// Exchanges lists the exchanges of a vhost by name.
+// Exchanges returns the exchanges of a vhost, sorted by name.
 func (m *Machine) Exchanges(vhost uint64) []ExchangeInfo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -119,7 +121,7 @@ func (m *Machine) Exchanges(vhost uint64) []ExchangeInfo {
 	return list
 }
 
-// Queues lists the queues of a vhost by name.
+// Queues returns the queues of a vhost, sorted by name.
 func (m *Machine) Queues(vhost uint64) []QueueInfo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -134,7 +136,8 @@ func (m *Machine) Queues(vhost uint64) []QueueInfo {
 	return list
 }
 
-// Bindings lists the bindings of a vhost by source, destination, key; those of the default exchange are left out.
+// Bindings returns the bindings of a vhost, sorted by source, destination and key. The implicit
+// bindings of the default exchange are omitted.
 func (m *Machine) Bindings(vhost uint64) []BindingInfo {
 	m.mu.RLock()
 	v := m.state.vhosts[vhost]
@@ -152,11 +155,12 @@ func (m *Machine) Bindings(vhost uint64) []BindingInfo {
 	return list
 }
 
-// ExchangesVersion is another one whenever exchanges have come or gone since: what Exchange said holds as long as the
-// version that was read before asking. It costs nothing.
+// ExchangesVersion returns a counter that changes whenever an exchange is created, deleted or
+// reconfigured. A result of Exchange may be cached while the version read before that call is
+// current. It does not lock.
 func (m *Machine) ExchangesVersion() uint64 { return m.exchanges.Load() }
 
-// Exchange finds an exchange by name.
+// Exchange looks up an exchange by name.
 func (m *Machine) Exchange(vhost uint64, name string) (ExchangeInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -166,7 +170,7 @@ func (m *Machine) Exchange(vhost uint64, name string) (ExchangeInfo, bool) {
 	return ExchangeInfo{}, false
 }
 
-// Queue finds a queue by name.
+// Queue looks up a queue by name.
 func (m *Machine) Queue(vhost uint64, name string) (QueueInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -176,7 +180,7 @@ func (m *Machine) Queue(vhost uint64, name string) (QueueInfo, bool) {
 	return QueueInfo{}, false
 }
 
-// QueueByNumber finds a queue by number.
+// QueueByNumber looks up a queue by number.
 func (m *Machine) QueueByNumber(number uint64) (QueueInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -186,15 +190,16 @@ func (m *Machine) QueueByNumber(number uint64) (QueueInfo, bool) {
 	return QueueInfo{}, false
 }
 
-// QueueNumbers returns the numbers of all queues, ascending.
+// QueueNumbers returns the numbers of all queues in ascending order.
 func (m *Machine) QueueNumbers() []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return slices.Sorted(maps.Keys(m.state.queues))
 }
 
-// Check says what PutExchange, PutQueue, DeleteExchange or PutPolicy would answer now, without changing anything, for a fast
-// refusal before consensus. Other commands get OK.
+// Check returns the refusal that a PutExchange, PutQueue, DeleteExchange or PutPolicy would
+// currently get, without changing the state, so that the broker can fail fast before proposing it.
+// It returns OK for other commands.
 func (m *Machine) Check(c Command) (r Result) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -219,7 +224,8 @@ func (m *Machine) Check(c Command) (r Result) {
 	return r
 }
 
-// Live reports how many live messages a queue has in the runs, which are ascending and disjoint.
+// Live returns the number of live messages of a queue within runs, which must be ascending and
+// disjoint.
 func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -255,14 +261,15 @@ func (b *binding) info() BindingInfo {
 	return i
 }
 
-// UnusedQueue is a queue to delete: nobody has used it since a batch clock value, in ms.
+// UnusedQueue is a queue whose x-expires lease has run out. Since is the batch clock of its last
+// use, in ms.
 type UnusedQueue struct {
 	Number uint64
 	Since  int64
 }
 
-// UnusedQueues returns up to limit queues that were not used for as long as their x-expires says at a batch clock
-// value, in ms, ascending by number. Its time follows the queues that can expire.
+// UnusedQueues returns up to limit queues whose x-expires lease has run out at batch clock now, in
+// ascending order of number. Its cost is proportional to the number of queues that can expire.
 func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -276,7 +283,8 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	return unused[:min(len(unused), limit)]
 }
 
-// Owners returns the sessions of a term that exclusive queues belong to, ascending by number: of up to limit queues.
+// Owners returns the sessions that own the first limit exclusive queues of a term, in ascending
+// order of number.
 func (m *Machine) Owners(term uint64, limit int) []Session {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -292,8 +300,8 @@ func (m *Machine) Owners(term uint64, limit int) []Session {
 	return slices.Compact(owners)
 }
 
-// AbandonedQueues returns up to limit numbers of auto-delete queues that had a consumer and have had none since a
-// batch clock value not after before, in ms (rule 12), ascending.
+// AbandonedQueues returns, in ascending order, up to limit numbers of auto-delete queues that once
+// had a consumer and have had none since batch clock before, in ms (rule 12).
 func (m *Machine) AbandonedQueues(before int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

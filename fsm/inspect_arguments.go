@@ -1,6 +1,6 @@
 package fsm
 
-// argument finds an argument of a queue.
+// argument returns the queue argument with the given name, or nil.
 func (q *QueueInfo) argument(name string) *field {
 	fields, _ := parseTable(q.Arguments, nil)
 	return find(fields, name)
@@ -12,19 +12,20 @@ func (q *QueueInfo) Quorum() bool {
 	return f != nil && string(f.value) == "quorum"
 }
 
-// Prioritized reports whether the queue knows priorities: x-max-priority, or any queue declared as a quorum queue.
+// Prioritized reports whether the queue supports priorities, that is, whether it has x-max-priority
+// or was declared as a quorum queue.
 func (q *QueueInfo) Prioritized() bool {
 	fields, _ := parseTable(q.Arguments, nil)
 	return (&settings{arguments: fields}).rules().highest > 0
 }
 
-// SingleActiveConsumer reports whether only one of the queue's consumers receives at a time.
+// SingleActiveConsumer reports whether the queue delivers to only one consumer at a time.
 func (q *QueueInfo) SingleActiveConsumer() bool {
 	f := q.argument("x-single-active-consumer")
 	return f != nil && f.tag == 't' && f.value[0] != 0
 }
 
-// Expires reports whether a queue goes when it is not used for a time, by its arguments or a policy.
+// Expires reports whether the queue's arguments or a policy delete it after a period without use.
 func (m *Machine) Expires(queue uint64) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -32,8 +33,8 @@ func (m *Machine) Expires(queue uint64) bool {
 	return q != nil && q.rules.expires > 0
 }
 
-// ConsumerTimeout returns within how many ms the queue's deliveries must be settled, by its arguments and policies; ok is
-// false when they do not say.
+// ConsumerTimeout returns the time in ms within which the queue's deliveries must be settled. ok is
+// false if neither the arguments nor a policy set a timeout.
 func (m *Machine) ConsumerTimeout(queue uint64) (ms int64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -5,17 +5,19 @@ import (
 	"slices"
 )
 
-// A queue with priorities has levels. Its plain level is the one of messages that say nothing. All others have a code,
-// which is in the state of their slots, and a set of their own of what is live in them; the plain level, of code 0, is the
-// rest. So a queue in which nobody asks for priority costs nothing, whatever it allows.
+// A priority queue groups its messages into levels, each identified by a code. The default level,
+// which holds messages without a priority, has code 0. Every other level stores its code in the
+// slot state and keeps a set of its live messages; the default level is whatever remains. A queue
+// whose messages set no priority therefore has no overhead.
 
-// priorities are a queue's rule: its highest level, 0 when it knows none, and its plain one.
+// priorities is a queue's priority configuration: its highest level (0 if priorities are off) and
+// the level of messages without a priority.
 type priorities struct{ highest, plain uint8 }
 
-// The levels of a queue that was declared as a quorum queue.
+// quorumPriorities is the priority configuration of a queue declared as a quorum queue.
 var quorumPriorities = priorities{highest: 31, plain: 4}
 
-// code returns the code of the level for a priority.
+// code returns the level code for a message priority. The default level has code 0.
 func (p priorities) code(priority uint8) uint8 {
 	switch level := min(priority, p.highest); {
 	case level == p.plain:
@@ -27,7 +29,7 @@ func (p priorities) code(priority uint8) uint8 {
 	}
 }
 
-// level is the inverse of code.
+// level returns the priority level that a code stands for. It is the inverse of code.
 func (p priorities) level(code uint8) uint8 {
 	switch {
 	case code == 0:
@@ -40,16 +42,16 @@ func (p priorities) level(code uint8) uint8 {
 
 func levelCode(state uint32) uint8 { return uint8(state >> slotPriority) }
 
-// level is the set of the live messages of one code, ascending: nothing of it is replicated, since it follows from the
-// messages.
+// level is the ordered set of live messages with one level code. It is derived from the messages
+// and is not replicated.
 type level struct {
 	code  uint8
 	count uint64
-	pages []levelPage // ascending by chunk, none empty
+	pages []levelPage // ascending by chunk; no page is empty
 }
 
 type levelPage struct {
-	chunk uint64 // its index
+	chunk uint64 // chunk index
 	set   slotSet
 }
 
@@ -90,7 +92,7 @@ func (l *level) remove(chunk uint64, position int) {
 	}
 }
 
-// next returns the first sequence of the level not below from.
+// next returns the level's first sequence that is at least from.
 func (l *level) next(from uint64) (uint64, bool) {
 	from = max(from, 1)
 	at, found := l.find((from - 1) / chunkSlots)
@@ -107,13 +109,13 @@ func (l *level) next(from uint64) (uint64, bool) {
 	return 0, false
 }
 
-// last returns the last sequence of a level that is not empty.
+// last returns the level's last sequence. The level must not be empty.
 func (l *level) last() uint64 {
 	p := &l.pages[len(l.pages)-1]
 	return p.chunk*chunkSlots + 1 + uint64(p.set.last())
 }
 
-// levelOf returns the level with a code, nil when there is none.
+// findLevel returns the level with the given code, or nil if it has no messages.
 func (m *messages) levelOf(code uint8) *level {
 	for _, l := range m.levels {
 		if l.code == code {
@@ -123,7 +125,7 @@ func (m *messages) levelOf(code uint8) *level {
 	return nil
 }
 
-// enterLevel makes a message of a chunk that may be changed one of its level.
+// addToLevel adds a message of the writable chunk c to the level encoded in state.
 func (m *messages) enterLevel(c *chunk, position int, state uint32) {
 	code := levelCode(state)
 	if code == 0 {
@@ -139,7 +141,7 @@ func (m *messages) enterLevel(c *chunk, position int, state uint32) {
 	c.leveled.add(position)
 }
 
-// leaveLevels takes messages of a chunk, whose slots are given, out of their levels. It leaves the chunk alone.
+// removeFromLevels removes the given positions of c from their levels. It does not modify c.
 func (m *messages) leaveLevels(c *chunk, slots []slot, which slotSet) {
 	for i := which.from(0); i >= 0; i = which.from(i + 1) {
 		l := m.levelOf(levelCode(slots[i].state))
@@ -150,7 +152,7 @@ func (m *messages) leaveLevels(c *chunk, slots []slot, which slotSet) {
 	}
 }
 
-// nextIn returns the first live sequence of a level not below from.
+// NextInLevel returns the first live sequence in a level that is at least from.
 func (m *messages) nextIn(code uint8, from uint64) (uint64, bool) {
 	if code != 0 {
 		if l := m.levelOf(code); l != nil {
@@ -180,7 +182,8 @@ func (m *messages) nextIn(code uint8, from uint64) (uint64, bool) {
 	return 0, false
 }
 
-// codes appends the codes of the levels with live messages, the highest level first.
+// LevelCodes appends the codes of the levels that have live messages, highest priority first.
+// defaultLevel is the priority of code 0, which determines where that code is placed.
 func (m *messages) codes(plain uint8, into []uint8) []uint8 {
 	others := uint64(0)
 	for _, l := range m.levels {
@@ -188,7 +191,7 @@ func (m *messages) codes(plain uint8, into []uint8) []uint8 {
 	}
 	rest := m.count > others
 	for _, l := range slices.Backward(m.levels) {
-		if rest && l.code <= plain { // codes above the plain level's are one more than their level
+		if rest && l.code <= plain { // if defaultLevel > 0, a code is its level plus one
 			into, rest = append(into, 0), false
 		}
 		into = append(into, l.code)
@@ -199,13 +202,14 @@ func (m *messages) codes(plain uint8, into []uint8) []uint8 {
 	return into
 }
 
-// Level is a level of priority of a queue, as Levels lists it.
+// Level describes one priority level of a queue. See Machine.Levels.
 type Level struct {
-	Code uint8  // names it for ReadLevel
-	Last uint64 // no message in it has a higher sequence
+	Code uint8  // identifies the level in ReadLevel
+	Last uint64 // upper bound on the sequences in the level
 }
 
-// Levels appends the levels of a queue that have live messages, the highest first. A queue that is gone has none.
+// Levels appends the priority levels of a queue that have live messages, highest first. It appends
+// nothing if the queue does not exist.
 func (m *Machine) Levels(number uint64, into []Level) []Level {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -224,7 +228,7 @@ func (m *Machine) Levels(number uint64, into []Level) []Level {
 	return into
 }
 
-// LevelOf returns the code of a live message's level, 0 when it is not live.
+// LevelOf returns the level code of a live message, or 0 if the message is not live.
 func (m *Machine) LevelOf(number, sequence uint64) uint8 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -234,7 +238,7 @@ func (m *Machine) LevelOf(number, sequence uint64) uint8 {
 	return 0
 }
 
-// ReadLevel is Read of one level.
+// ReadLevel is like Read, but returns only the messages of one priority level.
 func (m *Machine) ReadLevel(number uint64, code uint8, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
 	return m.read(number, from, count, bytes, into, func(q *queue, from uint64) (uint64, bool) { return q.messages.nextIn(code, from) })
 }

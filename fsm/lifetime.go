@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// maxBoots bounds the boot ids that are remembered; the ones recorded longest ago go.
+// maxBoots limits the number of recorded boot IDs. The oldest are dropped.
 const maxBoots = 256
 
 func (s *state) applyClientGone(c *ClientGone) Result {
@@ -26,7 +26,7 @@ func (s *state) dropUploads(id Session, c *session) {
 	}
 }
 
-// applyLeaderStarted begins a leadership (rules 7, 11, 12).
+// applyLeaderStarted resets the state that is valid for only one leadership (rules 7, 11 and 12).
 func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	s.leader = string([]byte(c.Leader))
 	s.cursor = dropCursor{}
@@ -37,7 +37,7 @@ func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	for _, q := range s.queues {
 		q.suspicion = min(q.mark, q.messages.last)
 		q.mark = q.suspicion
-		if q.inUse || c.Cold { // while all nodes were down nobody could use it
+		if q.inUse || c.Cold { // cluster downtime does not count as time unused
 			q.inUse, q.unusedSince = false, s.clock
 		}
 		q.awaited = 0
@@ -91,7 +91,7 @@ func (s *state) applyUseQueue(c *UseQueue) {
 	}
 }
 
-// renew begins the time without use of a queue that has no consumer anew.
+// renewLease restarts the x-expires period of a queue that has no consumers.
 func (s *state) renew(q *queue) {
 	if !q.inUse && q.unusedSince != s.clock {
 		q.unusedSince = s.clock

@@ -5,31 +5,32 @@ import (
 	"slices"
 )
 
-// overflow is what a queue does with a message for which there is no room.
+// overflow is a queue's behaviour when a new message would exceed its limits (x-overflow).
 type overflow uint8
 
 const (
-	dropHead      overflow = iota // ready messages die for it, the oldest first
-	rejectPublish                 // it is refused
-	rejectDead                    // it is refused, and dies
+	dropHead      overflow = iota // drop the oldest ready messages
+	rejectPublish                 // refuse the new message
+	rejectDead                    // refuse the new message and dead-letter it
 )
 
-// maxDropped is how many messages die for room in one entry, but for fewDropped of each queue that gets a message then. Only
-// messages that displace more than that, or a limit that is lowered, leave more than the limit lets, until Trim has done the rest.
+// maxDropped limits how many messages one log entry drops to enforce length limits. Beyond it, each
+// message enqueued may still drop minDropped more. A queue can stay over its limit after a very
+// large message or a lowered limit, until Trim commands finish the work.
 const (
 	maxDropped = 65_536
 	fewDropped = 16
 )
 
-// limits are how many messages may be ready in a queue, and how many bytes of bodies.
+// limits holds the maximum number of ready messages in a queue and their maximum total body size.
 type limits struct {
-	length, bytes int64 // -1: no limit
+	length, bytes int64 // -1 means unlimited
 	overflow      overflow
 }
 
 func (l *limits) limited() bool { return l.length >= 0 || l.bytes >= 0 }
 
-// refuses reports whether a publish may be refused for want of room.
+// refuses reports whether the queue refuses publishes when it is full.
 func (l *limits) refuses() bool { return l.overflow != dropHead && l.limited() }
 
 func (l *limits) exceeded(count, bytes uint64) bool {
@@ -37,21 +38,21 @@ func (l *limits) exceeded(count, bytes uint64) bool {
 }
 
 func (s *settings) limits(quorum bool) limits {
-	if _, grouped := s.text("x-group-key"); grouped { // see groupKey; a policy's limits do nothing
+	if _, grouped := s.text("x-group-key"); grouped { // message groups ignore limits; see checkGroupKey
 		return limits{length: -1, bytes: -1}
 	}
 	l := limits{length: s.integer("x-max-length"), bytes: s.integer("x-max-length-bytes")}
 	switch value, _ := s.text("x-overflow"); {
 	case value == "reject-publish":
 		l.overflow = rejectPublish
-	case value == "reject-publish-dlx" && !quorum: // as in RabbitMQ, whose quorum queues drop then
+	case value == "reject-publish-dlx" && !quorum: // RabbitMQ's quorum queues fall back to drop-head
 		l.overflow = rejectDead
 	}
 	return l
 }
 
-// ready returns what the limits count: messages that nobody holds. Where dead letters stay until they have arrived they
-// count, too.
+// ready returns the number and size of the messages that count towards the limits: unclaimed live
+// messages and, with at-least-once dead-lettering, dying messages.
 func (q *queue) ready() (count, bytes uint64) {
 	m := &q.messages
 	count, bytes = m.count-m.claims.count, m.bytes-m.claims.bytes
@@ -61,7 +62,8 @@ func (q *queue) ready() (count, bytes uint64) {
 	return count, bytes
 }
 
-// hasRoom reports whether the queue takes so many more messages, with bodies of so many bytes.
+// hasCapacity reports whether the queue would accept that many more messages with that many body
+// bytes.
 func (q *queue) hasRoom(messages, bytes uint64) bool {
 	if !q.rules.refuses() || q.awaited >= messages {
 		return true
@@ -70,7 +72,8 @@ func (q *queue) hasRoom(messages, bytes uint64) bool {
 	return !q.rules.exceeded(count+messages-q.awaited, size+bytes)
 }
 
-// nextToDrop returns the ready message that goes first when there are too many: the oldest of the lowest priority.
+// NextToDrop returns the ready message that drop-head overflow removes first: the oldest of the
+// lowest priority. defaultLevel is as for LevelCodes.
 func (q *queue) nextToDrop() (sequence uint64, ok bool) {
 	m := &q.messages
 	if len(m.levels) == 0 {
@@ -85,13 +88,15 @@ func (q *queue) nextToDrop() (sequence uint64, ok bool) {
 	return 0, false
 }
 
-// makeRoom lets ready messages die until the queue is within its limits. What would take too long remains for Trim.
+// enforceLimits drops ready messages until q is within its limits or the entry's drop budget is
+// spent. Trim removes the rest.
 func (s *state) makeRoom(q *queue) {
 	s.dropped += int(s.trim(q, max(maxDropped-s.dropped, fewDropped)))
 }
 
-// makeMoreRoom lets more die than a few in those of some queues that need it, the oldest queue first: what is left of
-// maxDropped may not suffice for all, and the order in which a message reaches its queues differs between nodes.
+// trimOverfull spends the rest of the entry's drop budget on those of the queues that are still
+// over their limits. It goes by queue number, because the budget may not cover all of them and the
+// routing order differs between nodes.
 func (s *state) makeMoreRoom(queues []*queue) {
 	slices.SortFunc(queues, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
 	for _, q := range queues {
@@ -101,7 +106,8 @@ func (s *state) makeMoreRoom(queues []*queue) {
 	}
 }
 
-// trim is makeRoom up to a number of messages, and returns how many died.
+// trim drops up to limit ready messages from a drop-head queue that exceeds its limits, and returns
+// the number dropped.
 func (s *state) trim(q *queue, most int) (dropped uint64) {
 	if !q.rules.limited() || q.rules.overflow != dropHead {
 		return 0
@@ -119,7 +125,7 @@ func (s *state) trim(q *queue, most int) (dropped uint64) {
 			break
 		}
 		if where, _, _ := q.messages.at(sequence); q.messages.chunks[where].packed != nil {
-			q.messages.writable(where) // its neighbours are next
+			q.messages.writable(where)
 		}
 		s.die(q, sequence, MaxLength)
 		s.counters.droppedMaxLength++
@@ -129,7 +135,8 @@ func (s *state) trim(q *queue, most int) (dropped uint64) {
 	return dropped
 }
 
-// limitsChanged follows up on other rules of a queue: what is too much goes with Trim.
+// limitsChanged updates the indexes after a queue's limits have changed. Excess messages are left
+// for Trim.
 func (s *state) limitsChanged(q *queue) {
 	s.limited = append(s.limited, q.number)
 	delete(s.refusing, q.number)
@@ -143,8 +150,8 @@ func (s *state) limitsChanged(q *queue) {
 	}
 }
 
-// refuseFor takes note of a message that a queue has no room for. One that dies for that is in the queue, dying, until its
-// dead letter is routed.
+// refuseMessage counts a message that the full queue q refuses. With reject-publish-dlx, the
+// message is stored in q as a dying message until it is dead-lettered.
 func (s *state) refuseFor(q *queue, c *content) {
 	s.counters.refusedMaxLength++
 	if q.rules.overflow != rejectDead || !q.rules.deadLetter {
@@ -156,13 +163,14 @@ func (s *state) refuseFor(q *queue, c *content) {
 	s.counters.droppedMaxLength++
 }
 
-// queueFull is the outcome of a publish that a queue refused and others, so many, have taken.
+// queueFull returns the result of a publish that at least one queue refused and routed queues
+// accepted.
 func queueFull(routed uint32) Result {
-	return Result{Code: QueueFull, Routed: routed, Message: "QUEUE_FULL - a queue that the message leads to has no room for it and refuses it (x-overflow)"}
+	return Result{Code: QueueFull, Routed: routed, Message: "QUEUE_FULL - a destination queue is full and refused the message (x-overflow)"}
 }
 
-// withoutRoom returns the oldest queue that would refuse a message with a body of so many bytes, or nil. It is in one
-// already.
+// findFullQueue returns the oldest queue that would refuse a body of the given size, or nil. It
+// ignores source, which already holds the message.
 func withoutRoom(queues []*queue, body uint64, in *queue) (full *queue) {
 	for _, q := range queues {
 		if q != in && !q.hasRoom(1, body) {
@@ -172,8 +180,8 @@ func withoutRoom(queues []*queue, body uint64, in *queue) (full *queue) {
 	return full
 }
 
-// fullFor returns a queue that would refuse what a transaction publishes, or nil. What the transaction settles makes no
-// room: what is ready counts, and consumers hold what is settled.
+// findFullQueueForTx returns a queue that would refuse the transaction's publishes, or nil. The
+// transaction's settles free no capacity, because only ready messages count towards the limits.
 func (s *state) fullFor(c *Transaction) *queue {
 	if len(s.refusing) == 0 {
 		return nil
@@ -187,7 +195,7 @@ func (s *state) fullFor(c *Transaction) *queue {
 		}
 		body := s.bodyBytes(p)
 		e := s.vhosts[p.Vhost].exchanges[p.Exchange]
-		if delayOf(p.Properties) > 0 || e.window.has(p.Properties, s.clock) { // nothing comes of it now
+		if delayOf(p.Properties) > 0 || e.window.has(p.Properties, s.clock) { // delayed or duplicate: not enqueued now
 			continue
 		}
 		var full *queue
@@ -211,8 +219,9 @@ func (s *state) fullFor(c *Transaction) *queue {
 	return nil
 }
 
-// Trim lets up to Limit ready messages of a queue die that are more than its limits let it have. Result.Messages is how
-// many did. It is repeated until the queue is not among Overfull any more.
+// Trim drops up to Limit ready messages from a queue that exceeds its length limits.
+// Result.Messages is the number dropped. The broker repeats the command until Machine.Overfull no
+// longer lists the queue.
 type Trim struct {
 	Queue uint64
 	Limit uint32
@@ -233,8 +242,8 @@ func (s *state) applyTrim(c *Trim) Result {
 	return Result{Messages: s.trim(q, int(c.Limit))}
 }
 
-// Overfull returns the numbers of the queues that have more ready messages than their limits let them have, and drop
-// them, ascending.
+// Overfull returns, in ascending order, the numbers of the drop-head queues that exceed their
+// length limits.
 func (m *Machine) Overfull() (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -245,7 +254,7 @@ func (m *Machine) Overfull() (numbers []uint64) {
 	return numbers
 }
 
-// Occupancy is the size of a queue and the number of its claims that wait for a message.
+// Occupancy is the size of a queue and the number of its pending claims.
 type Occupancy struct {
 	Messages, Bytes uint64 // live messages, claimed or not, and the size of their bodies
 	Awaited         uint64
@@ -262,7 +271,7 @@ func (m *Machine) Occupancy(queue uint64) Occupancy {
 	return Occupancy{}
 }
 
-// ClaimedRuns returns what is claimed of a queue as ascending, disjoint runs.
+// ClaimedRuns returns the claimed messages of a queue as ascending, disjoint runs.
 func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -272,7 +281,7 @@ func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	return nil
 }
 
-// Claimed returns those of some messages of a queue that are live and claimed.
+// Claimed returns those of the given sequences that are live and claimed in a queue.
 func (m *Machine) Claimed(queue uint64, sequences []uint64) (claimed []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

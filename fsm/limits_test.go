@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestALoweredLimitTakesManyEntries: what is too much by a million does not die in the entry that brings the next message, for
-// everybody waits meanwhile.
+// After a limit is lowered, the excess is dropped over many entries, so that no single entry blocks
+// Apply for long.
 func TestALoweredLimitTakesManyEntries(t *testing.T) {
 	m := New(Options{})
 	q := mustApply(t, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-dead-letter-exchange", "amq.fanout")})[0].Queue
@@ -27,19 +27,19 @@ func TestALoweredLimitTakesManyEntries(t *testing.T) {
 	index++
 	mustApply(t, m, index, PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "all", Definition: table("max-length", int32(10))})
 	if got, most := publish(100), uint64(maxDropped+100*fewDropped); got < maxDropped || got > most {
-		t.Errorf("%d messages died in one entry, at most %d should", got, most)
+		t.Errorf("one entry dropped %d messages, want between maxDropped and %d", got, most)
 	}
 	for slices.Contains(m.Overfull(), q) {
 		index++
 		mustApply(t, m, index, Trim{Queue: q, Limit: 10_000})
 	}
 	if info, _ := m.QueueByNumber(q); info.Messages != 10 || publish(100) != 100 {
-		t.Errorf("the queue has %d messages", info.Messages)
+		t.Errorf("queue has %d messages, want it to stay at 10", info.Messages)
 	}
 }
 
-// TestALoweredLimitDropsTheSameOnAllNodes: how many messages of which queue an entry lets die follows from the state, not from
-// the order in which a message reaches the queues, which a restored node does not share.
+// The number of messages that an entry drops from each queue must not depend on the routing order,
+// which differs on a restored node.
 func TestALoweredLimitDropsTheSameOnAllNodes(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}

@@ -1,7 +1,3 @@
-// Package fsm is Warren's state machine: what vhosts, exchanges, queues, bindings and messages are, and how each
-// committed log entry changes them. The same entries in the same order give the same state, to the byte of its hash,
-// on every node: nothing here reads a clock, draws a random number, ranges over a map into a result, or starts a
-// goroutine while it applies.
 package fsm
 
 import (
@@ -11,52 +7,54 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Result is what became of one command.
+// Result is the outcome of one command.
 type Result struct {
 	Code      Code
-	Message   string  // one sentence for the client, AMQP style: "NOT_FOUND - no queue 'q' in vhost '/'"; empty when OK
-	Routed    uint32  // publish: queues reached
-	Duplicate bool    // publish: took effect earlier; Routed is the first outcome's
-	Created   bool    // put: it was not there before
-	Queue     uint64  // put queue: its number
-	Longest   Backlog // publish: of the queues reached, the one with the most bytes
-	Messages  uint64  // put, delete, purge, settle: see the command
+	Message   string  // AMQP-style error text, such as "NOT_FOUND - no queue 'q' in vhost '/'"
+	Routed    uint32  // publish: number of queues reached
+	Duplicate bool    // publish: already applied earlier; Routed repeats the original outcome
+	Created   bool    // put: the object is new
+	Queue     uint64  // PutQueue: the queue's number
+	Longest   Backlog // publish: the destination queue with the most bytes
+	Messages  uint64  // a count whose meaning each command documents
 	Parts     []Result
 }
 
-// Backlog is how much a queue holds right after a publish.
+// Backlog is the size of a queue immediately after a publish.
 type Backlog struct {
-	Queue uint64 // its number
-	Bytes uint64 // of bodies
+	Queue uint64 // queue number
+	Bytes uint64 // total size of the bodies
 }
 
-// Deadly is a command by which messages of a queue died that are to be dead-lettered.
+// Deadly identifies a command that left messages of a queue awaiting dead-lettering.
 type Deadly struct {
-	Command int    // its place in Applied.Results
-	Queue   uint64 // the queue's number
+	Command int    // index in Applied.Results
+	Queue   uint64 // queue number
 }
 
-// Applied is what an Observer learns of one log entry.
+// Applied describes the effects of one log entry to an Observer. Queues are identified by number.
 type Applied struct {
 	Index     uint64
-	Term      uint64 // of the entry
-	Number    uint64 // of the batch in its leadership; 0 when that was another than the entry's (rule 1)
+	Term      uint64 // term of the entry
+	Number    uint64 // Header.Number, or 0 if the batch was built in another term (rule 1)
 	Results   []Result
-	Grown     []uint64 // numbers of the queues that got messages, each once
-	Deleted   []uint64 // numbers of the queues that are gone
-	Dying     []uint64 // numbers of the queues in which messages died that are to be dead-lettered, each once
-	Deadly    []Deadly // the commands by which they died, in their order
-	Overfull  bool     // a queue has more ready messages than its limits let it have: see Machine.Overfull
-	Limited   []uint64 // numbers of the queues whose length has other limits than before
-	Resources bool     // a vhost or a user has other limits than before
-	// Suspect is set when the entry was an audit that this node's own hash at that index contradicts.
+	Grown     []uint64 // queues that received messages, without duplicates
+	Deleted   []uint64 // queues that were deleted
+	Dying     []uint64 // queues with new messages awaiting dead-lettering, without duplicates
+	Deadly    []Deadly // the commands that caused those deaths, in order
+	Overfull  bool     // a queue exceeds its length limits; see Machine.Overfull
+	Limited   []uint64 // queues whose length limits changed
+	Resources bool     // the limits of a vhost or a user changed
+	// Suspect is set if the entry contained an audit that disagrees with this node's hash.
 	Suspect *Audit
-	// Replaced is set, alone, when the whole state was exchanged by a restore or a repair.
+	// Replaced is set if a restore or a repair replaced the whole state. Only Index and Term are
+	// set with it.
 	Replaced bool
 }
 
-// Observer is told of each applied entry, in log order, by the goroutine that applies, with no lock held. It must
-// not block and owns the slices it is given, but for the results when it reports that it does not keep them.
+// Observer is notified of each applied entry, in log order, on the goroutine that applies it and
+// without the state lock held. Applied must not block. The observer owns the slices it receives,
+// except that Results is recycled if it returns false.
 type Observer interface{ Applied(Applied) (kept bool) }
 
 // VhostInfo describes a virtual host.
@@ -65,10 +63,10 @@ type VhostInfo struct {
 	Name   string
 }
 
-// Governed is what policies say to a queue or an exchange.
+// Governed describes the policies that apply to a queue or an exchange.
 type Governed struct {
-	Policy, OperatorPolicy string // their names, "" for none
-	Definition             []byte // the settings in force, a field table without its length prefix
+	Policy, OperatorPolicy string // policy names; empty if none applies
+	Definition             []byte // effective settings, as a field table without its length prefix
 }
 
 // ExchangeInfo describes an exchange.
@@ -81,11 +79,11 @@ type ExchangeInfo struct {
 	AutoDelete bool
 	Internal   bool
 	Arguments  []byte
-	Duplicates uint64 // messages that it had had before and did not route
+	Duplicates uint64 // number of messages dropped as duplicates
 	Governed
 }
 
-// QueueInfo describes a queue. Messages counts all live messages, held ones included.
+// QueueInfo describes a queue. Messages counts all live messages, including unacknowledged ones.
 type QueueInfo struct {
 	Number       uint64
 	Vhost        string
@@ -96,17 +94,17 @@ type QueueInfo struct {
 	Arguments    []byte
 	Owner        Session
 	Messages     uint64
-	MessageBytes uint64 // bodies
-	Limited      bool   // its length is limited: what is delivered is claimed before (see Claim)
+	MessageBytes uint64 // total size of the bodies
+	Limited      bool   // the queue has a length limit, so deliveries need a Claim
 	Claimed      uint64
-	FirstLive    uint64 // sequence of the first live message; Next when empty
-	Next         uint64 // the sequence that the next message gets
+	FirstLive    uint64 // sequence of the first live message, or Next if the queue is empty
+	Next         uint64 // sequence that the next message will get
 	Mark         uint64
-	Suspicion    uint64 // messages up to it may have been delivered in an earlier term
+	Suspicion    uint64 // redelivery watermark: messages up to it may have been delivered in an earlier term
 	HadConsumer  bool
-	InUse        bool   // has a consumer, as far as the state knows
-	UnusedSince  int64  // batch clock, ms; 0 while in use
-	Duplicates   uint64 // messages that it had had before and did not take
+	InUse        bool   // the replicated state records a consumer
+	UnusedSince  int64  // batch clock in ms; 0 while in use
+	Duplicates   uint64 // number of messages dropped as duplicates
 	Governed
 }
 
@@ -120,105 +118,112 @@ type BindingInfo struct {
 	Arguments   []byte
 }
 
-// Message is a live message as the broker reads it. Its slices must not be changed.
+// Message is a message as read from a queue. Callers must not modify its slices.
 type Message struct {
 	Sequence      uint64
 	Exchange      string
 	RoutingKey    string
-	Properties    []byte // without a BCC header
+	Properties    []byte // without the BCC header
 	Body          []byte
 	DeliveryCount uint32
-	Redelivered   bool      // it may have been delivered in an earlier term, or its delivery count is not zero
-	ID            [2]uint64 // log index and position in the entry: unique in the cluster
-	// Expires is the batch clock at which it expires, in ms; 0: never. Below 0 it expires at -Expires unless a consumer
-	// takes it at once (a time to live of 0).
+	Redelivered   bool      // DeliveryCount > 0, or possibly delivered in an earlier term
+	ID            [2]uint64 // log index and position in the entry; unique in the cluster
+	// Expires is the batch clock at which the message expires, in ms, or 0 for never. A negative
+	// value stands for a TTL of 0: the message expires at -Expires unless it is delivered
+	// immediately.
 	Expires int64
 	Deaths  uint8 // see DeadLetter
 	Claimed bool  // see Claim
-	// NotBefore is the batch clock before which it is not to be delivered again, in ms; 0: at once.
+	// NotBefore is the batch clock, in ms, before which the message must not be redelivered. It is
+	// 0 if there is no retry delay.
 	NotBefore int64
 }
 
-// ExpiredAt reports whether the message has expired at a batch clock value, in ms.
+// ExpiredAt reports whether the message has expired at batch clock now, in ms.
 func (m *Message) ExpiredAt(now int64) bool {
 	return m.Expires != 0 && max(m.Expires, -m.Expires) <= now
 }
 
-// Totals are sums over the whole state.
+// Totals holds object counts and counters for the whole state.
 type Totals struct {
 	Vhosts, Exchanges, Queues, Bindings, Producers int
-	Remembered                                     uint64 // values of headers, for deduplication
+	Remembered                                     uint64 // values in deduplication windows
 	Messages, MessageBytes                         uint64
-	Waiting, WaitingBytes                          uint64 // delayed messages, which are in none of the queues
-	IndexBytes, IndexPagedBytes                    uint64 // of all messages, on this node's heap and in its files
-	// counters since the state began
+	Waiting, WaitingBytes                          uint64 // delayed messages, not included in Messages
+	IndexBytes, IndexPagedBytes                    uint64 // this node's message index, on the heap and paged to disk
+	// Counters since the cluster was created.
 	Published, Routed, Duplicates, Acknowledged, Rejected, Returned uint64
 	Expired, DeadLettered, DeadUnrouted, OverDeliveryLimit          uint64
 	Discarded, Moved, DroppedMaxLength, RefusedMaxLength            uint64
 	RefusedMaxBytes                                                 uint64
-	UploadBytes                                                     uint64 // of large bodies whose message has not followed yet
-	Deduplicated                                                    uint64 // messages that an exchange or a queue had had before
+	UploadBytes                                                     uint64 // current size of unpublished body parts
+	Deduplicated                                                    uint64 // messages dropped by header deduplication
 	Delayed, Released, ReleasedUnrouted, DelayedDiscarded           uint64
 }
 
-// Machine is the replicated state. Apply is called by one goroutine; every other method may be called from any
-// goroutine at any time and sees the state between two entries.
+// Machine is the replicated state machine. One goroutine calls Apply. All other methods are safe
+// for concurrent use and observe the state between two entries.
 type Machine struct {
 	options Options
-	root    *messageRoot // nil: everything stays in memory
+	root    *messageRoot // nil if messages are kept only in memory
 
-	progress progress // of a restore
+	progress progress
 
-	applying sync.Mutex   // held while the state changes and the observer is told, so that it hears of entries in order
-	kept     *kept        // see Keep; nil without; guarded by applying
-	mu       sync.RWMutex // guards what follows
+	applying sync.Mutex   // held across a state change and its notification, to keep them in order
+	kept     *kept        // non-nil while Keep is active; guarded by applying
+	mu       sync.RWMutex // guards state, files, hashes and failed
 	state    *state
-	files    *messageFiles // of root; replaced with the state
+	files    *messageFiles // message files in use; replaced together with state
 	hashes   hashRing
-	failed   error // why nothing is applied any more
+	failed   error // the error that stopped Apply
 
-	featureLevel atomic.Uint32 // a copy of the state's, written with mu held
+	featureLevel atomic.Uint32 // copy of state.featureLevel, written with mu held
 
 	exchanges atomic.Uint64 // see ExchangesVersion
 	lifetimes atomic.Uint64 // see LifetimesVersion
-	results   sync.Pool     // of *[]Result that were given back: see Recycle
+	results   sync.Pool     // holds *[]Result; see Recycle
 }
 
-// Options are what a machine needs from outside. The zero value keeps everything in memory and works in tests.
+// Options configures a Machine. The zero value keeps everything in memory, which suits tests.
 type Options struct {
 	Observer Observer
-	// OnFatal is told, at each entry from then on, that the state can no longer be trusted: the process must end. Nil panics.
+	// OnFatal is called when the state can no longer be trusted, and again for each later entry. It
+	// must end the process. If it is nil, the machine panics.
 	OnFatal func(error)
-	// Files and Dir are where message files are kept. Without them everything stays in memory.
+	// Files and Dir locate the message files. If either is unset, messages stay in memory.
 	Files vfs.FS
 	Dir   string
-	// BodyMemory is how many bytes of bodies may stay in memory once they are in files; 0 is DefaultBodyMemory.
+	// BodyMemory limits the bytes of message bodies that stay cached after they are written to
+	// files. Zero means DefaultBodyMemory.
 	BodyMemory int64
-	// Memory is how many bytes those bodies and the index of all messages may take together; 0 is no bound. Fewer bodies
-	// stay the more messages there are, down to an eighth of BodyMemory.
+	// Memory limits the combined bytes of cached bodies and the message index. Zero means no limit.
+	// As the index grows, the body cache shrinks, down to an eighth of BodyMemory.
 	Memory int64
-	// IndexMemoryMessages is how many messages of a queue, from its head on, have their index in memory whatever happens; 0 is
-	// DefaultIndexMemoryMessages. What a longer queue has behind them is in files that the system reads when it is needed.
+	// IndexMemoryMessages is the number of messages at the head of each queue whose index always
+	// stays on the heap. The rest of the index is paged to disk and read on demand. Zero means
+	// DefaultIndexMemoryMessages.
 	IndexMemoryMessages int
-	pageBytes           int // 0: pageBytes
-	// End ends the process at once and does not return: a part of the state that was left to the disk cannot be read back. It is
-	// called with locks held. Nil panics.
+	pageBytes           int // size of an index page; set only by tests
+	// End is called, with locks held, when part of the index that was paged to disk cannot be read
+	// back. It must end the process and not return. If it is nil, the machine panics.
 	End func(error)
-	// A queue whose message files hold more than CollectRecords records (0: 2000) or CollectBytes (0: 64 MiB), over half of
-	// it dead, and a file of more than CollectBytes, over half of it dead, is copied to a new file at a snapshot.
+	// CollectRecords (default 2000) and CollectBytes (default 64 MiB) are the compaction
+	// thresholds. A snapshot compacts a queue whose message files exceed either threshold, and any
+	// single file larger than CollectBytes, if more than half of the contents are dead.
 	CollectRecords int
 	CollectBytes   int64
-	// Room returns how many bytes there are for copies of that kind, and whether the disk is so full that smaller files
-	// are worth a copy too. Nil is any number, and no.
+	// Room returns the disk space available for compaction, in bytes, and whether the disk is so
+	// full that smaller files should be compacted too. Nil means unlimited space.
 	Room func() (bytes int64, short bool)
-	// Free returns how many bytes the disk has left: Replace does not begin to write what does not fit. Nil is any number.
+	// Free returns the free disk space in bytes. Replace fails early if the new state would not
+	// fit. Nil means unlimited space.
 	Free func() (uint64, error)
 }
 
-// DefaultBodyMemory is Options.BodyMemory when it is zero.
+// DefaultBodyMemory is the default of Options.BodyMemory.
 const DefaultBodyMemory = 512 << 20
 
-// New returns an empty machine that knows the vhost "/" with its default and amq.* exchanges.
+// New returns a machine that contains only the vhost "/" with its default and amq.* exchanges.
 func New(o Options) *Machine {
 	m := &Machine{options: o, root: newMessageRoot(o), state: genesis()}
 	if m.root != nil {
@@ -227,9 +232,9 @@ func New(o Options) *Machine {
 	return m
 }
 
-// Apply decodes and applies one entry. An unknown format version or opcode, or bytes that no Batch makes, is an
-// error: the node must stop rather than diverge. An index that was applied before is passed over. There are no results
-// when the observer does not keep them.
+// Apply decodes and applies one log entry, skipping an index that was already applied. It returns
+// an error for an unknown format version, an unknown opcode or malformed bytes; the node must then
+// stop rather than diverge. It returns nil results if the observer did not keep them.
 func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -254,7 +259,7 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 		m.lifetimes.Add(1)
 	}
 	if h.Term != term {
-		h.Number = 0 // of another leadership: nobody waits for it here
+		h.Number = 0 // a batch from another term has no waiting proposal
 	}
 	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results, Grown: s.grown, Deleted: s.deleted, Dying: s.died, Deadly: s.deadly, Limited: s.limited, Overfull: s.overran, Resources: s.relimited, Suspect: s.suspect}
 	m.mu.Unlock()
@@ -265,8 +270,8 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	return results, err
 }
 
-// Recycle takes the results of an entry back, for an entry to come: most of what applying allocates is theirs. Whoever was
-// given them must not look at them any more.
+// Recycle returns an entry's results to the machine for reuse, which avoids most of Apply's
+// allocations. The caller must not use them afterwards.
 func (m *Machine) Recycle(results []Result) {
 	if cap(results) == 0 {
 		return

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// entryLog feeds entries of one term to machines, which must all do the same.
+// entryLog applies the entries of one term to several machines and checks that they agree.
 type entryLog struct {
 	t        testing.TB
 	index    uint64
@@ -39,15 +39,15 @@ func (l *entryLog) apply(commands ...Command) []Result {
 			results, hash = got, h
 		}
 		if h != hash || !reflect.DeepEqual(got, results) {
-			l.t.Fatalf("entry %d: machine %d has the hash %x and the results %+v, the first one %x and %+v", l.index, i, h, got, hash, results)
+			l.t.Fatalf("entry %d: machine %d has hash %x and results %+v, want %x and %+v", l.index, i, h, got, hash, results)
 		}
 	}
 	checkHash(l.t, l.machines[0])
 	return results
 }
 
-// addRestored adds a machine with the state of the first one from a snapshot. Its bindings are in the order of their
-// numbers; those of the first are in the order in which they came and went.
+// addRestored adds a machine restored from an export of the first. Its bindings are ordered by
+// number, whereas those of the first machine are ordered by their history.
 func (l *entryLog) addRestored() *Machine {
 	l.t.Helper()
 	var b bytes.Buffer
@@ -62,7 +62,7 @@ func (l *entryLog) addRestored() *Machine {
 	return m
 }
 
-// checkHash compares the incremental sums with ones made from scratch.
+// checkHash compares the incrementally maintained sums with sums computed from scratch.
 func checkHash(t interface {
 	Helper()
 	Fatalf(string, ...any)
@@ -107,7 +107,7 @@ func checkHash(t interface {
 			}
 		}
 		if bodies != v.bytes {
-			t.Fatalf("vhost %s has bodies of %d bytes, counted as %d", v.name, bodies, v.bytes)
+			t.Fatalf("vhost %s has %d body bytes, but tracks %d", v.name, bodies, v.bytes)
 		}
 	}
 	for _, q := range s.dying {
@@ -133,7 +133,7 @@ func checkHash(t interface {
 		}
 	}
 	if sum != s.sum || count != s.messages || waiting != s.waiting || bytes != s.bytes {
-		t.Fatalf("sums are %x, %d, %d; from scratch %x, %d, %d", s.sum, s.messages, s.bytes, sum, count, bytes)
+		t.Fatalf("got sums %x, %d, %d; want %x, %d, %d", s.sum, s.messages, s.bytes, sum, count, bytes)
 	}
 }
 
@@ -146,10 +146,10 @@ func TestDeclareBindPublishSettle(t *testing.T) {
 		&Publish{Vhost: 1, Exchange: "orders", RoutingKey: "a.b", Body: []byte("one"), Producer: []byte("p"), Sequence: 1},
 		&Publish{Vhost: 1, RoutingKey: "q", Body: []byte("two")}, &Publish{Vhost: 1, Exchange: "none"})
 	if !r[3].Duplicate && r[3].Routed != 1 || !r[4].Duplicate || r[4].Routed != 1 || r[5].Routed != 1 {
-		t.Fatalf("results are %+v", r)
+		t.Fatalf("unexpected results %+v", r)
 	}
 	if r[6].Message != "NOT_FOUND - no exchange 'none' in vhost '/'" {
-		t.Fatalf("message is %q", r[6].Message)
+		t.Fatalf("unexpected error text %q", r[6].Message)
 	}
 	q := r[1].Queue
 	out, _, err := m.Read(q, 1, 10, 1000, nil)
@@ -158,7 +158,7 @@ func TestDeclareBindPublishSettle(t *testing.T) {
 	}
 	r = l.apply(&Settle{Queue: q, Kind: Return, Runs: []Run{{2, 2}}}, &Settle{Queue: q, Runs: []Run{{1, 1}}})
 	if msg, ok, _ := m.Get(q, 2); !ok || msg.DeliveryCount != 1 || r[1].Messages != 1 {
-		t.Fatalf("message is %+v, results %+v", msg, r)
+		t.Fatalf("got message %+v and results %+v", msg, r)
 	}
 	l.apply(&Transaction{Operations: []Command{&Publish{Vhost: 1, RoutingKey: "q"}, &Publish{Vhost: 1, Exchange: "none"}}})
 	if m.Totals().Messages != 1 {
@@ -170,7 +170,7 @@ func TestDeclareBindPublishSettle(t *testing.T) {
 	}
 	_, a := m.Hash()
 	if _, b := l.machines[1].Hash(); a != b {
-		t.Fatal("two machines differ")
+		t.Fatal("the machines have different hashes")
 	}
 }
 
@@ -213,7 +213,7 @@ func TestTopicVectors(t *testing.T) {
 	}
 	start := time.Now()
 	if topicMatches(strings.TrimSuffix(strings.Repeat("#.a.", 30), "."), strings.Repeat("a.", 120)+"b") {
-		t.Error("the worst case matches")
+		t.Error("the worst-case key matches unexpectedly")
 	}
 	t.Logf("worst case took %v", time.Since(start))
 }

@@ -1,10 +1,10 @@
 package fsm
 
-// weights are the bytes that queues take in memory.
+// MemoryUsage is the memory that one or more queues use, in bytes.
 type weights struct {
-	contents  uint64 // bodies, properties and what belongs to them; a message in several queues counts in each
-	unwritten uint64 // those of them that are in no file yet: they cannot leave memory
-	index     uint64 // what is there for every message
+	contents  uint64 // message contents; a shared message counts once per queue
+	unwritten uint64 // the part of Contents that is not in a file yet and cannot be evicted
+	index     uint64 // the per-message index
 }
 
 func (w *weights) remove(other weights) {
@@ -13,7 +13,7 @@ func (w *weights) remove(other weights) {
 	w.index -= other.index
 }
 
-// weigh brings the state's sum up to date with what a queue keeps in memory.
+// updateMemoryUsage refreshes q's share of the state's total memory usage.
 func (s *state) weigh(q *queue) {
 	now := q.messages.weights()
 	s.memory.contents += now.contents - q.held.contents
@@ -24,8 +24,8 @@ func (s *state) weigh(q *queue) {
 
 func (m *messages) weights() weights { return weights{m.memory, m.unwritten, m.index} }
 
-// bodyMemory returns how many bytes of bodies may stay in memory: the longer the queues, the fewer, for what they take
-// without bodies comes out of the same Memory. The caller holds mu.
+// bodyMemory returns the budget in bytes for cached bodies. The budget shrinks as the index grows,
+// because both share Options.Memory. The caller must hold m.mu.
 func (m *Machine) bodyMemory() uint64 {
 	most := uint64(DefaultBodyMemory)
 	if m.options.BodyMemory > 0 {
@@ -41,19 +41,20 @@ func (m *Machine) bodyMemory() uint64 {
 	return least
 }
 
-// leastBodies is the part of BodyMemory that bodies keep however many messages there are.
+// minBodyDivisor sets the minimum body cache to BodyMemory / minBodyDivisor.
 const leastBodies = 8
 
-// Bodies returns the bytes that the contents of messages take in memory, and how many of them are in no file yet and so
-// cannot leave it before the next snapshot. A message in several queues counts in each.
+// Bodies returns the bytes of message contents in memory, and how many of those are not in a file
+// yet and so cannot be evicted before the next snapshot. A message in several queues counts once
+// per queue.
 func (m *Machine) Bodies() (memory, unwritten uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.state.memory.contents, m.state.memory.unwritten
 }
 
-// Taken returns the bytes of contents that queues have taken in since the start, or since the whole state came from
-// another node; a message in several queues counts in each.
+// Taken returns the total bytes of message contents enqueued since the process started or the state
+// was last replaced. A message in several queues counts once per queue.
 func (m *Machine) Taken() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

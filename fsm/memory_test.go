@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// bodiesAddUp compares what the machine counts of bodies in memory with what is there.
+// verifyMemory compares the machine's memory accounting with the memory actually in use.
 func (m *Machine) bodiesAddUp() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -43,15 +43,15 @@ func (m *Machine) bodiesAddUp() error {
 		all.index += here.index
 	}
 	if all != m.state.memory {
-		return fmt.Errorf("the state counts %+v, there are %+v", m.state.memory, all)
+		return fmt.Errorf("state tracks %+v, want %+v", m.state.memory, all)
 	}
 	return nil
 }
 
-// TestBodiesLeaveMemory: a snapshot leaves as many bodies in memory as may stay, the first of the queue, and fewer when
-// the index needs the room.
+// After a snapshot, cached bodies stay within their budget, which shrinks when the index needs the
+// memory.
 func TestBodiesLeaveMemory(t *testing.T) {
-	const each, index = 100 + contentBytes, chunkBytes + 128*40 // the last of them is in a chunk of 128 slots, and held
+	const each, index = 100 + contentBytes, chunkBytes + 128*40 // 100 messages fit in a chunk of 128 slots
 	for _, c := range []struct {
 		memory int64
 		want   uint64
@@ -67,9 +67,9 @@ func TestBodiesLeaveMemory(t *testing.T) {
 			applyTo(t, 2+i, []Command{Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0}, Body: make([]byte, 98)}}, m)
 		}
 		if memory, unwritten := m.Bodies(); memory != 100*each || unwritten != 100*each {
-			t.Fatalf("before the snapshot %d bytes are in memory, %d in no file", memory, unwritten)
+			t.Fatalf("before the snapshot: %d bytes in memory, %d unwritten; want all messages in both", memory, unwritten)
 		}
-		for round := range uint64(2) { // what is written for the first time, and what was kept before
+		for round := range uint64(2) { // first newly written contents, then those already cached
 			sink, err := snapshots.Create(1, 101+round, 1, raft.Configuration{}, 1, nil)
 			if err != nil {
 				t.Fatal(err)
@@ -90,7 +90,7 @@ func TestBodiesLeaveMemory(t *testing.T) {
 			}
 			memory, unwritten := m.Bodies()
 			if memory > c.want || unwritten != 0 {
-				t.Errorf("Memory %d: after the snapshot %d bytes are in memory, %d in no file; at most %d may stay", c.memory, memory, unwritten, c.want)
+				t.Errorf("Memory %d: after the snapshot, %d bytes in memory and %d unwritten; want at most %d and 0", c.memory, memory, unwritten, c.want)
 			}
 		}
 		_ = m.Close()

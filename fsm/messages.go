@@ -9,56 +9,58 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// content is what never changes of a message. One content may be in many queues. In a message that is not in a file
-// yet its slices alias the log entry that brought it.
+// Content is the immutable part of a message. Several queues may share one Content. Until the
+// message is written to a file, its slices alias the log entry that published it.
 type content struct {
 	exchange, routingKey string
 	properties, body     []byte
-	hash                 uint64    // of everything here but transient's consequences; computed once (rule 15)
+	hash                 uint64    // result of Digest, computed once (rule 15)
 	id                   [2]uint64 // log index and position in the entry
-	transient            bool      // goes at a cold start (rule 13)
-	deaths               uint8     // entries at the front of its x-death header that stand for deaths here; a client wrote the others
+	transient            bool      // dropped at a cold start (rule 13)
+	deaths               uint8     // number of leading x-death entries written by the broker
 }
 
-// chunkSlots is how many sequence numbers a chunk covers: small enough that copying one on the first change after a
-// snapshot is a microsecond, large enough that a million messages are a few thousand references.
+// chunkSlots is the number of sequences that one chunk covers. It is small enough that
+// copy-on-write after a snapshot takes about a microsecond, and large enough that a million
+// messages need only a few thousand chunks.
 const chunkSlots = 256
 
-// slot is one message: in memory, in a file, or both. When the bodies of a chunk are only in files its slots are packed:
-// see pack. A new field must be packed, too.
+// slot is the index entry of one message, whose content is in memory, in a file, or both. A new
+// field must also be added to chunk.pack.
 type slot struct {
-	content *content // nil when the body is only in the file
-	hash    uint64   // content.hash, kept when the content leaves memory
-	offset  uint64   // of its record in the file
-	file    uint32   // number of the queue's message file; 0 when not written yet
-	length  uint32   // of its record, in bytes, head included
-	body    uint32   // bytes of body
-	state   uint32   // see below
+	content *content // nil if the content is only in a file
+	hash    uint64   // Content.Hash, retained after the content is evicted
+	offset  uint64   // offset of the record in the file
+	file    uint32   // message file number; 0 if not written yet
+	length  uint32   // record size in bytes, including its header
+	body    uint32   // body size in bytes
+	state   uint32   // delivery count and slot* flags
 }
 
-// The bits of a slot's state.
+// The layout of slot.state.
 const (
-	maxDeliveryCount = 1<<18 - 1 // the count stops there
-	slotClaimed      = 1 << 18   // a consumer of a queue with length limits holds it (rule 3)
-	slotDeferred     = 1 << 19   // not deliverable before a time
-	slotPriority     = 20        // eight bits: its level in the queue
-	slotDying        = 1 << 28   // waits for its dead letter; why in the two bits above
+	maxDeliveryCount = 1<<18 - 1 // the delivery count saturates here
+	slotClaimed      = 1 << 18   // claimed for delivery from a length-limited queue (rule 3)
+	slotDeferred     = 1 << 19   // has a retry delay
+	slotPriority     = 20        // shift of the eight-bit level code
+	slotDying        = 1 << 28   // awaits dead-lettering; the next two bits hold the reason
 	slotReason       = 29
 	slotTransient    = 1 << 31
 
-	slotFixed = slotTransient | 0xff<<slotPriority // never changes: it is in the record
+	slotFixed = slotTransient | 0xff<<slotPriority // immutable bits, stored in the file record
 )
 
 func (s *slot) deliveries() uint32 { return s.state & maxDeliveryCount }
 
-// contentBytes is what a content takes in memory beside its body and properties, which is most of a small message: itself,
-// and what the log entry that it came in, or its own copies, have besides.
+// contentBytes estimates the memory overhead of a Content beyond its body and properties: the
+// struct itself plus the rest of its log entry or its copied strings. It dominates for small
+// messages.
 const contentBytes = 160
 
-// changed reports whether something became of the message since it came, so that a manifest has to tell.
+// changed reports whether the slot has mutable state that the manifest must record.
 func (s *slot) changed() bool { return s.state&^slotFixed != 0 }
 
-// size is what the content of a slot takes in memory.
+// size returns the bytes of memory used by the slot's content.
 func (s *slot) size() uint64 {
 	if s.content == nil {
 		return 0
@@ -66,49 +68,50 @@ func (s *slot) size() uint64 {
 	return contentBytes + uint64(len(s.content.body)+len(s.content.properties))
 }
 
-// chunk is the messages of chunkSlots consecutive sequence numbers. One that a snapshot may be reading (its epoch is
-// older than its queue's) is copied before it is changed.
+// chunk holds the messages of chunkSlots consecutive sequences. A chunk whose epoch is older than
+// its queue's may be shared with a snapshot and must be copied before it is modified. All times are
+// batch clock values in ms.
 type chunk struct {
-	index     uint64 // its first sequence is index*chunkSlots + 1
+	index     uint64 // the first sequence is index*chunkSlots + 1
 	epoch     uint64
-	serial    uint64      // of the queue's chunks and their copies each has another
-	live      slotSet     // bit i: the message of slots[i] is live
-	dying     slotSet     // bit i: it waits for its dead letter; it is kept as a live one is, and no consumer gets it
-	leveled   slotSet     // live messages that are not of the plain level
-	count     int         // messages, dying ones included, as in what follows
-	unwritten int         // that are in no file
-	counted   int         // of which a manifest has to tell
-	held      int         // whose content is in memory
-	slots     []slot      // the dead ones are zero; nil when packed
-	packed    []byte      // or nil; never changes
-	page      *store.Page // that packed is in; nil: on the heap
-	sum       uint32      // of packed, when it is in a page
-	rows      slotSet     // whose slots are in packed
-	width     int         // how many slots there are when they are packed
-	came      []int64     // batch clock at which slots came, ms, or that negated when the queue's time to live was 0; 0: see arrivals; nil while it is so for all; packed or not
-	expires   []int64     // batch clock of slots, ms, by their own time to live, 0 is never; nil while it is so for all; packed or not
-	soonest   int64       // none expires earlier; 0: none does
-	deferred  []int64     // batch clock before which slots are not deliverable, ms; nil while it is so for none; packed or not
+	serial    uint64      // unique among the queue's chunks and their copies
+	live      slotSet     // positions of live messages
+	dying     slotSet     // positions of messages awaiting dead-lettering
+	leveled   slotSet     // live messages outside the default priority level
+	count     int         // number of live and dying messages
+	unwritten int         // messages not yet written to a file
+	counted   int         // messages for which slot.changed is true
+	held      int         // messages whose content is in memory
+	slots     []slot      // removed messages have zero slots; nil while packed
+	packed    []byte      // immutable packed form of slots, or nil
+	page      *store.Page // the page that holds packed; nil if packed is on the heap
+	sum       uint32      // checksum of packed, if it is in a page
+	rows      slotSet     // positions encoded in packed
+	width     int         // length of slots when unpacked
+	came      []int64     // arrival times, negated under a queue TTL of 0; 0 defers to Queue.arrivals
+	expires   []int64     // per-message expiry times; 0 means never; allocated on demand
+	soonest   int64       // lower bound on expires; 0 if no message expires
+	deferred  []int64     // earliest redelivery times; allocated on demand
 }
 
 func (c *chunk) first() uint64 { return c.index*chunkSlots + 1 }
 
-// has reports whether position i is live.
+// has reports whether position i holds a live message.
 func (c *chunk) has(i int) bool { return c.live.has(i) }
 
-// keeps reports whether position i is live or dying.
+// contains reports whether position i holds a live or dying message.
 func (c *chunk) keeps(i int) bool { return c.live.has(i) || c.dying.has(i) }
 
-// from returns the first live position from i on, or -1.
+// from returns the first live position at or after i, or -1.
 func (c *chunk) from(i int) int { return c.live.from(i) }
 
-// after returns the first live position behind i, or -1.
+// after returns the first live position after i, or -1.
 func (c *chunk) after(i int) int { return c.live.from(i + 1) }
 
-// kept returns the live and the dying.
+// occupied returns the positions of the live and dying messages.
 func (c *chunk) kept() slotSet { return c.live.or(c.dying) }
 
-// cameAt returns when position i came, see came.
+// arrivedAt returns the arrival time stored for position i, or 0. See chunk.arrived.
 func (c *chunk) cameAt(i int) int64 {
 	if i >= len(c.came) {
 		return 0
@@ -116,7 +119,7 @@ func (c *chunk) cameAt(i int) int64 {
 	return c.came[i]
 }
 
-// expiresAt returns when position i expires by its own time to live, 0 for never.
+// expiresAt returns the expiry time that position i has from its per-message TTL, or 0 for never.
 func (c *chunk) expiresAt(i int) int64 {
 	if i >= len(c.expires) {
 		return 0
@@ -124,36 +127,37 @@ func (c *chunk) expiresAt(i int) int64 {
 	return c.expires[i]
 }
 
-// messages is the ordered set of live messages of one queue. Sequence numbers start at 1 and never repeat. Its zero
-// value is empty and ready. All of it belongs to the machine's lock; a view may be read without.
+// Queue holds the messages of one queue in sequence order. Sequences start at 1 and are never
+// reused. The zero value is an empty queue. The caller must synchronize access.
 //
-// append, live, raise and remove take constant time, next constant time over neighbours. A chunk whose messages are
-// all gone is freed. A message pins the log entry that brought it until the next snapshot, which either copies its
-// content out or leaves it to the file; so what survivors pin is bounded by the log written between two snapshots.
+// Appending, looking up and removing a message take constant time, as does Next between
+// neighbouring messages. Empty chunks are freed. A message pins the log entry that published it
+// until the next snapshot copies or evicts its content, so pinned memory is bounded by the log
+// written between two snapshots.
 type messages struct {
-	last      uint64        // the last sequence given
-	chunks    []*chunk      // ascending by index, none empty except perhaps the last
-	epoch     uint64        // raised by each view
-	version   uint64        // raised by each change
-	count     uint64        // live messages
-	bytes     uint64        // their bodies
-	among     *uint64       // bodies of all queues of the vhost, the live's and the dying's; nil before the queue is in one
-	dying     dying         // that are no longer live
-	levels    []*level      // ascending by code; none empty
-	claims    claims        // that consumers hold
-	expiring  soonest       // chunks by when their first message expires by its own time to live
-	lifetime  lifetime      // of all, by the queue's rules
-	arrivals  arrivals      // when they came, for a queue that has no time to live yet
-	schedule  *schedule     // in their place, of a queue of delayed messages
+	last      uint64        // last sequence assigned
+	chunks    []*chunk      // ascending by index; only the last may be empty
+	epoch     uint64        // incremented by each view
+	version   uint64        // incremented by each change
+	count     uint64        // number of live messages
+	bytes     uint64        // total body size of the live messages
+	among     *uint64       // external total of live and dying body bytes, or nil; see TrackBytes
+	dying     dying         // messages awaiting dead-lettering
+	levels    []*level      // ascending by code; no level is empty
+	claims    claims        // messages claimed for delivery
+	expiring  soonest       // chunks, ordered by their earliest per-message expiry
+	lifetime  lifetime      // the queue's message TTL
+	arrivals  arrivals      // approximate arrival times, in case a TTL is set later
+	schedule  *schedule     // replaces expiring in a delay queue
 	memory    uint64        // bytes of contents in memory
-	unwritten uint64        // those of them that are in no file
-	index     uint64        // bytes of the chunks
-	serial    uint64        // the last one given to a chunk
-	sum       uint64        // of contribution over the live and the dying messages
-	viewed    *messagesView // the last view, until something changes
+	unwritten uint64        // the part of memory that is not in a file yet
+	index     uint64        // heap bytes used by the chunks
+	serial    uint64        // last serial assigned to a chunk
+	sum       uint64        // sum of contribution over live and dying messages
+	viewed    *messagesView // cached view; nil after a change
 }
 
-// contribution is what a message adds to its queue's sum.
+// contribution returns the amount that one message adds to its queue's hash sum.
 func contribution(hash, sequence uint64, state uint32, times int64) uint64 {
 	x := hash ^ sequence*0x9e3779b97f4a7c15 ^ uint64(state&^slotTransient)*0xd6e8feb86659fd93 ^ uint64(times)*0xa0761d6478bd642f
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -161,10 +165,11 @@ func contribution(hash, sequence uint64, state uint32, times int64) uint64 {
 	return x ^ x>>31
 }
 
-// nextSequence returns the sequence that the next append gives.
+// NextSequence returns the sequence that the next appended message will get.
 func (m *messages) nextSequence() uint64 { return m.last + 1 }
 
-// find returns the position of the chunk with the index, or where it would be.
+// find returns the position in m.chunks of the chunk with the given index, or the position where it
+// would be inserted.
 func (m *messages) find(index uint64) (int, bool) {
 	n := len(m.chunks)
 	if n == 0 || index < m.chunks[0].index {
@@ -183,13 +188,15 @@ func (m *messages) find(index uint64) (int, bool) {
 	return at, m.chunks[at].index == index
 }
 
-// at returns the slot of a live message and the position of its chunk.
+// at returns the chunk position and slot position of a message. ok is false unless the message is
+// live.
 func (m *messages) at(sequence uint64) (where, position int, ok bool) {
 	where, position, ok = m.slotOf(sequence)
 	return where, position, ok && m.chunks[where].has(position)
 }
 
-// slotOf returns the slot that a sequence has, and the position of its chunk, if the chunk is there.
+// slotOf returns the chunk position and slot position for a sequence, whether or not the slot is
+// occupied. ok is false if the chunk does not exist.
 func (m *messages) slotOf(sequence uint64) (where, position int, ok bool) {
 	if sequence == 0 || sequence > m.last {
 		return 0, 0, false
@@ -198,7 +205,7 @@ func (m *messages) slotOf(sequence uint64) (where, position int, ok bool) {
 	return where, int((sequence - 1) % chunkSlots), ok
 }
 
-// own returns a chunk that no view shares.
+// own returns the chunk at where, copying it first if a view may share it.
 func (m *messages) own(where int) *chunk {
 	m.viewed = nil
 	c := m.chunks[where]
@@ -214,7 +221,7 @@ func (m *messages) own(where int) *chunk {
 	return &copied
 }
 
-// writable returns a chunk that no view shares and whose slots may be changed.
+// writable is like own, but also unpacks the chunk so that its slots can be modified.
 func (m *messages) writable(where int) *chunk {
 	if m.chunks[where].packed != nil {
 		m.unpack(where)
@@ -222,7 +229,7 @@ func (m *messages) writable(where int) *chunk {
 	return m.own(where)
 }
 
-// replace puts a chunk that no view shares in place of another.
+// replace installs the unshared chunk c at position where.
 func (m *messages) replace(where int, c *chunk) {
 	m.viewed = nil
 	m.serial++
@@ -231,10 +238,10 @@ func (m *messages) replace(where int, c *chunk) {
 	m.chunks[where] = c
 }
 
-// chunkBytes is what a chunk takes in memory beside its slots.
+// chunkBytes is the memory overhead of a chunk, excluding its slots.
 const chunkBytes = 352
 
-// weight is what a chunk takes in memory without contents.
+// heapBytes returns the heap memory that the chunk uses, excluding message contents.
 func (c *chunk) weight() uint64 {
 	heap := len(c.packed)
 	if c.page != nil {
@@ -243,10 +250,11 @@ func (c *chunk) weight() uint64 {
 	return chunkBytes + uint64(cap(c.slots))*uint64(unsafe.Sizeof(slot{})) + uint64(heap) + 8*uint64(cap(c.came)+cap(c.expires)+cap(c.deferred))
 }
 
-// append adds a message that expires by itself at a batch clock value in ms, 0 for never, and returns its sequence.
+// Append adds a message at the default priority without recording its arrival time, and returns its
+// sequence. expires is its Message.Expires value.
 func (m *messages) append(c *content, expires int64) uint64 { return m.appendIn(0, c, 0, expires) }
 
-// appendIn is append to a level of a message that says when it came: see cameNow.
+// appendIn adds a message to the level with the given code. arrived is the result of noteArrival.
 func (m *messages) appendIn(code uint8, c *content, came, expires int64) uint64 {
 	s := slot{content: c, hash: c.hash, body: uint32(len(c.body)), state: uint32(code) << slotPriority}
 	if c.transient {
@@ -257,7 +265,7 @@ func (m *messages) appendIn(code uint8, c *content, came, expires int64) uint64 
 	return m.last
 }
 
-// put adds a message at a sequence above all there are. The caller sets last.
+// put adds a message at a sequence above all existing ones. The caller must update m.last.
 func (m *messages) put(sequence uint64, s slot, came, expires int64) {
 	index, n := (sequence-1)/chunkSlots, len(m.chunks)
 	if n == 0 || m.chunks[n-1].index != index {
@@ -271,7 +279,7 @@ func (m *messages) put(sequence uint64, s slot, came, expires int64) {
 	m.place(m.writable(n-1), sequence, s, came, expires)
 }
 
-// insert makes an empty chunk with an index.
+// insert creates an empty chunk with the given index at position where.
 func (m *messages) insert(where int, index uint64) {
 	m.serial++
 	c := &chunk{index: index, epoch: m.epoch, serial: m.serial}
@@ -279,7 +287,7 @@ func (m *messages) insert(where int, index uint64) {
 	m.index += c.weight()
 }
 
-// place adds a message, live or dying, to a chunk that may be changed.
+// place stores a live or dying message in the writable chunk c and updates all totals.
 func (m *messages) place(c *chunk, sequence uint64, s slot, came, expires int64) {
 	position := int(sequence - c.first())
 	if position >= len(c.slots) {
@@ -321,7 +329,8 @@ func (m *messages) place(c *chunk, sequence uint64, s slot, came, expires int64)
 	m.sum += contribution(s.hash, sequence, s.state, c.times(position))
 }
 
-// note sets a time of a message in a list that its chunk has of them.
+// setTime stores a value in one of a chunk's time slices and returns the slice, growing it if
+// necessary.
 func (m *messages) note(times []int64, position int, at int64) []int64 {
 	if len(times) <= position {
 		m.index -= 8 * uint64(cap(times))
@@ -332,18 +341,18 @@ func (m *messages) note(times []int64, position int, at int64) []int64 {
 	return times
 }
 
-// grow notes that there are so many bytes of bodies more.
+// trackBytes adds a delta, which may wrap around, to the total registered with TrackBytes.
 func (m *messages) grow(by uint64) {
 	if m.among != nil {
 		*m.among += by
 	}
 }
 
-// extend makes a chunk n slots long.
+// extend grows the chunk to n slots.
 func (m *messages) extend(c *chunk, n int) {
 	if n > cap(c.slots) {
 		room := min(max(n, 4, 2*len(c.slots)), chunkSlots)
-		if len(m.chunks) > 1 { // the queue is no small one
+		if len(m.chunks) > 1 { // a long queue will fill the chunk
 			room = chunkSlots
 		}
 		m.index -= c.weight()
@@ -353,7 +362,7 @@ func (m *messages) extend(c *chunk, n int) {
 	c.slots = c.slots[:n]
 }
 
-// next returns the first live sequence not below from.
+// Next returns the first live sequence that is at least from.
 func (m *messages) next(from uint64) (uint64, bool) {
 	from = max(from, 1)
 	if from > m.last {
@@ -373,10 +382,10 @@ func (m *messages) next(from uint64) (uint64, bool) {
 	return 0, false
 }
 
-// first returns the first live sequence.
+// First returns the first live sequence.
 func (m *messages) first() (uint64, bool) { return m.next(1) }
 
-// state returns the state of a live message, 0 for what is not live.
+// state returns the slot state of a live message, or 0 if the message is not live.
 func (m *messages) state(sequence uint64) uint32 {
 	where, position, ok := m.at(sequence)
 	if !ok {
@@ -389,16 +398,18 @@ func (m *messages) state(sequence uint64) uint32 {
 	return open.slots(m.chunks[where])[position].state
 }
 
-// transient reports whether a live message goes at a cold start. Who asks for one after the other keeps the chunk opened.
+// IsTransient reports whether a live message is dropped at a cold start. Reusing cache across calls
+// avoids unpacking the same part of the index repeatedly.
 func (m *messages) transient(open *opened, sequence uint64) bool {
 	where, position, ok := m.at(sequence)
 	return ok && open.slots(m.chunks[where])[position].state&slotTransient != 0
 }
 
-// deliveries returns the delivery count of a live message.
+// Deliveries returns the delivery count of a live message.
 func (m *messages) deliveries(sequence uint64) uint32 { return m.state(sequence) & maxDeliveryCount }
 
-// raise adds one to the delivery count of a message; false when it is not live.
+// CountDelivery increments the delivery count of a message. It returns false if the message is not
+// live.
 func (m *messages) raise(sequence uint64) bool {
 	where, position, ok := m.at(sequence)
 	if !ok {
@@ -414,7 +425,7 @@ func (m *messages) raise(sequence uint64) bool {
 	return true
 }
 
-// mark gives a message another state. The caller has made the chunk writable.
+// setState changes a slot's state and updates the hash sum. The chunk must be writable.
 func (m *messages) mark(c *chunk, position int, state uint32) {
 	s, sequence, times := &c.slots[position], c.first()+uint64(position), c.times(position)
 	m.sum -= contribution(s.hash, sequence, s.state, times)
@@ -428,7 +439,7 @@ func (m *messages) mark(c *chunk, position int, state uint32) {
 	m.sum += contribution(s.hash, sequence, s.state, times)
 }
 
-// remove takes a message away; false when it is not live.
+// Remove removes a message. It returns false if the message is not live.
 func (m *messages) remove(sequence uint64) bool {
 	where, position, ok := m.at(sequence)
 	if !ok {
@@ -440,7 +451,7 @@ func (m *messages) remove(sequence uint64) bool {
 	return true
 }
 
-// drop frees an empty chunk.
+// drop frees the empty chunk at position where.
 func (m *messages) drop(where int) {
 	m.index -= m.chunks[where].weight()
 	if where == 0 {
@@ -451,7 +462,8 @@ func (m *messages) drop(where int) {
 	m.chunks = slices.Delete(m.chunks, where, where+1)
 }
 
-// liveIn counts the live messages in ascending, disjoint runs. Its time follows the chunks touched.
+// CountLive returns the number of live messages in ascending, disjoint runs. Its cost is
+// proportional to the chunks that the runs cover.
 func (m *messages) liveIn(runs []Run) uint64 {
 	var total uint64
 	for _, r := range runs {
@@ -470,7 +482,7 @@ func (m *messages) liveIn(runs []Run) uint64 {
 	return total
 }
 
-// liveBetween counts the live messages of a chunk that are in a run.
+// liveBetween returns the number of the chunk's live messages within r.
 func (c *chunk) liveBetween(r Run) (total uint64) {
 	covered, _ := within([]Run{r}, c.first())
 	for w, live := range c.live {
@@ -479,20 +491,21 @@ func (c *chunk) liveBetween(r Run) (total uint64) {
 	return total
 }
 
-// into fills in what a content knows of a message.
+// copyTo sets the fields of msg that come from the content.
 func (c *content) into(msg *Message) {
 	msg.Exchange, msg.RoutingKey = c.exchange, c.routingKey
 	msg.Properties, msg.Body, msg.ID, msg.Deaths = c.properties, c.body, c.id, c.deaths
 }
 
-// messagesView is the state of a queue's messages at one moment. It may be read by any goroutine without a lock.
+// messagesView is a point-in-time view of a queue's messages. Any goroutine may read it without a
+// lock.
 type messagesView struct {
-	last, version, count, bytes, sum uint64 // dying messages are counted
+	last, version, count, bytes, sum uint64 // count and bytes include dying messages
 	chunks                           []*chunk
 }
 
-// view returns the messages as they are now, at the cost of one reference a chunk, or nothing when they are as at the
-// last view; later changes copy what they touch.
+// view returns a point-in-time view at the cost of one pointer per chunk, or for free if nothing
+// changed since the last view. Later modifications copy the chunks they touch.
 func (m *messages) view() messagesView {
 	if m.viewed != nil {
 		return *m.viewed
@@ -506,7 +519,7 @@ func (m *messages) view() messagesView {
 	return *m.viewed
 }
 
-// all calls yield for each message of a view, dying ones included, in order until it returns false.
+// all calls yield for each live and dying message of the view, in order, until yield returns false.
 func (v *messagesView) all(yield func(c *chunk, position int, s *slot) bool) {
 	var open opened
 	for _, c := range v.chunks {

@@ -6,16 +6,17 @@ import (
 	"sort"
 )
 
-// How exactly it is remembered when messages came that have no time to live, in case their queue gets one: to a step, and
-// when there are too many of them to a part of a message's age, about a twentieth. An eighth of the steps go at once then.
+// A queue without a TTL records approximate arrival times, in case a policy adds a TTL later. Times
+// are accurate to arrivalStep. When there are maxArrivals steps, an eighth of them are merged away,
+// which reduces the accuracy to about a twentieth of a message's age.
 const (
 	arrivalStep = 1000 // ms
-	maxArrivals = 512  // steps of a queue, 16 bytes each
+	maxArrivals = 512  // steps per queue, 16 bytes each
 	finestPart  = 64
 )
 
-// arrival says that the messages up to a sequence, from that of the arrival before on, came at a batch clock value in ms or
-// less than a step earlier: none is taken for older than it is.
+// arrival records that the messages after the previous arrival, up to sequence, arrived at batch
+// clock `clock` or slightly earlier. A message is therefore never considered older than it is.
 type arrival struct {
 	sequence uint64
 	clock    int64
@@ -23,14 +24,14 @@ type arrival struct {
 
 func (a arrival) digest() uint64 { return mix(mix(seedArrival, a.sequence), uint64(a.clock)) }
 
-// arrivals are when the messages of a queue came, but for those that say it themselves (see chunk.came).
+// Arrivals holds the approximate arrival times of the messages that do not store an exact one.
 type arrivals struct {
-	past []arrival // ascending; what is in it is never written again: snapshots share it
-	last arrival   // grows as messages come
-	sum  uint64    // of the digests of past
+	past []arrival // ascending; elements are immutable because snapshots share them
+	last arrival   // the current step, extended as messages arrive
+	sum  uint64    // sum of the digests of past
 }
 
-// arrives notes that the next message comes at a batch clock value in ms and does not say it itself.
+// recordArrival records the approximate arrival time of the next message.
 func (m *messages) arrives(now int64) {
 	a, next := &m.arrivals, arrival{m.nextSequence(), now}
 	n := len(a.past)
@@ -46,14 +47,15 @@ func (m *messages) arrives(now int64) {
 	}
 }
 
-// step begins a new step.
+// step closes the current step and starts a new one.
 func (a *arrivals) step(next arrival) {
 	a.past = append(a.past, a.last)
 	a.sum += a.last.digest()
 	a.last = next
 }
 
-// forget drops steps without live messages, but one, and makes others longer when there are too many.
+// compact drops the steps before sequence first, always keeping one, and merges steps if there are
+// too many.
 func (a *arrivals) forget(first uint64) {
 	for len(a.past) > 1 && a.past[0].sequence < first {
 		a.sum -= a.past[0].digest()
@@ -62,7 +64,7 @@ func (a *arrivals) forget(first uint64) {
 	if len(a.past) < maxArrivals {
 		return
 	}
-	for part := int64(finestPart); len(a.past) > maxArrivals*7/8; part = part * 3 / 4 { // far above 0: see its test
+	for part := int64(finestPart); len(a.past) > maxArrivals*7/8; part = part * 3 / 4 { // stays well above 0; see TestArrivalsAreBounded
 		a.past = a.thinned(part)
 	}
 	a.past, a.sum = slices.Clip(a.past), 0
@@ -71,8 +73,8 @@ func (a *arrivals) forget(first uint64) {
 	}
 }
 
-// thinned returns the past without the steps that can be one with the next: the two take no longer than that part of the
-// time since then.
+// merged returns a copy of past in which adjacent steps are merged if together they span at most
+// 1/divisor of their age.
 func (a *arrivals) thinned(part int64) (kept []arrival) {
 	kept = append(kept, a.past[0])
 	for i := 1; i < len(a.past); i++ {
@@ -87,7 +89,7 @@ func (a *arrivals) thinned(part int64) (kept []arrival) {
 	return kept
 }
 
-// of returns when a message came.
+// timeOf returns the approximate arrival time of a message.
 func (a *arrivals) of(sequence uint64) int64 {
 	if i := sort.Search(len(a.past), func(i int) bool { return a.past[i].sequence >= sequence }); i < len(a.past) {
 		return a.past[i].clock
@@ -95,7 +97,8 @@ func (a *arrivals) of(sequence uint64) int64 {
 	return a.last.clock
 }
 
-// encode returns the arrivals' bytes in a snapshot: how much more than the one before each has, as varints.
+// Encode returns the snapshot encoding of the arrivals: each step's sequence and time as varint
+// deltas.
 func (a *arrivals) encode() (b []byte) {
 	if a.last == (arrival{}) {
 		return nil
@@ -109,7 +112,7 @@ func (a *arrivals) encode() (b []byte) {
 	return b
 }
 
-// decodeArrivals is the inverse of encode; ok is false for what it does not make.
+// decodeArrivals is the inverse of Encode. ok is false if b is malformed.
 func decodeArrivals(b []byte) (a arrivals, ok bool) {
 	for next := (arrival{}); len(b) > 0; {
 		sequence, n := binary.Uvarint(b)

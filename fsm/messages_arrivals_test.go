@@ -8,12 +8,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestArrivalsAreBounded: however long and unevenly messages come, a queue remembers a bounded number of steps, takes no
-// message for older than it is, and none for much younger.
+// For any arrival pattern, a queue keeps a bounded number of steps, never overestimates a message's
+// age, and underestimates it only slightly.
 func TestArrivalsAreBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var m messages
-		var truth []int64 // of each sequence from 1 on
+		var truth []int64 // exact arrival time of each sequence, from 1
 		now, gone := int64(1_700_000_000_000), uint64(0)
 		m.appendIn(0, &content{}, m.cameNow(now), 0)
 		truth = append(truth, now)
@@ -25,7 +25,7 @@ func TestArrivalsAreBounded(t *testing.T) {
 				truth = append(truth, now)
 			}
 			if len(m.arrivals.past) >= maxArrivals {
-				t.Fatalf("%d steps", len(m.arrivals.past))
+				t.Fatalf("got %d steps, want fewer than maxArrivals", len(m.arrivals.past))
 			}
 			if rapid.IntRange(0, 3).Draw(t, "consume") == 0 {
 				gone += rapid.Uint64Range(0, m.last-gone-1).Draw(t, "consumed")
@@ -35,14 +35,14 @@ func TestArrivalsAreBounded(t *testing.T) {
 		for sequence := gone + 1; sequence <= m.last; sequence++ {
 			came := truth[sequence-1]
 			if younger := m.arrivals.of(sequence) - came; younger < 0 || younger > arrivalStep && younger > (now-came)/10 {
-				t.Fatalf("message %d came %d ms ago and is taken for %d ms younger", sequence, now-came, younger)
+				t.Fatalf("message %d arrived %d ms ago, but its age is underestimated by %d ms", sequence, now-came, younger)
 			}
 		}
 		checkArrivals(t, &m.arrivals)
 	})
 }
 
-// checkArrivals compares the sum with what it is of, and looks at what a snapshot makes of them.
+// checkArrivals verifies the hash sum and the encoding round trip.
 func checkArrivals(t interface{ Fatalf(string, ...any) }, a *arrivals) {
 	var sum uint64
 	for _, x := range a.past {
@@ -50,11 +50,11 @@ func checkArrivals(t interface{ Fatalf(string, ...any) }, a *arrivals) {
 	}
 	again, ok := decodeArrivals(a.encode())
 	if !ok || sum != a.sum || sum != again.sum || !bytes.Equal(again.encode(), a.encode()) {
-		t.Fatalf("%+v with the sum %x comes back as %+v, %v", *a, sum, again, ok)
+		t.Fatalf("%+v with sum %x decoded as %+v, ok %v", *a, sum, again, ok)
 	}
 }
 
-// TestArrivalsBehindExactOnes: a queue whose time to live goes has messages that say themselves when they came.
+// After a queue's TTL is removed, it holds messages with both exact and approximate arrival times.
 func TestArrivalsBehindExactOnes(t *testing.T) {
 	m := messages{lifetime: lifetimeOf(1000)}
 	m.appendIn(0, &content{}, m.cameNow(5), 0)
@@ -63,6 +63,6 @@ func TestArrivalsBehindExactOnes(t *testing.T) {
 	checkArrivals(t, &m.arrivals)
 	m.lifetime = lifetimeOf(10)
 	if got := m.expired(15, 9); !slices.Equal(got, []uint64{1}) {
-		t.Fatalf("%v have expired", got)
+		t.Fatalf("expired = %v, want [1]", got)
 	}
 }

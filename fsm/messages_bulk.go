@@ -2,14 +2,15 @@ package fsm
 
 import "math/bits"
 
-// A removal goes chunk by chunk when its runs cover manyMessages sequence numbers and manyOfChunk for each chunk.
+// RemoveRuns switches to a single pass over all chunks when the runs span at least bulkMinSequences
+// sequences and at least bulkMinPerChunk per chunk.
 const (
 	manyMessages = 4 * chunkSlots
 	manyOfChunk  = 16
 )
 
-// removeRuns takes away the live messages in ascending, disjoint runs and returns how many there were. Its time
-// follows the live messages in the runs, not their width, and is less for many: see removeMany.
+// RemoveRuns removes the live messages in ascending, disjoint runs and returns their number. Its
+// cost depends on the number of messages removed, not on the width of the runs.
 func (m *messages) removeRuns(runs []Run) uint64 {
 	many := max(manyMessages, manyOfChunk*uint64(len(m.chunks)))
 	var width, removed uint64
@@ -36,7 +37,7 @@ func (m *messages) removeRuns(runs []Run) uint64 {
 	return removed
 }
 
-// removeFrom takes live messages of a chunk away. A packed one stays packed.
+// removeFrom removes live messages from one chunk. A packed chunk stays packed.
 func (m *messages) removeFrom(where int, which slotSet) {
 	m.version++
 	c := m.chunks[where]
@@ -50,20 +51,21 @@ func (m *messages) removeFrom(where int, which slotSet) {
 	m.dropEmpty(where)
 }
 
-// dropEmpty frees a chunk without messages.
+// dropEmpty frees the chunk at position where if it has no messages.
 func (m *messages) dropEmpty(where int) {
 	c := m.chunks[where]
 	if c.count == 0 && (where < len(m.chunks)-1 || c.length() == chunkSlots) {
-		m.drop(where) // the last one, while it fills, stays for the next append
+		m.drop(where) // a partly filled last chunk is kept for the next append
 	}
 }
 
-// removeExcept takes away all live messages but those in ascending, disjoint runs, and returns how many went.
+// RemoveExcept removes all live messages outside the ascending, disjoint runs and returns their
+// number.
 func (m *messages) removeExcept(held []Run) uint64 { return m.removeMany(held, true) }
 
-// removeMany takes away the live messages in ascending, disjoint runs, or with others those in none of them, and
-// returns how many went. Purging a large queue or acknowledging all of it holds up nobody: a chunk that goes or stays
-// as a whole costs little, since the sums follow the fewer messages, those that go or those that stay.
+// removeMany removes the live messages inside ascending, disjoint runs, or outside them if invert
+// is set, and returns their number. It keeps purges and bulk acknowledgements fast by updating the
+// totals from the smaller of the removed and the remaining messages.
 func (m *messages) removeMany(runs []Run, others bool) uint64 {
 	before, going := m.count, uint64(0)
 	goes := make([]slotSet, len(m.chunks))
@@ -82,7 +84,7 @@ func (m *messages) removeMany(runs []Run, others bool) uint64 {
 	}
 	m.viewed = nil
 	m.version++
-	afresh := going > before/2 // the sums are made of what stays rather than lessened by what goes
+	afresh := going > before/2 // recompute the totals from the survivors instead of subtracting
 	if afresh {
 		m.grow(-m.bytes - m.dying.bytes)
 		m.count, m.bytes, m.memory, m.unwritten, m.sum = 0, 0, 0, 0, 0
@@ -112,7 +114,7 @@ func (m *messages) removeMany(runs []Run, others bool) uint64 {
 		}
 		kept = append(kept, c)
 	}
-	if afresh { // the dying were counted with them
+	if afresh { // tally counted the dying messages as live
 		m.count, m.bytes = m.count-m.dying.count, m.bytes-m.dying.bytes
 	}
 	clear(m.chunks[len(kept):])
@@ -120,7 +122,8 @@ func (m *messages) removeMany(runs []Run, others bool) uint64 {
 	return going
 }
 
-// within returns the positions that runs cover in the chunk with a first sequence, and the runs that reach beyond it.
+// within returns the positions that runs cover in the chunk that starts at sequence first, and the
+// runs that extend beyond that chunk.
 func within(runs []Run, first uint64) (covered slotSet, rest []Run) {
 	for len(runs) > 0 && runs[0].From < first+chunkSlots {
 		if r := runs[0]; r.To >= first {
@@ -144,7 +147,8 @@ func within(runs []Run, first uint64) (covered slotSet, rest []Run) {
 	return covered, runs
 }
 
-// tally adds some messages of a chunk to the sums, or with a sign of -1 takes them off.
+// tally adds the given messages of a chunk to the queue's totals if sign is 1, or subtracts them if
+// sign is ^uint64(0).
 func (m *messages) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 	for i := which.from(0); i >= 0; i = which.from(i + 1) {
 		s := &slots[i]
@@ -166,8 +170,8 @@ func (m *messages) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 	}
 }
 
-// strike takes messages out of a chunk whose slots are given, and returns the chunk. What is packed is packed afresh
-// when most of it is dead.
+// clearSlots removes messages from the chunk at where, whose unpacked slots are given, and returns
+// the modified chunk. It repacks a packed chunk once most of its messages are gone.
 func (m *messages) strike(where int, slots []slot, which slotSet) *chunk {
 	c := m.own(where)
 	if leveled := which.and(c.leveled); leveled != (slotSet{}) {

@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// claims are the live messages that consumers hold, or that are on their way to one, in a queue whose length is limited
-// (rule 3): its other live messages are its ready ones. What is here follows from the slots' states, which snapshots
-// and the hash have; a queue without claims has nothing of it.
+// claims indexes the live messages of a length-limited queue that are reserved for or delivered to
+// a consumer (rule 3). All other live messages are ready. The index is derived from the slot
+// states, which snapshots and the hash cover, and is empty in a queue without claims.
 type claims struct {
-	chunks       map[uint64]*slotSet // by the chunks' indexes
+	chunks       map[uint64]*slotSet // keyed by chunk index
 	count, bytes uint64
-	from         uint64 // no ready message of the plain level is below
+	from         uint64 // lower bound on the ready messages of the default level
 }
 
 func (h *claims) add(c *chunk, position int, body uint32) {
@@ -39,7 +39,7 @@ func (h *claims) remove(c *chunk, position int, body uint32) {
 	h.bytes -= uint64(body)
 }
 
-// claimed reports whether a message is claimed.
+// IsClaimed reports whether a message is claimed.
 func (m *messages) claimed(sequence uint64) bool {
 	if m.claims.count == 0 || sequence == 0 {
 		return false
@@ -48,7 +48,7 @@ func (m *messages) claimed(sequence uint64) bool {
 	return set != nil && set.has(int((sequence-1)%chunkSlots))
 }
 
-// claim claims a message; false when it is not live or claimed already.
+// Claim claims a message. It returns false if the message is not live or is already claimed.
 func (m *messages) claim(sequence uint64) bool {
 	where, position, ok := m.at(sequence)
 	if !ok || m.claimed(sequence) {
@@ -61,7 +61,7 @@ func (m *messages) claim(sequence uint64) bool {
 	return true
 }
 
-// unclaim makes a claimed message a ready one; false when it is not claimed.
+// Unclaim makes a claimed message ready again. It returns false if the message is not claimed.
 func (m *messages) unclaim(sequence uint64) bool {
 	if !m.claimed(sequence) {
 		return false
@@ -75,7 +75,7 @@ func (m *messages) unclaim(sequence uint64) bool {
 	return true
 }
 
-// unclaimAll makes all messages ready ones. Its time follows the claims.
+// UnclaimAll releases all claims, in time proportional to their number.
 func (m *messages) unclaimAll() {
 	for _, r := range m.claimedRuns() {
 		for sequence := r.From; sequence <= r.To; sequence++ {
@@ -84,7 +84,7 @@ func (m *messages) unclaimAll() {
 	}
 }
 
-// claimedRuns returns what is claimed as ascending, disjoint runs.
+// ClaimedRuns returns the claimed messages as ascending, disjoint runs.
 func (m *messages) claimedRuns() (runs []Run) {
 	if m.claims.count == 0 {
 		return nil
@@ -103,7 +103,7 @@ func (m *messages) claimedRuns() (runs []Run) {
 	return runs
 }
 
-// unclaimedIn returns the messages in ascending, disjoint runs that nobody has claimed.
+// WithoutClaimed returns the ascending, disjoint runs with the claimed messages removed.
 func (m *messages) unclaimedIn(runs []Run) []Run {
 	if m.claims.count == 0 {
 		return runs
@@ -123,7 +123,7 @@ func (m *messages) unclaimedIn(runs []Run) []Run {
 	return out
 }
 
-// withClaimed returns runs, which are ascending and disjoint, together with what is claimed.
+// WithClaimed returns the union of the ascending, disjoint runs and the claimed messages.
 func (m *messages) withClaimed(runs []Run) []Run {
 	if m.claims.count == 0 {
 		return runs
@@ -131,20 +131,21 @@ func (m *messages) withClaimed(runs []Run) []Run {
 	return ascending(append(m.claimedRuns(), runs...))
 }
 
-// readyOutside counts the live messages that are neither claimed nor in ascending, disjoint runs.
+// CountReadyOutside returns the number of live messages that are neither claimed nor in the
+// ascending, disjoint runs.
 func (m *messages) readyOutside(runs []Run) uint64 {
 	taken := m.liveIn(runs) + m.claims.count
 	for index, set := range m.claims.chunks {
 		covered, _ := within(runs, index*chunkSlots+1)
 		for w, word := range set {
-			taken -= uint64(bits.OnesCount64(word & covered[w])) // in both
+			taken -= uint64(bits.OnesCount64(word & covered[w])) // claimed and in runs: counted twice
 		}
 	}
 	return m.count - taken
 }
 
-// firstReady returns the first message of a level that nobody has claimed. In the plain level it goes on where it was: dying
-// messages may be in front, as many as there are.
+// firstReady returns the first unclaimed message of a level. For the default level it resumes at
+// the previous result, because any number of dying messages may precede it.
 func (m *messages) firstReady(code uint8) (uint64, bool) {
 	if code != 0 {
 		return m.firstReadyIn(code)
@@ -171,7 +172,8 @@ func (m *messages) firstReady(code uint8) (uint64, bool) {
 	return 0, false
 }
 
-// firstReadyIn is firstReady of a level with a set of its own. Its time follows the chunks, not the claims.
+// firstReadyIn implements firstReady for a non-default level. Its cost is proportional to the
+// chunks, not the claims.
 func (m *messages) firstReadyIn(code uint8) (uint64, bool) {
 	l := m.levelOf(code)
 	if l == nil {

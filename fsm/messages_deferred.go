@@ -1,6 +1,6 @@
 package fsm
 
-// notBefore returns when position i is deliverable, 0 for at once.
+// notBefore returns the earliest redelivery time of position i, or 0 if it has no retry delay.
 func (c *chunk) notBefore(i int) int64 {
 	if i >= len(c.deferred) {
 		return 0
@@ -8,7 +8,8 @@ func (c *chunk) notBefore(i int) int64 {
 	return c.deferred[i]
 }
 
-// times is what a message's times add to its contribution.
+// times combines the expiry, arrival and retry times of position i for the message's hash
+// contribution.
 func (c *chunk) times(i int) int64 {
 	times := c.expiresAt(i)
 	if came := c.cameAt(i); came != 0 {
@@ -20,7 +21,7 @@ func (c *chunk) times(i int) int64 {
 	return times
 }
 
-// postpone lets a live or dying message be deliverable from a batch clock value on, in ms.
+// Postpone makes a live or dying message undeliverable until batch clock at, in ms.
 func (m *messages) postpone(sequence uint64, at int64) {
 	where, position, ok := m.slotOf(sequence)
 	if !ok || !m.chunks[where].keeps(position) {

@@ -6,25 +6,26 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// Bounds of one read from a message file.
+// Limits of a single read from a message file, in bytes.
 const (
-	readTogether = 4 << 20  // bytes
-	readOver     = 64 << 10 // dead bytes between two live records that are read rather than skipped
+	readTogether = 4 << 20  // total size of the read
+	readOver     = 64 << 10 // largest gap between two records that is read instead of skipped
 )
 
-// pending is a message that was listed and whose content has yet to be read from its file.
+// PendingRead identifies a listed message whose content must still be read with Files.Load.
 type pending struct {
-	at   int // in the list of messages
+	at   int // index in the listed messages
 	slot slot
 }
 
-// list appends live messages from a sequence on, until there are count of them or bytes of bodies, at least one; those
-// whose content is in a file only are named in loads. The machine's lock is held.
+// List appends live messages to into, starting at sequence from, and returns the sequence at which
+// to continue. It stops at count messages or the given bytes of bodies, but lists at least one
+// message. Messages whose content is only in a file are also returned in loads.
 func (m *messages) list(from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []pending) {
 	return m.listBy(m.next, from, count, bytes, into)
 }
 
-// listBy is list of what a function finds.
+// listBy is like List, but uses find to select the next sequence.
 func (m *messages) listBy(find func(from uint64) (uint64, bool), from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []pending) {
 	out, next = into, max(from, 1)
 	var open opened
@@ -45,7 +46,8 @@ func (m *messages) listBy(find func(from uint64) (uint64, bool), from uint64, co
 	return out, next, loads
 }
 
-// message returns what is known of a message, which is all of it when its content is in memory.
+// message builds the Message for a slot. The content fields are set only if the content is in
+// memory.
 func (m *messages) message(c *chunk, position int, s *slot) Message {
 	msg := Message{Sequence: c.first() + uint64(position), DeliveryCount: s.deliveries(), Redelivered: s.deliveries() > 0, Claimed: s.state&slotClaimed != 0,
 		Expires: m.expiry(c, position), NotBefore: c.notBefore(position)}
@@ -55,7 +57,8 @@ func (m *messages) message(c *chunk, position int, s *slot) Message {
 	return msg
 }
 
-// fill reads what list left out, records that lie near each other with one read. No lock is held.
+// load reads the pending contents into out, combining nearby records into a single read. It needs
+// no lock.
 func fill(dir *store.Dir, queue uint64, out []Message, loads []pending) error {
 	for len(loads) > 0 {
 		first := &loads[0].slot
@@ -83,7 +86,7 @@ func fill(dir *store.Dir, queue uint64, out []Message, loads []pending) error {
 			}
 			if r.Hash != l.slot.hash {
 				return fmt.Errorf("read messages of queue %d: %w", queue,
-					&store.Damage{File: dir.Path(queue, l.slot.file), Offset: at, Queue: queue, What: "the record is another message's"})
+					&store.Damage{File: dir.Path(queue, l.slot.file), Offset: at, Queue: queue, What: "record belongs to a different message"})
 			}
 			contentOf(&r).into(msg)
 		}

@@ -1,9 +1,9 @@
 package fsm
 
-// Reason is why a message died (AMQP: the reason in its x-death header).
+// Reason is the cause of a message's death, as recorded in its x-death header.
 type Reason uint8
 
-// The reasons, in two bits of a slot's state.
+// The causes of death. They must fit in two bits.
 const (
 	Rejected Reason = iota
 	Expired
@@ -15,11 +15,11 @@ func (r Reason) String() string {
 	return [...]string{"rejected", "expired", "maxlen", "delivery_limit"}[r]
 }
 
-// dying are the messages of a queue that died and whose dead letters are still to be routed. They stay where they are
-// until then: an entry moves each to where it goes.
+// dying counts the messages of a queue that await dead-lettering. They stay in their slots until a
+// log entry moves them to their destinations.
 type dying struct {
 	count, bytes uint64
-	from         uint64 // none is below
+	from         uint64 // lower bound on their sequences
 }
 
 func (d *dying) add(sequence uint64, body uint32) {
@@ -30,7 +30,8 @@ func (d *dying) add(sequence uint64, body uint32) {
 	d.bytes += uint64(body)
 }
 
-// kill makes a live message a dying one; false when it is not live.
+// MarkDying turns a live message into one that awaits dead-lettering, with a two-bit reason. It
+// returns false if the message is not live.
 func (m *messages) kill(sequence uint64, why Reason) bool {
 	where, position, ok := m.at(sequence)
 	if !ok {
@@ -56,7 +57,7 @@ func (m *messages) kill(sequence uint64, why Reason) bool {
 	return true
 }
 
-// death returns why a message is dying; ok is false when it is not.
+// DeathReason returns the reason passed to MarkDying. ok is false if the message is not dying.
 func (m *messages) death(sequence uint64) (why Reason, ok bool) {
 	where, position, ok := m.slotOf(sequence)
 	if !ok || !m.chunks[where].dying.has(position) {
@@ -66,7 +67,7 @@ func (m *messages) death(sequence uint64) (why Reason, ok bool) {
 	return Reason(open.slots(m.chunks[where])[position].state >> slotReason & 3), true
 }
 
-// bury takes a dying message away.
+// RemoveDying removes a message that awaits dead-lettering. It ignores any other sequence.
 func (m *messages) bury(sequence uint64) {
 	where, position, ok := m.slotOf(sequence)
 	if !ok || !m.chunks[where].dying.has(position) {
@@ -93,7 +94,7 @@ func (m *messages) bury(sequence uint64) {
 	m.dropEmpty(where)
 }
 
-// nextDying returns the first dying sequence not below from and not in a set.
+// NextDying returns the first dying sequence that is at least from and not in without.
 func (m *messages) nextDying(from uint64, without DyingSet) (uint64, bool) {
 	if from = max(from, m.dying.from, 1); m.dying.count == 0 || from > m.last {
 		return 0, false
@@ -115,7 +116,8 @@ func (m *messages) nextDying(from uint64, without DyingSet) (uint64, bool) {
 	return 0, false
 }
 
-// listDying is list for the dying messages but for some. It looks no further than to the last of them.
+// ListDying is like List for dying messages, skipping those in without, which must all be dying. It
+// stops scanning after the last dying message.
 func (m *messages) listDying(from uint64, without DyingSet, count, bytes int) (out []Message, loads []pending) {
 	var open opened
 	count = min(count, int(m.dying.count)-without.count)

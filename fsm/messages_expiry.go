@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// due says that no message of a chunk expires before a batch clock value, in ms.
+// chunkExpiry records that no message of a chunk expires before batch clock at, in ms.
 type due struct {
 	at    int64
-	chunk uint64 // its index
+	chunk uint64 // chunk index
 }
 
-// soonest is a min-heap of dues. One that says another time than its chunk does is out of date and passed over. What is
-// in it follows from the messages: it is no part of the replicated state.
+// expiryHeap is a min-heap of chunk expiry times. An element that disagrees with its chunk's
+// soonest field is stale and is skipped. The heap is derived from the messages and is not
+// replicated.
 type soonest []due
 
 func (h soonest) Len() int           { return len(h) }
@@ -25,7 +26,8 @@ func (h *soonest) Pop() any {
 	return last
 }
 
-// expireAt gives a message of a chunk that may be changed the time at which it expires by itself (see Message.Expires).
+// expireAt sets the per-message expiry time (see Message.Expires) of a message in the writable
+// chunk c.
 func (m *messages) expireAt(c *chunk, position int, at int64) {
 	c.expires = m.note(c.expires, position, at)
 	if m.schedule != nil {
@@ -39,10 +41,11 @@ func (m *messages) expireAt(c *chunk, position int, at int64) {
 	}
 }
 
-// spareDues is how many dues there may be beyond two for each chunk.
+// expiryHeapSlack is the number of heap elements allowed in addition to two per chunk.
 const spareDues = 64
 
-// boundDues drops those that are out of date when they are most: what lives for a day and is consumed at once leaves none behind.
+// pruneExpiryHeap rebuilds the heap when most of it is stale, so that quickly consumed messages
+// with a long TTL do not accumulate in it.
 func (m *messages) boundDues() {
 	if len(m.expiring) <= 2*len(m.chunks)+spareDues {
 		return
@@ -56,9 +59,10 @@ func (m *messages) boundDues() {
 	heap.Init(&m.expiring)
 }
 
-// expired returns live messages, ascending, that expire at a time or before: up to limit, and which they are then is open.
+// ListExpired returns, in ascending order, the sequences of up to limit live messages that have
+// expired at batch clock now. If there are more, the selection is unspecified.
 func (m *messages) expired(now int64, limit int) (sequences []uint64) {
-	defer func() { // a due may be there twice
+	defer func() { // the heap may list a chunk twice
 		slices.Sort(sequences)
 		sequences = slices.Compact(sequences)
 	}()
@@ -87,11 +91,13 @@ func (m *messages) expired(now int64, limit int) (sequences []uint64) {
 	return sequences
 }
 
-// maxStillDue is how many chunks refresh looks at in which something is still due.
+// maxStillDue limits how many chunks with remaining expired messages refreshExpiry examines per
+// call.
 const maxStillDue = 256
 
-// refresh brings the dues up to a time up to date with what is live, but for those behind many that are still due: they are
-// for a later call, so that ending a million messages in steps does not look at all of them in each.
+// refreshExpiry recomputes the heap elements that are due at now. It stops after maxStillDue chunks
+// that still have expired messages, so that expiring a million messages in steps does not rescan
+// all of them at each step.
 func (m *messages) refresh(now int64) {
 	var still []due
 	for len(m.expiring) > 0 && m.expiring[0].at <= now && len(still) < maxStillDue {

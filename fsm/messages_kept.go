@@ -1,18 +1,19 @@
 package fsm
 
-// Kept is a message that a queue has: a live one, which consumers get, or a dying one, which waits for its dead letter.
+// Kept is a message stored in a queue: either live, or dying and awaiting dead-lettering.
 type Kept struct {
-	Message       // Properties are as published, BCC included
-	Dying    bool // why: Reason
+	Message       // Properties are as published, including BCC
+	Dying    bool // awaits dead-lettering; Reason is the cause
 	Reason   Reason
-	Claimed  bool  // a consumer of a queue with length limits holds it
-	Deferred bool  // not deliverable yet
-	Priority uint8 // its level in the queue
+	Claimed  bool  // claimed for delivery; see Claim
+	Deferred bool  // has a retry delay; see Message.NotBefore
+	Priority uint8 // effective priority level in the queue
 }
 
-// ReadKept returns live and dying messages of a queue with sequences from from to to, in order, until count messages or
-// bytes of bodies are reached, at least one if there is one, and the sequence to go on from: 0 when there is nothing
-// more. It changes nothing. A queue that is gone yields nothing. Errors are those of Read.
+// ReadKept returns the live and dying messages of a queue with sequences between from and to
+// inclusive, in order. It stops at count messages or the given bytes of bodies, but returns at
+// least one message if there is one. next is the sequence at which to continue, or 0 at the end. A
+// missing queue yields no messages. Errors are the same as for Read.
 func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kept, next uint64, err error) {
 	var messages []Message
 	var states []uint32
@@ -39,8 +40,8 @@ func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kep
 	return out, next, nil
 }
 
-// SkipKept returns the sequence behind the next n live and dying messages of a queue from a sequence on, and how many
-// there were. It takes no look at the messages.
+// SkipKept skips up to n live and dying messages of a queue, starting at sequence from, without
+// reading them. It returns the sequence at which to continue and the number skipped.
 func (m *Machine) SkipKept(number, from, n uint64) (next, skipped uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -50,7 +51,8 @@ func (m *Machine) SkipKept(number, from, n uint64) (next, skipped uint64) {
 	return from, 0
 }
 
-// keptBehind calls yield for the live and dying messages from a sequence on, until it returns false.
+// eachStored calls yield for each live and dying message, starting at sequence from, until yield
+// returns false.
 func (m *messages) keptBehind(from uint64, yield func(c *chunk, position int) bool) {
 	if from = max(from, 1); from > m.last {
 		return
@@ -72,7 +74,8 @@ func (m *messages) keptBehind(from uint64, yield func(c *chunk, position int) bo
 	}
 }
 
-// listKept is list for the live and dying messages up to a sequence, with their states. The machine's lock is held.
+// ListStored is like List for both live and dying messages up to sequence to, and also returns
+// their statuses. next is 0 if no message remains.
 func (m *messages) listKept(from, to uint64, count, bytes int) (out []Message, states []uint32, next uint64, loads []pending) {
 	var open opened
 	m.keptBehind(from, func(c *chunk, i int) bool {
@@ -94,7 +97,8 @@ func (m *messages) listKept(from, to uint64, count, bytes int) (out []Message, s
 	return out, states, next, loads
 }
 
-// skipKept is SkipKept. Its time follows the chunks.
+// SkipStored skips up to n live and dying messages, starting at sequence from, and returns the
+// sequence at which to continue and the number skipped. Its cost is proportional to n/256.
 func (m *messages) skipKept(from, n uint64) (next, skipped uint64) {
 	next = max(from, 1)
 	where, exact := m.find((next - 1) / chunkSlots)

@@ -1,7 +1,7 @@
 package fsm
 
-// lifetime is for how long a queue's rules let its messages live, whenever they came. It may change at any time: nothing but
-// when a message came, and when it expires by itself, is kept of each. Its zero value lets them live for ever.
+// queueTTL is a queue's message TTL. It may change at any time and applies to existing messages, so
+// each message stores only its arrival time and its own expiry. The zero value means no TTL.
 type lifetime struct {
 	limited bool
 	ms      int64
@@ -9,8 +9,9 @@ type lifetime struct {
 
 func lifetimeOf(ttl int64) lifetime { return lifetime{limited: ttl >= 0, ms: max(ttl, 0)} }
 
-// cameNow notes that the next message comes at a batch clock value in ms, and returns what it says of that itself (see
-// chunk.came): a queue whose messages live for ever remembers it in another way, which costs nothing for each message.
+// noteArrival records that the next message arrives at batch clock now, and returns the value to
+// store in chunk.arrived. A queue without a TTL uses Arrivals instead, which has no per-message
+// cost, and gets 0.
 func (m *messages) cameNow(now int64) (came int64) {
 	switch {
 	case !m.lifetime.limited:
@@ -22,7 +23,7 @@ func (m *messages) cameNow(now int64) (came int64) {
 	return now
 }
 
-// sooner returns the earlier one of two times at which a message expires (see Message.Expires).
+// sooner returns the earlier of two Message.Expires values.
 func sooner(a, b int64) int64 {
 	if a == 0 || b != 0 && max(b, -b) < max(a, -a) {
 		return b
@@ -30,7 +31,7 @@ func sooner(a, b int64) int64 {
 	return a
 }
 
-// byRule returns when position i of a chunk expires by the queue's rules, which limit its life.
+// expiryByQueueTTL returns when position i of c expires under the queue's TTL, which must be set.
 func (m *messages) byRule(c *chunk, i int) int64 {
 	came := c.cameAt(i)
 	switch {
@@ -42,8 +43,8 @@ func (m *messages) byRule(c *chunk, i int) int64 {
 	return max(came, -came) + m.lifetime.ms
 }
 
-// expiry returns when position i of a chunk expires (see Message.Expires): by its own time to live or by the queue's. A dying
-// message does not expire any more.
+// expiry returns the Message.Expires value of position i of c, considering both its own TTL and the
+// queue's. Dying messages do not expire.
 func (m *messages) expiry(c *chunk, i int) int64 {
 	switch own := c.expiresAt(i); {
 	case c.dying.has(i):
@@ -55,17 +56,18 @@ func (m *messages) expiry(c *chunk, i int) int64 {
 	}
 }
 
-// isOver reports whether position i of a chunk has expired at a batch clock value in ms.
+// isExpired reports whether position i of c has expired at batch clock now.
 func (m *messages) isOver(c *chunk, i int, now int64) bool {
 	at := m.expiry(c, i)
 	return at != 0 && max(at, -at) <= now
 }
 
-// mayExpire reports whether there is anything for firstDue to find.
+// MayExpire reports whether the queue may contain messages that expire.
 func (m *messages) mayExpire() bool { return len(m.expiring) > 0 || m.lifetime.limited && m.count > 0 }
 
-// firstDue returns a time before which no live message expires, 0 when none does at all. By the queue's rules they do so in
-// the order in which they came; where arrivals are not exact one may be due a step before it is found.
+// NextExpiry returns a time before which no live message expires, or 0 if none expires. Under the
+// queue's TTL, messages expire in arrival order. A message with an approximate arrival time may be
+// found up to one step late.
 func (m *messages) firstDue() (at int64) {
 	if len(m.expiring) > 0 {
 		at = m.expiring[0].at
@@ -79,7 +81,8 @@ func (m *messages) firstDue() (at int64) {
 	return max(at, -at)
 }
 
-// expiredByRule returns the first live messages that have expired by the queue's rules at a time, up to limit of them.
+// expiredByQueueTTL returns up to limit of the first live messages that have expired at now under
+// the queue's TTL.
 func (m *messages) expiredByRule(now int64, limit int) (sequences []uint64) {
 	for _, c := range m.chunks {
 		for i := c.live.from(0); i >= 0; i = c.after(i) {

@@ -5,9 +5,10 @@ import (
 	"encoding/binary"
 )
 
-// Packed slots are those of the messages, live and dying, in order, each a hash of 8 bytes, which nothing foretells, and a byte that says what
-// else is not as foretold by the slot before it: the record follows that one's in the same file and has its lengths and
-// its state. Nearly always that byte is 0. What differs follows as varints in the order of these bits.
+// A packed chunk encodes its live and dying slots in order. Each slot is an 8-byte hash followed by
+// a byte of the flags below. A flag is set if the field differs from its prediction: that the
+// record directly follows the previous one in the same file, with the same sizes and state. The
+// byte is almost always 0. The differing fields follow as varints, in flag order.
 const (
 	packedFile = 1 << iota
 	packedOffset
@@ -16,14 +17,15 @@ const (
 	packedState
 )
 
-// packable reports whether the contents of all messages of a chunk are in files only.
+// packable reports whether the chunk is unpacked, not empty, and has all its contents only in
+// files.
 func (c *chunk) packable() bool {
 	return c.packed == nil && c.held == 0 && c.unwritten == 0 && c.count > 0
 }
 
-// pack packs the slots of a chunk if it can be done. Reading and removing leave them packed; what else changes one of them
-// unpacks them, until the next snapshot. So a backlog costs about ten bytes a message and gives the collector no pointers
-// to follow.
+// pack packs the chunk at where if possible. Reads and removals leave a chunk packed; any other
+// change unpacks it until the next snapshot. A packed backlog takes about ten bytes per message and
+// has no pointers for the garbage collector to scan.
 func (m *messages) pack(where int) {
 	if c := m.chunks[where]; c.packable() {
 		packed := *c
@@ -33,7 +35,7 @@ func (m *messages) pack(where int) {
 	}
 }
 
-// unpack is the inverse of pack.
+// unpack replaces the packed chunk at where with an unpacked copy.
 func (m *messages) unpack(where int) {
 	c := *m.chunks[where]
 	c.slots = make([]slot, c.width)
@@ -42,14 +44,14 @@ func (m *messages) unpack(where int) {
 	m.replace(where, &c)
 }
 
-// packAt packs the chunk of a sequence.
+// packAt packs the chunk that contains sequence, if possible.
 func (m *messages) packAt(sequence uint64) {
 	if where, ok := m.find((sequence - 1) / chunkSlots); ok {
 		m.pack(where)
 	}
 }
 
-// pack keeps the slots of live and dying messages.
+// pack encodes the slots of the chunk's live and dying messages into c.packed.
 func (c *chunk) pack(slots []slot) {
 	kept := c.kept()
 	b, before := make([]byte, 0, 9*c.count+32), &slot{}
@@ -77,7 +79,7 @@ func (c *chunk) pack(slots []slot) {
 	c.packed, c.page, c.rows = b, nil, kept
 }
 
-// unpack fills in the slots of live and dying messages. The others are zero and stay so.
+// unpack decodes the slots of live and dying messages into slots, leaving the others untouched.
 func (c *chunk) unpack(slots []slot) { c.guarded(func() { c.read(slots) }) }
 
 func (c *chunk) read(slots []slot) {
@@ -116,7 +118,7 @@ func (c *chunk) read(slots []slot) {
 	}
 }
 
-// length is how many slots the chunk has.
+// length returns the number of slots in the chunk, whether or not it is packed.
 func (c *chunk) length() int {
 	if c.packed != nil {
 		return c.width
@@ -124,13 +126,14 @@ func (c *chunk) length() int {
 	return len(c.slots)
 }
 
-// opened is room for the slots of one packed chunk at a time.
+// SlotCache holds the most recently unpacked part of a queue's index, to speed up access to
+// neighbouring messages. The zero value is ready to use.
 type opened struct {
-	chunk *chunk // whose slots are in room
+	chunk *chunk // the chunk whose slots are in buf
 	room  [chunkSlots]slot
 }
 
-// slots returns a chunk's slots, for reading, until the next call.
+// slots returns the slots of c for reading. The result is valid until the next call.
 func (o *opened) slots(c *chunk) []slot {
 	if c.packed == nil {
 		return c.slots

@@ -8,18 +8,18 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// pageBytes is how large a page of packed chunks is: some hundred of them, 100,000 messages.
+// defaultPageBytes is the size of a page of packed chunks, enough for about 100,000 messages.
 const pageBytes = 1 << 20
 
-// DefaultIndexMemoryMessages is Options.IndexMemoryMessages when it is zero.
+// DefaultIndexMemoryMessages is the default of Options.IndexMemoryMessages.
 const DefaultIndexMemoryMessages = 1_000_000
 
-// pager moves packed chunks from the heap to pages, where a queue has more than so many messages. Only full pages are
-// written; what is left over waits on the heap.
+// pager moves the packed chunks of long queues from the heap to pages on disk. It writes only full
+// pages; the remainder stays on the heap.
 type pager struct {
 	pages *store.Pages
-	after uint64 // messages of a queue, from its head on, whose chunks stay on the heap
-	bytes int    // of a page
+	after uint64 // number of messages at the head of a queue that stay on the heap
+	bytes int    // page size
 	short func() bool
 }
 
@@ -41,20 +41,21 @@ func newPager(o Options) *pager {
 	return p
 }
 
-// moved is where the bytes of a packed chunk are now.
+// relocation is the new location of a chunk's packed bytes.
 type moved struct {
 	chunk  *chunk
 	packed []byte
-	page   *store.Page // nil: on the heap
+	page   *store.Page // nil if the bytes move back to the heap
 	sum    uint32
 }
 
-// out moves chunks of a queue, of which none changes meanwhile, and has install put them in place, a page at a time. Before
-// is how many messages come before the first chunk. Chunks of sparse pages, which may be nil, are moved together, so that
-// the pages are free. Where pages cannot be written everything stays as it is.
+// relocate writes a queue's packed chunks to pages and calls install for each page. The chunks must
+// not change meanwhile. before is the number of messages that precede the first chunk. Chunks in
+// sparse pages are rewritten so that those pages can be freed; sparse may be nil. If a page cannot
+// be written, the remaining chunks stay where they are.
 func (p *pager) out(chunks []*chunk, before uint64, sparse map[*store.Page]bool, install func([]moved)) {
 	if p.short() {
-		return // the disk has other needs
+		return // do not use more space on a nearly full disk
 	}
 	var batch []*chunk
 	size := 0
@@ -73,7 +74,7 @@ func (p *pager) out(chunks []*chunk, before uint64, sparse map[*store.Page]bool,
 		}
 		batch, size = batch[:0], 0
 	}
-	var back []moved // too little for a page
+	var back []moved // the remainder does not fill a page and returns to the heap
 	for _, c := range batch {
 		if c.page != nil {
 			c.guarded(func() { back = append(back, moved{chunk: c, packed: bytes.Clone(c.packed)}) })
@@ -82,7 +83,7 @@ func (p *pager) out(chunks []*chunk, before uint64, sparse map[*store.Page]bool,
 	install(back)
 }
 
-// page writes a page; false when that cannot be done.
+// writePage writes a batch of chunks as one page. It returns false if the write fails.
 func (p *pager) page(batch []*chunk, size int, install func([]moved)) bool {
 	b := make([]byte, 0, size)
 	for _, c := range batch {
@@ -102,8 +103,8 @@ func (p *pager) page(batch []*chunk, size int, install func([]moved)) bool {
 	return true
 }
 
-// move puts chunks in place that were moved, unless they are others by now. What a chunk says stays the same, so its epoch
-// and its serial do, too.
+// applyRelocations points chunks at their relocated bytes, skipping those that have changed since.
+// The logical contents stay the same, so the epoch and serial are preserved.
 func (m *messages) move(all []moved) {
 	for _, to := range all {
 		where, ok := m.find(to.chunk.index)
@@ -121,7 +122,8 @@ func (m *messages) move(all []moved) {
 	}
 }
 
-// guarded calls read, which looks at the packed bytes. Bytes of a page that are damaged end the process.
+// guarded calls read, which accesses c.packed. If the bytes are in a corrupt page, the process
+// ends.
 func (c *chunk) guarded(read func()) {
 	if c.page == nil {
 		read()
@@ -130,7 +132,7 @@ func (c *chunk) guarded(read func()) {
 	}
 }
 
-// pageOut moves what the queues of a snapshot have packed by now.
+// pageOut pages out the packed chunks of the long queues in a snapshot.
 func (p *pager) pageOut(views []queueView, hold func(uint64, func(*messages))) {
 	if p == nil {
 		return
@@ -143,13 +145,14 @@ func (p *pager) pageOut(views []queueView, hold func(uint64, func(*messages))) {
 	}
 }
 
-// pageOften is how many chunks a collection changes before they are moved to pages: some pages' worth.
+// pageOutInterval is the number of chunks that compaction updates between two page-outs. It
+// corresponds to several pages.
 const pageOften = 8192
 
-// concerns reports whether so many messages of a queue are to be in pages in part.
+// exceedsHeap reports whether a queue with that many messages has part of its index paged out.
 func (p *pager) concerns(messages int) bool { return p != nil && uint64(messages) > p.after }
 
-// pageOutQueue moves what a queue has packed by now.
+// pageOutQueue pages out the packed chunks of one queue and rewrites its sparse pages.
 func (p *pager) pageOutQueue(number uint64, hold func(uint64, func(*messages))) {
 	var v messagesView
 	hold(number, func(q *messages) { v = q.view() })
@@ -170,23 +173,25 @@ func (p *pager) pageOutQueue(number uint64, hold func(uint64, func(*messages))) 
 	})
 }
 
-// pagesTogether is how many pages' worth of a queue's index are on the heap before a restore writes them.
+// restorePageBatch is the number of pages' worth of index that a restore accumulates before writing
+// it out.
 const pagesTogether = 16
 
-// paging moves the index of a queue that is being restored to pages as it grows, so that it is never on the heap as a whole.
+// restorePager pages out a queue's index during a restore, so that the whole index is never on the
+// heap.
 type paging struct {
 	pager *pager // may be nil
-	at    uint64 // the index's bytes on the heap when it was done last
+	at    uint64 // heap size of the index after the last page-out
 }
 
-// grown does it when there is enough.
+// maybePageOut pages out the index if it has grown by restorePageBatch pages.
 func (p *paging) grown(m *messages) {
 	if p.pager != nil && m.count > p.pager.after && m.index >= p.at+uint64(pagesTogether*p.pager.bytes) {
 		p.whole(m)
 	}
 }
 
-// whole does it for what there is.
+// pageOut pages out all packed chunks beyond the head of the queue.
 func (p *paging) whole(m *messages) {
 	if p.pager != nil && m.count > p.pager.after {
 		p.pager.out(m.chunks, 0, nil, m.move)

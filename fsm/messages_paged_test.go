@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// pagedMachine is a machine with a queue of which the index of all but the first 1000 messages is to be in pages.
+// pagedMachine is a machine with one queue whose index is paged out beyond the first 1000 messages.
 type pagedMachine struct {
 	*Machine
 	t         *testing.T
@@ -21,7 +21,7 @@ type pagedMachine struct {
 	options   Options
 	index     uint64
 	queue     uint64
-	body      int // bytes
+	body      int // body size in bytes
 }
 
 func newPaged(t *testing.T, files vfs.FS) *pagedMachine {
@@ -70,7 +70,7 @@ func (p *pagedMachine) snapshot() {
 	}
 }
 
-// restarted is a machine made of the last snapshot.
+// restarted returns a machine restored from the latest snapshot.
 func (p *pagedMachine) restarted() *pagedMachine {
 	p.t.Helper()
 	list, err := p.snapshots.List()
@@ -90,7 +90,8 @@ func (p *pagedMachine) restarted() *pagedMachine {
 	return &again
 }
 
-// chunks counts the queue's chunks on the heap and in pages, and the pages.
+// chunks returns the number of the queue's chunks on the heap and in pages, and the number of
+// pages.
 func (p *pagedMachine) chunks() (heap, paged, pages int) {
 	seen := map[any]bool{}
 	for _, c := range p.state.queues[p.queue].messages.chunks {
@@ -104,8 +105,8 @@ func (p *pagedMachine) chunks() (heap, paged, pages int) {
 	return heap, paged, len(seen)
 }
 
-// TestTheIndexOfALongQueueIsPaged: beyond a number of messages the index is on the disk, also right after a restart, and
-// what was consumed takes no space there.
+// The index of a long queue is paged to disk, also right after a restart, and consumed messages
+// release their pages.
 func TestTheIndexOfALongQueueIsPaged(t *testing.T) {
 	p := newPaged(t, vfs.NewMem())
 	defer p.Close()
@@ -113,12 +114,12 @@ func TestTheIndexOfALongQueueIsPaged(t *testing.T) {
 	p.publish(messages)
 	p.snapshot()
 	p.apply(Mark{Queue: p.queue, Upto: 1})
-	p.snapshot() // what the first one packed
+	p.snapshot() // pages out the chunks that the first snapshot packed
 	check := func(p *pagedMachine, atMost int) {
 		t.Helper()
 		heap, paged, _ := p.chunks()
 		if heap > atMost || paged == 0 {
-			t.Errorf("%d chunks are on the heap, at most %d may be; %d are in pages", heap, atMost, paged)
+			t.Errorf("got %d chunks on the heap, want at most %d; got %d in pages, want some", heap, atMost, paged)
 		}
 		if all := p.Totals(); all.IndexBytes > uint64(heap)*chunkSlots*20+uint64(paged)*chunkBytes || all.IndexPagedBytes < uint64(paged)*chunkSlots*9 {
 			t.Errorf("the index takes %d bytes on the heap, %d in pages", all.IndexBytes, all.IndexPagedBytes)
@@ -134,10 +135,10 @@ func TestTheIndexOfALongQueueIsPaged(t *testing.T) {
 	defer again.Close()
 	check(again, head+page)
 	if _, a := p.Hash(); a != func() uint64 { _, h := again.Hash(); return h }() {
-		t.Error("the restarted machine has another hash")
+		t.Error("the hash changed across the restart")
 	}
 
-	// Every page keeps a chunk or two.
+	// Leave one or two chunks in every page.
 	var runs []Run
 	for from := uint64(1); from < messages; from += 7 * chunkSlots {
 		runs = append(runs, Run{from, from + 6*chunkSlots - 1})
@@ -146,12 +147,12 @@ func TestTheIndexOfALongQueueIsPaged(t *testing.T) {
 	_, _, before := again.chunks()
 	again.snapshot()
 	if _, paged, pages := again.chunks(); paged == 0 || pages > before/3 {
-		t.Errorf("%d chunks are in %d pages, there were %d", paged, pages, before)
+		t.Errorf("%d chunks occupy %d pages, want at most a third of the previous %d", paged, pages, before)
 	}
 	again.apply(Settle{Queue: p.queue, Runs: []Run{{1, messages - 300}}})
 	again.snapshot()
 	if _, paged, _ := again.chunks(); paged > 1 {
-		t.Errorf("%d chunks of %d messages are in pages", paged, 300)
+		t.Errorf("got %d paged chunks for %d messages, want at most 1", paged, 300)
 	}
 	again.apply(Purge{Queue: p.queue})
 	again.snapshot()
@@ -160,12 +161,12 @@ func TestTheIndexOfALongQueueIsPaged(t *testing.T) {
 		if paged := again.Totals().IndexPagedBytes; paged == 0 {
 			break
 		} else if time.Now().After(end) {
-			t.Fatalf("%d bytes of pages are still there", paged)
+			t.Fatalf("%d bytes of pages were not freed", paged)
 		}
 	}
 }
 
-// TestNoPageIsNoError: where pages cannot be written the index stays on the heap.
+// If pages cannot be written, the index stays on the heap.
 func TestNoPageIsNoError(t *testing.T) {
 	files := vfs.Faulty(vfs.NewMem(), vfs.Rule{Op: vfs.OpWrite, Path: "index.page", Err: syscall.ENOSPC, Count: -1})
 	p := newPaged(t, files)
@@ -176,17 +177,17 @@ func TestNoPageIsNoError(t *testing.T) {
 	p.apply(Settle{Queue: p.queue, Runs: []Run{{5000, 6000}}})
 	p.snapshot()
 	if heap, paged, _ := p.chunks(); paged > 0 || heap == 0 {
-		t.Errorf("%d chunks on the heap, %d in pages", heap, paged)
+		t.Errorf("got %d chunks on the heap and %d in pages, want all on the heap", heap, paged)
 	}
-	files.Clear() // there is room again
+	files.Clear() // the disk has space again
 	p.apply(Mark{Queue: p.queue, Upto: 1})
 	p.snapshot()
 	if _, paged, _ := p.chunks(); paged == 0 {
-		t.Error("nothing is in pages though there is room")
+		t.Error("no chunks were paged out after space became available")
 	}
 }
 
-// TestBodiesFarFromTheHeadLeaveMemory: what is written far behind the head of a queue is not kept as well, however much may be.
+// Bodies far from the head of a queue are evicted once written, regardless of the budget.
 func TestBodiesFarFromTheHeadLeaveMemory(t *testing.T) {
 	p := newPaged(t, vfs.NewMem())
 	defer p.Close()
@@ -195,6 +196,6 @@ func TestBodiesFarFromTheHeadLeaveMemory(t *testing.T) {
 	p.publish(3 * nearHead / each)
 	p.snapshot()
 	if memory, unwritten := p.Bodies(); memory < nearHead/2 || memory > nearHead+nearHead/8 || unwritten != 0 {
-		t.Errorf("%d bytes are in memory, %d in no file; it should be %d", memory, unwritten, nearHead)
+		t.Errorf("got %d bytes in memory and %d unwritten, want about %d and 0", memory, unwritten, nearHead)
 	}
 }

@@ -6,13 +6,14 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// readAttempts is how often a read looks again for a message whose file was collected in between.
+// readAttempts limits how often a read is retried after compaction removed the message's file.
 const readAttempts = 5
 
-// Read appends to into the live messages of a queue with sequences from 'from' on, in order, until count messages
-// or bytes of bodies are reached (at least one message is returned if there is one), and returns the sequence to
-// go on from. A queue that is gone yields nothing. A body that is damaged on disk is an error naming file and offset.
-// Properties are as published without the BCC header: this is the one place where it is taken out (see StripBCC).
+// Read appends live messages of a queue to into, in order, starting at sequence from, and returns
+// the sequence at which to continue. It stops at count messages or the given bytes of bodies, but
+// returns at least one message if there is one. A missing queue yields no messages. A corrupt
+// record yields an error that names the file and offset. The BCC header is removed from the
+// properties.
 func (m *Machine) Read(number, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
 	return m.read(number, from, count, bytes, into, func(q *queue, from uint64) (uint64, bool) { return q.messages.next(from) })
 }
@@ -35,8 +36,9 @@ func (m *Machine) read(number, from uint64, count, bytes int, into []Message, fi
 	return out, next, nil
 }
 
-// reading lists messages of a queue under the lock and reads from files what list returns as left out. It looks again
-// when a file was collected in between. A queue that is gone is not listed.
+// listAndLoad calls list with the read lock held, then loads the pending contents from files
+// without the lock. It retries if compaction removed a file in between. It does not call list if
+// the queue does not exist.
 func (m *Machine) reading(number uint64, out *[]Message, list func(*queue) []pending) (err error) {
 	for range readAttempts {
 		m.mu.RLock()
@@ -64,7 +66,7 @@ func (m *Machine) reading(number uint64, out *[]Message, list func(*queue) []pen
 	return err
 }
 
-// Get reads one live message; ok is false when it is not live or the queue is gone.
+// Get reads one live message. ok is false if the message is not live or the queue does not exist.
 func (m *Machine) Get(queue, sequence uint64) (msg Message, ok bool, err error) {
 	out, _, err := m.Read(queue, sequence, 1, 1, nil)
 	if err != nil || len(out) == 0 || out[0].Sequence != sequence {
@@ -73,12 +75,14 @@ func (m *Machine) Get(queue, sequence uint64) (msg Message, ok bool, err error) 
 	return out[0], true, nil
 }
 
-// NextSize returns how many bytes the body of the first live message of a level has from a sequence on; 0 when there is none.
+// NextSize returns the body size of the first message that ReadLevel would return, or 0 if there is
+// none.
 func (m *Machine) NextSize(number uint64, code uint8, from uint64) int {
 	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.nextIn(code, from) })
 }
 
-// NextKeptSize is NextSize of what ReadKept returns.
+// NextKeptSize returns the body size of the first message that ReadKept would return, or 0 if there
+// is none.
 func (m *Machine) NextKeptSize(number, from uint64) int {
 	return m.sizeOf(number, func(q *queue) (sequence uint64, ok bool) {
 		q.messages.keptBehind(from, func(c *chunk, position int) bool {
@@ -89,12 +93,13 @@ func (m *Machine) NextKeptSize(number, from uint64) int {
 	})
 }
 
-// NextDyingSize is NextSize of what ReadDying returns.
+// NextDyingSize returns the body size of the first message that ReadDying would return, or 0 if
+// there is none.
 func (m *Machine) NextDyingSize(number, from uint64, without DyingSet) int {
 	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.nextDying(from, without) })
 }
 
-// sizeOf returns how many bytes the body of the message has that find finds in a queue; 0 when there is none.
+// sizeOf returns the body size of the message that find selects in a queue, or 0 if there is none.
 func (m *Machine) sizeOf(number uint64, find func(*queue) (uint64, bool)) int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -114,7 +119,8 @@ func (m *Machine) sizeOf(number uint64, find func(*queue) (uint64, bool)) int {
 	return int(c.slots[position].body)
 }
 
-// packedSize is apart because of the room that it needs.
+// packedSize returns the body size at a position of a packed chunk. It is a separate function to
+// keep the large SlotCache out of its caller's stack frame.
 func (c *chunk) packedSize(position int) int {
 	var open opened
 	return int(open.slots(c)[position].body)

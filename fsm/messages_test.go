@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// modelMessages is a queue in plain slices and maps.
+// modelMessages is a reference implementation of Queue using plain slices and maps.
 type modelMessages struct {
 	last   uint64
 	live   []uint64
@@ -25,11 +25,11 @@ type modelMessages struct {
 	expiry map[uint64]int64
 	hashes map[uint64]uint64
 	bytes  map[uint64]int
-	places map[uint64]place // of those that are in a file
-	codes  map[uint64]uint8 // of those that are of no plain level
+	places map[uint64]place // only written messages
+	codes  map[uint64]uint8 // only messages outside the default level
 	clock  int64
-	came   map[uint64]int64 // what they say themselves
-	truth  map[uint64]int64 // when they came
+	came   map[uint64]int64 // arrival time stored with the message, or 0
+	truth  map[uint64]int64 // exact arrival time
 }
 
 func (m *modelMessages) remove(s uint64) bool {
@@ -58,7 +58,7 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 		sum += contribution(m.hashes[s], s, m.state(s), times)
 	}
 	if q.count != uint64(len(m.live)+len(m.dying)) || q.bytes != bytes || q.sum != sum || q.last != m.last {
-		t.Fatalf("queue says %d messages, %d bytes, sum %x, last %d; model %d, %d, %x, %d",
+		t.Fatalf("got %d messages, %d bytes, sum %x, last %d; want %d, %d, %x, %d",
 			q.count, q.bytes, q.sum, q.last, len(m.live)+len(m.dying), bytes, sum, m.last)
 	}
 	var live, dead []uint64
@@ -70,7 +70,7 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 			s := &slots[i]
 			if !c.keeps(i) {
 				if *s != (slot{}) {
-					t.Fatalf("slot %d is dead and not zero", c.first()+uint64(i))
+					t.Fatalf("the slot of removed message %d is not zero", c.first()+uint64(i))
 				}
 				continue
 			}
@@ -86,7 +86,7 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 			}
 		}
 		if c.count != count || c.unwritten != unwritten || c.counted != counted || c.held != held {
-			t.Fatalf("chunk %d counts %d live, %d unwritten, %d counted, %d held; it has %d, %d, %d, %d", c.index, c.count, c.unwritten, c.counted, c.held,
+			t.Fatalf("chunk %d counts %d messages, %d unwritten, %d changed, %d cached; want %d, %d, %d, %d", c.index, c.count, c.unwritten, c.counted, c.held,
 				count, unwritten, counted, held)
 		}
 		for i := c.dying.from(0); i >= 0; i = c.dying.from(i + 1) {
@@ -100,7 +100,7 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 			}
 			p, written := m.places[at]
 			if want := (place{at, int64(s.offset), s.length, s.file}); written && want != p || !written && s.content == nil {
-				t.Fatalf("message %d is at %+v, the model says %+v (%v)", at, want, p, written)
+				t.Fatalf("message %d is at %+v, want %+v (written: %v)", at, want, p, written)
 			}
 			live = append(live, at)
 			if i+1 == chunkSlots {
@@ -110,14 +110,14 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 		}
 	}
 	if !slices.Equal(dead, m.dying) {
-		t.Fatalf("dying are %v, model %v", dead, m.dying)
+		t.Fatalf("dying = %v, want %v", dead, m.dying)
 	}
 	if !slices.Equal(live, m.live) {
-		t.Fatalf("live are %v, model %v", live, m.live)
+		t.Fatalf("live = %v, want %v", live, m.live)
 	}
 }
 
-// checkDyingWithout lists what is dying from a sequence on, but for a part of it.
+// checkDyingWithout checks ListDying from a sequence on, with a subset of the messages excluded.
 func (m *modelMessages) checkDyingWithout(t *rapid.T, q *messages, from uint64) {
 	var without DyingSet
 	for _, s := range m.dying {
@@ -137,7 +137,7 @@ func (m *modelMessages) checkDyingWithout(t *rapid.T, q *messages, from uint64) 
 		got = append(got, list[i].Sequence)
 	}
 	if !slices.Equal(got, want) {
-		t.Fatalf("dying from %d on, without %d: %v, want %v", from, without.Len(), got, want)
+		t.Fatalf("dying from %d with %d excluded = %v, want %v", from, without.Len(), got, want)
 	}
 }
 
@@ -152,8 +152,8 @@ func (m *modelMessages) clone() *modelMessages {
 	return &c
 }
 
-// TestMessagesEqualModel drives a queue and its model with the same random calls; views taken on the way must not
-// change afterwards.
+// TestQueueMatchesModel applies the same random operations to a Queue and its model, and checks
+// that earlier views never change.
 func TestMessagesEqualModel(t *testing.T) {
 	type kept struct {
 		model *modelMessages
@@ -219,7 +219,7 @@ func TestMessagesEqualModel(t *testing.T) {
 				before := len(model.live)
 				model.live = slices.DeleteFunc(model.live, func(s uint64) bool { return !inRuns(runs, s) })
 				if n := q.removeExcept(runs); n != uint64(before-len(model.live)) {
-					t.Fatalf("%d went, want %d", n, before-len(model.live))
+					t.Fatalf("removed %d, want %d", n, before-len(model.live))
 				}
 			},
 			"removeMany": func(t *rapid.T) {
@@ -232,10 +232,10 @@ func TestMessagesEqualModel(t *testing.T) {
 				before := len(model.live)
 				model.live = slices.DeleteFunc(model.live, func(s uint64) bool { return inRuns(runs, s) != others })
 				if n := q.removeMany(runs, others); n != uint64(before-len(model.live)) {
-					t.Fatalf("%d went, want %d", n, before-len(model.live))
+					t.Fatalf("removed %d, want %d", n, before-len(model.live))
 				}
 			},
-			"written": func(t *rapid.T) { // to a file, one behind the other but for some
+			"written": func(t *rapid.T) { // mostly consecutive records in one file
 				keep, from := rapid.Bool().Draw(t, "keep"), sequence.Draw(t, "s")
 				p := place{offset: int64(rapid.IntRange(32, 1<<40).Draw(t, "offset")), file: rapid.Uint32Range(1, 3).Draw(t, "file")}
 				for _, s := range model.live[min(int(from), len(model.live)):] {
@@ -274,7 +274,7 @@ func TestMessagesEqualModel(t *testing.T) {
 					}
 				}
 				paging.after = rapid.Uint64Range(0, 1000).Draw(t, "after")
-				if s := sequence.Draw(t, "changed"); rapid.Bool().Draw(t, "change") && s > 0 { // while the page is written
+				if s := sequence.Draw(t, "changed"); rapid.Bool().Draw(t, "change") && s > 0 { // simulate a change while the page is written
 					q.packAt(s)
 				}
 				paging.out(v.chunks, 0, sparse, q.move)
@@ -322,9 +322,9 @@ func TestMessagesEqualModel(t *testing.T) {
 				now := rapid.SampledFrom([]int64{0, 500, 1100, model.clock, model.clock, model.clock + 1000, model.clock + 30_000}).Draw(t, "now")
 				got := q.expired(now, 1<<20)
 				if !slices.IsSorted(got) {
-					t.Fatalf("%v are expired", got)
+					t.Fatalf("expired messages %v are not sorted", got)
 				}
-				first := int64(0) // when the first of those that stay expires
+				first := int64(0) // earliest expiry among the remaining messages
 				for _, s := range slices.Clone(model.live) {
 					at, late := sooner(0, model.expiry[s]), int64(0)
 					if q.lifetime.limited {
@@ -337,17 +337,17 @@ func TestMessagesEqualModel(t *testing.T) {
 						q.remove(s)
 						model.remove(s)
 						if at == 0 || at > now {
-							t.Fatalf("at %d message %d has expired: it does at %d", now, s, at)
+							t.Fatalf("at %d, message %d is listed as expired, but it expires at %d", now, s, at)
 						}
 					} else if at != 0 && at+late <= now {
-						t.Fatalf("at %d message %d has not expired: it did at %d", now, s, at)
+						t.Fatalf("at %d, message %d is not listed as expired, but it expired at %d", now, s, at)
 					} else if at != 0 && (first == 0 || at+late < first) {
 						first = at + late
 					}
 				}
 				q.refresh(now)
 				if due := q.firstDue(); due != 0 && due <= now || first != 0 && (due == 0 || due > first) {
-					t.Fatalf("at %d it is due at %d, the first expires at %d", now, due, first)
+					t.Fatalf("at %d, NextExpiry = %d, but the first message expires at %d", now, due, first)
 				}
 			},
 			"next": func(t *rapid.T) {
@@ -374,7 +374,7 @@ func TestMessagesEqualModel(t *testing.T) {
 				}
 				checkLevels(t, &q, model)
 				if q.weights() != (weights{memory, unwritten, index}) {
-					t.Fatalf("the weights are %+v, not %d, %d, %d", q.weights(), memory, unwritten, index)
+					t.Fatalf("memory usage = %+v, want %d, %d, %d", q.weights(), memory, unwritten, index)
 				}
 			},
 		})
@@ -385,7 +385,7 @@ func TestMessagesEqualModel(t *testing.T) {
 	})
 }
 
-// checkLevels reads the queue level by level.
+// checkLevels reads the queue level by level and compares the order with the model.
 func checkLevels(t *rapid.T, q *messages, model *modelMessages) {
 	const plain = 3
 	want := slices.Clone(model.live)
@@ -407,7 +407,7 @@ func checkLevels(t *rapid.T, q *messages, model *modelMessages) {
 		}
 	}
 	if !slices.Equal(got, want) {
-		t.Fatalf("by levels there are %v, the model has %v", got, want)
+		t.Fatalf("priority order = %v, want %v", got, want)
 	}
 }
 
@@ -430,7 +430,7 @@ func BenchmarkMessagesAppendRemove(b *testing.B) {
 	}
 }
 
-// TestWhatIsConsumedTakesNoMemory: neither a message that came with it nor the room for the next one keeps a large body.
+// A consumed large body must not be kept alive by the batch in which other contents were allocated.
 func TestWhatIsConsumedTakesNoMemory(t *testing.T) {
 	w := newWorld(t)
 	q := w.queue("q")
@@ -444,14 +444,14 @@ func TestWhatIsConsumedTakesNoMemory(t *testing.T) {
 	}()
 	runtime.GC()
 	if body.Value() == nil {
-		t.Fatal("the message is gone already")
+		t.Fatal("the body was collected before it was consumed")
 	}
 	w.do(&Settle{Queue: q, Kind: Acknowledge, Runs: []Run{{From: 2, To: 2}}})
 	w.publish("q", "next")
 	runtime.GC()
 	runtime.GC()
 	if body.Value() != nil {
-		t.Error("its body is still in memory")
+		t.Error("the consumed body is still in memory")
 	}
 	w.is("queue", w.bodies(q), "stays next")
 }

@@ -1,6 +1,6 @@
 package fsm
 
-// place is where a record is.
+// location is the position of a message's record in a file.
 type place struct {
 	sequence uint64
 	offset   int64
@@ -8,8 +8,9 @@ type place struct {
 	file     uint32
 }
 
-// written notes that a message's record is in a file, and replaces its content by copied, nil to let it go. A
-// message that is gone, or whose record another file has (from), is left alone.
+// setLocation records that a message has moved from file number from (0 for memory) to p. On the
+// first write it replaces the content with copied, or evicts it if copied is nil. It ignores a
+// message that is gone or no longer in from.
 func (m *messages) written(p place, from uint32, copied *content) {
 	where, position, ok := m.slotOf(p.sequence)
 	if !ok || !m.chunks[where].keeps(position) {
@@ -32,7 +33,7 @@ func (m *messages) written(p place, from uint32, copied *content) {
 	s.file, s.offset, s.length = p.file, uint64(p.offset), p.length
 }
 
-// forget lets the content of a slot leave memory.
+// evictContent drops a slot's content from memory.
 func (m *messages) forget(c *chunk, s *slot) {
 	if s.content != nil {
 		c.held--
@@ -41,14 +42,14 @@ func (m *messages) forget(c *chunk, s *slot) {
 	}
 }
 
-// evict lets contents that are in files leave memory, the last first, until at most keep bytes are left or the
-// chunks are through, at most limit chunks a call counted from position end down. It returns where to go on, 0 at
-// the end.
+// evict drops written contents from memory, newest first, until at most keep bytes remain. Each
+// call processes at most limit chunks, going down from position end. It returns the position at
+// which to continue, or 0 when it is done.
 func (m *messages) evict(keep uint64, end, limit int) int {
 	end = min(end, len(m.chunks))
 	for ; end > 0 && limit > 0 && m.memory > keep; end, limit = end-1, limit-1 {
 		if c := m.chunks[end-1]; c.held == c.unwritten {
-			continue // nothing in it is both in memory and in a file
+			continue // no content in this chunk is both in memory and in a file
 		}
 		c := m.writable(end - 1)
 		for i := len(c.slots) - 1; i >= 0 && m.memory > keep; i-- {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// apply applies a command that does not break a bound.
+// apply applies a command to the model. The command must be within the size limits.
 func (m *model) apply(c Command) Result {
 	switch c := c.(type) {
 	case *PutVhost:
@@ -202,7 +202,7 @@ func (m *model) putExchange(c *PutExchange) Result {
 	return Result{Created: true}
 }
 
-// plain drops what says nothing.
+// normalizeArguments removes arguments that are equivalent to having none.
 func plain(arguments []byte) []byte {
 	if bytes.Equal(arguments, table("x-queue-type", "classic")) {
 		return nil
@@ -366,7 +366,7 @@ func (m *model) applyLife(c Command) Result {
 	case *Claim:
 		return m.claim(c)
 	case *Trim:
-		return Result{} // nothing is ever left to it
+		return Result{} // the model always enforces limits immediately
 	case *Move:
 		return m.move(c)
 	case *DeleteMessages:

@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// check compares everything that can be read of a machine with the model.
+// check compares all readable state of a machine with the model.
 func (m *model) check(t *rapid.T, machine *Machine) {
 	bad := func(what string, got, want any) {
 		t.Helper()
@@ -81,7 +81,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 	for _, q := range m.lingering {
 		dying, err := machine.ReadDying(q.number, 0, DyingSet{}, 1<<20, 1<<30)
 		if _, known := machine.QueueByNumber(q.number); known || err != nil || len(dying) != len(q.dying) {
-			bad("dying messages of a queue that was deleted", fmt.Sprint(known, len(dying), err), len(q.dying))
+			bad("dying messages of a deleted queue", fmt.Sprint(known, len(dying), err), len(q.dying))
 		}
 	}
 	bindings := 0
@@ -134,8 +134,9 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 	}
 }
 
-// checkConservation says what each counter means: a message that came into a queue is there, or has left it in one of the
-// counted ways; and one that waited for its dead letter waits, or became one, or reached no queue.
+// checkConservation checks that the counters account for every message. An enqueued message is
+// still live or left in one counted way. A dead message is still dying, was dead-lettered, or was
+// unroutable.
 func checkConservation(t *rapid.T, s *state) {
 	n := &s.counters
 	var live, dying uint64
@@ -152,22 +153,22 @@ func checkConservation(t *rapid.T, s *state) {
 		}
 	}
 	if left := n.acknowledged + n.rejected + n.expired + n.overDeliveryLimit + n.discarded + n.moved + n.droppedMaxLength; n.routed != live+left {
-		t.Fatalf("%d messages came into queues, %d are there and %d left: %+v", n.routed, live, left, *n)
+		t.Fatalf("%d messages were enqueued, but %d are live and %d left: %+v", n.routed, live, left, *n)
 	}
 	if n.died != dying+n.deadLettered+n.deadUnrouted {
-		t.Fatalf("%d messages died, %d wait for their dead letters: %+v", n.died, dying, *n)
+		t.Fatalf("%d messages died and %d are dying, which does not match the counters %+v", n.died, dying, *n)
 	}
 	if n.delayed != s.waiting+n.released+n.delayedDiscarded {
-		t.Fatalf("%d messages were delayed, %d wait: %+v", n.delayed, s.waiting, *n)
+		t.Fatalf("%d messages were delayed and %d are waiting, which does not match the counters %+v", n.delayed, s.waiting, *n)
 	}
 }
 
-// checkDerived compares everything derived in a state with what it is derived from.
+// checkDerived recomputes the derived fields of a state and compares them.
 func checkDerived(t *rapid.T, s *state) {
 	uploads, received := 0, uint64(0)
 	for _, c := range s.sessions {
 		if len(c.queues)+len(c.uploads) == 0 {
-			t.Fatal("an empty session is remembered")
+			t.Fatal("an empty session was not removed")
 		}
 		for _, u := range c.uploads {
 			uploads, received = uploads+1, received+u.received
@@ -178,7 +179,7 @@ func checkDerived(t *rapid.T, s *state) {
 		runs += len(p.outcomes)
 	}
 	if uploads != s.uploads || received != s.uploadBytes || runs != s.producers.runs {
-		t.Fatalf("%d uploads of %d bytes, %d runs; kept as %d, %d, %d", uploads, received, runs, s.uploads, s.uploadBytes, s.producers.runs)
+		t.Fatalf("found %d uploads of %d bytes and %d runs, but the state tracks %d, %d, %d", uploads, received, runs, s.uploads, s.uploadBytes, s.producers.runs)
 	}
 	checkWindows(t, s)
 	checkRules(t, s)
@@ -189,7 +190,7 @@ func checkDerived(t *rapid.T, s *state) {
 	known := maps.Clone(s.queues)
 	maps.Copy(known, s.dying)
 	if !slices.Equal(all, slices.Sorted(maps.Keys(known))) {
-		t.Fatalf("queues are listed as %v", all)
+		t.Fatalf("byNumber = %v, want all queues in order", all)
 	}
 }
 
@@ -200,10 +201,10 @@ func (r Result) shown() string {
 
 func compareResults(t *rapid.T, c Command, got, want Result) {
 	if got.shown() != want.shown() || (got.Code == OK) != (got.Message == "") || len(got.Parts) != len(want.Parts) {
-		t.Fatalf("%T %+v gave\n%+v, the model\n%+v", c, c, got, want)
+		t.Fatalf("%T %+v:\n got %+v\nwant %+v", c, c, got, want)
 	}
 	for i := range got.Parts {
-		part := c // of a move
+		part := c // the parts of a Move have no command of their own
 		if transaction, ok := c.(*Transaction); ok {
 			part = transaction.Operations[i]
 		}
@@ -215,9 +216,9 @@ type observerFunc func(Applied)
 
 func (f observerFunc) Applied(a Applied) bool { f(a); return true }
 
-// TestMachineEqualsModel drives machines and the model with the same random history: results, contents, order and
-// counts are equal. A second machine, which now and then goes through a snapshot, an export or an install, has the
-// first one's hash at every index.
+// TestMachineEqualsModel applies the same random history to a machine and the model, and compares
+// results, contents, order and counts. A second machine, which occasionally goes through a
+// snapshot, an export or an install, must have the first one's hash at every index.
 func TestMachineEqualsModel(t *testing.T) {
 	var reached counters
 	// A round is 100 histories. Rounds continue past the minimum until every counter has changed.
@@ -314,7 +315,7 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 		}
 		if !slices.Equal(slices.Sorted(slices.Values(told.Grown)), slices.Sorted(maps.Keys(m.grown))) ||
 			!slices.Equal(slices.Sorted(slices.Values(told.Deleted)), slices.Sorted(maps.Keys(m.deleted))) {
-			t.Fatalf("told of %v grown, %v deleted; the model has %v, %v", told.Grown, told.Deleted, m.grown, m.deleted)
+			t.Fatalf("observer got grown %v and deleted %v, want %v and %v", told.Grown, told.Deleted, m.grown, m.deleted)
 		}
 		if _, err := second.Apply(m.index, m.term, bytes.Clone(entry)); err != nil {
 			t.Fatal(err)
@@ -324,7 +325,7 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 			t.Fatalf("after entry %d the hashes are %x and %x", m.index, h, k)
 		}
 		if at, ok := second.HashAt(m.index); !ok || at != h {
-			t.Fatalf("the hash at %d is kept as %x, %v", m.index, at, ok)
+			t.Fatalf("HashAt(%d) = %x, %v; want the current hash", m.index, at, ok)
 		}
 		checkHash(t, first)
 		checkHash(t, second)
@@ -342,7 +343,7 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 	}
 }
 
-// begin is what an entry does before its commands.
+// begin performs the work that precedes an entry's commands.
 func (m *model) begin(clock int64, stale bool) {
 	m.index++
 	m.position = 0
@@ -358,7 +359,8 @@ func (m *model) begin(clock int64, stale bool) {
 	}
 }
 
-// travel takes a machine's state through raft's interfaces or as an export to another machine.
+// transferState passes a machine's state through an export, an install, a restart or just a
+// snapshot, and returns the resulting machine.
 func travel(t *rapid.T, m *Machine, snapshots *snapshotstore.Store, mem vfs.FS, options Options, index uint64) *Machine {
 	other := options
 	other.Dir = path.Join("/data", fmt.Sprint("other", index))

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// kill ends the live messages that f says, and says how many.
+// kill ends the live messages for which f is true and returns their number.
 func (q *modelQueue) kill(why Reason, f func(*modelMessage) bool) uint64 {
 	return q.removeIf(func(x *modelMessage) bool {
 		if !f(x) {
@@ -53,7 +53,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 		body = bytes.Clone(parts)
 	}
 	x := q.dying[at]
-	if c.Deaths == 0 { // the command's headers say nothing
+	if c.Deaths == 0 { // the command's x-death header is not trusted
 		x.history = nil
 	}
 	history := slices.DeleteFunc(slices.Clone(x.history), func(d modelDeath) bool { return d == modelDeath{q.name, x.why} })
@@ -84,7 +84,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 		m.counters.deadUnrouted++
 		m.position++
 	} else {
-		d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.why, c, m.clock) // the codec; row tests look at it
+		d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.why, c, m.clock) // reuse the real encoder, which other tests cover
 		m.checked = q.keep
 		m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.properties), body, history, uint8(len(history)))
 		m.checked = false

@@ -8,11 +8,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// modelWindow is what an exchange or a queue of the model has had.
+// modelWindow is the model's deduplication window.
 type modelWindow struct {
-	on      bool // by the header h
+	on      bool // deduplicates by the header "h"
 	size    int
-	time    int64 // 0: no bound
+	time    int64 // 0 means unlimited
 	had     []modelHad
 	refused uint64
 }
@@ -22,12 +22,12 @@ type modelHad struct {
 	at    int64
 }
 
-// Arguments that deduplicate.
+// Arguments that enable deduplication.
 var (
 	drawnOnce  = table("x-deduplication-header", "h", "x-deduplication-size", int32(2), "x-deduplication-window", int32(15))
 	drawnEver  = table("x-deduplication-header", "h", "x-deduplication-window", int8(0))
 	drawnPlain = table("x-deduplication-header", "h")
-	drawnFresh = table("deduplication-header", "h") // of a policy
+	drawnFresh = table("deduplication-header", "h") // a policy definition
 )
 
 func newModelWindow(arguments []byte) (w modelWindow) {
@@ -42,7 +42,8 @@ func newModelWindow(arguments []byte) (w modelWindow) {
 	return w
 }
 
-// obey follows what the arguments and a policy, if any, say now. Without a header all is forgotten.
+// configure applies the arguments and the policy p, which may be nil. Turning deduplication off
+// clears the window.
 func (w *modelWindow) obey(arguments []byte, p *modelPolicy) {
 	now := newModelWindow(arguments)
 	if !now.on && p != nil && bytes.Equal(p.Definition, drawnFresh) {
@@ -53,7 +54,7 @@ func (w *modelWindow) obey(arguments []byte, p *modelPolicy) {
 	}
 }
 
-// value is that of the header by which a message is known again.
+// value returns the message's deduplication header value.
 func (w *modelWindow) value(p *Publish) (string, bool) {
 	if !w.on {
 		return "", false
@@ -76,7 +77,7 @@ func (m *model) repeats(w *modelWindow, p *Publish) bool {
 	return true
 }
 
-// checkWindows compares what is derived of the windows with the values that they have.
+// checkWindows recomputes the derived fields of the deduplication windows and compares them.
 func checkWindows(t *rapid.T, s *state) {
 	values, aging := uint64(0), 0
 	for _, w := range s.windows {
@@ -88,17 +89,17 @@ func checkWindows(t *rapid.T, s *state) {
 			last[w.of(at).key] = at
 		}
 		if sum != w.sum || !maps.Equal(last, w.positions) {
-			t.Fatalf("window %d has the sum %x and the positions %v, of its values it is %x and %v", w.number, w.sum, w.positions, sum, last)
+			t.Fatalf("window %d has sum %x and positions %v, want %x and %v", w.number, w.sum, w.positions, sum, last)
 		}
 		if w.isAging() {
 			aging++
 			if s.aging[w.place] != w {
-				t.Fatalf("window %d has no place among those that age", w.number)
+				t.Fatalf("window %d has the wrong index in the expiry heap", w.number)
 			}
 		}
 	}
 	if values != s.remembered || aging != len(s.aging) {
-		t.Fatalf("%d values in windows, %d of them aging; kept as %d, %d", values, aging, s.remembered, len(s.aging))
+		t.Fatalf("found %d values and %d expiring windows, but the state tracks %d and %d", values, aging, s.remembered, len(s.aging))
 	}
 }
 

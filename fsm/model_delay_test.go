@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drawnDelay is a header that lets a message wait for 15 ms.
+// drawnDelay is a header table that delays a message by 15 ms.
 var drawnDelay = table("h", "1", "x-delay", "15")
 
 func modelDelay(properties []byte) int64 {
@@ -19,7 +19,7 @@ func modelDelay(properties []byte) int64 {
 	return 0
 }
 
-// withoutInner returns an exchange's arguments without the type that a delayed exchange has inside.
+// withoutDelayedType returns exchange arguments without x-delayed-type.
 func withoutInner(arguments []byte) (rest []byte) {
 	fields, _ := parseTable(arguments, nil)
 	for _, f := range fields {
@@ -91,7 +91,7 @@ func (m *model) release(c *Release) Result {
 	return Result{Messages: 1, Routed: routed}
 }
 
-// release draws the release of a delayed message, due or not, or of something else.
+// release draws a Release, usually of a delayed message that may or may not be due.
 func (d drawer) release() Command {
 	for _, v := range d.m.vhosts {
 		if v.delayed != nil && len(v.delayed.live) > 0 && d.bool("this") {
@@ -103,7 +103,7 @@ func (d drawer) release() Command {
 	return &Release{Queue: d.queue(), Sequence: rapid.Uint64Range(0, 9).Draw(d.T, "sequence"), Message: *d.publish()}
 }
 
-// checkDelayed compares what waits.
+// checkDelayed compares the machine's delayed messages with the model's.
 func (m *model) checkDelayed(t *rapid.T, machine *Machine) (waiting, size uint64) {
 	for _, v := range m.vhosts {
 		if v.delayed == nil {
@@ -116,7 +116,7 @@ func (m *model) checkDelayed(t *rapid.T, machine *Machine) (waiting, size uint64
 		}
 		waiting += uint64(len(v.delayed.live))
 		if got := machine.Delayed(v.number); !maps.Equal(got, want) {
-			t.Fatalf("vhost %s has %v delayed, the model %v", v.name, got, want)
+			t.Fatalf("vhost %s has delayed messages %v, want %v", v.name, got, want)
 		}
 		for _, now := range []int64{0, m.clock, m.clock + 7, 1 << 60} {
 			var due []modelMessage
@@ -128,12 +128,12 @@ func (m *model) checkDelayed(t *rapid.T, machine *Machine) (waiting, size uint64
 			slices.SortStableFunc(due, func(a, b modelMessage) int { return int(a.Expires - b.Expires) })
 			got, err := machine.ReadDelayed(v.delayed.number, now, 1<<20, 1<<30)
 			if err != nil || len(got) != len(due) || slices.Contains(machine.Delaying(now), v.delayed.number) != (len(due) > 0) {
-				t.Fatalf("at %d %d are due, %v; the model says %d", now, len(got), err, len(due))
+				t.Fatalf("at %d, got %d due messages, error %v; want %d", now, len(got), err, len(due))
 			}
 			for i, x := range due {
 				if g := got[i]; g.Sequence != x.Sequence || g.Expires != x.Expires || g.Exchange != x.Exchange || g.RoutingKey != x.RoutingKey || g.ID != x.ID ||
 					!bytes.Equal(g.Properties, x.Properties) || !bytes.Equal(g.Body, x.Body) {
-					t.Fatalf("at %d %+v is due, the model has %+v", now, g, x)
+					t.Fatalf("at %d, got due message %+v, want %+v", now, g, x)
 				}
 			}
 		}
@@ -141,7 +141,8 @@ func (m *model) checkDelayed(t *rapid.T, machine *Machine) (waiting, size uint64
 	return waiting, size
 }
 
-// TestDelayHeader: which values of x-delay let a message wait, and how it looks afterwards (as with RabbitMQ's plugin).
+// TestDelayHeader checks which x-delay values delay a message and how the header looks after
+// release, matching RabbitMQ's plugin.
 func TestDelayHeader(t *testing.T) {
 	for _, c := range []struct {
 		value any
@@ -150,18 +151,18 @@ func TestDelayHeader(t *testing.T) {
 		{nil, 0}, {true, 0}, {int64(maxPeriod), maxPeriod}, {int64(maxPeriod + 1), 0}} {
 		p := properties(table("a", "b", "x-delay", c.value, "c", "d"), 2)
 		if ms := delayOf(p); ms != c.ms {
-			t.Errorf("x-delay %v lets wait for %d ms, expected %d", c.value, ms, c.ms)
+			t.Errorf("x-delay %v: delay = %d ms, want %d", c.value, ms, c.ms)
 		}
 		if c.ms == 0 {
 			continue
 		}
 		if want := properties(table("a", "b", "x-delay", -c.ms, "c", "d"), 2); !bytes.Equal(delayed(p), want) {
-			t.Errorf("x-delay %v becomes %q, expected %q", c.value, delayed(p), want)
+			t.Errorf("x-delay %v: released properties = %q, want %q", c.value, delayed(p), want)
 		}
 	}
 	for _, p := range [][]byte{nil, {0, 0}, properties(nil, 2), properties(table("y-delay", int32(5)), 0), properties(table("a", "\x07x-delayI\x00\x00\x00\x05"), 0)} {
 		if ms := delayOf(p); ms != 0 {
-			t.Errorf("%q lets wait for %d ms", p, ms)
+			t.Errorf("properties %q: delay = %d ms, want 0", p, ms)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// table encodes a field table of strings; a nil value is void.
+// encodeTable encodes name and value pairs as a field table. A nil value is encoded as void.
 func table(pairs ...any) (b []byte) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		name := pairs[i].(string)
@@ -34,7 +34,7 @@ func table(pairs ...any) (b []byte) {
 	return b
 }
 
-// properties makes property bytes with headers and a delivery mode, either of which may be absent.
+// properties encodes message properties with optional headers and an optional delivery mode.
 func properties(headers []byte, mode byte) []byte {
 	b := []byte{0, 0}
 	if headers != nil {
@@ -48,7 +48,7 @@ func properties(headers []byte, mode byte) []byte {
 	return b
 }
 
-// drawer draws commands that mostly mean something to a model.
+// drawer draws random commands, most of which refer to objects that exist in the model.
 type drawer struct {
 	*rapid.T
 	m *model
@@ -172,7 +172,8 @@ func (d drawer) queueArguments() []byte {
 		table("x-expires", int32(40)), table("x-queue-type", "quorum", "x-expires", int32(40)), drawnDead, drawnDead, drawnKept, drawnLevels, drawnRetry, drawnRetry)
 }
 
-// town draws what most of a history needs to be about something: queues that a fanout reaches.
+// topology draws a set of queues bound to amq.fanout, so that later commands have something to act
+// on.
 func (d drawer) town() (commands []Command) {
 	for _, q := range []PutQueue{{Name: "q0", Arguments: drawnDead}, {Name: "q1", Arguments: drawnKept}, {Name: "k0", Arguments: d.queueArguments()}, {Name: "q2", Arguments: drawnRetry}, {Name: "x0", Arguments: drawnOnce}} {
 		q.Vhost, q.Durable = 1, true
@@ -181,7 +182,7 @@ func (d drawer) town() (commands []Command) {
 	return commands
 }
 
-// command draws any command but Audit. Publishes and settles are the most frequent.
+// command draws any command except Audit. Publishes are the most frequent.
 func (d drawer) command() Command {
 	switch rapid.IntRange(0, 66).Draw(d.T, "command") {
 	case 0:
@@ -302,7 +303,7 @@ func (d drawer) command() Command {
 
 var drawnLevels = table("x-max-priority", int8(4))
 
-// Queues with dead letters, whose exchange is amq.fanout.
+// Arguments of queues that dead-letter to amq.fanout.
 var (
 	drawnDead  = table("x-dead-letter-exchange", "amq.fanout", "x-message-ttl", int32(30), "x-delivery-limit", int32(0))
 	drawnRetry = table("x-dead-letter-exchange", "amq.fanout", "x-delayed-retry-min", int32(10), "x-delayed-retry-max", int32(70), "x-delayed-retry-multiplier", int8(2))
@@ -320,7 +321,7 @@ func (d drawer) deadLetter() Command {
 	c := &DeadLetter{Queue: d.queue(), Sequence: rapid.Uint64Range(0, 9).Draw(d.T, "sequence"), Message: *d.publish()}
 	for _, q := range slices.Concat(d.m.lingering, d.m.queues) {
 		for _, x := range q.dying {
-			if q.number == c.Queue && x.Sequence == c.Sequence { // a leader sends nothing else than what died
+			if q.number == c.Queue && x.Sequence == c.Sequence { // a leader sends only the message that actually died
 				c.Deaths, c.Message.Exchange, c.Message.RoutingKey, c.Message.Properties = x.Deaths, x.Exchange, x.RoutingKey, x.Properties
 			}
 		}

@@ -1,14 +1,14 @@
 package fsm
 
-// modelStep is the time for which the messages of a queue without a time to live count as having come together: with the
-// last of them.
+// modelStep is a period in which all arrivals at a queue without a TTL get the time of the last
+// one.
 type modelStep struct {
 	number int
-	clock  int64 // of the last message
-	before int64 // of the last message of the step before; 0 without one
+	clock  int64 // arrival time of the step's last message
+	before int64 // the same for the previous step; 0 if there is none
 }
 
-// arrive notes when a message comes that is not in the queue yet.
+// arrive records the arrival time of a message that is about to be enqueued.
 func (q *modelQueue) arrive(x *modelMessage, now int64) {
 	switch {
 	case q.ttl == 0:
@@ -30,7 +30,8 @@ func (q *modelQueue) arrive(x *modelMessage, now int64) {
 	}
 }
 
-// expiry says when a live message does, by itself or by what the queue says now: see Message.Expires.
+// expiry returns the Message.Expires value of a live message under its own TTL and the queue's
+// current one.
 func (q *modelQueue) expiry(x *modelMessage) int64 {
 	byQueue := max(x.came, -x.came) + q.ttl
 	switch own := max(x.Expires, -x.Expires); {

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// level returns the level of priority of a message in a queue.
+// level returns the effective priority of a message in the queue.
 func (q *modelQueue) level(x *modelMessage) int {
 	highest, missing := 0, 0
 	switch {
@@ -31,7 +31,7 @@ func (q *modelQueue) level(x *modelMessage) int {
 	return min(level, highest)
 }
 
-// checkLevels reads a queue level by level: the highest first, each in the order of its sequences.
+// checkLevels checks that reading level by level yields priority order, then sequence order.
 func (q *modelQueue) checkLevels(t *rapid.T, machine *Machine) {
 	want := slices.Clone(q.live)
 	slices.SortStableFunc(want, func(a, b modelMessage) int { return cmp.Compare(q.level(&b), q.level(&a)) })
@@ -43,15 +43,15 @@ func (q *modelQueue) checkLevels(t *rapid.T, machine *Machine) {
 		}
 		for _, g := range got {
 			if at == len(want) || g.Sequence != want[at].Sequence {
-				t.Fatalf("queue %s: message %d is number %d by levels; the model has %+v", q.name, g.Sequence, at, want)
+				t.Fatalf("queue %s: got message %d at position %d in priority order, want %+v", q.name, g.Sequence, at, want)
 			}
 			if machine.LevelOf(q.number, g.Sequence) != l.Code {
-				t.Fatalf("message %d is of level %d", g.Sequence, l.Code)
+				t.Fatalf("LevelOf(%d) differs from the listed code %d", g.Sequence, l.Code)
 			}
 			at++
 		}
 	}
 	if at != len(want) {
-		t.Fatalf("queue %s: by levels there are %d messages, not %d", q.name, at, len(want))
+		t.Fatalf("queue %s: got %d messages across all levels, want %d", q.name, at, len(want))
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// limits draws the arguments of a queue whose length is limited.
+// limits draws the arguments of a length-limited queue.
 func (d drawer) limits() []byte {
 	var pairs []any
 	if d.bool("x-max-length") {
@@ -28,7 +28,7 @@ func (d drawer) limits() []byte {
 	return table(pairs...)
 }
 
-// limits reads what a queue was declared with.
+// limits sets the queue's limits from its arguments.
 func (q *modelQueue) limits(arguments []byte) {
 	q.length, q.bytes = -1, -1
 	fields, _ := parseTable(arguments, nil)
@@ -44,7 +44,8 @@ func (q *modelQueue) limits(arguments []byte) {
 	}
 }
 
-// exceeds reports whether a queue with so many more ready messages and bytes has more than its limits let it have.
+// exceeds reports whether adding that many ready messages and bytes would exceed the queue's
+// limits.
 func (q *modelQueue) exceeds(messages, size int) bool {
 	for _, x := range q.live {
 		if !x.claimed {
@@ -66,7 +67,7 @@ func (q *modelQueue) hasRoom(messages, size int) bool {
 	return !q.exceeds(messages-int(q.awaited), size)
 }
 
-// makeRoom drops the oldest ready messages that are too many.
+// enforceLimits drops the oldest ready messages until the queue is within its limits.
 func (m *model) makeRoom(q *modelQueue) {
 	for (q.overflow == "" || q.overflow == "drop-head") && q.exceeds(0, 0) {
 		first, lowest := uint64(0), 256
@@ -80,7 +81,7 @@ func (m *model) makeRoom(q *modelQueue) {
 	}
 }
 
-// roomFor reports whether no queue refuses what a transaction publishes.
+// queuesAccept reports whether all queues have capacity for a transaction's publishes.
 func (m *model) roomFor(c *Transaction) bool {
 	messages, size := map[*modelQueue]int{}, map[*modelQueue]int{}
 	for _, o := range c.Operations {
@@ -167,12 +168,12 @@ func (d drawer) claim() *Claim {
 	return &Claim{Queue: d.queue(), Runs: d.runs()}
 }
 
-// checkLimits says that a queue which drops never has a ready message too many, and that what is kept of its claims
-// follows from its messages.
+// checkLimits checks that a drop-head queue is within its limits and that its claim index matches
+// its messages.
 func checkLimits(t *rapid.T, q *queue) {
 	if q.rules.overflow == dropHead && q.rules.exceeded(q.ready()) {
 		count, size := q.ready()
-		t.Fatalf("queue '%s' has %d ready messages of %d bytes: %+v", q.name, count, size, q.rules.limits)
+		t.Fatalf("queue '%s' has %d ready messages of %d bytes, which exceeds %+v", q.name, count, size, q.rules.limits)
 	}
 	m := &q.messages
 	var count, size uint64

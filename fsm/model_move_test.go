@@ -93,7 +93,7 @@ func (m *model) deleteMessages(c *DeleteMessages) Result {
 	return Result{Messages: n}
 }
 
-// move draws a move of what is there for the most part.
+// move draws a Move, mostly of existing messages.
 func (d drawer) move() *Move {
 	c := &Move{Queue: d.queue()}
 	q := d.m.numbered(c.Queue)
@@ -120,7 +120,7 @@ func (d drawer) move() *Move {
 	return c
 }
 
-// checkKept compares what ReadKept and SkipKept say of a queue with the model's messages.
+// checkKept compares ReadKept and SkipKept with the model's messages.
 func (q *modelQueue) checkKept(t *rapid.T, machine *Machine) {
 	var want []Kept
 	for _, x := range q.live {
@@ -135,7 +135,7 @@ func (q *modelQueue) checkKept(t *rapid.T, machine *Machine) {
 		next, skipped := machine.SkipKept(q.number, 1, uint64(skip))
 		got, _, err := machine.ReadKept(q.number, next, q.last, 1, 1)
 		if err != nil || skipped != uint64(skip) || len(got) != 1 || got[0].Sequence != want[skip].Sequence {
-			t.Fatalf("behind %d messages of queue %d: %d skipped, %+v, %v", skip, q.number, skipped, got, err)
+			t.Fatalf("after skipping %d messages of queue %d: skipped %d, read %+v, error %v", skip, q.number, skipped, got, err)
 		}
 	}
 	var got []Kept
@@ -147,7 +147,7 @@ func (q *modelQueue) checkKept(t *rapid.T, machine *Machine) {
 		got, from = append(got, page...), next
 	}
 	if len(got) != len(want) {
-		t.Fatalf("queue %d keeps %d messages, the model %d", q.number, len(got), len(want))
+		t.Fatalf("queue %d has %d messages, want %d", q.number, len(got), len(want))
 	}
 	for i := range got {
 		g, w := &got[i], &want[i]

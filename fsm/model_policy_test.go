@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// modelPolicy is a policy.
+// modelPolicy is a policy in the model.
 type modelPolicy struct {
 	PutPolicy
 	vhost *modelVhost
@@ -19,10 +19,10 @@ type drawnPolicy struct {
 	definition          []byte
 	ttl, limit, expires int64
 	dead, alternate     string
-	operator            bool // allowed for operators
+	operator            bool // valid as an operator policy
 }
 
-// drawnPolicies are definitions, and what they mean: -1 and "" are nothing.
+// drawnPolicies pairs policy definitions with their meaning. -1 and "" mean unset.
 var drawnPolicies = []drawnPolicy{
 	{table("message-ttl", int64(20)), 20, -1, -1, "", "", true},
 	{table("message-ttl", int64(50), "expires", int64(30)), 50, -1, 30, "", "", true},
@@ -81,7 +81,7 @@ func (m *model) deletePolicy(c *DeletePolicy) Result {
 	return Result{}
 }
 
-// says returns what is in force for a name: the policy of operators, or of users; nil for none.
+// matchPolicy returns the user or operator policy that applies to a name, or nil.
 func (m *model) says(v *modelVhost, operator bool, name string, kinds ...string) (best *modelPolicy) {
 	for _, p := range m.policies {
 		if p.vhost != v || p.Operator != operator || !slices.Contains(kinds, p.ApplyTo) || !regexp.MustCompile(p.Pattern).MatchString(name) {
@@ -94,7 +94,7 @@ func (m *model) says(v *modelVhost, operator bool, name string, kinds ...string)
 	return best
 }
 
-// obey makes all queues and exchanges follow the policies.
+// applyPolicies reconfigures all queues and exchanges from the current policies.
 func (m *model) obey() {
 	for _, q := range slices.Concat(m.queues, m.lingering) {
 		m.obeyQueue(q)
@@ -111,7 +111,7 @@ func smaller(a, b int64) int64 {
 	return a
 }
 
-// obeyQueue gives a queue what its arguments and the policies say.
+// configureQueue derives a queue's settings from its arguments and policies.
 func (m *model) obeyQueue(q *modelQueue) {
 	before := q.expires
 	q.ttl, q.limit, q.expires = -1, -1, -1
@@ -171,7 +171,7 @@ func (m *model) obeyExchange(e *modelExchange) {
 	}
 }
 
-// checkRules compares what queues and exchanges do with what is made of their settings from scratch.
+// checkRules recomputes the rules of all queues and exchanges and compares them.
 func checkRules(t *rapid.T, s *state) {
 	for _, q := range s.queues {
 		g := q.vhost.govern(q.governed())
@@ -179,13 +179,13 @@ func checkRules(t *rapid.T, s *state) {
 		set.arguments, _ = parseTable(q.arguments, nil)
 		set.policy = s.policyFields(q, set.arguments)
 		if !reflect.DeepEqual(q.policies, g) || q.rules != set.rules() || (s.expiring[q.number] == q) != (q.rules.expires > 0) {
-			t.Fatalf("queue %s has %+v, %+v; from scratch %+v, %+v", q.name, q.policies, q.rules, g, set.rules())
+			t.Fatalf("queue %s has %+v, %+v; want %+v, %+v", q.name, q.policies, q.rules, g, set.rules())
 		}
 	}
 	for _, v := range s.vhosts {
 		for _, e := range v.exchanges {
 			if g := v.govern(e.governed()); !reflect.DeepEqual(e.policies, g) {
-				t.Fatalf("exchange %s has %+v; from scratch %+v", e.name, e.policies, g)
+				t.Fatalf("exchange %s has %+v, want %+v", e.name, e.policies, g)
 			}
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// modelTopic is the definition of a topic match.
+// modelTopic is the reference definition of topic matching.
 func modelTopic(pattern, key []string) bool {
 	switch {
 	case len(pattern) == 0:
@@ -56,7 +56,7 @@ func modelHeaders(arguments, properties []byte) bool {
 	return matched == asked
 }
 
-// The headers with more keys that are drawn.
+// The CC and BCC headers used in drawn messages.
 var (
 	drawnCC  = array("CC", "a.b", "q0", int32(1), "x0")
 	drawnBCC = array("BCC", "a", "q1")
@@ -73,7 +73,7 @@ func modelKeys(p *Publish) []string {
 	return keys
 }
 
-// modelRead is how properties with nothing before their headers are read.
+// modelRead returns the properties as Read returns them. The headers must be the first property.
 func modelRead(p []byte) []byte {
 	at := bytes.Index(p, drawnBCC)
 	if at < 0 {
@@ -96,7 +96,7 @@ func (m *model) matches(b *modelBinding, p *Publish) bool {
 	return true
 }
 
-// route follows all ways from an exchange.
+// route adds all queues reachable from an exchange to reached.
 func (m *model) route(e *modelExchange, p *Publish, seen map[*modelExchange]bool, reached map[*modelQueue]bool) {
 	if e == nil || seen[e] {
 		return

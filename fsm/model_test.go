@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// model is the machine in plain slices and maps: slow, and plain enough to be read as its specification.
+// model is a reference implementation of the state machine using plain slices and maps. It is slow,
+// but simple enough to serve as a specification.
 type model struct {
 	index, position uint64
 	term            uint64
@@ -17,7 +18,7 @@ type model struct {
 	vhosts          []*modelVhost
 	exchanges       []*modelExchange // ascending by number
 	queues          []*modelQueue    // ascending by number
-	lingering       []*modelQueue    // deleted ones with dying messages
+	lingering       []*modelQueue    // deleted queues that still have dying messages
 	bindings        []*modelBinding
 	producers       map[string]*modelProducer
 	uploads         map[modelUpload][]byte
@@ -26,7 +27,7 @@ type model struct {
 	cursor          dropCursor
 	counters        counters
 	grown, deleted  map[uint64]bool
-	checked         bool // there is room
+	checked         bool // capacity was already checked
 	policies        []*modelPolicy
 }
 
@@ -34,16 +35,16 @@ type modelVhost struct {
 	number  uint64
 	name    string
 	delayed *modelQueue // nil before the first delayed message
-	most    int         // queues; -1: any number
+	most    int         // -1 means unlimited
 
-	mostBytes int // of bodies; -1: any number
+	mostBytes int // -1 means unlimited
 }
 
 type modelExchange struct {
 	number                        uint64
 	vhost                         *modelVhost
 	name, kind, routes, alternate string
-	argued                        string // the alternate exchange of its arguments
+	argued                        string // the alternate exchange set by the arguments
 	policy, operator              string
 	durable, autoDelete, internal bool
 	arguments                     []byte
@@ -64,11 +65,11 @@ type modelQueue struct {
 	had, inUse                              bool
 	since                                   int64
 	ttl, limit                              int64 // -1: none
-	length, bytes                           int64 // that may be ready; -1: no limit
+	length, bytes                           int64 // limits on ready messages; -1 if unlimited
 	overflow                                string
 	awaited                                 uint64
 	dead                                    bool // dead letters go to amq.fanout
-	keep                                    bool // until they reach a queue
+	keep                                    bool // dead letters are retained until a queue accepts them
 	live, dying                             []modelMessage
 	window                                  modelWindow
 	step                                    modelStep
@@ -80,8 +81,8 @@ type modelMessage struct {
 	why       Reason
 	claimed   bool
 	history   []modelDeath // newest first
-	came      int64        // below 0: when the queue's time to live was 0
-	step      int          // of messages without a time to live; 0: none
+	came      int64        // negative if the queue's TTL was 0 on arrival
+	step      int          // modelStep.number; 0 if the queue had a TTL
 }
 
 type modelDeath struct {
@@ -100,7 +101,7 @@ type modelBinding struct {
 type modelProducer struct {
 	highest uint64
 	seen    map[uint64]uint32
-	partly  map[uint64]bool // of these: some queues refused it
+	partly  map[uint64]bool // the sequences that some queues refused
 	used    int64
 }
 
@@ -126,7 +127,7 @@ func (m *model) putVhost(name string) {
 	}
 }
 
-// only returns the one that fits, or nil.
+// findFirst returns the first element that satisfies the predicate, or nil.
 func only[T any](list []*T, fits func(*T) bool) *T {
 	if i := slices.IndexFunc(list, fits); i >= 0 {
 		return list[i]
@@ -192,7 +193,8 @@ func (m *model) removeQueue(q *modelQueue) {
 	}
 }
 
-// refused says whether and how a publish is refused; highest overrides the producer's.
+// checkPublish returns the code with which a publish is refused, or OK. highest is the producer's
+// highest sequence.
 func (m *model) refused(p *Publish, highest uint64) Code {
 	v := m.vhost(p.Vhost)
 	if v == nil {
@@ -293,7 +295,7 @@ func (m *model) publish(p *Publish) Result {
 	return r
 }
 
-// record notes that a producer's publish took effect.
+// record records that a producer's publish took effect.
 func (m *model) record(known *modelProducer, p *Publish, routed uint32) {
 	if len(p.Producer) == 0 {
 		return
@@ -306,7 +308,7 @@ func (m *model) record(known *modelProducer, p *Publish, routed uint32) {
 	known.highest, known.used = max(known.highest, p.Sequence), m.clock
 }
 
-// enqueue takes those out of reached that refuse the message.
+// enqueue appends a message to the reached queues and removes those that refuse it from reached.
 func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, properties, body []byte, history []modelDeath, deaths uint8) {
 	mode := byte(0)
 	if _, d, ok := headersAndMode(properties); ok {
@@ -314,7 +316,7 @@ func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, prop
 	}
 	own, _, limited := expirationOf(properties)
 	for q := range reached {
-		expires := int64(0) // by itself
+		expires := int64(0) // from the per-message TTL
 		if now := max(m.clock, 1); limited && own == 0 {
 			expires = -now
 		} else if limited {
@@ -360,7 +362,7 @@ func inRuns(runs []Run, sequence uint64) bool {
 	return slices.ContainsFunc(runs, func(r Run) bool { return r.From <= sequence && sequence <= r.To })
 }
 
-// removeIf removes messages and says how many.
+// removeIf removes the live messages for which f is true and returns their number.
 func (q *modelQueue) removeIf(f func(*modelMessage) bool) uint64 {
 	before := len(q.live)
 	q.live = slices.DeleteFunc(q.live, func(x modelMessage) bool { return f(&x) })

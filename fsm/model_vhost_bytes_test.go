@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// size returns the bytes of all bodies in a vhost's queues.
+// size returns the total body size in a vhost's queues.
 func (m *model) size(v *modelVhost) (bytes int) {
 	count := func(q *modelQueue) {
 		for _, x := range q.live {
@@ -27,12 +27,12 @@ func (m *model) size(v *modelVhost) (bytes int) {
 	return bytes
 }
 
-// takes reports whether a vhost has room for so many more bytes.
+// hasCapacity reports whether a vhost can store that many more bytes.
 func (m *model) takes(v *modelVhost, bytes int) bool {
 	return v.mostBytes < 0 || bytes == 0 || m.size(v)+bytes <= v.mostBytes
 }
 
-// growth returns how many bytes a publish adds to its vhost.
+// growth returns the bytes that a publish would add to its vhost.
 func (m *model) growth(p *Publish) (bytes int) {
 	body := len(p.Body)
 	if p.Upload != 0 {
@@ -51,13 +51,13 @@ func (m *model) growth(p *Publish) (bytes int) {
 	return bytes
 }
 
-// has is repeats without a trace.
+// has is like checkDuplicate but does not count the duplicate.
 func (w *modelWindow) has(p *Publish, now int64) bool {
 	value, ok := w.value(p)
 	return ok && slices.ContainsFunc(w.had, func(h modelHad) bool { return h.value == value && (w.time == 0 || h.at+w.time > now) })
 }
 
-// vhostsTake reports whether the vhosts have room for all that a transaction publishes.
+// vhostsAccept reports whether all vhosts have capacity for a transaction's publishes.
 func (m *model) vhostsTake(c *Transaction) bool {
 	grown := map[*modelVhost]int{}
 	for _, o := range c.Operations {
@@ -81,13 +81,14 @@ func (m *model) vhostsTake(c *Transaction) bool {
 	return true
 }
 
-// TestMaxBytesOfAVhost: what is ready, held, dying and delayed counts, in all queues together, and a message for which
-// there is no room is in none.
+// max-bytes covers ready, unacknowledged, dying and delayed messages in all of a vhost's queues. A
+// message that does not fit is enqueued nowhere.
 func TestMaxBytesOfAVhost(t *testing.T) {
 	w := newWorld(t)
 	body := func(n int) []byte { return make([]byte, n) }
 	full := func(have, most int) string {
-		return fmt.Sprintf("612 QUEUE_FULL - vhost '/' has no room for the message: its queues have %d bytes of the %d that they may have (max-bytes)", have, most)
+		return fmt.Sprintf("612 QUEUE_FULL - the message would exceed the limit of vhost '/': its queues hold %d "+
+			"of at most %d bytes (max-bytes)", have, most)
 	}
 	to := func(exchange, key string, n int) *Publish {
 		return &Publish{Vhost: 1, Exchange: exchange, RoutingKey: key, Body: body(n)}
@@ -98,18 +99,18 @@ func TestMaxBytesOfAVhost(t *testing.T) {
 	same := &Publish{Vhost: 1, RoutingKey: "once", Body: body(10), Properties: properties(table("id", "1"), 2)}
 	late := &Publish{Vhost: 1, RoutingKey: "a", Body: body(10), Properties: properties(table("x-delay", "1000"), 2)}
 	w.answers(answer{to("", "a", 60), ""}, answer{to("amq.fanout", "", 21), full(60, 100)}, answer{to("amq.fanout", "", 10), ""}, answer{same, ""}, answer{late, ""},
-		answer{to("", "b", 1), full(100, 100)}, answer{same, ""}, answer{late, full(100, 100)}, // as delayed ones they count as well
-		answer{to("", "b", 0), ""}, answer{to("", "nowhere", 50), ""}, // these take no room
-		answer{&Transaction{Operations: []Command{to("", "a", 0), to("", "a", 1)}}, "612 QUEUE_FULL - vhost '/' has no room for what the transaction publishes (max-bytes)"})
+		answer{to("", "b", 1), full(100, 100)}, answer{same, ""}, answer{late, full(100, 100)}, // delayed messages count too
+		answer{to("", "b", 0), ""}, answer{to("", "nowhere", 50), ""}, // these add no bytes
+		answer{&Transaction{Operations: []Command{to("", "a", 0), to("", "a", 1)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"})
 	a, b := w.found("a"), w.found("b")
-	w.do(&Settle{Queue: b, Kind: Reject, Runs: []Run{{1, 1}}}) // dying: it takes its room along
+	w.do(&Settle{Queue: b, Kind: Reject, Runs: []Run{{1, 1}}}) // a dying message still counts
 	w.answers(answer{to("", "a", 1), full(100, 100)})
-	w.do(&DeadLetter{Queue: b, Sequence: 1, Message: *to("amq.fanout", "", 10)}) // to nowhere
+	w.do(&DeadLetter{Queue: b, Sequence: 1, Message: *to("amq.fanout", "", 10)}) // unroutable, which frees its bytes
 	w.answers(answer{to("", "a", 11), full(90, 100)}, answer{to("", "a", 10), ""})
 	w.do(&Settle{Queue: a, Runs: []Run{{1, 1}}})
-	w.answers(answer{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 31)}}, "612 QUEUE_FULL - vhost '/' has no room for what the transaction publishes (max-bytes)"},
+	w.answers(answer{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 31)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"},
 		answer{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 30)}}, ""})
-	w.do(PutLimit{Vhost: 1, Name: "max-bytes", Value: 10}) // what is there stays
+	w.do(PutLimit{Vhost: 1, Name: "max-bytes", Value: 10}) // existing messages are kept
 	w.answers(answer{to("", "a", 1), full(100, 10)})
 	w.do(&Purge{Queue: a}, DeleteQueue{Vhost: 1, Name: "b"}, DeleteQueue{Vhost: 1, Name: "once"})
 	w.answers(answer{to("", "a", 1), full(10, 10)})
@@ -117,7 +118,7 @@ func TestMaxBytesOfAVhost(t *testing.T) {
 	w.answers(answer{to("", "a", 1000), ""})
 }
 
-// found returns the number of a queue that is there.
+// queueNumber returns the number of an existing queue.
 func (w *world) found(name string) uint64 {
 	w.Helper()
 	q, ok := w.Queue(1, name)

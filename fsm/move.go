@@ -1,28 +1,31 @@
 package fsm
 
-// MaxMoved bounds the messages of one Move.
+// MaxMoved is the maximum number of messages in one Move.
 const MaxMoved = 1024
 
-// Move takes live messages out of a queue, each in this entry into another queue or into those that an exchange leads it
-// to: a message is never in both places, nor in none. None of them may be held by a consumer, nor handed out before this
-// is applied (rule 3). What is no longer live, or has expired, is passed over, and what would reach no queue stays where
-// it is. Result.Messages is how many moved; Result.Parts has a Result for each message, in order: Routed is how many
-// queues it reached, and one that stays has the code of what is in its way.
+// Move atomically moves live messages from a queue to another queue or through an exchange, so a
+// message is never duplicated or lost. No message may be unacknowledged, or be delivered before the
+// command is applied (rule 3). Messages that are no longer live or have expired are skipped, and
+// unroutable messages stay where they are.
+//
+// Result.Messages is the number moved. Result.Parts holds a Result for each message, in order, with
+// the number of queues reached in Routed or the reason why the message stayed in Code.
 type Move struct {
 	Queue    uint64
 	Messages []Moved // at most MaxMoved
 }
 
-// Moved is a message of a Move.
+// Moved is one message of a Move.
 type Moved struct {
 	Sequence uint64
-	To       uint64 // number of the queue it goes to; 0: to where the exchange of Message routes it
-	// Message is what it becomes there: Exchange, RoutingKey, Properties, and Body or Upload. Nothing else counts.
+	To       uint64 // destination queue number, or 0 to route through Message.Exchange
+	// Message is the message as it will be enqueued. Only Exchange, RoutingKey, Properties, and
+	// Body or Upload are used.
 	Message Publish
 }
 
-// DeleteMessages removes the live messages in Runs. None of them may be held by a consumer (rule 3). Result.Messages is
-// how many there were.
+// DeleteMessages removes the live messages in Runs, none of which may be unacknowledged (rule 3).
+// Result.Messages is the number removed.
 type DeleteMessages struct {
 	Queue uint64
 	Runs  []Run
@@ -91,7 +94,7 @@ func (s *state) applyMove(c *Move) Result {
 	return r
 }
 
-// move moves one message.
+// move moves one message out of q and returns its entry for Result.Parts.
 func (s *state) move(q *queue, m *Moved) Result {
 	p := &m.Message
 	where, position, ok := q.messages.at(m.Sequence)
@@ -105,7 +108,7 @@ func (s *state) move(q *queue, m *Moved) Result {
 	if p.Upload != 0 {
 		u := s.upload(p.Session, p.Upload)
 		if u == nil || u.received != u.total {
-			return refuse(PreconditionFailed, "the body parts of upload %d are not all there", p.Upload)
+			return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
 		}
 		body = u.body()
 	}
@@ -114,7 +117,7 @@ func (s *state) move(q *queue, m *Moved) Result {
 		return r
 	}
 	if full := withoutRoom(queues, uint64(len(body)), q); full != nil {
-		return refuse(QueueFull, "queue '%s' in vhost '%s' has no room for it", full.name, full.vhost.name)
+		return refuse(QueueFull, "queue '%s' in vhost '%s' is full", full.name, full.vhost.name)
 	}
 	q.messages.remove(m.Sequence)
 	c := s.content(len(body))
@@ -130,7 +133,7 @@ func (s *state) move(q *queue, m *Moved) Result {
 	return Result{Routed: uint32(len(queues))}
 }
 
-// destination returns the queues that a message goes to, at least one.
+// moveDestinations returns the non-empty set of queues that a moved message goes to, or a refusal.
 func (s *state) destination(q *queue, m *Moved) ([]*queue, Result) {
 	if m.To != 0 {
 		to := s.queues[m.To]
@@ -138,7 +141,7 @@ func (s *state) destination(q *queue, m *Moved) ([]*queue, Result) {
 		case to == nil || to.vhost != q.vhost:
 			return nil, refuse(NotFound, "no queue with number %d: it was deleted", m.To)
 		case to == q:
-			return nil, refuse(PreconditionFailed, "queue '%s' in vhost '%s' is where the message is already", q.name, q.vhost.name)
+			return nil, refuse(PreconditionFailed, "the message is already in queue '%s' in vhost '%s'", q.name, q.vhost.name)
 		}
 		return []*queue{to}, Result{}
 	}

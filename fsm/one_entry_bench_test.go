@@ -4,11 +4,12 @@ import (
 	"testing"
 )
 
-// BenchmarkOneEntry is for how long single entries hold up everybody that a client can make large: one operation is one entry.
+// BenchmarkOneEntry measures how long the most expensive entries that a client can cause block
+// Apply. One operation is one entry.
 func BenchmarkOneEntry(b *testing.B) {
 	b.Run("route by 43,000 headers", func(b *testing.B) {
 		m := New(Options{})
-		names := func(letter byte) (fields []byte) { // of three bytes each: void, with one letter for a name
+		names := func(letter byte) (fields []byte) { // three bytes per field: a one-letter name and a void value
 			for range 43_000 {
 				fields = append(fields, 1, letter, 'V')
 			}

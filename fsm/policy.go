@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// policy gives settings to all queues and exchanges of a vhost whose names match. Settings of operators' policies go
-// before those of users' policies, numbers excepted: of those the smallest counts.
+// policy applies settings to the queues and exchanges of a vhost whose names match a pattern. An
+// operator policy overrides a user policy, except that the smaller of two numbers wins.
 type policy struct {
 	vhost      *vhost
 	operator   bool
 	name       string
-	pattern    string // a regular expression, which may match anywhere in a name
+	pattern    string // unanchored regular expression
 	applyTo    string
 	priority   int64
-	definition []byte // a field table: arguments without the "x-" in front
+	definition []byte // field table of argument names without the "x-" prefix
 
-	// derived
+	// Derived fields.
 	matches *regexp.Regexp
-	hash    uint64 // its part of state.sum
+	hash    uint64 // contribution to state.sum
 }
 
 func (p *policy) digest() uint64 {
@@ -29,12 +29,12 @@ func (p *policy) digest() uint64 {
 	return mixBytes(mix(h, uint64(p.priority)), p.definition)
 }
 
-// before orders policies by which is asked first: the one with the highest priority, of several the first by name.
+// compare orders policies by precedence: highest priority first, then by name.
 func (p *policy) before(o *policy) int {
 	return cmp.Or(cmp.Compare(o.priority, p.priority), strings.Compare(p.name, o.name))
 }
 
-// policies are those of a vhost of one kind, in the order in which they are asked.
+// policies holds a vhost's user policies or its operator policies, in order of precedence.
 type policies []*policy
 
 func (l policies) named(name string) *policy {
@@ -48,7 +48,7 @@ func (l policies) find(name string) int {
 	return slices.IndexFunc(l, func(p *policy) bool { return p.name == name })
 }
 
-// kindOf returns the policies of operators, or of users.
+// policyList returns the vhost's operator policies or its user policies.
 func (v *vhost) kindOf(operator bool) *policies {
 	if operator {
 		return &v.operatorPolicies
@@ -56,9 +56,10 @@ func (v *vhost) kindOf(operator bool) *policies {
 	return &v.policies
 }
 
-// insertPolicy adds a policy whose fields are complete, derived ones excepted. Queues and exchanges do not know of it yet.
+// insertPolicy adds p to its vhost and computes its derived fields. It does not update queues or
+// exchanges.
 func (s *state) insertPolicy(p *policy) {
-	p.matches = regexp.MustCompile(p.pattern) // it was checked when it came
+	p.matches = regexp.MustCompile(p.pattern) // PutPolicy validated the pattern
 	list := p.vhost.kindOf(p.operator)
 	at, _ := slices.BinarySearchFunc(*list, p, (*policy).before)
 	*list = slices.Insert(*list, at, p)
@@ -72,10 +73,11 @@ func (s *state) removePolicy(p *policy) {
 	s.sum -= p.hash
 }
 
-// governing is what policies say to a queue or an exchange; nil when none does.
+// effectivePolicy holds the policies that apply to a queue or an exchange. A nil pointer means that
+// none applies.
 type governing struct {
-	user, operator *policy // nil: none
-	definition     []byte  // of both
+	user, operator *policy // either may be nil
+	definition     []byte  // the merged definitions
 }
 
 func (g *governing) info() (i Governed) {
@@ -91,7 +93,7 @@ func (g *governing) info() (i Governed) {
 	return i
 }
 
-// fields returns the settings in force.
+// fields returns the effective settings.
 func (g *governing) fields() []field {
 	if g == nil {
 		return nil
@@ -100,13 +102,13 @@ func (g *governing) fields() []field {
 	return fields
 }
 
-// governed is what a policy may apply to.
+// policyTarget is the name and kind of a queue or an exchange, as matched against policies.
 type governed struct {
 	name string
 	kind appliesTo
 }
 
-// appliesTo says to what a policy applies.
+// targetKind is a bit set of the object kinds that a policy applies to.
 type appliesTo uint8
 
 const (
@@ -116,7 +118,7 @@ const (
 	toExchanges
 )
 
-// applications are the values of apply-to.
+// applyToKinds maps each valid apply-to value to the object kinds it selects.
 var applications = map[string]appliesTo{"all": toClassic | toQuorum | toStreams | toExchanges, "queues": toClassic | toQuorum | toStreams,
 	"classic_queues": toClassic, "quorum_queues": toQuorum, "streams": toStreams, "exchanges": toExchanges}
 
@@ -133,7 +135,7 @@ func (l policies) first(o governed) *policy {
 	return nil
 }
 
-// govern returns what the policies of a vhost say to one of its queues or exchanges.
+// matchPolicies returns the effective policy of one of the vhost's queues or exchanges.
 func (v *vhost) govern(o governed) *governing {
 	if len(v.policies)+len(v.operatorPolicies) == 0 {
 		return nil
@@ -157,7 +159,7 @@ func governedBy(user, operator *policy) *governing {
 	return g
 }
 
-// capped merges the definitions of a user's and an operator's policy.
+// mergeDefinitions merges the definitions of a user policy and an operator policy.
 func capped(user, operator []byte) (merged []byte) {
 	fields, _ := parseTable(user, nil)
 	caps, _ := parseTable(operator, nil)
@@ -175,15 +177,16 @@ func capped(user, operator []byte) (merged []byte) {
 	return sortedTable(merged)
 }
 
-// below reports whether both are numbers and the first allows less; below 0 is no limit.
+// isStricter reports whether both fields are integers and f is the lower limit. A negative value
+// means unlimited.
 func (f *field) below(g *field) bool {
 	x, ok := f.integer()
 	y, also := g.integer()
 	return ok && also && x >= 0 && (y < 0 || x < y)
 }
 
-// regovern asks again after a policy was put or removed: changed is it, before what it was and after what it is, nil for
-// absent. The result is the same pointer when nothing changes.
+// rematchPolicies updates the effective policy g after one policy changed from before to after,
+// either of which is nil if absent. It returns g itself if the change does not affect the target.
 func (v *vhost) regovern(g *governing, o governed, operator bool, before, after *policy) *governing {
 	var user, op *policy
 	if g != nil {

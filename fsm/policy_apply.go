@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// checkPutPolicy returns the policy of that name, if there is one, or a refusal.
+// checkPutPolicy validates a PutPolicy. It returns the vhost and the existing policy of that name,
+// if any, or a refusal.
 func (s *state) checkPutPolicy(c *PutPolicy) (*vhost, *policy, Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
@@ -21,16 +22,17 @@ func (s *state) checkPutPolicy(c *PutPolicy) (*vhost, *policy, Result) {
 	case reason != "":
 		return v, nil, refuse(PreconditionFailed, "%s", reason)
 	case applications[c.ApplyTo] == 0:
-		return v, nil, refuse(PreconditionFailed, "Validation failed: apply-to '%s' unrecognised: it is all, queues, classic_queues, quorum_queues, streams or exchanges", c.ApplyTo)
+		return v, nil, refuse(PreconditionFailed, "Validation failed: apply-to '%s' unrecognised: expected all, queues, classic_queues, "+
+			"quorum_queues, streams or exchanges", c.ApplyTo)
 	case c.Priority < -maxPriorityOfPolicy || c.Priority > maxPriorityOfPolicy:
-		return v, nil, refuse(PreconditionFailed, "Validation failed: a priority of %d is beyond %d", c.Priority, maxPriorityOfPolicy)
+		return v, nil, refuse(PreconditionFailed, "Validation failed: priority %d is out of range: its magnitude must not exceed %d", c.Priority, maxPriorityOfPolicy)
 	}
 	if r := checkDefinition(c.Definition, c.Operator); r.Code != OK {
 		return v, nil, r
 	}
 	p := v.kindOf(c.Operator).named(c.Name)
 	if p == nil && len(*v.kindOf(c.Operator)) >= MaxPolicies {
-		return v, nil, refuse(PreconditionFailed, "cannot set policy '%s': vhost '%s' has %d, as many as it may have", c.Name, v.name, MaxPolicies)
+		return v, nil, refuse(PreconditionFailed, "cannot set policy '%s': vhost '%s' has reached the limit of %d policies", c.Name, v.name, MaxPolicies)
 	}
 	return v, p, Result{}
 }
@@ -64,7 +66,8 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 	return Result{}
 }
 
-// policyChanged makes the queues and exchanges of a vhost follow. What it does to one does not depend on the others.
+// policyChanged applies a policy change to the vhost's queues and exchanges. Each object is updated
+// independently of the others.
 func (s *state) policyChanged(v *vhost, operator bool, before, after *policy) {
 	for _, q := range sortedQueues(v.queues) {
 		if g := v.regovern(q.policies, q.governed(), operator, before, after); g != q.policies {
@@ -87,7 +90,7 @@ func (s *state) policyChanged(v *vhost, operator bool, before, after *policy) {
 	}
 }
 
-// governed: policies are about what clients know.
+// policyTarget returns the queue as policies match it. No policy applies to a delay queue.
 func (q *queue) governed() governed {
 	switch {
 	case q.hidden():
@@ -98,7 +101,8 @@ func (q *queue) governed() governed {
 	return governed{q.name, toClassic}
 }
 
-// governed: the default exchange has no policy, as it routes by the names of queues alone.
+// policyTarget returns the exchange as policies match it. No policy applies to the default
+// exchange, which routes only by queue name.
 func (e *exchange) governed() governed {
 	if e.name == "" {
 		return governed{}
@@ -106,9 +110,10 @@ func (e *exchange) governed() governed {
 	return governed{e.name, toExchanges}
 }
 
-// setRules makes a queue do what its arguments and policies say, from now on.
+// setRules recomputes a queue's rules from its arguments and policies, and updates the indexes that
+// depend on them.
 func (s *state) setRules(q *queue) {
-	before := limits{length: -1, bytes: -1} // of a new queue
+	before := limits{length: -1, bytes: -1} // a new queue starts without limits
 	if q.inAll != nil {
 		before = q.rules.limits
 	}
@@ -116,7 +121,7 @@ func (s *state) setRules(q *queue) {
 	set := q.settings()
 	expires := q.rules.expires
 	q.rules = set.rules()
-	if q.inAll != nil && q.rules.expires > 0 && q.rules.expires != expires { // it counts from now on
+	if q.inAll != nil && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
 		s.renew(q)
 	}
 	q.window = s.changeWindow(q.number, q.window, set.deduplication())
@@ -140,7 +145,7 @@ func (q *queue) settings() *settings {
 	arguments, _ := parseTable(q.arguments, nil)
 	policy, _ := parseTable(q.policyDefinition, nil)
 	set := &settings{arguments: arguments, policy: policy}
-	if q.lingers { // nothing else means anything any more
+	if q.lingers { // a deleted queue uses only its dead-letter settings
 		foreign := func(f field) bool {
 			name := strings.TrimPrefix(f.name, "x-")
 			return name != "dead-letter-exchange" && name != "dead-letter-routing-key"
@@ -150,7 +155,8 @@ func (q *queue) settings() *settings {
 	return set
 }
 
-// setExchangeRules does the same for an exchange.
+// setExchangeRules recomputes an exchange's alternate exchange and deduplication from its arguments
+// and policies.
 func (s *state) setExchangeRules(e *exchange) {
 	arguments, _ := parseTable(e.arguments, nil)
 	set := &settings{arguments: arguments, policy: e.policies.fields()}
@@ -158,7 +164,7 @@ func (s *state) setExchangeRules(e *exchange) {
 	e.window = s.changeWindow(e.number, e.window, set.deduplication())
 }
 
-// PolicyInfo is a policy.
+// PolicyInfo describes a policy.
 type PolicyInfo struct {
 	Vhost, Name, Pattern string
 	ApplyTo              string // all, queues, classic_queues, quorum_queues, streams or exchanges
@@ -166,7 +172,8 @@ type PolicyInfo struct {
 	Definition           []byte // a field table without its length prefix, sorted by name
 }
 
-// Policies lists the policies of a vhost in the order in which they are asked: by priority, the highest first, then by name.
+// Policies returns a vhost's user or operator policies in order of precedence: highest priority
+// first, then by name.
 func (m *Machine) Policies(vhost uint64, operator bool) []PolicyInfo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -181,7 +188,7 @@ func (m *Machine) Policies(vhost uint64, operator bool) []PolicyInfo {
 	return list
 }
 
-// Policy finds a policy.
+// Policy looks up a user or operator policy by name.
 func (m *Machine) Policy(vhost uint64, operator bool, name string) (PolicyInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

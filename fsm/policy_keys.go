@@ -7,25 +7,25 @@ import (
 	"slices"
 )
 
-// The bounds of policies. Each queue and exchange of a vhost is matched with them when it is declared, and all of them
-// when one changes.
+// Limits on policies. They bound the cost of matching, which runs for each declared queue or
+// exchange, and for all of a vhost's objects when a policy changes.
 const (
-	MaxPolicies         = 256  // of a vhost, users' and operators' each
-	MaxPatternBytes     = 1024 // of the regular expression
-	maxPatternSteps     = 1000 // instructions of a compiled one
+	MaxPolicies         = 256  // per vhost, for user and operator policies separately
+	MaxPatternBytes     = 1024 // length of the regular expression
+	maxPatternSteps     = 1000 // instructions in the compiled expression
 	maxDefinitionBytes  = 16 << 10
 	maxPriorityOfPolicy = 1 << 31
 )
 
-// policyKey is a key of a definition.
+// policyKey describes a key that is allowed in a policy definition.
 type policyKey struct {
 	name     string
-	operator bool // operators' policies may have it as well
+	operator bool // also allowed in operator policies
 	valid    func(f *field) bool
-	called   string // in "… is not a valid …"
+	called   string // completes the error text "... is not a valid <description>"
 }
 
-// policyKeys are all there are.
+// policyKeys lists all supported policy keys.
 var policyKeys = []policyKey{
 	{"message-ttl", true, numbersIn(0, maxPeriod), "message TTL"},
 	{"expires", true, numbersIn(1, maxPeriod), "queue expiry"},
@@ -48,7 +48,7 @@ var policyKeys = []policyKey{
 	{"deduplication-header", false, isHeader, "name of a header"},
 	{"deduplication-window", false, numbersIn(0, maxPeriod), "deduplication window"},
 	{"deduplication-size", false, numbersIn(1, maxDeduplicationSize), "deduplication size"},
-	// These are kept and mean nothing here.
+	// The remaining keys are accepted for compatibility with RabbitMQ and have no effect.
 	{"queue-leader-locator", false, isText, "queue leader locator"},
 	{"queue-master-locator", false, isText, "queue master locator"},
 	{"target-group-size", true, numbersIn(1, unlimited), "target quorum queue group size"},
@@ -102,14 +102,14 @@ func checkDefinition(definition []byte, operator bool) Result {
 			return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s", f.text(), policyKeys[at].called)
 		}
 		if find(fields[:i], f.name) != nil {
-			return refuse(PreconditionFailed, "Validation failed: '%s' is there twice", f.name)
+			return refuse(PreconditionFailed, "Validation failed: duplicate setting '%s'", f.name)
 		}
 	}
 	return Result{}
 }
 
-// checkPattern says what is wrong with a pattern, "" for nothing. Patterns are bounded, so that matching all names of a
-// vhost is.
+// checkPattern returns the reason why a pattern is invalid, or "" if it is valid. The size limits
+// bound the time needed to match all names in a vhost.
 func checkPattern(pattern string) string {
 	if len(pattern) > MaxPatternBytes {
 		return fmt.Sprintf("a pattern of %d bytes is longer than %d", len(pattern), MaxPatternBytes)
@@ -118,7 +118,7 @@ func checkPattern(pattern string) string {
 	if err == nil {
 		var program *syntax.Prog
 		if program, err = syntax.Compile(tree.Simplify()); err == nil && len(program.Inst) > maxPatternSteps {
-			return fmt.Sprintf("the pattern '%s' makes %d steps of a program, more than %d: it repeats too much", pattern, len(program.Inst), maxPatternSteps)
+			return fmt.Sprintf("pattern '%s' is too complex: it compiles to %d instructions, the limit is %d; use fewer repetitions", pattern, len(program.Inst), maxPatternSteps)
 		}
 	}
 	if err == nil {

@@ -5,54 +5,56 @@ import (
 	"sort"
 )
 
-// ProducerIdle is how long a producer is remembered after its last publish, in ms of the batch clock.
+// ProducerIdle is how long a producer is tracked after its last publish, in ms of the batch clock.
 const ProducerIdle = 24 * 60 * 60 * 1000
 
 const (
-	// maxOutcomeRuns bounds the runs of all producers together: one that publishes in order to the same queues has
-	// one. Beyond it the producers longest idle are dropped, as beyond MaxProducers.
+	// maxOutcomeRuns limits the outcome runs of all producers together. A producer that publishes
+	// in order to the same queues needs one run. Above this limit or MaxProducers, the least
+	// recently used producers are dropped.
 	maxOutcomeRuns = 4 << 20
-	// producersDropped is how many idle producers go with one entry.
+	// producerEvictBatch is the maximum number of idle producers that one log entry drops.
 	producersDropped = 1000
 )
 
-// producer remembers which of its publishes took effect and how many queues each reached (rule 5).
+// producer records which of a producer's publishes took effect and how many queues each reached, so
+// that retries can be deduplicated (rule 5).
 type producer struct {
-	*memory // changed after producers.writable only
+	*memory // call producers.writable before modifying
 
-	row            int    // its place in producers.rows
-	sum            uint64 // derived: of the outcomes
-	hash           uint64 // its part of state.sum
+	row            int    // index in producers.rows
+	sum            uint64 // derived: sum of the outcomes' digests
+	hash           uint64 // contribution to state.sum
 	previous, next *producer
-	stale, gone    bool // scratch
+	stale, gone    bool // valid only while an entry is applied
 }
 
-// memory is what a producer is in a snapshot. One that a snapshot may be reading (its epoch is older than that of the
-// rows) is copied before it is changed.
+// producerRecord is the part of a producer that snapshots store. A record from an earlier epoch of
+// producers.rows may be shared with a snapshot and must be copied before it is modified.
 type memory struct {
 	epoch    uint64
 	id       string
 	highest  uint64
-	outcomes []outcome // ascending, disjoint; those wholly below the window are gone
-	used     int64     // batch clock of its last publish
+	outcomes []outcome // ascending and disjoint; runs entirely below the window are dropped
+	used     int64     // batch clock of the last publish
 	stamp    uint64    // orders producers by last use
 }
 
-// outcome is a run of sequences that took effect and reached the same number of queues.
+// outcome is a run of producer sequences that took effect and reached the same number of queues.
 type outcome struct {
 	from, to uint64
 	routed   uint32
 }
 
-// producers are the known ones, in a ring by last use.
+// producers holds all tracked producers in a least-recently-used ring.
 type producers struct {
 	byID map[string]*producer
-	ring producer // ring.next is idle for longest
-	runs int      // outcomes of all
+	ring producer // sentinel; ring.next is the least recently used
+	runs int      // total number of outcome runs
 	rows rows[memory]
 }
 
-// writable makes a producer's memory its own.
+// writable copies p's record if a snapshot may share it.
 func (ps *producers) writable(p *producer) {
 	if p.epoch == ps.rows.epoch {
 		return
@@ -72,12 +74,13 @@ func (p *producer) digest() uint64 {
 	return mix(mix(mix(mix(h, p.highest), uint64(p.used)), p.stamp), p.sum)
 }
 
-// tooOld reports whether a sequence lies below the window of a producer whose highest is given.
+// tooOld reports whether sequence is below the deduplication window of a producer with the given
+// highest sequence.
 func tooOld(highest, sequence uint64) bool {
 	return highest >= ProducerWindow && sequence < highest-ProducerWindow
 }
 
-// find returns the position of the first outcome that ends at or after a sequence.
+// find returns the index of the first outcome that ends at or after sequence.
 func (p *producer) find(sequence uint64) int {
 	n := len(p.outcomes)
 	if n == 0 || p.outcomes[n-1].to < sequence {
@@ -86,7 +89,8 @@ func (p *producer) find(sequence uint64) int {
 	return sort.Search(n, func(i int) bool { return p.outcomes[i].to >= sequence })
 }
 
-// outcome returns what a sequence reached, if it took effect.
+// outcome returns the number of queues that a sequence reached. ok is false if the sequence has not
+// taken effect.
 func (p *producer) outcome(sequence uint64) (routed uint32, ok bool) {
 	at := p.find(sequence)
 	if at == len(p.outcomes) || p.outcomes[at].from > sequence {
@@ -95,7 +99,7 @@ func (p *producer) outcome(sequence uint64) (routed uint32, ok bool) {
 	return p.outcomes[at].routed, true
 }
 
-// record notes that a sequence, new and not too old, took effect, and returns by how much the runs grew.
+// record adds a sequence that is new and not too old, and returns the change in the number of runs.
 func (p *producer) record(sequence uint64, routed uint32) int {
 	before := len(p.outcomes)
 	at := p.find(sequence)
@@ -131,7 +135,7 @@ func (p *producer) record(sequence uint64, routed uint32) int {
 	return len(p.outcomes) - before
 }
 
-// insert adds a producer as the one used last. Its fields are complete, derived ones excepted.
+// insertProducer adds p as the most recently used producer and computes its derived fields.
 func (s *state) insertProducer(p *producer) {
 	ps := &s.producers
 	p.sum = 0
@@ -157,7 +161,7 @@ func (ps *producers) link(p *producer) {
 
 func (p *producer) unlink() { p.previous.next, p.next.previous = p.next, p.previous }
 
-// oldest returns the producer idle for longest, or nil.
+// oldest returns the least recently used producer, or nil.
 func (ps *producers) oldest() *producer {
 	if len(ps.byID) == 0 {
 		return nil
@@ -165,7 +169,7 @@ func (ps *producers) oldest() *producer {
 	return ps.ring.next
 }
 
-// use makes a producer the one used last.
+// touchProducer marks p as the most recently used producer.
 func (s *state) use(p *producer) {
 	s.producers.writable(p)
 	if p.next != &s.producers.ring {
@@ -181,7 +185,7 @@ func (s *state) use(p *producer) {
 	}
 }
 
-// recordPublish notes that a producer's publish took effect.
+// recordPublish records that a producer's publish took effect. p is nil for a new producer.
 func (s *state) recordPublish(p *producer, id []byte, sequence uint64, routed uint32) {
 	if p == nil {
 		s.lastStamp++
@@ -207,7 +211,7 @@ func (s *state) dropProducer(p *producer) {
 	s.sum -= p.hash
 }
 
-// dropIdleProducers forgets those idle for ProducerIdle.
+// dropIdleProducers drops a batch of producers that have been idle for ProducerIdle.
 func (s *state) dropIdleProducers() {
 	for range producersDropped {
 		p := s.producers.oldest()
@@ -218,7 +222,8 @@ func (s *state) dropIdleProducers() {
 	}
 }
 
-// hasTakenEffect reports whether a publish is known from its producer (rule 5).
+// hasTakenEffect reports whether p repeats a sequence that its producer has already published (rule
+// 5).
 func (s *state) hasTakenEffect(p *Publish) bool {
 	known := s.producers.byID[string(p.Producer)]
 	if known == nil {

@@ -2,7 +2,8 @@ package fsm
 
 import "strconv"
 
-// The flags of property bytes, in the order in which the properties stand (AMQP 0-9-1, class basic).
+// The property flags of the AMQP 0-9-1 basic class, in the order in which the properties are
+// encoded.
 const (
 	contentTypeFlag     = 1 << 15
 	contentEncodingFlag = 1 << 14
@@ -14,8 +15,9 @@ const (
 	expirationFlag      = 1 << 8
 )
 
-// propertyAt returns where a property up to the expiration is in property bytes, its length prefix included: an empty
-// range where it would be when it is absent. ok is false when they are malformed up to there.
+// propertyAt returns the byte range of a property, including its length prefix. It supports the
+// properties up to expiration. For an absent property it returns the empty range where the property
+// would be. ok is false if p is malformed up to that point.
 func propertyAt(p []byte, flag uint16) (from, to int, ok bool) {
 	if len(p) < 2 {
 		return 0, 0, len(p) == 0
@@ -49,7 +51,7 @@ func propertyAt(p []byte, flag uint16) (from, to int, ok bool) {
 	return from, to, true
 }
 
-// priorityOf returns the priority of property bytes; ok is false without one.
+// Priority returns the priority property. ok is false if there is none.
 func priorityOf(p []byte) (priority uint8, ok bool) {
 	if len(p) < 2 || big.Uint16(p)&priorityFlag == 0 {
 		return 0, false
@@ -61,7 +63,8 @@ func priorityOf(p []byte) (priority uint8, ok bool) {
 	return p[from], true
 }
 
-// expirationOf returns the expiration of property bytes in ms and as it was written; ok is false without one.
+// Expiration returns the expiration property in ms and as the original text. ok is false if it is
+// absent or invalid.
 func expirationOf(p []byte) (ms int64, text string, ok bool) {
 	if len(p) < 2 || big.Uint16(p)&expirationFlag == 0 {
 		return 0, "", false
@@ -78,8 +81,8 @@ func expirationOf(p []byte) (ms int64, text string, ok bool) {
 	return ms, text, true
 }
 
-// ValidExpiration reports whether property bytes have an expiration that is kept, or none. Any other would let the
-// message live for ever, so front ends refuse it.
+// ValidExpiration reports whether the encoded properties have a valid expiration or none. An
+// invalid expiration would be ignored and the message would never expire, so front ends refuse it.
 func ValidExpiration(p []byte) bool {
 	if len(p) < 2 || big.Uint16(p)&expirationFlag == 0 {
 		return true
@@ -88,7 +91,8 @@ func ValidExpiration(p []byte) bool {
 	return ok
 }
 
-// withoutExpiration returns property bytes without the expiration, as a copy if there is one.
+// WithoutExpiration returns the properties without the expiration. It copies p only if the property
+// is present.
 func withoutExpiration(p []byte) []byte {
 	from, to, ok := propertyAt(p, expirationFlag)
 	if !ok || from == to {
@@ -99,7 +103,8 @@ func withoutExpiration(p []byte) []byte {
 	return out
 }
 
-// withHeaders returns property bytes with another table of headers, as a copy.
+// WithHeaders returns a copy of the properties with the headers replaced by the given table.
+// Malformed properties are returned unchanged.
 func withHeaders(p, table []byte) []byte {
 	from, to, ok := propertyAt(p, headersFlag)
 	if !ok {

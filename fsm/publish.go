@@ -1,20 +1,23 @@
 package fsm
 
 const (
-	// spareContents is how many contents are allocated together; one survivor keeps them all, and so does the room for the next one.
+	// contentBatch is the number of contents allocated together. The whole batch stays in memory
+	// while any of its contents is in use or still unassigned.
 	spareContents = 32
-	// loneBytes: a body of that size is therefore in a content by itself. Nobody could consume what such bodies take when they are gone.
+	// largeBodyBytes is the body size from which a content is allocated separately, so that a batch
+	// does not keep a large consumed body in memory.
 	loneBytes = 64 << 10
 )
 
-// partly marks the remembered outcome of a publish that some of its queues took and others refused.
+// partiallyRefused is set in outcome.routed if some queues accepted the publish and others refused
+// it.
 const partly = 1 << 31
 
-// maxPropertyBytes bounds a message's properties.
+// maxPropertyBytes limits the encoded properties of a message.
 const maxPropertyBytes = 1 << 20
 
-// checkPublish finds the exchange of a publish, or says why it is refused. highest is the producer's highest
-// sequence and known whether there is one.
+// checkPublish returns the exchange of a publish, or a refusal. known tells whether the producer is
+// tracked, and highest is then its highest sequence.
 func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange, Result) {
 	v := s.vhosts[p.Vhost]
 	if v == nil {
@@ -29,11 +32,11 @@ func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange,
 	case len(p.RoutingKey) > MaxNameBytes:
 		return nil, refuse(PreconditionFailed, "a routing key of %d bytes is longer than %d", len(p.RoutingKey), MaxNameBytes)
 	case len(p.Producer) > MaxProducerBytes:
-		return nil, refuse(PreconditionFailed, "a producer of %d bytes is longer than %d", len(p.Producer), MaxProducerBytes)
+		return nil, refuse(PreconditionFailed, "a producer ID of %d bytes is longer than %d", len(p.Producer), MaxProducerBytes)
 	case len(p.Properties) > maxPropertyBytes:
 		return nil, refuse(ContentTooLarge, "properties of %d bytes are longer than %d", len(p.Properties), maxPropertyBytes)
 	case known && tooOld(highest, p.Sequence):
-		return nil, refuse(SequenceTooOld, "sequence %d lies more than %d below the highest, %d: whether it took effect is no longer known", p.Sequence, ProducerWindow, highest)
+		return nil, refuse(SequenceTooOld, "sequence %d is more than %d below the producer's highest sequence %d, so its outcome is no longer known", p.Sequence, ProducerWindow, highest)
 	}
 	if mayHaveCopies(p.Properties) {
 		if r := CheckProperties(p.Properties); r.Code != OK {
@@ -43,13 +46,14 @@ func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange,
 	if p.Upload != 0 {
 		u := s.upload(p.Session, p.Upload)
 		if u == nil || u.received != u.total {
-			return nil, refuse(PreconditionFailed, "the body parts of upload %d are not all there", p.Upload)
+			return nil, refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
 		}
 	}
 	return e, Result{}
 }
 
-// applyPublish routes one message. Its upload is dropped whatever the result (rule 7).
+// applyPublish routes one message. Its upload, if any, is dropped regardless of the result (rule
+// 7).
 func (s *state) applyPublish(p *Publish) Result {
 	if p.Upload != 0 {
 		defer s.dropUpload(p.Session, p.Upload)
@@ -94,7 +98,7 @@ func (s *state) applyPublish(p *Publish) Result {
 		}
 	} else {
 		r = queueFull(routed)
-		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 { // those that have it, or its dead letter, must not get it again
+		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 { // a retry must not duplicate the accepted copies
 			s.recordPublish(known, p.Producer, p.Sequence, routed|partly)
 		}
 	}
@@ -104,9 +108,9 @@ func (s *state) applyPublish(p *Publish) Result {
 	return r
 }
 
-// deliver appends the message to each queue that it reaches, that has not had it and that does not refuse it; they share
-// one content. routed counts those that had it, too. The longest of them is the one with the most bytes. A message with a
-// delay reaches the queue in which it waits.
+// routeAndEnqueue appends the message to each destination queue that neither has seen it nor
+// refuses it. routed includes the queues that dropped it as a duplicate. longest is the accepting
+// queue with the most bytes. A delayed message goes to the delay queue instead.
 func (s *state) deliver(e *exchange, p *Publish) (routed uint32, refused int, longest *queue) {
 	if ms := delayOf(p.Properties); ms > 0 {
 		return 1, 0, s.delay(e, p, ms)
@@ -134,8 +138,8 @@ func (s *state) deliver(e *exchange, p *Publish) (routed uint32, refused int, lo
 	return routed - uint32(refused), refused, longest
 }
 
-// enqueue appends a message to queues, which share its content, and returns how many of them refused it for want of room
-// and which of the others has the most bytes.
+// enqueue appends one shared content to the queues. It returns the number of full queues that
+// refused it, and the accepting queue with the most bytes.
 func (s *state) enqueue(queues []*queue, c *content) (refused int, longest *queue) {
 	ttl, _, limited := expirationOf(c.properties)
 	if !limited {
@@ -143,7 +147,7 @@ func (s *state) enqueue(queues []*queue, c *content) (refused int, longest *queu
 	}
 	expires := s.expiry(ttl)
 	priority, prior := priorityOf(c.properties)
-	var kept *content // of a transient message, for the queues that keep everything (rule 9)
+	var kept *content // copy of a transient message for always-persistent queues (rule 9)
 	for _, q := range queues {
 		limited := q.rules.limited()
 		if limited && !s.checked && !q.hasRoom(1, uint64(len(c.body))) {
@@ -188,7 +192,7 @@ func (s *state) enqueue(queues []*queue, c *content) (refused int, longest *queu
 	return refused, longest
 }
 
-// content makes room for the content of a message with a body of so many bytes.
+// newContent allocates the content of a message whose body has the given size.
 func (s *state) content(body int) *content {
 	if body >= loneBytes {
 		return new(content)
@@ -249,8 +253,8 @@ func (s *state) applySettle(c *Settle) Result {
 	return Result{Messages: n}
 }
 
-// applyTransaction checks every publish before the first takes effect (rule 8). Nothing in a transaction changes
-// what the check depends on, except the producers' highest sequences and the uploads, which are followed.
+// applyTransaction validates every publish before the first takes effect (rule 8). A transaction
+// can affect that validation only through producer sequences and uploads, so the loop tracks both.
 func (s *state) applyTransaction(c *Transaction) Result {
 	type uploadKey struct {
 		session Session
@@ -271,7 +275,7 @@ func (s *state) applyTransaction(c *Transaction) Result {
 		key := uploadKey{p.Session, p.Upload}
 		_, r := s.checkPublish(p, top, known && id != "")
 		if size += len(p.Body); size > MaxTransactionBytes {
-			r = refuse(PreconditionFailed, "a transaction holds more than %d bytes", MaxTransactionBytes)
+			r = refuse(PreconditionFailed, "transaction exceeds %d bytes", MaxTransactionBytes)
 		}
 		if p.Upload != 0 && used[key] {
 			r = refuse(PreconditionFailed, "upload %d is published twice", p.Upload)
@@ -285,11 +289,11 @@ func (s *state) applyTransaction(c *Transaction) Result {
 	}
 	if full := s.fullFor(c); full != nil {
 		s.abandon(c)
-		return refuse(QueueFull, "queue '%s' in vhost '%s' has no room for what the transaction publishes", full.name, full.vhost.name)
+		return refuse(QueueFull, "queue '%s' in vhost '%s' does not have capacity for the transaction's messages", full.name, full.vhost.name)
 	}
 	if full := s.fullVhostFor(c); full != nil {
 		s.abandon(c)
-		return refuse(QueueFull, "vhost '%s' has no room for what the transaction publishes (max-bytes)", full.name)
+		return refuse(QueueFull, "the transaction's messages would exceed the limit of vhost '%s' (max-bytes)", full.name)
 	}
 	s.checked = true
 	defer func() { s.checked = false }()
@@ -300,7 +304,7 @@ func (s *state) applyTransaction(c *Transaction) Result {
 	return r
 }
 
-// abandon forgets the uploads of a transaction that is refused.
+// dropTransactionUploads discards the uploads of a refused transaction.
 func (s *state) abandon(c *Transaction) {
 	for _, o := range c.Operations {
 		if p, ok := o.(*Publish); ok && p.Upload != 0 {

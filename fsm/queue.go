@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// insertQueue adds a queue whose fields, messages included, are complete, derived ones excepted.
+// insertQueue adds q, including any messages it has, to the state and computes its derived fields.
 func (s *state) insertQueue(q *queue) {
 	fields, _ := parseTable(q.arguments, nil)
 	if f := find(fields, "x-queue-type"); f != nil {
@@ -30,7 +30,7 @@ func (s *state) insertQueue(q *queue) {
 	s.account(q)
 }
 
-// showQueue lets commands find a queue.
+// registerQueue adds q to the indexes through which commands find it.
 func (s *state) showQueue(q *queue) {
 	if !q.hidden() {
 		q.vhost.queues[q.name] = q
@@ -42,7 +42,7 @@ func (s *state) showQueue(q *queue) {
 	}
 }
 
-// stored finds a queue that may have messages, one that lingers, too.
+// anyQueue looks up a queue by number, including deleted queues that are still draining.
 func (s *state) stored(number uint64) *queue {
 	if q := s.queues[number]; q != nil {
 		return q
@@ -50,7 +50,8 @@ func (s *state) stored(number uint64) *queue {
 	return s.dying[number]
 }
 
-// checkPutQueue returns the queue that exists, or a refusal.
+// checkPutQueue validates a declaration. It returns the vhost and the existing queue, if any, or a
+// refusal.
 func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
@@ -110,8 +111,9 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	return Result{Queue: q.number, Created: true}
 }
 
-// deleteQueue removes a queue with its bindings and messages. Its time follows the bindings only. What has died in it is yet to
-// become dead letters: with such messages it lingers, where no other command finds it, until the last of them is gone.
+// deleteQueue removes a queue with its bindings and messages, normally in time proportional to the
+// bindings. If messages still await dead-lettering, the queue remains as a draining queue,
+// invisible to other commands, until the last of them is routed.
 func (s *state) deleteQueue(q *queue) {
 	if q.hidden() {
 		q.vhost.delayed = nil
@@ -140,7 +142,7 @@ func (s *state) deleteQueue(q *queue) {
 	s.touch(q)
 }
 
-// removeQueue ends what is left of a queue that was deleted.
+// removeQueue releases the remaining state of a deleted queue.
 func (s *state) removeQueue(q *queue) {
 	q.gone = true
 	s.counters.deadUnrouted += q.messages.dying.count
@@ -173,7 +175,7 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 		return locked(v, c.Name)
 	}
 	ready := q.messages.readyOutside(c.Held)
-	if c.IfEmpty && q.messages.count > q.messages.liveIn(c.Held) { // also what is claimed, and with nobody yet
+	if c.IfEmpty && q.messages.count > q.messages.liveIn(c.Held) { // claimed but undelivered messages count too
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
 	s.deleteQueue(q)
@@ -199,7 +201,7 @@ func (s *state) applyMark(c *Mark) Result {
 	return Result{}
 }
 
-// sortedQueues returns the queues of a map ascending by number.
+// sortedQueues returns the queues of a map in ascending order of number.
 func sortedQueues[K comparable](m map[K]*queue) []*queue {
 	list := make([]*queue, 0, len(m))
 	for _, q := range m {

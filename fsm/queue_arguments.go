@@ -6,26 +6,27 @@ import (
 	"strings"
 )
 
-const maxPeriod = 315_360_000_000 // ten years in ms
+const maxPeriod = 315_360_000_000 // the longest TTL, delay or expiry period: ten years in ms
 
-// queueArgument is an argument of queue.declare that means something; all others are kept and passed over.
+// queueArgument describes a recognized queue.declare argument. Other arguments are stored but
+// ignored.
 type queueArgument struct {
 	name  string
-	types queueTypes // that know it
+	types queueTypes // the queue types that accept the argument
 	wrong func(value *field, all []field) (reason string)
 }
 
-// queueTypes are values of x-queue-type. A queue declared without has all of Warren's: each argument is allowed
-// beside each other.
+// queueTypes is a bit set of x-queue-type values. A queue declared without a type accepts the
+// arguments of both classic and quorum queues, in any combination.
 type queueTypes uint8
 
 const (
 	classic queueTypes = 1 << iota
 	quorum
-	stream // not served
+	stream // not supported
 )
 
-// queueArguments are in the order in which RabbitMQ looks at them.
+// queueArguments lists the recognized arguments in the order in which RabbitMQ validates them.
 var queueArguments = append([]queueArgument{
 	{"x-queue-type", classic | quorum, oneOf(`"unsupported queue type '%s'"`, "classic", "quorum")},
 	{"x-expires", classic | quorum, integerIn(1, maxPeriod)},
@@ -58,7 +59,7 @@ var queueArguments = append([]queueArgument{
 	{"x-group-key", classic | quorum, groupKey},
 }, deduplicationArguments...)
 
-// typesIn returns the types that the arguments of a queue allow.
+// declaredTypes returns the queue types selected by the x-queue-type argument.
 func typesIn(fields []field) queueTypes {
 	if f := find(fields, "x-queue-type"); f != nil && f.tag == 'S' {
 		switch string(f.value) {
@@ -71,7 +72,7 @@ func typesIn(fields []field) queueTypes {
 	return classic | quorum
 }
 
-// checkQueueArguments validates the declaration of a new queue.
+// checkQueueArguments validates the arguments and flags of a new queue.
 func checkQueueArguments(c *PutQueue, v *vhost, fields []field) Result {
 	invalid := func(kind, name, format string, more ...any) Result {
 		return refuse(PreconditionFailed, "invalid %s '%s' for queue '%s' in vhost '%s'"+format, append([]any{kind, name, c.Name, v.name}, more...)...)
@@ -116,8 +117,9 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []field) Result {
 	return Result{}
 }
 
-// differs returns the name of the first argument in which a declaration is not equivalent to the queue that exists,
-// or "". Arguments that are foreign to the queue's type are not compared, and no type is the type classic.
+// firstInequivalent returns the name of the first argument in which a redeclaration differs from
+// the existing queue, or "". It ignores arguments that do not apply to the queue's type, and treats
+// a missing x-queue-type as classic.
 func differs(received, current []field) string {
 	types := typesIn(current)
 	for i := range queueArguments {
@@ -138,7 +140,7 @@ func differs(received, current []field) string {
 
 func isClassic(f *field) bool { return f == nil || f.tag == 'S' && string(f.value) == "classic" }
 
-// What follows are RabbitMQ's reasons against a value, "" for none.
+// The validators below return RabbitMQ's error reason for an invalid value, or "" for a valid one.
 
 func unacceptable(f *field) string { return fmt.Sprintf("{unacceptable_type,%s}", tagNames[f.tag]) }
 
@@ -158,7 +160,8 @@ func boolean(f *field, _ []field) string {
 	return ""
 }
 
-// oneOf allows some texts. A reason with %s shows the text.
+// oneOf returns a validator that accepts the given strings. A %s in reason is replaced by the
+// invalid value.
 func oneOf(reason string, texts ...string) func(*field, []field) string {
 	return func(f *field, _ []field) string {
 		switch {
@@ -173,7 +176,7 @@ func oneOf(reason string, texts ...string) func(*field, []field) string {
 	}
 }
 
-// deadLetterKey allows what can be a message's routing key, when there is an exchange for it.
+// checkDeadLetterKey accepts a valid routing key if a dead-letter exchange is also set.
 func deadLetterKey(f *field, all []field) string {
 	switch {
 	case f.tag != 'S':
@@ -181,13 +184,14 @@ func deadLetterKey(f *field, all []field) string {
 	case find(all, "x-dead-letter-exchange") == nil:
 		return "routing_key_but_no_dlx_defined"
 	case len(f.value) > MaxNameBytes:
-		return fmt.Sprintf(`"a routing key has at most %d bytes, this has %d"`, MaxNameBytes, len(f.value))
+		return fmt.Sprintf(`"routing key must be at most %d bytes long, got %d"`, MaxNameBytes, len(f.value))
 	}
 	return ""
 }
 
-// groupKey refuses groups beside a limit, since what waits for its group's consumer is neither ready nor held, and beside
-// retries, which would leave their place to the messages behind them.
+// checkGroupKey refuses message groups in combination with length limits or delayed retries. A
+// message waiting for its group's consumer is neither ready nor unacknowledged, and a retry would
+// let later messages overtake it.
 func groupKey(f *field, all []field) string {
 	for _, other := range []string{"x-max-length", "x-max-length-bytes", "x-delayed-retry-min"} {
 		if find(all, other) != nil {

@@ -2,28 +2,28 @@ package fsm
 
 import "strings"
 
-// queueRules are what a queue does with its messages beyond keeping them.
+// queueRules is the behaviour of a queue, derived from its arguments and policies.
 type queueRules struct {
 	priorities
-	ttl             int64 // ms that a message lives; -1: for ever
-	expires         int64 // ms without use after which the queue goes; -1: never
-	deliveryLimit   int64 // returns after which a message dies at the next; -1: none
-	deadLetter      bool  // messages that die go to an exchange
+	ttl             int64 // message TTL in ms; -1 if none
+	expires         int64 // ms without use after which the queue is deleted; -1 if never
+	deliveryLimit   int64 // number of requeues that a message survives; -1 if unlimited
+	deadLetter      bool  // the queue has a dead-letter exchange
 	deadExchange    string
 	deadKey         string
-	overrideDeadKey bool // they go with deadKey rather than their own keys
-	keepDead        bool // they stay until they reach a queue
+	overrideDeadKey bool // route dead letters by deadKey instead of their own keys
+	keepDead        bool // keep dead letters until a queue accepts them (at-least-once)
 	limits
 	retry retry
 }
 
-// settings are what a queue or an exchange was declared with, and what the policies in force say.
+// settings combines the arguments of a queue or an exchange with its effective policy.
 type settings struct {
 	arguments []field
 	policy    []field
 }
 
-// ofPolicy finds what the policies say about an argument.
+// fromPolicy returns the policy setting that corresponds to an argument name, or nil.
 func (s *settings) ofPolicy(argument string) *field {
 	if len(s.policy) == 0 {
 		return nil
@@ -31,8 +31,8 @@ func (s *settings) ofPolicy(argument string) *field {
 	return find(s.policy, strings.TrimPrefix(argument, "x-"))
 }
 
-// text returns a setting that is a text; ok is false without it. The argument goes before the policy, but for the
-// overflow of a quorum queue.
+// text returns a string setting. ok is false if it is unset. The argument takes precedence over the
+// policy, except for the x-overflow of a quorum queue.
 func (s *settings) text(argument string) (value string, ok bool) {
 	first, second := find(s.arguments, argument), s.ofPolicy(argument)
 	if argument == "x-overflow" && typesIn(s.arguments) == quorum {
@@ -46,7 +46,8 @@ func (s *settings) text(argument string) (value string, ok bool) {
 	return "", false
 }
 
-// integer returns a setting that is a number not below 0, or -1. The smaller of argument and policy counts.
+// integer returns a non-negative integer setting, or -1 if it is unset. If both the argument and
+// the policy set it, the smaller value wins.
 func (s *settings) integer(argument string) int64 {
 	least := int64(-1)
 	for _, f := range [...]*field{find(s.arguments, argument), s.ofPolicy(argument)} {
@@ -75,7 +76,7 @@ func (s *settings) rules() (r queueRules) {
 	r.retry = s.retry()
 	r.deadExchange, r.deadLetter = s.text("x-dead-letter-exchange")
 	r.deadKey, r.overrideDeadKey = s.text("x-dead-letter-routing-key")
-	// As in RabbitMQ, a queue that drops from its head when it is full cannot keep what died either.
+	// As in RabbitMQ, at-least-once dead-lettering requires reject-publish overflow.
 	strategy, _ := s.text("x-dead-letter-strategy")
 	overflow, _ := s.text("x-overflow")
 	r.keepDead = r.deadLetter && strategy == "at-least-once" && overflow == "reject-publish"

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// FSM returns the machine as hashicorp/raft drives it. Results reach the broker through the Observer; futures carry
-// nothing, or the error after which the process must end.
+// FSM returns the machine's adapter for hashicorp/raft. Results reach the broker through the
+// Observer. An apply future carries nil, or a fatal error after which the process must end.
 func (m *Machine) FSM() raft.FSM { return raftFSM{m} }
 
 type raftFSM struct{ m *Machine }
@@ -29,10 +29,11 @@ func (f raftFSM) Apply(entry *raft.Log) any {
 	return err
 }
 
-// StoreConfiguration is there so that a snapshot is not refused after a change of membership (rule 16).
+// StoreConfiguration does nothing. Without it, Raft would refuse to take a snapshot after a
+// membership change (rule 16).
 func (f raftFSM) StoreConfiguration(uint64, raft.Configuration) {}
 
-// Snapshot takes references to the state; see takeSnapshot for what it costs.
+// Snapshot captures the state by reference. See takeSnapshot for the cost.
 func (f raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	s, err := f.m.takeSnapshot()
 	if err != nil {
@@ -41,9 +42,10 @@ func (f raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	return raftSnapshot{s}, nil
 }
 
-// Restore replaces the state. After an error the machine applies nothing and takes no snapshot until another Restore
-// succeeds: at start raft tries an older snapshot; an error inside an install raft only logs, and the next entry then
-// ends the process instead of going on with the old state.
+// Restore replaces the state. After an error the machine refuses entries and snapshots until
+// another Restore succeeds. At startup Raft then tries an older snapshot. During an install Raft
+// only logs the error, so the next entry ends the process instead of being applied to the old
+// state.
 func (f raftFSM) Restore(r io.ReadCloser) error {
 	err := errors.Join(f.m.restore(r, false), r.Close())
 	if err != nil {
@@ -54,8 +56,8 @@ func (f raftFSM) Restore(r io.ReadCloser) error {
 	return err
 }
 
-// Reset empties the machine, so that it takes the first entry of the log, at a start at which no snapshot could be
-// restored or none as a whole.
+// Reset returns the machine to its initial state, so that the log can be replayed from its first
+// entry. It is used at startup when no snapshot could be restored completely.
 func (f raftFSM) Reset() error {
 	f.m.applying.Lock()
 	defer f.m.applying.Unlock()
@@ -74,17 +76,18 @@ func (f raftFSM) Reset() error {
 	return f.m.failed
 }
 
-// Unreadable reports whether an error of Restore says that the snapshot's own bytes are damaged: the same snapshot
-// fails every time. Any other error (no room, too many open files, a newer format) is not the snapshot's fault.
+// Unreadable reports whether an error from Restore means that the snapshot itself is corrupt, so
+// that retrying it will fail again. It is false for other errors, such as a full disk, too many
+// open files or a newer format.
 func Unreadable(err error) bool {
 	var damage *store.Damage
 	return errors.Is(err, store.ErrManifest) || errors.As(err, &damage)
 }
 
-// raftSnapshot is a snapshot as raft uses it.
+// raftSnapshot adapts a snapshot to raft.FSMSnapshot.
 type raftSnapshot struct{ s *snapshot }
 
-// Persist writes into the snapshot store's sink, which raft closes or cancels.
+// Persist writes the snapshot to sink. Raft closes or cancels the sink.
 func (s raftSnapshot) Persist(sink raft.SnapshotSink) error { return s.s.persist(sink) }
 
 func (s raftSnapshot) Release() { s.s.release() }

@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// BenchmarkReadAfterRestore reads a backlog of 200,000 × 1 KiB, whose bodies are in files only, in order.
+// BenchmarkReadAfterRestore sequentially reads 200,000 messages of 1 KiB whose bodies are only in
+// files.
 func BenchmarkReadAfterRestore(b *testing.B) {
 	const count, size = 200_000, 1024
 	dir := b.TempDir()
@@ -67,7 +68,7 @@ func BenchmarkReadAfterRestore(b *testing.B) {
 			read, from = read+len(out), next
 		}
 		if read != count {
-			b.Fatalf("%d messages were read", read)
+			b.Fatalf("read %d messages, want all", read)
 		}
 	}
 }

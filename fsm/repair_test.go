@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 )
 
-// fiveMessages is an entry that makes a queue with as many messages.
+// fiveMessages returns commands that declare a queue and publish five messages to it.
 func fiveMessages() []Command {
 	commands := []Command{PutQueue{Vhost: 1, Name: "q", Durable: true}}
 	for i := range 5 {
@@ -23,7 +23,7 @@ func fiveMessages() []Command {
 	return commands
 }
 
-// keepSnapshot takes a snapshot as raft does.
+// saveSnapshot takes a snapshot and stores it, as Raft does.
 func keepSnapshot(t *testing.T, m *Machine, s *snapshotstore.Store, index uint64) {
 	t.Helper()
 	sink, err := s.Create(1, index, 1, raft.Configuration{}, 1, nil)
@@ -43,7 +43,7 @@ func keepSnapshot(t *testing.T, m *Machine, s *snapshotstore.Store, index uint64
 	}
 }
 
-// filesUnder lists the files below a directory.
+// filesUnder recursively lists the files in a directory.
 func filesUnder(files vfs.FS, dir string) (all []string) {
 	names, _ := files.ReadDir(dir)
 	for _, name := range names {
@@ -61,12 +61,13 @@ func noneAside(t *testing.T, files vfs.FS, dir string) {
 	t.Helper()
 	for _, name := range filesUnder(files, dir) {
 		if strings.Contains(name, asidePrefix) {
-			t.Errorf("%s stays for ever", name)
+			t.Errorf("%s was set aside, want it removed", name)
 		}
 	}
 }
 
-// A node that began without a snapshot takes another node's state: its message files go.
+// When a node that started without a snapshot takes another node's state, its old message files are
+// removed.
 func TestTheFilesOfAReplacedStateGo(t *testing.T) {
 	mem := vfs.NewMem()
 	m, other := New(Options{Files: mem, Dir: "/data/messages"}), New(Options{})
@@ -87,8 +88,9 @@ func TestTheFilesOfAReplacedStateGo(t *testing.T) {
 	noneAside(t, mem, "/data/messages")
 }
 
-// A node is sent the state by the leader, and restarts before it has taken a snapshot of its own: its message files go, and before they are
-// made again, so that the disk has two copies at most. The first snapshot of its own ends the copying.
+// A node installs the leader's snapshot and restarts before taking its own. Its message files must
+// be removed before they are recreated, so that the disk holds at most two copies. The node's first
+// own snapshot ends the copying.
 func TestTheFilesOfAnInstalledStateGoAtARestart(t *testing.T) {
 	const size = 1 << 20
 	disk := vfstest.NewSmall(t.TempDir(), size*5/2)
@@ -129,7 +131,7 @@ func TestTheFilesOfAnInstalledStateGoAtARestart(t *testing.T) {
 	for range 3 { // the install, and two restarts
 		restart(sink.ID())
 		if !m.Mended() {
-			t.Error("no snapshot follows that is not to be copied")
+			t.Error("Mended = false after restoring a streamed snapshot, want true")
 		}
 	}
 	applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, m)
@@ -140,13 +142,13 @@ func TestTheFilesOfAnInstalledStateGoAtARestart(t *testing.T) {
 	}
 	restart(newest[0].ID)
 	if m.Mended() {
-		t.Error("a snapshot follows the node's own")
+		t.Error("Mended = true after restoring a local snapshot, want false")
 	}
 	m.Close()
 	noneAside(t, disk, options.Dir)
 }
 
-// rotOf flips a bit of a body in the message files of a machine.
+// corruptBody flips a bit of the given body in a machine's message files.
 func rotOf(t *testing.T, mem *vfs.Mem, dir, body string) {
 	t.Helper()
 	for _, name := range filesUnder(mem, dir) {
@@ -157,10 +159,10 @@ func rotOf(t *testing.T, mem *vfs.Mem, dir, body string) {
 			return
 		}
 	}
-	t.Fatalf("no file has %s", body)
+	t.Fatalf("no file contains %s", body)
 }
 
-// A repaired state must reach the disk soon: until then the newest snapshot has the damage.
+// A repaired state must be snapshotted soon, because the latest snapshot is still corrupt.
 func TestASnapshotFollowsARepair(t *testing.T) {
 	mem := vfs.NewMem()
 	options := Options{Files: mem, Dir: "/data/messages", BodyMemory: 1}
@@ -174,7 +176,7 @@ func TestASnapshotFollowsARepair(t *testing.T) {
 	rotOf(t, mem, "/data/messages", "message 2")
 	q := m.QueueNumbers()[0]
 	if _, _, err := m.Read(q, 1, 10, 1000, nil); err == nil {
-		t.Fatal("the damage was not read")
+		t.Fatal("Read of a corrupt record succeeded")
 	}
 	var b bytes.Buffer
 	if _, err := other.Export(&b); err != nil {
@@ -187,12 +189,13 @@ func TestASnapshotFollowsARepair(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !m.Mended() {
-		t.Error("no snapshot follows the damaged one")
+		t.Error("Mended = false after a repair, want true")
 	}
 	m.Close()
 }
 
-// Two nodes have a rotten message each, another one: both have a good copy of what the other needs.
+// Two nodes each have a different corrupt record, so each has a good copy of the record that the
+// other needs.
 func TestTwoDamagedNodesHelpEachOther(t *testing.T) {
 	mem := [2]*vfs.Mem{vfs.NewMem(), vfs.NewMem()}
 	var m [2]*Machine

@@ -2,21 +2,21 @@ package fsm
 
 import "testing"
 
-// A machine that was emptied takes the first entry of the log as a new one does: with the vhost that is always there.
+// After Reset, a machine is identical to a new one, including the default vhost.
 func TestResetBeginsAsANewMachine(t *testing.T) {
 	m := New(Options{})
 	_, want := m.Hash()
 	reset, ok := m.FSM().(interface{ Reset() error })
 	if !ok {
-		t.Fatal("the machine cannot be emptied")
+		t.Fatal("the FSM has no Reset method")
 	}
 	if err := reset.Reset(); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := m.Vhost("/"); !ok {
-		t.Error("the vhost / is gone")
+		t.Error("the default vhost is missing")
 	}
 	if _, got := m.Hash(); got != want {
-		t.Errorf("the state's hash is %x, a new machine's is %x", got, want)
+		t.Errorf("hash = %x, want %x", got, want)
 	}
 }

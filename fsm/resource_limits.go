@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// resourceLimits bound what a virtual host or a user may have. 0 is no limit, all else is one more than what is allowed.
+// resourceLimits holds the limits of a vhost or a user. Each field is the limit plus one, so that 0
+// means unlimited.
 type resourceLimits struct{ connections, queues, channels, bytes, rate uint64 }
 
-// resourceLimit is a limit by its name, and whose it can be.
+// resourceLimit describes a named limit and whether it applies to vhosts, users or both.
 type resourceLimit struct {
 	name        string
 	vhost, user bool
@@ -23,7 +24,7 @@ var resourceLimitList = []resourceLimit{
 	{"max-publish-rate", true, true, func(r *resourceLimits) *uint64 { return &r.rate }},
 }
 
-// field returns where the limit of a name is; nil for a name that means nothing there.
+// field returns the field for the named user or vhost limit, or nil if there is no such limit.
 func (r *resourceLimits) field(name string, user bool) *uint64 {
 	for i := range resourceLimitList {
 		if l := &resourceLimitList[i]; l.name == name && (user && l.user || !user && l.vhost) {
@@ -44,13 +45,16 @@ func (r *resourceLimits) mix(h uint64) uint64 {
 	return h
 }
 
-// maxLimitedUsers bounds how many users can have limits.
+// maxLimitedUsers is the maximum number of users that can have limits.
 const maxLimitedUsers = 65_536
 
-// PutLimit sets a limit of a virtual host (max-connections, max-queues, max-bytes, max-publish-rate), or of a user if Vhost
-// is 0 (max-connections, max-channels, max-publish-rate); a Value below 0 takes it away. What is there already stays.
-// max-bytes are those of the bodies in all queues (see vhostFull); max-publish-rate are messages a second, at least 1, which
-// the leader sees to. NotFound when there is no such host, PreconditionFailed for another name.
+// PutLimit sets a limit of a vhost (max-connections, max-queues, max-bytes, max-publish-rate) or,
+// if Vhost is 0, of a user (max-connections, max-channels, max-publish-rate). A negative Value
+// removes the limit. Resources that already exceed it are kept.
+//
+// max-bytes limits the total size of the bodies in the vhost's queues. max-publish-rate is in
+// messages per second, must be at least 1, and is enforced by the leader. The command fails with
+// NotFound for a missing vhost and with PreconditionFailed for an unknown limit.
 type PutLimit struct {
 	Vhost uint64
 	User  string
@@ -78,13 +82,14 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 	field := limits.field(c.Name, c.Vhost == 0)
 	switch {
 	case field == nil:
-		return refuse(PreconditionFailed, "there is no limit '%s': a virtual host has max-connections, max-queues, max-bytes and max-publish-rate, a user max-connections, max-channels and max-publish-rate", c.Name)
+		return refuse(PreconditionFailed, "unknown limit '%s': a virtual host has max-connections, max-queues, max-bytes and "+
+			"max-publish-rate; a user has max-connections, max-channels and max-publish-rate", c.Name)
 	case c.Name == "max-publish-rate" && c.Value == 0:
-		return refuse(PreconditionFailed, "max-publish-rate is at least 1 message a second; a value below 0 takes it away")
+		return refuse(PreconditionFailed, "max-publish-rate must be at least 1 message per second; use a negative value to remove the limit")
 	case c.Vhost == 0 && c.User == "":
-		return refuse(PreconditionFailed, "a user has a name")
+		return refuse(PreconditionFailed, "a user limit needs a user name")
 	case c.Vhost == 0 && c.Value >= 0 && s.userLimits[c.User] == (resourceLimits{}) && len(s.userLimits) >= maxLimitedUsers:
-		return refuse(PreconditionFailed, "%d users have limits, as many as may have", maxLimitedUsers)
+		return refuse(PreconditionFailed, "cannot set limits for more than %d users", maxLimitedUsers)
 	}
 	s.relimited = true
 	if *field = 0; c.Value >= 0 {
@@ -116,7 +121,7 @@ func userDigest(user string, limits resourceLimits) uint64 {
 	return limits.mix(mixString(seedUser, user))
 }
 
-// queueLimit refuses a new queue in a virtual host that has as many as it may have.
+// checkQueueLimit refuses a new queue if the vhost has reached its max-queues limit.
 func queueLimit(v *vhost, name string) Result {
 	if v.limits.queues > 0 && uint64(len(v.queues)) >= v.limits.queues-1 {
 		return refuse(PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.name, v.limits.queues-1)
@@ -124,17 +129,17 @@ func queueLimit(v *vhost, name string) Result {
 	return Result{}
 }
 
-// Limits are what a virtual host or a user may have; -1: no limit.
+// Limits holds the limits of a vhost or a user. A value of -1 means unlimited.
 type Limits struct {
 	Connections, Queues, Channels, Bytes int64
-	PublishRate                          int64 // messages a second
+	PublishRate                          int64 // messages per second
 }
 
 func (r *resourceLimits) shown() Limits {
 	return Limits{int64(r.connections) - 1, int64(r.queues) - 1, int64(r.channels) - 1, int64(r.bytes) - 1, int64(r.rate) - 1}
 }
 
-// All yields the limits that are set by their names, in a fixed order.
+// All yields the name and value of each limit that is set, in a fixed order.
 func (l Limits) All(yield func(name string, value int64) bool) {
 	r := resourceLimits{uint64(l.Connections + 1), uint64(l.Queues + 1), uint64(l.Channels + 1), uint64(l.Bytes + 1), uint64(l.PublishRate + 1)}
 	for i := range resourceLimitList {
@@ -162,7 +167,7 @@ func (m *Machine) UserLimits(user string) Limits {
 	return limits.shown()
 }
 
-// PublishRates returns the max-publish-rate of each virtual host, by number, and each user that has one.
+// PublishRates returns the max-publish-rate of each vhost (by number) and each user that has one.
 func (m *Machine) PublishRates() (vhosts map[uint64]int64, users map[string]int64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -180,7 +185,7 @@ func (m *Machine) PublishRates() (vhosts map[uint64]int64, users map[string]int6
 	return vhosts, users
 }
 
-// LimitedUsers lists the users with limits, sorted.
+// LimitedUsers returns the sorted names of the users that have limits.
 func (m *Machine) LimitedUsers() []string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

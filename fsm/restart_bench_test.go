@@ -13,9 +13,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// BenchmarkRestart reports how long the state takes to come back from a snapshot of this node's own: 5,000,000 messages
-// of 256 bytes in one queue and 10 in each of 10,000; 100,000 empty queues; and how long the search for transient messages
-// takes after a cold start. Run it with -benchtime 1x.
+// BenchmarkRestart measures restoring a local snapshot and the scan for transient messages after a
+// cold start. One case has 5,000,000 messages of 256 bytes, nearly all in one of 10,000 queues; the
+// other has 100,000 empty queues. Run it with -benchtime 1x.
 func BenchmarkRestart(b *testing.B) {
 	for _, of := range []struct{ messages, queues, each int }{{4_900_000, 10_000, 10}, {0, 100_000, 0}} {
 		b.Run(fmt.Sprintf("%d-messages-and-%d-queues-of-%d", of.messages, of.queues, of.each), func(b *testing.B) {
@@ -52,7 +52,7 @@ func BenchmarkRestart(b *testing.B) {
 	}
 }
 
-// backlogSnapshot fills a machine, takes a snapshot of it and returns its id.
+// backlogSnapshot fills a machine, takes a snapshot and returns its ID.
 func backlogSnapshot(b *testing.B, m *Machine, snapshots *snapshotstore.Store, messages, queues, each int) string {
 	index := uint64(0)
 	publish := func(queue string, count int) {

@@ -9,26 +9,27 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// restored is a state read from a snapshot, built aside.
+// Restored holds the contents of a snapshot that has been read but not yet put into use.
 type restored struct {
 	state    []byte
-	files    *messageFiles // nil: memory only
-	linked   bool          // the files are those of a snapshot of this node's own
-	stored   bool          // the snapshot is on this node's disk
+	files    *messageFiles // nil if messages are kept only in memory
+	linked   bool          // the files were hard-linked from a local snapshot
+	stored   bool          // the snapshot is stored on this node's disk
 	progress *progress
-	own      func(queue uint64, damaged []byte) []byte // see Machine.ownRecord; may be nil
-	mended   bool                                      // the next snapshot will be better: see Machine.Mended
+	own      func(queue uint64, damaged []byte) []byte // see RestoreOptions.LocalRecord
+	mended   bool                                      // see Files.NeedsSnapshot
 
-	mu      sync.Mutex // guards what follows, and files, while queues are linked
+	mu      sync.Mutex // guards the fields below, and Files, while queues are linked
 	queues  map[uint64]*messages
 	damaged []*store.Damage
 }
 
-// readSnapshot reads a snapshot. When it refers to files of this node they are linked into a new directory of the
-// root's, and only their indexes are read; otherwise the records follow in the stream and go into new files there.
-// Without a root everything goes into memory. A file or a record that is damaged costs its queue the
-// messages in it and nobody else anything: it is named in damaged. Any other damage is an error, and what was made is
-// removed.
+// Restore reads a snapshot. If the snapshot refers to local files, they are hard-linked into a new
+// directory and only their indexes are read. Otherwise the records follow in the stream and are
+// written to new files, or kept in memory if there is no Root.
+//
+// A corrupt file or record loses only the messages in it and is listed in Restored.Corruptions. Any
+// other corruption is an error, and the new directory is removed.
 func readSnapshot(r io.Reader, root *messageRoot, p *progress, own func(uint64, []byte) []byte) (_ *restored, err error) {
 	source := sourceOf(r)
 	in := bufio.NewReaderSize(r, 1<<20)
@@ -61,8 +62,9 @@ func readSnapshot(r io.Reader, root *messageRoot, p *progress, own func(uint64, 
 			return nil, err
 		}
 	default:
-		// The messages are about to be copied. What earlier processes left may be as large and goes first, or each start would need
-		// room for one more copy: every snapshot has names of its own for what it needs.
+		// The messages are about to be copied. Remove the directories of earlier processes first,
+		// or each restart would need space for one more copy. Snapshots have their own hard links
+		// to the files they need.
 		if err := root.settle(true); err != nil {
 			return nil, err
 		}
@@ -77,7 +79,7 @@ func readSnapshot(r io.Reader, root *messageRoot, p *progress, own func(uint64, 
 	return out, nil
 }
 
-// sourceOf finds the snapshot store's own reader behind what raft wraps around it.
+// sourceOf unwraps Raft's reader wrappers and returns the snapshot store's FileSource, or nil.
 func sourceOf(r io.Reader) FileSource {
 	for {
 		if s, ok := r.(FileSource); ok {
@@ -91,7 +93,8 @@ func sourceOf(r io.Reader) FileSource {
 	}
 }
 
-// refers reports whether the snapshot's messages are in files beside it.
+// refersToFiles reports whether the snapshot's messages are in referenced files rather than in its
+// stream.
 func refers(source FileSource, m *store.Manifest) bool {
 	if source == nil {
 		return false

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// linkAll takes over the files of all queues, several queues at a time, the longest first.
+// linkAll restores all queues from the snapshot's files in parallel, longest queue first.
 func (r *restored) linkAll(source FileSource, queues []store.Queue) error {
 	order := make([]*store.Queue, len(queues))
 	for i := range queues {
@@ -39,7 +39,7 @@ func (r *restored) linkAll(source FileSource, queues []store.Queue) error {
 	return errors.Join(errs...)
 }
 
-// link takes over a queue's files and makes its messages from their indexes.
+// link hard-links a queue's files and rebuilds its messages from their indexes.
 func (r *restored) link(source FileSource, q *store.Queue) error {
 	files, err := r.adopt(source, q)
 	if err != nil {
@@ -61,7 +61,7 @@ func (r *restored) link(source FileSource, q *store.Queue) error {
 	return r.enter(b)
 }
 
-// adopt links a queue's files into the directory and returns those that are there.
+// adopt hard-links a queue's files into the new directory and returns those that exist.
 func (r *restored) adopt(source FileSource, q *store.Queue) (there []store.File, err error) {
 	r.mu.Lock()
 	queue := r.files.of(q.Number)
@@ -88,13 +88,13 @@ func (r *restored) adoptFile(source FileSource, queue uint64, f store.File) erro
 	}
 	if err := r.files.dir.Adopt(queue, f.Number, from); errors.Is(err, fs.ErrNotExist) {
 		return &store.Damage{File: from, Queue: queue, What: "the file is missing"}
-	} else if err != nil { // no room, too many links
+	} else if err != nil { // for example, a full disk or too many links
 		return fmt.Errorf("link message file %s: %w", from, err)
 	}
 	return nil
 }
 
-// note remembers an error that is a damage, once, and reports whether it is one.
+// noteCorruption reports whether err is a corruption and, if so, records it once per file.
 func (r *restored) note(err error) bool {
 	var damage *store.Damage
 	if !errors.As(err, &damage) {
@@ -108,8 +108,8 @@ func (r *restored) note(err error) bool {
 	return true
 }
 
-// indexes calls yield with the index of each file in turn while it reads the next one's. What a damaged file held is
-// lost: the file is none of the queue's any more.
+// readIndexes calls yield with the index of each file while reading the next index ahead. A corrupt
+// file is removed from the queue, and its messages are lost.
 func (r *restored) indexes(queue uint64, files []store.File, yield func(file uint32, entries []store.Entry) error) error {
 	type index struct {
 		entries []store.Entry

@@ -8,8 +8,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// restore reads a snapshot or an export, builds its state aside and swaps. On an error the old state stays and what
-// was made is removed. A repair takes neither a state that cannot be brought up to the present one nor one that is damaged itself.
+// restore reads a snapshot or an export, builds a new state and swaps it in. On error the old state
+// is kept and the new files are removed. With repair set, it refuses a state that is corrupt or
+// cannot catch up with the current one.
 func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 	defer func() {
 		// Retrying cannot help, and the entries after such a state could not be applied either.
@@ -37,7 +38,8 @@ func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 	return nil
 }
 
-// machineState makes the state and checks it against the hash that it had when it was written.
+// buildState builds the state from a restored snapshot and verifies it against the hash recorded in
+// the snapshot.
 func (r *restored) machineState() (*state, error) {
 	i, err := decodeImage(r.state)
 	if err != nil {
@@ -48,12 +50,12 @@ func (r *restored) machineState() (*state, error) {
 		return nil, err
 	}
 	if got := s.hash(); got != i.Hash && i.HashVersion == s.hashVersion() && len(r.damaged) == 0 {
-		return nil, fmt.Errorf("%w: the state at index %d has hash %x, it was written with %x", store.ErrManifest, i.Index, got, i.Hash)
+		return nil, fmt.Errorf("%w: the state at index %d has hash %x, but the snapshot recorded %x", store.ErrManifest, i.Index, got, i.Hash)
 	}
 	return s, nil
 }
 
-// swap puts a state in the place of the present one.
+// swap replaces the current state and message files with restored ones, and notifies the observer.
 func (m *Machine) swap(next *state, read *restored, repair bool) error {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -62,7 +64,7 @@ func (m *Machine) swap(next *state, read *restored, repair bool) error {
 			return err
 		}
 	}
-	m.kept = nil // what follows does not follow on it
+	m.kept = nil // later entries do not continue the buffered ones
 	m.mu.Lock()
 	if m.root != nil {
 		read.files.lose(read.damaged)

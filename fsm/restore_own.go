@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// ownRecord returns this node's own record of a message whose record in the stream of a snapshot is damaged: records never
-// change, so it is the one that was sent. Without it an install would put another node's damage in the place of what may be the
-// last good copy. Nil when there is none.
+// localRecord returns this node's copy of a record that arrived corrupt in a snapshot stream, or
+// nil if it has none. Records are immutable, so the local copy equals the original. Without it, an
+// install could replace the last good copy with another node's corrupt one.
 func (m *Machine) ownRecord(queue uint64, damaged []byte) []byte {
 	sequence, hash, ok := store.Claims(damaged)
 	if !ok {
@@ -23,12 +23,14 @@ func (m *Machine) ownRecord(queue uint64, damaged []byte) []byte {
 	return nil
 }
 
-// alike reports whether two records begin with the same length and checksum.
+// sameFrameHead reports whether two frames have the same size and start with the same length and
+// checksum.
 func alike(a, b []byte) bool {
 	return len(a) == len(b) && bytes.Equal(a[:store.FrameHead], b[:store.FrameHead])
 }
 
-// sequenceOf looks through a queue for a message's hash; 0 when there is none.
+// sequenceOf returns the sequence of the message with the given hash in a queue, or 0 if there is
+// none.
 func (m *Machine) sequenceOf(queue, hash uint64) (sequence uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -46,7 +48,7 @@ func (m *Machine) sequenceOf(queue, hash uint64) (sequence uint64) {
 	return sequence
 }
 
-// frame returns the record of a message that a queue has, and the message's hash.
+// frame returns the encoded record and the hash of a stored message, or nil if it is unavailable.
 func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 	m.mu.RLock()
 	q, files := m.state.stored(queue), m.files
@@ -75,8 +77,9 @@ func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 	return frame, s.hash
 }
 
-// Mended reports whether another snapshot should follow soon, for it will be better than the newest one: that has damaged records that
-// this node had, or it came from another node as a stream, whose messages each start would copy.
+// Mended reports whether a new snapshot should be taken soon. That is the case if the latest
+// snapshot has corrupt records that this node has repaired, or if it was streamed from another
+// node, so that every restart would copy its messages.
 func (m *Machine) Mended() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

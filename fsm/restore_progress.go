@@ -6,13 +6,13 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// Progress is how far a restore is: messages and bytes of bodies.
+// Progress reports the messages and body bytes that a restore has processed, and their totals.
 type Progress struct{ Messages, Of, Bytes, OfBytes uint64 }
 
-// progress counts what a restore has done. Any goroutine may read it meanwhile.
+// RestoreProgress counts the work of a restore. Any goroutine may read it while the restore runs.
 type progress struct{ messages, of, bytes, ofBytes atomic.Uint64 }
 
-// begin sets the goal.
+// begin resets the counters and takes the totals from the manifest.
 func (p *progress) begin(m *store.Manifest) {
 	var messages, bytes uint64
 	for i := range m.Queues {
@@ -34,7 +34,7 @@ func (p *progress) add(entries []store.Entry) {
 	p.bytes.Add(bytes)
 }
 
-// Restoring returns how far the restore that goes on is, or how far the last one came.
+// Restoring returns the progress of the current or most recent restore.
 func (m *Machine) Restoring() Progress {
 	p := &m.progress
 	return Progress{Messages: p.messages.Load(), Of: p.of.Load(), Bytes: p.bytes.Load(), OfBytes: p.ofBytes.Load()}

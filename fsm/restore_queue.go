@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// rebuilt is a queue's messages on their way back into memory. They come file by file, nearly always in order; what a
-// collection copied does not.
+// queueBuilder rebuilds a queue's index during a restore. Records arrive file by file and in
+// sequence order, except for those that compaction copied.
 type rebuilt struct {
 	queue    *store.Queue
 	messages *messages
-	at       uint64 // the sequence that came last
+	at       uint64 // the most recently added sequence
 	paging   paging
 }
 
@@ -25,10 +25,11 @@ func (r *restored) rebuilt(q *store.Queue) *rebuilt {
 	return b
 }
 
-// add adds a message that is in a file or has a content. Those that came before are packed.
+// add adds a message that is in the given file or has the content c. It packs the previous chunk
+// when it moves on to another.
 func (b *rebuilt) add(e *store.Entry, file uint32, c *content) error {
 	if e.Sequence == 0 || e.Sequence > b.queue.Last {
-		return fmt.Errorf("%w: message %d, the last is %d", store.ErrManifest, e.Sequence, b.queue.Last)
+		return fmt.Errorf("%w: message %d is outside the queue, whose last sequence is %d", store.ErrManifest, e.Sequence, b.queue.Last)
 	}
 	s := slot{content: c, hash: e.Hash, offset: uint64(e.Offset), file: file, length: e.Length, body: e.Body}
 	var notBefore int64
@@ -46,7 +47,7 @@ func (b *rebuilt) add(e *store.Entry, file uint32, c *content) error {
 	}
 	b.at = e.Sequence
 	if !b.messages.restore(e.Sequence, s, e.Came, e.Expires) {
-		return fmt.Errorf("%w: message %d is there twice", store.ErrManifest, e.Sequence)
+		return fmt.Errorf("%w: duplicate message %d", store.ErrManifest, e.Sequence)
 	}
 	if notBefore != 0 {
 		b.messages.postpone(e.Sequence, notBefore)
@@ -56,7 +57,8 @@ func (b *rebuilt) add(e *store.Entry, file uint32, c *content) error {
 
 func bySequence(d store.Change, sequence uint64) int { return cmp.Compare(d.Sequence, sequence) }
 
-// restore adds a message at any sequence up to last; false when it is there.
+// restore adds a message at any sequence up to m.last. It returns false if the sequence is already
+// occupied.
 func (m *messages) restore(sequence uint64, s slot, came, expires int64) bool {
 	where, ok := m.find((sequence - 1) / chunkSlots)
 	if !ok {
@@ -70,7 +72,7 @@ func (m *messages) restore(sequence uint64, s slot, came, expires int64) bool {
 	return true
 }
 
-// enter checks a queue against the manifest and makes it one of the state's.
+// finishQueue adds a rebuilt queue to the result and verifies its totals against the manifest.
 func (r *restored) enter(b *rebuilt) error {
 	q, m := b.queue, b.messages
 	if b.at > 0 {
@@ -88,6 +90,6 @@ func (r *restored) enter(b *rebuilt) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: it has %d messages of %d bytes with sum %x, the manifest says %d, %d, %x", store.ErrManifest,
+	return fmt.Errorf("%w: restored %d messages of %d bytes with sum %x, but the manifest has %d, %d, %x", store.ErrManifest,
 		m.count+m.dying.count, m.bytes+m.dying.bytes, m.sum, q.Count, q.Bytes, q.Sum)
 }

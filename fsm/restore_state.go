@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// state makes a state from an image and the messages of its queues. The image's numbers and names are checked, since
-// the bytes may be another node's.
+// state builds a state from the image and the restored messages. It validates all references,
+// because the image may come from another node.
 func (i *image) state(queues map[uint64]*messages) (*state, error) {
 	s := newState()
 	s.index, s.term, s.clock, s.cluster, s.leader = i.Index, i.Term, i.Clock, i.Cluster, i.Leader
@@ -35,7 +35,7 @@ func (i *image) state(queues map[uint64]*messages) (*state, error) {
 	for _, p := range i.Policies {
 		v := s.vhosts[p.Vhost]
 		if v == nil || checkPattern(p.Pattern) != "" {
-			return nil, fmt.Errorf("%w: policy '%s' has no vhost %d, or a pattern that is none", store.ErrManifest, p.Name, p.Vhost)
+			return nil, fmt.Errorf("%w: policy '%s' refers to a missing vhost %d or has an invalid pattern", store.ErrManifest, p.Name, p.Vhost)
 		}
 		s.insertPolicy(&policy{vhost: v, operator: p.Operator, name: p.Name, pattern: p.Pattern, applyTo: p.ApplyTo, priority: p.Priority, definition: p.Definition})
 	}
@@ -58,7 +58,7 @@ func (i *image) state(queues map[uint64]*messages) (*state, error) {
 		}
 		var ok bool
 		if m.arrivals, ok = decodeArrivals(q.Arrivals); !ok {
-			return nil, fmt.Errorf("%w: queue %d does not say when its messages came", store.ErrManifest, q.Number)
+			return nil, fmt.Errorf("%w: queue %d has invalid arrival times", store.ErrManifest, q.Number)
 		}
 		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable, exclusive: q.Exclusive, autoDelete: q.AutoDelete,
 			arguments: q.Arguments, owner: Session{q.OwnerTerm, q.OwnerNumber}, mark: q.Mark, suspicion: q.Suspicion,

@@ -8,7 +8,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// receive makes a queue's messages of its records in the stream, which go into new files or into memory.
+// receive rebuilds a queue from its records in the stream, writing them to new files or keeping
+// them in memory.
 func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 	b := r.rebuilt(q)
 	var w *store.Writer
@@ -22,7 +23,7 @@ func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 		}()
 	}
 	var offset int64
-	var buf []byte // of the record at hand; a message in memory keeps its own
+	var buf []byte // reused for each record, unless the message stays in memory
 	var record store.Record
 	for _, f := range q.Files {
 		damaged := 0
@@ -44,8 +45,9 @@ func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 				}
 			}
 			if what != "" {
-				// The sender's file is damaged. One record is lost if the length in front of it is right; if it is not, nothing
-				// behind it makes sense either.
+				// The sender's file is corrupt. If the record's length prefix is intact, only this
+				// record is lost. A second failure suggests that the framing is lost, so the rest
+				// of the file is skipped.
 				r.damaged = append(r.damaged, &store.Damage{File: streamName, Offset: at, Queue: q.Number, What: what})
 				if damaged++; damaged > 1 {
 					if _, err := io.CopyN(io.Discard, in, left); err != nil {
@@ -96,7 +98,7 @@ func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 	return r.enter(b)
 }
 
-// close finishes a file that is complete.
+// finishFile completes and fsyncs a file, and adds it to the queue's files.
 func (q *queueFiles) close(w *store.Writer) error {
 	f, err := w.Finish()
 	if err == nil {
@@ -105,11 +107,11 @@ func (q *queueFiles) close(w *store.Writer) error {
 	return err
 }
 
-// streamName stands for a file where a snapshot's records came in a stream.
+// streamName replaces the file name in corruption reports about a snapshot stream.
 const streamName = "snapshot stream"
 
-// readFrame reads the next frame, into buf if it is large enough; what it returns aliases the buffer. A frame that
-// claims to be longer than the bytes left for it is all of those: no record.
+// readFrame reads the next frame, reusing buf if it is large enough. If the frame's length exceeds
+// the left bytes that remain of its file, it returns all those bytes, which will fail to decode.
 func readFrame(in *bufio.Reader, buf []byte, left, offset int64) ([]byte, error) {
 	head, err := in.Peek(int(min(store.FrameHead, left)))
 	if err != nil {
@@ -130,7 +132,7 @@ func readFrame(in *bufio.Reader, buf []byte, left, offset int64) ([]byte, error)
 }
 
 func cutShort(offset int64, err error) error {
-	return fmt.Errorf("%w: %w", &store.Damage{File: streamName, Offset: offset, What: "it ends before its last record"}, err)
+	return fmt.Errorf("%w: %w", &store.Damage{File: streamName, Offset: offset, What: "stream ends before its last record"}, err)
 }
 
 func contentOf(r *store.Record) *content {

@@ -1,16 +1,17 @@
 package fsm
 
-// maxRetryMultiplier bounds x-delayed-retry-multiplier.
+// maxRetryMultiplier is the maximum of x-delayed-retry-multiplier.
 const maxRetryMultiplier = 1000
 
-// retry says for how long a returned message waits before it is delivered again. Its zero value lets it not wait.
+// retry is the backoff applied before a requeued message is redelivered. The zero value means no
+// delay.
 type retry struct {
-	first, most int64 // ms; most 0 is no bound of its own
-	factor      int64 // of each wait to the one before; 0: the n-th wait is n times the first
+	first, most int64 // ms; a maximum of 0 means maxPeriod
+	factor      int64 // exponential backoff factor; 0 means linear backoff
 }
 
-// retry reads RabbitMQ's arguments, and x-delayed-retry-multiplier for waits that grow by a factor. Warren counts every
-// return as a failed delivery, so that the types all, failed and returned are the same.
+// retry reads RabbitMQ's delayed-retry arguments and Warren's x-delayed-retry-multiplier. Warren
+// counts every requeue as a failed delivery, so the types all, failed and returned are equivalent.
 func (s *settings) retry() (r retry) {
 	kind, given := s.text("x-delayed-retry-type")
 	if given && kind == "disabled" {
@@ -22,7 +23,7 @@ func (s *settings) retry() (r retry) {
 	return r
 }
 
-// wait returns for how many ms a message waits when it has been returned for the n-th time.
+// wait returns the delay in ms after a message's n-th requeue.
 func (r *retry) wait(n int64) int64 {
 	most := int64(maxPeriod)
 	if r.most > 0 {

@@ -2,7 +2,7 @@ package fsm
 
 import "testing"
 
-// TestRetryWaits: how long a message waits when it has been returned for the first, second, … time.
+// TestRetryWaits checks the delay after each successive requeue.
 func TestRetryWaits(t *testing.T) {
 	for _, c := range []struct {
 		arguments []byte
@@ -21,11 +21,11 @@ func TestRetryWaits(t *testing.T) {
 		r := (&settings{arguments: fields}).retry()
 		for i, want := range c.waits {
 			if got := r.wait(int64(i) + 1); got != want {
-				t.Errorf("%q waits for %d ms at return %d, expected %d", c.arguments, got, i+1, want)
+				t.Errorf("%q: got a delay of %d ms after requeue %d, want %d", c.arguments, got, i+1, want)
 			}
 		}
 		if got := r.wait(maxDeliveryCount); got < 0 || got > maxPeriod {
-			t.Errorf("%q waits for %d ms", c.arguments, got)
+			t.Errorf("%q: delay of %d ms is out of range", c.arguments, got)
 		}
 	}
 }

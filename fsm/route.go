@@ -6,25 +6,27 @@ const (
 	fanout  = "fanout"
 	topic   = "topic"
 	headers = "headers"
-	delays  = "x-delayed-message" // routes as the type in its argument x-delayed-type does
+	delays  = "x-delayed-message" // routes like the type named by x-delayed-type
 )
 
-// routing is the scratch of one message's way; nothing of it outlives the message.
+// router holds the scratch space for routing one message. It is reused for the next message.
 type routing struct {
-	round       uint64 // numbers messages; queues, exchanges and topic nodes visited carry it
+	round       uint64 // identifies the current message; marks visited queues, exchanges and nodes
 	key         [1]string
-	keys        []string // key, or with the copies'
+	keys        []string // the routing key plus any CC and BCC keys
 	queues      []*queue
-	exchanges   []*exchange // to visit
-	step        uint64      // numbers words
+	exchanges   []*exchange // work list of exchanges to visit
+	step        uint64      // identifies the current word in topic matching
 	nodes, next []*topicNode
 	headers     []field
 	parsed      bool
 }
 
-// route returns the queues that a message reaches, each once, in an order that differs between nodes: it follows from how
-// bindings came and went, which a snapshot does not tell. So nothing that a command does or answers may depend on it. Each exchange on the way is asked for every key of the
-// message: the one it was published with and those in its CC and BCC headers.
+// route returns the queues that a message reaches, without duplicates. Each exchange on the path is
+// matched against the routing key and the keys in the CC and BCC headers.
+//
+// The order of the result differs between nodes, because it depends on the history of the bindings,
+// which snapshots do not preserve. No effect or result of a command may depend on it.
 func (r *routing) route(e *exchange, key string, properties []byte) []*queue {
 	r.round++
 	r.key[0] = key
@@ -43,8 +45,8 @@ func (r *routing) route(e *exchange, key string, properties []byte) []*queue {
 	return r.queues
 }
 
-// older chooses between two queues in a way that all nodes share, whatever the order in which they were reached. The first
-// may be nil.
+// older returns the queue with the lower number. It breaks ties in the same way on every node,
+// regardless of routing order. a may be nil.
 func older(a, b *queue) *queue {
 	if a == nil || b.number < a.number {
 		return b
@@ -81,7 +83,7 @@ func (r *routing) takeOne(b *binding) {
 	}
 }
 
-// follow goes over an exchange's bindings and reports whether any matched.
+// follow matches the message against the bindings of e and reports whether any matched.
 func (r *routing) follow(e *exchange, properties []byte) (found bool) {
 	switch {
 	case e.name == "":

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// BenchmarkRoute finds the one queue of a message among 100,000 bindings of an exchange.
+// BenchmarkRoute routes a message to one queue through an exchange with 100,000 bindings.
 func BenchmarkRoute(b *testing.B) {
 	const bindings, queues = 100_000, 1_000
 	for kind, pattern := range map[string]string{"amq.direct": "order.%d.new", "amq.topic": "order.%d.*"} {

@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// criteria are what a binding to a headers exchange asks of a message.
+// criteria holds the conditions of a binding on a headers exchange.
 type criteria struct {
 	any    bool
 	fields []field
 }
 
-// parseCriteria reads binding arguments; a refusal says what is wrong with them.
+// parseCriteria parses the arguments of a headers binding, or returns a refusal if they are
+// invalid.
 func parseCriteria(arguments []byte) (*criteria, Result) {
 	fields, ok := parseTable(arguments, nil)
 	if !ok {
@@ -37,13 +38,15 @@ func parseCriteria(arguments []byte) (*criteria, Result) {
 	return c, Result{}
 }
 
-// byName sorts headers for match; of several with one name the first stays first.
+// sortHeaders sorts headers by name for criteria.match. The sort is stable, so the first of several
+// equal names wins.
 func byName(headers []field) []field {
 	slices.SortStableFunc(headers, func(a, b field) int { return strings.Compare(a.name, b.name) })
 	return headers
 }
 
-// match wants the headers as byName returns them: both lists may be tens of thousands long, and everybody waits meanwhile.
+// match reports whether headers, sorted by sortHeaders, satisfy the criteria. It uses binary search
+// because both lists can have tens of thousands of fields and matching blocks Apply.
 func (c *criteria) match(headers []field) bool {
 	for i := range c.fields {
 		want := &c.fields[i]

@@ -2,20 +2,21 @@ package fsm
 
 import "strings"
 
-// topicNode is a word of binding keys in a trie. A message is matched by following all nodes that its words so far
-// lead to at once, each node once a word: the time is at most words × nodes, whatever the keys are.
+// topicNode is one word of a binding key in the topic trie. Matching advances all candidate nodes
+// together and visits each node at most once per word, so it takes at most words × nodes steps for
+// any keys.
 type topicNode struct {
 	parent   *topicNode
 	word     string
-	children map[string]*topicNode // words other than the two below
+	children map[string]*topicNode // literal words
 	star     *topicNode            // '*'
 	hash     *topicNode            // '#'
 	bindings bindingList
-	seen     uint64 // scratch: the last step that came by
-	taken    uint64 // scratch: the last message that took its bindings
+	seen     uint64 // scratch: the last router.step that visited the node
+	taken    uint64 // scratch: the last router.round that used the node's bindings
 }
 
-// words calls yield for each word of a key; the empty key has none.
+// words calls yield for each dot-separated word of a key. The empty key has no words.
 func words(key string, yield func(string)) {
 	if key == "" {
 		return
@@ -31,7 +32,7 @@ func words(key string, yield func(string)) {
 	}
 }
 
-// place returns the node of a binding key, made if absent.
+// insert returns the node for a binding key, creating it if necessary.
 func (n *topicNode) place(key string) *topicNode {
 	words(key, func(word string) {
 		next := &n.star
@@ -59,7 +60,7 @@ func (n *topicNode) place(key string) *topicNode {
 	return n
 }
 
-// prune frees a node that leads nowhere, and then its ancestors.
+// prune removes n and its ancestors as long as they have neither bindings nor children.
 func (n *topicNode) prune() {
 	for p := n.parent; p != nil && len(n.bindings) == 0 && len(n.children) == 0 && n.star == nil && n.hash == nil; n, p = p, p.parent {
 		switch n {
@@ -73,7 +74,8 @@ func (n *topicNode) prune() {
 	}
 }
 
-// enter adds a node, and what '#' for no words leads to from it, to the nodes of this step.
+// enter adds n to the current step's candidates, along with the nodes reached from it by a '#' that
+// matches zero words.
 func (r *routing) enter(n *topicNode) {
 	for ; n != nil && n.seen != r.step; n = n.hash {
 		n.seen = r.step
@@ -81,7 +83,7 @@ func (r *routing) enter(n *topicNode) {
 	}
 }
 
-// match returns the nodes at which bindings that match the key are; they are good until the next call.
+// match returns the trie nodes whose bindings match key. The slice is valid until the next call.
 func (r *routing) match(root *topicNode, key string) []*topicNode {
 	r.step++
 	r.next = r.next[:0]

@@ -40,7 +40,7 @@ func TestHeadersMatching(t *testing.T) {
 	}
 }
 
-// TestRefusals compares codes and texts with RabbitMQ's.
+// TestRefusals checks that error codes and texts match RabbitMQ's.
 func TestRefusals(t *testing.T) {
 	w := newWorld(t)
 	owner := Session{1, 1}
@@ -116,14 +116,14 @@ func TestRefusals(t *testing.T) {
 		got := ""
 		if r.Code != OK {
 			got = fmt.Sprintf("%d %s", r.Code, r.Message)
-			w.is("a refusal's effect", w.Totals().replicated(), queues)
+			w.is("totals after a refusal", w.Totals().replicated(), queues)
 		}
 		if got != c.want {
 			t.Errorf("%+v\n got %s\nwant %s", c.command, got, c.want)
 		}
 		switch c.command.(type) {
 		case PutQueue, PutExchange, DeleteExchange:
-			w.is("check beforehand", before, Result{Code: r.Code, Message: r.Message})
+			w.is("result of Check", before, Result{Code: r.Code, Message: r.Message})
 		}
 	}
 }
@@ -135,21 +135,21 @@ func TestAlternateExchangesAndCycles(t *testing.T) {
 		PutExchange{Vhost: 1, Name: "b", Type: direct, Arguments: table("alternate-exchange", "c")}, PutExchange{Vhost: 1, Name: "c", Type: fanout},
 		PutBinding{Vhost: 1, Source: "a", Destination: "q", Key: "#.x"}, PutBinding{Vhost: 1, Source: "a", Destination: "q", Key: "x.#"},
 		PutBinding{Vhost: 1, Source: "c", Destination: "dead"},
-		PutBinding{Vhost: 1, Source: "c", Kind: ToExchange, Destination: "a"}) // a cycle, by way of alternates too
+		PutBinding{Vhost: 1, Source: "c", Kind: ToExchange, Destination: "a"}) // a cycle that includes the alternate exchanges
 	publish := func(key string) uint32 {
 		return w.one(&Publish{Vhost: 1, Exchange: "a", RoutingKey: key, Properties: properties(nil, 2), Body: []byte(key)}).Routed
 	}
-	w.is("two bindings to one queue", publish("x.x"), uint32(1))
-	w.is("through two alternates", publish("none"), uint32(1))
+	w.is("routed by two bindings to one queue", publish("x.x"), uint32(1))
+	w.is("routed through two alternate exchanges", publish("none"), uint32(1))
 	w.is("q", w.bodies(q), "x.x")
 	w.is("dead", w.bodies(dead), "none")
 	m, _, _ := w.Get(dead, 1)
 	w.is("exchange of the message", m.Exchange, "a")
 	w.do(DeleteExchange{Vhost: 1, Name: "c"})
-	w.is("an alternate that is gone", publish("none"), uint32(0))
+	w.is("routed after deleting the alternate exchange", publish("none"), uint32(0))
 }
 
-// TestTopicWorstCaseIsBounded counts the nodes that matching visits: at most words × nodes, whatever the keys are.
+// Topic matching visits at most words × nodes trie nodes, for any keys.
 func TestTopicWorstCaseIsBounded(t *testing.T) {
 	var root topicNode
 	nodes := map[*topicNode]bool{&root: true}
@@ -169,9 +169,9 @@ func TestTopicWorstCaseIsBounded(t *testing.T) {
 		visits += len(r.match(&root, strings.Join(slices.Repeat([]string{"a"}, i), ".")))
 	}
 	if bound := (strings.Count(key, ".") + 2) * len(nodes); visits > bound {
-		t.Errorf("%d visits, words × nodes are %d", visits, bound)
+		t.Errorf("got %d visits, want at most words × nodes = %d", visits, bound)
 	}
 	if got := r.match(&root, key); slices.ContainsFunc(got, func(n *topicNode) bool { return len(n.bindings) > 0 }) {
-		t.Error("the worst case matches")
+		t.Error("the worst-case key matches unexpectedly")
 	}
 }

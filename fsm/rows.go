@@ -4,12 +4,12 @@ import "slices"
 
 const rowsTogether = 256
 
-// rows is a list of pointers to things that never change. A snapshot shares it at the cost of one reference for every
-// rowsTogether of them; a part that is shared is copied before it is changed. The order means nothing.
+// List is an unordered copy-on-write list of pointers. The zero value is an empty list. It is not
+// safe for concurrent use.
 type rows[T any] struct {
 	parts []*rowsPart[T]
 	count int
-	epoch uint64 // raised by each view
+	epoch uint64 // incremented by each View
 }
 
 type rowsPart[T any] struct {
@@ -29,7 +29,7 @@ func (r *rows[T]) writable(part int) *rowsPart[T] {
 
 func (r *rows[T]) set(at int, x *T) { r.writable(at / rowsTogether).of[at%rowsTogether] = x }
 
-// add returns the place of what it adds.
+// Add appends x and returns its index.
 func (r *rows[T]) add(x *T) int {
 	if r.count == len(r.parts)*rowsTogether {
 		r.parts = append(r.parts, &rowsPart[T]{epoch: r.epoch})
@@ -39,7 +39,8 @@ func (r *rows[T]) add(x *T) int {
 	return r.count - 1
 }
 
-// remove lets the last take the place of the one removed, and returns it; nil when that was the last.
+// Remove removes the element at an index by moving the last element into its place. It returns the
+// moved element, or nil if the removed element was the last.
 func (r *rows[T]) remove(at int) (moved *T) {
 	r.count--
 	if last := r.parts[r.count/rowsTogether].of[r.count%rowsTogether]; at != r.count {
@@ -55,7 +56,7 @@ func (r *rows[T]) remove(at int) (moved *T) {
 	return moved
 }
 
-// rowsView is what the rows were at one moment. It may be read by any goroutine without a lock.
+// View is a point-in-time view of a List. Any goroutine may read it without a lock.
 type rowsView[T any] struct {
 	parts []*rowsPart[T]
 	count int

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestRowsEqualModel drives rows and a set; views do not change once taken.
+// TestListMatchesModel compares a List with a plain set and checks that views never change.
 func TestRowsEqualModel(t *testing.T) {
 	type thing struct{ number, row int }
 	content := func(v rowsView[thing]) (all []int) {

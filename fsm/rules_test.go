@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// world is a machine that a test drives, entry by entry, with the observer's view of it.
+// harness drives a machine entry by entry and records the observer's last notification.
 type world struct {
 	*testing.T
 	*Machine
@@ -50,7 +50,7 @@ func (w *world) do(commands ...Command) []Result {
 	return results
 }
 
-// one applies one command.
+// one applies an entry with a single command and returns its result.
 func (w *world) one(c Command) Result { w.Helper(); return w.do(c)[0] }
 
 // queue declares a durable queue and returns its number.
@@ -68,7 +68,7 @@ func (w *world) publish(queue string, bodies ...string) {
 	}
 }
 
-// bodies lists the messages of a queue, each followed by ! if it is redelivered.
+// bodies returns the bodies in a queue, with "!" appended to redelivered messages.
 func (w *world) bodies(queue uint64) string {
 	w.Helper()
 	out, _, err := w.Read(queue, 1, 1000, 1<<20, nil)
@@ -92,7 +92,7 @@ func (w *world) is(what string, got, want any) {
 	}
 }
 
-// withoutBacklog leaves out what depends on the other publishes.
+// withoutBacklog clears Longest, which depends on other publishes.
 func (r Result) withoutBacklog() Result {
 	r.Longest = Backlog{}
 	for i := range r.Parts {
@@ -101,7 +101,7 @@ func (r Result) withoutBacklog() Result {
 	return r
 }
 
-// swapped takes the state through an export.
+// reload replaces the machine with one restored from its export.
 func (w *world) swapped() {
 	w.Helper()
 	var b bytes.Buffer
@@ -132,7 +132,7 @@ func TestRule1StaleBatchHasNoEffectAndMovesNoClock(t *testing.T) {
 	w.is("clock", w.Clock(), int64(1000))
 	index, term := w.Applied()
 	w.is("applied", []uint64{index, term}, []uint64{w.index, 2})
-	w.is("told", []any{w.told.Number, len(w.told.Results), len(w.told.Grown)}, []any{uint64(0), 2, 0}) // nobody waits for it here
+	w.is("told", []any{w.told.Number, len(w.told.Results), len(w.told.Grown)}, []any{uint64(0), 2, 0}) // no proposal waits for a stale batch
 	if _, ok := w.HashAt(w.index); !ok {
 		t.Error("the entry has no hash")
 	}
@@ -146,7 +146,7 @@ func TestRule2NumbersAreNeverReused(t *testing.T) {
 	w.is("deleted", w.told.Deleted, []uint64{old})
 	q := w.queue("q")
 	if q == old {
-		t.Fatal("the number is reused")
+		t.Fatal("the queue number was reused")
 	}
 	w.publish("q", "c")
 	for _, c := range []Command{Settle{Queue: old, Runs: []Run{{1, 9}}}, Settle{Queue: old, Kind: Return, Runs: []Run{{1, 9}}}, Purge{Queue: old},
@@ -154,12 +154,12 @@ func TestRule2NumbersAreNeverReused(t *testing.T) {
 		DeleteQueue{Vhost: 1, Name: "q", Number: old}} {
 		w.do(c)
 		if i, ok := w.QueueByNumber(q); !ok || i.Messages != 1 || i.Mark != 0 || i.InUse {
-			t.Fatalf("%T of the old queue touched the new one: %+v", c, i)
+			t.Fatalf("%T for the deleted queue changed the new one: %+v", c, i)
 		}
 	}
 	w.swapped()
 	if next := w.queue("r"); next <= q {
-		t.Errorf("after a restore numbers go on at %d", next)
+		t.Errorf("queue number %d was reused after a restore", next)
 	}
 	w.is("settled", w.one(Settle{Queue: q, Runs: []Run{{1, 1}}}).Messages, uint64(1))
 	w.is("settled again", w.one(Settle{Queue: q, Runs: []Run{{1, 1}}}).Messages, uint64(0))
@@ -176,7 +176,7 @@ func TestRule3HeldMessagesAreNotReady(t *testing.T) {
 	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{2, 2}}})
 	w.is("if-empty with a ready message", r, Result{Code: PreconditionFailed, Message: "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty"})
 	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{4, 4}, {2, 2}}}) // held runs need not be in order
-	w.is("if-empty with held ones only", r, Result{})
+	w.is("if-empty with only unacknowledged messages", r, Result{})
 	w.is("queues", w.Totals().Queues, 0)
 }
 
@@ -192,9 +192,9 @@ func TestRule5DuplicatesAreAnsweredWithTheFirstOutcome(t *testing.T) {
 	w.is("unroutable", w.numbered(2, "", "none"), Result{})
 	w.is("refused", w.numbered(3, "none", "q").Code, NotFound)
 	w.do(DeleteQueue{Vhost: 1, Name: "q"}, PutQueue{Vhost: 1, Name: "none", Durable: true})
-	w.is("first again, the queue is gone", w.numbered(1, "", "q"), Result{Routed: 1, Duplicate: true})
-	w.is("unroutable counts", w.numbered(2, "", "none"), Result{Duplicate: true})
-	w.is("refused does not count", w.numbered(3, "", "none"), Result{Routed: 1})
+	w.is("retry after the queue is deleted", w.numbered(1, "", "q"), Result{Routed: 1, Duplicate: true})
+	w.is("retry of an unroutable publish", w.numbered(2, "", "none"), Result{Duplicate: true})
+	w.is("retry of a refused publish", w.numbered(3, "", "none"), Result{Routed: 1})
 	w.is("duplicates", w.Totals().Duplicates, uint64(2))
 	w.is("published", w.Totals().Published, uint64(3))
 	_ = q
@@ -208,10 +208,10 @@ func TestRule5WhatAQueueRefusedIsNotRepeatedInTheOthers(t *testing.T) {
 	w.numbered(1, "", "few")
 	first := w.numbered(2, "amq.fanout", "")
 	w.is("outcome", first.Code, QueueFull)
-	w.is("queues that took it", first.Routed, uint32(1))
+	w.is("queues that accepted the message", first.Routed, uint32(1))
 	w.do(&Purge{Queue: few})
 	again := w.numbered(2, "amq.fanout", "")
-	w.is("outcome again", again.Code, QueueFull)
+	w.is("outcome of the retry", again.Code, QueueFull)
 	w.is("duplicate", again.Duplicate, true)
 	w.is("queue", w.bodies(all), "2")
 }
@@ -232,13 +232,13 @@ func TestRule5WhatDiedOfAFullQueueDiesOnce(t *testing.T) {
 func TestRule5GapsAndResendsInOrder(t *testing.T) {
 	w := newWorld(t)
 	q := w.queue("q")
-	for _, n := range []uint64{1, 2, 5, 6, 9} { // 3, 4, 7, 8 were lost on the way
+	for _, n := range []uint64{1, 2, 5, 6, 9} { // 3, 4, 7 and 8 were lost in transit
 		w.is("first", w.numbered(n, "", "q"), Result{Routed: 1})
 	}
 	w.swapped()
-	for n := uint64(1); n <= 10; n++ { // the client sends all again, in order, then something new
+	for n := uint64(1); n <= 10; n++ { // the client resends everything in order, then a new message
 		lost := slices.Contains([]uint64{3, 4, 7, 8, 10}, n)
-		w.is(fmt.Sprint("again ", n), w.numbered(n, "", "q"), Result{Routed: 1, Duplicate: !lost})
+		w.is(fmt.Sprint("resend ", n), w.numbered(n, "", "q"), Result{Routed: 1, Duplicate: !lost})
 	}
 	w.is("queue", w.bodies(q), "1 2 5 6 9 3 4 7 8 10")
 }
@@ -252,11 +252,11 @@ func TestRule5WindowSurvivesASnapshot(t *testing.T) {
 		w.is("at the window's edge", w.numbered(1, "", "q"), Result{Routed: 1, Duplicate: true})
 		w.swapped()
 	}
-	w.is("moves the window", w.numbered(ProducerWindow+2, "", "q"), Result{Routed: 1})
+	w.is("publish that advances the window", w.numbered(ProducerWindow+2, "", "q"), Result{Routed: 1})
 	for range 2 {
 		r := w.numbered(1, "", "q")
 		w.is("below the window", r.Code, SequenceTooOld)
-		w.is("below the window, a duplicate", r.Duplicate, false)
+		w.is("duplicate flag below the window", r.Duplicate, false)
 		w.swapped()
 	}
 	w.is("messages", w.Totals().Messages, uint64(3))
@@ -269,7 +269,7 @@ func TestRule5IdleProducersAreForgotten(t *testing.T) {
 	w.now += ProducerIdle - 1
 	w.is("within 24 h", w.numbered(1, "", "q").Duplicate, true)
 	w.now += ProducerIdle - 1
-	w.is("a duplicate is a use", w.numbered(1, "", "q").Duplicate, true)
+	w.is("duplicate after a retry renewed the producer", w.numbered(1, "", "q").Duplicate, true)
 	w.now += ProducerIdle
 	w.do()
 	w.is("producers", w.Totals().Producers, 0)
@@ -285,7 +285,7 @@ func TestRule5OutcomesOfAllProducersAreBounded(t *testing.T) {
 	s.settleUp()
 	s.recordPublish(nil, []byte("new"), 1, 1)
 	if s.producers.runs > maxOutcomeRuns || s.producers.byID["new"] == nil || s.producers.byID["2"] == nil || s.producers.byID["0"] != nil {
-		t.Errorf("%d runs of %d producers are kept", s.producers.runs, len(s.producers.byID))
+		t.Errorf("got %d runs of %d producers, want the oldest producers dropped", s.producers.runs, len(s.producers.byID))
 	}
 }
 
@@ -310,15 +310,15 @@ func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 		w.swapped()
 		w.do(c)
 		if w.state.uploads != 0 || w.state.uploadBytes != 0 || len(w.state.sessions) != 0 {
-			t.Errorf("%s leaves an upload", name)
+			t.Errorf("%s did not drop the upload", name)
 		}
 	}
 	w.is("queue", w.bodies(q), "abcdef")
 	uploaded()
-	w.is("another session's", w.one(&Publish{Vhost: 1, RoutingKey: "q", Upload: 1, Session: Session{1, 5}}).Code, PreconditionFailed)
+	w.is("publish of another session's upload", w.one(&Publish{Vhost: 1, RoutingKey: "q", Upload: 1, Session: Session{1, 5}}).Code, PreconditionFailed)
 	w.do(part(s, 2, 0, 6, "abc"))
 	w.is("unfinished", w.one(&Publish{Vhost: 1, RoutingKey: "q", Upload: 2, Session: s}).Code, PreconditionFailed)
-	w.is("a publish of an unfinished one drops it", w.state.uploads, 1)
+	w.is("uploads after publishing an unfinished one", w.state.uploads, 1)
 	w.is("too large", w.one(part(s, 3, 0, MaxBody+1, "x")).Code, ContentTooLarge)
 }
 
@@ -334,13 +334,13 @@ func TestRule8TransactionsAreAllOrNone(t *testing.T) {
 	w.is("refused", r, Result{Code: NotFound, Message: "NOT_FOUND - no exchange 'none' in vhost '/'"})
 	w.is("queue", w.bodies(q), "b")
 	r = w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{1, 2}}}, &Settle{Queue: 999, Runs: []Run{{1, 1}}}, publish("", "d")}})
-	w.is("committed", r, Result{Parts: []Result{{Routed: 1}, {Messages: 1}, {}, {Routed: 1}}}) // an ack of what is gone does not fail it
+	w.is("committed", r, Result{Parts: []Result{{Routed: 1}, {Messages: 1}, {}, {Routed: 1}}}) // acknowledging a missing message does not fail it
 	w.is("queue", w.bodies(q), "c d")
 	old := publish("", "e")
 	old.Producer, old.Sequence = []byte("p"), 1
 	far := publish("", "f")
 	far.Producer, far.Sequence = []byte("p"), ProducerWindow+2
-	w.is("too old after the one before it", w.one(&Transaction{[]Command{far, old}}).Code, SequenceTooOld)
+	w.is("sequence made too old by an earlier operation", w.one(&Transaction{[]Command{far, old}}).Code, SequenceTooOld)
 	w.is("producers", w.Totals().Producers, 0)
 	many := &Transaction{Operations: slices.Repeat([]Command{&Settle{Queue: q}}, MaxTransactionOperations+1)}
 	var b Batch
@@ -381,10 +381,10 @@ func TestRule11SuspicionIsWhatMayHaveBeenDelivered(t *testing.T) {
 	w.swapped()
 	w.term++
 	w.do(LeaderStarted{Leader: "n3"})
-	w.publish("q", "e") // the mark was beyond the last message: what comes is new all the same
+	w.publish("q", "e") // new, although the earlier mark covered its sequence
 	w.is("term after", w.bodies(q), "a! b! c! d! e")
 	i, _ := w.QueueByNumber(q)
-	w.is("mark, suspicion", []uint64{i.Mark, i.Suspicion}, []uint64{4, 4})
+	w.is("mark and redelivery watermark", []uint64{i.Mark, i.Suspicion}, []uint64{4, 4})
 	w.do(Settle{Queue: q, Kind: Return, Runs: []Run{{5, 5}}})
 	w.is("returned", w.bodies(q), "a! b! c! d! e!")
 }
@@ -398,7 +398,7 @@ func TestRule12LifetimesOverAChangeOfLeader(t *testing.T) {
 	}
 	w.do(ConsumerPresence{Queue: auto, Present: true})
 	w.is("owners", w.Owners(1, 3), []Session{{1, 0}, {1, 1}})
-	w.is("owner of the first", w.Owners(1, 1), []Session{{1, 0}})
+	w.is("owner of the first queue", w.Owners(1, 1), []Session{{1, 0}})
 	w.is("owners in the next term", len(w.Owners(2, 3)), 0)
 	w.now, w.term = 5000, 2
 	w.do(LeaderStarted{Leader: "n2"}, PutQueue{Vhost: 1, Name: "mine", Exclusive: true, Owner: Session{2, 1}})
@@ -416,7 +416,7 @@ func TestRule12LifetimesOverAChangeOfLeader(t *testing.T) {
 	w.is("queues", w.QueueNumbers(), []uint64{never, auto + 5})
 	w.do(ConsumerPresence{Queue: never, Present: true}, ConsumerPresence{Queue: never})
 	w.do(ClientGone{Session{2, 1}})
-	w.is("all gone", w.Totals().Queues, 0)
+	w.is("queues at the end", w.Totals().Queues, 0)
 	w.is("sessions", len(w.state.sessions), 0)
 }
 
@@ -428,7 +428,8 @@ func TestATransactionNeedsNoRoomForWhatIsDelayed(t *testing.T) {
 	w.is("in a transaction", w.one(&Transaction{Operations: []Command{delayed}}).Code, OK)
 }
 
-// TestLargeDelayedMessagesAreTriedLessOften while their queue is full: each time they go through the log with their bodies.
+// While their destination is full, large delayed messages are retried less often, because each
+// retry sends the body through the log.
 func TestLargeDelayedMessagesAreTriedLessOften(t *testing.T) {
 	w := newWorld(t)
 	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-max-length", int32(0), "x-overflow", "reject-publish")})
@@ -438,11 +439,11 @@ func TestLargeDelayedMessagesAreTriedLessOften(t *testing.T) {
 	for range 3 {
 		due := w.Delaying(w.now)
 		if len(due) != 1 {
-			t.Fatalf("%d queues have delayed messages that are due", len(due))
+			t.Fatalf("got %d delay queues with due messages, want 1", len(due))
 		}
 		messages, err := w.ReadDelayed(due[0], w.now, 1, 1)
 		if err != nil || len(messages) != 1 {
-			t.Fatalf("%d messages are due, %v", len(messages), err)
+			t.Fatalf("got %d due messages, error %v; want 1", len(messages), err)
 		}
 		w.is("released", w.one(&Release{Queue: due[0], Sequence: messages[0].Sequence, Message: *p}), Result{Messages: 1})
 		w.is("due too early", len(w.Delaying(w.now+1999)), 0)
@@ -455,7 +456,7 @@ func TestAPolicyCountsFromWhenItIsSet(t *testing.T) {
 	q := w.queue("q")
 	w.now += 5000
 	w.do(PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "queues", Definition: table("expires", int64(1000))})
-	w.is("unused at once", len(w.UnusedQueues(w.now+999, 10)), 0)
+	w.is("unused before the period ends", len(w.UnusedQueues(w.now+999, 10)), 0)
 	w.is("unused", w.UnusedQueues(w.now+1000, 10), []UnusedQueue{{q, w.now}})
 }
 
@@ -476,7 +477,7 @@ func TestAQueueExpiresWhenItIsNotUsed(t *testing.T) {
 	unused(1500, UnusedQueue{classic, 1000}, UnusedQueue{kept, 1000})
 	w.is("bounded", len(w.UnusedQueues(1500, 1)), 1)
 	w.now = 1400
-	w.do(declare, quorum) // of a quorum queue that is no use
+	w.do(declare, quorum) // at feature level 0 this does not renew a quorum queue
 	unused(1500, UnusedQueue{kept, 1000})
 	w.do(UseQueue{Queue: kept})
 	unused(1500)
@@ -491,17 +492,17 @@ func TestAQueueExpiresWhenItIsNotUsed(t *testing.T) {
 	unused(6500, UnusedQueue{classic, 6000})
 }
 
-// TestNoQueueExpiresWhileAllNodesAreDown: nobody could use it then.
+// Cluster downtime does not count towards x-expires.
 func TestNoQueueExpiresWhileAllNodesAreDown(t *testing.T) {
 	w := newWorld(t)
 	w.now = 1000
 	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-expires", int32(500))}).Queue
 	w.now, w.term = 1400, 2
-	w.do(LeaderStarted{Leader: "n"}) // another leader is no use of a queue
+	w.do(LeaderStarted{Leader: "n"}) // a leader change does not renew the lease
 	w.is("unused", w.UnusedQueues(1500, 10), []UnusedQueue{{q, 1000}})
 	w.now, w.term = 9000, 3
 	w.do(LeaderStarted{Leader: "n", Cold: true})
-	w.is("unused at once", len(w.UnusedQueues(9499, 10)), 0)
+	w.is("unused before the period ends", len(w.UnusedQueues(9499, 10)), 0)
 	w.is("unused", w.UnusedQueues(9500, 10), []UnusedQueue{{q, 9000}})
 }
 
@@ -528,10 +529,10 @@ func TestRule13ColdStartDropsWhatIsTransient(t *testing.T) {
 	w.is("steps", steps > 5 && steps < 20, true)
 	w.is("boots", w.Boots(), []MemberBoot{{Server: "n0", Boot: [16]byte{8}}, boot})
 	if got := w.Totals(); got.Queues != 1 || got.Messages != 100 || got.Bindings != 1 || got.Exchanges != 8 {
-		t.Errorf("left are %+v", got)
+		t.Errorf("unexpected totals after the drop: %+v", got)
 	}
 	w.is("queue", w.bodies(q), strings.TrimSpace(strings.Repeat("2 ", 100)))
-	for range 300 { // the list of boots is bounded
+	for range 300 { // the list of boot IDs is bounded
 		w.do(MemberBoots{[]MemberBoot{{Server: fmt.Sprint(w.index)}}})
 	}
 	w.is("boots", len(w.Boots()), maxBoots)
@@ -559,7 +560,7 @@ func TestRule15AnAuditFindsTheNodeThatIsWrong(t *testing.T) {
 	q, _ := bad.Queue(1, "q")
 	both(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2), Body: []byte("a")})
 	flipped := bad.state.queues[q.Number]
-	flipped.mark = 77 // a bit flips in memory
+	flipped.mark = 77 // simulate memory corruption
 	bad.state.touch(flipped)
 	both()
 	index, hash := good.Hash()
@@ -568,12 +569,12 @@ func TestRule15AnAuditFindsTheNodeThatIsWrong(t *testing.T) {
 	both(Audit{Index: index + 5000, Version: HashVersion, Hash: hash})
 	bad.is("unknown index", bad.told.Suspect, (*Audit)(nil))
 	both(Audit{Index: index, Version: HashVersion, Hash: hash})
-	good.is("the right one", good.told.Suspect, (*Audit)(nil))
-	bad.is("the wrong one", bad.told.Suspect, &Audit{Index: index, Version: HashVersion, Hash: hash})
+	good.is("suspect on the healthy node", good.told.Suspect, (*Audit)(nil))
+	bad.is("suspect on the corrupt node", bad.told.Suspect, &Audit{Index: index, Version: HashVersion, Hash: hash})
 	both()
-	bad.is("told once", bad.told.Suspect, (*Audit)(nil))
+	bad.is("suspect in the following entry", bad.told.Suspect, (*Audit)(nil))
 
-	var b bytes.Buffer // a repair: a peer's state at K, and entries up to K are passed over
+	var b bytes.Buffer // repair from a peer's state; earlier entries are then skipped
 	at, err := good.Export(&b)
 	if err != nil || at != good.index {
 		t.Fatal(err)
@@ -583,10 +584,10 @@ func TestRule15AnAuditFindsTheNodeThatIsWrong(t *testing.T) {
 	}
 	bad.is("told", bad.told, Applied{Index: at, Term: 1, Replaced: true})
 	if _, ok := bad.HashAt(index); ok {
-		t.Error("hashes from before the repair are remembered")
+		t.Error("a hash from before the repair is still retained")
 	}
 	if r, err := bad.Apply(at, 1, nil); r != nil || err != nil {
-		t.Errorf("an entry up to K is not passed over: %v, %v", r, err)
+		t.Errorf("an entry covered by the repair was not skipped: %v, %v", r, err)
 	}
 	for range 3 {
 		both(&Publish{Vhost: 1, RoutingKey: "q", Body: []byte("b")})
@@ -609,17 +610,17 @@ func TestRule15HashesOfTheLast1024Entries(t *testing.T) {
 		}
 	}
 	if _, ok := w.HashAt(1); ok {
-		t.Error("the 1025th is remembered")
+		t.Error("the 1025th most recent hash is still retained")
 	}
 	if h, ok := w.HashAt(2); !ok || h == 0 || first == 0 {
-		t.Error("the 1024th is forgotten")
+		t.Error("the 1024th most recent hash is missing")
 	}
 	if _, ok := w.HashAt(0); ok {
-		t.Error("there is no entry 0")
+		t.Error("HashAt(0) returned a hash")
 	}
 }
 
-// TestRule15AnAuditedHashStaysKnown: who judges an audit asks for its hash later, however busy the cluster is.
+// An audited hash stays available to other nodes, however many entries follow.
 func TestRule15AnAuditedHashStaysKnown(t *testing.T) {
 	w := newWorld(t)
 	w.do(Mark{})
@@ -629,21 +630,21 @@ func TestRule15AnAuditedHashStaysKnown(t *testing.T) {
 		w.do(Mark{})
 	}
 	if got, ok := w.HashAt(audited); !ok || got != hash {
-		t.Errorf("%x, known: %t; want %x", got, ok, hash)
+		t.Errorf("HashAt = %x, %t; want %x", got, ok, hash)
 	}
 	if _, ok := w.HashAt(audited + 2); ok {
-		t.Error("an old one that no audit was about is remembered")
+		t.Error("an old hash that was not audited is still retained")
 	}
 }
 
 func TestRule16MembershipChangeAlone(t *testing.T) {
 	if _, ok := New(Options{}).FSM().(raft.ConfigurationStore); !ok {
-		t.Error("a snapshot would be refused after a change of membership without traffic")
+		t.Error("the FSM is not a raft.ConfigurationStore, so snapshots would fail after a membership change")
 	}
 }
 
-// TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored appends to a queue's file behind what a snapshot knows, as a
-// process does that ends before its next snapshot is complete.
+// A restore ignores records appended after the snapshot, which a process leaves behind if it
+// crashes during its next snapshot.
 func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 	mem := vfs.NewMem()
 	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 5, nil)
@@ -694,18 +695,19 @@ func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 	}
 	w.is("queue", w.bodies(q), "a b")
 	if _, got := w.Hash(); got != hash {
-		t.Errorf("hash %x, it was %x", got, hash)
+		t.Errorf("hash = %x, want %x", got, hash)
 	}
 	i, _ := w.QueueByNumber(q)
 	w.is("next", i.Next, uint64(3))
 	w.index = 3
-	w.publish("q", "C") // replay gives the sequences again
+	w.publish("q", "C") // replay reassigns the same sequences
 	persist(true)
 	w.is("queue", w.bodies(q), "a b C")
 }
 
-// TestRule24OnlyOneFileImportsRaft checks the imports of the package, and that nothing of it can differ between nodes:
-// no clock, no random numbers.
+// TestRule24OnlyOneFileImportsRaft checks the imports of fsm and its internal packages. Only
+// raft.go may import Raft, and nothing may import a source of nondeterminism such as a clock or
+// random numbers.
 func TestRule24OnlyOneFileImportsRaft(t *testing.T) {
 	allowed := []string{"github.com/warrenmq/warren/fsm/store", "github.com/warrenmq/warren/fsm/store/vfs", "github.com/vmihailenco/msgpack/v5",
 		"github.com/cespare/xxhash/v2"}

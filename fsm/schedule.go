@@ -2,7 +2,7 @@ package fsm
 
 import "slices"
 
-// appointment is when a message is due, as a batch clock value in ms.
+// dueTime is the batch clock, in ms, at which a delayed message is due.
 type appointment struct {
 	at       int64
 	sequence uint64
@@ -12,9 +12,9 @@ func (a appointment) before(b appointment) bool {
 	return a.at < b.at || a.at == b.at && a.sequence < b.sequence
 }
 
-// schedule is a min-heap of the messages of a queue by when they are due: 16 bytes each, no timer, and the next one is
-// found without looking at the others. Of messages due at the same time the earlier comes first. What is in it follows from
-// the messages: it is no part of the replicated state.
+// schedule is a min-heap of a delay queue's messages, ordered by due time and then by sequence. It
+// takes 16 bytes per message and needs no timers. It is derived from the messages and is not
+// replicated.
 type schedule []appointment
 
 func (h *schedule) add(a appointment) {
@@ -30,7 +30,7 @@ func (h *schedule) add(a appointment) {
 	}
 }
 
-// drop removes the first.
+// pop removes the earliest element.
 func (h *schedule) drop() {
 	s := *h
 	last := len(s) - 1
@@ -59,15 +59,15 @@ func (h schedule) down(i int) {
 	}
 }
 
-// heapify orders what is in the heap in any order.
+// heapify establishes the heap order.
 func (h schedule) heapify() {
 	for i := len(h)/2 - 1; i >= 0; i-- {
 		h.down(i)
 	}
 }
 
-// first returns up to limit of those due at a time or before, in order, without removing them: its time follows their
-// number, not that of all.
+// first returns, in order, up to limit elements that are due at now, without removing them. Its
+// cost depends on the number returned, not on the size of the heap.
 func (h schedule) first(now int64, limit int) (due []appointment) {
 	var open schedulePositions
 	if len(h) > 0 {
@@ -86,7 +86,8 @@ func (h schedule) first(now int64, limit int) (due []appointment) {
 	return due
 }
 
-// schedulePositions is a min-heap of positions of a schedule: the next one in order is among them.
+// schedulePositions is a min-heap of indexes into a schedule. It holds the frontier of an in-order
+// traversal.
 type schedulePositions []int
 
 func (p *schedulePositions) add(h schedule, position int) {

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestScheduleEqualsSortedSlice: the first of a schedule are those of the sorted list, whatever came and went.
+// After any sequence of operations, schedule.first matches a prefix of the sorted list.
 func TestScheduleEqualsSortedSlice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var h schedule
@@ -43,7 +43,7 @@ func TestScheduleEqualsSortedSlice(t *testing.T) {
 				}
 			}
 			if got := h.first(now, limit); !slices.Equal(got, want) || len(h) != len(list) {
-				t.Fatalf("first %d until %d are %v, want %v", limit, now, got, want)
+				t.Fatalf("first %d due by %d = %v, want %v", limit, now, got, want)
 			}
 		}
 	})

@@ -10,7 +10,7 @@ func (s *slotSet) remove(i int) { s[i/64] &^= 1 << (i % 64) }
 
 func (s *slotSet) has(i int) bool { return s[i/64]&(1<<(i%64)) != 0 }
 
-// from returns the first position from i on, or -1.
+// from returns the first position in the set that is at least i, or -1.
 func (s *slotSet) from(i int) int {
 	for w := i / 64; w < len(s); w++ {
 		word := s[w]
@@ -24,7 +24,7 @@ func (s *slotSet) from(i int) int {
 	return -1
 }
 
-// last returns the last position, or -1.
+// last returns the highest position in the set, or -1.
 func (s *slotSet) last() int {
 	for w := len(s) - 1; w >= 0; w-- {
 		if s[w] != 0 {

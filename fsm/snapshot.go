@@ -8,17 +8,20 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// FileSink is what a snapshot's sink offers beside io.Writer when it can take files without copying them. The
-// snapshot's stream is what was written and, in turn, the ranges referred to.
+// FileSink is implemented by a snapshot sink that can include files by reference instead of copying
+// them. The snapshot's stream consists of the written bytes and the referenced ranges, in call
+// order.
 type FileSink interface {
-	// Refer adds byte ranges [from, to) of a synced file, ascending, to the stream. The sink makes a name of its own
-	// for the file, so that it outlives the one given; the file's base name is unique. The ranges never change.
+	// Refer appends the ascending byte ranges [from, to) of an fsynced file to the stream. The sink
+	// creates its own hard link, so the data outlives path. The file's base name is unique and the
+	// ranges never change.
 	Refer(path string, ranges [][2]int64) error
 }
 
-// FileSource is what a snapshot's reader offers when the snapshot was made with references.
+// FileSource is implemented by the reader of a snapshot that includes files by reference.
 type FileSource interface {
-	// Referred returns where the file with a base name is kept; false when the snapshot refers to no such file.
+	// Referred returns the path of the referenced file with the given base name. ok is false if the
+	// snapshot has no such file.
 	Referred(name string) (path string, ok bool)
 }
 
@@ -36,8 +39,9 @@ type snapshot struct {
 	release func() // lets go of the files; called once, when the snapshot is no longer needed
 }
 
-// persist writes the snapshot. Into a FileSink go the manifest and references to message files, after the messages
-// that are in none have been written to theirs; into any other writer goes the stream of manifest and records.
+// Persist writes the snapshot. For a FileSink it first writes unwritten messages to their message
+// files, then writes the manifest and references to those files. For any other writer it is
+// equivalent to Stream.
 func (s *snapshot) persist(w io.Writer) error {
 	sink, ok := w.(FileSink)
 	if !ok || s.files == nil {
@@ -69,7 +73,7 @@ func (s *snapshot) persist(w io.Writer) error {
 	return nil
 }
 
-// stream writes the manifest and the live records.
+// Stream writes the manifest followed by the records of all messages.
 func (s *snapshot) stream(w io.Writer) error {
 	manifest := store.Manifest{State: s.state(), Queues: make([]store.Queue, len(s.views))}
 	for i := range s.views {
@@ -103,7 +107,8 @@ func (s *snapshot) stream(w io.Writer) error {
 	return nil
 }
 
-// streamEntry describes a view for a stream: what is in no file is in file 0.
+// streamEntry returns a queue's manifest entry for a stream. Unwritten messages are listed under
+// file 0.
 func streamEntry(v *queueView) store.Queue {
 	var places []place
 	var at int64
@@ -124,10 +129,10 @@ func streamEntry(v *queueView) store.Queue {
 	return entry
 }
 
-// streamBuffer is how many bytes of records are gathered for one write.
+// streamBufferBytes is the size up to which records are batched into one write.
 const streamBuffer = 256 << 10
 
-// unwritten writes the records of the messages that are in no file.
+// writeUnwritten writes the records of the messages that are not in a file yet.
 func (v *queueView) unwritten(w io.Writer, buf []byte) ([]byte, error) {
 	var err error
 	buf = buf[:0]

@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// BenchmarkSnapshot reports what snapshots and a restart cost with a backlog of 1,000,000 messages of 1 KiB in one
-// queue. Run it with -benchtime 1x.
+// BenchmarkSnapshot measures snapshots and a restore with 1,000,000 messages of 1 KiB in one queue.
+// Run it with -benchtime 1x.
 func BenchmarkSnapshot(b *testing.B) {
 	const count = 1_000_000
 	for b.Loop() {
@@ -81,8 +81,8 @@ func BenchmarkSnapshot(b *testing.B) {
 	}
 }
 
-// BenchmarkSnapshotManyQueues reports what snapshots and a restart cost with 10,000 queues of 10 messages. Run it
-// with -benchtime 1x.
+// BenchmarkSnapshotManyQueues measures snapshots and a restore with 10,000 queues of 10 messages.
+// Run it with -benchtime 1x.
 func BenchmarkSnapshotManyQueues(b *testing.B) {
 	for b.Loop() {
 		dir := b.TempDir()

@@ -9,10 +9,14 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// worthCollecting returns the files whose live records should be copied out, as far as there is room for the copies:
-// when the queue holds much and less than half of it is live, those that are mostly dead; large files that are mostly
-// dead, or, on a disk that is nearly full, all but small ones; small ones when there are too many (rule 16). more says
-// that there was no room for all of them.
+// compactionCandidates returns the files of a queue that should be compacted and whose live records
+// fit in the available space (rule 16). A file qualifies if:
+//
+//   - it is mostly dead, and the queue's files as a whole are large and mostly dead;
+//   - it is mostly dead and large, where a nearly full disk lowers the threshold; or
+//   - it is small, and the queue has too many small files.
+//
+// more is true if some qualifying files did not fit.
 func (f *messageFiles) worthCollecting(q *queueFiles) (numbers []uint32, more bool) {
 	room, short := f.room()
 	large := f.collectBytes
@@ -40,14 +44,15 @@ func (f *messageFiles) worthCollecting(q *queueFiles) (numbers []uint32, more bo
 	return numbers, len(numbers) < len(candidates)
 }
 
-// candidate is a file that may be worth collecting.
+// candidate describes a file that is considered for compaction.
 type candidate struct {
 	number             uint32
 	records, valid     uint64
 	length, live, dead int64
 }
 
-// fitting returns the numbers of those whose copies have room, those first that take least, in ascending order.
+// selectFitting returns, in ascending order, the numbers of the candidates whose live bytes fit in
+// space. It prefers those with the fewest live bytes.
 func fitting(room int64, candidates []candidate) (numbers []uint32) {
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.live, b.live), cmp.Compare(a.number, b.number)) })
 	for _, c := range candidates {
@@ -60,7 +65,8 @@ func fitting(room int64, candidates []candidate) (numbers []uint32) {
 	return numbers
 }
 
-// collect copies what is worth it, as far as the disk has room for that; more says that a later snapshot should go on.
+// compact compacts a queue's files as far as disk space allows. more is true if a later snapshot
+// should continue.
 func (f *messageFiles) collect(number uint64, q *queueFiles, hold func(uint64, func(*messages)), damaged func(*store.Damage)) (more bool, err error) {
 	old, more := f.worthCollecting(q)
 	if len(old) == 0 {
@@ -73,9 +79,9 @@ func (f *messageFiles) collect(number uint64, q *queueFiles, hold func(uint64, f
 	return more, err
 }
 
-// copyOut copies the live records of files that are not worth keeping to a new file, syncs it and lets it take
-// their place in memory and in the manifest to come. The old files lose their names here only after that; kept
-// snapshots have names of their own. A crash at any point leaves the last manifest and its files as they were.
+// copyLive copies the live records of the old files to a new file and fsyncs it. It then points the
+// index at the new file and unlinks the old ones; retained snapshots have their own hard links. A
+// crash at any point leaves the last manifest and its files intact.
 func (f *messageFiles) copyOut(number uint64, q *queueFiles, old []uint32, hold func(uint64, func(*messages)), damaged func(*store.Damage)) error {
 	w, err := f.create(number, q)
 	if err != nil {
@@ -94,7 +100,7 @@ func (f *messageFiles) copyOut(number uint64, q *queueFiles, old []uint32, hold 
 		})
 		var damage *store.Damage
 		if errors.As(err, &damage) {
-			damaged(damage) // the file stays; what was copied of it is dead in the new one
+			damaged(damage) // keep the corrupt file; its partial copy is dead space
 			continue
 		} else if err != nil {
 			w.Abandon()
@@ -139,7 +145,7 @@ func (f *messageFiles) copyOut(number uint64, q *queueFiles, old []uint32, hold 
 	return nil
 }
 
-// move is a record's new place and the file that it came from.
+// recordMove is the source file and the new location of a compacted record.
 type move struct {
 	from uint32
 	place

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// TestSnapshotsBesideApply applies, reads, exports and snapshots at the same time, bodies leaving memory and files
-// being collected meanwhile. Every message read has the body that its routing key names.
+// TestSnapshotsConcurrentWithApply applies, reads, exports and snapshots concurrently, while bodies
+// are evicted and files are compacted. Every message read must have the body that matches its ID.
 func TestSnapshotsBesideApply(t *testing.T) {
 	mem := vfs.NewMem()
 	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
@@ -28,7 +28,7 @@ func TestSnapshotsBesideApply(t *testing.T) {
 	const rounds = 60
 	var wait sync.WaitGroup
 	var persists sync.WaitGroup
-	done := make(chan struct{}) // closed when all is applied
+	done := make(chan struct{}) // closed after the last entry
 	for range 2 {
 		wait.Go(func() {
 			for running := true; running; {
@@ -71,7 +71,7 @@ func TestSnapshotsBesideApply(t *testing.T) {
 		}
 		commands = append(commands, Settle{Queue: q.Number, Runs: []Run{{i * 7, i*7 + 14}}})
 		applyTo(t, i, commands, straight, m)
-		persists.Wait() // raft persists one at a time, beside apply
+		persists.Wait() // Raft persists one snapshot at a time, concurrently with Apply
 		taken, err := m.takeSnapshot()
 		if err != nil {
 			t.Fatal(err)

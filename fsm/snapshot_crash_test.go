@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// step makes round n's changes, the same ones each time.
+// step applies the deterministic changes of round n.
 func (b *backlog) step(n int) {
 	r := rand.New(rand.NewPCG(uint64(n), 7))
 	for number := uint64(1); number <= 2; number++ {
@@ -36,7 +36,7 @@ func (b *backlog) step(n int) {
 	}
 }
 
-// store takes a snapshot into a snapshot store, as raft does.
+// store saves a snapshot in a snapshot store, as Raft does.
 func (b *backlog) store(s *snapshotstore.Store, index uint64) error {
 	taken := b.snapshot()
 	sink, err := s.Create(1, index, 1, raft.Configuration{}, 1, nil)
@@ -50,12 +50,13 @@ func (b *backlog) store(s *snapshotstore.Store, index uint64) error {
 	return sink.Close()
 }
 
-// TestRule16CrashAtAnyCallLosesNothing ends the process, and takes the power away with torn writes, at each file
-// system call of three snapshots with collections. What restores then is a snapshot that was reported complete, or
-// the one after it; its messages and all their bodies are there, and a next snapshot works.
+// TestRule16CrashAtAnyCallLosesNothing simulates a power failure with torn writes at every file
+// system call of several snapshots with compaction. The restored snapshot must be the last
+// completed one or its successor, all its messages must be readable, and the next snapshot must
+// succeed.
 func TestRule16CrashAtAnyCallLosesNothing(t *testing.T) {
 	const rounds = 4
-	want := make([]*backlog, rounds+1) // by round, as a plain replay has them
+	want := make([]*backlog, rounds+1) // the expected state after each round
 	for n := range want {
 		want[n] = newBacklog(t, Options{})
 		for i := 1; i <= n; i++ {
@@ -104,7 +105,7 @@ func TestRule16CrashAtAnyCallLosesNothing(t *testing.T) {
 		}
 	}
 	if calls < 100 {
-		t.Errorf("the run has %d file system calls: the collections did not happen", calls)
+		t.Errorf("the run made only %d file system calls, so compaction did not happen", calls)
 	}
 }
 
@@ -124,9 +125,9 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		}
 		return nil
 	}
-	for i, meta := range slices.Backward(metas) { // the newest last: going on from it reaps
+	for i, meta := range slices.Backward(metas) { // newest last: continuing from it deletes older snapshots
 		if i == 0 && meta.Index != done && meta.Index != done+1 {
-			return fmt.Errorf("the newest is snapshot %d", meta.Index)
+			return fmt.Errorf("the newest snapshot has unexpected index %d", meta.Index)
 		}
 		_, r, err := files.Open(meta.ID)
 		if err != nil {
@@ -144,7 +145,7 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		if err := want[meta.Index].equal(next); err != nil {
 			return fmt.Errorf("snapshot %d: %w", meta.Index, err)
 		}
-		// The stream that a follower would get is as good, and exactly as long as promised.
+		// The stream that a follower would receive must be equivalent and have the announced size.
 		_, r, err = files.Open(meta.ID)
 		if err != nil {
 			return err
@@ -152,7 +153,7 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		stream, err := io.ReadAll(r)
 		r.Close()
 		if err != nil || int64(len(stream)) != meta.Size {
-			return fmt.Errorf("snapshot %d: a stream of %d bytes, %d promised: %w", meta.Index, len(stream), meta.Size, err)
+			return fmt.Errorf("snapshot %d: stream has %d bytes, want %d: %w", meta.Index, len(stream), meta.Size, err)
 		}
 		follower, err := b.restored(bytes.NewReader(stream), Options{Files: vfs.NewMem(), Dir: path.Join("/other")})
 		if err != nil {
@@ -173,15 +174,15 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		}
 		if int(meta.Index)+1 < len(want) {
 			if err := want[meta.Index+1].equal(next); err != nil {
-				return fmt.Errorf("going on from snapshot %d: %w", meta.Index, err)
+				return fmt.Errorf("continuing from snapshot %d: %w", meta.Index, err)
 			}
 		}
 	}
 	return nil
 }
 
-// TestRule16OneFailingCallIsSurvived lets one file system call fail and goes on in the same process: the snapshot
-// that meets it fails or not, the next one is complete and has everything.
+// TestRule16SnapshotRecoversFromOneFailedCall fails one file system call without restarting. The
+// affected snapshot may fail, but the next one must be complete.
 func TestRule16OneFailingCallIsSurvived(t *testing.T) {
 	const rounds = 4
 	want := newBacklog(t, Options{})
@@ -205,7 +206,7 @@ func TestRule16OneFailingCallIsSurvived(t *testing.T) {
 		for n := 1; n < rounds; n++ {
 			b.keep = n%2 == 0
 			b.step(n)
-			_ = b.store(files, uint64(n)) // fails if it meets the fault
+			_ = b.store(files, uint64(n)) // may fail because of the injected fault
 		}
 		made := faulty.Calls() - before
 		faulty.Clear()
@@ -229,7 +230,7 @@ func TestRule16OneFailingCallIsSurvived(t *testing.T) {
 			t.Fatalf("call %d: %v", nth, err)
 		}
 		if err := want.equal(next); err != nil || len(next.damaged) > 0 {
-			t.Fatalf("call %d: %v, damage %v", nth, err, next.damaged)
+			t.Fatalf("call %d: %v, corruption %v", nth, err, next.damaged)
 		}
 		if made < nth {
 			return

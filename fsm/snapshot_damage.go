@@ -7,17 +7,18 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// maxDamages is how many damages are remembered.
+// maxCorruptions limits the number of corruption reports that are retained.
 const maxDamages = 1000
 
-// damages is what is known to be wrong with a directory of message files.
+// corruptions lists the known corruption in a directory of message files.
 type damages struct {
 	mu      sync.Mutex
 	list    []*store.Damage
-	missing bool // messages are missing from the state because of it
+	missing bool // a restore lost messages because of corruption
 }
 
-// note remembers what a read or a collection found: a body cannot be read, but the state knows of its message.
+// ReportCorruption records corruption that makes a record unreadable, although its message is still
+// in the index. It does nothing if f is nil.
 func (f *messageFiles) note(d *store.Damage) {
 	if f == nil {
 		return
@@ -30,7 +31,7 @@ func (f *messageFiles) note(d *store.Damage) {
 	}
 }
 
-// lose remembers what a restore found: messages are missing from the state.
+// reportLost records corruption found by a restore, whose messages are missing from the index.
 func (f *messageFiles) lose(damaged []*store.Damage) {
 	for _, d := range damaged {
 		f.note(d)
@@ -40,7 +41,7 @@ func (f *messageFiles) lose(damaged []*store.Damage) {
 	f.damages.missing = f.damages.missing || len(damaged) > 0
 }
 
-// lost returns a damage that made messages missing from the state.
+// Lost returns a corruption error if a restore lost messages, and nil otherwise or if f is nil.
 func (f *messageFiles) lost() error {
 	if f == nil {
 		return nil
@@ -53,15 +54,16 @@ func (f *messageFiles) lost() error {
 	return nil
 }
 
-// Incomplete says what made messages missing from the state; nil when none are.
+// Incomplete returns the corruption that caused messages to be missing from the state, or nil if
+// the state is complete.
 func (m *Machine) Incomplete() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.files.lost()
 }
 
-// FoundDamage notes what somebody else found wrong with a message file, by that name or as part of a snapshot: Damaged returns it from now
-// on. Safe for concurrent use.
+// FoundDamage records corruption that another component found in a message file, either directly or
+// as part of a snapshot. Damaged reports it from then on. It is safe for concurrent use.
 func (m *Machine) FoundDamage(file string, offset int64, what string) {
 	m.mu.RLock()
 	f := m.files
@@ -69,9 +71,9 @@ func (m *Machine) FoundDamage(file string, offset int64, what string) {
 	f.note(&store.Damage{File: file, Offset: offset, What: what})
 }
 
-// Damaged returns what is known to be damaged in the message files, each with its file, offset and queue; missing says
-// that the state lacks messages because of it, so that this node must not lead. Replace with another node's Export
-// repairs it.
+// Damaged returns the known corruption in the message files, with file, offset and queue. missing
+// is true if messages are missing from the state as a result, in which case this node must not
+// become leader. Calling Replace with another node's Export repairs the state.
 func (m *Machine) Damaged() (damaged []store.Damage, missing bool) {
 	m.mu.RLock()
 	f := m.files

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// smallBacklog has two queues with a few messages each, written in two snapshots.
+// smallBacklog returns two queues with a few messages each, written by two snapshots.
 func smallBacklog(t testing.TB, dir string) (*backlog, Options, *testSink) {
 	options := Options{Files: vfs.NewMem(), Dir: path.Join(dir, "messages")}
 	b := newBacklog(t, options)
@@ -65,8 +65,8 @@ func writeFile(files vfs.FS, name string, b []byte) {
 	}
 }
 
-// TestDamageOfAnyByteIsNamed flips each byte of a message file in turn. Whatever comes of it, no message is silently
-// lost or changed, the other queue is whole, and the damage names the file.
+// TestCorruptionOfAnyByteIsReported flips each byte of a message file in turn. No message may be
+// silently lost or changed, the other queue must stay intact, and the report must name the file.
 func TestDamageOfAnyByteIsNamed(t *testing.T) {
 	dir := "/data"
 	b, options, sink := smallBacklog(t, dir)
@@ -79,20 +79,20 @@ func TestDamageOfAnyByteIsNamed(t *testing.T) {
 		writeFile(options.Files, name, bad)
 		next, err := b.restored(sink.open(), options)
 		if err != nil {
-			t.Fatalf("byte %d: one damaged file stops the restore: %v", at, err)
+			t.Fatalf("byte %d: one corrupt file failed the whole restore: %v", at, err)
 		}
 		for _, d := range next.damaged {
-			outcome["named at restore"]++
+			outcome["reported at restore"]++
 			if filepath.Base(d.File) != filepath.Base(name) || d.Queue != 1 || d.Offset > int64(at) {
-				t.Errorf("byte %d: damage %v of queue %d", at, d, d.Queue)
+				t.Errorf("byte %d: wrong corruption report %v for queue %d", at, d, d.Queue)
 			}
 		}
 		if len(next.damaged) == 0 {
 			var d *store.Damage
 			if err := next.equalDisk(b, 1, good, name); errors.As(err, &d) {
-				outcome["named when read"]++
+				outcome["reported on read"]++
 				if filepath.Base(d.File) != filepath.Base(name) || d.Queue != 1 || d.Offset > int64(at) {
-					t.Errorf("byte %d: damage %v", at, d)
+					t.Errorf("byte %d: wrong corruption report %v", at, d)
 				}
 			} else if err != nil {
 				t.Errorf("byte %d: %v", at, err)
@@ -106,12 +106,13 @@ func TestDamageOfAnyByteIsNamed(t *testing.T) {
 		next.files.dir.Retire()
 	}
 	t.Log(outcome)
-	if outcome["named at restore"] == 0 || outcome["named when read"] == 0 || outcome["harmless"] == 0 {
-		t.Errorf("outcomes are %v, expected some of each", outcome)
+	if outcome["reported at restore"] == 0 || outcome["reported on read"] == 0 || outcome["harmless"] == 0 {
+		t.Errorf("outcomes = %v, want some of each kind", outcome)
 	}
 }
 
-// equalDisk compares one queue; b's own files are repaired meanwhile (they are the same file as the snapshot's).
+// equalDisk compares one queue with want. It temporarily restores the good bytes of the file, which
+// want shares with the snapshot through a hard link.
 func (b *backlog) equalDisk(want *backlog, queue uint64, good []byte, name string) error {
 	a := &backlog{queues: map[uint64]*messages{queue: b.queues[queue]}, files: b.files}
 	got, err := a.contents()
@@ -137,7 +138,7 @@ func (b *backlog) equalDisk(want *backlog, queue uint64, good []byte, name strin
 	return nil
 }
 
-// TestDamagedManifestIsRefused flips each byte of the manifest, and cuts it short everywhere.
+// TestCorruptManifestIsRefused flips each byte of the manifest and truncates it at each offset.
 func TestDamagedManifestIsRefused(t *testing.T) {
 	b, options, sink := smallBacklog(t, "/data")
 	good := bytes.Clone(sink.Bytes())
@@ -155,7 +156,7 @@ func TestDamagedManifestIsRefused(t *testing.T) {
 	}
 }
 
-// TestMissingAndShortFilesAreNamed takes a file away and cuts one short.
+// TestMissingAndTruncatedFilesAreReported removes one file and truncates another.
 func TestMissingAndShortFilesAreNamed(t *testing.T) {
 	b, options, sink := smallBacklog(t, "/data")
 	missing, short := path.Join(sink.dir, store.FileName(1, 1)), path.Join(sink.dir, store.FileName(2, 1))
@@ -168,13 +169,14 @@ func TestMissingAndShortFilesAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(next.damaged) != 2 || next.damaged[0].Queue != 1 || next.damaged[1].Queue != 2 || next.damaged[1].Offset != 100 {
-		t.Errorf("damage is %v", next.damaged)
+		t.Errorf("corruptions = %v, want one for each queue", next.damaged)
 	}
 }
 
-// TestDamageOfAnyByteOfAStreamIsNamed flips each byte of an install's stream and cuts it short everywhere. A damaged
-// manifest or a cut is refused and leaves no directory behind; a damaged record costs its queue what is in the file,
-// and is named: a leader whose message file is damaged sends it on unread, and must not stop the follower.
+// TestStreamCorruptionIsReported flips each byte of a snapshot stream and truncates it at each
+// offset. A corrupt manifest or a truncated stream is refused and leaves no directory behind. A
+// corrupt record is reported and affects only its queue, because a leader sends its files without
+// verifying them first and must not stop the follower.
 func TestDamageOfAnyByteOfAStreamIsNamed(t *testing.T) {
 	dir := "/data"
 	b, options, _ := smallBacklog(t, dir)
@@ -189,7 +191,7 @@ func TestDamageOfAnyByteOfAStreamIsNamed(t *testing.T) {
 	}
 	records := len(good) - rest.Len()
 	manifest, _ := store.ReadManifest(bytes.NewReader(good))
-	second := records // where the second queue's records begin
+	second := records // offset of the second queue's records
 	for _, f := range manifest.Queues[0].Files {
 		second += int(f.LiveBytes())
 	}
@@ -199,7 +201,7 @@ func TestDamageOfAnyByteOfAStreamIsNamed(t *testing.T) {
 			bad := bytes.Clone(good)
 			bad[at] ^= 0x11
 			if _, err := b.restored(bytes.NewReader(good[:at]), o); err == nil {
-				t.Fatalf("a stream that ends at byte %d is accepted", at)
+				t.Fatalf("a stream truncated at byte %d was accepted", at)
 			}
 			next, err := b.restored(bytes.NewReader(bad), o)
 			if at < records {
@@ -209,17 +211,17 @@ func TestDamageOfAnyByteOfAStreamIsNamed(t *testing.T) {
 				continue
 			}
 			if err != nil {
-				t.Fatalf("byte %d: one damaged record stops the restore: %v", at, err)
+				t.Fatalf("byte %d: one corrupt record failed the whole restore: %v", at, err)
 			}
 			hurt, other := uint64(1), uint64(2)
 			if at >= second {
 				hurt, other = 2, 1
 			}
 			if len(next.damaged) == 0 || len(next.damaged) > 2 || next.damaged[0].Queue != hurt {
-				t.Fatalf("byte %d: damage is %v, the queue is %d", at, next.damaged, hurt)
+				t.Fatalf("byte %d: corruptions = %v, want one or two in queue %d", at, next.damaged, hurt)
 			}
 			if got, want := next.queues[other].count, b.queues[other].count; got != want {
-				t.Fatalf("byte %d: queue %d has %d messages of %d", at, other, got, want)
+				t.Fatalf("byte %d: queue %d has %d messages, want %d", at, other, got, want)
 			}
 			if o.Files != nil {
 				next.files.dir.Retire()
@@ -231,8 +233,9 @@ func TestDamageOfAnyByteOfAStreamIsNamed(t *testing.T) {
 	}
 }
 
-// TestBytesBeyondTheRecordedLengthAreIgnored appends rubbish to a snapshot's file, as an interrupted later snapshot
-// would, and goes on from a restore: the rubbish is never read and the file never written again.
+// TestBytesBeyondTheRecordedLengthAreIgnored appends garbage to a snapshot's file, as an
+// interrupted later snapshot would, and then restores. The garbage must never be read, and the file
+// never written again.
 func TestBytesBeyondTheRecordedLengthAreIgnored(t *testing.T) {
 	dir := "/data"
 	b, options, sink := smallBacklog(t, dir)
@@ -246,7 +249,7 @@ func TestBytesBeyondTheRecordedLengthAreIgnored(t *testing.T) {
 	if err := next.equal(b); err != nil {
 		t.Fatal(err)
 	}
-	for _, q := range []*backlog{next, b} { // b is what a straight run has
+	for _, q := range []*backlog{next, b} { // b is the reference that was not restored
 		q.queues[1].append(&content{body: []byte("new"), hash: 9}, 0)
 	}
 	if err := next.snapshot().persist(newTestSink(t, options.Files, dir)); err != nil {
@@ -260,8 +263,8 @@ func TestBytesBeyondTheRecordedLengthAreIgnored(t *testing.T) {
 	}
 }
 
-// TestAnInstallKeepsWhatIsDamagedAtTheSender installs the state of a leader, one of whose message files is damaged, on a node that
-// has those messages: it goes on from its own records. Else a damage on one disk could take the last copy from the others.
+// When the leader sends a corrupt record to a node that has the same message, the node uses its own
+// copy. Otherwise corruption on one disk could destroy the last good copy on the others.
 func TestAnInstallKeepsWhatIsDamagedAtTheSender(t *testing.T) {
 	for name, inFiles := range map[string]bool{"in memory": false, "in a file": true} {
 		t.Run(name, func(t *testing.T) {
@@ -290,7 +293,7 @@ func TestAnInstallKeepsWhatIsDamagedAtTheSender(t *testing.T) {
 			}
 			good := stream.Bytes()
 			record := bytes.Index(good, []byte("message 2")) + len("message 2")
-			const length = 4 // with another one nobody knows where the next record begins
+			const length = 4 // skip the length prefix, without which the framing is lost
 			for at := record + length; at < bytes.Index(good, []byte("message 3"))+len("message 3"); at++ {
 				bad := bytes.Clone(good)
 				bad[at] ^= 1
@@ -304,7 +307,7 @@ func TestAnInstallKeepsWhatIsDamagedAtTheSender(t *testing.T) {
 					t.Fatalf("byte %d: %v", at-record, err)
 				}
 				if !behind.Mended() {
-					t.Fatalf("byte %d: no snapshot follows the damaged one", at-record)
+					t.Fatalf("byte %d: Mended = false, want true", at-record)
 				}
 			}
 		})

@@ -14,14 +14,15 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Names in the machine's directory. Each restore builds a new directory of message files beside the one in use; a
-// number is never used twice.
+// Name prefixes of the subdirectories of Options.Dir. Each restore builds a new directory next to
+// the one in use, with a number that is never reused.
 const (
 	livePrefix  = "live-"
 	asidePrefix = "aside-"
 )
 
-// messageRoot makes the directories of message files.
+// Root creates directories of message files and cleans up those of earlier processes. It is safe
+// for concurrent use.
 type messageRoot struct {
 	fs      vfs.FS
 	dir     string
@@ -29,12 +30,12 @@ type messageRoot struct {
 	pager   *pager
 
 	mu      sync.Mutex
-	settled bool   // what earlier processes left has been dealt with
-	first   uint64 // the lowest number that this process has used: whoever replaces such a directory removes it
-	last    uint64 // the highest number used
+	settled bool   // the directories of earlier processes have been handled
+	first   uint64 // lowest directory number used by this process
+	last    uint64 // highest directory number in use
 }
 
-// newMessageRoot returns nil when everything is kept in memory.
+// NewRoot returns the Root for o.Dir, or nil if o selects memory-only storage.
 func newMessageRoot(o Options) *messageRoot {
 	if o.Files == nil || o.Dir == "" {
 		return nil
@@ -42,7 +43,7 @@ func newMessageRoot(o Options) *messageRoot {
 	return &messageRoot{fs: o.Files, dir: o.Dir, options: o, pager: newPager(o)}
 }
 
-// make returns an empty directory of message files.
+// NewFiles creates an empty directory of message files.
 func (r *messageRoot) make() (*messageFiles, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,7 +59,7 @@ func (r *messageRoot) make() (*messageFiles, error) {
 	}
 	r.last++
 	if err := r.fs.MkdirAll(r.dir, 0o750); err != nil {
-		return nil, fmt.Errorf("make message directory: %w", err)
+		return nil, fmt.Errorf("create message directory: %w", err)
 	}
 	dir, err := store.NewDir(r.fs, path.Join(r.dir, fmt.Sprintf("%s%08d", livePrefix, r.last)))
 	if err != nil {
@@ -69,14 +70,15 @@ func (r *messageRoot) make() (*messageFiles, error) {
 	return files, nil
 }
 
-// roomFor returns an error when the messages of a state would fill the disk, which would hold up all publishers for nothing.
+// checkSpace returns an error if the manifest's messages would not fit on the disk. Filling the
+// disk would block all publishers without completing the restore.
 func (r *messageRoot) roomFor(m *store.Manifest) error {
 	if r.options.Free == nil {
 		return nil
 	}
 	free, err := r.options.Free()
 	if err != nil {
-		return nil // not known
+		return nil // free space is unknown, so try anyway
 	}
 	var need uint64
 	for i := range m.Queues {
@@ -87,12 +89,12 @@ func (r *messageRoot) roomFor(m *store.Manifest) error {
 	if need <= free {
 		return nil
 	}
-	return fmt.Errorf("%w: its messages take %d bytes beside the present ones, and %d are free; free %d more below %s", syscall.ENOSPC, need, free, need-free, r.dir)
+	return fmt.Errorf("%w: the restored messages need %d bytes, but only %d are free; free %d more bytes in %s", syscall.ENOSPC, need, free, need-free, r.dir)
 }
 
-// settle deals, once, with the directories that earlier processes left. When a snapshot is stored on this node's disk they
-// hold nothing that the snapshots, with names of their own, and the log do not have, and are removed. Otherwise they look
-// orphaned: they are moved aside for the operator and never deleted.
+// CleanUp handles the directories left by earlier processes, once. If stored is true, a local
+// snapshot and the log contain all their data, so they are removed. Otherwise they may hold the
+// only copy and are renamed for the operator to inspect, never deleted.
 func (r *messageRoot) settle(stored bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

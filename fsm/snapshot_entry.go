@@ -8,21 +8,24 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// span says where the messages of a chunk are when they are in a single run of one file and nothing became of them:
-// nearly all chunks of a backlog. A chunk never changes once it has been in a view, so a span holds for as long as the
-// chunk is in the next ones, and describing a queue costs what changed and not its messages.
+// span is a contiguous range of records in one file. Nearly every chunk of a backlog is a single
+// span of unchanged messages. Chunks are immutable once viewed, so their spans can be cached, and
+// building a manifest entry costs only as much as what changed.
 type span struct {
 	file     uint32
 	messages uint32
 	extent   store.Extent
 }
 
-// chunksTogether is how many chunks are described before others have a turn.
+// chunksPerYield is the number of chunks described before yielding the CPU.
 const chunksTogether = 64
 
-// entryOf describes a view; places are those of the messages that it knows in no file, in order, and known are spans of
-// earlier views by the serials of their chunks, which may be nil. The files have Live, Valid and, as far as live records show it, Length. The spans of
-// this view are returned.
+// manifestEntry builds the manifest entry of a view. locations lists, in order, where the view's
+// unwritten messages were written. known holds the cached spans of an earlier view by chunk serial,
+// and may be nil.
+//
+// It also returns the files in use, with Live, Valid and a Length derived from the live records,
+// and the spans to cache for the next view.
 func entryOf(v *queueView, places []place, known map[uint64]span) (store.Queue, map[uint32]store.File, map[uint64]span) {
 	d := description{entry: store.Queue{Number: v.number, Last: v.last, Count: v.count, Bytes: v.bytes, Sum: v.sum},
 		files: make(map[uint32]*store.File), sorted: true, places: places}
@@ -52,16 +55,16 @@ func entryOf(v *queueView, places []place, known map[uint64]span) (store.Queue, 
 	return d.entry, described, spans
 }
 
-// description is a manifest entry that is being made.
+// entryBuilder accumulates a manifest entry.
 type description struct {
 	entry  store.Queue
 	files  map[uint32]*store.File
-	file   *store.File // the last one added to
-	sorted bool        // the extents of each file
-	places []place     // not used yet
+	file   *store.File // the file most recently added to
+	sorted bool        // the extents of every file are in ascending order
+	places []place     // locations not consumed yet
 }
 
-// chunk adds a chunk message by message. ok says that it has a span that holds later on, too.
+// addChunk adds each message of c. ok is true if the whole chunk is one span that can be cached.
 func (d *description) chunk(c *chunk) (whole span, ok bool) {
 	ok = true
 	var open opened
@@ -115,8 +118,8 @@ func sortFiles(files []store.File) {
 	slices.SortFunc(files, func(a, b store.File) int { return cmp.Compare(a.Number, b.Number) })
 }
 
-// merged sorts extents and joins those that touch: records that a collection copied are not in the order of their
-// sequences.
+// mergeExtents sorts extents and joins adjacent ones. Sorting is needed because compacted records
+// are not in sequence order.
 func merged(e []store.Extent) []store.Extent {
 	slices.SortFunc(e, func(a, b store.Extent) int { return cmp.Compare(a.From, b.From) })
 	out := e[:1]

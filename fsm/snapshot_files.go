@@ -14,36 +14,40 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// Bounds of message files, unless Options say otherwise.
+// Defaults and limits of message files.
 const (
-	// defaultCollectRecords: a queue whose files hold more records than this, fewer than half of them live, is collected.
+	// defaultCompactRecords is the default of Options.CompactRecords.
 	defaultCollectRecords = 2000
-	// defaultCollectBytes: so is a file larger than this that is more than half dead.
+	// defaultCompactBytes is the default of Options.CompactBytes.
 	defaultCollectBytes = 64 << 20
-	// rollBytes is where a queue's next file begins: small enough that a queue consumed in order drops whole files
-	// and never copies. On a disk that fills up files become smaller, down to leastRoll, so that there is room to copy one.
+	// rollBytes is the size at which a queue starts a new file. It is small enough that a queue
+	// consumed in order drops whole files and never needs compaction. As the disk fills up, the
+	// size shrinks to minRollBytes so that there is space to compact a file.
 	rollBytes = 64 << 20
 	leastRoll = 1 << 20
-	roomParts = 8 // a file takes at most that part of the room
-	// writeTogether is how many queues' files are open, and synced at the same time, while a snapshot writes.
+	roomParts = 8 // a file takes at most 1/rollSpaceDivisor of the available space
+	// writeBatch is the number of queues whose files a snapshot keeps open at once. syncConcurrency
+	// limits their concurrent fsyncs.
 	writeTogether = 64
 	syncTogether  = 16
-	// smallSync is the most that is synced beside others: a few large syncs at once would take all processors from
-	// whoever applies, for the runtime is slow to see that a thread waits for the disk.
+	// smallSyncBytes is the most unsynced data for which a file is fsynced concurrently with
+	// others. Several large fsyncs could starve Apply of CPUs, because the Go runtime is slow to
+	// notice threads that are blocked on the disk.
 	smallSync = 256 << 10
-	// smallFiles is how many files below smallFile bytes a queue may have before they are put together: every
-	// start of a process begins new ones.
+	// maxSmallFiles is the number of files below smallFileBytes that a queue may have before they
+	// are merged. Every process start begins new files.
 	smallFiles = 32
 	smallFile  = 1 << 20
 )
 
-// queueView is a queue's messages at a snapshot's index.
+// QueueView is a point-in-time view of one queue's messages for a Snapshot.
 type queueView struct {
 	number uint64
 	messagesView
 }
 
-// messageFiles is which files hold which queue's messages, and the one writer of all of them (rule 16).
+// Files is a directory of message files. It tracks which files belong to which queue and is their
+// only writer (rule 16). It is safe for concurrent use.
 type messageFiles struct {
 	dir            *store.Dir
 	pager          *pager // may be nil
@@ -51,25 +55,25 @@ type messageFiles struct {
 	collectBytes   int64
 	rollBytes      int64
 	room           func() (int64, bool)
-	more           atomic.Bool // the last snapshot had no room for all copies that were worth it
+	more           atomic.Bool // the last snapshot lacked the space to finish compaction
 
 	damages damages
-	mended  atomic.Bool // they are better than the newest snapshot, until the next one: see Machine.Mended
+	mended  atomic.Bool // see NeedsSnapshot
 
 	mu     sync.Mutex // held while a snapshot writes; guards queues
 	queues map[uint64]*queueFiles
 }
 
-// queueFiles is a queue's message files.
+// queueFiles tracks the message files of one queue.
 type queueFiles struct {
-	next    uint32                // the number of the next file
-	files   map[uint32]store.File // finished and synced; Live and Valid are as of the last snapshot
-	open    uint32                // the one that the next snapshot goes on with; 0 for a new one
-	version uint64                // of the messages that manifest describes
-	known   bool                  // manifest is there
-	short   bool                  // space was short when the files were looked at last: small ones were worth a copy, too
+	next    uint32                // number of the next file
+	files   map[uint32]store.File // finished and fsynced; Live and Valid are as of the last snapshot
+	open    uint32                // the file that the next snapshot appends to; 0 to start a new one
+	version uint64                // Queue.version that entry describes
+	known   bool                  // entry is valid
+	short   bool                  // disk space was low at the last compaction check
 	entry   store.Queue
-	spans   map[uint64]span // of the last view's chunks, by serial
+	spans   map[uint64]span // cached spans of the last view, by chunk serial
 }
 
 func newMessageFiles(dir *store.Dir, o Options) *messageFiles {
@@ -87,7 +91,7 @@ func newMessageFiles(dir *store.Dir, o Options) *messageFiles {
 	return f
 }
 
-// of returns a queue's files.
+// forQueue returns the file list of a queue, creating it if necessary.
 func (f *messageFiles) of(number uint64) *queueFiles {
 	q := f.queues[number]
 	if q == nil {
@@ -97,19 +101,18 @@ func (f *messageFiles) of(number uint64) *queueFiles {
 	return q
 }
 
-// job is one queue on its way into a snapshot.
+// writeJob is the work of writing one queue during a snapshot.
 type job struct {
 	view   *queueView
 	queue  *queueFiles
-	writer *store.Writer // of the file that is not finished; nil without one
-	made   []uint32      // files that were begun for this job
-	places []place       // of the messages that were in no file, in their order
+	writer *store.Writer // the unfinished file, or nil
+	made   []uint32      // numbers of the files created by this job
+	places []place       // where the unwritten messages were written, in order
 }
 
-// write puts the live messages of the views that are in no file yet into their queues' files, collects what has
-// become mostly dead, and returns the views' manifest entries. Nothing that was acknowledged before the views were
-// taken is written. hold runs a function on a queue's present messages under the machine's lock, or not at all when
-// the queue is gone; keep says whether written contents stay in memory.
+// write appends the views' unwritten messages to their queues' files, compacts mostly dead files,
+// and returns the manifest entries. Messages acknowledged before the views were taken are never
+// written. keep and withQueue are Snapshot.KeepContents and Snapshot.WithQueue.
 func (f *messageFiles) write(views []queueView, keep bool, hold func(uint64, func(*messages)), damaged func(*store.Damage)) ([]store.Queue, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -144,7 +147,7 @@ func (f *messageFiles) write(views []queueView, keep bool, hold func(uint64, fun
 	return entries, nil
 }
 
-// forgetOthers drops the files of queues that are gone.
+// removeDeletedQueues removes the files of the queues that are not among the views.
 func (f *messageFiles) forgetOthers(views []queueView) {
 	for number, q := range f.queues {
 		_, found := slices.BinarySearchFunc(views, number, func(v queueView, n uint64) int { return cmp.Compare(v.number, n) })
@@ -158,8 +161,8 @@ func (f *messageFiles) forgetOthers(views []queueView) {
 	}
 }
 
-// append writes and syncs the unwritten messages of a few queues. After an error none of the files touched is
-// written again.
+// append writes and fsyncs the unwritten messages of a batch of queues. After an error, none of the
+// affected files is appended to again.
 func (f *messageFiles) append(jobs []*job) (err error) {
 	defer func() {
 		if err == nil {
@@ -167,7 +170,7 @@ func (f *messageFiles) append(jobs []*job) (err error) {
 		}
 		for _, j := range jobs {
 			j.queue.open = 0
-			for _, made := range j.made { // no message points to it yet
+			for _, made := range j.made { // no message refers to these files yet
 				if _, whole := j.queue.files[made]; whole {
 					f.drop(j.view.number, j.queue, made)
 				}
@@ -187,17 +190,17 @@ func (f *messageFiles) append(jobs []*job) (err error) {
 	return finish(jobs)
 }
 
-// appendQueue writes the unwritten messages of a queue. The last file is left to finish.
+// appendQueue writes the unwritten messages of one queue. The caller must finish the last file.
 //
-// Here and wherever else a snapshot is busy for long it steps back between two chunks: the runtime takes a processor away
-// after 10 to 20 ms only, and with few of them whoever applies would wait that long each time.
+// Like the other long loops of a snapshot, it yields between chunks. The Go runtime preempts only
+// after 10 to 20 ms, which would delay Apply by that much on a machine with few CPUs.
 func (f *messageFiles) appendQueue(j *job) error {
 	roll, rolled := f.roll(), false
 	unwritten := 0
 	for _, c := range j.view.chunks {
 		unwritten += c.unwritten
 	}
-	j.places = make([]place, 0, unwritten) // at once: while a list of millions is moved to grow nobody else runs
+	j.places = make([]place, 0, unwritten) // copying a huge slice to grow it is not preemptible
 	for _, c := range j.view.chunks {
 		if c.unwritten == 0 {
 			continue
@@ -232,13 +235,14 @@ func (f *messageFiles) appendQueue(j *job) error {
 	return nil
 }
 
-// roll returns how long a file may become before the next one begins.
+// rollSize returns the file size at which a new file is started.
 func (f *messageFiles) roll() int64 {
 	room, _ := f.room()
 	return min(f.rollBytes, max(room/roomParts, leastRoll))
 }
 
-// writer goes on with a queue's open file, if it may, or creates one.
+// openWriter reopens the queue's last file if that is allowed and it is below the roll size, and
+// otherwise creates a new file.
 func (f *messageFiles) writer(j *job, mayContinue bool, roll int64) (*store.Writer, error) {
 	q := j.queue
 	if file, ok := q.files[q.open]; ok && mayContinue && file.Length < roll {
@@ -262,7 +266,8 @@ func (f *messageFiles) create(number uint64, q *queueFiles) (*store.Writer, erro
 	}
 }
 
-// finish syncs the writers of all jobs, small ones several at a time, and enters the files.
+// finishJobs fsyncs the last file of each job, small files concurrently, and adds it to the queue's
+// files.
 func finish(jobs []*job) error {
 	errs := make([]error, len(jobs))
 	files := make([]store.File, len(jobs))
@@ -291,14 +296,14 @@ func finish(jobs []*job) error {
 	return errors.Join(errs...)
 }
 
-// record is the message at a position, whose content is in memory, as a file keeps it.
+// record returns the file record of the message at position, whose content must be in memory.
 func (c *chunk) record(position int) store.Record {
 	of := c.slots[position].content
 	return store.Record{Sequence: c.first() + uint64(position), Hash: of.hash, ID: of.id, Transient: of.transient, Deaths: of.deaths, Priority: levelCode(c.slots[position].state),
 		Came: c.cameAt(position), Expires: c.expiresAt(position), Exchange: of.exchange, RoutingKey: of.routingKey, Properties: of.properties, Body: of.body}
 }
 
-// describe makes a queue's manifest entry, after collecting what is worth it.
+// updateEntry compacts a queue's files where worthwhile and rebuilds its manifest entry.
 func (f *messageFiles) describe(j *job, hold func(uint64, func(*messages)), damaged func(*store.Damage)) error {
 	q, v := j.queue, j.view
 	q.known = false
@@ -307,7 +312,7 @@ func (f *messageFiles) describe(j *job, hold func(uint64, func(*messages)), dama
 	for number := range files {
 		file, ok := q.files[number]
 		if !ok {
-			return fmt.Errorf("queue %d: messages are in file %d, which is not one of its files", v.number, number)
+			return fmt.Errorf("queue %d: messages refer to unknown file %d", v.number, number)
 		}
 		live := files[number]
 		file.Live, file.Valid = live.Live, live.Valid
@@ -315,7 +320,7 @@ func (f *messageFiles) describe(j *job, hold func(uint64, func(*messages)), dama
 		q.files[number] = file
 	}
 	for number := range q.files {
-		if _, ok := files[number]; !ok { // nothing in it is live
+		if _, ok := files[number]; !ok { // the file has no live records
 			f.drop(v.number, q, number)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// BenchmarkSnapshotHold reports the longest that snapshots keep the machine's lock, in which nothing is applied, with
-// 5,000,000 messages in one queue: taking references, and noting where messages were written. Run it with -benchtime 1x.
+// BenchmarkSnapshotHold reports the longest time for which a snapshot of 5,000,000 messages in one
+// queue holds the state lock, which blocks Apply. Run it with -benchtime 1x.
 func BenchmarkSnapshotHold(b *testing.B) {
 	const count = 5_000_000
 	for b.Loop() {
@@ -44,7 +44,7 @@ func BenchmarkSnapshotHold(b *testing.B) {
 		add(count)
 		snapshot("first")
 		add(1)
-		snapshot("second") // describes what the first one wrote
+		snapshot("second") // builds the spans for the first snapshot's records
 		add(1)
 		m.remove(count / 2)
 		snapshot("next")

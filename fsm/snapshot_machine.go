@@ -5,7 +5,8 @@ import (
 	"runtime"
 )
 
-// messageFiles returns the files in use, made if there are none yet; nil when everything stays in memory.
+// messageFiles returns the message files in use, creating them if necessary. It returns nil if
+// messages are kept only in memory.
 func (m *Machine) messageFiles() (*messageFiles, error) {
 	m.mu.RLock()
 	files := m.files
@@ -22,7 +23,7 @@ func (m *Machine) messageFiles() (*messageFiles, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.files != nil { // a restore came first
+	if m.files != nil { // a concurrent restore installed its own files
 		files.dir.Retire()
 	} else {
 		m.files = files
@@ -30,15 +31,15 @@ func (m *Machine) messageFiles() (*messageFiles, error) {
 	return m.files, nil
 }
 
-// Uncollected reports that the last snapshot had no room for all the copies that would win space back: the next one goes
-// on with it.
+// Uncollected reports whether the last snapshot lacked the disk space to finish compaction. The
+// next snapshot continues it.
 func (m *Machine) Uncollected() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.files != nil && m.files.more.Load()
 }
 
-// Close closes the message files. The machine must not be used after it.
+// Close closes the message files. The machine must not be used afterwards.
 func (m *Machine) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -48,8 +49,9 @@ func (m *Machine) Close() error {
 	return nil
 }
 
-// takeSnapshot takes references to the whole state. It is called by the goroutine that applies; persist may be called by
-// any other, release must be. What stalls apply is a reference for every 256 messages and a copy of what is small.
+// takeSnapshot captures the whole state by reference. Any goroutine may persist the result, and the
+// caller must release it. Apply is blocked only while one pointer per 256 messages and the small
+// parts of the state are copied.
 func (m *Machine) takeSnapshot() (*snapshot, error) {
 	if _, err := m.messageFiles(); err != nil {
 		return nil, err
@@ -57,15 +59,15 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.failed != nil {
-		return nil, fmt.Errorf("no snapshot: %w", m.failed)
+		return nil, fmt.Errorf("cannot take a snapshot: %w", m.failed)
 	}
 	if err := m.files.lost(); err != nil {
-		return nil, fmt.Errorf("no snapshot: messages are missing until the state has been repaired from another node: %w", err)
+		return nil, fmt.Errorf("cannot take a snapshot: messages are missing until the state is repaired from another node: %w", err)
 	}
 	return m.capture(), nil
 }
 
-// capture is takeSnapshot with the lock held.
+// capture implements takeSnapshot. The caller must hold m.mu.
 func (m *Machine) capture() *snapshot {
 	files, view := m.files, m.state.view()
 	s := &snapshot{files: files, state: view.encode, index: view.Index, term: view.Term, views: make([]queueView, 0, len(m.state.queues))}

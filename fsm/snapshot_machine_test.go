@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// apply puts commands into one entry and applies it to all machines.
+// applyTo encodes the commands as one entry and applies it to all machines.
 func applyTo(t interface{ Fatalf(string, ...any) }, index uint64, commands []Command, machines ...*Machine) {
 	var b Batch
 	b.Begin(1, index, int64(index)*1000, 1<<10)
@@ -31,13 +31,13 @@ func applyTo(t interface{ Fatalf(string, ...any) }, index uint64, commands []Com
 	}
 }
 
-// replicated leaves out what is another on each node.
+// replicated clears the totals that differ between nodes.
 func (t Totals) replicated() Totals {
 	t.IndexBytes, t.IndexPagedBytes = 0, 0
 	return t
 }
 
-// sameMachines compares hashes and everything that can be read.
+// sameMachines compares the hashes and all readable state of two machines.
 func sameMachines(a, b *Machine) error {
 	i, h := a.Hash()
 	j, k := b.Hash()
@@ -102,8 +102,9 @@ func drawCommand(t *rapid.T) Command {
 	}
 }
 
-// TestSnapshotAtAnyCutAndRestEqualsStraightApply takes machines through snapshot stores, streams and exports at
-// random places of a random history: hash and contents are always those of a machine that just applied it all.
+// TestRestoreAtAnyPointEqualsReplay passes a machine through snapshots, streams and exports at
+// random points of a random history. Its hash and contents must always equal those of a machine
+// that applied every entry.
 func TestSnapshotAtAnyCutAndRestEqualsStraightApply(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := vfs.NewMem()
@@ -160,7 +161,7 @@ func TestSnapshotAtAnyCutAndRestEqualsStraightApply(t *testing.T) {
 				if err := errors.Join(next.restore(struct{ anyReader }{r}, false), r.Close()); err != nil {
 					t.Fatal(err)
 				}
-			case 2: // a repair, while entries come in
+			case 2: // a repair, while entries are applied
 				var b bytes.Buffer
 				release := m.Keep()
 				if at, err := straight.Export(&b); err != nil || at != index {
@@ -185,7 +186,7 @@ func TestSnapshotAtAnyCutAndRestEqualsStraightApply(t *testing.T) {
 
 type anyReader interface{ Read([]byte) (int, error) }
 
-// TestReplaceKeepsTheOldStateOnError offers a machine damaged and older exports.
+// TestReplaceKeepsTheOldStateOnError passes corrupt and stale exports to Replace.
 func TestReplaceKeepsTheOldStateOnError(t *testing.T) {
 	mem := vfs.NewMem()
 	m := New(Options{Files: mem, Dir: "/data/messages"})
@@ -199,20 +200,20 @@ func TestReplaceKeepsTheOldStateOnError(t *testing.T) {
 		bad := bytes.Clone(b.Bytes())
 		bad[at] ^= 4
 		if m.Replace(bytes.NewReader(bad)) == nil && !m.Mended() || m.Replace(bytes.NewReader(bad[:at])) == nil {
-			t.Fatalf("byte %d: damage is accepted", at)
+			t.Fatalf("byte %d: a corrupt export was accepted", at)
 		}
 	}
 	if i, h := m.Hash(); i != index || h != hash {
-		t.Error("the old state is gone")
+		t.Error("a failed Replace changed the state")
 	}
 	applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, m)
 	if err := m.Replace(bytes.NewReader(b.Bytes())); err == nil {
-		t.Error("an older state is accepted")
+		t.Error("a stale export was accepted")
 	}
 }
 
-// TestDamagedQueueDoesNotStopTheNode damages one queue's file under a snapshot: the machine restores, names the
-// queue, takes no snapshot until it is repaired, and serves the others.
+// TestCorruptQueueDoesNotStopTheNode corrupts one queue's file in a snapshot. The machine must
+// restore, report the queue, serve the other queues, and refuse snapshots until it is repaired.
 func TestDamagedQueueDoesNotStopTheNode(t *testing.T) {
 	mem := vfs.NewMem()
 	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
@@ -257,7 +258,7 @@ func TestDamagedQueueDoesNotStopTheNode(t *testing.T) {
 		t.Errorf("the other queue has %d messages", b.Messages)
 	}
 	if _, err := m.takeSnapshot(); err == nil {
-		t.Error("a snapshot makes the loss permanent")
+		t.Error("a snapshot succeeded, which would make the loss permanent")
 	}
 	var b bytes.Buffer
 	if _, err := good.Export(&b); err != nil {
@@ -274,7 +275,7 @@ func TestDamagedQueueDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// TestFailedInstallIsNotGoneOnFrom installs a damaged snapshot: nothing is applied after it until a good one came.
+// After a corrupt snapshot fails to install, nothing is applied until a good one is installed.
 func TestFailedInstallIsNotGoneOnFrom(t *testing.T) {
 	var fatal error
 	leader, m := New(Options{}), New(Options{OnFatal: func(err error) { fatal = err }})
@@ -287,13 +288,13 @@ func TestFailedInstallIsNotGoneOnFrom(t *testing.T) {
 	bad[len(bad)/2] ^= 1
 	follower := m.FSM()
 	if follower.Restore(io.NopCloser(bytes.NewReader(bad))) == nil {
-		t.Fatal("damage is accepted")
+		t.Fatal("a corrupt snapshot was accepted")
 	}
 	if _, err := follower.Snapshot(); err == nil {
-		t.Error("a snapshot is taken of the old state under the new index")
+		t.Error("a snapshot of the old state succeeded after the failed install")
 	}
 	if follower.Apply(&raft.Log{Index: 2, Term: 1}); fatal == nil {
-		t.Error("an entry is applied to the old state")
+		t.Error("an entry was applied to the old state")
 	}
 	if err := follower.Restore(io.NopCloser(bytes.NewReader(b.Bytes()))); err != nil {
 		t.Fatal(err)

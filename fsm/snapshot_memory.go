@@ -2,10 +2,12 @@ package fsm
 
 import "strings"
 
-// contents remembers the copies of contents that several queues may share. Nil when there is nothing to share.
+// contentCopies maps each content to its copy, so that queues that shared a content also share the
+// copy. A nil map disables sharing.
 type contents map[*content]*content
 
-// sharedContents returns a place for copies when more than one queue has something to write.
+// newContentCopies returns an empty map if contents stay in memory and several queues have
+// unwritten messages, and nil otherwise.
 func sharedContents(views []queueView, keep bool) contents {
 	if !keep {
 		return nil
@@ -25,7 +27,7 @@ func sharedContents(views []queueView, keep bool) contents {
 	return nil
 }
 
-// of returns a copy of a content that does not hold on to the log entry it came in.
+// copyOf returns a copy of c that does not pin the log entry that published it.
 func (cs contents) of(c *content) *content {
 	if copied := cs[c]; copied != nil {
 		return copied
@@ -41,16 +43,17 @@ func (cs contents) of(c *content) *content {
 	return &copied
 }
 
-// nearHead is how many bytes from the head of a queue on stay in memory once they are written, if there is room for them.
-// Copying more would cost a tenth of a processor under full load, for messages that are read from their file before a
-// consumer gets to them.
+// headCacheBytes is how much of the head of a queue stays in memory after it is written, budget
+// permitting. Copying more would cost a tenth of a CPU under full load, for messages that can be
+// read back from their file before a consumer reaches them.
 const nearHead = 16 << 20
 
-// install tells the queue where its newly written messages are. The contents of those near the head stay in memory as copies
-// of their own, the others leave it; either way the log entries they came in are free.
+// install updates the queue with the locations of its newly written messages. Contents near the
+// head are replaced by copies and the others are evicted, which releases their log entries either
+// way.
 func (j *job) install(keep bool, shared contents, hold func(uint64, func(*messages))) {
 	places := j.places
-	var ahead uint64 // bytes in front of the chunk, if all messages were alike
+	var ahead uint64 // estimated bytes before the chunk, from the average message size
 	for _, c := range j.view.chunks {
 		near := ahead < nearHead
 		ahead += uint64(c.count) * (contentBytes + j.view.bytes/max(j.view.count, 1))

@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// fill puts 16 messages of 200 KiB into a queue, and with a snapshot into its files, if there are any.
+// fill appends 16 messages of 200 KiB to a queue and, if the backlog has files, writes them with a
+// snapshot.
 func (b *backlog) fill(t *testing.T, mem *vfs.Mem) *messages {
 	t.Helper()
 	m := new(messages)
@@ -30,7 +31,7 @@ func (b *backlog) snap(t *testing.T, mem *vfs.Mem) {
 	}
 }
 
-// bytes of the message files.
+// bytes returns the total size of the message files.
 func (b *backlog) bytes(t *testing.T, mem *vfs.Mem) (sum int64) {
 	t.Helper()
 	dir := b.files.dir.Name() + "/01"
@@ -48,7 +49,7 @@ func (b *backlog) bytes(t *testing.T, mem *vfs.Mem) (sum int64) {
 	return sum
 }
 
-// TestFailedSnapshotGivesItsSpaceBack: a full disk must not become fuller with each snapshot that is tried.
+// Repeated failed snapshots must not use up more and more of a full disk.
 func TestFailedSnapshotGivesItsSpaceBack(t *testing.T) {
 	mem := vfs.NewMem()
 	faulty := vfs.Faulty(mem)
@@ -58,7 +59,7 @@ func TestFailedSnapshotGivesItsSpaceBack(t *testing.T) {
 	for range 24 {
 		m.append(&content{body: make([]byte, 200<<10)}, 0)
 	}
-	for range 2 { // into the open file and others, then into files of their own
+	for range 2 { // the first attempt appends to the open file, the second only creates files
 		faulty.Add(vfs.Rule{Op: vfs.OpWrite, Nth: 14, Count: -1, Short: 100 << 10, Err: syscall.ENOSPC})
 		if err := b.snapshot().persist(newTestSink(t, mem, "/snapshots")); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("a snapshot on a full disk: %v", err)
@@ -66,10 +67,10 @@ func TestFailedSnapshotGivesItsSpaceBack(t *testing.T) {
 		faulty.Clear()
 		now := b.bytes(t, mem)
 		if now > before+leastRoll {
-			t.Errorf("the files had %d bytes and have %d after a failed snapshot", before, now)
+			t.Errorf("the files grew from %d to %d bytes after a failed snapshot", before, now)
 		}
 		if again > 0 && now != again {
-			t.Errorf("they had %d bytes after a failed snapshot, and %d after another", again, now)
+			t.Errorf("the files went from %d to %d bytes after a second failed snapshot", again, now)
 		}
 		again = now
 	}
@@ -84,8 +85,8 @@ func TestFailedSnapshotGivesItsSpaceBack(t *testing.T) {
 	}
 }
 
-// TestCollectionKeepsToTheRoom: copies that win space are made as far as there is room for them, of small files too when
-// space is short, and a disk that is full all the same does not keep the snapshot from being taken.
+// Compaction runs only as far as disk space allows and includes small files when space is low.
+// Running out of space during compaction must not fail the snapshot.
 func TestCollectionKeepsToTheRoom(t *testing.T) {
 	mem := vfs.NewMem()
 	faulty := vfs.Faulty(mem)
@@ -98,30 +99,29 @@ func TestCollectionKeepsToTheRoom(t *testing.T) {
 	}
 	expect := func(what string, collected bool) {
 		t.Helper()
-		m.append(&content{hash: 1}, 0) // a change
+		m.append(&content{hash: 1}, 0) // make the queue differ from the last snapshot
 		b.snap(t, mem)
 		if now := b.bytes(t, mem); now < full/2 != collected {
-			t.Errorf("%s: of %d bytes there are %d", what, full, now)
+			t.Errorf("%s: the files went from %d to %d bytes", what, full, now)
 		}
 	}
-	expect("a small file on a roomy disk", false)
+	expect("small file with plenty of space", false)
 	short, room = true, 100<<10
-	expect("without room for two messages", false)
+	expect("too little space for two messages", false)
 	room = 10 << 20
 	faulty.Add(vfs.Rule{Op: vfs.OpWrite, Path: "*-00000003.messages", Count: -1, Err: syscall.ENOSPC})
-	expect("with less room than it seemed", false)
+	expect("less space than reported", false)
 	faulty.Clear()
-	expect("with room", true)
+	expect("enough space", true)
 	if m.count != 2+4 {
-		t.Fatalf("%d messages are left", m.count)
+		t.Fatalf("got %d messages, want 6", m.count)
 	}
 	if _, err := b.contents(); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestAQuietQueueIsCollectedWhenSpaceIsShort: what is not worth a copy on a roomy disk is worth it later, though nothing happens in
-// the queue any more.
+// An idle queue that was not worth compacting is reconsidered when disk space runs low.
 func TestAQuietQueueIsCollectedWhenSpaceIsShort(t *testing.T) {
 	mem := vfs.NewMem()
 	short := false
@@ -133,16 +133,17 @@ func TestAQuietQueueIsCollectedWhenSpaceIsShort(t *testing.T) {
 	short = true
 	b.snap(t, mem)
 	if now := b.bytes(t, mem); now > full/2 {
-		t.Errorf("of %d bytes there are %d for 2 messages of 16", full, now)
+		t.Errorf("the files went from %d to %d bytes for 2 of 16 messages, want less than half", full, now)
 	}
 }
 
-// TestFilesBecomeSmallerOnAFullDisk: so that there is room to copy one, and many can be dropped whole.
+// Files roll earlier on a full disk, so that compaction has space and more files can be dropped
+// whole.
 func TestFilesBecomeSmallerOnAFullDisk(t *testing.T) {
 	for room, want := range map[int64]int64{0: leastRoll, 64 << 20: 8 << 20, 1 << 40: rollBytes} {
 		b := newBacklog(t, Options{Files: vfs.NewMem(), Dir: "/messages", Room: func() (int64, bool) { return room, false }})
 		if got := b.files.roll(); got != want {
-			t.Errorf("with room for %d bytes a file ends at %d, not %d", room, got, want)
+			t.Errorf("with %d bytes of space, roll size = %d, want %d", room, got, want)
 		}
 	}
 }

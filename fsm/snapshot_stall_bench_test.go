@@ -10,10 +10,10 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// BenchmarkSnapshotStall reports how long an entry of one small message takes to apply beside snapshots, a thousand
-// entries a second, with 5,000,000 messages in one queue and with 100,000 empty queues; and what the snapshots take: the
-// first, which writes everything, and the ones after it. What the machine itself holds an entry up shows without one. Run
-// it with -benchtime 1x.
+// BenchmarkSnapshotStall measures the latency of applying 1,000 small entries per second during
+// snapshots, and the duration of those snapshots, with 5,000,000 messages in one queue and with
+// 100,000 empty queues. The first snapshot writes everything, and the "without" round is the
+// baseline. Run it with -benchtime 1x.
 func BenchmarkSnapshotStall(b *testing.B) {
 	for _, of := range []struct{ messages, queues int }{{5_000_000, 1}, {0, 100_000}} {
 		b.Run(fmt.Sprintf("%d-messages-%d-queues", of.messages, of.queues), func(b *testing.B) {
@@ -57,8 +57,8 @@ func BenchmarkSnapshotStall(b *testing.B) {
 	}
 }
 
-// applyBeside applies an entry each millisecond while a snapshot is made, and returns what each took, the shortest
-// first, counted from when it was due.
+// applyDuring applies one entry per millisecond while snapshot runs. It returns the sorted
+// latencies, measured from when each entry was due, and the snapshot's duration.
 func applyBeside(b *testing.B, m *Machine, index *uint64, p *Publish, snapshot func() error) (stalls []time.Duration, took time.Duration) {
 	done := make(chan error, 1)
 	began := time.Now()

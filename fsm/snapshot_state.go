@@ -11,15 +11,15 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// image is a state without its messages, as a snapshot keeps it. The encoded fields of the structs
-// in this file are frozen: see snapshot_versions.go.
+// image is the state without its messages, as encoded in a snapshot. The encoded fields of the
+// structs in this file are frozen: see image_versions.go.
 type image struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
 	Version     uint16
 	HashVersion uint16
-	Hash        uint64 // of the whole state, messages included
+	Hash        uint64 // hash of the whole state, including messages
 	Index, Term uint64
 	Clock       int64
 	Cluster     string
@@ -33,11 +33,11 @@ type image struct {
 	Exchanges   []exchangeImage
 	Queues      []queueImage
 	Bindings    []bindingImage
-	Producers   []producerImage // longest idle first
+	Producers   []producerImage // least recently used first
 	Uploads     []uploadImage
 	Windows     []windowImage
 	Policies    []policyImage
-	Users       []userImage // with limits
+	Users       []userImage // only users that have limits
 
 	v3 sectionV3 // encoded separately
 }
@@ -56,10 +56,10 @@ type vhostImage struct {
 
 	Number  uint64
 	Name    string
-	Waiting []waitingImage // by exchange
-	Limits  [2]uint64      // connections and queues, see resourceLimits
-	Bytes   uint64         // likewise
-	Rate    uint64         // likewise
+	Waiting []waitingImage // sorted by exchange
+	Limits  [2]uint64      // connections and queues, encoded as in resourceLimits
+	Bytes   uint64         // encoded as in resourceLimits
+	Rate    uint64         // encoded as in resourceLimits
 }
 
 type userImage struct {
@@ -124,14 +124,14 @@ type queueImage struct {
 	Arrivals        []byte
 	Lingers         bool
 
-	arrivals arrivals // that Arrivals is made of
+	arrivals arrivals // source of Arrivals, which is encoded outside the lock
 }
 
 type bindingImage struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
-	Source, Destination uint64 // numbers
+	Source, Destination uint64 // object numbers
 	Key                 string
 	Arguments           []byte
 }
@@ -144,7 +144,7 @@ type producerImage struct {
 	Highest  uint64
 	Used     int64
 	Stamp    uint64
-	Outcomes []uint64 // from, to, routed; and so on
+	Outcomes []uint64 // flattened (from, to, routed) triples
 }
 
 type uploadImage struct {
@@ -155,16 +155,18 @@ type uploadImage struct {
 	Parts                        [][]byte
 }
 
-// stateView is the state but for its messages at one moment. It may be read by any goroutine without a lock.
+// stateView is a point-in-time view of the state without its messages. Any goroutine may read it
+// without a lock.
 type stateView struct {
-	image     // what there is once, vhosts, queues, uploads
+	image     // global fields, vhosts, queues and uploads
 	exchanges rowsView[exchange]
 	bindings  rowsView[binding]
 	producers rowsView[memory]
 	windows   []windowView
 }
 
-// view takes references to what never changes and copies what does, queues above all; the machine's lock is held.
+// view captures the state, sharing immutable objects and copying mutable ones such as queues. The
+// caller must hold Machine.mu.
 func (s *state) view() *stateView {
 	v := &stateView{exchanges: s.exchanges.view(), bindings: s.bindings.view(), producers: s.producers.rows.view()}
 	v.image = image{Version: featureLevels[s.featureLevel].imageVersion, HashVersion: s.hashVersion(),
@@ -214,7 +216,7 @@ func (s *state) view() *stateView {
 	return v
 }
 
-// encode returns the view's bytes.
+// encode returns the snapshot encoding of the view.
 func (v *stateView) encode() []byte {
 	i := v.image
 	i.Exchanges = make([]exchangeImage, 0, v.exchanges.count)
@@ -244,7 +246,7 @@ func (v *stateView) encode() []byte {
 	return i.encode()
 }
 
-// encode returns the image's bytes, the same for equal states.
+// encode sorts and encodes the image. Equal states have equal encodings.
 func (i *image) encode() []byte {
 	slices.SortFunc(i.Vhosts, func(a, b vhostImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Policies, func(a, b policyImage) int {
@@ -267,11 +269,11 @@ func (i *image) encode() []byte {
 			bodies += len(part) + bytes.MinRead
 		}
 	}
-	b := bytes.NewBuffer(make([]byte, 0, bodies)) // or it would be copied as it grows, and be twice as large in the end
+	b := bytes.NewBuffer(make([]byte, 0, bodies)) // preallocate: growing could double the memory for uploads
 	e := msgpack.NewEncoder(b)
 	e.UseCompactInts(true)
 	if err := i.eachSection(i.Version, e.Encode); err != nil {
-		panic(fmt.Sprintf("a state cannot be encoded: %v", err)) // into memory, of plain values
+		panic(fmt.Sprintf("encode state: %v", err)) // encoding plain values to memory cannot fail
 	}
 	return b.Bytes()
 }

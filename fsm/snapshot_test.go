@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// backlog is the part of a machine that snapshots are about: queues with messages, and their files.
+// backlog stands in for the state machine in tests: it owns queues and their files.
 type backlog struct {
 	mu      sync.Mutex
 	queues  map[uint64]*messages
@@ -58,7 +58,7 @@ func (b *backlog) hold(queue uint64, f func(*messages)) {
 	}
 }
 
-// restored is the backlog that a snapshot's stream gives.
+// restored returns the backlog restored from a snapshot.
 func (b *backlog) restored(r io.Reader, o Options) (*backlog, error) {
 	next := &backlog{root: b.root, keep: b.keep, numbers: b.numbers}
 	if next.root == nil {
@@ -79,7 +79,7 @@ func (b *backlog) restored(r io.Reader, o Options) (*backlog, error) {
 	return next, nil
 }
 
-// contents lists everything in the queues, read the way that a machine reads it.
+// contents returns all messages of all queues, loading their bodies from files.
 func (b *backlog) contents() (map[uint64][]Message, error) {
 	all := make(map[uint64][]Message)
 	for number, m := range b.queues {
@@ -101,7 +101,7 @@ func (b *backlog) contents() (map[uint64][]Message, error) {
 	return all, nil
 }
 
-// equal reports the first difference between two backlogs.
+// equal returns an error describing the first difference between two backlogs.
 func (b *backlog) equal(other *backlog) error {
 	mine, err := b.contents()
 	if err != nil {
@@ -134,7 +134,8 @@ func (b *backlog) equal(other *backlog) error {
 	return nil
 }
 
-// testSink collects a snapshot's stream and links files into a directory, as the snapshot store does.
+// testSink buffers a snapshot's stream and hard-links its files into a directory, as the snapshot
+// store does.
 type testSink struct {
 	bytes.Buffer
 	fs  vfs.FS
@@ -145,7 +146,7 @@ func (s *testSink) Refer(file string, _ [][2]int64) error {
 	return s.fs.Link(file, path.Join(s.dir, path.Base(file)))
 }
 
-// testSource reads it back.
+// testSource reads the snapshot that a testSink received.
 type testSource struct {
 	io.Reader
 	sink *testSink
@@ -166,10 +167,10 @@ func newTestSink(t testing.TB, files vfs.FS, dir string) *testSink {
 
 func (s *testSink) open() *testSource { return &testSource{bytes.NewReader(s.Bytes()), s} }
 
-// change draws one change and makes it to both backlogs.
+// change draws one random change and applies it to both backlogs.
 func change(t *rapid.T, serial *uint64, both ...*backlog) {
 	at := rapid.IntRange(0, 2).Draw(t, "queue")
-	number := both[0].numbers[at]*3 + uint64(at) // a number is never used twice
+	number := both[0].numbers[at]*3 + uint64(at) // queue numbers are never reused
 	for _, b := range both {
 		if b.queues[number] == nil {
 			b.queues[number] = new(messages)
@@ -206,9 +207,9 @@ func change(t *rapid.T, serial *uint64, both ...*backlog) {
 	}
 }
 
-// TestRule16SnapshotEqualsReplay snapshots a random history at random places, with collections, evictions and
-// restores from files and from streams in between: what comes back is always what a plain replay has, and every
-// snapshot kept stays readable.
+// TestRule16SnapshotEqualsReplay snapshots a random history at random points, with compaction,
+// eviction and restores from files and streams in between. The result must always equal a plain
+// replay, and every earlier snapshot must stay readable.
 func TestRule16SnapshotEqualsReplay(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		const dir = "/data"

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestASnapshotCopiesLargeBodiesOnce: many clients in the middle of large messages would have it take several times their memory, on all nodes at once.
+// A snapshot copies unfinished uploads only once. Otherwise many clients in the middle of large
+// messages would multiply the memory use on all nodes at the same time.
 func TestASnapshotCopiesLargeBodiesOnce(t *testing.T) {
 	const parts, size = 64, 1 << 20
 	m := New(Options{})
@@ -25,6 +26,6 @@ func TestASnapshotCopiesLargeBodiesOnce(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	if took := after.TotalAlloc - before.TotalAlloc; took > parts*size*3/2 {
-		t.Errorf("%d MiB for %d", took>>20, parts*size>>20)
+		t.Errorf("the snapshot allocated %d MiB for %d MiB of uploads", took>>20, parts*size>>20)
 	}
 }

@@ -2,54 +2,54 @@ package fsm
 
 import "container/list"
 
-// state is everything that the log entries up to one index have made, and the indexes to find it. Only fields that
-// are commented as derived or scratch are not replicated: all others are part of the state hash and of snapshots.
-// It belongs to the machine's lock.
+// state is the result of applying the log up to one index, plus lookup indexes. All fields are
+// covered by the state hash and by snapshots, except those marked as derived or scratch. Machine.mu
+// guards the state.
 type state struct {
-	index, term uint64       // of the last applied entry
-	clock       int64        // batch clock, Unix ms; never goes back (rule 14)
-	cluster     string       // cluster id, "" before FoundCluster
-	leader      string       // of the last LeaderStarted
-	boots       []MemberBoot // in the order in which they were recorded, each server once, at most maxBoots
-	lastNumber  uint64       // the last number given to a vhost, an exchange or a queue; never reused (rule 2)
-	lastStamp   uint64       // the last stamp given to a producer
-	cursor      dropCursor   // where DropTransient goes on
+	index, term uint64       // the last applied entry
+	clock       int64        // batch clock in Unix ms; never decreases (rule 14)
+	cluster     string       // cluster ID; empty before FoundCluster
+	leader      string       // set by the last LeaderStarted
+	boots       []MemberBoot // in recording order, one per server, at most maxBoots
+	lastNumber  uint64       // last number assigned to a vhost, exchange or queue (rule 2)
+	lastStamp   uint64       // last recency stamp assigned to a producer
+	cursor      dropCursor   // where DropTransient resumes
 	counters    counters
 
 	featureLevel   uint16   // see feature_level.go
 	strategyExempt []uint64 // queue numbers, ascending; set once, by migrateToTypedPolicies
 
 	producers producers
-	windows   map[uint64]*window // of exchanges and queues that let a message through once, by their numbers
+	windows   map[uint64]*window // deduplication windows, by exchange or queue number
 
-	// derived indexes
+	// Derived indexes and totals.
 	vhosts       map[uint64]*vhost
 	vhostNames   map[string]*vhost
 	queues       map[uint64]*queue
-	byNumber     numbered // the queues, with those that linger
+	byNumber     numbered // all queues, including draining ones
 	drop         droppable
-	expiring     map[uint64]*queue         // that go when they are not used
-	timed        map[uint64]*queue         // with messages that expire
-	dying        map[uint64]*queue         // with messages whose dead letters are to be routed, those that linger included
-	userLimits   map[string]resourceLimits // of those that have any
-	refusing     map[uint64]*queue         // that refuse messages when they are full
-	overfull     map[uint64]*queue         // with more ready messages than they may have
+	expiring     map[uint64]*queue         // queues with x-expires
+	timed        map[uint64]*queue         // queues with messages that expire
+	dying        map[uint64]*queue         // queues with dying messages, including draining ones
+	userLimits   map[string]resourceLimits // only users that have limits
+	refusing     map[uint64]*queue         // queues that refuse messages when full
+	overfull     map[uint64]*queue         // drop-head queues that exceed their limits
 	sessions     map[Session]*session
-	uploads      int    // unfinished uploads
-	uploadBytes  uint64 // received by them
+	uploads      int    // number of unfinished uploads
+	uploadBytes  uint64 // bytes received by unfinished uploads
 	aging        agingWindows
-	remembered   uint64 // values in all windows
-	rememberable uint64 // maxRemembered; a test may lower it
+	remembered   uint64 // values in all deduplication windows
+	rememberable uint64 // maxDedupEntries, unless a test lowers it
 	exchanges    rows[exchange]
 	bindings     rows[binding]
-	messages     uint64  // live messages of all queues that clients know, as of the last entry
-	bytes        uint64  // their bodies
+	messages     uint64  // live messages in all named queues, as of the last entry
+	bytes        uint64  // total body size of those messages
 	waiting      uint64  // delayed messages, as of the last entry
-	waitingBytes uint64  // their bodies
-	memory       weights // of all queues
-	taken        uint64  // bytes of contents that queues have got since the state is in this process
+	waitingBytes uint64  // total body size of the delayed messages
+	memory       weights // memory used by all queues
+	taken        uint64  // content bytes enqueued since this state was loaded
 
-	sum uint64 // of the hashes of vhosts, exchanges, queues, bindings, producers, windows, uploads and policies
+	sum uint64 // sum of the hashes of all objects
 
 	// scratch of the entry that is applied
 	position  uint64      // publishes seen so far
@@ -74,21 +74,22 @@ type state struct {
 	settle    Settle
 }
 
-// counters count since the state began.
+// counters holds the event counts since the cluster was created.
 type counters struct {
 	published, routed, duplicates, acknowledged, rejected, returned uint64
 	expired, deadLettered, deadUnrouted, overDeliveryLimit          uint64
-	died                                                            uint64 // messages that waited for a dead letter
-	discarded                                                       uint64 // messages purged, or gone with their queue or with the whole cluster's start
-	moved                                                           uint64 // messages that operators moved
-	deduplicated                                                    uint64 // messages that an exchange or a queue had had before
+	died                                                            uint64 // messages that entered dead-lettering
+	discarded                                                       uint64 // purged, deleted, or dropped at a cold start
+	moved                                                           uint64 // moved by operators
+	deduplicated                                                    uint64 // dropped by header deduplication
 	delayed, released, releasedUnrouted, delayedDiscarded           uint64
-	droppedMaxLength                                                uint64 // messages that died for room
-	refusedMaxLength                                                uint64 // copies of messages that a full queue did not take
-	refusedMaxBytes                                                 uint64 // messages that a full vhost did not take
+	droppedMaxLength                                                uint64 // dropped by length limits
+	refusedMaxLength                                                uint64 // refused by a full queue, counted per queue
+	refusedMaxBytes                                                 uint64 // refused by a vhost's max-bytes limit
 }
 
-// all returns the counters in the order in which snapshots keep them: new ones go to the end.
+// all returns the counters in the order used by snapshots and the state hash. New counters must be
+// appended.
 func (n *counters) all() []*uint64 {
 	return []*uint64{&n.published, &n.routed, &n.duplicates, &n.acknowledged, &n.rejected, &n.returned,
 		&n.expired, &n.deadLettered, &n.deadUnrouted, &n.overDeliveryLimit, &n.died, &n.discarded, &n.moved,
@@ -96,8 +97,8 @@ func (n *counters) all() []*uint64 {
 		&n.refusedMaxBytes}
 }
 
-// dropCursor is how far DropTransient has looked for transient messages since the last LeaderStarted: all queues
-// below queue, and in that queue all sequences below sequence.
+// dropCursor is the progress of DropTransient's message scan since the last LeaderStarted. The scan
+// has covered all queues with a lower number than queue, and that queue's messages below sequence.
 type dropCursor struct{ queue, sequence uint64 }
 
 // vhost is a virtual host.
@@ -108,17 +109,18 @@ type vhost struct {
 	exchanges map[string]*exchange
 	queues    map[string]*queue
 	bindings  map[bindingKey]*binding
-	delayed   *queue            // in which delayed messages wait; nil before the first
-	waiting   map[string]uint64 // of them, by the name of their exchange
-	hash      uint64            // its part of state.sum, waiting excepted
+	delayed   *queue            // the delay queue; nil until the first delayed message
+	waiting   map[string]uint64 // number of delayed messages per exchange name
+	hash      uint64            // contribution to state.sum, excluding delayedByExchange
 
 	policies, operatorPolicies policies
 	limits                     resourceLimits
 
-	bytes uint64 // derived: of the bodies of all messages in its queues, delayed and dying ones included; always exact
+	bytes uint64 // derived: exact size of all bodies, including delayed and dying messages
 }
 
-// exchange is an exchange. The default exchange has the name "" and no bindings: it routes by queue name.
+// exchange is an AMQP exchange. The default exchange has an empty name and no bindings, and routes
+// by queue name.
 type exchange struct {
 	number     uint64
 	vhost      *vhost
@@ -129,94 +131,94 @@ type exchange struct {
 	internal   bool
 	arguments  []byte
 
-	// derived
-	routes    string // kind, or the kind that an x-delayed-message exchange is otherwise
+	// Derived fields.
+	routes    string // kind, or the x-delayed-type of an x-delayed-message exchange
 	policies  *governing
-	alternate string      // the exchange for what matches nothing, "" without
-	from      bindingList // bindings of which it is the source
-	into      bindingList // bindings of which it is the destination
+	alternate string      // name of the alternate exchange; empty if none
+	from      bindingList // bindings with this exchange as the source
+	into      bindingList // bindings with this exchange as the destination
 	direct    map[string]*bindingList
-	topic     *topicNode    // root, nil unless a topic exchange with bindings
-	visited   uint64        // scratch: the last routing that came by
-	transient *list.Element // its place in state.drop, unless durable
-	row       int           // its place in state.exchanges
-	window    *window       // nil unless it deduplicates
+	topic     *topicNode    // root of the trie; nil until a topic exchange has a binding
+	visited   uint64        // scratch: the last router.round that visited the exchange
+	transient *list.Element // element in state.drop; nil if durable
+	row       int           // index in state.exchanges
+	window    *window       // nil unless deduplication is on
 	gone      bool
-	hash      uint64 // its part of state.sum
+	hash      uint64 // contribution to state.sum
 }
 
-// queue is a queue with its messages.
+// queue is an AMQP queue and its messages.
 type queue struct {
 	number      uint64
 	vhost       *vhost
 	name        string
-	durable     bool // never when exclusive
+	durable     bool // always false for an exclusive queue
 	exclusive   bool
 	autoDelete  bool
 	arguments   []byte
-	owner       Session // of an exclusive queue
-	mark        uint64  // deliveries may go up to it in this term (rule 11)
-	suspicion   uint64  // messages up to it may have been delivered in an earlier term
+	owner       Session // set only for an exclusive queue
+	mark        uint64  // delivery mark: highest sequence deliverable in this term (rule 11)
+	suspicion   uint64  // messages up to this sequence may have been delivered in an earlier term
 	hadConsumer bool
 	inUse       bool
 	unusedSince int64  // batch clock; 0 while in use
-	awaited     uint64 // messages that are claimed as they come (see Claim)
-	lingers     bool   // it was deleted, and only its dead letters are still to be routed: see deleteQueue
+	awaited     uint64 // number of future messages to claim on arrival; see Claim
+	lingers     bool   // deleted, but still has messages awaiting dead-lettering
 	messages    messages
 
-	// derived
-	policyDefinition []byte // the settings of policies that act on this queue
+	// Derived fields.
+	policyDefinition []byte // the policy settings that act on this queue
 
 	policies     *governing
 	rules        queueRules
-	window       *window // nil unless it deduplicates
-	keepAll      bool    // x-queue-type quorum: the delivery mode is ignored (rule 9)
+	window       *window // nil unless deduplication is on
+	keepAll      bool    // the delivery mode is ignored, as on a quorum queue (rule 9)
 	into         bindingList
-	fixed        uint64 // hash of what never changes
-	hash         uint64 // its part of state.sum
-	counted      uint64 // its part of state.messages and state.bytes
+	fixed        uint64 // cached fixedDigest
+	hash         uint64 // contribution to state.sum
+	counted      uint64 // contribution to state.messages
 	countedBytes uint64
-	held         weights       // what state.memory counts of it
-	inAll        *list.Element // its places in state.byNumber
-	inTransient  *list.Element // and in state.drop
+	held         weights       // contribution to state.memory
+	inAll        *list.Element // element in state.byNumber
+	inTransient  *list.Element // element in state.drop.queues
 	inExclusive  *list.Element
-	visited      uint64 // scratch: the last routing that reached it
-	touched      bool   // it is in state.touched
-	timed        bool   // it is in state.timed
-	grown        bool   // it is in state.grown
-	died         bool   // it is in state.died
+	visited      uint64 // scratch: the last router.round that reached the queue
+	touched      bool   // listed in state.touched
+	timed        bool   // listed in state.timed
+	grown        bool   // listed in applyContext.grown
+	died         bool   // listed in applyContext.died
 	gone         bool
 }
 
-// bindingKey is a binding's identity; the numbers are of its ends.
+// bindingKey identifies a binding. source and destination are object numbers.
 type bindingKey struct {
 	source, destination uint64
 	key, arguments      string
 }
 
-// binding leads from an exchange to a queue or to an exchange.
+// binding routes messages from an exchange to a queue or to another exchange.
 type binding struct {
 	source    *exchange
-	queue     *queue    // one of these two
-	exchange  *exchange // is set
+	queue     *queue    // destination; nil if exchange is set
+	exchange  *exchange // destination; nil if queue is set
 	key       string
 	arguments []byte
 
-	// derived
-	criteria *criteria  // of a headers exchange
-	node     *topicNode // of a topic exchange
+	// Derived fields.
+	criteria *criteria  // set if the source is a headers exchange
+	node     *topicNode // set if the source is a topic exchange
 	at       [listKinds]int
-	row      int    // its place in state.bindings
-	hash     uint64 // its part of state.sum
+	row      int    // index in state.bindings
+	hash     uint64 // contribution to state.sum
 }
 
-// session is what belongs to a client connection; one without anything is forgotten.
+// session holds the resources of a client connection. A session without resources is removed.
 type session struct {
-	queues  map[uint64]*queue // exclusive
+	queues  map[uint64]*queue // exclusive queues
 	uploads map[uint64]*upload
 }
 
-// newState returns a state without a single object.
+// newState returns an empty state, without even the default vhost.
 func newState() *state {
 	return &state{
 		vhosts:     make(map[uint64]*vhost),
@@ -236,20 +238,20 @@ func newState() *state {
 	}
 }
 
-// genesis returns the state before the first entry.
+// genesis returns the state before the first log entry.
 func genesis() *state {
 	s := newState()
 	s.createVhost("/")
 	return s
 }
 
-// nextNumber gives a number that no object had before.
+// nextNumber returns an object number that has never been used (rule 2).
 func (s *state) nextNumber() uint64 {
 	s.lastNumber++
 	return s.lastNumber
 }
 
-// session returns what belongs to a session, made if absent.
+// session returns the session with the given ID, creating it if necessary.
 func (s *state) session(id Session) *session {
 	c := s.sessions[id]
 	if c == nil {
@@ -259,14 +261,14 @@ func (s *state) session(id Session) *session {
 	return c
 }
 
-// forget drops a session that has nothing left.
+// dropSessionIfEmpty removes a session that has no queues or uploads left.
 func (s *state) forget(id Session) {
 	if c := s.sessions[id]; c != nil && len(c.queues) == 0 && len(c.uploads) == 0 {
 		delete(s.sessions, id)
 	}
 }
 
-// touch notes that the queue's hash is out of date until the end of the entry.
+// touch marks q as modified, so that its hash and totals are updated at the end of the entry.
 func (s *state) touch(q *queue) {
 	if !q.touched {
 		q.touched = true
@@ -274,7 +276,7 @@ func (s *state) touch(q *queue) {
 	}
 }
 
-// settleUp brings the sums up to date at the end of an entry.
+// flushDirty updates the hashes and totals of the queues and producers that the entry modified.
 func (s *state) settleUp() {
 	for _, q := range s.touched {
 		q.touched = false
@@ -295,7 +297,7 @@ func (s *state) settleUp() {
 	s.stale = s.stale[:0]
 }
 
-// sumsOf returns where the messages of a queue and their bytes are counted.
+// totalsFor returns the message and byte totals that q counts towards.
 func (s *state) sumsOf(q *queue) (messages, bytes *uint64) {
 	if q.hidden() {
 		return &s.waiting, &s.waitingBytes
@@ -303,7 +305,7 @@ func (s *state) sumsOf(q *queue) (messages, bytes *uint64) {
 	return &s.messages, &s.bytes
 }
 
-// account replaces a queue's part of the sums by what it is now.
+// updateTotals refreshes q's contribution to the state hash, the totals and the expiry index.
 func (s *state) account(q *queue) {
 	hash := q.digest()
 	s.sum += hash - q.hash

@@ -8,19 +8,20 @@ import (
 	"strings"
 )
 
-// field is a field of an AMQP field table. It aliases the table.
+// Field is one field of an AMQP field table. Value aliases the encoded table.
 type field struct {
 	name  string
 	tag   byte
-	value []byte // as on the wire, without a length prefix
+	value []byte // wire encoding, without a length prefix
 }
 
-// tagNames are RabbitMQ's names of the types.
+// typeNames maps type tags to the names used in RabbitMQ's error texts.
 var tagNames = map[byte]string{'t': "bool", 'b': "byte", 'B': "unsignedbyte", 's': "short", 'u': "unsignedshort",
 	'I': "signedint", 'i': "unsignedint", 'l': "long", 'L': "long", 'f': "float", 'd': "double", 'D': "decimal", 'S': "longstr",
 	'A': "array", 'F': "table", 'T': "timestamp", 'V': "void", 'x': "binary"}
 
-// fixedWidth is how many bytes a value of a type has; -1: a length prefix says it.
+// fixedWidth returns the size in bytes of a value with the given tag, or -1 if the value has a
+// length prefix. It returns false for an unknown tag.
 func fixedWidth(tag byte) (int, bool) {
 	switch tag {
 	case 'V':
@@ -41,8 +42,8 @@ func fixedWidth(tag byte) (int, bool) {
 	return 0, false
 }
 
-// parseTable appends the fields of a table without its length prefix; ok is false when the bytes are no table. What
-// is inside arrays and tables is passed over.
+// Parse appends the fields of b, a table without its length prefix, to into. ok is false if b is
+// malformed. Nested arrays and tables are not parsed.
 func parseTable(b []byte, into []field) (fields []field, ok bool) {
 	for len(b) > 0 {
 		f, rest, ok := cutField(b)
@@ -54,7 +55,7 @@ func parseTable(b []byte, into []field) (fields []field, ok bool) {
 	return into, true
 }
 
-// cutField cuts the first field off a table.
+// cutField splits the first field off an encoded table.
 func cutField(b []byte) (f field, rest []byte, ok bool) {
 	if len(b) == 0 || len(b) < 1+int(b[0]) {
 		return field{}, nil, false
@@ -65,7 +66,7 @@ func cutField(b []byte) (f field, rest []byte, ok bool) {
 	return f, rest, ok
 }
 
-// cutValue cuts the first value, with its tag, off an array.
+// CutValue splits the first tagged value off an encoded array.
 func cutValue(b []byte) (tag byte, value, rest []byte, ok bool) {
 	if len(b) == 0 {
 		return 0, nil, nil, false
@@ -84,7 +85,7 @@ func cutValue(b []byte) (tag byte, value, rest []byte, ok bool) {
 	return tag, b[:width:width], b[width:], true
 }
 
-// append appends the field to a table.
+// Append appends the encoded field to table.
 func (f *field) append(table []byte) []byte {
 	table = append(append(append(table, byte(len(f.name))), f.name...), f.tag)
 	if width, _ := fixedWidth(f.tag); width < 0 {
@@ -101,7 +102,7 @@ func appendLong(table []byte, name string, x int64) []byte {
 	return (&field{name: name, tag: 'l', value: big.AppendUint64(nil, uint64(x))}).append(table)
 }
 
-// integer returns the value of the integer types, which compare by value.
+// Integer returns the value of a field of any integer type.
 func (f *field) integer() (int64, bool) {
 	switch f.tag {
 	case 'b':
@@ -116,7 +117,7 @@ func (f *field) integer() (int64, bool) {
 		return int64(int32(big.Uint32(f.value))), true
 	case 'i':
 		return int64(big.Uint32(f.value)), true
-	case 'l', 'L': // both signed in RabbitMQ
+	case 'l', 'L': // RabbitMQ treats both as signed
 		return int64(big.Uint64(f.value)), true
 	}
 	return 0, false
@@ -132,7 +133,8 @@ func (f *field) float() (float64, bool) {
 	return 0, false
 }
 
-// equal compares by class: integers of any width, floats of any width, bools by truth, all else by type and bytes.
+// Equal compares two values. Integers of any width compare by value, as do floats of any width and
+// booleans. All other types must have the same tag and bytes.
 func (f *field) equal(g *field) bool {
 	if x, ok := f.integer(); ok {
 		y, ok := g.integer()
@@ -148,7 +150,8 @@ func (f *field) equal(g *field) bool {
 	return f.tag == g.tag && bytes.Equal(f.value, g.value)
 }
 
-// describeBoth is how RabbitMQ's error texts show two arguments that differ: the values, or with its type the one that is there.
+// DescribeBoth formats two differing arguments as RabbitMQ's errors do: the bare values if both are
+// present, and otherwise "none" and the other value with its type.
 func describeBoth(a, b *field) (string, string) {
 	if a != nil && b != nil {
 		return quoted(a.text()), quoted(b.text())
@@ -156,7 +159,7 @@ func describeBoth(a, b *field) (string, string) {
 	return a.describe(), b.describe()
 }
 
-// describe shows an argument where the other is absent; nil is the absent one.
+// Describe formats a value with its type, or returns "none" if f is nil.
 func (f *field) describe() string {
 	if f == nil {
 		return "none"
@@ -164,7 +167,7 @@ func (f *field) describe() string {
 	return fmt.Sprintf("the value '%s' of type '%s'", f.text(), tagNames[f.tag])
 }
 
-// text is a value as texts show it, without its type.
+// Text formats a value for an error message, without its type.
 func (f *field) text() string {
 	if x, ok := f.integer(); ok {
 		return fmt.Sprint(x)
@@ -185,8 +188,9 @@ func (f *field) text() string {
 	return fmt.Sprintf("%q", f.value)
 }
 
-// sortedTable returns a table with its fields ascending by name, so that tables that differ in order only are the
-// same bytes: many clients write a table in any order. It is the same slice when nothing moves or the bytes are no table.
+// Sorted returns the table with its fields sorted by name, so that tables that differ only in order
+// become identical. Many clients write fields in arbitrary order. It returns b itself if b is
+// already sorted or is malformed.
 func sortedTable(b []byte) []byte {
 	type span struct {
 		name  string
@@ -222,8 +226,8 @@ func find(fields []field, name string) *field {
 	return nil
 }
 
-// headersAt returns where the fields of the headers table are in property bytes, which are not empty; without a table,
-// the empty range where it would be. ok is false when they are malformed up to there.
+// headersAt returns the byte range of the header fields in non-empty properties. Without headers it
+// returns the empty range where they would be. ok is false if p is malformed up to that point.
 func headersAt(p []byte) (from, to int, ok bool) {
 	if len(p) < 2 {
 		return 0, 0, false
@@ -247,8 +251,8 @@ func headersAt(p []byte) (from, to int, ok bool) {
 	return at + 4, at + 4 + int(big.Uint32(p[at:])), true
 }
 
-// headersAndMode finds the headers table and the delivery mode (0: absent) in property bytes; ok is false when they
-// are malformed up to there.
+// HeadersAndMode returns the encoded headers and the delivery mode, which is 0 if absent. ok is
+// false if p is malformed up to that point.
 func headersAndMode(p []byte) (table []byte, mode byte, ok bool) {
 	if len(p) == 0 {
 		return nil, 0, true
@@ -272,7 +276,8 @@ func messageHeaders(properties []byte, into []field) []field {
 	return fields
 }
 
-// isTransient reports whether a message may go at a cold start. What cannot be read is kept.
+// IsTransient reports whether a message with these properties may be dropped at a cold start.
+// Malformed properties count as persistent.
 func isTransient(properties []byte) bool {
 	_, mode, ok := headersAndMode(properties)
 	return ok && mode != 2

@@ -3,26 +3,27 @@ package fsm
 import "github.com/cespare/xxhash/v2"
 
 const (
-	// maxUploads bounds the unfinished uploads of all sessions.
+	// maxUploads limits the number of unfinished uploads across all sessions.
 	maxUploads = 65_536
-	// A part below smallPart bytes is copied together with its neighbours rather than pinning its log entry.
+	// smallPartBytes is the size below which a part is copied and merged with its neighbours, so
+	// that it does not pin its log entry in memory.
 	smallPart = 64 << 10
 )
 
-// upload is a body above MaxInlineBody on its way (rule 7).
+// upload collects the parts of a body larger than MaxInlineBody (rule 7).
 type upload struct {
 	session  Session
 	number   uint64
 	total    uint64
 	received uint64
-	parts    [][]byte // together received bytes; where they are cut means nothing
+	parts    [][]byte // the bytes received so far; the boundaries are arbitrary
 
-	open   bool // the last part is a copy and may grow
+	open   bool // the last part is a private copy and may be appended to
 	digest xxhash.Digest
-	hash   uint64 // its part of state.sum
+	hash   uint64 // contribution to state.sum
 }
 
-// add takes in the next bytes.
+// add appends the next part to the upload.
 func (u *upload) add(b []byte) {
 	_, _ = u.digest.Write(b) // never fails
 	u.received += uint64(len(b))
@@ -37,7 +38,7 @@ func (u *upload) add(b []byte) {
 	u.parts, u.open = append(u.parts, append([]byte(nil), b...)), true
 }
 
-// body returns all parts as one.
+// body returns the concatenated parts.
 func (u *upload) body() []byte {
 	b := make([]byte, 0, u.received)
 	for _, p := range u.parts {
@@ -51,7 +52,7 @@ func (u *upload) sum() uint64 {
 	return mix(mix(mix(h, u.total), u.received), u.digest.Sum64())
 }
 
-// insertUpload adds an upload with bytes that were received before.
+// insertUpload creates an upload from the parts received so far.
 func (s *state) insertUpload(session Session, number, total uint64, parts ...[]byte) *upload {
 	u := &upload{session: session, number: number, total: total}
 	u.digest.Reset()
@@ -66,7 +67,7 @@ func (s *state) insertUpload(session Session, number, total uint64, parts ...[]b
 	return u
 }
 
-// upload finds an upload, or returns nil.
+// upload returns a session's upload, or nil if it does not exist.
 func (s *state) upload(session Session, number uint64) *upload {
 	if c := s.sessions[session]; c != nil {
 		return c.uploads[number]
@@ -74,7 +75,7 @@ func (s *state) upload(session Session, number uint64) *upload {
 	return nil
 }
 
-// dropUpload forgets an upload, if there is one.
+// dropUpload discards an upload if it exists.
 func (s *state) dropUpload(session Session, number uint64) {
 	u := s.upload(session, number)
 	if u == nil {
@@ -87,7 +88,7 @@ func (s *state) dropUpload(session Session, number uint64) {
 	s.forget(session)
 }
 
-// applyBodyPart takes in a part. A part that does not continue its upload drops the upload.
+// applyBodyPart adds a part to its upload. An invalid or out-of-order part drops the whole upload.
 func (s *state) applyBodyPart(c *BodyPart) Result {
 	u := s.upload(c.Session, c.Upload)
 	var received uint64
@@ -101,13 +102,13 @@ func (s *state) applyBodyPart(c *BodyPart) Result {
 	case c.Total > MaxBody:
 		refused = refuse(ContentTooLarge, "a body of %d bytes is larger than the maximum of %d", c.Total, MaxBody)
 	case c.Offset != received || u != nil && c.Total != u.total:
-		refused = refuse(PreconditionFailed, "body part at %d of %d does not continue upload %d, which has %d bytes", c.Offset, c.Total, c.Upload, received)
+		refused = refuse(PreconditionFailed, "body part at offset %d of %d does not continue upload %d, which has %d bytes", c.Offset, c.Total, c.Upload, received)
 	case uint64(len(c.Bytes)) > c.Total-received:
-		refused = refuse(PreconditionFailed, "body part at %d has %d bytes, more than the %d announced", c.Offset, len(c.Bytes), c.Total)
+		refused = refuse(PreconditionFailed, "body part at offset %d with %d bytes exceeds the announced total of %d", c.Offset, len(c.Bytes), c.Total)
 	case s.uploadBytes+uint64(len(c.Bytes)) > MaxUploadBytes:
 		refused = refuse(PreconditionFailed, "unfinished uploads would hold more than %d bytes: wait until others are published", MaxUploadBytes)
 	case u == nil && s.uploads >= maxUploads:
-		refused = refuse(PreconditionFailed, "there are %d unfinished uploads, the most there may be: wait until others are published", maxUploads)
+		refused = refuse(PreconditionFailed, "the limit of %d unfinished uploads is reached: wait until others are published", maxUploads)
 	}
 	if refused.Code != OK {
 		s.dropUpload(c.Session, c.Upload)

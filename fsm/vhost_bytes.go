@@ -1,11 +1,11 @@
 package fsm
 
-// A virtual host with max-bytes refuses publishes that would take the bodies in its queues beyond it, as a queue with
-// x-overflow reject-publish does. All of a message is refused then: no queue has it. What is in the host already still
-// moves in it: dead letters, delayed messages that are due, what operators move.
+// A vhost with max-bytes refuses publishes that would take the total size of its bodies over the
+// limit, like a queue with reject-publish overflow. The message is then refused for all queues.
+// Messages already in the vhost can still be dead-lettered, released after a delay, or moved.
 
-// vhostFull refuses a publish for which its virtual host has no room. Most publishes need no look at where they lead, since
-// there is room for a copy in every queue.
+// checkVhostBytes refuses a publish that would exceed its vhost's max-bytes limit. It skips routing
+// in the common case that a copy for every queue would fit.
 func (s *state) vhostFull(e *exchange, p *Publish) Result {
 	v := e.vhost
 	if v.limits.bytes == 0 || s.checked {
@@ -16,15 +16,15 @@ func (s *state) vhostFull(e *exchange, p *Publish) Result {
 		return Result{}
 	}
 	s.counters.refusedMaxBytes++
-	return refuse(QueueFull, "vhost '%s' has no room for the message: its queues have %d bytes of the %d that they may have (max-bytes)", v.name, v.bytes, v.limits.bytes-1)
+	return refuse(QueueFull, "the message would exceed the limit of vhost '%s': its queues hold %d of at most %d bytes (max-bytes)", v.name, v.bytes, v.limits.bytes-1)
 }
 
-// takes reports whether there is room for so many more bytes. For none there always is.
+// hasCapacity reports whether the vhost can store that many more bytes. Zero bytes always fit.
 func (v *vhost) takes(bytes uint64) bool {
 	return bytes == 0 || v.limits.bytes == 0 || v.bytes+bytes < v.limits.bytes
 }
 
-// bodyBytes returns the length of a publish's body, whose parts, if any, are all there.
+// bodyBytes returns the body size of a publish. Its upload, if any, must exist.
 func (s *state) bodyBytes(p *Publish) uint64 {
 	if p.Upload != 0 {
 		return s.upload(p.Session, p.Upload).total
@@ -32,8 +32,8 @@ func (s *state) bodyBytes(p *Publish) uint64 {
 	return uint64(len(p.Body))
 }
 
-// growth returns how many bytes a publish adds to its virtual host: a body for each queue that it reaches and that has not
-// had it.
+// growth returns the bytes that a publish would add to its vhost: one body for each destination
+// queue that has not seen the message.
 func (s *state) growth(e *exchange, p *Publish, body uint64) (bytes uint64) {
 	if delayOf(p.Properties) > 0 {
 		return body
@@ -46,7 +46,8 @@ func (s *state) growth(e *exchange, p *Publish, body uint64) (bytes uint64) {
 	return bytes
 }
 
-// has reports whether a message with these properties came through before, as repeats does, and leaves no trace.
+// has reports whether w has already seen a message with these properties. Unlike checkDuplicate, it
+// does not count the duplicate.
 func (w *window) has(properties []byte, now int64) bool {
 	if w == nil {
 		return false
@@ -59,8 +60,8 @@ func (w *window) has(properties []byte, now int64) bool {
 	return ok && !w.isOver(at, now)
 }
 
-// fullVhostFor returns a virtual host that has no room for all that a transaction publishes, or nil. What the transaction
-// settles makes no room.
+// findFullVhostForTx returns a vhost whose max-bytes limit the transaction's publishes would
+// exceed, or nil. The transaction's settles free no capacity.
 func (s *state) fullVhostFor(c *Transaction) *vhost {
 	var grown map[*vhost]uint64
 	for _, o := range c.Operations {

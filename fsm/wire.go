@@ -8,8 +8,6 @@ import (
 
 var big = binary.BigEndian
 
-// The msgpack primitives of the entry format, each in its shortest form.
-
 func appendUint(b []byte, v uint64) []byte {
 	switch {
 	case v < 1<<7:
@@ -24,7 +22,7 @@ func appendUint(b []byte, v uint64) []byte {
 	return big.AppendUint64(append(b, 0xcf), v)
 }
 
-// uintSize, stringSize and binSize are how many bytes the function of that name appends.
+// UintSize returns the number of bytes that AppendUint appends for v.
 func uintSize(v uint64) int {
 	switch {
 	case v < 1<<7:
@@ -101,7 +99,8 @@ func appendBin(b, v []byte) []byte {
 
 func appendSession(b []byte, s Session) []byte { return appendUint(appendUint(b, s.Term), s.Number) }
 
-// appendRuns writes ascending, disjoint runs as a bin of uvarints: gap to the run before, length - 1.
+// appendRuns encodes ascending, disjoint runs as a msgpack bin of uvarint pairs: the gap to the
+// previous run, and the run's length minus one.
 func appendRuns(b []byte, runs []Run) []byte {
 	size, after := 0, uint64(0)
 	for _, r := range runs {
@@ -120,8 +119,9 @@ func appendRuns(b []byte, runs []Run) []byte {
 
 func uvarintLen(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
 
-// decoder reads what the functions above write, and nothing else: what is not in its shortest form is a mistake, since
-// no Batch makes it. After the first mistake every read yields zero and bad is set. What it returns aliases its bytes.
+// Decoder reads the values that the Append functions write. It rejects any encoding that is not the
+// shortest, so every value has exactly one valid form. After the first error, Failed is true and
+// all reads return zero values. Returned strings and slices alias the input.
 type decoder struct {
 	b   []byte
 	bad bool
@@ -171,7 +171,7 @@ func (d *decoder) uint() uint64 {
 	return 0
 }
 
-// atLeast refuses a value that has a shorter form.
+// atLeast fails the decoder if v is below minimum, which means that v has a shorter encoding.
 func (d *decoder) atLeast(least, v uint64) uint64 {
 	if v < least {
 		d.fail()
@@ -180,7 +180,7 @@ func (d *decoder) atLeast(least, v uint64) uint64 {
 	return v
 }
 
-// fixed reads an unsigned integer that is always written with one head and width.
+// Fixed reads an unsigned integer that is always encoded with the given type marker and width.
 func (d *decoder) fixed(head byte, width uint64) uint64 {
 	if d.byte() != head {
 		d.fail()
@@ -217,7 +217,7 @@ func (d *decoder) array() uint64 {
 	return 0
 }
 
-// want reads the head of an array that must have n elements.
+// ExpectArray reads an array header and fails the decoder unless the array has n elements.
 func (d *decoder) want(n uint64) {
 	if d.array() != n {
 		d.fail()
@@ -256,7 +256,7 @@ func (d *decoder) bin() []byte {
 
 func (d *decoder) session() Session { return Session{Term: d.uint(), Number: d.uint()} }
 
-// runs appends the runs read to into.
+// runs decodes the output of appendRuns and appends the runs to into.
 func (d *decoder) runs(into []Run) []Run {
 	b, after, start := d.take(d.fixed(0xc6, 4)), uint64(0), len(into)
 	for len(b) > 0 {
