@@ -7,7 +7,7 @@ import (
 
 // apply applies one log entry and returns a result for each command, reusing buf if it is large
 // enough. The entry's other effects are left in s.entry. After an error the state is unusable.
-func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, room []Result) (Header, []Result, error) {
+func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Result) (Header, []Result, error) {
 	d := decoder{b: entry}
 	h := d.header()
 	if h.Version != entryVersion && len(entry) > 0 {
@@ -17,8 +17,8 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, room []R
 		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
 	s.index, s.term, s.position, s.dropped = index, term, 0, 0
-	s.grown, s.deleted, s.died, s.deadly, s.suspect, s.overran, s.limited, s.relimited = nil, nil, nil, nil, nil, false, nil, false
-	results := slices.Grow(room[:0], int(h.Count))[:h.Count]
+	s.grown, s.deleted, s.died, s.deadly, s.suspect, s.overfullSeen, s.limited, s.resourcesChanged = nil, nil, nil, nil, nil, false, nil, false
+	results := slices.Grow(buf[:0], int(h.Count))[:h.Count]
 	if h.Term != term { // the batch was built by another leadership (rule 1)
 		for i := range results {
 			results[i] = Result{Code: StaleTerm, Message: "STALE_TERM - the leader changed before the command was committed"}
@@ -28,11 +28,11 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, room []R
 	}
 	s.clock = max(s.clock, h.Clock)
 	s.dropIdleProducers()
-	s.dropOldRemembered()
+	s.expireDedupEntries()
 	for i := range results {
 		var err error
 		s.command = i
-		if results[i], err = s.next(&d, ring); err != nil {
+		if results[i], err = s.applyNext(&d, ring); err != nil {
 			return h, nil, fmt.Errorf("entry %d, command %d: %w", index, i, err)
 		}
 	}
@@ -49,14 +49,14 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, room []R
 			q.died = false
 		}
 	}
-	s.settleUp()
+	s.flushDirty()
 	ring.put(index, s.hash())
 	return h, results, nil
 }
 
 // applyNext decodes and applies one command. Publish and Settle are decoded into reused structs to
 // avoid allocations.
-func (s *state) next(d *decoder, ring *hashRing) (Result, error) {
+func (s *state) applyNext(d *decoder, ring *hashRing) (Result, error) {
 	switch op := Opcode(d.byte()); op {
 	case OpPublish:
 		if d.decodePublish(&s.publish); d.bad {

@@ -70,12 +70,12 @@ func (s *state) insertBinding(b *binding) {
 		if e.topic == nil {
 			e.topic = new(topicNode)
 		}
-		b.node = e.topic.place(b.key)
+		b.node = e.topic.insert(b.key)
 		b.node.bindings.add(b, listSlot)
 	case headers:
 		b.criteria, _ = parseCriteria(b.arguments)
 	}
-	b.row = s.bindings.add(b)
+	b.row = s.bindings.Add(b)
 	b.hash = b.digest()
 	s.sum += b.hash
 }
@@ -84,7 +84,7 @@ func (s *state) insertBinding(b *binding) {
 // the exchange is deleted too.
 func (s *state) deleteBinding(b *binding) {
 	s.removeBinding(b)
-	if b.source.abandoned() {
+	if b.source.shouldAutoDelete() {
 		s.deleteExchange(b.source)
 	}
 }
@@ -105,18 +105,18 @@ func (s *state) removeBinding(b *binding) {
 		b.node.bindings.remove(b, listSlot)
 		b.node.prune()
 	}
-	if moved := s.bindings.remove(b.row); moved != nil {
+	if moved := s.bindings.Remove(b.row); moved != nil {
 		moved.row = b.row
 	}
 	s.sum -= b.hash
 }
 
 // replyToPrefix starts the names of direct reply-to pseudo-queues, which the front end implements.
-const replyTo = "amq.rabbitmq.reply-to"
+const replyToPrefix = "amq.rabbitmq.reply-to"
 
 // resolveBinding looks up the source and destination of a binding. Like RabbitMQ, it reports a
 // missing exchange before a missing queue.
-func (s *state) ends(c *PutBinding) (b *binding, refused Result) {
+func (s *state) resolveBinding(c *PutBinding) (b *binding, refused Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
 		return nil, noVhost(c.Vhost)
@@ -124,10 +124,10 @@ func (s *state) ends(c *PutBinding) (b *binding, refused Result) {
 	if c.Source == "" || c.Kind == ToExchange && c.Destination == "" {
 		return nil, onDefaultExchange()
 	}
-	if c.Kind == ToQueue && strings.HasPrefix(c.Destination, replyTo) {
+	if c.Kind == ToQueue && strings.HasPrefix(c.Destination, replyToPrefix) {
 		return nil, refuse(AccessRefused, "cannot bind or unbind to a volatile (direct reply-to) queue")
 	}
-	b = &binding{source: v.exchanges[c.Source], key: c.Key, arguments: sortedTable(c.Arguments)}
+	b = &binding{source: v.exchanges[c.Source], key: c.Key, arguments: Sorted(c.Arguments)}
 	if b.source == nil {
 		return nil, noExchange(v, c.Source)
 	}
@@ -142,7 +142,7 @@ func (s *state) ends(c *PutBinding) (b *binding, refused Result) {
 }
 
 func (s *state) applyPutBinding(c *PutBinding) Result {
-	b, r := s.ends(c)
+	b, r := s.resolveBinding(c)
 	if r.Code != OK {
 		return r
 	}
@@ -166,7 +166,7 @@ func (s *state) applyPutBinding(c *PutBinding) Result {
 }
 
 func (s *state) applyDeleteBinding(c *DeleteBinding) Result {
-	b, r := s.ends((*PutBinding)(c))
+	b, r := s.resolveBinding((*PutBinding)(c))
 	if r.Code == NotFound {
 		return Result{}
 	}

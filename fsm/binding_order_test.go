@@ -3,14 +3,14 @@ package fsm
 import "testing"
 
 // A command's result must not depend on which queue a message reaches first.
-func TestOrderOfBindingsMeansNothing(t *testing.T) {
+func TestResultsDoNotDependOnBindingOrder(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
-	full := table("x-max-length", int32(1), "x-overflow", "reject-publish")
+	full := encodeTable("x-max-length", int32(1), "x-overflow", "reject-publish")
 	l.apply(PutExchange{Vhost: 1, Name: "full", Type: fanout}, PutExchange{Vhost: 1, Name: "long", Type: fanout},
 		PutQueue{Vhost: 1, Name: "a", Durable: true, Arguments: full}, PutQueue{Vhost: 1, Name: "b", Durable: true, Arguments: full},
-		PutQueue{Vhost: 1, Name: "c", Durable: true, Arguments: table("x-max-length-bytes", int32(10))}, PutQueue{Vhost: 1, Name: "d", Durable: true},
-		PutQueue{Vhost: 1, Name: "from", Durable: true, Arguments: table("x-queue-type", "quorum", "x-dead-letter-exchange", "full",
+		PutQueue{Vhost: 1, Name: "c", Durable: true, Arguments: encodeTable("x-max-length-bytes", int32(10))}, PutQueue{Vhost: 1, Name: "d", Durable: true},
+		PutQueue{Vhost: 1, Name: "from", Durable: true, Arguments: encodeTable("x-queue-type", "quorum", "x-dead-letter-exchange", "full",
 			"x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")},
 		PutBinding{Vhost: 1, Source: "full", Destination: "b"}, PutBinding{Vhost: 1, Source: "full", Destination: "a"},
 		PutBinding{Vhost: 1, Source: "long", Destination: "d"}, PutBinding{Vhost: 1, Source: "long", Destination: "c"})

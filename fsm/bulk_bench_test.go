@@ -29,7 +29,7 @@ func BenchmarkMillionMessages(b *testing.B) {
 		{"acknowledge", func(q uint64) Command { return &Settle{Queue: q, Runs: all} }, count},
 		{"acknowledge-every-other", func(q uint64) Command { return &Settle{Queue: q, Runs: half} }, count / 2},
 		{"time-to-live-by-policy", func(uint64) Command {
-			return PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "all", Definition: table("message-ttl", int64(0))}
+			return PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "all", Definition: encodeTable("message-ttl", int64(0))}
 		}, 0},
 		{"return", func(q uint64) Command { return &Settle{Queue: q, Kind: Return, Runs: all} }, count},
 	} {

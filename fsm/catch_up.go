@@ -8,32 +8,32 @@ import (
 )
 
 // maxBufferedBytes limits the log entries buffered while a state is transferred from another node.
-const maxKeptBytes = 256 << 20
+const maxBufferedBytes = 256 << 20
 
 // ErrOutrun is returned by Replace when more entries were applied during the transfer than Keep can
 // buffer. A transfer from a different node would fail in the same way.
 var ErrOutrun = errors.New("too many entries were applied during the state transfer to catch up")
 
 // entryBuffer holds, in order, the entries applied since Keep was called, up to maxBufferedBytes.
-type kept struct {
-	from    uint64 // index of the last entry applied before buffering began
-	entries []keptEntry
-	bytes   int
-	outrun  atomic.Bool // the limit was exceeded and the entries were discarded
+type entryBuffer struct {
+	from       uint64 // index of the last entry applied before buffering began
+	entries    []bufferedEntry
+	bytes      int
+	overflowed atomic.Bool // the limit was exceeded and the entries were discarded
 }
 
-type keptEntry struct {
+type bufferedEntry struct {
 	index, term uint64
 	entry       []byte
 }
 
-func (k *kept) add(index, term uint64, entry []byte) {
-	if k.bytes += len(entry); k.bytes > maxKeptBytes {
+func (k *entryBuffer) add(index, term uint64, entry []byte) {
+	if k.bytes += len(entry); k.bytes > maxBufferedBytes {
 		k.entries = nil
-		k.outrun.Store(true)
+		k.overflowed.Store(true)
 		return
 	}
-	k.entries = append(k.entries, keptEntry{index, term, entry})
+	k.entries = append(k.entries, bufferedEntry{index, term, entry})
 }
 
 // Keep makes the machine buffer the entries it applies until release is called. A state requested
@@ -42,32 +42,32 @@ func (k *kept) add(index, term uint64, entry []byte) {
 func (m *Machine) Keep() (release func()) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	m.kept = &kept{from: m.state.index}
+	m.buffer = &entryBuffer{from: m.state.index}
 	return func() {
 		m.applying.Lock()
 		defer m.applying.Unlock()
-		m.kept = nil
+		m.buffer = nil
 	}
 }
 
 // abortOnOverflow wraps the stream of a transferred state so that reads fail as soon as the entry
 // buffer overflows, because the rest of the transfer would be useless.
-func (m *Machine) whileKept(r io.Reader) io.Reader {
+func (m *Machine) abortOnOverflow(r io.Reader) io.Reader {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	if m.kept == nil {
+	if m.buffer == nil {
 		return r
 	}
-	return &keptReader{r, m.kept}
+	return &overflowReader{r, m.buffer}
 }
 
-type keptReader struct {
+type overflowReader struct {
 	io.Reader
-	kept *kept
+	buffer *entryBuffer
 }
 
-func (r *keptReader) Read(b []byte) (int, error) {
-	if r.kept.outrun.Load() {
+func (r *overflowReader) Read(b []byte) (int, error) {
+	if r.buffer.overflowed.Load() {
 		return 0, ErrOutrun
 	}
 	return r.Reader.Read(b)
@@ -80,8 +80,8 @@ func (m *Machine) catchUp(next *state) error {
 	if next.index >= now {
 		return nil
 	}
-	k := m.kept
-	if k != nil && k.outrun.Load() {
+	k := m.buffer
+	if k != nil && k.overflowed.Load() {
 		return ErrOutrun
 	}
 	if k == nil || next.index < k.from {
@@ -95,6 +95,6 @@ func (m *Machine) catchUp(next *state) error {
 			return err
 		}
 	}
-	next.rerouted, next.retimed = false, false
+	next.exchangesChanged, next.ttlChanged = false, false
 	return nil
 }

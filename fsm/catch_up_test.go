@@ -11,16 +11,16 @@ import (
 )
 
 // hookedReader calls a function after its first read.
-type onTheWay struct {
+type hookedReader struct {
 	io.Reader
-	meanwhile func()
+	afterFirstRead func()
 }
 
-func (o *onTheWay) Read(b []byte) (int, error) {
+func (o *hookedReader) Read(b []byte) (int, error) {
 	n, err := o.Reader.Read(b[:min(len(b), 64<<10)])
-	if o.meanwhile != nil {
-		o.meanwhile()
-		o.meanwhile = nil
+	if o.afterFirstRead != nil {
+		o.afterFirstRead()
+		o.afterFirstRead = nil
 	}
 	return n, err
 }
@@ -41,12 +41,12 @@ func exported(t *testing.T, machines ...*Machine) *bytes.Buffer {
 }
 
 // Replace stops reading a state as soon as it can no longer catch up.
-func TestAStateThatIsOutrunIsBrokenOff(t *testing.T) {
+func TestReplaceAbortsWhenOutrun(t *testing.T) {
 	m := New(Options{})
 	stream := exported(t, m)
 	defer m.Keep()()
-	err := m.Replace(&onTheWay{stream, func() {
-		m.kept.bytes = maxKeptBytes
+	err := m.Replace(&hookedReader{stream, func() {
+		m.buffer.bytes = maxBufferedBytes
 		applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, m)
 	}})
 	if !errors.Is(err, ErrOutrun) {
@@ -58,7 +58,7 @@ func TestAStateThatIsOutrunIsBrokenOff(t *testing.T) {
 }
 
 // Replace writes nothing if the state would not fit on the disk.
-func TestAStateWithoutRoomIsNotBegun(t *testing.T) {
+func TestReplaceChecksDiskSpaceFirst(t *testing.T) {
 	files := vfs.Faulty(vfs.NewMem())
 	free := uint64(1 << 20) // enough for the bodies, but not for the record headers
 	m := New(Options{Files: files, Dir: "/data/messages", Free: func() (uint64, error) { return free, nil }})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCheckFindsWhatCannotBeDecoded(t *testing.T) {
+func TestCheckRejectsUndecodableCommands(t *testing.T) {
 	for _, c := range []Command{PutBinding{Kind: 7}, DeleteBinding{Kind: 2}, Settle{Kind: 9}} {
 		if err := Check(c); !errors.Is(err, ErrEntry) {
 			t.Errorf("Check(%+v) = %v, want ErrEntry", c, err)

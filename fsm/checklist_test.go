@@ -11,12 +11,12 @@ import (
 // machine decides.
 
 // outcomeCase is a command and its expected outcome: "" for success, or the code and error text.
-type answer struct {
+type outcomeCase struct {
 	command Command
 	want    string
 }
 
-func (w *world) answers(list ...answer) {
+func (w *harness) expect(list ...outcomeCase) {
 	w.Helper()
 	for _, a := range list {
 		before := w.Check(a.command)
@@ -36,7 +36,7 @@ func (w *world) answers(list ...answer) {
 }
 
 // exchanges returns the names of the exchanges that are not predeclared.
-func (w *world) exchanges() string {
+func (w *harness) exchanges() string {
 	var names []string
 	for _, e := range w.Exchanges(1) {
 		if e.Name != "" && !strings.HasPrefix(e.Name, "amq.") {
@@ -47,7 +47,7 @@ func (w *world) exchanges() string {
 }
 
 func exchangeNamed(name, kind string, arguments ...any) PutExchange {
-	return PutExchange{Vhost: 1, Name: name, Type: kind, Durable: true, Arguments: table(arguments...)}
+	return PutExchange{Vhost: 1, Name: name, Type: kind, Durable: true, Arguments: encodeTable(arguments...)}
 }
 
 func autoDelete(name string) PutExchange {
@@ -55,7 +55,7 @@ func autoDelete(name string) PutExchange {
 }
 
 func bindQueue(source, queue, key string, arguments ...any) PutBinding {
-	return PutBinding{Vhost: 1, Source: source, Destination: queue, Key: key, Arguments: table(arguments...)}
+	return PutBinding{Vhost: 1, Source: source, Destination: queue, Key: key, Arguments: encodeTable(arguments...)}
 }
 
 func bindExchange(source, destination, key string) PutBinding {
@@ -63,9 +63,9 @@ func bindExchange(source, destination, key string) PutBinding {
 }
 
 // routed publishes a message and returns the number of queues that it reached.
-func (w *world) sent(exchange, key string, headers ...any) uint32 {
+func (w *harness) routed(exchange, key string, headers ...any) uint32 {
 	w.Helper()
-	r := w.one(&Publish{Vhost: 1, Exchange: exchange, RoutingKey: key, Properties: properties(table(headers...), 2)})
+	r := w.one(&Publish{Vhost: 1, Exchange: exchange, RoutingKey: key, Properties: properties(encodeTable(headers...), 2)})
 	if r.Code != OK {
 		w.Error(r.Message)
 	}
@@ -78,42 +78,42 @@ const (
 	failed406 = "406 PRECONDITION_FAILED - "
 )
 
-func TestRow76PredeclaredExchanges(t *testing.T) {
-	w := newWorld(t)
+func TestPredeclaredExchanges(t *testing.T) {
+	w := newHarness(t)
 	var got []string
 	for _, e := range w.Exchanges(1) {
 		got = append(got, fmt.Sprint(e.Name, " ", e.Type, " ", e.Durable, e.AutoDelete, e.Internal))
 	}
 	w.is("exchanges", got, []string{" direct true false false", "amq.direct direct true false false", "amq.fanout fanout true false false",
 		"amq.headers headers true false false", "amq.match headers true false false", "amq.rabbitmq.trace topic true false true", "amq.topic topic true false false"})
-	w.answers(answer{exchangeNamed("amq.direct", direct), ""}, answer{exchangeNamed("amq.match", headers, "x-other", "1"), ""},
-		answer{exchangeNamed("amq.topic", direct), failed406 + "inequivalent arg 'type' for exchange 'amq.topic' in vhost '/': received 'direct' but current is 'topic'"})
+	w.expect(outcomeCase{exchangeNamed("amq.direct", direct), ""}, outcomeCase{exchangeNamed("amq.match", headers, "x-other", "1"), ""},
+		outcomeCase{exchangeNamed("amq.topic", direct), failed406 + "inequivalent arg 'type' for exchange 'amq.topic' in vhost '/': received 'direct' but current is 'topic'"})
 }
 
-func TestRow77DefaultExchange(t *testing.T) {
-	w := newWorld(t)
+func TestDefaultExchange(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
-	w.answers(answer{exchangeNamed("", direct), onDefault}, answer{DeleteExchange{Vhost: 1}, onDefault}, answer{bindQueue("", "q", "q"), onDefault},
-		answer{DeleteBinding(bindQueue("", "q", "q")), onDefault}, answer{bindExchange("", "amq.topic", ""), onDefault}, answer{bindExchange("amq.topic", "", ""), onDefault},
-		answer{DeleteBinding(bindExchange("amq.topic", "", "")), onDefault}, answer{bindQueue("", "none", ""), onDefault},
-		answer{bindQueue("amq.topic", "amq.rabbitmq.reply-to", ""), onReplyTo}, answer{bindQueue("amq.topic", "amq.rabbitmq.reply-to.g1h2", ""), onReplyTo},
-		answer{DeleteBinding(bindQueue("amq.topic", "amq.rabbitmq.reply-to.g1h2", "")), onReplyTo})
-	w.is("routed by queue name", w.sent("", "q"), uint32(1))
+	w.expect(outcomeCase{exchangeNamed("", direct), onDefault}, outcomeCase{DeleteExchange{Vhost: 1}, onDefault}, outcomeCase{bindQueue("", "q", "q"), onDefault},
+		outcomeCase{DeleteBinding(bindQueue("", "q", "q")), onDefault}, outcomeCase{bindExchange("", "amq.topic", ""), onDefault}, outcomeCase{bindExchange("amq.topic", "", ""), onDefault},
+		outcomeCase{DeleteBinding(bindExchange("amq.topic", "", "")), onDefault}, outcomeCase{bindQueue("", "none", ""), onDefault},
+		outcomeCase{bindQueue("amq.topic", "amq.rabbitmq.reply-to", ""), onReplyTo}, outcomeCase{bindQueue("amq.topic", "amq.rabbitmq.reply-to.g1h2", ""), onReplyTo},
+		outcomeCase{DeleteBinding(bindQueue("amq.topic", "amq.rabbitmq.reply-to.g1h2", "")), onReplyTo})
+	w.is("routed by queue name", w.routed("", "q"), uint32(1))
 }
 
-func TestRow78ReservedExchangeNames(t *testing.T) {
-	newWorld(t).answers(answer{exchangeNamed("amq.x", direct), "403 ACCESS_REFUSED - exchange name 'amq.x' contains reserved prefix 'amq.*'"})
+func TestReservedExchangeNames(t *testing.T) {
+	newHarness(t).expect(outcomeCase{exchangeNamed("amq.x", direct), "403 ACCESS_REFUSED - exchange name 'amq.x' contains reserved prefix 'amq.*'"})
 }
 
-func TestRow79UnknownExchangeType(t *testing.T) {
-	w := newWorld(t)
-	w.answers(answer{exchangeNamed("e", "x-odd"), "503 COMMAND_INVALID - unknown exchange type 'x-odd'"}, answer{exchangeNamed("e", "Direct"), "503 COMMAND_INVALID - unknown exchange type 'Direct'"},
-		answer{exchangeNamed("e", ""), "503 COMMAND_INVALID - invalid exchange type ''"}, answer{exchangeNamed("", "odd"), "503 COMMAND_INVALID - unknown exchange type 'odd'"})
+func TestUnknownExchangeType(t *testing.T) {
+	w := newHarness(t)
+	w.expect(outcomeCase{exchangeNamed("e", "x-odd"), "503 COMMAND_INVALID - unknown exchange type 'x-odd'"}, outcomeCase{exchangeNamed("e", "Direct"), "503 COMMAND_INVALID - unknown exchange type 'Direct'"},
+		outcomeCase{exchangeNamed("e", ""), "503 COMMAND_INVALID - invalid exchange type ''"}, outcomeCase{exchangeNamed("", "odd"), "503 COMMAND_INVALID - unknown exchange type 'odd'"})
 }
 
-func TestRow80ExchangeEquivalence(t *testing.T) {
-	w := newWorld(t)
-	w.answers(answer{exchangeNamed("e", direct), ""}, answer{exchangeNamed("e", direct), ""})
+func TestExchangeEquivalence(t *testing.T) {
+	w := newHarness(t)
+	w.expect(outcomeCase{exchangeNamed("e", direct), ""}, outcomeCase{exchangeNamed("e", direct), ""})
 	text := func(argument, received, current string) string {
 		return fmt.Sprintf(failed406+"inequivalent arg '%s' for exchange 'e' in vhost '/': received '%s' but current is '%s'", argument, received, current)
 	}
@@ -121,47 +121,47 @@ func TestRow80ExchangeEquivalence(t *testing.T) {
 		text("type", "fanout", "direct"):                    func(e *PutExchange) { e.Type, e.Durable, e.Internal = fanout, false, true },
 		text("durable", "false", "true"):                    func(e *PutExchange) { e.Durable, e.AutoDelete = false, true },
 		text("auto_delete", "true", "false"):                func(e *PutExchange) { e.AutoDelete, e.Internal = true, true },
-		text("internal", "true", "false"):                   func(e *PutExchange) { e.Internal = true; e.Arguments = table("alternate-exchange", "a") },
+		text("internal", "true", "false"):                   func(e *PutExchange) { e.Internal = true; e.Arguments = encodeTable("alternate-exchange", "a") },
 		"503 COMMAND_INVALID - unknown exchange type 'odd'": func(e *PutExchange) { e.Type = "odd" },
 	} {
 		c := exchangeNamed("e", direct)
 		change(&c)
-		w.answers(answer{c, want})
+		w.expect(outcomeCase{c, want})
 	}
 }
 
-func TestRow81And82AlternateExchangeArgument(t *testing.T) {
-	w := newWorld(t)
+func TestAlternateExchangeArgument(t *testing.T) {
+	w := newHarness(t)
 	inequivalent := func(received, current string) string {
 		return failed406 + "inequivalent arg 'alternate-exchange' for exchange 'e' in vhost '/': received " + received + " but current is " + current
 	}
-	w.answers(answer{exchangeNamed("e", direct, "alternate-exchange", "a", "other", "1"), ""},
-		answer{exchangeNamed("e", direct, "alternate-exchange", "a", "more", int32(1)), ""},
-		answer{exchangeNamed("e", direct), inequivalent("none", "the value 'a' of type 'longstr'")},
-		answer{exchangeNamed("e", direct, "alternate-exchange", "b"), inequivalent("'b'", "'a'")},
-		answer{exchangeNamed("e", direct, "alternate-exchange", true), inequivalent("'true'", "'a'")},
-		answer{exchangeNamed("n", direct, "alternate-exchange", int32(1)), failed406 + "invalid type 'signedint' for arg 'alternate-exchange' in exchange 'n' in vhost '/'"},
-		answer{exchangeNamed("n", direct, "alternate-exchange", nil), failed406 + "invalid type 'void' for arg 'alternate-exchange' in exchange 'n' in vhost '/'"})
+	w.expect(outcomeCase{exchangeNamed("e", direct, "alternate-exchange", "a", "other", "1"), ""},
+		outcomeCase{exchangeNamed("e", direct, "alternate-exchange", "a", "more", int32(1)), ""},
+		outcomeCase{exchangeNamed("e", direct), inequivalent("none", "the value 'a' of type 'longstr'")},
+		outcomeCase{exchangeNamed("e", direct, "alternate-exchange", "b"), inequivalent("'b'", "'a'")},
+		outcomeCase{exchangeNamed("e", direct, "alternate-exchange", true), inequivalent("'true'", "'a'")},
+		outcomeCase{exchangeNamed("n", direct, "alternate-exchange", int32(1)), failed406 + "invalid type 'signedint' for arg 'alternate-exchange' in exchange 'n' in vhost '/'"},
+		outcomeCase{exchangeNamed("n", direct, "alternate-exchange", nil), failed406 + "invalid type 'void' for arg 'alternate-exchange' in exchange 'n' in vhost '/'"})
 	w.is("exchanges", w.exchanges(), "e")
 }
 
-func TestRow84And85DeleteExchange(t *testing.T) {
-	w := newWorld(t)
+func TestDeleteExchange(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	w.do(exchangeNamed("source", fanout), exchangeNamed("destination", fanout), bindExchange("source", "destination", ""), bindQueue("destination", "q", ""))
-	w.answers(answer{DeleteExchange{Vhost: 1, Name: "none"}, ""}, answer{DeleteExchange{Vhost: 1, Name: "none", IfUnused: true}, ""},
-		answer{DeleteExchange{Vhost: 1, Name: "amq.topic"}, "403 ACCESS_REFUSED - deletion of system exchange 'amq.topic' in vhost '/' not allowed"},
-		answer{DeleteExchange{Vhost: 1, Name: "amq.none"}, "403 ACCESS_REFUSED - deletion of system exchange 'amq.none' in vhost '/' not allowed"},
-		answer{DeleteExchange{Vhost: 1, Name: "source", IfUnused: true}, failed406 + "exchange 'source' in vhost '/' in use"},
-		answer{DeleteBinding(bindQueue("destination", "q", "")), ""},
-		answer{DeleteExchange{Vhost: 1, Name: "destination", IfUnused: true}, ""})
+	w.expect(outcomeCase{DeleteExchange{Vhost: 1, Name: "none"}, ""}, outcomeCase{DeleteExchange{Vhost: 1, Name: "none", IfUnused: true}, ""},
+		outcomeCase{DeleteExchange{Vhost: 1, Name: "amq.topic"}, "403 ACCESS_REFUSED - deletion of system exchange 'amq.topic' in vhost '/' not allowed"},
+		outcomeCase{DeleteExchange{Vhost: 1, Name: "amq.none"}, "403 ACCESS_REFUSED - deletion of system exchange 'amq.none' in vhost '/' not allowed"},
+		outcomeCase{DeleteExchange{Vhost: 1, Name: "source", IfUnused: true}, failed406 + "exchange 'source' in vhost '/' in use"},
+		outcomeCase{DeleteBinding(bindQueue("destination", "q", "")), ""},
+		outcomeCase{DeleteExchange{Vhost: 1, Name: "destination", IfUnused: true}, ""})
 	w.is("bindings", len(w.Bindings(1)), 0)
-	w.answers(answer{DeleteExchange{Vhost: 1, Name: "source", IfUnused: true}, ""})
+	w.expect(outcomeCase{DeleteExchange{Vhost: 1, Name: "source", IfUnused: true}, ""})
 	w.is("exchanges", w.exchanges(), "")
 }
 
-func TestRow86And87AutoDeleteExchanges(t *testing.T) {
-	w := newWorld(t)
+func TestAutoDeleteExchanges(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	w.queue("r")
 	w.do(autoDelete("a"), bindQueue("a", "q", "1"), bindQueue("a", "q", "2"), DeleteBinding(bindQueue("a", "q", "1")))
@@ -181,8 +181,8 @@ func TestRow86And87AutoDeleteExchanges(t *testing.T) {
 	w.is("exchanges after deleting a destination", w.exchanges(), "stays")
 }
 
-func TestRow86ALongChainGoesAsWell(t *testing.T) {
-	w := newWorld(t)
+func TestLongAutoDeleteChain(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	const length = 5000
 	chain := []Command{autoDelete("0")}
@@ -190,28 +190,28 @@ func TestRow86ALongChainGoesAsWell(t *testing.T) {
 		chain = append(chain, autoDelete(fmt.Sprint(i)), bindExchange(fmt.Sprint(i-1), fmt.Sprint(i), ""))
 	}
 	w.do(append(chain, bindQueue(fmt.Sprint(length-1), "q", ""))...)
-	w.is("routed", w.sent("0", ""), uint32(1))
+	w.is("routed", w.routed("0", ""), uint32(1))
 	w.do(DeleteQueue{Vhost: 1, Name: "q"})
 	w.is("exchanges", w.exchanges(), "")
 	w.is("bindings", w.Totals().Bindings, 0)
 }
 
-func TestRow88ExchangeBindings(t *testing.T) {
-	w := newWorld(t)
+func TestExchangeToExchangeBindings(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	w.do(exchangeNamed("a", fanout), exchangeNamed("b", fanout), bindQueue("b", "q", ""))
-	w.answers(answer{bindExchange("a", "b", "k"), ""}, answer{bindExchange("a", "b", "k"), ""},
-		answer{bindExchange("none", "none2", ""), "404 NOT_FOUND - no exchange 'none' in vhost '/'"}, answer{bindExchange("a", "none", ""), "404 NOT_FOUND - no exchange 'none' in vhost '/'"})
+	w.expect(outcomeCase{bindExchange("a", "b", "k"), ""}, outcomeCase{bindExchange("a", "b", "k"), ""},
+		outcomeCase{bindExchange("none", "none2", ""), "404 NOT_FOUND - no exchange 'none' in vhost '/'"}, outcomeCase{bindExchange("a", "none", ""), "404 NOT_FOUND - no exchange 'none' in vhost '/'"})
 	w.is("bindings", len(w.Bindings(1)), 2)
-	w.is("routed", w.sent("a", ""), uint32(1))
+	w.is("routed", w.routed("a", ""), uint32(1))
 	for _, c := range []PutBinding{bindExchange("a", "b", "k"), bindExchange("a", "b", "k"), bindExchange("a", "none", ""), bindExchange("none", "b", "")} {
-		w.answers(answer{DeleteBinding(c), ""})
+		w.expect(outcomeCase{DeleteBinding(c), ""})
 	}
-	w.is("routed", w.sent("a", ""), uint32(0))
+	w.is("routed", w.routed("a", ""), uint32(0))
 }
 
-func TestRow90DurableThingsSurviveARestart(t *testing.T) {
-	w := newWorld(t)
+func TestDurableTopologySurvivesColdStart(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	w.do(exchangeNamed("durable", fanout), PutExchange{Vhost: 1, Name: "transient", Type: fanout}, PutQueue{Vhost: 1, Name: "t"})
 	w.do(bindQueue("durable", "q", ""), bindQueue("durable", "t", ""), bindQueue("transient", "q", ""), bindExchange("durable", "transient", ""))
@@ -223,51 +223,51 @@ func TestRow90DurableThingsSurviveARestart(t *testing.T) {
 	w.is("bindings", w.Bindings(1), []BindingInfo{{Vhost: "/", Source: "durable", Destination: "q", Arguments: w.Bindings(1)[0].Arguments}})
 }
 
-func TestRow123And125PublishRefusals(t *testing.T) {
-	w := newWorld(t)
+func TestPublishRefusals(t *testing.T) {
+	w := newHarness(t)
 	w.do(PutExchange{Vhost: 1, Name: "i", Type: fanout, Internal: true})
-	w.answers(answer{&Publish{Vhost: 1, Exchange: "none"}, "404 NOT_FOUND - no exchange 'none' in vhost '/'"},
-		answer{&Publish{Vhost: 1, Exchange: "i"}, "403 ACCESS_REFUSED - cannot publish to internal exchange 'i' in vhost '/'"},
-		answer{&Publish{Vhost: 1, Exchange: "amq.rabbitmq.trace"}, "403 ACCESS_REFUSED - cannot publish to internal exchange 'amq.rabbitmq.trace' in vhost '/'"})
+	w.expect(outcomeCase{&Publish{Vhost: 1, Exchange: "none"}, "404 NOT_FOUND - no exchange 'none' in vhost '/'"},
+		outcomeCase{&Publish{Vhost: 1, Exchange: "i"}, "403 ACCESS_REFUSED - cannot publish to internal exchange 'i' in vhost '/'"},
+		outcomeCase{&Publish{Vhost: 1, Exchange: "amq.rabbitmq.trace"}, "403 ACCESS_REFUSED - cannot publish to internal exchange 'amq.rabbitmq.trace' in vhost '/'"})
 }
 
-func TestRow128And133UnroutableAndModeThree(t *testing.T) {
-	w := newWorld(t)
+func TestUnroutablePublishAndUnknownDeliveryMode(t *testing.T) {
+	w := newHarness(t)
 	q := w.queue("q")
 	w.is("unroutable", w.one(&Publish{Vhost: 1, RoutingKey: "none"}), Result{})
 	w.is("mode 3", w.one(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 3)}), Result{Routed: 1})
-	w.is("transient", w.state.queues[q].messages.transient(new(opened), 1), true)
+	w.is("transient", w.state.queues[q].messages.IsTransient(new(SlotCache), 1), true)
 }
 
-func TestRow134DirectAndFanout(t *testing.T) {
-	w := newWorld(t)
+func TestDirectAndFanoutRouting(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	w.queue("r")
 	w.do(bindQueue("amq.direct", "q", "k"), bindQueue("amq.direct", "q", "k", "other", "1"), bindQueue("amq.direct", "r", "k"), bindQueue("amq.direct", "r", ""),
 		bindQueue("amq.fanout", "q", "x"), bindQueue("amq.fanout", "q", "y"), bindQueue("amq.fanout", "r", ""))
 	for key, want := range map[string]uint32{"k": 2, "": 1, "K": 0, "k ": 0} {
-		w.is("direct "+key, w.sent("amq.direct", key), want)
+		w.is("direct "+key, w.routed("amq.direct", key), want)
 	}
-	w.is("fanout", w.sent("amq.fanout", "whatever"), uint32(2))
+	w.is("fanout", w.routed("amq.fanout", "whatever"), uint32(2))
 }
 
-func TestRow135TopicTruthTable(t *testing.T) {
+func TestTopicTruthTable(t *testing.T) {
 	keys := []string{"", "a", "a.b", "a.c.b", "a..b", ".", "a.", ".a", "b", "a.x.y.b"}
 	for pattern, want := range map[string][]string{"#": keys, "*": {"a", "b"}, "a.*": {"a.b", "a."}, "a.#": {"a", "a.b", "a.c.b", "a..b", "a.", "a.x.y.b"},
 		"#.b": {"a.b", "a.c.b", "a..b", "b", "a.x.y.b"}, "a.*.b": {"a.c.b", "a..b"}, "*.#": keys[1:], "*.*": {"a.b", ".", "a.", ".a"},
 		"a.#.b": {"a.b", "a.c.b", "a..b", "a.x.y.b"}, "": {""}, "#.#": keys, "a..b": {"a..b"}, "#.#.#.a": {"a", ".a"}, "a*": nil, "#b": nil} {
-		w := newWorld(t)
+		w := newHarness(t)
 		w.queue("q")
-		w.answers(answer{bindQueue("amq.topic", "q", pattern), ""})
+		w.expect(outcomeCase{bindQueue("amq.topic", "q", pattern), ""})
 		for _, key := range keys {
-			if got := w.sent("amq.topic", key) == 1; got != slices.Contains(want, key) {
+			if got := w.routed("amq.topic", key) == 1; got != slices.Contains(want, key) {
 				t.Errorf("%q matches %q: %v", pattern, key, got)
 			}
 		}
 	}
 }
 
-func TestRow136HeadersExchange(t *testing.T) {
+func TestHeadersExchange(t *testing.T) {
 	for _, c := range []struct {
 		arguments, headers []any
 		want               uint32
@@ -278,60 +278,60 @@ func TestRow136HeadersExchange(t *testing.T) {
 		{[]any{"a", nil}, []any{"a", int32(7)}, 1}, {[]any{"a", nil}, []any{"b", int32(7)}, 0}, {[]any{"a", int32(1)}, []any{"a", "1"}, 0},
 		{[]any{"a", int32(1)}, []any{"a", int64(1)}, 1}, {[]any{"a", true}, []any{"a", int32(1)}, 0},
 	} {
-		w := newWorld(t)
+		w := newHarness(t)
 		w.queue("q")
-		w.answers(answer{bindQueue("amq.headers", "q", "", c.arguments...), ""})
-		w.is(fmt.Sprint(c.arguments, " and ", c.headers), w.sent("amq.headers", "", c.headers...), c.want)
+		w.expect(outcomeCase{bindQueue("amq.headers", "q", "", c.arguments...), ""})
+		w.is(fmt.Sprint(c.arguments, " and ", c.headers), w.routed("amq.headers", "", c.headers...), c.want)
 	}
-	yes := field{tag: 't', value: []byte{2}}
-	newWorld(t).is("any non-zero boolean equals true", yes.equal(&field{tag: 't', value: []byte{1}}), true)
-	long := field{tag: 'L', value: []byte{255, 255, 255, 255, 255, 255, 255, 255}}
-	newWorld(t).is("L is signed", long.describe(), "description of a negative 'L' value")
+	yes := Field{Tag: 't', Value: []byte{2}}
+	newHarness(t).is("any non-zero boolean equals true", yes.Equal(&Field{Tag: 't', Value: []byte{1}}), true)
+	long := Field{Tag: 'L', Value: []byte{255, 255, 255, 255, 255, 255, 255, 255}}
+	newHarness(t).is("L is signed", long.Describe(), "description of a negative 'L' value")
 }
 
-func TestRow137HeadersBindingErrors(t *testing.T) {
-	w := newWorld(t)
+func TestHeadersBindingErrors(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	w.do(PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: Session{1, 9}})
 	const value = failed406 + `Invalid x-match field value <<"foo">>; expected all, any, all-with-x, or any-with-x`
 	const kind = failed406 + "Invalid x-match field type %s (value %s); expected longstr"
 	bad := bindExchange("amq.headers", "amq.fanout", "")
-	bad.Arguments = table("x-match", "foo")
-	w.answers(answer{bindQueue("amq.headers", "q", "", "x-match", "foo"), value}, answer{bindQueue("amq.match", "q", "", "x-match", "foo"), value}, answer{bad, value},
-		answer{bindQueue("amq.headers", "q", "", "x-match", int32(1)), fmt.Sprintf(kind, "signedint", "1")},
-		answer{bindQueue("amq.headers", "q", "", "x-match", true), fmt.Sprintf(kind, "bool", "true")},
-		answer{bindQueue("amq.headers", "none", "", "x-match", "foo"), "404 NOT_FOUND - no queue 'none' in vhost '/'"},
-		answer{bindQueue("amq.headers", "x", "", "x-match", "foo"), "405 " + locked(w.state.vhosts[1], "x").Message},
-		answer{bindQueue("amq.topic", "q", "", "x-match", "foo"), ""}, answer{DeleteBinding(bindQueue("amq.headers", "q", "", "x-match", "foo")), ""})
+	bad.Arguments = encodeTable("x-match", "foo")
+	w.expect(outcomeCase{bindQueue("amq.headers", "q", "", "x-match", "foo"), value}, outcomeCase{bindQueue("amq.match", "q", "", "x-match", "foo"), value}, outcomeCase{bad, value},
+		outcomeCase{bindQueue("amq.headers", "q", "", "x-match", int32(1)), fmt.Sprintf(kind, "signedint", "1")},
+		outcomeCase{bindQueue("amq.headers", "q", "", "x-match", true), fmt.Sprintf(kind, "bool", "true")},
+		outcomeCase{bindQueue("amq.headers", "none", "", "x-match", "foo"), "404 NOT_FOUND - no queue 'none' in vhost '/'"},
+		outcomeCase{bindQueue("amq.headers", "x", "", "x-match", "foo"), "405 " + locked(w.state.vhosts[1], "x").Message},
+		outcomeCase{bindQueue("amq.topic", "q", "", "x-match", "foo"), ""}, outcomeCase{DeleteBinding(bindQueue("amq.headers", "q", "", "x-match", "foo")), ""})
 	w.is("bindings", len(w.Bindings(1)), 1)
 }
 
-func TestRow138ExchangeChainAndCycle(t *testing.T) {
-	w := newWorld(t)
+func TestExchangeChainAndCycle(t *testing.T) {
+	w := newHarness(t)
 	q := w.queue("q")
 	w.do(exchangeNamed("a", fanout), exchangeNamed("b", topic), exchangeNamed("c", direct), bindExchange("a", "b", ""), bindExchange("b", "c", "#"), bindExchange("c", "a", "k"),
 		bindExchange("a", "a", ""), bindQueue("a", "q", ""), bindQueue("b", "q", "k"), bindQueue("c", "q", "k"))
-	w.is("routed", w.sent("a", "k"), uint32(1))
+	w.is("routed", w.routed("a", "k"), uint32(1))
 	m, _, _ := w.Get(q, 1)
 	w.is("exchange", m.Exchange, "a")
 	w.is("messages", w.Totals().Messages, uint64(1))
 }
 
-func TestRow139And140AlternateExchanges(t *testing.T) {
-	w := newWorld(t)
+func TestAlternateExchanges(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	w.queue("lost")
 	w.do(exchangeNamed("a", direct, "alternate-exchange", "b"), exchangeNamed("b", topic, "alternate-exchange", "c"), exchangeNamed("c", fanout), exchangeNamed("d", direct, "alternate-exchange", "none"),
 		exchangeNamed("e", fanout), bindExchange("e", "d", ""), bindQueue("a", "q", "k"), bindQueue("c", "lost", ""))
-	w.is("routed without the alternate exchange", w.sent("a", "k"), uint32(1))
-	w.is("routed through two alternate exchanges", w.sent("a", "other"), uint32(1))
-	w.is("routed with a missing alternate exchange", w.sent("d", "k"), uint32(0))
-	w.is("routed with a missing alternate behind another exchange", w.sent("e", "k"), uint32(0))
+	w.is("routed without the alternate exchange", w.routed("a", "k"), uint32(1))
+	w.is("routed through two alternate exchanges", w.routed("a", "other"), uint32(1))
+	w.is("routed with a missing alternate exchange", w.routed("d", "k"), uint32(0))
+	w.is("routed with a missing alternate behind another exchange", w.routed("e", "k"), uint32(0))
 	w.do(exchangeNamed("none", fanout), bindQueue("none", "lost", ""))
-	w.is("routed after the alternate exchange is declared", w.sent("d", "k"), uint32(1))
+	w.is("routed after the alternate exchange is declared", w.routed("d", "k"), uint32(1))
 	lost, _ := w.Queue(1, "lost")
 	m, _, _ := w.Get(lost.Number, 1)
 	w.is("exchange", m.Exchange, "a")
 	w.do(exchangeNamed("self", direct, "alternate-exchange", "self"))
-	w.is("routed by an exchange that is its own alternate", w.sent("self", "k"), uint32(0))
+	w.is("routed by an exchange that is its own alternate", w.routed("self", "k"), uint32(0))
 }

@@ -45,18 +45,18 @@ func (s *state) applyClaim(c *Claim) Result {
 	s.touch(q)
 	var n uint64
 	for _, r := range c.Runs {
-		for at, ok := q.messages.next(r.From); ok && at <= r.To; at, ok = q.messages.next(at + 1) {
-			if q.messages.claim(at) {
+		for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
+			if q.messages.Claim(at) {
 				n++
 			}
 		}
 	}
-	there := q.claimNow(c.From, c.More, s.clock)
-	n += there
-	q.awaited += min(c.More-there, MaxAwaited-q.awaited)
+	available := q.claimNow(c.From, c.More, s.clock)
+	n += available
+	q.pendingClaims += min(c.More-available, MaxAwaited-q.pendingClaims)
 	if c.Less > 0 {
-		n = min(c.Less, q.awaited)
-		q.awaited -= n
+		n = min(c.Less, q.pendingClaims)
+		q.pendingClaims -= n
 	}
 	return Result{Messages: n}
 }
@@ -64,21 +64,21 @@ func (s *state) applyClaim(c *Claim) Result {
 // ClaimDeliverable claims up to limit messages with sequences of at least from that are deliverable
 // at batch clock now, and returns how many it claimed. It takes the highest priority first, and the
 // oldest message within a priority. defaultLevel is as for LevelCodes.
-func (q *queue) claimNow(from, most uint64, now int64) (n uint64) {
-	if most == 0 || from > q.messages.last {
+func (q *queue) claimNow(from, limit uint64, now int64) (n uint64) {
+	if limit == 0 || from > q.messages.last {
 		return 0
 	}
 	m := &q.messages
-	var room [256]uint8
-	for _, code := range m.codes(q.rules.plain, room[:0]) {
+	var buf [256]uint8
+	for _, code := range m.LevelCodes(q.rules.defaultLevel, buf[:0]) {
 		first, ok := m.firstReady(code) // skips the claimed messages in front
 		if !ok {
 			continue
 		}
-		for at, ok := m.nextIn(code, max(from, first)); ok && n < most; at, ok = m.nextIn(code, at+1) {
+		for at, ok := m.NextInLevel(code, max(from, first)); ok && n < limit; at, ok = m.NextInLevel(code, at+1) {
 			where, position, _ := m.at(at)
 			c := m.chunks[where]
-			if e := m.expiry(c, position); (e <= 0 || e > now) && c.notBefore(position) <= now && m.claim(at) {
+			if e := m.expiry(c, position); (e <= 0 || e > now) && c.notBefore(position) <= now && m.Claim(at) {
 				n++
 			}
 		}
@@ -88,8 +88,8 @@ func (q *queue) claimNow(from, most uint64, now int64) (n uint64) {
 
 // claimNext claims a newly enqueued or requeued message if the queue has a pending claim.
 func (q *queue) claimNext(sequence uint64) {
-	if q.awaited > 0 {
-		q.awaited--
-		q.messages.claim(sequence)
+	if q.pendingClaims > 0 {
+		q.pendingClaims--
+		q.messages.Claim(sequence)
 	}
 }

@@ -13,26 +13,26 @@ import (
 // copyHeaders holds the names CC and BCC as encoded in a field table, with their length prefixes.
 var copyHeaders = [...][]byte{[]byte("\x02CC"), []byte("\x03BCC")}
 
-func haveHeaders(properties []byte) bool {
+func HasHeaders(properties []byte) bool {
 	return len(properties) > 2 && properties[0]&(headersFlag>>8) != 0
 }
 
 // MayHaveCC reports, without decoding the properties, whether they might contain a CC or BCC
 // header.
-func mayHaveCopies(properties []byte) bool {
-	return haveHeaders(properties) && (bytes.Contains(properties, copyHeaders[0]) || bytes.Contains(properties, copyHeaders[1]))
+func MayHaveCC(properties []byte) bool {
+	return HasHeaders(properties) && (bytes.Contains(properties, copyHeaders[0]) || bytes.Contains(properties, copyHeaders[1]))
 }
 
 // CheckProperties returns the refusal that a publish with these properties would get, or an OK
 // result. A CC or BCC header must be an array. The check takes nanoseconds if neither is present.
 func CheckProperties(properties []byte) Result {
-	if !mayHaveCopies(properties) {
+	if !MayHaveCC(properties) {
 		return Result{}
 	}
-	fields := messageHeaders(properties, nil)
+	fields := Headers(properties, nil)
 	for _, header := range copyHeaders {
-		if f := find(fields, string(header[1:])); f != nil && f.tag != 'A' {
-			return refuse(PreconditionFailed, `invalid message: {unacceptable_type_in_header,"%s",%s}`, f.name, tagNames[f.tag])
+		if f := Find(fields, string(header[1:])); f != nil && f.Tag != 'A' {
+			return refuse(PreconditionFailed, `invalid message: {unacceptable_type_in_header,"%s",%s}`, f.Name, typeNames[f.Tag])
 		}
 	}
 	return Result{}
@@ -40,22 +40,22 @@ func CheckProperties(properties []byte) Result {
 
 // AppendCC appends the strings in the CC and BCC headers to keys and returns the sorted list
 // without duplicates. Elements that are not strings are skipped.
-func appendCopies(keys []string, properties []byte) []string {
-	fields := messageHeaders(properties, nil)
+func AppendCC(keys []string, properties []byte) []string {
+	fields := Headers(properties, nil)
 	for _, header := range copyHeaders {
-		keys = append(keys, textsIn(find(fields, string(header[1:])))...)
+		keys = append(keys, Strings(Find(fields, string(header[1:])))...)
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
 }
 
 // Strings returns the string elements of an array field, or nil if f is nil or not an array.
-func textsIn(f *field) (texts []string) {
-	if f == nil || f.tag != 'A' {
+func Strings(f *Field) (texts []string) {
+	if f == nil || f.Tag != 'A' {
 		return nil
 	}
-	for rest := f.value; len(rest) > 0; {
-		tag, value, after, ok := cutValue(rest)
+	for rest := f.Value; len(rest) > 0; {
+		tag, value, after, ok := CutValue(rest)
 		if !ok {
 			break
 		}
@@ -71,7 +71,7 @@ func textsIn(f *field) (texts []string) {
 // the same slice if there is no such header, and a copy otherwise. Read and Get already strip the
 // header; callers must do so for a message that is returned to its publisher.
 func StripBCC(properties []byte) []byte {
-	if !haveHeaders(properties) || !bytes.Contains(properties, copyHeaders[1]) {
+	if !HasHeaders(properties) || !bytes.Contains(properties, copyHeaders[1]) {
 		return properties
 	}
 	from, to, ok := headersAt(properties)
@@ -86,7 +86,7 @@ func StripBCC(properties []byte) []byte {
 			out = append(out, rest...)
 			break
 		}
-		if f.name != "BCC" {
+		if f.Name != "BCC" {
 			out = append(out, rest[:len(rest)-len(after)]...)
 		}
 		rest = after

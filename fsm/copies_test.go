@@ -11,18 +11,18 @@ import (
 func array(name string, values ...any) []byte {
 	var elements []byte
 	for _, v := range values {
-		elements = append(elements, table("", v)[1:]...)
+		elements = append(elements, encodeTable("", v)[1:]...)
 	}
 	b := append([]byte{byte(len(name))}, name...)
 	return append(big.AppendUint32(append(b, 'A'), uint32(len(elements))), elements...)
 }
 
-func TestRow131CopiesGoToMoreKeys(t *testing.T) {
-	w := newWorld(t)
+func TestCCAndBCCAddRoutingKeys(t *testing.T) {
+	w := newHarness(t)
 	for _, q := range []string{"own", "cc", "bcc", "both", "other"} {
 		w.queue(q)
 	}
-	w.do(PutExchange{Vhost: 1, Name: "d", Type: direct, Arguments: table("alternate-exchange", "f")}, PutExchange{Vhost: 1, Name: "t", Type: topic},
+	w.do(PutExchange{Vhost: 1, Name: "d", Type: direct, Arguments: encodeTable("alternate-exchange", "f")}, PutExchange{Vhost: 1, Name: "t", Type: topic},
 		PutExchange{Vhost: 1, Name: "f", Type: fanout}, PutExchange{Vhost: 1, Name: "e", Type: fanout},
 		PutBinding{Vhost: 1, Source: "d", Destination: "cc", Key: "cc"}, PutBinding{Vhost: 1, Source: "d", Destination: "bcc", Key: "bcc"},
 		PutBinding{Vhost: 1, Source: "d", Destination: "both", Key: "cc"}, PutBinding{Vhost: 1, Source: "d", Destination: "both", Key: "bcc"},
@@ -38,10 +38,10 @@ func TestRow131CopiesGoToMoreKeys(t *testing.T) {
 	}{
 		{"", "own", nil, "own"},
 		{"", "own", copies(array("CC", "cc", "cc", "none")), "own cc"},
-		{"", "own", copies(table("a", "1"), array("BCC", "bcc", "own"), array("CC", "cc")), "own cc bcc"},
+		{"", "own", copies(encodeTable("a", "1"), array("BCC", "bcc", "own"), array("CC", "cc")), "own cc bcc"},
 		{"", "none", copies(array("CC", int32(7), "cc", nil, true, "bcc")), "cc bcc"},
 		{"", "none", copies(array("CC")), ""},
-		{"", "none", copies(array("cc", "cc"), array("XCC", "cc"), table("CCC", "cc")), ""},
+		{"", "none", copies(array("cc", "cc"), array("XCC", "cc"), encodeTable("CCC", "cc")), ""},
 		{"d", "cc", copies(array("CC", "bcc")), "cc bcc both"},
 		{"d", "none", copies(array("BCC", "bcc")), "bcc both"}, // the alternate exchange is used only if no key matches
 		{"d", "none", copies(array("BCC", "nor this")), "own other"},
@@ -65,7 +65,7 @@ func TestRow131CopiesGoToMoreKeys(t *testing.T) {
 			for at := q.FirstLive; at < q.Next; at++ {
 				m, _, _ := w.Get(q.Number, at)
 				w.is("exchange and key", m.Exchange+" "+m.RoutingKey, c.exchange+" "+c.key)
-				if h := messageHeaders(m.Properties, nil); find(h, "BCC") != nil || bytes.Contains(c.headers, []byte("\x02CC")) != (find(h, "CC") != nil) {
+				if h := Headers(m.Properties, nil); Find(h, "BCC") != nil || bytes.Contains(c.headers, []byte("\x02CC")) != (Find(h, "CC") != nil) {
 					t.Errorf("published headers %q, read properties %q: want CC kept and BCC removed", c.headers, m.Properties)
 				}
 			}
@@ -74,15 +74,15 @@ func TestRow131CopiesGoToMoreKeys(t *testing.T) {
 	}
 }
 
-func TestRow131StoredPropertiesKeepBCC(t *testing.T) {
-	w := newWorld(t)
+func TestStoredPropertiesKeepBCC(t *testing.T) {
+	w := newHarness(t)
 	q := w.queue("q")
-	p := properties(append(array("BCC", "q"), table("a", "1")...), 2)
+	p := properties(append(array("BCC", "q"), encodeTable("a", "1")...), 2)
 	w.is("routed", w.one(&Publish{Vhost: 1, RoutingKey: "none", Properties: p}).Routed, uint32(1))
-	w.swapped()
-	w.is("stored", w.state.queues[q].messages.chunks[0].slots[0].content.properties, p)
+	w.reload()
+	w.is("stored", w.state.queues[q].messages.chunks[0].slots[0].content.Properties, p)
 	m, _, _ := w.Get(q, 1)
-	w.is("read", m.Properties, properties(table("a", "1"), 2))
+	w.is("read", m.Properties, properties(encodeTable("a", "1"), 2))
 }
 
 func TestStripBCC(t *testing.T) {
@@ -95,9 +95,9 @@ func TestStripBCC(t *testing.T) {
 		{nil, nil}, {[]byte{0, 0}, []byte{0, 0}}, {properties(nil, 1), properties(nil, 1)},
 		{with(array("BCC", "a")), with(nil)},
 		{with(append(array("BCC", "a"), array("CC", "b")...)), with(array("CC", "b"))},
-		{with(append(table("x", int64(1)), append(array("BCC", "a"), array("BCC", "b")...)...)), with(table("x", int64(1)))},
-		{with(table("x", "\x03BCC")), with(table("x", "\x03BCC"))},
-		{with(table("BCC", "a text")), with(nil)},
+		{with(append(encodeTable("x", int64(1)), append(array("BCC", "a"), array("BCC", "b")...)...)), with(encodeTable("x", int64(1)))},
+		{with(encodeTable("x", "\x03BCC")), with(encodeTable("x", "\x03BCC"))},
+		{with(encodeTable("BCC", "a text")), with(nil)},
 		{with(append(array("BCC", "a"), "torn"...)), with([]byte("torn"))},
 		{[]byte("\x20\x00\x00\x00\x00\x99\x03BCC"), []byte("\x20\x00\x00\x00\x00\x99\x03BCC")},
 	} {
@@ -111,18 +111,18 @@ func TestStripBCC(t *testing.T) {
 	}
 }
 
-func TestRow132CopiesMustBeArrays(t *testing.T) {
-	w := newWorld(t)
+func TestCCAndBCCMustBeArrays(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	for _, c := range []struct {
 		headers []byte
 		want    string
 	}{
-		{table("CC", "q"), `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"CC",longstr}`},
-		{table("a", "1", "BCC", int32(1)), `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"BCC",signedint}`},
-		{table("BCC", true, "CC", nil), `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"CC",void}`},
-		{append(array("CC"), table("BCC", "q")...), `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"BCC",longstr}`},
-		{table("cc", "q", "aCC", "q", "x", "\x02CC"), ""},
+		{encodeTable("CC", "q"), `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"CC",longstr}`},
+		{encodeTable("a", "1", "BCC", int32(1)), `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"BCC",signedint}`},
+		{encodeTable("BCC", true, "CC", nil), `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"CC",void}`},
+		{append(array("CC"), encodeTable("BCC", "q")...), `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"BCC",longstr}`},
+		{encodeTable("cc", "q", "aCC", "q", "x", "\x02CC"), ""},
 		{nil, ""},
 	} {
 		p := properties(c.headers, 2)
@@ -134,17 +134,17 @@ func TestRow132CopiesMustBeArrays(t *testing.T) {
 		}
 	}
 	w.is("messages enqueued", w.Totals().Messages, uint64(2))
-	w.is("code with both a missing exchange and an invalid CC", w.one(&Publish{Vhost: 1, Exchange: "none", Properties: properties(table("CC", "q"), 2)}).Code, NotFound)
+	w.is("code with both a missing exchange and an invalid CC", w.one(&Publish{Vhost: 1, Exchange: "none", Properties: properties(encodeTable("CC", "q"), 2)}).Code, NotFound)
 }
 
 // TestManyCCKeysAreBounded publishes as many CC keys as fit in one frame to an exchange with many
 // bindings.
-func TestManyCopiesAreBounded(t *testing.T) {
-	w := newWorld(t)
+func TestManyCCKeysAreBounded(t *testing.T) {
+	w := newHarness(t)
 	w.queue("q")
 	var bindings []Command
 	for i := range 20_000 {
-		bindings = append(bindings, PutBinding{Vhost: 1, Source: "amq.topic", Destination: "q", Key: "#", Arguments: table("n", int32(i))})
+		bindings = append(bindings, PutBinding{Vhost: 1, Source: "amq.topic", Destination: "q", Key: "#", Arguments: encodeTable("n", int32(i))})
 	}
 	w.do(bindings...)
 	keys := make([]any, 20_000)
@@ -156,7 +156,7 @@ func TestManyCopiesAreBounded(t *testing.T) {
 }
 
 func BenchmarkCheckProperties(b *testing.B) {
-	for name, p := range map[string][]byte{"none": properties(nil, 2), "headers": properties(table("tenant", "blue", "attempt", int32(3), "trace", strings.Repeat("f", 64)), 2),
+	for name, p := range map[string][]byte{"none": properties(nil, 2), "headers": properties(encodeTable("tenant", "blue", "attempt", int32(3), "trace", strings.Repeat("f", 64)), 2),
 		"copies": properties(array("CC", "one", "two"), 2)} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
@@ -168,23 +168,23 @@ func BenchmarkCheckProperties(b *testing.B) {
 
 func FuzzCopies(f *testing.F) {
 	f.Add(properties(append(array("BCC", "q"), array("CC", "q", int32(1))...), 2))
-	f.Add(properties(table("BCC", "q"), 0))
+	f.Add(properties(encodeTable("BCC", "q"), 0))
 	f.Add([]byte("\x20\x00\x00\x00\x00\x99\x03BCC"))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		CheckProperties(p)
-		appendCopies(nil, p)
+		AppendCC(nil, p)
 		stripped := StripBCC(p)
 		if again := StripBCC(stripped); !bytes.Equal(again, stripped) {
 			t.Errorf("StripBCC is not idempotent: %q became %q, then %q", p, stripped, again)
 		}
 		kept := 0
-		for _, x := range messageHeaders(p, nil) {
-			if x.name != "BCC" {
+		for _, x := range Headers(p, nil) {
+			if x.Name != "BCC" {
 				kept++
 			}
 		}
-		left := messageHeaders(stripped, nil)
-		if find(left, "BCC") != nil || len(left) != kept {
+		left := Headers(stripped, nil)
+		if Find(left, "BCC") != nil || len(left) != kept {
 			t.Errorf("StripBCC(%q) = %q, want only the BCC fields removed", p, stripped)
 		}
 	})

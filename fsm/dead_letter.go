@@ -4,12 +4,12 @@ import "slices"
 
 // kill ends a live message. If the queue has a dead-letter exchange, the message stays until a
 // DeadLetter command routes it; otherwise it is removed.
-func (s *state) die(q *queue, sequence uint64, why Reason) {
+func (s *state) kill(q *queue, sequence uint64, why Reason) {
 	if !q.rules.deadLetter {
-		q.messages.remove(sequence)
+		q.messages.Remove(sequence)
 		return
 	}
-	q.messages.kill(sequence, why)
+	q.messages.MarkDying(sequence, why)
 	s.counters.died++
 	s.dying[q.number] = q
 	if d := (Deadly{Command: s.command, Queue: q.number}); len(s.deadly) == 0 || s.deadly[len(s.deadly)-1] != d {
@@ -23,10 +23,10 @@ func (s *state) die(q *queue, sequence uint64, why Reason) {
 
 // rejectRuns kills the live messages in the ascending runs with reason Rejected and returns their
 // number.
-func (s *state) killRuns(q *queue, runs []Run) (n uint64) {
+func (s *state) rejectRuns(q *queue, runs []Run) (n uint64) {
 	for _, r := range runs {
-		for at, ok := q.messages.next(r.From); ok && at <= r.To; at, ok = q.messages.next(at + 1) {
-			s.die(q, at, Rejected)
+		for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
+			s.kill(q, at, Rejected)
 			n++
 		}
 	}
@@ -43,7 +43,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if q == nil {
 		return Result{}
 	}
-	why, ok := q.messages.death(c.Sequence)
+	why, ok := q.messages.DeathReason(c.Sequence)
 	if !ok {
 		return Result{}
 	}
@@ -56,7 +56,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		body = u.body()
 	}
 	d := newDeath(q, why, c, s.clock)
-	e, queues, stays := s.leads(q, d, uint64(len(body)))
+	e, queues, stays := s.routeDeadLetter(q, d, uint64(len(body)))
 	if stays.Code != OK {
 		return stays
 	}
@@ -64,14 +64,14 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if len(queues) == 0 {
 		s.counters.deadUnrouted++
 	} else {
-		letter := s.content(len(body))
+		letter := s.newContent(len(body))
 		properties := StripBCC(d.properties)
-		*letter = content{exchange: e.name, routingKey: d.key, properties: properties, body: body, deaths: d.deaths,
-			id: [2]uint64{s.index, s.position}, transient: isTransient(properties)}
-		letter.hash = letter.digest()
-		s.checked = q.rules.keepDead
+		*letter = Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
+			ID: [2]uint64{s.index, s.position}, Transient: IsTransient(properties)}
+		letter.Hash = letter.Digest()
+		s.capacityChecked = q.rules.retainDeadLetters
 		refused, _ := s.enqueue(queues, letter)
-		s.checked = false
+		s.capacityChecked = false
 		routed := len(queues) - refused
 		if routed == 0 {
 			s.counters.deadUnrouted++
@@ -82,10 +82,10 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		queues = queues[:routed]
 	}
 	s.position++
-	q.messages.bury(c.Sequence)
+	q.messages.RemoveDying(c.Sequence)
 	if q.messages.dying.count == 0 {
 		delete(s.dying, q.number)
-		if q.lingers {
+		if q.draining {
 			s.removeQueue(q)
 		}
 	}
@@ -94,17 +94,17 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
 // or the reason why the message must stay in q.
-func (s *state) leads(q *queue, d *death, body uint64) (e *exchange, queues []*queue, stays Result) {
+func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, queues []*queue, stays Result) {
 	if q.rules.deadLetter { // the policy may have been removed since the message died
 		e = q.vhost.exchanges[q.rules.deadExchange]
 	}
 	if e != nil {
-		queues = slices.DeleteFunc(s.routing.route(e, d.key, d.properties), d.cycle)
+		queues = slices.DeleteFunc(s.router.route(e, d.key, d.properties), d.wouldCycle)
 	}
-	if !q.rules.keepDead {
+	if !q.rules.retainDeadLetters {
 		return e, queues, stays
 	}
-	if full := withoutRoom(queues, body, q); full != nil {
+	if full := findFullQueue(queues, body, q); full != nil {
 		return e, nil, refuse(QueueFull, "queue '%s' in vhost '%s' is full and cannot accept dead letters from queue '%s'", full.name, full.vhost.name, q.name)
 	}
 	if len(queues) == 0 {
@@ -120,15 +120,15 @@ func (m *Machine) Stays(number uint64, msg *Message) bool {
 	defer m.mu.Unlock()
 	s := m.state
 	q := s.dying[number]
-	if q == nil || !q.rules.keepDead {
+	if q == nil || !q.rules.retainDeadLetters {
 		return false
 	}
-	why, ok := q.messages.death(msg.Sequence)
+	why, ok := q.messages.DeathReason(msg.Sequence)
 	if !ok {
 		return false
 	}
 	c := &DeadLetter{Deaths: msg.Deaths, Message: Publish{Exchange: msg.Exchange, RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
-	_, _, stays := s.leads(q, newDeath(q, why, c, s.clock), uint64(len(msg.Body)))
+	_, _, stays := s.routeDeadLetter(q, newDeath(q, why, c, s.clock), uint64(len(msg.Body)))
 	return stays.Code != OK
 }
 
@@ -149,8 +149,8 @@ func (m *Machine) DyingQueues() (numbers []uint64) {
 // if there is one. It skips the messages in without, which must all be dying, and does not read
 // their bodies. Properties are as published, including BCC. Errors are the same as for Read.
 func (m *Machine) ReadDying(number, from uint64, without DyingSet, count, bytes int) (out []Message, err error) {
-	err = m.reading(number, &out, func(q *queue) (loads []pending) {
-		out, loads = q.messages.listDying(from, without, count, max(bytes, 1))
+	err = m.listAndLoad(number, &out, func(q *queue) (loads []PendingRead) {
+		out, loads = q.messages.ListDying(from, without, count, max(bytes, 1))
 		return loads
 	})
 	return out, err

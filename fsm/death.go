@@ -13,8 +13,8 @@ const (
 	// send, because clients must receive them in one frame. Without the limit, every death would
 	// add another copy of a long CC header. deathOverheadBytes of the limit are reserved for the
 	// other fields that a death adds.
-	maxLetterBytes = 131_052
-	deathBytes     = 4096
+	maxDeadLetterProperties = 131_052
+	deathOverheadBytes      = 4096
 )
 
 // death describes one dead-lettering of a message: its new routing key and properties, and the
@@ -36,8 +36,8 @@ type deathEntry struct {
 // reason moves to the front and has its count incremented; its other fields are unchanged.
 func newDeath(q *queue, why Reason, c *DeadLetter, clock int64) *death {
 	p := &c.Message
-	fields := messageHeaders(p.Properties, nil)
-	d := &death{key: p.RoutingKey, history: deathsIn(fields)}
+	fields := Headers(p.Properties, nil)
+	d := &death{key: p.RoutingKey, history: parseDeaths(fields)}
 	if q.rules.overrideDeadKey {
 		d.key = q.rules.deadKey
 	}
@@ -45,24 +45,24 @@ func newDeath(q *queue, why Reason, c *DeadLetter, clock int64) *death {
 	d.deaths = min(c.Deaths, uint8(min(len(d.history), maxDeaths)))
 	if at := slices.IndexFunc(d.history, same); at >= 0 {
 		e := d.history[at]
-		e.bytes = countOn(e.bytes)
+		e.bytes = incrementCount(e.bytes)
 		d.history = slices.Insert(slices.Delete(d.history, at, at+1), 0, e)
 		if at >= int(d.deaths) {
 			d.deaths = min(d.deaths, maxDeaths-1) + 1
 		}
 	} else {
-		e := deathEntry{queue: q.name, reason: why.String(), bytes: newEntry(q, why, p, fields, clock)}
+		e := deathEntry{queue: q.name, reason: why.String(), bytes: newDeathEntry(q, why, p, fields, clock)}
 		d.history = slices.Insert(d.history, 0, e)
 		d.deaths = min(d.deaths, maxDeaths-1) + 1
 	}
 	d.history = d.history[:min(len(d.history), maxDeathEntries)]
-	d.properties = withoutExpiration(withHeaders(p.Properties, d.headers(q, why, p, fields)))
+	d.properties = WithoutExpiration(WithHeaders(p.Properties, d.headers(q, why, p, fields)))
 	return d
 }
 
 // wouldCycle reports whether the message already died in q and has not been rejected since. Routing
 // it to q again would loop forever.
-func (d *death) cycle(q *queue) bool {
+func (d *death) wouldCycle(q *queue) bool {
 	for _, e := range d.history[:d.deaths] {
 		if e.reason == Rejected.String() {
 			return false
@@ -75,62 +75,62 @@ func (d *death) cycle(q *queue) bool {
 }
 
 // headers returns the message's encoded headers with this death added.
-func (d *death) headers(q *queue, why Reason, p *Publish, fields []field) (table []byte) {
-	first := find(fields, "x-first-death-queue") == nil
+func (d *death) headers(q *queue, why Reason, p *Publish, fields []Field) (encoded []byte) {
+	first := Find(fields, "x-first-death-queue") == nil
 	for i := range fields {
-		switch f := &fields[i]; f.name {
+		switch f := &fields[i]; f.Name {
 		case "x-death", "x-last-death-reason", "x-last-death-queue", "x-last-death-exchange":
 		case "CC", "BCC":
 			if !q.rules.overrideDeadKey {
-				table = f.append(table)
+				encoded = f.Append(encoded)
 			}
 		case "x-first-death-reason", "x-first-death-queue", "x-first-death-exchange":
 			if !first {
-				table = f.append(table)
+				encoded = f.Append(encoded)
 			}
 		default:
-			table = f.append(table)
+			encoded = f.Append(encoded)
 		}
 	}
 	var list []byte
 	for _, e := range d.history {
 		list = append(big.AppendUint32(append(list, 'F'), uint32(len(e.bytes))), e.bytes...)
 	}
-	table = (&field{name: "x-death", tag: 'A', value: list}).append(table)
+	encoded = (&Field{Name: "x-death", Tag: 'A', Value: list}).Append(encoded)
 	which := []string{"x-last-death-"}
 	if first {
 		which = []string{"x-first-death-", "x-last-death-"}
 	}
 	for _, prefix := range which {
-		table = appendText(table, prefix+"reason", why.String())
-		table = appendText(table, prefix+"queue", q.name)
-		table = appendText(table, prefix+"exchange", p.Exchange)
+		encoded = AppendText(encoded, prefix+"reason", why.String())
+		encoded = AppendText(encoded, prefix+"queue", q.name)
+		encoded = AppendText(encoded, prefix+"exchange", p.Exchange)
 	}
-	return table
+	return encoded
 }
 
 // parseDeaths returns the entries of the x-death header, skipping elements that are not tables.
-func deathsIn(fields []field) (entries []deathEntry) {
-	f := find(fields, "x-death")
-	if f == nil || f.tag != 'A' {
+func parseDeaths(fields []Field) (entries []deathEntry) {
+	f := Find(fields, "x-death")
+	if f == nil || f.Tag != 'A' {
 		return nil
 	}
-	for rest := f.value; len(rest) > 0; {
-		tag, value, after, ok := cutValue(rest)
+	for rest := f.Value; len(rest) > 0; {
+		tag, value, after, ok := CutValue(rest)
 		if !ok {
 			return entries
 		}
 		rest = after
-		inner, ok := parseTable(value, nil)
+		inner, ok := Parse(value, nil)
 		if tag != 'F' || !ok {
 			continue
 		}
 		e := deathEntry{bytes: value}
-		if f := find(inner, "queue"); f != nil {
-			e.queue = string(f.value)
+		if f := Find(inner, "queue"); f != nil {
+			e.queue = string(f.Value)
 		}
-		if f := find(inner, "reason"); f != nil {
-			e.reason = string(f.value)
+		if f := Find(inner, "reason"); f != nil {
+			e.reason = string(f.Value)
 		}
 		entries = append(entries, e)
 	}
@@ -138,16 +138,16 @@ func deathsIn(fields []field) (entries []deathEntry) {
 }
 
 // incrementCount returns a copy of an encoded x-death entry with its count increased by one.
-func countOn(table []byte) (out []byte) {
-	fields, _ := parseTable(table, nil)
+func incrementCount(encoded []byte) (out []byte) {
+	fields, _ := Parse(encoded, nil)
 	count := int64(0)
-	if f := find(fields, "count"); f != nil {
-		count, _ = f.integer()
+	if f := Find(fields, "count"); f != nil {
+		count, _ = f.Integer()
 	}
-	out = appendLong(out, "count", count+1)
+	out = AppendLong(out, "count", count+1)
 	for i := range fields {
-		if fields[i].name != "count" {
-			out = fields[i].append(out)
+		if fields[i].Name != "count" {
+			out = fields[i].Append(out)
 		}
 	}
 	return out
@@ -155,22 +155,22 @@ func countOn(table []byte) (out []byte) {
 
 // newDeathEntry encodes the x-death entry for a first death. The entry always lists the message's
 // routing key, followed by as many CC keys as fit.
-func newEntry(q *queue, why Reason, p *Publish, fields []field, clock int64) (table []byte) {
+func newDeathEntry(q *queue, why Reason, p *Publish, fields []Field, clock int64) (encoded []byte) {
 	var keys []byte
-	for i, key := range append([]string{p.RoutingKey}, textsIn(find(fields, "CC"))...) {
-		if i > 0 && len(p.Properties)+len(keys)+5+len(key) > maxLetterBytes-deathBytes {
+	for i, key := range append([]string{p.RoutingKey}, Strings(Find(fields, "CC"))...) {
+		if i > 0 && len(p.Properties)+len(keys)+5+len(key) > maxDeadLetterProperties-deathOverheadBytes {
 			break
 		}
 		keys = append(big.AppendUint32(append(keys, 'S'), uint32(len(key))), key...)
 	}
-	table = appendLong(nil, "count", 1)
-	table = appendText(table, "reason", why.String())
-	table = appendText(table, "queue", q.name)
-	table = (&field{name: "time", tag: 'T', value: big.AppendUint64(nil, uint64(clock/1000))}).append(table)
-	table = appendText(table, "exchange", p.Exchange)
-	table = (&field{name: "routing-keys", tag: 'A', value: keys}).append(table)
-	if _, text, ok := expirationOf(p.Properties); ok {
-		table = appendText(table, "original-expiration", text)
+	encoded = AppendLong(nil, "count", 1)
+	encoded = AppendText(encoded, "reason", why.String())
+	encoded = AppendText(encoded, "queue", q.name)
+	encoded = (&Field{Name: "time", Tag: 'T', Value: big.AppendUint64(nil, uint64(clock/1000))}).Append(encoded)
+	encoded = AppendText(encoded, "exchange", p.Exchange)
+	encoded = (&Field{Name: "routing-keys", Tag: 'A', Value: keys}).Append(encoded)
+	if _, text, ok := Expiration(p.Properties); ok {
+		encoded = AppendText(encoded, "original-expiration", text)
 	}
-	return table
+	return encoded
 }

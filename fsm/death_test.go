@@ -8,7 +8,7 @@ import (
 
 // A message with a long CC header dies in many queues in turn. Its properties must not grow by the
 // CC keys each time, or no AMQP client could receive them.
-func TestDeathsFitAFrame(t *testing.T) {
+func TestDeadLetterPropertiesFitInAFrame(t *testing.T) {
 	var copies []any
 	for i := range 300 {
 		copies = append(copies, fmt.Sprint(i, strings.Repeat("x", 200)))
@@ -16,11 +16,11 @@ func TestDeathsFitAFrame(t *testing.T) {
 	c := &DeadLetter{Message: Publish{RoutingKey: "own", Properties: properties(array("CC", copies...), 0)}}
 	for i := range 20 {
 		d := newDeath(&queue{name: fmt.Sprint("q", i), rules: queueRules{deadLetter: true}}, Rejected, c, 1)
-		if c.Deaths, c.Message.Properties = d.deaths, d.properties; len(d.properties) > maxLetterBytes {
+		if c.Deaths, c.Message.Properties = d.deaths, d.properties; len(d.properties) > maxDeadLetterProperties {
 			t.Fatalf("after %d deaths the properties have %d bytes, which exceeds the limit", i+1, len(d.properties))
 		}
-		told, _ := parseTable(d.history[0].bytes, nil)
-		texts := textsIn(find(told, "routing-keys"))
+		told, _ := Parse(d.history[0].bytes, nil)
+		texts := Strings(Find(told, "routing-keys"))
 		if len(texts) == 0 || texts[0] != "own" || i == 0 && len(texts) != 1+len(copies) {
 			t.Fatalf("x-death entry %d lists %d routing keys", i+1, len(texts))
 		}

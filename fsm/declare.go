@@ -56,7 +56,7 @@ func checkNames(arguments []byte, names ...string) Result {
 	if len(arguments) > maxArgumentBytes {
 		return refuse(PreconditionFailed, "arguments of %d bytes are longer than %d", len(arguments), maxArgumentBytes)
 	}
-	if _, ok := parseTable(arguments, nil); !ok {
+	if _, ok := Parse(arguments, nil); !ok {
 		return refuse(PreconditionFailed, "the arguments are not a field table")
 	}
 	return Result{}
@@ -77,7 +77,7 @@ func (s *state) createVhost(name string) *vhost {
 
 func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *vhost {
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
-		bindings: make(map[bindingKey]*binding), waiting: make(map[string]uint64)}
+		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash
@@ -114,8 +114,8 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	if v.delayed != nil {
 		s.deleteQueue(v.delayed)
 	}
-	for exchange, n := range v.waiting {
-		s.sum -= n * v.waitingDigest(exchange)
+	for exchange, n := range v.delayedByExchange {
+		s.sum -= n * v.delayedDigest(exchange)
 	}
 	for _, e := range v.exchanges {
 		s.deleteExchange(e)
@@ -132,19 +132,19 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 // insertExchange adds e to the state and computes its derived fields.
 func (s *state) insertExchange(e *exchange) {
 	e.routes = e.kind
-	e.policies = e.vhost.govern(e.governed())
+	e.policies = e.vhost.matchPolicies(e.policyTarget())
 	s.setExchangeRules(e)
-	if fields, _ := parseTable(e.arguments, nil); len(fields) > 0 {
-		if f := find(fields, "x-delayed-type"); f != nil && e.kind == delays {
-			e.routes = string(f.value)
+	if fields, _ := Parse(e.arguments, nil); len(fields) > 0 {
+		if f := Find(fields, "x-delayed-type"); f != nil && e.kind == delayedMessage {
+			e.routes = string(f.Value)
 		}
 	}
 	e.vhost.exchanges[e.name] = e
-	s.rerouted = true
+	s.exchangesChanged = true
 	if !e.durable {
 		e.transient = s.drop.exchanges.PushBack(e)
 	}
-	e.row = s.exchanges.add(e)
+	e.row = s.exchanges.Add(e)
 	e.hash = e.digest()
 	s.sum += e.hash
 }
@@ -157,7 +157,7 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 		return nil, nil, noVhost(c.Vhost)
 	}
 	switch c.Type {
-	case direct, fanout, topic, headers, delays:
+	case direct, fanout, topic, headers, delayedMessage:
 	case "":
 		return v, nil, refuse(CommandInvalid, "invalid exchange type ''")
 	default:
@@ -169,17 +169,17 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 	if r := checkNames(c.Arguments, c.Name); r.Code != OK {
 		return v, nil, r
 	}
-	fields, _ := parseTable(c.Arguments, nil)
-	alternate := find(fields, "alternate-exchange")
+	fields, _ := Parse(c.Arguments, nil)
+	alternate := Find(fields, "alternate-exchange")
 	e := v.exchanges[c.Name]
 	if e == nil {
 		if strings.HasPrefix(c.Name, "amq.") {
 			return v, nil, refuse(AccessRefused, "exchange name '%s' contains reserved prefix 'amq.*'", c.Name)
 		}
-		if alternate != nil && alternate.tag != 'S' {
-			return v, nil, refuse(PreconditionFailed, "invalid type '%s' for arg 'alternate-exchange' in exchange '%s' in vhost '%s'", tagNames[alternate.tag], c.Name, v.name)
+		if alternate != nil && alternate.Tag != 'S' {
+			return v, nil, refuse(PreconditionFailed, "invalid type '%s' for arg 'alternate-exchange' in exchange '%s' in vhost '%s'", typeNames[alternate.Tag], c.Name, v.name)
 		}
-		if r := checkDelays(c.Type, fields); r.Code != OK {
+		if r := checkDelayedType(c.Type, fields); r.Code != OK {
 			return v, nil, r
 		}
 		return v, nil, checkExchangeDeduplication(c, v, fields)
@@ -193,14 +193,14 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 			return v, e, inequivalent(x.argument, "exchange", c.Name, v, quoted(x.received), quoted(x.current))
 		}
 	}
-	current, _ := parseTable(e.arguments, nil)
+	current, _ := Parse(e.arguments, nil)
 	compared := exchangeArguments
-	if e.kind == delays {
+	if e.kind == delayedMessage {
 		compared = append([]string{"x-delayed-type"}, compared...)
 	}
 	for _, name := range compared {
-		if f, was := find(fields, name), find(current, name); !same(f, was) {
-			received, present := describeBoth(f, was)
+		if f, was := Find(fields, name), Find(current, name); !sameArgument(f, was) {
+			received, present := DescribeBoth(f, was)
 			return v, e, inequivalent(name, "exchange", c.Name, v, received, present)
 		}
 	}
@@ -210,11 +210,11 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 // exchangeArguments lists the arguments that must match when an exchange is redeclared.
 var exchangeArguments = []string{"alternate-exchange", "x-deduplication-header", "x-deduplication-window", "x-deduplication-size"}
 
-func same(a, b *field) bool {
+func sameArgument(a, b *Field) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return a.equal(b)
+	return a.Equal(b)
 }
 
 func (s *state) applyPutExchange(c *PutExchange) Result {
@@ -268,7 +268,7 @@ func (s *state) deleteExchange(e *exchange) {
 			for len(*list) > 0 {
 				b := (*list)[len(*list)-1]
 				s.removeBinding(b)
-				if b.source.abandoned() {
+				if b.source.shouldAutoDelete() {
 					pending = append(pending, b.source)
 				}
 			}
@@ -277,16 +277,16 @@ func (s *state) deleteExchange(e *exchange) {
 }
 
 // shouldAutoDelete reports whether e is an auto-delete exchange with no outgoing bindings left.
-func (e *exchange) abandoned() bool { return e.autoDelete && len(e.from) == 0 }
+func (e *exchange) shouldAutoDelete() bool { return e.autoDelete && len(e.from) == 0 }
 
 func (s *state) removeExchange(e *exchange) {
 	e.gone = true
-	s.rerouted = true
+	s.exchangesChanged = true
 	delete(e.vhost.exchanges, e.name)
 	if !e.durable {
 		s.drop.exchanges.Remove(e.transient)
 	}
-	if moved := s.exchanges.remove(e.row); moved != nil {
+	if moved := s.exchanges.Remove(e.row); moved != nil {
 		moved.row = e.row
 	}
 	s.removeWindow(e.window)

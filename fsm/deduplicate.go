@@ -12,10 +12,10 @@ const (
 	maxDeduplicationSize       = 1_000_000
 	// maxDedupEntries limits the values in all deduplication windows together, at about 60 bytes of
 	// memory each. Above the limit, the largest window evicts its oldest values.
-	maxRemembered = 4 << 20
+	maxDedupEntries = 4 << 20
 	// dedupEvictBatch is the number of values evicted at once above the limit, and the maximum
 	// number that one log entry expires.
-	rememberedDropped = 1000
+	dedupEvictBatch = 1000
 )
 
 // deduplication configures how an exchange or a queue detects duplicates: messages are duplicates
@@ -50,12 +50,12 @@ func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 	if !ok || tag == 'V' {
 		return k, false
 	}
-	f := field{tag: tag, value: value}
+	f := Field{Tag: tag, Value: value}
 	class, bytes := tag, value
 	var wide [8]byte
-	if x, ok := f.integer(); ok {
+	if x, ok := f.Integer(); ok {
 		class, bytes = 'l', big.AppendUint64(wide[:0], uint64(x))
-	} else if x, ok := f.float(); ok {
+	} else if x, ok := f.Float(); ok {
 		class, bytes = 'd', big.AppendUint64(wide[:0], math.Float64bits(x+0)) // adding 0 normalizes -0
 	} else if tag == 't' && value[0] != 0 {
 		bytes = append(wide[:0], 1)
@@ -80,7 +80,7 @@ func headerOf(properties []byte, name string) (tag byte, value []byte, ok bool) 
 			return 0, nil, false
 		}
 		found := string(table[1:n]) == name
-		tag, value, rest, ok := cutValue(table[n:])
+		tag, value, rest, ok := CutValue(table[n:])
 		if !ok || found {
 			return tag, value, ok
 		}
@@ -91,7 +91,7 @@ func headerOf(properties []byte, name string) (tag byte, value []byte, ok bool) 
 
 // checkDuplicate reports whether w has already seen a message with these properties, and counts the
 // duplicate if so. A nil window reports no duplicates.
-func (s *state) repeats(w *window, properties []byte) bool {
+func (s *state) checkDuplicate(w *dedupWindow, properties []byte) bool {
 	if w == nil {
 		return false
 	}
@@ -100,7 +100,7 @@ func (s *state) repeats(w *window, properties []byte) bool {
 		return false
 	}
 	at, ok := w.positions[k]
-	if !ok || w.isOver(at, s.clock) {
+	if !ok || w.isExpired(at, s.clock) {
 		return false
 	}
 	s.counters.deduplicated++
@@ -112,7 +112,7 @@ func (s *state) repeats(w *window, properties []byte) bool {
 
 // recordSeen adds the message's deduplication value to w. The caller must call enforceDedupLimit
 // afterwards.
-func (s *state) remember(w *window, properties []byte) {
+func (s *state) recordSeen(w *dedupWindow, properties []byte) {
 	if w == nil {
 		return
 	}
@@ -120,23 +120,23 @@ func (s *state) remember(w *window, properties []byte) {
 	if !ok {
 		return
 	}
-	s.addRemembered(w, remembered{k, s.clock})
+	s.addDedupEntry(w, dedupEntry{k, s.clock})
 	for range 2 { // evict more than was added, so that an oversized window shrinks
-		if w.first == w.next || !w.isOver(w.first, s.clock) {
+		if w.first == w.next || !w.isExpired(w.first, s.clock) {
 			break
 		}
-		s.dropRemembered(w)
+		s.dropOldestDedupEntry(w)
 	}
 }
 
 // enforceDedupLimit evicts values until the global limit is met. It must run only after all
 // destination queues have recorded a message. Before that, the largest window depends on the
 // routing order, which differs between nodes.
-func (s *state) boundRemembered() {
-	for s.remembered > s.rememberable {
-		most := s.largestWindow()
-		for range min(most.count(), rememberedDropped) {
-			s.dropRemembered(most)
+func (s *state) enforceDedupLimit() {
+	for s.dedupEntries > s.dedupLimit {
+		largest := s.largestWindow()
+		for range min(largest.count(), dedupEvictBatch) {
+			s.dropOldestDedupEntry(largest)
 		}
 	}
 }
@@ -146,24 +146,24 @@ func (s *state) boundRemembered() {
 // refuse it.
 func (s *state) deduplicate(e *exchange, queues []*queue, properties []byte, body uint64) []*queue {
 	reached := len(queues) > 0
-	fresh, refused := s.fresh(queues, properties, body)
+	fresh, refused := s.filterDuplicates(queues, properties, body)
 	if reached && !refused {
-		s.remember(e.window, properties)
+		s.recordSeen(e.window, properties)
 	}
 	return fresh
 }
 
 // filterDuplicates returns the queues that have not seen the message, and records it in those that
 // will accept it. refused is true if any of them is full.
-func (s *state) fresh(queues []*queue, properties []byte, body uint64) (fresh []*queue, refused bool) {
+func (s *state) filterDuplicates(queues []*queue, properties []byte, body uint64) (fresh []*queue, refused bool) {
 	fresh = queues[:0] // filter in place; queues is the router's scratch slice
 	for _, q := range queues {
-		if s.repeats(q.window, properties) {
+		if s.checkDuplicate(q.window, properties) {
 			continue
 		}
 		fresh = append(fresh, q)
-		if s.checked || q.hasRoom(1, body) {
-			s.remember(q.window, properties)
+		if s.capacityChecked || q.hasCapacity(1, body) {
+			s.recordSeen(q.window, properties)
 		} else {
 			refused = true
 		}
@@ -172,21 +172,21 @@ func (s *state) fresh(queues []*queue, properties []byte, body uint64) (fresh []
 }
 
 // largestWindow returns the window with the most values. Ties go to the newest exchange or queue.
-func (s *state) largestWindow() (most *window) {
+func (s *state) largestWindow() (largest *dedupWindow) {
 	for _, w := range s.windows {
-		if most == nil || w.count() > most.count() || w.count() == most.count() && w.number > most.number {
-			most = w
+		if largest == nil || w.count() > largest.count() || w.count() == largest.count() && w.number > largest.number {
+			largest = w
 		}
 	}
-	return most
+	return largest
 }
 
 // expireDedupEntries evicts a batch of expired values, so that idle windows release their memory.
-func (s *state) dropOldRemembered() {
-	for range rememberedDropped {
-		if len(s.aging) == 0 || s.aging[0].due() > s.clock {
+func (s *state) expireDedupEntries() {
+	for range dedupEvictBatch {
+		if len(s.expiringWindows) == 0 || s.expiringWindows[0].nextExpiry() > s.clock {
 			return
 		}
-		s.dropRemembered(s.aging[0])
+		s.dropOldestDedupEntry(s.expiringWindows[0])
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-func headed(exchange, key string, pairs ...any) *Publish {
-	return &Publish{Vhost: 1, Exchange: exchange, RoutingKey: key, Properties: properties(table(pairs...), 2)}
+func publishWithHeaders(exchange, key string, pairs ...any) *Publish {
+	return &Publish{Vhost: 1, Exchange: exchange, RoutingKey: key, Properties: properties(encodeTable(pairs...), 2)}
 }
 
 func TestDeduplicationArgumentsAreChecked(t *testing.T) {
@@ -17,13 +17,13 @@ func TestDeduplicationArgumentsAreChecked(t *testing.T) {
 		arguments []byte
 		reason    string
 	}{
-		{table("x-deduplication-header", int32(1)), "{unacceptable_type,signedint}"},
-		{table("x-deduplication-header", ""), `"header name must be 1 to 255 bytes long, got 0"`},
-		{table("x-deduplication-window", int32(1)), `"requires x-deduplication-header"`},
-		{table("x-deduplication-header", "id", "x-deduplication-window", int32(-1)), "{value_negative,-1}"},
-		{table("x-deduplication-header", "id", "x-deduplication-size", int32(0)), "{value_zero,0}"},
-		{table("x-deduplication-header", "id", "x-deduplication-size", int32(1_000_001)), "{value_too_large,1000001}"},
-		{table("x-deduplication-header", "id", "x-deduplication-size", "many"), `"expected integer, got longstr"`},
+		{encodeTable("x-deduplication-header", int32(1)), "{unacceptable_type,signedint}"},
+		{encodeTable("x-deduplication-header", ""), `"header name must be 1 to 255 bytes long, got 0"`},
+		{encodeTable("x-deduplication-window", int32(1)), `"requires x-deduplication-header"`},
+		{encodeTable("x-deduplication-header", "id", "x-deduplication-window", int32(-1)), "{value_negative,-1}"},
+		{encodeTable("x-deduplication-header", "id", "x-deduplication-size", int32(0)), "{value_zero,0}"},
+		{encodeTable("x-deduplication-header", "id", "x-deduplication-size", int32(1_000_001)), "{value_too_large,1000001}"},
+		{encodeTable("x-deduplication-header", "id", "x-deduplication-size", "many"), `"expected integer, got longstr"`},
 	} {
 		r := l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: c.arguments}, PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: c.arguments})
 		for i, kind := range []string{"queue 'q'", "exchange 'e'"} {
@@ -32,7 +32,7 @@ func TestDeduplicationArgumentsAreChecked(t *testing.T) {
 			}
 		}
 	}
-	once := table("x-deduplication-header", "id")
+	once := encodeTable("x-deduplication-header", "id")
 	r := l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: once}, PutExchange{Vhost: 1, Name: "e", Type: fanout})
 	if r[0].Code != OK || r[1].Message != "PRECONDITION_FAILED - inequivalent arg 'x-deduplication-header' for exchange 'e' in vhost '/': received none but current is the value 'id' of type 'longstr'" {
 		t.Errorf("declare returned %+v, redeclare without the argument returned %+v", r[0], r[1])
@@ -43,7 +43,7 @@ func TestDeduplicationArgumentsAreChecked(t *testing.T) {
 func TestDuplicatesByTypeAndValue(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
-	l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-deduplication-header", "id")})
+	l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-deduplication-header", "id")})
 	for i, c := range []struct {
 		value any
 		again bool
@@ -53,7 +53,7 @@ func TestDuplicatesByTypeAndValue(t *testing.T) {
 		{strings.Repeat("x", 1<<16-1) + "y", false},
 	} {
 		before, _ := m.Queue(1, "q")
-		r := l.apply(headed("", "q", "other", "o", "id", c.value))
+		r := l.apply(publishWithHeaders("", "q", "other", "o", "id", c.value))
 		after, _ := m.Queue(1, "q")
 		if r[0].Code != OK || r[0].Routed != 1 || (after.Duplicates > before.Duplicates) != c.again || (after.Messages > before.Messages) == c.again {
 			t.Errorf("publish %d: %+v, %d duplicates before and %d after, %d messages", i, r[0], before.Duplicates, after.Duplicates, after.Messages)
@@ -63,10 +63,10 @@ func TestDuplicatesByTypeAndValue(t *testing.T) {
 
 // An exchange drops a duplicate entirely, whereas a queue drops it only for itself. Dead letters
 // bypass deduplication, and an unroutable message is not recorded.
-func TestDeduplicationOfAnExchangeAndOfAQueue(t *testing.T) {
+func TestExchangeAndQueueDeduplication(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m, New(Options{})}}
-	once := table("x-deduplication-header", "id")
+	once := encodeTable("x-deduplication-header", "id")
 	expect := func(exchange, one, other, total uint64) {
 		t.Helper()
 		e, _ := m.Exchange(1, "e")
@@ -78,30 +78,30 @@ func TestDeduplicationOfAnExchangeAndOfAQueue(t *testing.T) {
 		}
 	}
 	l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: once}, PutExchange{Vhost: 1, Name: "f", Type: fanout})
-	if r := l.apply(headed("e", "", "id", "1")); r[0].Routed != 0 || r[0].Duplicate {
+	if r := l.apply(publishWithHeaders("e", "", "id", "1")); r[0].Routed != 0 || r[0].Duplicate {
 		t.Fatalf("unroutable publish: got %+v, want neither routed nor duplicate", r[0])
 	}
 	l.apply(PutQueue{Vhost: 1, Name: "a", Durable: true, Arguments: once}, PutQueue{Vhost: 1, Name: "b", Durable: true},
-		PutQueue{Vhost: 1, Name: "d", Durable: true, Arguments: table("x-dead-letter-exchange", "e")},
+		PutQueue{Vhost: 1, Name: "d", Durable: true, Arguments: encodeTable("x-dead-letter-exchange", "e")},
 		PutBinding{Vhost: 1, Source: "e", Destination: "a"}, PutBinding{Vhost: 1, Source: "e", Destination: "b"},
 		PutBinding{Vhost: 1, Source: "f", Destination: "a"}, PutBinding{Vhost: 1, Source: "f", Destination: "b"})
-	r := l.apply(headed("e", "", "id", "1"), headed("e", "", "id", "1"))
+	r := l.apply(publishWithHeaders("e", "", "id", "1"), publishWithHeaders("e", "", "id", "1"))
 	if r[0].Routed != 2 || r[0].Duplicate || r[1].Routed == 0 || !r[1].Duplicate {
 		t.Fatalf("%+v", r)
 	}
 	expect(1, 1, 1, 1)
-	if r := l.apply(headed("f", "", "id", "1")); r[0].Routed != 2 || r[0].Duplicate {
+	if r := l.apply(publishWithHeaders("f", "", "id", "1")); r[0].Routed != 2 || r[0].Duplicate {
 		t.Fatalf("publish that is a duplicate in one of two queues: got %+v, want Routed 2", r[0])
 	}
 	expect(1, 1, 2, 2)
-	l.apply(headed("", "d", "id", "1"), Settle{Queue: mustQueue(t, m, "d"), Kind: Reject, Runs: []Run{{1, 1}}})
-	if r := l.apply(&DeadLetter{Queue: mustQueue(t, m, "d"), Sequence: 1, Message: *headed("", "d", "id", "1")}); r[0].Routed != 2 {
+	l.apply(publishWithHeaders("", "d", "id", "1"), Settle{Queue: mustQueue(t, m, "d"), Kind: Reject, Runs: []Run{{1, 1}}})
+	if r := l.apply(&DeadLetter{Queue: mustQueue(t, m, "d"), Sequence: 1, Message: *publishWithHeaders("", "d", "id", "1")}); r[0].Routed != 2 {
 		t.Fatalf("dead letter: got %+v, want Routed 2", r[0])
 	}
 	expect(1, 2, 3, 2)
 	l.apply(DeleteExchange{Vhost: 1, Name: "e"}, DeleteQueue{Vhost: 1, Name: "a"})
-	if len(m.state.windows) != 0 || m.state.remembered != 0 || len(m.state.aging) != 0 {
-		t.Fatalf("got %d windows with %d values, want none", len(m.state.windows), m.state.remembered)
+	if len(m.state.windows) != 0 || m.state.dedupEntries != 0 || len(m.state.expiringWindows) != 0 {
+		t.Fatalf("got %d windows with %d values, want none", len(m.state.windows), m.state.dedupEntries)
 	}
 }
 
@@ -119,10 +119,10 @@ func mustQueue(t *testing.T, m *Machine, name string) uint64 {
 func TestDeduplicationWindow(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
-	l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-deduplication-header", "id", "x-deduplication-size", int32(3000), "x-deduplication-window", int32(100_000))})
+	l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-deduplication-header", "id", "x-deduplication-size", int32(3000), "x-deduplication-window", int32(100_000))})
 	publish := func(id int) bool {
 		before, _ := m.Queue(1, "q")
-		l.apply(headed("", "q", "id", fmt.Sprint(id)))
+		l.apply(publishWithHeaders("", "q", "id", fmt.Sprint(id)))
 		after, _ := m.Queue(1, "q")
 		return after.Messages > before.Messages
 	}
@@ -136,7 +136,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	}
 	l.addRestored()
 	for _, m := range l.machines {
-		if n := m.state.remembered; n != 3000 {
+		if n := m.state.dedupEntries; n != 3000 {
 			t.Fatalf("got %d recorded values, want 3000", n)
 		}
 	}
@@ -147,7 +147,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	l.apply()
 	l.apply()
 	for _, m := range l.machines {
-		if n := m.state.remembered; n > 1001 {
+		if n := m.state.dedupEntries; n > 1001 {
 			t.Fatalf("got %d recorded values, want at most 1001", n)
 		}
 		checkHash(t, m)
@@ -156,7 +156,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	l.apply()
 	l.apply()
 	for _, m := range l.machines {
-		if n := m.state.remembered; n != 0 || len(m.state.aging) != 0 {
+		if n := m.state.dedupEntries; n != 0 || len(m.state.expiringWindows) != 0 {
 			t.Fatalf("got %d recorded values, want 0", n)
 		}
 	}
@@ -166,49 +166,49 @@ func TestDeduplicationWindow(t *testing.T) {
 func TestDeduplicationIsBounded(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
-	once := table("x-deduplication-header", "id")
+	once := encodeTable("x-deduplication-header", "id")
 	l.apply(PutQueue{Vhost: 1, Name: "a", Durable: true, Arguments: once}, PutQueue{Vhost: 1, Name: "b", Durable: true, Arguments: once})
 	s := m.state
-	s.rememberable = 1500
+	s.dedupLimit = 1500
 	for id := range 1500 {
-		l.apply(headed("", "a", "id", fmt.Sprint(id)))
+		l.apply(publishWithHeaders("", "a", "id", fmt.Sprint(id)))
 	}
-	l.apply(headed("", "b", "id", "1"))
-	if a, b := s.windows[mustQueue(t, m, "a")].count(), s.windows[mustQueue(t, m, "b")].count(); a != 500 || b != 1 || s.remembered != 501 {
-		t.Fatalf("got windows of %d and %d values, %d in total; want 500, 1, 501", a, b, s.remembered)
+	l.apply(publishWithHeaders("", "b", "id", "1"))
+	if a, b := s.windows[mustQueue(t, m, "a")].count(), s.windows[mustQueue(t, m, "b")].count(); a != 500 || b != 1 || s.dedupEntries != 501 {
+		t.Fatalf("got windows of %d and %d values, %d in total; want 500, 1, 501", a, b, s.dedupEntries)
 	}
 }
 
 // Eviction must not depend on which queue a message reached first.
-func TestDeduplicationForgetsTheSameOnAllNodes(t *testing.T) {
+func TestDeduplicationEvictionIsDeterministic(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
-	once := table("x-deduplication-header", "id")
+	once := encodeTable("x-deduplication-header", "id")
 	l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: once},
 		PutQueue{Vhost: 1, Name: "a", Durable: true, Arguments: once}, PutQueue{Vhost: 1, Name: "b", Durable: true, Arguments: once},
 		PutBinding{Vhost: 1, Source: "e", Destination: "b"}, PutBinding{Vhost: 1, Source: "e", Destination: "a"})
 	l.addRestored()
 	for _, m := range l.machines {
-		m.state.rememberable = 3000 // exceeded by whichever queue is reached first
+		m.state.dedupLimit = 3000 // exceeded by whichever queue is reached first
 	}
 	for id := range 1100 {
-		l.apply(headed("e", "", "id", fmt.Sprint(id)))
-		if n := m.state.remembered; n > 3000 {
+		l.apply(publishWithHeaders("e", "", "id", fmt.Sprint(id)))
+		if n := m.state.dedupEntries; n > 3000 {
 			t.Fatalf("got %d recorded values, want at most 3000", n)
 		}
 	}
-	l.apply(headed("e", "", "id", "0"), headed("", "a", "id", "0"), headed("", "b", "id", "0"))
+	l.apply(publishWithHeaders("e", "", "id", "0"), publishWithHeaders("", "a", "id", "0"), publishWithHeaders("", "b", "id", "0"))
 }
 
 // New limits apply immediately to the recorded values. A new header starts an empty window.
 func TestDeduplicationRulesChange(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
-	l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-deduplication-header", "id", "x-deduplication-window", int32(0))})
+	l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-deduplication-header", "id", "x-deduplication-window", int32(0))})
 	q := m.state.queues[mustQueue(t, m, "q")]
 	fresh := func(id string) bool {
 		before := q.messages.count
-		l.apply(headed("", "q", "id", id, "other", id))
+		l.apply(publishWithHeaders("", "q", "id", id, "other", id))
 		return q.messages.count > before
 	}
 	for _, id := range []string{"1", "2", "3", "4"} {
@@ -223,7 +223,7 @@ func TestDeduplicationRulesChange(t *testing.T) {
 		t.Fatal("the window does not hold exactly the last two values")
 	}
 	change(deduplication{header: "id", size: 10, window: 50})
-	if fresh("2") || len(m.state.aging) != 1 {
+	if fresh("2") || len(m.state.expiringWindows) != 1 {
 		t.Fatal("after adding a time limit, the values were lost or do not expire")
 	}
 	l.index += 10
@@ -231,12 +231,12 @@ func TestDeduplicationRulesChange(t *testing.T) {
 		t.Fatal("the value did not expire")
 	}
 	change(deduplication{header: "other", size: 10})
-	if !fresh("2") || fresh("2") || len(m.state.aging) != 0 {
+	if !fresh("2") || fresh("2") || len(m.state.expiringWindows) != 0 {
 		t.Fatal("changing the header did not reset the window")
 	}
 	change(deduplication{})
 	for range 2 {
-		if !fresh("2") || q.window != nil || m.state.remembered != 0 {
+		if !fresh("2") || q.window != nil || m.state.dedupEntries != 0 {
 			t.Fatal("values are still recorded with deduplication off")
 		}
 	}

@@ -7,11 +7,11 @@ import (
 )
 
 // dedupBlockSize is the number of values in one block of a deduplication window.
-const rememberedTogether = 1024
+const dedupBlockSize = 1024
 
 // dedupWindow holds the deduplication header values that an exchange or a queue has seen, in
 // arrival order. A duplicate does not refresh the position of its value.
-type window struct {
+type dedupWindow struct {
 	number     uint64 // number of the owning exchange or queue
 	rules      deduplication
 	duplicates uint64 // number of messages dropped as duplicates
@@ -19,62 +19,62 @@ type window struct {
 	next       uint64 // position of the next value; never decreases
 
 	// Derived fields.
-	parts     []*[rememberedTogether]remembered // starts with the block that contains first; shared with snapshots
-	positions map[valueKey]uint64               // latest position of each value
-	sum       uint64                            // sum of the values' digests
-	place     int                               // index in state.expiringWindows, if present
+	blocks    []*[dedupBlockSize]dedupEntry // starts with the block that contains first; shared with snapshots
+	positions map[valueKey]uint64           // latest position of each value
+	sum       uint64                        // sum of the values' digests
+	heapIndex int                           // index in state.expiringWindows, if present
 }
 
 // dedupEntry is a header value and the batch clock at which it was seen.
-type remembered struct {
+type dedupEntry struct {
 	key valueKey
 	at  int64
 }
 
 // duplicateCount returns the number of messages that w dropped as duplicates, or 0 if w is nil.
-func (w *window) had() uint64 {
+func (w *dedupWindow) duplicateCount() uint64 {
 	if w == nil {
 		return 0
 	}
 	return w.duplicates
 }
 
-func (w *window) count() uint64 { return w.next - w.first }
+func (w *dedupWindow) count() uint64 { return w.next - w.first }
 
-func (w *window) of(position uint64) *remembered {
-	return &w.parts[position/rememberedTogether-w.first/rememberedTogether][position%rememberedTogether]
+func (w *dedupWindow) at(position uint64) *dedupEntry {
+	return &w.blocks[position/dedupBlockSize-w.first/dedupBlockSize][position%dedupBlockSize]
 }
 
 // isExpired reports whether the value at position is outside the window's size or time limit.
 // Expired values are evicted lazily.
-func (w *window) isOver(position uint64, clock int64) bool {
-	return position < w.first || position+w.rules.size < w.next || w.rules.window > 0 && w.of(position).at+w.rules.window <= clock
+func (w *dedupWindow) isExpired(position uint64, clock int64) bool {
+	return position < w.first || position+w.rules.size < w.next || w.rules.window > 0 && w.at(position).at+w.rules.window <= clock
 }
 
 // nextExpiry returns the batch clock at which the oldest value expires. The window must not be
 // empty.
-func (w *window) due() int64 { return w.of(w.first).at + w.rules.window }
+func (w *dedupWindow) nextExpiry() int64 { return w.at(w.first).at + w.rules.window }
 
 // digest hashes the window's counters, but not its values. It is 0 until the first value is added.
-func (w *window) digest() uint64 {
+func (w *dedupWindow) digest() uint64 {
 	if w.next == 0 {
 		return 0
 	}
 	return mix(mix(mix(seedWindow, w.number), w.duplicates), w.next)
 }
 
-func (w *window) digestAt(position uint64) uint64 {
-	r := w.of(position)
+func (w *dedupWindow) digestAt(position uint64) uint64 {
+	r := w.at(position)
 	return mix(mix(mix(mix(mix(seedRemembered, w.number), position), r.key[0]), r.key[1]), uint64(r.at))
 }
 
 // insertWindow creates the deduplication window of an exchange or a queue. It returns nil if the
 // rules disable deduplication.
-func (s *state) insertWindow(number uint64, rules deduplication) *window {
+func (s *state) insertWindow(number uint64, rules deduplication) *dedupWindow {
 	if rules.header == "" {
 		return nil
 	}
-	w := &window{number: number, rules: rules, positions: map[valueKey]uint64{}}
+	w := &dedupWindow{number: number, rules: rules, positions: map[valueKey]uint64{}}
 	s.windows[number] = w
 	return w
 }
@@ -82,80 +82,80 @@ func (s *state) insertWindow(number uint64, rules deduplication) *window {
 // changeWindow applies new rules and returns the resulting window. A different header starts an
 // empty window. With the same header, the recorded values are kept and the new limits apply to
 // them.
-func (s *state) changeWindow(number uint64, w *window, rules deduplication) *window {
+func (s *state) changeWindow(number uint64, w *dedupWindow, rules deduplication) *dedupWindow {
 	if w == nil || w.rules.header != rules.header {
 		s.removeWindow(w)
 		return s.insertWindow(number, rules)
 	}
-	if w.isAging() {
-		heap.Remove(&s.aging, w.place)
+	if w.hasExpiry() {
+		heap.Remove(&s.expiringWindows, w.heapIndex)
 	}
-	if w.rules = rules; w.isAging() {
-		heap.Push(&s.aging, w)
+	if w.rules = rules; w.hasExpiry() {
+		heap.Push(&s.expiringWindows, w)
 	}
 	return w
 }
 
 // removeWindow discards a window and all its values. w may be nil.
-func (s *state) removeWindow(w *window) {
+func (s *state) removeWindow(w *dedupWindow) {
 	if w == nil {
 		return
 	}
 	delete(s.windows, w.number)
-	if w.isAging() {
-		heap.Remove(&s.aging, w.place)
+	if w.hasExpiry() {
+		heap.Remove(&s.expiringWindows, w.heapIndex)
 	}
-	s.remembered -= w.count()
+	s.dedupEntries -= w.count()
 	s.sum -= w.digest() + w.sum
 }
 
 // hasExpiry reports whether the window has values that expire, and is therefore in
 // state.expiringWindows.
-func (w *window) isAging() bool { return w.rules.window > 0 && w.count() > 0 }
+func (w *dedupWindow) hasExpiry() bool { return w.rules.window > 0 && w.count() > 0 }
 
 // addDedupEntry appends a value to w and updates the state hash.
-func (s *state) addRemembered(w *window, r remembered) {
+func (s *state) addDedupEntry(w *dedupWindow, r dedupEntry) {
 	s.sum -= w.digest()
 	w.put(r)
 	added := w.digestAt(w.next - 1)
 	w.sum += added
 	s.sum += w.digest() + added
-	s.remembered++
-	if w.count() == 1 && w.isAging() {
-		heap.Push(&s.aging, w)
+	s.dedupEntries++
+	if w.count() == 1 && w.hasExpiry() {
+		heap.Push(&s.expiringWindows, w)
 	}
 }
 
-func (w *window) put(r remembered) {
-	if w.next%rememberedTogether == 0 || len(w.parts) == 0 {
-		w.parts = append(w.parts, new([rememberedTogether]remembered))
+func (w *dedupWindow) put(r dedupEntry) {
+	if w.next%dedupBlockSize == 0 || len(w.blocks) == 0 {
+		w.blocks = append(w.blocks, new([dedupBlockSize]dedupEntry))
 	}
 	w.next++
-	*w.of(w.next - 1) = r
+	*w.at(w.next - 1) = r
 	w.positions[r.key] = w.next - 1
 }
 
 // dropOldestDedupEntry evicts the oldest value of w, which must not be empty.
-func (s *state) dropRemembered(w *window) {
+func (s *state) dropOldestDedupEntry(w *dedupWindow) {
 	gone := w.digestAt(w.first)
 	w.sum -= gone
 	s.sum -= gone
-	s.remembered--
-	if key := w.of(w.first).key; w.positions[key] == w.first {
+	s.dedupEntries--
+	if key := w.at(w.first).key; w.positions[key] == w.first {
 		delete(w.positions, key)
 	}
-	aging := w.isAging()
+	aging := w.hasExpiry()
 	w.first++
-	if w.first%rememberedTogether == 0 {
-		w.parts[0] = nil
-		w.parts = w.parts[1:]
+	if w.first%dedupBlockSize == 0 {
+		w.blocks[0] = nil
+		w.blocks = w.blocks[1:]
 	}
 	switch {
 	case !aging:
 	case w.count() == 0:
-		heap.Remove(&s.aging, w.place)
+		heap.Remove(&s.expiringWindows, w.heapIndex)
 	default:
-		heap.Fix(&s.aging, w.place)
+		heap.Fix(&s.expiringWindows, w.heapIndex)
 	}
 	if w.count() == 0 {
 		w.positions = map[valueKey]uint64{} // Go maps do not release memory when emptied
@@ -163,25 +163,25 @@ func (s *state) dropRemembered(w *window) {
 }
 
 // windowHeap is a min-heap of deduplication windows, ordered by when their oldest value expires.
-type agingWindows []*window
+type windowHeap []*dedupWindow
 
-func (h agingWindows) Len() int { return len(h) }
-func (h agingWindows) Less(i, j int) bool {
-	if a, b := h[i].due(), h[j].due(); a != b {
+func (h windowHeap) Len() int { return len(h) }
+func (h windowHeap) Less(i, j int) bool {
+	if a, b := h[i].nextExpiry(), h[j].nextExpiry(); a != b {
 		return a < b
 	}
 	return h[i].number < h[j].number
 }
-func (h agingWindows) Swap(i, j int) {
+func (h windowHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i, j
+	h[i].heapIndex, h[j].heapIndex = i, j
 }
-func (h *agingWindows) Push(x any) {
-	w := x.(*window)
-	w.place = len(*h)
+func (h *windowHeap) Push(x any) {
+	w := x.(*dedupWindow)
+	w.heapIndex = len(*h)
 	*h = append(*h, w)
 }
-func (h *agingWindows) Pop() any {
+func (h *windowHeap) Pop() any {
 	last := (*h)[len(*h)-1]
 	(*h)[len(*h)-1] = nil
 	*h = (*h)[:len(*h)-1]
@@ -192,11 +192,11 @@ func (h *agingWindows) Pop() any {
 // it covers are never overwritten.
 type windowView struct {
 	number, duplicates, first, next uint64
-	parts                           []*[rememberedTogether]remembered
+	blocks                          []*[dedupBlockSize]dedupEntry
 }
 
-func (w *window) view() windowView {
-	return windowView{w.number, w.duplicates, w.first, w.next, slices.Clone(w.parts)}
+func (w *dedupWindow) view() windowView {
+	return windowView{w.number, w.duplicates, w.first, w.next, slices.Clone(w.blocks)}
 }
 
 // windowImage is a deduplication window as encoded in a snapshot.
@@ -214,7 +214,7 @@ func (v *windowView) image() windowImage {
 	i := windowImage{Number: v.number, Duplicates: v.duplicates, First: v.first, Values: make([]byte, 0, 18*(v.next-v.first))}
 	before := int64(0)
 	for at := v.first; at < v.next; at++ {
-		r := &v.parts[at/rememberedTogether-v.first/rememberedTogether][at%rememberedTogether]
+		r := &v.blocks[at/dedupBlockSize-v.first/dedupBlockSize][at%dedupBlockSize]
 		i.Values = big.AppendUint64(big.AppendUint64(i.Values, r.key[0]), r.key[1])
 		i.Values = binary.AppendVarint(i.Values, r.at-before)
 		before = r.at
@@ -242,7 +242,7 @@ func (s *state) restoreWindow(i *windowImage) bool {
 			return false
 		}
 		at, b = at+later, b[16+n:]
-		s.addRemembered(w, remembered{key, at})
+		s.addDedupEntry(w, dedupEntry{key, at})
 	}
 	return true
 }

@@ -15,29 +15,29 @@ var delayHeader = []byte("\x07x-delay")
 
 // delayOf returns the message's delay in ms, or 0 if it has no valid delay.
 func delayOf(properties []byte) int64 {
-	if !haveHeaders(properties) || !bytes.Contains(properties, delayHeader) {
+	if !HasHeaders(properties) || !bytes.Contains(properties, delayHeader) {
 		return 0
 	}
-	if ms, ok := delayIn(messageHeaders(properties, nil)); ok && ms > 0 && ms <= maxPeriod {
+	if ms, ok := parseDelay(Headers(properties, nil)); ok && ms > 0 && ms <= maxPeriod {
 		return ms
 	}
 	return 0
 }
 
 // parseDelay returns the value of the x-delay header, which may be an integer, a float or a string.
-func delayIn(fields []field) (ms int64, ok bool) {
-	f := find(fields, "x-delay")
+func parseDelay(fields []Field) (ms int64, ok bool) {
+	f := Find(fields, "x-delay")
 	if f == nil {
 		return 0, false
 	}
-	if ms, ok = f.integer(); ok {
+	if ms, ok = f.Integer(); ok {
 		return ms, true
 	}
-	if x, ok := f.float(); ok {
+	if x, ok := f.Float(); ok {
 		return int64(x), x > -maxPeriod && x <= maxPeriod
 	}
-	if f.tag == 'S' || f.tag == 'x' {
-		ms, err := strconv.ParseInt(string(f.value), 10, 64)
+	if f.Tag == 'S' || f.Tag == 'x' {
+		ms, err := strconv.ParseInt(string(f.Value), 10, 64)
 		return ms, err == nil
 	}
 	return 0, false
@@ -45,35 +45,35 @@ func delayIn(fields []field) (ms int64, ok bool) {
 
 // negateDelay returns the properties with the x-delay header negated, which marks the message as
 // released.
-func delayed(properties []byte) []byte {
-	fields := messageHeaders(properties, nil)
-	ms, ok := delayIn(fields)
+func negateDelay(properties []byte) []byte {
+	fields := Headers(properties, nil)
+	ms, ok := parseDelay(fields)
 	if !ok {
 		return properties
 	}
-	var table []byte
+	var encoded []byte
 	for i := range fields {
-		if f := &fields[i]; f.name == "x-delay" {
-			table = appendLong(table, f.name, -ms)
+		if f := &fields[i]; f.Name == "x-delay" {
+			encoded = AppendLong(encoded, f.Name, -ms)
 		} else {
-			table = f.append(table)
+			encoded = f.Append(encoded)
 		}
 	}
-	return withHeaders(properties, table)
+	return WithHeaders(properties, encoded)
 }
 
 // checkDelayedType validates the x-delayed-type argument of an x-delayed-message exchange. The
 // error texts match those of RabbitMQ's plugin.
-func checkDelays(kind string, arguments []field) Result {
-	if kind != delays {
+func checkDelayedType(kind string, arguments []Field) Result {
+	if kind != delayedMessage {
 		return Result{}
 	}
-	f := find(arguments, "x-delayed-type")
-	if f == nil || f.tag != 'S' && f.tag != 'x' {
+	f := Find(arguments, "x-delayed-type")
+	if f == nil || f.Tag != 'S' && f.Tag != 'x' {
 		return refuse(PreconditionFailed, "Invalid argument, 'x-delayed-type' must be an existing exchange type")
 	}
-	switch inner := string(f.value); inner {
-	case delays:
+	switch inner := string(f.Value); inner {
+	case delayedMessage:
 		return refuse(PreconditionFailed, "Invalid argument, 'x-delayed-message' can't be used for 'x-delayed-type'")
 	case direct, fanout, topic, headers:
 		return Result{}
@@ -83,10 +83,10 @@ func checkDelays(kind string, arguments []field) Result {
 }
 
 // isDelayQueue reports whether q is a vhost's internal queue of delayed messages.
-func (q *queue) hidden() bool { return q.name == "" }
+func (q *queue) isDelayQueue() bool { return q.name == "" }
 
 // countDelayQueues returns the number of vhosts that have a delay queue.
-func (s *state) hiddenQueues() (n int) {
+func (s *state) countDelayQueues() (n int) {
 	for _, v := range s.vhosts {
 		if v.delayed != nil {
 			n++
@@ -96,10 +96,10 @@ func (s *state) hiddenQueues() (n int) {
 }
 
 // initDelayQueue makes q the delay queue of its vhost.
-func (s *state) hide(q *queue) {
+func (s *state) initDelayQueue(q *queue) {
 	q.vhost.delayed = q
-	q.keepAll = true // delayed messages survive a cold start regardless of delivery mode
-	q.messages.scheduleAll()
+	q.alwaysPersistent = true // delayed messages survive a cold start regardless of delivery mode
+	q.messages.EnableSchedule()
 }
 
 // delay stores a published message in the vhost's delay queue for ms milliseconds and returns that
@@ -114,54 +114,54 @@ func (s *state) delay(e *exchange, p *Publish, ms int64) *queue {
 	if p.Upload != 0 {
 		body = s.upload(p.Session, p.Upload).body()
 	}
-	s.wait(q, e.name, p, body, ms)
-	s.waits(e.vhost, e.name, 1)
-	s.remember(e.window, p.Properties)
+	s.appendDelayed(q, e.name, p, body, ms)
+	s.countDelayed(e.vhost, e.name, 1)
+	s.recordSeen(e.window, p.Properties)
 	s.counters.delayed++
 	s.touch(q)
 	return q
 }
 
 // appendDelayed appends a message that is due in ms milliseconds to the delay queue q.
-func (s *state) wait(q *queue, exchange string, p *Publish, body []byte, ms int64) {
-	c := s.content(len(body))
-	*c = content{exchange: exchange, routingKey: p.RoutingKey, properties: p.Properties, body: body, id: [2]uint64{s.index, s.position}}
+func (s *state) appendDelayed(q *queue, exchange string, p *Publish, body []byte, ms int64) {
+	c := s.newContent(len(body))
+	*c = Content{Exchange: exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body, ID: [2]uint64{s.index, s.position}}
 	s.position++
-	c.hash = c.digest()
-	q.messages.append(c, max(s.clock, 1)+ms)
-	s.taken += contentBytes + uint64(len(c.body)+len(c.properties))
+	c.Hash = c.Digest()
+	q.messages.Append(c, max(s.clock, 1)+ms)
+	s.enqueuedBytes += contentBytes + uint64(len(c.Body)+len(c.Properties))
 }
 
 // wouldDrop reports whether q is full and would refuse a released message without dead-lettering
 // it. The message would be lost, because no publisher is waiting for the refusal.
-func (q *queue) loses(properties []byte, body uint64, now int64) bool {
+func (q *queue) wouldDrop(properties []byte, body uint64, now int64) bool {
 	dies := q.rules.overflow == rejectDead && q.rules.deadLetter
-	return !dies && !q.hasRoom(1, body) && !q.window.has(properties, now)
+	return !dies && !q.hasCapacity(1, body) && !q.window.has(properties, now)
 }
 
 // retryBytesPerMS limits the rate, in body bytes per ms, at which delayed messages are retried.
-const retriedBytes = 8 << 10
+const retryBytesPerMS = 8 << 10
 
 // retryDelay returns the additional delay in ms for a message whose destination is full. Each retry
 // passes through the log, so the delay grows with the backlog to keep retries below 1,000 messages
 // and 8 MiB per second.
-func (q *queue) longer() int64 {
-	return int64(max(1000, q.messages.count, q.messages.bytes/retriedBytes))
+func (q *queue) retryDelay() int64 {
+	return int64(max(1000, q.messages.count, q.messages.bytes/retryBytesPerMS))
 }
 
 // countDelayed adds n to the number of delayed messages published to an exchange. Each message adds
 // the same amount to the state hash.
-func (s *state) waits(v *vhost, exchange string, n int) {
-	now := v.waiting[exchange] + uint64(n)
+func (s *state) countDelayed(v *vhost, exchange string, n int) {
+	now := v.delayedByExchange[exchange] + uint64(n)
 	if now == 0 {
-		delete(v.waiting, exchange)
+		delete(v.delayedByExchange, exchange)
 	} else {
-		v.waiting[exchange] = now
+		v.delayedByExchange[exchange] = now
 	}
-	s.sum += uint64(n) * v.waitingDigest(exchange)
+	s.sum += uint64(n) * v.delayedDigest(exchange)
 }
 
-func (v *vhost) waitingDigest(exchange string) uint64 {
+func (v *vhost) delayedDigest(exchange string) uint64 {
 	return mixString(mix(seedWaiting, v.number), exchange)
 }
 
@@ -171,7 +171,7 @@ func (s *state) applyRelease(c *Release) Result {
 		defer s.dropUpload(p.Session, p.Upload)
 	}
 	q := s.queues[c.Queue]
-	if q == nil || !q.hidden() {
+	if q == nil || !q.isDelayQueue() {
 		return Result{}
 	}
 	where, position, ok := q.messages.at(c.Sequence)
@@ -189,12 +189,12 @@ func (s *state) applyRelease(c *Release) Result {
 	var queues []*queue
 	e := q.vhost.exchanges[p.Exchange]
 	if e != nil {
-		queues = s.routing.route(e, p.RoutingKey, p.Properties)
+		queues = s.router.route(e, p.RoutingKey, p.Properties)
 	}
-	if slices.ContainsFunc(queues, func(q *queue) bool { return q.loses(p.Properties, uint64(len(body)), s.clock) }) {
-		s.wait(q, p.Exchange, p, body, q.longer())
-		q.messages.remove(c.Sequence)
-		q.messages.keepAppointments()
+	if slices.ContainsFunc(queues, func(q *queue) bool { return q.wouldDrop(p.Properties, uint64(len(body)), s.clock) }) {
+		s.appendDelayed(q, p.Exchange, p, body, q.retryDelay())
+		q.messages.Remove(c.Sequence)
+		q.messages.PruneSchedule()
 		s.touch(q)
 		return Result{Messages: 1}
 	}
@@ -203,25 +203,25 @@ func (s *state) applyRelease(c *Release) Result {
 		s.counters.releasedUnrouted++
 	}
 	if len(s.windows) > 0 {
-		queues, _ = s.fresh(queues, p.Properties, uint64(len(body)))
-		s.boundRemembered()
+		queues, _ = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
+		s.enforceDedupLimit()
 	}
 	if len(queues) > 0 {
-		m := s.content(len(body))
-		properties := delayed(p.Properties)
-		*m = content{exchange: e.name, routingKey: p.RoutingKey, properties: properties, body: body,
-			id: [2]uint64{s.index, s.position}, transient: isTransient(properties)}
-		m.hash = m.digest()
+		m := s.newContent(len(body))
+		properties := negateDelay(p.Properties)
+		*m = Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
+			ID: [2]uint64{s.index, s.position}, Transient: IsTransient(properties)}
+		m.Hash = m.Digest()
 		refused, _ := s.enqueue(queues, m) // a queue that refuses here dead-letters the message
 		s.counters.routed += uint64(len(queues) - refused)
 		routed -= uint32(refused)
 	}
 	s.position++
 	s.counters.released++
-	q.messages.remove(c.Sequence)
-	q.messages.keepAppointments()
-	if q.vhost.waiting[p.Exchange] > 0 {
-		s.waits(q.vhost, p.Exchange, -1)
+	q.messages.Remove(c.Sequence)
+	q.messages.PruneSchedule()
+	if q.vhost.delayedByExchange[p.Exchange] > 0 {
+		s.countDelayed(q.vhost, p.Exchange, -1)
 	}
 	s.touch(q)
 	return Result{Messages: 1, Routed: routed}
@@ -229,23 +229,23 @@ func (s *state) applyRelease(c *Release) Result {
 
 // EnableSchedule switches the queue to tracking each message's due time individually, as a delay
 // queue requires. A message's own expiry time then serves as its due time.
-func (m *messages) scheduleAll() {
+func (m *Queue) EnableSchedule() {
 	m.schedule, m.expiring = new(schedule), nil
 	for _, c := range m.chunks {
 		for i := c.live.from(0); i >= 0; i = c.after(i) {
-			*m.schedule = append(*m.schedule, appointment{c.expiresAt(i), c.first() + uint64(i)})
+			*m.schedule = append(*m.schedule, dueTime{c.expiresAt(i), c.first() + uint64(i)})
 		}
 	}
 	m.schedule.heapify()
 }
 
 // PruneSchedule drops removed messages from the front of the schedule.
-func (m *messages) keepAppointments() {
+func (m *Queue) PruneSchedule() {
 	for len(*m.schedule) > 0 {
 		if _, _, ok := m.at((*m.schedule)[0].sequence); ok {
 			return
 		}
-		m.schedule.drop()
+		m.schedule.pop()
 	}
 }
 
@@ -254,7 +254,7 @@ func (m *messages) keepAppointments() {
 func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if m.state.waiting == 0 {
+	if m.state.delayedMessages == 0 {
 		return nil
 	}
 	for _, v := range m.state.vhosts {
@@ -271,23 +271,23 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 // if there is one. Properties are as published, including BCC, and Expires holds the due time.
 // Errors are the same as for Read.
 func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out []Message, err error) {
-	err = m.reading(number, &out, func(q *queue) (loads []pending) {
+	err = m.listAndLoad(number, &out, func(q *queue) (loads []PendingRead) {
 		if out = nil; q.messages.schedule == nil {
 			return nil
 		}
-		var open opened
+		var cache SlotCache
 		for _, a := range q.messages.schedule.first(now, count) {
 			where, position, ok := q.messages.at(a.sequence)
 			if !ok {
 				continue
 			}
 			c := q.messages.chunks[where]
-			s := &open.slots(c)[position]
+			s := &cache.slots(c)[position]
 			if bytes -= int(s.body); bytes < 0 && len(out) > 0 {
 				break
 			}
 			if s.content == nil {
-				loads = append(loads, pending{at: len(out), slot: *s})
+				loads = append(loads, PendingRead{at: len(out), slot: *s})
 			}
 			out = append(out, q.messages.message(c, position, s))
 		}
@@ -302,11 +302,11 @@ func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	v := m.state.vhosts[vhost]
-	if v == nil || len(v.waiting) == 0 {
+	if v == nil || len(v.delayedByExchange) == 0 {
 		return nil
 	}
-	counts := make(map[string]uint64, len(v.waiting))
-	for exchange, n := range v.waiting {
+	counts := make(map[string]uint64, len(v.delayedByExchange))
+	for exchange, n := range v.delayedByExchange {
 		counts[exchange] = n
 	}
 	return counts

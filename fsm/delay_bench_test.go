@@ -20,7 +20,7 @@ func BenchmarkDelayed(b *testing.B) {
 		index++
 		e.Begin(1, index, 1, 300*n+1000)
 		for range n {
-			e.AppendPublish(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(table("x-delay", strconv.Itoa(1+random.IntN(span))), 2), Body: make([]byte, 100)})
+			e.AppendPublish(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(encodeTable("x-delay", strconv.Itoa(1+random.IntN(span))), 2), Body: make([]byte, 100)})
 		}
 		return e.Finish()
 	}

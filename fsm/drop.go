@@ -4,21 +4,21 @@ import "container/list"
 
 // dropScanFactor is the number of queues and messages that DropTransient may examine per unit of
 // its Limit.
-const dropLooks = 64
+const dropScanFactor = 64
 
 // orderedList is a list of objects in ascending order of number. Numbers only grow, so appending
 // preserves the order.
-type numbered = list.List
+type orderedList = list.List
 
 // dropIndex lists the objects that DropExclusive and DropTransient delete in steps, so that the
 // next one is found in constant time.
-type droppable struct {
-	exclusive map[uint64]*numbered // exclusive queues, by the term of their owner
-	queues    numbered             // non-durable queues, including exclusive ones
-	exchanges numbered             // non-durable exchanges
+type dropIndex struct {
+	exclusive map[uint64]*orderedList // exclusive queues, by the term of their owner
+	queues    orderedList             // non-durable queues, including exclusive ones
+	exchanges orderedList             // non-durable exchanges
 }
 
-func (d *droppable) addQueue(q *queue) {
+func (d *dropIndex) addQueue(q *queue) {
 	if !q.durable {
 		q.inTransient = d.queues.PushBack(q)
 	}
@@ -26,17 +26,17 @@ func (d *droppable) addQueue(q *queue) {
 		return
 	}
 	if d.exclusive == nil {
-		d.exclusive = make(map[uint64]*numbered)
+		d.exclusive = make(map[uint64]*orderedList)
 	}
 	term := d.exclusive[q.owner.Term]
 	if term == nil {
-		term = new(numbered)
+		term = new(orderedList)
 		d.exclusive[q.owner.Term] = term
 	}
 	q.inExclusive = term.PushBack(q)
 }
 
-func (d *droppable) removeQueue(q *queue) {
+func (d *dropIndex) removeQueue(q *queue) {
 	if !q.durable {
 		d.queues.Remove(q.inTransient)
 	}
@@ -53,7 +53,7 @@ func (d *droppable) removeQueue(q *queue) {
 // exclusiveBefore returns the exclusive queues of the lowest term below term, or nil if there are
 // none, and the number of exclusive queues in all terms below term. Few terms leave queues behind,
 // so the scan is cheap.
-func (d *droppable) before(term uint64) (lowest *numbered, count int) {
+func (d *dropIndex) exclusiveBefore(term uint64) (lowest *orderedList, count int) {
 	first := term
 	for t, queues := range d.exclusive {
 		if t < term {
@@ -69,11 +69,11 @@ func (d *droppable) before(term uint64) (lowest *numbered, count int) {
 
 // applyDropExclusive deletes exclusive queues of earlier terms, ordered by term and then by number.
 func (s *state) applyDropExclusive(c *DropExclusive, term uint64) Result {
-	queues, remain := s.drop.before(term)
+	queues, remain := s.drop.exclusiveBefore(term)
 	for limit := c.Limit; limit > 0 && remain > 0; limit-- {
 		s.deleteQueue(queues.Front().Value.(*queue))
 		if remain--; queues.Len() == 0 {
-			queues, remain = s.drop.before(term)
+			queues, remain = s.drop.exclusiveBefore(term)
 		}
 	}
 	return Result{Messages: uint64(remain)}
@@ -102,31 +102,31 @@ func (s *state) applyDropTransient(c *DropTransient) Result {
 // dropTransientMessages removes up to limit transient messages, resuming at s.cursor. It reports
 // whether the scan is complete.
 func (s *state) dropTransientMessages(limit int) bool {
-	looks := limit * dropLooks
-	var open opened
+	budget := limit * dropScanFactor
+	var cache SlotCache
 	for e := s.queueFrom(s.cursor.queue); e != nil; e = e.Next() {
-		if looks <= 0 {
+		if budget <= 0 {
 			return false
 		}
 		q := e.Value.(*queue)
-		if q.hidden() { // delayed messages are always persistent
+		if q.isDelayQueue() { // delayed messages are always persistent
 			continue
 		}
-		looks--
+		budget--
 		if q.number > s.cursor.queue {
 			s.cursor = dropCursor{queue: q.number}
 		}
-		if q.keepAll {
+		if q.alwaysPersistent {
 			continue
 		}
-		for at, ok := q.messages.next(s.cursor.sequence); ok; at, ok = q.messages.next(s.cursor.sequence) {
-			if limit <= 0 || looks <= 0 {
+		for at, ok := q.messages.Next(s.cursor.sequence); ok; at, ok = q.messages.Next(s.cursor.sequence) {
+			if limit <= 0 || budget <= 0 {
 				return false
 			}
-			looks--
+			budget--
 			s.cursor.sequence = at + 1
-			if q.messages.transient(&open, at) {
-				q.messages.remove(at)
+			if q.messages.IsTransient(&cache, at) {
+				q.messages.Remove(at)
 				s.counters.discarded++
 				s.touch(q)
 				limit--

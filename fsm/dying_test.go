@@ -3,12 +3,12 @@ package fsm
 import "testing"
 
 // A dying message is dead-lettered even if its queue is deleted first, whatever deletes the queue.
-func TestWhatDiedOutlivesItsQueue(t *testing.T) {
-	w := newWorld(t)
+func TestDeadLettersSurviveQueueDeletion(t *testing.T) {
+	w := newHarness(t)
 	dead := w.queue("dead")
 	w.one(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "dead"})
 	client := Session{Term: 1, Number: 1}
-	arguments := table("x-dead-letter-exchange", "amq.fanout", "x-expires", int32(1), "x-overflow", "reject-publish", "x-queue-mode", "lazy")
+	arguments := encodeTable("x-dead-letter-exchange", "amq.fanout", "x-expires", int32(1), "x-overflow", "reject-publish", "x-queue-mode", "lazy")
 	for _, c := range []struct {
 		put  PutQueue
 		gone func(number uint64) Command
@@ -28,7 +28,7 @@ func TestWhatDiedOutlivesItsQueue(t *testing.T) {
 		w.one(c.gone(q))
 		_, known := w.Queue(1, "q")
 		w.is("queue exists", known, false)
-		w.swapped()
+		w.reload()
 		w.is("queues with dead letters", len(w.DyingQueues()), 1)
 		dying, err := w.ReadDying(q, 0, DyingSet{}, 10, 1000)
 		if err != nil || len(dying) != 2 {

@@ -37,7 +37,7 @@ func samples() []Command {
 	}
 }
 
-func TestCommandsSurviveTheirEncoding(t *testing.T) {
+func TestCommandEncodingRoundTrip(t *testing.T) {
 	for _, c := range samples() {
 		b := c.appendTo(nil)
 		d := decoder{b: b}
@@ -166,42 +166,42 @@ func FuzzRuns(f *testing.F) {
 		if again := appendRuns(nil, ascending(runs)); !bytes.Equal(again, b[:len(b)-len(d.b)]) {
 			t.Fatalf("%v was decoded from %x, but re-encodes as %x", runs, b, again)
 		}
-		var q messages
+		var q Queue
 		for range 10 {
-			q.append(&content{}, 0)
+			q.Append(&Content{}, 0)
 		}
-		if live := q.liveIn(runs); live != q.removeRuns(runs) || live+q.count != 10 {
+		if live := q.CountLive(runs); live != q.RemoveRuns(runs) || live+q.count != 10 {
 			t.Fatalf("%v: %d live, %d left", runs, live, q.count)
 		}
 	})
 }
 
 func FuzzTable(f *testing.F) {
-	f.Add(table("x-match", "any", "h", nil, "i", int32(5), "l", int64(5), "b", int8(-1), "t", true), []byte{0, 0})
-	f.Add(table("x-message-ttl", int64(-1), "x-queue-type", "quorum"), properties(table("h", int32(5)), 2))
+	f.Add(encodeTable("x-match", "any", "h", nil, "i", int32(5), "l", int64(5), "b", int8(-1), "t", true), []byte{0, 0})
+	f.Add(encodeTable("x-message-ttl", int64(-1), "x-queue-type", "quorum"), properties(encodeTable("h", int32(5)), 2))
 	f.Fuzz(func(t *testing.T, b, message []byte) {
-		fields, ok := parseTable(b, nil)
+		fields, ok := Parse(b, nil)
 		size := 0
 		for i := range fields {
 			x := &fields[i]
-			if width, _ := fixedWidth(x.tag); width < 0 {
+			if width, _ := fixedWidth(x.Tag); width < 0 {
 				size += 4
 			}
-			size += 2 + len(x.name) + len(x.value)
-			if _, nan := x.float(); !x.equal(x) && !nan {
+			size += 2 + len(x.Name) + len(x.Value)
+			if _, nan := x.Float(); !x.Equal(x) && !nan {
 				t.Fatalf("%v does not equal itself", x)
 			}
-			_, _ = x.describe(), x.text()
+			_, _ = x.Describe(), x.Text()
 		}
 		if ok && size != len(b) {
 			t.Fatalf("a table of %d bytes parsed into fields of %d bytes", len(b), size)
 		}
-		if sorted, _ := parseTable(sortedTable(b), nil); ok && (len(sorted) != len(fields) || !slices.IsSortedFunc(sorted, func(a, b field) int { return strings.Compare(a.name, b.name) })) {
-			t.Fatalf("Sorted(%q) = %q, want the same fields in order", b, sortedTable(b))
+		if sorted, _ := Parse(Sorted(b), nil); ok && (len(sorted) != len(fields) || !slices.IsSortedFunc(sorted, func(a, b Field) int { return strings.Compare(a.Name, b.Name) })) {
+			t.Fatalf("Sorted(%q) = %q, want the same fields in order", b, Sorted(b))
 		}
-		isTransient(message)
+		IsTransient(message)
 		if c, r := parseCriteria(b); r.Code == OK {
-			c.match(byName(messageHeaders(message, nil)))
+			c.match(sortHeaders(Headers(message, nil)))
 		} else if r.Message == "" {
 			t.Fatal("refusal has no message")
 		}

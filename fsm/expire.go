@@ -4,14 +4,14 @@ import "slices"
 
 // expiry returns the Message.Expires value of a message enqueued now with a per-message TTL of ttl
 // ms, which is negative if there is none. The queue's TTL is applied separately.
-func (s *state) expiry(own int64) int64 {
+func (s *state) expiry(ttl int64) int64 {
 	switch now := max(s.clock, 1); {
-	case own < 0:
+	case ttl < 0:
 		return 0
-	case own == 0:
+	case ttl == 0:
 		return -now
 	default:
-		return now + own
+		return now + ttl
 	}
 }
 
@@ -35,7 +35,7 @@ func (s *state) applyExpire(c *Expire) Result {
 		at = chunk.first() + chunkSlots
 	}
 	s.counters.expired += n
-	q.messages.refresh(s.clock)
+	q.messages.refreshExpiry(s.clock)
 	return Result{Messages: n}
 }
 
@@ -45,23 +45,23 @@ func (s *state) expire(q *queue, where int, named slotSet) uint64 {
 	m := &q.messages
 	c := m.chunks[where]
 	named = named.and(c.live)
-	var over slotSet
+	var expired slotSet
 	for i := named.from(0); i >= 0; i = named.from(i + 1) {
-		if m.isOver(c, i, s.clock) && !m.claimed(c.first()+uint64(i)) {
-			over.add(i)
+		if m.isExpired(c, i, s.clock) && !m.IsClaimed(c.first()+uint64(i)) {
+			expired.add(i)
 		}
 	}
 	switch {
-	case over == (slotSet{}):
+	case expired == (slotSet{}):
 	case !q.rules.deadLetter:
-		m.removeFrom(where, over)
+		m.removeFrom(where, expired)
 	default:
 		c = m.writable(where)
-		for i := over.from(0); i >= 0; i = over.from(i + 1) {
-			s.die(q, c.first()+uint64(i), Expired)
+		for i := expired.from(0); i >= 0; i = expired.from(i + 1) {
+			s.kill(q, c.first()+uint64(i), Expired)
 		}
 	}
-	return uint64(over.count())
+	return uint64(expired.count())
 }
 
 // Due returns, in ascending order, up to limit numbers of queues that may have expired messages at
@@ -70,7 +70,7 @@ func (m *Machine) Due(now int64, limit int) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for number, q := range m.state.timed {
-		if q.messages.firstDue() <= now {
+		if q.messages.NextExpiry() <= now {
 			numbers = append(numbers, number)
 		}
 	}
@@ -80,7 +80,7 @@ func (m *Machine) Due(now int64, limit int) (numbers []uint64) {
 
 // LifetimesVersion returns a counter that changes whenever a queue's message TTL changes. Expiry
 // times read before a change may be stale. It does not lock.
-func (m *Machine) LifetimesVersion() uint64 { return m.lifetimes.Load() }
+func (m *Machine) LifetimesVersion() uint64 { return m.ttlVersion.Load() }
 
 // ExpiryOf returns the Message.Expires value of a live message, or 0 if the message is not live.
 func (m *Machine) ExpiryOf(queue, sequence uint64) int64 {
@@ -98,7 +98,7 @@ func (m *Machine) ExpiryOf(queue, sequence uint64) int64 {
 func (m *Machine) LastSequence(queue uint64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.stored(queue); q != nil {
+	if q := m.state.anyQueue(queue); q != nil {
 		return q.messages.last
 	}
 	return 0
@@ -110,7 +110,7 @@ func (m *Machine) ExpiredIn(queue uint64, now int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return q.messages.expired(now, limit)
+		return q.messages.ListExpired(now, limit)
 	}
 	return nil
 }

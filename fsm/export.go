@@ -20,7 +20,7 @@ func (m *Machine) Export(w io.Writer) (index uint64, err error) {
 // state's index. The current state is kept if Replace fails, which includes the case that the
 // export is behind and the entries buffered by Keep do not close the gap.
 func (m *Machine) Replace(r io.Reader) error {
-	err := m.restore(m.whileKept(r), true)
+	err := m.restore(m.abortOnOverflow(r), true)
 	if errors.Is(err, ErrOutrun) {
 		return ErrOutrun // drop the wrapping, which would report the aborted stream as corrupt
 	}

@@ -34,7 +34,7 @@ func TestCommandIsRefusedBelowItsFeatureLevel(t *testing.T) {
 	featureLevels[1].opcodes = []Opcode{OpPutVhost}
 	defer func() { featureLevels[1].opcodes = original }()
 
-	w, c := newWorld(t), PutVhost{Name: "v"}
+	w, c := newHarness(t), PutVhost{Name: "v"}
 	w.is("check at level 0", w.CheckFeatureLevel(c).Code, PreconditionFailed)
 	w.is("apply at level 0", w.one(c).Code, PreconditionFailed)
 	w.do(RaiseFeatureLevel{Level: 1})
@@ -42,7 +42,7 @@ func TestCommandIsRefusedBelowItsFeatureLevel(t *testing.T) {
 	w.is("apply at level 1", w.one(c).Created, true)
 }
 
-func (w *world) manifest() *store.Manifest {
+func (w *harness) manifest() *store.Manifest {
 	w.Helper()
 	var b bytes.Buffer
 	if _, err := w.Export(&b); err != nil {
@@ -56,11 +56,11 @@ func (w *world) manifest() *store.Manifest {
 }
 
 func TestFormatsFollowTheFeatureLevel(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	var hashes []uint64
 	for level, want := range [][2]uint16{{2, 3}, {3, 4}} {
 		w.do(RaiseFeatureLevel{Level: uint16(level)})
-		w.swapped()
+		w.reload()
 		w.is("level after a restore", w.FeatureLevel(), uint16(level))
 		image, err := decodeImage(w.manifest().State)
 		if err != nil {
@@ -117,9 +117,9 @@ func TestNewerSnapshotIsRefusedAndIsNotCorruption(t *testing.T) {
 
 func TestRedeclareRenewsAQuorumQueueFromLevel1(t *testing.T) {
 	for level, since := range []int64{1000, 1400} {
-		w := newWorld(t)
+		w := newHarness(t)
 		declare := PutQueue{Vhost: 1, Name: "q", Durable: true,
-			Arguments: table("x-queue-type", "quorum", "x-expires", int32(500))}
+			Arguments: encodeTable("x-queue-type", "quorum", "x-expires", int32(500))}
 		q := w.do(declare, RaiseFeatureLevel{Level: uint16(level)})[0].Queue
 		w.now = 1400
 		w.do(declare)

@@ -15,10 +15,10 @@ type Group [2]uint64
 // Grouping returns the queue's grouping. ok is false if the queue has no x-group-key.
 func (q *QueueInfo) Grouping() (g Grouping, ok bool) {
 	f := q.argument("x-group-key")
-	if f == nil || f.tag != 'S' || len(f.value) == 0 {
+	if f == nil || f.Tag != 'S' || len(f.Value) == 0 {
 		return g, false
 	}
-	g.by.header = string(f.value)
+	g.by.header = string(f.Value)
 	return g, true
 }
 

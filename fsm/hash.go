@@ -10,8 +10,8 @@ const HashVersion = 3
 // (rule 15). Nodes exchange an audited hash a second or more later, when thousands of entries may
 // have followed.
 const (
-	hashesKept  = 1024
-	auditedKept = 8
+	recentHashes  = 1024
+	auditedHashes = 8
 )
 
 // Each kind of object starts its hash from a different seed, so that objects of different kinds
@@ -77,10 +77,10 @@ func (q *queue) fixedDigest() uint64 {
 
 // digest hashes a queue and its messages in constant time.
 func (q *queue) digest() uint64 {
-	h := mixBools(q.fixed, q.hadConsumer, q.inUse, q.lingers)
-	h = mix(mix(mix(h, q.mark), q.suspicion), uint64(q.unusedSince))
-	if q.awaited != 0 {
-		h = mix(h, q.awaited)
+	h := mixBools(q.fixed, q.hadConsumer, q.inUse, q.draining)
+	h = mix(mix(mix(h, q.mark), q.redeliveryMark), uint64(q.unusedSince))
+	if q.pendingClaims != 0 {
+		h = mix(h, q.pendingClaims)
 	}
 	if last := q.messages.arrivals.last; last.sequence != 0 {
 		h = mix(mix(h, last.digest()), q.messages.arrivals.sum)
@@ -90,13 +90,13 @@ func (q *queue) digest() uint64 {
 
 // Digest computes the value of c.Hash. It does not cover the sequence or delivery count, which the
 // queue adds.
-func (c *content) digest() uint64 {
-	h := mixString(mixString(seedMessage, c.exchange), c.routingKey)
-	h = mixBytes(mixBytes(h, c.properties), c.body)
-	if c.deaths != 0 {
-		h = mix(h, uint64(c.deaths))
+func (c *Content) Digest() uint64 {
+	h := mixString(mixString(seedMessage, c.Exchange), c.RoutingKey)
+	h = mixBytes(mixBytes(h, c.Properties), c.Body)
+	if c.Deaths != 0 {
+		h = mix(h, uint64(c.Deaths))
 	}
-	return mix(mix(h, c.id[0]), c.id[1])
+	return mix(mix(h, c.ID[0]), c.ID[1])
 }
 
 // hash returns the state hash: a hash of the global fields plus the sum of all objects' hashes.
@@ -121,13 +121,13 @@ func (s *state) hash() uint64 {
 
 // hashRing holds this node's recent state hashes. It is not replicated.
 type hashRing struct {
-	index, hash [hashesKept]uint64
-	audited     [auditedKept]struct{ index, hash uint64 }
+	index, hash [recentHashes]uint64
+	audited     [auditedHashes]struct{ index, hash uint64 }
 	audits      int
 }
 
 func (r *hashRing) put(index, hash uint64) {
-	at := index % hashesKept
+	at := index % recentHashes
 	r.index[at], r.hash[at] = index, hash
 }
 
@@ -135,7 +135,7 @@ func (r *hashRing) get(index uint64) (uint64, bool) {
 	if index == 0 {
 		return 0, false
 	}
-	if at := index % hashesKept; r.index[at] == index {
+	if at := index % recentHashes; r.index[at] == index {
 		return r.hash[at], true
 	}
 	for _, a := range r.audited {
@@ -149,7 +149,7 @@ func (r *hashRing) get(index uint64) (uint64, bool) {
 // audit is like get, but also retains the hash for later lookups by other nodes.
 func (r *hashRing) audit(index uint64) (hash uint64, ok bool) {
 	if hash, ok = r.get(index); ok {
-		r.audited[r.audits%auditedKept] = struct{ index, hash uint64 }{index, hash}
+		r.audited[r.audits%auditedHashes] = struct{ index, hash uint64 }{index, hash}
 		r.audits++
 	}
 	return hash, ok

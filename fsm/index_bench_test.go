@@ -16,18 +16,18 @@ import (
 // BenchmarkIndex reports the index memory per message whose body is only on disk, before and after
 // many acknowledgements, and the time to list and acknowledge a message. Run it with -benchtime 1x.
 func BenchmarkIndex(b *testing.B) {
-	table := properties(nil, 2)
+	plain := properties(nil, 2)
 	for _, of := range []struct {
 		name        string
 		count, size int
 		properties  []byte
 		memory      int // messages of which the index stays on the heap
 	}{
-		{"1000000-of-64", 1_000_000, 64, table, 1 << 30},
-		{"1000000-of-any-size", 1_000_000, 0, append(table[:len(table):len(table)], make([]byte, 100)...), 1 << 30},
-		{"3000000-of-64", 3_000_000, 64, table, 1 << 30},
-		{"3000000-of-64-paged", 3_000_000, 64, table, 1},
-		{"10000000-of-64-paged", 10_000_000, 64, table, 1},
+		{"1000000-of-64", 1_000_000, 64, plain, 1 << 30},
+		{"1000000-of-any-size", 1_000_000, 0, append(plain[:len(plain):len(plain)], make([]byte, 100)...), 1 << 30},
+		{"3000000-of-64", 3_000_000, 64, plain, 1 << 30},
+		{"3000000-of-64-paged", 3_000_000, 64, plain, 1},
+		{"10000000-of-64-paged", 10_000_000, 64, plain, 1},
 	} {
 		b.Run(of.name, func(b *testing.B) {
 			for b.Loop() {
@@ -95,7 +95,7 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 	messages := &m.state.queues[q].messages
 	began := time.Now()
 	for at := uint64(1); at < uint64(count); {
-		_, at, _ = messages.list(at, 1000, 1<<30, nil)
+		_, at, _ = messages.List(at, 1000, 1<<30, nil)
 	}
 	per("list-ns/message", count, began)
 	began = time.Now()
@@ -104,16 +104,16 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 		for at := n; at < n+100; at += 2 {
 			runs = append(runs, Run{at, at})
 		}
-		messages.removeRuns(runs)
+		messages.RemoveRuns(runs)
 		for i := range runs {
 			runs[i] = Run{runs[i].From + 1, runs[i].To + 1}
 		}
-		messages.removeRuns(runs)
+		messages.RemoveRuns(runs)
 	}
 	per("in-order-ack-ns/message", 100_000, began)
 	began = time.Now()
 	for range 100_000 {
-		messages.remove(random.Uint64N(uint64(count)))
+		messages.Remove(random.Uint64N(uint64(count)))
 	}
 	per("random-ack-ns/message", 100_000, began)
 	b.ReportMetric(float64(messages.index)/float64(messages.count), "then-B/message")

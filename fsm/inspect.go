@@ -62,12 +62,12 @@ func (m *Machine) Totals() Totals {
 	if m.root != nil {
 		paged = m.root.pager.pages.Bytes()
 	}
-	return Totals{IndexBytes: s.memory.index, IndexPagedBytes: uint64(paged), Vhosts: len(s.vhosts), Exchanges: s.exchanges.count, Queues: len(s.queues) - s.hiddenQueues(), Bindings: s.bindings.count,
-		Producers: len(s.producers.byID), Remembered: s.remembered, Messages: s.messages, MessageBytes: s.bytes,
+	return Totals{IndexBytes: s.memory.Index, IndexPagedBytes: uint64(paged), Vhosts: len(s.vhosts), Exchanges: s.exchanges.count, Queues: len(s.queues) - s.countDelayQueues(), Bindings: s.bindings.count,
+		Producers: len(s.producers.byID), Remembered: s.dedupEntries, Messages: s.messages, MessageBytes: s.bytes,
 		Published: s.counters.published, Routed: s.counters.routed, Duplicates: s.counters.duplicates,
 		Acknowledged: s.counters.acknowledged, Rejected: s.counters.rejected, Returned: s.counters.returned, Expired: s.counters.expired,
 		DeadLettered: s.counters.deadLettered, DeadUnrouted: s.counters.deadUnrouted, OverDeliveryLimit: s.counters.overDeliveryLimit, Discarded: s.counters.discarded,
-		Moved: s.counters.moved, Deduplicated: s.counters.deduplicated, Waiting: s.waiting, WaitingBytes: s.waitingBytes,
+		Moved: s.counters.moved, Deduplicated: s.counters.deduplicated, Waiting: s.delayedMessages, WaitingBytes: s.delayedBytes,
 		Delayed: s.counters.delayed, Released: s.counters.released, ReleasedUnrouted: s.counters.releasedUnrouted, DelayedDiscarded: s.counters.delayedDiscarded,
 		DroppedMaxLength: s.counters.droppedMaxLength, RefusedMaxLength: s.counters.refusedMaxLength, RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploadBytes}
 }
@@ -158,7 +158,7 @@ func (m *Machine) Bindings(vhost uint64) []BindingInfo {
 // ExchangesVersion returns a counter that changes whenever an exchange is created, deleted or
 // reconfigured. A result of Exchange may be cached while the version read before that call is
 // current. It does not lock.
-func (m *Machine) ExchangesVersion() uint64 { return m.exchanges.Load() }
+func (m *Machine) ExchangesVersion() uint64 { return m.exchangesVersion.Load() }
 
 // Exchange looks up an exchange by name.
 func (m *Machine) Exchange(vhost uint64, name string) (ExchangeInfo, bool) {
@@ -230,25 +230,25 @@ func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return q.messages.liveIn(runs)
+		return q.messages.CountLive(runs)
 	}
 	return 0
 }
 
 func (e *exchange) info() ExchangeInfo {
 	return ExchangeInfo{Number: e.number, Vhost: e.vhost.name, Name: e.name, Type: e.kind, Durable: e.durable,
-		AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments, Duplicates: e.window.had(), Governed: e.policies.info()}
+		AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments, Duplicates: e.window.duplicateCount(), Governed: e.policies.info()}
 }
 
 func (q *queue) info() QueueInfo {
-	first, ok := q.messages.first()
+	first, ok := q.messages.First()
 	if !ok {
-		first = q.messages.nextSequence()
+		first = q.messages.NextSequence()
 	}
 	return QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive,
 		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.count,
-		MessageBytes: q.messages.bytes, Limited: q.rules.limited(), Claimed: q.messages.claims.count, FirstLive: first, Next: q.messages.nextSequence(), Mark: q.mark,
-		Suspicion: q.suspicion, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Duplicates: q.window.had(), Governed: q.policyInfo()}
+		MessageBytes: q.messages.bytes, Limited: q.rules.limited(), Claimed: q.messages.claims.count, FirstLive: first, Next: q.messages.NextSequence(), Mark: q.mark,
+		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Duplicates: q.window.duplicateCount(), Governed: q.policyInfo()}
 }
 
 func (b *binding) info() BindingInfo {

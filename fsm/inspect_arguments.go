@@ -1,28 +1,28 @@
 package fsm
 
 // argument returns the queue argument with the given name, or nil.
-func (q *QueueInfo) argument(name string) *field {
-	fields, _ := parseTable(q.Arguments, nil)
-	return find(fields, name)
+func (q *QueueInfo) argument(name string) *Field {
+	fields, _ := Parse(q.Arguments, nil)
+	return Find(fields, name)
 }
 
 // Quorum reports whether the queue was declared with x-queue-type quorum.
 func (q *QueueInfo) Quorum() bool {
 	f := q.argument("x-queue-type")
-	return f != nil && string(f.value) == "quorum"
+	return f != nil && string(f.Value) == "quorum"
 }
 
 // Prioritized reports whether the queue supports priorities, that is, whether it has x-max-priority
 // or was declared as a quorum queue.
 func (q *QueueInfo) Prioritized() bool {
-	fields, _ := parseTable(q.Arguments, nil)
+	fields, _ := Parse(q.Arguments, nil)
 	return (&settings{arguments: fields}).rules().highest > 0
 }
 
 // SingleActiveConsumer reports whether the queue delivers to only one consumer at a time.
 func (q *QueueInfo) SingleActiveConsumer() bool {
 	f := q.argument("x-single-active-consumer")
-	return f != nil && f.tag == 't' && f.value[0] != 0
+	return f != nil && f.Tag == 't' && f.Value[0] != 0
 }
 
 // Expires reports whether the queue's arguments or a policy delete it after a period without use.

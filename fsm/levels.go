@@ -12,17 +12,17 @@ import (
 
 // priorities is a queue's priority configuration: its highest level (0 if priorities are off) and
 // the level of messages without a priority.
-type priorities struct{ highest, plain uint8 }
+type priorities struct{ highest, defaultLevel uint8 }
 
 // quorumPriorities is the priority configuration of a queue declared as a quorum queue.
-var quorumPriorities = priorities{highest: 31, plain: 4}
+var quorumPriorities = priorities{highest: 31, defaultLevel: 4}
 
 // code returns the level code for a message priority. The default level has code 0.
 func (p priorities) code(priority uint8) uint8 {
 	switch level := min(priority, p.highest); {
-	case level == p.plain:
+	case level == p.defaultLevel:
 		return 0
-	case p.plain > 0:
+	case p.defaultLevel > 0:
 		return level + 1
 	default:
 		return level
@@ -33,8 +33,8 @@ func (p priorities) code(priority uint8) uint8 {
 func (p priorities) level(code uint8) uint8 {
 	switch {
 	case code == 0:
-		return p.plain
-	case p.plain > 0:
+		return p.defaultLevel
+	case p.defaultLevel > 0:
 		return code - 1
 	}
 	return code
@@ -116,7 +116,7 @@ func (l *level) last() uint64 {
 }
 
 // findLevel returns the level with the given code, or nil if it has no messages.
-func (m *messages) levelOf(code uint8) *level {
+func (m *Queue) findLevel(code uint8) *level {
 	for _, l := range m.levels {
 		if l.code == code {
 			return l
@@ -126,12 +126,12 @@ func (m *messages) levelOf(code uint8) *level {
 }
 
 // addToLevel adds a message of the writable chunk c to the level encoded in state.
-func (m *messages) enterLevel(c *chunk, position int, state uint32) {
+func (m *Queue) addToLevel(c *chunk, position int, state uint32) {
 	code := levelCode(state)
 	if code == 0 {
 		return
 	}
-	l := m.levelOf(code)
+	l := m.findLevel(code)
 	if l == nil {
 		l = &level{code: code}
 		at, _ := slices.BinarySearchFunc(m.levels, code, func(l *level, code uint8) int { return cmp.Compare(l.code, code) })
@@ -142,9 +142,9 @@ func (m *messages) enterLevel(c *chunk, position int, state uint32) {
 }
 
 // removeFromLevels removes the given positions of c from their levels. It does not modify c.
-func (m *messages) leaveLevels(c *chunk, slots []slot, which slotSet) {
+func (m *Queue) removeFromLevels(c *chunk, slots []slot, which slotSet) {
 	for i := which.from(0); i >= 0; i = which.from(i + 1) {
-		l := m.levelOf(levelCode(slots[i].state))
+		l := m.findLevel(levelCode(slots[i].state))
 		l.remove(c.index, i)
 		if l.count == 0 {
 			m.levels = slices.DeleteFunc(m.levels, func(x *level) bool { return x == l })
@@ -153,15 +153,15 @@ func (m *messages) leaveLevels(c *chunk, slots []slot, which slotSet) {
 }
 
 // NextInLevel returns the first live sequence in a level that is at least from.
-func (m *messages) nextIn(code uint8, from uint64) (uint64, bool) {
+func (m *Queue) NextInLevel(code uint8, from uint64) (uint64, bool) {
 	if code != 0 {
-		if l := m.levelOf(code); l != nil {
+		if l := m.findLevel(code); l != nil {
 			return l.next(from)
 		}
 		return 0, false
 	}
 	if len(m.levels) == 0 {
-		return m.next(from)
+		return m.Next(from)
 	}
 	if from = max(from, 1); from > m.last {
 		return 0, false
@@ -173,8 +173,8 @@ func (m *messages) nextIn(code uint8, from uint64) (uint64, bool) {
 	}
 	for ; where < len(m.chunks); where++ {
 		c := m.chunks[where]
-		plain := c.live.without(c.leveled)
-		if i := plain.from(position); i >= 0 {
+		defaultLevel := c.live.without(c.leveled)
+		if i := defaultLevel.from(position); i >= 0 {
 			return c.first() + uint64(i), true
 		}
 		position = 0
@@ -184,14 +184,14 @@ func (m *messages) nextIn(code uint8, from uint64) (uint64, bool) {
 
 // LevelCodes appends the codes of the levels that have live messages, highest priority first.
 // defaultLevel is the priority of code 0, which determines where that code is placed.
-func (m *messages) codes(plain uint8, into []uint8) []uint8 {
+func (m *Queue) LevelCodes(defaultLevel uint8, into []uint8) []uint8 {
 	others := uint64(0)
 	for _, l := range m.levels {
 		others += l.count
 	}
 	rest := m.count > others
 	for _, l := range slices.Backward(m.levels) {
-		if rest && l.code <= plain { // if defaultLevel > 0, a code is its level plus one
+		if rest && l.code <= defaultLevel { // if defaultLevel > 0, a code is its level plus one
 			into, rest = append(into, 0), false
 		}
 		into = append(into, l.code)
@@ -218,10 +218,10 @@ func (m *Machine) Levels(number uint64, into []Level) []Level {
 		return into
 	}
 	var codes [256]uint8
-	for _, code := range q.messages.codes(q.rules.priorities.plain, codes[:0]) {
+	for _, code := range q.messages.LevelCodes(q.rules.priorities.defaultLevel, codes[:0]) {
 		last := q.messages.last
 		if code != 0 {
-			last = q.messages.levelOf(code).last()
+			last = q.messages.findLevel(code).last()
 		}
 		into = append(into, Level{Code: code, Last: last})
 	}
@@ -240,5 +240,5 @@ func (m *Machine) LevelOf(number, sequence uint64) uint8 {
 
 // ReadLevel is like Read, but returns only the messages of one priority level.
 func (m *Machine) ReadLevel(number uint64, code uint8, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
-	return m.read(number, from, count, bytes, into, func(q *queue, from uint64) (uint64, bool) { return q.messages.nextIn(code, from) })
+	return m.read(number, from, count, bytes, into, func(q *queue, from uint64) (uint64, bool) { return q.messages.NextInLevel(code, from) })
 }

@@ -35,21 +35,21 @@ func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	}
 	var unclaimed []*queue
 	for _, q := range s.queues {
-		q.suspicion = min(q.mark, q.messages.last)
-		q.mark = q.suspicion
+		q.redeliveryMark = min(q.mark, q.messages.last)
+		q.mark = q.redeliveryMark
 		if q.inUse || c.Cold { // cluster downtime does not count as time unused
 			q.inUse, q.unusedSince = false, s.clock
 		}
-		q.awaited = 0
+		q.pendingClaims = 0
 		if q.messages.claims.count > 0 {
-			q.messages.unclaimAll()
+			q.messages.UnclaimAll()
 			unclaimed = append(unclaimed, q)
 		}
 		s.touch(q)
 	}
 	slices.SortFunc(unclaimed, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
 	for _, q := range unclaimed {
-		s.makeRoom(q)
+		s.enforceLimits(q)
 	}
 	s.recordBoots(c.Boots)
 	return Result{}
@@ -87,12 +87,12 @@ func (s *state) applyConsumerPresence(c *ConsumerPresence) Result {
 
 func (s *state) applyUseQueue(c *UseQueue) {
 	if q := s.queues[c.Queue]; q != nil {
-		s.renew(q)
+		s.renewLease(q)
 	}
 }
 
 // renewLease restarts the x-expires period of a queue that has no consumers.
-func (s *state) renew(q *queue) {
+func (s *state) renewLease(q *queue) {
 	if !q.inUse && q.unusedSince != s.clock {
 		q.unusedSince = s.clock
 		s.touch(q)

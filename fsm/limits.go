@@ -19,7 +19,7 @@ const (
 // large message or a lowered limit, until Trim commands finish the work.
 const (
 	maxDropped = 65_536
-	fewDropped = 16
+	minDropped = 16
 )
 
 // limits holds the maximum number of ready messages in a queue and their maximum total body size.
@@ -56,7 +56,7 @@ func (s *settings) limits(quorum bool) limits {
 func (q *queue) ready() (count, bytes uint64) {
 	m := &q.messages
 	count, bytes = m.count-m.claims.count, m.bytes-m.claims.bytes
-	if q.rules.keepDead {
+	if q.rules.retainDeadLetters {
 		count, bytes = count+m.dying.count, bytes+m.dying.bytes
 	}
 	return count, bytes
@@ -64,12 +64,12 @@ func (q *queue) ready() (count, bytes uint64) {
 
 // hasCapacity reports whether the queue would accept that many more messages with that many body
 // bytes.
-func (q *queue) hasRoom(messages, bytes uint64) bool {
-	if !q.rules.refuses() || q.awaited >= messages {
+func (q *queue) hasCapacity(messages, bytes uint64) bool {
+	if !q.rules.refuses() || q.pendingClaims >= messages {
 		return true
 	}
 	count, size := q.ready()
-	return !q.rules.exceeded(count+messages-q.awaited, size+bytes)
+	return !q.rules.exceeded(count+messages-q.pendingClaims, size+bytes)
 }
 
 // NextToDrop returns the ready message that drop-head overflow removes first: the oldest of the
@@ -79,8 +79,8 @@ func (q *queue) nextToDrop() (sequence uint64, ok bool) {
 	if len(m.levels) == 0 {
 		return m.firstReady(0)
 	}
-	var room [256]uint8
-	for _, code := range slices.Backward(m.codes(q.rules.plain, room[:0])) {
+	var buf [256]uint8
+	for _, code := range slices.Backward(m.LevelCodes(q.rules.defaultLevel, buf[:0])) {
 		if sequence, ok = m.firstReady(code); ok {
 			return sequence, true
 		}
@@ -90,14 +90,14 @@ func (q *queue) nextToDrop() (sequence uint64, ok bool) {
 
 // enforceLimits drops ready messages until q is within its limits or the entry's drop budget is
 // spent. Trim removes the rest.
-func (s *state) makeRoom(q *queue) {
-	s.dropped += int(s.trim(q, max(maxDropped-s.dropped, fewDropped)))
+func (s *state) enforceLimits(q *queue) {
+	s.dropped += int(s.trim(q, max(maxDropped-s.dropped, minDropped)))
 }
 
 // trimOverfull spends the rest of the entry's drop budget on those of the queues that are still
 // over their limits. It goes by queue number, because the budget may not cover all of them and the
 // routing order differs between nodes.
-func (s *state) makeMoreRoom(queues []*queue) {
+func (s *state) trimOverfull(queues []*queue) {
 	slices.SortFunc(queues, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
 	for _, q := range queues {
 		if s.dropped < maxDropped && s.overfull[q.number] != nil {
@@ -108,16 +108,16 @@ func (s *state) makeMoreRoom(queues []*queue) {
 
 // trim drops up to limit ready messages from a drop-head queue that exceeds its limits, and returns
 // the number dropped.
-func (s *state) trim(q *queue, most int) (dropped uint64) {
+func (s *state) trim(q *queue, limit int) (dropped uint64) {
 	if !q.rules.limited() || q.rules.overflow != dropHead {
 		return 0
 	}
 	for q.rules.exceeded(q.ready()) {
-		if most == 0 {
+		if limit == 0 {
 			if s.overfull[q.number] == nil {
 				s.overfull[q.number] = q
 			}
-			s.overran = true
+			s.overfullSeen = true
 			return dropped
 		}
 		sequence, ok := q.nextToDrop()
@@ -127,9 +127,9 @@ func (s *state) trim(q *queue, most int) (dropped uint64) {
 		if where, _, _ := q.messages.at(sequence); q.messages.chunks[where].packed != nil {
 			q.messages.writable(where)
 		}
-		s.die(q, sequence, MaxLength)
+		s.kill(q, sequence, MaxLength)
 		s.counters.droppedMaxLength++
-		dropped, most = dropped+1, most-1
+		dropped, limit = dropped+1, limit-1
 	}
 	delete(s.overfull, q.number)
 	return dropped
@@ -146,19 +146,19 @@ func (s *state) limitsChanged(q *queue) {
 	delete(s.overfull, q.number)
 	if q.rules.overflow == dropHead && q.rules.exceeded(q.ready()) {
 		s.overfull[q.number] = q
-		s.overran = true
+		s.overfullSeen = true
 	}
 }
 
 // refuseMessage counts a message that the full queue q refuses. With reject-publish-dlx, the
 // message is stored in q as a dying message until it is dead-lettered.
-func (s *state) refuseFor(q *queue, c *content) {
+func (s *state) refuseMessage(q *queue, c *Content) {
 	s.counters.refusedMaxLength++
 	if q.rules.overflow != rejectDead || !q.rules.deadLetter {
 		return
 	}
 	s.touch(q)
-	s.die(q, q.messages.append(c, 0), MaxLength)
+	s.kill(q, q.messages.Append(c, 0), MaxLength)
 	s.counters.routed++
 	s.counters.droppedMaxLength++
 }
@@ -171,9 +171,9 @@ func queueFull(routed uint32) Result {
 
 // findFullQueue returns the oldest queue that would refuse a body of the given size, or nil. It
 // ignores source, which already holds the message.
-func withoutRoom(queues []*queue, body uint64, in *queue) (full *queue) {
+func findFullQueue(queues []*queue, body uint64, source *queue) (full *queue) {
 	for _, q := range queues {
-		if q != in && !q.hasRoom(1, body) {
+		if q != source && !q.hasCapacity(1, body) {
 			full = older(full, q)
 		}
 	}
@@ -182,7 +182,7 @@ func withoutRoom(queues []*queue, body uint64, in *queue) (full *queue) {
 
 // findFullQueueForTx returns a queue that would refuse the transaction's publishes, or nil. The
 // transaction's settles free no capacity, because only ready messages count towards the limits.
-func (s *state) fullFor(c *Transaction) *queue {
+func (s *state) findFullQueueForTx(c *Transaction) *queue {
 	if len(s.refusing) == 0 {
 		return nil
 	}
@@ -199,16 +199,16 @@ func (s *state) fullFor(c *Transaction) *queue {
 			continue
 		}
 		var full *queue
-		for _, q := range s.routing.route(e, p.RoutingKey, p.Properties) {
+		for _, q := range s.router.route(e, p.RoutingKey, p.Properties) {
 			if !q.rules.refuses() || q.window.has(p.Properties, s.clock) {
 				continue
 			}
 			n := needs[q]
 			n.messages, n.bytes = n.messages+1, n.bytes+body
-			if n.messages <= q.awaited && s.featureLevel >= levelClaimsExempt {
+			if n.messages <= q.pendingClaims && s.featureLevel >= levelClaimsExempt {
 				n.bytes = 0
 			}
-			if needs[q] = n; !q.hasRoom(n.messages, n.bytes) {
+			if needs[q] = n; !q.hasCapacity(n.messages, n.bytes) {
 				full = older(full, q)
 			}
 		}
@@ -266,7 +266,7 @@ func (m *Machine) Occupancy(queue uint64) Occupancy {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return Occupancy{Messages: q.messages.count, Bytes: q.messages.bytes, Awaited: q.awaited, MaxLength: q.rules.length}
+		return Occupancy{Messages: q.messages.count, Bytes: q.messages.bytes, Awaited: q.pendingClaims, MaxLength: q.rules.length}
 	}
 	return Occupancy{}
 }
@@ -276,7 +276,7 @@ func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return q.messages.claimedRuns()
+		return q.messages.ClaimedRuns()
 	}
 	return nil
 }
@@ -287,7 +287,7 @@ func (m *Machine) Claimed(queue uint64, sequences []uint64) (claimed []uint64) {
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
 		for _, sequence := range sequences {
-			if q.messages.claimed(sequence) {
+			if q.messages.IsClaimed(sequence) {
 				claimed = append(claimed, sequence)
 			}
 		}

@@ -7,9 +7,9 @@ import (
 
 // After a limit is lowered, the excess is dropped over many entries, so that no single entry blocks
 // Apply for long.
-func TestALoweredLimitTakesManyEntries(t *testing.T) {
+func TestLoweredLimitIsEnforcedInSteps(t *testing.T) {
 	m := New(Options{})
-	q := mustApply(t, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-dead-letter-exchange", "amq.fanout")})[0].Queue
+	q := mustApply(t, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-dead-letter-exchange", "amq.fanout")})[0].Queue
 	p := &Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0}}
 	index := uint64(1)
 	publish := func(n int) (dropped uint64) {
@@ -25,9 +25,9 @@ func TestALoweredLimitTakesManyEntries(t *testing.T) {
 		publish(2000)
 	}
 	index++
-	mustApply(t, m, index, PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "all", Definition: table("max-length", int32(10))})
-	if got, most := publish(100), uint64(maxDropped+100*fewDropped); got < maxDropped || got > most {
-		t.Errorf("one entry dropped %d messages, want between maxDropped and %d", got, most)
+	mustApply(t, m, index, PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "all", Definition: encodeTable("max-length", int32(10))})
+	if got, limit := publish(100), uint64(maxDropped+100*minDropped); got < maxDropped || got > limit {
+		t.Errorf("one entry dropped %d messages, want between maxDropped and %d", got, limit)
 	}
 	for slices.Contains(m.Overfull(), q) {
 		index++
@@ -40,7 +40,7 @@ func TestALoweredLimitTakesManyEntries(t *testing.T) {
 
 // The number of messages that an entry drops from each queue must not depend on the routing order,
 // which differs on a restored node.
-func TestALoweredLimitDropsTheSameOnAllNodes(t *testing.T) {
+func TestLoweredLimitDropsDeterministically(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
 	l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout}, PutQueue{Vhost: 1, Name: "a", Durable: true}, PutQueue{Vhost: 1, Name: "b", Durable: true},
@@ -52,7 +52,7 @@ func TestALoweredLimitDropsTheSameOnAllNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l.apply(PutPolicy{Vhost: 1, Name: "p", Pattern: ".", ApplyTo: "queues", Definition: table("max-length", int32(10))})
+	l.apply(PutPolicy{Vhost: 1, Name: "p", Pattern: ".", ApplyTo: "queues", Definition: encodeTable("max-length", int32(10))})
 	l.addRestored()
 	l.apply(p)
 	l.apply(p, p)

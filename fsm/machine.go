@@ -165,23 +165,23 @@ type Totals struct {
 // for concurrent use and observe the state between two entries.
 type Machine struct {
 	options Options
-	root    *messageRoot // nil if messages are kept only in memory
+	root    *Root // nil if messages are kept only in memory
 
-	progress progress
+	progress RestoreProgress
 
 	applying sync.Mutex   // held across a state change and its notification, to keep them in order
-	kept     *kept        // non-nil while Keep is active; guarded by applying
+	buffer   *entryBuffer // non-nil while Keep is active; guarded by applying
 	mu       sync.RWMutex // guards state, files, hashes and failed
 	state    *state
-	files    *messageFiles // message files in use; replaced together with state
+	files    *Files // message files in use; replaced together with state
 	hashes   hashRing
 	failed   error // the error that stopped Apply
 
 	featureLevel atomic.Uint32 // copy of state.featureLevel, written with mu held
 
-	exchanges atomic.Uint64 // see ExchangesVersion
-	lifetimes atomic.Uint64 // see LifetimesVersion
-	results   sync.Pool     // holds *[]Result; see Recycle
+	exchangesVersion atomic.Uint64 // see ExchangesVersion
+	ttlVersion       atomic.Uint64 // see LifetimesVersion
+	results          sync.Pool     // holds *[]Result; see Recycle
 }
 
 // Options configures a Machine. The zero value keeps everything in memory, which suits tests.
@@ -225,9 +225,9 @@ const DefaultBodyMemory = 512 << 20
 
 // New returns a machine that contains only the vhost "/" with its default and amq.* exchanges.
 func New(o Options) *Machine {
-	m := &Machine{options: o, root: newMessageRoot(o), state: genesis()}
+	m := &Machine{options: o, root: NewRoot(o), state: genesis()}
 	if m.root != nil {
-		m.files, m.failed = m.root.make()
+		m.files, m.failed = m.root.NewFiles()
 	}
 	return m
 }
@@ -244,24 +244,24 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 		defer m.mu.Unlock()
 		return nil, m.failed
 	}
-	if m.kept != nil {
-		m.kept.add(index, term, entry)
+	if m.buffer != nil {
+		m.buffer.add(index, term, entry)
 	}
-	h, results, err := s.apply(index, term, entry, &m.hashes, m.room())
+	h, results, err := s.apply(index, term, entry, &m.hashes, m.resultBuffer())
 	m.failed = err
 	m.featureLevel.Store(uint32(s.featureLevel))
-	if s.rerouted {
-		s.rerouted = false
-		m.exchanges.Add(1)
+	if s.exchangesChanged {
+		s.exchangesChanged = false
+		m.exchangesVersion.Add(1)
 	}
-	if s.retimed {
-		s.retimed = false
-		m.lifetimes.Add(1)
+	if s.ttlChanged {
+		s.ttlChanged = false
+		m.ttlVersion.Add(1)
 	}
 	if h.Term != term {
 		h.Number = 0 // a batch from another term has no waiting proposal
 	}
-	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results, Grown: s.grown, Deleted: s.deleted, Dying: s.died, Deadly: s.deadly, Limited: s.limited, Overfull: s.overran, Resources: s.relimited, Suspect: s.suspect}
+	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results, Grown: s.grown, Deleted: s.deleted, Dying: s.died, Deadly: s.deadly, Limited: s.limited, Overfull: s.overfullSeen, Resources: s.resourcesChanged, Suspect: s.suspect}
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)
@@ -281,7 +281,7 @@ func (m *Machine) Recycle(results []Result) {
 	m.results.Put(&results)
 }
 
-func (m *Machine) room() []Result {
+func (m *Machine) resultBuffer() []Result {
 	if r, ok := m.results.Get().(*[]Result); ok {
 		return *r
 	}

@@ -81,8 +81,8 @@ func checkHash(t interface {
 		for _, b := range v.bindings {
 			sum += b.digest()
 		}
-		for exchange, n := range v.waiting {
-			sum += n * v.waitingDigest(exchange)
+		for exchange, n := range v.delayedByExchange {
+			sum += n * v.delayedDigest(exchange)
 		}
 		if q := v.delayed; q != nil {
 			sum += q.digest()
@@ -102,7 +102,7 @@ func checkHash(t interface {
 			bodies += q.messages.bytes
 		}
 		for _, q := range s.dying {
-			if q.lingers && q.vhost == v {
+			if q.draining && q.vhost == v {
 				bodies += q.messages.dying.bytes
 			}
 		}
@@ -111,7 +111,7 @@ func checkHash(t interface {
 		}
 	}
 	for _, q := range s.dying {
-		if q.lingers {
+		if q.draining {
 			sum += q.digest()
 		}
 	}
@@ -132,7 +132,7 @@ func checkHash(t interface {
 			sum += u.sum()
 		}
 	}
-	if sum != s.sum || count != s.messages || waiting != s.waiting || bytes != s.bytes {
+	if sum != s.sum || count != s.messages || waiting != s.delayedMessages || bytes != s.bytes {
 		t.Fatalf("got sums %x, %d, %d; want %x, %d, %d", s.sum, s.messages, s.bytes, sum, count, bytes)
 	}
 }
@@ -174,7 +174,7 @@ func TestDeclareBindPublishSettle(t *testing.T) {
 	}
 }
 
-func TestRule1TermsFenceEverything(t *testing.T) {
+func TestRule1BatchFromAnotherTermIsRefused(t *testing.T) {
 	m := New(Options{})
 	var b Batch
 	b.Begin(1, 1, 5, 0)
@@ -187,8 +187,8 @@ func TestRule1TermsFenceEverything(t *testing.T) {
 
 func topicMatches(pattern, key string) bool {
 	var root topicNode
-	root.place(pattern).bindings = bindingList{{}}
-	var r routing
+	root.insert(pattern).bindings = bindingList{{}}
+	var r router
 	for _, n := range r.match(&root, key) {
 		if len(n.bindings) > 0 {
 			return true

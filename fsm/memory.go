@@ -1,48 +1,48 @@
 package fsm
 
 // MemoryUsage is the memory that one or more queues use, in bytes.
-type weights struct {
-	contents  uint64 // message contents; a shared message counts once per queue
-	unwritten uint64 // the part of Contents that is not in a file yet and cannot be evicted
-	index     uint64 // the per-message index
+type MemoryUsage struct {
+	Contents  uint64 // message contents; a shared message counts once per queue
+	Unwritten uint64 // the part of Contents that is not in a file yet and cannot be evicted
+	Index     uint64 // the per-message index
 }
 
-func (w *weights) remove(other weights) {
-	w.contents -= other.contents
-	w.unwritten -= other.unwritten
-	w.index -= other.index
+func (w *MemoryUsage) Sub(other MemoryUsage) {
+	w.Contents -= other.Contents
+	w.Unwritten -= other.Unwritten
+	w.Index -= other.Index
 }
 
 // updateMemoryUsage refreshes q's share of the state's total memory usage.
-func (s *state) weigh(q *queue) {
-	now := q.messages.weights()
-	s.memory.contents += now.contents - q.held.contents
-	s.memory.unwritten += now.unwritten - q.held.unwritten
-	s.memory.index += now.index - q.held.index
-	q.held = now
+func (s *state) updateMemoryUsage(q *queue) {
+	now := q.messages.MemoryUsage()
+	s.memory.Contents += now.Contents - q.memoryUsage.Contents
+	s.memory.Unwritten += now.Unwritten - q.memoryUsage.Unwritten
+	s.memory.Index += now.Index - q.memoryUsage.Index
+	q.memoryUsage = now
 }
 
-func (m *messages) weights() weights { return weights{m.memory, m.unwritten, m.index} }
+func (m *Queue) MemoryUsage() MemoryUsage { return MemoryUsage{m.memory, m.unwritten, m.index} }
 
 // bodyMemory returns the budget in bytes for cached bodies. The budget shrinks as the index grows,
 // because both share Options.Memory. The caller must hold m.mu.
 func (m *Machine) bodyMemory() uint64 {
-	most := uint64(DefaultBodyMemory)
+	maxBytes := uint64(DefaultBodyMemory)
 	if m.options.BodyMemory > 0 {
-		most = uint64(m.options.BodyMemory)
+		maxBytes = uint64(m.options.BodyMemory)
 	}
 	if m.options.Memory <= 0 {
-		return most
+		return maxBytes
 	}
-	index, least := m.state.memory.index, most/leastBodies
-	if total := uint64(m.options.Memory); index+least < total {
-		return min(most, total-index)
+	index, minBytes := m.state.memory.Index, maxBytes/minBodyDivisor
+	if total := uint64(m.options.Memory); index+minBytes < total {
+		return min(maxBytes, total-index)
 	}
-	return least
+	return minBytes
 }
 
 // minBodyDivisor sets the minimum body cache to BodyMemory / minBodyDivisor.
-const leastBodies = 8
+const minBodyDivisor = 8
 
 // Bodies returns the bytes of message contents in memory, and how many of those are not in a file
 // yet and so cannot be evicted before the next snapshot. A message in several queues counts once
@@ -50,7 +50,7 @@ const leastBodies = 8
 func (m *Machine) Bodies() (memory, unwritten uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.memory.contents, m.state.memory.unwritten
+	return m.state.memory.Contents, m.state.memory.Unwritten
 }
 
 // Taken returns the total bytes of message contents enqueued since the process started or the state
@@ -58,5 +58,5 @@ func (m *Machine) Bodies() (memory, unwritten uint64) {
 func (m *Machine) Taken() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.taken
+	return m.state.enqueuedBytes
 }

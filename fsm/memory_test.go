@@ -11,36 +11,36 @@ import (
 )
 
 // verifyMemory compares the machine's memory accounting with the memory actually in use.
-func (m *Machine) bodiesAddUp() error {
+func (m *Machine) verifyMemory() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var all weights
+	var all MemoryUsage
 	for _, q := range m.state.queues {
-		var here weights
+		var here MemoryUsage
 		for _, c := range q.messages.chunks {
-			here.index += c.weight()
+			here.Index += c.heapBytes()
 			held := 0
 			for i := range c.slots {
 				s := &c.slots[i]
-				if !c.keeps(i) || s.content == nil {
+				if !c.contains(i) || s.content == nil {
 					continue
 				}
 				held++
-				here.contents += s.size()
+				here.Contents += s.size()
 				if s.file == 0 {
-					here.unwritten += s.size()
+					here.Unwritten += s.size()
 				}
 			}
-			if held != c.held {
-				return fmt.Errorf("queue %d: a chunk counts %d contents, it has %d", q.number, c.held, held)
+			if held != c.cached {
+				return fmt.Errorf("queue %d: a chunk counts %d contents, it has %d", q.number, c.cached, held)
 			}
 		}
-		if counted := q.messages.weights(); here != counted || here != q.held {
-			return fmt.Errorf("queue %d: it counts %+v, the state %+v, there are %+v", q.number, counted, q.held, here)
+		if counted := q.messages.MemoryUsage(); here != counted || here != q.memoryUsage {
+			return fmt.Errorf("queue %d: it counts %+v, the state %+v, there are %+v", q.number, counted, q.memoryUsage, here)
 		}
-		all.contents += here.contents
-		all.unwritten += here.unwritten
-		all.index += here.index
+		all.Contents += here.Contents
+		all.Unwritten += here.Unwritten
+		all.Index += here.Index
 	}
 	if all != m.state.memory {
 		return fmt.Errorf("state tracks %+v, want %+v", m.state.memory, all)
@@ -50,7 +50,7 @@ func (m *Machine) bodiesAddUp() error {
 
 // After a snapshot, cached bodies stay within their budget, which shrinks when the index needs the
 // memory.
-func TestBodiesLeaveMemory(t *testing.T) {
+func TestSnapshotEvictsBodies(t *testing.T) {
 	const each, index = 100 + contentBytes, chunkBytes + 128*40 // 100 messages fit in a chunk of 128 slots
 	for _, c := range []struct {
 		memory int64
@@ -85,7 +85,7 @@ func TestBodiesLeaveMemory(t *testing.T) {
 			if err := sink.Close(); err != nil {
 				t.Fatal(err)
 			}
-			if err := m.bodiesAddUp(); err != nil {
+			if err := m.verifyMemory(); err != nil {
 				t.Fatal(err)
 			}
 			memory, unwritten := m.Bodies()

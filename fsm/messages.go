@@ -11,13 +11,13 @@ import (
 
 // Content is the immutable part of a message. Several queues may share one Content. Until the
 // message is written to a file, its slices alias the log entry that published it.
-type content struct {
-	exchange, routingKey string
-	properties, body     []byte
-	hash                 uint64    // result of Digest, computed once (rule 15)
-	id                   [2]uint64 // log index and position in the entry
-	transient            bool      // dropped at a cold start (rule 13)
-	deaths               uint8     // number of leading x-death entries written by the broker
+type Content struct {
+	Exchange, RoutingKey string
+	Properties, Body     []byte
+	Hash                 uint64    // result of Digest, computed once (rule 15)
+	ID                   [2]uint64 // log index and position in the entry
+	Transient            bool      // dropped at a cold start (rule 13)
+	Deaths               uint8     // number of leading x-death entries written by the broker
 }
 
 // chunkSlots is the number of sequences that one chunk covers. It is small enough that
@@ -28,7 +28,7 @@ const chunkSlots = 256
 // slot is the index entry of one message, whose content is in memory, in a file, or both. A new
 // field must also be added to chunk.pack.
 type slot struct {
-	content *content // nil if the content is only in a file
+	content *Content // nil if the content is only in a file
 	hash    uint64   // Content.Hash, retained after the content is evicted
 	offset  uint64   // offset of the record in the file
 	file    uint32   // message file number; 0 if not written yet
@@ -65,33 +65,33 @@ func (s *slot) size() uint64 {
 	if s.content == nil {
 		return 0
 	}
-	return contentBytes + uint64(len(s.content.body)+len(s.content.properties))
+	return contentBytes + uint64(len(s.content.Body)+len(s.content.Properties))
 }
 
 // chunk holds the messages of chunkSlots consecutive sequences. A chunk whose epoch is older than
 // its queue's may be shared with a snapshot and must be copied before it is modified. All times are
 // batch clock values in ms.
 type chunk struct {
-	index     uint64 // the first sequence is index*chunkSlots + 1
-	epoch     uint64
-	serial    uint64      // unique among the queue's chunks and their copies
-	live      slotSet     // positions of live messages
-	dying     slotSet     // positions of messages awaiting dead-lettering
-	leveled   slotSet     // live messages outside the default priority level
-	count     int         // number of live and dying messages
-	unwritten int         // messages not yet written to a file
-	counted   int         // messages for which slot.changed is true
-	held      int         // messages whose content is in memory
-	slots     []slot      // removed messages have zero slots; nil while packed
-	packed    []byte      // immutable packed form of slots, or nil
-	page      *store.Page // the page that holds packed; nil if packed is on the heap
-	sum       uint32      // checksum of packed, if it is in a page
-	rows      slotSet     // positions encoded in packed
-	width     int         // length of slots when unpacked
-	came      []int64     // arrival times, negated under a queue TTL of 0; 0 defers to Queue.arrivals
-	expires   []int64     // per-message expiry times; 0 means never; allocated on demand
-	soonest   int64       // lower bound on expires; 0 if no message expires
-	deferred  []int64     // earliest redelivery times; allocated on demand
+	index       uint64 // the first sequence is index*chunkSlots + 1
+	epoch       uint64
+	serial      uint64      // unique among the queue's chunks and their copies
+	live        slotSet     // positions of live messages
+	dying       slotSet     // positions of messages awaiting dead-lettering
+	leveled     slotSet     // live messages outside the default priority level
+	count       int         // number of live and dying messages
+	unwritten   int         // messages not yet written to a file
+	changed     int         // messages for which slot.changed is true
+	cached      int         // messages whose content is in memory
+	slots       []slot      // removed messages have zero slots; nil while packed
+	packed      []byte      // immutable packed form of slots, or nil
+	page        *store.Page // the page that holds packed; nil if packed is on the heap
+	sum         uint32      // checksum of packed, if it is in a page
+	packedSlots slotSet     // positions encoded in packed
+	width       int         // length of slots when unpacked
+	arrived     []int64     // arrival times, negated under a queue TTL of 0; 0 defers to Queue.arrivals
+	expires     []int64     // per-message expiry times; 0 means never; allocated on demand
+	soonest     int64       // lower bound on expires; 0 if no message expires
+	deferred    []int64     // earliest redelivery times; allocated on demand
 }
 
 func (c *chunk) first() uint64 { return c.index*chunkSlots + 1 }
@@ -100,7 +100,7 @@ func (c *chunk) first() uint64 { return c.index*chunkSlots + 1 }
 func (c *chunk) has(i int) bool { return c.live.has(i) }
 
 // contains reports whether position i holds a live or dying message.
-func (c *chunk) keeps(i int) bool { return c.live.has(i) || c.dying.has(i) }
+func (c *chunk) contains(i int) bool { return c.live.has(i) || c.dying.has(i) }
 
 // from returns the first live position at or after i, or -1.
 func (c *chunk) from(i int) int { return c.live.from(i) }
@@ -109,14 +109,14 @@ func (c *chunk) from(i int) int { return c.live.from(i) }
 func (c *chunk) after(i int) int { return c.live.from(i + 1) }
 
 // occupied returns the positions of the live and dying messages.
-func (c *chunk) kept() slotSet { return c.live.or(c.dying) }
+func (c *chunk) occupied() slotSet { return c.live.or(c.dying) }
 
 // arrivedAt returns the arrival time stored for position i, or 0. See chunk.arrived.
-func (c *chunk) cameAt(i int) int64 {
-	if i >= len(c.came) {
+func (c *chunk) arrivedAt(i int) int64 {
+	if i >= len(c.arrived) {
 		return 0
 	}
-	return c.came[i]
+	return c.arrived[i]
 }
 
 // expiresAt returns the expiry time that position i has from its per-message TTL, or 0 for never.
@@ -134,27 +134,27 @@ func (c *chunk) expiresAt(i int) int64 {
 // neighbouring messages. Empty chunks are freed. A message pins the log entry that published it
 // until the next snapshot copies or evicts its content, so pinned memory is bounded by the log
 // written between two snapshots.
-type messages struct {
-	last      uint64        // last sequence assigned
-	chunks    []*chunk      // ascending by index; only the last may be empty
-	epoch     uint64        // incremented by each view
-	version   uint64        // incremented by each change
-	count     uint64        // number of live messages
-	bytes     uint64        // total body size of the live messages
-	among     *uint64       // external total of live and dying body bytes, or nil; see TrackBytes
-	dying     dying         // messages awaiting dead-lettering
-	levels    []*level      // ascending by code; no level is empty
-	claims    claims        // messages claimed for delivery
-	expiring  soonest       // chunks, ordered by their earliest per-message expiry
-	lifetime  lifetime      // the queue's message TTL
-	arrivals  arrivals      // approximate arrival times, in case a TTL is set later
-	schedule  *schedule     // replaces expiring in a delay queue
-	memory    uint64        // bytes of contents in memory
-	unwritten uint64        // the part of memory that is not in a file yet
-	index     uint64        // heap bytes used by the chunks
-	serial    uint64        // last serial assigned to a chunk
-	sum       uint64        // sum of contribution over live and dying messages
-	viewed    *messagesView // cached view; nil after a change
+type Queue struct {
+	last       uint64        // last sequence assigned
+	chunks     []*chunk      // ascending by index; only the last may be empty
+	epoch      uint64        // incremented by each view
+	version    uint64        // incremented by each change
+	count      uint64        // number of live messages
+	bytes      uint64        // total body size of the live messages
+	totalBytes *uint64       // external total of live and dying body bytes, or nil; see TrackBytes
+	dying      dying         // messages awaiting dead-lettering
+	levels     []*level      // ascending by code; no level is empty
+	claims     claims        // messages claimed for delivery
+	expiring   expiryHeap    // chunks, ordered by their earliest per-message expiry
+	ttl        queueTTL      // the queue's message TTL
+	arrivals   Arrivals      // approximate arrival times, in case a TTL is set later
+	schedule   *schedule     // replaces expiring in a delay queue
+	memory     uint64        // bytes of contents in memory
+	unwritten  uint64        // the part of memory that is not in a file yet
+	index      uint64        // heap bytes used by the chunks
+	serial     uint64        // last serial assigned to a chunk
+	sum        uint64        // sum of contribution over live and dying messages
+	viewed     *messagesView // cached view; nil after a change
 }
 
 // contribution returns the amount that one message adds to its queue's hash sum.
@@ -166,11 +166,11 @@ func contribution(hash, sequence uint64, state uint32, times int64) uint64 {
 }
 
 // NextSequence returns the sequence that the next appended message will get.
-func (m *messages) nextSequence() uint64 { return m.last + 1 }
+func (m *Queue) NextSequence() uint64 { return m.last + 1 }
 
 // find returns the position in m.chunks of the chunk with the given index, or the position where it
 // would be inserted.
-func (m *messages) find(index uint64) (int, bool) {
+func (m *Queue) find(index uint64) (int, bool) {
 	n := len(m.chunks)
 	if n == 0 || index < m.chunks[0].index {
 		return 0, false
@@ -190,14 +190,14 @@ func (m *messages) find(index uint64) (int, bool) {
 
 // at returns the chunk position and slot position of a message. ok is false unless the message is
 // live.
-func (m *messages) at(sequence uint64) (where, position int, ok bool) {
+func (m *Queue) at(sequence uint64) (where, position int, ok bool) {
 	where, position, ok = m.slotOf(sequence)
 	return where, position, ok && m.chunks[where].has(position)
 }
 
 // slotOf returns the chunk position and slot position for a sequence, whether or not the slot is
 // occupied. ok is false if the chunk does not exist.
-func (m *messages) slotOf(sequence uint64) (where, position int, ok bool) {
+func (m *Queue) slotOf(sequence uint64) (where, position int, ok bool) {
 	if sequence == 0 || sequence > m.last {
 		return 0, 0, false
 	}
@@ -206,7 +206,7 @@ func (m *messages) slotOf(sequence uint64) (where, position int, ok bool) {
 }
 
 // own returns the chunk at where, copying it first if a view may share it.
-func (m *messages) own(where int) *chunk {
+func (m *Queue) own(where int) *chunk {
 	m.viewed = nil
 	c := m.chunks[where]
 	if c.epoch == m.epoch {
@@ -216,13 +216,13 @@ func (m *messages) own(where int) *chunk {
 	if c.packed == nil {
 		copied.slots = append(make([]slot, 0, cap(c.slots)), c.slots...)
 	}
-	copied.came, copied.expires, copied.deferred = slices.Clone(c.came), slices.Clone(c.expires), slices.Clone(c.deferred)
+	copied.arrived, copied.expires, copied.deferred = slices.Clone(c.arrived), slices.Clone(c.expires), slices.Clone(c.deferred)
 	m.replace(where, &copied)
 	return &copied
 }
 
 // writable is like own, but also unpacks the chunk so that its slots can be modified.
-func (m *messages) writable(where int) *chunk {
+func (m *Queue) writable(where int) *chunk {
 	if m.chunks[where].packed != nil {
 		m.unpack(where)
 	}
@@ -230,11 +230,11 @@ func (m *messages) writable(where int) *chunk {
 }
 
 // replace installs the unshared chunk c at position where.
-func (m *messages) replace(where int, c *chunk) {
+func (m *Queue) replace(where int, c *chunk) {
 	m.viewed = nil
 	m.serial++
 	c.epoch, c.serial = m.epoch, m.serial
-	m.index += c.weight() - m.chunks[where].weight()
+	m.index += c.heapBytes() - m.chunks[where].heapBytes()
 	m.chunks[where] = c
 }
 
@@ -242,31 +242,31 @@ func (m *messages) replace(where int, c *chunk) {
 const chunkBytes = 352
 
 // heapBytes returns the heap memory that the chunk uses, excluding message contents.
-func (c *chunk) weight() uint64 {
+func (c *chunk) heapBytes() uint64 {
 	heap := len(c.packed)
 	if c.page != nil {
 		heap = 0
 	}
-	return chunkBytes + uint64(cap(c.slots))*uint64(unsafe.Sizeof(slot{})) + uint64(heap) + 8*uint64(cap(c.came)+cap(c.expires)+cap(c.deferred))
+	return chunkBytes + uint64(cap(c.slots))*uint64(unsafe.Sizeof(slot{})) + uint64(heap) + 8*uint64(cap(c.arrived)+cap(c.expires)+cap(c.deferred))
 }
 
 // Append adds a message at the default priority without recording its arrival time, and returns its
 // sequence. expires is its Message.Expires value.
-func (m *messages) append(c *content, expires int64) uint64 { return m.appendIn(0, c, 0, expires) }
+func (m *Queue) Append(c *Content, expires int64) uint64 { return m.appendIn(0, c, 0, expires) }
 
 // appendIn adds a message to the level with the given code. arrived is the result of noteArrival.
-func (m *messages) appendIn(code uint8, c *content, came, expires int64) uint64 {
-	s := slot{content: c, hash: c.hash, body: uint32(len(c.body)), state: uint32(code) << slotPriority}
-	if c.transient {
+func (m *Queue) appendIn(code uint8, c *Content, arrived, expires int64) uint64 {
+	s := slot{content: c, hash: c.Hash, body: uint32(len(c.Body)), state: uint32(code) << slotPriority}
+	if c.Transient {
 		s.state |= slotTransient
 	}
 	m.last++
-	m.put(m.last, s, came, expires)
+	m.put(m.last, s, arrived, expires)
 	return m.last
 }
 
 // put adds a message at a sequence above all existing ones. The caller must update m.last.
-func (m *messages) put(sequence uint64, s slot, came, expires int64) {
+func (m *Queue) put(sequence uint64, s slot, arrived, expires int64) {
 	index, n := (sequence-1)/chunkSlots, len(m.chunks)
 	if n == 0 || m.chunks[n-1].index != index {
 		if n > 0 && m.chunks[n-1].count == 0 {
@@ -276,19 +276,19 @@ func (m *messages) put(sequence uint64, s slot, came, expires int64) {
 		m.insert(n, index)
 		n++
 	}
-	m.place(m.writable(n-1), sequence, s, came, expires)
+	m.place(m.writable(n-1), sequence, s, arrived, expires)
 }
 
 // insert creates an empty chunk with the given index at position where.
-func (m *messages) insert(where int, index uint64) {
+func (m *Queue) insert(where int, index uint64) {
 	m.serial++
 	c := &chunk{index: index, epoch: m.epoch, serial: m.serial}
 	m.chunks = slices.Insert(m.chunks, where, c)
-	m.index += c.weight()
+	m.index += c.heapBytes()
 }
 
 // place stores a live or dying message in the writable chunk c and updates all totals.
-func (m *messages) place(c *chunk, sequence uint64, s slot, came, expires int64) {
+func (m *Queue) place(c *chunk, sequence uint64, s slot, arrived, expires int64) {
 	position := int(sequence - c.first())
 	if position >= len(c.slots) {
 		m.extend(c, position+1)
@@ -299,23 +299,23 @@ func (m *messages) place(c *chunk, sequence uint64, s slot, came, expires int64)
 		m.dying.add(sequence, s.body)
 	} else {
 		c.live.add(position)
-		m.enterLevel(c, position, s.state)
+		m.addToLevel(c, position, s.state)
 		m.count++
 		m.bytes += uint64(s.body)
 		if s.state&slotClaimed != 0 {
 			m.claims.add(c, position, s.body)
 		}
 	}
-	if came != 0 {
-		c.came = m.note(c.came, position, came)
+	if arrived != 0 {
+		c.arrived = m.setTime(c.arrived, position, arrived)
 	}
 	if expires != 0 {
 		m.expireAt(c, position, expires)
 	}
-	m.grow(uint64(s.body))
+	m.trackBytes(uint64(s.body))
 	c.count++
 	if s.content != nil {
-		c.held++
+		c.cached++
 		m.memory += s.size()
 	}
 	if s.file == 0 {
@@ -323,7 +323,7 @@ func (m *messages) place(c *chunk, sequence uint64, s slot, came, expires int64)
 		m.unwritten += s.size()
 	}
 	if s.changed() {
-		c.counted++
+		c.changed++
 	}
 	m.version++
 	m.sum += contribution(s.hash, sequence, s.state, c.times(position))
@@ -331,7 +331,7 @@ func (m *messages) place(c *chunk, sequence uint64, s slot, came, expires int64)
 
 // setTime stores a value in one of a chunk's time slices and returns the slice, growing it if
 // necessary.
-func (m *messages) note(times []int64, position int, at int64) []int64 {
+func (m *Queue) setTime(times []int64, position int, at int64) []int64 {
 	if len(times) <= position {
 		m.index -= 8 * uint64(cap(times))
 		times = append(times, make([]int64, min(max(position+1, 2*len(times)), chunkSlots)-len(times))...)
@@ -342,28 +342,28 @@ func (m *messages) note(times []int64, position int, at int64) []int64 {
 }
 
 // trackBytes adds a delta, which may wrap around, to the total registered with TrackBytes.
-func (m *messages) grow(by uint64) {
-	if m.among != nil {
-		*m.among += by
+func (m *Queue) trackBytes(by uint64) {
+	if m.totalBytes != nil {
+		*m.totalBytes += by
 	}
 }
 
 // extend grows the chunk to n slots.
-func (m *messages) extend(c *chunk, n int) {
+func (m *Queue) extend(c *chunk, n int) {
 	if n > cap(c.slots) {
-		room := min(max(n, 4, 2*len(c.slots)), chunkSlots)
+		capacity := min(max(n, 4, 2*len(c.slots)), chunkSlots)
 		if len(m.chunks) > 1 { // a long queue will fill the chunk
-			room = chunkSlots
+			capacity = chunkSlots
 		}
-		m.index -= c.weight()
-		c.slots = append(make([]slot, 0, room), c.slots...)
-		m.index += c.weight()
+		m.index -= c.heapBytes()
+		c.slots = append(make([]slot, 0, capacity), c.slots...)
+		m.index += c.heapBytes()
 	}
 	c.slots = c.slots[:n]
 }
 
 // Next returns the first live sequence that is at least from.
-func (m *messages) next(from uint64) (uint64, bool) {
+func (m *Queue) Next(from uint64) (uint64, bool) {
 	from = max(from, 1)
 	if from > m.last {
 		return 0, false
@@ -383,10 +383,10 @@ func (m *messages) next(from uint64) (uint64, bool) {
 }
 
 // First returns the first live sequence.
-func (m *messages) first() (uint64, bool) { return m.next(1) }
+func (m *Queue) First() (uint64, bool) { return m.Next(1) }
 
 // state returns the slot state of a live message, or 0 if the message is not live.
-func (m *messages) state(sequence uint64) uint32 {
+func (m *Queue) state(sequence uint64) uint32 {
 	where, position, ok := m.at(sequence)
 	if !ok {
 		return 0
@@ -394,23 +394,23 @@ func (m *messages) state(sequence uint64) uint32 {
 	if c := m.chunks[where]; c.packed == nil {
 		return c.slots[position].state
 	}
-	var open opened
-	return open.slots(m.chunks[where])[position].state
+	var cache SlotCache
+	return cache.slots(m.chunks[where])[position].state
 }
 
 // IsTransient reports whether a live message is dropped at a cold start. Reusing cache across calls
 // avoids unpacking the same part of the index repeatedly.
-func (m *messages) transient(open *opened, sequence uint64) bool {
+func (m *Queue) IsTransient(cache *SlotCache, sequence uint64) bool {
 	where, position, ok := m.at(sequence)
-	return ok && open.slots(m.chunks[where])[position].state&slotTransient != 0
+	return ok && cache.slots(m.chunks[where])[position].state&slotTransient != 0
 }
 
 // Deliveries returns the delivery count of a live message.
-func (m *messages) deliveries(sequence uint64) uint32 { return m.state(sequence) & maxDeliveryCount }
+func (m *Queue) Deliveries(sequence uint64) uint32 { return m.state(sequence) & maxDeliveryCount }
 
 // CountDelivery increments the delivery count of a message. It returns false if the message is not
 // live.
-func (m *messages) raise(sequence uint64) bool {
+func (m *Queue) CountDelivery(sequence uint64) bool {
 	where, position, ok := m.at(sequence)
 	if !ok {
 		return false
@@ -421,26 +421,26 @@ func (m *messages) raise(sequence uint64) bool {
 	if s.deliveries() == maxDeliveryCount {
 		return true
 	}
-	m.mark(c, position, s.state+1)
+	m.setState(c, position, s.state+1)
 	return true
 }
 
 // setState changes a slot's state and updates the hash sum. The chunk must be writable.
-func (m *messages) mark(c *chunk, position int, state uint32) {
+func (m *Queue) setState(c *chunk, position int, state uint32) {
 	s, sequence, times := &c.slots[position], c.first()+uint64(position), c.times(position)
 	m.sum -= contribution(s.hash, sequence, s.state, times)
 	if !s.changed() {
-		c.counted++
+		c.changed++
 	}
 	s.state = state
 	if !s.changed() {
-		c.counted--
+		c.changed--
 	}
 	m.sum += contribution(s.hash, sequence, s.state, times)
 }
 
 // Remove removes a message. It returns false if the message is not live.
-func (m *messages) remove(sequence uint64) bool {
+func (m *Queue) Remove(sequence uint64) bool {
 	where, position, ok := m.at(sequence)
 	if !ok {
 		return false
@@ -452,8 +452,8 @@ func (m *messages) remove(sequence uint64) bool {
 }
 
 // drop frees the empty chunk at position where.
-func (m *messages) drop(where int) {
-	m.index -= m.chunks[where].weight()
+func (m *Queue) drop(where int) {
+	m.index -= m.chunks[where].heapBytes()
 	if where == 0 {
 		m.chunks[0] = nil
 		m.chunks = m.chunks[1:]
@@ -464,7 +464,7 @@ func (m *messages) drop(where int) {
 
 // CountLive returns the number of live messages in ascending, disjoint runs. Its cost is
 // proportional to the chunks that the runs cover.
-func (m *messages) liveIn(runs []Run) uint64 {
+func (m *Queue) CountLive(runs []Run) uint64 {
 	var total uint64
 	for _, r := range runs {
 		if r.From == 0 {
@@ -492,9 +492,9 @@ func (c *chunk) liveBetween(r Run) (total uint64) {
 }
 
 // copyTo sets the fields of msg that come from the content.
-func (c *content) into(msg *Message) {
-	msg.Exchange, msg.RoutingKey = c.exchange, c.routingKey
-	msg.Properties, msg.Body, msg.ID, msg.Deaths = c.properties, c.body, c.id, c.deaths
+func (c *Content) copyTo(msg *Message) {
+	msg.Exchange, msg.RoutingKey = c.Exchange, c.RoutingKey
+	msg.Properties, msg.Body, msg.ID, msg.Deaths = c.Properties, c.Body, c.ID, c.Deaths
 }
 
 // messagesView is a point-in-time view of a queue's messages. Any goroutine may read it without a
@@ -506,7 +506,7 @@ type messagesView struct {
 
 // view returns a point-in-time view at the cost of one pointer per chunk, or for free if nothing
 // changed since the last view. Later modifications copy the chunks they touch.
-func (m *messages) view() messagesView {
+func (m *Queue) view() messagesView {
 	if m.viewed != nil {
 		return *m.viewed
 	}
@@ -521,10 +521,10 @@ func (m *messages) view() messagesView {
 
 // all calls yield for each live and dying message of the view, in order, until yield returns false.
 func (v *messagesView) all(yield func(c *chunk, position int, s *slot) bool) {
-	var open opened
+	var cache SlotCache
 	for _, c := range v.chunks {
-		slots := open.slots(c)
-		for w, word := range c.kept() {
+		slots := cache.slots(c)
+		for w, word := range c.occupied() {
 			for word != 0 {
 				i := w*64 + bits.TrailingZeros64(word)
 				word &= word - 1

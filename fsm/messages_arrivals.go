@@ -10,9 +10,9 @@ import (
 // are accurate to arrivalStep. When there are maxArrivals steps, an eighth of them are merged away,
 // which reduces the accuracy to about a twentieth of a message's age.
 const (
-	arrivalStep = 1000 // ms
-	maxArrivals = 512  // steps per queue, 16 bytes each
-	finestPart  = 64
+	arrivalStep   = 1000 // ms
+	maxArrivals   = 512  // steps per queue, 16 bytes each
+	finestDivisor = 64
 )
 
 // arrival records that the messages after the previous arrival, up to sequence, arrived at batch
@@ -25,30 +25,30 @@ type arrival struct {
 func (a arrival) digest() uint64 { return mix(mix(seedArrival, a.sequence), uint64(a.clock)) }
 
 // Arrivals holds the approximate arrival times of the messages that do not store an exact one.
-type arrivals struct {
+type Arrivals struct {
 	past []arrival // ascending; elements are immutable because snapshots share them
 	last arrival   // the current step, extended as messages arrive
 	sum  uint64    // sum of the digests of past
 }
 
 // recordArrival records the approximate arrival time of the next message.
-func (m *messages) arrives(now int64) {
-	a, next := &m.arrivals, arrival{m.nextSequence(), now}
+func (m *Queue) recordArrival(now int64) {
+	a, next := &m.arrivals, arrival{m.NextSequence(), now}
 	n := len(a.past)
 	switch {
 	case m.count == 0 || a.last.sequence == 0:
-		*a = arrivals{last: next}
+		*a = Arrivals{last: next}
 	case now == a.last.clock || n > 0 && now-a.past[n-1].clock <= arrivalStep:
 		a.last = next
 	default:
 		a.step(next)
-		first, _ := m.first()
-		a.forget(first)
+		first, _ := m.First()
+		a.compact(first)
 	}
 }
 
 // step closes the current step and starts a new one.
-func (a *arrivals) step(next arrival) {
+func (a *Arrivals) step(next arrival) {
 	a.past = append(a.past, a.last)
 	a.sum += a.last.digest()
 	a.last = next
@@ -56,7 +56,7 @@ func (a *arrivals) step(next arrival) {
 
 // compact drops the steps before sequence first, always keeping one, and merges steps if there are
 // too many.
-func (a *arrivals) forget(first uint64) {
+func (a *Arrivals) compact(first uint64) {
 	for len(a.past) > 1 && a.past[0].sequence < first {
 		a.sum -= a.past[0].digest()
 		a.past = a.past[1:]
@@ -64,8 +64,8 @@ func (a *arrivals) forget(first uint64) {
 	if len(a.past) < maxArrivals {
 		return
 	}
-	for part := int64(finestPart); len(a.past) > maxArrivals*7/8; part = part * 3 / 4 { // stays well above 0; see TestArrivalsAreBounded
-		a.past = a.thinned(part)
+	for divisor := int64(finestDivisor); len(a.past) > maxArrivals*7/8; divisor = divisor * 3 / 4 { // stays well above 0; see TestArrivalsAreBounded
+		a.past = a.merged(divisor)
 	}
 	a.past, a.sum = slices.Clip(a.past), 0
 	for _, x := range a.past {
@@ -75,14 +75,14 @@ func (a *arrivals) forget(first uint64) {
 
 // merged returns a copy of past in which adjacent steps are merged if together they span at most
 // 1/divisor of their age.
-func (a *arrivals) thinned(part int64) (kept []arrival) {
+func (a *Arrivals) merged(divisor int64) (kept []arrival) {
 	kept = append(kept, a.past[0])
 	for i := 1; i < len(a.past); i++ {
 		next := a.last.clock
 		if i+1 < len(a.past) {
 			next = a.past[i+1].clock
 		}
-		if next-kept[len(kept)-1].clock > (a.last.clock-next)/part {
+		if next-kept[len(kept)-1].clock > (a.last.clock-next)/divisor {
 			kept = append(kept, a.past[i])
 		}
 	}
@@ -90,7 +90,7 @@ func (a *arrivals) thinned(part int64) (kept []arrival) {
 }
 
 // timeOf returns the approximate arrival time of a message.
-func (a *arrivals) of(sequence uint64) int64 {
+func (a *Arrivals) timeOf(sequence uint64) int64 {
 	if i := sort.Search(len(a.past), func(i int) bool { return a.past[i].sequence >= sequence }); i < len(a.past) {
 		return a.past[i].clock
 	}
@@ -99,7 +99,7 @@ func (a *arrivals) of(sequence uint64) int64 {
 
 // Encode returns the snapshot encoding of the arrivals: each step's sequence and time as varint
 // deltas.
-func (a *arrivals) encode() (b []byte) {
+func (a *Arrivals) Encode() (b []byte) {
 	if a.last == (arrival{}) {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (a *arrivals) encode() (b []byte) {
 }
 
 // decodeArrivals is the inverse of Encode. ok is false if b is malformed.
-func decodeArrivals(b []byte) (a arrivals, ok bool) {
+func decodeArrivals(b []byte) (a Arrivals, ok bool) {
 	for next := (arrival{}); len(b) > 0; {
 		sequence, n := binary.Uvarint(b)
 		if n <= 0 {

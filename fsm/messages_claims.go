@@ -40,7 +40,7 @@ func (h *claims) remove(c *chunk, position int, body uint32) {
 }
 
 // IsClaimed reports whether a message is claimed.
-func (m *messages) claimed(sequence uint64) bool {
+func (m *Queue) IsClaimed(sequence uint64) bool {
 	if m.claims.count == 0 || sequence == 0 {
 		return false
 	}
@@ -49,43 +49,43 @@ func (m *messages) claimed(sequence uint64) bool {
 }
 
 // Claim claims a message. It returns false if the message is not live or is already claimed.
-func (m *messages) claim(sequence uint64) bool {
+func (m *Queue) Claim(sequence uint64) bool {
 	where, position, ok := m.at(sequence)
-	if !ok || m.claimed(sequence) {
+	if !ok || m.IsClaimed(sequence) {
 		return false
 	}
 	c := m.writable(where)
 	m.version++
-	m.mark(c, position, c.slots[position].state|slotClaimed)
+	m.setState(c, position, c.slots[position].state|slotClaimed)
 	m.claims.add(c, position, c.slots[position].body)
 	return true
 }
 
 // Unclaim makes a claimed message ready again. It returns false if the message is not claimed.
-func (m *messages) unclaim(sequence uint64) bool {
-	if !m.claimed(sequence) {
+func (m *Queue) Unclaim(sequence uint64) bool {
+	if !m.IsClaimed(sequence) {
 		return false
 	}
 	where, position, _ := m.at(sequence)
 	c := m.writable(where)
 	m.version++
-	m.mark(c, position, c.slots[position].state&^slotClaimed)
+	m.setState(c, position, c.slots[position].state&^slotClaimed)
 	m.claims.remove(c, position, c.slots[position].body)
 	m.claims.from = min(m.claims.from, sequence)
 	return true
 }
 
 // UnclaimAll releases all claims, in time proportional to their number.
-func (m *messages) unclaimAll() {
-	for _, r := range m.claimedRuns() {
+func (m *Queue) UnclaimAll() {
+	for _, r := range m.ClaimedRuns() {
 		for sequence := r.From; sequence <= r.To; sequence++ {
-			m.unclaim(sequence)
+			m.Unclaim(sequence)
 		}
 	}
 }
 
 // ClaimedRuns returns the claimed messages as ascending, disjoint runs.
-func (m *messages) claimedRuns() (runs []Run) {
+func (m *Queue) ClaimedRuns() (runs []Run) {
 	if m.claims.count == 0 {
 		return nil
 	}
@@ -104,15 +104,15 @@ func (m *messages) claimedRuns() (runs []Run) {
 }
 
 // WithoutClaimed returns the ascending, disjoint runs with the claimed messages removed.
-func (m *messages) unclaimedIn(runs []Run) []Run {
+func (m *Queue) WithoutClaimed(runs []Run) []Run {
 	if m.claims.count == 0 {
 		return runs
 	}
 	var out []Run
 	for _, r := range runs {
-		for at, ok := m.next(r.From); ok && at <= r.To; at, ok = m.next(at + 1) {
+		for at, ok := m.Next(r.From); ok && at <= r.To; at, ok = m.Next(at + 1) {
 			switch n := len(out); {
-			case m.claimed(at):
+			case m.IsClaimed(at):
 			case n > 0 && out[n-1].To+1 == at:
 				out[n-1].To = at
 			default:
@@ -124,17 +124,17 @@ func (m *messages) unclaimedIn(runs []Run) []Run {
 }
 
 // WithClaimed returns the union of the ascending, disjoint runs and the claimed messages.
-func (m *messages) withClaimed(runs []Run) []Run {
+func (m *Queue) WithClaimed(runs []Run) []Run {
 	if m.claims.count == 0 {
 		return runs
 	}
-	return ascending(append(m.claimedRuns(), runs...))
+	return ascending(append(m.ClaimedRuns(), runs...))
 }
 
 // CountReadyOutside returns the number of live messages that are neither claimed nor in the
 // ascending, disjoint runs.
-func (m *messages) readyOutside(runs []Run) uint64 {
-	taken := m.liveIn(runs) + m.claims.count
+func (m *Queue) CountReadyOutside(runs []Run) uint64 {
+	taken := m.CountLive(runs) + m.claims.count
 	for index, set := range m.claims.chunks {
 		covered, _ := within(runs, index*chunkSlots+1)
 		for w, word := range set {
@@ -146,7 +146,7 @@ func (m *messages) readyOutside(runs []Run) uint64 {
 
 // firstReady returns the first unclaimed message of a level. For the default level it resumes at
 // the previous result, because any number of dying messages may precede it.
-func (m *messages) firstReady(code uint8) (uint64, bool) {
+func (m *Queue) firstReady(code uint8) (uint64, bool) {
 	if code != 0 {
 		return m.firstReadyIn(code)
 	}
@@ -174,8 +174,8 @@ func (m *messages) firstReady(code uint8) (uint64, bool) {
 
 // firstReadyIn implements firstReady for a non-default level. Its cost is proportional to the
 // chunks, not the claims.
-func (m *messages) firstReadyIn(code uint8) (uint64, bool) {
-	l := m.levelOf(code)
+func (m *Queue) firstReadyIn(code uint8) (uint64, bool) {
+	l := m.findLevel(code)
 	if l == nil {
 		return 0, false
 	}

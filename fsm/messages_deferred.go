@@ -12,8 +12,8 @@ func (c *chunk) notBefore(i int) int64 {
 // contribution.
 func (c *chunk) times(i int) int64 {
 	times := c.expiresAt(i)
-	if came := c.cameAt(i); came != 0 {
-		times = int64(mix(uint64(came), uint64(times)))
+	if arrived := c.arrivedAt(i); arrived != 0 {
+		times = int64(mix(uint64(arrived), uint64(times)))
 	}
 	if at := c.notBefore(i); at != 0 {
 		times = int64(mix(uint64(at), uint64(times)))
@@ -22,18 +22,18 @@ func (c *chunk) times(i int) int64 {
 }
 
 // Postpone makes a live or dying message undeliverable until batch clock at, in ms.
-func (m *messages) postpone(sequence uint64, at int64) {
+func (m *Queue) Postpone(sequence uint64, at int64) {
 	where, position, ok := m.slotOf(sequence)
-	if !ok || !m.chunks[where].keeps(position) {
+	if !ok || !m.chunks[where].contains(position) {
 		return
 	}
 	c := m.writable(where)
 	m.version++
 	s := &c.slots[position]
 	m.sum -= contribution(s.hash, sequence, s.state, c.times(position))
-	c.deferred = m.note(c.deferred, position, at)
+	c.deferred = m.setTime(c.deferred, position, at)
 	if !s.changed() {
-		c.counted++
+		c.changed++
 	}
 	s.state |= slotDeferred
 	m.sum += contribution(s.hash, sequence, s.state, c.times(position))

@@ -8,12 +8,12 @@ import (
 
 // Limits of a single read from a message file, in bytes.
 const (
-	readTogether = 4 << 20  // total size of the read
-	readOver     = 64 << 10 // largest gap between two records that is read instead of skipped
+	maxReadBytes = 4 << 20  // total size of the read
+	maxReadGap   = 64 << 10 // largest gap between two records that is read instead of skipped
 )
 
 // PendingRead identifies a listed message whose content must still be read with Files.Load.
-type pending struct {
+type PendingRead struct {
 	at   int // index in the listed messages
 	slot slot
 }
@@ -21,24 +21,24 @@ type pending struct {
 // List appends live messages to into, starting at sequence from, and returns the sequence at which
 // to continue. It stops at count messages or the given bytes of bodies, but lists at least one
 // message. Messages whose content is only in a file are also returned in loads.
-func (m *messages) list(from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []pending) {
-	return m.listBy(m.next, from, count, bytes, into)
+func (m *Queue) List(from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []PendingRead) {
+	return m.listBy(m.Next, from, count, bytes, into)
 }
 
 // listBy is like List, but uses find to select the next sequence.
-func (m *messages) listBy(find func(from uint64) (uint64, bool), from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []pending) {
+func (m *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []PendingRead) {
 	out, next = into, max(from, 1)
-	var open opened
+	var cache SlotCache
 	for sequence, ok := find(next); ok && count > 0 && bytes > 0; sequence, ok = find(next) {
 		where, position, _ := m.at(sequence)
 		c := m.chunks[where]
-		s := &open.slots(c)[position]
+		s := &cache.slots(c)[position]
 		if len(out) > len(into) && int(s.body) > bytes {
 			break
 		}
 		msg := m.message(c, position, s)
 		if s.content == nil {
-			loads = append(loads, pending{at: len(out), slot: *s})
+			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
 		out = append(out, msg)
 		next, count, bytes = sequence+1, count-1, bytes-int(s.body)
@@ -48,18 +48,18 @@ func (m *messages) listBy(find func(from uint64) (uint64, bool), from uint64, co
 
 // message builds the Message for a slot. The content fields are set only if the content is in
 // memory.
-func (m *messages) message(c *chunk, position int, s *slot) Message {
+func (m *Queue) message(c *chunk, position int, s *slot) Message {
 	msg := Message{Sequence: c.first() + uint64(position), DeliveryCount: s.deliveries(), Redelivered: s.deliveries() > 0, Claimed: s.state&slotClaimed != 0,
 		Expires: m.expiry(c, position), NotBefore: c.notBefore(position)}
 	if s.content != nil {
-		s.content.into(&msg)
+		s.content.copyTo(&msg)
 	}
 	return msg
 }
 
 // load reads the pending contents into out, combining nearby records into a single read. It needs
 // no lock.
-func fill(dir *store.Dir, queue uint64, out []Message, loads []pending) error {
+func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) error {
 	for len(loads) > 0 {
 		first := &loads[0].slot
 		from, to := int64(first.offset), int64(first.offset)+int64(first.length)
@@ -67,7 +67,7 @@ func fill(dir *store.Dir, queue uint64, out []Message, loads []pending) error {
 		for ; n < len(loads); n++ {
 			s := &loads[n].slot
 			start, end := int64(s.offset), int64(s.offset)+int64(s.length)
-			if s.file != first.file || start < to || start-to > readOver || end-from > readTogether {
+			if s.file != first.file || start < to || start-to > maxReadGap || end-from > maxReadBytes {
 				break
 			}
 			to = end
@@ -88,7 +88,7 @@ func fill(dir *store.Dir, queue uint64, out []Message, loads []pending) error {
 				return fmt.Errorf("read messages of queue %d: %w", queue,
 					&store.Damage{File: dir.Path(queue, l.slot.file), Offset: at, Queue: queue, What: "record belongs to a different message"})
 			}
-			contentOf(&r).into(msg)
+			contentOf(&r).copyTo(msg)
 		}
 		loads = loads[n:]
 	}

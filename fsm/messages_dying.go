@@ -32,7 +32,7 @@ func (d *dying) add(sequence uint64, body uint32) {
 
 // MarkDying turns a live message into one that awaits dead-lettering, with a two-bit reason. It
 // returns false if the message is not live.
-func (m *messages) kill(sequence uint64, why Reason) bool {
+func (m *Queue) MarkDying(sequence uint64, why Reason) bool {
 	where, position, ok := m.at(sequence)
 	if !ok {
 		return false
@@ -42,11 +42,11 @@ func (m *messages) kill(sequence uint64, why Reason) bool {
 	if c.slots[position].state&slotClaimed != 0 {
 		m.claims.remove(c, position, c.slots[position].body)
 	}
-	m.mark(c, position, c.slots[position].state&^slotClaimed|slotDying|uint32(why)<<slotReason)
+	m.setState(c, position, c.slots[position].state&^slotClaimed|slotDying|uint32(why)<<slotReason)
 	if c.leveled.has(position) {
 		var one slotSet
 		one.add(position)
-		m.leaveLevels(c, c.slots, one)
+		m.removeFromLevels(c, c.slots, one)
 		c.leveled.remove(position)
 	}
 	c.live.remove(position)
@@ -58,17 +58,17 @@ func (m *messages) kill(sequence uint64, why Reason) bool {
 }
 
 // DeathReason returns the reason passed to MarkDying. ok is false if the message is not dying.
-func (m *messages) death(sequence uint64) (why Reason, ok bool) {
+func (m *Queue) DeathReason(sequence uint64) (why Reason, ok bool) {
 	where, position, ok := m.slotOf(sequence)
 	if !ok || !m.chunks[where].dying.has(position) {
 		return 0, false
 	}
-	var open opened
-	return Reason(open.slots(m.chunks[where])[position].state >> slotReason & 3), true
+	var cache SlotCache
+	return Reason(cache.slots(m.chunks[where])[position].state >> slotReason & 3), true
 }
 
 // RemoveDying removes a message that awaits dead-lettering. It ignores any other sequence.
-func (m *messages) bury(sequence uint64) {
+func (m *Queue) RemoveDying(sequence uint64) {
 	where, position, ok := m.slotOf(sequence)
 	if !ok || !m.chunks[where].dying.has(position) {
 		return
@@ -78,7 +78,7 @@ func (m *messages) bury(sequence uint64) {
 	m.version++
 	m.dying.count--
 	m.dying.bytes -= uint64(s.body)
-	m.grow(-uint64(s.body))
+	m.trackBytes(-uint64(s.body))
 	if m.dying.from == sequence {
 		m.dying.from++
 	}
@@ -90,12 +90,12 @@ func (m *messages) bury(sequence uint64) {
 	c.dying.remove(position)
 	var one slotSet
 	one.add(position)
-	m.strike(where, c.slots, one)
+	m.clearSlots(where, c.slots, one)
 	m.dropEmpty(where)
 }
 
 // NextDying returns the first dying sequence that is at least from and not in without.
-func (m *messages) nextDying(from uint64, without DyingSet) (uint64, bool) {
+func (m *Queue) NextDying(from uint64, without DyingSet) (uint64, bool) {
 	if from = max(from, m.dying.from, 1); m.dying.count == 0 || from > m.last {
 		return 0, false
 	}
@@ -118,23 +118,23 @@ func (m *messages) nextDying(from uint64, without DyingSet) (uint64, bool) {
 
 // ListDying is like List for dying messages, skipping those in without, which must all be dying. It
 // stops scanning after the last dying message.
-func (m *messages) listDying(from uint64, without DyingSet, count, bytes int) (out []Message, loads []pending) {
-	var open opened
+func (m *Queue) ListDying(from uint64, without DyingSet, count, bytes int) (out []Message, loads []PendingRead) {
+	var cache SlotCache
 	count = min(count, int(m.dying.count)-without.count)
 	for count > 0 && bytes > 0 {
-		sequence, ok := m.nextDying(from, without)
+		sequence, ok := m.NextDying(from, without)
 		if !ok {
 			break
 		}
 		where, position, _ := m.slotOf(sequence)
 		c := m.chunks[where]
-		s := &open.slots(c)[position]
+		s := &cache.slots(c)[position]
 		if len(out) > 0 && int(s.body) > bytes {
 			break
 		}
 		msg := m.message(c, position, s)
 		if s.content == nil {
-			loads = append(loads, pending{at: len(out), slot: *s})
+			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
 		out = append(out, msg)
 		from, count, bytes = sequence+1, count-1, bytes-int(s.body)

@@ -6,7 +6,7 @@ import (
 )
 
 // chunkExpiry records that no message of a chunk expires before batch clock at, in ms.
-type due struct {
+type chunkExpiry struct {
 	at    int64
 	chunk uint64 // chunk index
 }
@@ -14,13 +14,13 @@ type due struct {
 // expiryHeap is a min-heap of chunk expiry times. An element that disagrees with its chunk's
 // soonest field is stale and is skipped. The heap is derived from the messages and is not
 // replicated.
-type soonest []due
+type expiryHeap []chunkExpiry
 
-func (h soonest) Len() int           { return len(h) }
-func (h soonest) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h soonest) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *soonest) Push(x any)        { *h = append(*h, x.(due)) }
-func (h *soonest) Pop() any {
+func (h expiryHeap) Len() int           { return len(h) }
+func (h expiryHeap) Less(i, j int) bool { return h[i].at < h[j].at }
+func (h expiryHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *expiryHeap) Push(x any)        { *h = append(*h, x.(chunkExpiry)) }
+func (h *expiryHeap) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last
@@ -28,32 +28,32 @@ func (h *soonest) Pop() any {
 
 // expireAt sets the per-message expiry time (see Message.Expires) of a message in the writable
 // chunk c.
-func (m *messages) expireAt(c *chunk, position int, at int64) {
-	c.expires = m.note(c.expires, position, at)
+func (m *Queue) expireAt(c *chunk, position int, at int64) {
+	c.expires = m.setTime(c.expires, position, at)
 	if m.schedule != nil {
-		m.schedule.add(appointment{at, c.first() + uint64(position)})
+		m.schedule.add(dueTime{at, c.first() + uint64(position)})
 		return
 	}
 	if at = max(at, -at); c.soonest == 0 || at < c.soonest {
 		c.soonest = at
-		heap.Push(&m.expiring, due{at, c.index})
-		m.boundDues()
+		heap.Push(&m.expiring, chunkExpiry{at, c.index})
+		m.pruneExpiryHeap()
 	}
 }
 
 // expiryHeapSlack is the number of heap elements allowed in addition to two per chunk.
-const spareDues = 64
+const expiryHeapSlack = 64
 
 // pruneExpiryHeap rebuilds the heap when most of it is stale, so that quickly consumed messages
 // with a long TTL do not accumulate in it.
-func (m *messages) boundDues() {
-	if len(m.expiring) <= 2*len(m.chunks)+spareDues {
+func (m *Queue) pruneExpiryHeap() {
+	if len(m.expiring) <= 2*len(m.chunks)+expiryHeapSlack {
 		return
 	}
-	m.expiring = make(soonest, 0, len(m.chunks)+spareDues)
+	m.expiring = make(expiryHeap, 0, len(m.chunks)+expiryHeapSlack)
 	for _, c := range m.chunks {
 		if c.soonest != 0 {
-			m.expiring = append(m.expiring, due{c.soonest, c.index})
+			m.expiring = append(m.expiring, chunkExpiry{c.soonest, c.index})
 		}
 	}
 	heap.Init(&m.expiring)
@@ -61,13 +61,13 @@ func (m *messages) boundDues() {
 
 // ListExpired returns, in ascending order, the sequences of up to limit live messages that have
 // expired at batch clock now. If there are more, the selection is unspecified.
-func (m *messages) expired(now int64, limit int) (sequences []uint64) {
+func (m *Queue) ListExpired(now int64, limit int) (sequences []uint64) {
 	defer func() { // the heap may list a chunk twice
 		slices.Sort(sequences)
 		sequences = slices.Compact(sequences)
 	}()
-	if m.lifetime.limited {
-		if sequences = m.expiredByRule(now, limit); len(sequences) == limit {
+	if m.ttl.limited {
+		if sequences = m.expiredByQueueTTL(now, limit); len(sequences) == limit {
 			return sequences
 		}
 	}
@@ -98,12 +98,12 @@ const maxStillDue = 256
 // refreshExpiry recomputes the heap elements that are due at now. It stops after maxStillDue chunks
 // that still have expired messages, so that expiring a million messages in steps does not rescan
 // all of them at each step.
-func (m *messages) refresh(now int64) {
-	var still []due
+func (m *Queue) refreshExpiry(now int64) {
+	var still []chunkExpiry
 	for len(m.expiring) > 0 && m.expiring[0].at <= now && len(still) < maxStillDue {
-		d := heap.Pop(&m.expiring).(due)
+		d := heap.Pop(&m.expiring).(chunkExpiry)
 		where, ok := m.find(d.chunk)
-		if !ok || m.chunks[where].soonest != d.at || slices.ContainsFunc(still, func(a due) bool { return a.chunk == d.chunk }) {
+		if !ok || m.chunks[where].soonest != d.at || slices.ContainsFunc(still, func(a chunkExpiry) bool { return a.chunk == d.chunk }) {
 			continue
 		}
 		c := m.own(where)
@@ -113,7 +113,7 @@ func (m *messages) refresh(now int64) {
 				c.soonest = max(at, -at)
 			}
 		}
-		switch next := (due{c.soonest, c.index}); {
+		switch next := (chunkExpiry{c.soonest, c.index}); {
 		case next.at == 0:
 		case next.at > now:
 			heap.Push(&m.expiring, next)

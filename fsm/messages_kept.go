@@ -17,11 +17,11 @@ type Kept struct {
 func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kept, next uint64, err error) {
 	var messages []Message
 	var states []uint32
-	var suspicion uint64
+	var redeliveryMark uint64
 	var levels priorities
-	err = m.reading(number, &messages, func(q *queue) (loads []pending) {
-		suspicion, levels = q.suspicion, q.rules.priorities
-		messages, states, next, loads = q.messages.listKept(from, to, count, max(bytes, 1))
+	err = m.listAndLoad(number, &messages, func(q *queue) (loads []PendingRead) {
+		redeliveryMark, levels = q.redeliveryMark, q.rules.priorities
+		messages, states, next, loads = q.messages.ListStored(from, to, count, max(bytes, 1))
 		return loads
 	})
 	if err != nil {
@@ -30,7 +30,7 @@ func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kep
 	out = make([]Kept, len(messages))
 	for i, msg := range messages {
 		state := states[i]
-		msg.Redelivered = msg.Redelivered || msg.Sequence <= suspicion
+		msg.Redelivered = msg.Redelivered || msg.Sequence <= redeliveryMark
 		out[i] = Kept{Message: msg, Dying: state&slotDying != 0, Claimed: state&slotClaimed != 0, Deferred: state&slotDeferred != 0,
 			Priority: levels.level(levelCode(state))}
 		if out[i].Dying {
@@ -46,14 +46,14 @@ func (m *Machine) SkipKept(number, from, n uint64) (next, skipped uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[number]; q != nil {
-		return q.messages.skipKept(from, n)
+		return q.messages.SkipStored(from, n)
 	}
 	return from, 0
 }
 
 // eachStored calls yield for each live and dying message, starting at sequence from, until yield
 // returns false.
-func (m *messages) keptBehind(from uint64, yield func(c *chunk, position int) bool) {
+func (m *Queue) eachStored(from uint64, yield func(c *chunk, position int) bool) {
 	if from = max(from, 1); from > m.last {
 		return
 	}
@@ -64,7 +64,7 @@ func (m *messages) keptBehind(from uint64, yield func(c *chunk, position int) bo
 	}
 	for ; where < len(m.chunks); where++ {
 		c := m.chunks[where]
-		kept := c.kept()
+		kept := c.occupied()
 		for i := kept.from(position); i >= 0; i = kept.from(i + 1) {
 			if !yield(c, i) {
 				return
@@ -76,20 +76,20 @@ func (m *messages) keptBehind(from uint64, yield func(c *chunk, position int) bo
 
 // ListStored is like List for both live and dying messages up to sequence to, and also returns
 // their statuses. next is 0 if no message remains.
-func (m *messages) listKept(from, to uint64, count, bytes int) (out []Message, states []uint32, next uint64, loads []pending) {
-	var open opened
-	m.keptBehind(from, func(c *chunk, i int) bool {
+func (m *Queue) ListStored(from, to uint64, count, bytes int) (out []Message, states []uint32, next uint64, loads []PendingRead) {
+	var cache SlotCache
+	m.eachStored(from, func(c *chunk, i int) bool {
 		sequence := c.first() + uint64(i)
 		if sequence > to {
 			return false
 		}
-		s := &open.slots(c)[i]
+		s := &cache.slots(c)[i]
 		if len(out) >= count || len(out) > 0 && int(s.body) > bytes {
 			next = sequence
 			return false
 		}
 		if s.content == nil {
-			loads = append(loads, pending{at: len(out), slot: *s})
+			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
 		out, states, bytes = append(out, m.message(c, i, s)), append(states, s.state), bytes-int(s.body)
 		return true
@@ -99,12 +99,12 @@ func (m *messages) listKept(from, to uint64, count, bytes int) (out []Message, s
 
 // SkipStored skips up to n live and dying messages, starting at sequence from, and returns the
 // sequence at which to continue and the number skipped. Its cost is proportional to n/256.
-func (m *messages) skipKept(from, n uint64) (next, skipped uint64) {
+func (m *Queue) SkipStored(from, n uint64) (next, skipped uint64) {
 	next = max(from, 1)
 	where, exact := m.find((next - 1) / chunkSlots)
 	for ; where < len(m.chunks) && skipped < n; where, exact = where+1, false {
 		c := m.chunks[where]
-		kept := c.kept()
+		kept := c.occupied()
 		first := 0
 		if exact {
 			first = int((next - 1) % chunkSlots)

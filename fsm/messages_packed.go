@@ -20,13 +20,13 @@ const (
 // packable reports whether the chunk is unpacked, not empty, and has all its contents only in
 // files.
 func (c *chunk) packable() bool {
-	return c.packed == nil && c.held == 0 && c.unwritten == 0 && c.count > 0
+	return c.packed == nil && c.cached == 0 && c.unwritten == 0 && c.count > 0
 }
 
 // pack packs the chunk at where if possible. Reads and removals leave a chunk packed; any other
 // change unpacks it until the next snapshot. A packed backlog takes about ten bytes per message and
 // has no pointers for the garbage collector to scan.
-func (m *messages) pack(where int) {
+func (m *Queue) pack(where int) {
 	if c := m.chunks[where]; c.packable() {
 		packed := *c
 		packed.width, packed.slots = len(c.slots), nil
@@ -36,16 +36,16 @@ func (m *messages) pack(where int) {
 }
 
 // unpack replaces the packed chunk at where with an unpacked copy.
-func (m *messages) unpack(where int) {
+func (m *Queue) unpack(where int) {
 	c := *m.chunks[where]
 	c.slots = make([]slot, c.width)
 	c.unpack(c.slots)
-	c.packed, c.page, c.rows, c.width = nil, nil, slotSet{}, 0
+	c.packed, c.page, c.packedSlots, c.width = nil, nil, slotSet{}, 0
 	m.replace(where, &c)
 }
 
 // packAt packs the chunk that contains sequence, if possible.
-func (m *messages) packAt(sequence uint64) {
+func (m *Queue) packAt(sequence uint64) {
 	if where, ok := m.find((sequence - 1) / chunkSlots); ok {
 		m.pack(where)
 	}
@@ -53,7 +53,7 @@ func (m *messages) packAt(sequence uint64) {
 
 // pack encodes the slots of the chunk's live and dying messages into c.packed.
 func (c *chunk) pack(slots []slot) {
-	kept := c.kept()
+	kept := c.occupied()
 	b, before := make([]byte, 0, 9*c.count+32), &slot{}
 	for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
 		s := &slots[i]
@@ -76,7 +76,7 @@ func (c *chunk) pack(slots []slot) {
 	if cap(b)-len(b) > len(b)/8 {
 		b = bytes.Clone(b)
 	}
-	c.packed, c.page, c.rows = b, nil, kept
+	c.packed, c.page, c.packedSlots = b, nil, kept
 }
 
 // unpack decodes the slots of live and dying messages into slots, leaving the others untouched.
@@ -90,7 +90,7 @@ func (c *chunk) read(slots []slot) {
 		return v
 	}
 	var s slot
-	for i := c.rows.from(0); i >= 0; i = c.rows.from(i + 1) {
+	for i := c.packedSlots.from(0); i >= 0; i = c.packedSlots.from(i + 1) {
 		s.hash = binary.LittleEndian.Uint64(b)
 		differs := b[8]
 		b = b[9:]
@@ -112,7 +112,7 @@ func (c *chunk) read(slots []slot) {
 				s.state = uint32(take())
 			}
 		}
-		if c.keeps(i) {
+		if c.contains(i) {
 			slots[i] = s
 		}
 	}
@@ -128,22 +128,22 @@ func (c *chunk) length() int {
 
 // SlotCache holds the most recently unpacked part of a queue's index, to speed up access to
 // neighbouring messages. The zero value is ready to use.
-type opened struct {
+type SlotCache struct {
 	chunk *chunk // the chunk whose slots are in buf
-	room  [chunkSlots]slot
+	buf   [chunkSlots]slot
 }
 
 // slots returns the slots of c for reading. The result is valid until the next call.
-func (o *opened) slots(c *chunk) []slot {
+func (o *SlotCache) slots(c *chunk) []slot {
 	if c.packed == nil {
 		return c.slots
 	}
 	if o.chunk != c {
 		if o.chunk != nil {
-			clear(o.room[:])
+			clear(o.buf[:])
 		}
-		c.unpack(o.room[:c.width])
+		c.unpack(o.buf[:c.width])
 		o.chunk = c
 	}
-	return o.room[:c.width]
+	return o.buf[:c.width]
 }

@@ -63,7 +63,7 @@ func (p *pagedMachine) snapshot() {
 		err = errors.Join(s.persist(sink), sink.Close())
 	}
 	if err == nil {
-		err = p.bodiesAddUp()
+		err = p.verifyMemory()
 	}
 	if err != nil {
 		p.t.Fatal(err)
@@ -107,7 +107,7 @@ func (p *pagedMachine) chunks() (heap, paged, pages int) {
 
 // The index of a long queue is paged to disk, also right after a restart, and consumed messages
 // release their pages.
-func TestTheIndexOfALongQueueIsPaged(t *testing.T) {
+func TestLongQueueIndexIsPaged(t *testing.T) {
 	p := newPaged(t, vfs.NewMem())
 	defer p.Close()
 	const messages = 100_000
@@ -167,7 +167,7 @@ func TestTheIndexOfALongQueueIsPaged(t *testing.T) {
 }
 
 // If pages cannot be written, the index stays on the heap.
-func TestNoPageIsNoError(t *testing.T) {
+func TestPageWriteFailureIsTolerated(t *testing.T) {
 	files := vfs.Faulty(vfs.NewMem(), vfs.Rule{Op: vfs.OpWrite, Path: "index.page", Err: syscall.ENOSPC, Count: -1})
 	p := newPaged(t, files)
 	defer p.Close()
@@ -188,14 +188,14 @@ func TestNoPageIsNoError(t *testing.T) {
 }
 
 // Bodies far from the head of a queue are evicted once written, regardless of the budget.
-func TestBodiesFarFromTheHeadLeaveMemory(t *testing.T) {
+func TestBodiesFarFromTheHeadAreEvicted(t *testing.T) {
 	p := newPaged(t, vfs.NewMem())
 	defer p.Close()
 	p.body, p.Machine.options.BodyMemory = 2000, 1<<30
 	const each = 2000 + 2 + contentBytes
-	p.publish(3 * nearHead / each)
+	p.publish(3 * headCacheBytes / each)
 	p.snapshot()
-	if memory, unwritten := p.Bodies(); memory < nearHead/2 || memory > nearHead+nearHead/8 || unwritten != 0 {
-		t.Errorf("got %d bytes in memory and %d unwritten, want about %d and 0", memory, unwritten, nearHead)
+	if memory, unwritten := p.Bodies(); memory < headCacheBytes/2 || memory > headCacheBytes+headCacheBytes/8 || unwritten != 0 {
+		t.Errorf("got %d bytes in memory and %d unwritten, want about %d and 0", memory, unwritten, headCacheBytes)
 	}
 }

@@ -15,15 +15,15 @@ const readAttempts = 5
 // record yields an error that names the file and offset. The BCC header is removed from the
 // properties.
 func (m *Machine) Read(number, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
-	return m.read(number, from, count, bytes, into, func(q *queue, from uint64) (uint64, bool) { return q.messages.next(from) })
+	return m.read(number, from, count, bytes, into, func(q *queue, from uint64) (uint64, bool) { return q.messages.Next(from) })
 }
 
 func (m *Machine) read(number, from uint64, count, bytes int, into []Message, find func(*queue, uint64) (uint64, bool)) (out []Message, next uint64, err error) {
 	out, next = into, from
-	err = m.reading(number, &out, func(q *queue) (loads []pending) {
+	err = m.listAndLoad(number, &out, func(q *queue) (loads []PendingRead) {
 		out, next, loads = q.messages.listBy(func(from uint64) (uint64, bool) { return find(q, from) }, from, count, max(bytes, 1), into)
 		for i := len(into); i < len(out); i++ {
-			out[i].Redelivered = out[i].Redelivered || out[i].Sequence <= q.suspicion
+			out[i].Redelivered = out[i].Redelivered || out[i].Sequence <= q.redeliveryMark
 		}
 		return loads
 	})
@@ -39,10 +39,10 @@ func (m *Machine) read(number, from uint64, count, bytes int, into []Message, fi
 // listAndLoad calls list with the read lock held, then loads the pending contents from files
 // without the lock. It retries if compaction removed a file in between. It does not call list if
 // the queue does not exist.
-func (m *Machine) reading(number uint64, out *[]Message, list func(*queue) []pending) (err error) {
+func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) []PendingRead) (err error) {
 	for range readAttempts {
 		m.mu.RLock()
-		q, files := m.state.stored(number), m.files
+		q, files := m.state.anyQueue(number), m.files
 		if q == nil {
 			m.mu.RUnlock()
 			return nil
@@ -52,12 +52,12 @@ func (m *Machine) reading(number uint64, out *[]Message, list func(*queue) []pen
 		if len(loads) == 0 {
 			return nil
 		}
-		if err = fill(files.dir, number, *out, loads); err == nil {
+		if err = load(files.dir, number, *out, loads); err == nil {
 			return nil
 		}
 		var damage *store.Damage
 		if errors.As(err, &damage) {
-			files.note(damage)
+			files.ReportCorruption(damage)
 		}
 		if !errors.Is(err, store.ErrGone) {
 			break
@@ -78,14 +78,14 @@ func (m *Machine) Get(queue, sequence uint64) (msg Message, ok bool, err error) 
 // NextSize returns the body size of the first message that ReadLevel would return, or 0 if there is
 // none.
 func (m *Machine) NextSize(number uint64, code uint8, from uint64) int {
-	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.nextIn(code, from) })
+	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.NextInLevel(code, from) })
 }
 
 // NextKeptSize returns the body size of the first message that ReadKept would return, or 0 if there
 // is none.
 func (m *Machine) NextKeptSize(number, from uint64) int {
 	return m.sizeOf(number, func(q *queue) (sequence uint64, ok bool) {
-		q.messages.keptBehind(from, func(c *chunk, position int) bool {
+		q.messages.eachStored(from, func(c *chunk, position int) bool {
 			sequence, ok = c.first()+uint64(position), true
 			return false
 		})
@@ -96,14 +96,14 @@ func (m *Machine) NextKeptSize(number, from uint64) int {
 // NextDyingSize returns the body size of the first message that ReadDying would return, or 0 if
 // there is none.
 func (m *Machine) NextDyingSize(number, from uint64, without DyingSet) int {
-	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.nextDying(from, without) })
+	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.NextDying(from, without) })
 }
 
 // sizeOf returns the body size of the message that find selects in a queue, or 0 if there is none.
 func (m *Machine) sizeOf(number uint64, find func(*queue) (uint64, bool)) int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.stored(number)
+	q := m.state.anyQueue(number)
 	if q == nil {
 		return 0
 	}
@@ -122,6 +122,6 @@ func (m *Machine) sizeOf(number uint64, find func(*queue) (uint64, bool)) int {
 // packedSize returns the body size at a position of a packed chunk. It is a separate function to
 // keep the large SlotCache out of its caller's stack frame.
 func (c *chunk) packedSize(position int) int {
-	var open opened
-	return int(open.slots(c)[position].body)
+	var cache SlotCache
+	return int(cache.slots(c)[position].body)
 }

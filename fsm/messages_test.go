@@ -17,19 +17,19 @@ import (
 
 // modelMessages is a reference implementation of Queue using plain slices and maps.
 type modelMessages struct {
-	last   uint64
-	live   []uint64
-	dying  []uint64
-	counts map[uint64]uint32
-	why    map[uint64]Reason
-	expiry map[uint64]int64
-	hashes map[uint64]uint64
-	bytes  map[uint64]int
-	places map[uint64]place // only written messages
-	codes  map[uint64]uint8 // only messages outside the default level
-	clock  int64
-	came   map[uint64]int64 // arrival time stored with the message, or 0
-	truth  map[uint64]int64 // exact arrival time
+	last      uint64
+	live      []uint64
+	dying     []uint64
+	counts    map[uint64]uint32
+	why       map[uint64]Reason
+	expiry    map[uint64]int64
+	hashes    map[uint64]uint64
+	bytes     map[uint64]int
+	locations map[uint64]location // only written messages
+	codes     map[uint64]uint8    // only messages outside the default level
+	clock     int64
+	arrived   map[uint64]int64 // arrival time stored with the message, or 0
+	exact     map[uint64]int64 // exact arrival time
 }
 
 func (m *modelMessages) remove(s uint64) bool {
@@ -52,8 +52,8 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 	for _, s := range slices.Concat(m.live, m.dying) {
 		bytes += uint64(m.bytes[s])
 		times := m.expiry[s]
-		if m.came[s] != 0 {
-			times = int64(mix(uint64(m.came[s]), uint64(times)))
+		if m.arrived[s] != 0 {
+			times = int64(mix(uint64(m.arrived[s]), uint64(times)))
 		}
 		sum += contribution(m.hashes[s], s, m.state(s), times)
 	}
@@ -64,11 +64,11 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 	var live, dead []uint64
 	for _, c := range q.chunks {
 		count, unwritten, counted, held := 0, 0, 0, 0
-		var open opened
-		slots := open.slots(c)
+		var cache SlotCache
+		slots := cache.slots(c)
 		for i := range slots {
 			s := &slots[i]
-			if !c.keeps(i) {
+			if !c.contains(i) {
 				if *s != (slot{}) {
 					t.Fatalf("the slot of removed message %d is not zero", c.first()+uint64(i))
 				}
@@ -85,8 +85,8 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 				held++
 			}
 		}
-		if c.count != count || c.unwritten != unwritten || c.counted != counted || c.held != held {
-			t.Fatalf("chunk %d counts %d messages, %d unwritten, %d changed, %d cached; want %d, %d, %d, %d", c.index, c.count, c.unwritten, c.counted, c.held,
+		if c.count != count || c.unwritten != unwritten || c.changed != counted || c.cached != held {
+			t.Fatalf("chunk %d counts %d messages, %d unwritten, %d changed, %d cached; want %d, %d, %d, %d", c.index, c.count, c.unwritten, c.changed, c.cached,
 				count, unwritten, counted, held)
 		}
 		for i := c.dying.from(0); i >= 0; i = c.dying.from(i + 1) {
@@ -98,8 +98,8 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 			if s.deliveries() != m.counts[at] || s.hash != m.hashes[at] || int(s.body) != m.bytes[at] {
 				t.Fatalf("message %d: count %d hash %x body %d", at, s.deliveries(), s.hash, s.body)
 			}
-			p, written := m.places[at]
-			if want := (place{at, int64(s.offset), s.length, s.file}); written && want != p || !written && s.content == nil {
+			p, written := m.locations[at]
+			if want := (location{at, int64(s.offset), s.length, s.file}); written && want != p || !written && s.content == nil {
 				t.Fatalf("message %d is at %+v, want %+v (written: %v)", at, want, p, written)
 			}
 			live = append(live, at)
@@ -118,7 +118,7 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 }
 
 // checkDyingWithout checks ListDying from a sequence on, with a subset of the messages excluded.
-func (m *modelMessages) checkDyingWithout(t *rapid.T, q *messages, from uint64) {
+func (m *modelMessages) checkDyingWithout(t *rapid.T, q *Queue, from uint64) {
 	var without DyingSet
 	for _, s := range m.dying {
 		without.Add(s)
@@ -132,7 +132,7 @@ func (m *modelMessages) checkDyingWithout(t *rapid.T, q *messages, from uint64) 
 			}
 		}
 	}
-	list, _ := q.listDying(from, without, 1<<20, 1<<30)
+	list, _ := q.ListDying(from, without, 1<<20, 1<<30)
 	for i := range list {
 		got = append(got, list[i].Sequence)
 	}
@@ -148,20 +148,20 @@ func (m *modelMessages) clone() *modelMessages {
 	for k, v := range m.counts {
 		c.counts[k] = v
 	}
-	c.places = maps.Clone(m.places)
+	c.locations = maps.Clone(m.locations)
 	return &c
 }
 
 // TestQueueMatchesModel applies the same random operations to a Queue and its model, and checks
 // that earlier views never change.
-func TestMessagesEqualModel(t *testing.T) {
+func TestQueueMatchesModel(t *testing.T) {
 	type kept struct {
 		model *modelMessages
 		view  messagesView
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		var q messages
-		model := &modelMessages{clock: 1, came: map[uint64]int64{}, truth: map[uint64]int64{}, why: map[uint64]Reason{}, expiry: map[uint64]int64{}, codes: map[uint64]uint8{}, counts: map[uint64]uint32{}, hashes: map[uint64]uint64{}, bytes: map[uint64]int{}, places: map[uint64]place{}}
+		var q Queue
+		model := &modelMessages{clock: 1, arrived: map[uint64]int64{}, exact: map[uint64]int64{}, why: map[uint64]Reason{}, expiry: map[uint64]int64{}, codes: map[uint64]uint8{}, counts: map[uint64]uint32{}, hashes: map[uint64]uint64{}, bytes: map[uint64]int{}, locations: map[uint64]location{}}
 		var views []kept
 		paging := newPager(Options{Files: vfs.NewMem(), Dir: "/", pageBytes: rapid.SampledFrom([]int{1, 3000, 10_000}).Draw(t, "page bytes")})
 		sequence := rapid.Custom(func(t *rapid.T) uint64 { return rapid.Uint64Range(0, model.last+3).Draw(t, "sequence") })
@@ -170,7 +170,7 @@ func TestMessagesEqualModel(t *testing.T) {
 				model.clock += rapid.SampledFrom([]int64{0, 1, 300, 900, 5000}).Draw(t, "clock")
 				step := rapid.SampledFrom([]int64{0, 0, 1, 70}).Draw(t, "step")
 				for range rapid.IntRange(1, 300).Draw(t, "n") {
-					c := &content{hash: model.last * 77, body: make([]byte, model.last%5)}
+					c := &Content{Hash: model.last * 77, Body: make([]byte, model.last%5)}
 					model.last++
 					expires := drawnExpiry(t)
 					model.expiry[model.last] = expires
@@ -178,18 +178,18 @@ func TestMessagesEqualModel(t *testing.T) {
 						model.codes[model.last] = rapid.SampledFrom([]uint8{1, 2, 5, 255}).Draw(t, "code")
 					}
 					model.clock += step
-					came := q.cameNow(model.clock)
-					model.came[model.last], model.truth[model.last] = came, model.clock
-					if got := q.appendIn(model.codes[model.last], c, came, expires); got != model.last {
+					arrived := q.noteArrival(model.clock)
+					model.arrived[model.last], model.exact[model.last] = arrived, model.clock
+					if got := q.appendIn(model.codes[model.last], c, arrived, expires); got != model.last {
 						t.Fatalf("sequence %d, want %d", got, model.last)
 					}
 					model.live = append(model.live, model.last)
-					model.hashes[model.last], model.bytes[model.last] = c.hash, len(c.body)
+					model.hashes[model.last], model.bytes[model.last] = c.Hash, len(c.Body)
 				}
 			},
 			"remove": func(t *rapid.T) {
 				s := sequence.Draw(t, "s")
-				if got, want := q.remove(s), model.remove(s); got != want {
+				if got, want := q.Remove(s), model.remove(s); got != want {
 					t.Fatalf("remove %d: %v, want %v", s, got, want)
 				}
 			},
@@ -202,10 +202,10 @@ func TestMessagesEqualModel(t *testing.T) {
 						want++
 					}
 				}
-				if n := q.liveIn([]Run{run}); n != want {
+				if n := q.CountLive([]Run{run}); n != want {
 					t.Fatalf("live in %v: %d, want %d", run, n, want)
 				}
-				if n := q.removeRuns([]Run{run}); n != want {
+				if n := q.RemoveRuns([]Run{run}); n != want {
 					t.Fatalf("removed in %v: %d, want %d", run, n, want)
 				}
 			},
@@ -218,7 +218,7 @@ func TestMessagesEqualModel(t *testing.T) {
 				}
 				before := len(model.live)
 				model.live = slices.DeleteFunc(model.live, func(s uint64) bool { return !inRuns(runs, s) })
-				if n := q.removeExcept(runs); n != uint64(before-len(model.live)) {
+				if n := q.RemoveExcept(runs); n != uint64(before-len(model.live)) {
 					t.Fatalf("removed %d, want %d", n, before-len(model.live))
 				}
 			},
@@ -237,29 +237,29 @@ func TestMessagesEqualModel(t *testing.T) {
 			},
 			"written": func(t *rapid.T) { // mostly consecutive records in one file
 				keep, from := rapid.Bool().Draw(t, "keep"), sequence.Draw(t, "s")
-				p := place{offset: int64(rapid.IntRange(32, 1<<40).Draw(t, "offset")), file: rapid.Uint32Range(1, 3).Draw(t, "file")}
+				p := location{offset: int64(rapid.IntRange(32, 1<<40).Draw(t, "offset")), file: rapid.Uint32Range(1, 3).Draw(t, "file")}
 				for _, s := range model.live[min(int(from), len(model.live)):] {
-					if _, is := model.places[s]; is || rapid.IntRange(0, 500).Draw(t, "stop") == 0 {
+					if _, is := model.locations[s]; is || rapid.IntRange(0, 500).Draw(t, "stop") == 0 {
 						break
 					}
 					p.sequence, p.length = s, uint32(100+model.bytes[s])
-					model.places[s] = p
-					var copied *content
+					model.locations[s] = p
+					var copied *Content
 					if keep {
-						copied = &content{hash: model.hashes[s], body: make([]byte, model.bytes[s])}
+						copied = &Content{Hash: model.hashes[s], Body: make([]byte, model.bytes[s])}
 					}
-					q.written(p, 0, copied)
+					q.setLocation(p, 0, copied)
 					if p.offset += int64(p.length); s%91 == 0 {
 						p.offset += 7
 					}
 				}
 			},
 			"moved": func(t *rapid.T) {
-				for s, p := range model.places {
+				for s, p := range model.locations {
 					if s%5 == 0 && slices.Contains(model.live, s) {
-						to := place{s, p.offset + 1, p.length, 9}
-						q.written(to, p.file, nil)
-						model.places[s] = to
+						to := location{s, p.offset + 1, p.length, 9}
+						q.setLocation(to, p.file, nil)
+						model.locations[s] = to
 					}
 				}
 			},
@@ -273,16 +273,16 @@ func TestMessagesEqualModel(t *testing.T) {
 						sparse[c.page] = rapid.Bool().Draw(t, "sparse")
 					}
 				}
-				paging.after = rapid.Uint64Range(0, 1000).Draw(t, "after")
+				paging.headMessages = rapid.Uint64Range(0, 1000).Draw(t, "after")
 				if s := sequence.Draw(t, "changed"); rapid.Bool().Draw(t, "change") && s > 0 { // simulate a change while the page is written
 					q.packAt(s)
 				}
-				paging.out(v.chunks, 0, sparse, q.move)
+				paging.relocate(v.chunks, 0, sparse, q.applyRelocations)
 			},
 			"raise": func(t *rapid.T) {
 				s := sequence.Draw(t, "s")
 				_, ok := slices.BinarySearch(model.live, s)
-				if got := q.raise(s); got != ok {
+				if got := q.CountDelivery(s); got != ok {
 					t.Fatalf("raise %d: %v", s, got)
 				}
 				if ok {
@@ -292,7 +292,7 @@ func TestMessagesEqualModel(t *testing.T) {
 			"kill": func(t *rapid.T) {
 				s, why := sequence.Draw(t, "s"), Reason(rapid.IntRange(0, 3).Draw(t, "why"))
 				ok := model.remove(s)
-				if got := q.kill(s, why); got != ok {
+				if got := q.MarkDying(s, why); got != ok {
 					t.Fatalf("kill %d: %v", s, got)
 				}
 				if ok {
@@ -303,38 +303,38 @@ func TestMessagesEqualModel(t *testing.T) {
 			"bury": func(t *rapid.T) {
 				s := sequence.Draw(t, "s")
 				i, ok := slices.BinarySearch(model.dying, s)
-				if why, dying := q.death(s); dying != ok || ok && why != model.why[s] {
+				if why, dying := q.DeathReason(s); dying != ok || ok && why != model.why[s] {
 					t.Fatalf("death of %d: %v, %v", s, why, dying)
 				}
-				if next, some := q.nextDying(s, DyingSet{}); some != (i < len(model.dying)) || some && next != model.dying[i] {
+				if next, some := q.NextDying(s, DyingSet{}); some != (i < len(model.dying)) || some && next != model.dying[i] {
 					t.Fatalf("nextDying(%d): %d, %v", s, next, some)
 				}
 				model.checkDyingWithout(t, &q, s)
 				if ok {
-					q.bury(s)
+					q.RemoveDying(s)
 					model.dying = slices.Delete(model.dying, i, i+1)
 				}
 			},
 			"lifetime": func(t *rapid.T) {
-				q.lifetime = lifetimeOf(rapid.SampledFrom([]int64{-1, -1, 0, 100, 3000, 20_000}).Draw(t, "lifetime"))
+				q.ttl = newQueueTTL(rapid.SampledFrom([]int64{-1, -1, 0, 100, 3000, 20_000}).Draw(t, "lifetime"))
 			},
 			"expire": func(t *rapid.T) {
 				now := rapid.SampledFrom([]int64{0, 500, 1100, model.clock, model.clock, model.clock + 1000, model.clock + 30_000}).Draw(t, "now")
-				got := q.expired(now, 1<<20)
+				got := q.ListExpired(now, 1<<20)
 				if !slices.IsSorted(got) {
 					t.Fatalf("expired messages %v are not sorted", got)
 				}
 				first := int64(0) // earliest expiry among the remaining messages
 				for _, s := range slices.Clone(model.live) {
 					at, late := sooner(0, model.expiry[s]), int64(0)
-					if q.lifetime.limited {
-						if rule := model.truth[s] + q.lifetime.ms; at == 0 || rule < max(at, -at) {
+					if q.ttl.limited {
+						if rule := model.exact[s] + q.ttl.ms; at == 0 || rule < max(at, -at) {
 							at, late = rule, arrivalStep
 						}
 					}
 					at = max(at, -at)
 					if _, is := slices.BinarySearch(got, s); is {
-						q.remove(s)
+						q.Remove(s)
 						model.remove(s)
 						if at == 0 || at > now {
 							t.Fatalf("at %d, message %d is listed as expired, but it expires at %d", now, s, at)
@@ -345,15 +345,15 @@ func TestMessagesEqualModel(t *testing.T) {
 						first = at + late
 					}
 				}
-				q.refresh(now)
-				if due := q.firstDue(); due != 0 && due <= now || first != 0 && (due == 0 || due > first) {
+				q.refreshExpiry(now)
+				if due := q.NextExpiry(); due != 0 && due <= now || first != 0 && (due == 0 || due > first) {
 					t.Fatalf("at %d, NextExpiry = %d, but the first message expires at %d", now, due, first)
 				}
 			},
 			"next": func(t *rapid.T) {
 				s := sequence.Draw(t, "s")
 				i, _ := slices.BinarySearch(model.live, s)
-				got, ok := q.next(s)
+				got, ok := q.Next(s)
 				if ok != (i < len(model.live)) || ok && got != model.live[i] {
 					t.Fatalf("next(%d) = %d, %v", s, got, ok)
 				}
@@ -364,7 +364,7 @@ func TestMessagesEqualModel(t *testing.T) {
 				model.check(t, &v)
 				var memory, unwritten, index uint64
 				for _, c := range q.chunks {
-					index += c.weight()
+					index += c.heapBytes()
 					for i := range c.slots {
 						memory += c.slots[i].size()
 						if c.slots[i].file == 0 {
@@ -373,8 +373,8 @@ func TestMessagesEqualModel(t *testing.T) {
 					}
 				}
 				checkLevels(t, &q, model)
-				if q.weights() != (weights{memory, unwritten, index}) {
-					t.Fatalf("memory usage = %+v, want %d, %d, %d", q.weights(), memory, unwritten, index)
+				if q.MemoryUsage() != (MemoryUsage{memory, unwritten, index}) {
+					t.Fatalf("memory usage = %+v, want %d, %d, %d", q.MemoryUsage(), memory, unwritten, index)
 				}
 			},
 		})
@@ -386,7 +386,7 @@ func TestMessagesEqualModel(t *testing.T) {
 }
 
 // checkLevels reads the queue level by level and compares the order with the model.
-func checkLevels(t *rapid.T, q *messages, model *modelMessages) {
+func checkLevels(t *rapid.T, q *Queue, model *modelMessages) {
 	const plain = 3
 	want := slices.Clone(model.live)
 	rank := func(s uint64) float64 {
@@ -397,12 +397,12 @@ func checkLevels(t *rapid.T, q *messages, model *modelMessages) {
 	}
 	slices.SortStableFunc(want, func(a, b uint64) int { return cmp.Compare(rank(b), rank(a)) })
 	var got []uint64
-	for _, code := range q.codes(plain, nil) {
+	for _, code := range q.LevelCodes(plain, nil) {
 		before := len(got)
-		for s, ok := q.nextIn(code, 0); ok; s, ok = q.nextIn(code, s+1) {
+		for s, ok := q.NextInLevel(code, 0); ok; s, ok = q.NextInLevel(code, s+1) {
 			got = append(got, s)
 		}
-		if before == len(got) || code != 0 && q.levelOf(code).last() != got[len(got)-1] {
+		if before == len(got) || code != 0 && q.findLevel(code).last() != got[len(got)-1] {
 			t.Fatalf("level %d has %d messages", code, len(got)-before)
 		}
 	}
@@ -419,25 +419,25 @@ func drawnExpiry(t *rapid.T) int64 {
 }
 
 func BenchmarkMessagesAppendRemove(b *testing.B) {
-	var q messages
-	c := &content{hash: 1, body: make([]byte, 256)}
+	var q Queue
+	c := &Content{Hash: 1, Body: make([]byte, 256)}
 	for b.Loop() {
-		q.append(c, 0)
+		q.Append(c, 0)
 		if q.count > 10_000 {
-			at, _ := q.first()
-			q.remove(at)
+			at, _ := q.First()
+			q.Remove(at)
 		}
 	}
 }
 
 // A consumed large body must not be kept alive by the batch in which other contents were allocated.
-func TestWhatIsConsumedTakesNoMemory(t *testing.T) {
-	w := newWorld(t)
+func TestConsumedLargeBodyIsFreed(t *testing.T) {
+	w := newHarness(t)
 	q := w.queue("q")
-	w.publish("q", "stays", strings.Repeat("x", loneBytes))
+	w.publish("q", "stays", strings.Repeat("x", largeBodyBytes))
 	body := func() weak.Pointer[byte] {
 		m, _, err := w.Read(q, 2, 1, 1, nil)
-		if err != nil || len(m) != 1 || len(m[0].Body) != loneBytes {
+		if err != nil || len(m) != 1 || len(m[0].Body) != largeBodyBytes {
 			t.Fatal(m, err)
 		}
 		return weak.Make(&m[0].Body[0])

@@ -1,7 +1,7 @@
 package fsm
 
 // location is the position of a message's record in a file.
-type place struct {
+type location struct {
 	sequence uint64
 	offset   int64
 	length   uint32
@@ -11,9 +11,9 @@ type place struct {
 // setLocation records that a message has moved from file number from (0 for memory) to p. On the
 // first write it replaces the content with copied, or evicts it if copied is nil. It ignores a
 // message that is gone or no longer in from.
-func (m *messages) written(p place, from uint32, copied *content) {
+func (m *Queue) setLocation(p location, from uint32, copied *Content) {
 	where, position, ok := m.slotOf(p.sequence)
-	if !ok || !m.chunks[where].keeps(position) {
+	if !ok || !m.chunks[where].contains(position) {
 		return
 	}
 	c := m.writable(where)
@@ -25,7 +25,7 @@ func (m *messages) written(p place, from uint32, copied *content) {
 		c.unwritten--
 		m.unwritten -= s.size()
 		if copied == nil {
-			m.forget(c, s)
+			m.evictContent(c, s)
 		} else {
 			s.content = copied
 		}
@@ -34,9 +34,9 @@ func (m *messages) written(p place, from uint32, copied *content) {
 }
 
 // evictContent drops a slot's content from memory.
-func (m *messages) forget(c *chunk, s *slot) {
+func (m *Queue) evictContent(c *chunk, s *slot) {
 	if s.content != nil {
-		c.held--
+		c.cached--
 		m.memory -= s.size()
 		s.content = nil
 	}
@@ -45,16 +45,16 @@ func (m *messages) forget(c *chunk, s *slot) {
 // evict drops written contents from memory, newest first, until at most keep bytes remain. Each
 // call processes at most limit chunks, going down from position end. It returns the position at
 // which to continue, or 0 when it is done.
-func (m *messages) evict(keep uint64, end, limit int) int {
+func (m *Queue) evict(keep uint64, end, limit int) int {
 	end = min(end, len(m.chunks))
 	for ; end > 0 && limit > 0 && m.memory > keep; end, limit = end-1, limit-1 {
-		if c := m.chunks[end-1]; c.held == c.unwritten {
+		if c := m.chunks[end-1]; c.cached == c.unwritten {
 			continue // no content in this chunk is both in memory and in a file
 		}
 		c := m.writable(end - 1)
 		for i := len(c.slots) - 1; i >= 0 && m.memory > keep; i-- {
 			if c.slots[i].file != 0 {
-				m.forget(c, &c.slots[i])
+				m.evictContent(c, &c.slots[i])
 			}
 		}
 		m.pack(end - 1)

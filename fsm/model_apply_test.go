@@ -11,13 +11,13 @@ import (
 func (m *model) apply(c Command) Result {
 	switch c := c.(type) {
 	case *PutVhost:
-		if only(m.vhosts, func(v *modelVhost) bool { return v.name == c.Name }) != nil {
+		if findFirst(m.vhosts, func(v *modelVhost) bool { return v.name == c.Name }) != nil {
 			return Result{}
 		}
 		m.putVhost(c.Name)
 		return Result{Created: true}
 	case *DeleteVhost:
-		v := only(m.vhosts, func(v *modelVhost) bool { return v.name == c.Name })
+		v := findFirst(m.vhosts, func(v *modelVhost) bool { return v.name == c.Name })
 		if v == nil {
 			return Result{Code: NotFound}
 		}
@@ -26,12 +26,12 @@ func (m *model) apply(c Command) Result {
 				m.removeQueue(q)
 			}
 		}
-		for _, q := range m.lingering {
+		for _, q := range m.draining {
 			if q.vhost == v {
 				m.counters.deadUnrouted += uint64(len(q.dying))
 			}
 		}
-		m.lingering = slices.DeleteFunc(m.lingering, func(q *modelQueue) bool { return q.vhost == v })
+		m.draining = slices.DeleteFunc(m.draining, func(q *modelQueue) bool { return q.vhost == v })
 		if v.delayed != nil {
 			m.deleted[v.delayed.number] = true
 			m.counters.delayedDiscarded += uint64(len(v.delayed.live))
@@ -90,7 +90,7 @@ func (m *model) apply(c Command) Result {
 		m.removeQueue(q)
 		return Result{Messages: ready}
 	case *PutBinding:
-		b, code := m.ends(c)
+		b, code := m.resolveBinding(c)
 		if code != OK {
 			return Result{Code: code}
 		}
@@ -106,7 +106,7 @@ func (m *model) apply(c Command) Result {
 		m.bindings = append(m.bindings, b)
 		return Result{Created: true}
 	case *DeleteBinding:
-		b, code := m.ends((*PutBinding)(c))
+		b, code := m.resolveBinding((*PutBinding)(c))
 		if code == NotFound {
 			return Result{}
 		} else if code != OK {
@@ -116,10 +116,10 @@ func (m *model) apply(c Command) Result {
 			if b.queue != nil && b.queue.exclusive && b.queue.owner != c.Session {
 				return Result{Code: ResourceLocked}
 			}
-			m.without(b)
+			m.removeBinding(b)
 		}
 	case *Purge:
-		q := m.numbered(c.Queue)
+		q := m.queueByNumber(c.Queue)
 		if q == nil {
 			return Result{Code: NotFound}
 		}
@@ -140,9 +140,9 @@ func (m *model) apply(c Command) Result {
 		case c.Name != "max-connections" && c.Name != "max-publish-rate" && (c.Name == "max-channels") != (c.Vhost == 0):
 			return Result{Code: PreconditionFailed}
 		case c.Name == "max-queues":
-			v.most = int(max(c.Value, -1))
+			v.maxQueues = int(max(c.Value, -1))
 		case c.Name == "max-bytes":
-			v.mostBytes = int(max(c.Value, -1))
+			v.maxBytes = int(max(c.Value, -1))
 		}
 		return Result{}
 	case *PutPolicy:
@@ -150,7 +150,7 @@ func (m *model) apply(c Command) Result {
 	case *DeletePolicy:
 		return m.deletePolicy(c)
 	default:
-		return m.applyLife(c)
+		return m.applyLifecycle(c)
 	}
 	return Result{}
 }
@@ -160,25 +160,25 @@ func (m *model) putExchange(c *PutExchange) Result {
 	switch {
 	case v == nil:
 		return Result{Code: NotFound}
-	case !slices.Contains([]string{direct, fanout, topic, headers, delays}, c.Type):
+	case !slices.Contains([]string{direct, fanout, topic, headers, delayedMessage}, c.Type):
 		return Result{Code: CommandInvalid}
 	case c.Name == "":
 		return Result{Code: AccessRefused}
 	}
 	alternate, inner := "", ""
-	fields, _ := parseTable(c.Arguments, nil)
+	fields, _ := Parse(c.Arguments, nil)
 	for _, f := range fields {
-		switch f.name {
+		switch f.Name {
 		case "x-delayed-type":
-			inner = string(f.value)
+			inner = string(f.Value)
 		case "alternate-exchange":
-			alternate = string(f.value)
+			alternate = string(f.Value)
 		}
 	}
-	window := newModelWindow(withoutInner(c.Arguments))
+	window := newModelWindow(withoutDelayedType(c.Arguments))
 	if e := m.exchange(v, c.Name); e != nil {
-		if e.kind != c.Type || e.durable != c.Durable || e.autoDelete != c.AutoDelete || e.internal != c.Internal || e.argued != alternate || c.Type == delays && e.routes != inner ||
-			(window.on || e.window.on) && !bytes.Equal(withoutInner(e.arguments), withoutInner(c.Arguments)) {
+		if e.kind != c.Type || e.durable != c.Durable || e.autoDelete != c.AutoDelete || e.internal != c.Internal || e.declaredAlternate != alternate || c.Type == delayedMessage && e.routes != inner ||
+			(window.on || e.window.on) && !bytes.Equal(withoutDelayedType(e.arguments), withoutDelayedType(c.Arguments)) {
 			return Result{Code: PreconditionFailed}
 		}
 		return Result{}
@@ -187,24 +187,24 @@ func (m *model) putExchange(c *PutExchange) Result {
 		return Result{Code: AccessRefused}
 	}
 	routes := c.Type
-	if routes == delays {
+	if routes == delayedMessage {
 		switch routes = inner; {
-		case inner == "" || inner == delays:
+		case inner == "" || inner == delayedMessage:
 			return Result{Code: PreconditionFailed}
 		case !slices.Contains([]string{direct, fanout, topic, headers}, inner):
 			return Result{Code: CommandInvalid}
 		}
 	}
-	e := &modelExchange{number: m.next(), vhost: v, name: c.Name, kind: c.Type, routes: routes, argued: alternate, durable: c.Durable,
+	e := &modelExchange{number: m.next(), vhost: v, name: c.Name, kind: c.Type, routes: routes, declaredAlternate: alternate, durable: c.Durable,
 		autoDelete: c.AutoDelete, internal: c.Internal, arguments: c.Arguments, window: window}
 	m.exchanges = append(m.exchanges, e)
-	m.obeyExchange(e)
+	m.configureExchange(e)
 	return Result{Created: true}
 }
 
 // normalizeArguments removes arguments that are equivalent to having none.
-func plain(arguments []byte) []byte {
-	if bytes.Equal(arguments, table("x-queue-type", "classic")) {
+func normalizeArguments(arguments []byte) []byte {
+	if bytes.Equal(arguments, encodeTable("x-queue-type", "classic")) {
 		return nil
 	}
 	return arguments
@@ -220,7 +220,7 @@ func (m *model) putQueue(c *PutQueue) Result {
 		switch {
 		case q.exclusive != c.Exclusive || q.exclusive && q.owner != c.Owner:
 			return Result{Code: ResourceLocked}
-		case !q.exclusive && q.durable != c.Durable || q.autoDelete != c.AutoDelete || !bytes.Equal(plain(q.arguments), plain(c.Arguments)):
+		case !q.exclusive && q.durable != c.Durable || q.autoDelete != c.AutoDelete || !bytes.Equal(normalizeArguments(q.arguments), normalizeArguments(c.Arguments)):
 			return Result{Code: PreconditionFailed}
 		}
 		if q.expires > 0 && (!q.keepAll || m.featureLevel > 0) && !q.inUse {
@@ -231,14 +231,14 @@ func (m *model) putQueue(c *PutQueue) Result {
 	if quorum && (!c.Durable || c.Exclusive || c.AutoDelete) {
 		return Result{Code: PreconditionFailed}
 	}
-	if v.most >= 0 {
+	if v.maxQueues >= 0 {
 		have := 0
 		for _, q := range m.queues {
 			if q.vhost == v {
 				have++
 			}
 		}
-		if have >= v.most {
+		if have >= v.maxQueues {
 			return Result{Code: PreconditionFailed}
 		}
 	}
@@ -246,7 +246,7 @@ func (m *model) putQueue(c *PutQueue) Result {
 		keepAll: quorum, retry: bytes.Contains(c.Arguments, []byte("retry")),
 		arguments: c.Arguments, since: m.clock, window: newModelWindow(c.Arguments)}
 	q.limits(c.Arguments)
-	m.obeyQueue(q)
+	m.configureQueue(q)
 	if c.Exclusive {
 		q.owner = c.Owner
 	}
@@ -256,18 +256,18 @@ func (m *model) putQueue(c *PutQueue) Result {
 
 // modelSorted sorts a table whose values are strings or void.
 func modelSorted(arguments []byte) []byte {
-	fields, _ := parseTable(arguments, nil)
-	slices.SortFunc(fields, func(a, b field) int { return strings.Compare(a.name, b.name) })
+	fields, _ := Parse(arguments, nil)
+	slices.SortFunc(fields, func(a, b Field) int { return strings.Compare(a.Name, b.Name) })
 	var pairs []any
 	for _, f := range fields {
-		if pairs = append(pairs, f.name, string(f.value)); f.tag == 'V' {
+		if pairs = append(pairs, f.Name, string(f.Value)); f.Tag == 'V' {
 			pairs[len(pairs)-1] = nil
 		}
 	}
-	return table(pairs...)
+	return encodeTable(pairs...)
 }
 
-func (m *model) ends(c *PutBinding) (*modelBinding, Code) {
+func (m *model) resolveBinding(c *PutBinding) (*modelBinding, Code) {
 	v := m.vhost(c.Vhost)
 	if v == nil {
 		return nil, NotFound
@@ -288,12 +288,12 @@ func (m *model) ends(c *PutBinding) (*modelBinding, Code) {
 }
 
 func (m *model) binding(b *modelBinding) *modelBinding {
-	return only(m.bindings, func(o *modelBinding) bool {
+	return findFirst(m.bindings, func(o *modelBinding) bool {
 		return o.source == b.source && o.exchange == b.exchange && o.queue == b.queue && o.key == b.key && bytes.Equal(o.arguments, b.arguments)
 	})
 }
 
-func (m *model) applyLife(c Command) Result {
+func (m *model) applyLifecycle(c Command) Result {
 	switch c := c.(type) {
 	case *ClientGone:
 		for _, q := range slices.Clone(m.queues) {
@@ -311,8 +311,8 @@ func (m *model) applyLife(c Command) Result {
 		clear(m.uploads)
 		clear(m.totals)
 		for _, q := range m.queues {
-			q.suspicion = min(q.mark, q.last)
-			q.mark = q.suspicion
+			q.redeliveryMark = min(q.mark, q.last)
+			q.mark = q.redeliveryMark
 			if q.inUse || c.Cold {
 				q.inUse, q.since = false, m.clock
 			}
@@ -320,7 +320,7 @@ func (m *model) applyLife(c Command) Result {
 			for i := range q.live {
 				q.live[i].claimed = false
 			}
-			m.makeRoom(q)
+			m.enforceLimits(q)
 		}
 		m.recordBoots(c.Boots)
 	case *MemberBoots:
@@ -341,21 +341,21 @@ func (m *model) applyLife(c Command) Result {
 	case *DropTransient:
 		return m.dropTransient(int(c.Limit))
 	case *ConsumerPresence:
-		q := m.numbered(c.Queue)
+		q := m.queueByNumber(c.Queue)
 		switch {
 		case q == nil:
 		case c.Present:
-			q.had, q.inUse, q.since = true, true, 0
+			q.hadConsumer, q.inUse, q.since = true, true, 0
 		default:
 			if q.inUse {
 				q.inUse, q.since = false, m.clock
 			}
-			if q.autoDelete && q.had {
+			if q.autoDelete && q.hadConsumer {
 				m.removeQueue(q)
 			}
 		}
 	case *DeleteUnused:
-		if q := m.numbered(c.Queue); q != nil && !q.inUse && q.since <= c.Since {
+		if q := m.queueByNumber(c.Queue); q != nil && !q.inUse && q.since <= c.Since {
 			m.removeQueue(q)
 			return Result{Messages: uint64(len(q.live))}
 		}
@@ -375,9 +375,9 @@ func (m *model) applyLife(c Command) Result {
 		return m.release(c)
 	case *RaiseFeatureLevel:
 		m.featureLevel = c.Level
-		m.obey()
+		m.applyPolicies()
 	case *UseQueue:
-		if q := m.numbered(c.Queue); q != nil && !q.inUse {
+		if q := m.queueByNumber(c.Queue); q != nil && !q.inUse {
 			q.since = m.clock
 		}
 	case *BodyPart:
@@ -391,7 +391,7 @@ func (m *model) applyLife(c Command) Result {
 	case *DropUpload:
 		m.dropUpload(modelUpload{c.Session, c.Upload})
 	case *Mark:
-		if q := m.numbered(c.Queue); q != nil {
+		if q := m.queueByNumber(c.Queue); q != nil {
 			q.mark = max(q.mark, c.Upto)
 		}
 	case *FoundCluster:
@@ -410,7 +410,7 @@ func (m *model) recordBoots(boots []MemberBoot) {
 
 func (m *model) dropTransient(limit int) Result {
 	for limit > 0 {
-		q := only(m.queues, func(q *modelQueue) bool { return !q.durable })
+		q := findFirst(m.queues, func(q *modelQueue) bool { return !q.durable })
 		if q == nil {
 			break
 		}
@@ -418,7 +418,7 @@ func (m *model) dropTransient(limit int) Result {
 		limit--
 	}
 	for limit > 0 {
-		e := only(m.exchanges, func(e *modelExchange) bool { return !e.durable })
+		e := findFirst(m.exchanges, func(e *modelExchange) bool { return !e.durable })
 		if e == nil {
 			break
 		}
@@ -439,7 +439,7 @@ func (m *model) dropTransient(limit int) Result {
 	if remain > 0 || limit == 0 {
 		return Result{Messages: uint64(max(remain, 1))}
 	}
-	looks := limit * dropLooks
+	looks := limit * dropScanFactor
 	for _, q := range m.queues {
 		if q.number < m.cursor.queue {
 			continue

@@ -37,7 +37,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		i, ok := machine.QueueByNumber(q.number)
 		want := QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive, AutoDelete: q.autoDelete,
 			Arguments: i.Arguments, Owner: q.owner, Messages: uint64(len(q.live)), FirstLive: q.last + 1, Next: q.last + 1, Mark: q.mark,
-			Limited: q.length >= 0 || q.bytes >= 0, Suspicion: q.suspicion, HadConsumer: q.had, InUse: q.inUse, UnusedSince: q.since, Duplicates: q.window.refused,
+			Limited: q.length >= 0 || q.bytes >= 0, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.since, Duplicates: q.window.refused,
 			Governed: Governed{q.policy, q.operator, i.Definition}}
 		for _, x := range q.live {
 			want.MessageBytes += uint64(len(x.Body))
@@ -67,7 +67,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		}
 		for i, x := range q.live {
 			x.Claimed, x.Expires = x.claimed, q.expiry(&x)
-			x.Redelivered = x.DeliveryCount > 0 || x.Sequence <= q.suspicion
+			x.Redelivered = x.DeliveryCount > 0 || x.Sequence <= q.redeliveryMark
 			g := got[i]
 			if !bytes.Equal(g.Body, x.Body) || !bytes.Equal(g.Properties, modelRead(x.Properties)) {
 				bad("message", g, x)
@@ -78,7 +78,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 			}
 		}
 	}
-	for _, q := range m.lingering {
+	for _, q := range m.draining {
 		dying, err := machine.ReadDying(q.number, 0, DyingSet{}, 1<<20, 1<<30)
 		if _, known := machine.QueueByNumber(q.number); known || err != nil || len(dying) != len(q.dying) {
 			bad("dying messages of a deleted queue", fmt.Sprint(known, len(dying), err), len(q.dying))
@@ -125,7 +125,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		Moved: m.counters.moved, Deduplicated: m.counters.deduplicated, Waiting: waiting, WaitingBytes: waitingBytes, Delayed: m.counters.delayed, Released: m.counters.released,
 		ReleasedUnrouted: m.counters.releasedUnrouted, DelayedDiscarded: m.counters.delayedDiscarded,
 		DroppedMaxLength: m.counters.droppedMaxLength, RefusedMaxLength: m.counters.refusedMaxLength, RefusedMaxBytes: m.counters.refusedMaxBytes}
-	totals.Remembered, totals.UploadBytes = machine.state.remembered, machine.state.uploadBytes // see checkDerived
+	totals.Remembered, totals.UploadBytes = machine.state.dedupEntries, machine.state.uploadBytes // see checkDerived
 	if machine.Totals().replicated() != totals || bindings != totals.Bindings {
 		bad("totals", machine.Totals(), totals)
 	}
@@ -141,14 +141,14 @@ func checkConservation(t *rapid.T, s *state) {
 	n := &s.counters
 	var live, dying uint64
 	for _, q := range s.queues {
-		if q.hidden() {
+		if q.isDelayQueue() {
 			continue
 		}
 		live, dying = live+q.messages.count, dying+q.messages.dying.count
 		checkLimits(t, q)
 	}
 	for _, q := range s.dying {
-		if q.lingers {
+		if q.draining {
 			dying += q.messages.dying.count
 		}
 	}
@@ -158,8 +158,8 @@ func checkConservation(t *rapid.T, s *state) {
 	if n.died != dying+n.deadLettered+n.deadUnrouted {
 		t.Fatalf("%d messages died and %d are dying, which does not match the counters %+v", n.died, dying, *n)
 	}
-	if n.delayed != s.waiting+n.released+n.delayedDiscarded {
-		t.Fatalf("%d messages were delayed and %d are waiting, which does not match the counters %+v", n.delayed, s.waiting, *n)
+	if n.delayed != s.delayedMessages+n.released+n.delayedDiscarded {
+		t.Fatalf("%d messages were delayed and %d are waiting, which does not match the counters %+v", n.delayed, s.delayedMessages, *n)
 	}
 }
 
@@ -258,8 +258,8 @@ func advanceSeed(t *testing.T) {
 func playAgainstModel(t *rapid.T, reached *counters) {
 	m := newModel()
 	m.term = 1
-	var told Applied
-	first := New(Options{Observer: observerFunc(func(a Applied) { told = a })})
+	var observed Applied
+	first := New(Options{Observer: observerFunc(func(a Applied) { observed = a })})
 	mem := vfs.NewMem()
 	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
 	if err != nil {
@@ -277,7 +277,7 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 		case 1:
 			stale = true
 		case 2:
-			second = travel(t, second, snapshots, mem, options, m.index)
+			second = transferState(t, second, snapshots, mem, options, m.index)
 		}
 		clock := m.clock + drawOf(d, "clock", -50, 0, 10, 1000, int64(ProducerIdle))
 		m.begin(clock, stale)
@@ -286,14 +286,14 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 		var commands []Command
 		var results []Result
 		drawn := rapid.IntRange(0, 10).Draw(t, "commands")
-		var town []Command
+		var topology []Command
 		if i == 0 && d.bool("town") {
-			town = d.town()
+			topology = d.topology()
 		}
-		for n := range len(town) + drawn {
+		for n := range len(topology) + drawn {
 			var c Command
-			if n < len(town) {
-				c = town[n]
+			if n < len(topology) {
+				c = topology[n]
 			} else {
 				c = d.command()
 			}
@@ -313,9 +313,9 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 		for i := range got {
 			compareResults(t, commands[i], got[i], results[i])
 		}
-		if !slices.Equal(slices.Sorted(slices.Values(told.Grown)), slices.Sorted(maps.Keys(m.grown))) ||
-			!slices.Equal(slices.Sorted(slices.Values(told.Deleted)), slices.Sorted(maps.Keys(m.deleted))) {
-			t.Fatalf("observer got grown %v and deleted %v, want %v and %v", told.Grown, told.Deleted, m.grown, m.deleted)
+		if !slices.Equal(slices.Sorted(slices.Values(observed.Grown)), slices.Sorted(maps.Keys(m.grown))) ||
+			!slices.Equal(slices.Sorted(slices.Values(observed.Deleted)), slices.Sorted(maps.Keys(m.deleted))) {
+			t.Fatalf("observer got grown %v and deleted %v, want %v and %v", observed.Grown, observed.Deleted, m.grown, m.deleted)
 		}
 		if _, err := second.Apply(m.index, m.term, bytes.Clone(entry)); err != nil {
 			t.Fatal(err)
@@ -361,7 +361,7 @@ func (m *model) begin(clock int64, stale bool) {
 
 // transferState passes a machine's state through an export, an install, a restart or just a
 // snapshot, and returns the resulting machine.
-func travel(t *rapid.T, m *Machine, snapshots *snapshotstore.Store, mem vfs.FS, options Options, index uint64) *Machine {
+func transferState(t *rapid.T, m *Machine, snapshots *snapshotstore.Store, mem vfs.FS, options Options, index uint64) *Machine {
 	other := options
 	other.Dir = path.Join("/data", fmt.Sprint("other", index))
 	how := rapid.IntRange(0, 3).Draw(t, "travel")

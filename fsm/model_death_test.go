@@ -23,11 +23,11 @@ func (q *modelQueue) kill(why Reason, f func(*modelMessage) bool) uint64 {
 }
 
 func (m *model) expire(c *Expire) Result {
-	q := m.numbered(c.Queue)
+	q := m.queueByNumber(c.Queue)
 	if q == nil {
 		return Result{}
 	}
-	n := q.kill(Expired, func(x *modelMessage) bool { return inRuns(c.Runs, x.Sequence) && q.isOver(x, m.clock) && !x.claimed })
+	n := q.kill(Expired, func(x *modelMessage) bool { return inRuns(c.Runs, x.Sequence) && q.isExpired(x, m.clock) && !x.claimed })
 	m.counters.expired += n
 	return Result{Messages: n}
 }
@@ -36,7 +36,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	if c.Message.Upload != 0 {
 		defer m.dropUpload(modelUpload{c.Message.Session, c.Message.Upload})
 	}
-	q := only(slices.Concat(m.queues, m.lingering), func(q *modelQueue) bool { return q.number == c.Queue })
+	q := findFirst(slices.Concat(m.queues, m.draining), func(q *modelQueue) bool { return q.number == c.Queue })
 	if q == nil {
 		return Result{}
 	}
@@ -73,7 +73,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 		}
 	}
 	for to := range reached {
-		if q.keep && to != q && !to.hasRoom(1, len(body)) {
+		if q.keep && to != q && !to.hasCapacity(1, len(body)) {
 			return Result{Code: QueueFull}
 		}
 	}
@@ -96,6 +96,6 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 		m.counters.routed += uint64(len(reached))
 	}
 	q.dying = slices.Delete(q.dying, at, at+1)
-	m.lingering = slices.DeleteFunc(m.lingering, func(q *modelQueue) bool { return len(q.dying) == 0 })
+	m.draining = slices.DeleteFunc(m.draining, func(q *modelQueue) bool { return len(q.dying) == 0 })
 	return Result{Routed: uint32(len(reached))}
 }

@@ -13,21 +13,21 @@ type modelWindow struct {
 	on      bool // deduplicates by the header "h"
 	size    int
 	time    int64 // 0 means unlimited
-	had     []modelHad
+	entries []modelDedupEntry
 	refused uint64
 }
 
-type modelHad struct {
+type modelDedupEntry struct {
 	value string
 	at    int64
 }
 
 // Arguments that enable deduplication.
 var (
-	drawnOnce  = table("x-deduplication-header", "h", "x-deduplication-size", int32(2), "x-deduplication-window", int32(15))
-	drawnEver  = table("x-deduplication-header", "h", "x-deduplication-window", int8(0))
-	drawnPlain = table("x-deduplication-header", "h")
-	drawnFresh = table("deduplication-header", "h") // a policy definition
+	drawnOnce  = encodeTable("x-deduplication-header", "h", "x-deduplication-size", int32(2), "x-deduplication-window", int32(15))
+	drawnEver  = encodeTable("x-deduplication-header", "h", "x-deduplication-window", int8(0))
+	drawnPlain = encodeTable("x-deduplication-header", "h")
+	drawnFresh = encodeTable("deduplication-header", "h") // a policy definition
 )
 
 func newModelWindow(arguments []byte) (w modelWindow) {
@@ -44,7 +44,7 @@ func newModelWindow(arguments []byte) (w modelWindow) {
 
 // configure applies the arguments and the policy p, which may be nil. Turning deduplication off
 // clears the window.
-func (w *modelWindow) obey(arguments []byte, p *modelPolicy) {
+func (w *modelWindow) configure(arguments []byte, p *modelPolicy) {
 	now := newModelWindow(arguments)
 	if !now.on && p != nil && bytes.Equal(p.Definition, drawnFresh) {
 		now = newModelWindow(drawnPlain)
@@ -59,17 +59,17 @@ func (w *modelWindow) value(p *Publish) (string, bool) {
 	if !w.on {
 		return "", false
 	}
-	for _, f := range messageHeaders(p.Properties, nil) {
-		if f.name == "h" && f.tag != 'V' {
-			return string(f.tag) + string(f.value), true
+	for _, f := range Headers(p.Properties, nil) {
+		if f.Name == "h" && f.Tag != 'V' {
+			return string(f.Tag) + string(f.Value), true
 		}
 	}
 	return "", false
 }
 
-func (m *model) repeats(w *modelWindow, p *Publish) bool {
+func (m *model) checkDuplicate(w *modelWindow, p *Publish) bool {
 	value, ok := w.value(p)
-	if !ok || !slices.ContainsFunc(w.had, func(h modelHad) bool { return h.value == value && (w.time == 0 || h.at+w.time > m.clock) }) {
+	if !ok || !slices.ContainsFunc(w.entries, func(h modelDedupEntry) bool { return h.value == value && (w.time == 0 || h.at+w.time > m.clock) }) {
 		return false
 	}
 	w.refused++
@@ -86,26 +86,26 @@ func checkWindows(t *rapid.T, s *state) {
 		last := map[valueKey]uint64{}
 		for at := w.first; at < w.next; at++ {
 			sum += w.digestAt(at)
-			last[w.of(at).key] = at
+			last[w.at(at).key] = at
 		}
 		if sum != w.sum || !maps.Equal(last, w.positions) {
 			t.Fatalf("window %d has sum %x and positions %v, want %x and %v", w.number, w.sum, w.positions, sum, last)
 		}
-		if w.isAging() {
+		if w.hasExpiry() {
 			aging++
-			if s.aging[w.place] != w {
+			if s.expiringWindows[w.heapIndex] != w {
 				t.Fatalf("window %d has the wrong index in the expiry heap", w.number)
 			}
 		}
 	}
-	if values != s.remembered || aging != len(s.aging) {
-		t.Fatalf("found %d values and %d expiring windows, but the state tracks %d and %d", values, aging, s.remembered, len(s.aging))
+	if values != s.dedupEntries || aging != len(s.expiringWindows) {
+		t.Fatalf("found %d values and %d expiring windows, but the state tracks %d and %d", values, aging, s.dedupEntries, len(s.expiringWindows))
 	}
 }
 
-func (m *model) remember(w *modelWindow, p *Publish) {
+func (m *model) recordSeen(w *modelWindow, p *Publish) {
 	if value, ok := w.value(p); ok {
-		w.had = append(w.had, modelHad{value, m.clock})
-		w.had = w.had[max(0, len(w.had)-w.size):]
+		w.entries = append(w.entries, modelDedupEntry{value, m.clock})
+		w.entries = w.entries[max(0, len(w.entries)-w.size):]
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // drawnDelay is a header table that delays a message by 15 ms.
-var drawnDelay = table("h", "1", "x-delay", "15")
+var drawnDelay = encodeTable("h", "1", "x-delay", "15")
 
 func modelDelay(properties []byte) int64 {
 	if bytes.Contains(properties, drawnDelay) {
@@ -20,11 +20,11 @@ func modelDelay(properties []byte) int64 {
 }
 
 // withoutDelayedType returns exchange arguments without x-delayed-type.
-func withoutInner(arguments []byte) (rest []byte) {
-	fields, _ := parseTable(arguments, nil)
+func withoutDelayedType(arguments []byte) (rest []byte) {
+	fields, _ := Parse(arguments, nil)
 	for _, f := range fields {
-		if f.name != "x-delayed-type" {
-			rest = f.append(rest)
+		if f.Name != "x-delayed-type" {
+			rest = f.Append(rest)
 		}
 	}
 	return rest
@@ -51,7 +51,7 @@ func (m *model) release(c *Release) Result {
 	if c.Message.Upload != 0 {
 		defer m.dropUpload(key)
 	}
-	v := only(m.vhosts, func(v *modelVhost) bool { return v.delayed != nil && v.delayed.number == c.Queue })
+	v := findFirst(m.vhosts, func(v *modelVhost) bool { return v.delayed != nil && v.delayed.number == c.Queue })
 	if v == nil {
 		return Result{}
 	}
@@ -67,7 +67,7 @@ func (m *model) release(c *Release) Result {
 	reached := map[*modelQueue]bool{}
 	m.route(m.exchange(v, x.Exchange), &c.Message, map[*modelExchange]bool{}, reached)
 	for q := range reached {
-		if !q.hasRoom(1, len(x.Body)) && !(q.overflow == "reject-publish-dlx" && q.dead) && !q.window.has(&c.Message, m.clock) {
+		if !q.hasCapacity(1, len(x.Body)) && !(q.overflow == "reject-publish-dlx" && q.dead) && !q.window.has(&c.Message, m.clock) {
 			m.wait(v, &c.Message, x.Body, int64(max(1000, len(v.delayed.live)+1)))
 			return Result{Messages: 1}
 		}
@@ -78,14 +78,14 @@ func (m *model) release(c *Release) Result {
 		m.counters.releasedUnrouted++
 	}
 	for q := range reached {
-		if m.repeats(&q.window, &c.Message) {
+		if m.checkDuplicate(&q.window, &c.Message) {
 			delete(reached, q)
-		} else if m.checked || q.hasRoom(1, len(x.Body)) {
-			m.remember(&q.window, &c.Message)
+		} else if m.checked || q.hasCapacity(1, len(x.Body)) {
+			m.recordSeen(&q.window, &c.Message)
 		}
 	}
 	fresh := uint32(len(reached))
-	m.enqueue(reached, x.Exchange, x.RoutingKey, delayed(x.Properties), x.Body, nil, 0)
+	m.enqueue(reached, x.Exchange, x.RoutingKey, negateDelay(x.Properties), x.Body, nil, 0)
 	m.counters.routed += uint64(len(reached))
 	routed -= fresh - uint32(len(reached))
 	return Result{Messages: 1, Routed: routed}
@@ -149,18 +149,18 @@ func TestDelayHeader(t *testing.T) {
 		ms    int64
 	}{{int8(5), 5}, {int32(5000), 5000}, {int64(86_400_000), 86_400_000}, {"250", 250}, {int32(-5000), 0}, {int32(0), 0}, {"soon", 0}, {"", 0},
 		{nil, 0}, {true, 0}, {int64(maxPeriod), maxPeriod}, {int64(maxPeriod + 1), 0}} {
-		p := properties(table("a", "b", "x-delay", c.value, "c", "d"), 2)
+		p := properties(encodeTable("a", "b", "x-delay", c.value, "c", "d"), 2)
 		if ms := delayOf(p); ms != c.ms {
 			t.Errorf("x-delay %v: delay = %d ms, want %d", c.value, ms, c.ms)
 		}
 		if c.ms == 0 {
 			continue
 		}
-		if want := properties(table("a", "b", "x-delay", -c.ms, "c", "d"), 2); !bytes.Equal(delayed(p), want) {
-			t.Errorf("x-delay %v: released properties = %q, want %q", c.value, delayed(p), want)
+		if want := properties(encodeTable("a", "b", "x-delay", -c.ms, "c", "d"), 2); !bytes.Equal(negateDelay(p), want) {
+			t.Errorf("x-delay %v: released properties = %q, want %q", c.value, negateDelay(p), want)
 		}
 	}
-	for _, p := range [][]byte{nil, {0, 0}, properties(nil, 2), properties(table("y-delay", int32(5)), 0), properties(table("a", "\x07x-delayI\x00\x00\x00\x05"), 0)} {
+	for _, p := range [][]byte{nil, {0, 0}, properties(nil, 2), properties(encodeTable("y-delay", int32(5)), 0), properties(encodeTable("a", "\x07x-delayI\x00\x00\x00\x05"), 0)} {
 		if ms := delayOf(p); ms != 0 {
 			t.Errorf("properties %q: delay = %d ms, want 0", p, ms)
 		}

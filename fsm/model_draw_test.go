@@ -10,7 +10,7 @@ import (
 )
 
 // encodeTable encodes name and value pairs as a field table. A nil value is encoded as void.
-func table(pairs ...any) (b []byte) {
+func encodeTable(pairs ...any) (b []byte) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		name := pairs[i].(string)
 		b = append(append(b, byte(len(name))), name...)
@@ -104,8 +104,8 @@ func (d drawer) runs() (runs []Run) {
 func (d drawer) bool(what string) bool { return rapid.Bool().Draw(d.T, what) }
 
 func (d drawer) arguments() []byte {
-	return drawOf(d, "arguments", nil, nil, table("x-match", "any", "h", "1", "g", "2"), table("h", "1"), table("g", "2", "x-match", "any", "h", "1"), table("x-match", "all", "h", nil),
-		table("x-match", "any-with-x", "x-h", "1"), table("x-match", "all-with-x", "x-h", "1", "h", "1"), table("x-match", "neither"))
+	return drawOf(d, "arguments", nil, nil, encodeTable("x-match", "any", "h", "1", "g", "2"), encodeTable("h", "1"), encodeTable("g", "2", "x-match", "any", "h", "1"), encodeTable("x-match", "all", "h", nil),
+		encodeTable("x-match", "any-with-x", "x-h", "1"), encodeTable("x-match", "all-with-x", "x-h", "1", "h", "1"), encodeTable("x-match", "neither"))
 }
 
 func (d drawer) binding() *PutBinding {
@@ -120,8 +120,8 @@ func (d drawer) binding() *PutBinding {
 
 func (d drawer) publish() *Publish {
 	p := &Publish{Vhost: d.vhost(), Exchange: d.exchangeName(), RoutingKey: d.key(),
-		Properties: properties(drawOf(d, "headers", nil, table("h", "1"), table("g", "2", "x-h", "1"), table("h", "3"),
-			append(table("h", "1"), drawnCC...), append(bytes.Clone(drawnBCC), table("h", "1")...), append(bytes.Clone(drawnBCC), drawnCC...), table("CC", "text"), drawnDelay, drawnDelay, append(bytes.Clone(drawnBCC), drawnDelay...), table("x-delay", int8(-9))), drawOf[byte](d, "mode", 0, 1, 2, 2)),
+		Properties: properties(drawOf(d, "headers", nil, encodeTable("h", "1"), encodeTable("g", "2", "x-h", "1"), encodeTable("h", "3"),
+			append(encodeTable("h", "1"), drawnCC...), append(bytes.Clone(drawnBCC), encodeTable("h", "1")...), append(bytes.Clone(drawnBCC), drawnCC...), encodeTable("CC", "text"), drawnDelay, drawnDelay, append(bytes.Clone(drawnBCC), drawnDelay...), encodeTable("x-delay", int8(-9))), drawOf[byte](d, "mode", 0, 1, 2, 2)),
 		Body: make([]byte, drawOf(d, "size", 0, 1, 20, 300))}
 	if priority := drawOf(d, "priority", -1, -1, 0, 3, 4, 9, 200); priority >= 0 {
 		p.Properties[0] |= priorityFlag >> 8
@@ -151,7 +151,7 @@ func (d drawer) publish() *Publish {
 
 func (d drawer) settle() *Settle {
 	c := &Settle{Queue: d.queue(), Kind: drawOf(d, "kind", Acknowledge, Reject, Return, Return, Unclaim), Runs: d.runs()}
-	if q := d.m.numbered(c.Queue); q != nil && len(q.live) > 0 && d.bool("live") {
+	if q := d.m.queueByNumber(c.Queue); q != nil && len(q.live) > 0 && d.bool("live") {
 		from := q.live[rapid.IntRange(0, min(2, len(q.live)-1)).Draw(d.T, "which")].Sequence
 		c.Runs = []Run{{from, from + rapid.Uint64Range(0, 3).Draw(d.T, "length")}}
 	}
@@ -168,13 +168,13 @@ func (d drawer) part() *BodyPart {
 }
 
 func (d drawer) queueArguments() []byte {
-	return drawOf(d, "arguments", nil, nil, d.limits(), d.limits(), d.limits(), drawnOnce, drawnOnce, drawnEver, drawnPlain, table("x-queue-type", "quorum"), table("x-queue-type", "classic"),
-		table("x-expires", int32(40)), table("x-queue-type", "quorum", "x-expires", int32(40)), drawnDead, drawnDead, drawnKept, drawnLevels, drawnRetry, drawnRetry)
+	return drawOf(d, "arguments", nil, nil, d.limits(), d.limits(), d.limits(), drawnOnce, drawnOnce, drawnEver, drawnPlain, encodeTable("x-queue-type", "quorum"), encodeTable("x-queue-type", "classic"),
+		encodeTable("x-expires", int32(40)), encodeTable("x-queue-type", "quorum", "x-expires", int32(40)), drawnDead, drawnDead, drawnKept, drawnLevels, drawnRetry, drawnRetry)
 }
 
 // topology draws a set of queues bound to amq.fanout, so that later commands have something to act
 // on.
-func (d drawer) town() (commands []Command) {
+func (d drawer) topology() (commands []Command) {
 	for _, q := range []PutQueue{{Name: "q0", Arguments: drawnDead}, {Name: "q1", Arguments: drawnKept}, {Name: "k0", Arguments: d.queueArguments()}, {Name: "q2", Arguments: drawnRetry}, {Name: "x0", Arguments: drawnOnce}} {
 		q.Vhost, q.Durable = 1, true
 		commands = append(commands, &q, &PutBinding{Vhost: 1, Source: "amq.fanout", Destination: q.Name})
@@ -190,15 +190,15 @@ func (d drawer) command() Command {
 	case 1:
 		return &DeleteVhost{Name: drawOf(d, "vhost name", "v1", "v2", "none")}
 	case 2, 3, 4:
-		c := &PutExchange{Vhost: d.vhost(), Name: d.exchangeName(), Type: drawOf(d, "type", direct, fanout, topic, topic, headers, delays, delays, "odd"),
+		c := &PutExchange{Vhost: d.vhost(), Name: d.exchangeName(), Type: drawOf(d, "type", direct, fanout, topic, topic, headers, delayedMessage, delayedMessage, "odd"),
 			Durable: d.bool("durable"), AutoDelete: drawOf(d, "auto-delete", false, false, true), Internal: drawOf(d, "internal", false, false, false, true)}
 		if d.bool("alternate") {
-			c.Arguments = table("alternate-exchange", drawOf(d, "alternate", "e0", "e1", "amq.fanout", "none"))
+			c.Arguments = encodeTable("alternate-exchange", drawOf(d, "alternate", "e0", "e1", "amq.fanout", "none"))
 		} else {
 			c.Arguments = drawOf(d, "window", nil, nil, drawnOnce, drawnEver, drawnPlain)
 		}
-		if inner := drawOf(d, "inner", "", fanout, fanout, topic, direct, headers, delays, "odd"); inner != "" {
-			c.Arguments = slices.Concat(c.Arguments, table("x-delayed-type", inner))
+		if inner := drawOf(d, "inner", "", fanout, fanout, topic, direct, headers, delayedMessage, "odd"); inner != "" {
+			c.Arguments = slices.Concat(c.Arguments, encodeTable("x-delayed-type", inner))
 		}
 		return c
 	case 5:
@@ -301,17 +301,17 @@ func (d drawer) command() Command {
 	return d.publish()
 }
 
-var drawnLevels = table("x-max-priority", int8(4))
+var drawnLevels = encodeTable("x-max-priority", int8(4))
 
 // Arguments of queues that dead-letter to amq.fanout.
 var (
-	drawnDead  = table("x-dead-letter-exchange", "amq.fanout", "x-message-ttl", int32(30), "x-delivery-limit", int32(0))
-	drawnRetry = table("x-dead-letter-exchange", "amq.fanout", "x-delayed-retry-min", int32(10), "x-delayed-retry-max", int32(70), "x-delayed-retry-multiplier", int8(2))
-	drawnKept  = table("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")
+	drawnDead  = encodeTable("x-dead-letter-exchange", "amq.fanout", "x-message-ttl", int32(30), "x-delivery-limit", int32(0))
+	drawnRetry = encodeTable("x-dead-letter-exchange", "amq.fanout", "x-delayed-retry-min", int32(10), "x-delayed-retry-max", int32(70), "x-delayed-retry-multiplier", int8(2))
+	drawnKept  = encodeTable("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")
 )
 
 func (d drawer) deadLetter() Command {
-	for _, q := range slices.Concat(d.m.lingering, d.m.queues) {
+	for _, q := range slices.Concat(d.m.draining, d.m.queues) {
 		if len(q.dying) > 0 && d.bool("this") {
 			x := rapid.SampledFrom(q.dying).Draw(d.T, "dying")
 			return &DeadLetter{Queue: q.number, Sequence: x.Sequence, Deaths: x.Deaths,
@@ -319,7 +319,7 @@ func (d drawer) deadLetter() Command {
 		}
 	}
 	c := &DeadLetter{Queue: d.queue(), Sequence: rapid.Uint64Range(0, 9).Draw(d.T, "sequence"), Message: *d.publish()}
-	for _, q := range slices.Concat(d.m.lingering, d.m.queues) {
+	for _, q := range slices.Concat(d.m.draining, d.m.queues) {
 		for _, x := range q.dying {
 			if q.number == c.Queue && x.Sequence == c.Sequence { // a leader sends only the message that actually died
 				c.Deaths, c.Message.Exchange, c.Message.RoutingKey, c.Message.Properties = x.Deaths, x.Exchange, x.RoutingKey, x.Properties

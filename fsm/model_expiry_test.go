@@ -12,20 +12,20 @@ type modelStep struct {
 func (q *modelQueue) arrive(x *modelMessage, now int64) {
 	switch {
 	case q.ttl == 0:
-		x.came = -now
+		x.arrived = -now
 		return
 	case q.ttl > 0:
-		x.came = now
+		x.arrived = now
 		return
 	case len(q.live) == 0:
 		q.step = modelStep{number: q.step.number + 1}
 	case now != q.step.clock && (q.step.before == 0 || now-q.step.before > arrivalStep):
 		q.step = modelStep{number: q.step.number + 1, before: q.step.clock}
 	}
-	q.step.clock, x.came, x.step = now, now, q.step.number
+	q.step.clock, x.arrived, x.step = now, now, q.step.number
 	for i := range q.live {
 		if q.live[i].step == x.step {
-			q.live[i].came = now
+			q.live[i].arrived = now
 		}
 	}
 }
@@ -33,17 +33,17 @@ func (q *modelQueue) arrive(x *modelMessage, now int64) {
 // expiry returns the Message.Expires value of a live message under its own TTL and the queue's
 // current one.
 func (q *modelQueue) expiry(x *modelMessage) int64 {
-	byQueue := max(x.came, -x.came) + q.ttl
+	byQueue := max(x.arrived, -x.arrived) + q.ttl
 	switch own := max(x.Expires, -x.Expires); {
 	case q.ttl < 0 || x.Expires != 0 && own <= byQueue:
 		return x.Expires
-	case q.ttl == 0 && x.came < 0:
-		return x.came
+	case q.ttl == 0 && x.arrived < 0:
+		return x.arrived
 	}
 	return byQueue
 }
 
-func (q *modelQueue) isOver(x *modelMessage, now int64) bool {
+func (q *modelQueue) isExpired(x *modelMessage, now int64) bool {
 	at := q.expiry(x)
 	return at != 0 && max(at, -at) <= now
 }

@@ -25,21 +25,21 @@ func (d drawer) limits() []byte {
 			pairs = append(pairs, "x-dead-letter-strategy", "at-least-once")
 		}
 	}
-	return table(pairs...)
+	return encodeTable(pairs...)
 }
 
 // limits sets the queue's limits from its arguments.
 func (q *modelQueue) limits(arguments []byte) {
 	q.length, q.bytes = -1, -1
-	fields, _ := parseTable(arguments, nil)
+	fields, _ := Parse(arguments, nil)
 	for i := range fields {
-		switch f := &fields[i]; f.name {
+		switch f := &fields[i]; f.Name {
 		case "x-max-length":
-			q.length, _ = f.integer()
+			q.length, _ = f.Integer()
 		case "x-max-length-bytes":
-			q.bytes, _ = f.integer()
+			q.bytes, _ = f.Integer()
 		case "x-overflow":
-			q.overflow = string(f.value)
+			q.overflow = string(f.Value)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func (q *modelQueue) exceeds(messages, size int) bool {
 	return q.length >= 0 && messages > int(q.length) || q.bytes >= 0 && size > int(q.bytes)
 }
 
-func (q *modelQueue) hasRoom(messages, size int) bool {
+func (q *modelQueue) hasCapacity(messages, size int) bool {
 	if q.length < 0 && q.bytes < 0 || q.overflow == "" || q.overflow == "drop-head" || int(q.awaited) >= messages {
 		return true
 	}
@@ -68,7 +68,7 @@ func (q *modelQueue) hasRoom(messages, size int) bool {
 }
 
 // enforceLimits drops the oldest ready messages until the queue is within its limits.
-func (m *model) makeRoom(q *modelQueue) {
+func (m *model) enforceLimits(q *modelQueue) {
 	for (q.overflow == "" || q.overflow == "drop-head") && q.exceeds(0, 0) {
 		first, lowest := uint64(0), 256
 		for i := range q.live {
@@ -82,7 +82,7 @@ func (m *model) makeRoom(q *modelQueue) {
 }
 
 // queuesAccept reports whether all queues have capacity for a transaction's publishes.
-func (m *model) roomFor(c *Transaction) bool {
+func (m *model) queuesAccept(c *Transaction) bool {
 	messages, size := map[*modelQueue]int{}, map[*modelQueue]int{}
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
@@ -111,7 +111,7 @@ func (m *model) roomFor(c *Transaction) bool {
 			if m.featureLevel >= 1 && messages[q] <= int(q.awaited) {
 				size[q] = 0
 			}
-			if !q.hasRoom(messages[q], size[q]) {
+			if !q.hasCapacity(messages[q], size[q]) {
 				return false
 			}
 		}
@@ -119,7 +119,7 @@ func (m *model) roomFor(c *Transaction) bool {
 	return true
 }
 
-func (m *model) abandon(c *Transaction) {
+func (m *model) dropTransactionUploads(c *Transaction) {
 	for _, o := range c.Operations {
 		if p, ok := o.(*Publish); ok {
 			m.dropUpload(modelUpload{p.Session, p.Upload})
@@ -128,7 +128,7 @@ func (m *model) abandon(c *Transaction) {
 }
 
 func (m *model) claim(c *Claim) Result {
-	q := m.numbered(c.Queue)
+	q := m.queueByNumber(c.Queue)
 	if q == nil {
 		return Result{}
 	}
@@ -178,11 +178,11 @@ func checkLimits(t *rapid.T, q *queue) {
 	m := &q.messages
 	var count, size uint64
 	first := map[uint8]uint64{} // ready ones, by level
-	for at, ok := m.first(); ok; at, ok = m.next(at + 1) {
+	for at, ok := m.First(); ok; at, ok = m.Next(at + 1) {
 		where, position, _ := m.at(at)
-		var open opened
+		var open SlotCache
 		s := open.slots(m.chunks[where])[position]
-		if claimed := s.state&slotClaimed != 0; claimed != m.claimed(at) {
+		if claimed := s.state&slotClaimed != 0; claimed != m.IsClaimed(at) {
 			t.Fatalf("message %d is claimed: %v", at, claimed)
 		} else if claimed {
 			count, size = count+1, size+uint64(s.body)
@@ -193,7 +193,7 @@ func checkLimits(t *rapid.T, q *queue) {
 	if count != m.claims.count || size != m.claims.bytes {
 		t.Fatalf("%d claims of %d bytes; kept as %+v", count, size, m.claims)
 	}
-	for _, code := range m.codes(q.rules.plain, nil) {
+	for _, code := range m.LevelCodes(q.rules.defaultLevel, nil) {
 		if got, _ := m.firstReady(code); got != first[code] {
 			t.Fatalf("the first ready message of level %d is %d, found is %d", code, first[code], got)
 		}

@@ -15,7 +15,7 @@ func (m *model) move(c *Move) Result {
 			}
 		}
 	}()
-	q := m.numbered(c.Queue)
+	q := m.queueByNumber(c.Queue)
 	if q == nil {
 		return Result{Code: NotFound}
 	}
@@ -36,7 +36,7 @@ func (m *model) move(c *Move) Result {
 func (m *model) moveOne(q *modelQueue, c *Moved) Result {
 	p := &c.Message
 	at := slices.IndexFunc(q.live, func(x modelMessage) bool { return x.Sequence == c.Sequence })
-	if at < 0 || q.isOver(&q.live[at], m.clock) || q.live[at].claimed {
+	if at < 0 || q.isExpired(&q.live[at], m.clock) || q.live[at].claimed {
 		return Result{}
 	}
 	body := p.Body
@@ -49,7 +49,7 @@ func (m *model) moveOne(q *modelQueue, c *Moved) Result {
 	}
 	reached := map[*modelQueue]bool{}
 	if c.To != 0 {
-		to := m.numbered(c.To)
+		to := m.queueByNumber(c.To)
 		switch {
 		case to == nil || to.vhost != q.vhost:
 			return Result{Code: NotFound}
@@ -70,7 +70,7 @@ func (m *model) moveOne(q *modelQueue, c *Moved) Result {
 		}
 	}
 	for to := range reached {
-		if to != q && !to.hasRoom(1, len(body)) {
+		if to != q && !to.hasCapacity(1, len(body)) {
 			return Result{Code: QueueFull}
 		}
 	}
@@ -84,7 +84,7 @@ func (m *model) moveOne(q *modelQueue, c *Moved) Result {
 }
 
 func (m *model) deleteMessages(c *DeleteMessages) Result {
-	q := m.numbered(c.Queue)
+	q := m.queueByNumber(c.Queue)
 	if q == nil {
 		return Result{Code: NotFound}
 	}
@@ -96,7 +96,7 @@ func (m *model) deleteMessages(c *DeleteMessages) Result {
 // move draws a Move, mostly of existing messages.
 func (d drawer) move() *Move {
 	c := &Move{Queue: d.queue()}
-	q := d.m.numbered(c.Queue)
+	q := d.m.queueByNumber(c.Queue)
 	sequence := uint64(0)
 	for range rapid.IntRange(0, 4).Draw(d.T, "messages") {
 		sequence += rapid.Uint64Range(0, 3).Draw(d.T, "sequence")

@@ -24,13 +24,13 @@ type drawnPolicy struct {
 
 // drawnPolicies pairs policy definitions with their meaning. -1 and "" mean unset.
 var drawnPolicies = []drawnPolicy{
-	{table("message-ttl", int64(20)), 20, -1, -1, "", "", true},
-	{table("message-ttl", int64(50), "expires", int64(30)), 50, -1, 30, "", "", true},
-	{table("delivery-limit", int64(1)), -1, 1, -1, "", "", true},
-	{table("delivery-limit", int64(-1), "expires", int32(60)), -1, -1, 60, "", "", true},
-	{table("dead-letter-exchange", "amq.fanout", "message-ttl", int8(0)), 0, -1, -1, "amq.fanout", "", false},
-	{table("alternate-exchange", "amq.fanout"), -1, -1, -1, "", "amq.fanout", false},
-	{table("ha-mode", "all"), -1, -1, -1, "", "", true},
+	{encodeTable("message-ttl", int64(20)), 20, -1, -1, "", "", true},
+	{encodeTable("message-ttl", int64(50), "expires", int64(30)), 50, -1, 30, "", "", true},
+	{encodeTable("delivery-limit", int64(1)), -1, 1, -1, "", "", true},
+	{encodeTable("delivery-limit", int64(-1), "expires", int32(60)), -1, -1, 60, "", "", true},
+	{encodeTable("dead-letter-exchange", "amq.fanout", "message-ttl", int8(0)), 0, -1, -1, "amq.fanout", "", false},
+	{encodeTable("alternate-exchange", "amq.fanout"), -1, -1, -1, "", "amq.fanout", false},
+	{encodeTable("ha-mode", "all"), -1, -1, -1, "", "", true},
 	{drawnFresh, -1, -1, -1, "", "", false},
 }
 
@@ -43,7 +43,7 @@ func (d drawer) policy() Command {
 		ApplyTo:  drawOf(d, "apply", "all", "all", "queues", "exchanges", "quorum_queues", "classic_queues", "streams", "odd"),
 		Priority: drawOf[int64](d, "priority", -1, 0, 0, 5)}
 	if c.Definition = drawOf(d, "definition", drawnPolicies...).definition; drawOf(d, "wrong", 0, 0, 0, 0, 1) == 1 {
-		c.Definition = drawOf(d, "wrong one", nil, table("message-ttl", "text"), table("max-priority", int32(1)), table("expires", int32(0)))
+		c.Definition = drawOf(d, "wrong one", nil, encodeTable("message-ttl", "text"), encodeTable("max-priority", int32(1)), encodeTable("expires", int32(0)))
 	}
 	return c
 }
@@ -61,7 +61,7 @@ func (m *model) putPolicy(c *PutPolicy) Result {
 	m.removePolicy(v, c.Operator, c.Name)
 	r := Result{Created: len(m.policies) == before}
 	m.policies = append(m.policies, &modelPolicy{*c, v})
-	m.obey()
+	m.applyPolicies()
 	return r
 }
 
@@ -77,12 +77,12 @@ func (m *model) deletePolicy(c *DeletePolicy) Result {
 	if m.removePolicy(v, c.Operator, c.Name); len(m.policies) == before {
 		return Result{Code: NotFound}
 	}
-	m.obey()
+	m.applyPolicies()
 	return Result{}
 }
 
 // matchPolicy returns the user or operator policy that applies to a name, or nil.
-func (m *model) says(v *modelVhost, operator bool, name string, kinds ...string) (best *modelPolicy) {
+func (m *model) matchPolicy(v *modelVhost, operator bool, name string, kinds ...string) (best *modelPolicy) {
 	for _, p := range m.policies {
 		if p.vhost != v || p.Operator != operator || !slices.Contains(kinds, p.ApplyTo) || !regexp.MustCompile(p.Pattern).MatchString(name) {
 			continue
@@ -95,12 +95,12 @@ func (m *model) says(v *modelVhost, operator bool, name string, kinds ...string)
 }
 
 // applyPolicies reconfigures all queues and exchanges from the current policies.
-func (m *model) obey() {
-	for _, q := range slices.Concat(m.queues, m.lingering) {
-		m.obeyQueue(q)
+func (m *model) applyPolicies() {
+	for _, q := range slices.Concat(m.queues, m.draining) {
+		m.configureQueue(q)
 	}
 	for _, e := range m.exchanges {
-		m.obeyExchange(e)
+		m.configureExchange(e)
 	}
 }
 
@@ -112,7 +112,7 @@ func smaller(a, b int64) int64 {
 }
 
 // configureQueue derives a queue's settings from its arguments and policies.
-func (m *model) obeyQueue(q *modelQueue) {
+func (m *model) configureQueue(q *modelQueue) {
 	before := q.expires
 	q.ttl, q.limit, q.expires = -1, -1, -1
 	q.dead, q.policy, q.operator = strings.Contains(string(q.arguments), "x-dead-letter-exchange"), "", ""
@@ -127,7 +127,7 @@ func (m *model) obeyQueue(q *modelQueue) {
 		kind = "quorum_queues"
 	}
 	for _, operator := range []bool{false, true} {
-		p := m.says(q.vhost, operator, q.name, "all", "queues", kind)
+		p := m.matchPolicy(q.vhost, operator, q.name, "all", "queues", kind)
 		if p == nil {
 			continue
 		}
@@ -146,23 +146,23 @@ func (m *model) obeyQueue(q *modelQueue) {
 			}
 		}
 	}
-	q.window.obey(q.arguments, m.says(q.vhost, false, q.name, "all", "queues", kind))
+	q.window.configure(q.arguments, m.matchPolicy(q.vhost, false, q.name, "all", "queues", kind))
 	q.keep = q.dead && strings.Contains(string(q.arguments), "at-least-once") && q.overflow == "reject-publish"
 	if q.expires > 0 && q.expires != before && !q.inUse {
 		q.since = m.clock
 	}
 }
 
-func (m *model) obeyExchange(e *modelExchange) {
-	e.alternate, e.policy, e.operator = e.argued, "", ""
+func (m *model) configureExchange(e *modelExchange) {
+	e.alternate, e.policy, e.operator = e.declaredAlternate, "", ""
 	if e.name == "" {
 		return
 	}
-	if p := m.says(e.vhost, true, e.name, "all", "exchanges"); p != nil {
+	if p := m.matchPolicy(e.vhost, true, e.name, "all", "exchanges"); p != nil {
 		e.operator = p.Name
 	}
-	p := m.says(e.vhost, false, e.name, "all", "exchanges")
-	e.window.obey(withoutInner(e.arguments), p)
+	p := m.matchPolicy(e.vhost, false, e.name, "all", "exchanges")
+	e.window.configure(withoutDelayedType(e.arguments), p)
 	if p != nil {
 		e.policy = p.Name
 		if e.alternate == "" && strings.Contains(string(p.Definition), "alternate-exchange") {
@@ -174,9 +174,9 @@ func (m *model) obeyExchange(e *modelExchange) {
 // checkRules recomputes the rules of all queues and exchanges and compares them.
 func checkRules(t *rapid.T, s *state) {
 	for _, q := range s.queues {
-		g := q.vhost.govern(q.governed())
+		g := q.vhost.matchPolicies(q.policyTarget())
 		set := &settings{}
-		set.arguments, _ = parseTable(q.arguments, nil)
+		set.arguments, _ = Parse(q.arguments, nil)
 		set.policy = s.policyFields(q, set.arguments)
 		if !reflect.DeepEqual(q.policies, g) || q.rules != set.rules() || (s.expiring[q.number] == q) != (q.rules.expires > 0) {
 			t.Fatalf("queue %s has %+v, %+v; want %+v, %+v", q.name, q.policies, q.rules, g, set.rules())
@@ -184,7 +184,7 @@ func checkRules(t *rapid.T, s *state) {
 	}
 	for _, v := range s.vhosts {
 		for _, e := range v.exchanges {
-			if g := v.govern(e.governed()); !reflect.DeepEqual(e.policies, g) {
+			if g := v.matchPolicies(e.policyTarget()); !reflect.DeepEqual(e.policies, g) {
 				t.Fatalf("exchange %s has %+v, want %+v", e.name, e.policies, g)
 			}
 		}

@@ -29,24 +29,24 @@ func modelWords(key string) []string {
 
 // modelHeaders matches tables whose values are all strings.
 func modelHeaders(arguments, properties []byte) bool {
-	want, _ := parseTable(arguments, nil)
+	want, _ := Parse(arguments, nil)
 	have := map[string]string{}
-	for _, f := range messageHeaders(properties, nil) {
-		have[f.name] = string(f.value)
+	for _, f := range Headers(properties, nil) {
+		have[f.Name] = string(f.Value)
 	}
 	mode := "all"
 	for _, f := range want {
-		if f.name == "x-match" {
-			mode = string(f.value)
+		if f.Name == "x-match" {
+			mode = string(f.Value)
 		}
 	}
 	matched, asked := 0, 0
 	for _, f := range want {
-		if f.name == "x-match" || strings.HasPrefix(f.name, "x-") && !strings.HasSuffix(mode, "-with-x") {
+		if f.Name == "x-match" || strings.HasPrefix(f.Name, "x-") && !strings.HasSuffix(mode, "-with-x") {
 			continue
 		}
 		asked++
-		if v, ok := have[f.name]; ok && (f.tag == 'V' || v == string(f.value)) {
+		if v, ok := have[f.Name]; ok && (f.Tag == 'V' || v == string(f.Value)) {
 			matched++
 		}
 	}

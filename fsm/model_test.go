@@ -18,7 +18,7 @@ type model struct {
 	vhosts          []*modelVhost
 	exchanges       []*modelExchange // ascending by number
 	queues          []*modelQueue    // ascending by number
-	lingering       []*modelQueue    // deleted queues that still have dying messages
+	draining        []*modelQueue    // deleted queues that still have dying messages
 	bindings        []*modelBinding
 	producers       map[string]*modelProducer
 	uploads         map[modelUpload][]byte
@@ -32,19 +32,19 @@ type model struct {
 }
 
 type modelVhost struct {
-	number  uint64
-	name    string
-	delayed *modelQueue // nil before the first delayed message
-	most    int         // -1 means unlimited
+	number    uint64
+	name      string
+	delayed   *modelQueue // nil before the first delayed message
+	maxQueues int         // -1 means unlimited
 
-	mostBytes int // -1 means unlimited
+	maxBytes int // -1 means unlimited
 }
 
 type modelExchange struct {
 	number                        uint64
 	vhost                         *modelVhost
 	name, kind, routes, alternate string
-	argued                        string // the alternate exchange set by the arguments
+	declaredAlternate             string // the alternate exchange set by the arguments
 	policy, operator              string
 	durable, autoDelete, internal bool
 	arguments                     []byte
@@ -61,8 +61,8 @@ type modelQueue struct {
 	policy, operator                        string
 	arguments                               []byte
 	owner                                   Session
-	mark, suspicion, last                   uint64
-	had, inUse                              bool
+	mark, redeliveryMark, last              uint64
+	hadConsumer, inUse                      bool
 	since                                   int64
 	ttl, limit                              int64 // -1: none
 	length, bytes                           int64 // limits on ready messages; -1 if unlimited
@@ -81,7 +81,7 @@ type modelMessage struct {
 	why       Reason
 	claimed   bool
 	history   []modelDeath // newest first
-	came      int64        // negative if the queue's TTL was 0 on arrival
+	arrived   int64        // negative if the queue's TTL was 0 on arrival
 	step      int          // modelStep.number; 0 if the queue had a TTL
 }
 
@@ -119,7 +119,7 @@ func newModel() *model {
 func (m *model) next() uint64 { m.number++; return m.number }
 
 func (m *model) putVhost(name string) {
-	v := &modelVhost{number: m.next(), name: name, most: -1, mostBytes: -1}
+	v := &modelVhost{number: m.next(), name: name, maxQueues: -1, maxBytes: -1}
 	m.vhosts = append(m.vhosts, v)
 	for _, e := range [][2]string{{"", "direct"}, {"amq.direct", "direct"}, {"amq.fanout", "fanout"}, {"amq.headers", "headers"},
 		{"amq.match", "headers"}, {"amq.rabbitmq.trace", "topic"}, {"amq.topic", "topic"}} {
@@ -128,7 +128,7 @@ func (m *model) putVhost(name string) {
 }
 
 // findFirst returns the first element that satisfies the predicate, or nil.
-func only[T any](list []*T, fits func(*T) bool) *T {
+func findFirst[T any](list []*T, fits func(*T) bool) *T {
 	if i := slices.IndexFunc(list, fits); i >= 0 {
 		return list[i]
 	}
@@ -136,22 +136,22 @@ func only[T any](list []*T, fits func(*T) bool) *T {
 }
 
 func (m *model) vhost(number uint64) *modelVhost {
-	return only(m.vhosts, func(v *modelVhost) bool { return v.number == number })
+	return findFirst(m.vhosts, func(v *modelVhost) bool { return v.number == number })
 }
 
 func (m *model) exchange(v *modelVhost, name string) *modelExchange {
-	return only(m.exchanges, func(e *modelExchange) bool { return e.vhost == v && e.name == name })
+	return findFirst(m.exchanges, func(e *modelExchange) bool { return e.vhost == v && e.name == name })
 }
 
 func (m *model) queue(v *modelVhost, name string) *modelQueue {
-	return only(m.queues, func(q *modelQueue) bool { return q.vhost == v && q.name == name })
+	return findFirst(m.queues, func(q *modelQueue) bool { return q.vhost == v && q.name == name })
 }
 
-func (m *model) numbered(number uint64) *modelQueue {
-	return only(m.queues, func(q *modelQueue) bool { return q.number == number })
+func (m *model) queueByNumber(number uint64) *modelQueue {
+	return findFirst(m.queues, func(q *modelQueue) bool { return q.number == number })
 }
 
-func (m *model) without(b *modelBinding) {
+func (m *model) removeBinding(b *modelBinding) {
 	i := slices.Index(m.bindings, b)
 	if i < 0 {
 		return
@@ -170,7 +170,7 @@ func (m *model) removeExchange(e *modelExchange) {
 	m.exchanges = slices.Delete(m.exchanges, i, i+1)
 	for _, b := range slices.Clone(m.bindings) {
 		if b.source == e || b.exchange == e {
-			m.without(b)
+			m.removeBinding(b)
 		}
 	}
 }
@@ -182,20 +182,20 @@ func (m *model) removeQueue(q *modelQueue) {
 	if len(q.dying) > 0 {
 		rest := *q
 		rest.live, rest.overflow = nil, ""
-		m.lingering = append(m.lingering, &rest)
-		m.obeyQueue(&rest)
+		m.draining = append(m.draining, &rest)
+		m.configureQueue(&rest)
 	}
 	m.deleted[q.number] = true
 	for _, b := range slices.Clone(m.bindings) {
 		if b.queue == q {
-			m.without(b)
+			m.removeBinding(b)
 		}
 	}
 }
 
 // checkPublish returns the code with which a publish is refused, or OK. highest is the producer's
 // highest sequence.
-func (m *model) refused(p *Publish, highest uint64) Code {
+func (m *model) checkPublish(p *Publish, highest uint64) Code {
 	v := m.vhost(p.Vhost)
 	if v == nil {
 		return NotFound
@@ -208,7 +208,7 @@ func (m *model) refused(p *Publish, highest uint64) Code {
 		return AccessRefused
 	case len(p.Producer) > 0 && highest >= ProducerWindow && p.Sequence < highest-ProducerWindow:
 		return SequenceTooOld
-	case bytes.Contains(p.Properties, table("CC", "text")):
+	case bytes.Contains(p.Properties, encodeTable("CC", "text")):
 		return PreconditionFailed
 	}
 	if p.Upload != 0 {
@@ -241,15 +241,15 @@ func (m *model) publish(p *Publish) Result {
 			return r
 		}
 	}
-	if code := m.refused(p, highest); code != OK {
+	if code := m.checkPublish(p, highest); code != OK {
 		return Result{Code: code}
 	}
 	e := m.exchange(m.vhost(p.Vhost), p.Exchange)
-	if m.repeats(&e.window, p) {
+	if m.checkDuplicate(&e.window, p) {
 		m.record(known, p, 1)
 		return Result{Duplicate: true, Routed: 1}
 	}
-	if !m.checked && !m.takes(e.vhost, m.growth(p)) {
+	if !m.checked && !m.hasCapacity(e.vhost, m.growth(p)) {
 		m.counters.refusedMaxBytes++
 		return Result{Code: QueueFull}
 	}
@@ -260,7 +260,7 @@ func (m *model) publish(p *Publish) Result {
 	}
 	if delay := modelDelay(p.Properties); delay > 0 {
 		m.delay(m.vhost(p.Vhost), p, body, delay)
-		m.remember(&e.window, p)
+		m.recordSeen(&e.window, p)
 		m.counters.published++
 		m.record(known, p, 1)
 		return Result{Routed: 1}
@@ -268,15 +268,15 @@ func (m *model) publish(p *Publish) Result {
 	m.route(e, p, map[*modelExchange]bool{}, reached)
 	r := Result{Routed: uint32(len(reached))}
 	for q := range reached {
-		if m.repeats(&q.window, p) {
+		if m.checkDuplicate(&q.window, p) {
 			delete(reached, q)
-		} else if m.checked || q.hasRoom(1, len(body)) {
-			m.remember(&q.window, p)
+		} else if m.checked || q.hasCapacity(1, len(body)) {
+			m.recordSeen(&q.window, p)
 		}
 	}
 	fresh, died := uint32(len(reached)), false
 	for q := range reached {
-		died = died || !m.checked && q.dead && q.overflow == "reject-publish-dlx" && !q.hasRoom(1, len(body))
+		died = died || !m.checked && q.dead && q.overflow == "reject-publish-dlx" && !q.hasCapacity(1, len(body))
 	}
 	m.enqueue(reached, p.Exchange, p.RoutingKey, p.Properties, body, nil, 0)
 	m.counters.routed += uint64(len(reached))
@@ -288,7 +288,7 @@ func (m *model) publish(p *Publish) Result {
 		return Result{Code: QueueFull, Routed: r.Routed - refused}
 	}
 	if r.Routed > 0 {
-		m.remember(&e.window, p)
+		m.recordSeen(&e.window, p)
 	}
 	m.counters.published++
 	m.record(known, p, r.Routed)
@@ -311,10 +311,10 @@ func (m *model) record(known *modelProducer, p *Publish, routed uint32) {
 // enqueue appends a message to the reached queues and removes those that refuse it from reached.
 func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, properties, body []byte, history []modelDeath, deaths uint8) {
 	mode := byte(0)
-	if _, d, ok := headersAndMode(properties); ok {
+	if _, d, ok := HeadersAndMode(properties); ok {
 		mode = d
 	}
-	own, _, limited := expirationOf(properties)
+	own, _, limited := Expiration(properties)
 	for q := range reached {
 		expires := int64(0) // from the per-message TTL
 		if now := max(m.clock, 1); limited && own == 0 {
@@ -322,7 +322,7 @@ func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, prop
 		} else if limited {
 			expires = now + own
 		}
-		if !m.checked && !q.hasRoom(1, len(body)) {
+		if !m.checked && !q.hasCapacity(1, len(body)) {
 			expires = 0
 			delete(reached, q)
 			m.counters.refusedMaxLength++
@@ -347,7 +347,7 @@ func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, prop
 			x.claimed = true
 		}
 		q.live = append(q.live, x)
-		m.makeRoom(q)
+		m.enforceLimits(q)
 		m.grown[q.number] = true
 	}
 	m.position++
@@ -370,7 +370,7 @@ func (q *modelQueue) removeIf(f func(*modelMessage) bool) uint64 {
 }
 
 func (m *model) settle(c *Settle) Result {
-	q := m.numbered(c.Queue)
+	q := m.queueByNumber(c.Queue)
 	if q == nil {
 		return Result{}
 	}
@@ -398,7 +398,7 @@ func (m *model) settle(c *Settle) Result {
 		}
 		m.counters.overDeliveryLimit += q.kill(DeliveryLimit, func(x *modelMessage) bool { return q.limit >= 0 && int64(x.DeliveryCount) > q.limit })
 		m.counters.returned += n
-		m.makeRoom(q)
+		m.enforceLimits(q)
 	case Unclaim:
 		for i := range q.live {
 			if x := &q.live[i]; x.claimed && inRuns(c.Runs, x.Sequence) {
@@ -406,7 +406,7 @@ func (m *model) settle(c *Settle) Result {
 				n++
 			}
 		}
-		m.makeRoom(q)
+		m.enforceLimits(q)
 	}
 	return Result{Messages: n}
 }
@@ -422,20 +422,20 @@ func (m *model) transaction(c *Transaction) Result {
 		if !ok {
 			continue
 		}
-		code := m.refused(p, highest[string(p.Producer)])
+		code := m.checkPublish(p, highest[string(p.Producer)])
 		key := modelUpload{p.Session, p.Upload}
 		if p.Upload != 0 && used[key] {
 			code = PreconditionFailed
 		}
 		used[key] = true
 		if code != OK {
-			m.abandon(c)
+			m.dropTransactionUploads(c)
 			return Result{Code: code}
 		}
 		highest[string(p.Producer)] = max(highest[string(p.Producer)], p.Sequence)
 	}
-	if !m.roomFor(c) || !m.vhostsTake(c) {
-		m.abandon(c)
+	if !m.queuesAccept(c) || !m.vhostsAccept(c) {
+		m.dropTransactionUploads(c)
 		return Result{Code: QueueFull}
 	}
 	m.checked = true

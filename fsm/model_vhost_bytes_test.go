@@ -16,7 +16,7 @@ func (m *model) size(v *modelVhost) (bytes int) {
 			bytes += len(x.Body)
 		}
 	}
-	for _, q := range slices.Concat(m.queues, m.lingering) {
+	for _, q := range slices.Concat(m.queues, m.draining) {
 		if q.vhost == v {
 			count(q)
 		}
@@ -28,8 +28,8 @@ func (m *model) size(v *modelVhost) (bytes int) {
 }
 
 // hasCapacity reports whether a vhost can store that many more bytes.
-func (m *model) takes(v *modelVhost, bytes int) bool {
-	return v.mostBytes < 0 || bytes == 0 || m.size(v)+bytes <= v.mostBytes
+func (m *model) hasCapacity(v *modelVhost, bytes int) bool {
+	return v.maxBytes < 0 || bytes == 0 || m.size(v)+bytes <= v.maxBytes
 }
 
 // growth returns the bytes that a publish would add to its vhost.
@@ -54,11 +54,11 @@ func (m *model) growth(p *Publish) (bytes int) {
 // has is like checkDuplicate but does not count the duplicate.
 func (w *modelWindow) has(p *Publish, now int64) bool {
 	value, ok := w.value(p)
-	return ok && slices.ContainsFunc(w.had, func(h modelHad) bool { return h.value == value && (w.time == 0 || h.at+w.time > now) })
+	return ok && slices.ContainsFunc(w.entries, func(h modelDedupEntry) bool { return h.value == value && (w.time == 0 || h.at+w.time > now) })
 }
 
 // vhostsAccept reports whether all vhosts have capacity for a transaction's publishes.
-func (m *model) vhostsTake(c *Transaction) bool {
+func (m *model) vhostsAccept(c *Transaction) bool {
 	grown := map[*modelVhost]int{}
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
@@ -74,7 +74,7 @@ func (m *model) vhostsTake(c *Transaction) bool {
 		if m.exchange(v, p.Exchange).window.has(p, m.clock) {
 			continue
 		}
-		if grown[v] += m.growth(p); !m.takes(v, grown[v]) {
+		if grown[v] += m.growth(p); !m.hasCapacity(v, grown[v]) {
 			return false
 		}
 	}
@@ -83,12 +83,12 @@ func (m *model) vhostsTake(c *Transaction) bool {
 
 // max-bytes covers ready, unacknowledged, dying and delayed messages in all of a vhost's queues. A
 // message that does not fit is enqueued nowhere.
-func TestMaxBytesOfAVhost(t *testing.T) {
-	w := newWorld(t)
+func TestVhostMaxBytes(t *testing.T) {
+	w := newHarness(t)
 	body := func(n int) []byte { return make([]byte, n) }
-	full := func(have, most int) string {
+	full := func(have, limit int) string {
 		return fmt.Sprintf("612 QUEUE_FULL - the message would exceed the limit of vhost '/': its queues hold %d "+
-			"of at most %d bytes (max-bytes)", have, most)
+			"of at most %d bytes (max-bytes)", have, limit)
 	}
 	to := func(exchange, key string, n int) *Publish {
 		return &Publish{Vhost: 1, Exchange: exchange, RoutingKey: key, Body: body(n)}
@@ -96,30 +96,30 @@ func TestMaxBytesOfAVhost(t *testing.T) {
 	w.do(durableQueue("a"), durableQueue("b", "x-dead-letter-exchange", "amq.direct"), durableQueue("once", "x-deduplication-header", "id"),
 		PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "a"}, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "b"},
 		PutLimit{Vhost: 1, Name: "max-bytes", Value: 100}, PutVhost{Name: "other"})
-	same := &Publish{Vhost: 1, RoutingKey: "once", Body: body(10), Properties: properties(table("id", "1"), 2)}
-	late := &Publish{Vhost: 1, RoutingKey: "a", Body: body(10), Properties: properties(table("x-delay", "1000"), 2)}
-	w.answers(answer{to("", "a", 60), ""}, answer{to("amq.fanout", "", 21), full(60, 100)}, answer{to("amq.fanout", "", 10), ""}, answer{same, ""}, answer{late, ""},
-		answer{to("", "b", 1), full(100, 100)}, answer{same, ""}, answer{late, full(100, 100)}, // delayed messages count too
-		answer{to("", "b", 0), ""}, answer{to("", "nowhere", 50), ""}, // these add no bytes
-		answer{&Transaction{Operations: []Command{to("", "a", 0), to("", "a", 1)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"})
-	a, b := w.found("a"), w.found("b")
+	same := &Publish{Vhost: 1, RoutingKey: "once", Body: body(10), Properties: properties(encodeTable("id", "1"), 2)}
+	late := &Publish{Vhost: 1, RoutingKey: "a", Body: body(10), Properties: properties(encodeTable("x-delay", "1000"), 2)}
+	w.expect(outcomeCase{to("", "a", 60), ""}, outcomeCase{to("amq.fanout", "", 21), full(60, 100)}, outcomeCase{to("amq.fanout", "", 10), ""}, outcomeCase{same, ""}, outcomeCase{late, ""},
+		outcomeCase{to("", "b", 1), full(100, 100)}, outcomeCase{same, ""}, outcomeCase{late, full(100, 100)}, // delayed messages count too
+		outcomeCase{to("", "b", 0), ""}, outcomeCase{to("", "nowhere", 50), ""}, // these add no bytes
+		outcomeCase{&Transaction{Operations: []Command{to("", "a", 0), to("", "a", 1)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"})
+	a, b := w.queueNumber("a"), w.queueNumber("b")
 	w.do(&Settle{Queue: b, Kind: Reject, Runs: []Run{{1, 1}}}) // a dying message still counts
-	w.answers(answer{to("", "a", 1), full(100, 100)})
+	w.expect(outcomeCase{to("", "a", 1), full(100, 100)})
 	w.do(&DeadLetter{Queue: b, Sequence: 1, Message: *to("amq.fanout", "", 10)}) // unroutable, which frees its bytes
-	w.answers(answer{to("", "a", 11), full(90, 100)}, answer{to("", "a", 10), ""})
+	w.expect(outcomeCase{to("", "a", 11), full(90, 100)}, outcomeCase{to("", "a", 10), ""})
 	w.do(&Settle{Queue: a, Runs: []Run{{1, 1}}})
-	w.answers(answer{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 31)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"},
-		answer{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 30)}}, ""})
+	w.expect(outcomeCase{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 31)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"},
+		outcomeCase{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 30)}}, ""})
 	w.do(PutLimit{Vhost: 1, Name: "max-bytes", Value: 10}) // existing messages are kept
-	w.answers(answer{to("", "a", 1), full(100, 10)})
+	w.expect(outcomeCase{to("", "a", 1), full(100, 10)})
 	w.do(&Purge{Queue: a}, DeleteQueue{Vhost: 1, Name: "b"}, DeleteQueue{Vhost: 1, Name: "once"})
-	w.answers(answer{to("", "a", 1), full(10, 10)})
+	w.expect(outcomeCase{to("", "a", 1), full(10, 10)})
 	w.do(PutLimit{Vhost: 1, Name: "max-bytes", Value: -1})
-	w.answers(answer{to("", "a", 1000), ""})
+	w.expect(outcomeCase{to("", "a", 1000), ""})
 }
 
 // queueNumber returns the number of an existing queue.
-func (w *world) found(name string) uint64 {
+func (w *harness) queueNumber(name string) uint64 {
 	w.Helper()
 	q, ok := w.Queue(1, name)
 	if !ok {

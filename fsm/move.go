@@ -98,10 +98,10 @@ func (s *state) applyMove(c *Move) Result {
 func (s *state) move(q *queue, m *Moved) Result {
 	p := &m.Message
 	where, position, ok := q.messages.at(m.Sequence)
-	if !ok || q.messages.claimed(m.Sequence) {
+	if !ok || q.messages.IsClaimed(m.Sequence) {
 		return Result{}
 	}
-	if q.messages.isOver(q.messages.chunks[where], position, s.clock) {
+	if q.messages.isExpired(q.messages.chunks[where], position, s.clock) {
 		return Result{}
 	}
 	body := p.Body
@@ -112,29 +112,29 @@ func (s *state) move(q *queue, m *Moved) Result {
 		}
 		body = u.body()
 	}
-	queues, r := s.destination(q, m)
+	queues, r := s.moveDestinations(q, m)
 	if r.Code != OK {
 		return r
 	}
-	if full := withoutRoom(queues, uint64(len(body)), q); full != nil {
+	if full := findFullQueue(queues, uint64(len(body)), q); full != nil {
 		return refuse(QueueFull, "queue '%s' in vhost '%s' is full", full.name, full.vhost.name)
 	}
-	q.messages.remove(m.Sequence)
-	c := s.content(len(body))
-	*c = content{exchange: p.Exchange, routingKey: p.RoutingKey, properties: p.Properties, body: body,
-		id: [2]uint64{s.index, s.position}, transient: isTransient(p.Properties)}
-	c.hash = c.digest()
+	q.messages.Remove(m.Sequence)
+	c := s.newContent(len(body))
+	*c = Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
+		ID: [2]uint64{s.index, s.position}, Transient: IsTransient(p.Properties)}
+	c.Hash = c.Digest()
 	s.position++
-	s.checked = true
+	s.capacityChecked = true
 	s.enqueue(queues, c)
-	s.checked = false
+	s.capacityChecked = false
 	s.counters.moved++
 	s.counters.routed += uint64(len(queues))
 	return Result{Routed: uint32(len(queues))}
 }
 
 // moveDestinations returns the non-empty set of queues that a moved message goes to, or a refusal.
-func (s *state) destination(q *queue, m *Moved) ([]*queue, Result) {
+func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 	if m.To != 0 {
 		to := s.queues[m.To]
 		switch {
@@ -152,7 +152,7 @@ func (s *state) destination(q *queue, m *Moved) ([]*queue, Result) {
 	case e.internal:
 		return nil, refuse(AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", e.name, q.vhost.name)
 	}
-	queues := s.routing.route(e, m.Message.RoutingKey, m.Message.Properties)
+	queues := s.router.route(e, m.Message.RoutingKey, m.Message.Properties)
 	if len(queues) == 0 {
 		return nil, refuse(NotFound, "no queue for key '%s' of exchange '%s' in vhost '%s'", m.Message.RoutingKey, e.name, q.vhost.name)
 	}
@@ -165,7 +165,7 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 		return refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
 	}
 	s.touch(q)
-	n := q.messages.removeRuns(q.messages.unclaimedIn(c.Runs))
+	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(c.Runs))
 	s.counters.discarded += n
 	return Result{Messages: n}
 }

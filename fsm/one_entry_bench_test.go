@@ -15,7 +15,7 @@ func BenchmarkOneEntry(b *testing.B) {
 			}
 			return fields
 		}
-		arguments := append((&field{name: "x-match", tag: 'S', value: []byte("any")}).append(nil), names('a')...)
+		arguments := append((&Field{Name: "x-match", Tag: 'S', Value: []byte("any")}).Append(nil), names('a')...)
 		mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true}, PutBinding{Vhost: 1, Source: "amq.headers", Destination: "q", Arguments: arguments})
 		publish := &Publish{Vhost: 1, Exchange: "amq.headers", Properties: properties(names('b'), 2)}
 		index := uint64(1)
@@ -53,13 +53,13 @@ func BenchmarkOneEntry(b *testing.B) {
 		for b.Loop() {
 			b.StopTimer()
 			m := New(Options{})
-			mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-dead-letter-exchange", "amq.fanout")})
+			mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-dead-letter-exchange", "amq.fanout")})
 			for index := uint64(2); index < 502; index++ {
 				if _, err := m.Apply(index, 1, benchEntry(index, p, 1000)); err != nil {
 					b.Fatal(err)
 				}
 			}
-			mustApply(b, m, 502, PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "all", Definition: table("max-length", int32(10))})
+			mustApply(b, m, 502, PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "all", Definition: encodeTable("max-length", int32(10))})
 			b.StartTimer()
 			if _, err := m.Apply(503, 1, benchEntry(503, p, 100)); err != nil {
 				b.Fatal(err)
@@ -68,7 +68,7 @@ func BenchmarkOneEntry(b *testing.B) {
 	})
 	b.Run("drop 1,000 of a priority beside 65,000 that are held", func(b *testing.B) {
 		m := New(Options{})
-		q := mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-max-priority", int32(5), "x-max-length", int32(10))})[0].Queue
+		q := mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-priority", int32(5), "x-max-length", int32(10))})[0].Queue
 		index := uint64(2)
 		mustApply(b, m, index, &Claim{Queue: q, More: 65_000, From: 1})
 		publish := func(n int, priority byte) {

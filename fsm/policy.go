@@ -30,7 +30,7 @@ func (p *policy) digest() uint64 {
 }
 
 // compare orders policies by precedence: highest priority first, then by name.
-func (p *policy) before(o *policy) int {
+func (p *policy) compare(o *policy) int {
 	return cmp.Or(cmp.Compare(o.priority, p.priority), strings.Compare(p.name, o.name))
 }
 
@@ -49,7 +49,7 @@ func (l policies) find(name string) int {
 }
 
 // policyList returns the vhost's operator policies or its user policies.
-func (v *vhost) kindOf(operator bool) *policies {
+func (v *vhost) policyList(operator bool) *policies {
 	if operator {
 		return &v.operatorPolicies
 	}
@@ -60,27 +60,27 @@ func (v *vhost) kindOf(operator bool) *policies {
 // exchanges.
 func (s *state) insertPolicy(p *policy) {
 	p.matches = regexp.MustCompile(p.pattern) // PutPolicy validated the pattern
-	list := p.vhost.kindOf(p.operator)
-	at, _ := slices.BinarySearchFunc(*list, p, (*policy).before)
+	list := p.vhost.policyList(p.operator)
+	at, _ := slices.BinarySearchFunc(*list, p, (*policy).compare)
 	*list = slices.Insert(*list, at, p)
 	p.hash = p.digest()
 	s.sum += p.hash
 }
 
 func (s *state) removePolicy(p *policy) {
-	list := p.vhost.kindOf(p.operator)
+	list := p.vhost.policyList(p.operator)
 	*list = slices.DeleteFunc(*list, func(x *policy) bool { return x == p })
 	s.sum -= p.hash
 }
 
 // effectivePolicy holds the policies that apply to a queue or an exchange. A nil pointer means that
 // none applies.
-type governing struct {
+type effectivePolicy struct {
 	user, operator *policy // either may be nil
 	definition     []byte  // the merged definitions
 }
 
-func (g *governing) info() (i Governed) {
+func (g *effectivePolicy) info() (i Governed) {
 	if g == nil {
 		return i
 	}
@@ -94,41 +94,41 @@ func (g *governing) info() (i Governed) {
 }
 
 // fields returns the effective settings.
-func (g *governing) fields() []field {
+func (g *effectivePolicy) fields() []Field {
 	if g == nil {
 		return nil
 	}
-	fields, _ := parseTable(g.definition, nil)
+	fields, _ := Parse(g.definition, nil)
 	return fields
 }
 
 // policyTarget is the name and kind of a queue or an exchange, as matched against policies.
-type governed struct {
+type policyTarget struct {
 	name string
-	kind appliesTo
+	kind targetKind
 }
 
 // targetKind is a bit set of the object kinds that a policy applies to.
-type appliesTo uint8
+type targetKind uint8
 
 const (
-	toClassic appliesTo = 1 << iota
+	toClassic targetKind = 1 << iota
 	toQuorum
 	toStreams
 	toExchanges
 )
 
 // applyToKinds maps each valid apply-to value to the object kinds it selects.
-var applications = map[string]appliesTo{"all": toClassic | toQuorum | toStreams | toExchanges, "queues": toClassic | toQuorum | toStreams,
+var applyToKinds = map[string]targetKind{"all": toClassic | toQuorum | toStreams | toExchanges, "queues": toClassic | toQuorum | toStreams,
 	"classic_queues": toClassic, "quorum_queues": toQuorum, "streams": toStreams, "exchanges": toExchanges}
 
-func (p *policy) governs(o governed) bool {
-	return applications[p.applyTo]&o.kind != 0 && p.matches.MatchString(o.name)
+func (p *policy) selects(o policyTarget) bool {
+	return applyToKinds[p.applyTo]&o.kind != 0 && p.matches.MatchString(o.name)
 }
 
-func (l policies) first(o governed) *policy {
+func (l policies) first(o policyTarget) *policy {
 	for _, p := range l {
-		if p.governs(o) {
+		if p.selects(o) {
 			return p
 		}
 	}
@@ -136,58 +136,58 @@ func (l policies) first(o governed) *policy {
 }
 
 // matchPolicies returns the effective policy of one of the vhost's queues or exchanges.
-func (v *vhost) govern(o governed) *governing {
+func (v *vhost) matchPolicies(o policyTarget) *effectivePolicy {
 	if len(v.policies)+len(v.operatorPolicies) == 0 {
 		return nil
 	}
-	return governedBy(v.policies.first(o), v.operatorPolicies.first(o))
+	return mergePolicies(v.policies.first(o), v.operatorPolicies.first(o))
 }
 
-func governedBy(user, operator *policy) *governing {
+func mergePolicies(user, operator *policy) *effectivePolicy {
 	if user == nil && operator == nil {
 		return nil
 	}
-	g := &governing{user: user, operator: operator}
+	g := &effectivePolicy{user: user, operator: operator}
 	switch {
 	case operator == nil:
 		g.definition = user.definition
 	case user == nil:
 		g.definition = operator.definition
 	default:
-		g.definition = capped(user.definition, operator.definition)
+		g.definition = mergeDefinitions(user.definition, operator.definition)
 	}
 	return g
 }
 
 // mergeDefinitions merges the definitions of a user policy and an operator policy.
-func capped(user, operator []byte) (merged []byte) {
-	fields, _ := parseTable(user, nil)
-	caps, _ := parseTable(operator, nil)
+func mergeDefinitions(user, operator []byte) (merged []byte) {
+	fields, _ := Parse(user, nil)
+	caps, _ := Parse(operator, nil)
 	for i := range fields {
 		f := &fields[i]
-		if c := find(caps, f.name); c == nil || f.below(c) {
-			merged = f.append(merged)
+		if c := Find(caps, f.Name); c == nil || f.below(c) {
+			merged = f.Append(merged)
 		}
 	}
 	for i := range caps {
-		if f := find(fields, caps[i].name); f == nil || !f.below(&caps[i]) {
-			merged = caps[i].append(merged)
+		if f := Find(fields, caps[i].Name); f == nil || !f.below(&caps[i]) {
+			merged = caps[i].Append(merged)
 		}
 	}
-	return sortedTable(merged)
+	return Sorted(merged)
 }
 
 // isStricter reports whether both fields are integers and f is the lower limit. A negative value
 // means unlimited.
-func (f *field) below(g *field) bool {
-	x, ok := f.integer()
-	y, also := g.integer()
+func (f *Field) below(g *Field) bool {
+	x, ok := f.Integer()
+	y, also := g.Integer()
 	return ok && also && x >= 0 && (y < 0 || x < y)
 }
 
 // rematchPolicies updates the effective policy g after one policy changed from before to after,
 // either of which is nil if absent. It returns g itself if the change does not affect the target.
-func (v *vhost) regovern(g *governing, o governed, operator bool, before, after *policy) *governing {
+func (v *vhost) rematchPolicies(g *effectivePolicy, o policyTarget, operator bool, before, after *policy) *effectivePolicy {
 	var user, op *policy
 	if g != nil {
 		user, op = g.user, g.operator
@@ -198,11 +198,11 @@ func (v *vhost) regovern(g *governing, o governed, operator bool, before, after 
 	}
 	switch {
 	case before != nil && *one == before:
-		*one = v.kindOf(operator).first(o)
-	case after != nil && (*one == nil || after.before(*one) < 0) && after.governs(o):
+		*one = v.policyList(operator).first(o)
+	case after != nil && (*one == nil || after.compare(*one) < 0) && after.selects(o):
 		*one = after
 	default:
 		return g
 	}
-	return governedBy(user, op)
+	return mergePolicies(user, op)
 }

@@ -21,17 +21,17 @@ func (s *state) checkPutPolicy(c *PutPolicy) (*vhost, *policy, Result) {
 		return v, nil, refuse(PreconditionFailed, "a policy needs a name")
 	case reason != "":
 		return v, nil, refuse(PreconditionFailed, "%s", reason)
-	case applications[c.ApplyTo] == 0:
+	case applyToKinds[c.ApplyTo] == 0:
 		return v, nil, refuse(PreconditionFailed, "Validation failed: apply-to '%s' unrecognised: expected all, queues, classic_queues, "+
 			"quorum_queues, streams or exchanges", c.ApplyTo)
-	case c.Priority < -maxPriorityOfPolicy || c.Priority > maxPriorityOfPolicy:
-		return v, nil, refuse(PreconditionFailed, "Validation failed: priority %d is out of range: its magnitude must not exceed %d", c.Priority, maxPriorityOfPolicy)
+	case c.Priority < -maxPolicyPriority || c.Priority > maxPolicyPriority:
+		return v, nil, refuse(PreconditionFailed, "Validation failed: priority %d is out of range: its magnitude must not exceed %d", c.Priority, maxPolicyPriority)
 	}
 	if r := checkDefinition(c.Definition, c.Operator); r.Code != OK {
 		return v, nil, r
 	}
-	p := v.kindOf(c.Operator).named(c.Name)
-	if p == nil && len(*v.kindOf(c.Operator)) >= MaxPolicies {
+	p := v.policyList(c.Operator).named(c.Name)
+	if p == nil && len(*v.policyList(c.Operator)) >= MaxPolicies {
 		return v, nil, refuse(PreconditionFailed, "cannot set policy '%s': vhost '%s' has reached the limit of %d policies", c.Name, v.name, MaxPolicies)
 	}
 	return v, p, Result{}
@@ -43,7 +43,7 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 		return r
 	}
 	after := &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name), pattern: strings.Clone(c.Pattern), applyTo: strings.Clone(c.ApplyTo),
-		priority: c.Priority, definition: bytes.Clone(sortedTable(c.Definition))}
+		priority: c.Priority, definition: bytes.Clone(Sorted(c.Definition))}
 	if before != nil {
 		s.removePolicy(before)
 	}
@@ -57,7 +57,7 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 	if v == nil {
 		return noVhost(c.Vhost)
 	}
-	p := v.kindOf(c.Operator).named(c.Name)
+	p := v.policyList(c.Operator).named(c.Name)
 	if p == nil {
 		return refuse(NotFound, "no policy '%s' in vhost '%s'", c.Name, v.name)
 	}
@@ -70,44 +70,44 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 // independently of the others.
 func (s *state) policyChanged(v *vhost, operator bool, before, after *policy) {
 	for _, q := range sortedQueues(v.queues) {
-		if g := v.regovern(q.policies, q.governed(), operator, before, after); g != q.policies {
+		if g := v.rematchPolicies(q.policies, q.policyTarget(), operator, before, after); g != q.policies {
 			q.policies = g
 			s.setRules(q)
 		}
 	}
 	for _, q := range s.dying {
-		if q.lingers && q.vhost == v {
-			q.policies = v.govern(q.governed())
+		if q.draining && q.vhost == v {
+			q.policies = v.matchPolicies(q.policyTarget())
 			s.setRules(q)
 		}
 	}
 	for _, e := range v.exchanges {
-		if g := v.regovern(e.policies, e.governed(), operator, before, after); g != e.policies {
+		if g := v.rematchPolicies(e.policies, e.policyTarget(), operator, before, after); g != e.policies {
 			e.policies = g
 			s.setExchangeRules(e)
-			s.rerouted = true
+			s.exchangesChanged = true
 		}
 	}
 }
 
 // policyTarget returns the queue as policies match it. No policy applies to a delay queue.
-func (q *queue) governed() governed {
+func (q *queue) policyTarget() policyTarget {
 	switch {
-	case q.hidden():
-		return governed{}
-	case q.keepAll:
-		return governed{q.name, toQuorum}
+	case q.isDelayQueue():
+		return policyTarget{}
+	case q.alwaysPersistent:
+		return policyTarget{q.name, toQuorum}
 	}
-	return governed{q.name, toClassic}
+	return policyTarget{q.name, toClassic}
 }
 
 // policyTarget returns the exchange as policies match it. No policy applies to the default
 // exchange, which routes only by queue name.
-func (e *exchange) governed() governed {
+func (e *exchange) policyTarget() policyTarget {
 	if e.name == "" {
-		return governed{}
+		return policyTarget{}
 	}
-	return governed{e.name, toExchanges}
+	return policyTarget{e.name, toExchanges}
 }
 
 // setRules recomputes a queue's rules from its arguments and policies, and updates the indexes that
@@ -122,12 +122,12 @@ func (s *state) setRules(q *queue) {
 	expires := q.rules.expires
 	q.rules = set.rules()
 	if q.inAll != nil && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
-		s.renew(q)
+		s.renewLease(q)
 	}
 	q.window = s.changeWindow(q.number, q.window, set.deduplication())
-	if now := lifetimeOf(q.rules.ttl); now != q.messages.lifetime {
-		q.messages.lifetime = now
-		if s.retimed = true; q.inAll != nil {
+	if now := newQueueTTL(q.rules.ttl); now != q.messages.ttl {
+		q.messages.ttl = now
+		if s.ttlChanged = true; q.inAll != nil {
 			s.touch(q)
 		}
 	}
@@ -142,12 +142,12 @@ func (s *state) setRules(q *queue) {
 }
 
 func (q *queue) settings() *settings {
-	arguments, _ := parseTable(q.arguments, nil)
-	policy, _ := parseTable(q.policyDefinition, nil)
+	arguments, _ := Parse(q.arguments, nil)
+	policy, _ := Parse(q.policyDefinition, nil)
 	set := &settings{arguments: arguments, policy: policy}
-	if q.lingers { // a deleted queue uses only its dead-letter settings
-		foreign := func(f field) bool {
-			name := strings.TrimPrefix(f.name, "x-")
+	if q.draining { // a deleted queue uses only its dead-letter settings
+		foreign := func(f Field) bool {
+			name := strings.TrimPrefix(f.Name, "x-")
 			return name != "dead-letter-exchange" && name != "dead-letter-routing-key"
 		}
 		set.arguments, set.policy = slices.DeleteFunc(set.arguments, foreign), slices.DeleteFunc(set.policy, foreign)
@@ -158,7 +158,7 @@ func (q *queue) settings() *settings {
 // setExchangeRules recomputes an exchange's alternate exchange and deduplication from its arguments
 // and policies.
 func (s *state) setExchangeRules(e *exchange) {
-	arguments, _ := parseTable(e.arguments, nil)
+	arguments, _ := Parse(e.arguments, nil)
 	set := &settings{arguments: arguments, policy: e.policies.fields()}
 	e.alternate, _ = set.text("alternate-exchange")
 	e.window = s.changeWindow(e.number, e.window, set.deduplication())
@@ -182,7 +182,7 @@ func (m *Machine) Policies(vhost uint64, operator bool) []PolicyInfo {
 		return nil
 	}
 	var list []PolicyInfo
-	for _, p := range *v.kindOf(operator) {
+	for _, p := range *v.policyList(operator) {
 		list = append(list, p.info())
 	}
 	return list
@@ -193,7 +193,7 @@ func (m *Machine) Policy(vhost uint64, operator bool, name string) (PolicyInfo, 
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if v := m.state.vhosts[vhost]; v != nil {
-		if p := v.kindOf(operator).named(name); p != nil {
+		if p := v.policyList(operator).named(name); p != nil {
 			return p.info(), true
 		}
 	}

@@ -10,50 +10,50 @@ import (
 // Limits on policies. They bound the cost of matching, which runs for each declared queue or
 // exchange, and for all of a vhost's objects when a policy changes.
 const (
-	MaxPolicies         = 256  // per vhost, for user and operator policies separately
-	MaxPatternBytes     = 1024 // length of the regular expression
-	maxPatternSteps     = 1000 // instructions in the compiled expression
-	maxDefinitionBytes  = 16 << 10
-	maxPriorityOfPolicy = 1 << 31
+	MaxPolicies            = 256  // per vhost, for user and operator policies separately
+	MaxPatternBytes        = 1024 // length of the regular expression
+	maxPatternInstructions = 1000 // instructions in the compiled expression
+	maxDefinitionBytes     = 16 << 10
+	maxPolicyPriority      = 1 << 31
 )
 
 // policyKey describes a key that is allowed in a policy definition.
 type policyKey struct {
-	name     string
-	operator bool // also allowed in operator policies
-	valid    func(f *field) bool
-	called   string // completes the error text "... is not a valid <description>"
+	name        string
+	operator    bool // also allowed in operator policies
+	valid       func(f *Field) bool
+	description string // completes the error text "... is not a valid <description>"
 }
 
 // policyKeys lists all supported policy keys.
 var policyKeys = []policyKey{
-	{"message-ttl", true, numbersIn(0, maxPeriod), "message TTL"},
-	{"expires", true, numbersIn(1, maxPeriod), "queue expiry"},
-	{"max-length", true, numbersIn(0, unlimited), "maximum length"},
-	{"max-length-bytes", true, numbersIn(0, unlimited), "maximum length in bytes"},
-	{"max-in-memory-length", true, numbersIn(0, unlimited), "maximum memory in messages"},
-	{"max-in-memory-bytes", true, numbersIn(0, unlimited), "maximum memory in bytes"},
-	{"delivery-limit", true, numbersIn(-unlimited, unlimited), "delivery limit"},
-	{"consumer-timeout", true, numbersIn(0, unlimited), "consumer timeout"},
-	{"consumer-disconnected-timeout", true, numbersIn(0, unlimited), "consumer disconnected timeout"},
-	{"delayed-retry-min", false, numbersIn(0, unlimited), "delayed retry minimum"},
-	{"delayed-retry-max", false, numbersIn(0, unlimited), "delayed retry maximum"},
-	{"delayed-retry-multiplier", false, numbersIn(1, maxRetryMultiplier), "delayed retry multiplier"},
-	{"delayed-retry-type", false, textsOf("disabled", "all", "failed", "returned"), "delayed retry type"},
-	{"overflow", true, textsOf("drop-head", "reject-publish", "reject-publish-dlx"), "overflow value"},
+	{"message-ttl", true, isIntegerIn(0, maxPeriod), "message TTL"},
+	{"expires", true, isIntegerIn(1, maxPeriod), "queue expiry"},
+	{"max-length", true, isIntegerIn(0, unlimited), "maximum length"},
+	{"max-length-bytes", true, isIntegerIn(0, unlimited), "maximum length in bytes"},
+	{"max-in-memory-length", true, isIntegerIn(0, unlimited), "maximum memory in messages"},
+	{"max-in-memory-bytes", true, isIntegerIn(0, unlimited), "maximum memory in bytes"},
+	{"delivery-limit", true, isIntegerIn(-unlimited, unlimited), "delivery limit"},
+	{"consumer-timeout", true, isIntegerIn(0, unlimited), "consumer timeout"},
+	{"consumer-disconnected-timeout", true, isIntegerIn(0, unlimited), "consumer disconnected timeout"},
+	{"delayed-retry-min", false, isIntegerIn(0, unlimited), "delayed retry minimum"},
+	{"delayed-retry-max", false, isIntegerIn(0, unlimited), "delayed retry maximum"},
+	{"delayed-retry-multiplier", false, isIntegerIn(1, maxRetryMultiplier), "delayed retry multiplier"},
+	{"delayed-retry-type", false, isOneOf("disabled", "all", "failed", "returned"), "delayed retry type"},
+	{"overflow", true, isOneOf("drop-head", "reject-publish", "reject-publish-dlx"), "overflow value"},
 	{"dead-letter-exchange", false, isText, "dead letter exchange name"},
 	{"dead-letter-routing-key", false, isText, "dead letter routing key"},
-	{"dead-letter-strategy", false, textsOf("at-most-once", "at-least-once"), "dead letter strategy"},
+	{"dead-letter-strategy", false, isOneOf("at-most-once", "at-least-once"), "dead letter strategy"},
 	{"alternate-exchange", false, isText, "alternate exchange name"},
 	{"deduplication-header", false, isHeader, "name of a header"},
-	{"deduplication-window", false, numbersIn(0, maxPeriod), "deduplication window"},
-	{"deduplication-size", false, numbersIn(1, maxDeduplicationSize), "deduplication size"},
+	{"deduplication-window", false, isIntegerIn(0, maxPeriod), "deduplication window"},
+	{"deduplication-size", false, isIntegerIn(1, maxDeduplicationSize), "deduplication size"},
 	// The remaining keys are accepted for compatibility with RabbitMQ and have no effect.
 	{"queue-leader-locator", false, isText, "queue leader locator"},
 	{"queue-master-locator", false, isText, "queue master locator"},
-	{"target-group-size", true, numbersIn(1, unlimited), "target quorum queue group size"},
-	{"queue-mode", false, textsOf("default", "lazy"), "queue mode"},
-	{"queue-version", false, numbersIn(1, 2), "queue version"},
+	{"target-group-size", true, isIntegerIn(1, unlimited), "target quorum queue group size"},
+	{"queue-mode", false, isOneOf("default", "lazy"), "queue mode"},
+	{"queue-version", false, isIntegerIn(1, 2), "queue version"},
 	{"ha-mode", true, anyValue, "ha-mode"},
 	{"ha-params", true, anyValue, "ha-params"},
 	{"ha-sync-mode", true, anyValue, "ha-sync-mode"},
@@ -62,26 +62,26 @@ var policyKeys = []policyKey{
 	{"ha-promote-on-failure", true, anyValue, "ha-promote-on-failure"},
 }
 
-func numbersIn(low, high int64) func(*field) bool {
-	return func(f *field) bool {
-		x, ok := f.integer()
+func isIntegerIn(low, high int64) func(*Field) bool {
+	return func(f *Field) bool {
+		x, ok := f.Integer()
 		return ok && x >= low && x <= high
 	}
 }
 
-func textsOf(texts ...string) func(*field) bool {
-	return func(f *field) bool { return f.tag == 'S' && slices.Contains(texts, string(f.value)) }
+func isOneOf(texts ...string) func(*Field) bool {
+	return func(f *Field) bool { return f.Tag == 'S' && slices.Contains(texts, string(f.Value)) }
 }
 
-func isText(f *field) bool { return f.tag == 'S' && len(f.value) <= MaxNameBytes }
+func isText(f *Field) bool { return f.Tag == 'S' && len(f.Value) <= MaxNameBytes }
 
-func isHeader(f *field) bool { return isText(f) && len(f.value) > 0 }
+func isHeader(f *Field) bool { return isText(f) && len(f.Value) > 0 }
 
-func anyValue(*field) bool { return true }
+func anyValue(*Field) bool { return true }
 
 // checkDefinition validates the settings of a policy.
 func checkDefinition(definition []byte, operator bool) Result {
-	fields, ok := parseTable(definition, nil)
+	fields, ok := Parse(definition, nil)
 	switch {
 	case !ok:
 		return refuse(PreconditionFailed, "the definition is not a field table")
@@ -92,17 +92,17 @@ func checkDefinition(definition []byte, operator bool) Result {
 	}
 	for i := range fields {
 		f := &fields[i]
-		at := slices.IndexFunc(policyKeys, func(k policyKey) bool { return k.name == f.name })
+		at := slices.IndexFunc(policyKeys, func(k policyKey) bool { return k.name == f.Name })
 		switch {
 		case at < 0:
-			return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised policy setting", f.name)
+			return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised policy setting", f.Name)
 		case operator && !policyKeys[at].operator:
-			return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised operator policy setting", f.name)
+			return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised operator policy setting", f.Name)
 		case !policyKeys[at].valid(f):
-			return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s", f.text(), policyKeys[at].called)
+			return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s", f.Text(), policyKeys[at].description)
 		}
-		if find(fields[:i], f.name) != nil {
-			return refuse(PreconditionFailed, "Validation failed: duplicate setting '%s'", f.name)
+		if Find(fields[:i], f.Name) != nil {
+			return refuse(PreconditionFailed, "Validation failed: duplicate setting '%s'", f.Name)
 		}
 	}
 	return Result{}
@@ -117,8 +117,8 @@ func checkPattern(pattern string) string {
 	tree, err := syntax.Parse(pattern, syntax.Perl)
 	if err == nil {
 		var program *syntax.Prog
-		if program, err = syntax.Compile(tree.Simplify()); err == nil && len(program.Inst) > maxPatternSteps {
-			return fmt.Sprintf("pattern '%s' is too complex: it compiles to %d instructions, the limit is %d; use fewer repetitions", pattern, len(program.Inst), maxPatternSteps)
+		if program, err = syntax.Compile(tree.Simplify()); err == nil && len(program.Inst) > maxPatternInstructions {
+			return fmt.Sprintf("pattern '%s' is too complex: it compiles to %d instructions, the limit is %d; use fewer repetitions", pattern, len(program.Inst), maxPatternInstructions)
 		}
 	}
 	if err == nil {

@@ -4,13 +4,13 @@ import "slices"
 
 // policyFields returns the policy settings that act on q. From levelTypedPolicies on, it omits
 // the keys that q's declared type refuses as arguments.
-func (s *state) policyFields(q *queue, arguments []field) []field {
+func (s *state) policyFields(q *queue, arguments []Field) []Field {
 	fields := q.policies.fields()
-	if s.featureLevel < levelTypedPolicies || typesIn(arguments) != classic {
+	if s.featureLevel < levelTypedPolicies || declaredTypes(arguments) != classic {
 		return fields
 	}
-	return slices.DeleteFunc(fields, func(f field) bool {
-		switch f.name {
+	return slices.DeleteFunc(fields, func(f Field) bool {
+		switch f.Name {
 		case "consumer-timeout": // RabbitMQ 3.12 to 4.2 apply it to classic queues
 			return false
 		case "dead-letter-strategy":
@@ -19,7 +19,7 @@ func (s *state) policyFields(q *queue, arguments []field) []field {
 			}
 		}
 		return slices.ContainsFunc(queueArguments, func(a queueArgument) bool {
-			return a.types&classic == 0 && a.name[len("x-"):] == f.name
+			return a.types&classic == 0 && a.name[len("x-"):] == f.Name
 		})
 	})
 }
@@ -28,11 +28,11 @@ func (s *state) policyFields(q *queue, arguments []field) []field {
 // retaining dead letters keeps following dead-letter-strategy: ignoring it would discard them.
 func (s *state) migrateToTypedPolicies() {
 	for _, q := range sortedQueues(s.queues) {
-		arguments, _ := parseTable(q.arguments, nil)
-		if q.policies == nil || typesIn(arguments) != classic {
+		arguments, _ := Parse(q.arguments, nil)
+		if q.policies == nil || declaredTypes(arguments) != classic {
 			continue
 		}
-		if q.rules.keepDead && q.messages.dying.count > 0 {
+		if q.rules.retainDeadLetters && q.messages.dying.count > 0 {
 			s.strategyExempt = append(s.strategyExempt, q.number)
 		}
 		s.setRules(q)
@@ -52,13 +52,13 @@ func (s *state) setPolicyDefinition(q *queue) {
 	if q.policies == nil {
 		return
 	}
-	arguments, _ := parseTable(q.arguments, nil)
+	arguments, _ := Parse(q.arguments, nil)
 	fields := s.policyFields(q, arguments)
 	if len(fields) == len(q.policies.fields()) {
 		q.policyDefinition = q.policies.definition
 		return
 	}
 	for i := range fields {
-		q.policyDefinition = fields[i].append(q.policyDefinition)
+		q.policyDefinition = fields[i].Append(q.policyDefinition)
 	}
 }

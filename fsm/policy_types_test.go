@@ -2,10 +2,10 @@ package fsm
 
 import "testing"
 
-func (w *world) typedQueue(name, kind string) uint64 {
+func (w *harness) typedQueue(name, kind string) uint64 {
 	c := PutQueue{Vhost: 1, Name: name, Durable: true}
 	if kind != "" {
-		c.Arguments = table("x-queue-type", kind)
+		c.Arguments = encodeTable("x-queue-type", kind)
 	}
 	return w.one(c).Queue
 }
@@ -20,8 +20,8 @@ func TestDeliveryLimitPolicySparesClassicQueuesFromLevel1(t *testing.T) {
 		kind, want string
 	}{{0, "classic", ""}, {1, "classic", "m!"}, {1, "quorum", ""}, {1, "", ""}} {
 		for _, operator := range []bool{false, true} {
-			w := newWorld(t)
-			policy := catchAll(table("delivery-limit", int32(2)))
+			w := newHarness(t)
+			policy := catchAll(encodeTable("delivery-limit", int32(2)))
 			policy.Operator = operator
 			q := w.typedQueue("q", tc.kind)
 			w.publish("q", "m")
@@ -37,20 +37,20 @@ func TestDeliveryLimitPolicySparesClassicQueuesFromLevel1(t *testing.T) {
 }
 
 func TestClassicQueueIgnoresOnlyQuorumPolicyKeys(t *testing.T) {
-	w := newWorld(t)
-	w.do(RaiseFeatureLevel{Level: 1}, catchAll(table("consumer-timeout", int32(7), "max-length", int32(9),
+	w := newHarness(t)
+	w.do(RaiseFeatureLevel{Level: 1}, catchAll(encodeTable("consumer-timeout", int32(7), "max-length", int32(9),
 		"dead-letter-strategy", "at-least-once", "delayed-retry-min", int32(500), "delivery-limit", int32(2))))
 	q := w.typedQueue("q", "classic")
-	w.swapped()
+	w.reload()
 	info, _ := w.QueueByNumber(q)
-	w.is("effective policy", info.Definition, table("consumer-timeout", int32(7), "max-length", int32(9)))
+	w.is("effective policy", info.Definition, encodeTable("consumer-timeout", int32(7), "max-length", int32(9)))
 	w.is("retry", w.state.queues[q].rules.retry, retry{})
 	w.is("max length", w.state.queues[q].rules.length, int64(9))
 }
 
 func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
-	w := newWorld(t)
-	w.do(catchAll(table("dead-letter-exchange", "missing", "dead-letter-strategy", "at-least-once",
+	w := newHarness(t)
+	w.do(catchAll(encodeTable("dead-letter-exchange", "missing", "dead-letter-strategy", "at-least-once",
 		"overflow", "reject-publish")))
 	retaining, empty := w.typedQueue("retaining", "classic"), w.typedQueue("empty", "classic")
 	w.publish("retaining", "m")
@@ -59,7 +59,7 @@ func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
 		w.do(&DeadLetter{Queue: retaining, Sequence: 1,
 			Message: Publish{RoutingKey: "retaining", Properties: properties(nil, 2), Body: []byte("m")}})
 		w.is("retained dead letters", w.state.queues[retaining].messages.dying.count, uint64(1))
-		w.is("the other queue retains", w.state.queues[empty].rules.keepDead, false)
-		w.swapped()
+		w.is("the other queue retains", w.state.queues[empty].rules.retainDeadLetters, false)
+		w.reload()
 	}
 }

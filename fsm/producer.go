@@ -14,24 +14,24 @@ const (
 	// recently used producers are dropped.
 	maxOutcomeRuns = 4 << 20
 	// producerEvictBatch is the maximum number of idle producers that one log entry drops.
-	producersDropped = 1000
+	producerEvictBatch = 1000
 )
 
 // producer records which of a producer's publishes took effect and how many queues each reached, so
 // that retries can be deduplicated (rule 5).
 type producer struct {
-	*memory // call producers.writable before modifying
+	*producerRecord // call producers.writable before modifying
 
 	row            int    // index in producers.rows
 	sum            uint64 // derived: sum of the outcomes' digests
 	hash           uint64 // contribution to state.sum
 	previous, next *producer
-	stale, gone    bool // valid only while an entry is applied
+	dirty, gone    bool // valid only while an entry is applied
 }
 
 // producerRecord is the part of a producer that snapshots store. A record from an earlier epoch of
 // producers.rows may be shared with a snapshot and must be copied before it is modified.
-type memory struct {
+type producerRecord struct {
 	epoch    uint64
 	id       string
 	highest  uint64
@@ -51,7 +51,7 @@ type producers struct {
 	byID map[string]*producer
 	ring producer // sentinel; ring.next is the least recently used
 	runs int      // total number of outcome runs
-	rows rows[memory]
+	rows List[producerRecord]
 }
 
 // writable copies p's record if a snapshot may share it.
@@ -59,10 +59,10 @@ func (ps *producers) writable(p *producer) {
 	if p.epoch == ps.rows.epoch {
 		return
 	}
-	copied := *p.memory
+	copied := *p.producerRecord
 	copied.epoch, copied.outcomes = ps.rows.epoch, slices.Clone(p.outcomes)
-	p.memory = &copied
-	ps.rows.set(p.row, &copied)
+	p.producerRecord = &copied
+	ps.rows.Set(p.row, &copied)
 }
 
 func (o outcome) digest() uint64 {
@@ -144,7 +144,7 @@ func (s *state) insertProducer(p *producer) {
 	}
 	ps.byID[p.id] = p
 	p.epoch = ps.rows.epoch
-	p.row = ps.rows.add(p.memory)
+	p.row = ps.rows.Add(p.producerRecord)
 	ps.runs += len(p.outcomes)
 	ps.link(p)
 	p.hash = p.digest()
@@ -170,7 +170,7 @@ func (ps *producers) oldest() *producer {
 }
 
 // touchProducer marks p as the most recently used producer.
-func (s *state) use(p *producer) {
+func (s *state) touchProducer(p *producer) {
 	s.producers.writable(p)
 	if p.next != &s.producers.ring {
 		p.unlink()
@@ -179,9 +179,9 @@ func (s *state) use(p *producer) {
 		p.stamp = s.lastStamp
 	}
 	p.used = s.clock
-	if !p.stale {
-		p.stale = true
-		s.stale = append(s.stale, p)
+	if !p.dirty {
+		p.dirty = true
+		s.dirtyProducers = append(s.dirtyProducers, p)
 	}
 }
 
@@ -189,12 +189,12 @@ func (s *state) use(p *producer) {
 func (s *state) recordPublish(p *producer, id []byte, sequence uint64, routed uint32) {
 	if p == nil {
 		s.lastStamp++
-		p = &producer{memory: &memory{id: string(id), stamp: s.lastStamp, used: s.clock}}
+		p = &producer{producerRecord: &producerRecord{id: string(id), stamp: s.lastStamp, used: s.clock}}
 		s.insertProducer(p)
 	}
 	s.producers.writable(p)
 	s.producers.runs += p.record(sequence, routed)
-	s.use(p)
+	s.touchProducer(p)
 	for len(s.producers.byID) > MaxProducers || s.producers.runs > maxOutcomeRuns && len(s.producers.byID) > 1 {
 		s.dropProducer(s.producers.oldest())
 	}
@@ -204,7 +204,7 @@ func (s *state) dropProducer(p *producer) {
 	p.unlink()
 	p.gone = true
 	delete(s.producers.byID, p.id)
-	if moved := s.producers.rows.remove(p.row); moved != nil {
+	if moved := s.producers.rows.Remove(p.row); moved != nil {
 		s.producers.byID[moved.id].row = p.row
 	}
 	s.producers.runs -= len(p.outcomes)
@@ -213,7 +213,7 @@ func (s *state) dropProducer(p *producer) {
 
 // dropIdleProducers drops a batch of producers that have been idle for ProducerIdle.
 func (s *state) dropIdleProducers() {
-	for range producersDropped {
+	for range producerEvictBatch {
 		p := s.producers.oldest()
 		if p == nil || p.used > s.clock-ProducerIdle {
 			return

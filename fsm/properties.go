@@ -52,7 +52,7 @@ func propertyAt(p []byte, flag uint16) (from, to int, ok bool) {
 }
 
 // Priority returns the priority property. ok is false if there is none.
-func priorityOf(p []byte) (priority uint8, ok bool) {
+func Priority(p []byte) (priority uint8, ok bool) {
 	if len(p) < 2 || big.Uint16(p)&priorityFlag == 0 {
 		return 0, false
 	}
@@ -65,7 +65,7 @@ func priorityOf(p []byte) (priority uint8, ok bool) {
 
 // Expiration returns the expiration property in ms and as the original text. ok is false if it is
 // absent or invalid.
-func expirationOf(p []byte) (ms int64, text string, ok bool) {
+func Expiration(p []byte) (ms int64, text string, ok bool) {
 	if len(p) < 2 || big.Uint16(p)&expirationFlag == 0 {
 		return 0, "", false
 	}
@@ -87,13 +87,13 @@ func ValidExpiration(p []byte) bool {
 	if len(p) < 2 || big.Uint16(p)&expirationFlag == 0 {
 		return true
 	}
-	_, _, ok := expirationOf(p)
+	_, _, ok := Expiration(p)
 	return ok
 }
 
 // WithoutExpiration returns the properties without the expiration. It copies p only if the property
 // is present.
-func withoutExpiration(p []byte) []byte {
+func WithoutExpiration(p []byte) []byte {
 	from, to, ok := propertyAt(p, expirationFlag)
 	if !ok || from == to {
 		return p
@@ -105,19 +105,19 @@ func withoutExpiration(p []byte) []byte {
 
 // WithHeaders returns a copy of the properties with the headers replaced by the given table.
 // Malformed properties are returned unchanged.
-func withHeaders(p, table []byte) []byte {
+func WithHeaders(p, table []byte) []byte {
 	from, to, ok := propertyAt(p, headersFlag)
 	if !ok {
 		return p
 	}
 	flags := uint16(headersFlag)
-	var before, behind []byte
+	var before, after []byte
 	if len(p) >= 2 {
 		flags |= big.Uint16(p)
-		before, behind = p[2:from], p[to:]
+		before, after = p[2:from], p[to:]
 	}
-	out := make([]byte, 0, 2+len(before)+4+len(table)+len(behind))
+	out := make([]byte, 0, 2+len(before)+4+len(table)+len(after))
 	out = append(big.AppendUint16(out, flags), before...)
 	out = append(big.AppendUint32(out, uint32(len(table))), table...)
-	return append(out, behind...)
+	return append(out, after...)
 }

@@ -3,15 +3,15 @@ package fsm
 const (
 	// contentBatch is the number of contents allocated together. The whole batch stays in memory
 	// while any of its contents is in use or still unassigned.
-	spareContents = 32
+	contentBatch = 32
 	// largeBodyBytes is the body size from which a content is allocated separately, so that a batch
 	// does not keep a large consumed body in memory.
-	loneBytes = 64 << 10
+	largeBodyBytes = 64 << 10
 )
 
 // partiallyRefused is set in outcome.routed if some queues accepted the publish and others refused
 // it.
-const partly = 1 << 31
+const partiallyRefused = 1 << 31
 
 // maxPropertyBytes limits the encoded properties of a message.
 const maxPropertyBytes = 1 << 20
@@ -38,7 +38,7 @@ func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange,
 	case known && tooOld(highest, p.Sequence):
 		return nil, refuse(SequenceTooOld, "sequence %d is more than %d below the producer's highest sequence %d, so its outcome is no longer known", p.Sequence, ProducerWindow, highest)
 	}
-	if mayHaveCopies(p.Properties) {
+	if MayHaveCC(p.Properties) {
 		if r := CheckProperties(p.Properties); r.Code != OK {
 			return nil, r
 		}
@@ -65,10 +65,10 @@ func (s *state) applyPublish(p *Publish) Result {
 			highest = known.highest
 			if routed, ok := known.outcome(p.Sequence); ok && !tooOld(highest, p.Sequence) {
 				s.counters.duplicates++
-				s.use(known)
+				s.touchProducer(known)
 				r := Result{Routed: routed}
-				if routed&partly != 0 {
-					r = queueFull(routed &^ partly)
+				if routed&partiallyRefused != 0 {
+					r = queueFull(routed &^ partiallyRefused)
 				}
 				r.Duplicate = true
 				return r
@@ -79,18 +79,18 @@ func (s *state) applyPublish(p *Publish) Result {
 	if r.Code != OK {
 		return r
 	}
-	if s.repeats(e.window, p.Properties) {
+	if s.checkDuplicate(e.window, p.Properties) {
 		if len(p.Producer) > 0 {
 			s.recordPublish(known, p.Producer, p.Sequence, 1)
 		}
 		return Result{Duplicate: true, Routed: 1}
 	}
-	if r = s.vhostFull(e, p); r.Code != OK {
+	if r = s.checkVhostBytes(e, p); r.Code != OK {
 		return r
 	}
 	died := s.counters.died
-	routed, refused, longest := s.deliver(e, p)
-	s.boundRemembered()
+	routed, refused, longest := s.routeAndEnqueue(e, p)
+	s.enforceDedupLimit()
 	if r = (Result{Routed: routed}); refused == 0 {
 		s.counters.published++
 		if len(p.Producer) > 0 {
@@ -99,7 +99,7 @@ func (s *state) applyPublish(p *Publish) Result {
 	} else {
 		r = queueFull(routed)
 		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 { // a retry must not duplicate the accepted copies
-			s.recordPublish(known, p.Producer, p.Sequence, routed|partly)
+			s.recordPublish(known, p.Producer, p.Sequence, routed|partiallyRefused)
 		}
 	}
 	if longest != nil {
@@ -111,7 +111,7 @@ func (s *state) applyPublish(p *Publish) Result {
 // routeAndEnqueue appends the message to each destination queue that neither has seen it nor
 // refuses it. routed includes the queues that dropped it as a duplicate. longest is the accepting
 // queue with the most bytes. A delayed message goes to the delay queue instead.
-func (s *state) deliver(e *exchange, p *Publish) (routed uint32, refused int, longest *queue) {
+func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused int, longest *queue) {
 	if ms := delayOf(p.Properties); ms > 0 {
 		return 1, 0, s.delay(e, p, ms)
 	}
@@ -121,7 +121,7 @@ func (s *state) deliver(e *exchange, p *Publish) (routed uint32, refused int, lo
 	if p.Upload != 0 {
 		body = s.upload(p.Session, p.Upload).body()
 	}
-	queues := s.routing.route(e, p.RoutingKey, p.Properties)
+	queues := s.router.route(e, p.RoutingKey, p.Properties)
 	routed = uint32(len(queues))
 	if len(s.windows) > 0 {
 		queues = s.deduplicate(e, queues, p.Properties, uint64(len(body)))
@@ -129,10 +129,10 @@ func (s *state) deliver(e *exchange, p *Publish) (routed uint32, refused int, lo
 	if len(queues) == 0 {
 		return routed, 0, nil
 	}
-	c := s.content(len(body))
-	*c = content{exchange: e.name, routingKey: p.RoutingKey, properties: p.Properties, body: body,
-		id: [2]uint64{s.index, position}, transient: isTransient(p.Properties)}
-	c.hash = c.digest()
+	c := s.newContent(len(body))
+	*c = Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
+		ID: [2]uint64{s.index, position}, Transient: IsTransient(p.Properties)}
+	c.Hash = c.Digest()
 	refused, longest = s.enqueue(queues, c)
 	s.counters.routed += uint64(len(queues) - refused)
 	return routed - uint32(refused), refused, longest
@@ -140,41 +140,41 @@ func (s *state) deliver(e *exchange, p *Publish) (routed uint32, refused int, lo
 
 // enqueue appends one shared content to the queues. It returns the number of full queues that
 // refused it, and the accepting queue with the most bytes.
-func (s *state) enqueue(queues []*queue, c *content) (refused int, longest *queue) {
-	ttl, _, limited := expirationOf(c.properties)
+func (s *state) enqueue(queues []*queue, c *Content) (refused int, longest *queue) {
+	ttl, _, limited := Expiration(c.Properties)
 	if !limited {
 		ttl = -1
 	}
 	expires := s.expiry(ttl)
-	priority, prior := priorityOf(c.properties)
-	var kept *content // copy of a transient message for always-persistent queues (rule 9)
+	priority, hasPriority := Priority(c.Properties)
+	var persistent *Content // copy of a transient message for always-persistent queues (rule 9)
 	for _, q := range queues {
 		limited := q.rules.limited()
-		if limited && !s.checked && !q.hasRoom(1, uint64(len(c.body))) {
-			s.refuseFor(q, c)
+		if limited && !s.capacityChecked && !q.hasCapacity(1, uint64(len(c.Body))) {
+			s.refuseMessage(q, c)
 			refused++
 			continue
 		}
 		code := uint8(0)
-		if prior && q.rules.highest > 0 {
+		if hasPriority && q.rules.highest > 0 {
 			code = q.rules.code(priority)
 		}
-		came := q.messages.cameNow(max(s.clock, 1))
-		if c.transient && q.keepAll {
-			if kept == nil {
-				kept = s.content(len(c.body))
-				*kept = *c
-				kept.transient = false
+		arrived := q.messages.noteArrival(max(s.clock, 1))
+		if c.Transient && q.alwaysPersistent {
+			if persistent == nil {
+				persistent = s.newContent(len(c.Body))
+				*persistent = *c
+				persistent.Transient = false
 			}
-			q.messages.appendIn(code, kept, came, expires)
+			q.messages.appendIn(code, persistent, arrived, expires)
 		} else {
-			q.messages.appendIn(code, c, came, expires)
+			q.messages.appendIn(code, c, arrived, expires)
 		}
-		s.taken += contentBytes + uint64(len(c.body)+len(c.properties))
+		s.enqueuedBytes += contentBytes + uint64(len(c.Body)+len(c.Properties))
 		s.touch(q)
 		if limited {
 			q.claimNext(q.messages.last)
-			s.dropped += int(s.trim(q, fewDropped))
+			s.dropped += int(s.trim(q, minDropped))
 		}
 		if longest == nil || q.messages.bytes > longest.messages.bytes {
 			longest = q
@@ -187,18 +187,18 @@ func (s *state) enqueue(queues []*queue, c *content) (refused int, longest *queu
 		}
 	}
 	if len(s.overfull) > 0 {
-		s.makeMoreRoom(queues)
+		s.trimOverfull(queues)
 	}
 	return refused, longest
 }
 
 // newContent allocates the content of a message whose body has the given size.
-func (s *state) content(body int) *content {
-	if body >= loneBytes {
-		return new(content)
+func (s *state) newContent(body int) *Content {
+	if body >= largeBodyBytes {
+		return new(Content)
 	}
 	if len(s.spare) == 0 {
-		s.spare = make([]content, spareContents)
+		s.spare = make([]Content, contentBatch)
 	}
 	c := &s.spare[0]
 	s.spare = s.spare[1:]
@@ -214,24 +214,24 @@ func (s *state) applySettle(c *Settle) Result {
 	var n uint64
 	switch c.Kind {
 	case Acknowledge:
-		n = q.messages.removeRuns(c.Runs)
+		n = q.messages.RemoveRuns(c.Runs)
 		s.counters.acknowledged += n
 	case Reject:
 		if q.rules.deadLetter {
-			n = s.killRuns(q, c.Runs)
+			n = s.rejectRuns(q, c.Runs)
 		} else {
-			n = q.messages.removeRuns(c.Runs)
+			n = q.messages.RemoveRuns(c.Runs)
 		}
 		s.counters.rejected += n
 	case Return:
 		for _, r := range c.Runs {
-			for at, ok := q.messages.next(r.From); ok && at <= r.To; at, ok = q.messages.next(at + 1) {
-				q.messages.unclaim(at)
-				if q.messages.raise(at); q.rules.deliveryLimit >= 0 && int64(q.messages.deliveries(at)) > q.rules.deliveryLimit {
-					s.die(q, at, DeliveryLimit)
+			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
+				q.messages.Unclaim(at)
+				if q.messages.CountDelivery(at); q.rules.deliveryLimit >= 0 && int64(q.messages.Deliveries(at)) > q.rules.deliveryLimit {
+					s.kill(q, at, DeliveryLimit)
 					s.counters.overDeliveryLimit++
-				} else if wait := q.rules.retry.wait(int64(q.messages.deliveries(at))); wait > 0 {
-					q.messages.postpone(at, max(s.clock, 1)+wait)
+				} else if wait := q.rules.retry.wait(int64(q.messages.Deliveries(at))); wait > 0 {
+					q.messages.Postpone(at, max(s.clock, 1)+wait)
 				} else if s.featureLevel >= levelClaimsExempt {
 					q.claimNext(at)
 				}
@@ -239,16 +239,16 @@ func (s *state) applySettle(c *Settle) Result {
 			}
 		}
 		s.counters.returned += n
-		s.makeRoom(q)
+		s.enforceLimits(q)
 	case Unclaim:
 		for _, r := range c.Runs {
-			for at, ok := q.messages.next(r.From); ok && at <= r.To; at, ok = q.messages.next(at + 1) {
-				if q.messages.unclaim(at) {
+			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
+				if q.messages.Unclaim(at) {
 					n++
 				}
 			}
 		}
-		s.makeRoom(q)
+		s.enforceLimits(q)
 	}
 	return Result{Messages: n}
 }
@@ -281,22 +281,22 @@ func (s *state) applyTransaction(c *Transaction) Result {
 			r = refuse(PreconditionFailed, "upload %d is published twice", p.Upload)
 		}
 		if r.Code != OK {
-			s.abandon(c)
+			s.dropTransactionUploads(c)
 			return r
 		}
 		used[key] = true
 		highest[id] = max(top, p.Sequence)
 	}
-	if full := s.fullFor(c); full != nil {
-		s.abandon(c)
+	if full := s.findFullQueueForTx(c); full != nil {
+		s.dropTransactionUploads(c)
 		return refuse(QueueFull, "queue '%s' in vhost '%s' does not have capacity for the transaction's messages", full.name, full.vhost.name)
 	}
-	if full := s.fullVhostFor(c); full != nil {
-		s.abandon(c)
+	if full := s.findFullVhostForTx(c); full != nil {
+		s.dropTransactionUploads(c)
 		return refuse(QueueFull, "the transaction's messages would exceed the limit of vhost '%s' (max-bytes)", full.name)
 	}
-	s.checked = true
-	defer func() { s.checked = false }()
+	s.capacityChecked = true
+	defer func() { s.capacityChecked = false }()
 	r := Result{Parts: make([]Result, 0, len(c.Operations))}
 	for _, o := range c.Operations {
 		r.Parts = append(r.Parts, s.dispatch(o))
@@ -305,7 +305,7 @@ func (s *state) applyTransaction(c *Transaction) Result {
 }
 
 // dropTransactionUploads discards the uploads of a refused transaction.
-func (s *state) abandon(c *Transaction) {
+func (s *state) dropTransactionUploads(c *Transaction) {
 	for _, o := range c.Operations {
 		if p, ok := o.(*Publish); ok && p.Upload != 0 {
 			s.dropUpload(p.Session, p.Upload)

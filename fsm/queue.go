@@ -8,31 +8,31 @@ import (
 
 // insertQueue adds q, including any messages it has, to the state and computes its derived fields.
 func (s *state) insertQueue(q *queue) {
-	fields, _ := parseTable(q.arguments, nil)
-	if f := find(fields, "x-queue-type"); f != nil {
-		q.keepAll = string(f.value) == "quorum"
+	fields, _ := Parse(q.arguments, nil)
+	if f := Find(fields, "x-queue-type"); f != nil {
+		q.alwaysPersistent = string(f.Value) == "quorum"
 	}
-	q.policies = q.vhost.govern(q.governed())
+	q.policies = q.vhost.matchPolicies(q.policyTarget())
 	s.setRules(q)
-	if q.hidden() {
-		s.hide(q)
+	if q.isDelayQueue() {
+		s.initDelayQueue(q)
 	}
 	if q.messages.dying.count > 0 {
 		s.dying[q.number] = q
 	}
-	q.messages.among = &q.vhost.bytes
-	q.messages.grow(q.messages.bytes + q.messages.dying.bytes)
+	q.messages.totalBytes = &q.vhost.bytes
+	q.messages.trackBytes(q.messages.bytes + q.messages.dying.bytes)
 	q.inAll = s.byNumber.PushBack(q)
-	if !q.lingers {
-		s.showQueue(q)
+	if !q.draining {
+		s.registerQueue(q)
 	}
 	q.fixed = q.fixedDigest()
-	s.account(q)
+	s.updateTotals(q)
 }
 
 // registerQueue adds q to the indexes through which commands find it.
-func (s *state) showQueue(q *queue) {
-	if !q.hidden() {
+func (s *state) registerQueue(q *queue) {
+	if !q.isDelayQueue() {
 		q.vhost.queues[q.name] = q
 	}
 	s.queues[q.number] = q
@@ -43,7 +43,7 @@ func (s *state) showQueue(q *queue) {
 }
 
 // anyQueue looks up a queue by number, including deleted queues that are still draining.
-func (s *state) stored(number uint64) *queue {
+func (s *state) anyQueue(number uint64) *queue {
 	if q := s.queues[number]; q != nil {
 		return q
 	}
@@ -66,13 +66,13 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	if c.Name == "" {
 		return v, nil, refuse(PreconditionFailed, "a queue needs a name")
 	}
-	received, _ := parseTable(c.Arguments, nil)
+	received, _ := Parse(c.Arguments, nil)
 	q := v.queues[c.Name]
 	if q == nil {
 		if r := checkQueueArguments(c, v, received); r.Code != OK {
 			return v, nil, r
 		}
-		return v, nil, queueLimit(v, c.Name)
+		return v, nil, checkQueueLimit(v, c.Name)
 	}
 	if q.exclusive != c.Exclusive || q.exclusive && q.owner != c.Owner {
 		return v, q, locked(v, c.Name)
@@ -83,9 +83,9 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	if q.autoDelete != c.AutoDelete {
 		return v, q, inequivalent("auto_delete", "queue", c.Name, v, quoted(c.AutoDelete), quoted(q.autoDelete))
 	}
-	current, _ := parseTable(q.arguments, nil)
-	if name := differs(received, current); name != "" {
-		is, was := describeBoth(find(received, name), find(current, name))
+	current, _ := Parse(q.arguments, nil)
+	if name := firstInequivalent(received, current); name != "" {
+		is, was := DescribeBoth(Find(received, name), Find(current, name))
 		return v, q, inequivalent(name, "queue", c.Name, v, is, was)
 	}
 	return v, q, Result{}
@@ -97,8 +97,8 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 		return r
 	}
 	if q != nil {
-		if q.rules.expires > 0 && (!q.keepAll || s.featureLevel >= levelDeclareRenews) {
-			s.renew(q)
+		if q.rules.expires > 0 && (!q.alwaysPersistent || s.featureLevel >= levelDeclareRenews) {
+			s.renewLease(q)
 		}
 		return Result{Queue: q.number, Messages: q.messages.count}
 	}
@@ -115,7 +115,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 // bindings. If messages still await dead-lettering, the queue remains as a draining queue,
 // invisible to other commands, until the last of them is routed.
 func (s *state) deleteQueue(q *queue) {
-	if q.hidden() {
+	if q.isDelayQueue() {
 		q.vhost.delayed = nil
 		s.counters.delayedDiscarded += q.messages.count
 	} else {
@@ -126,7 +126,7 @@ func (s *state) deleteQueue(q *queue) {
 	s.drop.removeQueue(q)
 	if q.exclusive {
 		delete(s.session(q.owner).queues, q.number)
-		s.forget(q.owner)
+		s.dropSessionIfEmpty(q.owner)
 	}
 	for len(q.into) > 0 {
 		s.deleteBinding(q.into[len(q.into)-1])
@@ -136,8 +136,8 @@ func (s *state) deleteQueue(q *queue) {
 		s.removeQueue(q)
 		return
 	}
-	q.lingers = true
-	q.messages.removeExcept(nil)
+	q.draining = true
+	q.messages.RemoveExcept(nil)
 	s.setRules(q)
 	s.touch(q)
 }
@@ -154,12 +154,12 @@ func (s *state) removeQueue(q *queue) {
 	s.byNumber.Remove(q.inAll)
 	s.removeWindow(q.window)
 	s.sum -= q.hash
-	count, size := s.sumsOf(q)
+	count, size := s.totalsFor(q)
 	*count -= q.counted
 	*size -= q.countedBytes
-	s.memory.remove(q.held)
-	q.messages.grow(-q.messages.bytes - q.messages.dying.bytes)
-	q.messages = messages{}
+	s.memory.Sub(q.memoryUsage)
+	q.messages.trackBytes(-q.messages.bytes - q.messages.dying.bytes)
+	q.messages = Queue{}
 }
 
 func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
@@ -174,8 +174,8 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 	if q.exclusive && q.owner != c.Session {
 		return locked(v, c.Name)
 	}
-	ready := q.messages.readyOutside(c.Held)
-	if c.IfEmpty && q.messages.count > q.messages.liveIn(c.Held) { // claimed but undelivered messages count too
+	ready := q.messages.CountReadyOutside(c.Held)
+	if c.IfEmpty && q.messages.count > q.messages.CountLive(c.Held) { // claimed but undelivered messages count too
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
 	s.deleteQueue(q)
@@ -188,7 +188,7 @@ func (s *state) applyPurge(c *Purge) Result {
 		return refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
 	}
 	s.touch(q)
-	n := q.messages.removeExcept(q.messages.withClaimed(c.Held))
+	n := q.messages.RemoveExcept(q.messages.WithClaimed(c.Held))
 	s.counters.discarded += n
 	return Result{Messages: n}
 }

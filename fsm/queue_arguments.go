@@ -11,9 +11,9 @@ const maxPeriod = 315_360_000_000 // the longest TTL, delay or expiry period: te
 // queueArgument describes a recognized queue.declare argument. Other arguments are stored but
 // ignored.
 type queueArgument struct {
-	name  string
-	types queueTypes // the queue types that accept the argument
-	wrong func(value *field, all []field) (reason string)
+	name     string
+	types    queueTypes // the queue types that accept the argument
+	validate func(value *Field, all []Field) (reason string)
 }
 
 // queueTypes is a bit set of x-queue-type values. A queue declared without a type accepts the
@@ -32,16 +32,16 @@ var queueArguments = append([]queueArgument{
 	{"x-expires", classic | quorum, integerIn(1, maxPeriod)},
 	{"x-message-ttl", classic | quorum, integerIn(0, maxPeriod)},
 	{"x-dead-letter-exchange", classic | quorum, anyText},
-	{"x-dead-letter-routing-key", classic | quorum, deadLetterKey},
+	{"x-dead-letter-routing-key", classic | quorum, checkDeadLetterKey},
 	{"x-dead-letter-strategy", quorum, oneOf("invalid_dlx_strategy", "at-most-once", "at-least-once")},
 	{"x-max-length", classic | quorum, integerIn(0, unlimited)},
 	{"x-max-length-bytes", classic | quorum, integerIn(0, unlimited)},
 	{"x-max-in-memory-length", quorum, integerIn(0, unlimited)},
 	{"x-max-in-memory-bytes", quorum, integerIn(0, unlimited)},
-	{"x-max-priority", classic, maxPriority},
+	{"x-max-priority", classic, checkMaxPriority},
 	{"x-overflow", classic | quorum, oneOf("invalid_overflow", "drop-head", "reject-publish", "reject-publish-dlx")},
 	{"x-queue-mode", classic, oneOf(`"unsupported queue mode '%s'"`, "default", "lazy")},
-	{"x-queue-version", classic, queueVersion},
+	{"x-queue-version", classic, checkQueueVersion},
 	{"x-single-active-consumer", classic | quorum, boolean},
 	{"x-queue-master-locator", classic, anyText},
 	{"x-queue-leader-locator", classic | quorum, oneOf("invalid_queue_locator_arg", "client-local", "balanced", "random", "least-leaders")},
@@ -56,13 +56,13 @@ var queueArguments = append([]queueArgument{
 	{"x-max-age", stream, anything},
 	{"x-stream-max-segment-size-bytes", stream, anything},
 	{"x-stream-filter-size-bytes", stream, anything},
-	{"x-group-key", classic | quorum, groupKey},
+	{"x-group-key", classic | quorum, checkGroupKey},
 }, deduplicationArguments...)
 
 // declaredTypes returns the queue types selected by the x-queue-type argument.
-func typesIn(fields []field) queueTypes {
-	if f := find(fields, "x-queue-type"); f != nil && f.tag == 'S' {
-		switch string(f.value) {
+func declaredTypes(fields []Field) queueTypes {
+	if f := Find(fields, "x-queue-type"); f != nil && f.Tag == 'S' {
+		switch string(f.Value) {
 		case "classic":
 			return classic
 		case "quorum":
@@ -73,34 +73,34 @@ func typesIn(fields []field) queueTypes {
 }
 
 // checkQueueArguments validates the arguments and flags of a new queue.
-func checkQueueArguments(c *PutQueue, v *vhost, fields []field) Result {
+func checkQueueArguments(c *PutQueue, v *vhost, fields []Field) Result {
 	invalid := func(kind, name, format string, more ...any) Result {
 		return refuse(PreconditionFailed, "invalid %s '%s' for queue '%s' in vhost '%s'"+format, append([]any{kind, name, c.Name, v.name}, more...)...)
 	}
-	types, called := typesIn(fields), "classic"
+	types, typeName := declaredTypes(fields), "classic"
 	if types == quorum {
-		called = "quorum"
+		typeName = "quorum"
 		if strings.HasPrefix(c.Name, "amq.gen-") {
 			return refuse(PreconditionFailed, "Cannot declare a server-named queue for type rabbit_quorum_queue")
 		}
 	}
-	if f := find(fields, "x-dead-letter-exchange"); f != nil && f.tag != 'S' {
-		return refuse(PreconditionFailed, "invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'", tagNames[f.tag], f.name, c.Name, v.name)
+	if f := Find(fields, "x-dead-letter-exchange"); f != nil && f.Tag != 'S' {
+		return refuse(PreconditionFailed, "invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'", typeNames[f.Tag], f.Name, c.Name, v.name)
 	}
-	if f := find(fields, "x-queue-type"); f != nil {
-		if reason := queueArguments[0].wrong(f, fields); reason != "" {
-			return invalid("arg", f.name, ": %s", reason)
+	if f := Find(fields, "x-queue-type"); f != nil {
+		if reason := queueArguments[0].validate(f, fields); reason != "" {
+			return invalid("arg", f.Name, ": %s", reason)
 		}
 	}
 	for i := range queueArguments {
-		if a := &queueArguments[i]; a.types&types == 0 && find(fields, a.name) != nil {
-			return invalid("arg", a.name, " of queue type rabbit_%s_queue", called)
+		if a := &queueArguments[i]; a.types&types == 0 && Find(fields, a.name) != nil {
+			return invalid("arg", a.name, " of queue type rabbit_%s_queue", typeName)
 		}
 	}
 	for i := range queueArguments {
 		a := &queueArguments[i]
-		if f := find(fields, a.name); f != nil {
-			if reason := a.wrong(f, fields); reason != "" {
+		if f := Find(fields, a.name); f != nil {
+			if reason := a.validate(f, fields); reason != "" {
 				return invalid("arg", a.name, ": %s", reason)
 			}
 		}
@@ -120,41 +120,41 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []field) Result {
 // firstInequivalent returns the name of the first argument in which a redeclaration differs from
 // the existing queue, or "". It ignores arguments that do not apply to the queue's type, and treats
 // a missing x-queue-type as classic.
-func differs(received, current []field) string {
-	types := typesIn(current)
+func firstInequivalent(received, current []Field) string {
+	types := declaredTypes(current)
 	for i := range queueArguments {
 		a := &queueArguments[i]
 		if a.types&types == 0 {
 			continue
 		}
-		x, y := find(received, a.name), find(current, a.name)
+		x, y := Find(received, a.name), Find(current, a.name)
 		if a.name == "x-queue-type" && isClassic(x) && isClassic(y) {
 			continue
 		}
-		if !same(x, y) {
+		if !sameArgument(x, y) {
 			return a.name
 		}
 	}
 	return ""
 }
 
-func isClassic(f *field) bool { return f == nil || f.tag == 'S' && string(f.value) == "classic" }
+func isClassic(f *Field) bool { return f == nil || f.Tag == 'S' && string(f.Value) == "classic" }
 
 // The validators below return RabbitMQ's error reason for an invalid value, or "" for a valid one.
 
-func unacceptable(f *field) string { return fmt.Sprintf("{unacceptable_type,%s}", tagNames[f.tag]) }
+func unacceptable(f *Field) string { return fmt.Sprintf("{unacceptable_type,%s}", typeNames[f.Tag]) }
 
-func anything(*field, []field) string { return "" }
+func anything(*Field, []Field) string { return "" }
 
-func anyText(f *field, _ []field) string {
-	if f.tag != 'S' {
+func anyText(f *Field, _ []Field) string {
+	if f.Tag != 'S' {
 		return unacceptable(f)
 	}
 	return ""
 }
 
-func boolean(f *field, _ []field) string {
-	if f.tag != 't' {
+func boolean(f *Field, _ []Field) string {
+	if f.Tag != 't' {
 		return unacceptable(f)
 	}
 	return ""
@@ -162,29 +162,29 @@ func boolean(f *field, _ []field) string {
 
 // oneOf returns a validator that accepts the given strings. A %s in reason is replaced by the
 // invalid value.
-func oneOf(reason string, texts ...string) func(*field, []field) string {
-	return func(f *field, _ []field) string {
+func oneOf(reason string, texts ...string) func(*Field, []Field) string {
+	return func(f *Field, _ []Field) string {
 		switch {
-		case f.tag != 'S':
+		case f.Tag != 'S':
 			return unacceptable(f)
-		case slices.Contains(texts, string(f.value)):
+		case slices.Contains(texts, string(f.Value)):
 			return ""
 		case strings.Contains(reason, "%s"):
-			return fmt.Sprintf(reason, f.value)
+			return fmt.Sprintf(reason, f.Value)
 		}
 		return reason
 	}
 }
 
 // checkDeadLetterKey accepts a valid routing key if a dead-letter exchange is also set.
-func deadLetterKey(f *field, all []field) string {
+func checkDeadLetterKey(f *Field, all []Field) string {
 	switch {
-	case f.tag != 'S':
+	case f.Tag != 'S':
 		return unacceptable(f)
-	case find(all, "x-dead-letter-exchange") == nil:
+	case Find(all, "x-dead-letter-exchange") == nil:
 		return "routing_key_but_no_dlx_defined"
-	case len(f.value) > MaxNameBytes:
-		return fmt.Sprintf(`"routing key must be at most %d bytes long, got %d"`, MaxNameBytes, len(f.value))
+	case len(f.Value) > MaxNameBytes:
+		return fmt.Sprintf(`"routing key must be at most %d bytes long, got %d"`, MaxNameBytes, len(f.Value))
 	}
 	return ""
 }
@@ -192,23 +192,23 @@ func deadLetterKey(f *field, all []field) string {
 // checkGroupKey refuses message groups in combination with length limits or delayed retries. A
 // message waiting for its group's consumer is neither ready nor unacknowledged, and a retry would
 // let later messages overtake it.
-func groupKey(f *field, all []field) string {
+func checkGroupKey(f *Field, all []Field) string {
 	for _, other := range []string{"x-max-length", "x-max-length-bytes", "x-delayed-retry-min"} {
-		if find(all, other) != nil {
+		if Find(all, other) != nil {
 			return "a queue with groups cannot have " + other
 		}
 	}
-	return nameOfHeader(f, all)
+	return checkHeaderName(f, all)
 }
 
 const unlimited = 1<<63 - 1
 
-func integerIn(low, high int64) func(*field, []field) string {
-	return func(f *field, _ []field) string {
-		x, ok := f.integer()
+func integerIn(low, high int64) func(*Field, []Field) string {
+	return func(f *Field, _ []Field) string {
+		x, ok := f.Integer()
 		switch {
 		case !ok:
-			return fmt.Sprintf(`"expected integer, got %s"`, tagNames[f.tag])
+			return fmt.Sprintf(`"expected integer, got %s"`, typeNames[f.Tag])
 		case x < 0:
 			return fmt.Sprintf("{value_negative,%d}", x)
 		case x < low:
@@ -220,15 +220,15 @@ func integerIn(low, high int64) func(*field, []field) string {
 	}
 }
 
-func maxPriority(f *field, all []field) string {
-	if x, ok := f.integer(); ok && x > 255 {
+func checkMaxPriority(f *Field, all []Field) string {
+	if x, ok := f.Integer(); ok && x > 255 {
 		return fmt.Sprintf("{max_value_exceeded,%d}", x)
 	}
 	return integerIn(0, 255)(f, all)
 }
 
-func queueVersion(f *field, all []field) string {
-	if x, ok := f.integer(); ok && x >= 0 && x != 1 && x != 2 {
+func checkQueueVersion(f *Field, all []Field) string {
+	if x, ok := f.Integer(); ok && x >= 0 && x != 1 && x != 2 {
 		return fmt.Sprintf(`"unsupported queue version '%d'"`, x)
 	}
 	return integerIn(0, 2)(f, all)

@@ -5,42 +5,42 @@ import "strings"
 // queueRules is the behaviour of a queue, derived from its arguments and policies.
 type queueRules struct {
 	priorities
-	ttl             int64 // message TTL in ms; -1 if none
-	expires         int64 // ms without use after which the queue is deleted; -1 if never
-	deliveryLimit   int64 // number of requeues that a message survives; -1 if unlimited
-	deadLetter      bool  // the queue has a dead-letter exchange
-	deadExchange    string
-	deadKey         string
-	overrideDeadKey bool // route dead letters by deadKey instead of their own keys
-	keepDead        bool // keep dead letters until a queue accepts them (at-least-once)
+	ttl               int64 // message TTL in ms; -1 if none
+	expires           int64 // ms without use after which the queue is deleted; -1 if never
+	deliveryLimit     int64 // number of requeues that a message survives; -1 if unlimited
+	deadLetter        bool  // the queue has a dead-letter exchange
+	deadExchange      string
+	deadKey           string
+	overrideDeadKey   bool // route dead letters by deadKey instead of their own keys
+	retainDeadLetters bool // keep dead letters until a queue accepts them (at-least-once)
 	limits
 	retry retry
 }
 
 // settings combines the arguments of a queue or an exchange with its effective policy.
 type settings struct {
-	arguments []field
-	policy    []field
+	arguments []Field
+	policy    []Field
 }
 
 // fromPolicy returns the policy setting that corresponds to an argument name, or nil.
-func (s *settings) ofPolicy(argument string) *field {
+func (s *settings) fromPolicy(argument string) *Field {
 	if len(s.policy) == 0 {
 		return nil
 	}
-	return find(s.policy, strings.TrimPrefix(argument, "x-"))
+	return Find(s.policy, strings.TrimPrefix(argument, "x-"))
 }
 
 // text returns a string setting. ok is false if it is unset. The argument takes precedence over the
 // policy, except for the x-overflow of a quorum queue.
 func (s *settings) text(argument string) (value string, ok bool) {
-	first, second := find(s.arguments, argument), s.ofPolicy(argument)
-	if argument == "x-overflow" && typesIn(s.arguments) == quorum {
+	first, second := Find(s.arguments, argument), s.fromPolicy(argument)
+	if argument == "x-overflow" && declaredTypes(s.arguments) == quorum {
 		first, second = second, first
 	}
-	for _, f := range [...]*field{first, second} {
-		if f != nil && f.tag == 'S' {
-			return string(f.value), true
+	for _, f := range [...]*Field{first, second} {
+		if f != nil && f.Tag == 'S' {
+			return string(f.Value), true
 		}
 	}
 	return "", false
@@ -49,16 +49,16 @@ func (s *settings) text(argument string) (value string, ok bool) {
 // integer returns a non-negative integer setting, or -1 if it is unset. If both the argument and
 // the policy set it, the smaller value wins.
 func (s *settings) integer(argument string) int64 {
-	least := int64(-1)
-	for _, f := range [...]*field{find(s.arguments, argument), s.ofPolicy(argument)} {
+	smallest := int64(-1)
+	for _, f := range [...]*Field{Find(s.arguments, argument), s.fromPolicy(argument)} {
 		if f == nil {
 			continue
 		}
-		if x, ok := f.integer(); ok && x >= 0 && (least < 0 || x < least) {
-			least = x
+		if x, ok := f.Integer(); ok && x >= 0 && (smallest < 0 || x < smallest) {
+			smallest = x
 		}
 	}
-	return least
+	return smallest
 }
 
 func (s *settings) rules() (r queueRules) {
@@ -79,6 +79,6 @@ func (s *settings) rules() (r queueRules) {
 	// As in RabbitMQ, at-least-once dead-lettering requires reject-publish overflow.
 	strategy, _ := s.text("x-dead-letter-strategy")
 	overflow, _ := s.text("x-overflow")
-	r.keepDead = r.deadLetter && strategy == "at-least-once" && overflow == "reject-publish"
+	r.retainDeadLetters = r.deadLetter && strategy == "at-least-once" && overflow == "reject-publish"
 	return r
 }

@@ -66,9 +66,9 @@ func (f raftFSM) Reset() error {
 	old := f.m.files
 	f.m.state, f.m.files, f.m.hashes, f.m.failed = genesis(), nil, hashRing{}, nil
 	f.m.featureLevel.Store(0)
-	f.m.exchanges.Add(1)
+	f.m.exchangesVersion.Add(1)
 	if f.m.root != nil {
-		f.m.files, f.m.failed = f.m.root.make()
+		f.m.files, f.m.failed = f.m.root.NewFiles()
 	}
 	if old != nil {
 		old.dir.Retire()

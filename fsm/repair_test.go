@@ -24,7 +24,7 @@ func fiveMessages() []Command {
 }
 
 // saveSnapshot takes a snapshot and stores it, as Raft does.
-func keepSnapshot(t *testing.T, m *Machine, s *snapshotstore.Store, index uint64) {
+func saveSnapshot(t *testing.T, m *Machine, s *snapshotstore.Store, index uint64) {
 	t.Helper()
 	sink, err := s.Create(1, index, 1, raft.Configuration{}, 1, nil)
 	if err != nil {
@@ -57,7 +57,7 @@ func filesUnder(files vfs.FS, dir string) (all []string) {
 	return all
 }
 
-func noneAside(t *testing.T, files vfs.FS, dir string) {
+func checkNothingSetAside(t *testing.T, files vfs.FS, dir string) {
 	t.Helper()
 	for _, name := range filesUnder(files, dir) {
 		if strings.Contains(name, asidePrefix) {
@@ -68,7 +68,7 @@ func noneAside(t *testing.T, files vfs.FS, dir string) {
 
 // When a node that started without a snapshot takes another node's state, its old message files are
 // removed.
-func TestTheFilesOfAReplacedStateGo(t *testing.T) {
+func TestReplaceRemovesOldFiles(t *testing.T) {
 	mem := vfs.NewMem()
 	m, other := New(Options{Files: mem, Dir: "/data/messages"}), New(Options{})
 	defer m.Close()
@@ -77,7 +77,7 @@ func TestTheFilesOfAReplacedStateGo(t *testing.T) {
 		t.Fatal(err)
 	}
 	applyTo(t, 1, fiveMessages(), m, other)
-	keepSnapshot(t, m, snapshots, 1)
+	saveSnapshot(t, m, snapshots, 1)
 	var b bytes.Buffer
 	if _, err := other.Export(&b); err != nil {
 		t.Fatal(err)
@@ -85,13 +85,13 @@ func TestTheFilesOfAReplacedStateGo(t *testing.T) {
 	if err := m.Replace(&b); err != nil {
 		t.Fatal(err)
 	}
-	noneAside(t, mem, "/data/messages")
+	checkNothingSetAside(t, mem, "/data/messages")
 }
 
 // A node installs the leader's snapshot and restarts before taking its own. Its message files must
 // be removed before they are recreated, so that the disk holds at most two copies. The node's first
 // own snapshot ends the copying.
-func TestTheFilesOfAnInstalledStateGoAtARestart(t *testing.T) {
+func TestRestartRemovesFilesOfInstalledState(t *testing.T) {
 	const size = 1 << 20
 	disk := vfstest.NewSmall(t.TempDir(), size*5/2)
 	options := Options{Files: disk, Dir: disk.Dir() + "/messages"}
@@ -135,7 +135,7 @@ func TestTheFilesOfAnInstalledStateGoAtARestart(t *testing.T) {
 		}
 	}
 	applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, m)
-	keepSnapshot(t, m, snapshots, 2)
+	saveSnapshot(t, m, snapshots, 2)
 	newest, err := snapshots.List()
 	if err != nil {
 		t.Fatal(err)
@@ -145,11 +145,11 @@ func TestTheFilesOfAnInstalledStateGoAtARestart(t *testing.T) {
 		t.Error("Mended = true after restoring a local snapshot, want false")
 	}
 	m.Close()
-	noneAside(t, disk, options.Dir)
+	checkNothingSetAside(t, disk, options.Dir)
 }
 
 // corruptBody flips a bit of the given body in a machine's message files.
-func rotOf(t *testing.T, mem *vfs.Mem, dir, body string) {
+func corruptBody(t *testing.T, mem *vfs.Mem, dir, body string) {
 	t.Helper()
 	for _, name := range filesUnder(mem, dir) {
 		if at := bytes.Index(readFile(mem, name), []byte(body)); at >= 0 {
@@ -163,7 +163,7 @@ func rotOf(t *testing.T, mem *vfs.Mem, dir, body string) {
 }
 
 // A repaired state must be snapshotted soon, because the latest snapshot is still corrupt.
-func TestASnapshotFollowsARepair(t *testing.T) {
+func TestRepairRequestsASnapshot(t *testing.T) {
 	mem := vfs.NewMem()
 	options := Options{Files: mem, Dir: "/data/messages", BodyMemory: 1}
 	m, other := New(options), New(Options{})
@@ -172,8 +172,8 @@ func TestASnapshotFollowsARepair(t *testing.T) {
 		t.Fatal(err)
 	}
 	applyTo(t, 1, fiveMessages(), m, other)
-	keepSnapshot(t, m, snapshots, 1)
-	rotOf(t, mem, "/data/messages", "message 2")
+	saveSnapshot(t, m, snapshots, 1)
+	corruptBody(t, mem, "/data/messages", "message 2")
 	q := m.QueueNumbers()[0]
 	if _, _, err := m.Read(q, 1, 10, 1000, nil); err == nil {
 		t.Fatal("Read of a corrupt record succeeded")
@@ -196,7 +196,7 @@ func TestASnapshotFollowsARepair(t *testing.T) {
 
 // Two nodes each have a different corrupt record, so each has a good copy of the record that the
 // other needs.
-func TestTwoDamagedNodesHelpEachOther(t *testing.T) {
+func TestTwoCorruptNodesRepairEachOther(t *testing.T) {
 	mem := [2]*vfs.Mem{vfs.NewMem(), vfs.NewMem()}
 	var m [2]*Machine
 	for i := range m {
@@ -207,8 +207,8 @@ func TestTwoDamagedNodesHelpEachOther(t *testing.T) {
 			t.Fatal(err)
 		}
 		applyTo(t, 1, fiveMessages(), m[i])
-		keepSnapshot(t, m[i], snapshots, 1)
-		rotOf(t, mem[i], "/data/messages", fmt.Sprint("message ", 1+i))
+		saveSnapshot(t, m[i], snapshots, 1)
+		corruptBody(t, mem[i], "/data/messages", fmt.Sprint("message ", 1+i))
 	}
 	for i := range m {
 		var b bytes.Buffer

@@ -3,7 +3,7 @@ package fsm
 import "testing"
 
 // After Reset, a machine is identical to a new one, including the default vhost.
-func TestResetBeginsAsANewMachine(t *testing.T) {
+func TestResetRestoresInitialState(t *testing.T) {
 	m := New(Options{})
 	_, want := m.Hash()
 	reset, ok := m.FSM().(interface{ Reset() error })

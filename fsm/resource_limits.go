@@ -91,7 +91,7 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 	case c.Vhost == 0 && c.Value >= 0 && s.userLimits[c.User] == (resourceLimits{}) && len(s.userLimits) >= maxLimitedUsers:
 		return refuse(PreconditionFailed, "cannot set limits for more than %d users", maxLimitedUsers)
 	}
-	s.relimited = true
+	s.resourcesChanged = true
 	if *field = 0; c.Value >= 0 {
 		*field = uint64(c.Value) + 1
 	}
@@ -122,7 +122,7 @@ func userDigest(user string, limits resourceLimits) uint64 {
 }
 
 // checkQueueLimit refuses a new queue if the vhost has reached its max-queues limit.
-func queueLimit(v *vhost, name string) Result {
+func checkQueueLimit(v *vhost, name string) Result {
 	if v.limits.queues > 0 && uint64(len(v.queues)) >= v.limits.queues-1 {
 		return refuse(PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.name, v.limits.queues-1)
 	}
@@ -135,7 +135,7 @@ type Limits struct {
 	PublishRate                          int64 // messages per second
 }
 
-func (r *resourceLimits) shown() Limits {
+func (r *resourceLimits) toLimits() Limits {
 	return Limits{int64(r.connections) - 1, int64(r.queues) - 1, int64(r.channels) - 1, int64(r.bytes) - 1, int64(r.rate) - 1}
 }
 
@@ -154,9 +154,9 @@ func (m *Machine) VhostLimits(vhost uint64) Limits {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if v := m.state.vhosts[vhost]; v != nil {
-		return v.limits.shown()
+		return v.limits.toLimits()
 	}
-	return (&resourceLimits{}).shown()
+	return (&resourceLimits{}).toLimits()
 }
 
 // UserLimits returns the limits of a user.
@@ -164,7 +164,7 @@ func (m *Machine) UserLimits(user string) Limits {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	limits := m.state.userLimits[user]
-	return limits.shown()
+	return limits.toLimits()
 }
 
 // PublishRates returns the max-publish-rate of each vhost (by number) and each user that has one.

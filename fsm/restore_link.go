@@ -14,7 +14,7 @@ import (
 )
 
 // linkAll restores all queues from the snapshot's files in parallel, longest queue first.
-func (r *restored) linkAll(source FileSource, queues []store.Queue) error {
+func (r *Restored) linkAll(source FileSource, queues []store.Queue) error {
 	order := make([]*store.Queue, len(queues))
 	for i := range queues {
 		order[i] = &queues[i]
@@ -35,18 +35,18 @@ func (r *restored) linkAll(source FileSource, queues []store.Queue) error {
 		})
 	}
 	working.Wait()
-	slices.SortStableFunc(r.damaged, func(a, b *store.Damage) int { return cmp.Compare(a.Queue, b.Queue) })
+	slices.SortStableFunc(r.Corruptions, func(a, b *store.Damage) int { return cmp.Compare(a.Queue, b.Queue) })
 	return errors.Join(errs...)
 }
 
 // link hard-links a queue's files and rebuilds its messages from their indexes.
-func (r *restored) link(source FileSource, q *store.Queue) error {
+func (r *Restored) link(source FileSource, q *store.Queue) error {
 	files, err := r.adopt(source, q)
 	if err != nil {
 		return err
 	}
-	b := r.rebuilt(q)
-	err = r.indexes(q.Number, files, func(file uint32, entries []store.Entry) error {
+	b := r.newQueueBuilder(q)
+	err = r.readIndexes(q.Number, files, func(file uint32, entries []store.Entry) error {
 		for i := range entries {
 			if err := b.add(&entries[i], file, nil); err != nil {
 				return err
@@ -58,35 +58,35 @@ func (r *restored) link(source FileSource, q *store.Queue) error {
 	if err != nil {
 		return err
 	}
-	return r.enter(b)
+	return r.finishQueue(b)
 }
 
 // adopt hard-links a queue's files into the new directory and returns those that exist.
-func (r *restored) adopt(source FileSource, q *store.Queue) (there []store.File, err error) {
+func (r *Restored) adopt(source FileSource, q *store.Queue) (present []store.File, err error) {
 	r.mu.Lock()
-	queue := r.files.of(q.Number)
+	queue := r.Files.content(q.Number)
 	r.mu.Unlock()
 	queue.next = q.NextFile
 	for _, f := range q.Files {
 		queue.next = max(queue.next, f.Number+1)
-		if err := r.adoptFile(source, q.Number, f); r.note(err) {
+		if err := r.adoptFile(source, q.Number, f); r.noteCorruption(err) {
 			continue
 		} else if err != nil {
 			return nil, err
 		}
 		queue.files[f.Number] = f
-		there = append(there, f)
+		present = append(present, f)
 	}
-	return there, nil
+	return present, nil
 }
 
-func (r *restored) adoptFile(source FileSource, queue uint64, f store.File) error {
+func (r *Restored) adoptFile(source FileSource, queue uint64, f store.File) error {
 	name := store.FileName(queue, f.Number)
 	from, ok := source.Referred(name)
 	if !ok {
 		return &store.Damage{File: name, Queue: queue, What: "the snapshot does not refer to the file"}
 	}
-	if err := r.files.dir.Adopt(queue, f.Number, from); errors.Is(err, fs.ErrNotExist) {
+	if err := r.Files.dir.Adopt(queue, f.Number, from); errors.Is(err, fs.ErrNotExist) {
 		return &store.Damage{File: from, Queue: queue, What: "the file is missing"}
 	} else if err != nil { // for example, a full disk or too many links
 		return fmt.Errorf("link message file %s: %w", from, err)
@@ -95,28 +95,28 @@ func (r *restored) adoptFile(source FileSource, queue uint64, f store.File) erro
 }
 
 // noteCorruption reports whether err is a corruption and, if so, records it once per file.
-func (r *restored) note(err error) bool {
+func (r *Restored) noteCorruption(err error) bool {
 	var damage *store.Damage
 	if !errors.As(err, &damage) {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !slices.ContainsFunc(r.damaged, func(d *store.Damage) bool { return d.File == damage.File }) {
-		r.damaged = append(r.damaged, damage)
+	if !slices.ContainsFunc(r.Corruptions, func(d *store.Damage) bool { return d.File == damage.File }) {
+		r.Corruptions = append(r.Corruptions, damage)
 	}
 	return true
 }
 
 // readIndexes calls yield with the index of each file while reading the next index ahead. A corrupt
 // file is removed from the queue, and its messages are lost.
-func (r *restored) indexes(queue uint64, files []store.File, yield func(file uint32, entries []store.Entry) error) error {
+func (r *Restored) readIndexes(queue uint64, files []store.File, yield func(file uint32, entries []store.Entry) error) error {
 	type index struct {
 		entries []store.Entry
 		err     error
 	}
 	read := func(f store.File) (i index) {
-		i.entries, i.err = r.files.dir.ReadIndex(queue, f)
+		i.entries, i.err = r.Files.dir.ReadIndex(queue, f)
 		return i
 	}
 	var ahead chan index
@@ -134,9 +134,9 @@ func (r *restored) indexes(queue uint64, files []store.File, yield func(file uin
 			ahead = next
 			reading.Go(func() { next <- read(files[at+1]) })
 		}
-		if r.note(i.err) {
+		if r.noteCorruption(i.err) {
 			r.mu.Lock()
-			delete(r.files.of(queue).files, f.Number)
+			delete(r.Files.content(queue).files, f.Number)
 			r.mu.Unlock()
 			continue
 		}

@@ -18,20 +18,20 @@ func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 			m.options.OnFatal(err)
 		}
 	}()
-	read, err := readSnapshot(r, m.root, &m.progress, m.ownRecord)
+	read, err := readSnapshot(r, m.root, &m.progress, m.localRecord)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	next, err := read.machineState()
-	if err == nil && repair && len(read.damaged) > 0 {
-		err = read.damaged[0]
+	if err == nil && repair && len(read.Corruptions) > 0 {
+		err = read.Corruptions[0]
 	}
 	if err == nil {
 		err = m.swap(next, read, repair)
 	}
 	if err != nil {
-		if read.files != nil {
-			read.files.dir.Retire()
+		if read.Files != nil {
+			read.Files.dir.Retire()
 		}
 		return fmt.Errorf("restore: %w", err)
 	}
@@ -40,23 +40,23 @@ func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 
 // buildState builds the state from a restored snapshot and verifies it against the hash recorded in
 // the snapshot.
-func (r *restored) machineState() (*state, error) {
-	i, err := decodeImage(r.state)
+func (r *Restored) machineState() (*state, error) {
+	i, err := decodeImage(r.State)
 	if err != nil {
 		return nil, err
 	}
-	s, err := i.state(r.queues)
+	s, err := i.state(r.Queues)
 	if err != nil {
 		return nil, err
 	}
-	if got := s.hash(); got != i.Hash && i.HashVersion == s.hashVersion() && len(r.damaged) == 0 {
+	if got := s.hash(); got != i.Hash && i.HashVersion == s.hashVersion() && len(r.Corruptions) == 0 {
 		return nil, fmt.Errorf("%w: the state at index %d has hash %x, but the snapshot recorded %x", store.ErrManifest, i.Index, got, i.Hash)
 	}
 	return s, nil
 }
 
 // swap replaces the current state and message files with restored ones, and notifies the observer.
-func (m *Machine) swap(next *state, read *restored, repair bool) error {
+func (m *Machine) swap(next *state, read *Restored, repair bool) error {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	if repair {
@@ -64,20 +64,20 @@ func (m *Machine) swap(next *state, read *restored, repair bool) error {
 			return err
 		}
 	}
-	m.kept = nil // later entries do not continue the buffered ones
+	m.buffer = nil // later entries do not continue the buffered ones
 	m.mu.Lock()
 	if m.root != nil {
-		read.files.lose(read.damaged)
-		read.files.mended.Store(read.mended || repair)
-		if err := m.root.settle(read.stored); err != nil {
+		read.Files.reportLost(read.Corruptions)
+		read.Files.needsSnapshot.Store(read.needsSnapshot || repair)
+		if err := m.root.CleanUp(read.stored); err != nil {
 			m.mu.Unlock()
 			return err
 		}
 	}
 	old := m.files
-	m.state, m.files, m.hashes, m.failed = next, read.files, hashRing{}, nil
+	m.state, m.files, m.hashes, m.failed = next, read.Files, hashRing{}, nil
 	m.featureLevel.Store(uint32(next.featureLevel))
-	m.exchanges.Add(1)
+	m.exchangesVersion.Add(1)
 	m.hashes.put(next.index, next.hash())
 	m.mu.Unlock()
 	if old != nil {

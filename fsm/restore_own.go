@@ -9,15 +9,15 @@ import (
 // localRecord returns this node's copy of a record that arrived corrupt in a snapshot stream, or
 // nil if it has none. Records are immutable, so the local copy equals the original. Without it, an
 // install could replace the last good copy with another node's corrupt one.
-func (m *Machine) ownRecord(queue uint64, damaged []byte) []byte {
+func (m *Machine) localRecord(queue uint64, damaged []byte) []byte {
 	sequence, hash, ok := store.Claims(damaged)
 	if !ok {
 		return nil
 	}
-	if own, ownHash := m.frame(queue, sequence); alike(own, damaged) || len(own) == len(damaged) && ownHash == hash {
+	if own, ownHash := m.frame(queue, sequence); sameFrameHead(own, damaged) || len(own) == len(damaged) && ownHash == hash {
 		return own
 	}
-	if own, _ := m.frame(queue, m.sequenceOf(queue, hash)); alike(own, damaged) {
+	if own, _ := m.frame(queue, m.sequenceOf(queue, hash)); sameFrameHead(own, damaged) {
 		return own
 	}
 	return nil
@@ -25,7 +25,7 @@ func (m *Machine) ownRecord(queue uint64, damaged []byte) []byte {
 
 // sameFrameHead reports whether two frames have the same size and start with the same length and
 // checksum.
-func alike(a, b []byte) bool {
+func sameFrameHead(a, b []byte) bool {
 	return len(a) == len(b) && bytes.Equal(a[:store.FrameHead], b[:store.FrameHead])
 }
 
@@ -34,12 +34,12 @@ func alike(a, b []byte) bool {
 func (m *Machine) sequenceOf(queue, hash uint64) (sequence uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.stored(queue)
+	q := m.state.anyQueue(queue)
 	if q == nil {
 		return 0
 	}
-	var open opened
-	q.messages.keptBehind(1, func(c *chunk, position int) bool {
+	var open SlotCache
+	q.messages.eachStored(1, func(c *chunk, position int) bool {
 		if open.slots(c)[position].hash == hash {
 			sequence = c.first() + uint64(position)
 		}
@@ -51,17 +51,17 @@ func (m *Machine) sequenceOf(queue, hash uint64) (sequence uint64) {
 // frame returns the encoded record and the hash of a stored message, or nil if it is unavailable.
 func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 	m.mu.RLock()
-	q, files := m.state.stored(queue), m.files
+	q, files := m.state.anyQueue(queue), m.files
 	if q == nil {
 		m.mu.RUnlock()
 		return nil, 0
 	}
 	where, position, ok := q.messages.slotOf(sequence)
-	if !ok || !q.messages.chunks[where].keeps(position) {
+	if !ok || !q.messages.chunks[where].contains(position) {
 		m.mu.RUnlock()
 		return nil, 0
 	}
-	var open opened
+	var open SlotCache
 	c := q.messages.chunks[where]
 	s := open.slots(c)[position]
 	if s.content != nil {
@@ -83,5 +83,5 @@ func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 func (m *Machine) Mended() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.files != nil && m.files.mended.Load()
+	return m.files != nil && m.files.needsSnapshot.Load()
 }

@@ -10,10 +10,10 @@ import (
 type Progress struct{ Messages, Of, Bytes, OfBytes uint64 }
 
 // RestoreProgress counts the work of a restore. Any goroutine may read it while the restore runs.
-type progress struct{ messages, of, bytes, ofBytes atomic.Uint64 }
+type RestoreProgress struct{ messages, totalMessages, bytes, totalBytes atomic.Uint64 }
 
 // begin resets the counters and takes the totals from the manifest.
-func (p *progress) begin(m *store.Manifest) {
+func (p *RestoreProgress) begin(m *store.Manifest) {
 	var messages, bytes uint64
 	for i := range m.Queues {
 		messages += m.Queues[i].Count
@@ -21,11 +21,11 @@ func (p *progress) begin(m *store.Manifest) {
 	}
 	p.messages.Store(0)
 	p.bytes.Store(0)
-	p.of.Store(messages)
-	p.ofBytes.Store(bytes)
+	p.totalMessages.Store(messages)
+	p.totalBytes.Store(bytes)
 }
 
-func (p *progress) add(entries []store.Entry) {
+func (p *RestoreProgress) add(entries []store.Entry) {
 	var bytes uint64
 	for i := range entries {
 		bytes += uint64(entries[i].Body)
@@ -37,5 +37,5 @@ func (p *progress) add(entries []store.Entry) {
 // Restoring returns the progress of the current or most recent restore.
 func (m *Machine) Restoring() Progress {
 	p := &m.progress
-	return Progress{Messages: p.messages.Load(), Of: p.of.Load(), Bytes: p.bytes.Load(), OfBytes: p.ofBytes.Load()}
+	return Progress{Messages: p.messages.Load(), Of: p.totalMessages.Load(), Bytes: p.bytes.Load(), OfBytes: p.totalBytes.Load()}
 }

@@ -10,24 +10,24 @@ import (
 
 // queueBuilder rebuilds a queue's index during a restore. Records arrive file by file and in
 // sequence order, except for those that compaction copied.
-type rebuilt struct {
+type queueBuilder struct {
 	queue    *store.Queue
-	messages *messages
+	messages *Queue
 	at       uint64 // the most recently added sequence
-	paging   paging
+	paging   restorePager
 }
 
-func (r *restored) rebuilt(q *store.Queue) *rebuilt {
-	b := &rebuilt{queue: q, messages: &messages{last: q.Last}}
-	if r.files != nil {
-		b.paging.pager = r.files.pager
+func (r *Restored) newQueueBuilder(q *store.Queue) *queueBuilder {
+	b := &queueBuilder{queue: q, messages: &Queue{last: q.Last}}
+	if r.Files != nil {
+		b.paging.pager = r.Files.pager
 	}
 	return b
 }
 
 // add adds a message that is in the given file or has the content c. It packs the previous chunk
 // when it moves on to another.
-func (b *rebuilt) add(e *store.Entry, file uint32, c *content) error {
+func (b *queueBuilder) add(e *store.Entry, file uint32, c *Content) error {
 	if e.Sequence == 0 || e.Sequence > b.queue.Last {
 		return fmt.Errorf("%w: message %d is outside the queue, whose last sequence is %d", store.ErrManifest, e.Sequence, b.queue.Last)
 	}
@@ -43,14 +43,14 @@ func (b *rebuilt) add(e *store.Entry, file uint32, c *content) error {
 	}
 	if b.at > 0 && (b.at-1)/chunkSlots != (e.Sequence-1)/chunkSlots {
 		b.messages.packAt(b.at)
-		b.paging.grown(b.messages)
+		b.paging.maybePageOut(b.messages)
 	}
 	b.at = e.Sequence
 	if !b.messages.restore(e.Sequence, s, e.Came, e.Expires) {
 		return fmt.Errorf("%w: duplicate message %d", store.ErrManifest, e.Sequence)
 	}
 	if notBefore != 0 {
-		b.messages.postpone(e.Sequence, notBefore)
+		b.messages.Postpone(e.Sequence, notBefore)
 	}
 	return nil
 }
@@ -59,33 +59,33 @@ func bySequence(d store.Change, sequence uint64) int { return cmp.Compare(d.Sequ
 
 // restore adds a message at any sequence up to m.last. It returns false if the sequence is already
 // occupied.
-func (m *messages) restore(sequence uint64, s slot, came, expires int64) bool {
+func (m *Queue) restore(sequence uint64, s slot, arrived, expires int64) bool {
 	where, ok := m.find((sequence - 1) / chunkSlots)
 	if !ok {
 		m.insert(where, (sequence-1)/chunkSlots)
 	}
 	c := m.writable(where)
-	if c.keeps(int(sequence - c.first())) {
+	if c.contains(int(sequence - c.first())) {
 		return false
 	}
-	m.place(c, sequence, s, came, expires)
+	m.place(c, sequence, s, arrived, expires)
 	return true
 }
 
 // finishQueue adds a rebuilt queue to the result and verifies its totals against the manifest.
-func (r *restored) enter(b *rebuilt) error {
+func (r *Restored) finishQueue(b *queueBuilder) error {
 	q, m := b.queue, b.messages
 	if b.at > 0 {
 		m.packAt(b.at)
 	}
-	b.paging.whole(m)
+	b.paging.pageOut(m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.queues[q.Number] = m
+	r.Queues[q.Number] = m
 	if m.count+m.dying.count == q.Count && m.bytes+m.dying.bytes == q.Bytes && m.sum == q.Sum {
 		return nil
 	}
-	for _, d := range r.damaged {
+	for _, d := range r.Corruptions {
 		if d.Queue == q.Number {
 			return nil
 		}

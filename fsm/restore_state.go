@@ -8,7 +8,7 @@ import (
 
 // state builds a state from the image and the restored messages. It validates all references,
 // because the image may come from another node.
-func (i *image) state(queues map[uint64]*messages) (*state, error) {
+func (i *image) state(queues map[uint64]*Queue) (*state, error) {
 	s := newState()
 	s.index, s.term, s.clock, s.cluster, s.leader = i.Index, i.Term, i.Clock, i.Cluster, i.Leader
 	s.featureLevel, s.strategyExempt = i.v3.FeatureLevel, i.v3.StrategyExempt
@@ -27,9 +27,9 @@ func (i *image) state(queues map[uint64]*messages) (*state, error) {
 		s.setUserLimits(u.Name, resourceLimits{connections: u.Limits[0], channels: u.Limits[1], rate: u.Rate})
 	}
 	for _, v := range i.Vhosts {
-		made := s.insertVhost(v.Number, v.Name, resourceLimits{connections: v.Limits[0], queues: v.Limits[1], bytes: v.Bytes, rate: v.Rate})
+		object := s.insertVhost(v.Number, v.Name, resourceLimits{connections: v.Limits[0], queues: v.Limits[1], bytes: v.Bytes, rate: v.Rate})
 		for _, w := range v.Waiting {
-			s.waits(made, w.Exchange, int(w.Messages))
+			s.countDelayed(object, w.Exchange, int(w.Messages))
 		}
 	}
 	for _, p := range i.Policies {
@@ -42,7 +42,7 @@ func (i *image) state(queues map[uint64]*messages) (*state, error) {
 	for _, e := range i.Exchanges {
 		v := s.vhosts[e.Vhost]
 		if v == nil {
-			return nil, unknown("exchange", e.Number, "vhost", e.Vhost)
+			return nil, missingReference("exchange", e.Number, "vhost", e.Vhost)
 		}
 		exchanges[e.Number] = &exchange{number: e.Number, vhost: v, name: e.Name, kind: e.Kind, durable: e.Durable,
 			autoDelete: e.AutoDelete, internal: e.Internal, arguments: e.Arguments}
@@ -51,36 +51,36 @@ func (i *image) state(queues map[uint64]*messages) (*state, error) {
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]
 		if v == nil {
-			return nil, unknown("queue", q.Number, "vhost", q.Vhost)
+			return nil, missingReference("queue", q.Number, "vhost", q.Vhost)
 		}
 		if m == nil {
-			return nil, unknown("queue", q.Number, "list of messages", q.Number)
+			return nil, missingReference("queue", q.Number, "list of messages", q.Number)
 		}
 		var ok bool
 		if m.arrivals, ok = decodeArrivals(q.Arrivals); !ok {
 			return nil, fmt.Errorf("%w: queue %d has invalid arrival times", store.ErrManifest, q.Number)
 		}
 		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable, exclusive: q.Exclusive, autoDelete: q.AutoDelete,
-			arguments: q.Arguments, owner: Session{q.OwnerTerm, q.OwnerNumber}, mark: q.Mark, suspicion: q.Suspicion,
-			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince, awaited: q.Awaited, lingers: q.Lingers, messages: *m})
+			arguments: q.Arguments, owner: Session{q.OwnerTerm, q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
+			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince, pendingClaims: q.Awaited, draining: q.Lingers, messages: *m})
 	}
 	for _, b := range i.Bindings {
-		made := &binding{source: exchanges[b.Source], queue: s.queues[b.Destination], exchange: exchanges[b.Destination], key: b.Key, arguments: b.Arguments}
-		if made.source == nil || made.queue == nil && made.exchange == nil {
-			return nil, unknown("binding from exchange", b.Source, "destination", b.Destination)
+		object := &binding{source: exchanges[b.Source], queue: s.queues[b.Destination], exchange: exchanges[b.Destination], key: b.Key, arguments: b.Arguments}
+		if object.source == nil || object.queue == nil && object.exchange == nil {
+			return nil, missingReference("binding from exchange", b.Source, "destination", b.Destination)
 		}
-		s.insertBinding(made)
+		s.insertBinding(object)
 	}
 	for _, p := range i.Producers {
-		made := &producer{memory: &memory{id: p.ID, highest: p.Highest, used: p.Used, stamp: p.Stamp}}
+		object := &producer{producerRecord: &producerRecord{id: p.ID, highest: p.Highest, used: p.Used, stamp: p.Stamp}}
 		for o := p.Outcomes; len(o) >= 3; o = o[3:] {
-			made.outcomes = append(made.outcomes, outcome{from: o[0], to: o[1], routed: uint32(o[2])})
+			object.outcomes = append(object.outcomes, outcome{from: o[0], to: o[1], routed: uint32(o[2])})
 		}
-		s.insertProducer(made)
+		s.insertProducer(object)
 	}
 	for n := range i.Windows {
 		if w := &i.Windows[n]; !s.restoreWindow(w) {
-			return nil, unknown("deduplication window", w.Number, "exchange, queue or list of values", w.Number)
+			return nil, missingReference("deduplication window", w.Number, "exchange, queue or list of values", w.Number)
 		}
 	}
 	for _, u := range i.Uploads {
@@ -89,6 +89,6 @@ func (i *image) state(queues map[uint64]*messages) (*state, error) {
 	return s, nil
 }
 
-func unknown(kind string, number uint64, of string, other uint64) error {
+func missingReference(kind string, number uint64, of string, other uint64) error {
 	return fmt.Errorf("%w: %s %d has no %s %d", store.ErrManifest, kind, number, of, other)
 }

@@ -10,12 +10,12 @@ import (
 
 // receive rebuilds a queue from its records in the stream, writing them to new files or keeping
 // them in memory.
-func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
-	b := r.rebuilt(q)
+func (r *Restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
+	b := r.newQueueBuilder(q)
 	var w *store.Writer
 	var queue *queueFiles
-	if r.files != nil {
-		queue = r.files.of(q.Number)
+	if r.Files != nil {
+		queue = r.Files.content(q.Number)
 		defer func() {
 			if w != nil && err != nil {
 				w.Abandon()
@@ -37,10 +37,10 @@ func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 			at := offset
 			left -= int64(len(frame))
 			offset += int64(len(frame))
-			if what != "" && r.own != nil {
-				if own := r.own(q.Number, frame); own != nil {
+			if what != "" && r.localRecord != nil {
+				if own := r.localRecord(q.Number, frame); own != nil {
 					if _, what = store.DecodeFrame(own, &record); what == "" {
-						frame, r.mended = own, true
+						frame, r.needsSnapshot = own, true
 					}
 				}
 			}
@@ -48,10 +48,10 @@ func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 				// The sender's file is corrupt. If the record's length prefix is intact, only this
 				// record is lost. A second failure suggests that the framing is lost, so the rest
 				// of the file is skipped.
-				r.damaged = append(r.damaged, &store.Damage{File: streamName, Offset: at, Queue: q.Number, What: what})
+				r.Corruptions = append(r.Corruptions, &store.Damage{File: streamName, Offset: at, Queue: q.Number, What: what})
 				if damaged++; damaged > 1 {
 					if _, err := io.CopyN(io.Discard, in, left); err != nil {
-						return cutShort(offset, err)
+						return truncatedError(offset, err)
 					}
 					offset, left = offset+left, 0
 				}
@@ -60,7 +60,7 @@ func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 			}
 			r.progress.messages.Add(1)
 			r.progress.bytes.Add(uint64(len(record.Body)))
-			if r.files == nil {
+			if r.Files == nil {
 				e := record.Entry()
 				if err := b.add(&e, 0, contentOf(&record)); err != nil {
 					return err
@@ -69,14 +69,14 @@ func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 				continue
 			}
 			buf = frame
-			if w != nil && w.Length() >= r.files.rollBytes {
-				if err := queue.close(w); err != nil {
+			if w != nil && w.Length() >= r.Files.rollBytes {
+				if err := queue.finishFile(w); err != nil {
 					return err
 				}
 				w = nil
 			}
 			if w == nil {
-				if w, err = r.files.create(q.Number, queue); err != nil {
+				if w, err = r.Files.create(q.Number, queue); err != nil {
 					return err
 				}
 			}
@@ -91,15 +91,15 @@ func (r *restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 	}
 	if last := w; last != nil {
 		w = nil
-		if err := queue.close(last); err != nil {
+		if err := queue.finishFile(last); err != nil {
 			return err
 		}
 	}
-	return r.enter(b)
+	return r.finishQueue(b)
 }
 
 // finishFile completes and fsyncs a file, and adds it to the queue's files.
-func (q *queueFiles) close(w *store.Writer) error {
+func (q *queueFiles) finishFile(w *store.Writer) error {
 	f, err := w.Finish()
 	if err == nil {
 		q.files[f.Number] = f
@@ -115,7 +115,7 @@ const streamName = "snapshot stream"
 func readFrame(in *bufio.Reader, buf []byte, left, offset int64) ([]byte, error) {
 	head, err := in.Peek(int(min(store.FrameHead, left)))
 	if err != nil {
-		return nil, cutShort(offset, err)
+		return nil, truncatedError(offset, err)
 	}
 	size := left
 	if left >= store.FrameHead {
@@ -126,16 +126,16 @@ func readFrame(in *bufio.Reader, buf []byte, left, offset int64) ([]byte, error)
 	}
 	frame := buf[:size]
 	if _, err := io.ReadFull(in, frame); err != nil {
-		return nil, cutShort(offset, err)
+		return nil, truncatedError(offset, err)
 	}
 	return frame, nil
 }
 
-func cutShort(offset int64, err error) error {
+func truncatedError(offset int64, err error) error {
 	return fmt.Errorf("%w: %w", &store.Damage{File: streamName, Offset: offset, What: "stream ends before its last record"}, err)
 }
 
-func contentOf(r *store.Record) *content {
-	return &content{exchange: r.Exchange, routingKey: r.RoutingKey, properties: r.Properties, body: r.Body, hash: r.Hash,
-		id: r.ID, transient: r.Transient, deaths: r.Deaths}
+func contentOf(r *store.Record) *Content {
+	return &Content{Exchange: r.Exchange, RoutingKey: r.RoutingKey, Properties: r.Properties, Body: r.Body, Hash: r.Hash,
+		ID: r.ID, Transient: r.Transient, Deaths: r.Deaths}
 }

@@ -6,8 +6,8 @@ const maxRetryMultiplier = 1000
 // retry is the backoff applied before a requeued message is redelivered. The zero value means no
 // delay.
 type retry struct {
-	first, most int64 // ms; a maximum of 0 means maxPeriod
-	factor      int64 // exponential backoff factor; 0 means linear backoff
+	minimum, limit int64 // ms; a maximum of 0 means maxPeriod
+	factor         int64 // exponential backoff factor; 0 means linear backoff
 }
 
 // retry reads RabbitMQ's delayed-retry arguments and Warren's x-delayed-retry-multiplier. Warren
@@ -17,30 +17,30 @@ func (s *settings) retry() (r retry) {
 	if given && kind == "disabled" {
 		return r
 	}
-	r.first = min(max(s.integer("x-delayed-retry-min"), 0), maxPeriod)
-	r.most = max(s.integer("x-delayed-retry-max"), 0)
+	r.minimum = min(max(s.integer("x-delayed-retry-min"), 0), maxPeriod)
+	r.limit = max(s.integer("x-delayed-retry-max"), 0)
 	r.factor = max(s.integer("x-delayed-retry-multiplier"), 0)
 	return r
 }
 
 // wait returns the delay in ms after a message's n-th requeue.
 func (r *retry) wait(n int64) int64 {
-	most := int64(maxPeriod)
-	if r.most > 0 {
-		most = min(most, r.most)
+	limit := int64(maxPeriod)
+	if r.limit > 0 {
+		limit = min(limit, r.limit)
 	}
 	switch {
-	case r.first <= 0 || n <= 0:
+	case r.minimum <= 0 || n <= 0:
 		return 0
 	case r.factor == 0:
-		return min(r.first*n, most)
+		return min(r.minimum*n, limit)
 	}
-	wait := r.first
-	for ; n > 1 && r.factor > 1 && wait < most; n-- {
-		if wait > most/r.factor {
-			return most
+	wait := r.minimum
+	for ; n > 1 && r.factor > 1 && wait < limit; n-- {
+		if wait > limit/r.factor {
+			return limit
 		}
 		wait *= r.factor
 	}
-	return min(wait, most)
+	return min(wait, limit)
 }

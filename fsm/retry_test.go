@@ -9,15 +9,15 @@ func TestRetryWaits(t *testing.T) {
 		waits     []int64
 	}{
 		{nil, []int64{0, 0}},
-		{table("x-delayed-retry-type", "all", "x-delayed-retry-min", int32(100), "x-delayed-retry-max", int32(250)), []int64{100, 200, 250, 250}},
-		{table("x-delayed-retry-type", "failed", "x-delayed-retry-min", int32(100)), []int64{100, 200, 300}},
-		{table("x-delayed-retry-min", int32(100), "x-delayed-retry-multiplier", int32(2), "x-delayed-retry-max", int32(500)), []int64{100, 200, 400, 500, 500}},
-		{table("x-delayed-retry-min", int32(100), "x-delayed-retry-multiplier", int32(1)), []int64{100, 100, 100}},
-		{table("x-delayed-retry-type", "disabled", "x-delayed-retry-min", int32(100)), []int64{0, 0}},
-		{table("x-delayed-retry-max", int32(100)), []int64{0, 0}},
-		{table("x-delayed-retry-min", int64(1)<<60, "x-delayed-retry-multiplier", int32(1000)), []int64{maxPeriod, maxPeriod}},
+		{encodeTable("x-delayed-retry-type", "all", "x-delayed-retry-min", int32(100), "x-delayed-retry-max", int32(250)), []int64{100, 200, 250, 250}},
+		{encodeTable("x-delayed-retry-type", "failed", "x-delayed-retry-min", int32(100)), []int64{100, 200, 300}},
+		{encodeTable("x-delayed-retry-min", int32(100), "x-delayed-retry-multiplier", int32(2), "x-delayed-retry-max", int32(500)), []int64{100, 200, 400, 500, 500}},
+		{encodeTable("x-delayed-retry-min", int32(100), "x-delayed-retry-multiplier", int32(1)), []int64{100, 100, 100}},
+		{encodeTable("x-delayed-retry-type", "disabled", "x-delayed-retry-min", int32(100)), []int64{0, 0}},
+		{encodeTable("x-delayed-retry-max", int32(100)), []int64{0, 0}},
+		{encodeTable("x-delayed-retry-min", int64(1)<<60, "x-delayed-retry-multiplier", int32(1000)), []int64{maxPeriod, maxPeriod}},
 	} {
-		fields, _ := parseTable(c.arguments, nil)
+		fields, _ := Parse(c.arguments, nil)
 		r := (&settings{arguments: fields}).retry()
 		for i, want := range c.waits {
 			if got := r.wait(int64(i) + 1); got != want {

@@ -2,15 +2,15 @@ package fsm
 
 // The exchange types.
 const (
-	direct  = "direct"
-	fanout  = "fanout"
-	topic   = "topic"
-	headers = "headers"
-	delays  = "x-delayed-message" // routes like the type named by x-delayed-type
+	direct         = "direct"
+	fanout         = "fanout"
+	topic          = "topic"
+	headers        = "headers"
+	delayedMessage = "x-delayed-message" // routes like the type named by x-delayed-type
 )
 
 // router holds the scratch space for routing one message. It is reused for the next message.
-type routing struct {
+type router struct {
 	round       uint64 // identifies the current message; marks visited queues, exchanges and nodes
 	key         [1]string
 	keys        []string // the routing key plus any CC and BCC keys
@@ -18,7 +18,7 @@ type routing struct {
 	exchanges   []*exchange // work list of exchanges to visit
 	step        uint64      // identifies the current word in topic matching
 	nodes, next []*topicNode
-	headers     []field
+	headers     []Field
 	parsed      bool
 }
 
@@ -27,12 +27,12 @@ type routing struct {
 //
 // The order of the result differs between nodes, because it depends on the history of the bindings,
 // which snapshots do not preserve. No effect or result of a command may depend on it.
-func (r *routing) route(e *exchange, key string, properties []byte) []*queue {
+func (r *router) route(e *exchange, key string, properties []byte) []*queue {
 	r.round++
 	r.key[0] = key
 	r.keys = r.key[:]
-	if mayHaveCopies(properties) {
-		r.keys = appendCopies([]string{key}, properties)
+	if MayHaveCC(properties) {
+		r.keys = AppendCC([]string{key}, properties)
 	}
 	r.queues, r.exchanges, r.parsed = r.queues[:0], r.exchanges[:0], false
 	r.visit(e)
@@ -54,28 +54,28 @@ func older(a, b *queue) *queue {
 	return a
 }
 
-func (r *routing) visit(e *exchange) {
+func (r *router) visit(e *exchange) {
 	if e != nil && e.visited != r.round {
 		e.visited = r.round
 		r.exchanges = append(r.exchanges, e)
 	}
 }
 
-func (r *routing) reach(q *queue) {
+func (r *router) reach(q *queue) {
 	if q.visited != r.round {
 		q.visited = r.round
 		r.queues = append(r.queues, q)
 	}
 }
 
-func (r *routing) take(list bindingList) bool {
+func (r *router) take(list bindingList) bool {
 	for _, b := range list {
 		r.takeOne(b)
 	}
 	return len(list) > 0
 }
 
-func (r *routing) takeOne(b *binding) {
+func (r *router) takeOne(b *binding) {
 	if b.queue != nil {
 		r.reach(b.queue)
 	} else {
@@ -84,7 +84,7 @@ func (r *routing) takeOne(b *binding) {
 }
 
 // follow matches the message against the bindings of e and reports whether any matched.
-func (r *routing) follow(e *exchange, properties []byte) (found bool) {
+func (r *router) follow(e *exchange, properties []byte) (found bool) {
 	switch {
 	case e.name == "":
 		for _, key := range r.keys {
@@ -112,7 +112,7 @@ func (r *routing) follow(e *exchange, properties []byte) (found bool) {
 		}
 	case e.routes == headers:
 		if !r.parsed {
-			r.headers, r.parsed = byName(messageHeaders(properties, r.headers[:0])), true
+			r.headers, r.parsed = sortHeaders(Headers(properties, r.headers[:0])), true
 		}
 		for _, b := range e.from {
 			if b.criteria.match(r.headers) {

@@ -33,7 +33,7 @@ func words(key string, yield func(string)) {
 }
 
 // insert returns the node for a binding key, creating it if necessary.
-func (n *topicNode) place(key string) *topicNode {
+func (n *topicNode) insert(key string) *topicNode {
 	words(key, func(word string) {
 		next := &n.star
 		switch word {
@@ -76,7 +76,7 @@ func (n *topicNode) prune() {
 
 // enter adds n to the current step's candidates, along with the nodes reached from it by a '#' that
 // matches zero words.
-func (r *routing) enter(n *topicNode) {
+func (r *router) enter(n *topicNode) {
 	for ; n != nil && n.seen != r.step; n = n.hash {
 		n.seen = r.step
 		r.next = append(r.next, n)
@@ -84,7 +84,7 @@ func (r *routing) enter(n *topicNode) {
 }
 
 // match returns the trie nodes whose bindings match key. The slice is valid until the next call.
-func (r *routing) match(root *topicNode, key string) []*topicNode {
+func (r *router) match(root *topicNode, key string) []*topicNode {
 	r.step++
 	r.next = r.next[:0]
 	r.enter(root)

@@ -8,33 +8,33 @@ import (
 )
 
 func TestHeadersMatching(t *testing.T) {
-	one, two := table("a", "1"), table("a", "1", "b", "2", "x-c", "3")
+	one, two := encodeTable("a", "1"), encodeTable("a", "1", "b", "2", "x-c", "3")
 	for _, c := range []struct {
 		arguments, headers []byte
 		want               bool
 	}{
-		{nil, nil, true}, {table("x-match", "all"), two, true}, {table("x-match", "any"), two, false}, {table("x-match", "any"), nil, false},
-		{table("a", "1"), one, true}, {table("a", "1", "b", "2"), one, false}, {table("a", "1", "b", "2"), two, true},
-		{table("a", "2"), one, false}, {table("a", "1"), nil, false},
-		{table("x-match", "any", "a", "0", "b", "2"), two, true}, {table("x-match", "any", "a", "0", "b", "0"), two, false},
-		{table("x-match", "all", "a", "1", "x-c", "0"), two, true}, {table("x-match", "any", "a", "0", "x-c", "3"), two, false},
-		{table("x-match", "all-with-x", "a", "1", "x-c", "3"), two, true}, {table("x-match", "all-with-x", "a", "1", "x-c", "0"), two, false},
-		{table("x-match", "any-with-x", "a", "0", "x-c", "3"), two, true}, {table("x-match", "any-with-x", "x-c", "0"), two, false},
-		{table("a", nil), one, true}, {table("b", nil), one, false}, {table("a", nil), table("a", int32(7)), true},
-		{table("a", "1"), table("a", nil), false}, {table("a", nil), table("a", nil), true},
-		{table("n", int32(5)), table("n", int64(5)), true}, {table("n", int8(5)), table("n", int64(5)), true},
-		{table("n", int64(1<<40)), table("n", int32(0)), false}, {table("n", int32(-1)), table("n", int8(-1)), true},
-		{table("n", int32(1)), table("n", "1"), false}, {table("n", "1"), table("n", int32(1)), false},
-		{table("n", int32(1)), table("n", true), false}, {table("t", true), table("t", true), true}, {table("t", true), table("t", false), false},
+		{nil, nil, true}, {encodeTable("x-match", "all"), two, true}, {encodeTable("x-match", "any"), two, false}, {encodeTable("x-match", "any"), nil, false},
+		{encodeTable("a", "1"), one, true}, {encodeTable("a", "1", "b", "2"), one, false}, {encodeTable("a", "1", "b", "2"), two, true},
+		{encodeTable("a", "2"), one, false}, {encodeTable("a", "1"), nil, false},
+		{encodeTable("x-match", "any", "a", "0", "b", "2"), two, true}, {encodeTable("x-match", "any", "a", "0", "b", "0"), two, false},
+		{encodeTable("x-match", "all", "a", "1", "x-c", "0"), two, true}, {encodeTable("x-match", "any", "a", "0", "x-c", "3"), two, false},
+		{encodeTable("x-match", "all-with-x", "a", "1", "x-c", "3"), two, true}, {encodeTable("x-match", "all-with-x", "a", "1", "x-c", "0"), two, false},
+		{encodeTable("x-match", "any-with-x", "a", "0", "x-c", "3"), two, true}, {encodeTable("x-match", "any-with-x", "x-c", "0"), two, false},
+		{encodeTable("a", nil), one, true}, {encodeTable("b", nil), one, false}, {encodeTable("a", nil), encodeTable("a", int32(7)), true},
+		{encodeTable("a", "1"), encodeTable("a", nil), false}, {encodeTable("a", nil), encodeTable("a", nil), true},
+		{encodeTable("n", int32(5)), encodeTable("n", int64(5)), true}, {encodeTable("n", int8(5)), encodeTable("n", int64(5)), true},
+		{encodeTable("n", int64(1<<40)), encodeTable("n", int32(0)), false}, {encodeTable("n", int32(-1)), encodeTable("n", int8(-1)), true},
+		{encodeTable("n", int32(1)), encodeTable("n", "1"), false}, {encodeTable("n", "1"), encodeTable("n", int32(1)), false},
+		{encodeTable("n", int32(1)), encodeTable("n", true), false}, {encodeTable("t", true), encodeTable("t", true), true}, {encodeTable("t", true), encodeTable("t", false), false},
 		{[]byte("\x01ff\x3f\x80\x00\x00"), []byte("\x01fd\x3f\xf0\x00\x00\x00\x00\x00\x00"), true}, // 1.0 as float and double
-		{[]byte("\x01ff\x3f\x80\x00\x00"), table("f", int32(1)), false},
-		{[]byte("\x01nu\xff\xff"), table("n", int32(65535)), true}, {[]byte("\x01ns\xff\xff"), table("n", int32(-1)), true},
+		{[]byte("\x01ff\x3f\x80\x00\x00"), encodeTable("f", int32(1)), false},
+		{[]byte("\x01nu\xff\xff"), encodeTable("n", int32(65535)), true}, {[]byte("\x01ns\xff\xff"), encodeTable("n", int32(-1)), true},
 	} {
 		criteria, r := parseCriteria(c.arguments)
 		if r.Code != OK {
 			t.Fatal(r)
 		}
-		if got := criteria.match(byName(messageHeaders(properties(c.headers, 2), nil))); got != c.want {
+		if got := criteria.match(sortHeaders(Headers(properties(c.headers, 2), nil))); got != c.want {
 			t.Errorf("%q matches %q: %v", c.arguments, c.headers, got)
 		}
 	}
@@ -42,19 +42,19 @@ func TestHeadersMatching(t *testing.T) {
 
 // TestRefusals checks that error codes and texts match RabbitMQ's.
 func TestRefusals(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	owner := Session{1, 1}
-	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-max-length", int32(5))},
-		PutQueue{Vhost: 1, Name: "k", Durable: true, Arguments: table("x-queue-type", "quorum")},
-		PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: owner}, PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: table("alternate-exchange", "ae")},
+	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-length", int32(5))},
+		PutQueue{Vhost: 1, Name: "k", Durable: true, Arguments: encodeTable("x-queue-type", "quorum")},
+		PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: owner}, PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: encodeTable("alternate-exchange", "ae")},
 		PutExchange{Vhost: 1, Name: "h", Type: headers}, PutExchange{Vhost: 1, Name: "i", Type: fanout, Internal: true},
 		PutBinding{Vhost: 1, Source: "e", Destination: "q"})
 	const locked = "405 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."
 	queue := func(name string, arguments ...any) PutQueue {
-		return PutQueue{Vhost: 1, Name: name, Durable: true, Arguments: table(arguments...)}
+		return PutQueue{Vhost: 1, Name: name, Durable: true, Arguments: encodeTable(arguments...)}
 	}
 	quorum := func(durable, autoDelete, exclusive bool) PutQueue {
-		return PutQueue{Vhost: 1, Name: "n", Durable: durable, AutoDelete: autoDelete, Exclusive: exclusive, Arguments: table("x-queue-type", "quorum")}
+		return PutQueue{Vhost: 1, Name: "n", Durable: durable, AutoDelete: autoDelete, Exclusive: exclusive, Arguments: encodeTable("x-queue-type", "quorum")}
 	}
 	for _, c := range []struct {
 		command Command
@@ -102,9 +102,9 @@ func TestRefusals(t *testing.T) {
 		{quorum(false, false, false), "406 PRECONDITION_FAILED - invalid property 'non-durable' for queue 'n' in vhost '/'"},
 		{quorum(true, false, true), "406 PRECONDITION_FAILED - invalid property 'exclusive-owner' for queue 'n' in vhost '/'"},
 		{quorum(true, true, false), "406 PRECONDITION_FAILED - invalid property 'auto-delete' for queue 'n' in vhost '/'"},
-		{PutBinding{Vhost: 1, Source: "h", Destination: "q", Arguments: table("x-match", "foo")}, `406 PRECONDITION_FAILED - Invalid x-match field value <<"foo">>; expected all, any, all-with-x, or any-with-x`},
-		{PutBinding{Vhost: 1, Source: "h", Destination: "q", Arguments: table("x-match", int32(1))}, "406 PRECONDITION_FAILED - Invalid x-match field type signedint (value 1); expected longstr"},
-		{PutBinding{Vhost: 1, Source: "e", Destination: "q", Arguments: table("x-match", "foo")}, ""},
+		{PutBinding{Vhost: 1, Source: "h", Destination: "q", Arguments: encodeTable("x-match", "foo")}, `406 PRECONDITION_FAILED - Invalid x-match field value <<"foo">>; expected all, any, all-with-x, or any-with-x`},
+		{PutBinding{Vhost: 1, Source: "h", Destination: "q", Arguments: encodeTable("x-match", int32(1))}, "406 PRECONDITION_FAILED - Invalid x-match field type signedint (value 1); expected longstr"},
+		{PutBinding{Vhost: 1, Source: "e", Destination: "q", Arguments: encodeTable("x-match", "foo")}, ""},
 		{PutQueue{Vhost: 1, Name: "n", Arguments: []byte{9}}, "406 PRECONDITION_FAILED - the arguments are not a field table"},
 		{PutQueue{Vhost: 1, Name: strings.Repeat("n", 256)}, "406 PRECONDITION_FAILED - a name of 256 bytes is longer than 255"},
 		{PutQueue{Vhost: 77, Name: "n"}, "404 NOT_FOUND - no virtual host with number 77: it was deleted"},
@@ -129,10 +129,10 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestAlternateExchangesAndCycles(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	q, dead := w.queue("q"), w.queue("dead")
-	w.do(PutExchange{Vhost: 1, Name: "a", Type: topic, Arguments: table("alternate-exchange", "b")},
-		PutExchange{Vhost: 1, Name: "b", Type: direct, Arguments: table("alternate-exchange", "c")}, PutExchange{Vhost: 1, Name: "c", Type: fanout},
+	w.do(PutExchange{Vhost: 1, Name: "a", Type: topic, Arguments: encodeTable("alternate-exchange", "b")},
+		PutExchange{Vhost: 1, Name: "b", Type: direct, Arguments: encodeTable("alternate-exchange", "c")}, PutExchange{Vhost: 1, Name: "c", Type: fanout},
 		PutBinding{Vhost: 1, Source: "a", Destination: "q", Key: "#.x"}, PutBinding{Vhost: 1, Source: "a", Destination: "q", Key: "x.#"},
 		PutBinding{Vhost: 1, Source: "c", Destination: "dead"},
 		PutBinding{Vhost: 1, Source: "c", Kind: ToExchange, Destination: "a"}) // a cycle that includes the alternate exchanges
@@ -155,13 +155,13 @@ func TestTopicWorstCaseIsBounded(t *testing.T) {
 	nodes := map[*topicNode]bool{&root: true}
 	for i := range 40 {
 		key := strings.TrimSuffix(strings.Repeat("#.a.", 1+i), ".")
-		n := root.place(key)
+		n := root.insert(key)
 		n.bindings = bindingList{{}}
 		for ; n != nil; n = n.parent {
 			nodes[n] = true
 		}
 	}
-	r, visits := routing{}, 0
+	r, visits := router{}, 0
 	key := strings.Repeat("a.", 127) + "b"
 	r.match(&root, key)
 	// Each step enters each node at most once; count them step by step.

@@ -8,33 +8,33 @@ import (
 )
 
 // TestListMatchesModel compares a List with a plain set and checks that views never change.
-func TestRowsEqualModel(t *testing.T) {
+func TestListMatchesModel(t *testing.T) {
 	type thing struct{ number, row int }
-	content := func(v rowsView[thing]) (all []int) {
-		for x := range v.all {
+	content := func(v View[thing]) (all []int) {
+		for x := range v.All {
 			all = append(all, x.number)
 		}
 		slices.Sort(all)
 		return all
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		var r rows[thing]
+		var r List[thing]
 		var live []*thing
-		var views []rowsView[thing]
+		var views []View[thing]
 		var wants [][]int
 		next := 0
 		for range rapid.IntRange(1, 12).Draw(t, "steps") {
 			for range rapid.IntRange(0, 400).Draw(t, "add") {
 				next++
 				x := &thing{number: next}
-				x.row = r.add(x)
+				x.row = r.Add(x)
 				live = append(live, x)
 			}
 			for range rapid.IntRange(0, min(len(live), 400)).Draw(t, "remove") {
 				i := (next * 7919) % len(live)
 				x := live[i]
 				live = slices.Delete(live, i, i+1)
-				if moved := r.remove(x.row); moved != nil {
+				if moved := r.Remove(x.row); moved != nil {
 					moved.row = x.row
 				}
 				next++
@@ -44,7 +44,7 @@ func TestRowsEqualModel(t *testing.T) {
 				want = append(want, x.number)
 			}
 			slices.Sort(want)
-			views, wants = append(views, r.view()), append(wants, want)
+			views, wants = append(views, r.View()), append(wants, want)
 		}
 		for i := range views {
 			if got := content(views[i]); !slices.Equal(got, wants[i]) {

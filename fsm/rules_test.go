@@ -20,21 +20,21 @@ import (
 )
 
 // harness drives a machine entry by entry and records the observer's last notification.
-type world struct {
+type harness struct {
 	*testing.T
 	*Machine
 	index, term uint64
 	now         int64
-	told        Applied
+	observed    Applied
 }
 
-func newWorld(t *testing.T) *world {
-	w := &world{T: t, term: 1, now: 1000}
-	w.Machine = New(Options{Observer: observerFunc(func(a Applied) { w.told = a })})
+func newHarness(t *testing.T) *harness {
+	w := &harness{T: t, term: 1, now: 1000}
+	w.Machine = New(Options{Observer: observerFunc(func(a Applied) { w.observed = a })})
 	return w
 }
 
-func (w *world) do(commands ...Command) []Result {
+func (w *harness) do(commands ...Command) []Result {
 	w.Helper()
 	w.index++
 	var b Batch
@@ -51,15 +51,15 @@ func (w *world) do(commands ...Command) []Result {
 }
 
 // one applies an entry with a single command and returns its result.
-func (w *world) one(c Command) Result { w.Helper(); return w.do(c)[0] }
+func (w *harness) one(c Command) Result { w.Helper(); return w.do(c)[0] }
 
 // queue declares a durable queue and returns its number.
-func (w *world) queue(name string) uint64 {
+func (w *harness) queue(name string) uint64 {
 	w.Helper()
 	return w.one(PutQueue{Vhost: 1, Name: name, Durable: true}).Queue
 }
 
-func (w *world) publish(queue string, bodies ...string) {
+func (w *harness) publish(queue string, bodies ...string) {
 	w.Helper()
 	for _, b := range bodies {
 		if r := w.one(&Publish{Vhost: 1, RoutingKey: queue, Properties: properties(nil, 2), Body: []byte(b)}); r.Routed != 1 {
@@ -69,7 +69,7 @@ func (w *world) publish(queue string, bodies ...string) {
 }
 
 // bodies returns the bodies in a queue, with "!" appended to redelivered messages.
-func (w *world) bodies(queue uint64) string {
+func (w *harness) bodies(queue uint64) string {
 	w.Helper()
 	out, _, err := w.Read(queue, 1, 1000, 1<<20, nil)
 	if err != nil {
@@ -82,7 +82,7 @@ func (w *world) bodies(queue uint64) string {
 	return strings.Join(s, " ")
 }
 
-func (w *world) is(what string, got, want any) {
+func (w *harness) is(what string, got, want any) {
 	w.Helper()
 	if r, ok := got.(Result); ok {
 		got = r.withoutBacklog()
@@ -102,7 +102,7 @@ func (r Result) withoutBacklog() Result {
 }
 
 // reload replaces the machine with one restored from its export.
-func (w *world) swapped() {
+func (w *harness) reload() {
 	w.Helper()
 	var b bytes.Buffer
 	if _, err := w.Export(&b); err != nil {
@@ -116,7 +116,7 @@ func (w *world) swapped() {
 }
 
 func TestRule1StaleBatchHasNoEffectAndMovesNoClock(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	q := w.queue("q")
 	w.publish("q", "a")
 	var b Batch
@@ -132,18 +132,18 @@ func TestRule1StaleBatchHasNoEffectAndMovesNoClock(t *testing.T) {
 	w.is("clock", w.Clock(), int64(1000))
 	index, term := w.Applied()
 	w.is("applied", []uint64{index, term}, []uint64{w.index, 2})
-	w.is("told", []any{w.told.Number, len(w.told.Results), len(w.told.Grown)}, []any{uint64(0), 2, 0}) // no proposal waits for a stale batch
+	w.is("told", []any{w.observed.Number, len(w.observed.Results), len(w.observed.Grown)}, []any{uint64(0), 2, 0}) // no proposal waits for a stale batch
 	if _, ok := w.HashAt(w.index); !ok {
 		t.Error("the entry has no hash")
 	}
 }
 
 func TestRule2NumbersAreNeverReused(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	old := w.queue("q")
 	w.publish("q", "a", "b")
 	w.do(DeleteQueue{Vhost: 1, Name: "q"})
-	w.is("deleted", w.told.Deleted, []uint64{old})
+	w.is("deleted", w.observed.Deleted, []uint64{old})
 	q := w.queue("q")
 	if q == old {
 		t.Fatal("the queue number was reused")
@@ -157,7 +157,7 @@ func TestRule2NumbersAreNeverReused(t *testing.T) {
 			t.Fatalf("%T for the deleted queue changed the new one: %+v", c, i)
 		}
 	}
-	w.swapped()
+	w.reload()
 	if next := w.queue("r"); next <= q {
 		t.Errorf("queue number %d was reused after a restore", next)
 	}
@@ -166,8 +166,8 @@ func TestRule2NumbersAreNeverReused(t *testing.T) {
 	w.is("acknowledged", w.Totals().Acknowledged, uint64(1))
 }
 
-func TestRule3HeldMessagesAreNotReady(t *testing.T) {
-	w := newWorld(t)
+func TestRule3UnacknowledgedMessagesAreNotReady(t *testing.T) {
+	w := newHarness(t)
 	q := w.queue("q")
 	w.publish("q", "a", "b", "c", "d")
 	r := w.one(Purge{Queue: q, Held: []Run{{2, 2}, {4, 9}}})
@@ -180,49 +180,49 @@ func TestRule3HeldMessagesAreNotReady(t *testing.T) {
 	w.is("queues", w.Totals().Queues, 0)
 }
 
-func (w *world) numbered(sequence uint64, exchange, key string) Result {
+func (w *harness) publishSequence(sequence uint64, exchange, key string) Result {
 	w.Helper()
 	return w.one(&Publish{Vhost: 1, Exchange: exchange, RoutingKey: key, Properties: properties(nil, 2), Body: fmt.Append(nil, sequence), Producer: []byte("p"), Sequence: sequence})
 }
 
 func TestRule5DuplicatesAreAnsweredWithTheFirstOutcome(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	q := w.queue("q")
-	w.is("first", w.numbered(1, "", "q"), Result{Routed: 1})
-	w.is("unroutable", w.numbered(2, "", "none"), Result{})
-	w.is("refused", w.numbered(3, "none", "q").Code, NotFound)
+	w.is("first", w.publishSequence(1, "", "q"), Result{Routed: 1})
+	w.is("unroutable", w.publishSequence(2, "", "none"), Result{})
+	w.is("refused", w.publishSequence(3, "none", "q").Code, NotFound)
 	w.do(DeleteQueue{Vhost: 1, Name: "q"}, PutQueue{Vhost: 1, Name: "none", Durable: true})
-	w.is("retry after the queue is deleted", w.numbered(1, "", "q"), Result{Routed: 1, Duplicate: true})
-	w.is("retry of an unroutable publish", w.numbered(2, "", "none"), Result{Duplicate: true})
-	w.is("retry of a refused publish", w.numbered(3, "", "none"), Result{Routed: 1})
+	w.is("retry after the queue is deleted", w.publishSequence(1, "", "q"), Result{Routed: 1, Duplicate: true})
+	w.is("retry of an unroutable publish", w.publishSequence(2, "", "none"), Result{Duplicate: true})
+	w.is("retry of a refused publish", w.publishSequence(3, "", "none"), Result{Routed: 1})
 	w.is("duplicates", w.Totals().Duplicates, uint64(2))
 	w.is("published", w.Totals().Published, uint64(3))
 	_ = q
 }
 
-func TestRule5WhatAQueueRefusedIsNotRepeatedInTheOthers(t *testing.T) {
-	w := newWorld(t)
+func TestRule5PartiallyRefusedPublishIsNotRepeated(t *testing.T) {
+	w := newHarness(t)
 	all := w.queue("all")
-	few := w.one(PutQueue{Vhost: 1, Name: "few", Durable: true, Arguments: table("x-max-length", int32(1), "x-overflow", "reject-publish")}).Queue
+	few := w.one(PutQueue{Vhost: 1, Name: "few", Durable: true, Arguments: encodeTable("x-max-length", int32(1), "x-overflow", "reject-publish")}).Queue
 	w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "all"}, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "few"})
-	w.numbered(1, "", "few")
-	first := w.numbered(2, "amq.fanout", "")
+	w.publishSequence(1, "", "few")
+	first := w.publishSequence(2, "amq.fanout", "")
 	w.is("outcome", first.Code, QueueFull)
 	w.is("queues that accepted the message", first.Routed, uint32(1))
 	w.do(&Purge{Queue: few})
-	again := w.numbered(2, "amq.fanout", "")
+	again := w.publishSequence(2, "amq.fanout", "")
 	w.is("outcome of the retry", again.Code, QueueFull)
 	w.is("duplicate", again.Duplicate, true)
 	w.is("queue", w.bodies(all), "2")
 }
 
-func TestRule5WhatDiedOfAFullQueueDiesOnce(t *testing.T) {
-	w := newWorld(t)
+func TestRule5RefusedPublishIsDeadLetteredOnce(t *testing.T) {
+	w := newHarness(t)
 	w.queue("dead")
-	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-max-length", int32(0), "x-overflow", "reject-publish-dlx",
+	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-length", int32(0), "x-overflow", "reject-publish-dlx",
 		"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")}).Queue
 	for range 2 {
-		w.is("outcome", w.numbered(1, "", "q").Code, QueueFull)
+		w.is("outcome", w.publishSequence(1, "", "q").Code, QueueFull)
 	}
 	dying, err := w.ReadDying(q, 0, DyingSet{}, 10, 1000)
 	w.is("error", err, nil)
@@ -230,59 +230,59 @@ func TestRule5WhatDiedOfAFullQueueDiesOnce(t *testing.T) {
 }
 
 func TestRule5GapsAndResendsInOrder(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	q := w.queue("q")
 	for _, n := range []uint64{1, 2, 5, 6, 9} { // 3, 4, 7 and 8 were lost in transit
-		w.is("first", w.numbered(n, "", "q"), Result{Routed: 1})
+		w.is("first", w.publishSequence(n, "", "q"), Result{Routed: 1})
 	}
-	w.swapped()
+	w.reload()
 	for n := uint64(1); n <= 10; n++ { // the client resends everything in order, then a new message
 		lost := slices.Contains([]uint64{3, 4, 7, 8, 10}, n)
-		w.is(fmt.Sprint("resend ", n), w.numbered(n, "", "q"), Result{Routed: 1, Duplicate: !lost})
+		w.is(fmt.Sprint("resend ", n), w.publishSequence(n, "", "q"), Result{Routed: 1, Duplicate: !lost})
 	}
 	w.is("queue", w.bodies(q), "1 2 5 6 9 3 4 7 8 10")
 }
 
 func TestRule5WindowSurvivesASnapshot(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.queue("q")
-	w.numbered(1, "", "q")
-	w.numbered(ProducerWindow+1, "", "q")
+	w.publishSequence(1, "", "q")
+	w.publishSequence(ProducerWindow+1, "", "q")
 	for range 2 {
-		w.is("at the window's edge", w.numbered(1, "", "q"), Result{Routed: 1, Duplicate: true})
-		w.swapped()
+		w.is("at the window's edge", w.publishSequence(1, "", "q"), Result{Routed: 1, Duplicate: true})
+		w.reload()
 	}
-	w.is("publish that advances the window", w.numbered(ProducerWindow+2, "", "q"), Result{Routed: 1})
+	w.is("publish that advances the window", w.publishSequence(ProducerWindow+2, "", "q"), Result{Routed: 1})
 	for range 2 {
-		r := w.numbered(1, "", "q")
+		r := w.publishSequence(1, "", "q")
 		w.is("below the window", r.Code, SequenceTooOld)
 		w.is("duplicate flag below the window", r.Duplicate, false)
-		w.swapped()
+		w.reload()
 	}
 	w.is("messages", w.Totals().Messages, uint64(3))
 }
 
 func TestRule5IdleProducersAreForgotten(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.queue("q")
-	w.numbered(1, "", "q")
+	w.publishSequence(1, "", "q")
 	w.now += ProducerIdle - 1
-	w.is("within 24 h", w.numbered(1, "", "q").Duplicate, true)
+	w.is("within 24 h", w.publishSequence(1, "", "q").Duplicate, true)
 	w.now += ProducerIdle - 1
-	w.is("duplicate after a retry renewed the producer", w.numbered(1, "", "q").Duplicate, true)
+	w.is("duplicate after a retry renewed the producer", w.publishSequence(1, "", "q").Duplicate, true)
 	w.now += ProducerIdle
 	w.do()
 	w.is("producers", w.Totals().Producers, 0)
-	w.is("after 24 h", w.numbered(1, "", "q").Duplicate, false)
+	w.is("after 24 h", w.publishSequence(1, "", "q").Duplicate, false)
 }
 
 func TestRule5OutcomesOfAllProducersAreBounded(t *testing.T) {
 	s := genesis()
 	for i := range 3 {
-		p := &producer{memory: &memory{id: fmt.Sprint(i), outcomes: make([]outcome, maxOutcomeRuns/2)}}
+		p := &producer{producerRecord: &producerRecord{id: fmt.Sprint(i), outcomes: make([]outcome, maxOutcomeRuns/2)}}
 		s.insertProducer(p)
 	}
-	s.settleUp()
+	s.flushDirty()
 	s.recordPublish(nil, []byte("new"), 1, 1)
 	if s.producers.runs > maxOutcomeRuns || s.producers.byID["new"] == nil || s.producers.byID["2"] == nil || s.producers.byID["0"] != nil {
 		t.Errorf("got %d runs of %d producers, want the oldest producers dropped", s.producers.runs, len(s.producers.byID))
@@ -294,7 +294,7 @@ func part(session Session, upload, offset, total uint64, b string) BodyPart {
 }
 
 func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	q := w.queue("q")
 	s := Session{1, 4}
 	uploaded := func() {
@@ -307,7 +307,7 @@ func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 	for name, c := range map[string]Command{"publish": publish, "refused publish": refused, "client": ClientGone{s}, "rollback": DropUpload{s, 1},
 		"term": LeaderStarted{Leader: "n"}, "wrong part": part(s, 1, 1, 6, "x"), "transaction": &Transaction{[]Command{publish, refused}}} {
 		uploaded()
-		w.swapped()
+		w.reload()
 		w.do(c)
 		if w.state.uploads != 0 || w.state.uploadBytes != 0 || len(w.state.sessions) != 0 {
 			t.Errorf("%s did not drop the upload", name)
@@ -323,7 +323,7 @@ func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 }
 
 func TestRule8TransactionsAreAllOrNone(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	q := w.queue("q")
 	w.publish("q", "a", "b")
 	w.do(Settle{Queue: q, Runs: []Run{{1, 1}}})
@@ -352,22 +352,22 @@ func TestRule8TransactionsAreAllOrNone(t *testing.T) {
 }
 
 func TestRule9QuorumQueuesKeepTransientMessages(t *testing.T) {
-	w := newWorld(t)
-	keeps := w.one(PutQueue{Vhost: 1, Name: "keeps", Durable: true, Arguments: table("x-queue-type", "quorum")}).Queue
+	w := newHarness(t)
+	keeps := w.one(PutQueue{Vhost: 1, Name: "keeps", Durable: true, Arguments: encodeTable("x-queue-type", "quorum")}).Queue
 	plain := w.queue("plain")
 	w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "keeps"}, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "plain"})
 	for _, mode := range []byte{1, 2, 0} {
 		w.do(&Publish{Vhost: 1, Exchange: "amq.fanout", Properties: properties(nil, mode), Body: fmt.Append(nil, mode)})
 	}
-	w.swapped()
+	w.reload()
 	for w.one(DropTransient{Limit: 1}).Messages > 0 {
 	}
 	w.is("quorum", w.bodies(keeps), "1 2 0")
 	w.is("classic", w.bodies(plain), "2")
 }
 
-func TestRule11SuspicionIsWhatMayHaveBeenDelivered(t *testing.T) {
-	w := newWorld(t)
+func TestRule11RedeliveryWatermark(t *testing.T) {
+	w := newHarness(t)
 	q := w.queue("q")
 	w.publish("q", "a", "b", "c")
 	w.do(Mark{Queue: q, Upto: 2})
@@ -378,7 +378,7 @@ func TestRule11SuspicionIsWhatMayHaveBeenDelivered(t *testing.T) {
 	w.is("next term", w.bodies(q), "a! b! c")
 	w.do(Mark{Queue: q, Upto: 4096})
 	w.publish("q", "d")
-	w.swapped()
+	w.reload()
 	w.term++
 	w.do(LeaderStarted{Leader: "n3"})
 	w.publish("q", "e") // new, although the earlier mark covered its sequence
@@ -389,8 +389,8 @@ func TestRule11SuspicionIsWhatMayHaveBeenDelivered(t *testing.T) {
 	w.is("returned", w.bodies(q), "a! b! c! d! e!")
 }
 
-func TestRule12LifetimesOverAChangeOfLeader(t *testing.T) {
-	w := newWorld(t)
+func TestRule12QueueLifecycleAcrossLeaderChange(t *testing.T) {
+	w := newHarness(t)
 	auto := w.one(PutQueue{Vhost: 1, Name: "auto", Durable: true, AutoDelete: true}).Queue
 	never := w.one(PutQueue{Vhost: 1, Name: "never", Durable: true, AutoDelete: true}).Queue
 	for i := range uint64(3) {
@@ -405,7 +405,7 @@ func TestRule12LifetimesOverAChangeOfLeader(t *testing.T) {
 	i, _ := w.QueueByNumber(auto)
 	w.is("in use, unused since", []any{i.InUse, i.UnusedSince, i.HadConsumer}, []any{false, int64(5000), true})
 	w.is("drop", w.one(DropExclusive{Limit: 2}).Messages, uint64(1))
-	w.swapped()
+	w.reload()
 	w.is("drop", w.one(DropExclusive{Limit: 2}).Messages, uint64(0))
 	w.is("queues", w.QueueNumbers(), []uint64{auto, never, auto + 5})
 	w.is("abandoned too early", len(w.AbandonedQueues(4999, 10)), 0)
@@ -420,20 +420,20 @@ func TestRule12LifetimesOverAChangeOfLeader(t *testing.T) {
 	w.is("sessions", len(w.state.sessions), 0)
 }
 
-func TestATransactionNeedsNoRoomForWhatIsDelayed(t *testing.T) {
-	w := newWorld(t)
-	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-max-length", int32(0), "x-overflow", "reject-publish")})
-	delayed := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(table("x-delay", int32(1000)), 2)}
+func TestDelayedPublishInTransactionNeedsNoCapacity(t *testing.T) {
+	w := newHarness(t)
+	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-length", int32(0), "x-overflow", "reject-publish")})
+	delayed := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(encodeTable("x-delay", int32(1000)), 2)}
 	w.is("alone", w.one(delayed).Code, OK)
 	w.is("in a transaction", w.one(&Transaction{Operations: []Command{delayed}}).Code, OK)
 }
 
 // While their destination is full, large delayed messages are retried less often, because each
 // retry sends the body through the log.
-func TestLargeDelayedMessagesAreTriedLessOften(t *testing.T) {
-	w := newWorld(t)
-	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-max-length", int32(0), "x-overflow", "reject-publish")})
-	p := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(table("x-delay", int32(10)), 2), Body: make([]byte, 16<<20)}
+func TestLargeDelayedMessagesAreRetriedLessOften(t *testing.T) {
+	w := newHarness(t)
+	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-length", int32(0), "x-overflow", "reject-publish")})
+	p := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(encodeTable("x-delay", int32(10)), 2), Body: make([]byte, 16<<20)}
 	w.do(p)
 	w.now += 10
 	for range 3 {
@@ -451,22 +451,22 @@ func TestLargeDelayedMessagesAreTriedLessOften(t *testing.T) {
 	}
 }
 
-func TestAPolicyCountsFromWhenItIsSet(t *testing.T) {
-	w := newWorld(t)
+func TestExpiresPolicyStartsWhenSet(t *testing.T) {
+	w := newHarness(t)
 	q := w.queue("q")
 	w.now += 5000
-	w.do(PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "queues", Definition: table("expires", int64(1000))})
+	w.do(PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "queues", Definition: encodeTable("expires", int64(1000))})
 	w.is("unused before the period ends", len(w.UnusedQueues(w.now+999, 10)), 0)
 	w.is("unused", w.UnusedQueues(w.now+1000, 10), []UnusedQueue{{q, w.now}})
 }
 
-func TestAQueueExpiresWhenItIsNotUsed(t *testing.T) {
-	w := newWorld(t)
+func TestUnusedQueueExpires(t *testing.T) {
+	w := newHarness(t)
 	w.now = 1000
-	expires := table("x-expires", int32(500))
+	expires := encodeTable("x-expires", int32(500))
 	declare := PutQueue{Vhost: 1, Name: "classic", Durable: true, Arguments: expires}
 	classic := w.one(declare).Queue
-	quorum := PutQueue{Vhost: 1, Name: "quorum", Durable: true, Arguments: table("x-queue-type", "quorum", "x-expires", int32(500))}
+	quorum := PutQueue{Vhost: 1, Name: "quorum", Durable: true, Arguments: encodeTable("x-queue-type", "quorum", "x-expires", int32(500))}
 	kept := w.one(quorum).Queue
 	w.queue("plain")
 	unused := func(now int64, want ...UnusedQueue) {
@@ -482,7 +482,7 @@ func TestAQueueExpiresWhenItIsNotUsed(t *testing.T) {
 	w.do(UseQueue{Queue: kept})
 	unused(1500)
 	w.do(DeleteUnused{Queue: kept, Since: 1000})
-	w.swapped()
+	w.reload()
 	w.do(ConsumerPresence{Queue: classic, Present: true}, UseQueue{Queue: classic})
 	unused(5000, UnusedQueue{kept, 1400})
 	w.do(DeleteUnused{Queue: classic, Since: 5000}, DeleteUnused{Queue: kept, Since: 1400})
@@ -494,9 +494,9 @@ func TestAQueueExpiresWhenItIsNotUsed(t *testing.T) {
 
 // Cluster downtime does not count towards x-expires.
 func TestNoQueueExpiresWhileAllNodesAreDown(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.now = 1000
-	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: table("x-expires", int32(500))}).Queue
+	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-expires", int32(500))}).Queue
 	w.now, w.term = 1400, 2
 	w.do(LeaderStarted{Leader: "n"}) // a leader change does not renew the lease
 	w.is("unused", w.UnusedQueues(1500, 10), []UnusedQueue{{q, 1000}})
@@ -506,8 +506,8 @@ func TestNoQueueExpiresWhileAllNodesAreDown(t *testing.T) {
 	w.is("unused", w.UnusedQueues(9500, 10), []UnusedQueue{{q, 9000}})
 }
 
-func TestRule13ColdStartDropsWhatIsTransient(t *testing.T) {
-	w := newWorld(t)
+func TestRule13ColdStartDropsTransientState(t *testing.T) {
+	w := newHarness(t)
 	q := w.queue("q")
 	w.do(PutQueue{Vhost: 1, Name: "t"}, PutExchange{Vhost: 1, Name: "e", Type: fanout}, PutExchange{Vhost: 1, Name: "d", Type: fanout, Durable: true},
 		PutBinding{Vhost: 1, Source: "e", Destination: "q"}, PutBinding{Vhost: 1, Source: "d", Destination: "t"},
@@ -523,7 +523,7 @@ func TestRule13ColdStartDropsWhatIsTransient(t *testing.T) {
 	steps := 0
 	for ; w.one(DropTransient{Limit: 10}).Messages > 0; steps++ {
 		if steps == 5 {
-			w.swapped()
+			w.reload()
 		}
 	}
 	w.is("steps", steps > 5 && steps < 20, true)
@@ -539,19 +539,19 @@ func TestRule13ColdStartDropsWhatIsTransient(t *testing.T) {
 }
 
 func TestRule14TheClockNeverGoesBack(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.do()
 	w.now = 400
 	w.do(LeaderStarted{Leader: "n", Cold: true})
 	w.is("clock", w.Clock(), int64(1000))
 	w.now = 1001
 	w.do()
-	w.swapped()
+	w.reload()
 	w.is("clock", w.Clock(), int64(1001))
 }
 
-func TestRule15AnAuditFindsTheNodeThatIsWrong(t *testing.T) {
-	good, bad := newWorld(t), newWorld(t)
+func TestRule15AuditDetectsDivergence(t *testing.T) {
+	good, bad := newHarness(t), newHarness(t)
 	both := func(c ...Command) {
 		good.do(c...)
 		bad.do(c...)
@@ -565,14 +565,14 @@ func TestRule15AnAuditFindsTheNodeThatIsWrong(t *testing.T) {
 	both()
 	index, hash := good.Hash()
 	both(Audit{Index: index, Version: HashVersion + 1, Hash: hash})
-	bad.is("unknown version", bad.told.Suspect, (*Audit)(nil))
+	bad.is("unknown version", bad.observed.Suspect, (*Audit)(nil))
 	both(Audit{Index: index + 5000, Version: HashVersion, Hash: hash})
-	bad.is("unknown index", bad.told.Suspect, (*Audit)(nil))
+	bad.is("unknown index", bad.observed.Suspect, (*Audit)(nil))
 	both(Audit{Index: index, Version: HashVersion, Hash: hash})
-	good.is("suspect on the healthy node", good.told.Suspect, (*Audit)(nil))
-	bad.is("suspect on the corrupt node", bad.told.Suspect, &Audit{Index: index, Version: HashVersion, Hash: hash})
+	good.is("suspect on the healthy node", good.observed.Suspect, (*Audit)(nil))
+	bad.is("suspect on the corrupt node", bad.observed.Suspect, &Audit{Index: index, Version: HashVersion, Hash: hash})
 	both()
-	bad.is("suspect in the following entry", bad.told.Suspect, (*Audit)(nil))
+	bad.is("suspect in the following entry", bad.observed.Suspect, (*Audit)(nil))
 
 	var b bytes.Buffer // repair from a peer's state; earlier entries are then skipped
 	at, err := good.Export(&b)
@@ -582,7 +582,7 @@ func TestRule15AnAuditFindsTheNodeThatIsWrong(t *testing.T) {
 	if err := bad.Replace(&b); err != nil {
 		t.Fatal(err)
 	}
-	bad.is("told", bad.told, Applied{Index: at, Term: 1, Replaced: true})
+	bad.is("told", bad.observed, Applied{Index: at, Term: 1, Replaced: true})
 	if _, ok := bad.HashAt(index); ok {
 		t.Error("a hash from before the repair is still retained")
 	}
@@ -597,11 +597,11 @@ func TestRule15AnAuditFindsTheNodeThatIsWrong(t *testing.T) {
 		}
 	}
 	both(Audit{Index: good.index, Version: HashVersion, Hash: func() uint64 { _, h := good.Hash(); return h }()})
-	bad.is("after the repair", bad.told.Suspect, (*Audit)(nil))
+	bad.is("after the repair", bad.observed.Suspect, (*Audit)(nil))
 }
 
 func TestRule15HashesOfTheLast1024Entries(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	var first uint64
 	for i := range 1025 {
 		w.do(Mark{})
@@ -621,12 +621,12 @@ func TestRule15HashesOfTheLast1024Entries(t *testing.T) {
 }
 
 // An audited hash stays available to other nodes, however many entries follow.
-func TestRule15AnAuditedHashStaysKnown(t *testing.T) {
-	w := newWorld(t)
+func TestRule15AuditedHashIsRetained(t *testing.T) {
+	w := newHarness(t)
 	w.do(Mark{})
 	audited, hash := w.Hash()
 	w.do(Audit{Index: audited, Version: HashVersion, Hash: hash})
-	for range 2 * hashesKept {
+	for range 2 * recentHashes {
 		w.do(Mark{})
 	}
 	if got, ok := w.HashAt(audited); !ok || got != hash {
@@ -637,7 +637,7 @@ func TestRule15AnAuditedHashStaysKnown(t *testing.T) {
 	}
 }
 
-func TestRule16MembershipChangeAlone(t *testing.T) {
+func TestRule16SnapshotAfterMembershipChange(t *testing.T) {
 	if _, ok := New(Options{}).FSM().(raft.ConfigurationStore); !ok {
 		t.Error("the FSM is not a raft.ConfigurationStore, so snapshots would fail after a membership change")
 	}
@@ -652,7 +652,7 @@ func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	options := Options{Files: mem, Dir: "/data/messages"}
-	w := newWorld(t)
+	w := newHarness(t)
 	w.Machine = New(options)
 	persist := func(complete bool) string {
 		t.Helper()

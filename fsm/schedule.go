@@ -3,21 +3,21 @@ package fsm
 import "slices"
 
 // dueTime is the batch clock, in ms, at which a delayed message is due.
-type appointment struct {
+type dueTime struct {
 	at       int64
 	sequence uint64
 }
 
-func (a appointment) before(b appointment) bool {
+func (a dueTime) before(b dueTime) bool {
 	return a.at < b.at || a.at == b.at && a.sequence < b.sequence
 }
 
 // schedule is a min-heap of a delay queue's messages, ordered by due time and then by sequence. It
 // takes 16 bytes per message and needs no timers. It is derived from the messages and is not
 // replicated.
-type schedule []appointment
+type schedule []dueTime
 
-func (h *schedule) add(a appointment) {
+func (h *schedule) add(a dueTime) {
 	*h = append(*h, a)
 	s := *h
 	for i := len(s) - 1; i > 0; {
@@ -31,7 +31,7 @@ func (h *schedule) add(a appointment) {
 }
 
 // pop removes the earliest element.
-func (h *schedule) drop() {
+func (h *schedule) pop() {
 	s := *h
 	last := len(s) - 1
 	s[0] = s[last]
@@ -68,19 +68,19 @@ func (h schedule) heapify() {
 
 // first returns, in order, up to limit elements that are due at now, without removing them. Its
 // cost depends on the number returned, not on the size of the heap.
-func (h schedule) first(now int64, limit int) (due []appointment) {
-	var open schedulePositions
+func (h schedule) first(now int64, limit int) (due []dueTime) {
+	var frontier schedulePositions
 	if len(h) > 0 {
-		open.add(h, 0)
+		frontier.add(h, 0)
 	}
-	for len(open) > 0 && len(due) < limit {
-		i := open.drop(h)
+	for len(frontier) > 0 && len(due) < limit {
+		i := frontier.pop(h)
 		if h[i].at > now {
 			break
 		}
 		due = append(due, h[i])
 		for child := 2*i + 1; child <= 2*i+2 && child < len(h); child++ {
-			open.add(h, child)
+			frontier.add(h, child)
 		}
 	}
 	return due
@@ -103,7 +103,7 @@ func (p *schedulePositions) add(h schedule, position int) {
 	}
 }
 
-func (p *schedulePositions) drop(h schedule) (position int) {
+func (p *schedulePositions) pop(h schedule) (position int) {
 	s := *p
 	position = s[0]
 	s[0] = s[len(s)-1]

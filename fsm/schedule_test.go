@@ -11,13 +11,13 @@ import (
 func TestScheduleEqualsSortedSlice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var h schedule
-		var list []appointment
+		var list []dueTime
 		sequence := uint64(0)
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			switch rapid.IntRange(0, 3).Draw(t, "step") {
 			case 0:
 				if len(h) > 0 {
-					h.drop()
+					h.pop()
 					list = list[1:]
 				}
 			case 1:
@@ -25,9 +25,9 @@ func TestScheduleEqualsSortedSlice(t *testing.T) {
 				h.heapify()
 			default:
 				sequence++
-				a := appointment{rapid.Int64Range(1, 20).Draw(t, "at"), sequence}
+				a := dueTime{rapid.Int64Range(1, 20).Draw(t, "at"), sequence}
 				h.add(a)
-				at, _ := slices.BinarySearchFunc(list, a, func(x, y appointment) int {
+				at, _ := slices.BinarySearchFunc(list, a, func(x, y dueTime) int {
 					if x.before(y) {
 						return -1
 					}
@@ -36,7 +36,7 @@ func TestScheduleEqualsSortedSlice(t *testing.T) {
 				list = slices.Insert(list, at, a)
 			}
 			now, limit := rapid.Int64Range(0, 21).Draw(t, "now"), rapid.IntRange(0, 30).Draw(t, "limit")
-			var want []appointment
+			var want []dueTime
 			for _, a := range list {
 				if a.at <= now && len(want) < limit {
 					want = append(want, a)

@@ -27,16 +27,16 @@ type FileSource interface {
 
 // snapshot is the state at one index, on its way to disk or to another node. It holds references only.
 type snapshot struct {
-	index   uint64
-	term    uint64
-	state   func() []byte // everything but messages
-	views   []queueView   // ascending by number
-	files   *messageFiles // nil: memory only
-	keep    bool          // contents stay in memory once written
-	hold    func(queue uint64, f func(*messages))
-	damaged func(*store.Damage)
-	written func() // called when all messages are in files; may be nil
-	release func() // lets go of the files; called once, when the snapshot is no longer needed
+	index     uint64
+	term      uint64
+	state     func() []byte // everything but messages
+	views     []QueueView   // ascending by number
+	files     *Files        // nil: memory only
+	keep      bool          // contents stay in memory once written
+	withQueue func(queue uint64, f func(*Queue))
+	damaged   func(*store.Damage)
+	written   func() // called when all messages are in files; may be nil
+	release   func() // lets go of the files; called once, when the snapshot is no longer needed
 }
 
 // Persist writes the snapshot. For a FileSink it first writes unwritten messages to their message
@@ -47,11 +47,11 @@ func (s *snapshot) persist(w io.Writer) error {
 	if !ok || s.files == nil {
 		return s.stream(w)
 	}
-	queues, err := s.files.write(s.views, s.keep, s.hold, s.damaged)
+	queues, err := s.files.write(s.views, s.keep, s.withQueue, s.damaged)
 	if err != nil {
 		return fmt.Errorf("write message files: %w", err)
 	}
-	s.files.mended.Store(false)
+	s.files.needsSnapshot.Store(false)
 	if s.written != nil {
 		s.written()
 	}
@@ -89,7 +89,7 @@ func (s *snapshot) stream(w io.Writer) error {
 			var damage *store.Damage
 			var err error
 			if f.Number == 0 {
-				buf, err = s.views[i].unwritten(w, buf)
+				buf, err = s.views[i].writeUnwritten(w, buf)
 			} else {
 				damage, err = s.files.dir.Copy(number, f, func(b []byte) error {
 					_, err := w.Write(b)
@@ -109,19 +109,19 @@ func (s *snapshot) stream(w io.Writer) error {
 
 // streamEntry returns a queue's manifest entry for a stream. Unwritten messages are listed under
 // file 0.
-func streamEntry(v *queueView) store.Queue {
-	var places []place
+func streamEntry(v *QueueView) store.Queue {
+	var locations []location
 	var at int64
 	v.all(func(c *chunk, i int, s *slot) bool {
 		if s.file == 0 {
 			r := c.record(i)
 			length := r.FrameSize()
-			places = append(places, place{sequence: c.first() + uint64(i), offset: at, length: uint32(length)})
+			locations = append(locations, location{sequence: c.first() + uint64(i), offset: at, length: uint32(length)})
 			at += length
 		}
 		return true
 	})
-	entry, files, _ := entryOf(v, places, nil)
+	entry, files, _ := manifestEntry(v, locations, nil)
 	for _, f := range files {
 		entry.Files = append(entry.Files, f)
 	}
@@ -130,10 +130,10 @@ func streamEntry(v *queueView) store.Queue {
 }
 
 // streamBufferBytes is the size up to which records are batched into one write.
-const streamBuffer = 256 << 10
+const streamBufferBytes = 256 << 10
 
 // writeUnwritten writes the records of the messages that are not in a file yet.
-func (v *queueView) unwritten(w io.Writer, buf []byte) ([]byte, error) {
+func (v *QueueView) writeUnwritten(w io.Writer, buf []byte) ([]byte, error) {
 	var err error
 	buf = buf[:0]
 	v.all(func(c *chunk, i int, s *slot) bool {
@@ -141,7 +141,7 @@ func (v *queueView) unwritten(w io.Writer, buf []byte) ([]byte, error) {
 			r := c.record(i)
 			buf = r.AppendFrame(buf)
 		}
-		if len(buf) >= streamBuffer {
+		if len(buf) >= streamBufferBytes {
 			_, err = w.Write(buf)
 			buf = buf[:0]
 		}

@@ -22,13 +22,13 @@ func BenchmarkSnapshot(b *testing.B) {
 		options := Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages")}
 		q := newBacklog(b, options)
 		q.keep = false
-		m := new(messages)
+		m := new(Queue)
 		q.queues[1] = m
 		for i := range count / 256 { // an entry of 256 KiB
 			entry := bytes.Repeat([]byte{byte(i)}, 256<<10)
 			for j := range 256 {
-				m.append(&content{exchange: "orders", routingKey: "order.paid", properties: entry[:2], body: entry[j<<10 : (j+1)<<10],
-					hash: uint64(i*256 + j), id: [2]uint64{uint64(i), uint64(j)}}, 0)
+				m.Append(&Content{Exchange: "orders", RoutingKey: "order.paid", Properties: entry[:2], Body: entry[j<<10 : (j+1)<<10],
+					Hash: uint64(i*256 + j), ID: [2]uint64{uint64(i), uint64(j)}}, 0)
 			}
 		}
 		timed := func(name string, f func()) {
@@ -48,8 +48,8 @@ func BenchmarkSnapshot(b *testing.B) {
 		timed("first-ms", persist)
 		timed("unchanged-stall-ms", func() { s = q.snapshot() })
 		timed("unchanged-ms", persist)
-		m.append(&content{exchange: "orders", routingKey: "order.paid", body: make([]byte, 1024)}, 0)
-		m.remove(1)
+		m.Append(&Content{Exchange: "orders", RoutingKey: "order.paid", Body: make([]byte, 1024)}, 0)
+		m.Remove(1)
 		timed("next-stall-ms", func() { s = q.snapshot() })
 		timed("next-ms", persist)
 		var before, after runtime.MemStats
@@ -67,8 +67,8 @@ func BenchmarkSnapshot(b *testing.B) {
 		runtime.ReadMemStats(&after)
 		b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/count, "heap-B/message")
 		timed("read-1000-ms", func() {
-			out, _, loads := next.queues[1].list(500_000, 1000, 4<<20, nil)
-			if err := fill(next.files.dir, 1, out, loads); err != nil {
+			out, _, loads := next.queues[1].List(500_000, 1000, 4<<20, nil)
+			if err := load(next.files.dir, 1, out, loads); err != nil {
 				b.Fatal(err)
 			}
 		})
@@ -94,10 +94,10 @@ func BenchmarkSnapshotManyQueues(b *testing.B) {
 		q := newBacklog(b, options)
 		q.keep = false
 		for number := range uint64(10_000) {
-			m := new(messages)
+			m := new(Queue)
 			q.queues[number+1] = m
 			for i := range 10 {
-				m.append(&content{exchange: "orders", routingKey: "order.paid", body: make([]byte, 256), hash: uint64(i)}, 0)
+				m.Append(&Content{Exchange: "orders", RoutingKey: "order.paid", Body: make([]byte, 256), Hash: uint64(i)}, 0)
 			}
 		}
 		timed := func(name string, f func()) {
@@ -116,7 +116,7 @@ func BenchmarkSnapshotManyQueues(b *testing.B) {
 		timed("first-ms", persist)
 		timed("unchanged-ms", persist)
 		for number := range uint64(100) {
-			q.queues[number*100+1].append(&content{body: make([]byte, 256)}, 0)
+			q.queues[number*100+1].Append(&Content{Body: make([]byte, 256)}, 0)
 		}
 		timed("hundred-changed-ms", persist)
 		metas, err := snapshots.List()

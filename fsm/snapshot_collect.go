@@ -17,11 +17,11 @@ import (
 //   - it is small, and the queue has too many small files.
 //
 // more is true if some qualifying files did not fit.
-func (f *messageFiles) worthCollecting(q *queueFiles) (numbers []uint32, more bool) {
-	room, short := f.room()
-	large := f.collectBytes
-	if q.short = short; short {
-		large = min(large, smallFile)
+func (f *Files) compactionCandidates(q *queueFiles) (numbers []uint32, more bool) {
+	space, lowSpace := f.space()
+	large := f.compactBytes
+	if q.lowSpace = lowSpace; lowSpace {
+		large = min(large, smallFileBytes)
 	}
 	candidates := make([]candidate, 0, len(q.files))
 	var all candidate
@@ -31,16 +31,16 @@ func (f *messageFiles) worthCollecting(q *queueFiles) (numbers []uint32, more bo
 		candidates = append(candidates, c)
 		all.records, all.valid, all.length = all.records+c.records, all.valid+c.valid, all.length+c.length
 		all.live, all.dead = all.live+c.live, all.dead+c.dead
-		if c.length < smallFile {
+		if c.length < smallFileBytes {
 			small++
 		}
 	}
-	sparse := all.records > f.collectRecords && all.valid*2 < all.records || all.length > f.collectBytes && all.dead > all.live
+	sparse := all.records > f.compactRecords && all.valid*2 < all.records || all.length > f.compactBytes && all.dead > all.live
 	candidates = slices.DeleteFunc(candidates, func(c candidate) bool {
 		return (!sparse || c.dead <= c.live && c.valid*2 >= c.records) && (c.length <= large || c.dead <= c.live) &&
-			(small <= smallFiles || c.length >= smallFile)
+			(small <= maxSmallFiles || c.length >= smallFileBytes)
 	})
-	numbers = fitting(room, candidates)
+	numbers = selectFitting(space, candidates)
 	return numbers, len(numbers) < len(candidates)
 }
 
@@ -53,10 +53,10 @@ type candidate struct {
 
 // selectFitting returns, in ascending order, the numbers of the candidates whose live bytes fit in
 // space. It prefers those with the fewest live bytes.
-func fitting(room int64, candidates []candidate) (numbers []uint32) {
+func selectFitting(space int64, candidates []candidate) (numbers []uint32) {
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.live, b.live), cmp.Compare(a.number, b.number)) })
 	for _, c := range candidates {
-		if room -= c.live; room < 0 {
+		if space -= c.live; space < 0 {
 			break
 		}
 		numbers = append(numbers, c.number)
@@ -67,12 +67,12 @@ func fitting(room int64, candidates []candidate) (numbers []uint32) {
 
 // compact compacts a queue's files as far as disk space allows. more is true if a later snapshot
 // should continue.
-func (f *messageFiles) collect(number uint64, q *queueFiles, hold func(uint64, func(*messages)), damaged func(*store.Damage)) (more bool, err error) {
-	old, more := f.worthCollecting(q)
+func (f *Files) compact(number uint64, q *queueFiles, withQueue func(uint64, func(*Queue)), damaged func(*store.Damage)) (more bool, err error) {
+	old, more := f.compactionCandidates(q)
 	if len(old) == 0 {
 		return more, nil
 	}
-	err = f.copyOut(number, q, old, hold, damaged)
+	err = f.copyLive(number, q, old, withQueue, damaged)
 	if errors.Is(err, syscall.ENOSPC) {
 		return true, nil
 	}
@@ -82,20 +82,20 @@ func (f *messageFiles) collect(number uint64, q *queueFiles, hold func(uint64, f
 // copyLive copies the live records of the old files to a new file and fsyncs it. It then points the
 // index at the new file and unlinks the old ones; retained snapshots have their own hard links. A
 // crash at any point leaves the last manifest and its files intact.
-func (f *messageFiles) copyOut(number uint64, q *queueFiles, old []uint32, hold func(uint64, func(*messages)), damaged func(*store.Damage)) error {
+func (f *Files) copyLive(number uint64, q *queueFiles, old []uint32, withQueue func(uint64, func(*Queue)), damaged func(*store.Damage)) error {
 	w, err := f.create(number, q)
 	if err != nil {
 		return err
 	}
 	w.Gentle()
-	var moves []move
+	var moves []recordMove
 	var live []store.Extent
 	copied := old[:0:0]
 	for _, from := range old {
-		var of []move
+		var fileMoves []recordMove
 		err := f.dir.Records(number, q.files[from], func(frame []byte, r *store.Record, _ int64) error {
 			e, err := w.AppendFrame(frame, r)
-			of = append(of, move{from: from, place: place{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()}})
+			fileMoves = append(fileMoves, recordMove{from: from, location: location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()}})
 			return err
 		})
 		var damage *store.Damage
@@ -107,8 +107,8 @@ func (f *messageFiles) copyOut(number uint64, q *queueFiles, old []uint32, hold 
 			return err
 		}
 		copied = append(copied, from)
-		moves = append(moves, of...)
-		for _, m := range of {
+		moves = append(moves, fileMoves...)
+		for _, m := range fileMoves {
 			live = append(live, store.Extent{From: m.offset, To: m.offset + int64(m.length)})
 		}
 	}
@@ -120,20 +120,20 @@ func (f *messageFiles) copyOut(number uint64, q *queueFiles, old []uint32, hold 
 		f.dir.Remove(number, file.Number)
 		return nil
 	}
-	file.Live, file.Valid = merged(live), uint64(len(moves))
+	file.Live, file.Valid = mergeExtents(live), uint64(len(moves))
 	n := 0
 	for part := range slices.Chunk(moves, chunkSlots) {
-		if n++; n%pageOften == 0 && f.pager.concerns(len(moves)) {
-			f.pager.pageOutQueue(number, hold)
+		if n++; n%pageOutInterval == 0 && f.pager.exceedsHeap(len(moves)) {
+			f.pager.pageOutQueue(number, withQueue)
 		}
-		hold(number, func(m *messages) {
+		withQueue(number, func(m *Queue) {
 			at := part[0].sequence
 			for i := range part {
 				if (part[i].sequence-1)/chunkSlots != (at-1)/chunkSlots {
 					m.packAt(at)
 				}
 				at = part[i].sequence
-				m.written(part[i].place, part[i].from, nil)
+				m.setLocation(part[i].location, part[i].from, nil)
 			}
 			m.packAt(at)
 		})
@@ -146,7 +146,7 @@ func (f *messageFiles) copyOut(number uint64, q *queueFiles, old []uint32, hold 
 }
 
 // recordMove is the source file and the new location of a compacted record.
-type move struct {
+type recordMove struct {
 	from uint32
-	place
+	location
 }

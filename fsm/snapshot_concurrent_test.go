@@ -16,7 +16,7 @@ import (
 
 // TestSnapshotsConcurrentWithApply applies, reads, exports and snapshots concurrently, while bodies
 // are evicted and files are compacted. Every message read must have the body that matches its ID.
-func TestSnapshotsBesideApply(t *testing.T) {
+func TestSnapshotsConcurrentWithApply(t *testing.T) {
 	mem := vfs.NewMem()
 	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
 	if err != nil {

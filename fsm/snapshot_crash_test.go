@@ -22,17 +22,17 @@ func (b *backlog) step(n int) {
 	for number := uint64(1); number <= 2; number++ {
 		m := b.queues[number]
 		if m == nil {
-			m = new(messages)
+			m = new(Queue)
 			b.queues[number] = m
 		}
 		for i := range 12 {
 			serial := uint64(n*1000+i)*10 + number
-			m.append(&content{exchange: "e", routingKey: "k", body: bytes.Repeat([]byte{byte(serial)}, r.IntN(900)), hash: serial * 77}, 0)
+			m.Append(&Content{Exchange: "e", RoutingKey: "k", Body: bytes.Repeat([]byte{byte(serial)}, r.IntN(900)), Hash: serial * 77}, 0)
 		}
 		for range 14 {
-			m.remove(1 + r.Uint64N(m.last))
+			m.Remove(1 + r.Uint64N(m.last))
 		}
-		m.raise(m.last)
+		m.CountDelivery(m.last)
 	}
 }
 
@@ -78,8 +78,8 @@ func TestRule16CrashAtAnyCallLosesNothing(t *testing.T) {
 				complete = false
 				return
 			}
-			b := &backlog{queues: make(map[uint64]*messages), root: newMessageRoot(options)}
-			if b.files, err = b.root.make(); err != nil {
+			b := &backlog{queues: make(map[uint64]*Queue), root: NewRoot(options)}
+			if b.files, err = b.root.NewFiles(); err != nil {
 				complete = false
 				return
 			}
@@ -133,7 +133,7 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		if err != nil {
 			return err
 		}
-		b := &backlog{root: newMessageRoot(options)}
+		b := &backlog{root: NewRoot(options)}
 		next, err := b.restored(r, options)
 		r.Close()
 		if err != nil {
@@ -165,7 +165,7 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		if i > 0 {
 			continue
 		}
-		if err := next.root.settle(true); err != nil {
+		if err := next.root.CleanUp(true); err != nil {
 			return err
 		}
 		next.step(int(meta.Index) + 1)
@@ -183,7 +183,7 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 
 // TestRule16SnapshotRecoversFromOneFailedCall fails one file system call without restarting. The
 // affected snapshot may fail, but the next one must be complete.
-func TestRule16OneFailingCallIsSurvived(t *testing.T) {
+func TestRule16SnapshotRecoversFromOneFailedCall(t *testing.T) {
 	const rounds = 4
 	want := newBacklog(t, Options{})
 	for n := 1; n <= rounds; n++ {

@@ -8,10 +8,10 @@ import (
 )
 
 // maxCorruptions limits the number of corruption reports that are retained.
-const maxDamages = 1000
+const maxCorruptions = 1000
 
 // corruptions lists the known corruption in a directory of message files.
-type damages struct {
+type corruptions struct {
 	mu      sync.Mutex
 	list    []*store.Damage
 	missing bool // a restore lost messages because of corruption
@@ -19,37 +19,37 @@ type damages struct {
 
 // ReportCorruption records corruption that makes a record unreadable, although its message is still
 // in the index. It does nothing if f is nil.
-func (f *messageFiles) note(d *store.Damage) {
+func (f *Files) ReportCorruption(d *store.Damage) {
 	if f == nil {
 		return
 	}
-	f.damages.mu.Lock()
-	defer f.damages.mu.Unlock()
-	known := slices.ContainsFunc(f.damages.list, func(k *store.Damage) bool { return k.File == d.File && k.Offset == d.Offset })
-	if !known && len(f.damages.list) < maxDamages {
-		f.damages.list = append(f.damages.list, d)
+	f.corruptions.mu.Lock()
+	defer f.corruptions.mu.Unlock()
+	known := slices.ContainsFunc(f.corruptions.list, func(k *store.Damage) bool { return k.File == d.File && k.Offset == d.Offset })
+	if !known && len(f.corruptions.list) < maxCorruptions {
+		f.corruptions.list = append(f.corruptions.list, d)
 	}
 }
 
 // reportLost records corruption found by a restore, whose messages are missing from the index.
-func (f *messageFiles) lose(damaged []*store.Damage) {
+func (f *Files) reportLost(damaged []*store.Damage) {
 	for _, d := range damaged {
-		f.note(d)
+		f.ReportCorruption(d)
 	}
-	f.damages.mu.Lock()
-	defer f.damages.mu.Unlock()
-	f.damages.missing = f.damages.missing || len(damaged) > 0
+	f.corruptions.mu.Lock()
+	defer f.corruptions.mu.Unlock()
+	f.corruptions.missing = f.corruptions.missing || len(damaged) > 0
 }
 
 // Lost returns a corruption error if a restore lost messages, and nil otherwise or if f is nil.
-func (f *messageFiles) lost() error {
+func (f *Files) Lost() error {
 	if f == nil {
 		return nil
 	}
-	f.damages.mu.Lock()
-	defer f.damages.mu.Unlock()
-	if f.damages.missing {
-		return f.damages.list[0]
+	f.corruptions.mu.Lock()
+	defer f.corruptions.mu.Unlock()
+	if f.corruptions.missing {
+		return f.corruptions.list[0]
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func (f *messageFiles) lost() error {
 func (m *Machine) Incomplete() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.files.lost()
+	return m.files.Lost()
 }
 
 // FoundDamage records corruption that another component found in a message file, either directly or
@@ -68,7 +68,7 @@ func (m *Machine) FoundDamage(file string, offset int64, what string) {
 	m.mu.RLock()
 	f := m.files
 	m.mu.RUnlock()
-	f.note(&store.Damage{File: file, Offset: offset, What: what})
+	f.ReportCorruption(&store.Damage{File: file, Offset: offset, What: what})
 }
 
 // Damaged returns the known corruption in the message files, with file, offset and queue. missing
@@ -81,10 +81,10 @@ func (m *Machine) Damaged() (damaged []store.Damage, missing bool) {
 	if f == nil {
 		return nil, false
 	}
-	f.damages.mu.Lock()
-	defer f.damages.mu.Unlock()
-	for _, d := range f.damages.list {
+	f.corruptions.mu.Lock()
+	defer f.corruptions.mu.Unlock()
+	for _, d := range f.corruptions.list {
 		damaged = append(damaged, *d)
 	}
-	return damaged, f.damages.missing
+	return damaged, f.corruptions.missing
 }

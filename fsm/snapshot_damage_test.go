@@ -24,15 +24,15 @@ func smallBacklog(t testing.TB, dir string) (*backlog, Options, *testSink) {
 	for round := range 2 {
 		for number := uint64(1); number <= 2; number++ {
 			if b.queues[number] == nil {
-				b.queues[number] = new(messages)
+				b.queues[number] = new(Queue)
 			}
 			for i := range 3 {
-				b.queues[number].append(&content{exchange: "e", routingKey: "k", properties: []byte{0, 0},
-					body: []byte(strings.Repeat("body", i+round)), hash: number*100 + uint64(i+round)}, 0)
+				b.queues[number].Append(&Content{Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0},
+					Body: []byte(strings.Repeat("body", i+round)), Hash: number*100 + uint64(i+round)}, 0)
 			}
 		}
-		b.queues[1].remove(2)
-		b.queues[2].raise(1)
+		b.queues[1].Remove(2)
+		b.queues[2].CountDelivery(1)
 		sink = newTestSink(t, options.Files, dir)
 		if err := b.snapshot().persist(sink); err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func writeFile(files vfs.FS, name string, b []byte) {
 
 // TestCorruptionOfAnyByteIsReported flips each byte of a message file in turn. No message may be
 // silently lost or changed, the other queue must stay intact, and the report must name the file.
-func TestDamageOfAnyByteIsNamed(t *testing.T) {
+func TestCorruptionOfAnyByteIsReported(t *testing.T) {
 	dir := "/data"
 	b, options, sink := smallBacklog(t, dir)
 	name := path.Join(sink.dir, store.FileName(1, 1))
@@ -114,7 +114,7 @@ func TestDamageOfAnyByteIsNamed(t *testing.T) {
 // equalDisk compares one queue with want. It temporarily restores the good bytes of the file, which
 // want shares with the snapshot through a hard link.
 func (b *backlog) equalDisk(want *backlog, queue uint64, good []byte, name string) error {
-	a := &backlog{queues: map[uint64]*messages{queue: b.queues[queue]}, files: b.files}
+	a := &backlog{queues: map[uint64]*Queue{queue: b.queues[queue]}, files: b.files}
 	got, err := a.contents()
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (b *backlog) equalDisk(want *backlog, queue uint64, good []byte, name strin
 	files := b.root.fs
 	defer writeFile(files, name, readFile(files, name))
 	writeFile(files, name, good)
-	w := &backlog{queues: map[uint64]*messages{queue: want.queues[queue]}, files: want.files}
+	w := &backlog{queues: map[uint64]*Queue{queue: want.queues[queue]}, files: want.files}
 	expected, err := w.contents()
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (b *backlog) equalDisk(want *backlog, queue uint64, good []byte, name strin
 }
 
 // TestCorruptManifestIsRefused flips each byte of the manifest and truncates it at each offset.
-func TestDamagedManifestIsRefused(t *testing.T) {
+func TestCorruptManifestIsRefused(t *testing.T) {
 	b, options, sink := smallBacklog(t, "/data")
 	good := bytes.Clone(sink.Bytes())
 	check := func(bad []byte, at int) {
@@ -157,7 +157,7 @@ func TestDamagedManifestIsRefused(t *testing.T) {
 }
 
 // TestMissingAndTruncatedFilesAreReported removes one file and truncates another.
-func TestMissingAndShortFilesAreNamed(t *testing.T) {
+func TestMissingAndTruncatedFilesAreReported(t *testing.T) {
 	b, options, sink := smallBacklog(t, "/data")
 	missing, short := path.Join(sink.dir, store.FileName(1, 1)), path.Join(sink.dir, store.FileName(2, 1))
 	if err := options.Files.Remove(missing); err != nil {
@@ -177,7 +177,7 @@ func TestMissingAndShortFilesAreNamed(t *testing.T) {
 // offset. A corrupt manifest or a truncated stream is refused and leaves no directory behind. A
 // corrupt record is reported and affects only its queue, because a leader sends its files without
 // verifying them first and must not stop the follower.
-func TestDamageOfAnyByteOfAStreamIsNamed(t *testing.T) {
+func TestStreamCorruptionIsReported(t *testing.T) {
 	dir := "/data"
 	b, options, _ := smallBacklog(t, dir)
 	var stream bytes.Buffer
@@ -213,12 +213,12 @@ func TestDamageOfAnyByteOfAStreamIsNamed(t *testing.T) {
 			if err != nil {
 				t.Fatalf("byte %d: one corrupt record failed the whole restore: %v", at, err)
 			}
-			hurt, other := uint64(1), uint64(2)
+			corrupt, other := uint64(1), uint64(2)
 			if at >= second {
-				hurt, other = 2, 1
+				corrupt, other = 2, 1
 			}
-			if len(next.damaged) == 0 || len(next.damaged) > 2 || next.damaged[0].Queue != hurt {
-				t.Fatalf("byte %d: corruptions = %v, want one or two in queue %d", at, next.damaged, hurt)
+			if len(next.damaged) == 0 || len(next.damaged) > 2 || next.damaged[0].Queue != corrupt {
+				t.Fatalf("byte %d: corruptions = %v, want one or two in queue %d", at, next.damaged, corrupt)
 			}
 			if got, want := next.queues[other].count, b.queues[other].count; got != want {
 				t.Fatalf("byte %d: queue %d has %d messages, want %d", at, other, got, want)
@@ -250,7 +250,7 @@ func TestBytesBeyondTheRecordedLengthAreIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, q := range []*backlog{next, b} { // b is the reference that was not restored
-		q.queues[1].append(&content{body: []byte("new"), hash: 9}, 0)
+		q.queues[1].Append(&Content{Body: []byte("new"), Hash: 9}, 0)
 	}
 	if err := next.snapshot().persist(newTestSink(t, options.Files, dir)); err != nil {
 		t.Fatal(err)
@@ -265,7 +265,7 @@ func TestBytesBeyondTheRecordedLengthAreIgnored(t *testing.T) {
 
 // When the leader sends a corrupt record to a node that has the same message, the node uses its own
 // copy. Otherwise corruption on one disk could destroy the last good copy on the others.
-func TestAnInstallKeepsWhatIsDamagedAtTheSender(t *testing.T) {
+func TestInstallRepairsCorruptRecordFromLocalCopy(t *testing.T) {
 	for name, inFiles := range map[string]bool{"in memory": false, "in a file": true} {
 		t.Run(name, func(t *testing.T) {
 			options := Options{Files: vfs.NewMem(), Dir: "/data/messages", BodyMemory: 1}

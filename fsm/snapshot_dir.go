@@ -23,32 +23,32 @@ const (
 
 // Root creates directories of message files and cleans up those of earlier processes. It is safe
 // for concurrent use.
-type messageRoot struct {
+type Root struct {
 	fs      vfs.FS
 	dir     string
 	options Options
 	pager   *pager
 
 	mu      sync.Mutex
-	settled bool   // the directories of earlier processes have been handled
+	cleaned bool   // the directories of earlier processes have been handled
 	first   uint64 // lowest directory number used by this process
 	last    uint64 // highest directory number in use
 }
 
 // NewRoot returns the Root for o.Dir, or nil if o selects memory-only storage.
-func newMessageRoot(o Options) *messageRoot {
+func NewRoot(o Options) *Root {
 	if o.Files == nil || o.Dir == "" {
 		return nil
 	}
-	return &messageRoot{fs: o.Files, dir: o.Dir, options: o, pager: newPager(o)}
+	return &Root{fs: o.Files, dir: o.Dir, options: o, pager: newPager(o)}
 }
 
 // NewFiles creates an empty directory of message files.
-func (r *messageRoot) make() (*messageFiles, error) {
+func (r *Root) NewFiles() (*Files, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.last == 0 {
-		left, err := r.leftOvers()
+		left, err := r.listDirs()
 		if err != nil {
 			return nil, err
 		}
@@ -65,14 +65,14 @@ func (r *messageRoot) make() (*messageFiles, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := newMessageFiles(dir, r.options)
+	files := newFiles(dir, r.options)
 	files.pager = r.pager
 	return files, nil
 }
 
 // checkSpace returns an error if the manifest's messages would not fit on the disk. Filling the
 // disk would block all publishers without completing the restore.
-func (r *messageRoot) roomFor(m *store.Manifest) error {
+func (r *Root) checkSpace(m *store.Manifest) error {
 	if r.options.Free == nil {
 		return nil
 	}
@@ -95,13 +95,13 @@ func (r *messageRoot) roomFor(m *store.Manifest) error {
 // CleanUp handles the directories left by earlier processes, once. If stored is true, a local
 // snapshot and the log contain all their data, so they are removed. Otherwise they may hold the
 // only copy and are renamed for the operator to inspect, never deleted.
-func (r *messageRoot) settle(stored bool) error {
+func (r *Root) CleanUp(stored bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.settled {
+	if r.cleaned {
 		return nil
 	}
-	left, err := r.leftOvers()
+	left, err := r.listDirs()
 	if err != nil {
 		return err
 	}
@@ -119,24 +119,24 @@ func (r *messageRoot) settle(stored bool) error {
 			return fmt.Errorf("clear old message directory: %w", err)
 		}
 	}
-	r.settled = true
+	r.cleaned = true
 	return nil
 }
 
-type leftOver struct {
+type messageDir struct {
 	name   string
 	number uint64
 	aside  bool
 }
 
-func (r *messageRoot) leftOvers() ([]leftOver, error) {
+func (r *Root) listDirs() ([]messageDir, error) {
 	names, err := r.fs.ReadDir(r.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, fmt.Errorf("list message directories: %w", err)
 	}
-	var left []leftOver
+	var left []messageDir
 	for _, name := range names {
 		live, isLive := strings.CutPrefix(name, livePrefix)
 		aside, isAside := strings.CutPrefix(name, asidePrefix)
@@ -145,7 +145,7 @@ func (r *messageRoot) leftOvers() ([]leftOver, error) {
 			digits = aside
 		}
 		if number, err := strconv.ParseUint(digits, 10, 64); err == nil && (isLive || isAside) {
-			left = append(left, leftOver{name: name, number: number, aside: isAside})
+			left = append(left, messageDir{name: name, number: number, aside: isAside})
 		}
 	}
 	return left, nil

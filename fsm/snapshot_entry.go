@@ -18,7 +18,7 @@ type span struct {
 }
 
 // chunksPerYield is the number of chunks described before yielding the CPU.
-const chunksTogether = 64
+const chunksPerYield = 64
 
 // manifestEntry builds the manifest entry of a view. locations lists, in order, where the view's
 // unwritten messages were written. known holds the cached spans of an earlier view by chunk serial,
@@ -26,19 +26,19 @@ const chunksTogether = 64
 //
 // It also returns the files in use, with Live, Valid and a Length derived from the live records,
 // and the spans to cache for the next view.
-func entryOf(v *queueView, places []place, known map[uint64]span) (store.Queue, map[uint32]store.File, map[uint64]span) {
-	d := description{entry: store.Queue{Number: v.number, Last: v.last, Count: v.count, Bytes: v.bytes, Sum: v.sum},
-		files: make(map[uint32]*store.File), sorted: true, places: places}
+func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (store.Queue, map[uint32]store.File, map[uint64]span) {
+	d := entryBuilder{entry: store.Queue{Number: v.number, Last: v.last, Count: v.count, Bytes: v.bytes, Sum: v.sum},
+		files: make(map[uint32]*store.File), sorted: true, locations: locations}
 	spans := make(map[uint64]span, len(known))
 	for i, c := range v.chunks {
-		if i%chunksTogether == chunksTogether-1 {
+		if i%chunksPerYield == chunksPerYield-1 {
 			runtime.Gosched()
 		}
 		s, ok := known[c.serial]
 		if ok {
 			d.add(s)
 		} else {
-			s, ok = d.chunk(c)
+			s, ok = d.addChunk(c)
 		}
 		if ok {
 			spans[c.serial] = s
@@ -47,7 +47,7 @@ func entryOf(v *queueView, places []place, known map[uint64]span) (store.Queue, 
 	described := make(map[uint32]store.File, len(d.files))
 	for number, file := range d.files {
 		if !d.sorted {
-			file.Live = merged(file.Live)
+			file.Live = mergeExtents(file.Live)
 		}
 		file.Records, file.Length = file.Valid, file.Live[len(file.Live)-1].To
 		described[number] = *file
@@ -56,25 +56,25 @@ func entryOf(v *queueView, places []place, known map[uint64]span) (store.Queue, 
 }
 
 // entryBuilder accumulates a manifest entry.
-type description struct {
-	entry  store.Queue
-	files  map[uint32]*store.File
-	file   *store.File // the file most recently added to
-	sorted bool        // the extents of every file are in ascending order
-	places []place     // locations not consumed yet
+type entryBuilder struct {
+	entry     store.Queue
+	files     map[uint32]*store.File
+	file      *store.File // the file most recently added to
+	sorted    bool        // the extents of every file are in ascending order
+	locations []location  // locations not consumed yet
 }
 
 // addChunk adds each message of c. ok is true if the whole chunk is one span that can be cached.
-func (d *description) chunk(c *chunk) (whole span, ok bool) {
+func (d *entryBuilder) addChunk(c *chunk) (whole span, ok bool) {
 	ok = true
-	var open opened
-	slots, kept := open.slots(c), c.kept()
+	var cache SlotCache
+	slots, kept := cache.slots(c), c.occupied()
 	for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
 		s := &slots[i]
 		at := span{file: s.file, messages: 1, extent: store.Extent{From: int64(s.offset), To: int64(s.offset) + int64(s.length)}}
 		if s.file == 0 {
-			p := d.places[0]
-			d.places = d.places[1:]
+			p := d.locations[0]
+			d.locations = d.locations[1:]
 			at.file, at.extent = p.file, store.Extent{From: p.offset, To: p.offset + int64(p.length)}
 			ok = false
 		}
@@ -96,7 +96,7 @@ func (d *description) chunk(c *chunk) (whole span, ok bool) {
 	return whole, ok && whole.messages > 0
 }
 
-func (d *description) add(s span) {
+func (d *entryBuilder) add(s span) {
 	if d.file == nil || d.file.Number != s.file {
 		if d.file = d.files[s.file]; d.file == nil {
 			d.file = &store.File{Number: s.file}
@@ -120,7 +120,7 @@ func sortFiles(files []store.File) {
 
 // mergeExtents sorts extents and joins adjacent ones. Sorting is needed because compacted records
 // are not in sequence order.
-func merged(e []store.Extent) []store.Extent {
+func mergeExtents(e []store.Extent) []store.Extent {
 	slices.SortFunc(e, func(a, b store.Extent) int { return cmp.Compare(a.From, b.From) })
 	out := e[:1]
 	for _, x := range e[1:] {

@@ -17,48 +17,48 @@ import (
 // Defaults and limits of message files.
 const (
 	// defaultCompactRecords is the default of Options.CompactRecords.
-	defaultCollectRecords = 2000
+	defaultCompactRecords = 2000
 	// defaultCompactBytes is the default of Options.CompactBytes.
-	defaultCollectBytes = 64 << 20
+	defaultCompactBytes = 64 << 20
 	// rollBytes is the size at which a queue starts a new file. It is small enough that a queue
 	// consumed in order drops whole files and never needs compaction. As the disk fills up, the
 	// size shrinks to minRollBytes so that there is space to compact a file.
-	rollBytes = 64 << 20
-	leastRoll = 1 << 20
-	roomParts = 8 // a file takes at most 1/rollSpaceDivisor of the available space
+	rollBytes        = 64 << 20
+	minRollBytes     = 1 << 20
+	rollSpaceDivisor = 8 // a file takes at most 1/rollSpaceDivisor of the available space
 	// writeBatch is the number of queues whose files a snapshot keeps open at once. syncConcurrency
 	// limits their concurrent fsyncs.
-	writeTogether = 64
-	syncTogether  = 16
+	writeBatch      = 64
+	syncConcurrency = 16
 	// smallSyncBytes is the most unsynced data for which a file is fsynced concurrently with
 	// others. Several large fsyncs could starve Apply of CPUs, because the Go runtime is slow to
 	// notice threads that are blocked on the disk.
-	smallSync = 256 << 10
+	smallSyncBytes = 256 << 10
 	// maxSmallFiles is the number of files below smallFileBytes that a queue may have before they
 	// are merged. Every process start begins new files.
-	smallFiles = 32
-	smallFile  = 1 << 20
+	maxSmallFiles  = 32
+	smallFileBytes = 1 << 20
 )
 
 // QueueView is a point-in-time view of one queue's messages for a Snapshot.
-type queueView struct {
+type QueueView struct {
 	number uint64
 	messagesView
 }
 
 // Files is a directory of message files. It tracks which files belong to which queue and is their
 // only writer (rule 16). It is safe for concurrent use.
-type messageFiles struct {
-	dir            *store.Dir
-	pager          *pager // may be nil
-	collectRecords uint64
-	collectBytes   int64
-	rollBytes      int64
-	room           func() (int64, bool)
-	more           atomic.Bool // the last snapshot lacked the space to finish compaction
+type Files struct {
+	dir               *store.Dir
+	pager             *pager // may be nil
+	compactRecords    uint64
+	compactBytes      int64
+	rollBytes         int64
+	space             func() (int64, bool)
+	compactionPending atomic.Bool // the last snapshot lacked the space to finish compaction
 
-	damages damages
-	mended  atomic.Bool // see NeedsSnapshot
+	corruptions   corruptions
+	needsSnapshot atomic.Bool // see NeedsSnapshot
 
 	mu     sync.Mutex // held while a snapshot writes; guards queues
 	queues map[uint64]*queueFiles
@@ -66,33 +66,33 @@ type messageFiles struct {
 
 // queueFiles tracks the message files of one queue.
 type queueFiles struct {
-	next    uint32                // number of the next file
-	files   map[uint32]store.File // finished and fsynced; Live and Valid are as of the last snapshot
-	open    uint32                // the file that the next snapshot appends to; 0 to start a new one
-	version uint64                // Queue.version that entry describes
-	known   bool                  // entry is valid
-	short   bool                  // disk space was low at the last compaction check
-	entry   store.Queue
-	spans   map[uint64]span // cached spans of the last view, by chunk serial
+	next     uint32                // number of the next file
+	files    map[uint32]store.File // finished and fsynced; Live and Valid are as of the last snapshot
+	open     uint32                // the file that the next snapshot appends to; 0 to start a new one
+	version  uint64                // Queue.version that entry describes
+	known    bool                  // entry is valid
+	lowSpace bool                  // disk space was low at the last compaction check
+	entry    store.Queue
+	spans    map[uint64]span // cached spans of the last view, by chunk serial
 }
 
-func newMessageFiles(dir *store.Dir, o Options) *messageFiles {
-	f := &messageFiles{dir: dir, queues: make(map[uint64]*queueFiles),
-		collectRecords: uint64(o.CollectRecords), collectBytes: o.CollectBytes, rollBytes: rollBytes, room: o.Room}
+func newFiles(dir *store.Dir, o Options) *Files {
+	f := &Files{dir: dir, queues: make(map[uint64]*queueFiles),
+		compactRecords: uint64(o.CollectRecords), compactBytes: o.CollectBytes, rollBytes: rollBytes, space: o.Room}
 	if o.CollectRecords <= 0 {
-		f.collectRecords = defaultCollectRecords
+		f.compactRecords = defaultCompactRecords
 	}
 	if o.CollectBytes <= 0 {
-		f.collectBytes = defaultCollectBytes
+		f.compactBytes = defaultCompactBytes
 	}
-	if f.room == nil {
-		f.room = func() (int64, bool) { return math.MaxInt64, false }
+	if f.space == nil {
+		f.space = func() (int64, bool) { return math.MaxInt64, false }
 	}
 	return f
 }
 
 // forQueue returns the file list of a queue, creating it if necessary.
-func (f *messageFiles) of(number uint64) *queueFiles {
+func (f *Files) content(number uint64) *queueFiles {
 	q := f.queues[number]
 	if q == nil {
 		q = &queueFiles{next: 1, files: make(map[uint32]store.File)}
@@ -102,43 +102,43 @@ func (f *messageFiles) of(number uint64) *queueFiles {
 }
 
 // writeJob is the work of writing one queue during a snapshot.
-type job struct {
-	view   *queueView
-	queue  *queueFiles
-	writer *store.Writer // the unfinished file, or nil
-	made   []uint32      // numbers of the files created by this job
-	places []place       // where the unwritten messages were written, in order
+type writeJob struct {
+	view      *QueueView
+	queue     *queueFiles
+	writer    *store.Writer // the unfinished file, or nil
+	created   []uint32      // numbers of the files created by this job
+	locations []location    // where the unwritten messages were written, in order
 }
 
 // write appends the views' unwritten messages to their queues' files, compacts mostly dead files,
 // and returns the manifest entries. Messages acknowledged before the views were taken are never
 // written. keep and withQueue are Snapshot.KeepContents and Snapshot.WithQueue.
-func (f *messageFiles) write(views []queueView, keep bool, hold func(uint64, func(*messages)), damaged func(*store.Damage)) ([]store.Queue, error) {
+func (f *Files) write(views []QueueView, keep bool, withQueue func(uint64, func(*Queue)), damaged func(*store.Damage)) ([]store.Queue, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.forgetOthers(views)
-	f.more.Store(false)
+	f.removeDeletedQueues(views)
+	f.compactionPending.Store(false)
 	entries := make([]store.Queue, len(views))
-	shared := sharedContents(views, keep)
-	_, short := f.room()
+	shared := newContentCopies(views, keep)
+	_, lowSpace := f.space()
 	for start := 0; start < len(views); {
-		var jobs []*job
+		var jobs []*writeJob
 		var at []int
-		for ; start < len(views) && len(jobs) < writeTogether; start++ {
+		for ; start < len(views) && len(jobs) < writeBatch; start++ {
 			v := &views[start]
-			q := f.of(v.number)
-			if q.known && q.version == v.version && (q.short || !short) {
+			q := f.content(v.number)
+			if q.known && q.version == v.version && (q.lowSpace || !lowSpace) {
 				entries[start] = q.entry
 				continue
 			}
-			jobs, at = append(jobs, &job{view: v, queue: q}), append(at, start)
+			jobs, at = append(jobs, &writeJob{view: v, queue: q}), append(at, start)
 		}
 		if err := f.append(jobs); err != nil {
 			return nil, err
 		}
 		for i, j := range jobs {
-			j.install(keep, shared, hold)
-			if err := f.describe(j, hold, damaged); err != nil {
+			j.install(keep, shared, withQueue)
+			if err := f.updateEntry(j, withQueue, damaged); err != nil {
 				return nil, err
 			}
 			entries[at[i]] = j.queue.entry
@@ -148,9 +148,9 @@ func (f *messageFiles) write(views []queueView, keep bool, hold func(uint64, fun
 }
 
 // removeDeletedQueues removes the files of the queues that are not among the views.
-func (f *messageFiles) forgetOthers(views []queueView) {
+func (f *Files) removeDeletedQueues(views []QueueView) {
 	for number, q := range f.queues {
-		_, found := slices.BinarySearchFunc(views, number, func(v queueView, n uint64) int { return cmp.Compare(v.number, n) })
+		_, found := slices.BinarySearchFunc(views, number, func(v QueueView, n uint64) int { return cmp.Compare(v.number, n) })
 		if found {
 			continue
 		}
@@ -163,16 +163,16 @@ func (f *messageFiles) forgetOthers(views []queueView) {
 
 // append writes and fsyncs the unwritten messages of a batch of queues. After an error, none of the
 // affected files is appended to again.
-func (f *messageFiles) append(jobs []*job) (err error) {
+func (f *Files) append(jobs []*writeJob) (err error) {
 	defer func() {
 		if err == nil {
 			return
 		}
 		for _, j := range jobs {
 			j.queue.open = 0
-			for _, made := range j.made { // no message refers to these files yet
-				if _, whole := j.queue.files[made]; whole {
-					f.drop(j.view.number, j.queue, made)
+			for _, created := range j.created { // no message refers to these files yet
+				if _, whole := j.queue.files[created]; whole {
+					f.drop(j.view.number, j.queue, created)
 				}
 			}
 		}
@@ -187,20 +187,20 @@ func (f *messageFiles) append(jobs []*job) (err error) {
 			return err
 		}
 	}
-	return finish(jobs)
+	return finishJobs(jobs)
 }
 
 // appendQueue writes the unwritten messages of one queue. The caller must finish the last file.
 //
 // Like the other long loops of a snapshot, it yields between chunks. The Go runtime preempts only
 // after 10 to 20 ms, which would delay Apply by that much on a machine with few CPUs.
-func (f *messageFiles) appendQueue(j *job) error {
-	roll, rolled := f.roll(), false
+func (f *Files) appendQueue(j *writeJob) error {
+	roll, rolled := f.rollSize(), false
 	unwritten := 0
 	for _, c := range j.view.chunks {
 		unwritten += c.unwritten
 	}
-	j.places = make([]place, 0, unwritten) // copying a huge slice to grow it is not preemptible
+	j.locations = make([]location, 0, unwritten) // copying a huge slice to grow it is not preemptible
 	for _, c := range j.view.chunks {
 		if c.unwritten == 0 {
 			continue
@@ -208,17 +208,17 @@ func (f *messageFiles) appendQueue(j *job) error {
 		runtime.Gosched()
 		for i := range c.slots {
 			s := &c.slots[i]
-			if !c.keeps(i) || s.file != 0 {
+			if !c.contains(i) || s.file != 0 {
 				continue
 			}
 			if w := j.writer; w != nil && w.Length() >= roll {
 				j.writer, rolled = nil, true
-				if err := j.queue.close(w); err != nil {
+				if err := j.queue.finishFile(w); err != nil {
 					return err
 				}
 			}
 			if j.writer == nil {
-				w, err := f.writer(j, !rolled, roll)
+				w, err := f.openWriter(j, !rolled, roll)
 				if err != nil {
 					return err
 				}
@@ -229,33 +229,33 @@ func (f *messageFiles) appendQueue(j *job) error {
 			if err != nil {
 				return err
 			}
-			j.places = append(j.places, place{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: j.writer.Number()})
+			j.locations = append(j.locations, location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: j.writer.Number()})
 		}
 	}
 	return nil
 }
 
 // rollSize returns the file size at which a new file is started.
-func (f *messageFiles) roll() int64 {
-	room, _ := f.room()
-	return min(f.rollBytes, max(room/roomParts, leastRoll))
+func (f *Files) rollSize() int64 {
+	space, _ := f.space()
+	return min(f.rollBytes, max(space/rollSpaceDivisor, minRollBytes))
 }
 
 // openWriter reopens the queue's last file if that is allowed and it is below the roll size, and
 // otherwise creates a new file.
-func (f *messageFiles) writer(j *job, mayContinue bool, roll int64) (*store.Writer, error) {
+func (f *Files) openWriter(j *writeJob, mayContinue bool, roll int64) (*store.Writer, error) {
 	q := j.queue
 	if file, ok := q.files[q.open]; ok && mayContinue && file.Length < roll {
 		return f.dir.Continue(j.view.number, file)
 	}
 	w, err := f.create(j.view.number, q)
 	if err == nil {
-		j.made = append(j.made, w.Number())
+		j.created = append(j.created, w.Number())
 	}
 	return w, err
 }
 
-func (f *messageFiles) create(number uint64, q *queueFiles) (*store.Writer, error) {
+func (f *Files) create(number uint64, q *queueFiles) (*store.Writer, error) {
 	for {
 		n := q.next
 		q.next++
@@ -268,23 +268,23 @@ func (f *messageFiles) create(number uint64, q *queueFiles) (*store.Writer, erro
 
 // finishJobs fsyncs the last file of each job, small files concurrently, and adds it to the queue's
 // files.
-func finish(jobs []*job) error {
+func finishJobs(jobs []*writeJob) error {
 	errs := make([]error, len(jobs))
 	files := make([]store.File, len(jobs))
-	turn := make(chan struct{}, syncTogether)
+	semaphore := make(chan struct{}, syncConcurrency)
 	var wait sync.WaitGroup
 	for i, j := range jobs {
 		if j.writer == nil {
 			continue
 		}
-		if j.writer.Unsynced() > smallSync {
+		if j.writer.Unsynced() > smallSyncBytes {
 			files[i], errs[i] = j.writer.Finish()
 			continue
 		}
-		turn <- struct{}{}
+		semaphore <- struct{}{}
 		wait.Go(func() {
 			files[i], errs[i] = j.writer.Finish()
-			<-turn
+			<-semaphore
 		})
 	}
 	wait.Wait()
@@ -298,16 +298,16 @@ func finish(jobs []*job) error {
 
 // record returns the file record of the message at position, whose content must be in memory.
 func (c *chunk) record(position int) store.Record {
-	of := c.slots[position].content
-	return store.Record{Sequence: c.first() + uint64(position), Hash: of.hash, ID: of.id, Transient: of.transient, Deaths: of.deaths, Priority: levelCode(c.slots[position].state),
-		Came: c.cameAt(position), Expires: c.expiresAt(position), Exchange: of.exchange, RoutingKey: of.routingKey, Properties: of.properties, Body: of.body}
+	content := c.slots[position].content
+	return store.Record{Sequence: c.first() + uint64(position), Hash: content.Hash, ID: content.ID, Transient: content.Transient, Deaths: content.Deaths, Priority: levelCode(c.slots[position].state),
+		Came: c.arrivedAt(position), Expires: c.expiresAt(position), Exchange: content.Exchange, RoutingKey: content.RoutingKey, Properties: content.Properties, Body: content.Body}
 }
 
 // updateEntry compacts a queue's files where worthwhile and rebuilds its manifest entry.
-func (f *messageFiles) describe(j *job, hold func(uint64, func(*messages)), damaged func(*store.Damage)) error {
+func (f *Files) updateEntry(j *writeJob, withQueue func(uint64, func(*Queue)), damaged func(*store.Damage)) error {
 	q, v := j.queue, j.view
 	q.known = false
-	entry, files, spans := entryOf(v, j.places, q.spans)
+	entry, files, spans := manifestEntry(v, j.locations, q.spans)
 	q.spans = spans
 	for number := range files {
 		file, ok := q.files[number]
@@ -324,12 +324,12 @@ func (f *messageFiles) describe(j *job, hold func(uint64, func(*messages)), dama
 			f.drop(v.number, q, number)
 		}
 	}
-	more, err := f.collect(v.number, q, hold, damaged)
+	more, err := f.compact(v.number, q, withQueue, damaged)
 	if err != nil {
 		return err
 	}
 	if more {
-		f.more.Store(true)
+		f.compactionPending.Store(true)
 	}
 	for _, file := range q.files {
 		entry.Files = append(entry.Files, file)
@@ -340,7 +340,7 @@ func (f *messageFiles) describe(j *job, hold func(uint64, func(*messages)), dama
 	return nil
 }
 
-func (f *messageFiles) drop(number uint64, q *queueFiles, file uint32) {
+func (f *Files) drop(number uint64, q *queueFiles, file uint32) {
 	delete(q.files, file)
 	if q.open == file {
 		q.open = 0

@@ -16,12 +16,12 @@ func BenchmarkSnapshotHold(b *testing.B) {
 		dir := b.TempDir()
 		q := newBacklog(b, Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages")})
 		q.keep = false
-		m := new(messages)
+		m := new(Queue)
 		q.queues[1] = m
 		body := make([]byte, 64)
 		add := func(count int) {
 			for i := range count {
-				m.append(&content{routingKey: "backlog", body: body, hash: uint64(i)}, 0)
+				m.Append(&Content{RoutingKey: "backlog", Body: body, Hash: uint64(i)}, 0)
 			}
 		}
 		snapshot := func(name string) {
@@ -29,9 +29,9 @@ func BenchmarkSnapshotHold(b *testing.B) {
 			began := time.Now()
 			s := q.snapshot()
 			longest = time.Since(began)
-			s.hold = func(queue uint64, f func(*messages)) {
+			s.withQueue = func(queue uint64, f func(*Queue)) {
 				began := time.Now()
-				q.hold(queue, f)
+				q.withQueue(queue, f)
 				longest = max(longest, time.Since(began))
 			}
 			began = time.Now()
@@ -46,7 +46,7 @@ func BenchmarkSnapshotHold(b *testing.B) {
 		add(1)
 		snapshot("second") // builds the spans for the first snapshot's records
 		add(1)
-		m.remove(count / 2)
+		m.Remove(count / 2)
 		snapshot("next")
 		snapshot("unchanged")
 	}

@@ -5,20 +5,20 @@ import (
 	"runtime"
 )
 
-// messageFiles returns the message files in use, creating them if necessary. It returns nil if
+// Files returns the message files in use, creating them if necessary. It returns nil if
 // messages are kept only in memory.
-func (m *Machine) messageFiles() (*messageFiles, error) {
+func (m *Machine) messageFiles() (*Files, error) {
 	m.mu.RLock()
 	files := m.files
 	m.mu.RUnlock()
 	if m.root == nil || files != nil {
 		return files, nil
 	}
-	files, err := m.root.make()
+	files, err := m.root.NewFiles()
 	if err != nil {
 		return nil, err
 	}
-	if err := m.root.settle(false); err != nil {
+	if err := m.root.CleanUp(false); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
@@ -36,7 +36,7 @@ func (m *Machine) messageFiles() (*messageFiles, error) {
 func (m *Machine) Uncollected() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.files != nil && m.files.more.Load()
+	return m.files != nil && m.files.compactionPending.Load()
 }
 
 // Close closes the message files. The machine must not be used afterwards.
@@ -61,7 +61,7 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 	if m.failed != nil {
 		return nil, fmt.Errorf("cannot take a snapshot: %w", m.failed)
 	}
-	if err := m.files.lost(); err != nil {
+	if err := m.files.Lost(); err != nil {
 		return nil, fmt.Errorf("cannot take a snapshot: messages are missing until the state is repaired from another node: %w", err)
 	}
 	return m.capture(), nil
@@ -70,31 +70,31 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 // capture implements takeSnapshot. The caller must hold m.mu.
 func (m *Machine) capture() *snapshot {
 	files, view := m.files, m.state.view()
-	s := &snapshot{files: files, state: view.encode, index: view.Index, term: view.Term, views: make([]queueView, 0, len(m.state.queues))}
+	s := &snapshot{files: files, state: view.encode, index: view.Index, term: view.Term, views: make([]QueueView, 0, len(m.state.queues))}
 	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
 		q := e.Value.(*queue)
-		s.views = append(s.views, queueView{q.number, q.messages.view()})
-		if q.messages.index != q.held.index { // an empty queue's chunk is gone
-			m.state.weigh(q)
+		s.views = append(s.views, QueueView{q.number, q.messages.view()})
+		if q.messages.index != q.memoryUsage.Index { // an empty queue's chunk is gone
+			m.state.updateMemoryUsage(q)
 		}
 	}
-	s.keep = m.state.memory.contents <= m.bodyMemory()
-	s.hold = func(queue uint64, f func(*messages)) {
+	s.keep = m.state.memory.Contents <= m.bodyMemory()
+	s.withQueue = func(queue uint64, f func(*Queue)) {
 		runtime.Gosched() // see appendQueue: who waits for mu is to have it first
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.files != files {
 			return // the state has been replaced
 		}
-		if q := m.state.stored(queue); q != nil {
+		if q := m.state.anyQueue(queue); q != nil {
 			f(&q.messages)
-			m.state.weigh(q)
+			m.state.updateMemoryUsage(q)
 		}
 	}
-	s.damaged = files.note
+	s.damaged = files.ReportCorruption
 	s.written = func() {
-		m.letGo(s.views, s.hold)
-		files.pager.pageOut(s.views, s.hold)
+		m.letGo(s.views, s.withQueue)
+		files.pager.pageOut(s.views, s.withQueue)
 	}
 	s.release = func() {}
 	if files != nil {
@@ -106,16 +106,16 @@ func (m *Machine) capture() *snapshot {
 
 // letGo packs what has changed since it was packed, and lets bodies that are in files leave memory until at most
 // bodyMemory bytes are left: each queue keeps its share of them, from the head on.
-func (m *Machine) letGo(views []queueView, hold func(uint64, func(*messages))) {
+func (m *Machine) letGo(views []QueueView, withQueue func(uint64, func(*Queue))) {
 	for i := range views {
 		for _, c := range views[i].chunks {
 			if c.packable() {
-				hold(views[i].number, func(q *messages) { q.packAt(c.first()) })
+				withQueue(views[i].number, func(q *Queue) { q.packAt(c.first()) })
 			}
 		}
 	}
 	m.mu.RLock()
-	total, budget := m.state.memory.contents, m.bodyMemory()
+	total, budget := m.state.memory.Contents, m.bodyMemory()
 	m.mu.RUnlock()
 	if total <= budget {
 		return
@@ -127,7 +127,7 @@ func (m *Machine) letGo(views []queueView, hold func(uint64, func(*messages))) {
 		for end, first := 1<<62, true; end > 0; first = false {
 			at := end
 			end = 0
-			hold(views[i].number, func(q *messages) {
+			withQueue(views[i].number, func(q *Queue) {
 				if first {
 					keep = uint64(float64(q.memory) * share)
 				}

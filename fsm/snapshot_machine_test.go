@@ -105,7 +105,7 @@ func drawCommand(t *rapid.T) Command {
 // TestRestoreAtAnyPointEqualsReplay passes a machine through snapshots, streams and exports at
 // random points of a random history. Its hash and contents must always equal those of a machine
 // that applied every entry.
-func TestSnapshotAtAnyCutAndRestEqualsStraightApply(t *testing.T) {
+func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := vfs.NewMem()
 		snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
@@ -120,7 +120,7 @@ func TestSnapshotAtAnyCutAndRestEqualsStraightApply(t *testing.T) {
 				index++
 				applyTo(t, index, rapid.SliceOfN(rapid.Custom(drawCommand), 1, 12).Draw(t, "commands"), straight, m)
 			}
-			if err := errors.Join(sameMachines(straight, m), m.bodiesAddUp()); err != nil {
+			if err := errors.Join(sameMachines(straight, m), m.verifyMemory()); err != nil {
 				t.Fatalf("before: %v", err)
 			}
 			sink, err := snapshots.Create(1, index, 1, raft.Configuration{}, 1, nil)
@@ -135,7 +135,7 @@ func TestSnapshotAtAnyCutAndRestEqualsStraightApply(t *testing.T) {
 				t.Fatal(err)
 			}
 			taken.release()
-			if err := m.bodiesAddUp(); err != nil {
+			if err := m.verifyMemory(); err != nil {
 				t.Fatal(err)
 			}
 			next := m
@@ -177,7 +177,7 @@ func TestSnapshotAtAnyCutAndRestEqualsStraightApply(t *testing.T) {
 				release()
 			}
 			m = next
-			if err := errors.Join(sameMachines(straight, m), m.bodiesAddUp()); err != nil {
+			if err := errors.Join(sameMachines(straight, m), m.verifyMemory()); err != nil {
 				t.Fatalf("after: %v", err)
 			}
 		}
@@ -214,7 +214,7 @@ func TestReplaceKeepsTheOldStateOnError(t *testing.T) {
 
 // TestCorruptQueueDoesNotStopTheNode corrupts one queue's file in a snapshot. The machine must
 // restore, report the queue, serve the other queues, and refuse snapshots until it is repaired.
-func TestDamagedQueueDoesNotStopTheNode(t *testing.T) {
+func TestCorruptQueueDoesNotStopTheNode(t *testing.T) {
 	mem := vfs.NewMem()
 	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
 	if err != nil {
@@ -276,7 +276,7 @@ func TestDamagedQueueDoesNotStopTheNode(t *testing.T) {
 }
 
 // After a corrupt snapshot fails to install, nothing is applied until a good one is installed.
-func TestFailedInstallIsNotGoneOnFrom(t *testing.T) {
+func TestFailedInstallStopsApply(t *testing.T) {
 	var fatal error
 	leader, m := New(Options{}), New(Options{OnFatal: func(err error) { fatal = err }})
 	applyTo(t, 1, []Command{PutQueue{Vhost: 1, Name: "q", Durable: true}}, leader)

@@ -33,7 +33,7 @@ func BenchmarkSnapshotStall(b *testing.B) {
 					}
 				}
 				for _, name := range []string{"without", "first", "second", "third"} {
-					stalls, took := applyBeside(b, m, &index, p, func() error {
+					stalls, took := applyDuring(b, m, &index, p, func() error {
 						if name == "without" {
 							<-time.After(2 * time.Second)
 							return nil
@@ -59,7 +59,7 @@ func BenchmarkSnapshotStall(b *testing.B) {
 
 // applyDuring applies one entry per millisecond while snapshot runs. It returns the sorted
 // latencies, measured from when each entry was due, and the snapshot's duration.
-func applyBeside(b *testing.B, m *Machine, index *uint64, p *Publish, snapshot func() error) (stalls []time.Duration, took time.Duration) {
+func applyDuring(b *testing.B, m *Machine, index *uint64, p *Publish, snapshot func() error) (stalls []time.Duration, took time.Duration) {
 	done := make(chan error, 1)
 	began := time.Now()
 	tick := time.NewTicker(time.Millisecond)

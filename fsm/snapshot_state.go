@@ -124,7 +124,7 @@ type queueImage struct {
 	Arrivals        []byte
 	Lingers         bool
 
-	arrivals arrivals // source of Arrivals, which is encoded outside the lock
+	arrivals Arrivals // source of Arrivals, which is encoded outside the lock
 }
 
 type bindingImage struct {
@@ -159,16 +159,16 @@ type uploadImage struct {
 // without a lock.
 type stateView struct {
 	image     // global fields, vhosts, queues and uploads
-	exchanges rowsView[exchange]
-	bindings  rowsView[binding]
-	producers rowsView[memory]
+	exchanges View[exchange]
+	bindings  View[binding]
+	producers View[producerRecord]
 	windows   []windowView
 }
 
 // view captures the state, sharing immutable objects and copying mutable ones such as queues. The
 // caller must hold Machine.mu.
 func (s *state) view() *stateView {
-	v := &stateView{exchanges: s.exchanges.view(), bindings: s.bindings.view(), producers: s.producers.rows.view()}
+	v := &stateView{exchanges: s.exchanges.View(), bindings: s.bindings.View(), producers: s.producers.rows.View()}
 	v.image = image{Version: featureLevels[s.featureLevel].imageVersion, HashVersion: s.hashVersion(),
 		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
 		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.lastStamp,
@@ -182,11 +182,11 @@ func (s *state) view() *stateView {
 		i.Boots = append(i.Boots, bootImage{Server: b.Server, Boot: b.Boot})
 	}
 	for _, v := range s.vhosts {
-		made := vhostImage{Number: v.number, Name: v.name, Limits: [2]uint64{v.limits.connections, v.limits.queues}, Bytes: v.limits.bytes, Rate: v.limits.rate}
-		for _, exchange := range slices.Sorted(maps.Keys(v.waiting)) {
-			made.Waiting = append(made.Waiting, waitingImage{Exchange: exchange, Messages: v.waiting[exchange]})
+		encoded := vhostImage{Number: v.number, Name: v.name, Limits: [2]uint64{v.limits.connections, v.limits.queues}, Bytes: v.limits.bytes, Rate: v.limits.rate}
+		for _, exchange := range slices.Sorted(maps.Keys(v.delayedByExchange)) {
+			encoded.Waiting = append(encoded.Waiting, waitingImage{Exchange: exchange, Messages: v.delayedByExchange[exchange]})
 		}
-		i.Vhosts = append(i.Vhosts, made)
+		i.Vhosts = append(i.Vhosts, encoded)
 		for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
 			i.Policies = append(i.Policies, policyImage{Vhost: v.number, Operator: p.operator, Name: p.name, Pattern: p.pattern,
 				ApplyTo: p.applyTo, Priority: p.priority, Definition: p.definition})
@@ -201,7 +201,7 @@ func (s *state) view() *stateView {
 		q := e.Value.(*queue)
 		i.Queues = append(i.Queues, queueImage{Number: q.number, Vhost: q.vhost.number, Name: q.name, Durable: q.durable,
 			Exclusive: q.exclusive, AutoDelete: q.autoDelete, Arguments: q.arguments, OwnerTerm: q.owner.Term, OwnerNumber: q.owner.Number,
-			Mark: q.mark, Suspicion: q.suspicion, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Awaited: q.awaited, Lingers: q.lingers, arrivals: q.messages.arrivals})
+			Mark: q.mark, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Awaited: q.pendingClaims, Lingers: q.draining, arrivals: q.messages.arrivals})
 	}
 	for _, w := range s.windows {
 		if w.next > 0 {
@@ -220,25 +220,25 @@ func (s *state) view() *stateView {
 func (v *stateView) encode() []byte {
 	i := v.image
 	i.Exchanges = make([]exchangeImage, 0, v.exchanges.count)
-	for e := range v.exchanges.all {
+	for e := range v.exchanges.All {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,
 			Durable: e.durable, AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments})
 	}
 	i.Queues = slices.Clone(i.Queues)
 	for n := range i.Queues {
-		i.Queues[n].Arrivals = i.Queues[n].arrivals.encode()
+		i.Queues[n].Arrivals = i.Queues[n].arrivals.Encode()
 	}
 	i.Bindings = make([]bindingImage, 0, v.bindings.count)
-	for b := range v.bindings.all {
+	for b := range v.bindings.All {
 		i.Bindings = append(i.Bindings, bindingImage{Source: b.source.number, Destination: b.destination(), Key: b.key, Arguments: b.arguments})
 	}
 	i.Producers = make([]producerImage, 0, v.producers.count)
-	for p := range v.producers.all {
-		made := producerImage{ID: p.id, Highest: p.highest, Used: p.used, Stamp: p.stamp, Outcomes: make([]uint64, 0, 3*len(p.outcomes))}
+	for p := range v.producers.All {
+		encoded := producerImage{ID: p.id, Highest: p.highest, Used: p.used, Stamp: p.stamp, Outcomes: make([]uint64, 0, 3*len(p.outcomes))}
 		for _, o := range p.outcomes {
-			made.Outcomes = append(made.Outcomes, o.from, o.to, uint64(o.routed))
+			encoded.Outcomes = append(encoded.Outcomes, o.from, o.to, uint64(o.routed))
 		}
-		i.Producers = append(i.Producers, made)
+		i.Producers = append(i.Producers, encoded)
 	}
 	for n := range v.windows {
 		i.Windows = append(i.Windows, v.windows[n].image())

@@ -19,18 +19,18 @@ import (
 // backlog stands in for the state machine in tests: it owns queues and their files.
 type backlog struct {
 	mu      sync.Mutex
-	queues  map[uint64]*messages
-	root    *messageRoot
-	files   *messageFiles
+	queues  map[uint64]*Queue
+	root    *Root
+	files   *Files
 	damaged []*store.Damage
 	keep    bool
 	numbers [3]uint64
 }
 
 func newBacklog(t testing.TB, o Options) *backlog {
-	b := &backlog{queues: make(map[uint64]*messages), root: newMessageRoot(o), keep: true}
+	b := &backlog{queues: make(map[uint64]*Queue), root: NewRoot(o), keep: true}
 	if b.root != nil {
-		files, err := b.root.make()
+		files, err := b.root.NewFiles()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,15 +42,15 @@ func newBacklog(t testing.TB, o Options) *backlog {
 func (b *backlog) snapshot() *snapshot {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := &snapshot{files: b.files, keep: b.keep, state: func() []byte { return []byte("state") }, hold: b.hold,
+	s := &snapshot{files: b.files, keep: b.keep, state: func() []byte { return []byte("state") }, withQueue: b.withQueue,
 		damaged: func(d *store.Damage) { b.damaged = append(b.damaged, d) }}
 	for _, number := range slices.Sorted(maps.Keys(b.queues)) {
-		s.views = append(s.views, queueView{number, b.queues[number].view()})
+		s.views = append(s.views, QueueView{number, b.queues[number].view()})
 	}
 	return s
 }
 
-func (b *backlog) hold(queue uint64, f func(*messages)) {
+func (b *backlog) withQueue(queue uint64, f func(*Queue)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if m := b.queues[queue]; m != nil {
@@ -62,20 +62,20 @@ func (b *backlog) hold(queue uint64, f func(*messages)) {
 func (b *backlog) restored(r io.Reader, o Options) (*backlog, error) {
 	next := &backlog{root: b.root, keep: b.keep, numbers: b.numbers}
 	if next.root == nil {
-		next.root = newMessageRoot(o)
+		next.root = NewRoot(o)
 	}
 	root := next.root
 	if o.Files == nil {
 		root = nil
 	}
-	state, err := readSnapshot(r, root, new(progress), nil)
+	state, err := readSnapshot(r, root, new(RestoreProgress), nil)
 	if err != nil {
 		return nil, err
 	}
-	if string(state.state) != "state" {
-		return nil, fmt.Errorf("state is %q", state.state)
+	if string(state.State) != "state" {
+		return nil, fmt.Errorf("state is %q", state.State)
 	}
-	next.queues, next.files, next.damaged = state.queues, state.files, state.damaged
+	next.queues, next.files, next.damaged = state.Queues, state.Files, state.Corruptions
 	return next, nil
 }
 
@@ -85,12 +85,12 @@ func (b *backlog) contents() (map[uint64][]Message, error) {
 	for number, m := range b.queues {
 		var out []Message
 		for from := uint64(1); ; {
-			got, next, loads := m.list(from, 100, 1<<20, nil)
+			got, next, loads := m.List(from, 100, 1<<20, nil)
 			if len(got) == 0 {
 				break
 			}
 			if len(loads) > 0 {
-				if err := fill(b.files.dir, number, got, loads); err != nil {
+				if err := load(b.files.dir, number, got, loads); err != nil {
 					return nil, err
 				}
 			}
@@ -173,7 +173,7 @@ func change(t *rapid.T, serial *uint64, both ...*backlog) {
 	number := both[0].numbers[at]*3 + uint64(at) // queue numbers are never reused
 	for _, b := range both {
 		if b.queues[number] == nil {
-			b.queues[number] = new(messages)
+			b.queues[number] = new(Queue)
 		}
 	}
 	m := both[0].queues[number]
@@ -183,19 +183,19 @@ func change(t *rapid.T, serial *uint64, both ...*backlog) {
 	case 0, 1, 2, 3, 4:
 		for range rapid.IntRange(1, 30).Draw(t, "n") {
 			*serial++
-			c := &content{exchange: "orders", routingKey: fmt.Sprint("k", *serial), properties: []byte{0, 0}, hash: *serial * 0x9e3779b9,
-				body: bytes.Repeat([]byte{byte(*serial)}, int(*serial%700)), id: [2]uint64{*serial, 1}, transient: *serial%5 == 0}
+			c := &Content{Exchange: "orders", RoutingKey: fmt.Sprint("k", *serial), Properties: []byte{0, 0}, Hash: *serial * 0x9e3779b9,
+				Body: bytes.Repeat([]byte{byte(*serial)}, int(*serial%700)), ID: [2]uint64{*serial, 1}, Transient: *serial%5 == 0}
 			for _, b := range both {
-				b.queues[number].append(c, 0)
+				b.queues[number].Append(c, 0)
 			}
 		}
 	case 5, 6, 7:
 		for _, b := range both {
-			b.queues[number].removeRuns(run)
+			b.queues[number].RemoveRuns(run)
 		}
 	case 8:
 		for _, b := range both {
-			b.queues[number].raise(from)
+			b.queues[number].CountDelivery(from)
 		}
 	case 9:
 		if from%4 == 0 {

@@ -8,7 +8,7 @@ import (
 
 // A snapshot copies unfinished uploads only once. Otherwise many clients in the middle of large
 // messages would multiply the memory use on all nodes at the same time.
-func TestASnapshotCopiesLargeBodiesOnce(t *testing.T) {
+func TestSnapshotCopiesUploadsOnce(t *testing.T) {
 	const parts, size = 64, 1 << 20
 	m := New(Options{})
 	for i := range uint64(parts) {

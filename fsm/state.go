@@ -20,58 +20,58 @@ type state struct {
 	strategyExempt []uint64 // queue numbers, ascending; set once, by migrateToTypedPolicies
 
 	producers producers
-	windows   map[uint64]*window // deduplication windows, by exchange or queue number
+	windows   map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
 
 	// Derived indexes and totals.
-	vhosts       map[uint64]*vhost
-	vhostNames   map[string]*vhost
-	queues       map[uint64]*queue
-	byNumber     numbered // all queues, including draining ones
-	drop         droppable
-	expiring     map[uint64]*queue         // queues with x-expires
-	timed        map[uint64]*queue         // queues with messages that expire
-	dying        map[uint64]*queue         // queues with dying messages, including draining ones
-	userLimits   map[string]resourceLimits // only users that have limits
-	refusing     map[uint64]*queue         // queues that refuse messages when full
-	overfull     map[uint64]*queue         // drop-head queues that exceed their limits
-	sessions     map[Session]*session
-	uploads      int    // number of unfinished uploads
-	uploadBytes  uint64 // bytes received by unfinished uploads
-	aging        agingWindows
-	remembered   uint64 // values in all deduplication windows
-	rememberable uint64 // maxDedupEntries, unless a test lowers it
-	exchanges    rows[exchange]
-	bindings     rows[binding]
-	messages     uint64  // live messages in all named queues, as of the last entry
-	bytes        uint64  // total body size of those messages
-	waiting      uint64  // delayed messages, as of the last entry
-	waitingBytes uint64  // total body size of the delayed messages
-	memory       weights // memory used by all queues
-	taken        uint64  // content bytes enqueued since this state was loaded
+	vhosts          map[uint64]*vhost
+	vhostNames      map[string]*vhost
+	queues          map[uint64]*queue
+	byNumber        orderedList // all queues, including draining ones
+	drop            dropIndex
+	expiring        map[uint64]*queue         // queues with x-expires
+	timed           map[uint64]*queue         // queues with messages that expire
+	dying           map[uint64]*queue         // queues with dying messages, including draining ones
+	userLimits      map[string]resourceLimits // only users that have limits
+	refusing        map[uint64]*queue         // queues that refuse messages when full
+	overfull        map[uint64]*queue         // drop-head queues that exceed their limits
+	sessions        map[Session]*session
+	uploads         int    // number of unfinished uploads
+	uploadBytes     uint64 // bytes received by unfinished uploads
+	expiringWindows windowHeap
+	dedupEntries    uint64 // values in all deduplication windows
+	dedupLimit      uint64 // maxDedupEntries, unless a test lowers it
+	exchanges       List[exchange]
+	bindings        List[binding]
+	messages        uint64      // live messages in all named queues, as of the last entry
+	bytes           uint64      // total body size of those messages
+	delayedMessages uint64      // delayed messages, as of the last entry
+	delayedBytes    uint64      // total body size of the delayed messages
+	memory          MemoryUsage // memory used by all queues
+	enqueuedBytes   uint64      // content bytes enqueued since this state was loaded
 
 	sum uint64 // sum of the hashes of all objects
 
 	// scratch of the entry that is applied
-	position  uint64      // publishes seen so far
-	spare     []content   // contents of a publish come from here
-	touched   []*queue    // their hashes are out of date
-	stale     []*producer // likewise
-	grown     []uint64
-	deleted   []uint64
-	died      []uint64
-	deadly    []Deadly
-	command   int // which one of the entry is being applied
-	suspect   *Audit
-	overran   bool     // a queue has become overfull
-	limited   []uint64 // queues that have other limits
-	relimited bool     // a vhost or a user has other limits
-	checked   bool     // there is room for what is published: it was looked at before
-	dropped   int      // messages that died for room
-	rerouted  bool     // exchanges came or went
-	retimed   bool     // messages live for longer or shorter than before
-	routing   routing
-	publish   Publish // decoded command, used again by the next
-	settle    Settle
+	position         uint64      // publishes seen so far
+	spare            []Content   // contents of a publish come from here
+	touched          []*queue    // their hashes are out of date
+	dirtyProducers   []*producer // likewise
+	grown            []uint64
+	deleted          []uint64
+	died             []uint64
+	deadly           []Deadly
+	command          int // which one of the entry is being applied
+	suspect          *Audit
+	overfullSeen     bool     // a queue has become overfull
+	limited          []uint64 // queues that have other limits
+	resourcesChanged bool     // a vhost or a user has other limits
+	capacityChecked  bool     // there is room for what is published: it was looked at before
+	dropped          int      // messages that died for room
+	exchangesChanged bool     // exchanges came or went
+	ttlChanged       bool     // messages live for longer or shorter than before
+	router           router
+	publish          Publish // decoded command, used again by the next
+	settle           Settle
 }
 
 // counters holds the event counts since the cluster was created.
@@ -106,12 +106,12 @@ type vhost struct {
 	number uint64
 	name   string
 
-	exchanges map[string]*exchange
-	queues    map[string]*queue
-	bindings  map[bindingKey]*binding
-	delayed   *queue            // the delay queue; nil until the first delayed message
-	waiting   map[string]uint64 // number of delayed messages per exchange name
-	hash      uint64            // contribution to state.sum, excluding delayedByExchange
+	exchanges         map[string]*exchange
+	queues            map[string]*queue
+	bindings          map[bindingKey]*binding
+	delayed           *queue            // the delay queue; nil until the first delayed message
+	delayedByExchange map[string]uint64 // number of delayed messages per exchange name
+	hash              uint64            // contribution to state.sum, excluding delayedByExchange
 
 	policies, operatorPolicies policies
 	limits                     resourceLimits
@@ -133,7 +133,7 @@ type exchange struct {
 
 	// Derived fields.
 	routes    string // kind, or the x-delayed-type of an x-delayed-message exchange
-	policies  *governing
+	policies  *effectivePolicy
 	alternate string      // name of the alternate exchange; empty if none
 	from      bindingList // bindings with this exchange as the source
 	into      bindingList // bindings with this exchange as the destination
@@ -142,52 +142,52 @@ type exchange struct {
 	visited   uint64        // scratch: the last router.round that visited the exchange
 	transient *list.Element // element in state.drop; nil if durable
 	row       int           // index in state.exchanges
-	window    *window       // nil unless deduplication is on
+	window    *dedupWindow  // nil unless deduplication is on
 	gone      bool
 	hash      uint64 // contribution to state.sum
 }
 
 // queue is an AMQP queue and its messages.
 type queue struct {
-	number      uint64
-	vhost       *vhost
-	name        string
-	durable     bool // always false for an exclusive queue
-	exclusive   bool
-	autoDelete  bool
-	arguments   []byte
-	owner       Session // set only for an exclusive queue
-	mark        uint64  // delivery mark: highest sequence deliverable in this term (rule 11)
-	suspicion   uint64  // messages up to this sequence may have been delivered in an earlier term
-	hadConsumer bool
-	inUse       bool
-	unusedSince int64  // batch clock; 0 while in use
-	awaited     uint64 // number of future messages to claim on arrival; see Claim
-	lingers     bool   // deleted, but still has messages awaiting dead-lettering
-	messages    messages
+	number         uint64
+	vhost          *vhost
+	name           string
+	durable        bool // always false for an exclusive queue
+	exclusive      bool
+	autoDelete     bool
+	arguments      []byte
+	owner          Session // set only for an exclusive queue
+	mark           uint64  // delivery mark: highest sequence deliverable in this term (rule 11)
+	redeliveryMark uint64  // messages up to this sequence may have been delivered in an earlier term
+	hadConsumer    bool
+	inUse          bool
+	unusedSince    int64  // batch clock; 0 while in use
+	pendingClaims  uint64 // number of future messages to claim on arrival; see Claim
+	draining       bool   // deleted, but still has messages awaiting dead-lettering
+	messages       Queue
 
 	// Derived fields.
 	policyDefinition []byte // the policy settings that act on this queue
 
-	policies     *governing
-	rules        queueRules
-	window       *window // nil unless deduplication is on
-	keepAll      bool    // the delivery mode is ignored, as on a quorum queue (rule 9)
-	into         bindingList
-	fixed        uint64 // cached fixedDigest
-	hash         uint64 // contribution to state.sum
-	counted      uint64 // contribution to state.messages
-	countedBytes uint64
-	held         weights       // contribution to state.memory
-	inAll        *list.Element // element in state.byNumber
-	inTransient  *list.Element // element in state.drop.queues
-	inExclusive  *list.Element
-	visited      uint64 // scratch: the last router.round that reached the queue
-	touched      bool   // listed in state.touched
-	timed        bool   // listed in state.timed
-	grown        bool   // listed in applyContext.grown
-	died         bool   // listed in applyContext.died
-	gone         bool
+	policies         *effectivePolicy
+	rules            queueRules
+	window           *dedupWindow // nil unless deduplication is on
+	alwaysPersistent bool         // the delivery mode is ignored, as on a quorum queue (rule 9)
+	into             bindingList
+	fixed            uint64 // cached fixedDigest
+	hash             uint64 // contribution to state.sum
+	counted          uint64 // contribution to state.messages
+	countedBytes     uint64
+	memoryUsage      MemoryUsage   // contribution to state.memory
+	inAll            *list.Element // element in state.byNumber
+	inTransient      *list.Element // element in state.drop.queues
+	inExclusive      *list.Element
+	visited          uint64 // scratch: the last router.round that reached the queue
+	touched          bool   // listed in state.touched
+	timed            bool   // listed in state.timed
+	grown            bool   // listed in applyContext.grown
+	died             bool   // listed in applyContext.died
+	gone             bool
 }
 
 // bindingKey identifies a binding. source and destination are object numbers.
@@ -230,11 +230,11 @@ func newState() *state {
 		refusing:   make(map[uint64]*queue),
 		overfull:   make(map[uint64]*queue),
 		sessions:   make(map[Session]*session),
-		windows:    make(map[uint64]*window),
+		windows:    make(map[uint64]*dedupWindow),
 		userLimits: make(map[string]resourceLimits),
 		producers:  producers{byID: make(map[string]*producer)},
 
-		rememberable: maxRemembered,
+		dedupLimit: maxDedupEntries,
 	}
 }
 
@@ -262,7 +262,7 @@ func (s *state) session(id Session) *session {
 }
 
 // dropSessionIfEmpty removes a session that has no queues or uploads left.
-func (s *state) forget(id Session) {
+func (s *state) dropSessionIfEmpty(id Session) {
 	if c := s.sessions[id]; c != nil && len(c.queues) == 0 && len(c.uploads) == 0 {
 		delete(s.sessions, id)
 	}
@@ -277,48 +277,48 @@ func (s *state) touch(q *queue) {
 }
 
 // flushDirty updates the hashes and totals of the queues and producers that the entry modified.
-func (s *state) settleUp() {
+func (s *state) flushDirty() {
 	for _, q := range s.touched {
 		q.touched = false
 		if !q.gone {
-			s.account(q)
+			s.updateTotals(q)
 		}
 	}
 	clear(s.touched)
 	s.touched = s.touched[:0]
-	for _, p := range s.stale {
-		p.stale = false
+	for _, p := range s.dirtyProducers {
+		p.dirty = false
 		if !p.gone {
 			s.sum += p.digest() - p.hash
 			p.hash = p.digest()
 		}
 	}
-	clear(s.stale)
-	s.stale = s.stale[:0]
+	clear(s.dirtyProducers)
+	s.dirtyProducers = s.dirtyProducers[:0]
 }
 
 // totalsFor returns the message and byte totals that q counts towards.
-func (s *state) sumsOf(q *queue) (messages, bytes *uint64) {
-	if q.hidden() {
-		return &s.waiting, &s.waitingBytes
+func (s *state) totalsFor(q *queue) (messages, bytes *uint64) {
+	if q.isDelayQueue() {
+		return &s.delayedMessages, &s.delayedBytes
 	}
 	return &s.messages, &s.bytes
 }
 
 // updateTotals refreshes q's contribution to the state hash, the totals and the expiry index.
-func (s *state) account(q *queue) {
+func (s *state) updateTotals(q *queue) {
 	hash := q.digest()
 	s.sum += hash - q.hash
-	count, size := s.sumsOf(q)
+	count, size := s.totalsFor(q)
 	*count += q.messages.count - q.counted
 	*size += q.messages.bytes - q.countedBytes
 	q.hash, q.counted, q.countedBytes = hash, q.messages.count, q.messages.bytes
-	if q.timed != (q.messages.mayExpire() && !q.lingers) {
+	if q.timed != (q.messages.MayExpire() && !q.draining) {
 		if q.timed = !q.timed; q.timed {
 			s.timed[q.number] = q
 		} else {
 			delete(s.timed, q.number)
 		}
 	}
-	s.weigh(q)
+	s.updateMemoryUsage(q)
 }

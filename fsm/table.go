@@ -9,14 +9,14 @@ import (
 )
 
 // Field is one field of an AMQP field table. Value aliases the encoded table.
-type field struct {
-	name  string
-	tag   byte
-	value []byte // wire encoding, without a length prefix
+type Field struct {
+	Name  string
+	Tag   byte
+	Value []byte // wire encoding, without a length prefix
 }
 
 // typeNames maps type tags to the names used in RabbitMQ's error texts.
-var tagNames = map[byte]string{'t': "bool", 'b': "byte", 'B': "unsignedbyte", 's': "short", 'u': "unsignedshort",
+var typeNames = map[byte]string{'t': "bool", 'b': "byte", 'B': "unsignedbyte", 's': "short", 'u': "unsignedshort",
 	'I': "signedint", 'i': "unsignedint", 'l': "long", 'L': "long", 'f': "float", 'd': "double", 'D': "decimal", 'S': "longstr",
 	'A': "array", 'F': "table", 'T': "timestamp", 'V': "void", 'x': "binary"}
 
@@ -44,7 +44,7 @@ func fixedWidth(tag byte) (int, bool) {
 
 // Parse appends the fields of b, a table without its length prefix, to into. ok is false if b is
 // malformed. Nested arrays and tables are not parsed.
-func parseTable(b []byte, into []field) (fields []field, ok bool) {
+func Parse(b []byte, into []Field) (fields []Field, ok bool) {
 	for len(b) > 0 {
 		f, rest, ok := cutField(b)
 		if !ok {
@@ -56,18 +56,18 @@ func parseTable(b []byte, into []field) (fields []field, ok bool) {
 }
 
 // cutField splits the first field off an encoded table.
-func cutField(b []byte) (f field, rest []byte, ok bool) {
+func cutField(b []byte) (f Field, rest []byte, ok bool) {
 	if len(b) == 0 || len(b) < 1+int(b[0]) {
-		return field{}, nil, false
+		return Field{}, nil, false
 	}
 	n := 1 + int(b[0])
-	f.name = string(b[1:n])
-	f.tag, f.value, rest, ok = cutValue(b[n:])
+	f.Name = string(b[1:n])
+	f.Tag, f.Value, rest, ok = CutValue(b[n:])
 	return f, rest, ok
 }
 
 // CutValue splits the first tagged value off an encoded array.
-func cutValue(b []byte) (tag byte, value, rest []byte, ok bool) {
+func CutValue(b []byte) (tag byte, value, rest []byte, ok bool) {
 	if len(b) == 0 {
 		return 0, nil, nil, false
 	}
@@ -86,112 +86,112 @@ func cutValue(b []byte) (tag byte, value, rest []byte, ok bool) {
 }
 
 // Append appends the encoded field to table.
-func (f *field) append(table []byte) []byte {
-	table = append(append(append(table, byte(len(f.name))), f.name...), f.tag)
-	if width, _ := fixedWidth(f.tag); width < 0 {
-		table = big.AppendUint32(table, uint32(len(f.value)))
+func (f *Field) Append(table []byte) []byte {
+	table = append(append(append(table, byte(len(f.Name))), f.Name...), f.Tag)
+	if width, _ := fixedWidth(f.Tag); width < 0 {
+		table = big.AppendUint32(table, uint32(len(f.Value)))
 	}
-	return append(table, f.value...)
+	return append(table, f.Value...)
 }
 
-func appendText(table []byte, name, text string) []byte {
-	return (&field{name: name, tag: 'S', value: []byte(text)}).append(table)
+func AppendText(table []byte, name, text string) []byte {
+	return (&Field{Name: name, Tag: 'S', Value: []byte(text)}).Append(table)
 }
 
-func appendLong(table []byte, name string, x int64) []byte {
-	return (&field{name: name, tag: 'l', value: big.AppendUint64(nil, uint64(x))}).append(table)
+func AppendLong(table []byte, name string, x int64) []byte {
+	return (&Field{Name: name, Tag: 'l', Value: big.AppendUint64(nil, uint64(x))}).Append(table)
 }
 
 // Integer returns the value of a field of any integer type.
-func (f *field) integer() (int64, bool) {
-	switch f.tag {
+func (f *Field) Integer() (int64, bool) {
+	switch f.Tag {
 	case 'b':
-		return int64(int8(f.value[0])), true
+		return int64(int8(f.Value[0])), true
 	case 'B':
-		return int64(f.value[0]), true
+		return int64(f.Value[0]), true
 	case 's':
-		return int64(int16(big.Uint16(f.value))), true
+		return int64(int16(big.Uint16(f.Value))), true
 	case 'u':
-		return int64(big.Uint16(f.value)), true
+		return int64(big.Uint16(f.Value)), true
 	case 'I':
-		return int64(int32(big.Uint32(f.value))), true
+		return int64(int32(big.Uint32(f.Value))), true
 	case 'i':
-		return int64(big.Uint32(f.value)), true
+		return int64(big.Uint32(f.Value)), true
 	case 'l', 'L': // RabbitMQ treats both as signed
-		return int64(big.Uint64(f.value)), true
+		return int64(big.Uint64(f.Value)), true
 	}
 	return 0, false
 }
 
-func (f *field) float() (float64, bool) {
-	switch f.tag {
+func (f *Field) Float() (float64, bool) {
+	switch f.Tag {
 	case 'f':
-		return float64(math.Float32frombits(big.Uint32(f.value))), true
+		return float64(math.Float32frombits(big.Uint32(f.Value))), true
 	case 'd':
-		return math.Float64frombits(big.Uint64(f.value)), true
+		return math.Float64frombits(big.Uint64(f.Value)), true
 	}
 	return 0, false
 }
 
 // Equal compares two values. Integers of any width compare by value, as do floats of any width and
 // booleans. All other types must have the same tag and bytes.
-func (f *field) equal(g *field) bool {
-	if x, ok := f.integer(); ok {
-		y, ok := g.integer()
+func (f *Field) Equal(g *Field) bool {
+	if x, ok := f.Integer(); ok {
+		y, ok := g.Integer()
 		return ok && x == y
 	}
-	if x, ok := f.float(); ok {
-		y, ok := g.float()
+	if x, ok := f.Float(); ok {
+		y, ok := g.Float()
 		return ok && x == y
 	}
-	if f.tag == 't' && g.tag == 't' {
-		return f.value[0] == 0 == (g.value[0] == 0)
+	if f.Tag == 't' && g.Tag == 't' {
+		return f.Value[0] == 0 == (g.Value[0] == 0)
 	}
-	return f.tag == g.tag && bytes.Equal(f.value, g.value)
+	return f.Tag == g.Tag && bytes.Equal(f.Value, g.Value)
 }
 
 // DescribeBoth formats two differing arguments as RabbitMQ's errors do: the bare values if both are
 // present, and otherwise "none" and the other value with its type.
-func describeBoth(a, b *field) (string, string) {
+func DescribeBoth(a, b *Field) (string, string) {
 	if a != nil && b != nil {
-		return quoted(a.text()), quoted(b.text())
+		return quoted(a.Text()), quoted(b.Text())
 	}
-	return a.describe(), b.describe()
+	return a.Describe(), b.Describe()
 }
 
 // Describe formats a value with its type, or returns "none" if f is nil.
-func (f *field) describe() string {
+func (f *Field) Describe() string {
 	if f == nil {
 		return "none"
 	}
-	return fmt.Sprintf("the value '%s' of type '%s'", f.text(), tagNames[f.tag])
+	return fmt.Sprintf("the value '%s' of type '%s'", f.Text(), typeNames[f.Tag])
 }
 
 // Text formats a value for an error message, without its type.
-func (f *field) text() string {
-	if x, ok := f.integer(); ok {
+func (f *Field) Text() string {
+	if x, ok := f.Integer(); ok {
 		return fmt.Sprint(x)
 	}
-	if x, ok := f.float(); ok {
+	if x, ok := f.Float(); ok {
 		return fmt.Sprint(x)
 	}
-	switch f.tag {
+	switch f.Tag {
 	case 'S':
-		return string(f.value)
+		return string(f.Value)
 	case 't':
-		return fmt.Sprint(f.value[0] != 0)
+		return fmt.Sprint(f.Value[0] != 0)
 	case 'T':
-		return fmt.Sprint(big.Uint64(f.value))
+		return fmt.Sprint(big.Uint64(f.Value))
 	case 'V':
 		return "undefined"
 	}
-	return fmt.Sprintf("%q", f.value)
+	return fmt.Sprintf("%q", f.Value)
 }
 
 // Sorted returns the table with its fields sorted by name, so that tables that differ only in order
 // become identical. Many clients write fields in arbitrary order. It returns b itself if b is
 // already sorted or is malformed.
-func sortedTable(b []byte) []byte {
+func Sorted(b []byte) []byte {
 	type span struct {
 		name  string
 		bytes []byte
@@ -203,7 +203,7 @@ func sortedTable(b []byte) []byte {
 		if !ok {
 			return b
 		}
-		spans = append(spans, span{f.name, rest[:len(rest)-len(after)]})
+		spans = append(spans, span{f.Name, rest[:len(rest)-len(after)]})
 		rest = after
 	}
 	if slices.IsSortedFunc(spans, byName) {
@@ -217,9 +217,9 @@ func sortedTable(b []byte) []byte {
 	return sorted
 }
 
-func find(fields []field, name string) *field {
+func Find(fields []Field, name string) *Field {
 	for i := range fields {
-		if fields[i].name == name {
+		if fields[i].Name == name {
 			return &fields[i]
 		}
 	}
@@ -253,7 +253,7 @@ func headersAt(p []byte) (from, to int, ok bool) {
 
 // HeadersAndMode returns the encoded headers and the delivery mode, which is 0 if absent. ok is
 // false if p is malformed up to that point.
-func headersAndMode(p []byte) (table []byte, mode byte, ok bool) {
+func HeadersAndMode(p []byte) (table []byte, mode byte, ok bool) {
 	if len(p) == 0 {
 		return nil, 0, true
 	}
@@ -270,15 +270,15 @@ func headersAndMode(p []byte) (table []byte, mode byte, ok bool) {
 	return p[from:to], p[to], true
 }
 
-func messageHeaders(properties []byte, into []field) []field {
-	table, _, _ := headersAndMode(properties)
-	fields, _ := parseTable(table, into)
+func Headers(properties []byte, into []Field) []Field {
+	table, _, _ := HeadersAndMode(properties)
+	fields, _ := Parse(table, into)
 	return fields
 }
 
 // IsTransient reports whether a message with these properties may be dropped at a cold start.
 // Malformed properties count as persistent.
-func isTransient(properties []byte) bool {
-	_, mode, ok := headersAndMode(properties)
+func IsTransient(properties []byte) bool {
+	_, mode, ok := HeadersAndMode(properties)
 	return ok && mode != 2
 }

@@ -7,7 +7,7 @@ const (
 	maxUploads = 65_536
 	// smallPartBytes is the size below which a part is copied and merged with its neighbours, so
 	// that it does not pin its log entry in memory.
-	smallPart = 64 << 10
+	smallPartBytes = 64 << 10
 )
 
 // upload collects the parts of a body larger than MaxInlineBody (rule 7).
@@ -27,11 +27,11 @@ type upload struct {
 func (u *upload) add(b []byte) {
 	_, _ = u.digest.Write(b) // never fails
 	u.received += uint64(len(b))
-	if len(b) >= smallPart {
+	if len(b) >= smallPartBytes {
 		u.parts, u.open = append(u.parts, b), false
 		return
 	}
-	if last := len(u.parts) - 1; u.open && len(u.parts[last])+len(b) <= smallPart {
+	if last := len(u.parts) - 1; u.open && len(u.parts[last])+len(b) <= smallPartBytes {
 		u.parts[last] = append(u.parts[last], b...)
 		return
 	}
@@ -85,7 +85,7 @@ func (s *state) dropUpload(session Session, number uint64) {
 	s.uploads--
 	s.uploadBytes -= u.received
 	s.sum -= u.hash
-	s.forget(session)
+	s.dropSessionIfEmpty(session)
 }
 
 // applyBodyPart adds a part to its upload. An invalid or out-of-order part drops the whole upload.

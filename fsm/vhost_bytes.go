@@ -6,13 +6,13 @@ package fsm
 
 // checkVhostBytes refuses a publish that would exceed its vhost's max-bytes limit. It skips routing
 // in the common case that a copy for every queue would fit.
-func (s *state) vhostFull(e *exchange, p *Publish) Result {
+func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 	v := e.vhost
-	if v.limits.bytes == 0 || s.checked {
+	if v.limits.bytes == 0 || s.capacityChecked {
 		return Result{}
 	}
 	body := s.bodyBytes(p)
-	if v.takes(body*uint64(len(v.queues)+1)) || v.takes(s.growth(e, p, body)) {
+	if v.hasCapacity(body*uint64(len(v.queues)+1)) || v.hasCapacity(s.growth(e, p, body)) {
 		return Result{}
 	}
 	s.counters.refusedMaxBytes++
@@ -20,7 +20,7 @@ func (s *state) vhostFull(e *exchange, p *Publish) Result {
 }
 
 // hasCapacity reports whether the vhost can store that many more bytes. Zero bytes always fit.
-func (v *vhost) takes(bytes uint64) bool {
+func (v *vhost) hasCapacity(bytes uint64) bool {
 	return bytes == 0 || v.limits.bytes == 0 || v.bytes+bytes < v.limits.bytes
 }
 
@@ -38,7 +38,7 @@ func (s *state) growth(e *exchange, p *Publish, body uint64) (bytes uint64) {
 	if delayOf(p.Properties) > 0 {
 		return body
 	}
-	for _, q := range s.routing.route(e, p.RoutingKey, p.Properties) {
+	for _, q := range s.router.route(e, p.RoutingKey, p.Properties) {
 		if !q.window.has(p.Properties, s.clock) {
 			bytes += body
 		}
@@ -48,7 +48,7 @@ func (s *state) growth(e *exchange, p *Publish, body uint64) (bytes uint64) {
 
 // has reports whether w has already seen a message with these properties. Unlike checkDuplicate, it
 // does not count the duplicate.
-func (w *window) has(properties []byte, now int64) bool {
+func (w *dedupWindow) has(properties []byte, now int64) bool {
 	if w == nil {
 		return false
 	}
@@ -57,12 +57,12 @@ func (w *window) has(properties []byte, now int64) bool {
 		return false
 	}
 	at, ok := w.positions[k]
-	return ok && !w.isOver(at, now)
+	return ok && !w.isExpired(at, now)
 }
 
 // findFullVhostForTx returns a vhost whose max-bytes limit the transaction's publishes would
 // exceed, or nil. The transaction's settles free no capacity.
-func (s *state) fullVhostFor(c *Transaction) *vhost {
+func (s *state) findFullVhostForTx(c *Transaction) *vhost {
 	var grown map[*vhost]uint64
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
@@ -77,7 +77,7 @@ func (s *state) fullVhostFor(c *Transaction) *vhost {
 		if e.window.has(p.Properties, s.clock) {
 			continue
 		}
-		if grown[v] += s.growth(e, p, s.bodyBytes(p)); !v.takes(grown[v]) {
+		if grown[v] += s.growth(e, p, s.bodyBytes(p)); !v.hasCapacity(grown[v]) {
 			return v
 		}
 	}

@@ -172,8 +172,8 @@ func (d *decoder) uint() uint64 {
 }
 
 // atLeast fails the decoder if v is below minimum, which means that v has a shorter encoding.
-func (d *decoder) atLeast(least, v uint64) uint64 {
-	if v < least {
+func (d *decoder) atLeast(minimum, v uint64) uint64 {
+	if v < minimum {
 		d.fail()
 		return 0
 	}
