@@ -8,12 +8,12 @@ import (
 // apply applies one log entry and returns a result for each command, reusing buf if it is large
 // enough. The entry's other effects are left in s.entry. After an error the state is unusable.
 func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Result) (Header, []Result, error) {
-	d := decoder{b: entry}
+	d := newDecoder(entry)
 	h := d.header()
 	if h.Version != entryVersion && len(entry) > 0 {
 		return h, nil, fmt.Errorf("%w: entry %d has format version %d, but this release supports version %d: upgrade this node", ErrEntry, index, entry[0], entryVersion)
 	}
-	if d.bad {
+	if d.Failed() {
 		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
 	s.index, s.term, s.position, s.dropped = index, term, 0, 0
@@ -36,8 +36,8 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 			return h, nil, fmt.Errorf("entry %d, command %d: %w", index, i, err)
 		}
 	}
-	if len(d.b) > 0 {
-		return h, nil, fmt.Errorf("%w: entry %d has %d bytes after its last command", ErrEntry, index, len(d.b))
+	if d.Len() > 0 {
+		return h, nil, fmt.Errorf("%w: entry %d has %d bytes after its last command", ErrEntry, index, d.Len())
 	}
 	for _, number := range s.grown {
 		if q := s.queues[number]; q != nil {
@@ -57,14 +57,14 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 // applyNext decodes and applies one command. Publish and Settle are decoded into reused structs to
 // avoid allocations.
 func (s *state) applyNext(d *decoder, ring *hashRing) (Result, error) {
-	switch op := Opcode(d.byte()); op {
+	switch op := Opcode(d.Byte()); op {
 	case OpPublish:
-		if d.decodePublish(&s.publish); d.bad {
+		if d.decodePublish(&s.publish); d.Failed() {
 			return Result{}, fmt.Errorf("%w: cannot decode publish command", ErrEntry)
 		}
 		return s.applyPublish(&s.publish), nil
 	case OpSettle:
-		if d.decodeSettle(&s.settle); d.bad {
+		if d.decodeSettle(&s.settle); d.Failed() {
 			return Result{}, fmt.Errorf("%w: cannot decode settle command", ErrEntry)
 		}
 		return s.applySettle(&s.settle), nil

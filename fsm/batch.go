@@ -1,6 +1,11 @@
 package fsm
 
-import "bytes"
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+var big = binary.BigEndian
 
 // Header is the header of a log entry.
 type Header struct {
@@ -54,9 +59,9 @@ func (b *Batch) AppendPublish(p *Publish) {
 // would stop every node on every start, so commands built from client input must be checked before
 // they are proposed.
 func Check(c Command) error {
-	d := decoder{b: c.appendTo(nil)}
+	d := newDecoder(c.appendTo(nil))
 	_, err := d.command(c.opcode())
-	if err == nil && len(d.b) > 0 {
+	if err == nil && d.Len() > 0 {
 		err = ErrEntry
 	}
 	return err
@@ -81,12 +86,12 @@ func (b *Batch) Finish() []byte {
 }
 
 func (d *decoder) header() (h Header) {
-	h.Version = d.byte()
-	kind := d.byte()
-	d.want(4)
-	h.Term, h.Number, h.Clock, h.Count = d.fixed(0xcf, 8), d.fixed(0xcf, 8), int64(d.fixed(0xcf, 8)), uint32(d.fixed(0xce, 4))
-	if kind != entryBatch || uint64(h.Count)*2 > uint64(len(d.b)) { // each command takes at least two bytes
-		d.fail()
+	h.Version = d.Byte()
+	kind := d.Byte()
+	d.ExpectArray(4)
+	h.Term, h.Number, h.Clock, h.Count = d.Fixed(0xcf, 8), d.Fixed(0xcf, 8), int64(d.Fixed(0xcf, 8)), uint32(d.Fixed(0xce, 4))
+	if kind != entryBatch || uint64(h.Count)*2 > uint64(d.Len()) { // each command takes at least two bytes
+		d.Fail()
 	}
 	return h
 }

@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // The lists that contain a binding. They index binding.at.
@@ -127,7 +129,7 @@ func (s *state) resolveBinding(c *PutBinding) (b *binding, refused Result) {
 	if c.Kind == ToQueue && strings.HasPrefix(c.Destination, replyToPrefix) {
 		return nil, refuse(AccessRefused, "cannot bind or unbind to a volatile (direct reply-to) queue")
 	}
-	b = &binding{source: v.exchanges[c.Source], key: c.Key, arguments: Sorted(c.Arguments)}
+	b = &binding{source: v.exchanges[c.Source], key: c.Key, arguments: table.Sorted(c.Arguments)}
 	if b.source == nil {
 		return nil, noExchange(v, c.Source)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // The tests in this file check the parts of AMQP 0-9-1 and RabbitMQ compatibility that the state
@@ -283,9 +285,9 @@ func TestHeadersExchange(t *testing.T) {
 		w.expect(outcomeCase{bindQueue("amq.headers", "q", "", c.arguments...), ""})
 		w.is(fmt.Sprint(c.arguments, " and ", c.headers), w.routed("amq.headers", "", c.headers...), c.want)
 	}
-	yes := Field{Tag: 't', Value: []byte{2}}
-	newHarness(t).is("any non-zero boolean equals true", yes.Equal(&Field{Tag: 't', Value: []byte{1}}), true)
-	long := Field{Tag: 'L', Value: []byte{255, 255, 255, 255, 255, 255, 255, 255}}
+	yes := table.Field{Tag: 't', Value: []byte{2}}
+	newHarness(t).is("any non-zero boolean equals true", yes.Equal(&table.Field{Tag: 't', Value: []byte{1}}), true)
+	long := table.Field{Tag: 'L', Value: []byte{255, 255, 255, 255, 255, 255, 255, 255}}
 	newHarness(t).is("L is signed", long.Describe(), "description of a negative 'L' value")
 }
 

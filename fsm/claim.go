@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/warrenmq/warren/fsm/internal/wire"
+
 // Claim reserves messages of a length-limited queue for delivery (rule 3). A claimed message is not
 // ready: it does not count towards the limits, and neither a publish nor an operator can remove it.
 // The broker delivers it once the Claim is applied. A claim ends when the message is settled or a
@@ -28,13 +30,13 @@ const MaxAwaited = 1 << 20
 func (Claim) opcode() Opcode { return OpClaim }
 
 func (c Claim) appendTo(b []byte) []byte {
-	b = appendRuns(appendUint(appendArray(b, 5), c.Queue), ascending(c.Runs))
-	return appendUint(appendUint(appendUint(b, c.More), c.Less), c.From)
+	b = appendRuns(wire.AppendUint(wire.AppendArray(b, 5), c.Queue), ascending(c.Runs))
+	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.More), c.Less), c.From)
 }
 
 func (d *decoder) decodeClaim() *Claim {
-	d.want(5)
-	return &Claim{Queue: d.uint(), Runs: d.runs(nil), More: d.uint(), Less: d.uint(), From: d.uint()}
+	d.ExpectArray(5)
+	return &Claim{Queue: d.Uint(), Runs: d.runs(nil), More: d.Uint(), Less: d.Uint(), From: d.Uint()}
 }
 
 func (s *state) applyClaim(c *Claim) Result {

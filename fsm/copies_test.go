@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // array encodes a table field with the given name whose value is an array.
@@ -65,7 +67,7 @@ func TestCCAndBCCAddRoutingKeys(t *testing.T) {
 			for at := q.FirstLive; at < q.Next; at++ {
 				m, _, _ := w.Get(q.Number, at)
 				w.is("exchange and key", m.Exchange+" "+m.RoutingKey, c.exchange+" "+c.key)
-				if h := Headers(m.Properties, nil); Find(h, "BCC") != nil || bytes.Contains(c.headers, []byte("\x02CC")) != (Find(h, "CC") != nil) {
+				if h := table.Headers(m.Properties, nil); table.Find(h, "BCC") != nil || bytes.Contains(c.headers, []byte("\x02CC")) != (table.Find(h, "CC") != nil) {
 					t.Errorf("published headers %q, read properties %q: want CC kept and BCC removed", c.headers, m.Properties)
 				}
 			}
@@ -172,19 +174,19 @@ func FuzzCopies(f *testing.F) {
 	f.Add([]byte("\x20\x00\x00\x00\x00\x99\x03BCC"))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		CheckProperties(p)
-		AppendCC(nil, p)
+		table.AppendCC(nil, p)
 		stripped := StripBCC(p)
 		if again := StripBCC(stripped); !bytes.Equal(again, stripped) {
 			t.Errorf("StripBCC is not idempotent: %q became %q, then %q", p, stripped, again)
 		}
 		kept := 0
-		for _, x := range Headers(p, nil) {
+		for _, x := range table.Headers(p, nil) {
 			if x.Name != "BCC" {
 				kept++
 			}
 		}
-		left := Headers(stripped, nil)
-		if Find(left, "BCC") != nil || len(left) != kept {
+		left := table.Headers(stripped, nil)
+		if table.Find(left, "BCC") != nil || len(left) != kept {
 			t.Errorf("StripBCC(%q) = %q, want only the BCC fields removed", p, stripped)
 		}
 	})

@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
 
 // kill ends a live message. If the queue has a dead-letter exchange, the message stays until a
 // DeadLetter command routes it; otherwise it is removed.
@@ -67,7 +71,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		letter := s.newContent(len(body))
 		properties := StripBCC(d.properties)
 		*letter = Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
-			ID: [2]uint64{s.index, s.position}, Transient: IsTransient(properties)}
+			ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(properties)}
 		letter.Hash = letter.Digest()
 		s.capacityChecked = q.rules.retainDeadLetters
 		refused, _ := s.enqueue(queues, letter)

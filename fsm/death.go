@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 const (
@@ -36,7 +38,7 @@ type deathEntry struct {
 // reason moves to the front and has its count incremented; its other fields are unchanged.
 func newDeath(q *queue, why Reason, c *DeadLetter, clock int64) *death {
 	p := &c.Message
-	fields := Headers(p.Properties, nil)
+	fields := table.Headers(p.Properties, nil)
 	d := &death{key: p.RoutingKey, history: parseDeaths(fields)}
 	if q.rules.overrideDeadKey {
 		d.key = q.rules.deadKey
@@ -56,7 +58,7 @@ func newDeath(q *queue, why Reason, c *DeadLetter, clock int64) *death {
 		d.deaths = min(d.deaths, maxDeaths-1) + 1
 	}
 	d.history = d.history[:min(len(d.history), maxDeathEntries)]
-	d.properties = WithoutExpiration(WithHeaders(p.Properties, d.headers(q, why, p, fields)))
+	d.properties = table.WithoutExpiration(table.WithHeaders(p.Properties, d.headers(q, why, p, fields)))
 	return d
 }
 
@@ -75,8 +77,8 @@ func (d *death) wouldCycle(q *queue) bool {
 }
 
 // headers returns the message's encoded headers with this death added.
-func (d *death) headers(q *queue, why Reason, p *Publish, fields []Field) (encoded []byte) {
-	first := Find(fields, "x-first-death-queue") == nil
+func (d *death) headers(q *queue, why Reason, p *Publish, fields []table.Field) (encoded []byte) {
+	first := table.Find(fields, "x-first-death-queue") == nil
 	for i := range fields {
 		switch f := &fields[i]; f.Name {
 		case "x-death", "x-last-death-reason", "x-last-death-queue", "x-last-death-exchange":
@@ -96,40 +98,40 @@ func (d *death) headers(q *queue, why Reason, p *Publish, fields []Field) (encod
 	for _, e := range d.history {
 		list = append(big.AppendUint32(append(list, 'F'), uint32(len(e.bytes))), e.bytes...)
 	}
-	encoded = (&Field{Name: "x-death", Tag: 'A', Value: list}).Append(encoded)
+	encoded = (&table.Field{Name: "x-death", Tag: 'A', Value: list}).Append(encoded)
 	which := []string{"x-last-death-"}
 	if first {
 		which = []string{"x-first-death-", "x-last-death-"}
 	}
 	for _, prefix := range which {
-		encoded = AppendText(encoded, prefix+"reason", why.String())
-		encoded = AppendText(encoded, prefix+"queue", q.name)
-		encoded = AppendText(encoded, prefix+"exchange", p.Exchange)
+		encoded = table.AppendText(encoded, prefix+"reason", why.String())
+		encoded = table.AppendText(encoded, prefix+"queue", q.name)
+		encoded = table.AppendText(encoded, prefix+"exchange", p.Exchange)
 	}
 	return encoded
 }
 
 // parseDeaths returns the entries of the x-death header, skipping elements that are not tables.
-func parseDeaths(fields []Field) (entries []deathEntry) {
-	f := Find(fields, "x-death")
+func parseDeaths(fields []table.Field) (entries []deathEntry) {
+	f := table.Find(fields, "x-death")
 	if f == nil || f.Tag != 'A' {
 		return nil
 	}
 	for rest := f.Value; len(rest) > 0; {
-		tag, value, after, ok := CutValue(rest)
+		tag, value, after, ok := table.CutValue(rest)
 		if !ok {
 			return entries
 		}
 		rest = after
-		inner, ok := Parse(value, nil)
+		inner, ok := table.Parse(value, nil)
 		if tag != 'F' || !ok {
 			continue
 		}
 		e := deathEntry{bytes: value}
-		if f := Find(inner, "queue"); f != nil {
+		if f := table.Find(inner, "queue"); f != nil {
 			e.queue = string(f.Value)
 		}
-		if f := Find(inner, "reason"); f != nil {
+		if f := table.Find(inner, "reason"); f != nil {
 			e.reason = string(f.Value)
 		}
 		entries = append(entries, e)
@@ -139,12 +141,12 @@ func parseDeaths(fields []Field) (entries []deathEntry) {
 
 // incrementCount returns a copy of an encoded x-death entry with its count increased by one.
 func incrementCount(encoded []byte) (out []byte) {
-	fields, _ := Parse(encoded, nil)
+	fields, _ := table.Parse(encoded, nil)
 	count := int64(0)
-	if f := Find(fields, "count"); f != nil {
+	if f := table.Find(fields, "count"); f != nil {
 		count, _ = f.Integer()
 	}
-	out = AppendLong(out, "count", count+1)
+	out = table.AppendLong(out, "count", count+1)
 	for i := range fields {
 		if fields[i].Name != "count" {
 			out = fields[i].Append(out)
@@ -155,22 +157,22 @@ func incrementCount(encoded []byte) (out []byte) {
 
 // newDeathEntry encodes the x-death entry for a first death. The entry always lists the message's
 // routing key, followed by as many CC keys as fit.
-func newDeathEntry(q *queue, why Reason, p *Publish, fields []Field, clock int64) (encoded []byte) {
+func newDeathEntry(q *queue, why Reason, p *Publish, fields []table.Field, clock int64) (encoded []byte) {
 	var keys []byte
-	for i, key := range append([]string{p.RoutingKey}, Strings(Find(fields, "CC"))...) {
+	for i, key := range append([]string{p.RoutingKey}, table.Strings(table.Find(fields, "CC"))...) {
 		if i > 0 && len(p.Properties)+len(keys)+5+len(key) > maxDeadLetterProperties-deathOverheadBytes {
 			break
 		}
 		keys = append(big.AppendUint32(append(keys, 'S'), uint32(len(key))), key...)
 	}
-	encoded = AppendLong(nil, "count", 1)
-	encoded = AppendText(encoded, "reason", why.String())
-	encoded = AppendText(encoded, "queue", q.name)
-	encoded = (&Field{Name: "time", Tag: 'T', Value: big.AppendUint64(nil, uint64(clock/1000))}).Append(encoded)
-	encoded = AppendText(encoded, "exchange", p.Exchange)
-	encoded = (&Field{Name: "routing-keys", Tag: 'A', Value: keys}).Append(encoded)
-	if _, text, ok := Expiration(p.Properties); ok {
-		encoded = AppendText(encoded, "original-expiration", text)
+	encoded = table.AppendLong(nil, "count", 1)
+	encoded = table.AppendText(encoded, "reason", why.String())
+	encoded = table.AppendText(encoded, "queue", q.name)
+	encoded = (&table.Field{Name: "time", Tag: 'T', Value: big.AppendUint64(nil, uint64(clock/1000))}).Append(encoded)
+	encoded = table.AppendText(encoded, "exchange", p.Exchange)
+	encoded = (&table.Field{Name: "routing-keys", Tag: 'A', Value: keys}).Append(encoded)
+	if _, text, ok := table.Expiration(p.Properties); ok {
+		encoded = table.AppendText(encoded, "original-expiration", text)
 	}
 	return encoded
 }

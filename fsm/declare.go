@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 var codeNames = map[Code]string{ContentTooLarge: "CONTENT_TOO_LARGE", AccessRefused: "ACCESS_REFUSED", NotFound: "NOT_FOUND",
@@ -40,9 +42,6 @@ func inequivalent(argument, kind, name string, v *vhost, received, current any) 
 	return refuse(PreconditionFailed, "inequivalent arg '%s' for %s '%s' in vhost '%s': received %v but current is %v", argument, kind, name, v.name, received, current)
 }
 
-// quoted formats a value in single quotes, as RabbitMQ's declaration errors do.
-func quoted(v any) string { return fmt.Sprintf("'%v'", v) }
-
 // maxArgumentBytes limits the encoded arguments of a queue, exchange or binding.
 const maxArgumentBytes = 128 << 10
 
@@ -56,7 +55,7 @@ func checkNames(arguments []byte, names ...string) Result {
 	if len(arguments) > maxArgumentBytes {
 		return refuse(PreconditionFailed, "arguments of %d bytes are longer than %d", len(arguments), maxArgumentBytes)
 	}
-	if _, ok := Parse(arguments, nil); !ok {
+	if _, ok := table.Parse(arguments, nil); !ok {
 		return refuse(PreconditionFailed, "the arguments are not a field table")
 	}
 	return Result{}
@@ -134,8 +133,8 @@ func (s *state) insertExchange(e *exchange) {
 	e.routes = e.kind
 	e.policies = e.vhost.matchPolicies(e.policyTarget())
 	s.setExchangeRules(e)
-	if fields, _ := Parse(e.arguments, nil); len(fields) > 0 {
-		if f := Find(fields, "x-delayed-type"); f != nil && e.kind == delayedMessage {
+	if fields, _ := table.Parse(e.arguments, nil); len(fields) > 0 {
+		if f := table.Find(fields, "x-delayed-type"); f != nil && e.kind == delayedMessage {
 			e.routes = string(f.Value)
 		}
 	}
@@ -169,15 +168,15 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 	if r := checkNames(c.Arguments, c.Name); r.Code != OK {
 		return v, nil, r
 	}
-	fields, _ := Parse(c.Arguments, nil)
-	alternate := Find(fields, "alternate-exchange")
+	fields, _ := table.Parse(c.Arguments, nil)
+	alternate := table.Find(fields, "alternate-exchange")
 	e := v.exchanges[c.Name]
 	if e == nil {
 		if strings.HasPrefix(c.Name, "amq.") {
 			return v, nil, refuse(AccessRefused, "exchange name '%s' contains reserved prefix 'amq.*'", c.Name)
 		}
 		if alternate != nil && alternate.Tag != 'S' {
-			return v, nil, refuse(PreconditionFailed, "invalid type '%s' for arg 'alternate-exchange' in exchange '%s' in vhost '%s'", typeNames[alternate.Tag], c.Name, v.name)
+			return v, nil, refuse(PreconditionFailed, "invalid type '%s' for arg 'alternate-exchange' in exchange '%s' in vhost '%s'", alternate.TypeName(), c.Name, v.name)
 		}
 		if r := checkDelayedType(c.Type, fields); r.Code != OK {
 			return v, nil, r
@@ -193,14 +192,14 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 			return v, e, inequivalent(x.argument, "exchange", c.Name, v, quoted(x.received), quoted(x.current))
 		}
 	}
-	current, _ := Parse(e.arguments, nil)
+	current, _ := table.Parse(e.arguments, nil)
 	compared := exchangeArguments
 	if e.kind == delayedMessage {
 		compared = append([]string{"x-delayed-type"}, compared...)
 	}
 	for _, name := range compared {
-		if f, was := Find(fields, name), Find(current, name); !sameArgument(f, was) {
-			received, present := DescribeBoth(f, was)
+		if f, was := table.Find(fields, name), table.Find(current, name); !sameArgument(f, was) {
+			received, present := table.DescribeBoth(f, was)
 			return v, e, inequivalent(name, "exchange", c.Name, v, received, present)
 		}
 	}
@@ -210,7 +209,7 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 // exchangeArguments lists the arguments that must match when an exchange is redeclared.
 var exchangeArguments = []string{"alternate-exchange", "x-deduplication-header", "x-deduplication-window", "x-deduplication-size"}
 
-func sameArgument(a, b *Field) bool {
+func sameArgument(a, b *table.Field) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
@@ -292,3 +291,6 @@ func (s *state) removeExchange(e *exchange) {
 	s.removeWindow(e.window)
 	s.sum -= e.hash
 }
+
+// quoted formats a value in single quotes, as RabbitMQ's declaration errors do.
+func quoted(v any) string { return fmt.Sprintf("'%v'", v) }

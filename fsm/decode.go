@@ -1,51 +1,59 @@
 package fsm
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
 // ErrEntry means that a log entry was not produced by a Batch of a supported version.
 var ErrEntry = errors.New("malformed log entry")
 
+// decoder adds the decoding of commands to the primitives of wire.Decoder.
+type decoder struct{ wire.Decoder }
+
+func newDecoder(b []byte) decoder { return decoder{wire.NewDecoder(b)} }
+
 // decodePublish decodes a Publish into p.
 func (d *decoder) decodePublish(p *Publish) {
-	n := d.array()
+	n := d.Array()
 	if n != 5 && n != 10 {
-		d.fail()
+		d.Fail()
 	}
-	*p = Publish{Vhost: d.uint(), Exchange: d.string(), RoutingKey: d.string()}
-	properties, body := d.uint(), d.uint()
+	*p = Publish{Vhost: d.Uint(), Exchange: d.Str(), RoutingKey: d.Str()}
+	properties, body := d.Uint(), d.Uint()
 	if n == 10 {
-		p.Upload, p.Session, p.Producer, p.Sequence = d.uint(), d.session(), d.bin(), d.uint()
+		p.Upload, p.Session, p.Producer, p.Sequence = d.Uint(), d.session(), d.Bin(), d.Uint()
 		if p.Upload == 0 && len(p.Producer) == 0 { // the encoder would have used the short form
-			d.fail()
+			d.Fail()
 		}
 	}
-	p.Properties, p.Body = d.take(properties), d.take(body)
+	p.Properties, p.Body = d.Take(properties), d.Take(body)
 }
 
 // decodeSettle decodes a Settle into s, reusing s.Runs.
 func (d *decoder) decodeSettle(s *Settle) {
-	d.want(3)
-	s.Queue = d.uint()
-	kind := d.uint()
+	d.ExpectArray(3)
+	s.Queue = d.Uint()
+	kind := d.Uint()
 	if kind > uint64(Unclaim) {
-		d.fail()
+		d.Fail()
 	}
 	s.Kind, s.Runs = SettleKind(kind), d.runs(s.Runs[:0])
 }
 
 func (d *decoder) decodeTransaction() *Transaction {
-	d.want(1)
-	n := d.uint()
-	if n > MaxTransactionOperations || n*2 > uint64(len(d.b)) {
-		d.fail()
+	d.ExpectArray(1)
+	n := d.Uint()
+	if n > MaxTransactionOperations || n*2 > uint64(d.Len()) {
+		d.Fail()
 		return nil
 	}
 	t := &Transaction{}
-	for ; n > 0 && !d.bad; n-- {
-		switch Opcode(d.byte()) {
+	for ; n > 0 && !d.Failed(); n-- {
+		switch Opcode(d.Byte()) {
 		case OpPublish:
 			p := new(Publish)
 			d.decodePublish(p)
@@ -55,34 +63,34 @@ func (d *decoder) decodeTransaction() *Transaction {
 			d.decodeSettle(s)
 			t.Operations = append(t.Operations, s)
 		default:
-			d.fail()
+			d.Fail()
 		}
 	}
 	return t
 }
 
 func (d *decoder) decodeBinding() *PutBinding {
-	d.want(8)
-	c := &PutBinding{Vhost: d.uint(), Source: d.string()}
-	kind := d.uint()
+	d.ExpectArray(8)
+	c := &PutBinding{Vhost: d.Uint(), Source: d.Str()}
+	kind := d.Uint()
 	if kind > uint64(ToExchange) {
-		d.fail()
+		d.Fail()
 	}
 	c.Kind = DestinationKind(kind)
-	c.Destination, c.Key, c.Arguments, c.Session = d.string(), d.string(), d.bin(), d.session()
+	c.Destination, c.Key, c.Arguments, c.Session = d.Str(), d.Str(), d.Bin(), d.session()
 	return c
 }
 
 func (d *decoder) boots() (boots []MemberBoot) {
-	n := d.array()
-	if n%2 != 0 || n > uint64(len(d.b)) {
-		d.fail()
+	n := d.Array()
+	if n%2 != 0 || n > uint64(d.Len()) {
+		d.Fail()
 	}
-	for ; n > 1 && !d.bad; n -= 2 {
-		boot := MemberBoot{Server: d.string()}
-		id := d.bin()
+	for ; n > 1 && !d.Failed(); n -= 2 {
+		boot := MemberBoot{Server: d.Str()}
+		id := d.Bin()
 		if len(id) != len(boot.Boot) {
-			d.fail()
+			d.Fail()
 			return nil
 		}
 		copy(boot.Boot[:], id)
@@ -96,33 +104,33 @@ func (d *decoder) command(op Opcode) (Command, error) {
 	var c Command
 	switch op {
 	case OpPutVhost:
-		d.want(1)
-		c = &PutVhost{Name: d.string()}
+		d.ExpectArray(1)
+		c = &PutVhost{Name: d.Str()}
 	case OpDeleteVhost:
-		d.want(1)
-		c = &DeleteVhost{Name: d.string()}
+		d.ExpectArray(1)
+		c = &DeleteVhost{Name: d.Str()}
 	case OpPutExchange:
-		d.want(7)
-		c = &PutExchange{Vhost: d.uint(), Name: d.string(), Type: d.string(), Durable: d.bool(), AutoDelete: d.bool(),
-			Internal: d.bool(), Arguments: d.bin()}
+		d.ExpectArray(7)
+		c = &PutExchange{Vhost: d.Uint(), Name: d.Str(), Type: d.Str(), Durable: d.Bool(), AutoDelete: d.Bool(),
+			Internal: d.Bool(), Arguments: d.Bin()}
 	case OpDeleteExchange:
-		d.want(3)
-		c = &DeleteExchange{Vhost: d.uint(), Name: d.string(), IfUnused: d.bool()}
+		d.ExpectArray(3)
+		c = &DeleteExchange{Vhost: d.Uint(), Name: d.Str(), IfUnused: d.Bool()}
 	case OpPutQueue:
-		d.want(8)
-		c = &PutQueue{Vhost: d.uint(), Name: d.string(), Durable: d.bool(), Exclusive: d.bool(), AutoDelete: d.bool(),
-			Arguments: d.bin(), Owner: d.session()}
+		d.ExpectArray(8)
+		c = &PutQueue{Vhost: d.Uint(), Name: d.Str(), Durable: d.Bool(), Exclusive: d.Bool(), AutoDelete: d.Bool(),
+			Arguments: d.Bin(), Owner: d.session()}
 	case OpDeleteQueue:
-		d.want(7)
-		c = &DeleteQueue{Vhost: d.uint(), Name: d.string(), Number: d.uint(), IfEmpty: d.bool(), Held: d.runs(nil),
+		d.ExpectArray(7)
+		c = &DeleteQueue{Vhost: d.Uint(), Name: d.Str(), Number: d.Uint(), IfEmpty: d.Bool(), Held: d.runs(nil),
 			Session: d.session()}
 	case OpPutBinding:
 		c = d.decodeBinding()
 	case OpDeleteBinding:
 		c = (*DeleteBinding)(d.decodeBinding())
 	case OpPurge:
-		d.want(2)
-		c = &Purge{Queue: d.uint(), Held: d.runs(nil)}
+		d.ExpectArray(2)
+		c = &Purge{Queue: d.Uint(), Held: d.runs(nil)}
 	case OpPublish:
 		p := new(Publish)
 		d.decodePublish(p)
@@ -134,93 +142,116 @@ func (d *decoder) command(op Opcode) (Command, error) {
 	case OpTransaction:
 		c = d.decodeTransaction()
 	case OpClientGone:
-		d.want(2)
+		d.ExpectArray(2)
 		c = &ClientGone{Session: d.session()}
 	case OpLeaderStarted:
-		d.want(3)
-		c = &LeaderStarted{Leader: d.string(), Cold: d.bool(), Boots: d.boots()}
+		d.ExpectArray(3)
+		c = &LeaderStarted{Leader: d.Str(), Cold: d.Bool(), Boots: d.boots()}
 	case OpMemberBoots:
-		d.want(1)
+		d.ExpectArray(1)
 		c = &MemberBoots{Boots: d.boots()}
 	case OpDropExclusive:
-		d.want(1)
-		c = &DropExclusive{Limit: d.uint32()}
+		d.ExpectArray(1)
+		c = &DropExclusive{Limit: d.Uint32()}
 	case OpDropTransient:
-		d.want(1)
-		c = &DropTransient{Limit: d.uint32()}
+		d.ExpectArray(1)
+		c = &DropTransient{Limit: d.Uint32()}
 	case OpConsumerPresence:
-		d.want(2)
-		c = &ConsumerPresence{Queue: d.uint(), Present: d.bool()}
+		d.ExpectArray(2)
+		c = &ConsumerPresence{Queue: d.Uint(), Present: d.Bool()}
 	case OpDeleteUnused:
-		d.want(2)
-		c = &DeleteUnused{Queue: d.uint(), Since: int64(d.uint())}
+		d.ExpectArray(2)
+		c = &DeleteUnused{Queue: d.Uint(), Since: int64(d.Uint())}
 	case OpExpire:
-		d.want(2)
-		c = &Expire{Queue: d.uint(), Runs: d.runs(nil)}
+		d.ExpectArray(2)
+		c = &Expire{Queue: d.Uint(), Runs: d.runs(nil)}
 	case OpDeadLetter:
-		d.want(3)
-		dead := &DeadLetter{Queue: d.uint(), Sequence: d.uint()}
-		deaths := d.uint()
+		d.ExpectArray(3)
+		dead := &DeadLetter{Queue: d.Uint(), Sequence: d.Uint()}
+		deaths := d.Uint()
 		if dead.Deaths = uint8(deaths); deaths > maxDeaths {
-			d.fail()
+			d.Fail()
 		}
 		d.decodePublish(&dead.Message)
 		c = dead
 	case OpClaim:
 		c = d.decodeClaim()
 	case OpTrim:
-		d.want(2)
-		c = &Trim{Queue: d.uint(), Limit: d.uint32()}
+		d.ExpectArray(2)
+		c = &Trim{Queue: d.Uint(), Limit: d.Uint32()}
 	case OpMove:
 		c = d.decodeMove()
 	case OpDeleteMessages:
-		d.want(2)
-		c = &DeleteMessages{Queue: d.uint(), Runs: d.runs(nil)}
+		d.ExpectArray(2)
+		c = &DeleteMessages{Queue: d.Uint(), Runs: d.runs(nil)}
 	case OpRelease:
-		d.want(2)
-		r := &Release{Queue: d.uint(), Sequence: d.uint()}
+		d.ExpectArray(2)
+		r := &Release{Queue: d.Uint(), Sequence: d.Uint()}
 		d.decodePublish(&r.Message)
 		c = r
 	case OpUseQueue:
-		d.want(1)
-		c = &UseQueue{Queue: d.uint()}
+		d.ExpectArray(1)
+		c = &UseQueue{Queue: d.Uint()}
 	case OpBodyPart:
-		d.want(6)
-		c = &BodyPart{Session: d.session(), Upload: d.uint(), Offset: d.uint(), Total: d.uint(), Bytes: d.bin()}
+		d.ExpectArray(6)
+		c = &BodyPart{Session: d.session(), Upload: d.Uint(), Offset: d.Uint(), Total: d.Uint(), Bytes: d.Bin()}
 	case OpDropUpload:
-		d.want(3)
-		c = &DropUpload{Session: d.session(), Upload: d.uint()}
+		d.ExpectArray(3)
+		c = &DropUpload{Session: d.session(), Upload: d.Uint()}
 	case OpMark:
-		d.want(2)
-		c = &Mark{Queue: d.uint(), Upto: d.uint()}
+		d.ExpectArray(2)
+		c = &Mark{Queue: d.Uint(), Upto: d.Uint()}
 	case OpAudit:
-		d.want(3)
-		a := &Audit{Index: d.uint()}
-		version := d.uint()
+		d.ExpectArray(3)
+		a := &Audit{Index: d.Uint()}
+		version := d.Uint()
 		if a.Version = uint16(version); uint64(a.Version) != version {
-			d.fail()
+			d.Fail()
 		}
-		a.Hash, c = d.uint(), a
+		a.Hash, c = d.Uint(), a
 	case OpPutPolicy:
-		d.want(7)
-		c = &PutPolicy{Vhost: d.uint(), Operator: d.bool(), Name: d.string(), Pattern: d.string(), ApplyTo: d.string(),
-			Priority: int64(d.uint()), Definition: d.bin()}
+		d.ExpectArray(7)
+		c = &PutPolicy{Vhost: d.Uint(), Operator: d.Bool(), Name: d.Str(), Pattern: d.Str(), ApplyTo: d.Str(),
+			Priority: int64(d.Uint()), Definition: d.Bin()}
 	case OpDeletePolicy:
-		d.want(3)
-		c = &DeletePolicy{Vhost: d.uint(), Operator: d.bool(), Name: d.string()}
+		d.ExpectArray(3)
+		c = &DeletePolicy{Vhost: d.Uint(), Operator: d.Bool(), Name: d.Str()}
 	case OpPutLimit:
-		d.want(4)
-		c = &PutLimit{Vhost: d.uint(), User: d.string(), Name: d.string(), Value: int64(d.uint())}
+		d.ExpectArray(4)
+		c = &PutLimit{Vhost: d.Uint(), User: d.Str(), Name: d.Str(), Value: int64(d.Uint())}
 	case OpRaiseFeatureLevel:
 		c = d.decodeRaiseFeatureLevel()
 	case OpFoundCluster:
-		d.want(1)
-		c = &FoundCluster{ID: d.string()}
+		d.ExpectArray(1)
+		c = &FoundCluster{ID: d.Str()}
 	default:
 		return nil, fmt.Errorf("%w: command %d is unknown to this release: upgrade this node to the leader's version", ErrEntry, op)
 	}
-	if d.bad {
+	if d.Failed() {
 		return nil, fmt.Errorf("%w: cannot decode command %d", ErrEntry, op)
 	}
 	return c, nil
+}
+
+func (d *decoder) session() Session { return Session{Term: d.Uint(), Number: d.Uint()} }
+
+// runs decodes the output of appendRuns and appends the runs to into.
+func (d *decoder) runs(into []Run) []Run {
+	b, after, start := d.Take(d.Fixed(0xc6, 4)), uint64(0), len(into)
+	for len(b) > 0 {
+		gap, n := binary.Uvarint(b)
+		if n <= 0 {
+			d.Fail()
+			return into
+		}
+		length, m := binary.Uvarint(b[n:])
+		from := after + gap
+		to := from + length
+		if m <= 0 || from < after || to < from || gap == 0 && len(into) > start || n+m != uvarintLen(gap)+uvarintLen(length) {
+			d.Fail()
+			return into
+		}
+		into, after, b = append(into, Run{from, to}), to, b[n+m:]
+	}
+	return into
 }

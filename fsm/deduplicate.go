@@ -3,6 +3,8 @@ package fsm
 import (
 	"crypto/sha256"
 	"math"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // Defaults and limits of header-based deduplication.
@@ -46,11 +48,11 @@ type valueKey [2]uint64
 // keyOf returns the key of the message's deduplication header. ok is false if the header is missing
 // or void.
 func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
-	tag, value, ok := headerOf(properties, d.header)
+	tag, value, ok := table.Header(properties, d.header)
 	if !ok || tag == 'V' {
 		return k, false
 	}
-	f := Field{Tag: tag, Value: value}
+	f := table.Field{Tag: tag, Value: value}
 	class, bytes := tag, value
 	var wide [8]byte
 	if x, ok := f.Integer(); ok {
@@ -63,30 +65,6 @@ func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 	var short [128]byte
 	sum := sha256.Sum256(append(append(short[:0], class), bytes...))
 	return valueKey{big.Uint64(sum[:]), big.Uint64(sum[8:])}, true
-}
-
-// Header looks up one header in encoded properties without allocating.
-func headerOf(properties []byte, name string) (tag byte, value []byte, ok bool) {
-	if len(properties) == 0 {
-		return 0, nil, false
-	}
-	from, to, ok := headersAt(properties)
-	if !ok {
-		return 0, nil, false
-	}
-	for table := properties[from:to]; len(table) > 0; {
-		n := 1 + int(table[0])
-		if len(table) < n {
-			return 0, nil, false
-		}
-		found := string(table[1:n]) == name
-		tag, value, rest, ok := CutValue(table[n:])
-		if !ok || found {
-			return tag, value, ok
-		}
-		table = rest
-	}
-	return 0, nil, false
 }
 
 // checkDuplicate reports whether w has already seen a message with these properties, and counts the

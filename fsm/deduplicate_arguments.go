@@ -1,6 +1,10 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
 
 // deduplicationArguments lists the deduplication arguments that both exchanges and queues accept.
 var deduplicationArguments = []queueArgument{
@@ -10,7 +14,7 @@ var deduplicationArguments = []queueArgument{
 }
 
 // checkHeaderName accepts a string that is a valid header name.
-func checkHeaderName(f *Field, all []Field) string {
+func checkHeaderName(f *table.Field, all []table.Field) string {
 	if f.Tag == 'S' && (len(f.Value) == 0 || len(f.Value) > MaxNameBytes) {
 		return fmt.Sprintf(`"header name must be 1 to %d bytes long, got %d"`, MaxNameBytes, len(f.Value))
 	}
@@ -18,9 +22,9 @@ func checkHeaderName(f *Field, all []Field) string {
 }
 
 // requires wraps check so that the argument is refused unless the other argument is present too.
-func requires(other string, check func(*Field, []Field) string) func(*Field, []Field) string {
-	return func(f *Field, all []Field) string {
-		if Find(all, other) == nil {
+func requires(other string, check func(*table.Field, []table.Field) string) func(*table.Field, []table.Field) string {
+	return func(f *table.Field, all []table.Field) string {
+		if table.Find(all, other) == nil {
 			return fmt.Sprintf(`"requires %s"`, other)
 		}
 		return check(f, all)
@@ -28,10 +32,10 @@ func requires(other string, check func(*Field, []Field) string) func(*Field, []F
 }
 
 // checkExchangeDeduplication validates the deduplication arguments of a new exchange.
-func checkExchangeDeduplication(c *PutExchange, v *vhost, fields []Field) Result {
+func checkExchangeDeduplication(c *PutExchange, v *vhost, fields []table.Field) Result {
 	for i := range deduplicationArguments {
 		a := &deduplicationArguments[i]
-		if f := Find(fields, a.name); f != nil {
+		if f := table.Find(fields, a.name); f != nil {
 			if reason := a.validate(f, fields); reason != "" {
 				return refuse(PreconditionFailed, "invalid arg '%s' for exchange '%s' in vhost '%s': %s", a.name, c.Name, v.name, reason)
 			}

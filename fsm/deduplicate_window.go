@@ -4,6 +4,8 @@ import (
 	"container/heap"
 	"encoding/binary"
 	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
 // dedupBlockSize is the number of values in one block of a deduplication window.
@@ -60,12 +62,12 @@ func (w *dedupWindow) digest() uint64 {
 	if w.next == 0 {
 		return 0
 	}
-	return mix(mix(mix(seedWindow, w.number), w.duplicates), w.next)
+	return digest.Mix(digest.Mix(digest.Mix(digest.SeedWindow, w.number), w.duplicates), w.next)
 }
 
 func (w *dedupWindow) digestAt(position uint64) uint64 {
 	r := w.at(position)
-	return mix(mix(mix(mix(mix(seedRemembered, w.number), position), r.key[0]), r.key[1]), uint64(r.at))
+	return digest.Mix(digest.Mix(digest.Mix(digest.Mix(digest.Mix(digest.SeedDedupEntry, w.number), position), r.key[0]), r.key[1]), uint64(r.at))
 }
 
 // insertWindow creates the deduplication window of an exchange or a queue. It returns nil if the

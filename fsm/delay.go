@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // A delayed message waits in its vhost's delay queue and is routed when it is due, using the
@@ -15,18 +18,18 @@ var delayHeader = []byte("\x07x-delay")
 
 // delayOf returns the message's delay in ms, or 0 if it has no valid delay.
 func delayOf(properties []byte) int64 {
-	if !HasHeaders(properties) || !bytes.Contains(properties, delayHeader) {
+	if !table.HasHeaders(properties) || !bytes.Contains(properties, delayHeader) {
 		return 0
 	}
-	if ms, ok := parseDelay(Headers(properties, nil)); ok && ms > 0 && ms <= maxPeriod {
+	if ms, ok := parseDelay(table.Headers(properties, nil)); ok && ms > 0 && ms <= maxPeriod {
 		return ms
 	}
 	return 0
 }
 
 // parseDelay returns the value of the x-delay header, which may be an integer, a float or a string.
-func parseDelay(fields []Field) (ms int64, ok bool) {
-	f := Find(fields, "x-delay")
+func parseDelay(fields []table.Field) (ms int64, ok bool) {
+	f := table.Find(fields, "x-delay")
 	if f == nil {
 		return 0, false
 	}
@@ -46,7 +49,7 @@ func parseDelay(fields []Field) (ms int64, ok bool) {
 // negateDelay returns the properties with the x-delay header negated, which marks the message as
 // released.
 func negateDelay(properties []byte) []byte {
-	fields := Headers(properties, nil)
+	fields := table.Headers(properties, nil)
 	ms, ok := parseDelay(fields)
 	if !ok {
 		return properties
@@ -54,21 +57,21 @@ func negateDelay(properties []byte) []byte {
 	var encoded []byte
 	for i := range fields {
 		if f := &fields[i]; f.Name == "x-delay" {
-			encoded = AppendLong(encoded, f.Name, -ms)
+			encoded = table.AppendLong(encoded, f.Name, -ms)
 		} else {
 			encoded = f.Append(encoded)
 		}
 	}
-	return WithHeaders(properties, encoded)
+	return table.WithHeaders(properties, encoded)
 }
 
 // checkDelayedType validates the x-delayed-type argument of an x-delayed-message exchange. The
 // error texts match those of RabbitMQ's plugin.
-func checkDelayedType(kind string, arguments []Field) Result {
+func checkDelayedType(kind string, arguments []table.Field) Result {
 	if kind != delayedMessage {
 		return Result{}
 	}
-	f := Find(arguments, "x-delayed-type")
+	f := table.Find(arguments, "x-delayed-type")
 	if f == nil || f.Tag != 'S' && f.Tag != 'x' {
 		return refuse(PreconditionFailed, "Invalid argument, 'x-delayed-type' must be an existing exchange type")
 	}
@@ -162,7 +165,7 @@ func (s *state) countDelayed(v *vhost, exchange string, n int) {
 }
 
 func (v *vhost) delayedDigest(exchange string) uint64 {
-	return mixString(mix(seedWaiting, v.number), exchange)
+	return digest.String(digest.Mix(digest.SeedDelayed, v.number), exchange)
 }
 
 func (s *state) applyRelease(c *Release) Result {
@@ -210,7 +213,7 @@ func (s *state) applyRelease(c *Release) Result {
 		m := s.newContent(len(body))
 		properties := negateDelay(p.Properties)
 		*m = Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
-			ID: [2]uint64{s.index, s.position}, Transient: IsTransient(properties)}
+			ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(properties)}
 		m.Hash = m.Digest()
 		refused, _ := s.enqueue(queues, m) // a queue that refuses here dead-letters the message
 		s.counters.routed += uint64(len(queues) - refused)

@@ -1,6 +1,12 @@
 package fsm
 
-import "slices"
+import (
+	"encoding/binary"
+	"math/bits"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/wire"
+)
 
 func (PutVhost) opcode() Opcode         { return OpPutVhost }
 func (DeleteVhost) opcode() Opcode      { return OpDeleteVhost }
@@ -35,50 +41,52 @@ func (PutPolicy) opcode() Opcode    { return OpPutPolicy }
 func (DeletePolicy) opcode() Opcode { return OpDeletePolicy }
 
 func (c PutPolicy) appendTo(b []byte) []byte {
-	b = appendString(appendBool(appendUint(appendArray(b, 7), c.Vhost), c.Operator), c.Name)
-	b = appendUint(appendString(appendString(b, c.Pattern), c.ApplyTo), uint64(c.Priority))
-	return appendBin(b, c.Definition)
+	b = wire.AppendString(wire.AppendBool(wire.AppendUint(wire.AppendArray(b, 7), c.Vhost), c.Operator), c.Name)
+	b = wire.AppendUint(wire.AppendString(wire.AppendString(b, c.Pattern), c.ApplyTo), uint64(c.Priority))
+	return wire.AppendBin(b, c.Definition)
 }
 
 func (c DeletePolicy) appendTo(b []byte) []byte {
-	return appendString(appendBool(appendUint(appendArray(b, 3), c.Vhost), c.Operator), c.Name)
+	return wire.AppendString(wire.AppendBool(wire.AppendUint(wire.AppendArray(b, 3), c.Vhost), c.Operator), c.Name)
 }
 
-func (c PutVhost) appendTo(b []byte) []byte    { return appendString(appendArray(b, 1), c.Name) }
-func (c DeleteVhost) appendTo(b []byte) []byte { return appendString(appendArray(b, 1), c.Name) }
+func (c PutVhost) appendTo(b []byte) []byte { return wire.AppendString(wire.AppendArray(b, 1), c.Name) }
+func (c DeleteVhost) appendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendArray(b, 1), c.Name)
+}
 
 func (c PutExchange) appendTo(b []byte) []byte {
-	b = appendString(appendString(appendUint(appendArray(b, 7), c.Vhost), c.Name), c.Type)
-	return appendBin(appendBool(appendBool(appendBool(b, c.Durable), c.AutoDelete), c.Internal), c.Arguments)
+	b = wire.AppendString(wire.AppendString(wire.AppendUint(wire.AppendArray(b, 7), c.Vhost), c.Name), c.Type)
+	return wire.AppendBin(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.Durable), c.AutoDelete), c.Internal), c.Arguments)
 }
 
 func (c DeleteExchange) appendTo(b []byte) []byte {
-	return appendBool(appendString(appendUint(appendArray(b, 3), c.Vhost), c.Name), c.IfUnused)
+	return wire.AppendBool(wire.AppendString(wire.AppendUint(wire.AppendArray(b, 3), c.Vhost), c.Name), c.IfUnused)
 }
 
 func (c PutQueue) appendTo(b []byte) []byte {
-	b = appendString(appendUint(appendArray(b, 8), c.Vhost), c.Name)
-	b = appendBool(appendBool(appendBool(b, c.Durable), c.Exclusive), c.AutoDelete)
-	return appendSession(appendBin(b, c.Arguments), c.Owner)
+	b = wire.AppendString(wire.AppendUint(wire.AppendArray(b, 8), c.Vhost), c.Name)
+	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.Durable), c.Exclusive), c.AutoDelete)
+	return appendSession(wire.AppendBin(b, c.Arguments), c.Owner)
 }
 
 func (c DeleteQueue) appendTo(b []byte) []byte {
-	b = appendString(appendUint(appendArray(b, 7), c.Vhost), c.Name)
-	b = appendBool(appendUint(b, c.Number), c.IfEmpty)
+	b = wire.AppendString(wire.AppendUint(wire.AppendArray(b, 7), c.Vhost), c.Name)
+	b = wire.AppendBool(wire.AppendUint(b, c.Number), c.IfEmpty)
 	return appendSession(appendRuns(b, ascending(c.Held)), c.Session)
 }
 
 func appendBinding(b []byte, c *PutBinding) []byte {
-	b = appendString(appendUint(appendArray(b, 8), c.Vhost), c.Source)
-	b = appendString(appendString(appendUint(b, uint64(c.Kind)), c.Destination), c.Key)
-	return appendSession(appendBin(b, c.Arguments), c.Session)
+	b = wire.AppendString(wire.AppendUint(wire.AppendArray(b, 8), c.Vhost), c.Source)
+	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, uint64(c.Kind)), c.Destination), c.Key)
+	return appendSession(wire.AppendBin(b, c.Arguments), c.Session)
 }
 
 func (c PutBinding) appendTo(b []byte) []byte    { return appendBinding(b, &c) }
 func (c DeleteBinding) appendTo(b []byte) []byte { return appendBinding(b, (*PutBinding)(&c)) }
 
 func (c Purge) appendTo(b []byte) []byte {
-	return appendRuns(appendUint(appendArray(b, 2), c.Queue), ascending(c.Held))
+	return appendRuns(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), ascending(c.Held))
 }
 
 func (c Publish) appendTo(b []byte) []byte { return c.encode(b) }
@@ -87,105 +95,109 @@ func (c Publish) appendTo(b []byte) []byte { return c.encode(b) }
 func (p *Publish) encode(b []byte) []byte {
 	long := p.Upload != 0 || len(p.Producer) > 0
 	if long {
-		b = appendArray(b, 10)
+		b = wire.AppendArray(b, 10)
 	} else {
-		b = appendArray(b, 5)
+		b = wire.AppendArray(b, 5)
 	}
-	b = appendString(appendString(appendUint(b, p.Vhost), p.Exchange), p.RoutingKey)
-	b = appendUint(appendUint(b, uint64(len(p.Properties))), uint64(len(p.Body)))
+	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, p.Vhost), p.Exchange), p.RoutingKey)
+	b = wire.AppendUint(wire.AppendUint(b, uint64(len(p.Properties))), uint64(len(p.Body)))
 	if long {
-		b = appendSession(appendUint(b, p.Upload), p.Session)
-		b = appendUint(appendBin(b, p.Producer), p.Sequence)
+		b = appendSession(wire.AppendUint(b, p.Upload), p.Session)
+		b = wire.AppendUint(wire.AppendBin(b, p.Producer), p.Sequence)
 	}
 	return append(append(b, p.Properties...), p.Body...)
 }
 
 // EncodedSize returns the number of bytes that AppendPublish adds to an entry for p.
 func (p *Publish) EncodedSize() int {
-	n := 2 + uintSize(p.Vhost) + stringSize(len(p.Exchange)) + stringSize(len(p.RoutingKey))
-	n += uintSize(uint64(len(p.Properties))) + uintSize(uint64(len(p.Body))) + len(p.Properties) + len(p.Body)
+	n := 2 + wire.UintSize(p.Vhost) + wire.StringSize(len(p.Exchange)) + wire.StringSize(len(p.RoutingKey))
+	n += wire.UintSize(uint64(len(p.Properties))) + wire.UintSize(uint64(len(p.Body))) + len(p.Properties) + len(p.Body)
 	if p.Upload != 0 || len(p.Producer) > 0 {
-		n += uintSize(p.Upload) + uintSize(p.Session.Term) + uintSize(p.Session.Number) + binSize(len(p.Producer)) + uintSize(p.Sequence)
+		n += wire.UintSize(p.Upload) + wire.UintSize(p.Session.Term) + wire.UintSize(p.Session.Number) + wire.BinSize(len(p.Producer)) + wire.UintSize(p.Sequence)
 	}
 	return n
 }
 
 func (c Settle) appendTo(b []byte) []byte {
-	return appendRuns(appendUint(appendUint(appendArray(b, 3), c.Queue), uint64(c.Kind)), ascending(c.Runs))
+	return appendRuns(wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 3), c.Queue), uint64(c.Kind)), ascending(c.Runs))
 }
 
 func (c Expire) appendTo(b []byte) []byte {
-	return appendRuns(appendUint(appendArray(b, 2), c.Queue), ascending(c.Runs))
+	return appendRuns(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), ascending(c.Runs))
 }
 
 func (c DeadLetter) appendTo(b []byte) []byte {
-	b = appendUint(appendUint(appendArray(b, 3), c.Queue), c.Sequence)
-	return c.Message.encode(appendUint(b, uint64(c.Deaths)))
+	b = wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 3), c.Queue), c.Sequence)
+	return c.Message.encode(wire.AppendUint(b, uint64(c.Deaths)))
 }
 
 func (c Release) appendTo(b []byte) []byte {
-	return c.Message.encode(appendUint(appendUint(appendArray(b, 2), c.Queue), c.Sequence))
+	return c.Message.encode(wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Sequence))
 }
 
 func (c Transaction) appendTo(b []byte) []byte {
-	b = appendUint(appendArray(b, 1), uint64(len(c.Operations)))
+	b = wire.AppendUint(wire.AppendArray(b, 1), uint64(len(c.Operations)))
 	for _, o := range c.Operations {
 		b = o.appendTo(append(b, byte(o.opcode())))
 	}
 	return b
 }
 
-func (c ClientGone) appendTo(b []byte) []byte { return appendSession(appendArray(b, 2), c.Session) }
+func (c ClientGone) appendTo(b []byte) []byte {
+	return appendSession(wire.AppendArray(b, 2), c.Session)
+}
 
 func appendBoots(b []byte, boots []MemberBoot) []byte {
-	b = appendArray(b, 2*len(boots))
+	b = wire.AppendArray(b, 2*len(boots))
 	for i := range boots {
-		b = appendBin(appendString(b, boots[i].Server), boots[i].Boot[:])
+		b = wire.AppendBin(wire.AppendString(b, boots[i].Server), boots[i].Boot[:])
 	}
 	return b
 }
 
 func (c LeaderStarted) appendTo(b []byte) []byte {
-	return appendBoots(appendBool(appendString(appendArray(b, 3), c.Leader), c.Cold), c.Boots)
+	return appendBoots(wire.AppendBool(wire.AppendString(wire.AppendArray(b, 3), c.Leader), c.Cold), c.Boots)
 }
 
-func (c MemberBoots) appendTo(b []byte) []byte { return appendBoots(appendArray(b, 1), c.Boots) }
+func (c MemberBoots) appendTo(b []byte) []byte { return appendBoots(wire.AppendArray(b, 1), c.Boots) }
 
 func (c DropExclusive) appendTo(b []byte) []byte {
-	return appendUint(appendArray(b, 1), uint64(c.Limit))
+	return wire.AppendUint(wire.AppendArray(b, 1), uint64(c.Limit))
 }
 func (c DropTransient) appendTo(b []byte) []byte {
-	return appendUint(appendArray(b, 1), uint64(c.Limit))
+	return wire.AppendUint(wire.AppendArray(b, 1), uint64(c.Limit))
 }
 
 func (c ConsumerPresence) appendTo(b []byte) []byte {
-	return appendBool(appendUint(appendArray(b, 2), c.Queue), c.Present)
+	return wire.AppendBool(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Present)
 }
 
 func (c DeleteUnused) appendTo(b []byte) []byte {
-	return appendUint(appendUint(appendArray(b, 2), c.Queue), uint64(c.Since))
+	return wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), uint64(c.Since))
 }
 
-func (c UseQueue) appendTo(b []byte) []byte { return appendUint(appendArray(b, 1), c.Queue) }
+func (c UseQueue) appendTo(b []byte) []byte { return wire.AppendUint(wire.AppendArray(b, 1), c.Queue) }
 
 func (c BodyPart) appendTo(b []byte) []byte {
-	b = appendUint(appendSession(appendArray(b, 6), c.Session), c.Upload)
-	return appendBin(appendUint(appendUint(b, c.Offset), c.Total), c.Bytes)
+	b = wire.AppendUint(appendSession(wire.AppendArray(b, 6), c.Session), c.Upload)
+	return wire.AppendBin(wire.AppendUint(wire.AppendUint(b, c.Offset), c.Total), c.Bytes)
 }
 
 func (c DropUpload) appendTo(b []byte) []byte {
-	return appendUint(appendSession(appendArray(b, 3), c.Session), c.Upload)
+	return wire.AppendUint(appendSession(wire.AppendArray(b, 3), c.Session), c.Upload)
 }
 
 func (c Mark) appendTo(b []byte) []byte {
-	return appendUint(appendUint(appendArray(b, 2), c.Queue), c.Upto)
+	return wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Upto)
 }
 
 func (c Audit) appendTo(b []byte) []byte {
-	return appendUint(appendUint(appendUint(appendArray(b, 3), c.Index), uint64(c.Version)), c.Hash)
+	return wire.AppendUint(wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 3), c.Index), uint64(c.Version)), c.Hash)
 }
 
-func (c FoundCluster) appendTo(b []byte) []byte { return appendString(appendArray(b, 1), c.ID) }
+func (c FoundCluster) appendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendArray(b, 1), c.ID)
+}
 
 // NormalizeRuns returns runs sorted, with overlaps merged and empty runs removed. It returns the
 // same slice if the runs are already in that form.
@@ -247,3 +259,27 @@ func Size(c Command) int {
 	}
 	return len(c.appendTo(nil)) + 1
 }
+
+func appendSession(b []byte, s Session) []byte {
+	return wire.AppendUint(wire.AppendUint(b, s.Term), s.Number)
+}
+
+// appendRuns encodes ascending, disjoint runs as a msgpack bin of uvarint pairs: the gap to the
+// previous run, and the run's length minus one.
+func appendRuns(b []byte, runs []Run) []byte {
+	size, after := 0, uint64(0)
+	for _, r := range runs {
+		size += uvarintLen(r.From-after) + uvarintLen(r.To-r.From)
+		after = r.To
+	}
+	b = big.AppendUint32(append(b, 0xc6), uint32(size))
+	after = 0
+	for _, r := range runs {
+		b = binary.AppendUvarint(b, r.From-after)
+		b = binary.AppendUvarint(b, r.To-r.From)
+		after = r.To
+	}
+	return b
+}
+
+func uvarintLen(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // samples returns every command at least once, with each field set in at least one sample.
@@ -40,10 +42,10 @@ func samples() []Command {
 func TestCommandEncodingRoundTrip(t *testing.T) {
 	for _, c := range samples() {
 		b := c.appendTo(nil)
-		d := decoder{b: b}
+		d := newDecoder(b)
 		got, err := d.command(c.opcode())
-		if err != nil || len(d.b) != 0 || !reflect.DeepEqual(got, c) {
-			t.Errorf("%+v decoded as %+v, error %v, %d bytes left", c, got, err, len(d.b))
+		if err != nil || d.Len() != 0 || !reflect.DeepEqual(got, c) {
+			t.Errorf("%+v decoded as %+v, error %v, %d bytes left", c, got, err, d.Len())
 		}
 		if Size(c) < len(b)+1 {
 			t.Errorf("Size(%T) = %d, want at least %d", c, Size(c), len(b)+1)
@@ -104,18 +106,18 @@ func TestCommandsGolden(t *testing.T) {
 
 // decodeEntry decodes an entry as Apply does, without applying it.
 func decodeEntry(entry []byte) (h Header, commands []Command, ok bool) {
-	d := decoder{b: entry}
-	if h = d.header(); d.bad || h.Version != entryVersion {
+	d := newDecoder(entry)
+	if h = d.header(); d.Failed() || h.Version != entryVersion {
 		return h, nil, false
 	}
 	for range h.Count {
-		c, err := d.command(Opcode(d.byte()))
+		c, err := d.command(Opcode(d.Byte()))
 		if err != nil {
 			return h, nil, false
 		}
 		commands = append(commands, c)
 	}
-	return h, commands, len(d.b) == 0
+	return h, commands, d.Len() == 0
 }
 
 // FuzzEntry applies arbitrary bytes and checks that only the output of a Batch decodes.
@@ -158,12 +160,12 @@ func FuzzRuns(f *testing.F) {
 	f.Add(appendRuns(nil, []Run{{1, 4}, {7, 7}, {70_000, 1 << 40}}))
 	f.Add(appendRuns(nil, []Run{{0, 0}, {1, 1<<64 - 1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		d := decoder{b: b}
+		d := newDecoder(b)
 		runs := d.runs(nil)
-		if d.bad {
+		if d.Failed() {
 			return
 		}
-		if again := appendRuns(nil, ascending(runs)); !bytes.Equal(again, b[:len(b)-len(d.b)]) {
+		if again := appendRuns(nil, ascending(runs)); !bytes.Equal(again, b[:len(b)-d.Len()]) {
 			t.Fatalf("%v was decoded from %x, but re-encodes as %x", runs, b, again)
 		}
 		var q Queue
@@ -180,11 +182,11 @@ func FuzzTable(f *testing.F) {
 	f.Add(encodeTable("x-match", "any", "h", nil, "i", int32(5), "l", int64(5), "b", int8(-1), "t", true), []byte{0, 0})
 	f.Add(encodeTable("x-message-ttl", int64(-1), "x-queue-type", "quorum"), properties(encodeTable("h", int32(5)), 2))
 	f.Fuzz(func(t *testing.T, b, message []byte) {
-		fields, ok := Parse(b, nil)
+		fields, ok := table.Parse(b, nil)
 		size := 0
 		for i := range fields {
 			x := &fields[i]
-			if width, _ := fixedWidth(x.Tag); width < 0 {
+			if strings.IndexByte("SAFx", x.Tag) >= 0 { // these types have a length prefix
 				size += 4
 			}
 			size += 2 + len(x.Name) + len(x.Value)
@@ -196,12 +198,12 @@ func FuzzTable(f *testing.F) {
 		if ok && size != len(b) {
 			t.Fatalf("a table of %d bytes parsed into fields of %d bytes", len(b), size)
 		}
-		if sorted, _ := Parse(Sorted(b), nil); ok && (len(sorted) != len(fields) || !slices.IsSortedFunc(sorted, func(a, b Field) int { return strings.Compare(a.Name, b.Name) })) {
-			t.Fatalf("Sorted(%q) = %q, want the same fields in order", b, Sorted(b))
+		if sorted, _ := table.Parse(table.Sorted(b), nil); ok && (len(sorted) != len(fields) || !slices.IsSortedFunc(sorted, func(a, b table.Field) int { return strings.Compare(a.Name, b.Name) })) {
+			t.Fatalf("Sorted(%q) = %q, want the same fields in order", b, table.Sorted(b))
 		}
-		IsTransient(message)
+		table.IsTransient(message)
 		if c, r := parseCriteria(b); r.Code == OK {
-			c.match(sortHeaders(Headers(message, nil)))
+			c.match(sortHeaders(table.Headers(message, nil)))
 		} else if r.Message == "" {
 			t.Fatal("refusal has no message")
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/wire"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -86,14 +87,14 @@ type RaiseFeatureLevel struct{ Level uint16 }
 func (RaiseFeatureLevel) opcode() Opcode { return OpRaiseFeatureLevel }
 
 func (c RaiseFeatureLevel) appendTo(b []byte) []byte {
-	return appendUint(appendArray(b, 1), uint64(c.Level))
+	return wire.AppendUint(wire.AppendArray(b, 1), uint64(c.Level))
 }
 
 func (d *decoder) decodeRaiseFeatureLevel() *RaiseFeatureLevel {
-	d.want(1)
-	level := d.uint()
+	d.ExpectArray(1)
+	level := d.Uint()
 	if level != uint64(uint16(level)) {
-		d.fail()
+		d.Fail()
 	}
 	return &RaiseFeatureLevel{Level: uint16(level)}
 }

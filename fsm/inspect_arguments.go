@@ -1,9 +1,11 @@
 package fsm
 
+import "github.com/warrenmq/warren/fsm/internal/table"
+
 // argument returns the queue argument with the given name, or nil.
-func (q *QueueInfo) argument(name string) *Field {
-	fields, _ := Parse(q.Arguments, nil)
-	return Find(fields, name)
+func (q *QueueInfo) argument(name string) *table.Field {
+	fields, _ := table.Parse(q.Arguments, nil)
+	return table.Find(fields, name)
 }
 
 // Quorum reports whether the queue was declared with x-queue-type quorum.
@@ -15,7 +17,7 @@ func (q *QueueInfo) Quorum() bool {
 // Prioritized reports whether the queue supports priorities, that is, whether it has x-max-priority
 // or was declared as a quorum queue.
 func (q *QueueInfo) Prioritized() bool {
-	fields, _ := Parse(q.Arguments, nil)
+	fields, _ := table.Parse(q.Arguments, nil)
 	return (&settings{arguments: fields}).rules().highest > 0
 }
 

@@ -3,6 +3,8 @@ package fsm
 import (
 	"cmp"
 	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
 // overflow is a queue's behaviour when a new message would exceed its limits (x-overflow).
@@ -230,7 +232,7 @@ type Trim struct {
 func (Trim) opcode() Opcode { return OpTrim }
 
 func (c Trim) appendTo(b []byte) []byte {
-	return appendUint(appendUint(appendArray(b, 2), c.Queue), uint64(c.Limit))
+	return wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), uint64(c.Limit))
 }
 
 func (s *state) applyTrim(c *Trim) Result {

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"sort"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
 // A queue without a TTL records approximate arrival times, in case a policy adds a TTL later. Times
@@ -22,7 +24,9 @@ type arrival struct {
 	clock    int64
 }
 
-func (a arrival) digest() uint64 { return mix(mix(seedArrival, a.sequence), uint64(a.clock)) }
+func (a arrival) digest() uint64 {
+	return digest.Mix(digest.Mix(digest.SeedArrival, a.sequence), uint64(a.clock))
+}
 
 // Arrivals holds the approximate arrival times of the messages that do not store an exact one.
 type Arrivals struct {

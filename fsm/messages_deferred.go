@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/warrenmq/warren/fsm/internal/digest"
+
 // notBefore returns the earliest redelivery time of position i, or 0 if it has no retry delay.
 func (c *chunk) notBefore(i int) int64 {
 	if i >= len(c.deferred) {
@@ -13,10 +15,10 @@ func (c *chunk) notBefore(i int) int64 {
 func (c *chunk) times(i int) int64 {
 	times := c.expiresAt(i)
 	if arrived := c.arrivedAt(i); arrived != 0 {
-		times = int64(mix(uint64(arrived), uint64(times)))
+		times = int64(digest.Mix(uint64(arrived), uint64(times)))
 	}
 	if at := c.notBefore(i); at != 0 {
-		times = int64(mix(uint64(at), uint64(times)))
+		times = int64(digest.Mix(uint64(at), uint64(times)))
 	}
 	return times
 }

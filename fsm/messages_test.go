@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/warrenmq/warren/fsm/internal/digest"
 	"github.com/warrenmq/warren/fsm/store"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -53,7 +54,7 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 		bytes += uint64(m.bytes[s])
 		times := m.expiry[s]
 		if m.arrived[s] != 0 {
-			times = int64(mix(uint64(m.arrived[s]), uint64(times)))
+			times = int64(digest.Mix(uint64(m.arrived[s]), uint64(times)))
 		}
 		sum += contribution(m.hashes[s], s, m.state(s), times)
 	}

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // apply applies a command to the model. The command must be within the size limits.
@@ -166,7 +168,7 @@ func (m *model) putExchange(c *PutExchange) Result {
 		return Result{Code: AccessRefused}
 	}
 	alternate, inner := "", ""
-	fields, _ := Parse(c.Arguments, nil)
+	fields, _ := table.Parse(c.Arguments, nil)
 	for _, f := range fields {
 		switch f.Name {
 		case "x-delayed-type":
@@ -256,8 +258,8 @@ func (m *model) putQueue(c *PutQueue) Result {
 
 // modelSorted sorts a table whose values are strings or void.
 func modelSorted(arguments []byte) []byte {
-	fields, _ := Parse(arguments, nil)
-	slices.SortFunc(fields, func(a, b Field) int { return strings.Compare(a.Name, b.Name) })
+	fields, _ := table.Parse(arguments, nil)
+	slices.SortFunc(fields, func(a, b table.Field) int { return strings.Compare(a.Name, b.Name) })
 	var pairs []any
 	for _, f := range fields {
 		if pairs = append(pairs, f.Name, string(f.Value)); f.Tag == 'V' {

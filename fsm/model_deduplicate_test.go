@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // modelWindow is the model's deduplication window.
@@ -59,7 +61,7 @@ func (w *modelWindow) value(p *Publish) (string, bool) {
 	if !w.on {
 		return "", false
 	}
-	for _, f := range Headers(p.Properties, nil) {
+	for _, f := range table.Headers(p.Properties, nil) {
 		if f.Name == "h" && f.Tag != 'V' {
 			return string(f.Tag) + string(f.Value), true
 		}

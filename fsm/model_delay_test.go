@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // drawnDelay is a header table that delays a message by 15 ms.
@@ -21,7 +23,7 @@ func modelDelay(properties []byte) int64 {
 
 // withoutDelayedType returns exchange arguments without x-delayed-type.
 func withoutDelayedType(arguments []byte) (rest []byte) {
-	fields, _ := Parse(arguments, nil)
+	fields, _ := table.Parse(arguments, nil)
 	for _, f := range fields {
 		if f.Name != "x-delayed-type" {
 			rest = f.Append(rest)

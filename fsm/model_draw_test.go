@@ -9,6 +9,14 @@ import (
 	"pgregory.net/rapid"
 )
 
+// Flags of the AMQP 0-9-1 basic properties that tests set.
+const (
+	headersFlag      = 1 << 13
+	deliveryModeFlag = 1 << 12
+	priorityFlag     = 1 << 11
+	expirationFlag   = 1 << 8
+)
+
 // encodeTable encodes name and value pairs as a field table. A nil value is encoded as void.
 func encodeTable(pairs ...any) (b []byte) {
 	for i := 0; i+1 < len(pairs); i += 2 {

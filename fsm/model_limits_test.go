@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // limits draws the arguments of a length-limited queue.
@@ -31,7 +33,7 @@ func (d drawer) limits() []byte {
 // limits sets the queue's limits from its arguments.
 func (q *modelQueue) limits(arguments []byte) {
 	q.length, q.bytes = -1, -1
-	fields, _ := Parse(arguments, nil)
+	fields, _ := table.Parse(arguments, nil)
 	for i := range fields {
 		switch f := &fields[i]; f.Name {
 		case "x-max-length":

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // modelPolicy is a policy in the model.
@@ -176,7 +178,7 @@ func checkRules(t *rapid.T, s *state) {
 	for _, q := range s.queues {
 		g := q.vhost.matchPolicies(q.policyTarget())
 		set := &settings{}
-		set.arguments, _ = Parse(q.arguments, nil)
+		set.arguments, _ = table.Parse(q.arguments, nil)
 		set.policy = s.policyFields(q, set.arguments)
 		if !reflect.DeepEqual(q.policies, g) || q.rules != set.rules() || (s.expiring[q.number] == q) != (q.rules.expires > 0) {
 			t.Fatalf("queue %s has %+v, %+v; want %+v, %+v", q.name, q.policies, q.rules, g, set.rules())

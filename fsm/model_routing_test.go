@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // modelTopic is the reference definition of topic matching.
@@ -29,9 +31,9 @@ func modelWords(key string) []string {
 
 // modelHeaders matches tables whose values are all strings.
 func modelHeaders(arguments, properties []byte) bool {
-	want, _ := Parse(arguments, nil)
+	want, _ := table.Parse(arguments, nil)
 	have := map[string]string{}
-	for _, f := range Headers(properties, nil) {
+	for _, f := range table.Headers(properties, nil) {
 		have[f.Name] = string(f.Value)
 	}
 	mode := "all"

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // model is a reference implementation of the state machine using plain slices and maps. It is slow,
@@ -311,10 +313,10 @@ func (m *model) record(known *modelProducer, p *Publish, routed uint32) {
 // enqueue appends a message to the reached queues and removes those that refuse it from reached.
 func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, properties, body []byte, history []modelDeath, deaths uint8) {
 	mode := byte(0)
-	if _, d, ok := HeadersAndMode(properties); ok {
+	if _, d, ok := table.HeadersAndMode(properties); ok {
 		mode = d
 	}
-	own, _, limited := Expiration(properties)
+	own, _, limited := table.Expiration(properties)
 	for q := range reached {
 		expires := int64(0) // from the per-message TTL
 		if now := max(m.clock, 1); limited && own == 0 {

@@ -1,5 +1,10 @@
 package fsm
 
+import (
+	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/wire"
+)
+
 // MaxMoved is the maximum number of messages in one Move.
 const MaxMoved = 1024
 
@@ -35,10 +40,10 @@ func (Move) opcode() Opcode           { return OpMove }
 func (DeleteMessages) opcode() Opcode { return OpDeleteMessages }
 
 func (c Move) appendTo(b []byte) []byte {
-	b = appendUint(appendUint(appendArray(b, 2), c.Queue), uint64(len(c.Messages)))
+	b = wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), uint64(len(c.Messages)))
 	for i := range c.Messages {
 		m := &c.Messages[i]
-		b = m.Message.encode(appendUint(appendUint(b, m.Sequence), m.To))
+		b = m.Message.encode(wire.AppendUint(wire.AppendUint(b, m.Sequence), m.To))
 	}
 	return b
 }
@@ -52,24 +57,24 @@ func (c *Move) size() int {
 }
 
 func (d *decoder) decodeMove() *Move {
-	d.want(2)
-	c := &Move{Queue: d.uint()}
-	n := d.uint()
-	if n > MaxMoved || n*3 > uint64(len(d.b)) {
-		d.fail()
+	d.ExpectArray(2)
+	c := &Move{Queue: d.Uint()}
+	n := d.Uint()
+	if n > MaxMoved || n*3 > uint64(d.Len()) {
+		d.Fail()
 		return c
 	}
 	c.Messages = make([]Moved, n)
 	for i := range c.Messages {
 		m := &c.Messages[i]
-		m.Sequence, m.To = d.uint(), d.uint()
+		m.Sequence, m.To = d.Uint(), d.Uint()
 		d.decodePublish(&m.Message)
 	}
 	return c
 }
 
 func (c DeleteMessages) appendTo(b []byte) []byte {
-	return appendRuns(appendUint(appendArray(b, 2), c.Queue), ascending(c.Runs))
+	return appendRuns(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), ascending(c.Runs))
 }
 
 func (s *state) applyMove(c *Move) Result {
@@ -122,7 +127,7 @@ func (s *state) move(q *queue, m *Moved) Result {
 	q.messages.Remove(m.Sequence)
 	c := s.newContent(len(body))
 	*c = Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
-		ID: [2]uint64{s.index, s.position}, Transient: IsTransient(p.Properties)}
+		ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(p.Properties)}
 	c.Hash = c.Digest()
 	s.position++
 	s.capacityChecked = true

@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // BenchmarkOneEntry measures how long the most expensive entries that a client can cause block
@@ -15,7 +17,7 @@ func BenchmarkOneEntry(b *testing.B) {
 			}
 			return fields
 		}
-		arguments := append((&Field{Name: "x-match", Tag: 'S', Value: []byte("any")}).Append(nil), names('a')...)
+		arguments := append((&table.Field{Name: "x-match", Tag: 'S', Value: []byte("any")}).Append(nil), names('a')...)
 		mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true}, PutBinding{Vhost: 1, Source: "amq.headers", Destination: "q", Arguments: arguments})
 		publish := &Publish{Vhost: 1, Exchange: "amq.headers", Properties: properties(names('b'), 2)}
 		index := uint64(1)

@@ -5,6 +5,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // policy applies settings to the queues and exchanges of a vhost whose names match a pattern. An
@@ -24,9 +27,9 @@ type policy struct {
 }
 
 func (p *policy) digest() uint64 {
-	h := mixString(mixBools(mix(seedPolicy, p.vhost.number), p.operator), p.name)
-	h = mixString(mixString(h, p.pattern), p.applyTo)
-	return mixBytes(mix(h, uint64(p.priority)), p.definition)
+	h := digest.String(digest.Bools(digest.Mix(digest.SeedPolicy, p.vhost.number), p.operator), p.name)
+	h = digest.String(digest.String(h, p.pattern), p.applyTo)
+	return digest.Bytes(digest.Mix(h, uint64(p.priority)), p.definition)
 }
 
 // compare orders policies by precedence: highest priority first, then by name.
@@ -94,11 +97,11 @@ func (g *effectivePolicy) info() (i Governed) {
 }
 
 // fields returns the effective settings.
-func (g *effectivePolicy) fields() []Field {
+func (g *effectivePolicy) fields() []table.Field {
 	if g == nil {
 		return nil
 	}
-	fields, _ := Parse(g.definition, nil)
+	fields, _ := table.Parse(g.definition, nil)
 	return fields
 }
 
@@ -161,28 +164,20 @@ func mergePolicies(user, operator *policy) *effectivePolicy {
 
 // mergeDefinitions merges the definitions of a user policy and an operator policy.
 func mergeDefinitions(user, operator []byte) (merged []byte) {
-	fields, _ := Parse(user, nil)
-	caps, _ := Parse(operator, nil)
+	fields, _ := table.Parse(user, nil)
+	caps, _ := table.Parse(operator, nil)
 	for i := range fields {
 		f := &fields[i]
-		if c := Find(caps, f.Name); c == nil || f.below(c) {
+		if c := table.Find(caps, f.Name); c == nil || isStricter(f, c) {
 			merged = f.Append(merged)
 		}
 	}
 	for i := range caps {
-		if f := Find(fields, caps[i].Name); f == nil || !f.below(&caps[i]) {
+		if f := table.Find(fields, caps[i].Name); f == nil || !isStricter(f, &caps[i]) {
 			merged = caps[i].Append(merged)
 		}
 	}
-	return Sorted(merged)
-}
-
-// isStricter reports whether both fields are integers and f is the lower limit. A negative value
-// means unlimited.
-func (f *Field) below(g *Field) bool {
-	x, ok := f.Integer()
-	y, also := g.Integer()
-	return ok && also && x >= 0 && (y < 0 || x < y)
+	return table.Sorted(merged)
 }
 
 // rematchPolicies updates the effective policy g after one policy changed from before to after,
@@ -205,4 +200,12 @@ func (v *vhost) rematchPolicies(g *effectivePolicy, o policyTarget, operator boo
 		return g
 	}
 	return mergePolicies(user, op)
+}
+
+// isStricter reports whether both fields are integers and f is the lower limit. A negative value
+// means unlimited.
+func isStricter(f, g *table.Field) bool {
+	x, ok := f.Integer()
+	y, also := g.Integer()
+	return ok && also && x >= 0 && (y < 0 || x < y)
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // checkPutPolicy validates a PutPolicy. It returns the vhost and the existing policy of that name,
@@ -43,7 +45,7 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 		return r
 	}
 	after := &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name), pattern: strings.Clone(c.Pattern), applyTo: strings.Clone(c.ApplyTo),
-		priority: c.Priority, definition: bytes.Clone(Sorted(c.Definition))}
+		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition))}
 	if before != nil {
 		s.removePolicy(before)
 	}
@@ -142,11 +144,11 @@ func (s *state) setRules(q *queue) {
 }
 
 func (q *queue) settings() *settings {
-	arguments, _ := Parse(q.arguments, nil)
-	policy, _ := Parse(q.policyDefinition, nil)
+	arguments, _ := table.Parse(q.arguments, nil)
+	policy, _ := table.Parse(q.policyDefinition, nil)
 	set := &settings{arguments: arguments, policy: policy}
 	if q.draining { // a deleted queue uses only its dead-letter settings
-		foreign := func(f Field) bool {
+		foreign := func(f table.Field) bool {
 			name := strings.TrimPrefix(f.Name, "x-")
 			return name != "dead-letter-exchange" && name != "dead-letter-routing-key"
 		}
@@ -158,7 +160,7 @@ func (q *queue) settings() *settings {
 // setExchangeRules recomputes an exchange's alternate exchange and deduplication from its arguments
 // and policies.
 func (s *state) setExchangeRules(e *exchange) {
-	arguments, _ := Parse(e.arguments, nil)
+	arguments, _ := table.Parse(e.arguments, nil)
 	set := &settings{arguments: arguments, policy: e.policies.fields()}
 	e.alternate, _ = set.text("alternate-exchange")
 	e.window = s.changeWindow(e.number, e.window, set.deduplication())

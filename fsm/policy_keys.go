@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"regexp/syntax"
 	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // Limits on policies. They bound the cost of matching, which runs for each declared queue or
@@ -21,7 +23,7 @@ const (
 type policyKey struct {
 	name        string
 	operator    bool // also allowed in operator policies
-	valid       func(f *Field) bool
+	valid       func(f *table.Field) bool
 	description string // completes the error text "... is not a valid <description>"
 }
 
@@ -62,26 +64,26 @@ var policyKeys = []policyKey{
 	{"ha-promote-on-failure", true, anyValue, "ha-promote-on-failure"},
 }
 
-func isIntegerIn(low, high int64) func(*Field) bool {
-	return func(f *Field) bool {
+func isIntegerIn(low, high int64) func(*table.Field) bool {
+	return func(f *table.Field) bool {
 		x, ok := f.Integer()
 		return ok && x >= low && x <= high
 	}
 }
 
-func isOneOf(texts ...string) func(*Field) bool {
-	return func(f *Field) bool { return f.Tag == 'S' && slices.Contains(texts, string(f.Value)) }
+func isOneOf(texts ...string) func(*table.Field) bool {
+	return func(f *table.Field) bool { return f.Tag == 'S' && slices.Contains(texts, string(f.Value)) }
 }
 
-func isText(f *Field) bool { return f.Tag == 'S' && len(f.Value) <= MaxNameBytes }
+func isText(f *table.Field) bool { return f.Tag == 'S' && len(f.Value) <= MaxNameBytes }
 
-func isHeader(f *Field) bool { return isText(f) && len(f.Value) > 0 }
+func isHeader(f *table.Field) bool { return isText(f) && len(f.Value) > 0 }
 
-func anyValue(*Field) bool { return true }
+func anyValue(*table.Field) bool { return true }
 
 // checkDefinition validates the settings of a policy.
 func checkDefinition(definition []byte, operator bool) Result {
-	fields, ok := Parse(definition, nil)
+	fields, ok := table.Parse(definition, nil)
 	switch {
 	case !ok:
 		return refuse(PreconditionFailed, "the definition is not a field table")
@@ -101,7 +103,7 @@ func checkDefinition(definition []byte, operator bool) Result {
 		case !policyKeys[at].valid(f):
 			return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s", f.Text(), policyKeys[at].description)
 		}
-		if Find(fields[:i], f.Name) != nil {
+		if table.Find(fields[:i], f.Name) != nil {
 			return refuse(PreconditionFailed, "Validation failed: duplicate setting '%s'", f.Name)
 		}
 	}

@@ -1,15 +1,19 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
 
 // policyFields returns the policy settings that act on q. From levelTypedPolicies on, it omits
 // the keys that q's declared type refuses as arguments.
-func (s *state) policyFields(q *queue, arguments []Field) []Field {
+func (s *state) policyFields(q *queue, arguments []table.Field) []table.Field {
 	fields := q.policies.fields()
 	if s.featureLevel < levelTypedPolicies || declaredTypes(arguments) != classic {
 		return fields
 	}
-	return slices.DeleteFunc(fields, func(f Field) bool {
+	return slices.DeleteFunc(fields, func(f table.Field) bool {
 		switch f.Name {
 		case "consumer-timeout": // RabbitMQ 3.12 to 4.2 apply it to classic queues
 			return false
@@ -28,7 +32,7 @@ func (s *state) policyFields(q *queue, arguments []Field) []Field {
 // retaining dead letters keeps following dead-letter-strategy: ignoring it would discard them.
 func (s *state) migrateToTypedPolicies() {
 	for _, q := range sortedQueues(s.queues) {
-		arguments, _ := Parse(q.arguments, nil)
+		arguments, _ := table.Parse(q.arguments, nil)
 		if q.policies == nil || declaredTypes(arguments) != classic {
 			continue
 		}
@@ -52,7 +56,7 @@ func (s *state) setPolicyDefinition(q *queue) {
 	if q.policies == nil {
 		return
 	}
-	arguments, _ := Parse(q.arguments, nil)
+	arguments, _ := table.Parse(q.arguments, nil)
 	fields := s.policyFields(q, arguments)
 	if len(fields) == len(q.policies.fields()) {
 		q.policyDefinition = q.policies.definition

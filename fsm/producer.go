@@ -3,6 +3,9 @@ package fsm
 import (
 	"slices"
 	"sort"
+
+	"github.com/warrenmq/warren/fsm/internal/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
 // ProducerIdle is how long a producer is tracked after its last publish, in ms of the batch clock.
@@ -51,27 +54,27 @@ type producers struct {
 	byID map[string]*producer
 	ring producer // sentinel; ring.next is the least recently used
 	runs int      // total number of outcome runs
-	rows List[producerRecord]
+	rows cowlist.List[producerRecord]
 }
 
 // writable copies p's record if a snapshot may share it.
 func (ps *producers) writable(p *producer) {
-	if p.epoch == ps.rows.epoch {
+	if p.epoch == ps.rows.Epoch() {
 		return
 	}
 	copied := *p.producerRecord
-	copied.epoch, copied.outcomes = ps.rows.epoch, slices.Clone(p.outcomes)
+	copied.epoch, copied.outcomes = ps.rows.Epoch(), slices.Clone(p.outcomes)
 	p.producerRecord = &copied
 	ps.rows.Set(p.row, &copied)
 }
 
 func (o outcome) digest() uint64 {
-	return mix(mix(mix(seedOutcome, o.from), o.to), uint64(o.routed))
+	return digest.Mix(digest.Mix(digest.Mix(digest.SeedOutcome, o.from), o.to), uint64(o.routed))
 }
 
 func (p *producer) digest() uint64 {
-	h := mixString(seedProducer, p.id)
-	return mix(mix(mix(mix(h, p.highest), uint64(p.used)), p.stamp), p.sum)
+	h := digest.String(digest.SeedProducer, p.id)
+	return digest.Mix(digest.Mix(digest.Mix(digest.Mix(h, p.highest), uint64(p.used)), p.stamp), p.sum)
 }
 
 // tooOld reports whether sequence is below the deduplication window of a producer with the given
@@ -143,7 +146,7 @@ func (s *state) insertProducer(p *producer) {
 		p.sum += o.digest()
 	}
 	ps.byID[p.id] = p
-	p.epoch = ps.rows.epoch
+	p.epoch = ps.rows.Epoch()
 	p.row = ps.rows.Add(p.producerRecord)
 	ps.runs += len(p.outcomes)
 	ps.link(p)

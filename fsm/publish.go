@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/warrenmq/warren/fsm/internal/table"
+
 const (
 	// contentBatch is the number of contents allocated together. The whole batch stays in memory
 	// while any of its contents is in use or still unassigned.
@@ -38,7 +40,7 @@ func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange,
 	case known && tooOld(highest, p.Sequence):
 		return nil, refuse(SequenceTooOld, "sequence %d is more than %d below the producer's highest sequence %d, so its outcome is no longer known", p.Sequence, ProducerWindow, highest)
 	}
-	if MayHaveCC(p.Properties) {
+	if table.MayHaveCC(p.Properties) {
 		if r := CheckProperties(p.Properties); r.Code != OK {
 			return nil, r
 		}
@@ -131,7 +133,7 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 	}
 	c := s.newContent(len(body))
 	*c = Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
-		ID: [2]uint64{s.index, position}, Transient: IsTransient(p.Properties)}
+		ID: [2]uint64{s.index, position}, Transient: table.IsTransient(p.Properties)}
 	c.Hash = c.Digest()
 	refused, longest = s.enqueue(queues, c)
 	s.counters.routed += uint64(len(queues) - refused)
@@ -141,12 +143,12 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 // enqueue appends one shared content to the queues. It returns the number of full queues that
 // refused it, and the accepting queue with the most bytes.
 func (s *state) enqueue(queues []*queue, c *Content) (refused int, longest *queue) {
-	ttl, _, limited := Expiration(c.Properties)
+	ttl, _, limited := table.Expiration(c.Properties)
 	if !limited {
 		ttl = -1
 	}
 	expires := s.expiry(ttl)
-	priority, hasPriority := Priority(c.Properties)
+	priority, hasPriority := table.Priority(c.Properties)
 	var persistent *Content // copy of a transient message for always-persistent queues (rule 9)
 	for _, q := range queues {
 		limited := q.rules.limited()

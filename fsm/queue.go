@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // insertQueue adds q, including any messages it has, to the state and computes its derived fields.
 func (s *state) insertQueue(q *queue) {
-	fields, _ := Parse(q.arguments, nil)
-	if f := Find(fields, "x-queue-type"); f != nil {
+	fields, _ := table.Parse(q.arguments, nil)
+	if f := table.Find(fields, "x-queue-type"); f != nil {
 		q.alwaysPersistent = string(f.Value) == "quorum"
 	}
 	q.policies = q.vhost.matchPolicies(q.policyTarget())
@@ -66,7 +68,7 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	if c.Name == "" {
 		return v, nil, refuse(PreconditionFailed, "a queue needs a name")
 	}
-	received, _ := Parse(c.Arguments, nil)
+	received, _ := table.Parse(c.Arguments, nil)
 	q := v.queues[c.Name]
 	if q == nil {
 		if r := checkQueueArguments(c, v, received); r.Code != OK {
@@ -83,9 +85,9 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	if q.autoDelete != c.AutoDelete {
 		return v, q, inequivalent("auto_delete", "queue", c.Name, v, quoted(c.AutoDelete), quoted(q.autoDelete))
 	}
-	current, _ := Parse(q.arguments, nil)
+	current, _ := table.Parse(q.arguments, nil)
 	if name := firstInequivalent(received, current); name != "" {
-		is, was := DescribeBoth(Find(received, name), Find(current, name))
+		is, was := table.DescribeBoth(table.Find(received, name), table.Find(current, name))
 		return v, q, inequivalent(name, "queue", c.Name, v, is, was)
 	}
 	return v, q, Result{}

@@ -4,16 +4,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-const maxPeriod = 315_360_000_000 // the longest TTL, delay or expiry period: ten years in ms
+// maxPeriod is the longest TTL, delay or expiry period, in ms.
+const maxPeriod = table.MaxExpiration
 
 // queueArgument describes a recognized queue.declare argument. Other arguments are stored but
 // ignored.
 type queueArgument struct {
 	name     string
 	types    queueTypes // the queue types that accept the argument
-	validate func(value *Field, all []Field) (reason string)
+	validate func(value *table.Field, all []table.Field) (reason string)
 }
 
 // queueTypes is a bit set of x-queue-type values. A queue declared without a type accepts the
@@ -60,8 +63,8 @@ var queueArguments = append([]queueArgument{
 }, deduplicationArguments...)
 
 // declaredTypes returns the queue types selected by the x-queue-type argument.
-func declaredTypes(fields []Field) queueTypes {
-	if f := Find(fields, "x-queue-type"); f != nil && f.Tag == 'S' {
+func declaredTypes(fields []table.Field) queueTypes {
+	if f := table.Find(fields, "x-queue-type"); f != nil && f.Tag == 'S' {
 		switch string(f.Value) {
 		case "classic":
 			return classic
@@ -73,7 +76,7 @@ func declaredTypes(fields []Field) queueTypes {
 }
 
 // checkQueueArguments validates the arguments and flags of a new queue.
-func checkQueueArguments(c *PutQueue, v *vhost, fields []Field) Result {
+func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
 	invalid := func(kind, name, format string, more ...any) Result {
 		return refuse(PreconditionFailed, "invalid %s '%s' for queue '%s' in vhost '%s'"+format, append([]any{kind, name, c.Name, v.name}, more...)...)
 	}
@@ -84,22 +87,22 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []Field) Result {
 			return refuse(PreconditionFailed, "Cannot declare a server-named queue for type rabbit_quorum_queue")
 		}
 	}
-	if f := Find(fields, "x-dead-letter-exchange"); f != nil && f.Tag != 'S' {
-		return refuse(PreconditionFailed, "invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'", typeNames[f.Tag], f.Name, c.Name, v.name)
+	if f := table.Find(fields, "x-dead-letter-exchange"); f != nil && f.Tag != 'S' {
+		return refuse(PreconditionFailed, "invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'", f.TypeName(), f.Name, c.Name, v.name)
 	}
-	if f := Find(fields, "x-queue-type"); f != nil {
+	if f := table.Find(fields, "x-queue-type"); f != nil {
 		if reason := queueArguments[0].validate(f, fields); reason != "" {
 			return invalid("arg", f.Name, ": %s", reason)
 		}
 	}
 	for i := range queueArguments {
-		if a := &queueArguments[i]; a.types&types == 0 && Find(fields, a.name) != nil {
+		if a := &queueArguments[i]; a.types&types == 0 && table.Find(fields, a.name) != nil {
 			return invalid("arg", a.name, " of queue type rabbit_%s_queue", typeName)
 		}
 	}
 	for i := range queueArguments {
 		a := &queueArguments[i]
-		if f := Find(fields, a.name); f != nil {
+		if f := table.Find(fields, a.name); f != nil {
 			if reason := a.validate(f, fields); reason != "" {
 				return invalid("arg", a.name, ": %s", reason)
 			}
@@ -120,14 +123,14 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []Field) Result {
 // firstInequivalent returns the name of the first argument in which a redeclaration differs from
 // the existing queue, or "". It ignores arguments that do not apply to the queue's type, and treats
 // a missing x-queue-type as classic.
-func firstInequivalent(received, current []Field) string {
+func firstInequivalent(received, current []table.Field) string {
 	types := declaredTypes(current)
 	for i := range queueArguments {
 		a := &queueArguments[i]
 		if a.types&types == 0 {
 			continue
 		}
-		x, y := Find(received, a.name), Find(current, a.name)
+		x, y := table.Find(received, a.name), table.Find(current, a.name)
 		if a.name == "x-queue-type" && isClassic(x) && isClassic(y) {
 			continue
 		}
@@ -138,22 +141,22 @@ func firstInequivalent(received, current []Field) string {
 	return ""
 }
 
-func isClassic(f *Field) bool { return f == nil || f.Tag == 'S' && string(f.Value) == "classic" }
+func isClassic(f *table.Field) bool { return f == nil || f.Tag == 'S' && string(f.Value) == "classic" }
 
 // The validators below return RabbitMQ's error reason for an invalid value, or "" for a valid one.
 
-func unacceptable(f *Field) string { return fmt.Sprintf("{unacceptable_type,%s}", typeNames[f.Tag]) }
+func unacceptable(f *table.Field) string { return fmt.Sprintf("{unacceptable_type,%s}", f.TypeName()) }
 
-func anything(*Field, []Field) string { return "" }
+func anything(*table.Field, []table.Field) string { return "" }
 
-func anyText(f *Field, _ []Field) string {
+func anyText(f *table.Field, _ []table.Field) string {
 	if f.Tag != 'S' {
 		return unacceptable(f)
 	}
 	return ""
 }
 
-func boolean(f *Field, _ []Field) string {
+func boolean(f *table.Field, _ []table.Field) string {
 	if f.Tag != 't' {
 		return unacceptable(f)
 	}
@@ -162,8 +165,8 @@ func boolean(f *Field, _ []Field) string {
 
 // oneOf returns a validator that accepts the given strings. A %s in reason is replaced by the
 // invalid value.
-func oneOf(reason string, texts ...string) func(*Field, []Field) string {
-	return func(f *Field, _ []Field) string {
+func oneOf(reason string, texts ...string) func(*table.Field, []table.Field) string {
+	return func(f *table.Field, _ []table.Field) string {
 		switch {
 		case f.Tag != 'S':
 			return unacceptable(f)
@@ -177,11 +180,11 @@ func oneOf(reason string, texts ...string) func(*Field, []Field) string {
 }
 
 // checkDeadLetterKey accepts a valid routing key if a dead-letter exchange is also set.
-func checkDeadLetterKey(f *Field, all []Field) string {
+func checkDeadLetterKey(f *table.Field, all []table.Field) string {
 	switch {
 	case f.Tag != 'S':
 		return unacceptable(f)
-	case Find(all, "x-dead-letter-exchange") == nil:
+	case table.Find(all, "x-dead-letter-exchange") == nil:
 		return "routing_key_but_no_dlx_defined"
 	case len(f.Value) > MaxNameBytes:
 		return fmt.Sprintf(`"routing key must be at most %d bytes long, got %d"`, MaxNameBytes, len(f.Value))
@@ -192,9 +195,9 @@ func checkDeadLetterKey(f *Field, all []Field) string {
 // checkGroupKey refuses message groups in combination with length limits or delayed retries. A
 // message waiting for its group's consumer is neither ready nor unacknowledged, and a retry would
 // let later messages overtake it.
-func checkGroupKey(f *Field, all []Field) string {
+func checkGroupKey(f *table.Field, all []table.Field) string {
 	for _, other := range []string{"x-max-length", "x-max-length-bytes", "x-delayed-retry-min"} {
-		if Find(all, other) != nil {
+		if table.Find(all, other) != nil {
 			return "a queue with groups cannot have " + other
 		}
 	}
@@ -203,12 +206,12 @@ func checkGroupKey(f *Field, all []Field) string {
 
 const unlimited = 1<<63 - 1
 
-func integerIn(low, high int64) func(*Field, []Field) string {
-	return func(f *Field, _ []Field) string {
+func integerIn(low, high int64) func(*table.Field, []table.Field) string {
+	return func(f *table.Field, _ []table.Field) string {
 		x, ok := f.Integer()
 		switch {
 		case !ok:
-			return fmt.Sprintf(`"expected integer, got %s"`, typeNames[f.Tag])
+			return fmt.Sprintf(`"expected integer, got %s"`, f.TypeName())
 		case x < 0:
 			return fmt.Sprintf("{value_negative,%d}", x)
 		case x < low:
@@ -220,14 +223,14 @@ func integerIn(low, high int64) func(*Field, []Field) string {
 	}
 }
 
-func checkMaxPriority(f *Field, all []Field) string {
+func checkMaxPriority(f *table.Field, all []table.Field) string {
 	if x, ok := f.Integer(); ok && x > 255 {
 		return fmt.Sprintf("{max_value_exceeded,%d}", x)
 	}
 	return integerIn(0, 255)(f, all)
 }
 
-func checkQueueVersion(f *Field, all []Field) string {
+func checkQueueVersion(f *table.Field, all []table.Field) string {
 	if x, ok := f.Integer(); ok && x >= 0 && x != 1 && x != 2 {
 		return fmt.Sprintf(`"unsupported queue version '%d'"`, x)
 	}

@@ -1,6 +1,10 @@
 package fsm
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
 
 // queueRules is the behaviour of a queue, derived from its arguments and policies.
 type queueRules struct {
@@ -19,26 +23,26 @@ type queueRules struct {
 
 // settings combines the arguments of a queue or an exchange with its effective policy.
 type settings struct {
-	arguments []Field
-	policy    []Field
+	arguments []table.Field
+	policy    []table.Field
 }
 
 // fromPolicy returns the policy setting that corresponds to an argument name, or nil.
-func (s *settings) fromPolicy(argument string) *Field {
+func (s *settings) fromPolicy(argument string) *table.Field {
 	if len(s.policy) == 0 {
 		return nil
 	}
-	return Find(s.policy, strings.TrimPrefix(argument, "x-"))
+	return table.Find(s.policy, strings.TrimPrefix(argument, "x-"))
 }
 
 // text returns a string setting. ok is false if it is unset. The argument takes precedence over the
 // policy, except for the x-overflow of a quorum queue.
 func (s *settings) text(argument string) (value string, ok bool) {
-	first, second := Find(s.arguments, argument), s.fromPolicy(argument)
+	first, second := table.Find(s.arguments, argument), s.fromPolicy(argument)
 	if argument == "x-overflow" && declaredTypes(s.arguments) == quorum {
 		first, second = second, first
 	}
-	for _, f := range [...]*Field{first, second} {
+	for _, f := range [...]*table.Field{first, second} {
 		if f != nil && f.Tag == 'S' {
 			return string(f.Value), true
 		}
@@ -50,7 +54,7 @@ func (s *settings) text(argument string) (value string, ok bool) {
 // the policy set it, the smaller value wins.
 func (s *settings) integer(argument string) int64 {
 	smallest := int64(-1)
-	for _, f := range [...]*Field{Find(s.arguments, argument), s.fromPolicy(argument)} {
+	for _, f := range [...]*table.Field{table.Find(s.arguments, argument), s.fromPolicy(argument)} {
 		if f == nil {
 			continue
 		}

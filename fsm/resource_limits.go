@@ -3,6 +3,9 @@ package fsm
 import (
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
 // resourceLimits holds the limits of a vhost or a user. Each field is the limit plus one, so that 0
@@ -38,9 +41,9 @@ func (r *resourceLimits) mix(h uint64) uint64 {
 	if *r == (resourceLimits{}) {
 		return h
 	}
-	h = mix(mix(mix(h, r.connections), r.queues), r.channels)
+	h = digest.Mix(digest.Mix(digest.Mix(h, r.connections), r.queues), r.channels)
 	if r.bytes != 0 || r.rate != 0 {
-		h = mix(mix(h, r.bytes), r.rate)
+		h = digest.Mix(digest.Mix(h, r.bytes), r.rate)
 	}
 	return h
 }
@@ -65,7 +68,7 @@ type PutLimit struct {
 func (PutLimit) opcode() Opcode { return OpPutLimit }
 
 func (c PutLimit) appendTo(b []byte) []byte {
-	return appendUint(appendString(appendString(appendUint(appendArray(b, 4), c.Vhost), c.User), c.Name), uint64(c.Value))
+	return wire.AppendUint(wire.AppendString(wire.AppendString(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.User), c.Name), uint64(c.Value))
 }
 
 func (s *state) applyPutLimit(c *PutLimit) Result {
@@ -118,7 +121,7 @@ func (s *state) setUserLimits(user string, limits resourceLimits) {
 }
 
 func userDigest(user string, limits resourceLimits) uint64 {
-	return limits.mix(mixString(seedUser, user))
+	return limits.mix(digest.String(digest.SeedUser, user))
 }
 
 // checkQueueLimit refuses a new queue if the vhost has reached its max-queues limit.

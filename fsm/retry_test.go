@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
 
 // TestRetryWaits checks the delay after each successive requeue.
 func TestRetryWaits(t *testing.T) {
@@ -17,7 +21,7 @@ func TestRetryWaits(t *testing.T) {
 		{encodeTable("x-delayed-retry-max", int32(100)), []int64{0, 0}},
 		{encodeTable("x-delayed-retry-min", int64(1)<<60, "x-delayed-retry-multiplier", int32(1000)), []int64{maxPeriod, maxPeriod}},
 	} {
-		fields, _ := Parse(c.arguments, nil)
+		fields, _ := table.Parse(c.arguments, nil)
 		r := (&settings{arguments: fields}).retry()
 		for i, want := range c.waits {
 			if got := r.wait(int64(i) + 1); got != want {

@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/warrenmq/warren/fsm/internal/table"
+
 // The exchange types.
 const (
 	direct         = "direct"
@@ -18,7 +20,7 @@ type router struct {
 	exchanges   []*exchange // work list of exchanges to visit
 	step        uint64      // identifies the current word in topic matching
 	nodes, next []*topicNode
-	headers     []Field
+	headers     []table.Field
 	parsed      bool
 }
 
@@ -31,8 +33,8 @@ func (r *router) route(e *exchange, key string, properties []byte) []*queue {
 	r.round++
 	r.key[0] = key
 	r.keys = r.key[:]
-	if MayHaveCC(properties) {
-		r.keys = AppendCC([]string{key}, properties)
+	if table.MayHaveCC(properties) {
+		r.keys = table.AppendCC([]string{key}, properties)
 	}
 	r.queues, r.exchanges, r.parsed = r.queues[:0], r.exchanges[:0], false
 	r.visit(e)
@@ -112,7 +114,7 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 		}
 	case e.routes == headers:
 		if !r.parsed {
-			r.headers, r.parsed = sortHeaders(Headers(properties, r.headers[:0])), true
+			r.headers, r.parsed = sortHeaders(table.Headers(properties, r.headers[:0])), true
 		}
 		for _, b := range e.from {
 			if b.criteria.match(r.headers) {

@@ -3,25 +3,27 @@ package fsm
 import (
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // criteria holds the conditions of a binding on a headers exchange.
 type criteria struct {
 	any    bool
-	fields []Field
+	fields []table.Field
 }
 
 // parseCriteria parses the arguments of a headers binding, or returns a refusal if they are
 // invalid.
 func parseCriteria(arguments []byte) (*criteria, Result) {
-	fields, ok := Parse(arguments, nil)
+	fields, ok := table.Parse(arguments, nil)
 	if !ok {
 		return nil, refuse(PreconditionFailed, "the binding's arguments are not a field table")
 	}
 	c, withX := &criteria{}, false
-	if how := Find(fields, "x-match"); how != nil {
+	if how := table.Find(fields, "x-match"); how != nil {
 		if how.Tag != 'S' {
-			return nil, refuse(PreconditionFailed, "Invalid x-match field type %s (value %s); expected longstr", typeNames[how.Tag], how.Text())
+			return nil, refuse(PreconditionFailed, "Invalid x-match field type %s (value %s); expected longstr", how.TypeName(), how.Text())
 		}
 		switch mode := string(how.Value); mode {
 		case "all", "any", "all-with-x", "any-with-x":
@@ -40,18 +42,18 @@ func parseCriteria(arguments []byte) (*criteria, Result) {
 
 // sortHeaders sorts headers by name for criteria.match. The sort is stable, so the first of several
 // equal names wins.
-func sortHeaders(headers []Field) []Field {
-	slices.SortStableFunc(headers, func(a, b Field) int { return strings.Compare(a.Name, b.Name) })
+func sortHeaders(headers []table.Field) []table.Field {
+	slices.SortStableFunc(headers, func(a, b table.Field) int { return strings.Compare(a.Name, b.Name) })
 	return headers
 }
 
 // match reports whether headers, sorted by sortHeaders, satisfy the criteria. It uses binary search
 // because both lists can have tens of thousands of fields and matching blocks Apply.
-func (c *criteria) match(headers []Field) bool {
+func (c *criteria) match(headers []table.Field) bool {
 	for i := range c.fields {
 		want := &c.fields[i]
-		var have *Field
-		if at, ok := slices.BinarySearchFunc(headers, want.Name, func(f Field, name string) int { return strings.Compare(f.Name, name) }); ok {
+		var have *table.Field
+		if at, ok := slices.BinarySearchFunc(headers, want.Name, func(f table.Field, name string) int { return strings.Compare(f.Name, name) }); ok {
 			have = &headers[at]
 		}
 		if ok := have != nil && (want.Tag == 'V' || want.Equal(have)); ok == c.any {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 func TestHeadersMatching(t *testing.T) {
@@ -34,7 +36,7 @@ func TestHeadersMatching(t *testing.T) {
 		if r.Code != OK {
 			t.Fatal(r)
 		}
-		if got := criteria.match(sortHeaders(Headers(properties(c.headers, 2), nil))); got != c.want {
+		if got := criteria.match(sortHeaders(table.Headers(properties(c.headers, 2), nil))); got != c.want {
 			t.Errorf("%q matches %q: %v", c.arguments, c.headers, got)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/warrenmq/warren/fsm/internal/cowlist"
 )
 
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the
@@ -159,9 +161,9 @@ type uploadImage struct {
 // without a lock.
 type stateView struct {
 	image     // global fields, vhosts, queues and uploads
-	exchanges View[exchange]
-	bindings  View[binding]
-	producers View[producerRecord]
+	exchanges cowlist.View[exchange]
+	bindings  cowlist.View[binding]
+	producers cowlist.View[producerRecord]
 	windows   []windowView
 }
 
@@ -219,7 +221,7 @@ func (s *state) view() *stateView {
 // encode returns the snapshot encoding of the view.
 func (v *stateView) encode() []byte {
 	i := v.image
-	i.Exchanges = make([]exchangeImage, 0, v.exchanges.count)
+	i.Exchanges = make([]exchangeImage, 0, v.exchanges.Len())
 	for e := range v.exchanges.All {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,
 			Durable: e.durable, AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments})
@@ -228,11 +230,11 @@ func (v *stateView) encode() []byte {
 	for n := range i.Queues {
 		i.Queues[n].Arrivals = i.Queues[n].arrivals.Encode()
 	}
-	i.Bindings = make([]bindingImage, 0, v.bindings.count)
+	i.Bindings = make([]bindingImage, 0, v.bindings.Len())
 	for b := range v.bindings.All {
 		i.Bindings = append(i.Bindings, bindingImage{Source: b.source.number, Destination: b.destination(), Key: b.key, Arguments: b.arguments})
 	}
-	i.Producers = make([]producerImage, 0, v.producers.count)
+	i.Producers = make([]producerImage, 0, v.producers.Len())
 	for p := range v.producers.All {
 		encoded := producerImage{ID: p.id, Highest: p.highest, Used: p.used, Stamp: p.stamp, Outcomes: make([]uint64, 0, 3*len(p.outcomes))}
 		for _, o := range p.outcomes {

@@ -1,6 +1,10 @@
 package fsm
 
-import "container/list"
+import (
+	"container/list"
+
+	"github.com/warrenmq/warren/fsm/internal/cowlist"
+)
 
 // state is the result of applying the log up to one index, plus lookup indexes. All fields are
 // covered by the state hash and by snapshots, except those marked as derived or scratch. Machine.mu
@@ -40,8 +44,8 @@ type state struct {
 	expiringWindows windowHeap
 	dedupEntries    uint64 // values in all deduplication windows
 	dedupLimit      uint64 // maxDedupEntries, unless a test lowers it
-	exchanges       List[exchange]
-	bindings        List[binding]
+	exchanges       cowlist.List[exchange]
+	bindings        cowlist.List[binding]
 	messages        uint64      // live messages in all named queues, as of the last entry
 	bytes           uint64      // total body size of those messages
 	delayedMessages uint64      // delayed messages, as of the last entry

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/cespare/xxhash/v2"
+import (
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+)
 
 const (
 	// maxUploads limits the number of unfinished uploads across all sessions.
@@ -48,8 +52,8 @@ func (u *upload) body() []byte {
 }
 
 func (u *upload) sum() uint64 {
-	h := mix(mix(mix(seedUpload, u.session.Term), u.session.Number), u.number)
-	return mix(mix(mix(h, u.total), u.received), u.digest.Sum64())
+	h := digest.Mix(digest.Mix(digest.Mix(digest.SeedUpload, u.session.Term), u.session.Number), u.number)
+	return digest.Mix(digest.Mix(digest.Mix(h, u.total), u.received), u.digest.Sum64())
 }
 
 // insertUpload creates an upload from the parts received so far.

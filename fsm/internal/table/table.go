@@ -1,7 +1,8 @@
-package fsm
+package table
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"math"
 	"slices"
@@ -19,6 +20,9 @@ type Field struct {
 var typeNames = map[byte]string{'t': "bool", 'b': "byte", 'B': "unsignedbyte", 's': "short", 'u': "unsignedshort",
 	'I': "signedint", 'i': "unsignedint", 'l': "long", 'L': "long", 'f': "float", 'd': "double", 'D': "decimal", 'S': "longstr",
 	'A': "array", 'F': "table", 'T': "timestamp", 'V': "void", 'x': "binary"}
+
+// TypeName returns RabbitMQ's name for the type of the field.
+func (f *Field) TypeName() string { return typeNames[f.Tag] }
 
 // fixedWidth returns the size in bytes of a value with the given tag, or -1 if the value has a
 // length prefix. It returns false for an unknown tag.
@@ -74,10 +78,10 @@ func CutValue(b []byte) (tag byte, value, rest []byte, ok bool) {
 	tag, b = b[0], b[1:]
 	width, known := fixedWidth(tag)
 	if width < 0 {
-		if len(b) < 4 || uint64(big.Uint32(b)) > uint64(len(b)-4) {
+		if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
 			return 0, nil, nil, false
 		}
-		width, b = int(big.Uint32(b)), b[4:]
+		width, b = int(binary.BigEndian.Uint32(b)), b[4:]
 	}
 	if !known || len(b) < width {
 		return 0, nil, nil, false
@@ -89,17 +93,19 @@ func CutValue(b []byte) (tag byte, value, rest []byte, ok bool) {
 func (f *Field) Append(table []byte) []byte {
 	table = append(append(append(table, byte(len(f.Name))), f.Name...), f.Tag)
 	if width, _ := fixedWidth(f.Tag); width < 0 {
-		table = big.AppendUint32(table, uint32(len(f.Value)))
+		table = binary.BigEndian.AppendUint32(table, uint32(len(f.Value)))
 	}
 	return append(table, f.Value...)
 }
 
+// AppendText appends a long-string field to table.
 func AppendText(table []byte, name, text string) []byte {
 	return (&Field{Name: name, Tag: 'S', Value: []byte(text)}).Append(table)
 }
 
+// AppendLong appends a 64-bit integer field to table.
 func AppendLong(table []byte, name string, x int64) []byte {
-	return (&Field{Name: name, Tag: 'l', Value: big.AppendUint64(nil, uint64(x))}).Append(table)
+	return (&Field{Name: name, Tag: 'l', Value: binary.BigEndian.AppendUint64(nil, uint64(x))}).Append(table)
 }
 
 // Integer returns the value of a field of any integer type.
@@ -110,25 +116,26 @@ func (f *Field) Integer() (int64, bool) {
 	case 'B':
 		return int64(f.Value[0]), true
 	case 's':
-		return int64(int16(big.Uint16(f.Value))), true
+		return int64(int16(binary.BigEndian.Uint16(f.Value))), true
 	case 'u':
-		return int64(big.Uint16(f.Value)), true
+		return int64(binary.BigEndian.Uint16(f.Value)), true
 	case 'I':
-		return int64(int32(big.Uint32(f.Value))), true
+		return int64(int32(binary.BigEndian.Uint32(f.Value))), true
 	case 'i':
-		return int64(big.Uint32(f.Value)), true
+		return int64(binary.BigEndian.Uint32(f.Value)), true
 	case 'l', 'L': // RabbitMQ treats both as signed
-		return int64(big.Uint64(f.Value)), true
+		return int64(binary.BigEndian.Uint64(f.Value)), true
 	}
 	return 0, false
 }
 
+// Float returns the value of a float or double field.
 func (f *Field) Float() (float64, bool) {
 	switch f.Tag {
 	case 'f':
-		return float64(math.Float32frombits(big.Uint32(f.Value))), true
+		return float64(math.Float32frombits(binary.BigEndian.Uint32(f.Value))), true
 	case 'd':
-		return math.Float64frombits(big.Uint64(f.Value)), true
+		return math.Float64frombits(binary.BigEndian.Uint64(f.Value)), true
 	}
 	return 0, false
 }
@@ -154,7 +161,7 @@ func (f *Field) Equal(g *Field) bool {
 // present, and otherwise "none" and the other value with its type.
 func DescribeBoth(a, b *Field) (string, string) {
 	if a != nil && b != nil {
-		return quoted(a.Text()), quoted(b.Text())
+		return "'" + a.Text() + "'", "'" + b.Text() + "'"
 	}
 	return a.Describe(), b.Describe()
 }
@@ -164,7 +171,7 @@ func (f *Field) Describe() string {
 	if f == nil {
 		return "none"
 	}
-	return fmt.Sprintf("the value '%s' of type '%s'", f.Text(), typeNames[f.Tag])
+	return fmt.Sprintf("the value '%s' of type '%s'", f.Text(), f.TypeName())
 }
 
 // Text formats a value for an error message, without its type.
@@ -181,7 +188,7 @@ func (f *Field) Text() string {
 	case 't':
 		return fmt.Sprint(f.Value[0] != 0)
 	case 'T':
-		return fmt.Sprint(big.Uint64(f.Value))
+		return fmt.Sprint(binary.BigEndian.Uint64(f.Value))
 	case 'V':
 		return "undefined"
 	}
@@ -217,6 +224,7 @@ func Sorted(b []byte) []byte {
 	return sorted
 }
 
+// Find returns the first field with the given name, or nil.
 func Find(fields []Field, name string) *Field {
 	for i := range fields {
 		if fields[i].Name == name {
@@ -226,59 +234,20 @@ func Find(fields []Field, name string) *Field {
 	return nil
 }
 
-// headersAt returns the byte range of the header fields in non-empty properties. Without headers it
-// returns the empty range where they would be. ok is false if p is malformed up to that point.
-func headersAt(p []byte) (from, to int, ok bool) {
-	if len(p) < 2 {
-		return 0, 0, false
+// Strings returns the string elements of an array field, or nil if f is nil or not an array.
+func Strings(f *Field) (texts []string) {
+	if f == nil || f.Tag != 'A' {
+		return nil
 	}
-	flags, at := big.Uint16(p), 2
-	for _, flag := range [...]uint16{contentTypeFlag, contentEncodingFlag} {
-		if flags&flag == 0 {
-			continue
+	for rest := f.Value; len(rest) > 0; {
+		tag, value, after, ok := CutValue(rest)
+		if !ok {
+			break
 		}
-		if len(p) == at || len(p) < at+1+int(p[at]) {
-			return 0, 0, false
+		if tag == 'S' {
+			texts = append(texts, string(value))
 		}
-		at += 1 + int(p[at])
+		rest = after
 	}
-	if flags&headersFlag == 0 {
-		return at, at, true
-	}
-	if len(p) < at+4 || uint64(big.Uint32(p[at:])) > uint64(len(p)-at-4) {
-		return 0, 0, false
-	}
-	return at + 4, at + 4 + int(big.Uint32(p[at:])), true
-}
-
-// HeadersAndMode returns the encoded headers and the delivery mode, which is 0 if absent. ok is
-// false if p is malformed up to that point.
-func HeadersAndMode(p []byte) (table []byte, mode byte, ok bool) {
-	if len(p) == 0 {
-		return nil, 0, true
-	}
-	from, to, ok := headersAt(p)
-	if !ok {
-		return nil, 0, false
-	}
-	if big.Uint16(p)&deliveryModeFlag == 0 {
-		return p[from:to], 0, true
-	}
-	if len(p) == to {
-		return p[from:to], 0, false
-	}
-	return p[from:to], p[to], true
-}
-
-func Headers(properties []byte, into []Field) []Field {
-	table, _, _ := HeadersAndMode(properties)
-	fields, _ := Parse(table, into)
-	return fields
-}
-
-// IsTransient reports whether a message with these properties may be dropped at a cold start.
-// Malformed properties count as persistent.
-func IsTransient(properties []byte) bool {
-	_, mode, ok := HeadersAndMode(properties)
-	return ok && mode != 2
+	return texts
 }

@@ -1,0 +1,47 @@
+package digest
+
+import "github.com/cespare/xxhash/v2"
+
+// Each kind of object starts its hash from a different seed, so that objects of different kinds
+// with equal fields hash differently.
+const (
+	SeedState      = 0x1f83d9abfb41bd6b
+	SeedVhost      = 0x9e3779b97f4a7c15
+	SeedExchange   = 0xbf58476d1ce4e5b9
+	SeedQueue      = 0x94d049bb133111eb
+	SeedBinding    = 0xd6e8feb86659fd93
+	SeedMessage    = 0xff51afd7ed558ccd
+	SeedProducer   = 0xc4ceb9fe1a85ec53
+	SeedOutcome    = 0xa0761d6478bd642f
+	SeedWindow     = 0x8ebc6af09c88c6e3
+	SeedDedupEntry = 0x589965cc75374cc3
+	SeedUpload     = 0xe7037ed1a0b428db
+	SeedDelayed    = 0xb5026f5aa96619e9
+	SeedPolicy     = 0x27bb2ee687b0b0fd
+	SeedUser       = 0x2127599bf4325c37
+	SeedArrival    = 0xe220a8397b1dcdaf
+)
+
+// Mix folds the word x into the hash h. The result depends on the order of the words.
+func Mix(h, x uint64) uint64 {
+	h = (h ^ x) * 0x9fb21c651e98df25
+	h = (h ^ h>>32) * 0xd6e8feb86659fd93
+	return h ^ h>>29
+}
+
+// Bytes folds a byte slice and its length into h.
+func Bytes(h uint64, b []byte) uint64 { return Mix(Mix(h, uint64(len(b))), xxhash.Sum64(b)) }
+
+// String folds a string and its length into h.
+func String(h uint64, s string) uint64 { return Mix(Mix(h, uint64(len(s))), xxhash.Sum64String(s)) }
+
+// Bools folds up to 64 flags into h.
+func Bools(h uint64, bits ...bool) uint64 {
+	var x uint64
+	for i, b := range bits {
+		if b {
+			x |= 1 << i
+		}
+	}
+	return Mix(h, x)
+}
