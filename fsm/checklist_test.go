@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -238,7 +239,7 @@ func TestUnroutablePublishAndUnknownDeliveryMode(t *testing.T) {
 	q := w.queue("q")
 	w.is("unroutable", w.one(&Publish{Vhost: 1, RoutingKey: "none"}), Result{})
 	w.is("mode 3", w.one(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 3)}), Result{Routed: 1})
-	w.is("transient", w.state.queues[q].messages.IsTransient(new(SlotCache), 1), true)
+	w.is("transient", w.state.queues[q].messages.IsTransient(new(msgstore.SlotCache), 1), true)
 }
 
 func TestDirectAndFanoutRouting(t *testing.T) {

@@ -53,7 +53,7 @@ func (s *state) applyClaim(c *Claim) Result {
 			}
 		}
 	}
-	available := q.claimNow(c.From, c.More, s.clock)
+	available := q.messages.ClaimDeliverable(q.rules.defaultLevel, c.From, c.More, s.clock)
 	n += available
 	q.pendingClaims += min(c.More-available, MaxAwaited-q.pendingClaims)
 	if c.Less > 0 {
@@ -61,31 +61,6 @@ func (s *state) applyClaim(c *Claim) Result {
 		q.pendingClaims -= n
 	}
 	return Result{Messages: n}
-}
-
-// ClaimDeliverable claims up to limit messages with sequences of at least from that are deliverable
-// at batch clock now, and returns how many it claimed. It takes the highest priority first, and the
-// oldest message within a priority. defaultLevel is as for LevelCodes.
-func (q *queue) claimNow(from, limit uint64, now int64) (n uint64) {
-	if limit == 0 || from > q.messages.last {
-		return 0
-	}
-	m := &q.messages
-	var buf [256]uint8
-	for _, code := range m.LevelCodes(q.rules.defaultLevel, buf[:0]) {
-		first, ok := m.firstReady(code) // skips the claimed messages in front
-		if !ok {
-			continue
-		}
-		for at, ok := m.NextInLevel(code, max(from, first)); ok && n < limit; at, ok = m.NextInLevel(code, at+1) {
-			where, position, _ := m.at(at)
-			c := m.chunks[where]
-			if e := m.expiry(c, position); (e <= 0 || e > now) && c.notBefore(position) <= now && m.Claim(at) {
-				n++
-			}
-		}
-	}
-	return n
 }
 
 // claimNext claims a newly enqueued or requeued message if the queue has a pending claim.

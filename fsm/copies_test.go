@@ -82,7 +82,11 @@ func TestStoredPropertiesKeepBCC(t *testing.T) {
 	p := properties(append(array("BCC", "q"), encodeTable("a", "1")...), 2)
 	w.is("routed", w.one(&Publish{Vhost: 1, RoutingKey: "none", Properties: p}).Routed, uint32(1))
 	w.reload()
-	w.is("stored", w.state.queues[q].messages.chunks[0].slots[0].content.Properties, p)
+	stored, _, err := w.ReadKept(q, 1, 1, 1, 1)
+	if err != nil || len(stored) != 1 {
+		t.Fatalf("got %d stored messages, error %v; want 1", len(stored), err)
+	}
+	w.is("stored", stored[0].Properties, p)
 	m, _, _ := w.Get(q, 1)
 	w.is("read", m.Properties, properties(encodeTable("a", "1"), 2))
 }

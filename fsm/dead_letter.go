@@ -3,17 +3,18 @@ package fsm
 import (
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // kill ends a live message. If the queue has a dead-letter exchange, the message stays until a
 // DeadLetter command routes it; otherwise it is removed.
-func (s *state) kill(q *queue, sequence uint64, why Reason) {
+func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 	if !q.rules.deadLetter {
 		q.messages.Remove(sequence)
 		return
 	}
-	q.messages.MarkDying(sequence, why)
+	q.messages.MarkDying(sequence, uint8(reason))
 	s.counters.died++
 	s.dying[q.number] = q
 	if d := (Deadly{Command: s.command, Queue: q.number}); len(s.deadly) == 0 || s.deadly[len(s.deadly)-1] != d {
@@ -47,7 +48,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if q == nil {
 		return Result{}
 	}
-	why, ok := q.messages.DeathReason(c.Sequence)
+	reason, ok := q.messages.DeathReason(c.Sequence)
 	if !ok {
 		return Result{}
 	}
@@ -59,7 +60,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		}
 		body = u.body()
 	}
-	d := newDeath(q, why, c, s.clock)
+	d := newDeath(q, Reason(reason), c, s.clock)
 	e, queues, stays := s.routeDeadLetter(q, d, uint64(len(body)))
 	if stays.Code != OK {
 		return stays
@@ -70,7 +71,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	} else {
 		letter := s.newContent(len(body))
 		properties := StripBCC(d.properties)
-		*letter = Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
+		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
 			ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(properties)}
 		letter.Hash = letter.Digest()
 		s.capacityChecked = q.rules.retainDeadLetters
@@ -87,7 +88,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	}
 	s.position++
 	q.messages.RemoveDying(c.Sequence)
-	if q.messages.dying.count == 0 {
+	if q.messages.DyingLen() == 0 {
 		delete(s.dying, q.number)
 		if q.draining {
 			s.removeQueue(q)
@@ -97,7 +98,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 }
 
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
-// or the reason why the message must stay in q.
+// or the reason reason the message must stay in q.
 func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, queues []*queue, stays Result) {
 	if q.rules.deadLetter { // the policy may have been removed since the message died
 		e = q.vhost.exchanges[q.rules.deadExchange]
@@ -127,12 +128,12 @@ func (m *Machine) Stays(number uint64, msg *Message) bool {
 	if q == nil || !q.rules.retainDeadLetters {
 		return false
 	}
-	why, ok := q.messages.DeathReason(msg.Sequence)
+	reason, ok := q.messages.DeathReason(msg.Sequence)
 	if !ok {
 		return false
 	}
 	c := &DeadLetter{Deaths: msg.Deaths, Message: Publish{Exchange: msg.Exchange, RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
-	_, _, stays := s.routeDeadLetter(q, newDeath(q, why, c, s.clock), uint64(len(msg.Body)))
+	_, _, stays := s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.clock), uint64(len(msg.Body)))
 	return stays.Code != OK
 }
 
@@ -153,9 +154,25 @@ func (m *Machine) DyingQueues() (numbers []uint64) {
 // if there is one. It skips the messages in without, which must all be dying, and does not read
 // their bodies. Properties are as published, including BCC. Errors are the same as for Read.
 func (m *Machine) ReadDying(number, from uint64, without DyingSet, count, bytes int) (out []Message, err error) {
-	err = m.listAndLoad(number, &out, func(q *queue) (loads []PendingRead) {
-		out, loads = q.messages.ListDying(from, without, count, max(bytes, 1))
+	var listed []msgstore.Message
+	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
+		listed, loads = q.messages.ListDying(from, without.set, count, max(bytes, 1))
 		return loads
 	})
-	return out, err
+	return fromStoreMessages(listed), err
+}
+
+// Reason is the cause of a message's death, as recorded in its x-death header.
+type Reason uint8
+
+// The causes of death. They must fit in two bits.
+const (
+	Rejected Reason = iota
+	Expired
+	MaxLength
+	DeliveryLimit
+)
+
+func (r Reason) String() string {
+	return [...]string{"rejected", "expired", "maxlen", "delivery_limit"}[r]
 }

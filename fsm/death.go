@@ -36,14 +36,14 @@ type deathEntry struct {
 
 // newDeath records a death in the message's headers. An existing entry with the same queue and
 // reason moves to the front and has its count incremented; its other fields are unchanged.
-func newDeath(q *queue, why Reason, c *DeadLetter, clock int64) *death {
+func newDeath(q *queue, reason Reason, c *DeadLetter, clock int64) *death {
 	p := &c.Message
 	fields := table.Headers(p.Properties, nil)
 	d := &death{key: p.RoutingKey, history: parseDeaths(fields)}
 	if q.rules.overrideDeadKey {
 		d.key = q.rules.deadKey
 	}
-	same := func(e deathEntry) bool { return e.queue == q.name && e.reason == why.String() }
+	same := func(e deathEntry) bool { return e.queue == q.name && e.reason == reason.String() }
 	d.deaths = min(c.Deaths, uint8(min(len(d.history), maxDeaths)))
 	if at := slices.IndexFunc(d.history, same); at >= 0 {
 		e := d.history[at]
@@ -53,12 +53,12 @@ func newDeath(q *queue, why Reason, c *DeadLetter, clock int64) *death {
 			d.deaths = min(d.deaths, maxDeaths-1) + 1
 		}
 	} else {
-		e := deathEntry{queue: q.name, reason: why.String(), bytes: newDeathEntry(q, why, p, fields, clock)}
+		e := deathEntry{queue: q.name, reason: reason.String(), bytes: newDeathEntry(q, reason, p, fields, clock)}
 		d.history = slices.Insert(d.history, 0, e)
 		d.deaths = min(d.deaths, maxDeaths-1) + 1
 	}
 	d.history = d.history[:min(len(d.history), maxDeathEntries)]
-	d.properties = table.WithoutExpiration(table.WithHeaders(p.Properties, d.headers(q, why, p, fields)))
+	d.properties = table.WithoutExpiration(table.WithHeaders(p.Properties, d.headers(q, reason, p, fields)))
 	return d
 }
 
@@ -77,7 +77,7 @@ func (d *death) wouldCycle(q *queue) bool {
 }
 
 // headers returns the message's encoded headers with this death added.
-func (d *death) headers(q *queue, why Reason, p *Publish, fields []table.Field) (encoded []byte) {
+func (d *death) headers(q *queue, reason Reason, p *Publish, fields []table.Field) (encoded []byte) {
 	first := table.Find(fields, "x-first-death-queue") == nil
 	for i := range fields {
 		switch f := &fields[i]; f.Name {
@@ -104,7 +104,7 @@ func (d *death) headers(q *queue, why Reason, p *Publish, fields []table.Field) 
 		which = []string{"x-first-death-", "x-last-death-"}
 	}
 	for _, prefix := range which {
-		encoded = table.AppendText(encoded, prefix+"reason", why.String())
+		encoded = table.AppendText(encoded, prefix+"reason", reason.String())
 		encoded = table.AppendText(encoded, prefix+"queue", q.name)
 		encoded = table.AppendText(encoded, prefix+"exchange", p.Exchange)
 	}
@@ -157,7 +157,7 @@ func incrementCount(encoded []byte) (out []byte) {
 
 // newDeathEntry encodes the x-death entry for a first death. The entry always lists the message's
 // routing key, followed by as many CC keys as fit.
-func newDeathEntry(q *queue, why Reason, p *Publish, fields []table.Field, clock int64) (encoded []byte) {
+func newDeathEntry(q *queue, reason Reason, p *Publish, fields []table.Field, clock int64) (encoded []byte) {
 	var keys []byte
 	for i, key := range append([]string{p.RoutingKey}, table.Strings(table.Find(fields, "CC"))...) {
 		if i > 0 && len(p.Properties)+len(keys)+5+len(key) > maxDeadLetterProperties-deathOverheadBytes {
@@ -166,7 +166,7 @@ func newDeathEntry(q *queue, why Reason, p *Publish, fields []table.Field, clock
 		keys = append(big.AppendUint32(append(keys, 'S'), uint32(len(key))), key...)
 	}
 	encoded = table.AppendLong(nil, "count", 1)
-	encoded = table.AppendText(encoded, "reason", why.String())
+	encoded = table.AppendText(encoded, "reason", reason.String())
 	encoded = table.AppendText(encoded, "queue", q.name)
 	encoded = (&table.Field{Name: "time", Tag: 'T', Value: big.AppendUint64(nil, uint64(clock/1000))}).Append(encoded)
 	encoded = table.AppendText(encoded, "exchange", p.Exchange)

@@ -207,9 +207,9 @@ func TestDeduplicationRulesChange(t *testing.T) {
 	l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-deduplication-header", "id", "x-deduplication-window", int32(0))})
 	q := m.state.queues[mustQueue(t, m, "q")]
 	fresh := func(id string) bool {
-		before := q.messages.count
+		before := q.messages.Len()
 		l.apply(publishWithHeaders("", "q", "id", id, "other", id))
-		return q.messages.count > before
+		return q.messages.Len() > before
 	}
 	for _, id := range []string{"1", "2", "3", "4"} {
 		fresh(id)

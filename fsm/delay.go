@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -128,11 +129,11 @@ func (s *state) delay(e *exchange, p *Publish, ms int64) *queue {
 // appendDelayed appends a message that is due in ms milliseconds to the delay queue q.
 func (s *state) appendDelayed(q *queue, exchange string, p *Publish, body []byte, ms int64) {
 	c := s.newContent(len(body))
-	*c = Content{Exchange: exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body, ID: [2]uint64{s.index, s.position}}
+	*c = msgstore.Content{Exchange: exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body, ID: [2]uint64{s.index, s.position}}
 	s.position++
 	c.Hash = c.Digest()
 	q.messages.Append(c, max(s.clock, 1)+ms)
-	s.enqueuedBytes += contentBytes + uint64(len(c.Body)+len(c.Properties))
+	s.enqueuedBytes += c.MemorySize()
 }
 
 // wouldDrop reports whether q is full and would refuse a released message without dead-lettering
@@ -149,7 +150,7 @@ const retryBytesPerMS = 8 << 10
 // passes through the log, so the delay grows with the backlog to keep retries below 1,000 messages
 // and 8 MiB per second.
 func (q *queue) retryDelay() int64 {
-	return int64(max(1000, q.messages.count, q.messages.bytes/retryBytesPerMS))
+	return int64(max(1000, q.messages.Len(), q.messages.Bytes()/retryBytesPerMS))
 }
 
 // countDelayed adds n to the number of delayed messages published to an exchange. Each message adds
@@ -177,8 +178,7 @@ func (s *state) applyRelease(c *Release) Result {
 	if q == nil || !q.isDelayQueue() {
 		return Result{}
 	}
-	where, position, ok := q.messages.at(c.Sequence)
-	if !ok || q.messages.chunks[where].expiresAt(position) > s.clock {
+	if !q.messages.IsDue(c.Sequence, s.clock) {
 		return Result{}
 	}
 	body := p.Body
@@ -212,7 +212,7 @@ func (s *state) applyRelease(c *Release) Result {
 	if len(queues) > 0 {
 		m := s.newContent(len(body))
 		properties := negateDelay(p.Properties)
-		*m = Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
+		*m = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
 			ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(properties)}
 		m.Hash = m.Digest()
 		refused, _ := s.enqueue(queues, m) // a queue that refuses here dead-letters the message
@@ -230,28 +230,6 @@ func (s *state) applyRelease(c *Release) Result {
 	return Result{Messages: 1, Routed: routed}
 }
 
-// EnableSchedule switches the queue to tracking each message's due time individually, as a delay
-// queue requires. A message's own expiry time then serves as its due time.
-func (m *Queue) EnableSchedule() {
-	m.schedule, m.expiring = new(schedule), nil
-	for _, c := range m.chunks {
-		for i := c.live.from(0); i >= 0; i = c.after(i) {
-			*m.schedule = append(*m.schedule, dueTime{c.expiresAt(i), c.first() + uint64(i)})
-		}
-	}
-	m.schedule.heapify()
-}
-
-// PruneSchedule drops removed messages from the front of the schedule.
-func (m *Queue) PruneSchedule() {
-	for len(*m.schedule) > 0 {
-		if _, _, ok := m.at((*m.schedule)[0].sequence); ok {
-			return
-		}
-		m.schedule.pop()
-	}
-}
-
 // Delaying returns, in ascending order, the numbers of the delay queues that have messages due at
 // batch clock now, in ms.
 func (m *Machine) Delaying(now int64) (numbers []uint64) {
@@ -261,7 +239,7 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 		return nil
 	}
 	for _, v := range m.state.vhosts {
-		if q := v.delayed; q != nil && len(*q.messages.schedule) > 0 && (*q.messages.schedule)[0].at <= now {
+		if q := v.delayed; q != nil && q.messages.HasDue(now) {
 			numbers = append(numbers, q.number)
 		}
 	}
@@ -274,29 +252,12 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 // if there is one. Properties are as published, including BCC, and Expires holds the due time.
 // Errors are the same as for Read.
 func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out []Message, err error) {
-	err = m.listAndLoad(number, &out, func(q *queue) (loads []PendingRead) {
-		if out = nil; q.messages.schedule == nil {
-			return nil
-		}
-		var cache SlotCache
-		for _, a := range q.messages.schedule.first(now, count) {
-			where, position, ok := q.messages.at(a.sequence)
-			if !ok {
-				continue
-			}
-			c := q.messages.chunks[where]
-			s := &cache.slots(c)[position]
-			if bytes -= int(s.body); bytes < 0 && len(out) > 0 {
-				break
-			}
-			if s.content == nil {
-				loads = append(loads, PendingRead{at: len(out), slot: *s})
-			}
-			out = append(out, q.messages.message(c, position, s))
-		}
+	var listed []msgstore.Message
+	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
+		listed, loads = q.messages.ListDue(now, count, bytes)
 		return loads
 	})
-	return out, err
+	return fromStoreMessages(listed), err
 }
 
 // Delayed returns the number of delayed messages in a vhost, keyed by the exchange they were

@@ -1,6 +1,10 @@
 package fsm
 
-import "container/list"
+import (
+	"container/list"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+)
 
 // dropScanFactor is the number of queues and messages that DropTransient may examine per unit of
 // its Limit.
@@ -103,7 +107,7 @@ func (s *state) applyDropTransient(c *DropTransient) Result {
 // whether the scan is complete.
 func (s *state) dropTransientMessages(limit int) bool {
 	budget := limit * dropScanFactor
-	var cache SlotCache
+	var cache msgstore.SlotCache
 	for e := s.queueFrom(s.cursor.queue); e != nil; e = e.Next() {
 		if budget <= 0 {
 			return false

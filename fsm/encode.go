@@ -3,8 +3,8 @@ package fsm
 import (
 	"encoding/binary"
 	"math/bits"
-	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
@@ -199,35 +199,6 @@ func (c FoundCluster) appendTo(b []byte) []byte {
 	return wire.AppendString(wire.AppendArray(b, 1), c.ID)
 }
 
-// NormalizeRuns returns runs sorted, with overlaps merged and empty runs removed. It returns the
-// same slice if the runs are already in that form.
-func ascending(runs []Run) []Run {
-	good := true
-	for i, r := range runs {
-		good = good && r.From <= r.To && (i == 0 || r.From > runs[i-1].To)
-	}
-	if good {
-		return runs
-	}
-	sorted := slices.Clone(runs)
-	sorted = slices.DeleteFunc(sorted, func(r Run) bool { return r.From > r.To })
-	slices.SortFunc(sorted, func(a, b Run) int {
-		if a.From < b.From {
-			return -1
-		}
-		return 1
-	})
-	out := sorted[:0]
-	for _, r := range sorted {
-		if n := len(out); n > 0 && r.From <= out[n-1].To {
-			out[n-1].To = max(out[n-1].To, r.To)
-		} else {
-			out = append(out, r)
-		}
-	}
-	return out
-}
-
 // Size returns an upper bound on the number of bytes that Batch.Append adds for c.
 func Size(c Command) int {
 	const fixed = 128 // covers the opcode, type markers and numbers of any command
@@ -283,3 +254,6 @@ func appendRuns(b []byte, runs []Run) []byte {
 }
 
 func uvarintLen(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
+
+// ascending returns runs sorted and disjoint, as the encoding requires.
+func ascending(runs []Run) []Run { return fromStoreRuns(msgstore.NormalizeRuns(toStoreRuns(runs))) }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -168,12 +169,12 @@ func FuzzRuns(f *testing.F) {
 		if again := appendRuns(nil, ascending(runs)); !bytes.Equal(again, b[:len(b)-d.Len()]) {
 			t.Fatalf("%v was decoded from %x, but re-encodes as %x", runs, b, again)
 		}
-		var q Queue
+		var q msgstore.Queue
 		for range 10 {
-			q.Append(&Content{}, 0)
+			q.Append(&msgstore.Content{}, 0)
 		}
-		if live := q.CountLive(runs); live != q.RemoveRuns(runs) || live+q.count != 10 {
-			t.Fatalf("%v: %d live, %d left", runs, live, q.count)
+		if live := q.CountLive(toStoreRuns(runs)); live != q.RemoveRuns(toStoreRuns(runs)) || live+q.Len() != 10 {
+			t.Fatalf("%v: %d live, %d left", runs, live, q.Len())
 		}
 	})
 }

@@ -21,47 +21,13 @@ func (s *state) applyExpire(c *Expire) Result {
 		return Result{}
 	}
 	s.touch(q)
-	n, runs := uint64(0), c.Runs
-	for at := uint64(1); len(runs) > 0; {
-		at = max(at, runs[0].From)
-		where, _ := q.messages.find((at - 1) / chunkSlots)
-		if where == len(q.messages.chunks) {
-			break
-		}
-		chunk := q.messages.chunks[where]
-		var named slotSet
-		named, runs = within(runs, chunk.first())
-		n += s.expire(q, where, named)
-		at = chunk.first() + chunkSlots
+	var kill func(sequence uint64)
+	if q.rules.deadLetter {
+		kill = func(sequence uint64) { s.kill(q, sequence, Expired) }
 	}
+	n := q.messages.Expire(toStoreRuns(c.Runs), s.clock, kill)
 	s.counters.expired += n
-	q.messages.refreshExpiry(s.clock)
 	return Result{Messages: n}
-}
-
-// expireChunk ends those of the named messages in one chunk that have expired and are not claimed,
-// and returns their number. See Expire for kill.
-func (s *state) expire(q *queue, where int, named slotSet) uint64 {
-	m := &q.messages
-	c := m.chunks[where]
-	named = named.and(c.live)
-	var expired slotSet
-	for i := named.from(0); i >= 0; i = named.from(i + 1) {
-		if m.isExpired(c, i, s.clock) && !m.IsClaimed(c.first()+uint64(i)) {
-			expired.add(i)
-		}
-	}
-	switch {
-	case expired == (slotSet{}):
-	case !q.rules.deadLetter:
-		m.removeFrom(where, expired)
-	default:
-		c = m.writable(where)
-		for i := expired.from(0); i >= 0; i = expired.from(i + 1) {
-			s.kill(q, c.first()+uint64(i), Expired)
-		}
-	}
-	return uint64(expired.count())
 }
 
 // Due returns, in ascending order, up to limit numbers of queues that may have expired messages at
@@ -87,9 +53,8 @@ func (m *Machine) ExpiryOf(queue, sequence uint64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		if where, position, ok := q.messages.at(sequence); ok {
-			return q.messages.expiry(q.messages.chunks[where], position)
-		}
+		at, _ := q.messages.ExpiryOf(sequence)
+		return at
 	}
 	return 0
 }
@@ -99,7 +64,7 @@ func (m *Machine) LastSequence(queue uint64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.anyQueue(queue); q != nil {
-		return q.messages.last
+		return q.messages.Last()
 	}
 	return 0
 }

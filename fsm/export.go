@@ -13,7 +13,7 @@ func (m *Machine) Export(w io.Writer) (index uint64, err error) {
 		return 0, err
 	}
 	defer s.release()
-	return s.index, s.stream(w)
+	return s.index, s.Stream(w)
 }
 
 // Replace replaces the whole state with an exported one. Apply then skips entries up to that

@@ -72,7 +72,7 @@ func benchmarkFanOut(b *testing.B, count, size, queues, consumed int) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	if err := s.persist(sink); err != nil {
+	if err := s.Persist(sink); err != nil {
 		b.Fatal(err)
 	}
 	if err := sink.Close(); err != nil {

@@ -43,21 +43,7 @@ func (q *queue) digest() uint64 {
 	if q.pendingClaims != 0 {
 		h = digest.Mix(h, q.pendingClaims)
 	}
-	if last := q.messages.arrivals.last; last.sequence != 0 {
-		h = digest.Mix(digest.Mix(h, last.digest()), q.messages.arrivals.sum)
-	}
-	return digest.Mix(digest.Mix(digest.Mix(h, q.messages.last), q.messages.count), q.messages.sum)
-}
-
-// Digest computes the value of c.Hash. It does not cover the sequence or delivery count, which the
-// queue adds.
-func (c *Content) Digest() uint64 {
-	h := digest.String(digest.String(digest.SeedMessage, c.Exchange), c.RoutingKey)
-	h = digest.Bytes(digest.Bytes(h, c.Properties), c.Body)
-	if c.Deaths != 0 {
-		h = digest.Mix(h, uint64(c.Deaths))
-	}
-	return digest.Mix(digest.Mix(h, c.ID[0]), c.ID[1])
+	return q.messages.Digest(h)
 }
 
 // hash returns the state hash: a hash of the global fields plus the sum of all objects' hashes.

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/snapshotstore"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -65,7 +66,7 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if err := s.persist(sink); err != nil {
+		if err := s.Persist(sink); err != nil {
 			b.Fatal(err)
 		}
 		if err := sink.Close(); err != nil {
@@ -100,13 +101,13 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 	per("list-ns/message", count, began)
 	began = time.Now()
 	for n := uint64(1); n < 100_000; n += 100 { // interleaved, as two consumers would acknowledge
-		var runs []Run
+		var runs []msgstore.Run
 		for at := n; at < n+100; at += 2 {
-			runs = append(runs, Run{at, at})
+			runs = append(runs, msgstore.Run{From: at, To: at})
 		}
 		messages.RemoveRuns(runs)
 		for i := range runs {
-			runs[i] = Run{runs[i].From + 1, runs[i].To + 1}
+			runs[i] = msgstore.Run{From: runs[i].From + 1, To: runs[i].To + 1}
 		}
 		messages.RemoveRuns(runs)
 	}
@@ -116,12 +117,12 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 		messages.Remove(random.Uint64N(uint64(count)))
 	}
 	per("random-ack-ns/message", 100_000, began)
-	b.ReportMetric(float64(messages.index)/float64(messages.count), "then-B/message")
+	b.ReportMetric(float64(messages.MemoryUsage().Index)/float64(messages.Len()), "then-B/message")
 	index++
 	mustApply(b, m, index, Mark{Queue: q, Upto: 1})
 	began = time.Now()
 	snapshot()
 	b.ReportMetric(float64(time.Since(began).Microseconds())/1000, "next-snapshot-ms")
-	b.ReportMetric(float64(messages.index)/float64(messages.count), "packed-again-B/message")
+	b.ReportMetric(float64(messages.MemoryUsage().Index)/float64(messages.Len()), "packed-again-B/message")
 	_ = m.Close()
 }

@@ -60,7 +60,7 @@ func (m *Machine) Totals() Totals {
 	s := m.state
 	var paged int64
 	if m.root != nil {
-		paged = m.root.pager.pages.Bytes()
+		paged = m.root.PagedBytes()
 	}
 	return Totals{IndexBytes: s.memory.Index, IndexPagedBytes: uint64(paged), Vhosts: len(s.vhosts), Exchanges: s.exchanges.Len(), Queues: len(s.queues) - s.countDelayQueues(), Bindings: s.bindings.Len(),
 		Producers: len(s.producers.byID), Remembered: s.dedupEntries, Messages: s.messages, MessageBytes: s.bytes,
@@ -230,7 +230,7 @@ func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return q.messages.CountLive(runs)
+		return q.messages.CountLive(toStoreRuns(runs))
 	}
 	return 0
 }
@@ -245,9 +245,10 @@ func (q *queue) info() QueueInfo {
 	if !ok {
 		first = q.messages.NextSequence()
 	}
+	claimed, _ := q.messages.Claimed()
 	return QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive,
-		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.count,
-		MessageBytes: q.messages.bytes, Limited: q.rules.limited(), Claimed: q.messages.claims.count, FirstLive: first, Next: q.messages.NextSequence(), Mark: q.mark,
+		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.Len(),
+		MessageBytes: q.messages.Bytes(), Limited: q.rules.limited(), Claimed: claimed, FirstLive: first, Next: q.messages.NextSequence(), Mark: q.mark,
 		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Duplicates: q.window.duplicateCount(), Governed: q.policyInfo()}
 }
 

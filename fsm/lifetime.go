@@ -35,13 +35,13 @@ func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	}
 	var unclaimed []*queue
 	for _, q := range s.queues {
-		q.redeliveryMark = min(q.mark, q.messages.last)
+		q.redeliveryMark = min(q.mark, q.messages.Last())
 		q.mark = q.redeliveryMark
 		if q.inUse || c.Cold { // cluster downtime does not count as time unused
 			q.inUse, q.unusedSince = false, s.clock
 		}
 		q.pendingClaims = 0
-		if q.messages.claims.count > 0 {
+		if claimed, _ := q.messages.Claimed(); claimed > 0 {
 			q.messages.UnclaimAll()
 			unclaimed = append(unclaimed, q)
 		}
@@ -104,7 +104,7 @@ func (s *state) applyDeleteUnused(c *DeleteUnused) Result {
 	if q == nil || q.inUse || q.unusedSince > c.Since {
 		return Result{}
 	}
-	n := q.messages.count
+	n := q.messages.Len()
 	s.deleteQueue(q)
 	return Result{Messages: n}
 }

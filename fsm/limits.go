@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
@@ -57,9 +58,10 @@ func (s *settings) limits(quorum bool) limits {
 // messages and, with at-least-once dead-lettering, dying messages.
 func (q *queue) ready() (count, bytes uint64) {
 	m := &q.messages
-	count, bytes = m.count-m.claims.count, m.bytes-m.claims.bytes
+	claimed, claimedBytes := m.Claimed()
+	count, bytes = m.Len()-claimed, m.Bytes()-claimedBytes
 	if q.rules.retainDeadLetters {
-		count, bytes = count+m.dying.count, bytes+m.dying.bytes
+		count, bytes = count+m.DyingLen(), bytes+m.DyingBytes()
 	}
 	return count, bytes
 }
@@ -72,22 +74,6 @@ func (q *queue) hasCapacity(messages, bytes uint64) bool {
 	}
 	count, size := q.ready()
 	return !q.rules.exceeded(count+messages-q.pendingClaims, size+bytes)
-}
-
-// NextToDrop returns the ready message that drop-head overflow removes first: the oldest of the
-// lowest priority. defaultLevel is as for LevelCodes.
-func (q *queue) nextToDrop() (sequence uint64, ok bool) {
-	m := &q.messages
-	if len(m.levels) == 0 {
-		return m.firstReady(0)
-	}
-	var buf [256]uint8
-	for _, code := range slices.Backward(m.LevelCodes(q.rules.defaultLevel, buf[:0])) {
-		if sequence, ok = m.firstReady(code); ok {
-			return sequence, true
-		}
-	}
-	return 0, false
 }
 
 // enforceLimits drops ready messages until q is within its limits or the entry's drop budget is
@@ -122,12 +108,9 @@ func (s *state) trim(q *queue, limit int) (dropped uint64) {
 			s.overfullSeen = true
 			return dropped
 		}
-		sequence, ok := q.nextToDrop()
+		sequence, ok := q.messages.NextToDrop(q.rules.defaultLevel)
 		if !ok {
 			break
-		}
-		if where, _, _ := q.messages.at(sequence); q.messages.chunks[where].packed != nil {
-			q.messages.writable(where)
 		}
 		s.kill(q, sequence, MaxLength)
 		s.counters.droppedMaxLength++
@@ -154,7 +137,7 @@ func (s *state) limitsChanged(q *queue) {
 
 // refuseMessage counts a message that the full queue q refuses. With reject-publish-dlx, the
 // message is stored in q as a dying message until it is dead-lettered.
-func (s *state) refuseMessage(q *queue, c *Content) {
+func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 	s.counters.refusedMaxLength++
 	if q.rules.overflow != rejectDead || !q.rules.deadLetter {
 		return
@@ -268,7 +251,7 @@ func (m *Machine) Occupancy(queue uint64) Occupancy {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return Occupancy{Messages: q.messages.count, Bytes: q.messages.bytes, Awaited: q.pendingClaims, MaxLength: q.rules.length}
+		return Occupancy{Messages: q.messages.Len(), Bytes: q.messages.Bytes(), Awaited: q.pendingClaims, MaxLength: q.rules.length}
 	}
 	return Occupancy{}
 }
@@ -278,7 +261,7 @@ func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return q.messages.ClaimedRuns()
+		return fromStoreRuns(q.messages.ClaimedRuns())
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -165,15 +166,15 @@ type Totals struct {
 // for concurrent use and observe the state between two entries.
 type Machine struct {
 	options Options
-	root    *Root // nil if messages are kept only in memory
+	root    *msgstore.Root // nil if messages are kept only in memory
 
-	progress RestoreProgress
+	progress msgstore.RestoreProgress
 
 	applying sync.Mutex   // held across a state change and its notification, to keep them in order
 	buffer   *entryBuffer // non-nil while Keep is active; guarded by applying
 	mu       sync.RWMutex // guards state, files, hashes and failed
 	state    *state
-	files    *Files // message files in use; replaced together with state
+	files    *msgstore.Files // message files in use; replaced together with state
 	hashes   hashRing
 	failed   error // the error that stopped Apply
 
@@ -225,7 +226,7 @@ const DefaultBodyMemory = 512 << 20
 
 // New returns a machine that contains only the vhost "/" with its default and amq.* exchanges.
 func New(o Options) *Machine {
-	m := &Machine{options: o, root: NewRoot(o), state: genesis()}
+	m := &Machine{options: o, root: msgstore.NewRoot(o.storeOptions()), state: genesis()}
 	if m.root != nil {
 		m.files, m.failed = m.root.NewFiles()
 	}
@@ -286,4 +287,17 @@ func (m *Machine) resultBuffer() []Result {
 		return *r
 	}
 	return nil
+}
+
+// DefaultIndexMemoryMessages is the default of Options.IndexMemoryMessages.
+const DefaultIndexMemoryMessages = 1_000_000
+
+// storeOptions returns the options that configure the message store.
+func (o *Options) storeOptions() msgstore.Options {
+	indexMemory := o.IndexMemoryMessages
+	if indexMemory <= 0 {
+		indexMemory = DefaultIndexMemoryMessages
+	}
+	return msgstore.Options{Files: o.Files, Dir: o.Dir, IndexMemoryMessages: indexMemory, PageBytes: o.pageBytes, End: o.End,
+		CompactRecords: o.CollectRecords, CompactBytes: o.CollectBytes, Room: o.Room, Free: o.Free}
 }

@@ -86,24 +86,24 @@ func checkHash(t interface {
 		}
 		if q := v.delayed; q != nil {
 			sum += q.digest()
-			waiting += q.messages.count
-			if int(q.messages.count) > len(*q.messages.schedule) {
-				t.Fatalf("%d messages wait, %d are scheduled", q.messages.count, len(*q.messages.schedule))
+			waiting += q.messages.Len()
+			if err := q.messages.VerifySchedule(); err != nil {
+				t.Fatalf("vhost %s: %v", v.name, err)
 			}
 		}
 		var bodies uint64
 		for _, q := range v.queues {
 			sum += q.digest()
-			count += q.messages.count
-			bytes += q.messages.bytes
-			bodies += q.messages.bytes + q.messages.dying.bytes
+			count += q.messages.Len()
+			bytes += q.messages.Bytes()
+			bodies += q.messages.Bytes() + q.messages.DyingBytes()
 		}
 		if q := v.delayed; q != nil {
-			bodies += q.messages.bytes
+			bodies += q.messages.Bytes()
 		}
 		for _, q := range s.dying {
 			if q.draining && q.vhost == v {
-				bodies += q.messages.dying.bytes
+				bodies += q.messages.DyingBytes()
 			}
 		}
 		if bodies != v.bytes {

@@ -1,28 +1,12 @@
 package fsm
 
-// MemoryUsage is the memory that one or more queues use, in bytes.
-type MemoryUsage struct {
-	Contents  uint64 // message contents; a shared message counts once per queue
-	Unwritten uint64 // the part of Contents that is not in a file yet and cannot be evicted
-	Index     uint64 // the per-message index
-}
-
-func (w *MemoryUsage) Sub(other MemoryUsage) {
-	w.Contents -= other.Contents
-	w.Unwritten -= other.Unwritten
-	w.Index -= other.Index
-}
-
 // updateMemoryUsage refreshes q's share of the state's total memory usage.
 func (s *state) updateMemoryUsage(q *queue) {
 	now := q.messages.MemoryUsage()
-	s.memory.Contents += now.Contents - q.memoryUsage.Contents
-	s.memory.Unwritten += now.Unwritten - q.memoryUsage.Unwritten
-	s.memory.Index += now.Index - q.memoryUsage.Index
+	s.memory.Sub(q.memoryUsage)
+	s.memory.Add(now)
 	q.memoryUsage = now
 }
-
-func (m *Queue) MemoryUsage() MemoryUsage { return MemoryUsage{m.memory, m.unwritten, m.index} }
 
 // bodyMemory returns the budget in bytes for cached bodies. The budget shrinks as the index grows,
 // because both share Options.Memory. The caller must hold m.mu.

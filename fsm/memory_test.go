@@ -2,11 +2,15 @@ package fsm
 
 import (
 	"fmt"
+	"runtime"
+	"strings"
 	"testing"
+	"weak"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/snapshotstore"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -14,36 +18,19 @@ import (
 func (m *Machine) verifyMemory() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var all MemoryUsage
+	var total msgstore.MemoryUsage
 	for _, q := range m.state.queues {
-		var here MemoryUsage
-		for _, c := range q.messages.chunks {
-			here.Index += c.heapBytes()
-			held := 0
-			for i := range c.slots {
-				s := &c.slots[i]
-				if !c.contains(i) || s.content == nil {
-					continue
-				}
-				held++
-				here.Contents += s.size()
-				if s.file == 0 {
-					here.Unwritten += s.size()
-				}
-			}
-			if held != c.cached {
-				return fmt.Errorf("queue %d: a chunk counts %d contents, it has %d", q.number, c.cached, held)
-			}
+		if err := q.messages.VerifyMemory(); err != nil {
+			return fmt.Errorf("queue %d: %w", q.number, err)
 		}
-		if counted := q.messages.MemoryUsage(); here != counted || here != q.memoryUsage {
-			return fmt.Errorf("queue %d: it counts %+v, the state %+v, there are %+v", q.number, counted, q.memoryUsage, here)
+		usage := q.messages.MemoryUsage()
+		if usage != q.memoryUsage {
+			return fmt.Errorf("queue %d: state tracks %+v, want %+v", q.number, q.memoryUsage, usage)
 		}
-		all.Contents += here.Contents
-		all.Unwritten += here.Unwritten
-		all.Index += here.Index
+		total.Add(usage)
 	}
-	if all != m.state.memory {
-		return fmt.Errorf("state tracks %+v, want %+v", m.state.memory, all)
+	if total != m.state.memory {
+		return fmt.Errorf("state tracks %+v, want %+v", m.state.memory, total)
 	}
 	return nil
 }
@@ -51,7 +38,7 @@ func (m *Machine) verifyMemory() error {
 // After a snapshot, cached bodies stay within their budget, which shrinks when the index needs the
 // memory.
 func TestSnapshotEvictsBodies(t *testing.T) {
-	const each, index = 100 + contentBytes, chunkBytes + 128*40 // 100 messages fit in a chunk of 128 slots
+	const each, index = 100 + msgstore.ContentBytes, msgstore.ChunkBytes + 128*40 // 100 messages fit in a chunk of 128 slots
 	for _, c := range []struct {
 		memory int64
 		want   uint64
@@ -78,7 +65,7 @@ func TestSnapshotEvictsBodies(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := s.persist(sink); err != nil {
+			if err := s.Persist(sink); err != nil {
 				t.Fatal(err)
 			}
 			s.release()
@@ -95,4 +82,30 @@ func TestSnapshotEvictsBodies(t *testing.T) {
 		}
 		_ = m.Close()
 	}
+}
+
+// A consumed large body must not be kept alive by the batch in which other contents were allocated.
+func TestConsumedLargeBodyIsFreed(t *testing.T) {
+	w := newHarness(t)
+	q := w.queue("q")
+	w.publish("q", "stays", strings.Repeat("x", largeBodyBytes))
+	body := func() weak.Pointer[byte] {
+		m, _, err := w.Read(q, 2, 1, 1, nil)
+		if err != nil || len(m) != 1 || len(m[0].Body) != largeBodyBytes {
+			t.Fatal(m, err)
+		}
+		return weak.Make(&m[0].Body[0])
+	}()
+	runtime.GC()
+	if body.Value() == nil {
+		t.Fatal("the body was collected before it was consumed")
+	}
+	w.do(&Settle{Queue: q, Kind: Acknowledge, Runs: []Run{{From: 2, To: 2}}})
+	w.publish("q", "next")
+	runtime.GC()
+	runtime.GC()
+	if body.Value() != nil {
+		t.Error("the consumed body is still in memory")
+	}
+	w.is("queue", w.bodies(q), "stays next")
 }

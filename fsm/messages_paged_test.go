@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/snapshotstore"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -60,7 +61,7 @@ func (p *pagedMachine) snapshot() {
 	defer s.release()
 	sink, err := p.snapshots.Create(1, p.index, 1, raft.Configuration{}, 0, nil)
 	if err == nil {
-		err = errors.Join(s.persist(sink), sink.Close())
+		err = errors.Join(s.Persist(sink), sink.Close())
 	}
 	if err == nil {
 		err = p.verifyMemory()
@@ -93,16 +94,7 @@ func (p *pagedMachine) restarted() *pagedMachine {
 // chunks returns the number of the queue's chunks on the heap and in pages, and the number of
 // pages.
 func (p *pagedMachine) chunks() (heap, paged, pages int) {
-	seen := map[any]bool{}
-	for _, c := range p.state.queues[p.queue].messages.chunks {
-		if c.page == nil {
-			heap++
-		} else {
-			paged++
-			seen[c.page] = true
-		}
-	}
-	return heap, paged, len(seen)
+	return p.state.queues[p.queue].messages.IndexLayout()
 }
 
 // The index of a long queue is paged to disk, also right after a restart, and consumed messages
@@ -121,7 +113,7 @@ func TestLongQueueIndexIsPaged(t *testing.T) {
 		if heap > atMost || paged == 0 {
 			t.Errorf("got %d chunks on the heap, want at most %d; got %d in pages, want some", heap, atMost, paged)
 		}
-		if all := p.Totals(); all.IndexBytes > uint64(heap)*chunkSlots*20+uint64(paged)*chunkBytes || all.IndexPagedBytes < uint64(paged)*chunkSlots*9 {
+		if all := p.Totals(); all.IndexBytes > uint64(heap)*msgstore.ChunkSlots*20+uint64(paged)*msgstore.ChunkBytes || all.IndexPagedBytes < uint64(paged)*msgstore.ChunkSlots*9 {
 			t.Errorf("the index takes %d bytes on the heap, %d in pages", all.IndexBytes, all.IndexPagedBytes)
 		}
 		first, _, err := p.Read(p.queue, messages-500, 400, 1<<20, nil)
@@ -129,7 +121,7 @@ func TestLongQueueIndexIsPaged(t *testing.T) {
 			t.Errorf("read %d messages: %v", len(first), err)
 		}
 	}
-	const head, page = 1000/chunkSlots + 1, 16<<10/(9*chunkSlots) + 1
+	const head, page = 1000/msgstore.ChunkSlots + 1, 16<<10/(9*msgstore.ChunkSlots) + 1
 	check(p, head+page)
 	again := p.restarted()
 	defer again.Close()
@@ -140,8 +132,8 @@ func TestLongQueueIndexIsPaged(t *testing.T) {
 
 	// Leave one or two chunks in every page.
 	var runs []Run
-	for from := uint64(1); from < messages; from += 7 * chunkSlots {
-		runs = append(runs, Run{from, from + 6*chunkSlots - 1})
+	for from := uint64(1); from < messages; from += 7 * msgstore.ChunkSlots {
+		runs = append(runs, Run{from, from + 6*msgstore.ChunkSlots - 1})
 	}
 	again.apply(Settle{Queue: p.queue, Runs: runs})
 	_, _, before := again.chunks()
@@ -192,10 +184,10 @@ func TestBodiesFarFromTheHeadAreEvicted(t *testing.T) {
 	p := newPaged(t, vfs.NewMem())
 	defer p.Close()
 	p.body, p.Machine.options.BodyMemory = 2000, 1<<30
-	const each = 2000 + 2 + contentBytes
-	p.publish(3 * headCacheBytes / each)
+	const each = 2000 + 2 + msgstore.ContentBytes
+	p.publish(3 * msgstore.HeadCacheBytes / each)
 	p.snapshot()
-	if memory, unwritten := p.Bodies(); memory < headCacheBytes/2 || memory > headCacheBytes+headCacheBytes/8 || unwritten != 0 {
-		t.Errorf("got %d bytes in memory and %d unwritten, want about %d and 0", memory, unwritten, headCacheBytes)
+	if memory, unwritten := p.Bodies(); memory < msgstore.HeadCacheBytes/2 || memory > msgstore.HeadCacheBytes+msgstore.HeadCacheBytes/8 || unwritten != 0 {
+		t.Errorf("got %d bytes in memory and %d unwritten, want about %d and 0", memory, unwritten, msgstore.HeadCacheBytes)
 	}
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -15,31 +16,37 @@ const readAttempts = 5
 // record yields an error that names the file and offset. The BCC header is removed from the
 // properties.
 func (m *Machine) Read(number, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
-	return m.read(number, from, count, bytes, into, func(q *queue, from uint64) (uint64, bool) { return q.messages.Next(from) })
+	return m.read(number, from, into, func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead) {
+		return q.messages.List(from, count, max(bytes, 1), into)
+	})
 }
 
-func (m *Machine) read(number, from uint64, count, bytes int, into []Message, find func(*queue, uint64) (uint64, bool)) (out []Message, next uint64, err error) {
-	out, next = into, from
-	err = m.listAndLoad(number, &out, func(q *queue) (loads []PendingRead) {
-		out, next, loads = q.messages.listBy(func(from uint64) (uint64, bool) { return find(q, from) }, from, count, max(bytes, 1), into)
-		for i := len(into); i < len(out); i++ {
-			out[i].Redelivered = out[i].Redelivered || out[i].Sequence <= q.redeliveryMark
+// listFunc appends messages of q to into, in the manner of msgstore.Queue.List.
+type listFunc func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead)
+
+// read implements Read and ReadLevel.
+func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out []Message, next uint64, err error) {
+	listed, next := toStoreMessages(into), from
+	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
+		listed, next, loads = list(q, toStoreMessages(into))
+		for i := len(into); i < len(listed); i++ {
+			listed[i].Redelivered = listed[i].Redelivered || listed[i].Sequence <= q.redeliveryMark
 		}
 		return loads
 	})
 	if err != nil {
 		return into, from, err
 	}
-	for i := len(into); i < len(out); i++ {
-		out[i].Properties = StripBCC(out[i].Properties)
+	for i := len(into); i < len(listed); i++ {
+		listed[i].Properties = StripBCC(listed[i].Properties)
 	}
-	return out, next, nil
+	return fromStoreMessages(listed), next, nil
 }
 
 // listAndLoad calls list with the read lock held, then loads the pending contents from files
 // without the lock. It retries if compaction removed a file in between. It does not call list if
 // the queue does not exist.
-func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) []PendingRead) (err error) {
+func (m *Machine) listAndLoad(number uint64, out *[]msgstore.Message, list func(*queue) []msgstore.PendingRead) (err error) {
 	for range readAttempts {
 		m.mu.RLock()
 		q, files := m.state.anyQueue(number), m.files
@@ -52,14 +59,7 @@ func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) [
 		if len(loads) == 0 {
 			return nil
 		}
-		if err = load(files.dir, number, *out, loads); err == nil {
-			return nil
-		}
-		var damage *store.Damage
-		if errors.As(err, &damage) {
-			files.ReportCorruption(damage)
-		}
-		if !errors.Is(err, store.ErrGone) {
+		if err = files.Load(number, *out, loads); !errors.Is(err, store.ErrGone) {
 			break
 		}
 	}
@@ -84,19 +84,13 @@ func (m *Machine) NextSize(number uint64, code uint8, from uint64) int {
 // NextKeptSize returns the body size of the first message that ReadKept would return, or 0 if there
 // is none.
 func (m *Machine) NextKeptSize(number, from uint64) int {
-	return m.sizeOf(number, func(q *queue) (sequence uint64, ok bool) {
-		q.messages.eachStored(from, func(c *chunk, position int) bool {
-			sequence, ok = c.first()+uint64(position), true
-			return false
-		})
-		return sequence, ok
-	})
+	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.NextStored(from) })
 }
 
 // NextDyingSize returns the body size of the first message that ReadDying would return, or 0 if
 // there is none.
 func (m *Machine) NextDyingSize(number, from uint64, without DyingSet) int {
-	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.NextDying(from, without) })
+	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.NextDying(from, without.set) })
 }
 
 // sizeOf returns the body size of the message that find selects in a queue, or 0 if there is none.
@@ -111,17 +105,53 @@ func (m *Machine) sizeOf(number uint64, find func(*queue) (uint64, bool)) int {
 	if !ok {
 		return 0
 	}
-	where, position, _ := q.messages.slotOf(sequence)
-	c := q.messages.chunks[where]
-	if c.packed != nil {
-		return c.packedSize(position)
-	}
-	return int(c.slots[position].body)
+	return q.messages.BodySize(sequence)
 }
 
-// packedSize returns the body size at a position of a packed chunk. It is a separate function to
-// keep the large SlotCache out of its caller's stack frame.
-func (c *chunk) packedSize(position int) int {
-	var cache SlotCache
-	return int(cache.slots(c)[position].body)
+// Kept is a message stored in a queue: either live, or dying and awaiting dead-lettering.
+type Kept struct {
+	Message       // Properties are as published, including BCC
+	Dying    bool // awaits dead-lettering; Reason is the cause
+	Reason   Reason
+	Claimed  bool  // claimed for delivery; see Claim
+	Deferred bool  // has a retry delay; see Message.NotBefore
+	Priority uint8 // effective priority level in the queue
+}
+
+// ReadKept returns the live and dying messages of a queue with sequences between from and to
+// inclusive, in order. It stops at count messages or the given bytes of bodies, but returns at
+// least one message if there is one. next is the sequence at which to continue, or 0 at the end. A
+// missing queue yields no messages. Errors are the same as for Read.
+func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kept, next uint64, err error) {
+	var messages []msgstore.Message
+	var statuses []msgstore.Status
+	var redeliveryMark uint64
+	var levels priorities
+	err = m.listAndLoad(number, &messages, func(q *queue) (loads []msgstore.PendingRead) {
+		redeliveryMark, levels = q.redeliveryMark, q.rules.priorities
+		messages, statuses, next, loads = q.messages.ListStored(from, to, count, max(bytes, 1))
+		return loads
+	})
+	if err != nil {
+		return nil, from, err
+	}
+	out = make([]Kept, len(messages))
+	for i, msg := range messages {
+		status := statuses[i]
+		msg.Redelivered = msg.Redelivered || msg.Sequence <= redeliveryMark
+		out[i] = Kept{Message: Message(msg), Dying: status.Dying, Reason: Reason(status.Reason), Claimed: status.Claimed,
+			Deferred: status.Deferred, Priority: levels.level(status.LevelCode)}
+	}
+	return out, next, nil
+}
+
+// SkipKept skips up to n live and dying messages of a queue, starting at sequence from, without
+// reading them. It returns the sequence at which to continue and the number skipped.
+func (m *Machine) SkipKept(number, from, n uint64) (next, skipped uint64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.state.queues[number]; q != nil {
+		return q.messages.SkipStored(from, n)
+	}
+	return from, 0
 }

@@ -144,12 +144,12 @@ func checkConservation(t *rapid.T, s *state) {
 		if q.isDelayQueue() {
 			continue
 		}
-		live, dying = live+q.messages.count, dying+q.messages.dying.count
+		live, dying = live+q.messages.Len(), dying+q.messages.DyingLen()
 		checkLimits(t, q)
 	}
 	for _, q := range s.dying {
 		if q.draining {
-			dying += q.messages.dying.count
+			dying += q.messages.DyingLen()
 		}
 	}
 	if left := n.acknowledged + n.rejected + n.expired + n.overDeliveryLimit + n.discarded + n.moved + n.droppedMaxLength; n.routed != live+left {

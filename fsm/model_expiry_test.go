@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/warrenmq/warren/fsm/internal/msgstore"
+
 // modelStep is a period in which all arrivals at a queue without a TTL get the time of the last
 // one.
 type modelStep struct {
@@ -19,7 +21,7 @@ func (q *modelQueue) arrive(x *modelMessage, now int64) {
 		return
 	case len(q.live) == 0:
 		q.step = modelStep{number: q.step.number + 1}
-	case now != q.step.clock && (q.step.before == 0 || now-q.step.before > arrivalStep):
+	case now != q.step.clock && (q.step.before == 0 || now-q.step.before > msgstore.ArrivalStep):
 		q.step = modelStep{number: q.step.number + 1, before: q.step.clock}
 	}
 	q.step.clock, x.arrived, x.step = now, now, q.step.number

@@ -177,32 +177,7 @@ func checkLimits(t *rapid.T, q *queue) {
 		count, size := q.ready()
 		t.Fatalf("queue '%s' has %d ready messages of %d bytes, which exceeds %+v", q.name, count, size, q.rules.limits)
 	}
-	m := &q.messages
-	var count, size uint64
-	first := map[uint8]uint64{} // ready ones, by level
-	for at, ok := m.First(); ok; at, ok = m.Next(at + 1) {
-		where, position, _ := m.at(at)
-		var open SlotCache
-		s := open.slots(m.chunks[where])[position]
-		if claimed := s.state&slotClaimed != 0; claimed != m.IsClaimed(at) {
-			t.Fatalf("message %d is claimed: %v", at, claimed)
-		} else if claimed {
-			count, size = count+1, size+uint64(s.body)
-		} else if first[levelCode(s.state)] == 0 {
-			first[levelCode(s.state)] = at
-		}
-	}
-	if count != m.claims.count || size != m.claims.bytes {
-		t.Fatalf("%d claims of %d bytes; kept as %+v", count, size, m.claims)
-	}
-	for _, code := range m.LevelCodes(q.rules.defaultLevel, nil) {
-		if got, _ := m.firstReady(code); got != first[code] {
-			t.Fatalf("the first ready message of level %d is %d, found is %d", code, first[code], got)
-		}
-	}
-	for index := range m.claims.chunks {
-		if _, ok := m.find(index); !ok {
-			t.Fatalf("claims of a chunk that is gone")
-		}
+	if err := q.messages.VerifyClaims(); err != nil {
+		t.Fatalf("queue '%s': %v", q.name, err)
 	}
 }

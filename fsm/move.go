@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 	"github.com/warrenmq/warren/fsm/internal/wire"
 )
@@ -102,11 +103,7 @@ func (s *state) applyMove(c *Move) Result {
 // move moves one message out of q and returns its entry for Result.Parts.
 func (s *state) move(q *queue, m *Moved) Result {
 	p := &m.Message
-	where, position, ok := q.messages.at(m.Sequence)
-	if !ok || q.messages.IsClaimed(m.Sequence) {
-		return Result{}
-	}
-	if q.messages.isExpired(q.messages.chunks[where], position, s.clock) {
+	if expired, live := q.messages.IsExpired(m.Sequence, s.clock); !live || expired || q.messages.IsClaimed(m.Sequence) {
 		return Result{}
 	}
 	body := p.Body
@@ -126,7 +123,7 @@ func (s *state) move(q *queue, m *Moved) Result {
 	}
 	q.messages.Remove(m.Sequence)
 	c := s.newContent(len(body))
-	*c = Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
+	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(p.Properties)}
 	c.Hash = c.Digest()
 	s.position++
@@ -170,7 +167,7 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 		return refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
 	}
 	s.touch(q)
-	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(c.Runs))
+	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(toStoreRuns(c.Runs)))
 	s.counters.discarded += n
 	return Result{Messages: n}
 }

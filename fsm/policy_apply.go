@@ -127,8 +127,7 @@ func (s *state) setRules(q *queue) {
 		s.renewLease(q)
 	}
 	q.window = s.changeWindow(q.number, q.window, set.deduplication())
-	if now := newQueueTTL(q.rules.ttl); now != q.messages.ttl {
-		q.messages.ttl = now
+	if q.messages.SetTTL(q.rules.ttl) {
 		if s.ttlChanged = true; q.inAll != nil {
 			s.touch(q)
 		}

@@ -36,7 +36,7 @@ func (s *state) migrateToTypedPolicies() {
 		if q.policies == nil || declaredTypes(arguments) != classic {
 			continue
 		}
-		if q.rules.retainDeadLetters && q.messages.dying.count > 0 {
+		if q.rules.retainDeadLetters && q.messages.DyingLen() > 0 {
 			s.strategyExempt = append(s.strategyExempt, q.number)
 		}
 		s.setRules(q)

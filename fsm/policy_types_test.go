@@ -58,7 +58,7 @@ func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
 	for range 2 {
 		w.do(&DeadLetter{Queue: retaining, Sequence: 1,
 			Message: Publish{RoutingKey: "retaining", Properties: properties(nil, 2), Body: []byte("m")}})
-		w.is("retained dead letters", w.state.queues[retaining].messages.dying.count, uint64(1))
+		w.is("retained dead letters", w.state.queues[retaining].messages.DyingLen(), uint64(1))
 		w.is("the other queue retains", w.state.queues[empty].rules.retainDeadLetters, false)
 		w.reload()
 	}

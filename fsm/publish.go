@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/table"
+import (
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
 
 const (
 	// contentBatch is the number of contents allocated together. The whole batch stays in memory
@@ -105,7 +108,7 @@ func (s *state) applyPublish(p *Publish) Result {
 		}
 	}
 	if longest != nil {
-		r.Longest = Backlog{longest.number, longest.messages.bytes}
+		r.Longest = Backlog{longest.number, longest.messages.Bytes()}
 	}
 	return r
 }
@@ -132,7 +135,7 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 		return routed, 0, nil
 	}
 	c := s.newContent(len(body))
-	*c = Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
+	*c = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: [2]uint64{s.index, position}, Transient: table.IsTransient(p.Properties)}
 	c.Hash = c.Digest()
 	refused, longest = s.enqueue(queues, c)
@@ -142,14 +145,14 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 
 // enqueue appends one shared content to the queues. It returns the number of full queues that
 // refused it, and the accepting queue with the most bytes.
-func (s *state) enqueue(queues []*queue, c *Content) (refused int, longest *queue) {
+func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, longest *queue) {
 	ttl, _, limited := table.Expiration(c.Properties)
 	if !limited {
 		ttl = -1
 	}
-	expires := s.expiry(ttl)
+	now, expires := max(s.clock, 1), s.expiry(ttl)
 	priority, hasPriority := table.Priority(c.Properties)
-	var persistent *Content // copy of a transient message for always-persistent queues (rule 9)
+	var persistent *msgstore.Content // copy of a transient message for always-persistent queues (rule 9)
 	for _, q := range queues {
 		limited := q.rules.limited()
 		if limited && !s.capacityChecked && !q.hasCapacity(1, uint64(len(c.Body))) {
@@ -161,26 +164,25 @@ func (s *state) enqueue(queues []*queue, c *Content) (refused int, longest *queu
 		if hasPriority && q.rules.highest > 0 {
 			code = q.rules.code(priority)
 		}
-		arrived := q.messages.noteArrival(max(s.clock, 1))
 		if c.Transient && q.alwaysPersistent {
 			if persistent == nil {
 				persistent = s.newContent(len(c.Body))
 				*persistent = *c
 				persistent.Transient = false
 			}
-			q.messages.appendIn(code, persistent, arrived, expires)
+			q.messages.Enqueue(code, persistent, now, expires)
 		} else {
-			q.messages.appendIn(code, c, arrived, expires)
+			q.messages.Enqueue(code, c, now, expires)
 		}
-		s.enqueuedBytes += contentBytes + uint64(len(c.Body)+len(c.Properties))
+		s.enqueuedBytes += c.MemorySize()
 		s.touch(q)
 		if limited {
-			q.claimNext(q.messages.last)
+			q.claimNext(q.messages.Last())
 			s.dropped += int(s.trim(q, minDropped))
 		}
-		if longest == nil || q.messages.bytes > longest.messages.bytes {
+		if longest == nil || q.messages.Bytes() > longest.messages.Bytes() {
 			longest = q
-		} else if q.messages.bytes == longest.messages.bytes {
+		} else if q.messages.Bytes() == longest.messages.Bytes() {
 			longest = older(longest, q)
 		}
 		if !q.grown {
@@ -195,12 +197,12 @@ func (s *state) enqueue(queues []*queue, c *Content) (refused int, longest *queu
 }
 
 // newContent allocates the content of a message whose body has the given size.
-func (s *state) newContent(body int) *Content {
+func (s *state) newContent(body int) *msgstore.Content {
 	if body >= largeBodyBytes {
-		return new(Content)
+		return new(msgstore.Content)
 	}
 	if len(s.spare) == 0 {
-		s.spare = make([]Content, contentBatch)
+		s.spare = make([]msgstore.Content, contentBatch)
 	}
 	c := &s.spare[0]
 	s.spare = s.spare[1:]
@@ -216,13 +218,13 @@ func (s *state) applySettle(c *Settle) Result {
 	var n uint64
 	switch c.Kind {
 	case Acknowledge:
-		n = q.messages.RemoveRuns(c.Runs)
+		n = q.messages.RemoveRuns(toStoreRuns(c.Runs))
 		s.counters.acknowledged += n
 	case Reject:
 		if q.rules.deadLetter {
 			n = s.rejectRuns(q, c.Runs)
 		} else {
-			n = q.messages.RemoveRuns(c.Runs)
+			n = q.messages.RemoveRuns(toStoreRuns(c.Runs))
 		}
 		s.counters.rejected += n
 	case Return:

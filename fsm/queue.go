@@ -19,11 +19,10 @@ func (s *state) insertQueue(q *queue) {
 	if q.isDelayQueue() {
 		s.initDelayQueue(q)
 	}
-	if q.messages.dying.count > 0 {
+	if q.messages.DyingLen() > 0 {
 		s.dying[q.number] = q
 	}
-	q.messages.totalBytes = &q.vhost.bytes
-	q.messages.trackBytes(q.messages.bytes + q.messages.dying.bytes)
+	q.messages.TrackBytes(&q.vhost.bytes)
 	q.inAll = s.byNumber.PushBack(q)
 	if !q.draining {
 		s.registerQueue(q)
@@ -102,7 +101,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 		if q.rules.expires > 0 && (!q.alwaysPersistent || s.featureLevel >= levelDeclareRenews) {
 			s.renewLease(q)
 		}
-		return Result{Queue: q.number, Messages: q.messages.count}
+		return Result{Queue: q.number, Messages: q.messages.Len()}
 	}
 	q = &queue{number: s.nextNumber(), vhost: v, name: strings.Clone(c.Name), durable: c.Durable && !c.Exclusive,
 		exclusive: c.Exclusive, autoDelete: c.AutoDelete, arguments: bytes.Clone(c.Arguments), unusedSince: s.clock}
@@ -119,10 +118,10 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 func (s *state) deleteQueue(q *queue) {
 	if q.isDelayQueue() {
 		q.vhost.delayed = nil
-		s.counters.delayedDiscarded += q.messages.count
+		s.counters.delayedDiscarded += q.messages.Len()
 	} else {
 		delete(q.vhost.queues, q.name)
-		s.counters.discarded += q.messages.count
+		s.counters.discarded += q.messages.Len()
 	}
 	delete(s.queues, q.number)
 	s.drop.removeQueue(q)
@@ -134,7 +133,7 @@ func (s *state) deleteQueue(q *queue) {
 		s.deleteBinding(q.into[len(q.into)-1])
 	}
 	s.deleted = append(s.deleted, q.number)
-	if q.messages.dying.count == 0 {
+	if q.messages.DyingLen() == 0 {
 		s.removeQueue(q)
 		return
 	}
@@ -147,7 +146,7 @@ func (s *state) deleteQueue(q *queue) {
 // removeQueue releases the remaining state of a deleted queue.
 func (s *state) removeQueue(q *queue) {
 	q.gone = true
-	s.counters.deadUnrouted += q.messages.dying.count
+	s.counters.deadUnrouted += q.messages.DyingLen()
 	delete(s.expiring, q.number)
 	delete(s.timed, q.number)
 	delete(s.dying, q.number)
@@ -160,8 +159,7 @@ func (s *state) removeQueue(q *queue) {
 	*count -= q.counted
 	*size -= q.countedBytes
 	s.memory.Sub(q.memoryUsage)
-	q.messages.trackBytes(-q.messages.bytes - q.messages.dying.bytes)
-	q.messages = Queue{}
+	q.messages.Reset()
 }
 
 func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
@@ -176,8 +174,8 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 	if q.exclusive && q.owner != c.Session {
 		return locked(v, c.Name)
 	}
-	ready := q.messages.CountReadyOutside(c.Held)
-	if c.IfEmpty && q.messages.count > q.messages.CountLive(c.Held) { // claimed but undelivered messages count too
+	ready := q.messages.CountReadyOutside(toStoreRuns(c.Held))
+	if c.IfEmpty && q.messages.Len() > q.messages.CountLive(toStoreRuns(c.Held)) { // claimed but undelivered messages count too
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
 	s.deleteQueue(q)
@@ -190,7 +188,7 @@ func (s *state) applyPurge(c *Purge) Result {
 		return refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
 	}
 	s.touch(q)
-	n := q.messages.RemoveExcept(q.messages.WithClaimed(c.Held))
+	n := q.messages.RemoveExcept(q.messages.WithClaimed(toStoreRuns(c.Held)))
 	s.counters.discarded += n
 	return Result{Messages: n}
 }

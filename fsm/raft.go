@@ -71,7 +71,7 @@ func (f raftFSM) Reset() error {
 		f.m.files, f.m.failed = f.m.root.NewFiles()
 	}
 	if old != nil {
-		old.dir.Retire()
+		old.Retire()
 	}
 	return f.m.failed
 }
@@ -88,6 +88,6 @@ func Unreadable(err error) bool {
 type raftSnapshot struct{ s *snapshot }
 
 // Persist writes the snapshot to sink. Raft closes or cancels the sink.
-func (s raftSnapshot) Persist(sink raft.SnapshotSink) error { return s.s.persist(sink) }
+func (s raftSnapshot) Persist(sink raft.SnapshotSink) error { return s.s.Persist(sink) }
 
 func (s raftSnapshot) Release() { s.s.release() }

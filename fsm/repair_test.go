@@ -35,7 +35,7 @@ func saveSnapshot(t *testing.T, m *Machine, s *snapshotstore.Store, index uint64
 		t.Fatal(err)
 	}
 	defer taken.release()
-	if err := taken.persist(sink); err != nil {
+	if err := taken.Persist(sink); err != nil {
 		t.Fatal(err)
 	}
 	if err := sink.Close(); err != nil {
@@ -60,7 +60,7 @@ func filesUnder(files vfs.FS, dir string) (all []string) {
 func checkNothingSetAside(t *testing.T, files vfs.FS, dir string) {
 	t.Helper()
 	for _, name := range filesUnder(files, dir) {
-		if strings.Contains(name, asidePrefix) {
+		if strings.Contains(name, "aside-") {
 			t.Errorf("%s was set aside, want it removed", name)
 		}
 	}
@@ -223,5 +223,56 @@ func TestTwoCorruptNodesRepairEachOther(t *testing.T) {
 		if _, _, err := m[i].Read(m[i].QueueNumbers()[0], 1, 10, 1000, nil); err != nil {
 			t.Errorf("node %d: %v", i, err)
 		}
+	}
+}
+
+// When the leader sends a corrupt record to a node that has the same message, the node uses its own
+// copy. Otherwise corruption on one disk could destroy the last good copy on the others.
+func TestInstallRepairsCorruptRecordFromLocalCopy(t *testing.T) {
+	for name, inFiles := range map[string]bool{"in memory": false, "in a file": true} {
+		t.Run(name, func(t *testing.T) {
+			options := Options{Files: vfs.NewMem(), Dir: "/data/messages", BodyMemory: 1}
+			leader, behind := New(Options{}), New(options)
+			defer behind.Close()
+			commands := []Command{PutQueue{Vhost: 1, Name: "q", Durable: true}}
+			for i := range 5 {
+				commands = append(commands, Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0}, Body: fmt.Appendf(nil, "message %d", i)})
+			}
+			applyTo(t, 1, commands, leader, behind)
+			if inFiles {
+				s, err := behind.takeSnapshot()
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := s.Persist(newTestSink(t, options.Files, "/data")); err != nil {
+					t.Fatal(err)
+				}
+				s.release()
+			}
+			applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, leader)
+			var stream bytes.Buffer
+			if _, err := leader.Export(&stream); err != nil {
+				t.Fatal(err)
+			}
+			good := stream.Bytes()
+			record := bytes.Index(good, []byte("message 2")) + len("message 2")
+			const length = 4 // skip the length prefix, without which the framing is lost
+			for at := record + length; at < bytes.Index(good, []byte("message 3"))+len("message 3"); at++ {
+				bad := bytes.Clone(good)
+				bad[at] ^= 1
+				if err := behind.restore(bytes.NewReader(bad), false); err != nil {
+					t.Fatalf("byte %d: %v", at-record, err)
+				}
+				if damaged, missing := behind.Damaged(); len(damaged) > 0 || missing {
+					t.Fatalf("byte %d: damaged: %v, missing: %t", at-record, damaged, missing)
+				}
+				if err := sameMachines(leader, behind); err != nil {
+					t.Fatalf("byte %d: %v", at-record, err)
+				}
+				if !behind.Mended() {
+					t.Fatalf("byte %d: Mended = false, want true", at-record)
+				}
+			}
+		})
 	}
 }

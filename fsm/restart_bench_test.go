@@ -81,7 +81,7 @@ func backlogSnapshot(b *testing.B, m *Machine, snapshots *snapshotstore.Store, m
 	if err != nil {
 		b.Fatal(err)
 	}
-	if err := s.persist(sink); err != nil {
+	if err := s.Persist(sink); err != nil {
 		b.Fatal(err)
 	}
 	if err := sink.Close(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -18,21 +19,20 @@ func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 			m.options.OnFatal(err)
 		}
 	}()
-	read, err := readSnapshot(r, m.root, &m.progress, m.localRecord)
+	restored, err := msgstore.Restore(r, msgstore.RestoreOptions{Root: m.root, Progress: &m.progress,
+		CheckState: refuseNewerImage, LocalRecord: m.localRecord})
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	next, err := read.machineState()
-	if err == nil && repair && len(read.Corruptions) > 0 {
-		err = read.Corruptions[0]
+	next, err := buildState(restored)
+	if err == nil && repair && len(restored.Corruptions) > 0 {
+		err = restored.Corruptions[0]
 	}
 	if err == nil {
-		err = m.swap(next, read, repair)
+		err = m.swap(next, restored, repair)
 	}
 	if err != nil {
-		if read.Files != nil {
-			read.Files.dir.Retire()
-		}
+		restored.Discard()
 		return fmt.Errorf("restore: %w", err)
 	}
 	return nil
@@ -40,7 +40,7 @@ func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 
 // buildState builds the state from a restored snapshot and verifies it against the hash recorded in
 // the snapshot.
-func (r *Restored) machineState() (*state, error) {
+func buildState(r *msgstore.Restored) (*state, error) {
 	i, err := decodeImage(r.State)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (r *Restored) machineState() (*state, error) {
 }
 
 // swap replaces the current state and message files with restored ones, and notifies the observer.
-func (m *Machine) swap(next *state, read *Restored, repair bool) error {
+func (m *Machine) swap(next *state, restored *msgstore.Restored, repair bool) error {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	if repair {
@@ -66,25 +66,31 @@ func (m *Machine) swap(next *state, read *Restored, repair bool) error {
 	}
 	m.buffer = nil // later entries do not continue the buffered ones
 	m.mu.Lock()
-	if m.root != nil {
-		read.Files.reportLost(read.Corruptions)
-		read.Files.needsSnapshot.Store(read.needsSnapshot || repair)
-		if err := m.root.CleanUp(read.stored); err != nil {
-			m.mu.Unlock()
-			return err
-		}
+	if err := restored.Commit(repair); err != nil {
+		m.mu.Unlock()
+		return err
 	}
 	old := m.files
-	m.state, m.files, m.hashes, m.failed = next, read.Files, hashRing{}, nil
+	m.state, m.files, m.hashes, m.failed = next, restored.Files, hashRing{}, nil
 	m.featureLevel.Store(uint32(next.featureLevel))
 	m.exchangesVersion.Add(1)
 	m.hashes.put(next.index, next.hash())
 	m.mu.Unlock()
 	if old != nil {
-		old.dir.Retire()
+		old.Retire()
 	}
 	if m.options.Observer != nil {
 		m.options.Observer.Applied(Applied{Index: next.index, Term: next.term, Replaced: true})
 	}
 	return nil
+}
+
+// Progress reports the messages and body bytes that a restore has processed, and their totals.
+type Progress struct{ Messages, Of, Bytes, OfBytes uint64 }
+
+// Restoring returns the progress of the current or most recent restore.
+func (m *Machine) Restoring() Progress {
+	var p Progress
+	p.Messages, p.Of, p.Bytes, p.OfBytes = m.progress.Load()
+	return p
 }

@@ -9,16 +9,16 @@ import (
 // localRecord returns this node's copy of a record that arrived corrupt in a snapshot stream, or
 // nil if it has none. Records are immutable, so the local copy equals the original. Without it, an
 // install could replace the last good copy with another node's corrupt one.
-func (m *Machine) localRecord(queue uint64, damaged []byte) []byte {
-	sequence, hash, ok := store.Claims(damaged)
+func (m *Machine) localRecord(queue uint64, corrupt []byte) []byte {
+	sequence, hash, ok := store.Claims(corrupt)
 	if !ok {
 		return nil
 	}
-	if own, ownHash := m.frame(queue, sequence); sameFrameHead(own, damaged) || len(own) == len(damaged) && ownHash == hash {
-		return own
+	if local, localHash := m.frame(queue, sequence); sameFrameHead(local, corrupt) || len(local) == len(corrupt) && localHash == hash {
+		return local
 	}
-	if own, _ := m.frame(queue, m.sequenceOf(queue, hash)); sameFrameHead(own, damaged) {
-		return own
+	if local, _ := m.frame(queue, m.sequenceOf(queue, hash)); sameFrameHead(local, corrupt) {
+		return local
 	}
 	return nil
 }
@@ -31,21 +31,14 @@ func sameFrameHead(a, b []byte) bool {
 
 // sequenceOf returns the sequence of the message with the given hash in a queue, or 0 if there is
 // none.
-func (m *Machine) sequenceOf(queue, hash uint64) (sequence uint64) {
+func (m *Machine) sequenceOf(queue, hash uint64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	q := m.state.anyQueue(queue)
 	if q == nil {
 		return 0
 	}
-	var open SlotCache
-	q.messages.eachStored(1, func(c *chunk, position int) bool {
-		if open.slots(c)[position].hash == hash {
-			sequence = c.first() + uint64(position)
-		}
-		return sequence == 0
-	})
-	return sequence
+	return q.messages.FindHash(hash)
 }
 
 // frame returns the encoded record and the hash of a stored message, or nil if it is unavailable.
@@ -56,25 +49,12 @@ func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 		m.mu.RUnlock()
 		return nil, 0
 	}
-	where, position, ok := q.messages.slotOf(sequence)
-	if !ok || !q.messages.chunks[where].contains(position) {
-		m.mu.RUnlock()
-		return nil, 0
-	}
-	var open SlotCache
-	c := q.messages.chunks[where]
-	s := open.slots(c)[position]
-	if s.content != nil {
-		defer m.mu.RUnlock()
-		r := c.record(position)
-		return r.AppendFrame(nil), s.hash
-	}
+	ref, ok := q.messages.RecordOf(sequence)
 	m.mu.RUnlock()
-	frame, err := files.dir.Read(queue, s.file, int64(s.offset), int64(s.offset)+int64(s.length))
-	if err != nil {
+	if !ok {
 		return nil, 0
 	}
-	return frame, s.hash
+	return ref.Frame(files, queue)
 }
 
 // Mended reports whether a new snapshot should be taken soon. That is the case if the latest
@@ -83,5 +63,35 @@ func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 func (m *Machine) Mended() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.files != nil && m.files.needsSnapshot.Load()
+	return m.files != nil && m.files.NeedsSnapshot()
+}
+
+// Incomplete returns the corruption that caused messages to be missing from the state, or nil if
+// the state is complete.
+func (m *Machine) Incomplete() error {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.files.Lost()
+}
+
+// FoundDamage records corruption that another component found in a message file, either directly or
+// as part of a snapshot. Damaged reports it from then on. It is safe for concurrent use.
+func (m *Machine) FoundDamage(file string, offset int64, what string) {
+	m.mu.RLock()
+	f := m.files
+	m.mu.RUnlock()
+	f.ReportCorruption(&store.Damage{File: file, Offset: offset, What: what})
+}
+
+// Damaged returns the known corruption in the message files, with file, offset and queue. missing
+// is true if messages are missing from the state as a result, in which case this node must not
+// become leader. Calling Replace with another node's Export repairs the state.
+func (m *Machine) Damaged() (damaged []store.Damage, missing bool) {
+	m.mu.RLock()
+	f := m.files
+	m.mu.RUnlock()
+	if f == nil {
+		return nil, false
+	}
+	return f.Corruptions()
 }

@@ -3,12 +3,13 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
 // state builds a state from the image and the restored messages. It validates all references,
 // because the image may come from another node.
-func (i *image) state(queues map[uint64]*Queue) (*state, error) {
+func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 	s := newState()
 	s.index, s.term, s.clock, s.cluster, s.leader = i.Index, i.Term, i.Clock, i.Cluster, i.Leader
 	s.featureLevel, s.strategyExempt = i.v3.FeatureLevel, i.v3.StrategyExempt
@@ -56,8 +57,7 @@ func (i *image) state(queues map[uint64]*Queue) (*state, error) {
 		if m == nil {
 			return nil, missingReference("queue", q.Number, "list of messages", q.Number)
 		}
-		var ok bool
-		if m.arrivals, ok = decodeArrivals(q.Arrivals); !ok {
+		if !m.RestoreArrivals(q.Arrivals) {
 			return nil, fmt.Errorf("%w: queue %d has invalid arrival times", store.ErrManifest, q.Number)
 		}
 		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable, exclusive: q.Exclusive, autoDelete: q.AutoDelete,

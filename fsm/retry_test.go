@@ -3,6 +3,7 @@ package fsm
 import (
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -28,7 +29,7 @@ func TestRetryWaits(t *testing.T) {
 				t.Errorf("%q: got a delay of %d ms after requeue %d, want %d", c.arguments, got, i+1, want)
 			}
 		}
-		if got := r.wait(maxDeliveryCount); got < 0 || got > maxPeriod {
+		if got := r.wait(msgstore.MaxDeliveryCount); got < 0 || got > maxPeriod {
 			t.Errorf("%q: delay of %d ms is out of range", c.arguments, got)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"go/parser"
 	"go/token"
-	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
@@ -711,24 +711,29 @@ func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 func TestRule24OnlyOneFileImportsRaft(t *testing.T) {
 	allowed := []string{"github.com/warrenmq/warren/fsm/store", "github.com/warrenmq/warren/fsm/store/vfs", "github.com/vmihailenco/msgpack/v5",
 		"github.com/cespare/xxhash/v2"}
-	files, err := os.ReadDir(".")
+	const internal = "github.com/warrenmq/warren/fsm/internal/"
+	own, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, f := range files {
-		if !strings.HasSuffix(f.Name(), ".go") || strings.HasSuffix(f.Name(), "_test.go") {
+	nested, err := filepath.Glob("internal/*/*.go")
+	if err != nil || len(nested) == 0 {
+		t.Fatalf("found %d files in internal packages, error %v", len(nested), err)
+	}
+	for _, file := range append(own, nested...) {
+		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		parsed, err := parser.ParseFile(token.NewFileSet(), f.Name(), nil, parser.ImportsOnly)
+		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, i := range parsed.Imports {
 			name, _ := strconv.Unquote(i.Path.Value)
 			switch {
-			case name == "github.com/hashicorp/raft" && f.Name() == "raft.go", slices.Contains(allowed, name):
+			case name == "github.com/hashicorp/raft" && file == "raft.go", slices.Contains(allowed, name), strings.HasPrefix(name, internal):
 			case strings.Contains(name, "."), name == "time", name == "math/rand", name == "math/rand/v2", name == "crypto/rand", name == "net", name == "os":
-				t.Errorf("%s imports %s", f.Name(), name)
+				t.Errorf("%s imports %s", file, name)
 			}
 		}
 	}

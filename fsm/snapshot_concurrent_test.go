@@ -80,7 +80,7 @@ func TestSnapshotsConcurrentWithApply(t *testing.T) {
 			defer taken.release()
 			sink, err := snapshots.Create(1, i, 1, raft.Configuration{}, 1, nil)
 			if err == nil {
-				err = errors.Join(taken.persist(sink), sink.Close())
+				err = errors.Join(taken.Persist(sink), sink.Close())
 			}
 			if err != nil {
 				t.Errorf("snapshot %d: %v", i, err)

@@ -3,11 +3,43 @@ package fsm
 import (
 	"fmt"
 	"runtime"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
-// Files returns the message files in use, creating them if necessary. It returns nil if
+// FileSink is implemented by a snapshot sink that can include files by reference instead of copying
+// them. The snapshot's stream consists of the written bytes and the referenced ranges, in call
+// order.
+type FileSink interface {
+	// Refer appends the ascending byte ranges [from, to) of an fsynced file to the stream. The sink
+	// creates its own hard link, so the data outlives path. The file's base name is unique and the
+	// ranges never change.
+	Refer(path string, ranges [][2]int64) error
+}
+
+// FileSource is implemented by the reader of a snapshot that includes files by reference.
+type FileSource interface {
+	// Referred returns the path of the referenced file with the given base name. ok is false if the
+	// snapshot has no such file.
+	Referred(name string) (path string, ok bool)
+}
+
+// snapshot is the whole state at one index, captured by reference.
+type snapshot struct {
+	msgstore.Snapshot
+	index uint64
+}
+
+// release ends the snapshot's lease on the message files. It must be called exactly once.
+func (s *snapshot) release() {
+	if s.Files != nil {
+		s.Files.Release()
+	}
+}
+
+// messageFiles returns the message files in use, creating them if necessary. It returns nil if
 // messages are kept only in memory.
-func (m *Machine) messageFiles() (*Files, error) {
+func (m *Machine) messageFiles() (*msgstore.Files, error) {
 	m.mu.RLock()
 	files := m.files
 	m.mu.RUnlock()
@@ -24,7 +56,7 @@ func (m *Machine) messageFiles() (*Files, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.files != nil { // a concurrent restore installed its own files
-		files.dir.Retire()
+		files.Retire()
 	} else {
 		m.files = files
 	}
@@ -36,7 +68,7 @@ func (m *Machine) messageFiles() (*Files, error) {
 func (m *Machine) Uncollected() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.files != nil && m.files.compactionPending.Load()
+	return m.files != nil && m.files.CompactionPending()
 }
 
 // Close closes the message files. The machine must not be used afterwards.
@@ -44,7 +76,7 @@ func (m *Machine) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.files != nil {
-		m.files.dir.Close()
+		m.files.Close()
 	}
 	return nil
 }
@@ -70,69 +102,36 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 // capture implements takeSnapshot. The caller must hold m.mu.
 func (m *Machine) capture() *snapshot {
 	files, view := m.files, m.state.view()
-	s := &snapshot{files: files, state: view.encode, index: view.Index, term: view.Term, views: make([]QueueView, 0, len(m.state.queues))}
+	s := &snapshot{index: view.Index}
+	s.State, s.Files = view.encode, files
+	s.Views = make([]msgstore.QueueView, 0, len(m.state.queues))
 	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
 		q := e.Value.(*queue)
-		s.views = append(s.views, QueueView{q.number, q.messages.view()})
-		if q.messages.index != q.memoryUsage.Index { // an empty queue's chunk is gone
+		s.Views = append(s.Views, q.messages.View(q.number))
+		if q.messages.MemoryUsage().Index != q.memoryUsage.Index { // View freed an empty index
 			m.state.updateMemoryUsage(q)
 		}
 	}
-	s.keep = m.state.memory.Contents <= m.bodyMemory()
-	s.withQueue = func(queue uint64, f func(*Queue)) {
-		runtime.Gosched() // see appendQueue: who waits for mu is to have it first
+	s.KeepContents = m.state.memory.Contents <= m.bodyMemory()
+	s.WithQueue = func(number uint64, f func(*msgstore.Queue)) {
+		runtime.Gosched() // let a waiting Apply take the lock first
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.files != files {
-			return // the state has been replaced
+			return // the state was replaced after the capture
 		}
-		if q := m.state.anyQueue(queue); q != nil {
+		if q := m.state.anyQueue(number); q != nil {
 			f(&q.messages)
 			m.state.updateMemoryUsage(q)
 		}
 	}
-	s.damaged = files.ReportCorruption
-	s.written = func() {
-		m.letGo(s.views, s.withQueue)
-		files.pager.pageOut(s.views, s.withQueue)
+	s.Memory = func() (used, budget uint64) {
+		m.mu.RLock()
+		defer m.mu.RUnlock()
+		return m.state.memory.Contents, m.bodyMemory()
 	}
-	s.release = func() {}
 	if files != nil {
-		files.dir.Lease()
-		s.release = files.dir.Release
+		files.Lease()
 	}
 	return s
-}
-
-// letGo packs what has changed since it was packed, and lets bodies that are in files leave memory until at most
-// bodyMemory bytes are left: each queue keeps its share of them, from the head on.
-func (m *Machine) letGo(views []QueueView, withQueue func(uint64, func(*Queue))) {
-	for i := range views {
-		for _, c := range views[i].chunks {
-			if c.packable() {
-				withQueue(views[i].number, func(q *Queue) { q.packAt(c.first()) })
-			}
-		}
-	}
-	m.mu.RLock()
-	total, budget := m.state.memory.Contents, m.bodyMemory()
-	m.mu.RUnlock()
-	if total <= budget {
-		return
-	}
-	share := float64(budget) / float64(total)
-	for i := range views {
-		const chunksAtOnce = 16
-		var keep uint64
-		for end, first := 1<<62, true; end > 0; first = false {
-			at := end
-			end = 0
-			withQueue(views[i].number, func(q *Queue) {
-				if first {
-					keep = uint64(float64(q.memory) * share)
-				}
-				end = q.evict(keep, at, chunksAtOnce)
-			})
-		}
-	}
 }

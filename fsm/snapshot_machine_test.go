@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path"
 	"testing"
 
@@ -131,7 +132,7 @@ func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := errors.Join(taken.persist(sink), sink.Close()); err != nil {
+			if err := errors.Join(taken.Persist(sink), sink.Close()); err != nil {
 				t.Fatal(err)
 			}
 			taken.release()
@@ -233,7 +234,7 @@ func TestCorruptQueueDoesNotStopTheNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(taken.persist(sink), sink.Close()); err != nil {
+	if err := errors.Join(taken.Persist(sink), sink.Close()); err != nil {
 		t.Fatal(err)
 	}
 	taken.release()
@@ -301,5 +302,52 @@ func TestFailedInstallStopsApply(t *testing.T) {
 	}
 	if err := sameMachines(leader, m); err != nil {
 		t.Error(err)
+	}
+}
+
+// testSink buffers a snapshot's stream and hard-links its files into a directory, as the snapshot
+// store does.
+type testSink struct {
+	bytes.Buffer
+	fs  vfs.FS
+	dir string
+}
+
+func (s *testSink) Refer(file string, _ [][2]int64) error {
+	return s.fs.Link(file, path.Join(s.dir, path.Base(file)))
+}
+
+var sinks int
+
+func newTestSink(t testing.TB, files vfs.FS, dir string) *testSink {
+	sinks++
+	s := &testSink{fs: files, dir: path.Join(dir, fmt.Sprint("snapshot-", sinks))}
+	if err := files.MkdirAll(s.dir, 0o750); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func readFile(files vfs.FS, name string) []byte {
+	f, err := files.OpenFile(name, os.O_RDONLY, 0)
+	if err != nil {
+		panic(err)
+	}
+	defer f.Close()
+	b, err := io.ReadAll(f)
+	if err != nil {
+		panic(err)
+	}
+	return b
+}
+
+func writeFile(files vfs.FS, name string, b []byte) {
+	f, err := files.OpenFile(name, os.O_RDWR|os.O_TRUNC, 0)
+	if err != nil {
+		panic(err)
+	}
+	defer f.Close()
+	if _, err := f.Write(b); err != nil {
+		panic(err)
 	}
 }

@@ -43,7 +43,7 @@ func BenchmarkSnapshotStall(b *testing.B) {
 							return err
 						}
 						defer s.release()
-						return s.persist(newTestSink(b, vfs.OS{}, dir))
+						return s.Persist(newTestSink(b, vfs.OS{}, dir))
 					})
 					b.ReportMetric(float64(took.Microseconds())/1000, name+"-ms")
 					b.ReportMetric(float64(stalls[len(stalls)-1].Microseconds())/1000, name+"-longest-apply-ms")

@@ -11,6 +11,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the
@@ -126,7 +127,7 @@ type queueImage struct {
 	Arrivals        []byte
 	Lingers         bool
 
-	arrivals Arrivals // source of Arrivals, which is encoded outside the lock
+	arrivals msgstore.Arrivals // source of Arrivals, which is encoded outside the lock
 }
 
 type bindingImage struct {
@@ -203,7 +204,7 @@ func (s *state) view() *stateView {
 		q := e.Value.(*queue)
 		i.Queues = append(i.Queues, queueImage{Number: q.number, Vhost: q.vhost.number, Name: q.name, Durable: q.durable,
 			Exclusive: q.exclusive, AutoDelete: q.autoDelete, Arguments: q.arguments, OwnerTerm: q.owner.Term, OwnerNumber: q.owner.Number,
-			Mark: q.mark, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Awaited: q.pendingClaims, Lingers: q.draining, arrivals: q.messages.arrivals})
+			Mark: q.mark, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Awaited: q.pendingClaims, Lingers: q.draining, arrivals: q.messages.Arrivals()})
 	}
 	for _, w := range s.windows {
 		if w.next > 0 {

@@ -21,7 +21,7 @@ func TestSnapshotCopiesUploadsOnce(t *testing.T) {
 	defer s.release()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	if err := s.persist(io.Discard); err != nil {
+	if err := s.Persist(io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	runtime.ReadMemStats(&after)

@@ -4,6 +4,7 @@ import (
 	"container/list"
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
 // state is the result of applying the log up to one index, plus lookup indexes. All fields are
@@ -46,20 +47,20 @@ type state struct {
 	dedupLimit      uint64 // maxDedupEntries, unless a test lowers it
 	exchanges       cowlist.List[exchange]
 	bindings        cowlist.List[binding]
-	messages        uint64      // live messages in all named queues, as of the last entry
-	bytes           uint64      // total body size of those messages
-	delayedMessages uint64      // delayed messages, as of the last entry
-	delayedBytes    uint64      // total body size of the delayed messages
-	memory          MemoryUsage // memory used by all queues
-	enqueuedBytes   uint64      // content bytes enqueued since this state was loaded
+	messages        uint64               // live messages in all named queues, as of the last entry
+	bytes           uint64               // total body size of those messages
+	delayedMessages uint64               // delayed messages, as of the last entry
+	delayedBytes    uint64               // total body size of the delayed messages
+	memory          msgstore.MemoryUsage // memory used by all queues
+	enqueuedBytes   uint64               // content bytes enqueued since this state was loaded
 
 	sum uint64 // sum of the hashes of all objects
 
 	// scratch of the entry that is applied
-	position         uint64      // publishes seen so far
-	spare            []Content   // contents of a publish come from here
-	touched          []*queue    // their hashes are out of date
-	dirtyProducers   []*producer // likewise
+	position         uint64             // publishes seen so far
+	spare            []msgstore.Content // contents of a publish come from here
+	touched          []*queue           // their hashes are out of date
+	dirtyProducers   []*producer        // likewise
 	grown            []uint64
 	deleted          []uint64
 	died             []uint64
@@ -168,7 +169,7 @@ type queue struct {
 	unusedSince    int64  // batch clock; 0 while in use
 	pendingClaims  uint64 // number of future messages to claim on arrival; see Claim
 	draining       bool   // deleted, but still has messages awaiting dead-lettering
-	messages       Queue
+	messages       msgstore.Queue
 
 	// Derived fields.
 	policyDefinition []byte // the policy settings that act on this queue
@@ -182,9 +183,9 @@ type queue struct {
 	hash             uint64 // contribution to state.sum
 	counted          uint64 // contribution to state.messages
 	countedBytes     uint64
-	memoryUsage      MemoryUsage   // contribution to state.memory
-	inAll            *list.Element // element in state.byNumber
-	inTransient      *list.Element // element in state.drop.queues
+	memoryUsage      msgstore.MemoryUsage // contribution to state.memory
+	inAll            *list.Element        // element in state.byNumber
+	inTransient      *list.Element        // element in state.drop.queues
 	inExclusive      *list.Element
 	visited          uint64 // scratch: the last router.round that reached the queue
 	touched          bool   // listed in state.touched
@@ -314,9 +315,9 @@ func (s *state) updateTotals(q *queue) {
 	hash := q.digest()
 	s.sum += hash - q.hash
 	count, size := s.totalsFor(q)
-	*count += q.messages.count - q.counted
-	*size += q.messages.bytes - q.countedBytes
-	q.hash, q.counted, q.countedBytes = hash, q.messages.count, q.messages.bytes
+	*count += q.messages.Len() - q.counted
+	*size += q.messages.Bytes() - q.countedBytes
+	q.hash, q.counted, q.countedBytes = hash, q.messages.Len(), q.messages.Bytes()
 	if q.timed != (q.messages.MayExpire() && !q.draining) {
 		if q.timed = !q.timed; q.timed {
 			s.timed[q.number] = q

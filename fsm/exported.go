@@ -1,0 +1,67 @@
+package fsm
+
+import (
+	"unsafe"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// This file connects released types to their counterparts in internal packages. The released types
+// must stay defined here, because turning one into an alias is an incompatible API change.
+
+// The message store recognizes the same optional interfaces as this package documents.
+var (
+	_ msgstore.FileSink   = FileSink(nil)
+	_ msgstore.FileSource = FileSource(nil)
+)
+
+// The slice conversions below share their memory with the argument, so they cost nothing on the
+// hot path. Their pointer conversions compile only while both element types have identical fields.
+
+func toStoreRuns(s []Run) []msgstore.Run {
+	return unsafe.Slice((*msgstore.Run)(unsafe.SliceData(s)), len(s))
+}
+
+func fromStoreRuns(s []msgstore.Run) []Run {
+	return unsafe.Slice((*Run)(unsafe.SliceData(s)), len(s))
+}
+
+func toStoreMessages(s []Message) []msgstore.Message {
+	return unsafe.Slice((*msgstore.Message)(unsafe.SliceData(s)), cap(s))[:len(s)]
+}
+
+func fromStoreMessages(s []msgstore.Message) []Message {
+	return unsafe.Slice((*Message)(unsafe.SliceData(s)), cap(s))[:len(s)]
+}
+
+// DyingSet is a set of dying messages of one queue that ReadDying should skip. A million
+// consecutive sequences take about half a megabyte. The zero value is an empty set.
+type DyingSet struct{ set msgstore.SequenceSet }
+
+// Len returns the number of messages in the set.
+func (d *DyingSet) Len() int { return d.set.Len() }
+
+// Add adds a message to the set.
+func (d *DyingSet) Add(sequence uint64) { d.set.Add(sequence) }
+
+// Remove removes a message from the set.
+func (d *DyingSet) Remove(sequence uint64) { d.set.Remove(sequence) }
+
+// CheckProperties returns the refusal that a publish with these properties would get, or an OK
+// result. A CC or BCC header must be an array. The check takes nanoseconds if neither is present.
+func CheckProperties(properties []byte) Result {
+	if f := table.InvalidCC(properties); f != nil {
+		return refuse(PreconditionFailed, `invalid message: {unacceptable_type_in_header,"%s",%s}`, f.Name, f.TypeName())
+	}
+	return Result{}
+}
+
+// StripBCC returns the properties without the BCC header, which only the broker may see. It returns
+// the same slice if there is no such header, and a copy otherwise. Read and Get already strip the
+// header; callers must do so for a message that is returned to its publisher.
+func StripBCC(properties []byte) []byte { return table.WithoutBCC(properties) }
+
+// ValidExpiration reports whether the encoded properties have a valid expiration or none. An
+// invalid expiration would be ignored and the message would never expire, so front ends refuse it.
+func ValidExpiration(p []byte) bool { return table.HasValidExpiration(p) }

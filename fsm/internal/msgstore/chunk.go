@@ -1,0 +1,170 @@
+package msgstore
+
+import (
+	"math/bits"
+	"unsafe"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// chunkSlots is the number of sequences that one chunk covers. It is small enough that
+// copy-on-write after a snapshot takes about a microsecond, and large enough that a million
+// messages need only a few thousand chunks.
+const chunkSlots = 256
+
+// slot is the index entry of one message, whose content is in memory, in a file, or both. A new
+// field must also be added to chunk.pack.
+type slot struct {
+	content *Content // nil if the content is only in a file
+	hash    uint64   // Content.Hash, retained after the content is evicted
+	offset  uint64   // offset of the record in the file
+	file    uint32   // message file number; 0 if not written yet
+	length  uint32   // record size in bytes, including its header
+	body    uint32   // body size in bytes
+	state   uint32   // delivery count and slot* flags
+}
+
+// The layout of slot.state.
+const (
+	maxDeliveryCount = 1<<18 - 1 // the delivery count saturates here
+	slotClaimed      = 1 << 18   // claimed for delivery from a length-limited queue (rule 3)
+	slotDeferred     = 1 << 19   // has a retry delay
+	slotPriority     = 20        // shift of the eight-bit level code
+	slotDying        = 1 << 28   // awaits dead-lettering; the next two bits hold the reason
+	slotReason       = 29
+	slotTransient    = 1 << 31
+
+	slotFixed = slotTransient | 0xff<<slotPriority // immutable bits, stored in the file record
+)
+
+func (s *slot) deliveries() uint32 { return s.state & maxDeliveryCount }
+
+func (s *slot) status() Status {
+	return Status{
+		Dying:     s.state&slotDying != 0,
+		Reason:    uint8(s.state >> slotReason & 3),
+		Claimed:   s.state&slotClaimed != 0,
+		Deferred:  s.state&slotDeferred != 0,
+		LevelCode: levelCode(s.state),
+	}
+}
+
+// changed reports whether the slot has mutable state that the manifest must record.
+func (s *slot) changed() bool { return s.state&^slotFixed != 0 }
+
+// size returns the bytes of memory used by the slot's content.
+func (s *slot) size() uint64 {
+	if s.content == nil {
+		return 0
+	}
+	return s.content.MemorySize()
+}
+
+// chunk holds the messages of chunkSlots consecutive sequences. A chunk whose epoch is older than
+// its queue's may be shared with a snapshot and must be copied before it is modified. All times are
+// batch clock values in ms.
+type chunk struct {
+	index       uint64 // the first sequence is index*chunkSlots + 1
+	epoch       uint64
+	serial      uint64      // unique among the queue's chunks and their copies
+	live        slotSet     // positions of live messages
+	dying       slotSet     // positions of messages awaiting dead-lettering
+	leveled     slotSet     // live messages outside the default priority level
+	count       int         // number of live and dying messages
+	unwritten   int         // messages not yet written to a file
+	changed     int         // messages for which slot.changed is true
+	cached      int         // messages whose content is in memory
+	slots       []slot      // removed messages have zero slots; nil while packed
+	packed      []byte      // immutable packed form of slots, or nil
+	page        *store.Page // the page that holds packed; nil if packed is on the heap
+	sum         uint32      // checksum of packed, if it is in a page
+	packedSlots slotSet     // positions encoded in packed
+	width       int         // length of slots when unpacked
+	arrived     []int64     // arrival times, negated under a queue TTL of 0; 0 defers to Queue.arrivals
+	expires     []int64     // per-message expiry times; 0 means never; allocated on demand
+	soonest     int64       // lower bound on expires; 0 if no message expires
+	deferred    []int64     // earliest redelivery times; allocated on demand
+}
+
+func (c *chunk) first() uint64 { return c.index*chunkSlots + 1 }
+
+// has reports whether position i holds a live message.
+func (c *chunk) has(i int) bool { return c.live.has(i) }
+
+// contains reports whether position i holds a live or dying message.
+func (c *chunk) contains(i int) bool { return c.live.has(i) || c.dying.has(i) }
+
+// from returns the first live position at or after i, or -1.
+func (c *chunk) from(i int) int { return c.live.from(i) }
+
+// after returns the first live position after i, or -1.
+func (c *chunk) after(i int) int { return c.live.from(i + 1) }
+
+// occupied returns the positions of the live and dying messages.
+func (c *chunk) occupied() slotSet { return c.live.or(c.dying) }
+
+// arrivedAt returns the arrival time stored for position i, or 0. See chunk.arrived.
+func (c *chunk) arrivedAt(i int) int64 {
+	if i >= len(c.arrived) {
+		return 0
+	}
+	return c.arrived[i]
+}
+
+// expiresAt returns the expiry time that position i has from its per-message TTL, or 0 for never.
+func (c *chunk) expiresAt(i int) int64 {
+	if i >= len(c.expires) {
+		return 0
+	}
+	return c.expires[i]
+}
+
+// notBefore returns the earliest redelivery time of position i, or 0 if it has no retry delay.
+func (c *chunk) notBefore(i int) int64 {
+	if i >= len(c.deferred) {
+		return 0
+	}
+	return c.deferred[i]
+}
+
+// times combines the expiry, arrival and retry times of position i for the message's hash
+// contribution.
+func (c *chunk) times(i int) int64 {
+	times := c.expiresAt(i)
+	if arrived := c.arrivedAt(i); arrived != 0 {
+		times = int64(digest.Mix(uint64(arrived), uint64(times)))
+	}
+	if at := c.notBefore(i); at != 0 {
+		times = int64(digest.Mix(uint64(at), uint64(times)))
+	}
+	return times
+}
+
+// chunkBytes is the memory overhead of a chunk, excluding its slots.
+const chunkBytes = 352
+
+// heapBytes returns the heap memory that the chunk uses, excluding message contents.
+func (c *chunk) heapBytes() uint64 {
+	heap := len(c.packed)
+	if c.page != nil {
+		heap = 0
+	}
+	return chunkBytes + uint64(cap(c.slots))*uint64(unsafe.Sizeof(slot{})) + uint64(heap) + 8*uint64(cap(c.arrived)+cap(c.expires)+cap(c.deferred))
+}
+
+// liveBetween returns the number of the chunk's live messages within r.
+func (c *chunk) liveBetween(r Run) (total uint64) {
+	covered, _ := within([]Run{r}, c.first())
+	for w, live := range c.live {
+		total += uint64(bits.OnesCount64(live & covered[w]))
+	}
+	return total
+}
+
+// record returns the file record of the message at position, whose content must be in memory.
+func (c *chunk) record(position int) store.Record {
+	content := c.slots[position].content
+	return store.Record{Sequence: c.first() + uint64(position), Hash: content.Hash, ID: content.ID, Transient: content.Transient, Deaths: content.Deaths, Priority: levelCode(c.slots[position].state),
+		Came: c.arrivedAt(position), Expires: c.expiresAt(position), Exchange: content.Exchange, RoutingKey: content.RoutingKey, Properties: content.Properties, Body: content.Body}
+}

@@ -1,0 +1,113 @@
+package msgstore
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// maxCorruptions limits the number of corruption reports that are retained.
+const maxCorruptions = 1000
+
+// corruptions lists the known corruption in a directory of message files.
+type corruptions struct {
+	mu      sync.Mutex
+	list    []*store.Damage
+	missing bool // a restore lost messages because of corruption
+}
+
+// ReportCorruption records corruption that makes a record unreadable, although its message is still
+// in the index. It does nothing if f is nil.
+func (f *Files) ReportCorruption(d *store.Damage) {
+	if f == nil {
+		return
+	}
+	f.corruptions.mu.Lock()
+	defer f.corruptions.mu.Unlock()
+	known := slices.ContainsFunc(f.corruptions.list, func(k *store.Damage) bool { return k.File == d.File && k.Offset == d.Offset })
+	if !known && len(f.corruptions.list) < maxCorruptions {
+		f.corruptions.list = append(f.corruptions.list, d)
+	}
+}
+
+// reportLost records corruption found by a restore, whose messages are missing from the index.
+func (f *Files) reportLost(damaged []*store.Damage) {
+	for _, d := range damaged {
+		f.ReportCorruption(d)
+	}
+	f.corruptions.mu.Lock()
+	defer f.corruptions.mu.Unlock()
+	f.corruptions.missing = f.corruptions.missing || len(damaged) > 0
+}
+
+// Lost returns a corruption error if a restore lost messages, and nil otherwise or if f is nil.
+func (f *Files) Lost() error {
+	if f == nil {
+		return nil
+	}
+	f.corruptions.mu.Lock()
+	defer f.corruptions.mu.Unlock()
+	if f.corruptions.missing {
+		return f.corruptions.list[0]
+	}
+	return nil
+}
+
+// Corruptions returns all recorded corruption, and whether a restore lost messages because of it.
+func (f *Files) Corruptions() (all []store.Damage, missing bool) {
+	f.corruptions.mu.Lock()
+	defer f.corruptions.mu.Unlock()
+	for _, d := range f.corruptions.list {
+		all = append(all, *d)
+	}
+	return all, f.corruptions.missing
+}
+
+// FindHash returns the sequence of the first live or dying message whose Content.Hash is hash, or 0
+// if there is none. It scans the whole queue.
+func (q *Queue) FindHash(hash uint64) (sequence uint64) {
+	var cache SlotCache
+	q.eachStored(1, func(c *chunk, position int) bool {
+		if cache.slots(c)[position].hash == hash {
+			sequence = c.first() + uint64(position)
+		}
+		return sequence == 0
+	})
+	return sequence
+}
+
+// RecordRef refers to the encoded record of one message. See Queue.RecordOf.
+type RecordRef struct {
+	frame []byte // set if the content is in memory
+	slot  slot
+}
+
+// RecordOf returns a reference to the record of a live or dying message. It does no I/O.
+func (q *Queue) RecordOf(sequence uint64) (ref RecordRef, ok bool) {
+	where, position, ok := q.slotOf(sequence)
+	if !ok || !q.chunks[where].contains(position) {
+		return ref, false
+	}
+	var cache SlotCache
+	c := q.chunks[where]
+	if ref.slot = cache.slots(c)[position]; ref.slot.content != nil {
+		r := c.record(position)
+		ref.frame = r.AppendFrame(nil)
+	}
+	return ref, true
+}
+
+// Frame returns the encoded record, unverified, and the message's Content.Hash. It reads from the
+// queue's files if necessary, without needing the queue's lock, and returns nil if that fails.
+func (r RecordRef) Frame(files *Files, queue uint64) (frame []byte, hash uint64) {
+	s := &r.slot
+	if r.frame != nil {
+		return r.frame, s.hash
+	}
+	frame, err := files.dir.Read(queue, s.file, int64(s.offset), int64(s.offset)+int64(s.length))
+	if err != nil {
+		return nil, 0
+	}
+	return frame, s.hash
+}

@@ -1,0 +1,134 @@
+package msgstore
+
+// dying counts the messages of a queue that await dead-lettering. They stay in their slots until a
+// log entry moves them to their destinations.
+type dying struct {
+	count, bytes uint64
+	from         uint64 // lower bound on their sequences
+}
+
+func (d *dying) add(sequence uint64, body uint32) {
+	if d.count == 0 || sequence < d.from {
+		d.from = sequence
+	}
+	d.count++
+	d.bytes += uint64(body)
+}
+
+// DyingLen returns the number of messages that await dead-lettering.
+func (q *Queue) DyingLen() uint64 { return q.dying.count }
+
+// DyingBytes returns the total body size of the messages that await dead-lettering.
+func (q *Queue) DyingBytes() uint64 { return q.dying.bytes }
+
+// MarkDying turns a live message into one that awaits dead-lettering, with a two-bit reason. It
+// returns false if the message is not live.
+func (q *Queue) MarkDying(sequence uint64, reason uint8) bool {
+	where, position, ok := q.at(sequence)
+	if !ok {
+		return false
+	}
+	c := q.writable(where)
+	q.version++
+	if c.slots[position].state&slotClaimed != 0 {
+		q.claims.remove(c, position, c.slots[position].body)
+	}
+	q.setState(c, position, c.slots[position].state&^slotClaimed|slotDying|uint32(reason)<<slotReason)
+	if c.leveled.has(position) {
+		var one slotSet
+		one.add(position)
+		q.removeFromLevels(c, c.slots, one)
+		c.leveled.remove(position)
+	}
+	c.live.remove(position)
+	c.dying.add(position)
+	q.count--
+	q.bytes -= uint64(c.slots[position].body)
+	q.dying.add(sequence, c.slots[position].body)
+	return true
+}
+
+// DeathReason returns the reason passed to MarkDying. ok is false if the message is not dying.
+func (q *Queue) DeathReason(sequence uint64) (reason uint8, ok bool) {
+	where, position, ok := q.slotOf(sequence)
+	if !ok || !q.chunks[where].dying.has(position) {
+		return 0, false
+	}
+	var cache SlotCache
+	return cache.slots(q.chunks[where])[position].status().Reason, true
+}
+
+// RemoveDying removes a message that awaits dead-lettering. It ignores any other sequence.
+func (q *Queue) RemoveDying(sequence uint64) {
+	where, position, ok := q.slotOf(sequence)
+	if !ok || !q.chunks[where].dying.has(position) {
+		return
+	}
+	c := q.writable(where)
+	s := &c.slots[position]
+	q.version++
+	q.dying.count--
+	q.dying.bytes -= uint64(s.body)
+	q.trackBytes(-uint64(s.body))
+	if q.dying.from == sequence {
+		q.dying.from++
+	}
+	q.sum -= contribution(s.hash, sequence, s.state, c.times(position))
+	q.memory -= s.size()
+	if s.file == 0 {
+		q.unwritten -= s.size()
+	}
+	c.dying.remove(position)
+	var one slotSet
+	one.add(position)
+	q.clearSlots(where, c.slots, one)
+	q.dropEmpty(where)
+}
+
+// NextDying returns the first dying sequence that is at least from and not in without.
+func (q *Queue) NextDying(from uint64, without SequenceSet) (uint64, bool) {
+	if from = max(from, q.dying.from, 1); q.dying.count == 0 || from > q.last {
+		return 0, false
+	}
+	where, exact := q.find((from - 1) / chunkSlots)
+	position := 0
+	if exact {
+		position = int((from - 1) % chunkSlots)
+	}
+	for ; where < len(q.chunks); where++ {
+		if c := q.chunks[where]; c.dying != (slotSet{}) {
+			others := c.dying.without(without.chunks[c.index])
+			if i := others.from(position); i >= 0 {
+				return c.first() + uint64(i), true
+			}
+		}
+		position = 0
+	}
+	return 0, false
+}
+
+// ListDying is like List for dying messages, skipping those in without, which must all be dying. It
+// stops scanning after the last dying message.
+func (q *Queue) ListDying(from uint64, without SequenceSet, count, bytes int) (out []Message, loads []PendingRead) {
+	var cache SlotCache
+	count = min(count, int(q.dying.count)-without.count)
+	for count > 0 && bytes > 0 {
+		sequence, ok := q.NextDying(from, without)
+		if !ok {
+			break
+		}
+		where, position, _ := q.slotOf(sequence)
+		c := q.chunks[where]
+		s := &cache.slots(c)[position]
+		if len(out) > 0 && int(s.body) > bytes {
+			break
+		}
+		msg := q.message(c, position, s)
+		if s.content == nil {
+			loads = append(loads, PendingRead{at: len(out), slot: *s})
+		}
+		out = append(out, msg)
+		from, count, bytes = sequence+1, count-1, bytes-int(s.body)
+	}
+	return out, loads
+}

@@ -1,0 +1,134 @@
+package msgstore
+
+import (
+	"cmp"
+	"runtime"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// span is a contiguous range of records in one file. Nearly every chunk of a backlog is a single
+// span of unchanged messages. Chunks are immutable once viewed, so their spans can be cached, and
+// building a manifest entry costs only as much as what changed.
+type span struct {
+	file     uint32
+	messages uint32
+	extent   store.Extent
+}
+
+// chunksPerYield is the number of chunks described before yielding the CPU.
+const chunksPerYield = 64
+
+// manifestEntry builds the manifest entry of a view. locations lists, in order, where the view's
+// unwritten messages were written. known holds the cached spans of an earlier view by chunk serial,
+// and may be nil.
+//
+// It also returns the files in use, with Live, Valid and a Length derived from the live records,
+// and the spans to cache for the next view.
+func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (store.Queue, map[uint32]store.File, map[uint64]span) {
+	d := entryBuilder{entry: store.Queue{Number: v.number, Last: v.last, Count: v.count, Bytes: v.bytes, Sum: v.sum},
+		files: make(map[uint32]*store.File), sorted: true, locations: locations}
+	spans := make(map[uint64]span, len(known))
+	for i, c := range v.chunks {
+		if i%chunksPerYield == chunksPerYield-1 {
+			runtime.Gosched()
+		}
+		s, ok := known[c.serial]
+		if ok {
+			d.add(s)
+		} else {
+			s, ok = d.addChunk(c)
+		}
+		if ok {
+			spans[c.serial] = s
+		}
+	}
+	described := make(map[uint32]store.File, len(d.files))
+	for number, file := range d.files {
+		if !d.sorted {
+			file.Live = mergeExtents(file.Live)
+		}
+		file.Records, file.Length = file.Valid, file.Live[len(file.Live)-1].To
+		described[number] = *file
+	}
+	return d.entry, described, spans
+}
+
+// entryBuilder accumulates a manifest entry.
+type entryBuilder struct {
+	entry     store.Queue
+	files     map[uint32]*store.File
+	file      *store.File // the file most recently added to
+	sorted    bool        // the extents of every file are in ascending order
+	locations []location  // locations not consumed yet
+}
+
+// addChunk adds each message of c. ok is true if the whole chunk is one span that can be cached.
+func (d *entryBuilder) addChunk(c *chunk) (whole span, ok bool) {
+	ok = true
+	var cache SlotCache
+	slots, kept := cache.slots(c), c.occupied()
+	for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
+		s := &slots[i]
+		at := span{file: s.file, messages: 1, extent: store.Extent{From: int64(s.offset), To: int64(s.offset) + int64(s.length)}}
+		if s.file == 0 {
+			p := d.locations[0]
+			d.locations = d.locations[1:]
+			at.file, at.extent = p.file, store.Extent{From: p.offset, To: p.offset + int64(p.length)}
+			ok = false
+		}
+		d.add(at)
+		if s.changed() {
+			d.entry.Changes = append(d.entry.Changes, store.Change{Sequence: c.first() + uint64(i), State: s.state &^ slotFixed, Time: c.notBefore(i)})
+			ok = false
+		}
+		switch {
+		case whole.messages == 0:
+			whole = at
+		case whole.file == at.file && whole.extent.To == at.extent.From:
+			whole.extent.To = at.extent.To
+			whole.messages++
+		default:
+			ok = false
+		}
+	}
+	return whole, ok && whole.messages > 0
+}
+
+func (d *entryBuilder) add(s span) {
+	if d.file == nil || d.file.Number != s.file {
+		if d.file = d.files[s.file]; d.file == nil {
+			d.file = &store.File{Number: s.file}
+			d.files[s.file] = d.file
+		}
+	}
+	f := d.file
+	f.Valid += uint64(s.messages)
+	n := len(f.Live)
+	if n > 0 && f.Live[n-1].To == s.extent.From {
+		f.Live[n-1].To = s.extent.To
+		return
+	}
+	d.sorted = d.sorted && (n == 0 || f.Live[n-1].To < s.extent.From)
+	f.Live = append(f.Live, s.extent)
+}
+
+func sortFiles(files []store.File) {
+	slices.SortFunc(files, func(a, b store.File) int { return cmp.Compare(a.Number, b.Number) })
+}
+
+// mergeExtents sorts extents and joins adjacent ones. Sorting is needed because compacted records
+// are not in sequence order.
+func mergeExtents(e []store.Extent) []store.Extent {
+	slices.SortFunc(e, func(a, b store.Extent) int { return cmp.Compare(a.From, b.From) })
+	out := e[:1]
+	for _, x := range e[1:] {
+		if last := &out[len(out)-1]; last.To == x.From {
+			last.To = x.To
+		} else {
+			out = append(out, x)
+		}
+	}
+	return out
+}

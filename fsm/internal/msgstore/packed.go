@@ -1,0 +1,149 @@
+package msgstore
+
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+// A packed chunk encodes its live and dying slots in order. Each slot is an 8-byte hash followed by
+// a byte of the flags below. A flag is set if the field differs from its prediction: that the
+// record directly follows the previous one in the same file, with the same sizes and state. The
+// byte is almost always 0. The differing fields follow as varints, in flag order.
+const (
+	packedFile = 1 << iota
+	packedOffset
+	packedLength
+	packedBody
+	packedState
+)
+
+// packable reports whether the chunk is unpacked, not empty, and has all its contents only in
+// files.
+func (c *chunk) packable() bool {
+	return c.packed == nil && c.cached == 0 && c.unwritten == 0 && c.count > 0
+}
+
+// pack packs the chunk at where if possible. Reads and removals leave a chunk packed; any other
+// change unpacks it until the next snapshot. A packed backlog takes about ten bytes per message and
+// has no pointers for the garbage collector to scan.
+func (q *Queue) pack(where int) {
+	if c := q.chunks[where]; c.packable() {
+		packed := *c
+		packed.width, packed.slots = len(c.slots), nil
+		packed.pack(c.slots)
+		q.replace(where, &packed)
+	}
+}
+
+// unpack replaces the packed chunk at where with an unpacked copy.
+func (q *Queue) unpack(where int) {
+	c := *q.chunks[where]
+	c.slots = make([]slot, c.width)
+	c.unpack(c.slots)
+	c.packed, c.page, c.packedSlots, c.width = nil, nil, slotSet{}, 0
+	q.replace(where, &c)
+}
+
+// packAt packs the chunk that contains sequence, if possible.
+func (q *Queue) packAt(sequence uint64) {
+	if where, ok := q.find((sequence - 1) / chunkSlots); ok {
+		q.pack(where)
+	}
+}
+
+// pack encodes the slots of the chunk's live and dying messages into c.packed.
+func (c *chunk) pack(slots []slot) {
+	kept := c.occupied()
+	b, before := make([]byte, 0, 9*c.count+32), &slot{}
+	for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
+		s := &slots[i]
+		b = binary.LittleEndian.AppendUint64(b, s.hash)
+		at := len(b)
+		b = append(b, 0)
+		add := func(differs bool, bit byte, value uint64) {
+			if differs {
+				b[at] |= bit
+				b = binary.AppendUvarint(b, value)
+			}
+		}
+		add(s.file != before.file, packedFile, uint64(s.file))
+		add(s.offset != before.offset+uint64(before.length), packedOffset, s.offset)
+		add(s.length != before.length, packedLength, uint64(s.length))
+		add(s.body != before.body, packedBody, uint64(s.body))
+		add(s.state != before.state, packedState, uint64(s.state))
+		before = s
+	}
+	if cap(b)-len(b) > len(b)/8 {
+		b = bytes.Clone(b)
+	}
+	c.packed, c.page, c.packedSlots = b, nil, kept
+}
+
+// unpack decodes the slots of live and dying messages into slots, leaving the others untouched.
+func (c *chunk) unpack(slots []slot) { c.guarded(func() { c.read(slots) }) }
+
+func (c *chunk) read(slots []slot) {
+	b := c.packed
+	take := func() uint64 {
+		v, n := binary.Uvarint(b)
+		b = b[n:]
+		return v
+	}
+	var s slot
+	for i := c.packedSlots.from(0); i >= 0; i = c.packedSlots.from(i + 1) {
+		s.hash = binary.LittleEndian.Uint64(b)
+		differs := b[8]
+		b = b[9:]
+		s.offset += uint64(s.length)
+		if differs != 0 {
+			if differs&packedFile != 0 {
+				s.file = uint32(take())
+			}
+			if differs&packedOffset != 0 {
+				s.offset = take()
+			}
+			if differs&packedLength != 0 {
+				s.length = uint32(take())
+			}
+			if differs&packedBody != 0 {
+				s.body = uint32(take())
+			}
+			if differs&packedState != 0 {
+				s.state = uint32(take())
+			}
+		}
+		if c.contains(i) {
+			slots[i] = s
+		}
+	}
+}
+
+// length returns the number of slots in the chunk, whether or not it is packed.
+func (c *chunk) length() int {
+	if c.packed != nil {
+		return c.width
+	}
+	return len(c.slots)
+}
+
+// SlotCache holds the most recently unpacked part of a queue's index, to speed up access to
+// neighbouring messages. The zero value is ready to use.
+type SlotCache struct {
+	chunk *chunk // the chunk whose slots are in buf
+	buf   [chunkSlots]slot
+}
+
+// slots returns the slots of c for reading. The result is valid until the next call.
+func (o *SlotCache) slots(c *chunk) []slot {
+	if c.packed == nil {
+		return c.slots
+	}
+	if o.chunk != c {
+		if o.chunk != nil {
+			clear(o.buf[:])
+		}
+		c.unpack(o.buf[:c.width])
+		o.chunk = c
+	}
+	return o.buf[:c.width]
+}

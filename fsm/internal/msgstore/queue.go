@@ -1,0 +1,393 @@
+package msgstore
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+)
+
+// Queue holds the messages of one queue in sequence order. Sequences start at 1 and are never
+// reused. The zero value is an empty queue. The caller must synchronize access.
+//
+// Appending, looking up and removing a message take constant time, as does Next between
+// neighbouring messages. Empty chunks are freed. A message pins the log entry that published it
+// until the next snapshot copies or evicts its content, so pinned memory is bounded by the log
+// written between two snapshots.
+type Queue struct {
+	last       uint64        // last sequence assigned
+	chunks     []*chunk      // ascending by index; only the last may be empty
+	epoch      uint64        // incremented by each view
+	version    uint64        // incremented by each change
+	count      uint64        // number of live messages
+	bytes      uint64        // total body size of the live messages
+	totalBytes *uint64       // external total of live and dying body bytes, or nil; see TrackBytes
+	dying      dying         // messages awaiting dead-lettering
+	levels     []*level      // ascending by code; no level is empty
+	claims     claims        // messages claimed for delivery
+	expiring   expiryHeap    // chunks, ordered by their earliest per-message expiry
+	ttl        queueTTL      // the queue's message TTL
+	arrivals   Arrivals      // approximate arrival times, in case a TTL is set later
+	schedule   *schedule     // replaces expiring in a delay queue
+	memory     uint64        // bytes of contents in memory
+	unwritten  uint64        // the part of memory that is not in a file yet
+	index      uint64        // heap bytes used by the chunks
+	serial     uint64        // last serial assigned to a chunk
+	sum        uint64        // sum of contribution over live and dying messages
+	viewed     *messagesView // cached view; nil after a change
+}
+
+// contribution returns the amount that one message adds to its queue's hash sum.
+func contribution(hash, sequence uint64, state uint32, times int64) uint64 {
+	x := hash ^ sequence*0x9e3779b97f4a7c15 ^ uint64(state&^slotTransient)*0xd6e8feb86659fd93 ^ uint64(times)*0xa0761d6478bd642f
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}
+
+// Len returns the number of live messages.
+func (q *Queue) Len() uint64 { return q.count }
+
+// Bytes returns the total body size of the live messages.
+func (q *Queue) Bytes() uint64 { return q.bytes }
+
+// Last returns the last sequence assigned, or 0 if there is none.
+func (q *Queue) Last() uint64 { return q.last }
+
+// Digest folds all replicated state of the messages into the hash h, in constant time.
+func (q *Queue) Digest(h uint64) uint64 {
+	if last := q.arrivals.last; last.sequence != 0 {
+		h = digest.Mix(digest.Mix(h, last.digest()), q.arrivals.sum)
+	}
+	return digest.Mix(digest.Mix(digest.Mix(h, q.last), q.count), q.sum)
+}
+
+// TrackBytes adds the body size of the live and dying messages to *total and keeps it up to date
+// from then on, so that several queues can share one exact total. It must be called at most once.
+func (q *Queue) TrackBytes(total *uint64) {
+	q.totalBytes = total
+	q.trackBytes(q.bytes + q.dying.bytes)
+}
+
+// Reset discards all messages and settings, and subtracts the messages from the tracked total.
+func (q *Queue) Reset() {
+	q.trackBytes(-q.bytes - q.dying.bytes)
+	*q = Queue{}
+}
+
+// NextSequence returns the sequence that the next appended message will get.
+func (q *Queue) NextSequence() uint64 { return q.last + 1 }
+
+// find returns the position in q.chunks of the chunk with the given index, or the position where it
+// would be inserted.
+func (q *Queue) find(index uint64) (int, bool) {
+	n := len(q.chunks)
+	if n == 0 || index < q.chunks[0].index {
+		return 0, false
+	}
+	if index > q.chunks[n-1].index {
+		return n, false
+	}
+	if guess := index - q.chunks[0].index; guess < uint64(n) && q.chunks[guess].index == index {
+		return int(guess), true
+	}
+	if back := q.chunks[n-1].index - index; back < uint64(n) && q.chunks[n-1-int(back)].index == index {
+		return n - 1 - int(back), true
+	}
+	at := sort.Search(n, func(i int) bool { return q.chunks[i].index >= index })
+	return at, q.chunks[at].index == index
+}
+
+// at returns the chunk position and slot position of a message. ok is false unless the message is
+// live.
+func (q *Queue) at(sequence uint64) (where, position int, ok bool) {
+	where, position, ok = q.slotOf(sequence)
+	return where, position, ok && q.chunks[where].has(position)
+}
+
+// slotOf returns the chunk position and slot position for a sequence, whether or not the slot is
+// occupied. ok is false if the chunk does not exist.
+func (q *Queue) slotOf(sequence uint64) (where, position int, ok bool) {
+	if sequence == 0 || sequence > q.last {
+		return 0, 0, false
+	}
+	where, ok = q.find((sequence - 1) / chunkSlots)
+	return where, int((sequence - 1) % chunkSlots), ok
+}
+
+// own returns the chunk at where, copying it first if a view may share it.
+func (q *Queue) own(where int) *chunk {
+	q.viewed = nil
+	c := q.chunks[where]
+	if c.epoch == q.epoch {
+		return c
+	}
+	copied := *c
+	if c.packed == nil {
+		copied.slots = append(make([]slot, 0, cap(c.slots)), c.slots...)
+	}
+	copied.arrived, copied.expires, copied.deferred = slices.Clone(c.arrived), slices.Clone(c.expires), slices.Clone(c.deferred)
+	q.replace(where, &copied)
+	return &copied
+}
+
+// writable is like own, but also unpacks the chunk so that its slots can be modified.
+func (q *Queue) writable(where int) *chunk {
+	if q.chunks[where].packed != nil {
+		q.unpack(where)
+	}
+	return q.own(where)
+}
+
+// replace installs the unshared chunk c at position where.
+func (q *Queue) replace(where int, c *chunk) {
+	q.viewed = nil
+	q.serial++
+	c.epoch, c.serial = q.epoch, q.serial
+	q.index += c.heapBytes() - q.chunks[where].heapBytes()
+	q.chunks[where] = c
+}
+
+// Enqueue adds a message that arrives at batch clock now to the priority level with the given code,
+// and returns its sequence. expires is the Message.Expires value from its own TTL, or 0.
+func (q *Queue) Enqueue(code uint8, c *Content, now, expires int64) uint64 {
+	return q.appendIn(code, c, q.noteArrival(now), expires)
+}
+
+// Append adds a message at the default priority without recording its arrival time, and returns its
+// sequence. expires is its Message.Expires value.
+func (q *Queue) Append(c *Content, expires int64) uint64 { return q.appendIn(0, c, 0, expires) }
+
+// appendIn adds a message to the level with the given code. arrived is the result of noteArrival.
+func (q *Queue) appendIn(code uint8, c *Content, arrived, expires int64) uint64 {
+	s := slot{content: c, hash: c.Hash, body: uint32(len(c.Body)), state: uint32(code) << slotPriority}
+	if c.Transient {
+		s.state |= slotTransient
+	}
+	q.last++
+	q.put(q.last, s, arrived, expires)
+	return q.last
+}
+
+// put adds a message at a sequence above all existing ones. The caller must update q.last.
+func (q *Queue) put(sequence uint64, s slot, arrived, expires int64) {
+	index, n := (sequence-1)/chunkSlots, len(q.chunks)
+	if n == 0 || q.chunks[n-1].index != index {
+		if n > 0 && q.chunks[n-1].count == 0 {
+			q.drop(n - 1)
+			n--
+		}
+		q.insert(n, index)
+		n++
+	}
+	q.place(q.writable(n-1), sequence, s, arrived, expires)
+}
+
+// insert creates an empty chunk with the given index at position where.
+func (q *Queue) insert(where int, index uint64) {
+	q.serial++
+	c := &chunk{index: index, epoch: q.epoch, serial: q.serial}
+	q.chunks = slices.Insert(q.chunks, where, c)
+	q.index += c.heapBytes()
+}
+
+// place stores a live or dying message in the writable chunk c and updates all totals.
+func (q *Queue) place(c *chunk, sequence uint64, s slot, arrived, expires int64) {
+	position := int(sequence - c.first())
+	if position >= len(c.slots) {
+		q.extend(c, position+1)
+	}
+	c.slots[position] = s
+	if s.state&slotDying != 0 {
+		c.dying.add(position)
+		q.dying.add(sequence, s.body)
+	} else {
+		c.live.add(position)
+		q.addToLevel(c, position, s.state)
+		q.count++
+		q.bytes += uint64(s.body)
+		if s.state&slotClaimed != 0 {
+			q.claims.add(c, position, s.body)
+		}
+	}
+	if arrived != 0 {
+		c.arrived = q.setTime(c.arrived, position, arrived)
+	}
+	if expires != 0 {
+		q.expireAt(c, position, expires)
+	}
+	q.trackBytes(uint64(s.body))
+	c.count++
+	if s.content != nil {
+		c.cached++
+		q.memory += s.size()
+	}
+	if s.file == 0 {
+		c.unwritten++
+		q.unwritten += s.size()
+	}
+	if s.changed() {
+		c.changed++
+	}
+	q.version++
+	q.sum += contribution(s.hash, sequence, s.state, c.times(position))
+}
+
+// setTime stores a value in one of a chunk's time slices and returns the slice, growing it if
+// necessary.
+func (q *Queue) setTime(times []int64, position int, at int64) []int64 {
+	if len(times) <= position {
+		q.index -= 8 * uint64(cap(times))
+		times = append(times, make([]int64, min(max(position+1, 2*len(times)), chunkSlots)-len(times))...)
+		q.index += 8 * uint64(cap(times))
+	}
+	times[position] = at
+	return times
+}
+
+// trackBytes adds a delta, which may wrap around, to the total registered with TrackBytes.
+func (q *Queue) trackBytes(by uint64) {
+	if q.totalBytes != nil {
+		*q.totalBytes += by
+	}
+}
+
+// extend grows the chunk to n slots.
+func (q *Queue) extend(c *chunk, n int) {
+	if n > cap(c.slots) {
+		capacity := min(max(n, 4, 2*len(c.slots)), chunkSlots)
+		if len(q.chunks) > 1 { // a long queue will fill the chunk
+			capacity = chunkSlots
+		}
+		q.index -= c.heapBytes()
+		c.slots = append(make([]slot, 0, capacity), c.slots...)
+		q.index += c.heapBytes()
+	}
+	c.slots = c.slots[:n]
+}
+
+// Next returns the first live sequence that is at least from.
+func (q *Queue) Next(from uint64) (uint64, bool) {
+	from = max(from, 1)
+	if from > q.last {
+		return 0, false
+	}
+	where, exact := q.find((from - 1) / chunkSlots)
+	position := 0
+	if exact {
+		position = int((from - 1) % chunkSlots)
+	}
+	for ; where < len(q.chunks); where++ {
+		if i := q.chunks[where].from(position); i >= 0 {
+			return q.chunks[where].first() + uint64(i), true
+		}
+		position = 0
+	}
+	return 0, false
+}
+
+// First returns the first live sequence.
+func (q *Queue) First() (uint64, bool) { return q.Next(1) }
+
+// state returns the slot state of a live message, or 0 if the message is not live.
+func (q *Queue) state(sequence uint64) uint32 {
+	where, position, ok := q.at(sequence)
+	if !ok {
+		return 0
+	}
+	if c := q.chunks[where]; c.packed == nil {
+		return c.slots[position].state
+	}
+	var cache SlotCache
+	return cache.slots(q.chunks[where])[position].state
+}
+
+// IsTransient reports whether a live message is dropped at a cold start. Reusing cache across calls
+// avoids unpacking the same part of the index repeatedly.
+func (q *Queue) IsTransient(cache *SlotCache, sequence uint64) bool {
+	where, position, ok := q.at(sequence)
+	return ok && cache.slots(q.chunks[where])[position].state&slotTransient != 0
+}
+
+// Deliveries returns the delivery count of a live message.
+func (q *Queue) Deliveries(sequence uint64) uint32 { return q.state(sequence) & maxDeliveryCount }
+
+// CountDelivery increments the delivery count of a message. It returns false if the message is not
+// live.
+func (q *Queue) CountDelivery(sequence uint64) bool {
+	where, position, ok := q.at(sequence)
+	if !ok {
+		return false
+	}
+	c := q.writable(where)
+	s := &c.slots[position]
+	q.version++
+	if s.deliveries() == maxDeliveryCount {
+		return true
+	}
+	q.setState(c, position, s.state+1)
+	return true
+}
+
+// Postpone makes a live or dying message undeliverable until batch clock at, in ms.
+func (q *Queue) Postpone(sequence uint64, at int64) {
+	where, position, ok := q.slotOf(sequence)
+	if !ok || !q.chunks[where].contains(position) {
+		return
+	}
+	c := q.writable(where)
+	q.version++
+	s := &c.slots[position]
+	q.sum -= contribution(s.hash, sequence, s.state, c.times(position))
+	c.deferred = q.setTime(c.deferred, position, at)
+	if !s.changed() {
+		c.changed++
+	}
+	s.state |= slotDeferred
+	q.sum += contribution(s.hash, sequence, s.state, c.times(position))
+}
+
+// setState changes a slot's state and updates the hash sum. The chunk must be writable.
+func (q *Queue) setState(c *chunk, position int, state uint32) {
+	s, sequence, times := &c.slots[position], c.first()+uint64(position), c.times(position)
+	q.sum -= contribution(s.hash, sequence, s.state, times)
+	if !s.changed() {
+		c.changed++
+	}
+	s.state = state
+	if !s.changed() {
+		c.changed--
+	}
+	q.sum += contribution(s.hash, sequence, s.state, times)
+}
+
+// drop frees the empty chunk at position where.
+func (q *Queue) drop(where int) {
+	q.index -= q.chunks[where].heapBytes()
+	if where == 0 {
+		q.chunks[0] = nil
+		q.chunks = q.chunks[1:]
+		return
+	}
+	q.chunks = slices.Delete(q.chunks, where, where+1)
+}
+
+// CountLive returns the number of live messages in ascending, disjoint runs. Its cost is
+// proportional to the chunks that the runs cover.
+func (q *Queue) CountLive(runs []Run) uint64 {
+	var total uint64
+	for _, r := range runs {
+		if r.From == 0 {
+			r.From = 1
+		}
+		r.To = min(r.To, q.last)
+		if r.From > r.To {
+			continue
+		}
+		where, _ := q.find((r.From - 1) / chunkSlots)
+		for ; where < len(q.chunks) && q.chunks[where].first() <= r.To; where++ {
+			total += q.chunks[where].liveBetween(r)
+		}
+	}
+	return total
+}

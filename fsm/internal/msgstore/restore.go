@@ -1,0 +1,147 @@
+package msgstore
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// RestoreOptions configures Restore.
+type RestoreOptions struct {
+	// Root provides the new directory of message files. If it is nil, messages stay in memory.
+	Root *Root
+	// Progress receives the progress of the restore. It must not be nil.
+	Progress *RestoreProgress
+	// CheckState may refuse the snapshot's encoded state before any file is linked or removed. It
+	// may be nil.
+	CheckState func(state []byte) error
+	// LocalRecord returns an intact copy of a record that is corrupt in the stream, or nil if there
+	// is none. It may be nil.
+	LocalRecord func(queue uint64, corrupt []byte) []byte
+}
+
+// Restored holds the contents of a snapshot that has been read but not yet put into use. The
+// caller must call Commit to use it, or Discard.
+type Restored struct {
+	State         []byte // see Snapshot.State
+	root          *Root
+	Files         *Files // nil if messages are kept only in memory
+	linked        bool   // the files were hard-linked from a local snapshot
+	stored        bool   // the snapshot is stored on this node's disk
+	progress      *RestoreProgress
+	localRecord   func(queue uint64, corrupt []byte) []byte // see RestoreOptions.LocalRecord
+	needsSnapshot bool                                      // see Files.NeedsSnapshot
+
+	mu          sync.Mutex // guards the fields below, and Files, while queues are linked
+	Queues      map[uint64]*Queue
+	Corruptions []*store.Damage
+}
+
+// Restore reads a snapshot. If the snapshot refers to local files, they are hard-linked into a new
+// directory and only their indexes are read. Otherwise the records follow in the stream and are
+// written to new files, or kept in memory if there is no Root.
+//
+// A corrupt file or record loses only the messages in it and is listed in Restored.Corruptions. Any
+// other corruption is an error, and the new directory is removed.
+func Restore(r io.Reader, o RestoreOptions) (_ *Restored, err error) {
+	root, source := o.Root, sourceOf(r)
+	in := bufio.NewReaderSize(r, 1<<20)
+	manifest, err := store.ReadManifest(in)
+	if err != nil {
+		return nil, err
+	}
+	if o.CheckState != nil {
+		if err := o.CheckState(manifest.State); err != nil {
+			return nil, err
+		}
+	}
+	o.Progress.begin(manifest)
+	out := &Restored{State: manifest.State, Queues: make(map[uint64]*Queue, len(manifest.Queues)),
+		root: root, progress: o.Progress, localRecord: o.LocalRecord, stored: source != nil}
+	if root != nil {
+		if out.Files, err = root.NewFiles(); err != nil {
+			return nil, err
+		}
+		defer func() {
+			if err != nil {
+				out.Files.dir.Retire()
+			}
+		}()
+	}
+	if out.linked = out.Files != nil && refersToFiles(source, manifest); out.linked {
+		return out, out.linkAll(source, manifest.Queues)
+	}
+	switch {
+	case root == nil:
+	case !out.stored:
+		if err := root.checkSpace(manifest); err != nil {
+			return nil, err
+		}
+	default:
+		// The messages are about to be copied. Remove the directories of earlier processes first,
+		// or each restart would need space for one more copy. Snapshots have their own hard links
+		// to the files they need.
+		if err := root.CleanUp(true); err != nil {
+			return nil, err
+		}
+	}
+	for i := range manifest.Queues {
+		q := &manifest.Queues[i]
+		out.needsSnapshot = out.needsSnapshot || out.stored && len(q.Files) > 0
+		if err := out.receive(in, q); err != nil {
+			return nil, fmt.Errorf("restore queue %d: %w", q.Number, err)
+		}
+	}
+	return out, nil
+}
+
+// Commit prepares the restored files for use: it records the corruption found and cleans up the
+// directories of earlier processes. repair tells that the state replaces a faulty one, so that the
+// files need a snapshot soon.
+func (r *Restored) Commit(repair bool) error {
+	if r.root == nil {
+		return nil
+	}
+	r.Files.reportLost(r.Corruptions)
+	r.Files.needsSnapshot.Store(r.needsSnapshot || repair)
+	return r.root.CleanUp(r.stored)
+}
+
+// Discard removes the restored files.
+func (r *Restored) Discard() {
+	if r.Files != nil {
+		r.Files.Retire()
+	}
+}
+
+// sourceOf unwraps Raft's reader wrappers and returns the snapshot store's FileSource, or nil.
+func sourceOf(r io.Reader) FileSource {
+	for {
+		if s, ok := r.(FileSource); ok {
+			return s
+		}
+		w, ok := r.(interface{ WrappedReadCloser() io.ReadCloser })
+		if !ok {
+			return nil
+		}
+		r = w.WrappedReadCloser()
+	}
+}
+
+// refersToFiles reports whether the snapshot's messages are in referenced files rather than in its
+// stream.
+func refersToFiles(source FileSource, m *store.Manifest) bool {
+	if source == nil {
+		return false
+	}
+	for _, q := range m.Queues {
+		for _, f := range q.Files {
+			_, ok := source.Referred(store.FileName(q.Number, f.Number))
+			return ok
+		}
+	}
+	return false
+}

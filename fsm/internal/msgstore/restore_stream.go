@@ -1,0 +1,136 @@
+package msgstore
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// receive rebuilds a queue from its records in the stream, writing them to new files or keeping
+// them in memory.
+func (r *Restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
+	b := r.newQueueBuilder(q)
+	var w *store.Writer
+	var queue *queueFiles
+	if r.Files != nil {
+		queue = r.Files.content(q.Number)
+		defer func() {
+			if w != nil && err != nil {
+				w.Abandon()
+			}
+		}()
+	}
+	var offset int64
+	var buf []byte // reused for each record, unless the message stays in memory
+	var record store.Record
+	for _, f := range q.Files {
+		damaged := 0
+		for left := f.LiveBytes(); left > 0; {
+			frame, err := readFrame(in, buf, left, offset)
+			if err != nil {
+				return err
+			}
+			record = store.Record{}
+			_, what := store.DecodeFrame(frame, &record)
+			at := offset
+			left -= int64(len(frame))
+			offset += int64(len(frame))
+			if what != "" && r.localRecord != nil {
+				if own := r.localRecord(q.Number, frame); own != nil {
+					if _, what = store.DecodeFrame(own, &record); what == "" {
+						frame, r.needsSnapshot = own, true
+					}
+				}
+			}
+			if what != "" {
+				// The sender's file is corrupt. If the record's length prefix is intact, only this
+				// record is lost. A second failure suggests that the framing is lost, so the rest
+				// of the file is skipped.
+				r.Corruptions = append(r.Corruptions, &store.Damage{File: streamName, Offset: at, Queue: q.Number, What: what})
+				if damaged++; damaged > 1 {
+					if _, err := io.CopyN(io.Discard, in, left); err != nil {
+						return truncatedError(offset, err)
+					}
+					offset, left = offset+left, 0
+				}
+				buf = frame
+				continue
+			}
+			r.progress.messages.Add(1)
+			r.progress.bytes.Add(uint64(len(record.Body)))
+			if r.Files == nil {
+				e := record.Entry()
+				if err := b.add(&e, 0, contentOf(&record)); err != nil {
+					return err
+				}
+				buf = nil
+				continue
+			}
+			buf = frame
+			if w != nil && w.Length() >= r.Files.rollBytes {
+				if err := queue.finishFile(w); err != nil {
+					return err
+				}
+				w = nil
+			}
+			if w == nil {
+				if w, err = r.Files.create(q.Number, queue); err != nil {
+					return err
+				}
+			}
+			e, err := w.AppendFrame(frame, &record)
+			if err != nil {
+				return err
+			}
+			if err := b.add(&e, w.Number(), nil); err != nil {
+				return err
+			}
+		}
+	}
+	if last := w; last != nil {
+		w = nil
+		if err := queue.finishFile(last); err != nil {
+			return err
+		}
+	}
+	return r.finishQueue(b)
+}
+
+// finishFile completes and fsyncs a file, and adds it to the queue's files.
+func (q *queueFiles) finishFile(w *store.Writer) error {
+	f, err := w.Finish()
+	if err == nil {
+		q.files[f.Number] = f
+	}
+	return err
+}
+
+// streamName replaces the file name in corruption reports about a snapshot stream.
+const streamName = "snapshot stream"
+
+// readFrame reads the next frame, reusing buf if it is large enough. If the frame's length exceeds
+// the left bytes that remain of its file, it returns all those bytes, which will fail to decode.
+func readFrame(in *bufio.Reader, buf []byte, left, offset int64) ([]byte, error) {
+	head, err := in.Peek(int(min(store.FrameHead, left)))
+	if err != nil {
+		return nil, truncatedError(offset, err)
+	}
+	size := left
+	if left >= store.FrameHead {
+		size = min(left, store.FrameLength(head))
+	}
+	if int64(cap(buf)) < size {
+		buf = make([]byte, size)
+	}
+	frame := buf[:size]
+	if _, err := io.ReadFull(in, frame); err != nil {
+		return nil, truncatedError(offset, err)
+	}
+	return frame, nil
+}
+
+func truncatedError(offset int64, err error) error {
+	return fmt.Errorf("%w: %w", &store.Damage{File: streamName, Offset: offset, What: "stream ends before its last record"}, err)
+}

@@ -1,0 +1,182 @@
+package msgstore
+
+import "slices"
+
+// dueTime is the batch clock, in ms, at which a delayed message is due.
+type dueTime struct {
+	at       int64
+	sequence uint64
+}
+
+func (a dueTime) before(b dueTime) bool {
+	return a.at < b.at || a.at == b.at && a.sequence < b.sequence
+}
+
+// schedule is a min-heap of a delay queue's messages, ordered by due time and then by sequence. It
+// takes 16 bytes per message and needs no timers. It is derived from the messages and is not
+// replicated.
+type schedule []dueTime
+
+func (h *schedule) add(a dueTime) {
+	*h = append(*h, a)
+	s := *h
+	for i := len(s) - 1; i > 0; {
+		parent := (i - 1) / 2
+		if !s[i].before(s[parent]) {
+			return
+		}
+		s[i], s[parent] = s[parent], s[i]
+		i = parent
+	}
+}
+
+// pop removes the earliest element.
+func (h *schedule) pop() {
+	s := *h
+	last := len(s) - 1
+	s[0] = s[last]
+	s = s[:last]
+	s.down(0)
+	if *h = s; cap(s) > 1024 && len(s) < cap(s)/4 {
+		*h = slices.Clone(s)
+	}
+}
+
+func (h schedule) down(i int) {
+	for {
+		child := 2*i + 1
+		if child >= len(h) {
+			return
+		}
+		if child+1 < len(h) && h[child+1].before(h[child]) {
+			child++
+		}
+		if !h[child].before(h[i]) {
+			return
+		}
+		h[i], h[child] = h[child], h[i]
+		i = child
+	}
+}
+
+// heapify establishes the heap order.
+func (h schedule) heapify() {
+	for i := len(h)/2 - 1; i >= 0; i-- {
+		h.down(i)
+	}
+}
+
+// first returns, in order, up to limit elements that are due at now, without removing them. Its
+// cost depends on the number returned, not on the size of the heap.
+func (h schedule) first(now int64, limit int) (due []dueTime) {
+	var frontier schedulePositions
+	if len(h) > 0 {
+		frontier.add(h, 0)
+	}
+	for len(frontier) > 0 && len(due) < limit {
+		i := frontier.pop(h)
+		if h[i].at > now {
+			break
+		}
+		due = append(due, h[i])
+		for child := 2*i + 1; child <= 2*i+2 && child < len(h); child++ {
+			frontier.add(h, child)
+		}
+	}
+	return due
+}
+
+// schedulePositions is a min-heap of indexes into a schedule. It holds the frontier of an in-order
+// traversal.
+type schedulePositions []int
+
+func (p *schedulePositions) add(h schedule, position int) {
+	*p = append(*p, position)
+	s := *p
+	for i := len(s) - 1; i > 0; {
+		parent := (i - 1) / 2
+		if !h[s[i]].before(h[s[parent]]) {
+			return
+		}
+		s[i], s[parent] = s[parent], s[i]
+		i = parent
+	}
+}
+
+func (p *schedulePositions) pop(h schedule) (position int) {
+	s := *p
+	position = s[0]
+	s[0] = s[len(s)-1]
+	s = s[:len(s)-1]
+	*p = s
+	for i := 0; ; {
+		child := 2*i + 1
+		if child >= len(s) {
+			return position
+		}
+		if child+1 < len(s) && h[s[child+1]].before(h[s[child]]) {
+			child++
+		}
+		if !h[s[child]].before(h[s[i]]) {
+			return position
+		}
+		s[i], s[child] = s[child], s[i]
+		i = child
+	}
+}
+
+// EnableSchedule switches the queue to tracking each message's due time individually, as a delay
+// queue requires. A message's own expiry time then serves as its due time.
+func (q *Queue) EnableSchedule() {
+	q.schedule, q.expiring = new(schedule), nil
+	for _, c := range q.chunks {
+		for i := c.live.from(0); i >= 0; i = c.after(i) {
+			*q.schedule = append(*q.schedule, dueTime{c.expiresAt(i), c.first() + uint64(i)})
+		}
+	}
+	q.schedule.heapify()
+}
+
+// PruneSchedule drops removed messages from the front of the schedule.
+func (q *Queue) PruneSchedule() {
+	for len(*q.schedule) > 0 {
+		if _, _, ok := q.at((*q.schedule)[0].sequence); ok {
+			return
+		}
+		q.schedule.pop()
+	}
+}
+
+// HasDue reports whether any message is due at batch clock now. The schedule must be enabled.
+func (q *Queue) HasDue(now int64) bool { return len(*q.schedule) > 0 && (*q.schedule)[0].at <= now }
+
+// IsDue reports whether a message is live and due at batch clock now.
+func (q *Queue) IsDue(sequence uint64, now int64) bool {
+	where, position, ok := q.at(sequence)
+	return ok && q.chunks[where].expiresAt(position) <= now
+}
+
+// ListDue is like List for the messages that are due at batch clock now, earliest first. It lists
+// nothing unless the schedule is enabled.
+func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []PendingRead) {
+	if q.schedule == nil {
+		return nil, nil
+	}
+	var cache SlotCache
+	for _, a := range q.schedule.first(now, count) {
+		where, position, ok := q.at(a.sequence)
+		if !ok {
+			continue
+		}
+		c := q.chunks[where]
+		s := &cache.slots(c)[position]
+		if bytes -= int(s.body); bytes < 0 && len(out) > 0 {
+			break
+		}
+		if s.content == nil {
+			loads = append(loads, PendingRead{at: len(out), slot: *s})
+		}
+		out = append(out, q.message(c, position, s))
+	}
+	return out, loads
+}

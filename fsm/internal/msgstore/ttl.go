@@ -1,0 +1,120 @@
+package msgstore
+
+// queueTTL is a queue's message TTL. It may change at any time and applies to existing messages, so
+// each message stores only its arrival time and its own expiry. The zero value means no TTL.
+type queueTTL struct {
+	limited bool
+	ms      int64
+}
+
+func newQueueTTL(ttl int64) queueTTL { return queueTTL{limited: ttl >= 0, ms: max(ttl, 0)} }
+
+// SetTTL sets the queue's message TTL in ms, or removes it if ttl is negative. It applies to the
+// existing messages too. SetTTL reports whether the TTL changed.
+func (q *Queue) SetTTL(ttl int64) (changed bool) {
+	previous := q.ttl
+	q.ttl = newQueueTTL(ttl)
+	return q.ttl != previous
+}
+
+// noteArrival records that the next message arrives at batch clock now, and returns the value to
+// store in chunk.arrived. A queue without a TTL uses Arrivals instead, which has no per-message
+// cost, and gets 0.
+func (q *Queue) noteArrival(now int64) (arrived int64) {
+	switch {
+	case !q.ttl.limited:
+		q.recordArrival(now)
+		return 0
+	case q.ttl.ms == 0:
+		return -now
+	}
+	return now
+}
+
+// sooner returns the earlier of two Message.Expires values.
+func sooner(a, b int64) int64 {
+	if a == 0 || b != 0 && max(b, -b) < max(a, -a) {
+		return b
+	}
+	return a
+}
+
+// expiryByQueueTTL returns when position i of c expires under the queue's TTL, which must be set.
+func (q *Queue) expiryByQueueTTL(c *chunk, i int) int64 {
+	arrived := c.arrivedAt(i)
+	switch {
+	case arrived == 0:
+		arrived = q.arrivals.timeOf(c.first() + uint64(i))
+	case arrived < 0 && q.ttl.ms == 0:
+		return arrived
+	}
+	return max(arrived, -arrived) + q.ttl.ms
+}
+
+// expiry returns the Message.Expires value of position i of c, considering both its own TTL and the
+// queue's. Dying messages do not expire.
+func (q *Queue) expiry(c *chunk, i int) int64 {
+	switch own := c.expiresAt(i); {
+	case c.dying.has(i):
+		return 0
+	case q.ttl.limited:
+		return sooner(own, q.expiryByQueueTTL(c, i))
+	default:
+		return own
+	}
+}
+
+// ExpiryOf returns the Message.Expires value of a message. live is false if the message is not live.
+func (q *Queue) ExpiryOf(sequence uint64) (at int64, live bool) {
+	where, position, ok := q.at(sequence)
+	if !ok {
+		return 0, false
+	}
+	return q.expiry(q.chunks[where], position), true
+}
+
+// IsExpired reports whether a live message has expired at batch clock now. live is false if the
+// message is not live.
+func (q *Queue) IsExpired(sequence uint64, now int64) (expired, live bool) {
+	where, position, ok := q.at(sequence)
+	return ok && q.isExpired(q.chunks[where], position, now), ok
+}
+
+// isExpired reports whether position i of c has expired at batch clock now.
+func (q *Queue) isExpired(c *chunk, i int, now int64) bool {
+	at := q.expiry(c, i)
+	return at != 0 && max(at, -at) <= now
+}
+
+// MayExpire reports whether the queue may contain messages that expire.
+func (q *Queue) MayExpire() bool { return len(q.expiring) > 0 || q.ttl.limited && q.count > 0 }
+
+// NextExpiry returns a time before which no live message expires, or 0 if none expires. Under the
+// queue's TTL, messages expire in arrival order. A message with an approximate arrival time may be
+// found up to one step late.
+func (q *Queue) NextExpiry() (at int64) {
+	if len(q.expiring) > 0 {
+		at = q.expiring[0].at
+	}
+	if q.ttl.limited {
+		if first, ok := q.First(); ok {
+			where, position, _ := q.at(first)
+			at = sooner(at, q.expiryByQueueTTL(q.chunks[where], position))
+		}
+	}
+	return max(at, -at)
+}
+
+// expiredByQueueTTL returns up to limit of the first live messages that have expired at now under
+// the queue's TTL.
+func (q *Queue) expiredByQueueTTL(now int64, limit int) (sequences []uint64) {
+	for _, c := range q.chunks {
+		for i := c.live.from(0); i >= 0; i = c.after(i) {
+			if at := q.expiryByQueueTTL(c, i); max(at, -at) > now || len(sequences) >= limit {
+				return sequences
+			}
+			sequences = append(sequences, c.first()+uint64(i))
+		}
+	}
+	return sequences
+}

@@ -1,0 +1,103 @@
+package msgstore
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// This file lets the state machine's tests check a queue's internal consistency and size without
+// depending on its representation. The checks scan the whole queue.
+
+// Parameters from which tests derive expected sizes and tolerances.
+const (
+	ChunkSlots       = chunkSlots       // sequences per chunk of the index
+	ChunkBytes       = chunkBytes       // memory overhead of one chunk
+	ContentBytes     = contentBytes     // memory overhead of one content
+	HeadCacheBytes   = headCacheBytes   // written contents cached at the head of a queue
+	ArrivalStep      = arrivalStep      // accuracy of approximate arrival times, in ms
+	MaxDeliveryCount = maxDeliveryCount // value at which the delivery count saturates
+)
+
+// IndexLayout returns the number of index chunks on the heap and in pages, and the number of pages.
+func (q *Queue) IndexLayout() (heap, paged, pages int) {
+	seen := make(map[*store.Page]bool)
+	for _, c := range q.chunks {
+		if c.page == nil {
+			heap++
+		} else {
+			paged++
+			seen[c.page] = true
+		}
+	}
+	return heap, paged, len(seen)
+}
+
+// VerifyMemory returns an error if MemoryUsage differs from the memory that the queue uses.
+func (q *Queue) VerifyMemory() error {
+	var actual MemoryUsage
+	for _, c := range q.chunks {
+		actual.Index += c.heapBytes()
+		cached := 0
+		for i := range c.slots {
+			s := &c.slots[i]
+			if !c.contains(i) || s.content == nil {
+				continue
+			}
+			cached++
+			actual.Contents += s.size()
+			if s.file == 0 {
+				actual.Unwritten += s.size()
+			}
+		}
+		if cached != c.cached {
+			return fmt.Errorf("chunk %d tracks %d cached contents, but has %d", c.index, c.cached, cached)
+		}
+	}
+	if tracked := q.MemoryUsage(); tracked != actual {
+		return fmt.Errorf("queue tracks memory usage %+v, but uses %+v", tracked, actual)
+	}
+	return nil
+}
+
+// VerifySchedule returns an error if the schedule, which must be enabled, is missing messages.
+func (q *Queue) VerifySchedule() error {
+	if q.count > uint64(len(*q.schedule)) {
+		return fmt.Errorf("%d messages are delayed, but only %d are scheduled", q.count, len(*q.schedule))
+	}
+	return nil
+}
+
+// VerifyClaims returns an error if the index of claimed and ready messages disagrees with the
+// messages' own states. It needs exclusive access to the queue.
+func (q *Queue) VerifyClaims() error {
+	var count, bytes uint64
+	var cache SlotCache
+	firstReady := make(map[uint8]uint64) // by level code
+	for at, ok := q.First(); ok; at, ok = q.Next(at + 1) {
+		where, position, _ := q.at(at)
+		s := &cache.slots(q.chunks[where])[position]
+		switch status := s.status(); {
+		case status.Claimed != q.IsClaimed(at):
+			return fmt.Errorf("message %d has claimed state %t, but the index disagrees", at, status.Claimed)
+		case status.Claimed:
+			count, bytes = count+1, bytes+uint64(s.body)
+		case firstReady[status.LevelCode] == 0:
+			firstReady[status.LevelCode] = at
+		}
+	}
+	if count != q.claims.count || bytes != q.claims.bytes {
+		return fmt.Errorf("found %d claims of %d bytes, but the index has %+v", count, bytes, q.claims)
+	}
+	for _, code := range q.LevelCodes(0, nil) {
+		if got, _ := q.firstReady(code); got != firstReady[code] {
+			return fmt.Errorf("first ready message of level %d is %d, want %d", code, got, firstReady[code])
+		}
+	}
+	for index := range q.claims.chunks {
+		if _, ok := q.find(index); !ok {
+			return fmt.Errorf("the index has claims in removed chunk %d", index)
+		}
+	}
+	return nil
+}

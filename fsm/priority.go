@@ -1,0 +1,72 @@
+package fsm
+
+import "github.com/warrenmq/warren/fsm/internal/msgstore"
+
+// priorities is a queue's priority configuration: its highest level (0 if priorities are off) and
+// the level of messages without a priority.
+type priorities struct{ highest, defaultLevel uint8 }
+
+// quorumPriorities is the priority configuration of a queue declared as a quorum queue.
+var quorumPriorities = priorities{highest: 31, defaultLevel: 4}
+
+// code returns the level code for a message priority. The default level has code 0.
+func (p priorities) code(priority uint8) uint8 {
+	switch level := min(priority, p.highest); {
+	case level == p.defaultLevel:
+		return 0
+	case p.defaultLevel > 0:
+		return level + 1
+	default:
+		return level
+	}
+}
+
+// level returns the priority level that a code stands for. It is the inverse of code.
+func (p priorities) level(code uint8) uint8 {
+	switch {
+	case code == 0:
+		return p.defaultLevel
+	case p.defaultLevel > 0:
+		return code - 1
+	}
+	return code
+}
+
+// Level describes one priority level of a queue. See Machine.Levels.
+type Level struct {
+	Code uint8  // identifies the level in ReadLevel
+	Last uint64 // upper bound on the sequences in the level
+}
+
+// Levels appends the priority levels of a queue that have live messages, highest first. It appends
+// nothing if the queue does not exist.
+func (m *Machine) Levels(number uint64, into []Level) []Level {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q := m.state.queues[number]
+	if q == nil {
+		return into
+	}
+	var codes [256]uint8
+	for _, code := range q.messages.LevelCodes(q.rules.priorities.defaultLevel, codes[:0]) {
+		into = append(into, Level{Code: code, Last: q.messages.LastInLevel(code)})
+	}
+	return into
+}
+
+// LevelOf returns the level code of a live message, or 0 if the message is not live.
+func (m *Machine) LevelOf(number, sequence uint64) uint8 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.state.queues[number]; q != nil {
+		return q.messages.LevelOf(sequence)
+	}
+	return 0
+}
+
+// ReadLevel is like Read, but returns only the messages of one priority level.
+func (m *Machine) ReadLevel(number uint64, code uint8, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
+	return m.read(number, from, into, func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead) {
+		return q.messages.ListLevel(code, from, count, max(bytes, 1), into)
+	})
+}
