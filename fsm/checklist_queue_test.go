@@ -117,7 +117,7 @@ func TestQueueBindAndUnbind(t *testing.T) {
 		outcomeCase{bindQueue("amq.topic", "q", "k"), ""}, outcomeCase{bindQueue("amq.topic", "q", "k"), ""},
 		outcomeCase{bindQueue("amq.headers", "q", "", "a", "1", "b", "2"), ""}, outcomeCase{bindQueue("amq.headers", "q", "", "b", "2", "a", "1"), ""})
 	w.is("bindings", len(w.Bindings(1)), 2)
-	w.is("one copy", w.routed("routed with a repeated binding", "k"), uint32(1))
+	w.is("routed with a repeated binding", w.routed("amq.topic", "k"), uint32(1))
 	w.expect(outcomeCase{DeleteBinding(bindQueue("none", "q", "")), ""}, outcomeCase{DeleteBinding(bindQueue("amq.topic", "none", "")), ""}, outcomeCase{DeleteBinding(bindQueue("amq.topic", "q", "l")), ""},
 		outcomeCase{DeleteBinding(bindQueue("amq.topic", "q", "k", "a", "1")), ""})
 	w.is("bindings", len(w.Bindings(1)), 2)

@@ -289,7 +289,7 @@ func TestHeadersExchange(t *testing.T) {
 	yes := table.Field{Tag: 't', Value: []byte{2}}
 	newHarness(t).is("any non-zero boolean equals true", yes.Equal(&table.Field{Tag: 't', Value: []byte{1}}), true)
 	long := table.Field{Tag: 'L', Value: []byte{255, 255, 255, 255, 255, 255, 255, 255}}
-	newHarness(t).is("L is signed", long.Describe(), "description of a negative 'L' value")
+	newHarness(t).is("L is signed", long.Describe(), "the value '-1' of type 'long'")
 }
 
 func TestHeadersBindingErrors(t *testing.T) {
