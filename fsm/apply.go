@@ -5,6 +5,25 @@ import (
 	"slices"
 )
 
+// applyContext holds what is valid only while one log entry is applied. It is reset at the start of
+// each entry and is neither hashed nor stored in snapshots.
+type applyContext struct {
+	command         int    // index of the current command
+	position        uint64 // messages published so far; the second half of a Message.ID
+	dropped         int    // messages dropped by length limits so far; see maxDropped
+	capacityChecked bool   // the current command has verified that its messages fit
+
+	// The entry's effects, which are passed to the Observer. See Applied.
+	grown            []uint64
+	deleted          []uint64
+	died             []uint64
+	deadly           []Deadly
+	limited          []uint64
+	overfull         bool
+	resourcesChanged bool
+	suspect          *Audit
+}
+
 // apply applies one log entry and returns a result for each command, reusing buf if it is large
 // enough. The entry's other effects are left in s.entry. After an error the state is unusable.
 func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Result) (Header, []Result, error) {
@@ -16,8 +35,7 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 	if d.Failed() {
 		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
-	s.index, s.term, s.position, s.dropped = index, term, 0, 0
-	s.grown, s.deleted, s.died, s.deadly, s.suspect, s.overfullSeen, s.limited, s.resourcesChanged = nil, nil, nil, nil, nil, false, nil, false
+	s.index, s.term, s.entry = index, term, applyContext{}
 	results := slices.Grow(buf[:0], int(h.Count))[:h.Count]
 	if h.Term != term { // the batch was built by another leadership (rule 1)
 		for i := range results {
@@ -31,7 +49,7 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 	s.expireDedupEntries()
 	for i := range results {
 		var err error
-		s.command = i
+		s.entry.command = i
 		if results[i], err = s.applyNext(&d, ring); err != nil {
 			return h, nil, fmt.Errorf("entry %d, command %d: %w", index, i, err)
 		}
@@ -39,12 +57,12 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 	if d.Len() > 0 {
 		return h, nil, fmt.Errorf("%w: entry %d has %d bytes after its last command", ErrEntry, index, d.Len())
 	}
-	for _, number := range s.grown {
+	for _, number := range s.entry.grown {
 		if q := s.queues[number]; q != nil {
 			q.grown = false
 		}
 	}
-	for _, number := range s.died {
+	for _, number := range s.entry.died {
 		if q := s.queues[number]; q != nil {
 			q.died = false
 		}
@@ -91,7 +109,7 @@ func (s *state) applyNext(d *decoder, ring *hashRing) (Result, error) {
 // hash version is not treated as a mismatch (rule 15).
 func (s *state) audit(a *Audit, ring *hashRing) {
 	if own, ok := ring.audit(a.Index); ok && a.Version == s.hashVersion() && own != a.Hash {
-		s.suspect = a
+		s.entry.suspect = a
 	}
 }
 

@@ -17,12 +17,12 @@ func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 	q.messages.MarkDying(sequence, uint8(reason))
 	s.counters.died++
 	s.dying[q.number] = q
-	if d := (Deadly{Command: s.command, Queue: q.number}); len(s.deadly) == 0 || s.deadly[len(s.deadly)-1] != d {
-		s.deadly = append(s.deadly, d)
+	if d := (Deadly{Command: s.entry.command, Queue: q.number}); len(s.entry.deadly) == 0 || s.entry.deadly[len(s.entry.deadly)-1] != d {
+		s.entry.deadly = append(s.entry.deadly, d)
 	}
 	if !q.died {
 		q.died = true
-		s.died = append(s.died, q.number)
+		s.entry.died = append(s.entry.died, q.number)
 	}
 }
 
@@ -72,11 +72,11 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		letter := s.newContent(len(body))
 		properties := StripBCC(d.properties)
 		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
-			ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(properties)}
+			ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(properties)}
 		letter.Hash = letter.Digest()
-		s.capacityChecked = q.rules.retainDeadLetters
+		s.entry.capacityChecked = q.rules.retainDeadLetters
 		refused, _ := s.enqueue(queues, letter)
-		s.capacityChecked = false
+		s.entry.capacityChecked = false
 		routed := len(queues) - refused
 		if routed == 0 {
 			s.counters.deadUnrouted++
@@ -86,7 +86,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		s.counters.routed += uint64(routed)
 		queues = queues[:routed]
 	}
-	s.position++
+	s.entry.position++
 	q.messages.RemoveDying(c.Sequence)
 	if q.messages.DyingLen() == 0 {
 		delete(s.dying, q.number)

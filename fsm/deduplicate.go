@@ -140,7 +140,7 @@ func (s *state) filterDuplicates(queues []*queue, properties []byte, body uint64
 			continue
 		}
 		fresh = append(fresh, q)
-		if s.capacityChecked || q.hasCapacity(1, body) {
+		if s.entry.capacityChecked || q.hasCapacity(1, body) {
 			s.recordSeen(q.window, properties)
 		} else {
 			refused = true

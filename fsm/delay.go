@@ -129,8 +129,8 @@ func (s *state) delay(e *exchange, p *Publish, ms int64) *queue {
 // appendDelayed appends a message that is due in ms milliseconds to the delay queue q.
 func (s *state) appendDelayed(q *queue, exchange string, p *Publish, body []byte, ms int64) {
 	c := s.newContent(len(body))
-	*c = msgstore.Content{Exchange: exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body, ID: [2]uint64{s.index, s.position}}
-	s.position++
+	*c = msgstore.Content{Exchange: exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body, ID: [2]uint64{s.index, s.entry.position}}
+	s.entry.position++
 	c.Hash = c.Digest()
 	q.messages.Append(c, max(s.clock, 1)+ms)
 	s.enqueuedBytes += c.MemorySize()
@@ -213,13 +213,13 @@ func (s *state) applyRelease(c *Release) Result {
 		m := s.newContent(len(body))
 		properties := negateDelay(p.Properties)
 		*m = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
-			ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(properties)}
+			ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(properties)}
 		m.Hash = m.Digest()
 		refused, _ := s.enqueue(queues, m) // a queue that refuses here dead-letters the message
 		s.counters.routed += uint64(len(queues) - refused)
 		routed -= uint32(refused)
 	}
-	s.position++
+	s.entry.position++
 	s.counters.released++
 	q.messages.Remove(c.Sequence)
 	q.messages.PruneSchedule()

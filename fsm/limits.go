@@ -79,7 +79,7 @@ func (q *queue) hasCapacity(messages, bytes uint64) bool {
 // enforceLimits drops ready messages until q is within its limits or the entry's drop budget is
 // spent. Trim removes the rest.
 func (s *state) enforceLimits(q *queue) {
-	s.dropped += int(s.trim(q, max(maxDropped-s.dropped, minDropped)))
+	s.entry.dropped += int(s.trim(q, max(maxDropped-s.entry.dropped, minDropped)))
 }
 
 // trimOverfull spends the rest of the entry's drop budget on those of the queues that are still
@@ -88,8 +88,8 @@ func (s *state) enforceLimits(q *queue) {
 func (s *state) trimOverfull(queues []*queue) {
 	slices.SortFunc(queues, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
 	for _, q := range queues {
-		if s.dropped < maxDropped && s.overfull[q.number] != nil {
-			s.dropped += int(s.trim(q, maxDropped-s.dropped))
+		if s.entry.dropped < maxDropped && s.overfull[q.number] != nil {
+			s.entry.dropped += int(s.trim(q, maxDropped-s.entry.dropped))
 		}
 	}
 }
@@ -105,7 +105,7 @@ func (s *state) trim(q *queue, limit int) (dropped uint64) {
 			if s.overfull[q.number] == nil {
 				s.overfull[q.number] = q
 			}
-			s.overfullSeen = true
+			s.entry.overfull = true
 			return dropped
 		}
 		sequence, ok := q.messages.NextToDrop(q.rules.defaultLevel)
@@ -123,7 +123,7 @@ func (s *state) trim(q *queue, limit int) (dropped uint64) {
 // limitsChanged updates the indexes after a queue's limits have changed. Excess messages are left
 // for Trim.
 func (s *state) limitsChanged(q *queue) {
-	s.limited = append(s.limited, q.number)
+	s.entry.limited = append(s.entry.limited, q.number)
 	delete(s.refusing, q.number)
 	if q.rules.refuses() {
 		s.refusing[q.number] = q
@@ -131,7 +131,7 @@ func (s *state) limitsChanged(q *queue) {
 	delete(s.overfull, q.number)
 	if q.rules.overflow == dropHead && q.rules.exceeded(q.ready()) {
 		s.overfull[q.number] = q
-		s.overfullSeen = true
+		s.entry.overfull = true
 	}
 }
 

@@ -262,7 +262,10 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	if h.Term != term {
 		h.Number = 0 // a batch from another term has no waiting proposal
 	}
-	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results, Grown: s.grown, Deleted: s.deleted, Dying: s.died, Deadly: s.deadly, Limited: s.limited, Overfull: s.overfullSeen, Resources: s.resourcesChanged, Suspect: s.suspect}
+	e := &s.entry
+	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results,
+		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
+		Limited: e.limited, Resources: e.resourcesChanged, Suspect: e.suspect}
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)

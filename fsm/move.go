@@ -124,12 +124,12 @@ func (s *state) move(q *queue, m *Moved) Result {
 	q.messages.Remove(m.Sequence)
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
-		ID: [2]uint64{s.index, s.position}, Transient: table.IsTransient(p.Properties)}
+		ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(p.Properties)}
 	c.Hash = c.Digest()
-	s.position++
-	s.capacityChecked = true
+	s.entry.position++
+	s.entry.capacityChecked = true
 	s.enqueue(queues, c)
-	s.capacityChecked = false
+	s.entry.capacityChecked = false
 	s.counters.moved++
 	s.counters.routed += uint64(len(queues))
 	return Result{Routed: uint32(len(queues))}

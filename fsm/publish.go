@@ -120,8 +120,8 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 	if ms := delayOf(p.Properties); ms > 0 {
 		return 1, 0, s.delay(e, p, ms)
 	}
-	position := s.position
-	s.position++
+	position := s.entry.position
+	s.entry.position++
 	body := p.Body
 	if p.Upload != 0 {
 		body = s.upload(p.Session, p.Upload).body()
@@ -155,7 +155,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 	var persistent *msgstore.Content // copy of a transient message for always-persistent queues (rule 9)
 	for _, q := range queues {
 		limited := q.rules.limited()
-		if limited && !s.capacityChecked && !q.hasCapacity(1, uint64(len(c.Body))) {
+		if limited && !s.entry.capacityChecked && !q.hasCapacity(1, uint64(len(c.Body))) {
 			s.refuseMessage(q, c)
 			refused++
 			continue
@@ -178,7 +178,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 		s.touch(q)
 		if limited {
 			q.claimNext(q.messages.Last())
-			s.dropped += int(s.trim(q, minDropped))
+			s.entry.dropped += int(s.trim(q, minDropped))
 		}
 		if longest == nil || q.messages.Bytes() > longest.messages.Bytes() {
 			longest = q
@@ -187,7 +187,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 		}
 		if !q.grown {
 			q.grown = true
-			s.grown = append(s.grown, q.number)
+			s.entry.grown = append(s.entry.grown, q.number)
 		}
 	}
 	if len(s.overfull) > 0 {
@@ -299,8 +299,8 @@ func (s *state) applyTransaction(c *Transaction) Result {
 		s.dropTransactionUploads(c)
 		return refuse(QueueFull, "the transaction's messages would exceed the limit of vhost '%s' (max-bytes)", full.name)
 	}
-	s.capacityChecked = true
-	defer func() { s.capacityChecked = false }()
+	s.entry.capacityChecked = true
+	defer func() { s.entry.capacityChecked = false }()
 	r := Result{Parts: make([]Result, 0, len(c.Operations))}
 	for _, o := range c.Operations {
 		r.Parts = append(r.Parts, s.dispatch(o))

@@ -132,7 +132,7 @@ func (s *state) deleteQueue(q *queue) {
 	for len(q.into) > 0 {
 		s.deleteBinding(q.into[len(q.into)-1])
 	}
-	s.deleted = append(s.deleted, q.number)
+	s.entry.deleted = append(s.entry.deleted, q.number)
 	if q.messages.DyingLen() == 0 {
 		s.removeQueue(q)
 		return

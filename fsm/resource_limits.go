@@ -94,7 +94,7 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 	case c.Vhost == 0 && c.Value >= 0 && s.userLimits[c.User] == (resourceLimits{}) && len(s.userLimits) >= maxLimitedUsers:
 		return refuse(PreconditionFailed, "cannot set limits for more than %d users", maxLimitedUsers)
 	}
-	s.resourcesChanged = true
+	s.entry.resourcesChanged = true
 	if *field = 0; c.Value >= 0 {
 		*field = uint64(c.Value) + 1
 	}

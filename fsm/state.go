@@ -56,27 +56,18 @@ type state struct {
 
 	sum uint64 // sum of the hashes of all objects
 
-	// scratch of the entry that is applied
-	position         uint64             // publishes seen so far
-	spare            []msgstore.Content // contents of a publish come from here
-	touched          []*queue           // their hashes are out of date
-	dirtyProducers   []*producer        // likewise
-	grown            []uint64
-	deleted          []uint64
-	died             []uint64
-	deadly           []Deadly
-	command          int // which one of the entry is being applied
-	suspect          *Audit
-	overfullSeen     bool     // a queue has become overfull
-	limited          []uint64 // queues that have other limits
-	resourcesChanged bool     // a vhost or a user has other limits
-	capacityChecked  bool     // there is room for what is published: it was looked at before
-	dropped          int      // messages that died for room
-	exchangesChanged bool     // exchanges came or went
-	ttlChanged       bool     // messages live for longer or shorter than before
-	router           router
-	publish          Publish // decoded command, used again by the next
-	settle           Settle
+	// Scratch fields.
+	entry            applyContext
+	touched          []*queue    // queues whose hash is stale; emptied by flushDirty
+	dirtyProducers   []*producer // producers whose hash is stale; emptied by flushDirty
+	exchangesChanged bool        // an exchange changed; cleared by Machine.Apply
+	ttlChanged       bool        // a queue's message TTL changed; cleared by Machine.Apply
+
+	// Buffers that are reused across entries to avoid allocations.
+	spare   []msgstore.Content // unassigned contents; see newContent
+	router  router
+	publish Publish
+	settle  Settle
 }
 
 // counters holds the event counts since the cluster was created.

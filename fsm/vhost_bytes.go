@@ -8,7 +8,7 @@ package fsm
 // in the common case that a copy for every queue would fit.
 func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 	v := e.vhost
-	if v.limits.bytes == 0 || s.capacityChecked {
+	if v.limits.bytes == 0 || s.entry.capacityChecked {
 		return Result{}
 	}
 	body := s.bodyBytes(p)
