@@ -248,3 +248,17 @@ func (s *state) restoreWindow(i *windowImage) bool {
 	}
 	return true
 }
+
+// has reports whether w has already seen a message with these properties. Unlike checkDuplicate, it
+// does not count the duplicate.
+func (w *dedupWindow) has(properties []byte, now int64) bool {
+	if w == nil {
+		return false
+	}
+	k, ok := w.rules.keyOf(properties)
+	if !ok {
+		return false
+	}
+	at, ok := w.positions[k]
+	return ok && !w.isExpired(at, now)
+}

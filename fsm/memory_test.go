@@ -38,7 +38,8 @@ func (m *Machine) verifyMemory() error {
 // After a snapshot, cached bodies stay within their budget, which shrinks when the index needs the
 // memory.
 func TestSnapshotEvictsBodies(t *testing.T) {
-	const each, index = 100 + msgstore.ContentBytes, msgstore.ChunkBytes + 128*40 // 100 messages fit in a chunk of 128 slots
+	// 100 messages fit in a chunk of 128 slots.
+	const each, index = 100 + msgstore.ContentBytes, msgstore.ChunkBytes + 128*40
 	for _, c := range []struct {
 		memory int64
 		want   uint64

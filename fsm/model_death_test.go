@@ -84,7 +84,8 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 		m.counters.deadUnrouted++
 		m.position++
 	} else {
-		d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.why, c, m.clock) // reuse the real encoder, which other tests cover
+		// Reuse the real encoder, which other tests cover.
+		d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.why, c, m.clock)
 		m.checked = q.keep
 		m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.properties), body, history, uint8(len(history)))
 		m.checked = false

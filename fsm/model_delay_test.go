@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"maps"
 	"slices"
-	"testing"
 
 	"pgregory.net/rapid"
 
@@ -141,30 +140,4 @@ func (m *model) checkDelayed(t *rapid.T, machine *Machine) (waiting, size uint64
 		}
 	}
 	return waiting, size
-}
-
-// TestDelayHeader checks which x-delay values delay a message and how the header looks after
-// release, matching RabbitMQ's plugin.
-func TestDelayHeader(t *testing.T) {
-	for _, c := range []struct {
-		value any
-		ms    int64
-	}{{int8(5), 5}, {int32(5000), 5000}, {int64(86_400_000), 86_400_000}, {"250", 250}, {int32(-5000), 0}, {int32(0), 0}, {"soon", 0}, {"", 0},
-		{nil, 0}, {true, 0}, {int64(maxPeriod), maxPeriod}, {int64(maxPeriod + 1), 0}} {
-		p := properties(encodeTable("a", "b", "x-delay", c.value, "c", "d"), 2)
-		if ms := delayOf(p); ms != c.ms {
-			t.Errorf("x-delay %v: delay = %d ms, want %d", c.value, ms, c.ms)
-		}
-		if c.ms == 0 {
-			continue
-		}
-		if want := properties(encodeTable("a", "b", "x-delay", -c.ms, "c", "d"), 2); !bytes.Equal(negateDelay(p), want) {
-			t.Errorf("x-delay %v: released properties = %q, want %q", c.value, negateDelay(p), want)
-		}
-	}
-	for _, p := range [][]byte{nil, {0, 0}, properties(nil, 2), properties(encodeTable("y-delay", int32(5)), 0), properties(encodeTable("a", "\x07x-delayI\x00\x00\x00\x05"), 0)} {
-		if ms := delayOf(p); ms != 0 {
-			t.Errorf("properties %q: delay = %d ms, want 0", p, ms)
-		}
-	}
 }

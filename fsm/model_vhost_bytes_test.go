@@ -99,7 +99,8 @@ func TestVhostMaxBytes(t *testing.T) {
 	same := &Publish{Vhost: 1, RoutingKey: "once", Body: body(10), Properties: properties(encodeTable("id", "1"), 2)}
 	late := &Publish{Vhost: 1, RoutingKey: "a", Body: body(10), Properties: properties(encodeTable("x-delay", "1000"), 2)}
 	w.expect(outcomeCase{to("", "a", 60), ""}, outcomeCase{to("amq.fanout", "", 21), full(60, 100)}, outcomeCase{to("amq.fanout", "", 10), ""}, outcomeCase{same, ""}, outcomeCase{late, ""},
-		outcomeCase{to("", "b", 1), full(100, 100)}, outcomeCase{same, ""}, outcomeCase{late, full(100, 100)}, // delayed messages count too
+		// Delayed messages count too.
+		outcomeCase{to("", "b", 1), full(100, 100)}, outcomeCase{same, ""}, outcomeCase{late, full(100, 100)},
 		outcomeCase{to("", "b", 0), ""}, outcomeCase{to("", "nowhere", 50), ""}, // these add no bytes
 		outcomeCase{&Transaction{Operations: []Command{to("", "a", 0), to("", "a", 1)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"})
 	a, b := w.queueNumber("a"), w.queueNumber("b")
@@ -116,14 +117,4 @@ func TestVhostMaxBytes(t *testing.T) {
 	w.expect(outcomeCase{to("", "a", 1), full(10, 10)})
 	w.do(PutLimit{Vhost: 1, Name: "max-bytes", Value: -1})
 	w.expect(outcomeCase{to("", "a", 1000), ""})
-}
-
-// queueNumber returns the number of an existing queue.
-func (w *harness) queueNumber(name string) uint64 {
-	w.Helper()
-	q, ok := w.Queue(1, name)
-	if !ok {
-		w.Fatal("no queue " + name)
-	}
-	return q.Number
 }

@@ -50,7 +50,8 @@ func (q *queue) policyInfo() Governed {
 	return info
 }
 
-// setPolicyDefinition derives q.policyDefinition. Queues that ignore no key share the policy's bytes.
+// setPolicyDefinition derives q.policyDefinition. Queues that ignore no key share the policy's
+// bytes.
 func (s *state) setPolicyDefinition(q *queue) {
 	q.policyDefinition = nil
 	if q.policies == nil {

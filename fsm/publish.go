@@ -103,7 +103,8 @@ func (s *state) applyPublish(p *Publish) Result {
 		}
 	} else {
 		r = queueFull(routed)
-		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 { // a retry must not duplicate the accepted copies
+		// A retry must not duplicate the accepted copies.
+		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 {
 			s.recordPublish(known, p.Producer, p.Sequence, routed|partiallyRefused)
 		}
 	}

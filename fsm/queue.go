@@ -175,7 +175,8 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 		return locked(v, c.Name)
 	}
 	ready := q.messages.CountReadyOutside(toStoreRuns(c.Held))
-	if c.IfEmpty && q.messages.Len() > q.messages.CountLive(toStoreRuns(c.Held)) { // claimed but undelivered messages count too
+	// Claimed but undelivered messages count too.
+	if c.IfEmpty && q.messages.Len() > q.messages.CountLive(toStoreRuns(c.Held)) {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
 	s.deleteQueue(q)

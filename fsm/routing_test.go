@@ -28,7 +28,8 @@ func TestHeadersMatching(t *testing.T) {
 		{encodeTable("n", int64(1<<40)), encodeTable("n", int32(0)), false}, {encodeTable("n", int32(-1)), encodeTable("n", int8(-1)), true},
 		{encodeTable("n", int32(1)), encodeTable("n", "1"), false}, {encodeTable("n", "1"), encodeTable("n", int32(1)), false},
 		{encodeTable("n", int32(1)), encodeTable("n", true), false}, {encodeTable("t", true), encodeTable("t", true), true}, {encodeTable("t", true), encodeTable("t", false), false},
-		{[]byte("\x01ff\x3f\x80\x00\x00"), []byte("\x01fd\x3f\xf0\x00\x00\x00\x00\x00\x00"), true}, // 1.0 as float and double
+		// 1.0 as float and double.
+		{[]byte("\x01ff\x3f\x80\x00\x00"), []byte("\x01fd\x3f\xf0\x00\x00\x00\x00\x00\x00"), true},
 		{[]byte("\x01ff\x3f\x80\x00\x00"), encodeTable("f", int32(1)), false},
 		{[]byte("\x01nu\xff\xff"), encodeTable("n", int32(65535)), true}, {[]byte("\x01ns\xff\xff"), encodeTable("n", int32(-1)), true},
 	} {
@@ -137,7 +138,8 @@ func TestAlternateExchangesAndCycles(t *testing.T) {
 		PutExchange{Vhost: 1, Name: "b", Type: direct, Arguments: encodeTable("alternate-exchange", "c")}, PutExchange{Vhost: 1, Name: "c", Type: fanout},
 		PutBinding{Vhost: 1, Source: "a", Destination: "q", Key: "#.x"}, PutBinding{Vhost: 1, Source: "a", Destination: "q", Key: "x.#"},
 		PutBinding{Vhost: 1, Source: "c", Destination: "dead"},
-		PutBinding{Vhost: 1, Source: "c", Kind: ToExchange, Destination: "a"}) // a cycle that includes the alternate exchanges
+		// A cycle that includes the alternate exchanges.
+		PutBinding{Vhost: 1, Source: "c", Kind: ToExchange, Destination: "a"})
 	publish := func(key string) uint32 {
 		return w.one(&Publish{Vhost: 1, Exchange: "a", RoutingKey: key, Properties: properties(nil, 2), Body: []byte(key)}).Routed
 	}

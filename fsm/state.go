@@ -75,13 +75,14 @@ type counters struct {
 	published, routed, duplicates, acknowledged, rejected, returned uint64
 	expired, deadLettered, deadUnrouted, overDeliveryLimit          uint64
 	died                                                            uint64 // messages that entered dead-lettering
-	discarded                                                       uint64 // purged, deleted, or dropped at a cold start
-	moved                                                           uint64 // moved by operators
-	deduplicated                                                    uint64 // dropped by header deduplication
-	delayed, released, releasedUnrouted, delayedDiscarded           uint64
-	droppedMaxLength                                                uint64 // dropped by length limits
-	refusedMaxLength                                                uint64 // refused by a full queue, counted per queue
-	refusedMaxBytes                                                 uint64 // refused by a vhost's max-bytes limit
+	// Purged, deleted, or dropped at a cold start.
+	discarded                                             uint64
+	moved                                                 uint64 // moved by operators
+	deduplicated                                          uint64 // dropped by header deduplication
+	delayed, released, releasedUnrouted, delayedDiscarded uint64
+	droppedMaxLength                                      uint64 // dropped by length limits
+	refusedMaxLength                                      uint64 // refused by a full queue, counted per queue
+	refusedMaxBytes                                       uint64 // refused by a vhost's max-bytes limit
 }
 
 // all returns the counters in the order used by snapshots and the state hash. New counters must be
@@ -317,4 +318,12 @@ func (s *state) updateTotals(q *queue) {
 		}
 	}
 	s.updateMemoryUsage(q)
+}
+
+// updateMemoryUsage refreshes q's share of the state's total memory usage.
+func (s *state) updateMemoryUsage(q *queue) {
+	now := q.messages.MemoryUsage()
+	s.memory.Sub(q.memoryUsage)
+	s.memory.Add(now)
+	q.memoryUsage = now
 }

@@ -68,7 +68,8 @@ func (a *Arrivals) compact(first uint64) {
 	if len(a.past) < maxArrivals {
 		return
 	}
-	for divisor := int64(finestDivisor); len(a.past) > maxArrivals*7/8; divisor = divisor * 3 / 4 { // stays well above 0; see TestArrivalsAreBounded
+	// Stays well above 0; see TestArrivalsAreBounded.
+	for divisor := int64(finestDivisor); len(a.past) > maxArrivals*7/8; divisor = divisor * 3 / 4 {
 		a.past = a.merged(divisor)
 	}
 	a.past, a.sum = slices.Clip(a.past), 0

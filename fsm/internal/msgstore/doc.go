@@ -11,8 +11,8 @@
 //
 // The index of a queue consists of chunks of 256 slots. A new message is only in memory, where it
 // refers to the log entry that published it. A [Snapshot] appends such messages to per-queue files,
-// evicts contents beyond the memory budget, packs chunks whose contents are all on disk to about ten
-// bytes per message, pages out the chunks of very long queues, and compacts mostly dead files.
+// evicts contents beyond the memory budget, packs chunks whose contents are all on disk to about
+// ten bytes per message, pages out the chunks of very long queues, and compacts mostly dead files.
 // Messages that are consumed between two snapshots are never written. [Restore] rebuilds the queues
 // in a new directory, so a failed restore leaves the current one intact.
 //
@@ -25,5 +25,6 @@
 //
 // The lock order is Files.mu, then the caller's lock (taken through Snapshot.WithQueue), then
 // Root.mu or the lock of the corruption list. Snapshot.Persist starts goroutines to fsync files,
-// and Restore starts goroutines to link files and read indexes. Both wait for them before returning.
+// and Restore starts goroutines to link files and read indexes. Both wait for them before
+// returning.
 package msgstore

@@ -127,8 +127,8 @@ func (q *Queue) refreshExpiry(now int64) {
 }
 
 // Expire ends the messages in ascending, disjoint runs that have expired at batch clock now and are
-// not claimed, and returns their number. If kill is nil it removes them. Otherwise it calls kill for
-// each in order, and kill must call MarkDying.
+// not claimed, and returns their number. If kill is nil it removes them. Otherwise it calls kill
+// for each in order, and kill must call MarkDying.
 func (q *Queue) Expire(runs []Run, now int64, kill func(sequence uint64)) (n uint64) {
 	for at := uint64(1); len(runs) > 0; {
 		at = max(at, runs[0].From)

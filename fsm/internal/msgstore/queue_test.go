@@ -272,7 +272,8 @@ func TestQueueMatchesModel(t *testing.T) {
 					}
 				}
 				paging.headMessages = rapid.Uint64Range(0, 1000).Draw(t, "after")
-				if s := sequence.Draw(t, "changed"); rapid.Bool().Draw(t, "change") && s > 0 { // simulate a change while the page is written
+				// Simulate a change while the page is written.
+				if s := sequence.Draw(t, "changed"); rapid.Bool().Draw(t, "change") && s > 0 {
 					q.packAt(s)
 				}
 				paging.relocate(v.chunks, 0, sparse, q.applyRelocations)

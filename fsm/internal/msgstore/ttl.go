@@ -64,7 +64,8 @@ func (q *Queue) expiry(c *chunk, i int) int64 {
 	}
 }
 
-// ExpiryOf returns the Message.Expires value of a message. live is false if the message is not live.
+// ExpiryOf returns the Message.Expires value of a message. live is false if the message is not
+// live.
 func (q *Queue) ExpiryOf(sequence uint64) (at int64, live bool) {
 	where, position, ok := q.at(sequence)
 	if !ok {

@@ -59,7 +59,8 @@ func WithoutBCC(properties []byte) []byte {
 	return append(out, properties[to:]...)
 }
 
-// InvalidCC returns the CC or BCC header if it is not an array, checking CC first, and otherwise nil.
+// InvalidCC returns the CC or BCC header if it is not an array, checking CC first, and otherwise
+// nil.
 func InvalidCC(properties []byte) *Field {
 	if !MayHaveCC(properties) {
 		return nil

@@ -1,13 +1,11 @@
 package fsm
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"go/parser"
 	"go/token"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,102 +16,6 @@ import (
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
-
-// harness drives a machine entry by entry and records the observer's last notification.
-type harness struct {
-	*testing.T
-	*Machine
-	index, term uint64
-	now         int64
-	observed    Applied
-}
-
-func newHarness(t *testing.T) *harness {
-	w := &harness{T: t, term: 1, now: 1000}
-	w.Machine = New(Options{Observer: observerFunc(func(a Applied) { w.observed = a })})
-	return w
-}
-
-func (w *harness) do(commands ...Command) []Result {
-	w.Helper()
-	w.index++
-	var b Batch
-	b.Begin(w.term, w.index, w.now, 0)
-	for _, c := range commands {
-		b.Append(c)
-	}
-	results, err := w.Machine.Apply(w.index, w.term, b.Finish())
-	if err != nil {
-		w.Fatal(err)
-	}
-	checkHash(w.T, w.Machine)
-	return results
-}
-
-// one applies an entry with a single command and returns its result.
-func (w *harness) one(c Command) Result { w.Helper(); return w.do(c)[0] }
-
-// queue declares a durable queue and returns its number.
-func (w *harness) queue(name string) uint64 {
-	w.Helper()
-	return w.one(PutQueue{Vhost: 1, Name: name, Durable: true}).Queue
-}
-
-func (w *harness) publish(queue string, bodies ...string) {
-	w.Helper()
-	for _, b := range bodies {
-		if r := w.one(&Publish{Vhost: 1, RoutingKey: queue, Properties: properties(nil, 2), Body: []byte(b)}); r.Routed != 1 {
-			w.Fatalf("publish: %+v", r)
-		}
-	}
-}
-
-// bodies returns the bodies in a queue, with "!" appended to redelivered messages.
-func (w *harness) bodies(queue uint64) string {
-	w.Helper()
-	out, _, err := w.Read(queue, 1, 1000, 1<<20, nil)
-	if err != nil {
-		w.Fatal(err)
-	}
-	var s []string
-	for _, m := range out {
-		s = append(s, string(m.Body)+map[bool]string{true: "!"}[m.Redelivered])
-	}
-	return strings.Join(s, " ")
-}
-
-func (w *harness) is(what string, got, want any) {
-	w.Helper()
-	if r, ok := got.(Result); ok {
-		got = r.withoutBacklog()
-	}
-	if !reflect.DeepEqual(got, want) {
-		w.Errorf("%s: got %v, want %v", what, got, want)
-	}
-}
-
-// withoutBacklog clears Longest, which depends on other publishes.
-func (r Result) withoutBacklog() Result {
-	r.Longest = Backlog{}
-	for i := range r.Parts {
-		r.Parts[i] = r.Parts[i].withoutBacklog()
-	}
-	return r
-}
-
-// reload replaces the machine with one restored from its export.
-func (w *harness) reload() {
-	w.Helper()
-	var b bytes.Buffer
-	if _, err := w.Export(&b); err != nil {
-		w.Fatal(err)
-	}
-	fresh := New(w.options)
-	if err := fresh.Replace(&b); err != nil {
-		w.Fatal(err)
-	}
-	w.Machine = fresh
-}
 
 func TestRule1StaleBatchHasNoEffectAndMovesNoClock(t *testing.T) {
 	w := newHarness(t)
@@ -132,7 +34,8 @@ func TestRule1StaleBatchHasNoEffectAndMovesNoClock(t *testing.T) {
 	w.is("clock", w.Clock(), int64(1000))
 	index, term := w.Applied()
 	w.is("applied", []uint64{index, term}, []uint64{w.index, 2})
-	w.is("told", []any{w.observed.Number, len(w.observed.Results), len(w.observed.Grown)}, []any{uint64(0), 2, 0}) // no proposal waits for a stale batch
+	// No proposal waits for a stale batch.
+	w.is("told", []any{w.observed.Number, len(w.observed.Results), len(w.observed.Grown)}, []any{uint64(0), 2, 0})
 	if _, ok := w.HashAt(w.index); !ok {
 		t.Error("the entry has no hash")
 	}
@@ -175,7 +78,7 @@ func TestRule3UnacknowledgedMessagesAreNotReady(t *testing.T) {
 	w.is("left", w.bodies(q), "b d")
 	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{2, 2}}})
 	w.is("if-empty with a ready message", r, Result{Code: PreconditionFailed, Message: "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty"})
-	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{4, 4}, {2, 2}}}) // held runs need not be in order
+	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{4, 4}, {2, 2}}}) // Held need not be sorted
 	w.is("if-empty with only unacknowledged messages", r, Result{})
 	w.is("queues", w.Totals().Queues, 0)
 }
@@ -334,7 +237,8 @@ func TestRule8TransactionsAreAllOrNone(t *testing.T) {
 	w.is("refused", r, Result{Code: NotFound, Message: "NOT_FOUND - no exchange 'none' in vhost '/'"})
 	w.is("queue", w.bodies(q), "b")
 	r = w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{1, 2}}}, &Settle{Queue: 999, Runs: []Run{{1, 1}}}, publish("", "d")}})
-	w.is("committed", r, Result{Parts: []Result{{Routed: 1}, {Messages: 1}, {}, {Routed: 1}}}) // acknowledging a missing message does not fail it
+	// Acknowledging a missing message does not fail it.
+	w.is("committed", r, Result{Parts: []Result{{Routed: 1}, {Messages: 1}, {}, {Routed: 1}}})
 	w.is("queue", w.bodies(q), "c d")
 	old := publish("", "e")
 	old.Producer, old.Sequence = []byte("p"), 1
@@ -389,155 +293,6 @@ func TestRule11RedeliveryWatermark(t *testing.T) {
 	w.is("returned", w.bodies(q), "a! b! c! d! e!")
 }
 
-func TestRule12QueueLifecycleAcrossLeaderChange(t *testing.T) {
-	w := newHarness(t)
-	auto := w.one(PutQueue{Vhost: 1, Name: "auto", Durable: true, AutoDelete: true}).Queue
-	never := w.one(PutQueue{Vhost: 1, Name: "never", Durable: true, AutoDelete: true}).Queue
-	for i := range uint64(3) {
-		w.do(PutQueue{Vhost: 1, Name: fmt.Sprint("x", i), Exclusive: true, Owner: Session{1, i % 2}})
-	}
-	w.do(ConsumerPresence{Queue: auto, Present: true})
-	w.is("owners", w.Owners(1, 3), []Session{{1, 0}, {1, 1}})
-	w.is("owner of the first queue", w.Owners(1, 1), []Session{{1, 0}})
-	w.is("owners in the next term", len(w.Owners(2, 3)), 0)
-	w.now, w.term = 5000, 2
-	w.do(LeaderStarted{Leader: "n2"}, PutQueue{Vhost: 1, Name: "mine", Exclusive: true, Owner: Session{2, 1}})
-	i, _ := w.QueueByNumber(auto)
-	w.is("in use, unused since", []any{i.InUse, i.UnusedSince, i.HadConsumer}, []any{false, int64(5000), true})
-	w.is("drop", w.one(DropExclusive{Limit: 2}).Messages, uint64(1))
-	w.reload()
-	w.is("drop", w.one(DropExclusive{Limit: 2}).Messages, uint64(0))
-	w.is("queues", w.QueueNumbers(), []uint64{auto, never, auto + 5})
-	w.is("abandoned too early", len(w.AbandonedQueues(4999, 10)), 0)
-	w.is("abandoned", w.AbandonedQueues(5000, 10), []uint64{auto})
-	w.do(DeleteUnused{Queue: auto, Since: 4999})
-	w.is("queues", w.Totals().Queues, 3)
-	w.do(DeleteUnused{Queue: auto, Since: 5000})
-	w.is("queues", w.QueueNumbers(), []uint64{never, auto + 5})
-	w.do(ConsumerPresence{Queue: never, Present: true}, ConsumerPresence{Queue: never})
-	w.do(ClientGone{Session{2, 1}})
-	w.is("queues at the end", w.Totals().Queues, 0)
-	w.is("sessions", len(w.state.sessions), 0)
-}
-
-func TestDelayedPublishInTransactionNeedsNoCapacity(t *testing.T) {
-	w := newHarness(t)
-	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-length", int32(0), "x-overflow", "reject-publish")})
-	delayed := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(encodeTable("x-delay", int32(1000)), 2)}
-	w.is("alone", w.one(delayed).Code, OK)
-	w.is("in a transaction", w.one(&Transaction{Operations: []Command{delayed}}).Code, OK)
-}
-
-// While their destination is full, large delayed messages are retried less often, because each
-// retry sends the body through the log.
-func TestLargeDelayedMessagesAreRetriedLessOften(t *testing.T) {
-	w := newHarness(t)
-	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-length", int32(0), "x-overflow", "reject-publish")})
-	p := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(encodeTable("x-delay", int32(10)), 2), Body: make([]byte, 16<<20)}
-	w.do(p)
-	w.now += 10
-	for range 3 {
-		due := w.Delaying(w.now)
-		if len(due) != 1 {
-			t.Fatalf("got %d delay queues with due messages, want 1", len(due))
-		}
-		messages, err := w.ReadDelayed(due[0], w.now, 1, 1)
-		if err != nil || len(messages) != 1 {
-			t.Fatalf("got %d due messages, error %v; want 1", len(messages), err)
-		}
-		w.is("released", w.one(&Release{Queue: due[0], Sequence: messages[0].Sequence, Message: *p}), Result{Messages: 1})
-		w.is("due too early", len(w.Delaying(w.now+1999)), 0)
-		w.now += 3000
-	}
-}
-
-func TestExpiresPolicyStartsWhenSet(t *testing.T) {
-	w := newHarness(t)
-	q := w.queue("q")
-	w.now += 5000
-	w.do(PutPolicy{Vhost: 1, Name: "p", Pattern: "q", ApplyTo: "queues", Definition: encodeTable("expires", int64(1000))})
-	w.is("unused before the period ends", len(w.UnusedQueues(w.now+999, 10)), 0)
-	w.is("unused", w.UnusedQueues(w.now+1000, 10), []UnusedQueue{{q, w.now}})
-}
-
-func TestUnusedQueueExpires(t *testing.T) {
-	w := newHarness(t)
-	w.now = 1000
-	expires := encodeTable("x-expires", int32(500))
-	declare := PutQueue{Vhost: 1, Name: "classic", Durable: true, Arguments: expires}
-	classic := w.one(declare).Queue
-	quorum := PutQueue{Vhost: 1, Name: "quorum", Durable: true, Arguments: encodeTable("x-queue-type", "quorum", "x-expires", int32(500))}
-	kept := w.one(quorum).Queue
-	w.queue("plain")
-	unused := func(now int64, want ...UnusedQueue) {
-		t.Helper()
-		w.is("unused", append([]UnusedQueue{}, w.UnusedQueues(now, 10)...), append([]UnusedQueue{}, want...))
-	}
-	unused(1499)
-	unused(1500, UnusedQueue{classic, 1000}, UnusedQueue{kept, 1000})
-	w.is("bounded", len(w.UnusedQueues(1500, 1)), 1)
-	w.now = 1400
-	w.do(declare, quorum) // at feature level 0 this does not renew a quorum queue
-	unused(1500, UnusedQueue{kept, 1000})
-	w.do(UseQueue{Queue: kept})
-	unused(1500)
-	w.do(DeleteUnused{Queue: kept, Since: 1000})
-	w.reload()
-	w.do(ConsumerPresence{Queue: classic, Present: true}, UseQueue{Queue: classic})
-	unused(5000, UnusedQueue{kept, 1400})
-	w.do(DeleteUnused{Queue: classic, Since: 5000}, DeleteUnused{Queue: kept, Since: 1400})
-	w.now = 6000
-	w.do(ConsumerPresence{Queue: classic})
-	unused(6499)
-	unused(6500, UnusedQueue{classic, 6000})
-}
-
-// Cluster downtime does not count towards x-expires.
-func TestNoQueueExpiresWhileAllNodesAreDown(t *testing.T) {
-	w := newHarness(t)
-	w.now = 1000
-	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-expires", int32(500))}).Queue
-	w.now, w.term = 1400, 2
-	w.do(LeaderStarted{Leader: "n"}) // a leader change does not renew the lease
-	w.is("unused", w.UnusedQueues(1500, 10), []UnusedQueue{{q, 1000}})
-	w.now, w.term = 9000, 3
-	w.do(LeaderStarted{Leader: "n", Cold: true})
-	w.is("unused before the period ends", len(w.UnusedQueues(9499, 10)), 0)
-	w.is("unused", w.UnusedQueues(9500, 10), []UnusedQueue{{q, 9000}})
-}
-
-func TestRule13ColdStartDropsTransientState(t *testing.T) {
-	w := newHarness(t)
-	q := w.queue("q")
-	w.do(PutQueue{Vhost: 1, Name: "t"}, PutExchange{Vhost: 1, Name: "e", Type: fanout}, PutExchange{Vhost: 1, Name: "d", Type: fanout, Durable: true},
-		PutBinding{Vhost: 1, Source: "e", Destination: "q"}, PutBinding{Vhost: 1, Source: "d", Destination: "t"},
-		PutBinding{Vhost: 1, Source: "d", Destination: "q"})
-	for i := range 200 {
-		mode := byte(1 + i%2)
-		w.do(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, mode), Body: []byte{'0' + mode}})
-	}
-	boot := MemberBoot{Server: "n1", Boot: [16]byte{7}}
-	w.term++
-	w.do(LeaderStarted{Leader: "n1", Cold: true, Boots: []MemberBoot{boot}})
-	w.do(MemberBoots{[]MemberBoot{{Server: "n0", Boot: [16]byte{8}}}})
-	steps := 0
-	for ; w.one(DropTransient{Limit: 10}).Messages > 0; steps++ {
-		if steps == 5 {
-			w.reload()
-		}
-	}
-	w.is("steps", steps > 5 && steps < 20, true)
-	w.is("boots", w.Boots(), []MemberBoot{{Server: "n0", Boot: [16]byte{8}}, boot})
-	if got := w.Totals(); got.Queues != 1 || got.Messages != 100 || got.Bindings != 1 || got.Exchanges != 8 {
-		t.Errorf("unexpected totals after the drop: %+v", got)
-	}
-	w.is("queue", w.bodies(q), strings.TrimSpace(strings.Repeat("2 ", 100)))
-	for range 300 { // the list of boot IDs is bounded
-		w.do(MemberBoots{[]MemberBoot{{Server: fmt.Sprint(w.index)}}})
-	}
-	w.is("boots", len(w.Boots()), maxBoots)
-}
-
 func TestRule14TheClockNeverGoesBack(t *testing.T) {
 	w := newHarness(t)
 	w.do()
@@ -548,93 +303,6 @@ func TestRule14TheClockNeverGoesBack(t *testing.T) {
 	w.do()
 	w.reload()
 	w.is("clock", w.Clock(), int64(1001))
-}
-
-func TestRule15AuditDetectsDivergence(t *testing.T) {
-	good, bad := newHarness(t), newHarness(t)
-	both := func(c ...Command) {
-		good.do(c...)
-		bad.do(c...)
-	}
-	both(PutQueue{Vhost: 1, Name: "q", Durable: true})
-	q, _ := bad.Queue(1, "q")
-	both(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2), Body: []byte("a")})
-	flipped := bad.state.queues[q.Number]
-	flipped.mark = 77 // simulate memory corruption
-	bad.state.touch(flipped)
-	both()
-	index, hash := good.Hash()
-	both(Audit{Index: index, Version: HashVersion + 1, Hash: hash})
-	bad.is("unknown version", bad.observed.Suspect, (*Audit)(nil))
-	both(Audit{Index: index + 5000, Version: HashVersion, Hash: hash})
-	bad.is("unknown index", bad.observed.Suspect, (*Audit)(nil))
-	both(Audit{Index: index, Version: HashVersion, Hash: hash})
-	good.is("suspect on the healthy node", good.observed.Suspect, (*Audit)(nil))
-	bad.is("suspect on the corrupt node", bad.observed.Suspect, &Audit{Index: index, Version: HashVersion, Hash: hash})
-	both()
-	bad.is("suspect in the following entry", bad.observed.Suspect, (*Audit)(nil))
-
-	var b bytes.Buffer // repair from a peer's state; earlier entries are then skipped
-	at, err := good.Export(&b)
-	if err != nil || at != good.index {
-		t.Fatal(err)
-	}
-	if err := bad.Replace(&b); err != nil {
-		t.Fatal(err)
-	}
-	bad.is("told", bad.observed, Applied{Index: at, Term: 1, Replaced: true})
-	if _, ok := bad.HashAt(index); ok {
-		t.Error("a hash from before the repair is still retained")
-	}
-	if r, err := bad.Apply(at, 1, nil); r != nil || err != nil {
-		t.Errorf("an entry covered by the repair was not skipped: %v, %v", r, err)
-	}
-	for range 3 {
-		both(&Publish{Vhost: 1, RoutingKey: "q", Body: []byte("b")})
-		_, h := good.Hash()
-		if k, ok := bad.HashAt(good.index); !ok || k != h {
-			t.Fatalf("after the repair the hashes are %x and %x", h, k)
-		}
-	}
-	both(Audit{Index: good.index, Version: HashVersion, Hash: func() uint64 { _, h := good.Hash(); return h }()})
-	bad.is("after the repair", bad.observed.Suspect, (*Audit)(nil))
-}
-
-func TestRule15HashesOfTheLast1024Entries(t *testing.T) {
-	w := newHarness(t)
-	var first uint64
-	for i := range 1025 {
-		w.do(Mark{})
-		if i == 0 {
-			_, first = w.Hash()
-		}
-	}
-	if _, ok := w.HashAt(1); ok {
-		t.Error("the 1025th most recent hash is still retained")
-	}
-	if h, ok := w.HashAt(2); !ok || h == 0 || first == 0 {
-		t.Error("the 1024th most recent hash is missing")
-	}
-	if _, ok := w.HashAt(0); ok {
-		t.Error("HashAt(0) returned a hash")
-	}
-}
-
-// An audited hash stays available to other nodes, however many entries follow.
-func TestRule15AuditedHashIsRetained(t *testing.T) {
-	w := newHarness(t)
-	w.do(Mark{})
-	audited, hash := w.Hash()
-	w.do(Audit{Index: audited, Version: HashVersion, Hash: hash})
-	for range 2 * recentHashes {
-		w.do(Mark{})
-	}
-	if got, ok := w.HashAt(audited); !ok || got != hash {
-		t.Errorf("HashAt = %x, %t; want %x", got, ok, hash)
-	}
-	if _, ok := w.HashAt(audited + 2); ok {
-		t.Error("an old hash that was not audited is still retained")
-	}
 }
 
 func TestRule16SnapshotAfterMembershipChange(t *testing.T) {

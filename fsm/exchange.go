@@ -2,131 +2,10 @@ package fsm
 
 import (
 	"bytes"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
-
-var codeNames = map[Code]string{ContentTooLarge: "CONTENT_TOO_LARGE", AccessRefused: "ACCESS_REFUSED", NotFound: "NOT_FOUND",
-	ResourceLocked: "RESOURCE_LOCKED", PreconditionFailed: "PRECONDITION_FAILED", CommandInvalid: "COMMAND_INVALID",
-	NotAllowed: "NOT_ALLOWED", StaleTerm: "STALE_TERM", SequenceTooOld: "SEQUENCE_TOO_OLD", QueueFull: "QUEUE_FULL"}
-
-// refuse returns the result of a failed command, with the message prefixed by the code's name.
-func refuse(code Code, format string, arguments ...any) Result {
-	return Result{Code: code, Message: codeNames[code] + " - " + fmt.Sprintf(format, arguments...)}
-}
-
-func noVhost(number uint64) Result {
-	return refuse(NotFound, "no virtual host with number %d: it was deleted", number)
-}
-
-func noExchange(v *vhost, name string) Result {
-	return refuse(NotFound, "no exchange '%s' in vhost '%s'", name, v.name)
-}
-
-func noQueue(v *vhost, name string) Result {
-	return refuse(NotFound, "no queue '%s' in vhost '%s'", name, v.name)
-}
-
-func locked(v *vhost, name string) Result {
-	return refuse(ResourceLocked, "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.", name, v.name)
-}
-
-func onDefaultExchange() Result {
-	return refuse(AccessRefused, "operation not permitted on the default exchange")
-}
-
-func inequivalent(argument, kind, name string, v *vhost, received, current any) Result {
-	return refuse(PreconditionFailed, "inequivalent arg '%s' for %s '%s' in vhost '%s': received %v but current is %v", argument, kind, name, v.name, received, current)
-}
-
-// maxArgumentBytes limits the encoded arguments of a queue, exchange or binding.
-const maxArgumentBytes = 128 << 10
-
-// checkNames refuses names that are too long and arguments that are too long or malformed.
-func checkNames(arguments []byte, names ...string) Result {
-	for _, name := range names {
-		if len(name) > MaxNameBytes {
-			return refuse(PreconditionFailed, "a name of %d bytes is longer than %d", len(name), MaxNameBytes)
-		}
-	}
-	if len(arguments) > maxArgumentBytes {
-		return refuse(PreconditionFailed, "arguments of %d bytes are longer than %d", len(arguments), maxArgumentBytes)
-	}
-	if _, ok := table.Parse(arguments, nil); !ok {
-		return refuse(PreconditionFailed, "the arguments are not a field table")
-	}
-	return Result{}
-}
-
-// createVhost creates a vhost with the default and amq.* exchanges.
-func (s *state) createVhost(name string) *vhost {
-	v := s.insertVhost(s.nextNumber(), name, resourceLimits{})
-	for _, e := range []struct {
-		name, kind string
-		internal   bool
-	}{{"", direct, false}, {"amq.direct", direct, false}, {"amq.fanout", fanout, false}, {"amq.headers", headers, false},
-		{"amq.match", headers, false}, {"amq.rabbitmq.trace", topic, true}, {"amq.topic", topic, false}} {
-		s.insertExchange(&exchange{number: s.nextNumber(), vhost: v, name: e.name, kind: e.kind, durable: true, internal: e.internal})
-	}
-	return v
-}
-
-func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *vhost {
-	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
-		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64)}
-	s.vhosts[number], s.vhostNames[name] = v, v
-	v.hash = v.digest()
-	s.sum += v.hash
-	return v
-}
-
-func (s *state) applyPutVhost(c *PutVhost) Result {
-	if s.vhostNames[c.Name] != nil {
-		return Result{}
-	}
-	if r := checkNames(nil, c.Name); r.Code != OK {
-		return r
-	}
-	if c.Name == "" {
-		return refuse(PreconditionFailed, "a virtual host needs a name")
-	}
-	s.createVhost(strings.Clone(c.Name))
-	return Result{Created: true}
-}
-
-func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
-	v := s.vhostNames[c.Name]
-	if v == nil {
-		return refuse(NotFound, "no virtual host '%s'", c.Name)
-	}
-	for _, q := range sortedQueues(v.queues) {
-		s.deleteQueue(q)
-	}
-	for _, q := range s.dying {
-		if q.vhost == v { // its dead letters can no longer be routed
-			s.removeQueue(q)
-		}
-	}
-	if v.delayed != nil {
-		s.deleteQueue(v.delayed)
-	}
-	for exchange, n := range v.delayedByExchange {
-		s.sum -= n * v.delayedDigest(exchange)
-	}
-	for _, e := range v.exchanges {
-		s.deleteExchange(e)
-	}
-	for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
-		s.sum -= p.hash
-	}
-	delete(s.vhosts, v.number)
-	delete(s.vhostNames, v.name)
-	s.sum -= v.hash
-	return Result{}
-}
 
 // insertExchange adds e to the state and computes its derived fields.
 func (s *state) insertExchange(e *exchange) {
@@ -291,6 +170,3 @@ func (s *state) removeExchange(e *exchange) {
 	s.removeWindow(e.window)
 	s.sum -= e.hash
 }
-
-// quoted formats a value in single quotes, as RabbitMQ's declaration errors do.
-func quoted(v any) string { return fmt.Sprintf("'%v'", v) }

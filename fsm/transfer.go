@@ -10,6 +10,28 @@ import (
 // maxBufferedBytes limits the log entries buffered while a state is transferred from another node.
 const maxBufferedBytes = 256 << 20
 
+// Export writes the whole state at one index as a stream that Replace can read. Apply continues
+// while the stream is written.
+func (m *Machine) Export(w io.Writer) (index uint64, err error) {
+	s, err := m.takeSnapshot()
+	if err != nil {
+		return 0, err
+	}
+	defer s.release()
+	return s.index, s.Stream(w)
+}
+
+// Replace replaces the whole state with an exported one. Apply then skips entries up to that
+// state's index. The current state is kept if Replace fails, which includes the case that the
+// export is behind and the entries buffered by Keep do not close the gap.
+func (m *Machine) Replace(r io.Reader) error {
+	err := m.restore(m.abortOnOverflow(r), true)
+	if errors.Is(err, ErrOutrun) {
+		return ErrOutrun // drop the wrapping, which would report the aborted stream as corrupt
+	}
+	return err
+}
+
 // ErrOutrun is returned by Replace when more entries were applied during the transfer than Keep can
 // buffer. A transfer from a different node would fail in the same way.
 var ErrOutrun = errors.New("too many entries were applied during the state transfer to catch up")

@@ -1,5 +1,77 @@
 package fsm
 
+import (
+	"slices"
+	"strings"
+)
+
+// createVhost creates a vhost with the default and amq.* exchanges.
+func (s *state) createVhost(name string) *vhost {
+	v := s.insertVhost(s.nextNumber(), name, resourceLimits{})
+	for _, e := range []struct {
+		name, kind string
+		internal   bool
+	}{{"", direct, false}, {"amq.direct", direct, false}, {"amq.fanout", fanout, false}, {"amq.headers", headers, false},
+		{"amq.match", headers, false}, {"amq.rabbitmq.trace", topic, true}, {"amq.topic", topic, false}} {
+		s.insertExchange(&exchange{number: s.nextNumber(), vhost: v, name: e.name, kind: e.kind, durable: true, internal: e.internal})
+	}
+	return v
+}
+
+func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *vhost {
+	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
+		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64)}
+	s.vhosts[number], s.vhostNames[name] = v, v
+	v.hash = v.digest()
+	s.sum += v.hash
+	return v
+}
+
+func (s *state) applyPutVhost(c *PutVhost) Result {
+	if s.vhostNames[c.Name] != nil {
+		return Result{}
+	}
+	if r := checkNames(nil, c.Name); r.Code != OK {
+		return r
+	}
+	if c.Name == "" {
+		return refuse(PreconditionFailed, "a virtual host needs a name")
+	}
+	s.createVhost(strings.Clone(c.Name))
+	return Result{Created: true}
+}
+
+func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
+	v := s.vhostNames[c.Name]
+	if v == nil {
+		return refuse(NotFound, "no virtual host '%s'", c.Name)
+	}
+	for _, q := range sortedQueues(v.queues) {
+		s.deleteQueue(q)
+	}
+	for _, q := range s.dying {
+		if q.vhost == v { // its dead letters can no longer be routed
+			s.removeQueue(q)
+		}
+	}
+	if v.delayed != nil {
+		s.deleteQueue(v.delayed)
+	}
+	for exchange, n := range v.delayedByExchange {
+		s.sum -= n * v.delayedDigest(exchange)
+	}
+	for _, e := range v.exchanges {
+		s.deleteExchange(e)
+	}
+	for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
+		s.sum -= p.hash
+	}
+	delete(s.vhosts, v.number)
+	delete(s.vhostNames, v.name)
+	s.sum -= v.hash
+	return Result{}
+}
+
 // A vhost with max-bytes refuses publishes that would take the total size of its bodies over the
 // limit, like a queue with reject-publish overflow. The message is then refused for all queues.
 // Messages already in the vhost can still be dead-lettered, released after a delay, or moved.
@@ -44,20 +116,6 @@ func (s *state) growth(e *exchange, p *Publish, body uint64) (bytes uint64) {
 		}
 	}
 	return bytes
-}
-
-// has reports whether w has already seen a message with these properties. Unlike checkDuplicate, it
-// does not count the duplicate.
-func (w *dedupWindow) has(properties []byte, now int64) bool {
-	if w == nil {
-		return false
-	}
-	k, ok := w.rules.keyOf(properties)
-	if !ok {
-		return false
-	}
-	at, ok := w.positions[k]
-	return ok && !w.isExpired(at, now)
 }
 
 // findFullVhostForTx returns a vhost whose max-bytes limit the transaction's publishes would

@@ -214,6 +214,7 @@ func TestQueueArgumentValidation(t *testing.T) {
 	w.expect(outcomeCase{durableQueue("n", "x-dead-letter-exchange", "", "x-dead-letter-routing-key", strings.Repeat("k", 256)),
 		failed406 + `invalid arg 'x-dead-letter-routing-key' for queue 'n' in vhost '/': "routing key must be at most 255 bytes long, got 256"`})
 	w.expect(outcomeCase{durableQueue("n", "x-dead-letter-exchange", int32(1), "x-queue-type", "odd"), failed406 + "invalid type 'signedint' for arg 'x-dead-letter-exchange' in queue 'n' in vhost '/'"},
-		outcomeCase{durableQueue("n", "x-max-priority", int32(9), "x-delivery-limit", int32(3), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "k"), ""}) // a queue without a type accepts any combination
+		// A queue without a type accepts any combination.
+		outcomeCase{durableQueue("n", "x-max-priority", int32(9), "x-delivery-limit", int32(3), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "k"), ""})
 	w.is("queues", w.Totals().Queues, 1)
 }

@@ -1,0 +1,45 @@
+// Package fsm is Warren's replicated state machine. It owns the vhosts, exchanges, queues,
+// bindings, policies and messages, and defines how each committed log entry changes them.
+//
+// The leader encodes commands into a log entry with a [Batch]. Once Raft has committed the entry,
+// every node passes it to [Machine.Apply], which gives each command a [Result] and notifies the
+// [Observer]. The other methods of [Machine] read the state, or save and restore it.
+//
+// # Determinism
+//
+// The same entries in the same order produce the same state and the same hash on every node. Apply
+// never reads a clock, draws a random number or starts a goroutine, and no effect depends on map
+// iteration order or routing order. The entry encoding, the state hash, the snapshot image and the
+// meaning of each command may change only with a new feature level. "Rule N" in comments refers to
+// docs/invariants.md.
+//
+// # Terms
+//
+//   - Batch clock: the leader's time in Unix ms, carried by each entry. It is the only time that
+//     the state machine knows, and it never decreases.
+//   - Number: the identity of a vhost, exchange or queue. Numbers are never reused.
+//   - Sequence: the position of a message in its queue, starting at 1.
+//   - Live message: a message that has not been acknowledged, dropped or killed. The state machine
+//     does not know about consumers, so unacknowledged messages are live too.
+//   - Claimed message: a live message of a length-limited queue that is reserved for delivery.
+//   - Ready message: a live message that is neither claimed nor unacknowledged.
+//   - Dying message: a message that was rejected, expired or dropped, and stays in its queue until
+//     a [DeadLetter] command routes it.
+//   - Draining queue: a deleted queue that still has dying messages.
+//   - Cold start: a start after the whole cluster was down, which drops everything transient.
+//
+// # Concurrency
+//
+// This package starts no goroutines of its own. The lock order is Machine.applying, which keeps
+// changes and their notifications in order, then Machine.mu, which guards the state. Reads release
+// Machine.mu before they load bodies from disk. A snapshot captures references under Machine.mu and
+// is written without it, taking it again only briefly to record where messages were written.
+//
+// # Internal packages
+//
+//   - msgstore: the messages of each queue, in memory and in message files
+//   - table: AMQP field tables and message properties
+//   - wire: the primitives of the entry encoding
+//   - digest: the primitives of the state hash
+//   - cowlist: a copy-on-write list for cheap snapshots
+package fsm

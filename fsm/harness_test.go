@@ -1,0 +1,114 @@
+package fsm
+
+import (
+	"bytes"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// harness drives a machine entry by entry and records the observer's last notification.
+type harness struct {
+	*testing.T
+	*Machine
+	index, term uint64
+	now         int64
+	observed    Applied
+}
+
+func newHarness(t *testing.T) *harness {
+	w := &harness{T: t, term: 1, now: 1000}
+	w.Machine = New(Options{Observer: observerFunc(func(a Applied) { w.observed = a })})
+	return w
+}
+
+func (w *harness) do(commands ...Command) []Result {
+	w.Helper()
+	w.index++
+	var b Batch
+	b.Begin(w.term, w.index, w.now, 0)
+	for _, c := range commands {
+		b.Append(c)
+	}
+	results, err := w.Machine.Apply(w.index, w.term, b.Finish())
+	if err != nil {
+		w.Fatal(err)
+	}
+	checkHash(w.T, w.Machine)
+	return results
+}
+
+// one applies an entry with a single command and returns its result.
+func (w *harness) one(c Command) Result { w.Helper(); return w.do(c)[0] }
+
+// queue declares a durable queue and returns its number.
+func (w *harness) queue(name string) uint64 {
+	w.Helper()
+	return w.one(PutQueue{Vhost: 1, Name: name, Durable: true}).Queue
+}
+
+func (w *harness) publish(queue string, bodies ...string) {
+	w.Helper()
+	for _, b := range bodies {
+		if r := w.one(&Publish{Vhost: 1, RoutingKey: queue, Properties: properties(nil, 2), Body: []byte(b)}); r.Routed != 1 {
+			w.Fatalf("publish: %+v", r)
+		}
+	}
+}
+
+// bodies returns the bodies in a queue, with "!" appended to redelivered messages.
+func (w *harness) bodies(queue uint64) string {
+	w.Helper()
+	out, _, err := w.Read(queue, 1, 1000, 1<<20, nil)
+	if err != nil {
+		w.Fatal(err)
+	}
+	var s []string
+	for _, m := range out {
+		s = append(s, string(m.Body)+map[bool]string{true: "!"}[m.Redelivered])
+	}
+	return strings.Join(s, " ")
+}
+
+func (w *harness) is(what string, got, want any) {
+	w.Helper()
+	if r, ok := got.(Result); ok {
+		got = r.withoutBacklog()
+	}
+	if !reflect.DeepEqual(got, want) {
+		w.Errorf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+// withoutBacklog clears Longest, which depends on other publishes.
+func (r Result) withoutBacklog() Result {
+	r.Longest = Backlog{}
+	for i := range r.Parts {
+		r.Parts[i] = r.Parts[i].withoutBacklog()
+	}
+	return r
+}
+
+// reload replaces the machine with one restored from its export.
+func (w *harness) reload() {
+	w.Helper()
+	var b bytes.Buffer
+	if _, err := w.Export(&b); err != nil {
+		w.Fatal(err)
+	}
+	fresh := New(w.options)
+	if err := fresh.Replace(&b); err != nil {
+		w.Fatal(err)
+	}
+	w.Machine = fresh
+}
+
+// queueNumber returns the number of an existing queue.
+func (w *harness) queueNumber(name string) uint64 {
+	w.Helper()
+	q, ok := w.Queue(1, name)
+	if !ok {
+		w.Fatal("no queue " + name)
+	}
+	return q.Number
+}

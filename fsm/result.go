@@ -1,0 +1,110 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// Code is the outcome of a command. Zero is success. Codes below 600 are AMQP 0-9-1 reply codes,
+// which both protocols pass on to clients; codes from 600 on are specific to Warren.
+type Code uint16
+
+// The outcomes of a command.
+const (
+	OK                 Code = 0
+	NoRoute            Code = 312
+	ContentTooLarge    Code = 311
+	AccessRefused      Code = 403
+	NotFound           Code = 404
+	ResourceLocked     Code = 405
+	PreconditionFailed Code = 406
+	CommandInvalid     Code = 503
+	NotAllowed         Code = 530
+	NotImplemented     Code = 540
+	InternalError      Code = 541
+	// StaleTerm means that the command had no effect because its batch was built in one term and
+	// committed in another (rule 1).
+	StaleTerm Code = 610
+	// SequenceTooOld means that a publish had no effect because its producer sequence is below the
+	// deduplication window (rule 5).
+	SequenceTooOld Code = 611
+	// QueueFull means that a full destination queue refused the message (x-overflow), although
+	// other queues may have accepted it, or that the vhost's max-bytes limit refused it for all
+	// queues. The publish does not count as successful (rule 5).
+	QueueFull Code = 612
+)
+
+// Result is the outcome of one command.
+type Result struct {
+	Code      Code
+	Message   string  // AMQP-style error text, such as "NOT_FOUND - no queue 'q' in vhost '/'"
+	Routed    uint32  // publish: number of queues reached
+	Duplicate bool    // publish: already applied earlier; Routed repeats the original outcome
+	Created   bool    // put: the object is new
+	Queue     uint64  // PutQueue: the queue's number
+	Longest   Backlog // publish: the destination queue with the most bytes
+	Messages  uint64  // a count whose meaning each command documents
+	Parts     []Result
+}
+
+// Backlog is the size of a queue immediately after a publish.
+type Backlog struct {
+	Queue uint64 // queue number
+	Bytes uint64 // total size of the bodies
+}
+
+var codeNames = map[Code]string{ContentTooLarge: "CONTENT_TOO_LARGE", AccessRefused: "ACCESS_REFUSED", NotFound: "NOT_FOUND",
+	ResourceLocked: "RESOURCE_LOCKED", PreconditionFailed: "PRECONDITION_FAILED", CommandInvalid: "COMMAND_INVALID",
+	NotAllowed: "NOT_ALLOWED", StaleTerm: "STALE_TERM", SequenceTooOld: "SEQUENCE_TOO_OLD", QueueFull: "QUEUE_FULL"}
+
+// refuse returns the result of a failed command, with the message prefixed by the code's name.
+func refuse(code Code, format string, arguments ...any) Result {
+	return Result{Code: code, Message: codeNames[code] + " - " + fmt.Sprintf(format, arguments...)}
+}
+
+func noVhost(number uint64) Result {
+	return refuse(NotFound, "no virtual host with number %d: it was deleted", number)
+}
+
+func noExchange(v *vhost, name string) Result {
+	return refuse(NotFound, "no exchange '%s' in vhost '%s'", name, v.name)
+}
+
+func noQueue(v *vhost, name string) Result {
+	return refuse(NotFound, "no queue '%s' in vhost '%s'", name, v.name)
+}
+
+func locked(v *vhost, name string) Result {
+	return refuse(ResourceLocked, "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.", name, v.name)
+}
+
+func onDefaultExchange() Result {
+	return refuse(AccessRefused, "operation not permitted on the default exchange")
+}
+
+func inequivalent(argument, kind, name string, v *vhost, received, current any) Result {
+	return refuse(PreconditionFailed, "inequivalent arg '%s' for %s '%s' in vhost '%s': received %v but current is %v", argument, kind, name, v.name, received, current)
+}
+
+// quoted formats a value in single quotes, as RabbitMQ's declaration errors do.
+func quoted(v any) string { return fmt.Sprintf("'%v'", v) }
+
+// maxArgumentBytes limits the encoded arguments of a queue, exchange or binding.
+const maxArgumentBytes = 128 << 10
+
+// checkNames refuses names that are too long and arguments that are too long or malformed.
+func checkNames(arguments []byte, names ...string) Result {
+	for _, name := range names {
+		if len(name) > MaxNameBytes {
+			return refuse(PreconditionFailed, "a name of %d bytes is longer than %d", len(name), MaxNameBytes)
+		}
+	}
+	if len(arguments) > maxArgumentBytes {
+		return refuse(PreconditionFailed, "arguments of %d bytes are longer than %d", len(arguments), maxArgumentBytes)
+	}
+	if _, ok := table.Parse(arguments, nil); !ok {
+		return refuse(PreconditionFailed, "the arguments are not a field table")
+	}
+	return Result{}
+}
