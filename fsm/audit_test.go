@@ -37,7 +37,7 @@ func TestRule15AuditDetectsDivergence(t *testing.T) {
 	if err := bad.Replace(&b); err != nil {
 		t.Fatal(err)
 	}
-	bad.is("told", bad.observed, Applied{Index: at, Term: 1, Replaced: true})
+	bad.is("notification", bad.observed, Applied{Index: at, Term: 1, Replaced: true})
 	if _, ok := bad.HashAt(index); ok {
 		t.Error("a hash from before the repair is still retained")
 	}

@@ -110,7 +110,8 @@ func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, q
 		return e, queues, stays
 	}
 	if full := findFullQueue(queues, body, q); full != nil {
-		return e, nil, refuse(QueueFull, "queue '%s' in vhost '%s' is full and cannot accept dead letters from queue '%s'", full.name, full.vhost.name, q.name)
+		return e, nil, refuse(QueueFull, "queue '%s' in vhost '%s' is full and cannot accept dead letters from queue '%s'",
+			full.name, full.vhost.name, q.name)
 	}
 	if len(queues) == 0 {
 		return e, nil, refuse(NotFound, "dead letters from queue '%s' in vhost '%s' are unroutable", q.name, q.vhost.name)
@@ -132,7 +133,8 @@ func (m *Machine) Stays(number uint64, msg *Message) bool {
 	if !ok {
 		return false
 	}
-	c := &DeadLetter{Deaths: msg.Deaths, Message: Publish{Exchange: msg.Exchange, RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
+	c := &DeadLetter{Deaths: msg.Deaths, Message: Publish{Exchange: msg.Exchange,
+		RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
 	_, _, stays := s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.clock), uint64(len(msg.Body)))
 	return stays.Code != OK
 }

@@ -201,7 +201,8 @@ func checkExchangeDeduplication(c *PutExchange, v *vhost, fields []table.Field) 
 		a := &deduplicationArguments[i]
 		if f := table.Find(fields, a.name); f != nil {
 			if reason := a.validate(f, fields); reason != "" {
-				return refuse(PreconditionFailed, "invalid arg '%s' for exchange '%s' in vhost '%s': %s", a.name, c.Name, v.name, reason)
+				return refuse(PreconditionFailed, "invalid arg '%s' for exchange '%s' in vhost '%s': %s",
+					a.name, c.Name, v.name, reason)
 			}
 		}
 	}

@@ -67,7 +67,8 @@ func (w *dedupWindow) digest() uint64 {
 
 func (w *dedupWindow) digestAt(position uint64) uint64 {
 	r := w.at(position)
-	return digest.Mix(digest.Mix(digest.Mix(digest.Mix(digest.Mix(digest.SeedDedupEntry, w.number), position), r.key[0]), r.key[1]), uint64(r.at))
+	return digest.Mix(digest.Mix(digest.Mix(digest.Mix(digest.Mix(digest.SeedDedupEntry, w.number), position), r.key[0]),
+		r.key[1]), uint64(r.at))
 }
 
 // insertWindow creates the deduplication window of an exchange or a queue. It returns nil if the

@@ -129,7 +129,8 @@ func (s *state) delay(e *exchange, p *Publish, ms int64) *queue {
 // appendDelayed appends a message that is due in ms milliseconds to the delay queue q.
 func (s *state) appendDelayed(q *queue, exchange string, p *Publish, body []byte, ms int64) {
 	c := s.newContent(len(body))
-	*c = msgstore.Content{Exchange: exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body, ID: [2]uint64{s.index, s.entry.position}}
+	*c = msgstore.Content{Exchange: exchange, RoutingKey: p.RoutingKey, Properties: p.Properties,
+		Body: body, ID: [2]uint64{s.index, s.entry.position}}
 	s.entry.position++
 	c.Hash = c.Digest()
 	q.messages.Append(c, max(s.clock, 1)+ms)

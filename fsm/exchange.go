@@ -55,7 +55,8 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 			return v, nil, refuse(AccessRefused, "exchange name '%s' contains reserved prefix 'amq.*'", c.Name)
 		}
 		if alternate != nil && alternate.Tag != 'S' {
-			return v, nil, refuse(PreconditionFailed, "invalid type '%s' for arg 'alternate-exchange' in exchange '%s' in vhost '%s'", alternate.TypeName(), c.Name, v.name)
+			return v, nil, refuse(PreconditionFailed,
+				"invalid type '%s' for arg 'alternate-exchange' in exchange '%s' in vhost '%s'", alternate.TypeName(), c.Name, v.name)
 		}
 		if r := checkDelayedType(c.Type, fields); r.Code != OK {
 			return v, nil, r

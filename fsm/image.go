@@ -185,7 +185,8 @@ func (s *state) view() *stateView {
 		i.Boots = append(i.Boots, bootImage{Server: b.Server, Boot: b.Boot})
 	}
 	for _, v := range s.vhosts {
-		encoded := vhostImage{Number: v.number, Name: v.name, Limits: [2]uint64{v.limits.connections, v.limits.queues}, Bytes: v.limits.bytes, Rate: v.limits.rate}
+		encoded := vhostImage{Number: v.number, Name: v.name,
+			Limits: [2]uint64{v.limits.connections, v.limits.queues}, Bytes: v.limits.bytes, Rate: v.limits.rate}
 		for _, exchange := range slices.Sorted(maps.Keys(v.delayedByExchange)) {
 			encoded.Waiting = append(encoded.Waiting, waitingImage{Exchange: exchange, Messages: v.delayedByExchange[exchange]})
 		}
@@ -203,8 +204,10 @@ func (s *state) view() *stateView {
 	for e := s.byNumber.Front(); e != nil; e = e.Next() {
 		q := e.Value.(*queue)
 		i.Queues = append(i.Queues, queueImage{Number: q.number, Vhost: q.vhost.number, Name: q.name, Durable: q.durable,
-			Exclusive: q.exclusive, AutoDelete: q.autoDelete, Arguments: q.arguments, OwnerTerm: q.owner.Term, OwnerNumber: q.owner.Number,
-			Mark: q.mark, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Awaited: q.pendingClaims, Lingers: q.draining, arrivals: q.messages.Arrivals()})
+			Exclusive: q.exclusive, AutoDelete: q.autoDelete, Arguments: q.arguments,
+			OwnerTerm: q.owner.Term, OwnerNumber: q.owner.Number,
+			Mark: q.mark, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse,
+			UnusedSince: q.unusedSince, Awaited: q.pendingClaims, Lingers: q.draining, arrivals: q.messages.Arrivals()})
 	}
 	for _, w := range s.windows {
 		if w.next > 0 {
@@ -213,7 +216,8 @@ func (s *state) view() *stateView {
 	}
 	for id, c := range s.sessions {
 		for _, u := range c.uploads {
-			i.Uploads = append(i.Uploads, uploadImage{Term: id.Term, Session: id.Number, Number: u.number, Total: u.total, Parts: slices.Clone(u.parts)})
+			i.Uploads = append(i.Uploads, uploadImage{Term: id.Term, Session: id.Number,
+				Number: u.number, Total: u.total, Parts: slices.Clone(u.parts)})
 		}
 	}
 	return v
@@ -233,11 +237,13 @@ func (v *stateView) encode() []byte {
 	}
 	i.Bindings = make([]bindingImage, 0, v.bindings.Len())
 	for b := range v.bindings.All {
-		i.Bindings = append(i.Bindings, bindingImage{Source: b.source.number, Destination: b.destination(), Key: b.key, Arguments: b.arguments})
+		i.Bindings = append(i.Bindings, bindingImage{Source: b.source.number,
+			Destination: b.destination(), Key: b.key, Arguments: b.arguments})
 	}
 	i.Producers = make([]producerImage, 0, v.producers.Len())
 	for p := range v.producers.All {
-		encoded := producerImage{ID: p.id, Highest: p.highest, Used: p.used, Stamp: p.stamp, Outcomes: make([]uint64, 0, 3*len(p.outcomes))}
+		encoded := producerImage{ID: p.id, Highest: p.highest, Used: p.used, Stamp: p.stamp,
+			Outcomes: make([]uint64, 0, 3*len(p.outcomes))}
 		for _, o := range p.outcomes {
 			encoded.Outcomes = append(encoded.Outcomes, o.from, o.to, uint64(o.routed))
 		}
@@ -253,7 +259,8 @@ func (v *stateView) encode() []byte {
 func (i *image) encode() []byte {
 	slices.SortFunc(i.Vhosts, func(a, b vhostImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Policies, func(a, b policyImage) int {
-		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), strings.Compare(fmt.Sprint(a.Operator), fmt.Sprint(b.Operator)), strings.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost),
+			strings.Compare(fmt.Sprint(a.Operator), fmt.Sprint(b.Operator)), strings.Compare(a.Name, b.Name))
 	})
 	slices.SortFunc(i.Exchanges, func(a, b exchangeImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Queues, func(a, b queueImage) int { return cmp.Compare(a.Number, b.Number) })

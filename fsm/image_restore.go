@@ -28,7 +28,8 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 		s.setUserLimits(u.Name, resourceLimits{connections: u.Limits[0], channels: u.Limits[1], rate: u.Rate})
 	}
 	for _, v := range i.Vhosts {
-		object := s.insertVhost(v.Number, v.Name, resourceLimits{connections: v.Limits[0], queues: v.Limits[1], bytes: v.Bytes, rate: v.Rate})
+		object := s.insertVhost(v.Number, v.Name,
+			resourceLimits{connections: v.Limits[0], queues: v.Limits[1], bytes: v.Bytes, rate: v.Rate})
 		for _, w := range v.Waiting {
 			s.countDelayed(object, w.Exchange, int(w.Messages))
 		}
@@ -36,9 +37,11 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 	for _, p := range i.Policies {
 		v := s.vhosts[p.Vhost]
 		if v == nil || checkPattern(p.Pattern) != "" {
-			return nil, fmt.Errorf("%w: policy '%s' refers to a missing vhost %d or has an invalid pattern", store.ErrManifest, p.Name, p.Vhost)
+			return nil, fmt.Errorf("%w: policy '%s' refers to a missing vhost %d or has an invalid pattern",
+				store.ErrManifest, p.Name, p.Vhost)
 		}
-		s.insertPolicy(&policy{vhost: v, operator: p.Operator, name: p.Name, pattern: p.Pattern, applyTo: p.ApplyTo, priority: p.Priority, definition: p.Definition})
+		s.insertPolicy(&policy{vhost: v, operator: p.Operator, name: p.Name, pattern: p.Pattern,
+			applyTo: p.ApplyTo, priority: p.Priority, definition: p.Definition})
 	}
 	for _, e := range i.Exchanges {
 		v := s.vhosts[e.Vhost]
@@ -60,12 +63,15 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 		if !m.RestoreArrivals(q.Arrivals) {
 			return nil, fmt.Errorf("%w: queue %d has invalid arrival times", store.ErrManifest, q.Number)
 		}
-		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable, exclusive: q.Exclusive, autoDelete: q.AutoDelete,
+		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable,
+			exclusive: q.Exclusive, autoDelete: q.AutoDelete,
 			arguments: q.Arguments, owner: Session{q.OwnerTerm, q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
-			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince, pendingClaims: q.Awaited, draining: q.Lingers, messages: *m})
+			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince,
+			pendingClaims: q.Awaited, draining: q.Lingers, messages: *m})
 	}
 	for _, b := range i.Bindings {
-		object := &binding{source: exchanges[b.Source], queue: s.queues[b.Destination], exchange: exchanges[b.Destination], key: b.Key, arguments: b.Arguments}
+		object := &binding{source: exchanges[b.Source], queue: s.queues[b.Destination],
+			exchange: exchanges[b.Destination], key: b.Key, arguments: b.Arguments}
 		if object.source == nil || object.queue == nil && object.exchange == nil {
 			return nil, missingReference("binding from exchange", b.Source, "destination", b.Destination)
 		}

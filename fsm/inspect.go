@@ -64,14 +64,19 @@ func (m *Machine) Totals() Totals {
 	if m.root != nil {
 		paged = m.root.PagedBytes()
 	}
-	return Totals{IndexBytes: s.memory.Index, IndexPagedBytes: uint64(paged), Vhosts: len(s.vhosts), Exchanges: s.exchanges.Len(), Queues: len(s.queues) - s.countDelayQueues(), Bindings: s.bindings.Len(),
+	return Totals{IndexBytes: s.memory.Index, IndexPagedBytes: uint64(paged), Vhosts: len(s.vhosts),
+		Exchanges: s.exchanges.Len(), Queues: len(s.queues) - s.countDelayQueues(), Bindings: s.bindings.Len(),
 		Producers: len(s.producers.byID), Remembered: s.dedupEntries, Messages: s.messages, MessageBytes: s.bytes,
 		Published: s.counters.published, Routed: s.counters.routed, Duplicates: s.counters.duplicates,
-		Acknowledged: s.counters.acknowledged, Rejected: s.counters.rejected, Returned: s.counters.returned, Expired: s.counters.expired,
-		DeadLettered: s.counters.deadLettered, DeadUnrouted: s.counters.deadUnrouted, OverDeliveryLimit: s.counters.overDeliveryLimit, Discarded: s.counters.discarded,
+		Acknowledged: s.counters.acknowledged, Rejected: s.counters.rejected,
+		Returned: s.counters.returned, Expired: s.counters.expired,
+		DeadLettered: s.counters.deadLettered, DeadUnrouted: s.counters.deadUnrouted,
+		OverDeliveryLimit: s.counters.overDeliveryLimit, Discarded: s.counters.discarded,
 		Moved: s.counters.moved, Deduplicated: s.counters.deduplicated, Waiting: s.delayedMessages, WaitingBytes: s.delayedBytes,
-		Delayed: s.counters.delayed, Released: s.counters.released, ReleasedUnrouted: s.counters.releasedUnrouted, DelayedDiscarded: s.counters.delayedDiscarded,
-		DroppedMaxLength: s.counters.droppedMaxLength, RefusedMaxLength: s.counters.refusedMaxLength, RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploadBytes}
+		Delayed: s.counters.delayed, Released: s.counters.released,
+		ReleasedUnrouted: s.counters.releasedUnrouted, DelayedDiscarded: s.counters.delayedDiscarded,
+		DroppedMaxLength: s.counters.droppedMaxLength, RefusedMaxLength: s.counters.refusedMaxLength,
+		RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploadBytes}
 }
 
 // UploadBytes returns the bytes that a session has uploaded as body parts but not yet published.
@@ -239,7 +244,8 @@ func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 
 func (e *exchange) info() ExchangeInfo {
 	return ExchangeInfo{Number: e.number, Vhost: e.vhost.name, Name: e.name, Type: e.kind, Durable: e.durable,
-		AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments, Duplicates: e.window.duplicateCount(), Governed: e.policies.info()}
+		AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments,
+		Duplicates: e.window.duplicateCount(), Governed: e.policies.info()}
 }
 
 func (q *queue) info() QueueInfo {
@@ -250,8 +256,10 @@ func (q *queue) info() QueueInfo {
 	claimed, _ := q.messages.Claimed()
 	return QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive,
 		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.Len(),
-		MessageBytes: q.messages.Bytes(), Limited: q.rules.limited(), Claimed: claimed, FirstLive: first, Next: q.messages.NextSequence(), Mark: q.mark,
-		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.unusedSince, Duplicates: q.window.duplicateCount(), Governed: q.policyInfo()}
+		MessageBytes: q.messages.Bytes(), Limited: q.rules.limited(), Claimed: claimed, FirstLive: first,
+		Next: q.messages.NextSequence(), Mark: q.mark,
+		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse,
+		UnusedSince: q.unusedSince, Duplicates: q.window.duplicateCount(), Governed: q.policyInfo()}
 }
 
 func (b *binding) info() BindingInfo {

@@ -35,7 +35,7 @@ func TestRule1StaleBatchHasNoEffectAndMovesNoClock(t *testing.T) {
 	index, term := w.Applied()
 	w.is("applied", []uint64{index, term}, []uint64{w.index, 2})
 	// No proposal waits for a stale batch.
-	w.is("told", []any{w.observed.Number, len(w.observed.Results), len(w.observed.Grown)}, []any{uint64(0), 2, 0})
+	w.is("notification", []any{w.observed.Number, len(w.observed.Results), len(w.observed.Grown)}, []any{uint64(0), 2, 0})
 	if _, ok := w.HashAt(w.index); !ok {
 		t.Error("the entry has no hash")
 	}
@@ -237,7 +237,7 @@ func TestRule8TransactionsAreAllOrNone(t *testing.T) {
 	w.is("refused", r, Result{Code: NotFound, Message: "NOT_FOUND - no exchange 'none' in vhost '/'"})
 	w.is("queue", w.bodies(q), "b")
 	r = w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{1, 2}}}, &Settle{Queue: 999, Runs: []Run{{1, 1}}}, publish("", "d")}})
-	// Acknowledging a missing message does not fail it.
+	// Acknowledging a missing message does not fail the transaction.
 	w.is("committed", r, Result{Parts: []Result{{Routed: 1}, {Messages: 1}, {}, {Routed: 1}}})
 	w.is("queue", w.bodies(q), "c d")
 	old := publish("", "e")

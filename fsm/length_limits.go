@@ -151,7 +151,8 @@ func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 // queueFull returns the result of a publish that at least one queue refused and routed queues
 // accepted.
 func queueFull(routed uint32) Result {
-	return Result{Code: QueueFull, Routed: routed, Message: "QUEUE_FULL - a destination queue is full and refused the message (x-overflow)"}
+	return Result{Code: QueueFull, Routed: routed,
+		Message: "QUEUE_FULL - a destination queue is full and refused the message (x-overflow)"}
 }
 
 // findFullQueue returns the oldest queue that would refuse a body of the given size, or nil. It

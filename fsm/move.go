@@ -156,7 +156,8 @@ func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 	}
 	queues := s.router.route(e, m.Message.RoutingKey, m.Message.Properties)
 	if len(queues) == 0 {
-		return nil, refuse(NotFound, "no queue for key '%s' of exchange '%s' in vhost '%s'", m.Message.RoutingKey, e.name, q.vhost.name)
+		return nil, refuse(NotFound, "no queue for key '%s' of exchange '%s' in vhost '%s'",
+			m.Message.RoutingKey, e.name, q.vhost.name)
 	}
 	return queues, Result{}
 }

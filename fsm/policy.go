@@ -122,7 +122,8 @@ const (
 )
 
 // applyToKinds maps each valid apply-to value to the object kinds it selects.
-var applyToKinds = map[string]targetKind{"all": toClassic | toQuorum | toStreams | toExchanges, "queues": toClassic | toQuorum | toStreams,
+var applyToKinds = map[string]targetKind{"all": toClassic | toQuorum | toStreams | toExchanges,
+	"queues":         toClassic | toQuorum | toStreams,
 	"classic_queues": toClassic, "quorum_queues": toQuorum, "streams": toStreams, "exchanges": toExchanges}
 
 func (p *policy) selects(o policyTarget) bool {

@@ -24,17 +24,20 @@ func (s *state) checkPutPolicy(c *PutPolicy) (*vhost, *policy, Result) {
 	case reason != "":
 		return v, nil, refuse(PreconditionFailed, "%s", reason)
 	case applyToKinds[c.ApplyTo] == 0:
-		return v, nil, refuse(PreconditionFailed, "Validation failed: apply-to '%s' unrecognised: expected all, queues, classic_queues, "+
-			"quorum_queues, streams or exchanges", c.ApplyTo)
+		return v, nil, refuse(PreconditionFailed,
+			"Validation failed: apply-to '%s' unrecognised: expected all, queues, classic_queues, "+
+				"quorum_queues, streams or exchanges", c.ApplyTo)
 	case c.Priority < -maxPolicyPriority || c.Priority > maxPolicyPriority:
-		return v, nil, refuse(PreconditionFailed, "Validation failed: priority %d is out of range: its magnitude must not exceed %d", c.Priority, maxPolicyPriority)
+		return v, nil, refuse(PreconditionFailed,
+			"Validation failed: priority %d is out of range: its magnitude must not exceed %d", c.Priority, maxPolicyPriority)
 	}
 	if r := checkDefinition(c.Definition, c.Operator); r.Code != OK {
 		return v, nil, r
 	}
 	p := v.policyList(c.Operator).named(c.Name)
 	if p == nil && len(*v.policyList(c.Operator)) >= MaxPolicies {
-		return v, nil, refuse(PreconditionFailed, "cannot set policy '%s': vhost '%s' has reached the limit of %d policies", c.Name, v.name, MaxPolicies)
+		return v, nil, refuse(PreconditionFailed,
+			"cannot set policy '%s': vhost '%s' has reached the limit of %d policies", c.Name, v.name, MaxPolicies)
 	}
 	return v, p, Result{}
 }
@@ -44,7 +47,8 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 	if r.Code != OK {
 		return r
 	}
-	after := &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name), pattern: strings.Clone(c.Pattern), applyTo: strings.Clone(c.ApplyTo),
+	after := &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name),
+		pattern: strings.Clone(c.Pattern), applyTo: strings.Clone(c.ApplyTo),
 		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition))}
 	if before != nil {
 		s.removePolicy(before)
@@ -202,5 +206,6 @@ func (m *Machine) Policy(vhost uint64, operator bool, name string) (PolicyInfo, 
 }
 
 func (p *policy) info() PolicyInfo {
-	return PolicyInfo{Vhost: p.vhost.name, Name: p.name, Pattern: p.pattern, ApplyTo: p.applyTo, Priority: p.priority, Definition: p.definition}
+	return PolicyInfo{Vhost: p.vhost.name, Name: p.name, Pattern: p.pattern, ApplyTo: p.applyTo,
+		Priority: p.priority, Definition: p.definition}
 }

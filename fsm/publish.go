@@ -294,7 +294,8 @@ func (s *state) applyTransaction(c *Transaction) Result {
 	}
 	if full := s.findFullQueueForTx(c); full != nil {
 		s.dropTransactionUploads(c)
-		return refuse(QueueFull, "queue '%s' in vhost '%s' does not have capacity for the transaction's messages", full.name, full.vhost.name)
+		return refuse(QueueFull, "queue '%s' in vhost '%s' does not have capacity for the transaction's messages", full.name,
+			full.vhost.name)
 	}
 	if full := s.findFullVhostForTx(c); full != nil {
 		s.dropTransactionUploads(c)

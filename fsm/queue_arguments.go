@@ -78,7 +78,8 @@ func declaredTypes(fields []table.Field) queueTypes {
 // checkQueueArguments validates the arguments and flags of a new queue.
 func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
 	invalid := func(kind, name, format string, more ...any) Result {
-		return refuse(PreconditionFailed, "invalid %s '%s' for queue '%s' in vhost '%s'"+format, append([]any{kind, name, c.Name, v.name}, more...)...)
+		return refuse(PreconditionFailed, "invalid %s '%s' for queue '%s' in vhost '%s'"+format,
+			append([]any{kind, name, c.Name, v.name}, more...)...)
 	}
 	types, typeName := declaredTypes(fields), "classic"
 	if types == quorum {
@@ -88,7 +89,8 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
 		}
 	}
 	if f := table.Find(fields, "x-dead-letter-exchange"); f != nil && f.Tag != 'S' {
-		return refuse(PreconditionFailed, "invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'", f.TypeName(), f.Name, c.Name, v.name)
+		return refuse(PreconditionFailed, "invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'",
+			f.TypeName(), f.Name, c.Name, v.name)
 	}
 	if f := table.Find(fields, "x-queue-type"); f != nil {
 		if reason := queueArguments[0].validate(f, fields); reason != "" {

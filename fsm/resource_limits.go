@@ -68,7 +68,8 @@ type PutLimit struct {
 func (PutLimit) opcode() Opcode { return OpPutLimit }
 
 func (c PutLimit) appendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(wire.AppendString(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.User), c.Name), uint64(c.Value))
+	return wire.AppendUint(wire.AppendString(wire.AppendString(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.User),
+		c.Name), uint64(c.Value))
 }
 
 func (s *state) applyPutLimit(c *PutLimit) Result {
@@ -127,7 +128,8 @@ func userDigest(user string, limits resourceLimits) uint64 {
 // checkQueueLimit refuses a new queue if the vhost has reached its max-queues limit.
 func checkQueueLimit(v *vhost, name string) Result {
 	if v.limits.queues > 0 && uint64(len(v.queues)) >= v.limits.queues-1 {
-		return refuse(PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.name, v.limits.queues-1)
+		return refuse(PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name,
+			v.name, v.limits.queues-1)
 	}
 	return Result{}
 }
@@ -144,7 +146,8 @@ func (r *resourceLimits) toLimits() Limits {
 
 // All yields the name and value of each limit that is set, in a fixed order.
 func (l Limits) All(yield func(name string, value int64) bool) {
-	r := resourceLimits{uint64(l.Connections + 1), uint64(l.Queues + 1), uint64(l.Channels + 1), uint64(l.Bytes + 1), uint64(l.PublishRate + 1)}
+	r := resourceLimits{uint64(l.Connections + 1), uint64(l.Queues + 1), uint64(l.Channels + 1),
+		uint64(l.Bytes + 1), uint64(l.PublishRate + 1)}
 	for i := range resourceLimitList {
 		if n := *resourceLimitList[i].in(&r); n > 0 && !yield(resourceLimitList[i].name, int64(n)-1) {
 			return

@@ -84,7 +84,8 @@ func onDefaultExchange() Result {
 }
 
 func inequivalent(argument, kind, name string, v *vhost, received, current any) Result {
-	return refuse(PreconditionFailed, "inequivalent arg '%s' for %s '%s' in vhost '%s': received %v but current is %v", argument, kind, name, v.name, received, current)
+	return refuse(PreconditionFailed, "inequivalent arg '%s' for %s '%s' in vhost '%s': received %v but current is %v",
+		argument, kind, name, v.name, received, current)
 }
 
 // quoted formats a value in single quotes, as RabbitMQ's declaration errors do.

@@ -23,13 +23,15 @@ func parseCriteria(arguments []byte) (*criteria, Result) {
 	c, withX := &criteria{}, false
 	if how := table.Find(fields, "x-match"); how != nil {
 		if how.Tag != 'S' {
-			return nil, refuse(PreconditionFailed, "Invalid x-match field type %s (value %s); expected longstr", how.TypeName(), how.Text())
+			return nil, refuse(PreconditionFailed,
+				"Invalid x-match field type %s (value %s); expected longstr", how.TypeName(), how.Text())
 		}
 		switch mode := string(how.Value); mode {
 		case "all", "any", "all-with-x", "any-with-x":
 			c.any, withX = strings.HasPrefix(mode, "any"), strings.HasSuffix(mode, "-with-x")
 		default:
-			return nil, refuse(PreconditionFailed, "Invalid x-match field value <<\"%s\">>; expected all, any, all-with-x, or any-with-x", mode)
+			return nil, refuse(PreconditionFailed,
+				"Invalid x-match field value <<\"%s\">>; expected all, any, all-with-x, or any-with-x", mode)
 		}
 	}
 	for _, f := range fields {

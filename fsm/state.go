@@ -74,15 +74,17 @@ type state struct {
 type counters struct {
 	published, routed, duplicates, acknowledged, rejected, returned uint64
 	expired, deadLettered, deadUnrouted, overDeliveryLimit          uint64
-	died                                                            uint64 // messages that entered dead-lettering
-	// Purged, deleted, or dropped at a cold start.
-	discarded                                             uint64
-	moved                                                 uint64 // moved by operators
-	deduplicated                                          uint64 // dropped by header deduplication
+
+	died         uint64 // messages that entered dead-lettering
+	discarded    uint64 // purged, deleted or lost at a cold start
+	moved        uint64 // moved by operators
+	deduplicated uint64 // dropped by header deduplication
+
 	delayed, released, releasedUnrouted, delayedDiscarded uint64
-	droppedMaxLength                                      uint64 // dropped by length limits
-	refusedMaxLength                                      uint64 // refused by a full queue, counted per queue
-	refusedMaxBytes                                       uint64 // refused by a vhost's max-bytes limit
+
+	droppedMaxLength uint64 // dropped by length limits
+	refusedMaxLength uint64 // refused by a full queue, counted per queue
+	refusedMaxBytes  uint64 // refused by a vhost's max-bytes limit
 }
 
 // all returns the counters in the order used by snapshots and the state hash. New counters must be

@@ -106,9 +106,11 @@ func (s *state) applyBodyPart(c *BodyPart) Result {
 	case c.Total > MaxBody:
 		refused = refuse(ContentTooLarge, "a body of %d bytes is larger than the maximum of %d", c.Total, MaxBody)
 	case c.Offset != received || u != nil && c.Total != u.total:
-		refused = refuse(PreconditionFailed, "body part at offset %d of %d does not continue upload %d, which has %d bytes", c.Offset, c.Total, c.Upload, received)
+		refused = refuse(PreconditionFailed, "body part at offset %d of %d does not continue upload %d, which has %d bytes",
+			c.Offset, c.Total, c.Upload, received)
 	case uint64(len(c.Bytes)) > c.Total-received:
-		refused = refuse(PreconditionFailed, "body part at offset %d with %d bytes exceeds the announced total of %d", c.Offset, len(c.Bytes), c.Total)
+		refused = refuse(PreconditionFailed, "body part at offset %d with %d bytes exceeds the announced total of %d",
+			c.Offset, len(c.Bytes), c.Total)
 	case s.uploadBytes+uint64(len(c.Bytes)) > MaxUploadBytes:
 		refused = refuse(PreconditionFailed, "unfinished uploads would hold more than %d bytes: wait until others are published", MaxUploadBytes)
 	case u == nil && s.uploads >= maxUploads:

@@ -68,7 +68,7 @@ func (a *Arrivals) compact(first uint64) {
 	if len(a.past) < maxArrivals {
 		return
 	}
-	// Stays well above 0; see TestArrivalsAreBounded.
+	// The divisor stays well above 0; see TestArrivalsAreBounded.
 	for divisor := int64(finestDivisor); len(a.past) > maxArrivals*7/8; divisor = divisor * 3 / 4 {
 		a.past = a.merged(divisor)
 	}

@@ -165,6 +165,8 @@ func (c *chunk) liveBetween(r Run) (total uint64) {
 // record returns the file record of the message at position, whose content must be in memory.
 func (c *chunk) record(position int) store.Record {
 	content := c.slots[position].content
-	return store.Record{Sequence: c.first() + uint64(position), Hash: content.Hash, ID: content.ID, Transient: content.Transient, Deaths: content.Deaths, Priority: levelCode(c.slots[position].state),
-		Came: c.arrivedAt(position), Expires: c.expiresAt(position), Exchange: content.Exchange, RoutingKey: content.RoutingKey, Properties: content.Properties, Body: content.Body}
+	return store.Record{Sequence: c.first() + uint64(position), Hash: content.Hash, ID: content.ID,
+		Transient: content.Transient, Deaths: content.Deaths, Priority: levelCode(c.slots[position].state),
+		Came: c.arrivedAt(position), Expires: c.expiresAt(position), Exchange: content.Exchange,
+		RoutingKey: content.RoutingKey, Properties: content.Properties, Body: content.Body}
 }

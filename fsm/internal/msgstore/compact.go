@@ -54,7 +54,10 @@ type candidate struct {
 // selectFitting returns, in ascending order, the numbers of the candidates whose live bytes fit in
 // space. It prefers those with the fewest live bytes.
 func selectFitting(space int64, candidates []candidate) (numbers []uint32) {
-	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.live, b.live), cmp.Compare(a.number, b.number)) })
+	slices.SortFunc(candidates, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.live, b.live),
+			cmp.Compare(a.number, b.number))
+	})
 	for _, c := range candidates {
 		if space -= c.live; space < 0 {
 			break
@@ -95,7 +98,8 @@ func (f *Files) copyLive(number uint64, q *queueFiles, old []uint32, withQueue f
 		var fileMoves []recordMove
 		err := f.dir.Records(number, q.files[from], func(frame []byte, r *store.Record, _ int64) error {
 			e, err := w.AppendFrame(frame, r)
-			fileMoves = append(fileMoves, recordMove{from: from, location: location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()}})
+			fileMoves = append(fileMoves, recordMove{from: from,
+				location: location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()}})
 			return err
 		})
 		var damage *store.Damage

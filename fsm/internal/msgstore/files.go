@@ -243,7 +243,8 @@ func (f *Files) appendQueue(j *writeJob) error {
 			if err != nil {
 				return err
 			}
-			j.locations = append(j.locations, location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: j.writer.Number()})
+			j.locations = append(j.locations, location{sequence: e.Sequence, offset: e.Offset,
+				length: e.Length, file: j.writer.Number()})
 		}
 	}
 	return nil

@@ -80,7 +80,8 @@ func (d *entryBuilder) addChunk(c *chunk) (whole span, ok bool) {
 		}
 		d.add(at)
 		if s.changed() {
-			d.entry.Changes = append(d.entry.Changes, store.Change{Sequence: c.first() + uint64(i), State: s.state &^ slotFixed, Time: c.notBefore(i)})
+			d.entry.Changes = append(d.entry.Changes,
+				store.Change{Sequence: c.first() + uint64(i), State: s.state &^ slotFixed, Time: c.notBefore(i)})
 			ok = false
 		}
 		switch {

@@ -21,7 +21,8 @@ type pager struct {
 }
 
 func newPager(o Options) *pager {
-	p := &pager{pages: store.NewPages(o.Files, path.Join(o.Dir, "index.page"), o.End), headMessages: uint64(o.IndexMemoryMessages), bytes: defaultPageBytes}
+	p := &pager{pages: store.NewPages(o.Files, path.Join(o.Dir, "index.page"), o.End),
+		headMessages: uint64(o.IndexMemoryMessages), bytes: defaultPageBytes}
 	if o.PageBytes > 0 {
 		p.bytes = o.PageBytes
 	}

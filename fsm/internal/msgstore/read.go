@@ -55,7 +55,8 @@ func (q *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count
 // message builds the Message for a slot. The content fields are set only if the content is in
 // memory.
 func (q *Queue) message(c *chunk, position int, s *slot) Message {
-	msg := Message{Sequence: c.first() + uint64(position), DeliveryCount: s.deliveries(), Redelivered: s.deliveries() > 0, Claimed: s.state&slotClaimed != 0,
+	msg := Message{Sequence: c.first() + uint64(position), DeliveryCount: s.deliveries(),
+		Redelivered: s.deliveries() > 0, Claimed: s.state&slotClaimed != 0,
 		Expires: q.expiry(c, position), NotBefore: c.notBefore(position)}
 	if s.content != nil {
 		s.content.copyTo(&msg)
@@ -106,7 +107,8 @@ func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) erro
 			}
 			if r.Hash != l.slot.hash {
 				return fmt.Errorf("read messages of queue %d: %w", queue,
-					&store.Damage{File: dir.Path(queue, l.slot.file), Offset: at, Queue: queue, What: "record belongs to a different message"})
+					&store.Damage{File: dir.Path(queue, l.slot.file), Offset: at, Queue: queue,
+						What: "record belongs to a different message"})
 			}
 			contentOf(&r).copyTo(msg)
 		}

@@ -29,7 +29,8 @@ func (r *Restored) newQueueBuilder(q *store.Queue) *queueBuilder {
 // when it moves on to another.
 func (b *queueBuilder) add(e *store.Entry, file uint32, c *Content) error {
 	if e.Sequence == 0 || e.Sequence > b.queue.Last {
-		return fmt.Errorf("%w: message %d is outside the queue, whose last sequence is %d", store.ErrManifest, e.Sequence, b.queue.Last)
+		return fmt.Errorf("%w: message %d is outside the queue, whose last sequence is %d",
+			store.ErrManifest, e.Sequence, b.queue.Last)
 	}
 	s := slot{content: c, hash: e.Hash, offset: uint64(e.Offset), file: file, length: e.Length, body: e.Body}
 	var notBefore int64

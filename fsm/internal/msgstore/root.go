@@ -89,7 +89,8 @@ func (r *Root) checkSpace(m *store.Manifest) error {
 	if need <= free {
 		return nil
 	}
-	return fmt.Errorf("%w: the restored messages need %d bytes, but only %d are free; free %d more bytes in %s", syscall.ENOSPC, need, free, need-free, r.dir)
+	return fmt.Errorf("%w: the restored messages need %d bytes, but only %d are free; free %d more bytes in %s",
+		syscall.ENOSPC, need, free, need-free, r.dir)
 }
 
 // CleanUp handles the directories left by earlier processes, once. If stored is true, a local

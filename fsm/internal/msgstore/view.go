@@ -22,7 +22,8 @@ func (q *Queue) view() messagesView {
 	if q.count+q.dying.count == 0 {
 		q.chunks, q.index = nil, 0
 	}
-	q.viewed = &messagesView{last: q.last, version: q.version, count: q.count + q.dying.count, bytes: q.bytes + q.dying.bytes, sum: q.sum,
+	q.viewed = &messagesView{last: q.last, version: q.version, count: q.count + q.dying.count,
+		bytes: q.bytes + q.dying.bytes, sum: q.sum,
 		chunks: slices.Clone(q.chunks)}
 	return *q.viewed
 }
