@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// ackTimeout is within which time deliveries of this queue must be settled, 0 for any: what the consumer says, else
-// the queue, else the broker.
+// ackTimeout returns the acknowledgement timeout for a consumer of the queue: the consumer's own,
+// else the queue's, else the broker's. Zero means no timeout.
 func (v *view) ackTimeout(own time.Duration) time.Duration {
 	if own > 0 {
 		return own
@@ -18,29 +18,29 @@ func (v *view) ackTimeout(own time.Duration) time.Duration {
 	return v.leadership.broker.config.ConsumerTimeout
 }
 
-// age is how long the leadership has lasted, by the monotonic clock.
+// age returns the monotonic time since the leadership began.
 func (l *leadership) age() time.Duration { return time.Since(l.began) }
 
-// expireDeliveries returns what was delivered and not settled in time, on all channels. It costs the channels, and
-// what is too old on them.
+// expireDeliveries requeues the deliveries on all channels whose acknowledgement timeout has
+// passed. Its cost is linear in the number of channels and overdue deliveries.
 func (l *leadership) expireDeliveries() {
-	if !l.timed.Load() {
+	if !l.hasTimeouts.Load() {
 		return
 	}
 	now := l.age()
-	for _, s := range l.snapshot() {
-		for _, ch := range s.list() {
+	for _, s := range l.listSessions() {
+		for _, ch := range s.listChannels() {
 			ch.expire(now)
 		}
 	}
 }
 
-// expire returns the deliveries that their consumers had for too long, and cancels those consumers. Deliveries are
-// outstanding in the order in which they were made, so looking ends at the first that no consumer has had too long.
+// expire requeues overdue deliveries and cancels their consumers. Outstanding deliveries are
+// ordered by age, so the scan stops at the first one younger than the channel's shortest timeout.
 func (ch *Channel) expire(now time.Duration) {
-	var late takings
+	var late deliverySet
 	ch.mu.Lock()
-	if ch.shortest == 0 || ch.closed {
+	if ch.minTimeout == 0 || ch.closed {
 		ch.mu.Unlock()
 		return
 	}
@@ -49,7 +49,7 @@ func (ch *Channel) expire(now time.Duration) {
 		if e.consumer == nil || e.consumer.timeout == 0 {
 			continue
 		}
-		if now-e.since < ch.shortest {
+		if now-e.since < ch.minTimeout {
 			break
 		}
 		if now-e.since >= e.consumer.timeout {
@@ -62,15 +62,15 @@ func (ch *Channel) expire(now time.Duration) {
 	ch.mu.Unlock()
 	var gone []*consumer
 	for e := range late.all {
-		if ch.drop(e.consumer) {
+		if ch.dropConsumer(e.consumer) {
 			gone = append(gone, e.consumer)
 		}
 	}
-	for _, t := range late.list { // first: a queue's next active consumer waits for what is on its way back
-		ch.session.lane.submitSettle(t.view, fsm.Return, t.consumers(), t.sequences()...)
+	for _, t := range late.list { // Requeue before leaving: a queue's next active consumer waits for requeues in flight.
+		ch.session.submissions.submitSettle(t.dispatcher, fsm.Return, t.consumers(), t.sequences()...)
 	}
 	for _, c := range gone {
 		ch.session.leave(c)
-		ch.tell(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: AckTimeout, Timeout: c.timeout})
+		ch.notifyCancelled(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: AckTimeout, Timeout: c.timeout})
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// TestRow193AcknowledgementTimeout: what is held too long returns, its consumer ends, and nobody else's does.
-func TestRow193AcknowledgementTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // the second message has to come before the first has timed out
-		a := startAlone(t, Config{ConsumerTimeout: time.Hour})
+// Overdue deliveries are requeued and their consumer is cancelled. Other consumers are unaffected.
+func TestAckTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // Fake time ensures that the second delivery precedes the first timeout.
+		a := startNode(t, Config{ConsumerTimeout: time.Hour})
 		w, other := a.connect(), a.connect()
 		ch := w.channel(1)
 		w.declare(Queue{Name: "q"})
@@ -28,8 +28,8 @@ func TestRow193AcknowledgementTimeout(t *testing.T) {
 			if c != (Cancellation{Channel: 1, ConsumerTag: "hasty", Cause: AckTimeout, Timeout: 100 * time.Millisecond}) {
 				t.Fatalf("%+v", c)
 			}
-		case <-within(t).Done():
-			t.Fatal("nobody was told")
+		case <-testContext(t).Done():
+			t.Fatal("the consumer was not cancelled")
 		}
 		for _, body := range []string{"1", "2"} {
 			if d := other.next("o", body); !d.Redelivered {
@@ -45,8 +45,8 @@ func TestRow193AcknowledgementTimeout(t *testing.T) {
 	})
 }
 
-func TestAQueuesTimeoutGoesBeforeTheBrokers(t *testing.T) {
-	w := startAlone(t, Config{ConsumerTimeout: time.Hour}).connect()
+func TestAckTimeoutPrecedence(t *testing.T) {
+	w := startNode(t, Config{ConsumerTimeout: time.Hour}).connect()
 	ch := w.channel(1)
 	arguments := append(append([]byte{}, quorum...), "\x12x-consumer-timeoutI\x00\x00\x03\xe8"...)
 	w.declare(Queue{Name: "q", Durable: true, Arguments: arguments})
@@ -58,12 +58,12 @@ func TestAQueuesTimeoutGoesBeforeTheBrokers(t *testing.T) {
 	}
 }
 
-// TestTheNextActiveConsumerWaitsForWhatTimedOut: it goes on with what the one before it had for too long.
-func TestTheNextActiveConsumerWaitsForWhatTimedOut(t *testing.T) {
+// The next single active consumer starts with the deliveries that timed out on the previous one.
+func TestAckTimeoutPreservesSingleActiveOrder(t *testing.T) {
 	const queues = 20
 	for range 20 {
 		synctest.Test(t, func(t *testing.T) {
-			a := startAlone(t, Config{ConsumerTimeout: time.Hour})
+			a := startNode(t, Config{ConsumerTimeout: time.Hour})
 			one, two := a.connect(), a.connect()
 			ch, other := one.channel(1), two.channel(1)
 			ch.Qos(2, false)
@@ -85,10 +85,10 @@ func TestTheNextActiveConsumerWaitsForWhatTimedOut(t *testing.T) {
 	}
 }
 
-// TestNobodyIsToldOfAClosedChannelsConsumer: the client closes the channel and opens it again while a consumer of it ends. It would take
-// what it is told for the new one's.
-func TestNobodyIsToldOfAClosedChannelsConsumer(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// A client reopens a channel number while a consumer of the old channel is being cancelled. It
+// would attribute the cancellation to the new channel.
+func TestNoCancellationOnClosedChannel(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q"})
 	ch := w.channel(1)
 	w.consume(ch, Consumer{Queue: "q", Tag: "t", Timeout: time.Hour})
@@ -96,14 +96,14 @@ func TestNobodyIsToldOfAClosedChannelsConsumer(t *testing.T) {
 	w.next("t", "m")
 	info, err := w.session.queue("q")
 	check(t, err)
-	v := w.session.leadership.view(info.Number)
-	v.mu.Lock() // the message is not on its way back before
+	v := w.session.leadership.dispatcher(info.Number)
+	v.mu.Lock() // holds up expire before it notifies the client
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		ch.expire(w.session.leadership.age() + time.Hour)
 	}()
-	eventually(t, "the consumer has ended", func() bool { ch.mu.Lock(); defer ch.mu.Unlock(); return len(ch.consumers) == 0 })
+	eventually(t, "the consumer is removed", func() bool { ch.mu.Lock(); defer ch.mu.Unlock(); return len(ch.consumers) == 0 })
 	ch.Close()
 	w.channel(1)
 	v.mu.Unlock()

@@ -15,69 +15,72 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// streamAlarms carries what a follower is short of to the leader, again and again.
+// streamAlarms is the stream on which a follower periodically reports its pressure to the leader.
 const streamAlarms cluster.StreamKind = 20
 
 const (
 	alarmInterval = time.Second
-	// alarmTimeout is how long a follower may be silent before what it said counts no more: the majority goes on without it.
-	alarmTimeout = 3 * alarmInterval
-	alarmRetry   = 500 * time.Millisecond
-	maxReason    = 1024 // bytes
+	// alarmTimeout is how long a follower may be silent before the leader discards its report, so
+	// that the majority can continue without it.
+	alarmTimeout   = 3 * alarmInterval
+	alarmRetry     = 500 * time.Millisecond
+	maxReasonBytes = 1024 // bytes
 )
 
-// alarms is what this node and, on the leader, the others are short of. Every node writes what the leader lets in, so
-// the leader must not fill up the others' disks or memory. Safe for concurrent use.
+// alarms holds the pressure of this node and, on the leader, of the followers. Every node stores
+// what the leader accepts, so the leader must respect the followers' watermarks too. Safe for
+// concurrent use.
 type alarms struct {
-	node string // this one's id; set by Attach
+	node string // this node's ID; set by Attach
 
 	mu      sync.Mutex
-	mine    strain            // guarded by mu
-	changed chan struct{}     // closed and replaced when mine changes; guarded by mu
-	others  map[string]report // by server, of members that are connected; guarded by mu
+	local   pressure          // guarded by mu
+	changed chan struct{}     // closed and replaced when local changes; guarded by mu
+	others  map[string]report // reports of connected members, by server ID; guarded by mu
 }
 
-// report is what a follower says of itself.
+// report is the pressure that a follower last reported.
 type report struct {
-	node   string
-	strain strain
-	conn   net.Conn // the newest one counts
+	node     string
+	pressure pressure
+	conn     net.Conn // the connection that carried it; the newest one wins
 }
 
 func newAlarms() *alarms { return &alarms{changed: make(chan struct{}), others: map[string]report{}} }
 
-// Alarm returns why this node itself takes no publishes, "" when it does, and of what it is short, in RabbitMQ's words.
-// Flow and ShortOf are about all nodes on the leader.
+// LocalAlarm returns this node's own alarm, ignoring other nodes: the reason, and the scarce
+// resources in RabbitMQ's wording. Both are empty when there is no alarm.
 func (b *Broker) Alarm() (reason, short string) {
-	own := b.alarms.own()
-	return own.reason, own.short
+	own := b.alarms.localPressure()
+	return own.reason, own.low
 }
 
-func (a *alarms) own() strain {
+func (a *alarms) localPressure() pressure {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.mine
+	return a.local
 }
 
-func (a *alarms) setOwn(s strain) {
+func (a *alarms) setLocal(s pressure) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	told := a.mine.reason != s.reason || a.mine.near != s.near || s.near && s.left != a.mine.left
-	a.mine = s
-	if told {
+	urgent := a.local.reason != s.reason || a.local.near != s.near || s.near && s.headroom != a.local.headroom
+	a.local = s
+	if urgent {
 		close(a.changed)
 		a.changed = make(chan struct{})
 	}
 }
 
-// next returns what is to be told now, and a channel that is closed at a change that should be told at once.
-func (a *alarms) next() (strain, <-chan struct{}) {
+// next returns the current local pressure and a channel that is closed when it changes enough to be
+// reported immediately.
+func (a *alarms) next() (pressure, <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.mine, a.changed
+	return a.local, a.changed
 }
 
-func (a *alarms) note(server string, r report) {
+func (a *alarms) record(server string, r report) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.others[server] = r
@@ -91,7 +94,7 @@ func (a *alarms) forget(server string, c net.Conn) {
 	}
 }
 
-// reports returns those of the servers.
+// reports returns the reports of the given servers, sorted by node ID.
 func (a *alarms) reports(servers []string) (list []report) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -104,54 +107,54 @@ func (a *alarms) reports(servers []string) (list []report) {
 	return list
 }
 
-// allAlarms puts this node's strain and, on the leader, those of the other voters together.
-func (b *Broker) allAlarms(own strain) strain {
+// clusterPressure combines the local pressure with, on the leader, that of the other voters.
+func (b *Broker) clusterPressure(own pressure) pressure {
 	l := own
-	memory, disk := strings.Contains(own.short, "memory"), strings.Contains(own.short, "disk")
+	memory, disk := strings.Contains(own.low, "memory"), strings.Contains(own.low, "disk")
 	var reasons []string
 	if own.reason != "" {
 		reasons = append(reasons, onNode(b.alarms.node, own.reason))
 	}
 	if b.current.Load() != nil {
 		for _, r := range b.alarms.reports(b.node.Voters()) {
-			s := r.strain
-			if s.near && (!l.near || s.left < l.left) {
-				l.near, l.left = true, s.left
+			s := r.pressure
+			if s.near && (!l.near || s.headroom < l.headroom) {
+				l.near, l.headroom = true, s.headroom
 			}
 			if s.reason != "" {
 				reasons = append(reasons, onNode(r.node, s.reason))
-				memory, disk = memory || strings.Contains(s.short, "memory"), disk || strings.Contains(s.short, "disk")
+				memory, disk = memory || strings.Contains(s.low, "memory"), disk || strings.Contains(s.low, "disk")
 			}
 		}
 	}
-	l.reason, l.short = strings.Join(reasons, "; "), shortOf(memory, disk)
+	l.reason, l.low = strings.Join(reasons, "; "), shortOf(memory, disk)
 	return l
 }
 
 func onNode(node, reason string) string { return fmt.Sprintf("node '%s': %s", node, reason) }
 
-// tellAlarms tells whoever leads what this node is short of, until the context ends.
+// ReportAlarms reports the local pressure to the current leader until ctx ends.
 func (b *Broker) tellAlarms(ctx context.Context) {
 	for ctx.Err() == nil {
 		change := b.node.LeadershipChanged()
 		at := b.node.Leadership()
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if !at.Local && at.Server != "" {
-			if err := b.tellAlarmsTo(ctx, at.Server, change); err != nil {
-				b.log.Debug("the leader cannot be told what this node is short of", "error", err)
-				again = time.After(alarmRetry)
+			if err := b.reportAlarmsTo(ctx, at.Server, change); err != nil {
+				b.log.Debug("failed to report resource alarms to the leader", "error", err)
+				retry = time.After(alarmRetry)
 			}
 		}
 		select {
 		case <-change:
-		case <-again:
+		case <-retry:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// tellAlarmsTo returns when the leadership changes.
-func (b *Broker) tellAlarmsTo(ctx context.Context, leader string, change <-chan struct{}) error {
+// reportAlarmsTo reports to one leader until the leadership changes, ctx ends or a write fails.
+func (b *Broker) reportAlarmsTo(ctx context.Context, leader string, change <-chan struct{}) error {
 	dialing, cancel := context.WithTimeout(ctx, alarmTimeout)
 	c, err := b.node.DialStream(dialing, leader, streamAlarms)
 	cancel()
@@ -163,13 +166,13 @@ func (b *Broker) tellAlarmsTo(ctx context.Context, leader string, change <-chan 
 	tick := time.NewTicker(alarmInterval)
 	defer tick.Stop()
 	for {
-		s, told := b.alarms.next()
+		s, urgent := b.alarms.next()
 		_ = c.SetWriteDeadline(time.Now().Add(alarmTimeout))
 		if _, err := c.Write(s.encode()); err != nil {
 			return err
 		}
 		select {
-		case <-told:
+		case <-urgent:
 		case <-tick.C:
 		case <-change:
 			return nil
@@ -179,57 +182,57 @@ func (b *Broker) tellAlarmsTo(ctx context.Context, leader string, change <-chan 
 	}
 }
 
-// hearAlarms takes in what a follower says.
-func (b *Broker) hearAlarms(from cluster.Member, c net.Conn) {
+// receiveAlarms records a follower's reports until its connection ends or times out.
+func (b *Broker) receiveAlarms(from cluster.Member, c net.Conn) {
 	defer c.Close()
 	defer b.alarms.forget(from.Server, c)
 	for {
 		_ = c.SetReadDeadline(time.Now().Add(alarmTimeout))
-		s, err := readStrain(c)
+		s, err := readPressure(c)
 		if err != nil {
 			return
 		}
-		b.alarms.note(from.Server, report{from.NodeID, s, c})
+		b.alarms.record(from.Server, report{from.NodeID, s, c})
 	}
 }
 
-// A strain on its way: flags 1 · bytes left 8 · length of the reason 2 · reason.
+// Wire format of a pressure report: flags (1 byte), headroom (8), reason length (2), reason.
 const (
-	strainHead  = 11
-	flagNear    = 1
-	flagMemory  = 2 // short of
-	flagOfDisk  = 4
-	strainFlags = flagNear | flagMemory | flagOfDisk
+	reportHeaderBytes = 11
+	flagNear          = 1
+	flagMemory        = 2
+	flagDisk          = 4
+	knownFlags        = flagNear | flagMemory | flagDisk
 )
 
-func (l *strain) encode() []byte {
-	reason := l.reason[:min(len(l.reason), maxReason)]
-	b := make([]byte, strainHead, strainHead+len(reason))
-	for flag, set := range map[byte]bool{flagNear: l.near, flagMemory: strings.Contains(l.short, "memory"), flagOfDisk: strings.Contains(l.short, "disk")} {
+func (l *pressure) encode() []byte {
+	reason := l.reason[:min(len(l.reason), maxReasonBytes)]
+	b := make([]byte, reportHeaderBytes, reportHeaderBytes+len(reason))
+	for flag, set := range map[byte]bool{flagNear: l.near, flagMemory: strings.Contains(l.low, "memory"), flagDisk: strings.Contains(l.low, "disk")} {
 		if set {
 			b[0] |= flag
 		}
 	}
-	binary.BigEndian.PutUint64(b[1:], l.left)
+	binary.BigEndian.PutUint64(b[1:], l.headroom)
 	binary.BigEndian.PutUint16(b[9:], uint16(len(reason)))
 	return append(b, reason...)
 }
 
-var errStrain = errors.New("no report of what a node is short of")
+var errMalformedReport = errors.New("malformed resource alarm report")
 
-func readStrain(r io.Reader) (l strain, err error) {
-	var head [strainHead]byte
+func readPressure(r io.Reader) (l pressure, err error) {
+	var head [reportHeaderBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return l, err
 	}
 	flags, length := head[0], binary.BigEndian.Uint16(head[9:])
-	if flags&^strainFlags != 0 || length > maxReason {
-		return l, errStrain
+	if flags&^knownFlags != 0 || length > maxReasonBytes {
+		return l, errMalformedReport
 	}
 	reason := make([]byte, length)
 	if _, err := io.ReadFull(r, reason); err != nil {
 		return l, err
 	}
-	return strain{reason: string(reason), short: shortOf(flags&flagMemory != 0, flags&flagOfDisk != 0), near: flags&flagNear != 0,
-		left: binary.BigEndian.Uint64(head[1:])}, nil
+	return pressure{reason: string(reason), low: shortOf(flags&flagMemory != 0, flags&flagDisk != 0), near: flags&flagNear != 0,
+		headroom: binary.BigEndian.Uint64(head[1:])}, nil
 }

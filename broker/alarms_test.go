@@ -12,71 +12,71 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// TestAlarmsOfOthers: what a connected voter is short of holds up the leader's publishers, and is named; a follower's own
-// publishers hear of that follower only.
-func TestAlarmsOfOthers(t *testing.T) {
+// A connected voter's alarm blocks the leader's publishers, and the reason names the node. A
+// follower reports only its own alarm.
+func TestLeaderCombinesVoterAlarms(t *testing.T) {
 	b := New(Config{})
 	b.alarms.node = "n1"
-	b.node = voters{list: []string{"s1", "s2"}}
+	b.node = votersNode{list: []string{"s1", "s2"}}
 	b.current.Store(&leadership{})
-	tell := func(server string, s strain) (end func()) {
+	tell := func(server string, s pressure) (end func()) {
 		there, here := net.Pipe()
 		heard := make(chan struct{})
 		go func() {
-			b.hearAlarms(cluster.Member{NodeID: strings.Replace(server, "s", "n", 1), Server: server}, here)
+			b.receiveAlarms(cluster.Member{NodeID: strings.Replace(server, "s", "n", 1), Server: server}, here)
 			close(heard)
 		}()
-		for range 2 { // the second one is read once the first has been noted
+		for range 2 { // the second write returns after the first report was recorded
 			if _, err := there.Write(s.encode()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		return func() { _ = there.Close(); <-heard }
 	}
-	full := strain{reason: "the disk is full", short: lowDisk, near: true, left: 0}
+	full := pressure{reason: "the disk is full", low: lowDisk, near: true, headroom: 0}
 	end := tell("s2", full)
-	endStranger := tell("s9", strain{reason: "never mind", short: lowMemory, near: true})
-	own := strain{reason: "memory is gone", short: lowMemory, near: true, left: 7}
-	l := b.allAlarms(own)
-	if l.reason != "node 'n1': memory is gone; node 'n2': the disk is full" || l.short != "low on memory & disk" || !l.near || l.left != 0 {
+	endStranger := tell("s9", pressure{reason: "not a voter", low: lowMemory, near: true})
+	own := pressure{reason: "memory is gone", low: lowMemory, near: true, headroom: 7}
+	l := b.clusterPressure(own)
+	if l.reason != "node 'n1': memory is gone; node 'n2': the disk is full" || l.low != "low on memory & disk" || !l.near || l.headroom != 0 {
 		t.Errorf("%+v", l)
 	}
 	b.current.Store(nil)
-	if l := b.allAlarms(own); l.reason != "node 'n1': memory is gone" || l.short != lowMemory || l.left != 7 {
-		t.Errorf("a follower: %+v", l)
+	if l := b.clusterPressure(own); l.reason != "node 'n1': memory is gone" || l.low != lowMemory || l.headroom != 7 {
+		t.Errorf("on a follower: got %+v, want only the local alarm", l)
 	}
 	b.current.Store(&leadership{})
 	end()
 	endStranger()
-	if l := b.allAlarms(strain{}); l != (strain{}) {
-		t.Errorf("of those who have gone: %+v", l)
+	if l := b.clusterPressure(pressure{}); l != (pressure{}) {
+		t.Errorf("after the followers disconnected: got %+v, want no pressure", l)
 	}
 }
 
-type voters struct {
+type votersNode struct {
 	Node
 	list []string
 }
 
-func (v voters) Voters() []string { return v.list }
+func (v votersNode) Voters() []string { return v.list }
 
-// TestAlarmsAreToldToTheLeader: at once when something changes, over a new connection when the old one broke.
-func TestAlarmsAreToldToTheLeader(t *testing.T) {
-	n := &led{change: make(chan struct{}), dialled: make(chan net.Conn, 1)}
+// A follower reports changes immediately, and reconnects when the connection breaks.
+func TestFollowerReportsAlarms(t *testing.T) {
+	n := &followerNode{change: make(chan struct{}), dialled: make(chan net.Conn, 1)}
 	b := New(Config{})
 	b.node = n
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { b.tellAlarms(ctx); close(done) }()
 	for _, reason := range []string{"", "the disk is full"} {
-		b.alarms.setOwn(strain{reason: reason})
+		b.alarms.setLocal(pressure{reason: reason})
 		c := <-n.dialled
-		if s, err := readStrain(c); err != nil || s.reason != reason {
+		if s, err := readPressure(c); err != nil || s.reason != reason {
 			t.Fatalf("%+v, %v", s, err)
 		}
-		b.alarms.setOwn(strain{reason: "more " + reason})
+		b.alarms.setLocal(pressure{reason: "more " + reason})
 		for {
-			s, err := readStrain(c)
+			s, err := readPressure(c)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -90,16 +90,16 @@ func TestAlarmsAreToldToTheLeader(t *testing.T) {
 	<-done
 }
 
-// led is a follower's node.
-type led struct {
+// followerNode is a Node that follows a leader and passes the test its dialed connections.
+type followerNode struct {
 	Node
 	change  chan struct{}
 	dialled chan net.Conn
 }
 
-func (n *led) LeadershipChanged() <-chan struct{} { return n.change }
-func (n *led) Leadership() cluster.Leadership     { return cluster.Leadership{Server: "leader"} }
-func (n *led) DialStream(ctx context.Context, server string, kind cluster.StreamKind) (net.Conn, error) {
+func (n *followerNode) LeadershipChanged() <-chan struct{} { return n.change }
+func (n *followerNode) Leadership() cluster.Leadership     { return cluster.Leadership{Server: "leader"} }
+func (n *followerNode) DialStream(ctx context.Context, server string, kind cluster.StreamKind) (net.Conn, error) {
 	here, there := net.Pipe()
 	select {
 	case n.dialled <- there:
@@ -109,20 +109,20 @@ func (n *led) DialStream(ctx context.Context, server string, kind cluster.Stream
 	}
 }
 
-func FuzzReadStrain(f *testing.F) {
-	for _, s := range []strain{{}, {reason: "r", short: lowDisk, near: true, left: 1}, {short: "low on memory & disk"}} {
+func FuzzReadPressure(f *testing.F) {
+	for _, s := range []pressure{{}, {reason: "r", low: lowDisk, near: true, headroom: 1}, {low: "low on memory & disk"}} {
 		f.Add(s.encode())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		s, err := readStrain(bytes.NewReader(b))
+		s, err := readPressure(bytes.NewReader(b))
 		if err != nil {
-			if !errors.Is(err, errStrain) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+			if !errors.Is(err, errMalformedReport) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 				t.Fatal(err)
 			}
 			return
 		}
 		if again := s.encode(); !bytes.Equal(again, b[:len(again)]) {
-			t.Fatalf("%x became %x", b, again)
+			t.Fatalf("decoded %x and encoded it as %x", b, again)
 		}
 	})
 }

@@ -16,22 +16,23 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// alone is a node without Raft that leads from the start: what is proposed is committed at once, unless it is held.
-type alone struct {
+// testNode is a Node without Raft that is always the leader. It commits proposals immediately,
+// unless the test locks gate.
+type testNode struct {
 	t       testing.TB
 	broker  *Broker
 	machine *fsm.Machine
 	queue   chan func()
-	gate    sync.RWMutex // held for writing: nothing is committed
+	gate    sync.RWMutex // locking it for writing suspends commits
 	changed chan struct{}
 	index   uint64
-	slow    atomic.Int64 // nanoseconds that each entry takes
-	applied func()       // called after each entry unless nil; written with gate held
+	latency atomic.Int64 // commit latency in nanoseconds
+	applied func()       // called after each entry if not nil; written with gate held
 }
 
-func startAlone(t testing.TB, c Config) *alone {
+func startNode(t testing.TB, c Config) *testNode {
 	b := New(c)
-	a := &alone{t: t, broker: b, machine: fsm.New(fsm.Options{Observer: b}), queue: make(chan func(), 64), changed: make(chan struct{})}
+	a := &testNode{t: t, broker: b, machine: fsm.New(fsm.Options{Observer: b}), queue: make(chan func(), 64), changed: make(chan struct{})}
 	b.Attach(a, a.machine)
 	ctx, cancel := context.WithCancel(context.Background())
 	var work, committing sync.WaitGroup
@@ -55,9 +56,9 @@ func startAlone(t testing.TB, c Config) *alone {
 	return a
 }
 
-func (a *alone) Propose(entry []byte, done func(error)) {
+func (a *testNode) Propose(entry []byte, done func(error)) {
 	a.queue <- func() {
-		if slow := a.slow.Load(); slow > 0 {
+		if slow := a.latency.Load(); slow > 0 {
 			<-time.After(time.Duration(slow))
 		}
 		a.index++
@@ -68,39 +69,39 @@ func (a *alone) Propose(entry []byte, done func(error)) {
 		done(err)
 	}
 }
-func (a *alone) Leadership() cluster.Leadership {
+func (a *testNode) Leadership() cluster.Leadership {
 	return cluster.Leadership{Term: 1, Local: true, Server: "n1", Leader: a.Self()}
 }
-func (a *alone) LeadershipChanged() <-chan struct{}                              { return a.changed }
-func (a *alone) VerifyLeader(context.Context) error                              { return nil }
-func (a *alone) LeaseValid() bool                                                { return true }
-func (a *alone) Barrier(context.Context) error                                   { return nil }
-func (a *alone) Self() cluster.Member                                            { return cluster.Member{NodeID: "n1", Server: "n1"} }
-func (a *alone) ClusterID() string                                               { return "c1" }
-func (a *alone) Members() []cluster.Member                                       { return []cluster.Member{a.Self()} }
-func (a *alone) Status(context.Context) []cluster.MemberStatus                   { return nil }
-func (a *alone) Boots() map[string][16]byte                                      { return map[string][16]byte{"n1": {1}} }
-func (a *alone) BootsRenewed() <-chan struct{}                                   { return nil }
-func (a *alone) Voters() []string                                                { return []string{"n1"} }
-func (a *alone) HandleStream(cluster.StreamKind, func(cluster.Member, net.Conn)) {}
-func (a *alone) TransferLeadership(context.Context) error                        { return nil }
-func (a *alone) Remove(context.Context, string) error                            { return nil }
-func (a *alone) Stats() cluster.Stats                                            { return cluster.Stats{} }
-func (a *alone) DialStream(context.Context, string, cluster.StreamKind) (net.Conn, error) {
+func (a *testNode) LeadershipChanged() <-chan struct{}                              { return a.changed }
+func (a *testNode) VerifyLeader(context.Context) error                              { return nil }
+func (a *testNode) LeaseValid() bool                                                { return true }
+func (a *testNode) Barrier(context.Context) error                                   { return nil }
+func (a *testNode) Self() cluster.Member                                            { return cluster.Member{NodeID: "n1", Server: "n1"} }
+func (a *testNode) ClusterID() string                                               { return "c1" }
+func (a *testNode) Members() []cluster.Member                                       { return []cluster.Member{a.Self()} }
+func (a *testNode) Status(context.Context) []cluster.MemberStatus                   { return nil }
+func (a *testNode) Boots() map[string][16]byte                                      { return map[string][16]byte{"n1": {1}} }
+func (a *testNode) BootsRenewed() <-chan struct{}                                   { return nil }
+func (a *testNode) Voters() []string                                                { return []string{"n1"} }
+func (a *testNode) HandleStream(cluster.StreamKind, func(cluster.Member, net.Conn)) {}
+func (a *testNode) TransferLeadership(context.Context) error                        { return nil }
+func (a *testNode) Remove(context.Context, string) error                            { return nil }
+func (a *testNode) Stats() cluster.Stats                                            { return cluster.Stats{} }
+func (a *testNode) DialStream(context.Context, string, cluster.StreamKind) (net.Conn, error) {
 	return nil, cluster.ErrClosed
 }
 
-// wire is a client's connection: it keeps what the broker sends.
-type wire struct {
+// testClient is a session's Receiver that records what the broker sends.
+type testClient struct {
 	t         testing.TB
 	session   *Session
-	delivered chan Delivery // copies
+	delivered chan Delivery // copies of the deliveries
 	cancelled chan Cancellation
 }
 
-func (a *alone) connect() *wire {
+func (a *testNode) connect() *testClient {
 	a.t.Helper()
-	w := &wire{t: a.t, delivered: make(chan Delivery, 10_000), cancelled: make(chan Cancellation, 100)}
+	w := &testClient{t: a.t, delivered: make(chan Delivery, 10_000), cancelled: make(chan Cancellation, 100)}
 	s, err := a.broker.Open(Client{Name: "test", Peer: "127.0.0.1:1", Local: "127.0.0.1:5672", User: "guest"}, "/", w)
 	check(a.t, err)
 	w.session = s
@@ -108,80 +109,81 @@ func (a *alone) connect() *wire {
 	return w
 }
 
-func (w *wire) Deliver(d Delivery) {
+func (w *testClient) Deliver(d Delivery) {
 	m := *d.Message
 	d.Message = &m
 	w.delivered <- d
 }
-func (w *wire) Writable() bool           { return true }
-func (w *wire) Cancelled(c Cancellation) { w.cancelled <- c }
-func (w *wire) Full() bool               { return false }
+func (w *testClient) Writable() bool           { return true }
+func (w *testClient) Cancelled(c Cancellation) { w.cancelled <- c }
+func (w *testClient) Full() bool               { return false }
 
-func (w *wire) channel(id uint32) *Channel {
+func (w *testClient) channel(id uint32) *Channel {
 	w.t.Helper()
 	ch, err := w.session.Channel(id)
 	check(w.t, err)
 	return ch
 }
 
-// declare makes a queue; table is of its arguments.
-func (w *wire) declare(q Queue) QueueState {
+// declare declares a queue.
+func (w *testClient) declare(q Queue) QueueState {
 	w.t.Helper()
-	state, err := w.session.DeclareQueue(within(w.t), q)
+	state, err := w.session.DeclareQueue(testContext(w.t), q)
 	check(w.t, err)
 	return state
 }
 
-// publish sends bodies to a queue and waits until they are there.
-func (w *wire) publish(key string, bodies ...string) {
+// publish sends each body to a queue and waits for its confirm.
+func (w *testClient) publish(key string, bodies ...string) {
 	w.t.Helper()
 	for _, b := range bodies {
 		if routed := w.send(key, b); routed != 1 {
-			w.t.Fatalf("%q reached %d queues", b, routed)
+			w.t.Fatalf("%q was routed to %d queues, want 1", b, routed)
 		}
 	}
 }
 
-func (w *wire) send(key, body string) uint32 {
+func (w *testClient) send(key, body string) uint32 {
 	w.t.Helper()
 	done := make(chan fsm.Result, 1)
-	check(w.t, w.session.Publish(within(w.t), []Publication{{RoutingKey: key, Body: []byte(body)}}, CompleterFunc(func(r fsm.Result) { done <- r })))
+	check(w.t, w.session.Publish(testContext(w.t), []Publication{{RoutingKey: key, Body: []byte(body)}}, CompleterFunc(func(r fsm.Result) { done <- r })))
 	select {
 	case r := <-done:
 		check(w.t, resultError(r))
 		return r.Routed
-	case <-within(w.t).Done():
-		w.t.Fatalf("no confirm of %q came", body)
+	case <-testContext(w.t).Done():
+		w.t.Fatalf("timed out waiting for the confirm of %q", body)
 		return 0
 	}
 }
 
-func (w *wire) consume(ch *Channel, c Consumer) {
+func (w *testClient) consume(ch *Channel, c Consumer) {
 	w.t.Helper()
-	check(w.t, ch.Consume(within(w.t), c, func(string) {}))
+	check(w.t, ch.Consume(testContext(w.t), c, func(string) {}))
 }
 
-// next returns the next delivery and fails when it is another body or tag; "" is any.
-func (w *wire) next(tag, body string) Delivery {
+// next returns the next delivery, and fails unless it has the given consumer tag and body. An empty
+// string matches any.
+func (w *testClient) next(tag, body string) Delivery {
 	w.t.Helper()
 	select {
 	case d := <-w.delivered:
 		if body != "" && string(d.Message.Body) != body || tag != "" && d.ConsumerTag != tag {
-			w.t.Fatalf("%q for %q came, want %q for %q", d.Message.Body, d.ConsumerTag, body, tag)
+			w.t.Fatalf("got %q for consumer %q, want %q for %q", d.Message.Body, d.ConsumerTag, body, tag)
 		}
 		return d
-	case <-within(w.t).Done():
-		w.t.Fatalf("no delivery of %q came", body)
+	case <-testContext(w.t).Done():
+		w.t.Fatalf("timed out waiting for the delivery of %q", body)
 		return Delivery{}
 	}
 }
 
-// nothing makes sure that nothing is delivered: all that was to come would have come before a get is answered.
-func (w *wire) nothing() {
+// wantNoDelivery fails if a delivery is waiting to be read.
+func (w *testClient) wantNoDelivery() {
 	w.t.Helper()
 	select {
 	case d := <-w.delivered:
-		w.t.Fatalf("%q came for %q", d.Message.Body, d.ConsumerTag)
+		w.t.Fatalf("got unexpected delivery %q for consumer %q", d.Message.Body, d.ConsumerTag)
 	default:
 	}
 }
@@ -193,42 +195,42 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// refused fails unless an error has a code and says something.
-func refused(t testing.TB, err error, code fsm.Code, text string) {
+// wantError fails unless err has the given code and contains text.
+func wantError(t testing.TB, err error, code fsm.Code, text string) {
 	t.Helper()
 	if err == nil || AsError(err).Code != code || !contains(err.Error(), text) {
 		t.Fatalf("got %v, want code %d and %q", err, code, text)
 	}
 }
 
-func within(t testing.TB) context.Context {
+func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// eventually waits for a condition that nothing announces.
+// eventually polls until ok returns true.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	ctx := within(t)
+	ctx := testContext(t)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("still not: %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// blocked waits until no consumer of a queue can take a message.
-func (w *wire) blocked(queue string) {
+// awaitNoCredit waits until no consumer of a queue can take a message.
+func (w *testClient) awaitNoCredit(queue string) {
 	w.t.Helper()
 	info, err := w.session.queue(queue)
 	check(w.t, err)
-	v := w.session.leadership.view(info.Number)
-	eventually(w.t, "nobody can take a message of "+queue, func() bool {
+	v := w.session.leadership.dispatcher(info.Number)
+	eventually(w.t, "no consumer can take a message from "+queue, func() bool {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		return v.pick() == nil

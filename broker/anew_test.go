@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// beginAnew has the leadership fail, as when Raft refuses an entry while leadership is handed over in vain, and waits until
-// the node serves again: in the same term.
-func (a *alone) beginAnew() {
+// restartLeadership fails the leadership, as happens when Raft refuses an entry during an
+// unsuccessful leadership transfer, and waits until the node serves again in the same term.
+func (a *testNode) restartLeadership() {
 	a.t.Helper()
 	former := a.broker.current.Load()
-	former.fail(errors.New("as if an entry was refused"))
+	former.fail(errors.New("simulated refusal of an entry"))
 	for {
 		changed := a.broker.Changed()
 		if l := a.broker.serving(); l != nil && l != former {
@@ -18,68 +18,69 @@ func (a *alone) beginAnew() {
 		}
 		select {
 		case <-changed:
-		case <-within(a.t).Done():
-			a.t.Fatal("the node does not serve again")
+		case <-testContext(a.t).Done():
+			a.t.Fatal("timed out waiting for the node to serve again")
 		}
 	}
 }
 
-// TestExclusiveQueuesGoWithALeadershipThatBeginsAnew: their owners could not write that they are gone.
-func TestExclusiveQueuesGoWithALeadershipThatBeginsAnew(t *testing.T) {
-	a := startAlone(t, Config{})
+// The owners of the exclusive queues could not submit ClientGone before the restart.
+func TestRestartDeletesExclusiveQueues(t *testing.T) {
+	a := startNode(t, Config{})
 	former, other := a.connect(), a.connect()
 	former.declare(Queue{Name: "mine", Exclusive: true})
 	former.declare(Queue{Name: "mine too", Exclusive: true, Durable: true})
 	other.declare(Queue{Name: "other's", Exclusive: true})
 	other.declare(Queue{Name: "everybody's", Durable: true})
-	a.beginAnew()
+	a.restartLeadership()
 	former.session.Close()
 	w := a.connect()
 	if n := a.machine.Totals().Queues; n != 1 {
-		t.Errorf("%d queues are left, of which nobody owns 1", n)
+		t.Errorf("got %d queues, want only the non-exclusive one", n)
 	}
 	w.declare(Queue{Name: "mine", Exclusive: true})
 	if w.session.ID.Number <= other.session.ID.Number {
-		t.Errorf("session %v came after %v", w.session.ID, other.session.ID)
+		t.Errorf("got session %v after %v, want a higher number", w.session.ID, other.session.ID)
 	}
 }
 
-// TestNothingOfClientsOutlivesTheirLeadership: neither what they consumed and held, nor how many they were.
-func TestNothingOfClientsOutlivesTheirLeadership(t *testing.T) {
-	a := startAlone(t, Config{})
+// Consumers, unacknowledged deliveries and gauges all end with the leadership.
+func TestRestartDropsClientState(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
-	w.declare(Queue{Name: "q", Durable: true, Arguments: []byte("\x0cx-max-lengthb\x02")}) // what consumers hold of it is claimed
+	w.declare(Queue{Name: "q", Durable: true, Arguments: []byte("\x0cx-max-lengthb\x02")}) // a limited queue, so deliveries are claimed
 	ch := w.channel(1)
 	w.consume(ch, Consumer{Queue: "q", Tag: "t", Exclusive: true})
 	w.publish("q", "1")
 	w.next("t", "1")
-	a.beginAnew()
+	a.restartLeadership()
 	w.session.Close()
 	if s := a.broker.Stats(); s.Connections+s.Channels+s.Consumers != 0 {
-		t.Errorf("%d connections, %d channels and %d consumers are counted, and nobody is there", s.Connections, s.Channels, s.Consumers)
+		t.Errorf("got %d connections, %d channels and %d consumers, want none", s.Connections, s.Channels, s.Consumers)
 	}
 	next := a.connect()
 	next.consume(next.channel(1), Consumer{Queue: "q", Tag: "n", Exclusive: true})
 	if d := next.next("n", "1"); !d.Redelivered {
-		t.Error("the message was delivered before, and is not marked")
+		t.Error("the redelivery is not marked as redelivered")
 	}
 }
 
-// TestAQueueIsNotGoneWithALeadership: the client looks for it on the next leader, in place of being told that there is none.
-func TestAQueueIsNotGoneWithALeadership(t *testing.T) {
-	a := startAlone(t, Config{})
+// A request that races with the end of a leadership gets NotLeader, so that the client retries on
+// the next leader. NotFound would be wrong.
+func TestEndedLeadershipReportsNotLeader(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true})
-	_, v, err := w.session.find(t.Context(), "q")
+	_, v, err := w.session.findQueue(t.Context(), "q")
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.beginAnew()
+	a.restartLeadership()
 	if err := v.join(t.Context(), &consumer{}, nil); AsError(err).Code != NotLeader {
-		t.Errorf("who begins to consume just then is told %v", err)
+		t.Errorf("joining a closed dispatcher: got %v, want NotLeader", err)
 	}
 	if _, err := w.session.QueueExists(t.Context(), ReplyQueue+".x"); AsError(err).Code != NotLeader {
-		t.Errorf("who asks for an address for replies is told %v", err)
+		t.Errorf("looking up a reply address: got %v, want NotLeader", err)
 	}
 	w.session.Close()
 }

@@ -1,6 +1,3 @@
-// Package broker is what the leader does for clients: sessions, channels, consumers, the queue views that decide who
-// gets which message, and the proposer that packs commands into log entries. It decides nothing about durability: a
-// command counts when the state machine has applied it. The protocols' front ends stand on it (broker/native).
 package broker
 
 import (
@@ -20,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Node is what the broker needs of a Raft node; *cluster.Node is one.
+// Node is the Raft node that a Broker runs on. *cluster.Node implements it.
 type Node interface {
 	Propose(entry []byte, done func(error))
 	Leadership() cluster.Leadership
@@ -42,40 +39,48 @@ type Node interface {
 	Stats() cluster.Stats
 }
 
-// Config configures a Broker. Zero values take the defaults of limits.go.
+// Config configures a Broker. Zero values select the defaults.
 type Config struct {
 	Logger *slog.Logger
-	// AuditEvery is how often the leader states its state hash in the log; default 10 s.
+	// AuditEvery is how often the leader writes its state hash to the log. The default is 10 s.
 	AuditEvery time.Duration
-	// AbandonedAfter is how long an auto-delete queue whose consumers were lost with a leader waits for one to
-	// return (rule 12); default 30 s.
+	// AbandonedAfter is how long an auto-delete queue that lost its consumers in a leader change
+	// waits for one to return (rule 12). The default is 30 s.
 	AbandonedAfter time.Duration
 	Watermarks     Watermarks
-	// MaxInFlight bounds the bytes of all connections' commands that are not applied yet, beside them those of all that wait to be made, and
-	// those that consumers have not read; each connection may always have a little. Default 256 MiB.
+	// MaxInFlight bounds three totals separately, each in bytes over all connections: commands that
+	// are not applied yet, requests that wait to run, and deliveries that clients have not read.
+	// Each connection may always use a small amount. The default is 256 MiB.
 	MaxInFlight int
 	// ReplyMemory bounds the bytes of direct replies that wait for slow requesters, over all
 	// connections. The default is MaxInFlight.
 	ReplyMemory int
-	// EntryBytes is when a log entry is full; a larger single command goes alone. Default 1000 KiB. Another one is for tests.
+	// EntryBytes is the size at which a log entry is full. A larger command gets an entry of its
+	// own. The default is 1000 KiB; other values are for tests.
 	EntryBytes int
-	// Overlap lets a full entry leave beside another where messages are consumed, too. It is for tests.
+	// Overlap allows a second full entry in flight even while messages are being consumed. It is
+	// for tests.
 	Overlap bool
-	// MaxSockets is how many network connections all clients of this node may have: see Enter.
+	// MaxSockets limits the network connections of all clients of this node. See Broker.Enter.
 	MaxSockets int
-	// ConsumerTimeout is how long a delivery may stay unacknowledged before it returns to its queue and its consumer
-	// is cancelled; a consumer's own and its queue's x-consumer-timeout go before it. 0: for ever.
+	// ConsumerTimeout is how long a delivery may stay unacknowledged before it is requeued and its
+	// consumer is cancelled. The x-consumer-timeout of the consumer or queue takes precedence. Zero
+	// means no timeout.
 	ConsumerTimeout time.Duration
-	// DefaultUser and DefaultPassword are the one user that Login knows; default guest, guest.
+	// DefaultUser and DefaultPassword are the only credentials that Login accepts. Both default to
+	// "guest".
 	DefaultUser, DefaultPassword string
-	// LoopbackUsers may log in from this host only. Nil is guest; an empty list lets everybody in from anywhere.
+	// LoopbackUsers may only log in from a loopback address. Nil means "guest"; an empty list
+	// restricts no user.
 	LoopbackUsers []string
-	// ClockError tells how far the wall clock is ahead of the right time, so that a test can let it jump. Nil: it is as it is.
+	// ClockError returns an offset that is added to the wall clock, so that tests can simulate
+	// clock jumps. Nil means no offset.
 	ClockError func() time.Duration
 }
 
-// Broker serves clients while its node leads. Safe for concurrent use. It is the state machine's observer: make it,
-// then the machine and the node, then call Run.
+// Broker serves clients while its node is the leader. It is the state machine's observer: create
+// the Broker first, then the machine and the node, then call Attach and Run. Safe for concurrent
+// use.
 type Broker struct {
 	config Config
 	log    *slog.Logger
@@ -84,13 +89,13 @@ type Broker struct {
 	flow   *flow
 	alarms *alarms
 
-	sockets atomic.Int64 // that clients have
-	silent  *strangers.Connections
-	crowded strangers.Warning // that there are too many sockets
-	refused strangers.Warning // of logins
+	sockets       atomic.Int64 // open client sockets
+	preHandshake  *strangers.Connections
+	socketWarning strangers.Warning // rate-limits the log of rejected sockets
+	loginWarning  strangers.Warning // rate-limits the log of refused logins
 
-	waiting  allowance // requests
-	outgoing allowance // what is to be written
+	waiting  allowance // requests that wait to run
+	outgoing allowance // data that waits to be written to clients
 
 	replyBacklog allowance // direct replies that wait for their requesters
 	replyDrops   strangers.Warning
@@ -98,22 +103,22 @@ type Broker struct {
 	node    Node
 	machine *fsm.Machine
 
-	current     atomic.Pointer[leadership] // the leadership that serves or is about to; nil on a follower
+	current     atomic.Pointer[leadership] // serving or starting; nil on a follower
 	lastNumbers lastNumbers
 
 	mu      sync.Mutex
-	changed chan struct{} // closed and replaced whenever the broker starts or stops serving; guarded by mu
+	changed chan struct{} // see Changed; guarded by mu
 
 	suspects chan fsm.Audit // audits that this node's hash contradicts; the repairer reads it
 	// unreadable tells the repairer that a queue is damaged; it closes the channel, unless that is nil, when it has done what it can.
 	unreadable chan chan struct{}
 	// What follows is the repairer's own.
-	unrepaired time.Time     // since when no other node has what this one cannot read
-	pause      time.Duration // after the last repair, if it failed in a way that the next one would, too
-	resume     time.Time     // the end of it
+	failingSince time.Time     // since when no other node has what this one cannot read
+	backoff      time.Duration // after the last repair, if it failed in a way that the next one would, too
+	retryAt      time.Time     // the end of it
 }
 
-// New returns a broker that serves nobody yet.
+// New returns a Broker. It serves no clients until Run is called.
 func New(c Config) *Broker {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -142,23 +147,24 @@ func New(c Config) *Broker {
 	if c.LoopbackUsers == nil {
 		c.LoopbackUsers = []string{"guest"}
 	}
-	return &Broker{config: c, log: c.Logger, silent: strangers.NewConnections(maxSilent), refused: strangers.Warning{Most: 10}, waiting: allowance{most: int64(c.MaxInFlight)}, outgoing: allowance{most: int64(c.MaxInFlight)},
-		replyBacklog: allowance{most: int64(c.ReplyMemory)}, clock: clock{wrong: c.ClockError}, flow: newFlow(), alarms: newAlarms(), changed: make(chan struct{}), suspects: make(chan fsm.Audit, 1), unreadable: make(chan chan struct{})}
+	return &Broker{config: c, log: c.Logger, preHandshake: strangers.NewConnections(maxPreHandshake), loginWarning: strangers.Warning{Most: 10}, waiting: allowance{limit: int64(c.MaxInFlight)}, outgoing: allowance{limit: int64(c.MaxInFlight)},
+		replyBacklog: allowance{limit: int64(c.ReplyMemory)}, clock: clock{wrong: c.ClockError}, flow: newFlow(), alarms: newAlarms(), changed: make(chan struct{}), suspects: make(chan fsm.Audit, 1), unreadable: make(chan chan struct{})}
 }
 
-// Attach gives the broker its node and machine. It is called once, before Run and before any front end starts.
+// Attach connects the broker to its node and state machine. Call it once, before Run and before any
+// front end starts.
 func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	b.node, b.machine = node, machine
 	b.alarms.node = node.Self().NodeID
 	node.HandleStream(streamExport, b.serveExport)
 	node.HandleStream(streamHash, b.serveHash)
-	node.HandleStream(streamAlarms, b.hearAlarms)
+	node.HandleStream(streamAlarms, b.receiveAlarms)
 }
 
-var errReplaced = errors.New("the state was replaced while this node led")
+var errReplaced = errors.New("the replicated state was replaced while this node was the leader")
 
-// Applied hears of each applied entry (fsm.Observer), the first ones before Attach. It keeps the results that somebody
-// waits for.
+// Applied implements fsm.Observer. It reports whether the broker kept the entry's results for
+// waiting callers. It may be called before Attach.
 func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	b.clock.applied()
 	if a.Suspect != nil {
@@ -171,13 +177,13 @@ func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	if l == nil {
 		return false
 	}
-	if a.Replaced { // entries may have taken effect without a result, and every view reads the state that was
+	if a.Replaced { // Entries may have taken effect without a result, and the dispatchers are stale.
 		l.fail(errReplaced)
 	}
 	return l.proposer.applied(a)
 }
 
-// Run follows the node's leadership and serves while it leads. It returns when the context ends, after the last
+// Run serves clients whenever the node is the leader. It returns after ctx has ended and the last
 // leadership has been closed.
 func (b *Broker) Run(ctx context.Context) {
 	var background sync.WaitGroup
@@ -185,7 +191,7 @@ func (b *Broker) Run(ctx context.Context) {
 	background.Go(func() { b.repairWhenWrong(ctx) })
 	background.Go(func() { b.watchWatermarks(ctx) })
 	background.Go(func() { b.tellAlarms(ctx) })
-	led := time.Now() // when somebody was last known to lead
+	lastLed := time.Now() // when a leader was last known
 	for ctx.Err() == nil {
 		change := b.node.LeadershipChanged()
 		l := b.node.Leadership()
@@ -196,42 +202,44 @@ func (b *Broker) Run(ctx context.Context) {
 			case <-ctx.Done():
 			}
 			if l.Server != "" {
-				led = time.Now()
+				lastLed = time.Now()
 			}
 			continue
 		}
-		whole := b.lead(ctx, l, time.Since(led))
-		led = time.Now()
-		if !whole {
-			select { // the node may be handing leadership over
+		clean := b.lead(ctx, l, time.Since(lastLed))
+		lastLed = time.Now()
+		if !clean {
+			select { // a leadership transfer may be in progress
 			case <-change:
-			case <-time.After(leadAgain):
+			case <-time.After(leadRetry):
 			case <-ctx.Done():
 			}
 		}
 	}
 }
 
-// lead serves for one leadership until it ends; false when it ended by itself though the node may still lead. Nobody led for a while before.
-func (b *Broker) lead(ctx context.Context, at cluster.Leadership, nobody time.Duration) (whole bool) {
+// lead runs one leadership until it ends. It returns false if the leadership failed while the node
+// may still be the Raft leader. leaderless is how long the cluster had no leader before.
+func (b *Broker) lead(ctx context.Context, at cluster.Leadership, leaderless time.Duration) (clean bool) {
 	l := newLeadership(b, at.Term)
-	l.nobody = nobody
+	l.leaderless = leaderless
 	b.current.Store(l)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		l.run()
 	}()
-	whole = b.follow(ctx, at, l.failed)
+	clean = b.watchLeadership(ctx, at, l.failed)
 	l.close()
 	<-ended
 	b.current.CompareAndSwap(l, nil)
 	b.announce()
-	return whole
+	return clean
 }
 
-// follow returns when the leadership is over (true), or failed is closed (false).
-func (b *Broker) follow(ctx context.Context, at cluster.Leadership, failed <-chan struct{}) bool {
+// watchLeadership returns true when the node loses the leadership or ctx ends, and false when
+// failed is closed.
+func (b *Broker) watchLeadership(ctx context.Context, at cluster.Leadership, failed <-chan struct{}) bool {
 	for {
 		change := b.node.LeadershipChanged()
 		if now := b.node.Leadership(); !now.Local || now.Term != at.Term {
@@ -247,7 +255,7 @@ func (b *Broker) follow(ctx context.Context, at cluster.Leadership, failed <-cha
 	}
 }
 
-// announce tells those who wait on Changed.
+// announce wakes the callers that wait on Changed.
 func (b *Broker) announce() {
 	b.mu.Lock()
 	close(b.changed)
@@ -255,15 +263,17 @@ func (b *Broker) announce() {
 	b.mu.Unlock()
 }
 
-// Changed returns a channel that is closed when the broker next starts or stops serving, or learns of another leader.
+// Changed returns a channel that is closed when the broker next starts or stops serving, or learns
+// of a new leader.
 func (b *Broker) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.changed
 }
 
-// Where says who serves, for redirects: the leader's client addresses (empty when unknown), its node id, the term and
-// all members. Serving reports that it is this node, now.
+// Where describes the current leader, for redirecting clients: its node ID, its client addresses
+// (empty when unknown), the term and all members. Serving reports whether this node is the leader
+// and accepts clients.
 type Where struct {
 	Serving bool
 	NodeID  string
@@ -272,18 +282,19 @@ type Where struct {
 	Members []cluster.Member
 }
 
-// Where returns who serves now.
+// Where returns this node's knowledge of the current leader.
 func (b *Broker) Where() Where {
 	at := b.node.Leadership()
 	w := Where{Serving: b.serving() != nil, NodeID: at.Leader.NodeID, Leader: at.Leader.Clients, Term: at.Term, Members: b.node.Members()}
-	if at.Local && !w.Serving { // it leads but is not ready: nobody to go to yet
+	if at.Local && !w.Serving { // the leader is not ready for clients yet
 		w.Leader = cluster.Addresses{}
 	}
 	return w
 }
 
-// HandOver gives leadership to another node if this one has it. What is on its way is applied first; what comes
-// after is refused as not written, and its clients publish it to the next leader.
+// HandOver transfers leadership to another node if this node is the leader. Entries in flight are
+// applied first. Later commands are refused as not written, so clients resend them to the new
+// leader.
 func (b *Broker) HandOver(ctx context.Context) error {
 	if !b.node.Leadership().Local || len(b.node.Voters()) < 2 {
 		return nil
@@ -295,7 +306,8 @@ func (b *Broker) HandOver(ctx context.Context) error {
 	return b.node.TransferLeadership(ctx)
 }
 
-// Remove takes a member out of the cluster by node id, for good. Only the leader can.
+// Remove permanently removes the member with the given node ID from the cluster. It fails with
+// NotLeader or NoLeader on a follower.
 func (b *Broker) Remove(ctx context.Context, nodeID string) error {
 	if !b.node.Leadership().Local {
 		return b.refusal()
@@ -303,10 +315,10 @@ func (b *Broker) Remove(ctx context.Context, nodeID string) error {
 	return b.node.Remove(ctx, nodeID)
 }
 
-// Self returns this node and its cluster's id.
+// Self returns this node's member record and the cluster ID.
 func (b *Broker) Self() (cluster.Member, string) { return b.node.Self(), b.node.ClusterID() }
 
-// serving returns the leadership if it serves clients.
+// serving returns the current leadership if it accepts clients, and nil otherwise.
 func (b *Broker) serving() *leadership {
 	if l := b.current.Load(); l != nil && l.ready.Load() {
 		return l
@@ -314,18 +326,19 @@ func (b *Broker) serving() *leadership {
 	return nil
 }
 
-// Refusal is the error of a request on a node that does not serve: who does, or that nobody does now.
+// Refusal returns the error for a request to a node that is not serving: NotLeader if another node
+// is the leader, and NoLeader otherwise.
 func (b *Broker) Refusal() error { return b.refusal() }
 
-// refusal is the error of a request that this node cannot serve now.
+// refusal is Refusal with a concrete result type.
 func (b *Broker) refusal() *Error {
 	if at := b.node.Leadership(); !at.Local && at.Server != "" {
-		return errorf(NotLeader, "NOT_LEADER - node '%s' leads, at %s", at.Leader.NodeID, at.Leader.Clients.Native)
+		return errorf(NotLeader, "NOT_LEADER - the leader is node '%s' at %s", at.Leader.NodeID, at.Leader.Clients.Native)
 	}
-	return errorf(NoLeader, "NO_LEADER - no node leads now; try again")
+	return errorf(NoLeader, "NO_LEADER - the cluster currently has no leader; try again")
 }
 
-// Codes of Warren's own (native protocol page), beside the state machine's.
+// Reply codes that the broker adds to those of the state machine.
 const (
 	NotLeader      fsm.Code = 600
 	NoLeader       fsm.Code = 601
@@ -333,7 +346,7 @@ const (
 	Overloaded     fsm.Code = 603
 )
 
-// Error is a refusal as a client sees it.
+// Error is a refused request, with the reply code and text that the client receives.
 type Error struct {
 	Code    fsm.Code
 	Message string
@@ -345,7 +358,7 @@ func errorf(code fsm.Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// resultError turns a refused result into an error, nil when it is OK.
+// resultError converts a failed result to an *Error. It returns nil for a successful one.
 func resultError(r fsm.Result) error {
 	if r.Code == fsm.OK {
 		return nil
@@ -353,7 +366,7 @@ func resultError(r fsm.Result) error {
 	return &Error{Code: r.Code, Message: r.Message}
 }
 
-// AsError returns err as a refusal; anything else becomes an internal error.
+// AsError returns the *Error in err's chain. Any other error becomes an InternalError.
 func AsError(err error) *Error {
 	var e *Error
 	if errors.As(err, &e) {
@@ -362,8 +375,9 @@ func AsError(err error) *Error {
 	return errorf(fsm.InternalError, "INTERNAL_ERROR - %v", err)
 }
 
-// generatedName makes a name that nobody else has, in the shape of RabbitMQ's: 22 characters of base64.
-func generatedName(prefix string) string {
+// generateName returns a unique name in RabbitMQ's format: prefix followed by 22 random base64
+// characters.
+func generateName(prefix string) string {
 	var random [16]byte
 	_, _ = rand.Read(random[:]) // never fails
 	return prefix + base64.RawURLEncoding.EncodeToString(random[:])

@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// partBytes is how much of a large body goes into the log at once.
+// partBytes is the size of the parts in which a large body is written to the log.
 const partBytes = 256 << 10
 
-// sendParts submits a large body in parts, ahead of the command that carries its message, and puts the upload in its place.
-// It waits for room in the lane.
+// SendParts submits p's body in parts and changes p to refer to the upload instead. The caller then
+// submits the command that carries p. SendParts blocks while the queue is full.
 func (l *lane) sendParts(ctx context.Context, p *fsm.Publish, session fsm.Session, upload uint64) error {
 	body := p.Body
 	p.Session, p.Upload, p.Body = session, upload, nil
@@ -24,14 +24,14 @@ func (l *lane) sendParts(ctx context.Context, p *fsm.Publish, session fsm.Sessio
 	return nil
 }
 
-// submitMessage sends a command of the leadership itself that carries a message into the log.
+// submitMessage submits a command that carries a stored message, uploading a large body first.
 func (l *leadership) submitMessage(ctx context.Context, m *fsm.Message, command func(fsm.Publish) fsm.Command, done CompleterFunc) error {
-	if err := l.trickle(ctx, moveOverhead+len(m.Properties)+len(m.Body)); err != nil {
+	if err := l.throttle(ctx, moveOverhead+len(m.Properties)+len(m.Body)); err != nil {
 		return err
 	}
 	p := fsm.Publish{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}
 	if len(m.Body) > fsm.MaxInlineBody {
-		if err := l.system.sendParts(ctx, &p, fsm.Session{Term: l.term}, l.uploads.Add(1)); err != nil { // no client has number 0
+		if err := l.system.sendParts(ctx, &p, fsm.Session{Term: l.term}, l.uploads.Add(1)); err != nil { // session 0 is reserved for the leader
 			return err
 		}
 	}
@@ -39,14 +39,15 @@ func (l *leadership) submitMessage(ctx context.Context, m *fsm.Message, command 
 	return l.system.submit(ctx, true, submission{command: c, size: fsm.Size(c), done: done})
 }
 
-// trickle slows what the leadership itself moves while publishes are held up: it takes as much of the disk as they do. It does
-// not stop, for moving these messages may be what gives space back.
-func (l *leadership) trickle(ctx context.Context, bytes int) error {
+// throttle limits the rate of dead letters and delayed messages while publishes are blocked,
+// because they use as much disk space as publishes. It does not block them entirely, since moving
+// them may be what frees space.
+func (l *leadership) throttle(ctx context.Context, bytes int) error {
 	reason, changed := l.broker.flow.state()
 	if reason == "" {
 		return nil
 	}
-	wait := time.NewTimer(time.Duration(bytes) * time.Second / trickleBytes)
+	wait := time.NewTimer(time.Duration(bytes) * time.Second / throttledRate)
 	defer wait.Stop()
 	select {
 	case <-wait.C:

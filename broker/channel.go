@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Delivery is a message handed to a consumer or answered to a get. Its slices must not be changed.
+// Delivery is a message delivered to a consumer or returned by a get. Its slices must not be
+// modified.
 type Delivery struct {
 	Channel     uint32
 	ConsumerTag string // empty for a get
@@ -20,74 +21,78 @@ type Delivery struct {
 	Message     *fsm.Message
 }
 
-// Receiver is a client connection as the broker writes to it. All methods are called with locks of the broker held:
-// they must return at once and never call back.
+// Receiver is the broker's interface for writing to a client connection. Its methods are called
+// with broker locks held, so they must not block or call back into the broker.
 type Receiver interface {
-	// Deliver writes a delivery. It does not keep the message, only what the message refers to. A direct reply's slices belong to its publisher: they are not kept.
+	// Deliver writes a delivery. It may retain the slices that d.Message refers to, but not
+	// d.Message itself. The slices of a direct reply belong to the publisher and must not be
+	// retained.
 	Deliver(d Delivery)
-	// Writable reports whether the outgoing buffer has room; when it has room again the front end calls
-	// Session.Drained.
+	// Writable reports whether the output buffer can take more deliveries. After it has returned
+	// false, the front end calls Session.Drained once the buffer has drained.
 	Writable() bool
-	// Full reports whether so much waits to be written that gets must wait.
+	// Full reports whether the output buffer is so full that gets must wait.
 	Full() bool
-	// Cancelled says that the broker ended a consumer. Nothing is delivered to it afterwards and its tag is free.
+	// Cancelled reports that the broker cancelled a consumer. The consumer receives no further
+	// deliveries, and its tag can be reused.
 	Cancelled(c Cancellation)
 }
 
-// Cancellation is the end of a consumer that did not ask for it.
+// Cancellation describes a consumer that the broker cancelled on its own initiative.
 type Cancellation struct {
 	Channel     uint32
 	ConsumerTag string
 	Cause       Cause
-	Timeout     time.Duration // that was exceeded, with AckTimeout
+	Timeout     time.Duration // the exceeded timeout, if Cause is AckTimeout
 }
 
-// Cause says why the broker ended a consumer.
+// Cause is the reason why the broker cancelled a consumer.
 type Cause uint8
 
 // The causes of a Cancellation.
 const (
-	QueueGone  Cause = iota + 1 // its queue was deleted
-	AckTimeout                  // a delivery was not settled in time; it is back in its queue
+	QueueGone  Cause = iota + 1 // the queue was deleted
+	AckTimeout                  // a delivery was not settled in time and has been requeued
 )
 
-// Channel is what both protocols' channels share: delivery tags, credit, consumers. Safe for concurrent use.
+// Channel is the protocol-independent part of a client channel: its delivery tags, prefetch counts
+// and consumers. Safe for concurrent use.
 type Channel struct {
 	ID      uint32
 	session *Session
 
-	mu        sync.Mutex
-	closed    bool
-	lastTag   uint64
-	unacked   outstanding // bounded by prefetch, or by what the client asked for
-	held      map[*Held]struct{}
-	used      int // credit that consumers' deliveries use up: those of unacked and held, and those on their way back
-	consumers map[string]*consumer
-	replies   replyConsumer
-	prefetch  uint32        // of consumers to come
-	limit     uint32        // of the whole channel; 0: none
-	shortest  time.Duration // acknowledgement timeout that any consumer has had; 0: none
-	mode      Mode
+	mu         sync.Mutex
+	closed     bool
+	lastTag    uint64
+	unacked    outstanding // bounded only by the client's prefetch counts
+	held       map[*Held]struct{}
+	used       int
+	consumers  map[string]*consumer
+	replies    replyConsumer
+	prefetch   uint32 // prefetch count for new consumers
+	limit      uint32
+	minTimeout time.Duration // shortest ack timeout of any consumer so far; 0 if none
+	mode       Mode
 
-	shares        map[*view]*creditShare // of the limited queues that it consumes from
-	creditChanged map[*view]struct{}     // those whose share changed since unlockAndClaim
+	shares        map[*view]*creditShare
+	creditChanged map[*view]struct{}
 }
 
 // deliver gives a message to a consumer; false when the consumer is gone or has no credit. The caller holds the view's lock.
 func (ch *Channel) deliver(c *consumer, v *view, m *fsm.Message) bool {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	if ch.closed || c.cancelled || !c.credit() { // another queue may have used up the channel's credit since it was picked
+	if ch.closed || c.cancelled || !c.hasCredit() { // another queue may have used up the channel's credit since it was picked
 		return false
 	}
 	ch.lastTag++
 	if !c.autoAck {
-		u := unacked{view: v, consumer: c, sequence: m.Sequence, since: v.age}
+		u := unacked{dispatcher: v, consumer: c, sequence: m.Sequence, since: v.age}
 		if c.timeout > 0 {
 			u.since = ch.session.leadership.age()
 		}
 		ch.unacked.add(ch.lastTag, u)
-		c.use()
+		c.useCredit()
 	}
 	stats := &ch.session.leadership.broker.stats
 	stats.deliveries.Add(1)
@@ -98,7 +103,9 @@ func (ch *Channel) deliver(c *consumer, v *view, m *fsm.Message) bool {
 	return true
 }
 
-// Qos bounds unacknowledged deliveries: of each consumer started from now on, or of the whole channel.
+// Qos sets the prefetch count, which limits unacknowledged deliveries. It applies to the whole
+// channel if perChannel is set, and otherwise to each consumer started afterwards. Zero means no
+// limit.
 func (ch *Channel) Qos(count uint32, perChannel bool) {
 	ch.mu.Lock()
 	defer ch.unlockAndClaim()
@@ -111,46 +118,47 @@ func (ch *Channel) Qos(count uint32, perChannel bool) {
 	ch.unpark()
 }
 
-// Consumer is what a channel asks for when it consumes.
+// Consumer holds the parameters of Channel.Consume.
 type Consumer struct {
 	Queue     string
-	Tag       string // empty: one is made up
+	Tag       string // generated if empty
 	AutoAck   bool
 	Exclusive bool
-	Priority  int64         // the highest that can take a message gets it
-	Timeout   time.Duration // within which a delivery must be settled; 0: the queue's or the broker's
-	Arguments []byte        // for lists only: a field table without its length prefix
+	Priority  int64         // the highest-priority consumer with credit gets each message
+	Timeout   time.Duration // acknowledgement timeout; 0 uses the queue's or the broker's
+	Arguments []byte        // shown in listings only; a field table without its length prefix
 }
 
-// Consume starts a consumer. started is called with its tag before the first delivery. It blocks until the consumer is
-// in place. A tag that the channel uses and too many consumers are NotAllowed, which in AMQP ends the connection.
+// Consume starts a consumer and blocks until it is registered. started is called with the consumer
+// tag before the first delivery. A duplicate tag or too many consumers fail with NotAllowed, which
+// closes an AMQP connection.
 func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag string)) error {
 	tag := want.Tag
 	if tag == "" {
-		tag = generatedName("amq.ctag-")
+		tag = generateName("amq.ctag-")
 	}
 	ch.mu.Lock()
-	err := ch.admit(tag)
+	err := ch.checkNewConsumer(tag)
 	ch.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	_, v, err := ch.session.find(ctx, want.Queue)
+	_, v, err := ch.session.findQueue(ctx, want.Queue)
 	if err != nil {
 		return err
 	}
-	if err := ch.session.handOut(ctx, v); err != nil {
+	if err := ch.session.deliverPublished(ctx, v); err != nil {
 		return err
 	}
-	c := &consumer{tag: tag, channel: ch, view: v, autoAck: want.AutoAck, exclusive: want.Exclusive, priority: want.Priority,
-		arguments: listed(want.Arguments), timeout: v.ackTimeout(want.Timeout)}
+	c := &consumer{tag: tag, channel: ch, dispatcher: v, autoAck: want.AutoAck, exclusive: want.Exclusive, priority: want.Priority,
+		arguments: listedArguments(want.Arguments), timeout: v.ackTimeout(want.Timeout)}
 	ch.mu.Lock()
-	if err = ch.admit(tag); err == nil {
+	if err = ch.checkNewConsumer(tag); err == nil {
 		c.prefetch = ch.prefetch
-		ch.put(c)
-		if c.timeout > 0 && (ch.shortest == 0 || c.timeout < ch.shortest) {
-			ch.shortest = c.timeout
-			ch.session.leadership.timed.Store(true)
+		ch.addConsumer(c)
+		if c.timeout > 0 && (ch.minTimeout == 0 || c.timeout < ch.minTimeout) {
+			ch.minTimeout = c.timeout
+			ch.session.leadership.hasTimeouts.Store(true)
 		}
 	}
 	ch.mu.Unlock()
@@ -159,70 +167,73 @@ func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag 
 	}
 	if err := v.join(ctx, c, func() { started(tag) }); err != nil {
 		ch.mu.Lock()
-		ch.remove(c)
+		ch.removeConsumer(c)
 		ch.mu.Unlock()
 		return err
 	}
 	ch.mu.Lock()
 	gone := ch.closed
 	ch.mu.Unlock()
-	if gone { // closed while it joined: nobody else would take it out
+	if gone { // Close ran during Join and could not remove the consumer from the dispatcher.
 		ch.session.leave(c)
 	}
 	return nil
 }
 
-// admit refuses a consumer that the channel cannot have. The caller holds mu.
-func (ch *Channel) admit(tag string) error {
+// checkNewConsumer returns an error if the channel cannot add a consumer with the given tag. The
+// caller holds mu.
+func (ch *Channel) checkNewConsumer(tag string) error {
 	switch {
 	case ch.closed:
 		return errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is closed", ch.ID)
 	case ch.consumers[tag] != nil || ch.replies.address != "" && ch.replies.tag == tag:
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - attempt to reuse consumer tag '%s'", tag)
-	case ch.session.consuming.Load() >= maxConsumers:
+	case ch.session.consumers.Load() >= maxConsumers:
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - reached maximum (%d) of consumers per connection", maxConsumers)
 	}
 	return nil
 }
 
-// put adds a consumer. The caller holds mu.
-func (ch *Channel) put(c *consumer) {
+// addConsumer registers a consumer with the channel. The caller holds mu.
+func (ch *Channel) addConsumer(c *consumer) {
 	ch.consumers[c.tag] = c
-	ch.session.consuming.Add(1)
+	ch.session.consumers.Add(1)
 }
 
-// remove takes a consumer out if it is there. The caller holds mu.
-func (ch *Channel) remove(c *consumer) {
+// removeConsumer stops deliveries to a consumer and unregisters it, if it is registered. The caller
+// holds mu.
+func (ch *Channel) removeConsumer(c *consumer) {
 	if ch.consumers[c.tag] == c {
 		delete(ch.consumers, c.tag)
-		ch.session.consuming.Add(-1)
+		ch.session.consumers.Add(-1)
 	}
 }
 
-// listed are a consumer's arguments as far as lists show them.
-func listed(arguments []byte) []byte {
+// listedArguments returns a copy of a consumer's arguments for listings, or nil if they are too
+// large to keep.
+func listedArguments(arguments []byte) []byte {
 	if len(arguments) > maxListedArguments {
 		return nil
 	}
 	return bytes.Clone(arguments)
 }
 
-// Cancel ends a consumer, behind what the session published before; its unacknowledged deliveries stay with the channel.
-// Nothing is delivered to it afterwards.
-// When it was the last one of an auto-delete queue, Cancel waits until the queue is gone. An unknown tag is no error.
+// Cancel cancels a consumer after delivering what it can take of the session's earlier publishes.
+// Its unacknowledged deliveries stay outstanding on the channel. If it was the last consumer of an
+// auto-delete queue, Cancel waits until the queue is deleted. An unknown tag is not an error.
 func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 	ch.mu.Lock()
 	c := ch.consumers[tag]
 	ch.mu.Unlock()
 	if c != nil {
-		if err := ch.session.handOut(ctx, c.view); err != nil {
+		if err := ch.session.deliverPublished(ctx, c.dispatcher); err != nil {
 			return err
 		}
 	}
 	ch.mu.Lock()
 	c = ch.consumers[tag]
 	if c != nil {
-		ch.remove(c)
+		ch.removeConsumer(c)
 		c.cancelled = true
 	} else if ch.replies.tag == tag {
 		ch.endReplies()
@@ -231,18 +242,19 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 	if c == nil {
 		return nil
 	}
-	return ch.session.lane.waitFor(ctx, ch.session.leave(c))
+	return ch.session.submissions.waitFor(ctx, ch.session.leave(c))
 }
 
 // cancelled takes a consumer out whose queue is gone and tells the client.
 func (ch *Channel) cancelled(c *consumer) {
-	if ch.drop(c) {
-		ch.tell(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: QueueGone})
+	if ch.dropConsumer(c) {
+		ch.notifyCancelled(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: QueueGone})
 	}
 }
 
-// tell has the client hear of the end of a consumer, unless it has closed the channel: the number may be another channel's by now.
-func (ch *Channel) tell(c Cancellation) {
+// notifyCancelled tells the client that a consumer was cancelled. It does nothing on a closed
+// channel, whose number the client may have reused.
+func (ch *Channel) notifyCancelled(c Cancellation) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	if !ch.closed {
@@ -250,25 +262,27 @@ func (ch *Channel) tell(c Cancellation) {
 	}
 }
 
-// drop ends a consumer for the channel, and reports whether the client did not know that yet.
-func (ch *Channel) drop(c *consumer) bool {
+// dropConsumer removes a consumer on the broker's initiative and reports whether the client must be
+// told.
+func (ch *Channel) dropConsumer(c *consumer) bool {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	known := ch.consumers[c.tag] == c && !ch.closed
-	ch.remove(c)
+	ch.removeConsumer(c)
 	c.cancelled = true
 	return known
 }
 
-// Get takes the first ready message of a queue; found is false when there is none. answer, if found, is called with
-// the delivery before anything else can be done with it.
+// Get takes the first ready message of a queue and reports whether there was one. It calls answer
+// with the delivery and the number of messages still ready, before the delivery can be settled or
+// requeued.
 func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer func(*Delivery, uint64)) (found bool, err error) {
 	s := ch.session
-	if err := s.lane.show(ctx); err != nil {
+	if err := s.submissions.show(ctx); err != nil {
 		return false, err
 	}
 	s.buried(ctx)
-	info, v, err := s.find(ctx, queue)
+	info, v, err := s.findQueue(ctx, queue)
 	if err != nil {
 		return false, err
 	}
@@ -285,14 +299,14 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 		return false, err
 	}
 	v.mu.Lock()
-	v.expireUnwanted()
+	v.expireZeroTTL()
 	v.mu.Unlock()
 	for mended := false; ; {
-		reserved, err := v.lockInTurn(ctx, s.receiver)
+		reserved, err := v.lockWithBudget(ctx, s.receiver)
 		if err != nil {
 			return false, err
 		}
-		m, ok, unsure, err := v.takeFor(ctx, ch)
+		m, ok, retry, err := v.takeForGet(ctx, ch)
 		if !ok {
 			s.leadership.broker.outgoing.release(reserved)
 		}
@@ -301,8 +315,8 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 			return false, err
 		}
 		if ok {
-			v.held.add(m.Sequence)
-			v.handed++
+			v.unacked.add(m.Sequence)
+			v.delivered++
 			v.lastSize = len(m.Body)
 			ch.mu.Lock()
 			if ch.closed {
@@ -310,11 +324,11 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 			} else {
 				ch.lastTag++
 				if !autoAck {
-					ch.unacked.add(ch.lastTag, unacked{view: v, sequence: m.Sequence, since: s.leadership.age()})
+					ch.unacked.add(ch.lastTag, unacked{dispatcher: v, sequence: m.Sequence, since: s.leadership.age()})
 				}
 				ready := uint64(0)
 				if now, there := s.leadership.broker.machine.QueueByNumber(info.Number); there {
-					ready = now.Messages - min(now.Messages, s.leadership.reportedHeld(now, uint64(v.held.n)))
+					ready = now.Messages - min(now.Messages, s.leadership.reportedUnacked(now, uint64(v.unacked.n)))
 				}
 				s.leadership.broker.stats.deliveries.Add(1)
 				answer(&Delivery{Channel: ch.ID, Tag: ch.lastTag, Queue: v.queue.Name, Quorum: v.quorum, Redelivered: m.Redelivered, Message: &m}, ready)
@@ -324,24 +338,24 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 			s.leadership.broker.outgoing.release(reserved)
 			switch {
 			case !ok:
-				s.lane.submitSettle(v, fsm.Return, nil, m.Sequence)
+				s.submissions.submitSettle(v, fsm.Return, nil, m.Sequence)
 			case autoAck:
-				s.lane.submitSettle(v, fsm.Acknowledge, nil, m.Sequence)
+				s.submissions.submitSettle(v, fsm.Acknowledge, nil, m.Sequence)
 			}
 			return ok, nil
 		}
-		waiting, damage := unsure || v.asked > v.mark || v.frozen > 0, v.damage
+		waiting, damage := retry || v.pendingMark > v.mark || v.frozen > 0, v.readErr
 		v.mu.Unlock()
 		switch {
 		case damage != nil && mended:
-			return false, damagedError(v.queue.Name, v.queue.Vhost, damage)
+			return false, corruptionError(v.queue.Name, v.queue.Vhost, damage)
 		case damage != nil:
-			if err := s.leadership.awaitMend(ctx, v.queue.Name, v.queue.Vhost, damage); err != nil {
+			if err := s.leadership.awaitRepair(ctx, v.queue.Name, v.queue.Vhost, damage); err != nil {
 				return false, err
 			}
 			mended = true
 			v.mu.Lock()
-			v.again = time.Time{}
+			v.delay = time.Time{}
 			v.mu.Unlock()
 			continue
 		}
@@ -355,8 +369,8 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 	}
 }
 
-// Close cancels the channel's consumers and returns what they hold. It does not wait for that to be applied:
-// Session.Settled does.
+// Close cancels the channel's consumers and requeues its unacknowledged deliveries. It does not
+// wait until that is applied; use Session.Settled to wait.
 func (ch *Channel) Close() {
 	ch.mu.Lock()
 	if ch.closed {
@@ -365,26 +379,26 @@ func (ch *Channel) Close() {
 	}
 	ch.closed = true
 	consumers := ch.consumers
-	ch.session.consuming.Add(-int64(len(consumers)))
-	ch.consumers = map[string]*consumer{} // who joins just now finds the channel closed and leaves by itself
+	ch.session.consumers.Add(-int64(len(consumers)))
+	ch.consumers = map[string]*consumer{} // A concurrent Consume sees that the channel is closed and removes its own consumer.
 	ch.endReplies()
-	var back takings
+	var requeued deliverySet
 	for e := range ch.unacked.all {
-		back.add(e)
+		requeued.add(e)
 	}
-	for h := range ch.held { // of a transaction that was not committed
+	for h := range ch.held { // settled in an uncommitted transaction
 		h.owner = nil
 		for e := range h.all {
-			back.add(e)
+			requeued.add(e)
 		}
 	}
 	ch.unacked, ch.held = outstanding{}, nil
 	ch.mu.Unlock()
-	for _, t := range back.list { // first: a queue's next active consumer waits for what is on its way back
-		ch.session.lane.submitSettle(t.view, fsm.Return, nil, t.sequences()...)
+	for _, t := range requeued.list { // Requeue before leaving: a queue's next active consumer waits for requeues in flight.
+		ch.session.submissions.submitSettle(t.dispatcher, fsm.Return, nil, t.sequences()...)
 	}
 	for _, c := range consumers {
 		ch.session.leave(c)
 	}
-	ch.session.forget(ch)
+	ch.session.removeChannel(ch)
 }

@@ -8,27 +8,27 @@ import (
 
 // firstUnread returns a sequence below which no message is waiting for delivery. The caller holds mu.
 func (v *view) firstUnread() uint64 {
-	v.undefer()
+	v.releaseDeferred()
 	if v.levels == nil {
-		return v.reading.first()
+		return v.reader.first()
 	}
 	machine := v.leadership.broker.machine
 	first := machine.LastSequence(v.queue.Number) + 1
 	v.levels.levels = machine.Levels(v.queue.Number, v.levels.levels[:0])
 	for _, l := range v.levels.levels {
-		first = min(first, v.readingOf(l.Code).first())
+		first = min(first, v.readerOf(l.Code).first())
 	}
 	return first
 }
 
-// first returns the sequence at which reading continues.
-func (r *reading) first() uint64 {
+// first returns the sequence at which the reader continues.
+func (r *reader) first() uint64 {
 	first := r.cursor
 	if len(r.ahead) > 0 {
 		first = r.ahead[0].Sequence
 	}
-	if len(r.returned) > 0 {
-		first = min(first, r.returned[0])
+	if len(r.requeued) > 0 {
+		first = min(first, r.requeued[0])
 	}
 	return first
 }
@@ -50,13 +50,13 @@ func (v *view) needsClaim(m *fsm.Message) bool {
 	return !v.isGone(m.Sequence)
 }
 
-// nextLimited removes the first deliverable message of a limited queue from the view. With
-// claimedOnly, each priority level ends at its first unclaimed message. The caller holds mu, and
-// calls expireRead before releasing it.
+// nextLimited takes the first deliverable message of a limited queue. With claimedOnly, each
+// priority level ends at its first unclaimed message. The caller holds mu, and calls expireRead
+// before releasing it.
 func (v *view) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
 	k := v.claims
 	k.urgent = 0
-	v.undefer()
+	v.releaseDeferred()
 	for len(k.expired)+k.expiring < expireStep {
 		m, status := v.front(claimedOnly)
 		if status != readOK {
@@ -64,10 +64,10 @@ func (v *view) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
 		}
 		switch m.Claimed = v.isClaimed(&m); {
 		case !m.Claimed && v.isGone(m.Sequence):
-			v.readAfresh() // others that were read with it may be gone too
+			v.dropAllReadAhead() // other messages in the read-ahead may be gone too
 		case v.isExpired(&m, false):
 			k.expired = append(k.expired, m.Sequence)
-		case v.isDeferred(&m):
+		case v.deferIfEarly(&m):
 		case claimedOnly && !m.Claimed: // its retry delay has just ended
 			v.putBack(m.Sequence)
 		default:
@@ -87,7 +87,7 @@ func (v *view) takeClaimed() (fsm.Message, bool) {
 	k.blocked = status == readUnclaimed
 	if status == readOK {
 		k.reserved--
-		k.hold(m.Sequence, len(m.Body))
+		k.trackSize(m.Sequence, len(m.Body))
 	}
 	return m, status == readOK
 }
@@ -101,13 +101,13 @@ func (v *view) claimForDelivery() {
 	case !k.blocked:
 	case k.adding > 0:
 		v.leadership.claims.flush()
-	case k.removing == 0 && v.back.n == 0 && k.reserved > 0:
+	case k.removing == 0 && v.requeuing.n == 0 && k.reserved > 0:
 		// The next message became ready without taking a claim: it was requeued, or the queue's
 		// limit was removed.
 		n := k.reserved
 		if k.urgent > 0 {
 			n = min(n, k.urgent)
-		} else if requeued := v.requeued(); requeued > 0 {
+		} else if requeued := v.requeuedCount(); requeued > 0 {
 			n = min(n, requeued)
 		}
 		v.replaceClaims(n, n)
@@ -116,37 +116,38 @@ func (v *view) claimForDelivery() {
 
 // urgentIn returns how many messages of a level must be claimed before lower levels are served:
 // requeued ones, and new ones if credit is renewed only in batches. The caller holds mu.
-func (v *view) urgentIn(r *reading) int {
-	if len(r.returned) == 0 && v.claims.credit.unbounded.Load() > 0 {
+func (v *view) urgentIn(r *reader) int {
+	if len(r.requeued) == 0 && v.claims.credit.unbounded.Load() > 0 {
 		return len(r.ahead)
 	}
-	return len(r.returned)
+	return len(r.requeued)
 }
 
-// requeued returns the number of messages that were put back and not read again. The caller holds mu.
-func (v *view) requeued() (n int) {
+// requeuedCount returns the number of messages that were put back and not read again. The caller
+// holds mu.
+func (v *view) requeuedCount() (n int) {
 	if v.levels == nil {
-		return len(v.returned)
+		return len(v.requeued)
 	}
 	for _, l := range v.levels.levels {
-		n += len(v.readingOf(l.Code).returned)
+		n += len(v.readerOf(l.Code).requeued)
 	}
 	return n
 }
 
-// takeFor takes the first ready message for a get; unsure says that there may be one soon. The
-// caller holds mu, which may be released meanwhile.
-func (v *view) takeFor(ctx context.Context, ch *Channel) (m fsm.Message, ok, unsure bool, err error) {
+// takeUnlimitedForGet takes the first ready message for a get. retry reports that there may be one once the
+// commands in flight are applied. The caller holds mu, which may be released meanwhile.
+func (v *view) takeForGet(ctx context.Context, ch *Channel) (m fsm.Message, ok, retry bool, err error) {
 	k := v.claims
 	if k == nil {
-		m, ok = v.takeForGet(ch)
+		m, ok = v.takeUnlimitedForGet(ch)
 		return m, ok, false, nil
 	}
 	for !ok {
 		if v.frozen > 0 || k.releasing.n > 0 {
 			return m, false, true, nil
 		}
-		if v.resting() {
+		if v.backingOff() {
 			return m, false, false, nil
 		}
 		var status readStatus
@@ -161,24 +162,24 @@ func (v *view) takeFor(ctx context.Context, ch *Channel) (m fsm.Message, ok, uns
 			return m, false, false, err
 		}
 	}
-	k.hold(m.Sequence, len(m.Body))
-	v.wake() // dispatch replaces the claim
+	k.trackSize(m.Sequence, len(m.Body))
+	v.wake() // the delivery loop replaces the claim
 	return m, true, false, nil
 }
 
-// claimForGet claims a message that was taken from the view, and puts it back if that fails. The
+// claimForGet claims a message that was taken from the reader, and puts it back if that fails. The
 // caller holds mu, which is released meanwhile.
 func (v *view) claimForGet(ctx context.Context, sequence uint64) (ok bool, err error) {
 	k := v.claims
 	var applied, claimed, abandoned bool // guarded by mu
 	done := make(chan struct{})
-	k.aside.add(sequence)
+	k.forGets.add(sequence)
 	c := &fsm.Claim{Queue: v.queue.Number, Runs: []fsm.Run{{From: sequence, To: sequence}}}
 	v.submitClaims(v.claimCommand(c, func(n int) {
 		applied, claimed = true, n == 1
 		if abandoned || !claimed {
 			k.reserved += n
-			k.aside.remove(sequence)
+			k.forGets.remove(sequence)
 			v.putBack(sequence)
 		}
 		close(done)
@@ -196,7 +197,7 @@ func (v *view) claimForGet(ctx context.Context, sequence uint64) (ok bool, err e
 		return false, err
 	}
 	if claimed {
-		k.aside.remove(sequence)
+		k.forGets.remove(sequence)
 	}
 	return claimed, nil
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// claiming is the part of a view that serves a queue with a length limit (rule 3). The limit is
-// enforced in apply and counts only unclaimed messages, so the view keeps one claim in the log for
-// each delivery that its consumers have credit for, and delivers only claimed messages. A claim
-// takes a ready message, or else the next one to arrive. Bodies are not read until delivery.
-// Guarded by the view's mu.
-type claiming struct {
+// claimState is the part of a Dispatcher that serves a queue with a length limit (rule 3). The
+// limit is enforced in apply and counts only unclaimed messages, so the dispatcher keeps one claim
+// in the log for each delivery that its consumers have credit for, and delivers only claimed
+// messages. A claim takes a ready message, or else the next one to arrive. Bodies are not read
+// until delivery. Guarded by the dispatcher's mu.
+type claimState struct {
 	credit creditPool
-	sole   *consumer // with a single active consumer, the one that credit counts
+	sole   *consumer // the single active consumer, whose credit alone counts
 
 	reserved int        // claims not yet used for a delivery, if all commands in flight succeed
 	open     *openClaim // the last command submitted, if it only adds claims
@@ -30,34 +30,35 @@ type claiming struct {
 	floor uint64
 
 	releasing runSet   // messages whose release is in flight
-	aside     runSet   // messages being claimed for gets
+	forGets   runSet   // messages being claimed for gets
 	expired   []uint64 // read and found expired; see expireRead
 	expiring  int      // such messages whose removal is in flight
 
-	heldSizes map[uint64]int // body sizes of the view's held messages
-	heldBytes int            // their sum
+	unackedSizes map[uint64]int // body sizes of the unacknowledged messages
+	unackedBytes int            // their sum
 }
 
 const (
 	// maxClaims bounds the undelivered messages that prefetch counts exempt from a queue's limit.
 	maxClaims = 1 << 18
-	// Consumers without a prefetch count may fall behind by this many messages or bytes before the
-	// limit applies. The count leaves room for the largest transaction.
+	// Consumers without a prefetch count may fall behind by UnboundedClaims messages or
+	// UnboundedClaimBytes bytes before the length limit applies. The count is large enough for the
+	// largest transaction.
 	unboundedClaims     = fsm.MaxTransactionOperations * 5 / 4
 	unboundedClaimBytes = 16 << 20
 )
 
-func newClaiming() *claiming { return &claiming{heldSizes: map[uint64]int{}} }
+func newClaimState() *claimState { return &claimState{unackedSizes: map[uint64]int{}} }
 
-// hold records the size of a delivered message until unhold.
-func (k *claiming) hold(sequence uint64, size int) {
-	k.heldSizes[sequence] = size
-	k.heldBytes += size
+// trackSize records the size of a delivered message until untrackSize is called.
+func (k *claimState) trackSize(sequence uint64, size int) {
+	k.unackedSizes[sequence] = size
+	k.unackedBytes += size
 }
 
-func (k *claiming) unhold(sequence uint64) {
-	k.heldBytes -= k.heldSizes[sequence]
-	delete(k.heldSizes, sequence)
+func (k *claimState) untrackSize(sequence uint64) {
+	k.unackedBytes -= k.unackedSizes[sequence]
+	delete(k.unackedSizes, sequence)
 }
 
 // countCredit includes a new consumer in the credit of a limited queue. The caller holds mu.
@@ -82,15 +83,15 @@ func (v *view) capacity() (bounded, unbounded int) {
 		}
 	}
 	credit := k.credit.bounded.Load()
-	if v.turns.n > 0 { // a requeue in flight frees the credit for its own redelivery
-		credit += int64(v.back.n)
+	if v.consumers.n > 0 { // a requeue in flight frees the credit for its own redelivery
+		credit += int64(v.requeuing.n)
 	}
 	bounded = int(min(credit, maxClaims))
 	if k.credit.unbounded.Load() == 0 {
 		return bounded, 0
 	}
 	q := v.leadership.broker.machine.Occupancy(v.queue.Number)
-	messages, bytes := int64(q.Messages)-int64(v.held.n), int64(q.Bytes)-int64(k.heldBytes)
+	messages, bytes := int64(q.Messages)-int64(v.unacked.n), int64(q.Bytes)-int64(k.unackedBytes)
 	if bytes <= unboundedClaimBytes {
 		return bounded, unboundedClaims
 	}
@@ -111,7 +112,7 @@ func (v *view) balance() {
 	case missing >= 0:
 	case k.adding > 0 || v.leadership.broker.machine.Occupancy(v.queue.Number).Awaited > 0:
 		v.replaceClaims(0, -missing)
-	case unbounded == 0: // otherwise the messages still have a taker
+	case unbounded == 0: // otherwise a consumer will still take the messages
 		v.releaseClaims(-missing)
 	}
 }
@@ -144,7 +145,7 @@ func (o *openClaim) cut() fsm.Command {
 // that a delivery depends on it. The caller holds mu.
 func (v *view) addClaims(n int) {
 	k, from := v.claims, v.firstUnread()
-	if v.back.n == 0 {
+	if v.requeuing.n == 0 {
 		k.floor = 0
 	}
 	from = max(from, k.floor)
@@ -179,7 +180,7 @@ func (v *view) releaseClaims(n int) {
 	var sequences []uint64
 	for _, r := range slices.Backward(v.leadership.broker.machine.ClaimedRuns(v.queue.Number)) {
 		for s := r.To; s >= r.From && len(sequences) < n; s-- {
-			if !v.held.has(s) && !k.releasing.has(s) && !k.aside.has(s) {
+			if !v.unacked.has(s) && !k.releasing.has(s) && !k.forGets.has(s) {
 				sequences = append(sequences, s)
 			}
 		}
@@ -189,7 +190,7 @@ func (v *view) releaseClaims(n int) {
 	}
 }
 
-// releaseForPurge makes all undelivered messages ready, because a purge skips claimed ones. Nothing
+// ReleaseForPurge makes all undelivered messages ready, because a purge skips claimed ones. Nothing
 // is delivered or claimed until resume is called.
 func (v *view) releaseForPurge() (resume func()) {
 	v.mu.Lock()
@@ -215,7 +216,7 @@ func (v *view) releaseForPurge() (resume func()) {
 func (v *view) expireClaimed(due []uint64) {
 	k := v.claims
 	claimed := slices.DeleteFunc(v.leadership.broker.machine.Claimed(v.queue.Number, due), func(s uint64) bool {
-		return k.releasing.has(s) || k.aside.has(s)
+		return k.releasing.has(s) || k.forGets.has(s)
 	})
 	if len(claimed) > 0 {
 		expire := &fsm.Expire{Queue: v.queue.Number, Runs: toRuns(claimed)}
@@ -240,7 +241,7 @@ func (v *view) unclaim(sequences []uint64, claimed int) submission {
 		for _, s := range sequences {
 			k.releasing.remove(s)
 		}
-		v.readAfresh() // messages that were read ahead are still marked as claimed
+		v.dropAllReadAhead() // messages that were read ahead are still marked as claimed
 	})
 }
 
@@ -273,12 +274,12 @@ func (v *view) claimCommand(c fsm.Command, applied func(messages int)) submissio
 // afterClaim returns a Completer that calls applied with mu held and resumes delivery.
 func (v *view) afterClaim(applied func(messages int)) Completer {
 	return CompleterFunc(func(r fsm.Result) {
-		if r.Code != fsm.OK { // the leadership is over
+		if r.Code != fsm.OK { // the leadership has ended
 			return
 		}
 		v.mu.Do(func() {
 			applied(int(r.Messages))
-			if v.turns.n == 0 { // otherwise dispatch balances, after it has delivered
+			if v.consumers.n == 0 { // otherwise the delivery loop balances
 				v.balance()
 			}
 			v.wake()
@@ -289,5 +290,5 @@ func (v *view) afterClaim(applied func(messages int)) Completer {
 // submitClaims puts commands at the start of the next entry. The caller holds mu.
 func (v *view) submitClaims(commands ...submission) {
 	v.claims.open = nil
-	_ = v.leadership.claims.submit(context.Background(), false, commands...) // fails only when the leadership is over
+	_ = v.leadership.claims.submit(context.Background(), false, commands...) // Submit fails only after the leadership has ended.
 }

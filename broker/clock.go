@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// clock is the batch clock of rule 14: within a term it advances by this process's monotonic time from the value last
-// applied, slewing towards the wall clock by at most a tenth. Only a cold start takes the wall clock.
+// Clock is the batch clock that timestamps log entries (rule 14). Within a term it advances from
+// the last applied value by monotonic time, and slews towards the wall clock by at most 10%. Only a
+// cold start sets it to the wall clock. Safe for concurrent use; the zero value is ready.
 type clock struct {
-	wrong func() time.Duration // how far the wall clock is ahead, for tests; nil: it is right
+	wrong func() time.Duration // Offset is added to the wall clock if it is not nil. It lets tests simulate clock jumps.
 
 	mu        sync.Mutex
-	value     float64   // ms; guarded by mu
-	at        time.Time // when value held; guarded by mu
-	lastApply time.Time // when an entry was last applied here; guarded by mu
+	value     float64   // Unix ms; guarded by mu
+	at        time.Time // when value was current; guarded by mu
+	lastApply time.Time // when this node last applied an entry; guarded by mu
 }
 
 func (c *clock) applied() {
@@ -22,7 +23,7 @@ func (c *clock) applied() {
 	c.mu.Unlock()
 }
 
-// start begins a term from the clock value that was last applied here.
+// Start begins a term at the clock value of the last applied entry.
 func (c *clock) start(value int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -32,15 +33,16 @@ func (c *clock) start(value int64) {
 	}
 }
 
-// goOn is for what was applied since the term began: the clock went on meanwhile, and is not behind that either. To begin
-// again from there would lose the time that the term's first entry took.
+// CatchUp advances the clock to value if it is behind, after the term's first entry has been
+// applied. Calling Start again instead would lose the time that this entry took.
 func (c *clock) goOn(value int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.value = max(c.advance(), float64(value))
 }
 
-// startCold takes the wall clock, never less than the stored value, and returns by how much the two differed.
+// StartCold sets the clock to the later of the wall clock and the stored value. It returns how far
+// the stored value is ahead of the wall clock.
 func (c *clock) startCold(value int64) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,14 +52,14 @@ func (c *clock) startCold(value int64) time.Duration {
 	return time.Duration(value-wall) * time.Millisecond
 }
 
-// now returns the batch clock in Unix ms.
+// Now returns the batch clock in Unix milliseconds.
 func (c *clock) now() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return int64(c.advance())
 }
 
-// advance brings the value up to the present. The caller holds mu.
+// advance updates the value to the current time and returns it. The caller holds mu.
 func (c *clock) advance() float64 {
 	now := time.Now()
 	elapsed := float64(now.Sub(c.at)) / float64(time.Millisecond)
@@ -67,7 +69,7 @@ func (c *clock) advance() float64 {
 	return c.value
 }
 
-// wall returns what the wall clock shows at a time.
+// wall returns the wall clock reading at the given time, including Offset.
 func (c *clock) wall(at time.Time) time.Time {
 	if c.wrong == nil {
 		return at

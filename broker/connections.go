@@ -9,18 +9,18 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Name identifies the connection among all of this cluster's.
+// Name returns an identifier of the connection that is unique within the cluster.
 func (s *Session) Name() string { return fmt.Sprintf("%d-%d", s.ID.Term, s.ID.Number) }
 
-// Label is how operators know the connection: from where to where.
+// Label returns the connection's name for operators, in the form "peer -> local".
 func (c *Client) Label() string { return c.Peer + " -> " + c.Local }
 
-// The states of a connection.
+// The values of ConnectionRow.State.
 const (
 	StateRunning  = "running"
-	StateBlocking = "blocking" // publishes would be held up
-	StateBlocked  = "blocked"  // a publish is held up
-	StateFlow     = "flow"     // its publishes are slowed: they make queues grow and the node is nearly short of memory or disk, or they reached a max-publish-rate
+	StateBlocking = "blocking" // an alarm would block its next publish
+	StateBlocked  = "blocked"  // an alarm is blocking one of its publishes
+	StateFlow     = "flow"     // throttled near a watermark or by max-publish-rate
 	StateClosing  = "closing"
 )
 
@@ -30,7 +30,7 @@ type ConnectionRow struct {
 	Client      Client
 	State       string
 	Channels    int
-	Connected   int64 // Unix ms
+	Connected   int64 // Unix milliseconds
 }
 
 func (s *Session) row() ConnectionRow {
@@ -40,23 +40,23 @@ func (s *Session) row() ConnectionRow {
 	switch {
 	case s.closed:
 		state = StateClosing
-	case s.holding.Load() > 0:
+	case s.blocked.Load() > 0:
 		state = StateBlocked
 	case s.leadership.broker.flow.blocked.Load():
 		state = StateBlocking
-	case s.slowed.Load() > 0, s.leadership.broker.flow.pacing.slows(s.lane.share):
+	case s.rateLimited.Load() > 0, s.leadership.broker.flow.pacing.slows(s.submissions.account):
 		state = StateFlow
 	}
 	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state, Channels: len(s.channels), Connected: s.Connected.UnixMilli()}
 }
 
-// Connections lists the connections of all vhosts.
+// Connections lists the connections of all vhosts whose client name or address contains filter.
 func (s *Session) Connections(filter string) []ConnectionRow {
 	return s.leadership.connections(func(c *Client) bool { return contains(c.Name, filter) || contains(c.Peer, filter) })
 }
 
-// Connections lists the connections of the whole cluster. It fails with NotLeader or NoLeader when this node does not
-// serve.
+// Connections lists all connections of the cluster. It fails with NotLeader or NoLeader if this
+// node is not serving.
 func (b *Broker) Connections() ([]ConnectionRow, error) {
 	l := b.serving()
 	if l == nil {
@@ -67,7 +67,7 @@ func (b *Broker) Connections() ([]ConnectionRow, error) {
 
 func (l *leadership) connections(wanted func(*Client) bool) []ConnectionRow {
 	var rows []ConnectionRow
-	for _, s := range l.snapshot() {
+	for _, s := range l.listSessions() {
 		if !s.operator && wanted(&s.Client) {
 			rows = append(rows, s.row())
 		}
@@ -75,8 +75,9 @@ func (l *leadership) connections(wanted func(*Client) bool) []ConnectionRow {
 	return rows
 }
 
-// CloseSession ends a connection for an operator: its front end tells the client the reason and closes it. The name is
-// a Session's Name, or a Client's Label. It fails with NotFound, and with NotLeader or NoLeader when this node does not serve.
+// CloseSession ends a connection on an operator's request. The front end sends reason to the client
+// and closes the connection. name is a Session.Name or a Client.Label. It fails with NotFound if no
+// connection matches, and with NotLeader or NoLeader if this node is not serving.
 func (b *Broker) CloseSession(name, reason string) error {
 	l := b.serving()
 	if l == nil {
@@ -88,11 +89,11 @@ func (b *Broker) CloseSession(name, reason string) error {
 	return nil
 }
 
-// endSessions ends the sessions that are meant and returns how many.
-func (l *leadership) endSessions(reason string, meant func(*Session) bool) (n int) {
-	for _, s := range l.snapshot() {
-		if !s.operator && meant(s) {
-			l.broker.log.Info("a connection is closed", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
+// endSessions ends the client sessions that match and returns their number.
+func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n int) {
+	for _, s := range l.listSessions() {
+		if !s.operator && matches(s) {
+			l.broker.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
 			s.end(reason)
 			n++
 		}
@@ -100,12 +101,12 @@ func (l *leadership) endSessions(reason string, meant func(*Session) bool) (n in
 	return n
 }
 
-// Mode is what a channel's front end does with publishes, for lists.
+// Mode describes how a channel's front end handles publishes. It is only shown in listings.
 type Mode struct {
 	Confirm, Transactional bool
 }
 
-// SetMode is told by the front end.
+// SetMode records the channel's mode for listings.
 func (ch *Channel) SetMode(m Mode) {
 	ch.mu.Lock()
 	ch.mode = m
@@ -114,32 +115,32 @@ func (ch *Channel) SetMode(m Mode) {
 
 // ChannelRow describes a channel.
 type ChannelRow struct {
-	Session   string // its Name
+	Session   string // Session.Name of the connection
 	Client    Client
 	Vhost     string
 	Number    uint32
 	Consumers int
-	Prefetch  uint32 // of consumers to come
-	Limit     uint32 // of the whole channel; 0: none
+	Prefetch  uint32 // prefetch count for new consumers
+	Limit     uint32 // channel-wide prefetch count; 0 if none
 	Unacked   int
-	Held      int // settled in a transaction that is not committed
+	Held      int // deliveries settled in an uncommitted transaction
 	Mode
 }
 
-// Channels lists the channels of the whole cluster by connection and number. It fails with NotLeader or NoLeader when
-// this node does not serve.
+// Channels lists all channels of the cluster, sorted by connection and number. It fails with
+// NotLeader or NoLeader if this node is not serving.
 func (b *Broker) Channels() ([]ChannelRow, error) {
 	l := b.serving()
 	if l == nil {
 		return nil, b.refusal()
 	}
 	var rows []ChannelRow
-	for _, s := range l.snapshot() {
+	for _, s := range l.listSessions() {
 		if s.operator {
 			continue
 		}
 		from := len(rows)
-		for _, ch := range s.list() {
+		for _, ch := range s.listChannels() {
 			ch.mu.Lock()
 			held := 0
 			for h := range ch.held {
@@ -161,22 +162,23 @@ type ConsumerRow struct {
 	Client              Client
 	Channel             uint32
 	AutoAck, Exclusive  bool
-	Active              bool // it receives: false for those that wait behind a single active consumer
+	Active              bool // false while waiting behind a single active consumer
 	Priority            int64
 	Prefetch, Unacked   uint32
 	Timeout             time.Duration
 	Arguments           []byte
 }
 
-// Consumers lists the consumers of the session's vhost by queue and tag.
+// Consumers lists the consumers in the session's vhost whose tag or queue name contains filter,
+// sorted by queue and tag.
 func (s *Session) Consumers(filter string) []ConsumerRow {
 	return s.leadership.consumers(func(other *Session, c *consumer) bool {
-		return other.Vhost.Number == s.Vhost.Number && (contains(c.tag, filter) || contains(c.view.queue.Name, filter))
+		return other.Vhost.Number == s.Vhost.Number && (contains(c.tag, filter) || contains(c.dispatcher.queue.Name, filter))
 	})
 }
 
-// Consumers lists the consumers of the whole cluster by queue and tag. It fails with NotLeader or NoLeader when this
-// node does not serve.
+// Consumers lists all consumers of the cluster, sorted by vhost, queue and tag. It fails with
+// NotLeader or NoLeader if this node is not serving.
 func (b *Broker) Consumers() ([]ConsumerRow, error) {
 	l := b.serving()
 	if l == nil {
@@ -187,23 +189,23 @@ func (b *Broker) Consumers() ([]ConsumerRow, error) {
 
 func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []ConsumerRow {
 	var rows []ConsumerRow
-	var of []*consumer
-	for _, s := range l.snapshot() {
-		for _, ch := range s.list() {
+	var listed []*consumer
+	for _, s := range l.listSessions() {
+		for _, ch := range s.listChannels() {
 			ch.mu.Lock()
 			for _, c := range ch.consumers {
 				if wanted(s, c) {
-					rows = append(rows, ConsumerRow{Queue: c.view.queue.Name, Tag: c.tag, Session: s.Name(), Vhost: s.Vhost.Name, Client: s.Client,
+					rows = append(rows, ConsumerRow{Queue: c.dispatcher.queue.Name, Tag: c.tag, Session: s.Name(), Vhost: s.Vhost.Name, Client: s.Client,
 						Channel: ch.ID, AutoAck: c.autoAck, Exclusive: c.exclusive, Priority: c.priority, Prefetch: c.prefetch, Unacked: c.unacked,
 						Timeout: c.timeout, Arguments: c.arguments})
-					of = append(of, c)
+					listed = append(listed, c)
 				}
 			}
 			ch.mu.Unlock()
 		}
 	}
-	for i, c := range of { // the view's lock comes before the channel's
-		rows[i].Active = c.view.isActive(c)
+	for i, c := range listed { // IsActive takes the dispatcher's lock, which must not be taken under a channel's.
+		rows[i].Active = c.dispatcher.isActive(c)
 	}
 	slices.SortFunc(rows, func(a, b ConsumerRow) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.Session, b.Session))
@@ -211,8 +213,8 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 	return rows
 }
 
-// snapshot returns the sessions by number.
-func (l *leadership) snapshot() []*Session {
+// listSessions returns the sessions, sorted by number.
+func (l *leadership) listSessions() []*Session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	list := make([]*Session, 0, len(l.sessions))

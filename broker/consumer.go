@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// ReadArguments takes the consumer's priority and timeout out of its arguments.
+// ReadArguments sets Priority and Timeout from x-priority and x-consumer-timeout in Arguments.
 func (c *Consumer) ReadArguments(vhost string) error {
 	integer := func(argument string) (int64, error) {
 		v, found := amqp091.Table(c.Arguments).Lookup(argument)
@@ -38,23 +38,23 @@ func (c *Consumer) ReadArguments(vhost string) error {
 
 // consumer is one subscription of a channel to a queue.
 type consumer struct {
-	tag       string
-	channel   *Channel
-	view      *view
-	autoAck   bool
-	exclusive bool
-	priority  int64
-	timeout   time.Duration // within which its deliveries must be settled; 0: none
-	arguments []byte
-	prefetch  uint32       // 0: no bound
-	unacked   uint32       // guarded by the channel's mu
-	cancelled bool         // guarded by the channel's mu
-	share     *creditShare // nil unless a limited queue counts its credit; guarded by the channel's mu
-	parked    atomic.Bool  // it was found to take nothing, and what changes that has not come; written with the channel's mu held
+	tag        string
+	channel    *Channel
+	dispatcher *view
+	autoAck    bool
+	exclusive  bool
+	priority   int64
+	timeout    time.Duration // within which its deliveries must be settled; 0: none
+	arguments  []byte
+	prefetch   uint32       // 0: no bound
+	unacked    uint32       // guarded by the channel's mu
+	cancelled  bool         // guarded by the channel's mu
+	share      *creditShare // nil unless a limited queue counts its credit; guarded by the channel's mu
+	parked     atomic.Bool  // it was found to take nothing, and what changes that has not come; written with the channel's mu held
 }
 
-// ready reports whether the consumer can take another message now. If not it is parked: passed over, at no cost, until
-// it may again.
+// ready reports whether the consumer can take a message now. If it cannot, it is parked and skipped
+// without locking until it is unparked.
 func (c *consumer) ready() bool {
 	if c.parked.Load() {
 		return false
@@ -62,33 +62,34 @@ func (c *consumer) ready() bool {
 	ch := c.channel
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	ready := !c.cancelled && !ch.closed && c.credit() && ch.session.receiver.Writable()
+	ready := !c.cancelled && !ch.closed && c.hasCredit() && ch.session.receiver.Writable()
 	c.parked.Store(!ready)
 	return ready
 }
 
-// credit reports whether the prefetch counts allow another delivery. One that needs no acknowledgement uses up nothing,
-// but waits with the others while the channel's limit is reached. The caller holds the channel's mu.
-func (c *consumer) credit() bool {
+// hasCredit reports whether the prefetch counts allow another delivery. An auto-ack consumer uses
+// no credit, but still waits while the window's limit is reached. The caller holds the window's
+// lock.
+func (c *consumer) hasCredit() bool {
 	ch := c.channel
 	return (c.autoAck || c.prefetch == 0 || c.unacked < c.prefetch) && (ch.limit == 0 || uint32(ch.used) < ch.limit)
 }
 
-// unpark has the consumer looked at again. The caller holds the channel's mu.
+// unpark makes the dispatcher consider the consumer again. The caller holds the window's lock.
 func (c *consumer) unpark() {
 	c.parked.Store(false)
-	c.view.wake()
+	c.dispatcher.wake()
 }
 
-// use takes credit for a delivery. The caller holds the channel's mu.
-func (c *consumer) use() {
+// useCredit takes the credit for one delivery. The caller holds the window's lock.
+func (c *consumer) useCredit() {
 	c.unacked++
 	c.channel.used++
 	c.addCredit(-1)
 }
 
-// release gives the credit of a delivery back, to the other consumers too when the channel's was used up. The caller
-// holds the channel's mu.
+// ReleaseCredit returns the credit for one delivery. If the window was full, its other consumers
+// are unparked too. The caller holds the window's lock.
 func (c *consumer) release() {
 	ch := c.channel
 	c.unacked--
@@ -100,22 +101,25 @@ func (c *consumer) release() {
 	}
 }
 
-// unpark has all consumers looked at again. The caller holds mu.
+// Unpark makes the dispatchers consider all consumers of the window again, for example after their
+// connection has become writable. The caller holds the lock.
 func (ch *Channel) unpark() {
 	for _, c := range ch.consumers {
 		c.unpark()
 	}
 }
 
-// idle reports whether the consumer holds nothing.
+// idle reports whether the consumer has no unacknowledged deliveries.
 func (c *consumer) idle() bool {
 	c.channel.mu.Lock()
 	defer c.channel.mu.Unlock()
 	return c.unacked == 0
 }
 
-// join makes a consumer of the queue. It waits for the commands that must come first: the queue's first consumer is
-// one (rule 12), and so is the delivery mark (rule 11). started is called before the first delivery.
+// Join starts deliveries to a consumer that was added to a Window. It first waits until the
+// consumer's presence (rule 12) and a delivery mark (rule 11) are in the replicated state. started
+// is called before the first delivery. Join fails with ErrClosed or ErrExclusive, or with the error
+// of ctx or the submission queue.
 func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 	v.mu.Lock()
 	for v.deleting != nil {
@@ -132,7 +136,7 @@ func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 		v.mu.Unlock()
 		return v.notFound()
 	}
-	if v.exclusive != nil || c.exclusive && (v.single || v.turns.n+v.joining > 0) {
+	if v.exclusive != nil || c.exclusive && (v.single || v.consumers.n+v.joining > 0) {
 		v.mu.Unlock()
 		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - queue '%s' in vhost '%s' in exclusive use", v.queue.Name, v.queue.Vhost)
 	}
@@ -142,12 +146,11 @@ func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 	v.joining++
 	if !v.present {
 		v.present = true
-		v.announce(true)
+		v.submitPresence(true)
 	}
-	v.reserve(v.cursor)
+	v.extendMark(v.cursor)
 	v.mu.Unlock()
 
-	// The lane keeps its order: when an empty command is applied, those before it are.
 	_, err := v.leadership.system.call(ctx, fsm.MemberBoots{})
 	v.mu.Lock()
 	v.joining--
@@ -155,20 +158,20 @@ func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 		err = v.notFound()
 	}
 	if err != nil {
-		if v.left(c) {
-			v.announce(false)
+		if v.noteLeft(c) {
+			v.submitPresence(false)
 		}
 		v.mu.Unlock()
 		return err
 	}
-	v.expireUnwanted()
-	v.turns.add(c)
+	v.expireZeroTTL()
+	v.consumers.add(c)
 	v.countCredit(c)
 	v.balance()
 	started()
 	if !v.running {
 		v.running = true
-		v.leadership.start(v.dispatch)
+		v.leadership.start(v.run)
 	}
 	v.mu.Unlock()
 	v.leadership.broker.stats.consumers.Add(1)
@@ -176,69 +179,75 @@ func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 	return nil
 }
 
-// leave ends a consumer's deliveries; what it holds stays held. It returns positions to wait for, or 0: gone, of the lane of the
-// consumer's session, when an auto-delete queue goes with it, and consumed, of the system lane, when it got messages without
-// acknowledgement.
-func (v *view) leave(c *consumer) (gone, consumed uint64) {
+// Leave stops deliveries to a consumer. Its unacknowledged deliveries stay unacknowledged. client
+// is the submission queue of the consumer's session.
+//
+// Leave returns two positions to wait for, each 0 if there is none: deleted, in client, if an
+// auto-delete queue is deleted with its last consumer, and autoAcked, in the system queue, for the
+// acknowledgements of an auto-ack consumer's deliveries.
+func (v *view) leave(c *consumer) (gone, autoAcked uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if c.autoAck {
-		consumed = v.consumed
+		autoAcked = v.autoAcked
 	}
-	if !v.turns.remove(c) { // the leadership is over, or the queue is gone
-		return 0, consumed
+	if !v.consumers.remove(c) { // the dispatcher is closed
+		return 0, autoAcked
 	}
 	if v.active == c {
 		v.active = nil
 	}
 	if v.single {
-		v.wake() // another one's turn, or the active one need not give way any more
+		v.wake() // the active consumer may change or resume
 	}
 	c.leavePool()
 	v.balance()
 	v.leadership.broker.stats.consumers.Add(-1)
 	switch {
-	case !v.left(c):
+	case !v.noteLeft(c):
 	case v.queue.AutoDelete:
-		gone = v.goWith(c)
+		gone = v.autoDelete(c)
 	default:
-		v.announce(false)
+		v.submitPresence(false)
 	}
-	return gone, consumed
+	return gone, autoAcked
 }
 
-// left follows up on a consumer that went or did not come, and reports whether it was the last: the state is to know. The caller
-// holds mu.
-func (v *view) left(c *consumer) bool {
+// noteLeft records that a consumer has left or failed to join, and reports whether it was the last
+// one. The caller holds mu.
+func (v *view) noteLeft(c *consumer) bool {
 	if v.exclusive == c {
 		v.exclusive = nil
 	}
-	last := v.present && !v.closed && v.turns.n+v.joining == 0
+	last := v.present && !v.closed && v.consumers.n+v.joining == 0
 	if last {
 		v.present = false
 	}
 	return last
 }
 
-// announce tells the state about the first and the last consumer; the system lane keeps the order. The caller holds mu.
-func (v *view) announce(present bool) {
+// submitPresence records in the replicated state that the first consumer has joined or the last has
+// left. The system queue keeps these commands in order. The caller holds mu.
+func (v *view) submitPresence(present bool) {
 	c := fsm.ConsumerPresence{Queue: v.queue.Number, Present: present}
 	_ = v.leadership.system.submit(context.Background(), false, submission{command: c, size: fsm.Size(c)})
 }
 
-// goWith deletes an auto-delete queue with its last consumer, behind all that the client asked for before: what it rejected must have
-// died, or there would be no dead letters. Who joins waits until then. It returns the position in the client's lane. The caller holds mu.
-func (v *view) goWith(last *consumer) uint64 {
+// autoDelete deletes an auto-delete queue after its last consumer has left, and returns the
+// command's position in client. Using the client's submission queue orders the deletion after the
+// client's rejections, which would otherwise produce no dead letters. Join waits until the command
+// is applied. The caller holds mu.
+func (v *view) autoDelete(last *consumer) uint64 {
 	deleting := make(chan struct{})
 	v.deleting = deleting
 	c := fsm.ConsumerPresence{Queue: v.queue.Number}
-	lane := last.channel.session.lane
+	lane := last.channel.session.submissions
 	if err := lane.submit(context.Background(), false, submission{command: c, size: fsm.Size(c), done: CompleterFunc(func(fsm.Result) {
 		v.mu.Do(func() {
 			v.deleting = nil
 			close(deleting)
 		})
-	})}); err != nil { // the leadership is over
+	})}); err != nil { // the leadership has ended
 		v.deleting = nil
 		close(deleting)
 	}

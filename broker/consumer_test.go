@@ -14,9 +14,10 @@ var (
 	quorum       = []byte("\x0cx-queue-typeS\x00\x00\x00\x06quorum")
 )
 
-// TestRow171And172PrioritiesAndTurns: the highest priority is served first until its prefetch is full, equals strictly in turn.
-func TestRow171And172PrioritiesAndTurns(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// The highest priority is served until its prefetch count is reached. Consumers of equal priority
+// are served round robin.
+func TestConsumerPriorityAndRoundRobin(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q"})
 	ch := w.channel(1)
 	ch.Qos(2, false)
@@ -38,9 +39,10 @@ func TestRow171And172PrioritiesAndTurns(t *testing.T) {
 	w.next("high", "again")
 }
 
-// TestRow175To177And180Prefetch: each consumer's own window and the channel's, which its queues share.
-func TestRow175To177And180Prefetch(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// Both the per-consumer prefetch count and the channel-wide one, which all queues share, are
+// enforced.
+func TestPrefetch(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	ch := w.channel(1)
 	w.declare(Queue{Name: "q"})
 	w.declare(Queue{Name: "other"})
@@ -52,18 +54,19 @@ func TestRow175To177And180Prefetch(t *testing.T) {
 	first := w.next("a", "1")
 	w.next("a", "2")
 	w.next("a", "3")
-	w.blocked("q")
+	w.awaitNoCredit("q")
 	w.publish("other", "5", "6", "7")
 	w.next("b", "5")
-	w.blocked("other")
-	w.nothing()
-	check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false)) // one slot, for either of the two
+	w.awaitNoCredit("other")
+	w.wantNoDelivery()
+	check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false)) // frees one slot for either consumer
 	got := w.next("", "")
-	w.blocked("q")
-	w.blocked("other")
-	w.nothing()
+	w.awaitNoCredit("q")
+	w.awaitNoCredit("other")
+	w.wantNoDelivery()
 	ch.Qos(0, true)
-	// Each has what its own window still allows: "b" the last two, or one and "a" one, in whatever order.
+	// Each consumer now gets what its own prefetch count allows: either "b" gets two, or each gets
+	// one.
 	tags := []string{w.next("", "").ConsumerTag, w.next("", "").ConsumerTag}
 	slices.Sort(tags)
 	want := []string{"a", "b"}
@@ -73,14 +76,14 @@ func TestRow175To177And180Prefetch(t *testing.T) {
 	if !slices.Equal(tags, want) {
 		t.Fatalf("the rest went to %v, want %v", tags, want)
 	}
-	w.nothing()
-	w.blocked("q")
-	w.blocked("other")
+	w.wantNoDelivery()
+	w.awaitNoCredit("q")
+	w.awaitNoCredit("other")
 }
 
-// TestTheChannelsCreditReachesItsOtherQueues: an acknowledgement of one queue lets another one deliver.
-func TestTheChannelsCreditReachesItsOtherQueues(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// An acknowledgement for one queue lets another queue deliver on the same channel.
+func TestChannelCreditIsSharedAcrossQueues(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	ch := w.channel(1)
 	w.declare(Queue{Name: "q"})
 	w.declare(Queue{Name: "other"})
@@ -91,39 +94,39 @@ func TestTheChannelsCreditReachesItsOtherQueues(t *testing.T) {
 	for range 100 {
 		d := w.next("a", "1")
 		w.publish("other", "2")
-		w.blocked("other")
-		w.nothing()
+		w.awaitNoCredit("other")
+		w.wantNoDelivery()
 		check(t, ch.SettleTag(fsm.Acknowledge, d.Tag, false))
 		d = w.next("b", "2")
 		w.publish("q", "1")
-		w.blocked("q")
+		w.awaitNoCredit("q")
 		check(t, ch.SettleTag(fsm.Acknowledge, d.Tag, false))
 	}
 }
 
-func TestRow162To165WhoMayConsume(t *testing.T) {
-	a := startAlone(t, Config{})
+func TestConsumeRefusals(t *testing.T) {
+	a := startNode(t, Config{})
 	w, other := a.connect(), a.connect()
 	w.declare(Queue{Name: "q"})
 	w.declare(Queue{Name: "mine", Exclusive: true})
 	w.declare(Queue{Name: "single", Arguments: singleActive})
 	ch, second := w.channel(1), w.channel(2)
-	consume := func(c Consumer) error { return ch.Consume(within(t), c, func(string) {}) }
+	consume := func(c Consumer) error { return ch.Consume(testContext(t), c, func(string) {}) }
 	w.consume(ch, Consumer{Queue: "q", Tag: "t"})
-	refused(t, consume(Consumer{Queue: "missing", Tag: "t"}), fsm.NotAllowed, "NOT_ALLOWED - attempt to reuse consumer tag 't'")
+	wantError(t, consume(Consumer{Queue: "missing", Tag: "t"}), fsm.NotAllowed, "NOT_ALLOWED - attempt to reuse consumer tag 't'")
 	w.consume(second, Consumer{Queue: "q", Tag: "t"})
-	refused(t, consume(Consumer{Queue: "missing"}), fsm.NotFound, "NOT_FOUND - no queue 'missing' in vhost '/'")
-	refused(t, other.channel(1).Consume(within(t), Consumer{Queue: "mine", Exclusive: true}, func(string) {}), fsm.ResourceLocked, "does not match that of the original declaration")
-	refused(t, consume(Consumer{Queue: "q", Exclusive: true}), fsm.AccessRefused, "ACCESS_REFUSED - queue 'q' in vhost '/' in exclusive use")
-	refused(t, consume(Consumer{Queue: "single", Exclusive: true}), fsm.AccessRefused, "queue 'single' in vhost '/' in exclusive use")
+	wantError(t, consume(Consumer{Queue: "missing"}), fsm.NotFound, "NOT_FOUND - no queue 'missing' in vhost '/'")
+	wantError(t, other.channel(1).Consume(testContext(t), Consumer{Queue: "mine", Exclusive: true}, func(string) {}), fsm.ResourceLocked, "does not match that of the original declaration")
+	wantError(t, consume(Consumer{Queue: "q", Exclusive: true}), fsm.AccessRefused, "ACCESS_REFUSED - queue 'q' in vhost '/' in exclusive use")
+	wantError(t, consume(Consumer{Queue: "single", Exclusive: true}), fsm.AccessRefused, "queue 'single' in vhost '/' in exclusive use")
 	w.consume(ch, Consumer{Queue: "mine", Exclusive: true})
-	refused(t, consume(Consumer{Queue: "mine"}), fsm.AccessRefused, "queue 'mine' in vhost '/' in exclusive use")
+	wantError(t, consume(Consumer{Queue: "mine"}), fsm.AccessRefused, "queue 'mine' in vhost '/' in exclusive use")
 }
 
-// TestRow196And197SingleActiveConsumer: one receives; the next takes over on cancel at once, a newcomer of a higher
-// priority when the active one holds nothing.
-func TestRow196And197SingleActiveConsumer(t *testing.T) {
-	a := startAlone(t, Config{})
+// Only the active consumer receives. The next one takes over immediately after a cancel. A new
+// consumer of a higher priority takes over once the active one has no unacknowledged deliveries.
+func TestSingleActiveConsumer(t *testing.T) {
+	a := startNode(t, Config{})
 	w, other := a.connect(), a.connect()
 	w.declare(Queue{Name: "q", Arguments: singleActive})
 	ch := w.channel(1)
@@ -133,29 +136,29 @@ func TestRow196And197SingleActiveConsumer(t *testing.T) {
 	one, two := w.next("first", "1"), w.next("first", "2")
 	w.consume(ch, Consumer{Queue: "q", Tag: "high", Priority: 5})
 	w.publish("q", "3")
-	w.blocked("q") // the active one is to give way and gets nothing new
+	w.awaitNoCredit("q") // the active consumer must yield and gets nothing new
 	check(t, ch.SettleTag(fsm.Acknowledge, one.Tag, false))
-	w.blocked("q")
-	w.nothing()
+	w.awaitNoCredit("q")
+	w.wantNoDelivery()
 	if rows := w.session.Consumers("first"); len(rows) != 1 || !rows[0].Active {
 		t.Fatalf("%+v", rows)
 	}
 	check(t, ch.SettleTag(fsm.Acknowledge, two.Tag, false))
 	w.next("high", "3")
-	check(t, ch.Cancel(within(t), "high"))
+	check(t, ch.Cancel(testContext(t), "high"))
 	w.publish("q", "4")
-	w.next("first", "4") // at once, although the cancelled one still holds a message
+	w.next("first", "4") // although the cancelled consumer has an unacknowledged delivery
 	otherChannel := other.channel(1)
 	other.consume(otherChannel, Consumer{Queue: "q", Tag: "last"})
 	ch.Close()
-	check(t, w.session.Settled(within(t)))
+	check(t, w.session.Settled(testContext(t)))
 	other.next("last", "3")
 	other.next("last", "4")
 }
 
-// TestTheNextActiveConsumerGoesOnInOrder when the active one leaves with what it holds.
-func TestTheNextActiveConsumerGoesOnInOrder(t *testing.T) {
-	a := startAlone(t, Config{})
+// Order is preserved when the active consumer disconnects with unacknowledged deliveries.
+func TestSingleActiveFailoverPreservesOrder(t *testing.T) {
+	a := startNode(t, Config{})
 	one, two := a.connect(), a.connect()
 	two.declare(Queue{Name: "q", Durable: true, Arguments: singleActive})
 	ch := one.channel(1)
@@ -171,25 +174,25 @@ func TestTheNextActiveConsumerGoesOnInOrder(t *testing.T) {
 	}
 }
 
-func TestRow198GetOnASingleActiveQueue(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+func TestGetOnSingleActiveQueue(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	ch := w.channel(1)
 	w.declare(Queue{Name: "q", Durable: true, Arguments: append(append([]byte{}, quorum...), singleActive...)})
 	w.declare(Queue{Name: "k", Arguments: singleActive})
-	_, err := ch.Get(within(t), "q", true, func(*Delivery, uint64) {})
-	refused(t, err, fsm.ResourceLocked, "basic.get operations are not supported by quorum queues with single active consumer")
-	_, err = ch.Get(within(t), "k", true, func(*Delivery, uint64) {})
+	_, err := ch.Get(testContext(t), "q", true, func(*Delivery, uint64) {})
+	wantError(t, err, fsm.ResourceLocked, "basic.get operations are not supported by quorum queues with single active consumer")
+	_, err = ch.Get(testContext(t), "k", true, func(*Delivery, uint64) {})
 	check(t, err)
 }
 
-// TestRow106AutoDeleteQueueIsGoneWhenTheAnswerComes: after cancel and after close nobody finds it any more.
-func TestRow106AutoDeleteQueueIsGoneWhenTheAnswerComes(t *testing.T) {
-	a := startAlone(t, Config{})
+// An auto-delete queue is gone by the time the cancel or close of its last consumer is answered.
+func TestAutoDeletePrecedesAnswer(t *testing.T) {
+	a := startNode(t, Config{})
 	watcher := a.connect()
 	gone := func(name string) {
 		t.Helper()
-		_, err := watcher.session.QueueExists(within(t), name)
-		refused(t, err, fsm.NotFound, "no queue '"+name+"' in vhost '/'")
+		_, err := watcher.session.QueueExists(testContext(t), name)
+		wantError(t, err, fsm.NotFound, "no queue '"+name+"' in vhost '/'")
 	}
 	for i := range 20 {
 		w := a.connect()
@@ -199,39 +202,39 @@ func TestRow106AutoDeleteQueueIsGoneWhenTheAnswerComes(t *testing.T) {
 		}
 		w.consume(ch, Consumer{Queue: "cancelled", Tag: "t"})
 		w.consume(ch, Consumer{Queue: "closed"})
-		check(t, ch.Cancel(within(t), "t"))
+		check(t, ch.Cancel(testContext(t), "t"))
 		gone("cancelled")
 		if i%2 == 0 {
 			w.consume(w.channel(2), Consumer{Queue: "ended"})
 		}
 		ch.Close()
-		check(t, w.session.Settled(within(t)))
+		check(t, w.session.Settled(testContext(t)))
 		gone("closed")
-		if _, err := watcher.session.QueueExists(within(t), "ended"); err != nil {
+		if _, err := watcher.session.QueueExists(testContext(t), "ended"); err != nil {
 			t.Fatal(err)
 		}
 		w.session.Close()
-		check(t, w.session.Settled(within(t)))
+		check(t, w.session.Settled(testContext(t)))
 		if i%2 == 0 {
 			gone("ended")
 		}
 	}
 }
 
-func TestRow168ATagIsFreeAfterItsQueueWent(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+func TestQueueDeletionFreesConsumerTag(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	ch := w.channel(1)
 	w.declare(Queue{Name: "q"})
 	w.consume(ch, Consumer{Queue: "q", Tag: "t"})
-	_, err := w.session.DeleteQueue(within(t), "q", false, false)
+	_, err := w.session.DeleteQueue(testContext(t), "q", false, false)
 	check(t, err)
 	select {
 	case c := <-w.cancelled:
 		if c.ConsumerTag != "t" || c.Channel != 1 || c.Cause != QueueGone {
 			t.Fatalf("%+v", c)
 		}
-	case <-within(t).Done():
-		t.Fatal("the consumer was not told")
+	case <-testContext(t).Done():
+		t.Fatal("the consumer was not cancelled")
 	}
 	w.declare(Queue{Name: "q"})
 	w.consume(ch, Consumer{Queue: "q", Tag: "t"})
@@ -242,11 +245,11 @@ func BenchmarkPickAmongBlocked(b *testing.B) {
 	const consumers = 5000
 	l := &leadership{broker: New(Config{}), term: 1}
 	v := newView(l, fsm.QueueInfo{Number: 1})
-	s := &Session{leadership: l, receiver: &wire{}}
+	s := &Session{leadership: l, receiver: &testClient{}}
 	var all []*consumer
 	for range consumers {
-		c := &consumer{channel: &Channel{session: s}, view: v, prefetch: 1, unacked: 1}
-		v.turns.add(c)
+		c := &consumer{channel: &Channel{session: s}, dispatcher: v, prefetch: 1, unacked: 1}
+		v.consumers.add(c)
 		all = append(all, c)
 	}
 	for i := 0; b.Loop(); i++ {
@@ -254,17 +257,17 @@ func BenchmarkPickAmongBlocked(b *testing.B) {
 		c.channel.mu.Lock()
 		c.release()
 		c.channel.mu.Unlock()
-		if v.turns.pick() != c {
+		if v.consumers.pick() != c {
 			b.Fatal("another one was picked")
 		}
-		v.turns.served(c)
-		c.use()
+		v.consumers.advance(c)
+		c.useCredit()
 	}
 }
 
-// TestWhoWaitsComesFirst: what was published before a request goes to the consumers that were there, not to the request.
-func TestWhoWaitsComesFirst(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// Messages published before a cancel, get or purge go to the consumers that were already waiting.
+func TestWaitingConsumersPrecedeRequests(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	ch := w.channel(1)
 	w.declare(Queue{Name: "q"})
 	for i := range 200 {
@@ -279,11 +282,11 @@ func TestWhoWaitsComesFirst(t *testing.T) {
 			found, err := ch.Get(t.Context(), "q", true, func(*Delivery, uint64) {})
 			check(t, err)
 			if found {
-				t.Fatal("a get took what a consumer waited for")
+				t.Fatal("a get took a message from a waiting consumer")
 			}
 		case 2:
 			if n, err := w.session.Purge(t.Context(), "q"); err != nil || n != 0 {
-				t.Fatal("a purge took what a consumer waited for", n, err)
+				t.Fatal("a purge took a message from a waiting consumer", n, err)
 			}
 		}
 		w.next("a", "1")
@@ -293,10 +296,10 @@ func TestWhoWaitsComesFirst(t *testing.T) {
 	}
 }
 
-// TestTheChannelsLimitHoldsAcrossQueues: queues that deliver at the same moment do not exceed it, and a consumer that
-// does not acknowledge waits for it as well.
-func TestTheChannelsLimitHoldsAcrossQueues(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// Queues that deliver concurrently do not exceed the channel-wide prefetch count, and an auto-ack
+// consumer waits for it too.
+func TestChannelPrefetchHoldsAcrossQueues(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	ch := w.channel(1)
 	ch.Qos(1, true)
 	var all []Publication
@@ -316,7 +319,7 @@ func TestTheChannelsLimitHoldsAcrossQueues(t *testing.T) {
 	for range len(all) - 1 {
 		select {
 		case early := <-w.delivered:
-			t.Fatalf("%s got a message while %s held the only one that the channel may have", early.ConsumerTag, d.ConsumerTag)
+			t.Fatalf("%s got a message while %s was using the channel's only credit", early.ConsumerTag, d.ConsumerTag)
 		default:
 		}
 		check(t, ch.SettleTag(fsm.Acknowledge, d.Tag, false))

@@ -2,21 +2,21 @@ package broker
 
 import "sync/atomic"
 
-// creditPool is the total credit of a limited queue's consumers. Channels update it as their
-// credit changes, so reading it costs the same for any number of consumers.
+// creditPool is the total credit of a limited queue's consumers. Windows update it as their credit
+// changes, so reading it costs the same for any number of consumers.
 type creditPool struct {
 	bounded   atomic.Int64 // deliveries that prefetch counts still allow
 	unbounded atomic.Int64 // consumers that no prefetch count restricts
 }
 
-// creditShare is one channel's part of a creditPool. Guarded by the channel's mu.
+// creditShare is one window's part of a creditPool. Guarded by the window's lock.
 type creditShare struct {
 	pool      *creditPool
 	consumers int
 	prefetch  int64 // unused credit of the consumers that have a prefetch count
 	unlimited int64 // consumers that acknowledge and have no prefetch count
 	autoAck   int64 // consumers that do not acknowledge
-	unacked   int   // deliveries that the consumers hold
+	unacked   int   // unacknowledged deliveries of the consumers
 
 	bounded, unbounded int64 // what the pool currently includes for this share
 }
@@ -35,8 +35,8 @@ func (s *creditShare) count(c *consumer, sign int64) {
 	}
 }
 
-// update applies the channel-wide prefetch count (0: none), brings the pool up to date, and
-// reports whether the pool changed.
+// update applies the window's limit (0 for none), brings the pool up to date, and reports whether
+// the pool changed.
 func (s *creditShare) update(limit uint32, used int) bool {
 	var bounded, unbounded int64
 	switch free := int64(limit) - int64(used); {
@@ -62,12 +62,12 @@ func (c *consumer) joinPool(pool *creditPool) {
 	ch := c.channel
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	if c.share = ch.shares[c.view]; c.share == nil {
+	if c.share = ch.shares[c.dispatcher]; c.share == nil {
 		if ch.shares == nil {
 			ch.shares = map[*view]*creditShare{}
 		}
 		c.share = &creditShare{pool: pool}
-		ch.shares[c.view] = c.share
+		ch.shares[c.dispatcher] = c.share
 	}
 	c.share.count(c, 1)
 	c.share.update(ch.limit, ch.usedFor(c.share))
@@ -87,8 +87,8 @@ func (c *consumer) leavePool() {
 	c.share.count(c, -1)
 	c.share.update(ch.limit, ch.usedFor(c.share))
 	if c.share.consumers == 0 {
-		delete(ch.shares, c.view)
-		delete(ch.creditChanged, c.view)
+		delete(ch.shares, c.dispatcher)
+		delete(ch.creditChanged, c.dispatcher)
 	}
 	c.share = nil
 	if len(ch.shares) == maxCoupledQueues {
@@ -97,7 +97,7 @@ func (c *consumer) leavePool() {
 }
 
 // addCredit updates the pools after the consumer used (-1) or regained (1) the credit for one
-// delivery. The caller holds the channel's mu.
+// delivery. The caller holds the window's lock.
 func (c *consumer) addCredit(n int64) {
 	ch := c.channel
 	if s := c.share; s != nil {
@@ -105,8 +105,8 @@ func (c *consumer) addCredit(n int64) {
 		if c.prefetch > 0 {
 			s.prefetch += n
 		}
-		if ch.updateShare(c.view, s) && ch.limit > 0 {
-			c.view.wake()
+		if ch.updateShare(c.dispatcher, s) && ch.limit > 0 {
+			c.dispatcher.wake()
 		}
 	}
 	if ch.limit > 0 && len(ch.shares) <= maxCoupledQueues {
@@ -114,13 +114,12 @@ func (c *consumer) addCredit(n int64) {
 	}
 }
 
-// maxCoupledQueues is the number of limited queues up to which a channel-wide prefetch count is
-// shared exactly. That costs each of them a command per delivery, so with more, each queue counts
-// only its own deliveries and may exceed its limit by the prefetch count.
+// maxCoupledQueues is the number of limited queues up to which a window's limit is shared exactly.
+// That costs each of them a command per delivery, so with more, each queue counts only its own
+// deliveries and may exceed its length limit by the window's limit.
 const maxCoupledQueues = 4
 
-// usedFor returns how much of the channel-wide prefetch count a share regards as used. The caller
-// holds mu.
+// usedFor returns how much of the window's limit a share regards as used. The caller holds mu.
 func (ch *Channel) usedFor(s *creditShare) int {
 	if len(ch.shares) > maxCoupledQueues {
 		return s.unacked
@@ -128,8 +127,8 @@ func (ch *Channel) usedFor(s *creditShare) int {
 	return ch.used
 }
 
-// updateShares updates the pools of all limited queues that the channel consumes from. The caller
-// holds mu.
+// updateShares updates the pools of all limited queues that the window's consumers consume from.
+// The caller holds mu.
 func (ch *Channel) updateShares() {
 	for v, s := range ch.shares {
 		if ch.updateShare(v, s) {
@@ -148,8 +147,9 @@ func (ch *Channel) updateShare(v *view, s *creditShare) (changed bool) {
 	return changed
 }
 
-// unlockAndClaim releases mu and adjusts the claims of the limited queues whose credit changed, so
-// that the client's next publish finds the new credit in the log. The caller holds no view's lock.
+// UnlockAndClaim releases the lock and adjusts the claims of the limited queues whose credit
+// changed, so that the client's next publish finds the new credit in the log. The caller holds no
+// dispatcher's lock.
 func (ch *Channel) unlockAndClaim() {
 	if len(ch.creditChanged) == 0 {
 		ch.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 )
 
 // declareLimited declares the queue "q" and returns its number.
-func (w *wire) declareLimited(arguments amqp091.Map) uint64 {
+func (w *testClient) declareLimited(arguments amqp091.Map) uint64 {
 	table, err := amqp091.AppendMap(nil, arguments)
 	check(w.t, err)
 	w.declare(Queue{Name: "q", Durable: true, Arguments: table})
@@ -24,14 +24,14 @@ func (w *wire) declareLimited(arguments amqp091.Map) uint64 {
 }
 
 // burst publishes n copies of a message to "q" and returns how many were accepted.
-func (w *wire) burst(n int, body []byte) (accepted int) {
+func (w *testClient) burst(n int, body []byte) (accepted int) {
 	list := slices.Repeat([]Publication{{RoutingKey: "q", Body: body}}, n)
-	check(w.t, w.session.Publish(within(w.t), list, CompleterFunc(func(r fsm.Result) {
+	check(w.t, w.session.Publish(testContext(w.t), list, CompleterFunc(func(r fsm.Result) {
 		if r.Code == fsm.OK {
 			accepted++
 		}
 	})))
-	check(w.t, w.session.Settled(within(w.t)))
+	check(w.t, w.session.Settled(testContext(w.t)))
 	return accepted
 }
 
@@ -40,8 +40,8 @@ func TestLimitAppliesBehindAStalledConsumerWithoutPrefetch(t *testing.T) {
 	for _, size := range []int{100, 256 << 10} {
 		for _, overflow := range []string{"drop-head", "reject-publish"} {
 			synctest.Test(t, func(t *testing.T) {
-				a := startAlone(t, Config{})
-				w, s := a.connect(), a.sluggish()
+				a := startNode(t, Config{})
+				w, s := a.connect(), a.connectSlow()
 				number := w.declareLimited(amqp091.Map{"x-max-length": int64(limit), "x-overflow": overflow})
 				s.consume(s.channel(1), Consumer{Queue: "q", AutoAck: true})
 				bound, body := min(unboundedClaims, unboundedClaimBytes/size), make([]byte, size)
@@ -53,7 +53,7 @@ func TestLimitAppliesBehindAStalledConsumerWithoutPrefetch(t *testing.T) {
 				if q.Messages-q.Claimed != limit || int(q.Claimed) > bound+bound/16 {
 					t.Fatalf("%s, %d bytes: %d messages, %d claimed", overflow, size, q.Messages, q.Claimed)
 				}
-				if found, err := w.channel(1).Get(within(t), "q", true, func(*Delivery, uint64) {}); !found {
+				if found, err := w.channel(1).Get(testContext(t), "q", true, func(*Delivery, uint64) {}); !found {
 					t.Errorf("get found nothing: %v", err)
 				}
 				go func() { _, _ = io.Copy(io.Discard, s.reads) }()
@@ -63,19 +63,19 @@ func TestLimitAppliesBehindAStalledConsumerWithoutPrefetch(t *testing.T) {
 	}
 }
 
-func TestPublishesRightBehindANewLimitReachTheConsumer(t *testing.T) {
+func TestPublishesAfterNewLimitReachConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := startAlone(t, Config{})
+		a := startNode(t, Config{})
 		w := a.connect()
 		w.declare(Queue{Name: "q", Durable: true})
 		w.consume(w.channel(1), Consumer{Queue: "q"})
 		definition, err := amqp091.AppendMap(nil, amqp091.Map{"max-length": int64(0), "overflow": "reject-publish"})
 		check(t, err)
-		a.slow.Store(int64(time.Millisecond))
+		a.latency.Store(int64(time.Millisecond))
 		w.session.leadership.send(fsm.MemberBoots{}) // the policy and the publishes queue up behind it
 		synctest.Wait()
 		go func() {
-			if _, err := w.session.PutPolicy(within(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
+			if _, err := w.session.PutPolicy(testContext(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
 				t.Error(err)
 			}
 		}()
@@ -86,8 +86,8 @@ func TestPublishesRightBehindANewLimitReachTheConsumer(t *testing.T) {
 	})
 }
 
-// TestClaimsFollowCredit runs random operations. Whenever the queue comes to rest, the claims in
-// the replicated state must equal the unacknowledged deliveries plus the unused credit.
+// TestClaimsFollowCredit runs random operations. Whenever the queue is idle, the claims in the
+// replicated state must equal the unacknowledged deliveries plus the unused credit.
 func TestClaimsFollowCredit(t *testing.T) {
 	for seed := range uint64(48) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestClaimsFollowCredit(t *testing.T) {
 }
 
 func walkLimitedQueue(t *testing.T, random *rand.Rand) {
-	a := startAlone(t, Config{})
+	a := startNode(t, Config{})
 	w := a.connect()
 	w.session.leadership.send(fsm.RaiseFeatureLevel{Level: uint16(random.IntN(2))})
 	single := random.IntN(4) == 0
@@ -109,7 +109,7 @@ func walkLimitedQueue(t *testing.T, random *rand.Rand) {
 		}
 	}
 	number := w.declareLimited(arguments)
-	a.slow.Store(random.Int64N(2) * int64(time.Millisecond))
+	a.latency.Store(random.Int64N(2) * int64(time.Millisecond))
 	// None, two priorities, and TTLs of 0 and 2 ms.
 	properties := []string{"", "", "\x08\x00\x01", "\x08\x00\x02", "\x01\x00\x010", "\x09\x00\x02\x010", "\x01\x00\x012"}
 	var channels []*Channel // with one consumer each, oldest first
@@ -132,16 +132,16 @@ func walkLimitedQueue(t *testing.T, random *rand.Rand) {
 			ch.Close()
 			channels = slices.Delete(channels, i, i+1)
 		case 6:
-			_, err := ch.Get(within(t), "q", true, func(*Delivery, uint64) {})
+			_, err := ch.Get(testContext(t), "q", true, func(*Delivery, uint64) {})
 			check(t, err)
 		case 7:
-			_, err := w.session.Purge(within(t), "q")
+			_, err := w.session.Purge(testContext(t), "q")
 			check(t, err)
 		case 8:
 			time.Sleep(time.Millisecond)
 		default:
 			m := Publication{RoutingKey: "q", Properties: []byte(properties[random.IntN(len(properties))])}
-			check(t, w.session.Publish(within(t), slices.Repeat([]Publication{m}, 1+random.IntN(5)), nil))
+			check(t, w.session.Publish(testContext(t), slices.Repeat([]Publication{m}, 1+random.IntN(5)), nil))
 		}
 		if step%20 != 0 {
 			continue

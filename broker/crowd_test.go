@@ -12,231 +12,233 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// crowd is all that the clients of a queue know of its messages: the broker must not contradict it.
-type crowd struct {
+// stress is a model of everything that the clients of one queue know about its messages. The
+// broker's behavior must be consistent with it.
+type stress struct {
 	t     testing.TB
-	node  *alone
+	node  *testNode
 	ctx   context.Context
-	batch chan struct{} // one is published: somebody who waits has waited long enough; closed when all are
+	batch chan struct{} // signalled after each published batch; closed after the last
 
-	mu    sync.Mutex
-	fates map[string]*fate // by the messages' bodies; guarded by mu
+	mu     sync.Mutex
+	models map[string]*messageModel // by message body; guarded by mu
 }
 
-// fate is what became of a message.
-type fate struct {
+// messageModel is what the clients know about one message.
+type messageModel struct {
 	confirmed, delivered, dead bool
 
-	holder  *visitor // who has it
-	settler *visitor // who acknowledged or rejected it; nil when it came again since
+	holder  *stressClient // the client that has it unacknowledged
+	settler *stressClient // the client that acknowledged or rejected it; nil after a redelivery
 	kind    fsm.SettleKind
 }
 
-// visitor is a client with a channel. It is the session's Receiver.
-type visitor struct {
-	*crowd
+// stressClient is a client with one channel. It is its session's Receiver.
+type stressClient struct {
+	*stress
 	session *Session
 	channel *Channel
-	came    chan uint64 // tags for consumers
+	tags    chan uint64 // tags of deliveries to its consumers
 
-	held    map[uint64]*fate // by tag; guarded by the crowd's mu
-	gone    bool             // what it holds returns; guarded by the crowd's mu
-	settled bool             // what it settled is known to be applied; guarded by the crowd's mu
+	held    map[uint64]*messageModel // by tag; guarded by stress.mu
+	gone    bool                     // it has closed its channel; guarded by stress.mu
+	settled bool                     // its settlements are known to be applied; guarded by stress.mu
 }
 
-// visit opens a session as soon as the node serves.
-func (cr *crowd) visit() *visitor {
-	v := &visitor{crowd: cr, came: make(chan uint64, 1000), held: map[uint64]*fate{}}
-	for v.session == nil {
-		changed := cr.node.broker.Changed()
-		s, err := cr.node.broker.Open(Client{Name: "test", User: "guest"}, "/", v)
+// connect opens a session as soon as the node is serving.
+func (st *stress) connect() *stressClient {
+	c := &stressClient{stress: st, tags: make(chan uint64, 1000), held: map[uint64]*messageModel{}}
+	for c.session == nil {
+		changed := st.node.broker.Changed()
+		s, err := st.node.broker.Open(Client{Name: "test", User: "guest"}, "/", c)
 		if err != nil {
 			<-changed
 			continue
 		}
-		if v.channel, err = s.Channel(1); err != nil { // the leadership is over already
+		if c.channel, err = s.Channel(1); err != nil { // the leadership has already ended
 			s.Close()
 			continue
 		}
-		v.session = s
+		c.session = s
 	}
-	return v
+	return c
 }
 
-func (v *visitor) Writable() bool         { return true }
-func (v *visitor) Full() bool             { return false }
-func (v *visitor) Cancelled(Cancellation) {}
-func (v *visitor) Deliver(d Delivery) {
-	v.take(&d)
+func (c *stressClient) Writable() bool         { return true }
+func (c *stressClient) Full() bool             { return false }
+func (c *stressClient) Cancelled(Cancellation) {}
+func (c *stressClient) Deliver(d Delivery) {
+	c.take(&d)
 	if d.Queue == "q" {
-		v.came <- d.Tag
+		c.tags <- d.Tag
 	}
 }
 
-// take compares a delivery with what is known of the message.
-func (v *visitor) take(d *Delivery) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	f := v.fate(string(d.Message.Body))
+// take checks a delivery against the model and records it.
+func (c *stressClient) take(d *Delivery) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f := c.model(string(d.Message.Body))
 	dead := d.Queue == "dead"
-	wrong := ""
+	violation := ""
 	switch {
 	case f.dead:
-		wrong = "after it died"
-	case f.holder != nil && !f.holder.over():
-		wrong = "while another one held it"
-	case f.settler != nil && (f.settler.settled || !f.settler.over()) && !(dead && f.kind == fsm.Reject):
-		wrong = fmt.Sprintf("after it was settled (kind %d, known to be applied: %v)", f.kind, f.settler.settled)
+		violation = "after it was dead-lettered"
+	case f.holder != nil && !f.holder.leadershipEnded():
+		violation = "while another client had it unacknowledged"
+	case f.settler != nil && (f.settler.settled || !f.settler.leadershipEnded()) && !(dead && f.kind == fsm.Reject):
+		violation = fmt.Sprintf("after it was settled (kind %d, known to be applied: %v)", f.kind, f.settler.settled)
 	case f.delivered && !dead && !d.Redelivered:
-		wrong = "again, unmarked"
+		violation = "again without the redelivered flag"
 	}
-	if wrong != "" && !v.t.Failed() { // one is enough
-		v.t.Errorf("message %s came from queue %s for consumer %q %s", d.Message.Body, d.Queue, d.ConsumerTag, wrong)
+	if violation != "" && !c.t.Failed() { // report only the first violation
+		c.t.Errorf("message %s was delivered from queue %s to consumer %q %s", d.Message.Body, d.Queue, d.ConsumerTag, violation)
 	}
 	f.delivered, f.dead = true, dead
 	if dead {
 		return
 	}
-	if f.settler = nil; !v.gone {
-		f.holder, v.held[d.Tag] = v, f
+	if f.settler = nil; !c.gone {
+		f.holder, c.held[d.Tag] = c, f
 	}
 }
 
-// fate returns what is known of a message. The caller holds mu.
-func (cr *crowd) fate(body string) *fate {
-	if cr.fates[body] == nil {
-		cr.fates[body] = &fate{}
+// model returns the model of a message. The caller holds mu.
+func (st *stress) model(body string) *messageModel {
+	if st.models[body] == nil {
+		st.models[body] = &messageModel{}
 	}
-	return cr.fates[body]
+	return st.models[body]
 }
 
-// over reports whether the visitor's leadership is: then nobody knows what became of what it did last.
-func (v *visitor) over() bool { return v.session.leadership.over() }
+// leadershipEnded reports whether the client's leadership has ended, which leaves the outcome of
+// its last requests unknown.
+func (c *stressClient) leadershipEnded() bool { return c.session.leadership.isClosed() }
 
-// ok reports whether a request was served; only the end of the leadership excuses that it was not.
-func (v *visitor) ok(err error) bool {
-	if err != nil && !v.over() {
-		v.t.Error(err)
+// ok reports whether a request succeeded. A failure fails the test unless the leadership has ended.
+func (c *stressClient) ok(err error) bool {
+	if err != nil && !c.leadershipEnded() {
+		c.t.Error(err)
 	}
 	return err == nil
 }
 
-func (v *visitor) settle(kind fsm.SettleKind, tag uint64) {
-	v.mu.Lock()
-	if f := v.held[tag]; f.holder == v {
+func (c *stressClient) settle(kind fsm.SettleKind, tag uint64) {
+	c.mu.Lock()
+	if f := c.held[tag]; f.holder == c {
 		f.holder = nil
 		if kind != fsm.Return {
-			f.settler, f.kind = v, kind
+			f.settler, f.kind = c, kind
 		}
 	}
-	delete(v.held, tag)
-	v.mu.Unlock()
-	v.ok(v.channel.SettleTag(kind, tag, false))
+	delete(c.held, tag)
+	c.mu.Unlock()
+	c.ok(c.channel.SettleTag(kind, tag, false))
 }
 
-// leave closes the channel, and returns with it what the visitor holds.
-func (v *visitor) leave() {
-	v.mu.Lock()
-	v.gone = true
-	for _, f := range v.held {
-		if f.holder == v {
+// leave closes the channel, which requeues the client's unacknowledged deliveries.
+func (c *stressClient) leave() {
+	c.mu.Lock()
+	c.gone = true
+	for _, f := range c.held {
+		if f.holder == c {
 			f.holder = nil
 		}
 	}
-	v.mu.Unlock()
-	v.channel.Close()
-	settled := v.ok(v.session.Settled(v.ctx))
-	v.mu.Lock()
-	v.settled = settled
-	v.mu.Unlock()
-	v.session.Close()
+	c.mu.Unlock()
+	c.channel.Close()
+	settled := c.ok(c.session.Settled(c.ctx))
+	c.mu.Lock()
+	c.settled = settled
+	c.mu.Unlock()
+	c.session.Close()
 }
 
-// publish sends so many messages in small batches and waits for each.
-func (cr *crowd) publish(messages int) {
-	defer close(cr.batch)
-	v := cr.visit()
+// publish publishes messages in small batches and waits for the confirms of each batch.
+func (st *stress) publish(messages int) {
+	defer close(st.batch)
+	c := st.connect()
 	for n := 0; n < messages; {
 		var list []Publication
 		for range 1 + rand.IntN(8) {
 			properties := append(grouped(string(rune('a'+rand.IntN(4)))), byte(rand.IntN(6)))
-			properties[0] |= 0x08 // has a priority
+			properties[0] |= 0x08 // the priority flag
 			list = append(list, Publication{RoutingKey: "q", Properties: properties, Body: []byte(fmt.Sprint(n)), Token: uint64(n)})
 			n++
 		}
 		var waiting sync.WaitGroup
 		waiting.Add(len(list))
-		if v.ok(v.session.Publish(cr.ctx, list, completer(func(n uint64, r fsm.Result) {
-			if v.ok(resultError(r)) {
-				cr.mu.Lock()
-				cr.fate(fmt.Sprint(n)).confirmed = true
-				cr.mu.Unlock()
+		if c.ok(c.session.Publish(st.ctx, list, tokenCompleter(func(n uint64, r fsm.Result) {
+			if c.ok(resultError(r)) {
+				st.mu.Lock()
+				st.model(fmt.Sprint(n)).confirmed = true
+				st.mu.Unlock()
 			}
 			waiting.Done()
 		}))) {
 			waiting.Wait()
 		}
-		if v.over() {
-			v.session.Close()
-			v = cr.visit()
+		if c.leadershipEnded() {
+			c.session.Close()
+			c = st.connect()
 		}
 		select {
-		case cr.batch <- struct{}{}:
+		case st.batch <- struct{}{}:
 		default:
 		}
 	}
-	v.session.Close()
+	c.session.Close()
 }
 
-// use consumes if it is to, gets, settles some of what comes, and leaves.
-func (v *visitor) use(consume bool) {
-	defer v.leave()
+// use optionally consumes, then gets messages, settles some of them and leaves.
+func (c *stressClient) use(consume bool) {
+	defer c.leave()
 	kind := func() fsm.SettleKind {
 		return []fsm.SettleKind{fsm.Return, fsm.Return, fsm.Reject, fsm.Acknowledge, fsm.Acknowledge, fsm.Acknowledge}[rand.IntN(6)]
 	}
-	v.channel.Qos(uint32(1+rand.IntN(4)), rand.IntN(3) == 0)
+	c.channel.Qos(uint32(1+rand.IntN(4)), rand.IntN(3) == 0)
 	for i := 0; consume && i < 3; i++ {
 		tag := fmt.Sprint(i)
-		if !v.ok(v.channel.Consume(v.ctx, Consumer{Queue: "q", Tag: tag, Priority: int64(rand.IntN(2))}, func(string) {})) {
+		if !c.ok(c.channel.Consume(c.ctx, Consumer{Queue: "q", Tag: tag, Priority: int64(rand.IntN(2))}, func(string) {})) {
 			return
 		}
 		for range rand.IntN(6) {
 			select {
-			case tag := <-v.came:
-				v.settle(kind(), tag)
-			case <-v.batch:
+			case tag := <-c.tags:
+				c.settle(kind(), tag)
+			case <-c.batch:
 			}
 		}
-		if rand.IntN(2) == 0 && !v.ok(v.channel.Cancel(v.ctx, tag)) {
+		if rand.IntN(2) == 0 && !c.ok(c.channel.Cancel(c.ctx, tag)) {
 			return
 		}
 	}
 	for range rand.IntN(6) {
 		var tag uint64
-		found, err := v.channel.Get(v.ctx, "q", false, func(d *Delivery, _ uint64) { tag = d.Tag; v.take(d) })
-		if !v.ok(err) {
+		found, err := c.channel.Get(c.ctx, "q", false, func(d *Delivery, _ uint64) { tag = d.Tag; c.take(d) })
+		if !c.ok(err) {
 			return
 		}
 		if found && rand.IntN(5) > 0 {
-			v.settle(kind(), tag)
+			c.settle(kind(), tag)
 		}
 	}
 }
 
-// drain takes what is left, until every message is acknowledged or has died.
-func (cr *crowd) drain() {
-	v := cr.visit()
-	defer v.leave()
-	v.channel.Qos(100, false)
-	v.ok(v.channel.Consume(cr.ctx, Consumer{Queue: "q", Tag: "last"}, func(string) {}))
-	v.ok(v.channel.Consume(cr.ctx, Consumer{Queue: "dead", Tag: "dead", AutoAck: true}, func(string) {}))
-	eventually(cr.t, "all messages are acknowledged or dead", func() bool {
-		for len(v.came) > 0 {
-			v.settle(fsm.Acknowledge, <-v.came)
+// drain consumes until every confirmed message is acknowledged or dead-lettered.
+func (st *stress) drain() {
+	c := st.connect()
+	defer c.leave()
+	c.channel.Qos(100, false)
+	c.ok(c.channel.Consume(st.ctx, Consumer{Queue: "q", Tag: "last"}, func(string) {}))
+	c.ok(c.channel.Consume(st.ctx, Consumer{Queue: "dead", Tag: "dead", AutoAck: true}, func(string) {}))
+	eventually(st.t, "all messages are acknowledged or dead-lettered", func() bool {
+		for len(c.tags) > 0 {
+			c.settle(fsm.Acknowledge, <-c.tags)
 		}
-		cr.mu.Lock()
-		defer cr.mu.Unlock()
-		for _, f := range cr.fates {
+		st.mu.Lock()
+		defer st.mu.Unlock()
+		for _, f := range st.models {
 			if f.confirmed && !f.dead && (f.settler == nil || f.kind != fsm.Acknowledge) {
 				return false
 			}
@@ -245,31 +247,32 @@ func (cr *crowd) drain() {
 	})
 }
 
-// runCrowd has clients come and go while messages are published to a queue of a kind, such as "tight single". Meanwhile, if
-// not nil, is called again and again, with how often it was before.
-func runCrowd(t *testing.T, messages int, kind string, meanwhile func(w *wire, n int)) {
+// runStress lets clients come and go while messages are published to a queue. kind lists keys of
+// stressArguments, such as "tight single". If meanwhile is not nil, it is called repeatedly with a
+// counter.
+func runStress(t *testing.T, messages int, kind string, meanwhile func(w *testClient, n int)) {
 	if testing.Short() {
 		messages /= 4
 	} else {
 		messages /= scaled(4, 1)
 	}
-	a := startAlone(t, Config{})
+	a := startNode(t, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "dead", Durable: true})
 	table := deadLetters
 	for name := range strings.FieldsSeq(kind) {
-		table += crowdArguments[name]
+		table += stressArguments[name]
 	}
 	w.declare(Queue{Name: "q", Durable: true, Arguments: []byte(table)})
-	cr := &crowd{t: t, node: a, ctx: within(t), batch: make(chan struct{}), fates: map[string]*fate{}}
+	st := &stress{t: t, node: a, ctx: testContext(t), batch: make(chan struct{}), models: map[string]*messageModel{}}
 	var work sync.WaitGroup
-	work.Go(func() { cr.publish(messages) })
+	work.Go(func() { st.publish(messages) })
 	for i := range 4 {
 		work.Go(func() {
 			for open := true; open; {
-				cr.visit().use(i > 0)
+				st.connect().use(i > 0)
 				select {
-				case _, open = <-cr.batch:
+				case _, open = <-st.batch:
 				default:
 				}
 			}
@@ -278,19 +281,19 @@ func runCrowd(t *testing.T, messages int, kind string, meanwhile func(w *wire, n
 	defer work.Wait()
 	if meanwhile != nil {
 		n := 0
-		for range cr.batch {
+		for range st.batch {
 			meanwhile(w, n)
 			n++
 		}
 	}
 	work.Wait()
 	if !t.Failed() {
-		cr.drain()
+		st.drain()
 	}
 }
 
-// crowdArguments are entries of field tables.
-var crowdArguments = map[string]string{
+// stressArguments holds encoded queue arguments by name.
+var stressArguments = map[string]string{
 	"roomy":    "\x0cx-max-lengthI\x00\x0f\x42\x40",
 	"tight":    "\x0cx-max-lengthb\x08",
 	"priority": "\x0ex-max-priorityb\x05",
@@ -303,21 +306,22 @@ var crowdArguments = map[string]string{
 
 const deadLetters = "\x16x-dead-letter-exchangeS\x00\x00\x00\x00\x19x-dead-letter-routing-keyS\x00\x00\x00\x04dead"
 
-// TestACrowd: nothing is lost, held twice at once or delivered again unmarked, and nothing comes or dies that is settled.
-func TestACrowd(t *testing.T) {
+// No message is lost, held by two clients at once, redelivered without the flag, or delivered or
+// dead-lettered after it was settled.
+func TestStress(t *testing.T) {
 	for _, kind := range []string{"plain", "roomy", "priority", "roomy priority", "single", "roomy single", "group", "group priority", "group single",
 		"retry", "roomy priority retry", "tight", "tight priority", "tight single", "ttl", "tight ttl priority retry", "group ttl", "once", "tight once", "group once"} {
-		t.Run(kind, func(t *testing.T) { runCrowd(t, 8000, kind, nil) })
+		t.Run(kind, func(t *testing.T) { runStress(t, 8000, kind, nil) })
 	}
 }
 
-// TestACrowdWhoseLeaderFails: what Settled says is acknowledged does not come again.
-func TestACrowdWhoseLeaderFails(t *testing.T) {
+// A message is not redelivered after Settled has confirmed its acknowledgement.
+func TestStressWithLeadershipFailures(t *testing.T) {
 	for _, kind := range []string{"plain", "roomy", "priority", "roomy priority retry", "group"} {
 		t.Run(kind, func(t *testing.T) {
-			runCrowd(t, 2000, kind, func(w *wire, n int) {
+			runStress(t, 2000, kind, func(w *testClient, n int) {
 				if l := w.session.leadership.broker.serving(); l != nil && n%20 == 19 {
-					l.fail(errors.New("a test"))
+					l.fail(errors.New("simulated failure"))
 					<-l.context.Done()
 				}
 			})
@@ -325,15 +329,15 @@ func TestACrowdWhoseLeaderFails(t *testing.T) {
 	}
 }
 
-// TestACrowdWhoseQueueIsLimitedNowAndThen by a policy.
-func TestACrowdWhoseQueueIsLimitedNowAndThen(t *testing.T) {
+// A policy repeatedly sets and removes the queue's length limit.
+func TestStressWithChangingLimit(t *testing.T) {
 	for _, kind := range []string{"plain", "priority", "single"} {
 		t.Run(kind, func(t *testing.T) {
-			runCrowd(t, 8000, kind, func(w *wire, n int) {
+			runStress(t, 8000, kind, func(w *testClient, n int) {
 				if n%2 == 0 {
 					w.limit(100)()
 				} else {
-					check(t, w.session.DeletePolicy(within(t), false, "p"))
+					check(t, w.session.DeletePolicy(testContext(t), false, "p"))
 				}
 			})
 		})

@@ -10,53 +10,54 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// undertaker routes the dead letters of messages that died, until the leadership ends: a message stays in its queue,
-// dying, until an entry that carries it moves it to where its queue's rules lead (see fsm.DeadLetter).
-type undertaker struct {
+// deadLetterRouter routes dead letters. A dead message stays in its queue in the dying state until
+// an fsm.DeadLetter command carries it to its destination.
+type deadLetterRouter struct {
 	leadership *leadership
-	rounds     map[uint64]*round // by queue number
-	large      sync.Mutex        // held while a dead letter that goes in parts is read and on its way: every node has it in memory once more
+	progress   map[uint64]*queueProgress // by queue number
+	large      sync.Mutex                // large serializes dead letters that are uploaded in parts, because every node keeps an extra copy of each in memory meanwhile.
 }
 
-// round is how far the dead letters of a queue are. They go in steps, so that a queue with a million of them holds up no
-// other's. Each step begins with what died since, wherever in the queue: those that reach no queue hold up no others.
-type round struct {
-	stuck      fsm.DyingSet  // dead letters that reached no queue
-	until      time.Time     // when they are tried again, in order
-	after      time.Duration // how long that was put off last; 0: not yet
-	from, to   uint64        // sequences that are still to be tried again; 0: that has not begun
-	unreadable time.Time     // the queue is damaged, and left alone until then
+// queueProgress tracks the dead letters of one queue. They are routed in bounded steps, so that a
+// large backlog does not delay other queues. Each step starts with the new dead letters, so that
+// unroutable ones do not delay them.
+type queueProgress struct {
+	stuck     fsm.DyingSet  // dead letters that reached no queue
+	retryAt   time.Time     // when to retry the stuck ones, in order
+	backoff   time.Duration // the last retry delay; 0 if none yet
+	from, to  uint64        // sequences left in the current retry; 0 if none is running
+	skipUntil time.Time     // a corrupt queue is skipped until this time
 }
 
-// putOff lets the stuck ones wait, twice as long as the last time.
-func (r *round) putOff() {
+// backOff schedules the next retry of the stuck dead letters, doubling the delay.
+func (r *queueProgress) backOff() {
 	if r.stuck.Len() == 0 {
-		*r = round{}
+		*r = queueProgress{}
 		return
 	}
-	r.after = min(max(2*r.after, deadRetry), maxDeadRetry)
-	r.until = time.Now().Add(r.after)
+	r.backoff = min(max(2*r.backoff, deadRetry), maxDeadRetry)
+	r.retryAt = time.Now().Add(r.backoff)
 	r.from, r.to = 0, 0
 }
 
 func (l *leadership) routeDeadLetters(ctx context.Context) {
-	u := &undertaker{leadership: l, rounds: map[uint64]*round{}}
+	dr := &deadLetterRouter{leadership: l, progress: map[uint64]*queueProgress{}}
 	retry := time.NewTimer(time.Hour)
 	defer retry.Stop()
-	var asked []chan struct{} // by buried, before the step
+	var waiters []chan struct{} // callers of AwaitDeadLetters that arrived before the step
 	for {
 		for range len(l.burials) {
-			asked = append(asked, <-l.burials)
+			waiters = append(waiters, <-l.burials)
 		}
-		next := u.step(ctx)
-		for _, routed := range asked {
+		next := dr.step(ctx)
+		for _, routed := range waiters {
 			close(routed)
 		}
-		asked = nil
+		waiters = nil
 		retry.Reset(next)
 		select {
 		case routed := <-l.burials:
-			asked = append(asked, routed)
+			waiters = append(waiters, routed)
 		case <-l.died:
 		case <-retry.C:
 		case <-ctx.Done():
@@ -65,41 +66,42 @@ func (l *leadership) routeDeadLetters(ctx context.Context) {
 	}
 }
 
-// step goes one step on with every queue that has dead letters, with many at once, for each waits for the log. It returns when there is more to do
-// if none die until then.
-func (u *undertaker) step(ctx context.Context) time.Duration {
+// step advances every queue that has dead letters by one step. It works on many queues
+// concurrently, because each waits for the log. It returns the time until there is more work,
+// assuming that no further messages die.
+func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 	next := time.Hour
-	most := maxMourned
-	if reason, _ := u.leadership.broker.flow.state(); reason != "" { // see trickle
-		most = 1
+	workers := maxConcurrentQueues
+	if reason, _ := dr.leadership.broker.flow.state(); reason != "" { // see throttle
+		workers = 1
 	}
 	var work sync.WaitGroup
 	var mu sync.Mutex // guards next
 	sooner := func(wait time.Duration) { mu.Lock(); next = min(next, wait); mu.Unlock() }
-	slots := make(chan struct{}, most)
-	dying := u.leadership.broker.machine.DyingQueues()
-	maps.DeleteFunc(u.rounds, func(number uint64, _ *round) bool { // those that are gone, or empty
+	slots := make(chan struct{}, workers)
+	dying := dr.leadership.broker.machine.DyingQueues()
+	maps.DeleteFunc(dr.progress, func(number uint64, _ *queueProgress) bool { // deleted or empty queues
 		_, found := slices.BinarySearch(dying, number)
 		return !found
 	})
 	for _, number := range dying {
-		r := u.rounds[number]
+		r := dr.progress[number]
 		if r == nil {
-			r = new(round)
-			u.rounds[number] = r
+			r = new(queueProgress)
+			dr.progress[number] = r
 		}
-		if wait := time.Until(r.unreadable); wait > 0 {
+		if wait := time.Until(r.skipUntil); wait > 0 {
 			sooner(wait)
 			continue
 		}
 		slots <- struct{}{}
 		work.Go(func() {
 			defer func() { <-slots }()
-			wait, err := u.advance(ctx, number, r)
+			wait, err := dr.advance(ctx, number, r)
 			if err != nil {
-				info, _ := u.leadership.broker.machine.QueueByNumber(number)
-				u.leadership.broker.log.Error("the dead letters of a queue cannot be read; they are tried again", "queue", info.Name, "vhost", info.Vhost, "error", err)
-				wait, r.unreadable = damageRetry, time.Now().Add(damageRetry)
+				info, _ := dr.leadership.broker.machine.QueueByNumber(number)
+				dr.leadership.broker.log.Error("failed to read dead letters; will retry", "queue", info.Name, "vhost", info.Vhost, "error", err)
+				wait, r.skipUntil = corruptionRetry, time.Now().Add(corruptionRetry)
 			}
 			sooner(wait)
 		})
@@ -108,45 +110,47 @@ func (u *undertaker) step(ctx context.Context) time.Duration {
 	return next
 }
 
-// advance goes one step on with a queue: with what died since, then, when their time has come, with the stuck ones. It returns
-// when there is more to do if none die until then. The error is that of reading them.
-func (u *undertaker) advance(ctx context.Context, number uint64, r *round) (next time.Duration, err error) {
-	last, err := u.bury(ctx, number, r, 0, r.stuck)
+// advance routes one batch of a queue's new dead letters and, if their retry is due, one batch of
+// the stuck ones. It returns the time until there is more work, assuming that no further messages
+// die, and any read error.
+func (dr *deadLetterRouter) advance(ctx context.Context, number uint64, r *queueProgress) (next time.Duration, err error) {
+	last, err := dr.routeBatch(ctx, number, r, 0, r.stuck)
 	if err != nil {
 		return 0, err
 	}
 	if next = time.Hour; last > 0 {
 		next = 0 // there may be more
 	}
-	if r.after == 0 || r.stuck.Len() == 0 { // the next one that is stuck begins anew
-		r.putOff()
+	if r.backoff == 0 || r.stuck.Len() == 0 { // start or reset the backoff
+		r.backOff()
 	}
 	if r.stuck.Len() == 0 {
 		return next, nil
 	}
-	if wait := time.Until(r.until); wait > 0 {
+	if wait := time.Until(r.retryAt); wait > 0 {
 		return min(next, wait), nil
 	}
-	if r.to == 0 { // what comes from now on is none of them
-		r.to = u.leadership.broker.machine.LastSequence(number) + 1
+	if r.to == 0 { // later messages are not part of this retry
+		r.to = dr.leadership.broker.machine.LastSequence(number) + 1
 	}
-	if last, err = u.bury(ctx, number, r, r.from, fsm.DyingSet{}); err != nil {
+	if last, err = dr.routeBatch(ctx, number, r, r.from, fsm.DyingSet{}); err != nil {
 		return 0, err
 	}
 	if r.from = last + 1; last == 0 || r.from >= r.to {
-		r.putOff()
+		r.backOff()
 	}
 	return 0, nil
 }
 
-// bury routes the next dead letters of a queue from a sequence on, but for some, notes which of them are stuck, and returns the
-// last one's sequence, 0 when there was none.
-func (u *undertaker) bury(ctx context.Context, number uint64, r *round, from uint64, without fsm.DyingSet) (last uint64, err error) {
-	if u.leadership.broker.machine.NextDyingSize(number, from, without) > fsm.MaxInlineBody {
-		u.large.Lock()
-		defer u.large.Unlock()
+// routeBatch routes the next dead letters of a queue, starting at sequence from and skipping those
+// in without, and records which are stuck. It returns the last sequence that it read, or 0 if there
+// was none.
+func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *queueProgress, from uint64, without fsm.DyingSet) (last uint64, err error) {
+	if dr.leadership.broker.machine.NextDyingSize(number, from, without) > fsm.MaxInlineBody {
+		dr.large.Lock()
+		defer dr.large.Unlock()
 	}
-	dying, err := u.leadership.broker.machine.ReadDying(number, from, without, readAheadCount, readAheadBytes)
+	dying, err := dr.leadership.broker.machine.ReadDying(number, from, without, readAheadCount, readAheadBytes)
 	if err != nil {
 		return 0, err
 	}
@@ -154,18 +158,18 @@ func (u *undertaker) bury(ctx context.Context, number uint64, r *round, from uin
 	for i := range dying {
 		sequence := dying[i].Sequence
 		last = sequence
-		if u.leadership.broker.machine.Stays(number, &dying[i]) {
+		if dr.leadership.broker.machine.Stays(number, &dying[i]) {
 			stuck <- sequence
 			continue
 		}
-		if err := u.submit(ctx, number, &dying[i], func(r fsm.Result) {
+		if err := dr.submit(ctx, number, &dying[i], func(r fsm.Result) {
 			if r.Code == fsm.OK {
 				routed <- sequence
 			} else {
 				stuck <- sequence
 			}
 		}); err != nil {
-			return 0, nil // the leadership is over
+			return 0, nil // the leadership has ended
 		}
 	}
 	for range dying {
@@ -181,9 +185,9 @@ func (u *undertaker) bury(ctx context.Context, number uint64, r *round, from uin
 	return last, nil
 }
 
-// submit sends one dead letter into the log.
-func (u *undertaker) submit(ctx context.Context, number uint64, m *fsm.Message, done CompleterFunc) error {
-	return u.leadership.submitMessage(ctx, m, func(p fsm.Publish) fsm.Command {
+// submit submits the command that routes one dead letter.
+func (dr *deadLetterRouter) submit(ctx context.Context, number uint64, m *fsm.Message, done CompleterFunc) error {
+	return dr.leadership.submitMessage(ctx, m, func(p fsm.Publish) fsm.Command {
 		return &fsm.DeadLetter{Queue: number, Sequence: m.Sequence, Deaths: m.Deaths, Message: p}
 	}, done)
 }

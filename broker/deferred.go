@@ -8,15 +8,16 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// deferredMessage is a live message that is not to be delivered before a batch clock value, in ms. The truth has that time,
-// so that a new leader finds it when it reads the message.
+// deferredMessage is a live message that must not be delivered before the batch clock reaches at,
+// in Unix ms. The time is also in the replicated state, so a new leader finds it when it reads the
+// message.
 type deferredMessage struct {
 	at       int64
 	sequence uint64
 }
 
-// deferredHeap is a min-heap of such messages by their time. Those that went away meanwhile leave it when their time has
-// come, or when it has grown to twice what it needed, deferredSpare included.
+// deferredHeap is a min-heap of deferred messages by due time. A message that has left the queue
+// stays in the heap until it is due or pruneDeferred runs.
 type deferredHeap []deferredMessage
 
 func (h deferredHeap) Len() int           { return len(h) }
@@ -29,28 +30,29 @@ func (h *deferredHeap) Pop() any {
 	return last
 }
 
-// isDeferred reports whether a message must not be handed out yet, and then keeps it for later. In a queue with groups none waits, whatever
-// a policy says: those behind it in its group would overtake it. The caller holds mu.
-func (v *view) isDeferred(m *fsm.Message) bool {
+// deferIfEarly reports whether a message is not due yet, and if so keeps it for later. Queues with
+// groups never defer, whatever their policy, because later messages of the group would overtake the
+// deferred one. The caller holds mu.
+func (v *view) deferIfEarly(m *fsm.Message) bool {
 	if m.NotBefore == 0 || v.groups != nil || m.NotBefore <= v.leadership.broker.clock.now() {
 		return false
 	}
 	heap.Push(&v.deferred, deferredMessage{m.NotBefore, m.Sequence})
-	if len(v.deferred) > v.deferredMost {
-		v.forgetDeferred()
+	if len(v.deferred) > v.deferredLimit {
+		v.pruneDeferred()
 	}
 	return true
 }
 
-// forgetDeferred drops what is gone from the queue. The caller holds mu.
-func (v *view) forgetDeferred() {
+// pruneDeferred drops the deferred messages that have left the queue. The caller holds mu.
+func (v *view) pruneDeferred() {
 	v.deferred = slices.DeleteFunc(v.deferred, func(d deferredMessage) bool { return v.isGone(d.sequence) })
 	heap.Init(&v.deferred)
-	v.deferredMost = 2*len(v.deferred) + deferredSpare
+	v.deferredLimit = 2*len(v.deferred) + deferredSpare
 }
 
-// undefer gives back what is deliverable by now. The caller holds mu.
-func (v *view) undefer() {
+// releaseDeferred makes the deferred messages that are due deliverable. The caller holds mu.
+func (v *view) releaseDeferred() {
 	if len(v.deferred) == 0 {
 		return
 	}
@@ -59,8 +61,9 @@ func (v *view) undefer() {
 	}
 }
 
-// untilDeferred returns when to look again for messages that are deliverable by then; 0 when there are none. The batch
-// clock may run faster than time: it is looked at often enough. The caller holds mu.
+// untilDeferred returns how long to wait before checking the deferred messages again, or 0 if there
+// are none. The wait is capped, because the batch clock may run faster than real time. The caller
+// holds mu.
 func (v *view) untilDeferred() time.Duration {
 	if len(v.deferred) == 0 {
 		return 0

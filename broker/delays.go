@@ -9,27 +9,27 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// releaseDelayed routes delayed messages when their time has come, until the leadership ends: an entry that carries the
-// message moves it from where it waits to the queues that it reaches then (see fsm.Release). However many wait, only those
-// that are due are looked at. They go in steps, so that a vhost in which there is always one holds up no other's.
+// releaseDelayed routes delayed messages as they become due, until ctx ends. An fsm.Release command
+// carries each message to the queues that it is routed to at that time. Only due messages are read,
+// in bounded steps, so that a busy vhost does not delay the others.
 func (l *leadership) releaseDelayed(ctx context.Context) {
 	tick := time.NewTicker(releaseInterval)
 	defer tick.Stop()
-	unreadable := map[uint64]time.Time{} // queues that could not be read, by when to try again
+	unreadable := map[uint64]time.Time{} // retry times of queues that could not be read
 	for {
 		due := l.broker.machine.Delaying(l.broker.clock.now())
-		maps.DeleteFunc(unreadable, func(number uint64, again time.Time) bool {
-			return !time.Now().Before(again) || !slices.Contains(due, number)
+		maps.DeleteFunc(unreadable, func(number uint64, retryAt time.Time) bool {
+			return !time.Now().Before(retryAt) || !slices.Contains(due, number)
 		})
 		more := false
 		for _, number := range due {
 			if !unreadable[number].IsZero() {
 				continue
 			}
-			some, err := l.releaseSome(ctx, number)
+			some, err := l.releaseBatch(ctx, number)
 			if err != nil {
-				l.broker.log.Error("delayed messages cannot be read; they wait until they can be, or are repaired from another node", "queue", number, "error", err)
-				unreadable[number] = time.Now().Add(damageRetry)
+				l.broker.log.Error("failed to read delayed messages; they stay delayed until the read succeeds or another node repairs them", "queue", number, "error", err)
+				unreadable[number] = time.Now().Add(corruptionRetry)
 			}
 			more = more || some
 		}
@@ -44,9 +44,9 @@ func (l *leadership) releaseDelayed(ctx context.Context) {
 	}
 }
 
-// releaseSome routes some of the messages of a queue that are due, in the order in which they are, waits until they are
-// where they belong, and reports whether there may be more. The error is that of reading them.
-func (l *leadership) releaseSome(ctx context.Context, number uint64) (more bool, err error) {
+// releaseBatch routes one batch of a queue's due messages in order of due time, and waits until
+// that is applied. It reports whether there may be more, and returns any read error.
+func (l *leadership) releaseBatch(ctx context.Context, number uint64) (more bool, err error) {
 	due, err := l.broker.machine.ReadDelayed(number, l.broker.clock.now(), releaseStep, readAheadBytes)
 	if err != nil {
 		return false, err
@@ -56,7 +56,7 @@ func (l *leadership) releaseSome(ctx context.Context, number uint64) (more bool,
 		if err := l.submitMessage(ctx, &due[i], func(p fsm.Publish) fsm.Command {
 			return &fsm.Release{Queue: number, Sequence: due[i].Sequence, Message: p}
 		}, func(r fsm.Result) { results <- r }); err != nil {
-			return false, nil // the leadership is over
+			return false, nil // the leadership has ended
 		}
 	}
 	released := uint64(0)

@@ -6,16 +6,19 @@ import (
 )
 
 const (
-	// diskGoOnParts: what was stopped for the disk goes on when that part of the bound more is free, for each snapshot takes
-	// some and gives some back.
-	diskGoOnParts = 4
-	// fastestDisk bounds in bytes a second how fast a disk can fill up: it is looked at in time.
-	fastestDisk      = 1 << 30
-	shortestInterval = 5 * time.Millisecond
+	// diskResumeDivisor sets the hysteresis of the disk alarm: it clears when the free space
+	// exceeds the watermark by this fraction. The margin is large because each snapshot temporarily
+	// uses space.
+	diskResumeDivisor = 4
+	// maxDiskRate is the assumed maximum rate at which a disk fills, in bytes per second. It
+	// determines how soon the free space is checked again.
+	maxDiskRate      = 1 << 30
+	minCheckInterval = 5 * time.Millisecond
 )
 
-// addDisk takes the disk's watermark into account.
-func (l *strain) addDisk(w *Watermarks, blocked bool) {
+// addDisk adds the disk watermark to the pressure. blocked says whether the disk alarm is already
+// raised.
+func (l *pressure) addDisk(w *Watermarks, blocked bool) {
 	if w.DiskFree == nil || w.MinDiskFree == 0 {
 		return
 	}
@@ -23,25 +26,25 @@ func (l *strain) addDisk(w *Watermarks, blocked bool) {
 	if err != nil {
 		return
 	}
-	least := w.MinDiskFree
+	minFree := w.MinDiskFree
 	if blocked {
-		least += least / diskGoOnParts
+		minFree += minFree / diskResumeDivisor
 	}
-	left := free - min(free, least)
-	if l.look = watermarkInterval; left > 0 && left < fastestDisk {
-		l.look = min(l.look, max(time.Duration(left)*time.Second/fastestDisk, shortestInterval))
+	left := free - min(free, minFree)
+	if l.interval = watermarkInterval; left > 0 && left < maxDiskRate {
+		l.interval = min(l.interval, max(time.Duration(left)*time.Second/maxDiskRate, minCheckInterval))
 	}
 	if left < w.MinDiskFree {
-		if !l.near || left < l.left {
-			l.left = left
+		if !l.near || left < l.headroom {
+			l.headroom = left
 		}
-		l.near, l.disk = true, true
+		l.near, l.nearDisk = true, true
 	}
-	if free >= least {
+	if free >= minFree {
 		return
 	}
-	l.reason = fmt.Sprintf("the disk has less than %d MiB free; consume messages, free some space or add to it", w.MinDiskFree>>20)
-	l.short = shortOf(l.short != "", true)
+	l.reason = fmt.Sprintf("the disk has less than %d MiB free; consume messages, free up space or enlarge the disk", w.MinDiskFree>>20)
+	l.low = shortOf(l.low != "", true)
 }
 
 // shortOf says of what, in RabbitMQ's words.

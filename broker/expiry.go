@@ -16,7 +16,7 @@ import (
 type expiry struct {
 	leadership *leadership
 	mu         sync.Mutex
-	idle       map[uint64]time.Time // queues in which everything that is due is held, by when to look again; guarded by mu
+	idle       map[uint64]time.Time // idle holds the queues whose expired messages are all unacknowledged, with the time to check them again. Guarded by mu.
 }
 
 func (l *leadership) expireMessages(ctx context.Context) {
@@ -24,7 +24,7 @@ func (l *leadership) expireMessages(ctx context.Context) {
 	tick := time.NewTicker(expiryInterval)
 	defer tick.Stop()
 	for {
-		for e.pass(ctx) { // one after the other while there is more than a command takes
+		for e.pass(ctx) { // repeat while a command was full
 		}
 		select {
 		case <-tick.C:
@@ -34,24 +34,24 @@ func (l *leadership) expireMessages(ctx context.Context) {
 	}
 }
 
-// pass submits a command for each queue that has messages which are due, waits until they are applied, and reports
-// whether there may be more.
+// ExpireOnce submits one command for each queue that has expired messages, waits until they are
+// applied, and reports whether there may be more. Queues without a due message cost nothing.
 func (e *expiry) pass(ctx context.Context) (more bool) {
 	l := e.leadership
 	due := l.broker.machine.Due(l.broker.clock.now(), math.MaxInt)
-	e.forget(due)
+	e.pruneIdle(due)
 	for _, number := range due {
 		if e.isIdle(number) {
 			continue
 		}
 		last, thaws := l.broker.machine.LastSequence(number), 0
-		if v := l.existingView(number); v != nil { // consumers that wait come first
+		if v := l.existingDispatcher(number); v != nil { // waiting consumers are served first
 			thaws = v.thawed()
 			if err := v.handOut(ctx); err != nil {
 				return false
 			}
 		}
-		_ = l.system.submit(ctx, true, submission{size: expireBytes, prepare: e.due(number, last, thaws),
+		_ = l.system.submit(ctx, true, submission{size: expireBytes, prepare: e.prepareExpiry(number, last, thaws),
 			done: CompleterFunc(func(r fsm.Result) {
 				e.mu.Lock()
 				defer e.mu.Unlock()
@@ -72,8 +72,8 @@ func (e *expiry) pass(ctx context.Context) (more bool) {
 	return more
 }
 
-// forget drops what is known of queues in which nothing is due any more: they may be gone.
-func (e *expiry) forget(due []uint64) {
+// pruneIdle forgets the idle queues that have no due messages, since they may have been deleted.
+func (e *expiry) pruneIdle(due []uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	maps.DeleteFunc(e.idle, func(number uint64, _ time.Time) bool {
@@ -93,16 +93,15 @@ func (e *expiry) isIdle(number uint64) bool {
 	return ok
 }
 
-// due names the messages up to last whose time is over and that no consumer holds. From now on none of them is handed out (rule 3), unless a
-// policy lets them live on: then the command, which is made when the entry is cut, ends nothing. Looking at the queue takes its lock, and so is
-// done before. thaws is what the queue's thawed returned before consumers got what there was.
-func (e *expiry) due(number, last uint64, thaws int) func() fsm.Command {
+// prepareExpiry returns the function that builds a queue's Expire command when its entry is cut.
+// See Dispatcher.PrepareExpiry for last and thaws.
+func (e *expiry) prepareExpiry(number, last uint64, thaws int) func() fsm.Command {
 	l := e.leadership
 	machine, now := l.broker.machine, l.broker.clock.now()
-	v := l.existingView(number)
+	v := l.existingDispatcher(number)
 	if v == nil {
 		return func() fsm.Command {
-			if l.existingView(number) != nil { // somebody has come
+			if l.existingDispatcher(number) != nil { // a client may have received the messages since
 				return &fsm.Expire{Queue: number}
 			}
 			return &fsm.Expire{Queue: number, Runs: toRuns(machine.ExpiredIn(number, now, expireStep))}
@@ -112,11 +111,11 @@ func (e *expiry) due(number, last uint64, thaws int) func() fsm.Command {
 	defer v.mu.Unlock()
 	lifetimes := machine.LifetimesVersion()
 	var due []uint64
-	if v.frozen == 0 && v.thaws == thaws { // else consumers may wait for them
-		for _, sequence := range machine.ExpiredIn(number, now, expireStep+v.held.n) {
-			if sequence <= last && !v.held.has(sequence) {
+	if v.frozen == 0 && v.thaws == thaws { // otherwise consumers may be waiting for the messages
+		for _, sequence := range machine.ExpiredIn(number, now, expireStep+v.unacked.n) {
+			if sequence <= last && !v.unacked.has(sequence) {
 				due = append(due, sequence)
-				v.unwanted = max(v.unwanted, sequence)
+				v.zeroTTLMark = max(v.zeroTTLMark, sequence)
 			}
 		}
 	}
@@ -131,60 +130,63 @@ func (e *expiry) due(number, last uint64, thaws int) func() fsm.Command {
 	}
 }
 
-// isExpired reports whether a message must not be handed out any more, since its time is over. One that lives for no
-// time goes to a consumer that is there already or to none: not to a second one, nor behind others of its group (aside). The caller holds mu.
+// isExpired reports whether a message's TTL forbids delivering it. A message with a TTL of zero can
+// only go to a consumer that is already waiting: it expires instead of being redelivered or being
+// set aside behind its group (aside). The caller holds mu.
 func (v *view) isExpired(m *fsm.Message, aside bool) bool {
 	switch {
 	case m.Expires == 0:
 		return false
 	case m.Expires < 0:
-		return aside || m.DeliveryCount > 0 || m.Sequence <= v.unwanted
+		return aside || m.DeliveryCount > 0 || m.Sequence <= v.zeroTTLMark
 	}
 	return m.ExpiredAt(v.leadership.broker.clock.now())
 }
 
-// isUntimely reports whether a message must not be handed out now, for its time is over or has yet to come, and then keeps in mind that it
-// is there. The caller holds mu.
-func (v *view) isUntimely(m *fsm.Message) bool {
+// skipIfUntimely reports whether a message is expired or not due yet, and if so remembers it. The
+// caller holds mu.
+func (v *view) skipIfUntimely(m *fsm.Message) bool {
 	if v.isExpired(m, false) {
-		v.passed.add(m.Sequence, v)
+		v.skipped.add(m.Sequence, v)
 		return true
 	}
-	return v.isDeferred(m)
+	return v.deferIfEarly(m)
 }
 
-// passed are messages that were not handed out since their time was over. They leave the queue soon, unless a policy lets them live on.
-// Guarded by the view's mu.
-type passed struct {
+// skippedExpired lists the messages that were skipped because they had expired. They are removed
+// from the queue soon, unless a policy extends their TTL. Guarded by the dispatcher's mu.
+type skippedExpired struct {
 	sequences []uint64
-	most      int // before those that are gone are dropped
+	limit     int // length at which removed messages are pruned
 }
 
-func (p *passed) add(sequence uint64, v *view) {
-	if p.sequences = append(p.sequences, sequence); len(p.sequences) > p.most {
+func (p *skippedExpired) add(sequence uint64, v *view) {
+	if p.sequences = append(p.sequences, sequence); len(p.sequences) > p.limit {
 		p.sequences = slices.DeleteFunc(p.sequences, v.isGone)
-		p.most = 2*len(p.sequences) + passedSpare
+		p.limit = 2*len(p.sequences) + skippedSpare
 	}
 }
 
-// retime has what was read and not handed out expire as policies say now. The caller holds mu.
-func (v *view) retime() {
+// refreshTTLs discards the read-ahead and reconsiders skipped messages after a policy has changed
+// TTLs. The caller holds mu.
+func (v *view) refreshTTLs() {
 	machine := v.leadership.broker.machine
 	version := machine.LifetimesVersion()
-	if version == v.lifetimes {
+	if version == v.ttlVersion {
 		return
 	}
-	v.lifetimes = version
-	v.readAfresh()
-	for _, sequence := range v.passed.sequences { // they may have longer to live now
+	v.ttlVersion = version
+	v.dropAllReadAhead()
+	for _, sequence := range v.skipped.sequences { // their TTL may be longer now
 		v.putBack(sequence)
 	}
-	v.passed = passed{}
+	v.skipped = skippedExpired{}
 }
 
-// expireUnwanted makes what lives for no time and waits now unavailable, unless somebody is there who is about to get it. The caller holds mu.
-func (v *view) expireUnwanted() {
+// expireZeroTTL marks the queue's current messages with a TTL of zero as expired, unless a consumer
+// is about to receive them. The caller holds mu.
+func (v *view) expireZeroTTL() {
 	if v.frozen == 0 && v.pick() == nil {
-		v.unwanted = max(v.unwanted, v.leadership.broker.machine.LastSequence(v.queue.Number))
+		v.zeroTTLMark = max(v.zeroTTLMark, v.leadership.broker.machine.LastSequence(v.queue.Number))
 	}
 }

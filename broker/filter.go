@@ -8,20 +8,21 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// maxHeaderFilters bounds the headers that a Filter names.
+// maxHeaderFilters is the maximum number of headers in a Filter.
 const maxHeaderFilters = 64
 
-// Filter says which messages of a queue are meant: those that have all the headers and the key. The zero value means all.
+// Filter selects the messages that match all of its headers and its key. The zero value matches
+// every message.
 type Filter struct {
 	Headers []HeaderFilter
-	Key     string // a routing key or, with * and #, a pattern as in a topic exchange's binding; "" is any
+	Key     string // a routing key or a topic pattern with * and #; "" matches any key
 }
 
-// HeaderFilter asks for a header. Numbers and booleans are compared as they are written.
+// HeaderFilter matches one header. Numbers and booleans are compared in their text form.
 type HeaderFilter struct {
 	Name   string
 	Value  string
-	Exists bool // whatever its value
+	Exists bool // match if the header is present, whatever its value
 }
 
 func (f *Filter) empty() bool { return f.Key == "" && len(f.Headers) == 0 }
@@ -33,7 +34,7 @@ func (f *Filter) check() error {
 	return nil
 }
 
-// matches reports whether a message is meant.
+// matches reports whether the filter selects a message.
 func (f *Filter) matches(m *fsm.Message) bool {
 	if f.Key != "" && f.Key != m.RoutingKey && !matchesTopic(f.Key, m.RoutingKey) {
 		return false
@@ -45,15 +46,15 @@ func (f *Filter) matches(m *fsm.Message) bool {
 	for i := range f.Headers {
 		h := &f.Headers[i]
 		value, found := headers.Lookup(h.Name)
-		if !found || !h.Exists && textOf(value) != h.Value {
+		if !found || !h.Exists && formatValue(value) != h.Value {
 			return false
 		}
 	}
 	return true
 }
 
-// textOf writes a header's value as an operator would.
-func textOf(v amqp091.Value) string {
+// formatValue returns the text form of a header value, or "" for a type that has none.
+func formatValue(v amqp091.Value) string {
 	if text, ok := v.Text(); ok {
 		return string(text)
 	}
@@ -69,13 +70,13 @@ func textOf(v amqp091.Value) string {
 	return ""
 }
 
-// matchesTopic reports whether a key matches a binding key of a topic exchange: * is a word, # any number of words. Its
-// time is at most the product of their words.
+// matchesTopic reports whether a routing key matches a topic pattern, in which * matches one word
+// and # any number of words. Its running time is bounded by the product of their word counts.
 func matchesTopic(pattern, key string) bool {
-	words := split(key)
+	words := splitWords(key)
 	reach := make([]bool, len(words)+1) // reach[i]: the pattern so far matches the first i words
 	reach[0] = true
-	for _, p := range split(pattern) {
+	for _, p := range splitWords(pattern) {
 		if p == "#" {
 			for i := 1; i < len(reach); i++ {
 				reach[i] = reach[i] || reach[i-1]
@@ -90,7 +91,7 @@ func matchesTopic(pattern, key string) bool {
 	return reach[len(words)]
 }
 
-func split(key string) []string {
+func splitWords(key string) []string {
 	if key == "" {
 		return nil
 	}

@@ -10,31 +10,31 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// slowTopic is the definition of a topic match.
-func slowTopic(pattern, key []string) bool {
+// referenceTopicMatch is the recursive definition of a topic match.
+func referenceTopicMatch(pattern, key []string) bool {
 	switch {
 	case len(pattern) == 0:
 		return len(key) == 0
 	case pattern[0] == "#":
-		return slowTopic(pattern[1:], key) || len(key) > 0 && slowTopic(pattern, key[1:])
+		return referenceTopicMatch(pattern[1:], key) || len(key) > 0 && referenceTopicMatch(pattern, key[1:])
 	case len(key) == 0:
 		return false
 	}
-	return (pattern[0] == "*" || pattern[0] == key[0]) && slowTopic(pattern[1:], key[1:])
+	return (pattern[0] == "*" || pattern[0] == key[0]) && referenceTopicMatch(pattern[1:], key[1:])
 }
 
-func TestKeysMatchAsInATopicExchange(t *testing.T) {
+func TestMatchesTopic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		words := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "*", "#", ""}), 0, 5)
 		pattern, key := words.Draw(t, "pattern"), words.Draw(t, "key")
 		p, k := strings.Join(pattern, "."), strings.Join(key, ".")
-		if got, want := matchesTopic(p, k), slowTopic(split(p), split(k)); got != want {
-			t.Fatalf("%q matches %q: %v, want %v", p, k, got, want)
+		if got, want := matchesTopic(p, k), referenceTopicMatch(splitWords(p), splitWords(k)); got != want {
+			t.Fatalf("matchesTopic(%q, %q) = %v, want %v", p, k, got, want)
 		}
 	})
 }
 
-func TestFilterComparesHeadersAsTheyAreWritten(t *testing.T) {
+func TestFilterComparesHeadersAsText(t *testing.T) {
 	properties, err := amqp091.AppendProperties(nil, &amqp091.Properties{Headers: amqp091.Map{"s": "x", "n": int32(-3), "b": true, "f": 1.5, "v": nil}})
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestFilterComparesHeadersAsTheyAreWritten(t *testing.T) {
 		{Filter{Key: "a.b", Headers: []HeaderFilter{{"s", "y", false}}}, false},
 	} {
 		if c.filter.matches(m) != c.want {
-			t.Errorf("%+v: %v", c.filter, !c.want)
+			t.Errorf("filter %+v: got match %v, want the opposite", c.filter, !c.want)
 		}
 	}
 }
@@ -70,6 +70,6 @@ func FuzzFirstDeath(f *testing.F) {
 		if first, ok := firstDeath(p); !ok && first.hasKey || len(first.queue)+len(first.exchange)+len(first.key) > 3*fsm.MaxNameBytes {
 			t.Fatalf("%+v", first)
 		}
-		deaths(p)
+		countDeaths(p)
 	})
 }

@@ -7,34 +7,35 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// firstDied is where a dead letter died first, as its headers say.
-type firstDied struct {
+// deathOrigin is where a message was first dead-lettered, according to its headers.
+type deathOrigin struct {
 	queue, exchange string
 	key             string
-	hasKey          bool // the header x-death has it
+	hasKey          bool // the x-death header contains the routing key
 }
 
-func (f *firstDied) keyOr(other string) string {
+func (f *deathOrigin) keyOr(other string) string {
 	if f.hasKey {
 		return f.key
 	}
 	return other
 }
 
-// firstDeath reads it from property bytes; ok is false for what is no dead letter.
-func firstDeath(properties []byte) (f firstDied, ok bool) {
+// firstDeath reads a deathOrigin from encoded properties. ok is false if the message is not a dead
+// letter.
+func firstDeath(properties []byte) (f deathOrigin, ok bool) {
 	headers := amqp091.PropertyBytes(properties).Headers()
-	if f.queue, ok = text(headers, "x-first-death-queue"); !ok {
+	if f.queue, ok = lookupName(headers, "x-first-death-queue"); !ok {
 		return f, false
 	}
-	f.exchange, _ = text(headers, "x-first-death-exchange")
-	reason, _ := text(headers, "x-first-death-reason")
+	f.exchange, _ = lookupName(headers, "x-first-death-exchange")
+	reason, _ := lookupName(headers, "x-first-death-reason")
 	list, _ := headers.Lookup("x-death")
 	deaths, _ := list.Array()
 	for value := range deaths.All() {
 		death, isTable := value.Table()
-		queue, _ := text(death, "queue")
-		why, _ := text(death, "reason")
+		queue, _ := lookupName(death, "queue")
+		why, _ := lookupName(death, "reason")
 		if !isTable || queue != f.queue || why != reason {
 			continue
 		}
@@ -51,8 +52,8 @@ func firstDeath(properties []byte) (f firstDied, ok bool) {
 	return f, true
 }
 
-// deaths adds up the counts of an x-death header.
-func deaths(properties []byte) (n uint32) {
+// countDeaths returns the sum of the counts in the x-death header.
+func countDeaths(properties []byte) (n uint32) {
 	list, _ := amqp091.PropertyBytes(properties).Headers().Lookup("x-death")
 	array, _ := list.Array()
 	for value := range array.All() {
@@ -65,7 +66,7 @@ func deaths(properties []byte) (n uint32) {
 	return n
 }
 
-func text(t amqp091.Table, name string) (string, bool) {
+func lookupName(t amqp091.Table, name string) (string, bool) {
 	value, _ := t.Lookup(name)
 	s, ok := value.Text()
 	return string(s), ok && len(s) <= fsm.MaxNameBytes

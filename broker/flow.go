@@ -38,7 +38,7 @@ func (f *flow) state() (reason string, changed <-chan struct{}) {
 	return f.reason, f.changed
 }
 
-// wait returns nil once publishes may go on.
+// Wait blocks while publishes are blocked. It also returns nil when ended is closed.
 func (f *flow) wait(ctx context.Context, ended <-chan struct{}) error {
 	for f.blocked.Load() {
 		reason, changed := f.state()
@@ -48,7 +48,7 @@ func (f *flow) wait(ctx context.Context, ended <-chan struct{}) error {
 		select {
 		case <-changed:
 		case <-ended:
-			return nil // the submission is refused with the reason for that
+			return nil // the caller's submission will fail with the cause
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -56,17 +56,18 @@ func (f *flow) wait(ctx context.Context, ended <-chan struct{}) error {
 	return nil
 }
 
-// Flow returns why publishes are held up on this node, "" when they are not, and a channel that is closed when that
-// changes.
+// Flow returns the reason why publishes are blocked, or "" if they are not, and a channel that is
+// closed when the reason changes.
 func (b *Broker) Flow() (reason string, changed <-chan struct{}) { return b.flow.state() }
 
-// ShortOf returns of what this node is short while it holds publishes up, as AMQP clients are told: "low on memory",
-// "low on disk", "low on memory & disk"; "" when it does not hold them up.
+// ShortOf returns the reason for blocking publishes as it is sent to AMQP clients: "low on memory",
+// "low on disk" or "low on memory & disk". It returns "" if publishes are not blocked.
 func (b *Broker) ShortOf() string {
 	b.flow.mu.Lock()
 	defer b.flow.mu.Unlock()
 	return b.flow.short
 }
 
-// Blocked reports whether publishes are held up now: Session.Publish would wait. It costs nothing.
+// Blocked reports whether an alarm is blocking publishes, so that Session.Publish would wait. It is
+// a single atomic load.
 func (b *Broker) Blocked() bool { return b.flow.blocked.Load() }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestWatermarksHoldPublishesUpAndLetThemGoOn(t *testing.T) {
+func TestMemoryWatermarkBlocksAndUnblocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used, relieved atomic.Uint64
 		b := New(Config{Watermarks: Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 20, Relieve: func() error { relieved.Add(1); return nil }}})
@@ -22,18 +22,18 @@ func TestWatermarksHoldPublishesUpAndLetThemGoOn(t *testing.T) {
 		time.Sleep(watermarkInterval)
 		synctest.Wait()
 		if reason, _ := b.Flow(); reason == "" {
-			t.Fatal("above the watermark nobody is held up")
+			t.Fatal("publishes are not blocked above the watermark")
 		}
 		passed := make(chan error, 1)
 		go func() { passed <- b.flow.wait(ctx, nil) }()
-		time.Sleep(10 * relieveInterval)
+		time.Sleep(10 * reclaimInterval)
 		synctest.Wait()
 		if n := relieved.Load(); n < 9 || n > 12 {
-			t.Fatalf("%d snapshots in 50 s to free memory", n)
+			t.Fatalf("got %d snapshots in 50 s, want about 10", n)
 		}
 		select {
 		case err := <-passed:
-			t.Fatalf("a publish went on above the watermark: %v", err)
+			t.Fatalf("Wait returned above the watermark: %v", err)
 		default:
 		}
 		used.Store(0)
@@ -47,13 +47,14 @@ func TestWatermarksHoldPublishesUpAndLetThemGoOn(t *testing.T) {
 
 func TestDiskWatermark(t *testing.T) {
 	w := Watermarks{DiskFree: func() (uint64, error) { return 100 << 20, nil }, MinDiskFree: 200 << 20}
-	if l := w.measure(new(tides), ""); l.reason == "" || l.short != "low on disk" || l.memory {
-		t.Fatalf("with 100 MiB free of 200: %+v", l)
+	if l := w.measure(new(usageRates), ""); l.reason == "" || l.low != "low on disk" || l.nearMemory {
+		t.Fatalf("100 MiB free with a watermark of 200 MiB: got %+v, want a disk alarm", l)
 	}
 }
 
-// TestAMemoryAlarmIsNoneOfTheDisk: 220 MiB free of 200 are enough, before, while and after memory is short.
-func TestAMemoryAlarmIsNoneOfTheDisk(t *testing.T) {
+// The disk's hysteresis does not apply during a memory alarm: 220 MiB free with a watermark of 200
+// MiB is enough throughout.
+func TestMemoryAlarmDoesNotRaiseDiskAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used atomic.Uint64
 		b := New(Config{Watermarks: Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 30,
@@ -68,13 +69,13 @@ func TestAMemoryAlarmIsNoneOfTheDisk(t *testing.T) {
 			return reason
 		}
 		if reason := look(0, time.Second); reason != "" {
-			t.Errorf("before: %s", reason)
+			t.Errorf("blocked before the memory alarm: %s", reason)
 		}
 		if look(2<<30, time.Second); b.ShortOf() != lowMemory {
-			t.Errorf("memory is short: %q", b.ShortOf())
+			t.Errorf("got %q, want a memory alarm only", b.ShortOf())
 		}
 		if reason := look(0, scaled(time.Minute, time.Hour)); reason != "" {
-			t.Errorf("memory has long been free again, the disk was never short, and publishes are held up: %s", reason)
+			t.Errorf("still blocked after the memory alarm cleared: %s", reason)
 		}
 		cancel()
 		synctest.Wait()

@@ -8,33 +8,36 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// groups hands a queue's messages out by groups (x-group-key): as long as somebody holds a message of a group, the next
-// ones go to the same, in order; when nobody does, to whoever's turn it is. A message that must wait for somebody is set
-// aside, so that other groups go on. The view's mu guards it.
+// groups delivers a queue's messages by group (x-group-key). While a holder has an unacknowledged
+// message of a group, the group's next messages go to that holder in order; otherwise they go to
+// the next consumer in the round robin. A message whose holder cannot take it is set aside, so that
+// other groups proceed. Guarded by the dispatcher's mu.
 type groups struct {
-	view     *view
-	grouping fsm.Grouping
-	named    map[fsm.Group]*group // those with messages that are handed out or set aside
-	held     map[uint64]*group    // of each sequence that is handed out
-	free     groupHeap            // groups with messages set aside that nobody holds
-	waiting  map[holder]*groupHeap
-	aside    int       // messages set aside
-	looked   time.Time // when those were last looked for that have left the queue
+	dispatcher *view
+	grouping   fsm.Grouping
+	named      map[fsm.Group]*group // groups with unacknowledged or set-aside messages
+	bySequence map[uint64]*group    // by sequence of each unacknowledged message
+	free       groupHeap            // groups with set-aside messages and no holder
+	waiting    map[holder]*groupHeap
+	aside      int       // number of set-aside messages
+	lastPruned time.Time // when pruneAside last ran
 }
 
-// holder is who holds messages: a *consumer, or the *Channel of a get.
+// holder is the recipient of a group's unacknowledged messages: a *Consumer, or the *Window of a
+// get.
 type holder any
 
-// group is the messages with one value. A message without any is a group by itself, without a name.
+// group tracks the messages that share a group key. A message without a key forms an unnamed group
+// of its own.
 type group struct {
 	name      fsm.Group
 	named     bool
-	holder    holder     // nil while held is 0
-	held      int        // messages handed out and not settled in the truth
-	returning int        // of these, on their way back: nothing more is handed out before they are there
-	aside     []uint64   // ascending
-	in        *groupHeap // which of groups it is in; nil while nothing is aside or something is on its way back
-	place     int        // in that
+	holder    holder     // nil while unacked is 0
+	unacked   int        // delivered messages whose settlement is not applied yet
+	requeuing int        // requeues in flight, which suspend the group's deliveries
+	aside     []uint64   // set-aside sequences, ascending
+	heap      *groupHeap // nil if aside is empty or a requeue is in flight
+	index     int        // position in that heap
 }
 
 func newGroups(v *view) *groups {
@@ -42,11 +45,12 @@ func newGroups(v *view) *groups {
 	if !ok {
 		return nil
 	}
-	return &groups{view: v, grouping: grouping, named: map[fsm.Group]*group{}, held: map[uint64]*group{}, waiting: map[holder]*groupHeap{}}
+	return &groups{dispatcher: v, grouping: grouping, named: map[fsm.Group]*group{}, bySequence: map[uint64]*group{}, waiting: map[holder]*groupHeap{}}
 }
 
-// takeGrouped removes the first message that may be handed out from the view, and says to whom: the consumer whose turn
-// it is, or who holds the message's group. ok is false when there is none. The caller holds mu.
+// takeGrouped takes the first deliverable message and returns it with its recipient: the holder of
+// its group if there is one, and turn otherwise. ok is false if there is no such message. The
+// caller holds mu.
 func (v *view) takeGrouped(turn *consumer) (m fsm.Message, to *consumer, ok bool) {
 	gs := v.groups
 	g, m := gs.next(func(h holder) bool {
@@ -60,48 +64,48 @@ func (v *view) takeGrouped(turn *consumer) (m fsm.Message, to *consumer, ok bool
 	if g.holder != nil {
 		to = g.holder.(*consumer)
 	}
-	gs.handOut(g, to, m.Sequence)
+	gs.assign(g, to, m.Sequence)
 	return m, to, true
 }
 
-// takeForGet removes the first message that a get on a channel may have from the view. The caller holds mu.
-func (v *view) takeForGet(ch *Channel) (m fsm.Message, ok bool) {
+// takeUnlimitedForGet is takeUnlimitedForGet for a queue without a length limit. The caller holds mu.
+func (v *view) takeUnlimitedForGet(ch *Channel) (m fsm.Message, ok bool) {
 	gs := v.groups
 	if gs == nil {
 		return v.take()
 	}
 	g, m := gs.next(func(h holder) bool { return h == holder(ch) })
 	if g != nil {
-		gs.handOut(g, ch, m.Sequence)
+		gs.assign(g, ch, m.Sequence)
 	}
 	return m, g != nil
 }
 
-// next removes the first message from the view whose group nobody holds, or somebody who can take it; g is nil when there
-// is none. What it passes over is set aside.
-func (gs *groups) next(can func(holder) bool) (g *group, m fsm.Message) {
-	v := gs.view
-	if v.frozen > 0 || v.damage != nil && time.Now().Before(v.again) {
+// next takes the first message whose group has no holder, or a holder that can take it. It sets
+// aside the messages that it skips. g is nil if there is no such message.
+func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
+	v := gs.dispatcher
+	if v.frozen > 0 || v.readErr != nil && time.Now().Before(v.delay) {
 		return nil, m
 	}
-	v.damage = nil
-	gs.takeReturned()
-	for v.damage == nil {
-		if g = gs.first(can); g != nil {
+	v.readErr = nil
+	gs.setAsideRequeued()
+	for v.readErr == nil {
+		if g = gs.oldest(canTake); g != nil {
 			if gs.takeAside(g, &m) {
 				return g, m
 			}
 			continue
 		}
-		if gs.aside >= maxAside && !gs.forgetGone() {
+		if gs.aside >= maxAside && !gs.pruneAside() {
 			break
 		}
 		var ok bool
 		if m, ok = v.take(); !ok {
 			break
 		}
-		g = gs.of(&m)
-		if len(g.aside) == 0 && g.returning == 0 && (g.holder == nil || can(g.holder)) {
+		g = gs.groupOf(&m)
+		if len(g.aside) == 0 && g.requeuing == 0 && (g.holder == nil || canTake(g.holder)) {
 			return g, m
 		}
 		gs.setAside(g, m.Sequence)
@@ -109,21 +113,21 @@ func (gs *groups) next(can func(holder) bool) (g *group, m fsm.Message) {
 	return nil, m
 }
 
-// first returns the group whose message set aside is the oldest of those that can be handed out; nil without any.
-func (gs *groups) first(can func(holder) bool) (g *group) {
+// oldest returns the group with the oldest set-aside message that can be delivered now, or nil.
+func (gs *groups) oldest(canTake func(holder) bool) (g *group) {
 	if len(gs.free.groups) > 0 {
 		g = gs.free.groups[0]
 	}
 	for h, waiting := range gs.waiting {
-		if oldest := waiting.groups[0]; (g == nil || oldest.aside[0] < g.aside[0]) && can(h) {
+		if oldest := waiting.groups[0]; (g == nil || oldest.aside[0] < g.aside[0]) && canTake(h) {
 			g = oldest
 		}
 	}
 	return g
 }
 
-// of returns the group of a message.
-func (gs *groups) of(m *fsm.Message) *group {
+// groupOf returns a message's group, creating it if necessary.
+func (gs *groups) groupOf(m *fsm.Message) *group {
 	name, named := gs.grouping.Of(m)
 	if !named {
 		return &group{}
@@ -136,118 +140,121 @@ func (gs *groups) of(m *fsm.Message) *group {
 	return g
 }
 
-// setAside keeps a message until it can be handed out.
+// setAside keeps a message until its group can be delivered.
 func (gs *groups) setAside(g *group, sequence uint64) {
-	at, there := slices.BinarySearch(g.aside, sequence)
-	if there {
+	at, found := slices.BinarySearch(g.aside, sequence)
+	if found {
 		return
 	}
 	g.aside = slices.Insert(g.aside, at, sequence)
 	gs.aside++
-	gs.put(g)
+	gs.reindex(g)
 }
 
-// takeAside removes a group's first message that was set aside; ok is false when it is gone, or cannot be read now.
+// takeAside takes a group's first set-aside message. ok is false if the message is gone, expired or
+// unreadable.
 func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
-	v := gs.view
+	v := gs.dispatcher
 	read, live, err := v.leadership.broker.machine.Get(v.queue.Number, g.aside[0])
 	if err != nil {
-		v.damaged(err)
+		v.readFailed(err)
 		return false
 	}
 	if g.aside = g.aside[1:]; len(g.aside) == 0 {
 		g.aside = nil
 	}
 	gs.aside--
-	gs.put(g)
+	gs.reindex(g)
 	if !live {
 		return false
 	}
 	if v.isExpired(&read, true) {
-		v.passed.add(read.Sequence, v)
+		v.skipped.add(read.Sequence, v)
 		return false
 	}
 	*m = read
 	return true
 }
 
-// forgetGone drops what was set aside and has left the queue since, purged or expired, and reports whether that made room. It looks now and
-// then only.
-func (gs *groups) forgetGone() (room bool) {
-	if time.Since(gs.looked) < asideInterval {
+// pruneAside drops the set-aside messages that were purged or expired, and reports whether more can
+// be set aside now. It scans at most once per asideInterval.
+func (gs *groups) pruneAside() (hasCapacity bool) {
+	if time.Since(gs.lastPruned) < asideInterval {
 		return false
 	}
-	gs.looked = time.Now()
-	for _, g := range gs.named { // nobody waits for a message without a group
+	gs.lastPruned = time.Now()
+	for _, g := range gs.named { // unnamed groups have no holder to wait for
 		gs.aside -= len(g.aside)
-		if g.aside = slices.DeleteFunc(g.aside, gs.view.isGone); len(g.aside) == 0 {
+		if g.aside = slices.DeleteFunc(g.aside, gs.dispatcher.isGone); len(g.aside) == 0 {
 			g.aside = nil
 		}
 		gs.aside += len(g.aside)
-		gs.put(g)
+		gs.reindex(g)
 	}
 	return gs.aside < maxAside
 }
 
-// takeReturned sets aside what is back in the queue.
-func (gs *groups) takeReturned() {
-	v := gs.view
-	for len(v.returned) > 0 {
-		m, live, err := v.leadership.broker.machine.Get(v.queue.Number, v.returned[0])
+// setAsideRequeued moves requeued messages from the reader to their groups.
+func (gs *groups) setAsideRequeued() {
+	v := gs.dispatcher
+	for len(v.requeued) > 0 {
+		m, live, err := v.leadership.broker.machine.Get(v.queue.Number, v.requeued[0])
 		if err != nil {
-			v.damaged(err)
+			v.readFailed(err)
 			return
 		}
-		sequence := heap.Pop(&v.returned).(uint64)
+		sequence := heap.Pop(&v.requeued).(uint64)
 		if live {
-			gs.setAside(gs.of(&m), sequence)
+			gs.setAside(gs.groupOf(&m), sequence)
 		}
 	}
 }
 
-// handOut notes who gets a message.
-func (gs *groups) handOut(g *group, to holder, sequence uint64) {
+// assign records the holder of a delivered message.
+func (gs *groups) assign(g *group, to holder, sequence uint64) {
 	g.holder = to
-	g.held++
-	gs.held[sequence] = g
+	g.unacked++
+	gs.bySequence[sequence] = g
 	if g.named {
 		gs.named[g.name] = g
 	}
-	gs.put(g)
+	gs.reindex(g)
 }
 
-// returning notes that a message is on its way back: it comes before what lies behind it.
-func (gs *groups) returning(sequence uint64, by int) {
-	if g := gs.held[sequence]; g != nil {
-		g.returning += by
-		gs.put(g)
+// trackRequeue adjusts the count of requeues in flight for a message's group, which keeps later
+// messages from overtaking it.
+func (gs *groups) trackRequeue(sequence uint64, by int) {
+	if g := gs.bySequence[sequence]; g != nil {
+		g.requeuing += by
+		gs.reindex(g)
 	}
 }
 
-// settled notes that a message is not held any more; one that returned is looked at with the next.
+// settled records that a message's settlement was applied. A requeued message is picked up by the
+// following call of next.
 func (gs *groups) settled(sequence uint64, kind fsm.SettleKind) {
-	if kind == fsm.Return { // whatever its priority: it is set aside by its number
-		heap.Push(&gs.view.returned, sequence)
+	if kind == fsm.Return { // groups order messages by sequence, not by priority
+		heap.Push(&gs.dispatcher.requeued, sequence)
 	}
-	g := gs.held[sequence]
+	g := gs.bySequence[sequence]
 	if g == nil {
 		return
 	}
-	delete(gs.held, sequence)
-	if g.held--; g.held == 0 {
+	delete(gs.bySequence, sequence)
+	if g.unacked--; g.unacked == 0 {
 		g.holder = nil
 	}
-	if kind == fsm.Return && g.returning > 0 {
-		g.returning--
+	if kind == fsm.Return && g.requeuing > 0 {
+		g.requeuing--
 	}
-	gs.put(g)
+	gs.reindex(g)
 }
 
-// put puts a group where it belongs now.
-func (gs *groups) put(g *group) {
+// reindex moves a group to the heap that matches its state, and forgets it if it is empty.
+func (gs *groups) reindex(g *group) {
 	var in *groupHeap
 	switch {
-	case len(g.aside) == 0 || g.returning > 0:
+	case len(g.aside) == 0 || g.requeuing > 0:
 	case g.holder == nil:
 		in = &gs.free
 	default:
@@ -256,12 +263,12 @@ func (gs *groups) put(g *group) {
 			gs.waiting[g.holder] = in
 		}
 	}
-	switch was := g.in; {
+	switch was := g.heap; {
 	case was == in && in != nil:
-		heap.Fix(in, g.place)
+		heap.Fix(in, g.index)
 	case was != in:
 		if was != nil {
-			heap.Remove(was, g.place)
+			heap.Remove(was, g.index)
 			if len(was.groups) == 0 && was.holder != nil {
 				delete(gs.waiting, was.holder)
 			}
@@ -269,28 +276,28 @@ func (gs *groups) put(g *group) {
 		if in != nil {
 			heap.Push(in, g)
 		}
-		g.in = in
+		g.heap = in
 	}
-	if g.named && g.held == 0 && len(g.aside) == 0 {
+	if g.named && g.unacked == 0 && len(g.aside) == 0 {
 		delete(gs.named, g.name)
 	}
 }
 
-// groupHeap is groups with messages set aside, the one with the oldest first.
+// groupHeap is a min-heap of groups, ordered by their oldest set-aside message.
 type groupHeap struct {
 	groups []*group
-	holder holder // nil: of none
+	holder holder // nil for the heap of groups without a holder
 }
 
 func (h *groupHeap) Len() int           { return len(h.groups) }
 func (h *groupHeap) Less(i, j int) bool { return h.groups[i].aside[0] < h.groups[j].aside[0] }
 func (h *groupHeap) Swap(i, j int) {
 	h.groups[i], h.groups[j] = h.groups[j], h.groups[i]
-	h.groups[i].place, h.groups[j].place = i, j
+	h.groups[i].index, h.groups[j].index = i, j
 }
 func (h *groupHeap) Push(x any) {
 	g := x.(*group)
-	g.place = len(h.groups)
+	g.index = len(h.groups)
 	h.groups = append(h.groups, g)
 }
 func (h *groupHeap) Pop() any {

@@ -19,13 +19,13 @@ var (
 	byHeader     = []byte("\x0bx-group-keyS\x00\x00\x00\x01g")
 )
 
-// grouped makes properties with the header g.
+// grouped returns encoded properties with the header "g".
 func grouped(g string) []byte {
 	return append([]byte{0x20, 0, 0, 0, 0, byte(7 + len(g)), 1, 'g', 'S', 0, 0, 0, byte(len(g))}, g...)
 }
 
-// publishGrouped sends messages "group number" and waits until they are there.
-func (w *wire) publishGrouped(queue string, bodies ...string) {
+// publishGrouped publishes bodies of the form "group number" and waits for their confirms.
+func (w *testClient) publishGrouped(queue string, bodies ...string) {
 	w.t.Helper()
 	for _, b := range bodies {
 		group, _, _ := strings.Cut(b, " ")
@@ -34,17 +34,17 @@ func (w *wire) publishGrouped(queue string, bodies ...string) {
 			p.Properties = nil
 		}
 		done := make(chan fsm.Result, 1)
-		check(w.t, w.session.Publish(within(w.t), []Publication{p}, CompleterFunc(func(r fsm.Result) { done <- r })))
+		check(w.t, w.session.Publish(testContext(w.t), []Publication{p}, CompleterFunc(func(r fsm.Result) { done <- r })))
 		if r := <-done; r.Code != fsm.OK || r.Routed != 1 {
 			w.t.Fatalf("%q: %+v", b, r)
 		}
 	}
 }
 
-// TestAGroupGoesToOneConsumerAtATime: the next message of a group goes to who holds one, in order; those of other groups
-// and of none do not wait for it.
-func TestAGroupGoesToOneConsumerAtATime(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// A group's messages go in order to the consumer that holds one of them. Other groups and ungrouped
+// messages do not wait.
+func TestGroupHasOneConsumerAtATime(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q", Arguments: byHeader})
 	one, two := w.channel(1), w.channel(2)
 	one.Qos(2, false)
@@ -53,41 +53,41 @@ func TestAGroupGoesToOneConsumerAtATime(t *testing.T) {
 	w.consume(one, Consumer{Queue: "q", Tag: "one"})
 	first := w.next("one", "a 1")
 	second := w.next("one", "a 2")
-	w.blocked("q")
+	w.awaitNoCredit("q")
 	w.consume(two, Consumer{Queue: "q", Tag: "two"})
 	b := w.next("two", "b 1")
 	w.next("two", " 1")
-	w.blocked("q")
-	w.nothing()
-	// What comes back comes before what lies behind it, to who still holds the group.
+	w.awaitNoCredit("q")
+	w.wantNoDelivery()
+	// A requeued message precedes later ones, and goes to the consumer that still holds the group.
 	check(t, one.SettleTag(fsm.Return, first.Tag, false))
 	first = w.next("one", "a 1")
 	check(t, two.SettleTag(fsm.Acknowledge, b.Tag, false))
 	w.next("two", " 2")
 	check(t, one.SettleTag(fsm.Acknowledge, second.Tag, false))
 	w.next("one", "a 3")
-	// Cancelled, the first keeps what it holds and with it the group.
-	check(t, one.Cancel(within(t), "one"))
+	// A cancelled consumer keeps its unacknowledged messages, and thus the group.
+	check(t, one.Cancel(testContext(t), "one"))
 	two.Qos(0, false)
 	w.consume(two, Consumer{Queue: "q", Tag: "three"})
 	w.publishGrouped("q", "c 1")
 	w.next("three", "c 1")
-	w.nothing()
+	w.wantNoDelivery()
 	check(t, one.SettleTag(fsm.Return, 0, true))
 	for _, body := range []string{"a 1", "a 3", "a 4"} {
 		w.next("three", body)
 	}
-	w.nothing()
+	w.wantNoDelivery()
 }
 
-// TestAGetIsAHolderOfItsOwn: a get takes what nobody else's group is in, and the channel keeps the group.
-func TestAGetIsAHolderOfItsOwn(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// A get skips groups that others hold, and its channel then holds the message's group.
+func TestGetHoldsGroup(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q", Arguments: byHeader})
 	ch, other := w.channel(1), w.channel(2)
 	get := func(ch *Channel, want string) (tag uint64) {
 		t.Helper()
-		found, err := ch.Get(within(t), "q", false, func(d *Delivery, _ uint64) {
+		found, err := ch.Get(testContext(t), "q", false, func(d *Delivery, _ uint64) {
 			if tag = d.Tag; string(d.Message.Body) != want {
 				t.Errorf("got %q, want %q", d.Message.Body, want)
 			}
@@ -103,8 +103,8 @@ func TestAGetIsAHolderOfItsOwn(t *testing.T) {
 	get(ch, "a 2")
 	get(other, "")
 	w.consume(other, Consumer{Queue: "q", Tag: "c"})
-	w.looked("q")
-	w.nothing()
+	w.awaitFullyRead("q")
+	w.wantNoDelivery()
 	check(t, ch.SettleTag(fsm.Return, 0, true))
 	for _, body := range []string{"a 1", "a 2", "a 3"} {
 		w.next("c", body)
@@ -112,32 +112,32 @@ func TestAGetIsAHolderOfItsOwn(t *testing.T) {
 	get(ch, "")
 }
 
-// looked waits until dispatch has looked at everything that was published.
-func (w *wire) looked(queue string) {
+// awaitFullyRead waits until the dispatcher has read every published message.
+func (w *testClient) awaitFullyRead(queue string) {
 	w.t.Helper()
 	info, err := w.session.queue(queue)
 	check(w.t, err)
-	v := w.session.leadership.view(info.Number)
-	eventually(w.t, "everything has been looked at", func() bool {
+	v := w.session.leadership.dispatcher(info.Number)
+	eventually(w.t, "all messages are read", func() bool {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		return v.cursor > w.session.leadership.broker.machine.LastSequence(info.Number) && len(v.ahead) == 0
 	})
 }
 
-// TestManyGroupsGoOnInParallel: consumers that take one message at a time all have one, and the groups that wait for
-// them hold nobody up.
-func TestManyGroupsGoOnInParallel(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// Consumers with a prefetch count of 1 all receive messages; groups that wait for a consumer do not
+// delay others.
+func TestGroupsAreDeliveredInParallel(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q", Arguments: byRoutingKey})
-	check(t, w.session.Bind(within(t), Binding{Source: "amq.topic", Destination: "q", Key: "#"}))
+	check(t, w.session.Bind(testContext(t), Binding{Source: "amq.topic", Destination: "q", Key: "#"}))
 	ch := w.channel(1)
 	ch.Qos(1, false)
 	const consumers, groups, each = 8, 40, 5
-	for g := range groups { // all of a group, then all of the next
+	for g := range groups { // publish group by group
 		for n := range each {
 			done := make(chan fsm.Result, 1)
-			check(t, w.session.Publish(within(t), []Publication{{Exchange: "amq.topic", RoutingKey: fmt.Sprint("g", g), Body: []byte{byte(n)}}}, CompleterFunc(func(r fsm.Result) { done <- r })))
+			check(t, w.session.Publish(testContext(t), []Publication{{Exchange: "amq.topic", RoutingKey: fmt.Sprint("g", g), Body: []byte{byte(n)}}}, CompleterFunc(func(r fsm.Result) { done <- r })))
 			<-done
 		}
 	}
@@ -149,13 +149,13 @@ func TestManyGroupsGoOnInParallel(t *testing.T) {
 	for n := range groups * each {
 		d := w.next("", "")
 		if d.Message.Body[0] != position[d.Message.RoutingKey] {
-			t.Fatalf("message %d of %s came, want %d", d.Message.Body[0], d.Message.RoutingKey, position[d.Message.RoutingKey])
+			t.Fatalf("got message %d of %s, want %d", d.Message.Body[0], d.Message.RoutingKey, position[d.Message.RoutingKey])
 		}
 		position[d.Message.RoutingKey]++
 		got[d.ConsumerTag]++
 		held = append(held, d)
 		if n < consumers-1 {
-			continue // until each has one
+			continue // until each consumer has one
 		}
 		if n == consumers-1 {
 			for _, d := range held {
@@ -177,42 +177,42 @@ func TestManyGroupsGoOnInParallel(t *testing.T) {
 	}
 }
 
-// messageState is where a message of TestGroupsUnderRandomUse is.
+// messageState is the state of a message in TestGroupsUnderRandomUse.
 type messageState int
 
 const (
-	inQueue    messageState = iota
-	out                     // with somebody
-	comingBack              // the call that returns it has not ended
-	over
+	stateReady     messageState = iota
+	stateUnacked                // delivered and not settled
+	stateRequeuing              // the requeue call has not returned
+	stateAcked
 )
 
-// groupOracle checks every delivery when it is made.
+// groupOracle checks each delivery as it happens.
 type groupOracle struct {
-	mu     sync.Mutex
-	wrong  string
-	states map[string][]messageState // of each group, by number
-	by     map[string]string         // who has "group number"
-	outs   map[string][]*outing      // of each session
+	mu        sync.Mutex
+	violation string
+	states    map[string][]messageState  // by group, then by number
+	holders   map[string]string          // holder of each body
+	held      map[string][]*heldDelivery // by session name
 }
 
-type outing struct {
+type heldDelivery struct {
 	channel *Channel
 	tag     uint64
 	body    string
-	who     string
+	holder  string
 }
 
-type groupWire struct {
+type groupClient struct {
 	*groupOracle
-	name string
-	wire *wire
-	ch   *Channel
-	gone bool // its session is being closed: what it still gets comes back; guarded by mu
+	name   string
+	client *testClient
+	ch     *Channel
+	gone   bool // being closed, so further deliveries are requeued; guarded by mu
 }
 
-func (g *groupWire) Deliver(d Delivery) {
-	who := g.name + "/" + d.ConsumerTag
+func (g *groupClient) Deliver(d Delivery) {
+	holder := g.name + "/" + d.ConsumerTag
 	body := string(d.Message.Body)
 	var group string
 	var number int
@@ -222,26 +222,26 @@ func (g *groupWire) Deliver(d Delivery) {
 	for n, state := range g.states[group] {
 		key := fmt.Sprint(group, " ", n)
 		switch {
-		case state == out && g.by[key] != who:
-			g.wrong = fmt.Sprintf("%q for %s, while %s has %q", body, who, g.by[key], key)
-		case n < number && state == inQueue:
-			g.wrong = fmt.Sprintf("%q for %s, while %q waits", body, who, key)
+		case state == stateUnacked && g.holders[key] != holder:
+			g.violation = fmt.Sprintf("%q delivered to %s while %s holds %q", body, holder, g.holders[key], key)
+		case n < number && state == stateReady:
+			g.violation = fmt.Sprintf("%q delivered to %s before %q", body, holder, key)
 		}
 	}
-	if s := g.states[group][number]; s == over || s == out {
-		g.wrong = fmt.Sprintf("%q for %s again", body, who)
+	if s := g.states[group][number]; s == stateAcked || s == stateUnacked {
+		g.violation = fmt.Sprintf("%q delivered to %s again", body, holder)
 	}
 	if g.gone {
-		g.states[group][number] = comingBack
+		g.states[group][number] = stateRequeuing
 		return
 	}
-	g.states[group][number] = out
-	g.by[body] = who
-	g.outs[g.name] = append(g.outs[g.name], &outing{g.ch, d.Tag, body, who})
+	g.states[group][number] = stateUnacked
+	g.holders[body] = holder
+	g.held[g.name] = append(g.held[g.name], &heldDelivery{g.ch, d.Tag, body, holder})
 }
-func (g *groupWire) Writable() bool         { return true }
-func (g *groupWire) Full() bool             { return false }
-func (g *groupWire) Cancelled(Cancellation) {}
+func (g *groupClient) Writable() bool         { return true }
+func (g *groupClient) Full() bool             { return false }
+func (g *groupClient) Cancelled(Cancellation) {}
 
 func (g *groupOracle) set(body string, state messageState) {
 	var group string
@@ -250,28 +250,29 @@ func (g *groupOracle) set(body string, state messageState) {
 	g.states[group][number] = state
 }
 
-// TestGroupsUnderRandomUse: consumers acknowledge, return, cancel, disconnect and get as they like. At each delivery nobody else
-// holds a message of the group, and nothing before it waits; at the end each message was acknowledged.
+// Clients randomly acknowledge, requeue, cancel, disconnect and get. At each delivery, no other
+// holder has a message of the group and no earlier one is waiting. In the end every message is
+// acknowledged.
 func TestGroupsUnderRandomUse(t *testing.T) {
-	a := startAlone(t, Config{})
+	a := startNode(t, Config{})
 	round := 0
 	rapid.Check(t, func(r *rapid.T) {
 		round++
 		queue := fmt.Sprint("q", round)
-		o := &groupOracle{states: map[string][]messageState{}, by: map[string]string{}, outs: map[string][]*outing{}}
+		o := &groupOracle{states: map[string][]messageState{}, holders: map[string]string{}, held: map[string][]*heldDelivery{}}
 		publisher := a.connect()
 		publisher.declare(Queue{Name: queue, Arguments: byHeader})
-		sessions := map[string]*groupWire{}
+		sessions := map[string]*groupClient{}
 		opened := 0
 		open := func(slot int) {
 			opened++
-			g := &groupWire{groupOracle: o, name: fmt.Sprint("s", slot, ".", opened), wire: &wire{t: t}}
+			g := &groupClient{groupOracle: o, name: fmt.Sprint("s", slot, ".", opened), client: &testClient{t: t}}
 			s, err := a.broker.Open(Client{Name: g.name, Peer: "127.0.0.1:1", Local: "127.0.0.1:5672", User: "guest"}, "/", g)
 			check(t, err)
-			g.wire.session = s
-			g.ch = g.wire.channel(1)
+			g.client.session = s
+			g.ch = g.client.channel(1)
 			g.ch.Qos(uint32(rapid.IntRange(0, 3).Draw(r, "prefetch")), false)
-			g.wire.consume(g.ch, Consumer{Queue: queue, Tag: "c0", Priority: int64(rapid.IntRange(0, 1).Draw(r, "priority"))})
+			g.client.consume(g.ch, Consumer{Queue: queue, Tag: "c0", Priority: int64(rapid.IntRange(0, 1).Draw(r, "priority"))})
 			sessions[fmt.Sprint(slot)] = g
 		}
 		for slot := range 8 {
@@ -279,37 +280,37 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 		}
 		defer func() {
 			for _, g := range sessions {
-				g.wire.session.Close()
+				g.client.session.Close()
 			}
 			publisher.session.Close()
 		}()
-		take := func(g *groupWire, all bool, to messageState) (list []*outing) {
+		take := func(g *groupClient, all bool, to messageState) (list []*heldDelivery) {
 			o.mu.Lock()
 			defer o.mu.Unlock()
-			outs := o.outs[g.name]
+			outs := o.held[g.name]
 			if len(outs) == 0 {
 				return nil
 			}
 			at := rapid.IntRange(0, len(outs)-1).Draw(r, "which")
 			if all {
-				list, o.outs[g.name] = outs[:at+1], slices.Clone(outs[at+1:])
+				list, o.held[g.name] = outs[:at+1], slices.Clone(outs[at+1:])
 			} else {
-				list, o.outs[g.name] = []*outing{outs[at]}, slices.Delete(slices.Clone(outs), at, at+1)
+				list, o.held[g.name] = []*heldDelivery{outs[at]}, slices.Delete(slices.Clone(outs), at, at+1)
 			}
 			for _, x := range list {
 				o.set(x.body, to)
 			}
 			return list
 		}
-		back := func(list []*outing) {
+		back := func(list []*heldDelivery) {
 			o.mu.Lock()
 			defer o.mu.Unlock()
 			for _, x := range list {
 				var group string
 				var number int
 				_, _ = fmt.Sscan(x.body, &group, &number)
-				if o.states[group][number] == comingBack {
-					o.set(x.body, inQueue)
+				if o.states[group][number] == stateRequeuing {
+					o.set(x.body, stateReady)
 				}
 			}
 		}
@@ -322,44 +323,44 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 					group := rapid.SampledFrom([]string{"a", "b", "c", "d", "e"}).Draw(r, "group")
 					o.mu.Lock()
 					body := fmt.Sprint(group, " ", len(o.states[group]))
-					o.states[group] = append(o.states[group], inQueue)
+					o.states[group] = append(o.states[group], stateReady)
 					o.mu.Unlock()
 					publisher.publishGrouped(queue, body)
 				}
 			case 3, 4, 5:
-				for _, x := range take(g, false, over) {
+				for _, x := range take(g, false, stateAcked) {
 					check(t, x.channel.SettleTag(fsm.Acknowledge, x.tag, false))
 				}
 			case 6, 7:
-				if list := take(g, true, comingBack); list != nil {
-					// those before it are all there are: tags ascend
+				if list := take(g, true, stateRequeuing); list != nil {
+					// Tags ascend, so multiple covers exactly this list.
 					check(t, g.ch.SettleTag(fsm.Return, list[len(list)-1].tag, true))
 					back(list)
 				}
 			case 8:
-				list := take(g, false, comingBack)
+				list := take(g, false, stateRequeuing)
 				for _, x := range list {
 					check(t, x.channel.SettleTag(fsm.Return, x.tag, false))
 				}
 				back(list)
 			case 9:
-				check(t, g.ch.Cancel(within(t), "c0"))
-				g.wire.consume(g.ch, Consumer{Queue: queue, Tag: "c0"})
+				check(t, g.ch.Cancel(testContext(t), "c0"))
+				g.client.consume(g.ch, Consumer{Queue: queue, Tag: "c0"})
 			case 10:
 				o.mu.Lock()
 				g.gone = true
-				list := o.outs[g.name]
-				delete(o.outs, g.name)
+				list := o.held[g.name]
+				delete(o.held, g.name)
 				for _, x := range list {
-					o.set(x.body, comingBack)
+					o.set(x.body, stateRequeuing)
 				}
 				o.mu.Unlock()
-				g.wire.session.Close()
+				g.client.session.Close()
 				back(list)
 				open(slot)
 			case 11:
-				get := &groupWire{groupOracle: o, name: g.name, ch: g.ch}
-				_, err := g.ch.Get(within(t), queue, false, func(d *Delivery, _ uint64) {
+				get := &groupClient{groupOracle: o, name: g.name, ch: g.ch}
+				_, err := g.ch.Get(testContext(t), queue, false, func(d *Delivery, _ uint64) {
 					d.ConsumerTag = "get"
 					get.Deliver(*d)
 				})
@@ -373,10 +374,10 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 			left := false
 			for _, g := range sessions {
 				o.mu.Lock()
-				list := o.outs[g.name]
-				delete(o.outs, g.name)
+				list := o.held[g.name]
+				delete(o.held, g.name)
 				for _, x := range list {
-					o.set(x.body, over)
+					o.set(x.body, stateAcked)
 				}
 				o.mu.Unlock()
 				for _, x := range list {
@@ -386,9 +387,9 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 			o.mu.Lock()
 			defer o.mu.Unlock()
 			for _, list := range o.states {
-				left = left || slices.ContainsFunc(list, func(s messageState) bool { return s != over })
+				left = left || slices.ContainsFunc(list, func(s messageState) bool { return s != stateAcked })
 			}
-			return !left || o.wrong != ""
+			return !left || o.violation != ""
 		})
 		if o.failed() != "" {
 			r.Fatal(o.failed())
@@ -399,32 +400,33 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 func (g *groupOracle) failed() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.wrong
+	return g.violation
 }
 
-// TestAGroupWaitsForNoRetry: a policy that has returned messages wait does nothing on a queue with groups, on the next leader either.
-func TestAGroupWaitsForNoRetry(t *testing.T) {
-	a := startAlone(t, Config{})
+// A delayed-retry policy has no effect on a queue with groups, also after a leadership restart.
+func TestGroupsIgnoreDelayedRetry(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true, Arguments: byHeader})
-	_, err := w.session.PutPolicy(within(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "queues", Definition: []byte("\x11delayed-retry-minI\x00\x36\xee\x80")}) // an hour
+	_, err := w.session.PutPolicy(testContext(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "queues", Definition: []byte("\x11delayed-retry-minI\x00\x36\xee\x80")}) // an hour
 	check(t, err)
 	w.publishGrouped("q", "a 1", "a 2")
 	ch := w.channel(1)
-	_, err = ch.Get(within(t), "q", false, func(*Delivery, uint64) {})
+	_, err = ch.Get(testContext(t), "q", false, func(*Delivery, uint64) {})
 	check(t, err)
-	check(t, ch.Recover(within(t)))
-	a.beginAnew()
+	check(t, ch.Recover(testContext(t)))
+	a.restartLeadership()
 	next := a.connect()
 	next.consume(next.channel(1), Consumer{Queue: "q", Tag: "c"})
 	next.next("c", "a 1")
 	next.next("c", "a 2")
 }
 
-// TestWhatIsGoneHoldsUpNoGroup: messages that waited for their group's consumer, and have expired or are purged, do not keep others from being read.
-func TestWhatIsGoneHoldsUpNoGroup(t *testing.T) {
+// Set-aside messages that expired or were purged do not stop the dispatcher from reading other
+// groups.
+func TestRemovedMessagesDoNotBlockGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startAlone(t, Config{}).connect()
+		w := startNode(t, Config{}).connect()
 		w.declare(Queue{Name: "q", Arguments: byHeader})
 		slow, other := w.channel(1), w.channel(2)
 		slow.Qos(1, false)
@@ -434,18 +436,18 @@ func TestWhatIsGoneHoldsUpNoGroup(t *testing.T) {
 		w.consume(other, Consumer{Queue: "q", Tag: "other"})
 		flood := func(properties []byte) {
 			list := slices.Repeat([]Publication{{RoutingKey: "q", Properties: properties}}, maxAside)
-			check(t, w.session.Publish(within(t), list, CompleterFunc(func(fsm.Result) {})))
+			check(t, w.session.Publish(testContext(t), list, CompleterFunc(func(fsm.Result) {})))
 		}
 		expiring := append(grouped("a"), "\x041000"...)
 		expiring[0] |= 1
 		flood(expiring)
 		w.publishGrouped("q", "b 1")
-		w.nothing()
+		w.wantNoDelivery()
 		w.next("other", "b 1")
 		flood(grouped("a"))
 		w.publishGrouped("q", "b 2")
-		w.nothing()
-		_, err := w.session.Purge(within(t), "q")
+		w.wantNoDelivery()
+		_, err := w.session.Purge(testContext(t), "q")
 		check(t, err)
 		w.publishGrouped("q", "b 3")
 		w.next("other", "b 3")

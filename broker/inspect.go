@@ -6,13 +6,14 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Inspection reads what there is in the whole cluster, whatever the vhost, for operators. It sees all that any client
-// was told before Inspect returned. Safe for concurrent use.
+// Inspection gives operators read access to all vhosts. It reflects everything that was confirmed
+// to any client before Inspect returned. Safe for concurrent use.
 type Inspection struct {
 	leadership *leadership
 }
 
-// Inspect waits until this node has made sure that it leads. It fails with NotLeader or NoLeader when it does not serve.
+// Inspect verifies that this node is still the leader and returns an Inspection. It fails with
+// NotLeader or NoLeader if this node is not serving.
 func (b *Broker) Inspect(ctx context.Context) (*Inspection, error) {
 	l := b.serving()
 	if l == nil {
@@ -24,30 +25,31 @@ func (b *Broker) Inspect(ctx context.Context) (*Inspection, error) {
 	return &Inspection{l}, nil
 }
 
-// Vhosts lists the vhosts by name.
+// Vhosts lists the vhosts, sorted by name.
 func (i *Inspection) Vhosts() []fsm.VhostInfo { return i.leadership.broker.machine.Vhosts() }
 
-// Vhost finds a vhost.
+// Vhost looks up a vhost by name.
 func (i *Inspection) Vhost(name string) (fsm.VhostInfo, bool) {
 	return i.leadership.broker.machine.Vhost(name)
 }
 
-// Exchanges lists the exchanges of a vhost by name.
+// Exchanges lists the exchanges of a vhost, sorted by name.
 func (i *Inspection) Exchanges(v fsm.VhostInfo) []fsm.ExchangeInfo {
 	return i.leadership.broker.machine.Exchanges(v.Number)
 }
 
-// Exchange finds an exchange.
+// Exchange looks up an exchange by name.
 func (i *Inspection) Exchange(v fsm.VhostInfo, name string) (fsm.ExchangeInfo, bool) {
 	return i.leadership.broker.machine.Exchange(v.Number, name)
 }
 
-// Delayed returns how many delayed messages wait in a vhost, by the name of the exchange that they were published to.
+// Delayed returns the number of delayed messages in a vhost, by the exchange they were published
+// to.
 func (i *Inspection) Delayed(v fsm.VhostInfo) map[string]uint64 {
 	return i.leadership.broker.machine.Delayed(v.Number)
 }
 
-// Queues lists the queues of a vhost by name.
+// Queues lists the queues of a vhost, sorted by name.
 func (i *Inspection) Queues(v fsm.VhostInfo) []QueueRow {
 	list := i.leadership.broker.machine.Queues(v.Number)
 	rows := make([]QueueRow, len(list))
@@ -57,18 +59,20 @@ func (i *Inspection) Queues(v fsm.VhostInfo) []QueueRow {
 	return rows
 }
 
-// Queue finds a queue.
+// Queue looks up a queue by name.
 func (i *Inspection) Queue(v fsm.VhostInfo, name string) (QueueRow, bool) {
 	q, ok := i.leadership.broker.machine.Queue(v.Number, name)
 	return i.leadership.queueRow(q), ok
 }
 
-// Bindings lists the bindings of a vhost by source, destination and key, those of the default exchange left out.
+// Bindings lists the bindings of a vhost, sorted by source, destination and key. It omits those of
+// the default exchange.
 func (i *Inspection) Bindings(v fsm.VhostInfo) []fsm.BindingInfo {
 	return i.leadership.broker.machine.Bindings(v.Number)
 }
 
-// Owner returns the name that operators know the owner of an exclusive queue by; "" when it is gone.
+// Owner returns the Client.Label of the connection that owns an exclusive queue, or "" if that
+// connection is gone.
 func (i *Inspection) Owner(q fsm.QueueInfo) string {
 	l := i.leadership
 	l.mu.Lock()
@@ -79,16 +83,17 @@ func (i *Inspection) Owner(q fsm.QueueInfo) string {
 	return ""
 }
 
-// Operate starts a session for an operator's requests. It is no connection: no list shows it, nobody can end it. The
-// vhost may be "" for requests that are about none. Close it soon.
+// Operate opens a session for an operator's requests. The session does not count as a connection:
+// it is not listed, and CloseSession cannot end it. vhost may be "" for requests that need none.
+// The caller should close the session promptly.
 func (b *Broker) Operate(client Client, vhost string) (*Session, error) {
-	return b.open(client, vhost, nobody{}, true)
+	return b.open(client, vhost, discardReceiver{}, true)
 }
 
-// nobody receives nothing.
-type nobody struct{}
+// discardReceiver is the Receiver of operator sessions. It accepts no deliveries.
+type discardReceiver struct{}
 
-func (nobody) Deliver(Delivery)       {}
-func (nobody) Writable() bool         { return false }
-func (nobody) Full() bool             { return false }
-func (nobody) Cancelled(Cancellation) {}
+func (discardReceiver) Deliver(Delivery)       {}
+func (discardReceiver) Writable() bool         { return false }
+func (discardReceiver) Full() bool             { return false }
+func (discardReceiver) Cancelled(Cancellation) {}

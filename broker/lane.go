@@ -9,58 +9,60 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// lane is one session's way into the log: its commands keep their order, and its share of what is in flight is
-// bounded. Its fields are guarded by the proposer's mu.
+// Queue is a submission queue: the ordered commands of one session, or of the broker itself. It
+// bounds the bytes and commands that its owner has in flight. Safe for concurrent use; its fields
+// are guarded by the proposer's mu.
 type lane struct {
-	proposer *proposer
-	share    *share // of a session; nil for the broker's own
-	first    bool   // its commands are cut before those of all other lanes
-	queue    []submission
-	head     int           // of queue: those before it are cut
-	peak     int           // of queue's length since trim looked last
-	active   bool          // in the proposer's turn
-	bytes    int           // submitted and not finished
-	waiting  int           // commands submitted and not finished
-	finished uint64        // commands finished, the lost ones too
-	sent     uint64        // commands submitted
-	lost     uint64        // the last ones of these: the leadership ended before they were applied
-	shown    uint64        // of these, up to the last one that can bring messages into queues: as dead letters, or back, too
-	bereft   []loss        // by these commands, whose dead letters may be under way; up to maxBereft, the last ones
-	sealed   bool          // the client has gone: of its requests nothing is taken any more
-	open     *settling     // the settle command that others may join: the last one submitted, until it is cut
-	watched  int           // callers waiting on changed
-	changed  chan struct{} // closed and replaced by wake
-	window
+	proposer   *proposer
+	account    *share // the client's pacing account; nil for the broker's queues
+	priority   bool   // its commands precede those of all other queues in an entry
+	items      []submission
+	head       int           // index in items of the first command not cut yet
+	peak       int           // maximum length of items since the last Trim
+	active     bool          // the queue is in Proposer.active
+	bytes      int           // size of the submitted, unfinished commands
+	unfinished int           // number of submitted, unfinished commands
+	finished   uint64        // commands finished, including lost ones
+	sent       uint64        // commands submitted
+	lost       uint64        // trailing commands that failed because the leadership ended
+	visible    uint64        // position of the last command that can add or requeue messages
+	deaths     []deathRecord // see HasPendingDeadLetters; oldest first
+	sealed     bool          // see Seal
+	open       *settlement   // the last submitted Mergeable, until it is cut
+	watched    int           // callers waiting on changed
+	changed    chan struct{} // closed and replaced by wake
+	pipeline
 }
 
 func (p *proposer) newLane() *lane {
-	return &lane{proposer: p, share: &share{}, changed: make(chan struct{})}
+	return &lane{proposer: p, account: &share{}, changed: make(chan struct{})}
 }
 
-// room reports whether the lane takes more. One that has nothing on its way takes a command however full the others are, and so does the
-// broker's own: acknowledgements of consumers that need none are nearly always on its way, and whoever begins to consume waits for it.
-func (l *lane) room() bool {
-	return l.bytes < maxLaneBytes && l.waiting < maxLaneCommands && (l.bytes == 0 || l.share == nil || l.proposer.bytes < l.proposer.most)
+// hasCapacity reports whether the queue accepts another command. The limit over all queues does not
+// apply to an empty queue, nor to the broker's own: that one nearly always has auto-acks in flight,
+// and new consumers wait for it.
+func (l *lane) hasCapacity() bool {
+	return l.bytes < maxQueueBytes && l.unfinished < maxQueueCommands && (l.bytes == 0 || l.account == nil || l.proposer.bytes < l.proposer.most)
 }
 
-// wake lets every waiting caller look again. The caller holds mu.
+// wake wakes all callers that wait on changed. The caller holds mu.
 func (l *lane) wake() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// submit queues commands in order; it takes them over. With wait it first waits until the lane has room. It returns
-// an error, and has taken none, when the feature level is too low for one, the leadership is over,
-// the context ends or, with wait, the lane is sealed.
+// Submit appends commands to the queue in order and takes ownership of them. With wait, it first
+// blocks until the queue has capacity. It submits nothing and returns an error if the feature level
+// is too low for a command, the proposer is closed, or, with wait, ctx ends or the queue is sealed.
 func (l *lane) submit(ctx context.Context, wait bool, subs ...submission) error {
 	p := l.proposer
 	if err := checkFeatureLevel(p.leadership.broker.machine, subs); err != nil {
 		return err
 	}
 	p.mu.Lock()
-	for wait && !p.closed && !l.sealed && !l.room() {
+	for wait && !p.closed && !l.sealed && !l.hasCapacity() {
 		l.watched++
-		p.hurry()
+		p.flush()
 		changed := l.changed
 		p.mu.Unlock()
 		select {
@@ -77,41 +79,41 @@ func (l *lane) submit(ctx context.Context, wait bool, subs ...submission) error 
 	defer p.mu.Unlock()
 	switch {
 	case p.closed:
-		if !wait { // nobody else tells who waits for the lane that it was not written
+		if !wait { // such callers may ignore the error, so Wait must report the loss
 			n := uint64(len(subs))
 			l.sent, l.lost, l.finished = l.sent+n, l.lost+n, l.finished+n
 		}
 		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
 	case wait && l.sealed:
-		return errGone
+		return errSealed
 	}
 	now := time.Now()
 	for i := range subs {
 		if s := &subs[i]; s.settling != nil {
 			s.size, l.open = s.settling.size(), s.settling
-		} else if _, ok := s.command.(*fsm.Transaction); ok { // what it settles must not return in front of it
+		} else if _, ok := s.command.(*fsm.Transaction); ok { // later requeues must not merge into a command before it
 			l.open = nil
 		}
 		l.bytes += subs[i].size
 		p.bytes += subs[i].size
 		p.uncut += subs[i].size
 		l.sent++
-		subs[i].flowing = subs[i].isPublish() && l.goesOn(now) && !subs[i].answered()
-		p.submitted(&subs[i])
+		subs[i].pipelined = subs[i].isPublish() && l.addPublish(now) && !subs[i].isRPC()
+		p.noteSubmission(&subs[i])
 		if s := subs[i].settling; s == nil || s.kind != fsm.Acknowledge {
-			l.shown = l.sent
+			l.visible = l.sent
 		}
 	}
 	if len(subs) > 0 {
 		subs[0].since = now
 	}
-	l.makeRoom(len(subs))
-	l.queue = append(l.queue, subs...)
-	l.peak = max(l.peak, len(l.queue))
-	l.waiting += len(subs)
+	l.compact(len(subs))
+	l.items = append(l.items, subs...)
+	l.peak = max(l.peak, len(l.items))
+	l.unfinished += len(subs)
 	if !l.active && len(subs) > 0 {
 		l.active = true
-		if l.first {
+		if l.priority {
 			p.active = slices.Insert(p.active, 0, l)
 		} else {
 			p.active = append(p.active, l)
@@ -123,45 +125,46 @@ func (l *lane) submit(ctx context.Context, wait bool, subs ...submission) error 
 	return nil
 }
 
-// flush proposes the lane's waiting commands without further delay.
+// Flush ends the linger time of the queue's waiting commands.
 func (l *lane) flush() {
 	l.proposer.mu.Lock()
 	defer l.proposer.mu.Unlock()
 	if l.active {
-		l.proposer.hurry()
+		l.proposer.flush()
 	}
 }
 
-// makeRoom moves what waits to where the commands that were cut lay, before the queue grows: one that never runs empty keeps memory
-// for what waits only. The caller holds mu.
-func (l *lane) makeRoom(n int) {
-	waiting := len(l.queue) - l.head
-	if len(l.queue)+n <= cap(l.queue) || l.head < waiting {
+// compact reuses the space of cut commands if appending n more would grow items. A queue that never
+// runs empty thus uses memory only for its waiting commands. The caller holds mu.
+func (l *lane) compact(n int) {
+	waiting := len(l.items) - l.head
+	if len(l.items)+n <= cap(l.items) || l.head < waiting {
 		return
 	}
-	copy(l.queue, l.queue[l.head:])
-	clear(l.queue[waiting:])
-	l.queue, l.head = l.queue[:waiting], 0
+	copy(l.items, l.items[l.head:])
+	clear(l.items[waiting:])
+	l.items, l.head = l.items[:waiting], 0
 }
 
-// spareCommands is for how many commands an empty lane keeps room in any case.
+// spareCommands is the capacity that an idle queue may always keep.
 const spareCommands = 64
 
-// trim is called now and then. It lets go of the room that a burst took: small commands are far larger here than in the log, and each
-// connection would keep megabytes.
+// Trim releases the capacity that a past burst left behind. Call it periodically: a Submission is
+// far larger than a small encoded command, so each connection could otherwise keep megabytes.
 func (l *lane) trim() {
 	l.proposer.mu.Lock()
 	defer l.proposer.mu.Unlock()
-	if !l.active && cap(l.queue) > 4*max(l.peak, spareCommands) {
-		l.queue = nil
+	if !l.active && cap(l.items) > 4*max(l.peak, spareCommands) {
+		l.items = nil
 	}
-	l.peak = len(l.queue)
+	l.peak = len(l.items)
 }
 
-// errGone is for requests that are still being served when their client has gone.
-var errGone = errors.New("the client has gone")
+// errSealed fails requests that are still running when their client disconnects.
+var errSealed = errors.New("the client has disconnected")
 
-// seal takes no more of the client's requests, all of which wait for room; what ends with the client still goes in.
+// Seal makes Submit with wait fail from now on, which rejects the requests of a disconnected
+// client. Cleanup commands, which are submitted without wait, are still accepted.
 func (l *lane) seal() {
 	l.proposer.mu.Lock()
 	defer l.proposer.mu.Unlock()
@@ -169,32 +172,34 @@ func (l *lane) seal() {
 	l.wake()
 }
 
-// position says how many commands were submitted so far, for waitFor.
+// Position returns the number of commands submitted so far, for use with WaitFor.
 func (l *lane) position() uint64 {
 	l.proposer.mu.Lock()
 	defer l.proposer.mu.Unlock()
 	return l.sent
 }
 
-// show waits until the messages that were submitted or returned so far are in their queues.
+// WaitVisible waits until the messages published, rejected or requeued so far have taken effect.
+// Unlike Wait, it does not wait for trailing acknowledgements.
 func (l *lane) show(ctx context.Context) error {
 	l.proposer.mu.Lock()
-	target := l.shown
+	target := l.visible
 	l.proposer.mu.Unlock()
 	return l.waitFor(ctx, target)
 }
 
-// wait waits until everything submitted so far has been finished. It is an error when the leadership ended before.
+// Wait waits until all commands submitted so far have finished. It fails with LeadershipLost if the
+// leadership ended before they were applied.
 func (l *lane) wait(ctx context.Context) error { return l.waitFor(ctx, l.position()) }
 
-// waitFor waits until what was submitted up to a position has been finished.
+// WaitFor is like Wait, but only for the commands up to a Position.
 func (l *lane) waitFor(ctx context.Context, target uint64) error {
 	p := l.proposer
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for l.finished < target && ctx.Err() == nil {
 		l.watched++
-		p.hurry()
+		p.flush()
 		changed := l.changed
 		p.mu.Unlock()
 		select {
@@ -210,7 +215,7 @@ func (l *lane) waitFor(ctx context.Context, target uint64) error {
 	return ctx.Err()
 }
 
-// inRange refuses what the log cannot hold, before it is in an entry.
+// Check refuses a command with a value that the log cannot encode.
 func inRange(c fsm.Command) error {
 	if err := fsm.Check(c); err != nil {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the request has a value out of its range: %v", err)
@@ -218,7 +223,8 @@ func inRange(c fsm.Command) error {
 	return nil
 }
 
-// call submits one command and waits for its result.
+// Call checks and submits one command and waits for its result. A failed result is also returned as
+// an error.
 func (l *lane) call(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if err := inRange(c); err != nil {
 		return fsm.Result{}, err

@@ -7,36 +7,38 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// What is to be written to a client lies in memory once more for each of them. Small messages are bounded by what waits already (Writable); of large
-// ones the first can be too much, when many clients get one at the same moment. So when another one is handed out, no more than Config.MaxInFlight may
-// wait of all connections together beyond outgoingLeast each. A single one counts for an eighth of that at most: no slow client stops the others.
+// Each delivery is copied into its connection's output buffer. Outgoing.Writable bounds that for
+// small messages, but a single large message per connection can exhaust memory if many clients
+// receive one at once. Large messages therefore reserve space in the Budget first.
 
 const (
-	largeShare   = 8
-	crowdedRetry = 50 * time.Millisecond // until a queue whose next message had to wait looks again
-	forcedEvery  = time.Second           // however long they are slow, one large message goes in that time
+	largeMessageShare = 8
+	crowdedRetry      = 50 * time.Millisecond
+	forceInterval     = time.Second
 )
 
-// excess is what counts of the bytes that wait on a connection.
+// excess returns the part of a connection's buffered bytes that counts towards reservations.
 func (a *allowance) excess(bytes int) int64 {
-	return min(max(int64(bytes)-outgoingLeast, 0), a.most/largeShare)
+	return min(max(int64(bytes)-minBuffered, 0), a.limit/largeMessageShare)
 }
 
-// reserve has room for a message of so many bytes until release, which is called once the message is counted where it waits. Small ones need none.
+// Reserve reserves space for a message of the given size and reports whether it succeeded. Small
+// messages always succeed. The caller calls Release once the message is in an output buffer, which
+// accounts for it from then on.
 func (a *allowance) reserve(bytes int) bool {
 	size := a.excess(bytes)
-	if size == 0 || a.large.Add(size)-size <= a.most {
+	if size == 0 || a.reserved.Add(size)-size <= a.limit {
 		return true
 	}
-	now, last := time.Now().UnixNano(), a.forced.Load()
-	if now-last >= int64(forcedEvery) && a.forced.CompareAndSwap(last, now) {
+	now, last := time.Now().UnixNano(), a.lastForced.Load()
+	if now-last >= int64(forceInterval) && a.lastForced.CompareAndSwap(last, now) {
 		return true
 	}
-	a.large.Add(-size)
+	a.reserved.Add(-size)
 	return false
 }
 
-func (a *allowance) release(bytes int) { a.large.Add(-a.excess(bytes)) }
+func (a *allowance) release(bytes int) { a.reserved.Add(-a.excess(bytes)) }
 
 // waitInTurn waits until there may be room for a large message, after reserve was refused.
 func (l *leadership) waitInTurn(ctx context.Context) error {
@@ -50,12 +52,12 @@ func (l *leadership) waitInTurn(ctx context.Context) error {
 	}
 }
 
-// lockInTurn takes mu once there is room for the next message, for a get whose client has read enough of what it got before. It returns how many
-// bytes are reserved, which the caller releases.
-func (v *view) lockInTurn(ctx context.Context, r Receiver) (reserved int, err error) {
+// lockWithBudget acquires mu once the client's output buffer is not full and the next message fits
+// in the output budget. It returns the reserved bytes, which the caller must release.
+func (v *view) lockWithBudget(ctx context.Context, r Receiver) (reserved int, err error) {
 	for {
 		v.mu.Lock()
-		if size := v.unreadSize(); !r.Full() && v.leadership.broker.outgoing.reserve(size) {
+		if size := v.nextSize(); !r.Full() && v.leadership.broker.outgoing.reserve(size) {
 			return size, nil
 		}
 		v.mu.Unlock()
@@ -65,9 +67,9 @@ func (v *view) lockInTurn(ctx context.Context, r Receiver) (reserved int, err er
 	}
 }
 
-// readInTurn is readKept once there is room for the next message. It returns how many bytes are reserved, which the caller releases when it needs the
-// messages no more.
-func (l *leadership) readInTurn(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (kept []fsm.Kept, next uint64, reserved int, err error) {
+// readWithBudget calls readKept once the next message fits in the output budget. It returns the
+// reserved bytes, which the caller releases when it no longer needs the messages.
+func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (kept []fsm.Kept, next uint64, reserved int, err error) {
 	for {
 		reserved = l.broker.machine.NextKeptSize(q.Number, from)
 		if l.broker.outgoing.reserve(reserved) {
@@ -83,17 +85,18 @@ func (l *leadership) readInTurn(ctx context.Context, q fsm.QueueInfo, from, upto
 	return kept, next, reserved, err
 }
 
-// unreadSize returns how large the next message that is read from the queue is, or is likely to be; 0 when there is none. The caller holds mu.
-func (v *view) unreadSize() int {
+// nextSize returns the known or estimated body size of the next message, or 0 if there is none. The
+// caller holds mu.
+func (v *view) nextSize() int {
 	switch {
-	case v.groups != nil && v.groups.aside > 0: // it may be one of these
+	case v.groups != nil && v.groups.aside > 0: // the next message may be one that was set aside
 		return v.lastSize
 	case v.levels == nil:
-		return v.sizeIn(&v.reading, 0)
+		return v.nextSizeIn(&v.reader, 0)
 	}
-	for known := true; ; known = false { // by the levels that there were when the last message was taken: mostly they are still there
+	for known := true; ; known = false { // Try the cached priority levels first; they are usually still current.
 		for _, l := range v.levels.levels {
-			if size := v.sizeIn(v.readingOf(l.Code), l.Code); size > 0 {
+			if size := v.nextSizeIn(v.readerOf(l.Code), l.Code); size > 0 {
 				return size
 			}
 		}
@@ -104,14 +107,14 @@ func (v *view) unreadSize() int {
 	}
 }
 
-// sizeIn is unreadSize of one level.
-func (v *view) sizeIn(r *reading, code uint8) int {
+// nextSizeIn is nextSize for one priority level.
+func (v *view) nextSizeIn(r *reader, code uint8) int {
 	from := r.cursor
 	if len(r.ahead) > 0 {
 		from = r.ahead[0].Sequence
 	}
-	if len(r.returned) > 0 && r.returned[0] < from {
-		from = r.returned[0]
+	if len(r.requeued) > 0 && r.requeued[0] < from {
+		from = r.requeued[0]
 	} else if len(r.ahead) > 0 {
 		return len(r.ahead[0].Body)
 	}

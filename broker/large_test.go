@@ -14,17 +14,17 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// sluggish is a client whose deliveries wait until somebody reads them.
-type sluggish struct {
-	*wire
+// slowClient is a client whose deliveries stay in its output buffer until the test reads them.
+type slowClient struct {
+	*testClient
 	out    *Outgoing
 	reads  net.Conn
-	before func() // called at each delivery with the view's mu held; may be nil
+	before func() // called for each delivery with the dispatcher's lock held; may be nil
 }
 
-func (a *alone) sluggish() *sluggish {
+func (a *testNode) connectSlow() *slowClient {
 	client, server := net.Pipe()
-	s := &sluggish{wire: &wire{t: a.t}, reads: client}
+	s := &slowClient{testClient: &testClient{t: a.t}, reads: client}
 	s.out = a.broker.NewOutgoing(server, func() { s.session.Drained() })
 	var err error
 	s.session, err = a.broker.Open(Client{Name: "slow"}, "/", s)
@@ -34,25 +34,25 @@ func (a *alone) sluggish() *sluggish {
 	return s
 }
 
-func (s *sluggish) Deliver(d Delivery) {
+func (s *slowClient) Deliver(d Delivery) {
 	if s.before != nil {
 		s.before()
 	}
 	s.out.Append(func(b []byte) []byte { return append(b, d.Message.Body...) })
 }
-func (s *sluggish) Writable() bool { return s.out.Writable() }
-func (s *sluggish) Full() bool     { return s.out.Full() }
+func (s *slowClient) Writable() bool { return s.out.Writable() }
+func (s *slowClient) Full() bool     { return s.out.Full() }
 
-// get has a message waiting like a delivery.
-func (s *sluggish) get(ch *Channel, queue string) {
-	if found, err := ch.Get(within(s.t), queue, false, func(d *Delivery, _ uint64) { s.Deliver(*d) }); !found || err != nil {
+// get gets a message and buffers it like a delivery.
+func (s *slowClient) get(ch *Channel, queue string) {
+	if found, err := ch.Get(testContext(s.t), queue, false, func(d *Delivery, _ uint64) { s.Deliver(*d) }); !found || err != nil {
 		s.t.Error(found, err)
 	}
 }
 
-// TestLargeMessagesTakeTurns: each of many clients may have one of any size waiting, but not all at the same moment, however they get it.
-func TestLargeMessagesTakeTurns(t *testing.T) {
-	const clients, most, size = 30, 1 << 20, 256 << 10
+// Every client can receive a large message, but not all at once, whether they consume or get.
+func TestLargeDeliveriesShareOutputBudget(t *testing.T) {
+	const clients, maxBytes, size = 30, 1 << 20, 256 << 10
 	priorities, limited := amqp091.Map{"x-max-priority": int64(3)}, amqp091.Map{"x-max-length": int64(clients)}
 	for name, way := range map[string]struct {
 		arguments amqp091.Map
@@ -70,7 +70,7 @@ func TestLargeMessagesTakeTurns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a := startAlone(t, Config{MaxInFlight: most})
+				a := startNode(t, Config{MaxInFlight: maxBytes})
 				w := a.connect()
 				arguments, err := amqp091.AppendMap(nil, way.arguments)
 				check(t, err)
@@ -80,9 +80,9 @@ func TestLargeMessagesTakeTurns(t *testing.T) {
 					w.declare(Queue{Name: q, Durable: true, Arguments: arguments})
 					w.publish(q, body)
 				}
-				var all []*sluggish
+				var all []*slowClient
 				for i := range clients {
-					s, q := a.sluggish(), fmt.Sprint(i%way.queues)
+					s, q := a.connectSlow(), fmt.Sprint(i%way.queues)
 					all = append(all, s)
 					ch := s.channel(1)
 					if way.get {
@@ -94,8 +94,8 @@ func TestLargeMessagesTakeTurns(t *testing.T) {
 				}
 				synctest.Wait()
 				waiting := int(a.broker.outgoing.bytes.Load())
-				if waiting > clients/2*size { // nine or ten, and one more for each second that this took
-					t.Errorf("%d messages wait to be written", waiting/size)
+				if waiting > clients/2*size { // nine or ten, plus one for each elapsed second
+					t.Errorf("%d messages are buffered at once", waiting/size)
 				}
 				var reading sync.WaitGroup
 				for _, s := range all {
@@ -107,12 +107,12 @@ func TestLargeMessagesTakeTurns(t *testing.T) {
 				}
 				reading.Wait()
 				synctest.Wait()
-				for _, v := range a.broker.current.Load().views { // it would look every 50 ms
-					if v.crowded {
-						t.Error("a queue does not rest")
+				for _, v := range a.broker.current.Load().dispatchers {
+					if v.overBudget {
+						t.Error("an idle dispatcher still polls for the output budget")
 					}
 				}
-				if large := a.broker.outgoing.large.Load(); large != 0 {
+				if large := a.broker.outgoing.reserved.Load(); large != 0 {
 					t.Errorf("%d bytes are still reserved", large)
 				}
 			})
@@ -120,12 +120,12 @@ func TestLargeMessagesTakeTurns(t *testing.T) {
 	}
 }
 
-// TestGetsWaitForTheirClient: it may ask on many channels at once, and read nothing.
-func TestGetsWaitForTheirClient(t *testing.T) {
+// A client that gets on many channels and reads nothing cannot exceed its output buffer's limit.
+func TestGetsWaitForOutputBuffer(t *testing.T) {
 	const channels, size = 12, 1 << 20
 	synctest.Test(t, func(t *testing.T) {
-		a := startAlone(t, Config{})
-		w, s := a.connect(), a.sluggish()
+		a := startNode(t, Config{})
+		w, s := a.connect(), a.connectSlow()
 		w.declare(Queue{Name: "q"})
 		for range channels {
 			w.publish("q", string(make([]byte, size)))
@@ -135,38 +135,38 @@ func TestGetsWaitForTheirClient(t *testing.T) {
 		}
 		synctest.Wait()
 		if waiting := a.broker.outgoing.bytes.Load(); waiting != outgoingMax {
-			t.Errorf("%d MiB wait to be written", waiting>>20)
+			t.Errorf("%d MiB are buffered, want the buffer's limit", waiting>>20)
 		}
 		_, err := io.ReadFull(s.reads, make([]byte, channels*size))
 		check(t, err)
 	})
 }
 
-// TestLooksAndMovesTakeTurns: they read bodies too, on as many connections as there are.
-func TestLooksAndMovesTakeTurns(t *testing.T) {
-	const most, size = 1 << 20, 256 << 10
+// Peeks and moves read bodies too, so they wait for the output budget.
+func TestPeekAndMoveWaitForOutputBudget(t *testing.T) {
+	const maxBytes, size = 1 << 20, 256 << 10
 	for name, ask := range map[string]func(s *Session) error{
 		"peek": func(s *Session) error { _, err := s.Peek(context.Background(), Peek{Queue: "q"}); return err },
 		"move": func(s *Session) error { _, err := s.Move(context.Background(), Move{Queue: "q", To: "to"}); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a := startAlone(t, Config{MaxInFlight: most})
+				a := startNode(t, Config{MaxInFlight: maxBytes})
 				w := a.connect()
 				w.declare(Queue{Name: "q"})
 				w.declare(Queue{Name: "to"})
 				w.publish("q", string(make([]byte, size)))
-				a.broker.outgoing.large.Add(2 * most) // others have all the room
-				a.broker.outgoing.forced.Store(time.Now().UnixNano())
+				a.broker.outgoing.reserved.Add(2 * maxBytes)
+				a.broker.outgoing.lastForced.Store(time.Now().UnixNano())
 				done := make(chan error, 1)
 				go func() { done <- ask(w.session) }()
 				synctest.Wait()
 				if len(done) > 0 {
-					t.Error("it did not wait")
+					t.Error("the request did not wait for the output budget")
 				}
-				a.broker.outgoing.large.Add(-2 * most)
+				a.broker.outgoing.reserved.Add(-2 * maxBytes)
 				check(t, <-done)
-				if large := a.broker.outgoing.large.Load(); large != 0 {
+				if large := a.broker.outgoing.reserved.Load(); large != 0 {
 					t.Errorf("%d bytes are still reserved", large)
 				}
 			})
@@ -174,11 +174,11 @@ func TestLooksAndMovesTakeTurns(t *testing.T) {
 	}
 }
 
-// TestAConsumerHasFewLargeMessagesClaimed: of a queue whose length is limited, a slow one without a prefetch count has no more of them read than it can
-// take, and gets all in order.
-func TestAConsumerHasFewLargeMessagesClaimed(t *testing.T) {
+// For a slow consumer without a prefetch count, a limited queue reads no more large messages than
+// the consumer can take, and delivers them in order.
+func TestLimitedQueueReadsFewLargeMessages(t *testing.T) {
 	const messages, size = 20, 1 << 20
-	a := startAlone(t, Config{})
+	a := startNode(t, Config{})
 	w := a.connect()
 	arguments, err := amqp091.AppendMap(nil, amqp091.Map{"x-max-length": int64(messages)})
 	check(t, err)
@@ -187,29 +187,29 @@ func TestAConsumerHasFewLargeMessagesClaimed(t *testing.T) {
 		w.publish("q", string(bytes.Repeat([]byte{byte(i)}, size)))
 	}
 	info, _ := a.machine.Queue(1, "q")
-	v, most := a.broker.current.Load().view(info.Number), 0
-	s := a.sluggish()
-	s.before = func() { most = max(most, len(v.ahead)*size+int(a.broker.outgoing.bytes.Load())) }
+	v, maxBytes := a.broker.current.Load().dispatcher(info.Number), 0
+	s := a.connectSlow()
+	s.before = func() { maxBytes = max(maxBytes, len(v.ahead)*size+int(a.broker.outgoing.bytes.Load())) }
 	s.consume(s.channel(1), Consumer{Queue: "q", AutoAck: true})
 	body := make([]byte, size)
 	for i := range messages {
 		_, err := io.ReadFull(s.reads, body)
 		check(t, err)
 		if body[0] != byte(i) || body[size-1] != byte(i) {
-			t.Fatalf("message %d came as number %d", body[0], i)
+			t.Fatalf("got message %d, want %d", body[0], i)
 		}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if most > 2*size {
-		t.Errorf("%d MiB were in memory at a time", most>>20)
+	if maxBytes > 2*size {
+		t.Errorf("%d MiB were in memory at once", maxBytes>>20)
 	}
 }
 
-// TestAQueueWithALimitGoesOn behind as many messages as are claimed at once, though nothing else happens there.
-func TestAQueueWithALimitGoesOn(t *testing.T) {
+// A limited queue keeps delivering after its first batch of claims without any other activity.
+func TestLimitedQueueRenewsClaims(t *testing.T) {
 	const messages = 100
-	a := startAlone(t, Config{})
+	a := startNode(t, Config{})
 	w := a.connect()
 	arguments, err := amqp091.AppendMap(nil, amqp091.Map{"x-max-length": int64(messages)})
 	check(t, err)

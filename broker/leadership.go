@@ -14,40 +14,41 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// leadership is everything that lives for one term in which this node leads: the proposer, the views and the
-// sessions. Any change of term ends it and closes every client connection (rule 1).
+// leadership holds everything that lives for one term in which this node is the leader: the
+// proposer, the dispatchers and the sessions. Any change of term ends it and closes every client
+// connection (rule 1).
 type leadership struct {
-	broker   *Broker
-	term     uint64
-	began    time.Time
-	nobody   time.Duration // for how long nobody led before
-	proposer *proposer
-	system   *lane // commands of the broker itself
-	claims   *lane // claims on limited queues, which precede all other commands of an entry
-	ready    atomic.Bool
-	context  context.Context // ends with the leadership
-	cancel   context.CancelFunc
-	failed   chan struct{} // closed by fail when an entry's outcome is unknown
-	failOnce sync.Once
-	work     sync.WaitGroup // the proposer's and the views' goroutines
+	broker     *Broker
+	term       uint64
+	began      time.Time
+	leaderless time.Duration // how long the cluster had no leader before
+	proposer   *proposer
+	system     *lane // the broker's own commands
+	claims     *lane // claims on limited queues; first in every entry
+	ready      atomic.Bool
+	context    context.Context // ends with the leadership
+	cancel     context.CancelFunc
+	failed     chan struct{} // closed by fail when an entry's outcome is unknown
+	failOnce   sync.Once
+	work       sync.WaitGroup // all goroutines of the leadership
 
-	mu       sync.Mutex
-	closed   bool                // guarded by mu
-	views    map[uint64]*view    // by queue number; guarded by mu
-	sessions map[uint64]*Session // by number; guarded by mu
-	last     uint64              // session number; guarded by mu
+	mu          sync.Mutex
+	closed      bool                // guarded by mu
+	dispatchers map[uint64]*view    // by queue number; guarded by mu
+	sessions    map[uint64]*Session // by number; guarded by mu
+	lastSession uint64              // the last session number; guarded by mu
 
-	uploads atomic.Uint64      // large bodies that the leadership itself moves
-	died    chan struct{}      // capacity 1: messages died whose dead letters are to be routed
-	burials chan chan struct{} // closed when that is done for all that had died before
-	overran chan struct{}      // capacity 1: a queue has more messages than its limits let it have
-	replies replies
-	timed   atomic.Bool                  // some consumer had an acknowledgement timeout
-	rates   atomic.Pointer[publishRates] // nil without any; written with mu held
+	uploads     atomic.Uint64      // large bodies that the leadership itself moves
+	died        chan struct{}      // capacity 1: messages died whose dead letters are to be routed
+	burials     chan chan struct{} // closed when that is done for all that had died before
+	overran     chan struct{}      // capacity 1: a queue has more messages than its limits let it have
+	replies     replies
+	hasTimeouts atomic.Bool                  // some consumer has had an acknowledgement timeout
+	rates       atomic.Pointer[publishRates] // nil if no rate is limited; written with mu held
 }
 
-// lastNumbers remembers the last batch number of a term, for a leadership that starts again within it, and the last
-// session number likewise.
+// lastNumbers remembers the last batch and session numbers of a term, so that a leadership that
+// restarts within the term does not reuse them.
 type lastNumbers struct {
 	mu                   sync.Mutex
 	term, batch, session uint64 // guarded by mu
@@ -69,31 +70,31 @@ func (n *lastNumbers) set(term, batch, session uint64) {
 }
 
 func newLeadership(b *Broker, term uint64) *leadership {
-	l := &leadership{broker: b, term: term, began: time.Now(), failed: make(chan struct{}), died: make(chan struct{}, 1), burials: make(chan chan struct{}, 64), overran: make(chan struct{}, 1), views: map[uint64]*view{}, sessions: map[uint64]*Session{}}
+	l := &leadership{broker: b, term: term, began: time.Now(), failed: make(chan struct{}), died: make(chan struct{}, 1), burials: make(chan chan struct{}, 64), overran: make(chan struct{}, 1), dispatchers: map[uint64]*view{}, sessions: map[uint64]*Session{}}
 	l.context, l.cancel = context.WithCancel(context.Background())
 	batch, session := b.lastNumbers.get(term)
-	l.last = session
+	l.lastSession = session
 	l.proposer = newProposer(l, batch, &b.stats)
 	l.system = l.proposer.newLane()
-	l.system.share = nil
+	l.system.account = nil
 	l.claims = l.proposer.newLane()
-	l.claims.share, l.claims.first = nil, true
+	l.claims.account, l.claims.priority = nil, true
 	return l
 }
 
-// run starts the leadership and keeps house until it is closed.
+// run starts the leadership and performs maintenance until it is closed.
 func (l *leadership) run() {
 	l.work.Go(l.proposer.run)
 	l.work.Go(l.proposer.finish)
 	defer l.work.Wait()
 	if err := l.begin(l.context); err != nil {
 		if l.context.Err() == nil {
-			l.broker.log.Error("the leadership could not start; it is given up", "term", l.term, "error", err)
+			l.broker.log.Error("failed to start leadership", "term", l.term, "error", err)
 			l.fail(err)
 		}
 		return
 	}
-	l.limitRates()
+	l.updateRateLimits()
 	l.ready.Store(true)
 	l.broker.log.Info("serving clients", "term", l.term)
 	l.broker.announce()
@@ -102,24 +103,25 @@ func (l *leadership) run() {
 	l.start(func() { l.releaseDelayed(l.context) })
 	l.start(func() { l.trimQueues(l.context) })
 	l.start(func() { l.watchFeatureLevel(l.context) })
-	l.upkeep(l.context)
+	l.maintain(l.context)
 }
 
-// begin brings the state into this term: nobody is served before it is done (rules 11 to 14).
+// begin prepares the replicated state for this term (rules 11 to 14). No client is served before it
+// returns.
 func (l *leadership) begin(ctx context.Context) error {
 	b := l.broker
 	b.clock.start(b.machine.Clock())
-	// The first entry of the term: once it is applied, so is everything that earlier leaders committed.
+	// Once the term's first entry is applied, so is everything that earlier leaders committed.
 	if _, err := l.system.call(ctx, fsm.MemberBoots{}); err != nil {
 		return fmt.Errorf("apply the term's first entry: %w", err)
 	}
-	boots, cold, err := l.decideCold(ctx)
+	boots, cold, err := l.detectColdStart(ctx)
 	if err != nil {
 		return err
 	}
 	if cold {
 		if ahead := b.clock.startCold(b.machine.Clock()); ahead > time.Minute {
-			b.log.Error("the stored clock is ahead of the wall clock; timed features run on the stored one until it is caught up", "ahead", ahead)
+			b.log.Error("stored clock is ahead of the wall clock; TTLs and delays use the stored clock until the wall clock catches up", "ahead", ahead)
 		}
 	} else {
 		b.clock.goOn(b.machine.Clock())
@@ -142,8 +144,8 @@ func (l *leadership) begin(ctx context.Context) error {
 	if err := l.repeat(ctx, fsm.DropExclusive{Limit: dropStep}); err != nil {
 		return fmt.Errorf("drop exclusive queues: %w", err)
 	}
-	if err := l.endFormer(ctx); err != nil {
-		return fmt.Errorf("end the sessions of the same term: %w", err)
+	if err := l.endFormerSessions(ctx); err != nil {
+		return fmt.Errorf("end earlier sessions of this term: %w", err)
 	}
 	if cold {
 		if err := l.repeat(ctx, fsm.DropTransient{Limit: dropStep}); err != nil {
@@ -154,15 +156,15 @@ func (l *leadership) begin(ctx context.Context) error {
 	return nil
 }
 
-// renewUnused has the time without use begin anew (x-expires) for queues that would be deleted before clients had as long to come back as
-// nobody led: they could not use them meanwhile.
+// renewUnused restarts the x-expires period of queues that would expire sooner than the cluster was
+// without a leader, because clients could not use them during that time.
 func (l *leadership) renewUnused() {
-	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.now()+l.nobody.Milliseconds(), math.MaxInt) {
+	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.now()+l.leaderless.Milliseconds(), math.MaxInt) {
 		l.send(fsm.UseQueue{Queue: q.Number})
 	}
 }
 
-// repeat applies a command that works in bounded steps until nothing remains.
+// repeat applies a command that works in bounded steps until it has nothing left to do.
 func (l *leadership) repeat(ctx context.Context, c fsm.Command) error {
 	for {
 		r, err := l.system.call(ctx, c)
@@ -172,9 +174,9 @@ func (l *leadership) repeat(ctx context.Context, c fsm.Command) error {
 	}
 }
 
-// endFormer ends the sessions of a leadership that failed in this very term. They could not write that they are gone, and
-// DropExclusive leaves their queues, for it takes those of earlier terms.
-func (l *leadership) endFormer(ctx context.Context) error {
+// endFormerSessions ends the sessions of a leadership that failed in this same term. They could not
+// submit ClientGone, and DropExclusive only deletes the queues of earlier terms.
+func (l *leadership) endFormerSessions(ctx context.Context) error {
 	for {
 		owners := l.broker.machine.Owners(l.term, dropStep)
 		if len(owners) == 0 {
@@ -192,9 +194,10 @@ func (l *leadership) endFormer(ctx context.Context) error {
 	}
 }
 
-// decideCold says whether the whole cluster was down (rule 13): of a majority of voters, this node included, no boot
-// id is recorded in the state. It waits until it knows a majority's.
-func (l *leadership) decideCold(ctx context.Context) (boots []fsm.MemberBoot, cold bool, err error) {
+// detectColdStart reports whether the whole cluster was down (rule 13), which is the case if none
+// of the known boot IDs is in the replicated state. It waits until it knows the boot IDs of a
+// majority of voters, including this node.
+func (l *leadership) detectColdStart(ctx context.Context) (boots []fsm.MemberBoot, cold bool, err error) {
 	tick := time.NewTicker(bootsRetry)
 	defer tick.Stop()
 	for {
@@ -220,7 +223,7 @@ func (l *leadership) decideCold(ctx context.Context) (boots []fsm.MemberBoot, co
 	}
 }
 
-// knownBoots returns the boot ids that this node has seen, sorted by server.
+// knownBoots returns the boot IDs that this node has seen, sorted by server.
 func (l *leadership) knownBoots() []fsm.MemberBoot {
 	seen := l.broker.node.Boots()
 	boots := make([]fsm.MemberBoot, 0, len(seen))
@@ -241,15 +244,16 @@ func (l *leadership) anyRecorded(boots []fsm.MemberBoot) bool {
 	return false
 }
 
-// fail ends a leadership whose log is no longer certain; the broker closes it.
+// fail marks the leadership as failed because an entry's outcome is unknown. The broker then closes
+// it.
 func (l *leadership) fail(err error) {
 	l.failOnce.Do(func() {
-		l.broker.log.Warn("an entry's outcome is unknown; clients are sent away", "term", l.term, "error", err)
+		l.broker.log.Warn("outcome of a log entry is unknown; disconnecting clients", "term", l.term, "error", err)
 		close(l.failed)
 	})
 }
 
-// close ends the leadership: every session is closed, everything waiting is answered.
+// close ends the leadership. It ends every session and fails every pending command.
 func (l *leadership) close() {
 	l.mu.Lock()
 	if l.closed {
@@ -257,8 +261,8 @@ func (l *leadership) close() {
 		return
 	}
 	l.closed = true
-	views, sessions := slices.Collect(maps.Values(l.views)), slices.Collect(maps.Values(l.sessions))
-	session := l.last
+	views, sessions := slices.Collect(maps.Values(l.dispatchers)), slices.Collect(maps.Values(l.sessions))
+	session := l.lastSession
 	l.mu.Unlock()
 	l.ready.Store(false)
 	l.cancel()
@@ -275,65 +279,66 @@ func (l *leadership) close() {
 	}
 }
 
-func (l *leadership) over() bool {
+func (l *leadership) isClosed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closed
 }
 
-// start runs a goroutine that ends with the leadership; it does nothing when that is over.
+// start runs f in a goroutine that run waits for. It does nothing once the leadership is closed.
 func (l *leadership) start(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.closed { // then the proposer's goroutines run too, and nobody has stopped waiting
+	if !l.closed { // the proposer is still running, so work.Wait has not returned
 		l.work.Go(f)
 	}
 }
 
-// view returns the view of a queue, made at first use; nil when the leadership is over.
-func (l *leadership) view(number uint64) *view {
+// dispatcher returns a queue's dispatcher, creating it on first use. It returns nil if the queue
+// does not exist or the leadership is closed.
+func (l *leadership) dispatcher(number uint64) *view {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return nil
 	}
-	v := l.views[number]
+	v := l.dispatchers[number]
 	if v == nil {
 		if info, ok := l.broker.machine.QueueByNumber(number); ok {
 			v = newView(l, info)
-			l.views[number] = v
+			l.dispatchers[number] = v
 		}
 	}
 	return v
 }
 
-// existingView returns the view of a queue if there is one.
-func (l *leadership) existingView(number uint64) *view {
+// existingDispatcher returns a queue's dispatcher, or nil if it has none yet.
+func (l *leadership) existingDispatcher(number uint64) *view {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.views[number]
+	return l.dispatchers[number]
 }
 
-// grew wakes the views of queues that got messages.
-func (l *leadership) grew(numbers []uint64) {
+// wakeDispatchers wakes the dispatchers of queues that received messages.
+func (l *leadership) wakeDispatchers(numbers []uint64) {
 	if len(numbers) == 0 {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, n := range numbers {
-		if v := l.views[n]; v != nil {
+		if v := l.dispatchers[n]; v != nil {
 			v.wake()
 		}
 	}
 }
 
-// deleted ends the views of queues that are gone; their consumers are told.
-func (l *leadership) deleted(numbers []uint64) {
+// closeDeleted closes the dispatchers of deleted queues, which cancels their consumers.
+func (l *leadership) closeDeleted(numbers []uint64) {
 	for _, n := range numbers {
 		l.mu.Lock()
-		v := l.views[n]
-		delete(l.views, n)
+		v := l.dispatchers[n]
+		delete(l.dispatchers, n)
 		l.mu.Unlock()
 		if v != nil {
 			v.close(true)

@@ -7,42 +7,43 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// The lists show what there is now, sorted, with names that contain a filter. They first wait until they see all
-// that any client was told.
+// The Session methods that list objects return them sorted, restricted to names that contain the
+// filter. They first wait until the state reflects everything confirmed to any client.
 
-// Vhosts lists the vhosts.
+// Vhosts lists the vhosts whose name contains filter.
 func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, error) {
-	if err := s.readable(ctx); err != nil {
+	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
 	list := s.leadership.broker.machine.Vhosts()
 	return slices.DeleteFunc(list, func(v fsm.VhostInfo) bool { return !contains(v.Name, filter) }), nil
 }
 
-// QueuesOf returns the queues of a vhost with their message counts, for sums.
+// QueuesOf returns the queues of any vhost with their message counts, for computing totals.
 func (s *Session) QueuesOf(vhost fsm.VhostInfo) []fsm.QueueInfo {
 	return s.leadership.broker.machine.Queues(vhost.Number)
 }
 
-// Exchanges lists the exchanges of the session's vhost.
+// Exchanges lists the exchanges in the session's vhost whose name contains filter.
 func (s *Session) Exchanges(ctx context.Context, filter string) ([]fsm.ExchangeInfo, error) {
-	if err := s.readable(ctx); err != nil {
+	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
 	list := s.leadership.broker.machine.Exchanges(s.Vhost.Number)
 	return slices.DeleteFunc(list, func(e fsm.ExchangeInfo) bool { return !contains(e.Name, filter) }), nil
 }
 
-// QueueRow is a queue with what only the leader knows of it.
+// QueueRow describes a queue, including the figures that only the leader knows. Held is the number
+// of unacknowledged messages.
 type QueueRow struct {
 	fsm.QueueInfo
 	Held      uint64
 	Consumers int
 }
 
-// Queues lists the queues of the session's vhost.
+// Queues lists the queues in the session's vhost whose name contains filter.
 func (s *Session) Queues(ctx context.Context, filter string) ([]QueueRow, error) {
-	if err := s.readable(ctx); err != nil {
+	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
 	var rows []QueueRow
@@ -56,16 +57,16 @@ func (s *Session) Queues(ctx context.Context, filter string) ([]QueueRow, error)
 
 func (l *leadership) queueRow(q fsm.QueueInfo) QueueRow {
 	row := QueueRow{QueueInfo: q}
-	if v := l.existingView(q.Number); v != nil {
+	if v := l.existingDispatcher(q.Number); v != nil {
 		row.Held, row.Consumers = v.counts()
-		row.Held = l.reportedHeld(q, row.Held)
+		row.Held = l.reportedUnacked(q, row.Held)
 	}
 	return row
 }
 
 // Bindings lists the bindings of the session's vhost whose source, destination or key contains the filter.
 func (s *Session) Bindings(ctx context.Context, filter string) ([]fsm.BindingInfo, error) {
-	if err := s.readable(ctx); err != nil {
+	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
 	list := s.leadership.broker.machine.Bindings(s.Vhost.Number)
@@ -74,10 +75,10 @@ func (s *Session) Bindings(ctx context.Context, filter string) ([]fsm.BindingInf
 	}), nil
 }
 
-// reportedHeld returns how many messages of q to report as unacknowledged, given how many were
+// reportedUnacked returns how many messages of q to report as unacknowledged, given how many were
 // delivered. Claimed messages that await delivery are a backlog, so they are reported as ready as
-// far as the queue's length limit has room for them.
-func (l *leadership) reportedHeld(q fsm.QueueInfo, delivered uint64) uint64 {
+// far as the queue's length limit allows.
+func (l *leadership) reportedUnacked(q fsm.QueueInfo, delivered uint64) uint64 {
 	if q.Claimed <= delivered {
 		return delivered
 	}

@@ -7,22 +7,25 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// maxBereft is how many queues a lane remembers in which its commands let messages die. Who let some die in more waits for these only.
-const maxBereft = 64
+// maxDeathRecords bounds the message queues for which a submission queue tracks pending dead
+// letters. Beyond it, a session waits only for dead letters from the most recent queues.
+const maxDeathRecords = 64
 
-// loss is that messages of a queue died by a lane's commands.
-type loss struct {
-	queue uint64 // its number
-	last  uint64 // the lane's finished at the last one
+// deathRecord records that a submission queue's command dead-lettered messages of a message queue.
+type deathRecord struct {
+	queue uint64 // the message queue's number
+	last  uint64 // position of the last such command
 }
 
-// buried waits until the dead letters of what has died by the session's own doing are in their queues: a client that looks for one
-// right behind its reject finds it. Others do not wait, however much dies. Of a queue with very many it waits for the first ones only, and for
-// none that reach no queue, nor while publishes are held up: see trickle.
+// AwaitDeadLetters waits until the dead letters caused by a client's own commands have been routed,
+// so that a client finds a dead letter right after rejecting the message. Other clients do not
+// wait. It waits for one routing step only, which may not cover a large backlog or unroutable dead
+// letters, and not at all while publishes are blocked (see throttle). It returns early when ended
+// is closed.
 func (s *Session) buried(ctx context.Context) {
 	l := s.leadership
 	reason, changed := l.broker.flow.state()
-	if reason != "" || !s.lane.mourns(l.broker.machine) {
+	if reason != "" || !s.submissions.mourns(l.broker.machine) {
 		return
 	}
 	routed := make(chan struct{})
@@ -41,33 +44,35 @@ func (s *Session) buried(ctx context.Context) {
 	}
 }
 
-// bereave notes that messages of a queue died by the command that was finished last. The caller holds the proposer's mu.
-func (l *lane) bereave(queue uint64) {
-	if l.share == nil { // nobody looks for what died by the broker's own
+// recordDeath notes that the command that just finished dead-lettered messages of a queue. The
+// caller holds the proposer's mu.
+func (l *lane) recordDeath(queue uint64) {
+	if l.account == nil { // no client waits for the broker's own commands
 		return
 	}
-	l.bereft = slices.DeleteFunc(l.bereft, func(d loss) bool { return d.queue == queue })
-	if len(l.bereft) == maxBereft {
-		l.bereft = slices.Delete(l.bereft, 0, 1)
+	l.deaths = slices.DeleteFunc(l.deaths, func(d deathRecord) bool { return d.queue == queue })
+	if len(l.deaths) == maxDeathRecords {
+		l.deaths = slices.Delete(l.deaths, 0, 1)
 	}
-	l.bereft = append(l.bereft, loss{queue: queue, last: l.finished})
+	l.deaths = append(l.deaths, deathRecord{queue: queue, last: l.finished})
 }
 
-// mourns reports whether dead letters are under way from queues in which the lane's commands let messages die.
+// HasPendingDeadLetters reports whether any message queue in which this queue's commands
+// dead-lettered messages still has dead letters to route.
 func (l *lane) mourns(m *fsm.Machine) bool {
 	l.proposer.mu.Lock()
-	over := slices.Clone(l.bereft)
+	routed := slices.Clone(l.deaths)
 	l.proposer.mu.Unlock()
-	if len(over) == 0 {
+	if len(routed) == 0 {
 		return false
 	}
-	dying := m.DyingQueues() // without the lock: an entry may be being applied
-	over = slices.DeleteFunc(over, func(d loss) bool {
+	dying := m.DyingQueues() // called without mu, because it may wait for an entry being applied
+	routed = slices.DeleteFunc(routed, func(d deathRecord) bool {
 		_, found := slices.BinarySearch(dying, d.queue)
 		return found
 	})
 	l.proposer.mu.Lock()
 	defer l.proposer.mu.Unlock()
-	l.bereft = slices.DeleteFunc(l.bereft, func(d loss) bool { return slices.Contains(over, d) })
-	return len(l.bereft) > 0
+	l.deaths = slices.DeleteFunc(l.deaths, func(d deathRecord) bool { return slices.Contains(routed, d) })
+	return len(l.deaths) > 0
 }

@@ -8,86 +8,90 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Bounds of one step of a move, and of each command of it.
+// Limits of one step of a move and of its commands.
 const (
 	maxStepMoves     = 2000 // messages
 	maxStepTime      = time.Second
 	maxMoveMessages  = 256
-	maxMoveBytes     = 64 << 10 // of messages beside the first, about
-	moveOverhead     = 160      // bytes of a message in an entry beside its texts
-	operatorUpload   = 1 << 63  // clients do not use such numbers for their own
-	deleteEntryBytes = 8192     // of a command that deletes maxMoveMessages, at most
+	maxMoveBytes     = 64 << 10 // approximate size of a command, not counting its first message
+	moveOverhead     = 160      // approximate encoding overhead of a message, in bytes
+	operatorUpload   = 1 << 63  // marks upload numbers, so that they differ from a client's own
+	deleteEntryBytes = 8192     // maximum size of a command that deletes maxMoveMessages
 )
 
-// Target is where messages are moved to.
+// Target is the kind of destination of a Move.
 type Target uint8
 
-// The targets, numbered as in the native protocol.
+// The targets of a Move, numbered as in the native protocol.
 const (
-	TargetQueue         Target = 0 // Move.To is a queue
-	TargetExchange      Target = 1 // Move.To is an exchange, Key the routing key
-	TargetFirstQueue    Target = 2 // the queue in which the message died first
-	TargetFirstExchange Target = 3 // the exchange and the key with which it came there
-	TargetNowhere       Target = 4 // the messages are deleted
+	TargetQueue         Target = 0 // the queue Move.To
+	TargetExchange      Target = 1 // the exchange Move.To, with routing key Move.Key
+	TargetFirstQueue    Target = 2 // the queue in which the message was first dead-lettered
+	TargetFirstExchange Target = 3 // the exchange and routing key that led to that queue
+	TargetNowhere       Target = 4 // delete the messages
 )
 
-// Move asks for messages of a queue to be moved or deleted.
+// Move is a request to move or delete messages of a queue.
 type Move struct {
 	Queue   string
 	Filter  Filter
 	Target  Target
 	To, Key string
-	Restore bool   // a dead letter gets the exchange and the key back that it had before it died first
-	From    uint64 // a sequence to begin at; 0: the first message
-	Upto    uint64 // the last sequence that is meant; 0: the last there is
-	Limit   uint64 // at most so many are moved; 0: all
-	DryRun  bool   // only count
+	Restore bool   // restore a dead letter's original exchange and routing key
+	From    uint64 // first sequence to consider; 0 for the first message
+	Upto    uint64 // last sequence to consider; 0 for the last message
+	Limit   uint64 // maximum number of messages to move; 0 for no limit
+	DryRun  bool   // count the messages without moving them
 }
 
-// Moved is what one step of a Move did. Of the messages that match, those that are none of Moved, Held and Kept had gone
-// already.
+// Moved is the result of one step of a Move. Matched messages that are not counted in Moved, Held
+// or Kept had already left the queue.
 type Moved struct {
-	Matched uint64 // messages that the filter means, among those looked at
-	Moved   uint64 // or that would be, in a dry run
-	Held    uint64 // left where they are, since a client has them
-	Kept    uint64 // left where they are, since they would have reached no queue
-	Reason  string // of the first one kept
-	Next    uint64 // Move.From of the next step; 0 when all is done
-	Upto    uint64 // Move.Upto of the next step
+	Matched uint64 // messages that matched the filter
+	Moved   uint64 // messages moved, or that a dry run would move
+	Held    uint64 // messages skipped because they are unacknowledged
+	Kept    uint64 // messages skipped because they would reach no queue
+	Reason  string // why the first message counted in Kept was skipped
+	Next    uint64 // Move.From for the next step; 0 when the move is complete
+	Upto    uint64 // Move.Upto for the next step
 }
 
-// Move does a bounded part of a move: the caller goes on with Next and Upto until Next is 0. Each message leaves its
-// queue and is in the other in one log entry, so that wherever it ends, each is in exactly one place; to repeat a step
-// does no harm. A message that a client holds is left alone, and so is one that would reach no queue. Messages keep their
-// order. What is moved is a new message where it comes to: its delivery count begins anew, and so does its time to live.
+// Move performs one bounded step of a move. The caller repeats it with the returned Next and Upto
+// until Next is 0.
+//
+// Each message leaves its queue and enters its destination in the same log entry, so it is never
+// lost or duplicated and a step can safely be repeated. Unacknowledged messages and those that
+// would reach no queue stay where they are. Messages keep their order, but their delivery count and
+// TTL start afresh.
 func (s *Session) Move(ctx context.Context, m Move) (*Moved, error) {
 	if err := m.check(); err != nil {
 		return nil, err
 	}
-	if err := s.readable(ctx); err != nil {
+	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	info, v, err := s.find(ctx, m.Queue)
+	info, v, err := s.findQueue(ctx, m.Queue)
 	if err != nil {
 		return nil, err
 	}
-	mv := &move{Move: m, session: s, view: v, number: info.Number, targets: map[string]uint64{}, ends: time.Now().Add(maxStepTime)}
-	if err := mv.findTarget(info); err != nil {
+	mv := &moveStep{Move: m, session: s, dispatcher: v, number: info.Number, targets: map[string]uint64{}, deadline: time.Now().Add(maxStepTime)}
+	if err := mv.resolveTarget(info); err != nil {
 		return nil, err
 	}
-	if err := mv.view.handOut(ctx); err != nil { // consumers that wait come first
+	if err := mv.dispatcher.handOut(ctx); err != nil { // waiting consumers are served first
 		return nil, err
 	}
 	mv.out.Next, mv.out.Upto = max(m.From, 1), m.Upto
 	if m.Upto == 0 {
 		mv.out.Upto = info.Next - 1
 	}
-	return &mv.out, mv.step(ctx)
+	return &mv.out, mv.run(ctx)
 }
 
 func (m *Move) check() error {
 	if m.Target > TargetNowhere {
-		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - messages are moved to a queue (0), an exchange (1), their first queue (2), their first exchange (3) or nowhere (4), not to a %d", m.Target)
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid move target %d; use a queue (0), an exchange (1), the "+
+			"original queue (2), the original exchange (3) or nowhere (4)", m.Target)
 	}
 	if len(m.Key) > fsm.MaxNameBytes {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a routing key of %d bytes is longer than %d", len(m.Key), fsm.MaxNameBytes)
@@ -95,19 +99,19 @@ func (m *Move) check() error {
 	return m.Filter.check()
 }
 
-// move is a step under way.
-type move struct {
+// moveStep is the state of one step of a Move.
+type moveStep struct {
 	Move
-	session *Session
-	view    *view
-	number  uint64
-	targets map[string]uint64 // numbers of queues by name; 0 for one that is not there
-	ends    time.Time
-	out     Moved
+	session    *Session
+	dispatcher *view
+	number     uint64
+	targets    map[string]uint64 // queue numbers by name; 0 if the queue is unavailable
+	deadline   time.Time
+	out        Moved
 }
 
-// findTarget refuses a target that is not there.
-func (m *move) findTarget(from fsm.QueueInfo) error {
+// resolveTarget looks up the target and fails if it cannot receive the messages.
+func (m *moveStep) resolveTarget(from fsm.QueueInfo) error {
 	s := m.session
 	switch m.Target {
 	case TargetQueue:
@@ -116,7 +120,7 @@ func (m *move) findTarget(from fsm.QueueInfo) error {
 			return err
 		}
 		if to.Number == from.Number {
-			return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - queue '%s' in vhost '%s' is where the messages are already", m.To, s.Vhost.Name)
+			return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - queue '%s' in vhost '%s' is both the source and the target", m.To, s.Vhost.Name)
 		}
 		m.targets[m.To] = to.Number
 	case TargetExchange:
@@ -131,34 +135,35 @@ func (m *move) findTarget(from fsm.QueueInfo) error {
 	return nil
 }
 
-// step reads messages and moves those that are meant, until it has done enough or all.
-func (m *move) step(ctx context.Context) error {
-	for looks, bytes, acts := 0, 0, 0; looks < maxLooks && bytes < maxLookBytes && acts < maxStepMoves && time.Now().Before(m.ends); {
+// run reads messages and moves the matching ones until a limit of the step is reached or none are
+// left.
+func (m *moveStep) run(ctx context.Context) error {
+	for scanned, bytes, handled := 0, 0, 0; scanned < maxScanned && bytes < maxScannedBytes && handled < maxStepMoves && time.Now().Before(m.deadline); {
 		if !m.DryRun && m.Target != TargetNowhere {
-			if err := m.session.waitForFlow(ctx); err != nil { // it takes as much of the disk as a publish
+			if err := m.session.waitForFlow(ctx); err != nil { // a move uses as much disk space as a publish
 				return err
 			}
 		}
-		kept, next, reserved, err := m.session.leadership.readInTurn(ctx, m.view.queue, m.out.Next, m.out.Upto, maxMoveMessages)
+		kept, next, reserved, err := m.session.leadership.readWithBudget(ctx, m.dispatcher.queue, m.out.Next, m.out.Upto, maxMoveMessages)
 		if err != nil {
 			return err
 		}
-		var meant []fsm.Kept
+		var matched []fsm.Kept
 		for i := range kept {
-			looks, bytes = looks+1, bytes+len(kept[i].Body)
+			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
 			if !kept[i].Dying && m.Filter.matches(&kept[i].Message) {
-				if meant = append(meant, kept[i]); m.Limit > 0 && m.out.Moved+uint64(len(meant)) >= m.Limit {
+				if matched = append(matched, kept[i]); m.Limit > 0 && m.out.Moved+uint64(len(matched)) >= m.Limit {
 					next = kept[i].Sequence + 1
 					break
 				}
 			}
 		}
-		err = m.act(ctx, meant)
+		err = m.moveMatched(ctx, matched)
 		m.session.leadership.broker.outgoing.release(reserved)
 		if err != nil {
 			return err
 		}
-		acts += len(meant)
+		handled += len(matched)
 		if m.out.Next = next; next == 0 || next > m.out.Upto || m.Limit > 0 && m.out.Moved >= m.Limit {
 			m.out.Next = 0
 			return nil
@@ -167,42 +172,42 @@ func (m *move) step(ctx context.Context) error {
 	return nil
 }
 
-// act moves messages, in commands of bounded size, and waits for all of them.
-func (m *move) act(ctx context.Context, meant []fsm.Kept) error {
-	m.out.Matched += uint64(len(meant))
+// moveMatched moves messages in commands of bounded size and waits for all results.
+func (m *moveStep) moveMatched(ctx context.Context, matched []fsm.Kept) error {
+	m.out.Matched += uint64(len(matched))
 	switch {
-	case len(meant) == 0:
+	case len(matched) == 0:
 		return nil
 	case m.DryRun:
-		m.count(meant)
+		m.count(matched)
 		return nil
 	case m.Target == TargetNowhere:
-		return m.remove(ctx, meant)
+		return m.remove(ctx, matched)
 	}
-	outcomes := make(chan outcome, len(meant))
-	flying := 0
-	for len(meant) > 0 {
+	outcomes := make(chan outcome, len(matched))
+	inFlight := 0
+	for len(matched) > 0 {
 		n, size := 0, 0
 		c := &fsm.Move{Queue: m.number}
-		for ; n < len(meant) && (len(c.Messages) == 0 || size < maxMoveBytes && len(meant[n].Body) < maxMoveBytes); n++ {
-			moved, why := m.destination(&meant[n])
-			if why != "" {
-				m.keep(1, why)
+		for ; n < len(matched) && (len(c.Messages) == 0 || size < maxMoveBytes && len(matched[n].Body) < maxMoveBytes); n++ {
+			moved, reason := m.destination(&matched[n])
+			if reason != "" {
+				m.keep(1, reason)
 				continue
 			}
 			c.Messages = append(c.Messages, moved)
 			size += moveOverhead + fsm.Size(&moved.Message)
 		}
-		meant = meant[n:]
+		matched = matched[n:]
 		if len(c.Messages) == 0 {
 			continue
 		}
 		if err := m.submit(ctx, c, func(o outcome) { outcomes <- o }); err != nil {
 			return err
 		}
-		flying++
+		inFlight++
 	}
-	for ; flying > 0; flying-- {
+	for ; inFlight > 0; inFlight-- {
 		select {
 		case o := <-outcomes:
 			if err := m.tally(o); err != nil {
@@ -215,13 +220,14 @@ func (m *move) act(ctx context.Context, meant []fsm.Kept) error {
 	return nil
 }
 
-// outcome is what became of one command of a move.
+// outcome is the result of one command of a move, with the number of unacknowledged messages that
+// it skipped.
 type outcome struct {
 	held   int
 	result fsm.Result
 }
 
-func (m *move) tally(o outcome) error {
+func (m *moveStep) tally(o outcome) error {
 	m.out.Held += uint64(o.held)
 	if err := resultError(o.result); err != nil {
 		return err
@@ -235,24 +241,24 @@ func (m *move) tally(o outcome) error {
 	return nil
 }
 
-func (m *move) keep(n uint64, why string) {
+func (m *moveStep) keep(n uint64, reason string) {
 	if m.out.Kept += n; m.out.Reason == "" {
-		m.out.Reason = why
+		m.out.Reason = reason
 	}
 }
 
-// count counts for a dry run.
-func (m *move) count(meant []fsm.Kept) {
-	m.view.mu.Lock()
-	defer m.view.mu.Unlock()
-	for i := range meant {
-		if m.view.held.has(meant[i].Sequence) {
+// count tallies the messages of a dry run.
+func (m *moveStep) count(matched []fsm.Kept) {
+	m.dispatcher.mu.Lock()
+	defer m.dispatcher.mu.Unlock()
+	for i := range matched {
+		if m.dispatcher.unacked.has(matched[i].Sequence) {
 			m.out.Held++
 			continue
 		}
 		if m.Target != TargetNowhere {
-			if _, why := m.destination(&meant[i]); why != "" {
-				m.keep(1, why)
+			if _, reason := m.destination(&matched[i]); reason != "" {
+				m.keep(1, reason)
 				continue
 			}
 		}
@@ -260,8 +266,8 @@ func (m *move) count(meant []fsm.Kept) {
 	}
 }
 
-// destination says what a message becomes, or why it stays.
-func (m *move) destination(k *fsm.Kept) (moved fsm.Moved, why string) {
+// destination returns the moved form of a message, or the reason why it cannot be moved.
+func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 	p := &moved.Message
 	moved.Sequence = k.Sequence
 	*p = fsm.Publish{Exchange: k.Exchange, RoutingKey: k.RoutingKey, Properties: k.Properties, Body: k.Body}
@@ -276,25 +282,26 @@ func (m *move) destination(k *fsm.Kept) (moved fsm.Moved, why string) {
 		p.Exchange, p.RoutingKey, p.Properties = m.To, m.Key, fsm.StripBCC(p.Properties)
 	case TargetFirstQueue:
 		if !dead {
-			return moved, "NOT_FOUND - a message has no x-first-death-queue header: it says not where it came from"
+			return moved, "NOT_FOUND - a message has no x-first-death-queue header, so its origin is unknown"
 		}
-		if moved.To = m.numberOf(first.queue); moved.To == 0 {
+		if moved.To = m.queueNumber(first.queue); moved.To == 0 {
 			return moved, "NOT_FOUND - no queue '" + first.queue + "' in vhost '" + m.session.Vhost.Name + "'"
 		}
 		if moved.To == m.number {
-			return moved, "PRECONDITION_FAILED - a message died first in queue '" + first.queue + "', where it is"
+			return moved, "PRECONDITION_FAILED - a message is already in its original queue '" + first.queue + "'"
 		}
 	case TargetFirstExchange:
 		if !dead {
-			return moved, "NOT_FOUND - a message has no x-first-death-queue header: it says not where it came from"
+			return moved, "NOT_FOUND - a message has no x-first-death-queue header, so its origin is unknown"
 		}
 		p.Exchange, p.RoutingKey, p.Properties = first.exchange, first.keyOr(k.RoutingKey), fsm.StripBCC(p.Properties)
 	}
 	return moved, ""
 }
 
-// numberOf finds a queue by name; 0 when it is not there or another session's.
-func (m *move) numberOf(name string) uint64 {
+// queueNumber returns the number of the named queue, or 0 if it does not exist or is exclusive to
+// another session.
+func (m *moveStep) queueNumber(name string) uint64 {
 	number, known := m.targets[name]
 	if !known {
 		if q, err := m.session.queue(name); err == nil {
@@ -305,20 +312,20 @@ func (m *move) numberOf(name string) uint64 {
 	return number
 }
 
-// submit sends one command into the log; a body that is too large for one goes in parts ahead of it. What is held when the
-// entry is cut is left out.
-func (m *move) submit(ctx context.Context, c *fsm.Move, done func(outcome)) error {
+// submit submits one Move command, uploading a large body first. Messages that are unacknowledged
+// when the entry is cut are left out.
+func (m *moveStep) submit(ctx context.Context, c *fsm.Move, done func(outcome)) error {
 	s := m.session
 	upload := uint64(0)
-	if p := &c.Messages[0].Message; len(p.Body) > fsm.MaxInlineBody { // it goes alone
-		upload = operatorUpload | s.moved.Add(1)
-		s.own()
-		if err := s.lane.sendParts(ctx, p, s.ID, upload); err != nil {
+	if p := &c.Messages[0].Message; len(p.Body) > fsm.MaxInlineBody { // such a message is alone in its command
+		upload = operatorUpload | s.moveUploads.Add(1)
+		s.markOwner()
+		if err := s.submissions.sendParts(ctx, p, s.ID, upload); err != nil {
 			return err
 		}
 	}
 	held := 0
-	return s.submitFrozen(ctx, m.view, fsm.Size(c), func(runs []fsm.Run) fsm.Command {
+	return s.submitFrozen(ctx, m.dispatcher, fsm.Size(c), func(runs []fsm.Run) fsm.Command {
 		c.Messages = slices.DeleteFunc(c.Messages, func(x fsm.Moved) bool {
 			if !inRuns(runs, x.Sequence) {
 				return false
@@ -333,17 +340,17 @@ func (m *move) submit(ctx context.Context, c *fsm.Move, done func(outcome)) erro
 	}, func(r fsm.Result) { done(outcome{held, r}) })
 }
 
-// remove deletes messages.
-func (m *move) remove(ctx context.Context, meant []fsm.Kept) error {
-	sequences := make([]uint64, len(meant))
-	for i := range meant {
-		sequences[i] = meant[i].Sequence
+// remove deletes the messages that are not unacknowledged.
+func (m *moveStep) remove(ctx context.Context, matched []fsm.Kept) error {
+	sequences := make([]uint64, len(matched))
+	for i := range matched {
+		sequences[i] = matched[i].Sequence
 	}
 	held := 0
 	done := make(chan outcome, 1)
-	if err := m.session.submitFrozen(ctx, m.view, deleteEntryBytes, func(runs []fsm.Run) fsm.Command {
+	if err := m.session.submitFrozen(ctx, m.dispatcher, deleteEntryBytes, func(runs []fsm.Run) fsm.Command {
 		free := slices.DeleteFunc(sequences, func(q uint64) bool { return inRuns(runs, q) })
-		held = len(meant) - len(free)
+		held = len(matched) - len(free)
 		return &fsm.DeleteMessages{Queue: m.number, Runs: toRuns(free)}
 	}, func(r fsm.Result) { done <- outcome{held, r} }); err != nil {
 		return err
@@ -356,7 +363,7 @@ func (m *move) remove(ctx context.Context, meant []fsm.Kept) error {
 	}
 }
 
-// inRuns reports whether a sequence is in ascending, disjoint runs.
+// inRuns reports whether runs, which are ascending and disjoint, contain a sequence.
 func inRuns(runs []fsm.Run, sequence uint64) bool {
 	_, found := slices.BinarySearchFunc(runs, sequence, func(r fsm.Run, q uint64) int {
 		switch {

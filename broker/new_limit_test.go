@@ -12,7 +12,7 @@ import (
 func TestRequeueDuringANewLimitLosesNoCredit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const prefetch = 5
-		a := startAlone(t, Config{})
+		a := startNode(t, Config{})
 		w := a.connect()
 		number := w.declareLimited(amqp091.Map{})
 		ch := w.channel(1)
@@ -22,11 +22,11 @@ func TestRequeueDuringANewLimitLosesNoCredit(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		definition, err := amqp091.AppendMap(nil, amqp091.Map{"max-length": int64(0), "overflow": "reject-publish"})
 		check(t, err)
-		a.slow.Store(int64(time.Millisecond))
+		a.latency.Store(int64(time.Millisecond))
 		check(t, ch.SettleTag(fsm.Return, 1, false)) // applied before the policy
 		synctest.Wait()
 		go func() {
-			if _, err := w.session.PutPolicy(within(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
+			if _, err := w.session.PutPolicy(testContext(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
 				t.Error(err)
 			}
 		}()

@@ -11,23 +11,23 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// slow is a node that keeps entries to itself and answers nothing.
-type slow struct {
+// manualNode is a Node that accepts entries and leaves it to the test to complete them.
+type manualNode struct {
 	Node
-	entries chan func(error) // the answers that are due
+	entries chan func(error) // the done callback of each proposed entry
 }
 
-func (s *slow) Propose(_ []byte, done func(error)) { s.entries <- done }
+func (s *manualNode) Propose(_ []byte, done func(error)) { s.entries <- done }
 
-func (s *slow) ProposeTracked(entry []byte, accepted func(), done func(error)) {
+func (s *manualNode) ProposeTracked(entry []byte, accepted func(), done func(error)) {
 	accepted()
 	s.Propose(entry, done)
 }
 
-// TestRule06ResultsComeFromApply confirms what was applied, whatever becomes of Raft's own answers, and tells the rest
-// apart: an entry on its way has an unknown outcome, a command that is in none was not written.
+// Results come from apply, whatever Raft reports. When the proposer closes, an entry in flight has
+// an unknown outcome, and a command that was not cut is reported as not written.
 func TestRule06ResultsComeFromApply(t *testing.T) {
-	node := &slow{entries: make(chan func(error), 2)}
+	node := &manualNode{entries: make(chan func(error), 2)}
 	b := New(Config{})
 	b.node, b.machine = node, fsm.New(fsm.Options{})
 	l := newLeadership(b, 1)
@@ -42,7 +42,7 @@ func TestRule06ResultsComeFromApply(t *testing.T) {
 	}
 	outcomes := make(chan outcome, 16)
 	submit := func(token uint64) {
-		s := submission{command: fsm.PutVhost{Name: fmt.Sprint(token)}, token: token, done: completer(func(token uint64, r fsm.Result) { outcomes <- outcome{token, r.Code} })}
+		s := submission{command: fsm.PutVhost{Name: fmt.Sprint(token)}, token: token, done: tokenCompleter(func(token uint64, r fsm.Result) { outcomes <- outcome{token, r.Code} })}
 		if err := lane.submit(context.Background(), true, s); err != nil {
 			t.Fatal(err)
 		}
@@ -51,26 +51,26 @@ func TestRule06ResultsComeFromApply(t *testing.T) {
 	answer := <-node.entries
 	submit(2)
 
-	// Raft's answer alone confirms nothing, and one of another term is nobody's.
+	// Neither Raft's callback nor an entry of another term completes the command.
 	answer(nil)
 	p.applied(fsm.Applied{Term: 2, Number: 1, Results: []fsm.Result{{Code: fsm.OK}}})
 	select {
 	case o := <-outcomes:
-		t.Fatalf("command %d was answered %v before it was applied", o.token, o.code)
+		t.Fatalf("command %d got result %v before it was applied", o.token, o.code)
 	default:
 	}
 	p.applied(fsm.Applied{Term: 1, Number: 1, Results: []fsm.Result{{Code: fsm.OK}}})
 	if o := <-outcomes; o.token != 1 || o.code != fsm.OK {
-		t.Errorf("the command that was applied: %+v", o)
+		t.Errorf("got %+v, want command 1 to succeed", o)
 	}
-	answer = <-node.entries // the second one leaves when the first has landed
+	answer = <-node.entries // proposed once the first entry is applied
 	submit(3)
 
-	answer(fmt.Errorf("%w (as if)", cluster.ErrOutcomeUnknown))
+	answer(fmt.Errorf("%w (simulated)", cluster.ErrOutcomeUnknown))
 	select {
 	case <-l.failed:
 	default:
-		t.Error("the leadership goes on after an entry whose outcome is unknown")
+		t.Error("Fail was not called for an entry with an unknown outcome")
 	}
 	p.close()
 	want := map[uint64]fsm.Code{2: LeadershipLost, 3: NotLeader}
@@ -78,25 +78,25 @@ func TestRule06ResultsComeFromApply(t *testing.T) {
 	for range want {
 		o := <-outcomes
 		if order = append(order, o.token); o.code != want[o.token] {
-			t.Errorf("command %d ended with %v, expected %v", o.token, o.code, want[o.token])
+			t.Errorf("command %d got %v, want %v", o.token, o.code, want[o.token])
 		}
 	}
 	if !slices.IsSorted(order) {
-		t.Errorf("the commands ended in the order %v", order)
+		t.Errorf("the commands completed out of order: %v", order)
 	}
 	for range cap(ended) {
 		<-ended
 	}
 	var e *Error
 	if err := lane.submit(context.Background(), true, submission{size: 1}); !errors.As(err, &e) || e.Code != NotLeader {
-		t.Errorf("after the end: %v", err)
+		t.Errorf("Submit after Close: got %v, want NotLeader", err)
 	}
 	if err := lane.wait(context.Background()); !errors.As(err, &e) || e.Code != LeadershipLost {
-		t.Errorf("who waited for commands that were lost was told %v", err)
+		t.Errorf("Wait for lost commands: got %v, want LeadershipLost", err)
 	}
 }
 
-// completer makes a function a Completer.
-type completer func(token uint64, r fsm.Result)
+// tokenCompleter adapts a function that needs the token to the Completer interface.
+type tokenCompleter func(token uint64, r fsm.Result)
 
-func (c completer) Complete(token uint64, r fsm.Result) { c(token, r) }
+func (c tokenCompleter) Complete(token uint64, r fsm.Result) { c(token, r) }

@@ -6,89 +6,91 @@ import (
 	"time"
 )
 
-// Bounds of an Outgoing, in bytes.
+// Limits of an Outgoing, in bytes.
 const (
-	outgoingHigh  = 1 << 20  // consumers wait above it
-	outgoingLeast = 64 << 10 // they wait above this, too, while all connections together have too much to write
-	outgoingStep  = 16 << 10 // in which that is counted
-	outgoingMax   = 8 << 20  // the connection's reader waits above it
-	outgoingSpare = 1 << 20  // a larger buffer is not kept for reuse
-	outgoingKept  = 16 << 10 // a larger one is kept only as long as it is needed
-	writeChunk    = 1 << 20  // of it the client must take within writeTimeout
+	highWater      = 1 << 20  // deliveries to consumers pause above this
+	minBuffered    = 64 << 10 // they pause above this while the shared budget is exhausted
+	accountingStep = 16 << 10 // granularity of updates to the shared budget
+	outgoingMax    = 8 << 20  // gets and the connection's reader pause above this
+	maxSpareBuffer = 1 << 20  // larger buffers are never reused
+	smallBuffer    = 16 << 10 // larger buffers are reused only while they are needed
+	writeChunk     = 1 << 20  // the client must read this much within writeTimeout
 )
 
-// writeTimeout is how long a client may need for a chunk before the connection is given up.
+// writeTimeout is how long a client may take to read one chunk before the write fails.
 const writeTimeout = 30 * time.Second
 
-// bufferTime is how long a large buffer is kept though little is written.
-const bufferTime = time.Second
+// bufferRetention is how long a large buffer is kept after it was last needed.
+const bufferRetention = time.Second
 
-// Outgoing is what waits to be written to a connection. Anyone appends; one goroutine, Run, writes all there is in as
-// few calls as the moment allows, without waiting for more. Safe for concurrent use.
+// Outgoing is a connection's output buffer. Any goroutine may append to it. Run writes everything
+// that has accumulated in as few calls as possible, without waiting for more. Safe for concurrent
+// use.
 type Outgoing struct {
 	conn      net.Conn
 	drained   func()        // called by Run, without locks, when Writable becomes true again
-	idle      time.Duration // of nothing to write before heartbeat is called
+	idle      time.Duration // idle time after which heartbeat is called
 	heartbeat func()
-	all       *allowance // nil: it has no part in that
+	budget    *allowance // shared by all connections; may be nil
 
-	mu      sync.Mutex
-	buf     []byte
-	pending []Pending // to be asked before buf is written
-	spare   []byte
-	writing int       // bytes in the call under way
-	counted int       // bytes in all
-	filled  time.Time // when a large buffer was last needed
-	held    bool
-	closed  bool
-	signal  chan struct{} // capacity 1
-	room    chan struct{} // closed and replaced when bytes were written
+	mu         sync.Mutex
+	buf        []byte
+	pending    []Pending // collected before buf is written
+	spare      []byte
+	writing    int       // bytes in the write in progress
+	charged    int       // bytes charged to budget
+	lastFilled time.Time // when a large buffer was last needed
+	throttled  bool
+	closed     bool
+	signal     chan struct{} // capacity 1
+	written    chan struct{} // closed and replaced after each write
 }
 
-// NewOutgoing returns an empty buffer in front of a connection.
+// NewOutgoing returns an empty output buffer for conn. budget and drained may be nil.
 func NewOutgoing(conn net.Conn, drained func()) *Outgoing {
-	return &Outgoing{conn: conn, drained: drained, signal: make(chan struct{}, 1), room: make(chan struct{})}
+	return &Outgoing{conn: conn, drained: drained, signal: make(chan struct{}, 1), written: make(chan struct{})}
 }
 
 // NewOutgoing is the function of that name for a client of the broker.
 func (b *Broker) NewOutgoing(conn net.Conn, drained func()) *Outgoing {
 	o := NewOutgoing(conn, drained)
-	o.all = &b.outgoing
+	o.budget = &b.outgoing
 	return o
 }
 
-// count keeps up what waits to be written on all connections. The caller holds mu.
-func (o *Outgoing) count() {
+// account charges the buffered bytes to the shared budget. The caller holds mu.
+func (o *Outgoing) account() {
 	now := len(o.buf) + o.writing
-	if change := now - o.counted; o.all != nil && (change >= outgoingStep || -change >= outgoingStep || now == 0 && change != 0) {
-		o.all.bytes.Add(int64(change))
-		o.all.large.Add(o.all.excess(now) - o.all.excess(o.counted))
-		o.counted = now
+	if change := now - o.charged; o.budget != nil && (change >= accountingStep || -change >= accountingStep || now == 0 && change != 0) {
+		o.budget.bytes.Add(int64(change))
+		o.budget.reserved.Add(o.budget.excess(now) - o.budget.excess(o.charged))
+		o.charged = now
 	}
 }
 
-// Append lets add append to the buffer. It does not block; what comes after Close is dropped.
+// Append calls add to append to the buffer. It does not block, and does nothing after Close.
 func (o *Outgoing) Append(add func(b []byte) []byte) {
 	o.mu.Lock()
 	if !o.closed {
 		o.buf = add(o.buf)
-		o.count()
+		o.account()
 	}
 	o.mu.Unlock()
 	o.wake()
 }
 
-// Pending adds frames at the last moment, so that what comes together in the meantime goes out together: the confirms
-// of a channel, say.
+// Pending produces frames just before a write, so that events that accumulate meanwhile, such as a
+// channel's confirms, can be coalesced.
 type Pending interface {
-	// AppendPending appends to b and returns it. It is called with the Outgoing's lock held: it must not block, nor
-	// call the Outgoing, and a lock that it takes must not be held by anybody who calls the Outgoing.
+	// AppendPending appends frames to b and returns the result. It is called with the Outgoing's
+	// lock held, so it must not block, call the Outgoing, or take a lock that callers of the
+	// Outgoing hold.
 	AppendPending(b []byte) []byte
 }
 
-// Pend has p.AppendPending called once, when the writer next takes the buffer, at once if it is idle, or by
-// AppendBehind. Its frames come behind what was appended up to then. It does not block and, after Close, does nothing.
-// Whoever pends again before it was called is called again: p remembers whether it is pending, so that nothing grows.
+// Pend schedules one call of p.AppendPending for the next write or AppendBehind. The frames follow
+// everything appended until then. Pend does not block, and does nothing after Close. It does not
+// deduplicate, so p must track whether it is already scheduled.
 func (o *Outgoing) Pend(p Pending) {
 	o.mu.Lock()
 	if !o.closed {
@@ -98,20 +100,20 @@ func (o *Outgoing) Pend(p Pending) {
 	o.wake()
 }
 
-// AppendBehind is Append behind all that is pending: for what must not overtake it, as the close of a channel must
-// not overtake its confirms.
+// AppendBehind is like Append, but first collects all pending frames. Use it for frames that must
+// not overtake them, such as a channel's close after its confirms.
 func (o *Outgoing) AppendBehind(add func(b []byte) []byte) {
 	o.mu.Lock()
 	if !o.closed {
 		o.collect()
 		o.buf = add(o.buf)
-		o.count()
+		o.account()
 	}
 	o.mu.Unlock()
 	o.wake()
 }
 
-// collect appends what is pending. The caller holds mu.
+// collect appends the pending frames to the buffer. The caller holds mu.
 func (o *Outgoing) collect() {
 	for i, p := range o.pending {
 		o.buf = p.AppendPending(o.buf)
@@ -127,43 +129,46 @@ func (o *Outgoing) wake() {
 	}
 }
 
-// Writable reports whether consumers may be given more.
+// Writable reports whether the buffer can take more deliveries for consumers.
 func (o *Outgoing) Writable() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	waiting := len(o.buf) + o.writing
-	if o.closed || waiting >= outgoingHigh || waiting >= outgoingLeast && o.all != nil && o.all.bytes.Load() >= o.all.most {
-		o.held = true
+	if o.closed || waiting >= highWater || waiting >= minBuffered && o.budget != nil && o.budget.bytes.Load() >= o.budget.limit {
+		o.throttled = true
 		return false
 	}
 	return true
 }
 
-// Full reports whether far too much waits to be written: nothing more may be added that need not be.
+// Full reports whether the buffer has reached its hard limit or is closed. Only essential frames
+// may be added to a full buffer.
 func (o *Outgoing) Full() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.closed || len(o.buf)+o.writing >= outgoingMax
 }
 
-// WaitForRoom blocks while far too much waits to be written: the client must read before it may ask for more.
+// WaitForRoom blocks while the buffer is at its hard limit, so that a client must read before it
+// can request more. It returns early when done is closed.
 func (o *Outgoing) WaitForRoom(done <-chan struct{}) {
 	for {
 		o.mu.Lock()
-		full, room := !o.closed && len(o.buf)+o.writing >= outgoingMax, o.room
+		full, written := !o.closed && len(o.buf)+o.writing >= outgoingMax, o.written
 		o.mu.Unlock()
 		if !full {
 			return
 		}
 		select {
-		case <-room:
+		case <-written:
 		case <-done:
 			return
 		}
 	}
 }
 
-// Beat has heartbeat called whenever nothing was written for idle. Zero stops it.
+// Beat arranges for heartbeat to be called whenever nothing has been written for idle. An idle time
+// of zero disables it.
 func (o *Outgoing) Beat(idle time.Duration, heartbeat func()) {
 	o.mu.Lock()
 	o.idle, o.heartbeat = idle, heartbeat
@@ -171,7 +176,8 @@ func (o *Outgoing) Beat(idle time.Duration, heartbeat func()) {
 	o.wake()
 }
 
-// Run writes until Close has been called and everything is written, or a write fails.
+// Run writes buffered data until a write fails, or until Close has been called and the buffer is
+// empty.
 func (o *Outgoing) Run() error {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -183,18 +189,18 @@ func (o *Outgoing) Run() error {
 		o.mu.Unlock()
 		if len(b) == 0 {
 			o.mu.Lock()
-			if o.keeps(b) {
+			if o.shouldKeep(b) {
 				o.spare = b
 			}
-			large := max(cap(o.buf), cap(o.spare)) > outgoingKept
+			large := max(cap(o.buf), cap(o.spare)) > smallBuffer
 			o.mu.Unlock()
 			if closed {
 				return nil
 			}
 			if idle > 0 {
 				timer.Reset(idle)
-			} else if large { // no heartbeat will have it looked at again
-				timer.Reset(bufferTime)
+			} else if large { // wake up later to release the buffer
+				timer.Reset(bufferRetention)
 			}
 			select {
 			case <-o.signal:
@@ -206,14 +212,15 @@ func (o *Outgoing) Run() error {
 			continue
 		}
 		err := o.write(b)
-		o.wrote(b, err)
+		o.finishWrite(b, err)
 		if err != nil {
 			return err
 		}
 	}
 }
 
-// write writes all of b. A slow client may take as long as it likes, as long as it takes a chunk in time.
+// write writes all of b. The timeout applies to each chunk, so a slow client only needs to make
+// progress.
 func (o *Outgoing) write(b []byte) error {
 	for len(b) > 0 {
 		_ = o.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
@@ -226,49 +233,49 @@ func (o *Outgoing) write(b []byte) error {
 	return nil
 }
 
-func (o *Outgoing) wrote(b []byte, err error) {
+func (o *Outgoing) finishWrite(b []byte, err error) {
 	o.mu.Lock()
 	o.writing = 0
-	if o.keeps(b) {
+	if o.shouldKeep(b) {
 		o.spare = b[:0]
 	}
 	if err != nil {
 		o.closed, o.buf, o.pending = true, nil, nil
 	}
-	o.count()
-	drained := o.held && len(o.buf) < outgoingHigh
+	o.account()
+	drained := o.throttled && len(o.buf) < highWater
 	if drained {
-		o.held = false
+		o.throttled = false
 	}
-	close(o.room)
-	o.room = make(chan struct{})
+	close(o.written)
+	o.written = make(chan struct{})
 	o.mu.Unlock()
 	if drained && o.drained != nil {
 		o.drained()
 	}
 }
 
-// keeps reports whether a buffer that was written, or found empty, is used again. Each connection would else keep the megabyte that a backlog once took, which
-// is no message that anybody could consume. The caller holds mu.
-func (o *Outgoing) keeps(b []byte) bool {
+// shouldKeep reports whether a buffer is worth reusing. Otherwise every connection that once had a
+// backlog would keep a megabyte that consuming messages cannot free. The caller holds mu.
+func (o *Outgoing) shouldKeep(b []byte) bool {
 	switch {
-	case cap(b) <= outgoingKept:
+	case cap(b) <= smallBuffer:
 		return true
-	case cap(b) > outgoingSpare:
+	case cap(b) > maxSpareBuffer:
 		return false
 	case len(b) >= cap(b)/8:
-		o.filled = time.Now()
+		o.lastFilled = time.Now()
 		return true
 	}
-	return time.Since(o.filled) < bufferTime
+	return time.Since(o.lastFilled) < bufferRetention
 }
 
-// Close lets Run end once everything appended so far is written.
+// Close makes Run return once the data appended so far is written.
 func (o *Outgoing) Close() {
 	o.mu.Lock()
 	o.closed = true
-	close(o.room)
-	o.room = make(chan struct{})
+	close(o.written)
+	o.written = make(chan struct{})
 	o.mu.Unlock()
 	o.wake()
 }

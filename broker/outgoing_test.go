@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// counted is a Pending that says how often it was asked, and adds what it has.
-type counted struct {
+// countingPending is a Pending that appends fixed text and counts its calls.
+type countingPending struct {
 	text  string
-	asked int
+	calls int
 }
 
-func (c *counted) AppendPending(b []byte) []byte {
-	c.asked++
+func (c *countingPending) AppendPending(b []byte) []byte {
+	c.calls++
 	return append(b, c.text...)
 }
 
@@ -29,38 +29,39 @@ func read(t *testing.T, from io.Reader, want string) {
 	}
 }
 
-// TestPendingIsAskedWhenTheWriterTakesTheBuffer, once, behind what was appended.
-func TestPendingIsAskedWhenTheWriterTakesTheBuffer(t *testing.T) {
+// Pending frames are collected once per Pend, when the writer takes the buffer, after the appended
+// data.
+func TestPendingIsCollectedBeforeWrite(t *testing.T) {
 	client, server := net.Pipe()
 	o := NewOutgoing(server, nil)
 	var work sync.WaitGroup
-	p, q := &counted{text: "p"}, &counted{text: "q"}
+	p, q := &countingPending{text: "p"}, &countingPending{text: "q"}
 	o.Pend(p)
 	o.Append(func(b []byte) []byte { return append(b, "a"...) })
 	o.Pend(q)
-	if p.asked != 0 {
-		t.Fatal("asked before anything is written")
+	if p.calls != 0 {
+		t.Fatal("AppendPending was called before the first write")
 	}
 	work.Go(func() { _ = o.Run() })
 	read(t, client, "apq")
-	o.Pend(p) // an idle writer is woken
+	o.Pend(p) // wakes the idle writer
 	read(t, client, "p")
-	if p.asked != 2 || q.asked != 1 {
-		t.Fatalf("asked %d and %d times", p.asked, q.asked)
+	if p.calls != 2 || q.calls != 1 {
+		t.Fatalf("AppendPending was called %d and %d times, want 2 and 1", p.calls, q.calls)
 	}
 	o.Close()
 	o.Pend(p)
 	work.Wait()
-	if p.asked != 2 {
-		t.Fatal("asked after Close")
+	if p.calls != 2 {
+		t.Fatal("AppendPending was called after Close")
 	}
 }
 
-// TestAppendBehindComesAfterWhatIsPending, as the close of a channel after its confirms.
-func TestAppendBehindComesAfterWhatIsPending(t *testing.T) {
+// A channel's close must follow its pending confirms.
+func TestAppendBehindFollowsPending(t *testing.T) {
 	client, server := net.Pipe()
 	o := NewOutgoing(server, nil)
-	p := &counted{text: "confirms "}
+	p := &countingPending{text: "confirms "}
 	o.Append(func(b []byte) []byte { return append(b, "return "...) })
 	o.Pend(p)
 	o.AppendBehind(func(b []byte) []byte { return append(b, "close"...) })
@@ -69,15 +70,14 @@ func TestAppendBehindComesAfterWhatIsPending(t *testing.T) {
 	o.Close()
 	read(t, client, "return confirms close")
 	work.Wait()
-	if p.asked != 1 {
-		t.Fatalf("asked %d times", p.asked)
+	if p.calls != 1 {
+		t.Fatalf("AppendPending was called %d times, want 1", p.calls)
 	}
 }
 
-// TestPendingComesTogether: while a write is under way what is pending gathers, and costs no allocation.
-func TestPendingComesTogether(t *testing.T) {
+func TestPendDoesNotAllocate(t *testing.T) {
 	o := NewOutgoing(nil, nil)
-	p := &counted{}
+	p := &countingPending{}
 	turn := func() {
 		for range 10 {
 			o.Pend(p)
@@ -89,7 +89,7 @@ func TestPendingComesTogether(t *testing.T) {
 	}
 	turn()
 	if n := testing.AllocsPerRun(100, turn); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }
 
@@ -97,20 +97,20 @@ func TestNothingIsAddedAfterAFailedWrite(t *testing.T) {
 	client, server := net.Pipe()
 	_ = client.Close()
 	o := NewOutgoing(server, nil)
-	p := &counted{text: "x"}
+	p := &countingPending{text: "x"}
 	o.Pend(p)
 	if err := o.Run(); err == nil {
 		t.Fatal("a write to a closed connection succeeded")
 	}
 	o.Pend(p)
 	o.AppendBehind(func(b []byte) []byte { panic(fmt.Sprint("appended to ", b)) })
-	if p.asked != 1 || !o.Full() {
-		t.Fatalf("asked %d times, full %v", p.asked, o.Full())
+	if p.calls != 1 || !o.Full() {
+		t.Fatalf("got %d calls and full %v, want 1 and true", p.calls, o.Full())
 	}
 }
 
-// TestALargeBufferIsNotKept once little is written: thousands of connections that had a backlog each would use up a node's memory.
-func TestALargeBufferIsNotKept(t *testing.T) {
+// Thousands of connections that each once had a backlog would otherwise exhaust a node's memory.
+func TestLargeBufferIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
 		o := NewOutgoing(server, nil)
@@ -119,27 +119,27 @@ func TestALargeBufferIsNotKept(t *testing.T) {
 		work.Go(func() { _, _ = io.Copy(io.Discard, client) })
 		write := func(bytes int) (kept int) {
 			o.Append(func(b []byte) []byte { return append(b, make([]byte, bytes)...) })
-			time.Sleep(bufferTime / 4)
+			time.Sleep(bufferRetention / 4)
 			o.mu.Lock()
 			defer o.mu.Unlock()
 			return cap(o.buf) + cap(o.spare)
 		}
 		for i := range 10 {
 			if kept := write(500_000 - 490_000*(i%2)); kept < 500_000 {
-				t.Errorf("%d bytes are kept while as many are written", kept)
+				t.Errorf("only %d bytes of buffer are kept under heavy traffic", kept)
 			}
 		}
 		for range 10 {
 			write(100)
 		}
-		if kept := write(100); kept > 2*outgoingKept {
-			t.Errorf("%d bytes are kept while 100 are written now and then", kept)
+		if kept := write(100); kept > 2*smallBuffer {
+			t.Errorf("%d bytes of buffer are kept under light traffic", kept)
 		}
 		write(500_000)
-		time.Sleep(5 * bufferTime)
+		time.Sleep(5 * bufferRetention)
 		o.mu.Lock()
-		if kept := cap(o.buf) + cap(o.spare); kept > 2*outgoingKept {
-			t.Errorf("%d bytes are kept while nothing is written", kept)
+		if kept := cap(o.buf) + cap(o.spare); kept > 2*smallBuffer {
+			t.Errorf("%d bytes of buffer are kept while idle", kept)
 		}
 		o.mu.Unlock()
 		o.Close()
@@ -149,33 +149,33 @@ func TestALargeBufferIsNotKept(t *testing.T) {
 	})
 }
 
-// TestSlowClientsShareMemory: what waits to be written on all connections is bounded together, and each may have a little.
+// The buffers of all connections share one budget, but each may always hold a minimum.
 func TestSlowClientsShareMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const clients, most, frame = 40, 1 << 20, 10_000
-		b := New(Config{MaxInFlight: most})
+		const clients, limit, frame = 40, 1 << 20, 10_000
+		b := New(Config{MaxInFlight: limit})
 		var work sync.WaitGroup
-		waiting, least := 0, most
+		waiting, smallest := 0, limit
 		for range clients {
 			client, server := net.Pipe()
 			o := b.NewOutgoing(server, nil)
 			for o.Writable() {
 				o.Append(func(b []byte) []byte { return append(b, make([]byte, frame)...) })
 			}
-			waiting, least = waiting+len(o.buf), min(least, len(o.buf))
+			waiting, smallest = waiting+len(o.buf), min(smallest, len(o.buf))
 			defer func() {
 				work.Go(func() { _ = o.Run() })
 				work.Go(func() { _, _ = io.Copy(io.Discard, client) })
 				o.Close()
 				synctest.Wait()
 				_ = client.Close()
-				if work.Wait(); o.counted != 0 {
-					t.Errorf("%d bytes are counted though all is written", o.counted)
+				if work.Wait(); o.charged != 0 {
+					t.Errorf("%d bytes are still charged after everything was written", o.charged)
 				}
 			}()
 		}
-		if waiting > most+clients*(outgoingLeast+frame) || least < outgoingLeast {
-			t.Errorf("%d bytes wait for %d clients, %d at least for each", waiting, clients, least)
+		if waiting > limit+clients*(minBuffered+frame) || smallest < minBuffered {
+			t.Errorf("%d bytes are buffered for %d clients, and the smallest buffer has %d", waiting, clients, smallest)
 		}
 	})
 }

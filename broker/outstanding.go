@@ -6,47 +6,48 @@ import (
 	"time"
 )
 
-// outstanding is what a channel has delivered and not settled, in the order of the tags. Adding a delivery and taking
-// one cost the same however many there are, finding where a range begins costs their logarithm, and memory follows
-// what is there. The zero value is empty.
+// outstanding holds a channel's unacknowledged deliveries in tag order. Adding or removing a
+// delivery takes amortized constant time after a binary search, and memory use is proportional to
+// the number of deliveries. The zero value is empty.
 type outstanding struct {
-	list []entry // ascending by tag; what was taken stays, without a view, until compact
-	n    int     // entries that are there
-	peak int     // of n, forgotten bit by bit: the room that is worth keeping
+	list []entry // ascending by tag; removed entries remain as tombstones until compact
+	n    int     // number of live entries
+	peak int     // decaying maximum of n, which decides how much capacity to keep
 }
 
-// entry is an unacknowledged delivery. In one that was taken, sequence is how many entries from it on are taken, as far
-// as is known: at least 1.
+// entry is an unacknowledged delivery with its tag. A tombstone has no dispatcher, and its sequence
+// is the number of consecutive tombstones known to start there, at least 1.
 type entry struct {
 	tag uint64
 	unacked
 }
 
-func (e entry) taken() bool { return e.view == nil }
+func (e entry) isTombstone() bool { return e.dispatcher == nil }
 
 type unacked struct {
-	view     *view
-	consumer *consumer // nil for a get
-	sequence uint64
-	since    time.Duration // the leadership's age at the delivery, or shortly before when the consumer has no timeout
+	dispatcher *view
+	consumer   *consumer // nil for a get
+	sequence   uint64
+	since      time.Duration // since is the leadership's age at the time of delivery. It may be slightly earlier if the consumer has no timeout.
 }
 
-// outstandingSlack is how many taken entries are kept besides as many as there are others.
+// outstandingSlack is the number of tombstones allowed beyond the number of live entries.
 const outstandingSlack = 64
 
-// add appends a delivery, whose tag is above all before it.
+// add appends a delivery. Its tag must be greater than all earlier ones.
 func (o *outstanding) add(tag uint64, u unacked) {
 	o.list = append(o.list, entry{tag, u})
 	o.n++
 }
 
-// take removes the deliveries with tags from from to to, ascending, and hands each to found. It returns how many.
+// take removes the deliveries with tags in [from, to], calls found for each in ascending order, and
+// returns their number.
 func (o *outstanding) take(from, to uint64, found func(entry)) (n int) {
 	first, _ := slices.BinarySearchFunc(o.list, from, func(e entry, tag uint64) int { return cmp.Compare(e.tag, tag) })
 	end := first
 	for end < len(o.list) && o.list[end].tag <= to {
 		e := &o.list[end]
-		if e.taken() {
+		if e.isTombstone() {
 			end += int(e.sequence)
 			continue
 		}
@@ -55,7 +56,7 @@ func (o *outstanding) take(from, to uint64, found func(entry)) (n int) {
 		end++
 		n++
 	}
-	for i := first; i < end; { // whoever comes this way again passes over all of it at once
+	for i := first; i < end; { // let later scans skip the whole range in one step
 		e := &o.list[i]
 		i, e.sequence = i+int(e.sequence), uint64(end-i)
 	}
@@ -64,36 +65,36 @@ func (o *outstanding) take(from, to uint64, found func(entry)) (n int) {
 	return n
 }
 
-// has reports whether a tag is there.
+// has reports whether a tag is outstanding.
 func (o *outstanding) has(tag uint64) bool {
 	i, found := slices.BinarySearchFunc(o.list, tag, func(e entry, tag uint64) int { return cmp.Compare(e.tag, tag) })
-	return found && !o.list[i].taken()
+	return found && !o.list[i].isTombstone()
 }
 
-// compact lets go of taken entries once they are most of the list.
+// compact drops the tombstones once they make up most of the list.
 func (o *outstanding) compact() {
 	if len(o.list) <= 2*o.n+outstandingSlack {
 		return
 	}
 	o.peak = max(len(o.list)/2, o.peak-o.peak/8)
-	o.list = slices.DeleteFunc(o.list, entry.taken)
+	o.list = slices.DeleteFunc(o.list, entry.isTombstone)
 	if cap(o.list) > 4*(o.peak+outstandingSlack) {
 		o.list = slices.Clone(o.list)
 	}
 }
 
-// putBack adds deliveries again that were taken.
+// putBack reinserts deliveries that take removed.
 func (o *outstanding) putBack(entries []entry) {
-	o.list = append(slices.DeleteFunc(o.list, entry.taken), entries...)
+	o.list = append(slices.DeleteFunc(o.list, entry.isTombstone), entries...)
 	slices.SortFunc(o.list, func(a, b entry) int { return cmp.Compare(a.tag, b.tag) })
 	o.n = len(o.list)
 }
 
-// all yields every delivery in the order of the tags.
+// all yields every delivery in tag order.
 func (o *outstanding) all(yield func(entry) bool) {
 	for i := 0; i < len(o.list); {
 		e := o.list[i]
-		if e.taken() {
+		if e.isTombstone() {
 			i += int(e.sequence)
 			continue
 		}

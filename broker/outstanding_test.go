@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestOutstandingIsASortedMap compares with a map, whatever is added, taken and put back.
+// outstanding behaves like a sorted map under random adds, takes and put-backs.
 func TestOutstandingIsASortedMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := &view{}
@@ -21,7 +21,7 @@ func TestOutstandingIsASortedMap(t *testing.T) {
 			case 0:
 				for range rapid.IntRange(1, 300).Draw(t, "deliveries") {
 					last += uint64(rapid.SampledFrom([]int{1, 1, 1, 50}).Draw(t, "gap"))
-					o.add(last, unacked{view: v, sequence: last * 10})
+					o.add(last, unacked{dispatcher: v, sequence: last * 10})
 					model[last] = last * 10
 				}
 			case 1, 2:
@@ -43,7 +43,7 @@ func TestOutstandingIsASortedMap(t *testing.T) {
 					back = append(back, e)
 				})
 				if n != len(want) || !slices.Equal(got, want) {
-					t.Fatalf("%d to %d took %v, want %v", from, to, got, want)
+					t.Fatalf("take(%d, %d) = %v, want %v", from, to, got, want)
 				}
 			case 3:
 				o.putBack(back)
@@ -57,7 +57,7 @@ func TestOutstandingIsASortedMap(t *testing.T) {
 				tags = append(tags, e.tag)
 			}
 			if o.n != len(model) || !slices.Equal(tags, slices.Sorted(maps.Keys(model))) {
-				t.Fatalf("has %d: %v, want %v", o.n, tags, slices.Sorted(maps.Keys(model)))
+				t.Fatalf("got %d deliveries %v, want %v", o.n, tags, slices.Sorted(maps.Keys(model)))
 			}
 			if len(o.list) > 2*o.n+outstandingSlack {
 				t.Fatalf("%d entries for %d deliveries", len(o.list), o.n)
@@ -66,13 +66,13 @@ func TestOutstandingIsASortedMap(t *testing.T) {
 	})
 }
 
-// TestRangesBesideAnUnknownOneAreTaken: clients gather acknowledgements, and one that comes twice is no fault of the others.
-func TestRangesBesideAnUnknownOneAreTaken(t *testing.T) {
+// Clients batch acknowledgements, so one duplicate must not fail the others.
+func TestUnknownRangeDoesNotFailOthers(t *testing.T) {
 	ch := &Channel{lastTag: 5}
 	for tag := uint64(2); tag <= 5; tag++ {
-		ch.unacked.add(tag, unacked{view: &view{}})
+		ch.unacked.add(tag, unacked{dispatcher: &view{}})
 	}
-	var taken takings
+	var taken deliverySet
 	unknown, err := ch.takeRanges([]Range{{1, 1}, {3, 3}, {5, 5}}, &taken)
 	if err == nil || taken.n != 2 || ch.unacked.n != 2 || !slices.Equal(unknown, []Range{{1, 1}}) {
 		t.Errorf("%d taken, %d left, %v unknown, error %v", taken.n, ch.unacked.n, unknown, err)
@@ -82,8 +82,8 @@ func TestRangesBesideAnUnknownOneAreTaken(t *testing.T) {
 	}
 }
 
-// BenchmarkAckSparseRanges acknowledges every tenth of 65,536 x 10 deliveries with ranges that reach far: a scan of
-// what is unacknowledged for each range would be quadratic.
+// BenchmarkAckSparseRanges acknowledges 65,536 overlapping ranges among 655,360 tags. Scanning the
+// outstanding deliveries for each range would be quadratic.
 func BenchmarkAckSparseRanges(b *testing.B) {
 	v := &view{}
 	const ranges = 65_536
@@ -92,16 +92,16 @@ func BenchmarkAckSparseRanges(b *testing.B) {
 		ch := &Channel{}
 		for i := range uint64(ranges * 10) {
 			if i%10 == 5 || i%2 == 0 {
-				ch.unacked.add(i+1, unacked{view: v, sequence: i})
+				ch.unacked.add(i+1, unacked{dispatcher: v, sequence: i})
 			}
 		}
 		ch.lastTag = ranges * 10
 		frame := make([]Range, ranges)
-		for i := range frame { // from the middle of what the one before has taken, to one more
+		for i := range frame { // each range overlaps the previous one
 			frame[i] = Range{From: uint64(i) + 1, To: uint64(i+1) * 10}
 		}
 		b.StartTimer()
-		if _, err := ch.takeRanges(frame, &takings{}); err != nil {
+		if _, err := ch.takeRanges(frame, &deliverySet{}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -112,10 +112,10 @@ func BenchmarkAckSparseRanges(b *testing.B) {
 func BenchmarkAckInOrder(b *testing.B) {
 	var o outstanding
 	v := &view{}
-	o.add(1, unacked{view: v})
+	o.add(1, unacked{dispatcher: v})
 	b.ReportAllocs()
 	for tag := uint64(2); b.Loop(); tag++ {
-		o.add(tag, unacked{view: v})
+		o.add(tag, unacked{dispatcher: v})
 		o.take(tag, tag, func(entry) {})
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestNobodyIsToldWhenTheLeadershipIsOver: that there is no queue, or no more, is said only by a node that leads.
-func TestNobodyIsToldWhenTheLeadershipIsOver(t *testing.T) {
-	a := startAlone(t, Config{})
+// Only the leader may report that a queue is missing or empty.
+func TestRequestsFailAfterLeadershipEnds(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true})
 	w.publish("q", "1")
@@ -31,16 +31,16 @@ func TestNobodyIsToldWhenTheLeadershipIsOver(t *testing.T) {
 		"look": func(ctx context.Context, q string) error { _, err := w.session.QueueExists(ctx, q); return err },
 	} {
 		for _, queue := range []string{"q", "none"} {
-			if err := ask(within(t), queue); err == nil || AsError(err).Code < 600 {
-				t.Errorf("%s of queue %s: %v", name, queue, err)
+			if err := ask(testContext(t), queue); err == nil || AsError(err).Code < 600 {
+				t.Errorf("%s of queue %s: got %v, want a leadership error", name, queue, err)
 			}
 		}
 	}
 }
 
-// TestReadyIsOfOneMoment: what was counted when a queue was declared, and acknowledged since, is not told as beyond its limit.
-func TestReadyIsOfOneMoment(t *testing.T) {
-	a := startAlone(t, Config{})
+// A stale message count from a declaration is never reported as exceeding the queue's limit.
+func TestReadyCountRespectsLimit(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true, Arguments: []byte("\x0cx-max-lengthb\x02")})
 	w.publish("q", "1", "2")
@@ -48,7 +48,7 @@ func TestReadyIsOfOneMoment(t *testing.T) {
 	w.consume(ch, Consumer{Queue: "q"})
 	info, err := w.session.queue("q")
 	check(t, err)
-	if s := w.session.state("q", info.Number, 3); s.Ready > 2 {
-		t.Errorf("%d messages are ready in a queue of at most 2", s.Ready)
+	if s := w.session.queueState("q", info.Number, 3); s.Ready > 2 {
+		t.Errorf("got %d ready messages, want at most 2", s.Ready)
 	}
 }

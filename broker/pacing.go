@@ -10,92 +10,97 @@ import (
 )
 
 const (
-	// paceTime: together, those who make queues grow may use up what is left to a watermark in this time, beside what the
-	// node is relieved of. So the less is left the slower they are, and before the watermark is reached they hardly move.
+	// paceTime is the time in which the publishers to growing queues may together use up the
+	// headroom below a watermark. Their rate thus approaches zero as the watermark nears.
 	paceTime = 2 * time.Second
-	// maxPause is how long one call of Publish is held back: slowed is not stopped.
+	// maxPause is the longest that one call of Wait blocks, so a throttled publisher never stops
+	// entirely.
 	maxPause = time.Second
-	// trendWindow is how long a queue is watched before it is said to grow.
+	// trendWindow is how long a queue is observed before it counts as growing.
 	trendWindow = time.Second
-	// growsPart: a queue grows when more than this part of what came in stayed.
-	growsPart = 4
-	// maxTrends is how many queues are watched in one window. Those who publish into others are not slowed by themselves.
+	// growthDivisor defines growth: a queue is growing if more than this fraction of the bytes that
+	// arrived in a window stayed.
+	growthDivisor = 4
+	// maxTrends is the number of queues observed per window. Publishes to further queues are not
+	// charged.
 	maxTrends = 4096
 )
 
-// pacing slows the sessions whose publishes make queues grow while a watermark is near. Publishes are paid for when they
-// are applied, by what they added: the next call of Publish waits until the debt has been worked off.
+// Pacer throttles the sessions whose publishes make queues grow while a watermark is near. A
+// publish is charged to its session's Account when it is applied, and the session's next publish
+// waits until the debt has decayed. Safe for concurrent use.
 type pacing struct {
 	near atomic.Bool
 
-	mu      sync.Mutex
-	left    uint64            // bytes that may come in within paceTime; guarded by mu
-	began   time.Time         // of the window; guarded by mu
-	window  uint64            // its number; guarded by mu
-	trends  map[uint64]*trend // by queue number, of this window; guarded by mu
-	growing map[uint64]bool   // of the window before: whether the queue grew; guarded by mu
-	payers  int               // sessions charged in this window; guarded by mu
-	sharing int               // in the one before; guarded by mu
+	mu          sync.Mutex
+	headroom    uint64            // bytes that may arrive within paceTime; guarded by mu
+	began       time.Time         // start of the current window; guarded by mu
+	window      uint64            // number of the current window; guarded by mu
+	trends      map[uint64]*trend // of the current window, by queue number; guarded by mu
+	growing     map[uint64]bool   // which queues grew in the previous window; guarded by mu
+	charged     int               // sessions charged in this window; guarded by mu
+	lastCharged int               // sessions charged in the previous window; guarded by mu
 }
 
-// trend is what happened to a queue in a window.
-type trend struct{ first, last, arrived uint64 } // bytes
+// trend holds a queue's size at the start and end of a window, and the bytes that arrived.
+type trend struct{ first, last, arrived uint64 }
 
-// share is a session's part in it. Its fields are guarded by the pacing's mu.
+// Account is one session's debt to a Pacer. The zero value has no debt. Its fields are guarded by
+// the Pacer's mu.
 type share struct {
-	owed    float64   // bytes
-	settled time.Time // owed is as of then
-	charged uint64    // the last window in which it was charged
+	owed       float64   // bytes
+	updated    time.Time // when owed was last updated
+	lastWindow uint64    // the last window in which the account was charged
 }
 
 func newPacing() *pacing { return &pacing{trends: map[uint64]*trend{}, growing: map[uint64]bool{}} }
 
-// set says whether a watermark is near, and how many bytes may come in within paceTime then.
-func (p *pacing) set(near bool, left uint64) {
+// set records whether a watermark is near and, if so, how many bytes may arrive within paceTime.
+func (p *pacing) set(near bool, headroom uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.left = left
+	p.headroom = headroom
 	p.near.Store(near)
 }
 
 // landed notes what the publishes of an applied entry did to the queues, and charges those that make one grow.
-func (p *pacing) landed(f *flight) {
+func (p *pacing) landed(f *proposal) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now.Sub(p.began) >= trendWindow {
-		p.turn(now)
+		p.startWindow(now)
 	}
 	near := p.near.Load()
 	for i := range min(len(f.waiters), len(f.applied.Results)) {
 		w, r := &f.waiters[i], &f.applied.Results[i]
-		if w.lane.share == nil {
+		if w.queue.account == nil {
 			continue
 		}
-		if p.note(r, w.size) && near {
-			p.charge(w.lane.share, float64(w.size)*float64(max(r.Routed, 1)), now)
+		if p.observe(r, w.size) && near {
+			p.charge(w.queue.account, float64(w.size)*float64(max(r.Routed, 1)), now)
 		}
 		for j := range r.Parts { // of a transaction, whose size is that of all parts
-			if p.note(&r.Parts[j], w.size/len(r.Parts)) && near {
-				p.charge(w.lane.share, float64(w.size/len(r.Parts))*float64(r.Parts[j].Routed), now)
+			if p.observe(&r.Parts[j], w.size/len(r.Parts)) && near {
+				p.charge(w.queue.account, float64(w.size/len(r.Parts))*float64(r.Parts[j].Routed), now)
 			}
 		}
 	}
 }
 
-// turn begins a window.
-func (p *pacing) turn(now time.Time) {
+// startWindow evaluates the trends of the current window and starts a new one.
+func (p *pacing) startWindow(now time.Time) {
 	clear(p.growing)
 	for queue, t := range p.trends {
-		p.growing[queue] = t.last > t.first && t.last-t.first > t.arrived/growsPart
+		p.growing[queue] = t.last > t.first && t.last-t.first > t.arrived/growthDivisor
 	}
 	clear(p.trends)
-	p.began, p.sharing, p.payers = now, p.payers, 0
+	p.began, p.lastCharged, p.charged = now, p.charged, 0
 	p.window++
 }
 
-// note adds a publish to its queue's trend and reports whether the queue grows.
-func (p *pacing) note(r *fsm.Result, size int) bool {
+// observe adds a publish to its queue's trend and reports whether the queue is growing.
+func (p *pacing) observe(r *fsm.Result, size int) bool {
 	if r.Longest.Queue == 0 || r.Duplicate {
 		return false
 	}
@@ -113,54 +118,56 @@ func (p *pacing) note(r *fsm.Result, size int) bool {
 }
 
 func (p *pacing) charge(s *share, bytes float64, now time.Time) {
-	p.settle(s, now)
-	if s.charged != p.window {
-		s.charged = p.window
-		p.payers++
+	p.decay(s, now)
+	if s.lastWindow != p.window {
+		s.lastWindow = p.window
+		p.charged++
 	}
 	s.owed += bytes
 }
 
-// settle works off what a session owes at its present rate, which it returns in bytes a second.
-func (p *pacing) settle(s *share, now time.Time) (rate float64) {
-	rate = float64(max(p.left, 1)) / paceTime.Seconds() / float64(max(p.sharing, p.payers, 1))
+// decay reduces an account's debt by the time that has passed, and returns the account's allowed
+// rate in bytes per second.
+func (p *pacing) decay(s *share, now time.Time) (rate float64) {
+	rate = float64(max(p.headroom, 1)) / paceTime.Seconds() / float64(max(p.lastCharged, p.charged, 1))
 	if !p.near.Load() {
 		s.owed = 0
 	}
-	if passed := now.Sub(s.settled); passed > 0 {
-		s.owed = max(0, s.owed-rate*passed.Seconds())
+	if elapsed := now.Sub(s.updated); elapsed > 0 {
+		s.owed = max(0, s.owed-rate*elapsed.Seconds())
 	}
-	s.settled = now
+	s.updated = now
 	return rate
 }
 
-// due returns how long a session has to wait now.
-func (p *pacing) due(s *share) time.Duration {
+// delay returns how long the account's session must wait before it publishes.
+func (p *pacing) delay(s *share) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	rate := p.settle(s, time.Now())
+	rate := p.decay(s, time.Now())
 	return time.Duration(min(s.owed/rate, maxPause.Seconds()) * float64(time.Second))
 }
 
-// slows reports whether the session would have to wait.
-func (p *pacing) slows(s *share) bool { return p.near.Load() && p.due(s) > 0 }
+// Throttles reports whether Wait would block for the account.
+func (p *pacing) slows(s *share) bool { return p.near.Load() && p.delay(s) > 0 }
 
-// wait holds a session back as long as it has to.
+// Wait blocks until the account's debt has decayed, for at most maxPause. It also returns nil when
+// ended is closed.
 func (p *pacing) wait(ctx context.Context, s *share, ended <-chan struct{}) error {
 	until := time.Now().Add(maxPause)
 	for p.near.Load() {
-		pause := min(p.due(s), time.Until(until), watermarkInterval)
+		pause := min(p.delay(s), time.Until(until), watermarkInterval)
 		if pause <= 0 {
 			return nil
 		}
-		again := time.NewTimer(pause)
+		timer := time.NewTimer(pause)
 		select {
-		case <-again.C:
+		case <-timer.C:
 		case <-ended:
-			again.Stop()
-			return nil // the submission is refused with the reason for that
+			timer.Stop()
+			return nil // the caller's submission will fail with the cause
 		case <-ctx.Done():
-			again.Stop()
+			timer.Stop()
 			return ctx.Err()
 		}
 	}

@@ -9,28 +9,29 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// pacer feeds a pacing with publishes as if they were applied.
-type pacer struct {
+// pacerFixture feeds a Pacer with simulated applied publishes.
+type pacerFixture struct {
 	*pacing
-	backlog map[uint64]uint64 // by queue
+	backlog map[uint64]uint64 // bytes, by queue number
 }
 
-// publish lets a session add a message to a queue, after waiting as Session.Publish does, and takes one away if it is consumed.
-func (p *pacer) publish(s *share, queue uint64, size int, consumed bool) {
+// publish waits as Session.Publish does and adds a message to a queue. If consumed is set, it then
+// removes the message again.
+func (p *pacerFixture) publish(s *share, queue uint64, size int, consumed bool) {
 	_ = p.wait(context.Background(), s, nil)
 	if p.backlog[queue] += uint64(size); consumed {
 		defer func() { p.backlog[queue] -= uint64(size) }()
 	}
-	f := &flight{waiters: []waiter{{lane: &lane{share: s}, size: size, publish: true}}}
+	f := &proposal{waiters: []waiter{{queue: &lane{account: s}, size: size, publish: true}}}
 	f.applied.Results = []fsm.Result{{Routed: 1, Longest: fsm.Backlog{Queue: queue, Bytes: p.backlog[queue]}}}
 	p.landed(f)
 }
 
-// TestWhoMakesAQueueGrowIsSlowedFirst: of two publishers the one whose queue is consumed notices nothing, and the other
-// is the slower the less is left, but never stands still.
-func TestWhoMakesAQueueGrowIsSlowedFirst(t *testing.T) {
+// A publisher whose queue is consumed is unaffected. A publisher whose queue grows slows down with
+// the headroom, but never stops.
+func TestPacerThrottlesOnlyGrowingQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pacer{newPacing(), map[uint64]uint64{}}
+		p := &pacerFixture{newPacing(), map[uint64]uint64{}}
 		const size = 10_000
 		run := func(s *share, queue uint64, consumed bool, d time.Duration) (rate int) {
 			for end := time.Now().Add(d); time.Now().Before(end); {
@@ -47,14 +48,14 @@ func TestWhoMakesAQueueGrowIsSlowedFirst(t *testing.T) {
 			run(grower, 1, false, 3*time.Second)
 			want := float64(left) / paceTime.Seconds()
 			if got := float64(run(grower, 1, false, 20*time.Second)); got < want/2 || got > want*1.1 {
-				t.Errorf("with %d bytes left the grower publishes %.0f bytes a second, want %.0f", left, got, want)
+				t.Errorf("headroom %d: the growing queue receives %.0f bytes/s, want %.0f", left, got, want)
 			}
 			if !p.slows(grower) {
-				t.Errorf("with %d bytes left the grower may publish at once", left)
+				t.Errorf("headroom %d: the publisher to the growing queue is not throttled", left)
 			}
 			run(steady, 2, true, 3*time.Second)
 			if got := run(steady, 2, true, 3*time.Second); got < full*9/10 || p.slows(steady) {
-				t.Errorf("with %d bytes left the other publishes %d bytes a second, before %d", left, got, full)
+				t.Errorf("headroom %d: the consumed queue receives %d bytes/s, want about %d", left, got, full)
 			}
 		}
 		p.set(true, 0)
@@ -62,19 +63,19 @@ func TestWhoMakesAQueueGrowIsSlowedFirst(t *testing.T) {
 		p.publish(grower, 1, 1<<20, false)
 		p.publish(grower, 1, 1<<20, false)
 		if took := time.Since(began); took < maxPause || took > 2*maxPause+time.Millisecond {
-			t.Errorf("with nothing left two publishes took %v", took)
+			t.Errorf("two publishes without headroom took %v", took)
 		}
 		p.set(false, 0)
 		if p.slows(grower) {
-			t.Error("far from the watermark the grower is slowed")
+			t.Error("a publisher is throttled far from the watermark")
 		}
 	})
 }
 
-// TestGrowersShareWhatIsLeft: two are each half as fast.
-func TestGrowersShareWhatIsLeft(t *testing.T) {
+// Two throttled publishers each get half of the rate.
+func TestPacerSharesHeadroom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pacer{newPacing(), map[uint64]uint64{}}
+		p := &pacerFixture{newPacing(), map[uint64]uint64{}}
 		const left, size = 1 << 20, 1000
 		p.set(true, left)
 		shares := []*share{{}, {}}
@@ -90,7 +91,7 @@ func TestGrowersShareWhatIsLeft(t *testing.T) {
 			time.Sleep(100 * time.Microsecond)
 		}
 		if got, want := float64(sent)/20, left/paceTime.Seconds(); got < want/3 || got > want*1.2 {
-			t.Errorf("two growers publish %.0f bytes a second, want %.0f", got, want)
+			t.Errorf("two publishers together get %.0f bytes/s, want %.0f", got, want)
 		}
 	})
 }

@@ -7,23 +7,23 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// sink is a node that has every entry committed and applied as soon as it is proposed, without looking at it.
-type sink struct {
-	*alone   // nil: for what does not need one
+// instantNode is a Node that reports every entry as applied as soon as it is proposed.
+type instantNode struct {
+	*testNode
 	proposer *proposer
 	number   uint64
 }
 
-func (s *sink) Propose(_ []byte, done func(error)) {
+func (s *instantNode) Propose(_ []byte, done func(error)) {
 	s.number++
 	done(nil)
 	s.proposer.applied(fsm.Applied{Term: 1, Number: s.number})
 }
 
-// BenchmarkProposer takes a publish of 256 bytes from a lane into an entry, and brings its result back.
+// BenchmarkProposer measures a 256-byte publish from submission to result.
 func BenchmarkProposer(b *testing.B) {
 	const together = 64 // as a connection's reader submits them
-	p := startProposer(b)
+	p := startInstantProposer(b)
 	lane := p.newLane()
 	batch := make([]submission, together)
 	var results sync.WaitGroup
@@ -41,9 +41,9 @@ func BenchmarkProposer(b *testing.B) {
 	results.Wait()
 }
 
-// BenchmarkProposerOfMany does the same for one publish of each of 5,000 lanes that have waited for their turn.
+// BenchmarkProposerOfMany is BenchmarkProposer with one publish waiting in each of 5,000 queues.
 func BenchmarkProposerOfMany(b *testing.B) {
-	p := startProposer(b)
+	p := startInstantProposer(b)
 	lanes := make([]*lane, 5000)
 	for i := range lanes {
 		lanes[i] = p.newLane()
@@ -64,10 +64,10 @@ func BenchmarkProposerOfMany(b *testing.B) {
 	}
 }
 
-func startProposer(b *testing.B) *proposer {
+func startInstantProposer(b *testing.B) *proposer {
 	broker := New(Config{})
 	p := newProposer(&leadership{broker: broker, term: 1}, 0, &counters{})
-	broker.Attach(&sink{proposer: p}, fsm.New(fsm.Options{}))
+	broker.Attach(&instantNode{proposer: p}, fsm.New(fsm.Options{}))
 	var work sync.WaitGroup
 	work.Go(p.run)
 	work.Go(p.finish)
@@ -89,7 +89,7 @@ var body256 = make([]byte, 256)
 // BenchmarkView reads a queue of 100,000 messages of 256 bytes as a leader does: each is taken, held, and let go when it is settled.
 func BenchmarkView(b *testing.B) {
 	const messages = 100_000
-	a := startAlone(b, Config{})
+	a := startNode(b, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true})
 	all := make([]Publication, messages)
@@ -111,8 +111,8 @@ func BenchmarkView(b *testing.B) {
 			if !ok {
 				break
 			}
-			v.held.add(m.Sequence)
-			v.notHeld(m.Sequence, fsm.Acknowledge)
+			v.unacked.add(m.Sequence)
+			v.untrack(m.Sequence, fsm.Acknowledge)
 		}
 		v.mu.Unlock()
 	}

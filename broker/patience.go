@@ -7,33 +7,34 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// ackPatience is how long acknowledgements wait for others to go with them into an entry, for nobody waits for them. What is
-// left of it when a leader crashes comes again, as what was on its way does.
-const ackPatience = 10 * time.Millisecond
+// ackLinger is how long acknowledgements wait to share an entry with other commands. If the leader
+// crashes meanwhile, their messages are redelivered, as they are for acknowledgements in flight.
+const ackLinger = 10 * time.Millisecond
 
-// publishPace is the least time between entries that only have publishes of clients who go on publishing meanwhile.
-const publishPace = 2 * time.Millisecond
+// publishLinger is the minimum interval between entries that contain only pipelined publishes.
+const publishLinger = 2 * time.Millisecond
 
-// patience says when an entry is cut although it would have acknowledgements only, or publishes of clients who do not wait for them. Each
-// entry has every node sync and wakes a dozen goroutines: where messages come and go one by one, that would be several times as often, and
-// the next one would wait behind it. Guarded by the proposer's mu.
-type patience struct {
-	awaited int       // submissions that are not cut and that somebody waits for
-	over    bool      // whatever there is leaves now
-	since   time.Time // of the first acknowledgement that no entry took yet; zero without one
-	settled time.Time // a consumer last said what became of messages
-	timer   *time.Timer
-	flowing bool        // publishes of clients who go on are not cut
-	last    time.Time   // an entry was cut
-	pace    *time.Timer // for the next one; nil unless it runs
+// linger delays entries that would contain only commands that no client is waiting for:
+// acknowledgements and pipelined publishes. Every entry costs an fsync on every node and wakes a
+// dozen goroutines. Without lingering, traffic of single messages would need several times as many
+// entries, each delaying the next. Guarded by the proposer's mu.
+type linger struct {
+	urgent       int       // queued submissions that must not linger
+	flushing     bool      // cut the queued submissions without further delay
+	oldestAck    time.Time // arrival of the oldest queued acknowledgement; zero if none
+	lastSettle   time.Time // when a consumer last settled messages
+	ackTimer     *time.Timer
+	pipelined    bool        // pipelined publishes are queued
+	lastCut      time.Time   // when the last entry was cut
+	publishTimer *time.Timer // fires after publishLinger; nil unless running
 }
 
-// patient reports whether nobody waits for a submission.
-func (s *submission) patient() bool {
-	return s.flowing || s.lazy || s.settling != nil && s.settling.kind == fsm.Acknowledge
+// mayLinger reports whether a submission can be delayed because no client is waiting for it.
+func (s *submission) mayLinger() bool {
+	return s.pipelined || s.lazy || s.settling != nil && s.settling.kind == fsm.Acknowledge
 }
 
-// settles reports whether a consumer says with it, or may in a transaction, what became of messages.
+// settles reports whether a submission settles deliveries. A transaction is assumed to.
 func (s *submission) settles() bool {
 	switch s.command.(type) {
 	case *fsm.Settle, *fsm.Transaction:
@@ -42,97 +43,103 @@ func (s *submission) settles() bool {
 	return s.settling != nil
 }
 
-// window is how far a lane's client publishes on without its confirms. Guarded by the proposer's mu.
-type window struct {
-	unconfirmed int       // publishes that are submitted and not finished
-	most        int       // of these, lately
-	since       time.Time // when most began to count
+// pipeline estimates how many publishes a client sends without waiting for confirms. Guarded by the
+// proposer's mu.
+type pipeline struct {
+	unconfirmed int       // publishes submitted and not finished
+	depth       int       // recent maximum of unconfirmed
+	since       time.Time // when depth was last reset
 }
 
-// windowMemory is how long a client is known to publish on without waiting for its confirms.
-const windowMemory = time.Second
+// activityWindow is how long the proposer remembers a client's pipeline depth, and that messages
+// were consumed.
+const activityWindow = time.Second
 
-// goesOn counts a publish and reports whether its client will publish more before this one is confirmed: it had more unconfirmed lately.
-// One that has as many as ever may be at the end of its window, and waits.
-func (w *window) goesOn(now time.Time) bool {
+// addPublish counts a publish and reports whether its client is expected to publish more before the
+// confirm, because it recently had more publishes unconfirmed. A client at its recent maximum may
+// have filled its window and be waiting.
+func (w *pipeline) addPublish(now time.Time) bool {
 	w.unconfirmed++
-	if now.Sub(w.since) > windowMemory {
-		w.since, w.most = now, 0
+	if now.Sub(w.since) > activityWindow {
+		w.since, w.depth = now, 0
 	}
-	if w.unconfirmed < w.most {
+	if w.unconfirmed < w.depth {
 		return true
 	}
-	w.most = w.unconfirmed
+	w.depth = w.unconfirmed
 	return false
 }
 
-// answered reports whether a publish is part of a call: it names where the answer goes, or is one.
-func (s *submission) answered() bool {
+// isRPC reports whether a publish looks like an RPC request or reply, which is sensitive to
+// latency.
+func (s *submission) isRPC() bool {
 	properties := amqp091.PropertyBytes(s.publish.Properties)
 	return properties.Has(amqp091.PropertyReplyTo) || properties.Has(amqp091.PropertyCorrelationID)
 }
 
-// paced reports whether publishes that nobody waits for are to leave now, and otherwise sees to it that they do when it is time. The
-// caller holds mu.
-func (p *proposer) paced() bool {
-	w := &p.patience
-	if !w.flowing {
+// pipelinedDue reports whether queued pipelined publishes have lingered long enough. If they have
+// not, it arms a timer for the remaining time. The caller holds mu.
+func (p *proposer) pipelinedDue() bool {
+	w := &p.linger
+	if !w.pipelined {
 		return false
 	}
-	left := publishPace - time.Since(w.last)
-	if left > 0 && w.pace == nil {
-		w.pace = time.AfterFunc(left, func() {
+	left := publishLinger - time.Since(w.lastCut)
+	if left > 0 && w.publishTimer == nil {
+		w.publishTimer = time.AfterFunc(left, func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			w.pace = nil
+			w.publishTimer = nil
 			p.ready.Signal()
 		})
 	}
 	return left <= 0
 }
 
-// submitted hears of a new submission. The caller holds mu.
-func (p *proposer) submitted(s *submission) {
-	w := &p.patience
+// noteSubmission updates the linger state for a new submission. The caller holds mu.
+func (p *proposer) noteSubmission(s *submission) {
+	w := &p.linger
 	if s.settles() {
-		w.settled = time.Now()
+		w.lastSettle = time.Now()
 	}
-	if s.flowing {
-		w.flowing = true
+	if s.pipelined {
+		w.pipelined = true
 		return
 	}
-	if !s.patient() {
-		w.awaited++
+	if !s.mayLinger() {
+		w.urgent++
 		return
 	}
-	if !w.since.IsZero() {
+	if !w.oldestAck.IsZero() {
 		return
 	}
-	w.since = time.Now()
-	if w.timer == nil {
-		w.timer = time.AfterFunc(ackPatience, p.waitedEnough)
+	w.oldestAck = time.Now()
+	if w.ackTimer == nil {
+		w.ackTimer = time.AfterFunc(ackLinger, p.onAckTimer)
 	}
 }
 
-// waitedEnough is the timer's. It is not set anew for each entry: when it ends it looks how long is left.
-func (p *proposer) waitedEnough() {
+// onAckTimer flushes acknowledgements that have lingered long enough. The timer is not reset for
+// each entry, so it is rearmed here if it fired early.
+func (p *proposer) onAckTimer() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w := &p.patience
-	w.timer = nil
-	if p.closed || w.since.IsZero() {
+	w := &p.linger
+	w.ackTimer = nil
+	if p.closed || w.oldestAck.IsZero() {
 		return
 	}
-	if left := ackPatience - time.Since(w.since); left > 0 {
-		w.timer = time.AfterFunc(left, p.waitedEnough)
+	if left := ackLinger - time.Since(w.oldestAck); left > 0 {
+		w.ackTimer = time.AfterFunc(left, p.onAckTimer)
 		return
 	}
-	p.hurry()
+	p.flush()
 }
 
-// hurry has whatever waits leave: somebody waits for it after all. The caller holds mu.
-func (p *proposer) hurry() {
-	p.patience.over = len(p.active) > 0
+// flush ends the linger time of all queued submissions, because a caller has started to wait. The
+// caller holds mu.
+func (p *proposer) flush() {
+	p.linger.flushing = len(p.active) > 0
 	if p.due() {
 		p.ready.Signal()
 	}

@@ -10,9 +10,10 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// proposing returns a proposer at work until the test ends, with a lane, and the node that gets its entries. They land when applied is called.
-func proposing(t *testing.T, c Config) (*slow, *proposer, *lane) {
-	node := &slow{entries: make(chan func(error), 10)}
+// startInstantProposer returns a manual node, a proposer that runs until the test ends, and a submission
+// queue. The test completes entries by calling Applied.
+func startProposer(t *testing.T, c Config) (*manualNode, *proposer, *lane) {
+	node := &manualNode{entries: make(chan func(error), 10)}
 	b := New(c)
 	b.node, b.machine = node, fsm.New(fsm.Options{})
 	p := newLeadership(b, 1).proposer
@@ -22,24 +23,25 @@ func proposing(t *testing.T, c Config) (*slow, *proposer, *lane) {
 	return node, p, p.newLane()
 }
 
-// TestAcknowledgementsWaitForCompany: alone they leave after a while; with a publish, or when somebody waits for them, at once.
-func TestAcknowledgementsWaitForCompany(t *testing.T) {
+// Acknowledgements linger on their own, but are proposed immediately with a publish or when a
+// caller waits for them.
+func TestAcknowledgementsLinger(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		then func(*lane)
 		wait time.Duration
 	}{
-		{"alone", func(*lane) {}, ackPatience},
+		{"alone", func(*lane) {}, ackLinger},
 		{"with a publish", func(l *lane) {
 			_ = l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1}, size: 64})
 		}, 0},
-		{"before leadership is handed over", func(l *lane) { go l.proposer.pause(context.Background()) }, 0},
+		{"before a leadership transfer", func(l *lane) { go l.proposer.pause(context.Background()) }, 0},
 		{"awaited", func(l *lane) { go func() { _ = l.wait(context.Background()) }() }, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				node, _, l := proposing(t, Config{})
-				s := &settling{kind: fsm.Acknowledge}
+				node, _, l := startProposer(t, Config{})
+				s := &settlement{kind: fsm.Acknowledge}
 				prepare := func() fsm.Command { return &fsm.Settle{Kind: fsm.Acknowledge} }
 				if err := l.submit(t.Context(), true, submission{settling: s, prepare: prepare}); err != nil {
 					t.Fatal(err)
@@ -49,20 +51,20 @@ func TestAcknowledgementsWaitForCompany(t *testing.T) {
 				c.then(l)
 				<-node.entries
 				if took := time.Since(began); took != c.wait {
-					t.Errorf("the entry left after %v, want %v", took, c.wait)
+					t.Errorf("the entry was proposed after %v, want %v", took, c.wait)
 				}
 			})
 		})
 	}
 }
 
-// TestPublishesWaitForTheNext: while a client has fewer unconfirmed than it had before, it will publish on, and entries need not follow each
-// other at once. One that has as many may wait for its confirms.
-func TestPublishesWaitForTheNext(t *testing.T) {
+// Publishes linger while their client has fewer unconfirmed than its recent maximum. At the maximum
+// the client may be waiting for confirms, so they do not.
+func TestPipelinedPublishesLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, p, l := proposing(t, Config{})
+		node, p, l := startProposer(t, Config{})
 		entries := uint64(0)
-		// after publishes and returns how long it took until an entry was cut
+		// after submits publishes and returns the time until an entry was proposed.
 		after := func(publishes int) time.Duration {
 			began := time.Now()
 			for range publishes {
@@ -71,55 +73,55 @@ func TestPublishesWaitForTheNext(t *testing.T) {
 			<-node.entries
 			return time.Since(began)
 		}
-		land := func() {
+		apply := func() {
 			entries++
 			if !p.applied(fsm.Applied{Term: 1, Number: entries}) {
-				t.Fatalf("entry %d was not on its way", entries)
+				t.Fatalf("entry %d was not in flight", entries)
 			}
 			synctest.Wait()
 		}
 		expect := func(what string, got, want time.Duration) {
 			t.Helper()
 			if got != want {
-				t.Errorf("%s: the entry left after %v, want %v", what, got, want)
+				t.Errorf("%s: the entry was proposed after %v, want %v", what, got, want)
 			}
-			land()
+			apply()
 		}
 		for range 3 {
-			expect("one that waits for each confirm", after(1), 0)
+			expect("synchronous publisher", after(1), 0)
 		}
 		check(t, l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1}, size: 64}))
 		<-node.entries
 		for range 2 {
 			check(t, l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1}, size: 64}))
 		}
-		land()
+		apply()
 		<-node.entries
-		land()
-		expect("the first of three", after(1), publishPace)
+		apply()
+		expect("the first of three", after(1), publishLinger)
 		call, err := amqp091.AppendProperties(nil, &amqp091.Properties{ReplyTo: "r"})
 		check(t, err)
 		check(t, l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1, Properties: call}, size: 64}))
-		expect("a call", after(0), 0)
+		expect("RPC request", after(0), 0)
 		expect("three of three", after(3), 0)
-		time.Sleep(publishPace)
-		expect("when there was no entry for a while", after(1), 0)
-		time.Sleep(windowMemory)
+		time.Sleep(publishLinger)
+		expect("after an idle period", after(1), 0)
+		time.Sleep(activityWindow)
 		for range 3 {
-			expect("one that waits for each confirm again", after(1), 0)
+			expect("synchronous publisher again", after(1), 0)
 		}
 	})
 }
 
-// TestAFullEntryLeavesBesideAnother, for the disks are to work while it is on its way; but not where messages are consumed.
-func TestAFullEntryLeavesBesideAnother(t *testing.T) {
+// A full entry overlaps the one in flight, except while messages are being consumed.
+func TestFullEntriesOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, p, l := proposing(t, Config{EntryBytes: 1000})
+		node, p, l := startProposer(t, Config{EntryBytes: 1000})
 		expect := func(what string, entries int) {
 			t.Helper()
 			synctest.Wait()
 			if got := len(node.entries); got != entries {
-				t.Errorf("%s: %d entries left so far, want %d", what, got, entries)
+				t.Errorf("%s: got %d proposed entries, want %d", what, got, entries)
 			}
 		}
 		publish := func() {
@@ -129,25 +131,25 @@ func TestAFullEntryLeavesBesideAnother(t *testing.T) {
 		publish()
 		expect("the first publish", 1)
 		publish()
-		expect("one behind it", 1)
+		expect("one publish queued", 1)
 		publish()
-		expect("two behind it", 2)
+		expect("two publishes queued", 2)
 		for range 5 {
 			publish()
 		}
-		expect("more than two entries of them", maxFlying)
+		expect("more than two entries queued", maxProposals)
 		if p.applied(fsm.Applied{Term: 1, Number: 2}) {
-			t.Error("an entry counts although the one before it was refused")
+			t.Error("an entry was accepted although its predecessor was not applied")
 		}
 		for n := range uint64(2) {
 			p.applied(fsm.Applied{Term: 1, Number: n + 1})
 		}
-		expect("both landed", 2*maxFlying)
+		expect("both entries applied", 2*maxProposals)
 		settle := func() fsm.Command { return &fsm.Settle{Kind: fsm.Acknowledge} }
-		check(t, l.submit(t.Context(), true, submission{settling: &settling{kind: fsm.Acknowledge}, prepare: settle, size: 8}))
+		check(t, l.submit(t.Context(), true, submission{settling: &settlement{kind: fsm.Acknowledge}, prepare: settle, size: 8}))
 		for n := range uint64(2) {
 			p.applied(fsm.Applied{Term: 1, Number: n + 3})
 		}
-		expect("messages are consumed", 2*maxFlying+1)
+		expect("messages are consumed", 2*maxProposals+1)
 	})
 }

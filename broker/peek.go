@@ -9,88 +9,89 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Bounds of one look at a queue.
+// Limits of one Peek.
 const (
-	maxPeeked    = 1000     // messages of an answer
-	maxPeekBytes = 16 << 20 // of an answer
-	maxLooks     = 100_000  // messages that one step reads for a filter
-	maxLookBytes = 64 << 20 // and bytes of their bodies, about
-	peekOverhead = 256      // bytes that a message of an answer counts beside its texts
+	maxPeeked       = 1000     // messages returned
+	maxPeekBytes    = 16 << 20 // bytes returned
+	maxScanned      = 100_000  // messages scanned, also in one step of a Move
+	maxScannedBytes = 64 << 20 // approximate body bytes scanned, likewise
+	peekOverhead    = 256      // bytes counted per returned message besides its contents
 )
 
-// Peek asks for messages of a queue, which it leaves as they are.
+// Peek is a request to read messages of a queue without changing them.
 type Peek struct {
 	Queue    string
 	Filter   Filter
-	From     uint64 // a sequence; 0: the first message
-	Skip     uint64 // messages from there on that match and are left out
-	Limit    uint32 // at most so many; 0, or more than the broker gives at once: as many as it gives
-	Truncate uint32 // bytes of each body that are wanted
-	Room     int    // bytes that the answer may have, about; a message alone may have more
+	From     uint64 // first sequence to consider; 0 for the first message
+	Skip     uint64 // number of matching messages to skip
+	Limit    uint32 // maximum number of messages; 0 for the broker's maximum, which also caps it
+	Truncate uint32 // maximum bytes returned of each body
+	Room     int    // approximate maximum size of the answer; a single message may exceed it
 }
 
-// MessageState says where a message of a queue is.
+// MessageState is the delivery state of a message in a queue.
 type MessageState uint8
 
 // The states of a message, numbered as in the native protocol.
 const (
-	Ready    MessageState = iota // waits for a consumer
-	HeldBack                     // a client has it and has not settled it, or its settling is on its way
-	Dying                        // waits for its dead letter
-	Deferred                     // is not deliverable yet
+	Ready    MessageState = iota // waiting for a consumer
+	HeldBack                     // unacknowledged, or its settlement is in flight
+	Dying                        // waiting to be dead-lettered
+	Deferred                     // not deliverable yet
 )
 
 func (s MessageState) String() string {
 	return [...]string{"ready", "held", "dying", "deferred"}[s]
 }
 
-// Holder is who has a message.
+// Holder identifies the recipient of an unacknowledged message.
 type Holder struct {
-	Connection  string // a Session's Name
+	Connection  string // Session.Name of the connection
 	Client      Client
 	Channel     uint32
 	ConsumerTag string // "" for a get
-	Since       int64  // Unix ms
+	Since       int64  // time of delivery, in Unix milliseconds
 }
 
-// PeekedMessage is a message as it is in its queue. Its slices must not be changed.
+// PeekedMessage is a message returned by Peek. Its slices must not be modified.
 type PeekedMessage struct {
-	fsm.Kept      // Body as far as it was asked for
-	BodyBytes int // of the whole body
+	fsm.Kept      // Body is truncated to Peek.Truncate
+	BodyBytes int // size of the untruncated body
 	State     MessageState
-	Holder    *Holder // nil when nobody holds it, or whoever does is settling it
+	Holder    *Holder // nil unless the message is unacknowledged and not being settled
 }
 
-// Died returns how often the message died, as its x-death header says.
-func (m *PeekedMessage) Died() uint32 { return deaths(m.Properties) }
+// Died returns how often the message was dead-lettered, according to its x-death header.
+func (m *PeekedMessage) Died() uint32 { return countDeaths(m.Properties) }
 
-// Peeked answers a Peek.
+// Peeked is the result of a Peek.
 type Peeked struct {
 	Messages []PeekedMessage
-	Skipped  uint64 // of Peek.Skip
-	Next     uint64 // the sequence to go on from; 0 when the queue has no more
+	Skipped  uint64 // how many of Peek.Skip were skipped
+	Next     uint64 // Peek.From for the next request; 0 at the end of the queue
 }
 
-// Peek reads messages of a queue, dying ones included, without changing anything. One that no queue has any more was
-// there when it was asked for. It sees all that any client was told before. With a filter it may end before the limit,
-// even with no message, when Next is not 0: it looks at a bounded number of messages.
+// Peek reads messages of a queue, including dying ones, without changing anything. It reflects
+// everything confirmed to any client before the call, but a returned message may have left the
+// queue since. Peek scans a bounded number of messages, so with a filter it may return fewer than
+// the limit, or none, while Next is not 0.
 func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	if err := p.Filter.check(); err != nil {
 		return nil, err
 	}
-	if err := s.readable(ctx); err != nil {
+	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
 	info, err := s.queue(p.Queue)
 	if err != nil {
 		return nil, err
 	}
-	r := peeking{p: p, limit: maxPeeked, room: maxPeekBytes, out: &Peeked{Next: max(p.From, 1)}}
+	r := peekScan{p: p, limit: maxPeeked, budget: maxPeekBytes, out: &Peeked{Next: max(p.From, 1)}}
 	if p.Limit > 0 && p.Limit < maxPeeked {
 		r.limit = int(p.Limit)
 	}
 	if p.Room > 0 {
-		r.room = min(p.Room, maxPeekBytes)
+		r.budget = min(p.Room, maxPeekBytes)
 	}
 	machine := s.leadership.broker.machine
 	if p.Filter.empty() && p.Skip > 0 {
@@ -100,14 +101,14 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	if p.Filter.empty() {
 		count = min(count, r.limit)
 	}
-	for looks, bytes, full := 0, 0, false; looks < maxLooks && bytes < maxLookBytes; {
-		kept, next, reserved, err := s.leadership.readInTurn(ctx, info, r.out.Next, math.MaxUint64, count)
+	for scanned, bytes, full := 0, 0, false; scanned < maxScanned && bytes < maxScannedBytes; {
+		kept, next, reserved, err := s.leadership.readWithBudget(ctx, info, r.out.Next, math.MaxUint64, count)
 		if err != nil {
 			return nil, err
 		}
 		for i := 0; i < len(kept) && !full; i++ {
-			looks, bytes = looks+1, bytes+len(kept[i].Body)
-			full = !r.take(&kept[i])
+			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
+			full = !r.add(&kept[i])
 		}
 		s.leadership.broker.outgoing.release(reserved)
 		if full {
@@ -121,15 +122,15 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	return r.out, ctx.Err()
 }
 
-// peeking is a Peek under way.
-type peeking struct {
-	p           Peek
-	limit, room int
-	out         *Peeked
+// peekScan is the state of a running Peek.
+type peekScan struct {
+	p             Peek
+	limit, budget int
+	out           *Peeked
 }
 
-// take adds a message if it is meant; false when the answer is full.
-func (r *peeking) take(m *fsm.Kept) bool {
+// add adds a message to the answer if it matches. It returns false when the answer is full.
+func (r *peekScan) add(m *fsm.Kept) bool {
 	if !r.p.Filter.matches(&m.Message) {
 		return true
 	}
@@ -138,11 +139,11 @@ func (r *peeking) take(m *fsm.Kept) bool {
 		return true
 	}
 	out := PeekedMessage{Kept: *m, BodyBytes: len(m.Body)}
-	// Copies: else all that was read from the disk together with them would stay in memory.
+	// Copy the slices, which would otherwise pin the whole buffer read from disk.
 	out.Body = bytes.Clone(m.Body[:min(len(m.Body), int(r.p.Truncate))])
 	out.Properties = bytes.Clone(fsm.StripBCC(m.Properties))
-	r.room -= peekOverhead + len(out.Exchange) + len(out.RoutingKey) + len(out.Properties) + len(out.Body)
-	if r.out.Next = m.Sequence; r.room < 0 && len(r.out.Messages) > 0 {
+	r.budget -= peekOverhead + len(out.Exchange) + len(out.RoutingKey) + len(out.Properties) + len(out.Body)
+	if r.out.Next = m.Sequence; r.budget < 0 && len(r.out.Messages) > 0 {
 		return false
 	}
 	switch {
@@ -153,20 +154,20 @@ func (r *peeking) take(m *fsm.Kept) bool {
 	}
 	r.out.Messages = append(r.out.Messages, out)
 	r.out.Next = m.Sequence + 1
-	return len(r.out.Messages) < r.limit && r.room > 0
+	return len(r.out.Messages) < r.limit && r.budget > 0
 }
 
-// findHolders fills in which messages of a queue are held, and by whom. It costs the view's lock shortly and, when one is
-// held, a look at all that is unacknowledged.
+// findHolders marks the unacknowledged messages and fills in their holders. If there are any, it
+// scans the outstanding deliveries of all channels.
 func (l *leadership) findHolders(number uint64, messages []PeekedMessage) {
-	v := l.existingView(number)
+	v := l.existingDispatcher(number)
 	if v == nil {
 		return
 	}
 	held := map[uint64]*PeekedMessage{}
 	v.mu.Lock()
 	for i := range messages {
-		if m := &messages[i]; !m.Dying && v.held.has(m.Sequence) {
+		if m := &messages[i]; !m.Dying && v.unacked.has(m.Sequence) {
 			m.State = HeldBack
 			held[m.Sequence] = m
 		}
@@ -176,10 +177,10 @@ func (l *leadership) findHolders(number uint64, messages []PeekedMessage) {
 		return
 	}
 	now, age := time.Now(), l.age()
-	for _, s := range l.snapshot() {
-		for _, ch := range s.list() {
+	for _, s := range l.listSessions() {
+		for _, ch := range s.listChannels() {
 			note := func(e entry) {
-				if m := held[e.sequence]; e.view == v && m != nil {
+				if m := held[e.sequence]; e.dispatcher == v && m != nil {
 					m.Holder = &Holder{Connection: s.Name(), Client: s.Client, Channel: ch.ID, Since: now.Add(e.since - age).UnixMilli()}
 					if e.consumer != nil {
 						m.Holder.ConsumerTag = e.consumer.tag

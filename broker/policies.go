@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// PutPolicy sets a policy in the session's vhost (see fsm.PutPolicy) and reports whether there was none of that name. It
-// applies to what exists when it returns.
+// PutPolicy creates or replaces a policy in the session's vhost (see fsm.PutPolicy) and reports
+// whether it was created. The policy applies to existing objects by the time PutPolicy returns.
 func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool, err error) {
 	p.Vhost = s.Vhost.Number
 	if r := s.leadership.broker.machine.Check(&p); r.Code != fsm.OK {
@@ -19,14 +19,17 @@ func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool,
 	return r.Created, err
 }
 
-// DeletePolicy removes a policy of the session's vhost. NotFound when there is none.
+// DeletePolicy removes a policy from the session's vhost. It fails with NotFound if there is none
+// of that name.
 func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) error {
 	_, err := s.changePolicies(ctx, fsm.DeletePolicy{Vhost: s.Vhost.Number, Operator: operator, Name: name})
 	return err
 }
 
-// changePolicies applies a command that may limit queues. The limits let ready messages die, and that others are held is in the log only of
-// queues that were limited before: of the others it is claimed first, and nothing more is handed out until the command is applied.
+// changePolicies applies a command that may give queues a length limit. A limit drops unclaimed
+// messages, and only queues that were already limited have claims on their unacknowledged messages.
+// The other queues in use therefore claim theirs first, and stay frozen until the command is
+// applied.
 func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if err := inRange(c); err != nil {
 		return fsm.Result{}, err
@@ -38,7 +41,7 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 		}
 	}
 	var all []submission
-	served := s.leadership.served(s.Vhost.Name)
+	served := s.leadership.dispatchersInUse(s.Vhost.Name)
 	for _, v := range served {
 		if v.isLimited() {
 			continue
@@ -51,12 +54,12 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 	// The consumers' credit is claimed in the next entry, so no publish may follow in this one.
 	all = append(all, submission{command: c, size: fsm.Size(c), last: len(frozen) > 0, done: CompleterFunc(func(r fsm.Result) {
 		thaw()
-		for _, v := range served { // their messages may live longer now
+		for _, v := range served { // the TTLs of their messages may be longer now
 			v.wake()
 		}
 		done <- r
 	})})
-	if err := s.lane.submit(ctx, true, all...); err != nil {
+	if err := s.submissions.submit(ctx, true, all...); err != nil {
 		thaw()
 		return fsm.Result{}, err
 	}
@@ -68,31 +71,34 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 	}
 }
 
-// served returns the views of a vhost's queues that somebody consumes or holds messages of.
-func (l *leadership) served(vhost string) []*view {
-	return slices.DeleteFunc(l.allViews(), func(v *view) bool {
+// dispatchersInUse returns the dispatchers in a vhost that have consumers or unacknowledged
+// messages.
+func (l *leadership) dispatchersInUse(vhost string) []*view {
+	return slices.DeleteFunc(l.allDispatchers(), func(v *view) bool {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		return v.queue.Vhost != vhost || v.turns.n+v.joining+v.held.n == 0
+		return v.queue.Vhost != vhost || v.consumers.n+v.joining+v.unacked.n == 0
 	})
 }
 
-func (l *leadership) allViews() []*view {
+func (l *leadership) allDispatchers() []*view {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Collect(maps.Values(l.views))
+	return slices.Collect(maps.Values(l.dispatchers))
 }
 
-// isLimited reports whether what consumers get is claimed in the log first.
+// IsLimited reports whether the queue has a length limit, so that deliveries must be claimed in the
+// log first.
 func (v *view) isLimited() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.claims != nil
 }
 
-// Policies lists the policies of the session's vhost whose names contain a filter, in the order in which they are asked.
+// Policies lists the policies in the session's vhost whose name contains filter, in order of
+// precedence.
 func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([]fsm.PolicyInfo, error) {
-	if err := s.readable(ctx); err != nil {
+	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
 	var rows []fsm.PolicyInfo
@@ -104,12 +110,12 @@ func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([
 	return rows, nil
 }
 
-// Policies lists the policies of a vhost in the order in which they are asked.
+// Policies lists the policies of a vhost in order of precedence.
 func (i *Inspection) Policies(v fsm.VhostInfo, operator bool) []fsm.PolicyInfo {
 	return i.leadership.broker.machine.Policies(v.Number, operator)
 }
 
-// Policy finds a policy.
+// Policy looks up a policy by name.
 func (i *Inspection) Policy(v fsm.VhostInfo, operator bool, name string) (fsm.PolicyInfo, bool) {
 	return i.leadership.broker.machine.Policy(v.Number, operator, name)
 }

@@ -10,56 +10,54 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Completer is told what became of the commands it submitted. It is called in log order by the leadership's finishing
-// goroutine and must not block.
+// Completer receives the results of submitted commands. Complete is called in log order, from the
+// goroutine that delivers all results, and must not block.
 type Completer interface {
 	Complete(token uint64, r fsm.Result)
 }
 
-// CompleterFunc makes a function a Completer.
+// CompleterFunc adapts a function to the Completer interface.
 type CompleterFunc func(fsm.Result)
 
-// Complete calls the function.
+// Complete calls f with the result.
 func (f CompleterFunc) Complete(_ uint64, r fsm.Result) { f(r) }
 
-// submission is one command waiting for an entry: publish if command and prepare are nil, else
-// command. prepare, if set, replaces command when the batch is cut. The feature level is checked
-// before that, so a prepare that builds a gated command needs one of the same kind in command.
+// Submission is one command waiting for a log entry.
 type submission struct {
-	publish  fsm.Publish
-	command  fsm.Command
-	prepare  func() fsm.Command
-	settling *settling // others may join it as long as the lane's open is this one; size is set when it is cut
-	size     int
-	done     Completer
-	token    uint64
-	since    time.Time // submitted; set on the first of each call of submit
-	flowing  bool      // a publish whose client goes on without its confirm
-	lazy     bool      // it may wait for other commands, as acknowledgements do
-	last     bool      // it ends its entry
+	publish   fsm.Publish
+	command   fsm.Command
+	prepare   func() fsm.Command
+	settling  *settlement
+	size      int
+	done      Completer
+	token     uint64
+	since     time.Time // time of submission; set on the first of each Submit call
+	pipelined bool      // a publish whose client does not wait for the confirm
+	lazy      bool
+	last      bool
 }
 
 func (s *submission) isPublish() bool { return s.command == nil && s.prepare == nil }
 
-// waiter is who waits for a command of a flight.
+// waiter is the recipient of the result of one command in a proposal.
 type waiter struct {
-	lane    *lane
+	queue   *lane
 	done    Completer
 	token   uint64
 	size    int
 	publish bool
 }
 
-// flight is an entry between Propose and its results.
-type flight struct {
+// proposal is a log entry from when it is cut until its results have been delivered.
+type proposal struct {
 	number    uint64
 	waiters   []waiter
 	proposed  time.Time
-	hasLanded bool        // guarded by the proposer's mu
-	applied   fsm.Applied // set when it lands
+	isApplied bool        // guarded by the proposer's mu
+	applied   fsm.Applied // valid once isApplied is set
 }
 
-// trackingNode is a Node that reports when Raft accepts an entry. With any other Node, only one
+// TrackingNode is a Node that reports when Raft accepts an entry. With any other Node, only one
 // entry is in flight at a time.
 type trackingNode interface {
 	ProposeTracked(entry []byte, accepted func(), done func(error))
@@ -67,10 +65,14 @@ type trackingNode interface {
 
 var _ trackingNode = (*cluster.Node)(nil)
 
-// proposer packs the commands of all lanes into entries, taking from the lanes in turn. One entry is on its way at a time: each has every node sync and
-// wakes a dozen goroutines, so what comes meanwhile is better off together in the next one. What somebody waits for goes out at once when none is. A full one of
-// large messages leaves beside another: the disks work while it is on its way to the followers. Not where messages are consumed: what is
-// acknowledged would wait for both, and snapshots write more bodies.
+// Proposer packs the commands of all submission queues into log entries, serving the queues round
+// robin. Safe for concurrent use.
+//
+// Normally one entry is in flight at a time, and commands that arrive meanwhile are batched into
+// the next. When none is in flight, a command that a caller waits for is proposed immediately. A
+// full entry may overlap the previous one, so that disk writes and replication run in parallel.
+// That is disabled while messages are being consumed, because acknowledgements would wait for both
+// entries and snapshots would write more bodies.
 //
 // An entry is proposed only after Raft has accepted the previous one. Raft could otherwise refuse
 // the first and commit the second, and resent publishes would end up behind later ones.
@@ -78,33 +80,33 @@ type proposer struct {
 	leadership *leadership
 	stats      *counters
 
-	mu      sync.Mutex
-	ready   sync.Cond     // signalled when work or room may have come; waits on mu
-	active  []*lane       // lanes with submissions, in turn; guarded by mu
-	flying  []*flight     // in log order, maxFlying at most; guarded by mu
-	closed  bool          // guarded by mu
-	paused  bool          // nothing is cut, for leadership is being handed over; guarded by mu
-	landing chan struct{} // closed and replaced when a flight ends; guarded by mu
-	number  uint64        // of the last batch; guarded by mu
-	indexed uint64        // number of the last batch that Raft accepted; guarded by mu
-	spare   []*flight     // those before, for their memory; guarded by mu
-	bytes   int           // of all lanes; guarded by mu
-	uncut   int           // of these, not cut yet; guarded by mu
-	full    int           // bytes of an entry that takes no more
-	most    int           // bytes of all lanes, above which a lane takes more only when it has nothing on its way
-	allowed int           // commands in the next entry, by how many queues the last ones reached; guarded by mu
-	patience
+	mu           sync.Mutex
+	ready        sync.Cond     // signalled when an entry may be due; waits on mu
+	active       []*lane       // queues with submissions, in round-robin order; guarded by mu
+	inFlight     []*proposal   // in log order, at most maxProposals; guarded by mu
+	closed       bool          // guarded by mu
+	paused       bool          // see Pause; guarded by mu
+	ended        chan struct{} // closed and replaced when a proposal ends; guarded by mu
+	number       uint64        // number of the last batch; guarded by mu
+	indexed      uint64        // number of the last batch that Raft accepted; guarded by mu
+	spare        []*proposal   // finished proposals for reuse; guarded by mu
+	bytes        int           // size of all unfinished commands; guarded by mu
+	uncut        int           // the part of bytes that is not cut yet; guarded by mu
+	full         int
+	most         int
+	commandLimit int // command limit of the next entry; guarded by mu
+	linger
 
-	landed chan *flight // the applied entries, for finish; has room for all that fly; closed by close
+	results chan *proposal // applied proposals for DeliverResults; never full; closed by Close
 }
 
 func newProposer(l *leadership, number uint64, stats *counters) *proposer {
-	p := &proposer{leadership: l, stats: stats, number: number, most: l.broker.config.MaxInFlight, full: l.broker.config.EntryBytes, allowed: maxEntryCommands, landing: make(chan struct{}), landed: make(chan *flight, maxFlying)}
+	p := &proposer{leadership: l, stats: stats, number: number, most: l.broker.config.MaxInFlight, full: l.broker.config.EntryBytes, commandLimit: maxEntryCommands, ended: make(chan struct{}), results: make(chan *proposal, maxProposals)}
 	p.ready.L = &p.mu
 	return p
 }
 
-// run cuts batches until the proposer is closed.
+// Run cuts and proposes entries until the proposer is closed.
 func (p *proposer) run() {
 	var cut []submission
 	for {
@@ -116,14 +118,14 @@ func (p *proposer) run() {
 			p.mu.Unlock()
 			return
 		}
-		f := &flight{}
+		f := &proposal{}
 		if last := len(p.spare) - 1; last >= 0 {
 			f, p.spare = p.spare[last], p.spare[:last]
 		}
-		cut, p.last = p.cut(cut[:0], f), time.Now()
+		cut, p.lastCut = p.cut(cut[:0], f), time.Now()
 		p.number++
 		f.number = p.number
-		p.flying = append(p.flying, f)
+		p.inFlight = append(p.inFlight, f)
 		p.mu.Unlock()
 		p.propose(f, cut)
 		clear(cut)
@@ -136,26 +138,26 @@ func (p *proposer) due() bool {
 		return false
 	}
 	select {
-	case <-p.leadership.failed: // an entry was refused: what follows must not be there without it
+	case <-p.leadership.failed: // later entries must not commit after a failed one
 		return false
 	default:
 	}
-	if len(p.flying) > 0 {
-		return len(p.flying) < maxFlying && p.indexed == p.number && p.uncut >= p.full && p.allowed == maxEntryCommands &&
-			(p.leadership.broker.config.Overlap || time.Since(p.settled) > windowMemory)
+	if len(p.inFlight) > 0 {
+		return len(p.inFlight) < maxProposals && p.indexed == p.number && p.uncut >= p.full && p.commandLimit == maxEntryCommands &&
+			(p.leadership.broker.config.Overlap || time.Since(p.lastSettle) > activityWindow)
 	}
-	return p.awaited > 0 || p.over || p.uncut >= worthEntryBytes || p.paced()
+	return p.urgent > 0 || p.flushing || p.uncut >= maxLingerBytes || p.pipelinedDue()
 }
 
-// cut takes submissions from the lanes in turn until the entry is full. The caller holds mu.
-func (p *proposer) cut(into []submission, f *flight) []submission {
-	bytes, turns, allowed := 0, 0, p.allowed
+// cut takes submissions from the queues round robin until the entry is full. The caller holds mu.
+func (p *proposer) cut(into []submission, f *proposal) []submission {
+	bytes, turns, allowed := 0, 0, p.commandLimit
 filling:
 	for turns < len(p.active) && len(into) < allowed {
 		l := p.active[turns]
 		turn := 0
-		for l.head < len(l.queue) && (l.first || turn < laneTurnBytes) && len(into) < allowed {
-			s := &l.queue[l.head]
+		for l.head < len(l.items) && (l.priority || turn < laneTurnBytes) && len(into) < allowed {
+			s := &l.items[l.head]
 			if s.settling != nil {
 				s.size = s.settling.size()
 			}
@@ -163,12 +165,12 @@ filling:
 				break filling
 			}
 			into = append(into, *s)
-			f.waiters = append(f.waiters, waiter{lane: l, done: s.done, token: s.token, size: s.size, publish: s.isPublish()})
+			f.waiters = append(f.waiters, waiter{queue: l, done: s.done, token: s.token, size: s.size, publish: s.isPublish()})
 			bytes += s.size
 			p.uncut -= s.size
 			turn += s.size
-			if !s.patient() {
-				p.awaited--
+			if !s.mayLinger() {
+				p.urgent--
 			}
 			if l.open != nil && l.open == s.settling {
 				l.open = nil
@@ -179,25 +181,25 @@ filling:
 			*s = submission{}
 			l.head++
 		}
-		if l.first && l.head < len(l.queue) { // it stays in front
+		if l.priority && l.head < len(l.items) { // a priority queue stays at the front
 			break
 		}
 		turns++
-		if l.head < len(l.queue) {
+		if l.head < len(l.items) {
 			p.active = append(p.active, l)
 		} else {
-			l.active, l.queue, l.head = false, l.queue[:0], 0
+			l.active, l.items, l.head = false, l.items[:0], 0
 		}
 	}
 	p.active = slices.Delete(p.active, 0, turns)
 	if len(p.active) == 0 {
-		p.over, p.flowing, p.since = false, false, time.Time{}
+		p.flushing, p.pipelined, p.oldestAck = false, false, time.Time{}
 	}
 	return into
 }
 
-// propose encodes the entry and hands it to Raft.
-func (p *proposer) propose(f *flight, cut []submission) {
+// propose encodes an entry and passes it to Raft.
+func (p *proposer) propose(f *proposal, cut []submission) {
 	size := 64
 	for i := range cut {
 		s := &cut[i]
@@ -205,7 +207,7 @@ func (p *proposer) propose(f *flight, cut []submission) {
 			s.command = s.prepare()
 		}
 		if s.command == nil {
-			size += s.publish.EncodedSize() // most of what there is: exactly, or the entry would have to be copied
+			size += s.publish.EncodedSize() // exact, so that the buffer need not grow
 		} else {
 			size += fsm.Size(s.command)
 		}
@@ -250,45 +252,45 @@ func (p *proposer) accepted(number uint64) {
 	}
 }
 
-// recycle keeps the memory of a flight that is over and that nobody looks at any more.
-func (p *proposer) recycle(f *flight) {
+// recycle keeps a finished proposal's memory for reuse.
+func (p *proposer) recycle(f *proposal) {
 	p.leadership.broker.machine.Recycle(f.applied.Results)
 	clear(f.waiters)
-	*f = flight{waiters: f.waiters[:0]}
+	*f = proposal{waiters: f.waiters[:0]}
 	p.mu.Lock()
 	p.spare = append(p.spare, f)
 	p.mu.Unlock()
 }
 
-// applied hears of each entry that the machine applied, and reports whether it is one of this proposer's, whose results
-// it then has. It does not block: landed has room for it.
+// Applied must be called for each entry that the state machine applies. It reports whether the
+// entry is this proposer's, in which case it takes ownership of the results. It does not block.
 func (p *proposer) applied(a fsm.Applied) bool {
 	if a.Replaced || a.Term != p.leadership.term {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.flying, func(f *flight) bool { return !f.hasLanded })
-	if i < 0 || p.flying[i].number != a.Number || p.closed {
+	i := slices.IndexFunc(p.inFlight, func(f *proposal) bool { return !f.isApplied })
+	if i < 0 || p.inFlight[i].number != a.Number || p.closed {
 		return false
 	}
-	f := p.flying[i]
-	f.hasLanded, f.applied = true, a
-	p.landed <- f
+	f := p.inFlight[i]
+	f.isApplied, f.applied = true, a
+	p.results <- f
 	return true
 }
 
-// finish hands out results, in log order, until close.
+// DeliverResults passes results to their Completers in log order until the proposer is closed.
 func (p *proposer) finish() {
-	for f := range p.landed {
+	for f := range p.results {
 		p.stats.commit.observe(time.Since(f.proposed))
-		if f.applied.Resources { // before who set a limit hears of it
-			p.leadership.limitRates()
+		if f.applied.Resources { // before the client that set a limit receives its result
+			p.leadership.updateRateLimits()
 		}
 		for _, number := range f.applied.Limited { // likewise
 			p.leadership.limitsChanged(number)
 		}
-		p.confirm(f)
+		p.countConfirmed(f)
 		confirmed, copies := uint64(0), 0
 		for i := range f.waiters {
 			w := &f.waiters[i]
@@ -306,10 +308,10 @@ func (p *proposer) finish() {
 		}
 		p.stats.confirms.Add(confirmed)
 		p.leadership.broker.flow.pacing.landed(f)
-		p.allow(len(f.waiters), copies)
+		p.adaptCommandLimit(len(f.waiters), copies)
 		p.release(f)
-		p.leadership.grew(f.applied.Grown)
-		p.leadership.deleted(f.applied.Deleted)
+		p.leadership.wakeDispatchers(f.applied.Grown)
+		p.leadership.closeDeleted(f.applied.Deleted)
 		if f.applied.Overfull {
 			select {
 			case p.leadership.overran <- struct{}{}:
@@ -326,84 +328,87 @@ func (p *proposer) finish() {
 	}
 }
 
-// confirm counts the publishes as confirmed, before any client can answer that.
-func (p *proposer) confirm(f *flight) {
+// countConfirmed updates the queues' unconfirmed counts. It runs before the confirms are sent, so
+// that a client's next publish sees the new count.
+func (p *proposer) countConfirmed(f *proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range f.waiters {
 		if w := &f.waiters[i]; w.publish {
-			w.lane.unconfirmed--
+			w.queue.unconfirmed--
 		}
 	}
 }
 
-// allow has the next entry have fewer commands when those of the last one put messages into very many queues: everybody waits until all nodes
-// have applied it.
-func (p *proposer) allow(commands, copies int) {
+// adaptCommandLimit shrinks the next entry if the last one routed to very many queues, because all
+// clients wait while an entry is applied. Otherwise it lets the limit recover.
+func (p *proposer) adaptCommandLimit(commands, copies int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if copies > maxEntryCopies {
-		p.allowed = max(1, commands*maxEntryCopies/copies)
+		p.commandLimit = max(1, commands*maxEntryCopies/copies)
 	} else {
-		p.allowed = min(2*p.allowed, maxEntryCommands)
+		p.commandLimit = min(2*p.commandLimit, maxEntryCommands)
 	}
 }
 
-// release ends a flight: its lanes get their room back.
-func (p *proposer) release(f *flight) {
+// release ends a proposal and returns its capacity to the submission queues.
+func (p *proposer) release(f *proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	deadly := f.applied.Deadly
 	for i := range f.waiters {
 		w := &f.waiters[i]
-		l := w.lane
+		l := w.queue
 		l.bytes -= w.size
 		p.bytes -= w.size
-		l.waiting--
+		l.unfinished--
 		l.finished++
 		for ; len(deadly) > 0 && deadly[0].Command == i; deadly = deadly[1:] {
-			l.bereave(deadly[0].Queue)
+			l.recordDeath(deadly[0].Queue)
 		}
-		last := i+1 == len(f.waiters) || f.waiters[i+1].lane != l
+		last := i+1 == len(f.waiters) || f.waiters[i+1].queue != l
 		if last && l.watched > 0 {
 			l.wake()
 		}
 	}
-	p.flying = slices.DeleteFunc(p.flying, func(other *flight) bool { return other == f })
-	close(p.landing)
-	p.landing = make(chan struct{})
+	p.inFlight = slices.DeleteFunc(p.inFlight, func(other *proposal) bool { return other == f })
+	close(p.ended)
+	p.ended = make(chan struct{})
 	p.ready.Signal()
 }
 
-// pause stops cutting entries and waits until none is on its way, so that none fails while leadership is handed over
-// (rule 6): what waits was not written. What waits for company leaves before, or the messages of acknowledgements would come again.
+// Pause stops cutting entries and waits until none is in flight, so that a leadership transfer
+// leaves no outcome unknown (rule 6). Lingering commands are flushed first, because acknowledged
+// messages would otherwise be redelivered.
 func (p *proposer) pause(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.since.IsZero() || p.flowing {
-		p.hurry()
+	if !p.oldestAck.IsZero() || p.pipelined {
+		p.flush()
 		for last := p.number; p.number == last && !p.closed && ctx.Err() == nil; {
-			p.awaitLanding(ctx)
+			p.awaitProposalEnd(ctx)
 		}
 	}
 	p.paused = true
-	for len(p.flying) > 0 && !p.closed && ctx.Err() == nil {
-		p.awaitLanding(ctx)
+	for len(p.inFlight) > 0 && !p.closed && ctx.Err() == nil {
+		p.awaitProposalEnd(ctx)
 	}
 }
 
-// awaitLanding waits until a flight ends. The caller holds mu, which is free meanwhile.
-func (p *proposer) awaitLanding(ctx context.Context) {
-	landing := p.landing
+// awaitProposalEnd waits until a proposal ends or ctx does. The caller holds mu, which is released
+// meanwhile.
+func (p *proposer) awaitProposalEnd(ctx context.Context) {
+	ended := p.ended
 	p.mu.Unlock()
 	defer p.mu.Lock()
 	select {
-	case <-landing:
+	case <-ended:
 	case <-ctx.Done():
 	}
 }
 
-// resume goes on after pause.
+// Resume undoes Pause.
 func (p *proposer) resume() {
 	p.mu.Lock()
 	p.paused = false
@@ -411,7 +416,8 @@ func (p *proposer) resume() {
 	p.mu.Unlock()
 }
 
-// close ends the proposer: what is in flight has an unknown outcome, what was not cut was not written.
+// Close stops the proposer. Commands in flight fail with LeadershipLost, because their outcome is
+// unknown. Commands that were not cut fail with NotLeader.
 func (p *proposer) close() {
 	p.mu.Lock()
 	if p.closed {
@@ -419,31 +425,31 @@ func (p *proposer) close() {
 		return
 	}
 	p.closed = true
-	for _, timer := range []*time.Timer{p.timer, p.pace} {
+	for _, timer := range []*time.Timer{p.ackTimer, p.publishTimer} {
 		if timer != nil {
 			timer.Stop()
 		}
 	}
-	unknown, unwritten := &flight{}, &flight{}
-	for _, f := range p.flying {
-		if !f.hasLanded {
+	unknown, unwritten := &proposal{}, &proposal{}
+	for _, f := range p.inFlight {
+		if !f.isApplied {
 			unknown.waiters = append(unknown.waiters, f.waiters...)
 		}
 	}
 	for _, l := range p.active {
-		for _, s := range l.queue[l.head:] {
-			unwritten.waiters = append(unwritten.waiters, waiter{lane: l, done: s.done, token: s.token, size: s.size})
+		for _, s := range l.items[l.head:] {
+			unwritten.waiters = append(unwritten.waiters, waiter{queue: l, done: s.done, token: s.token, size: s.size})
 		}
-		l.queue, l.head, l.open = nil, 0, nil
+		l.items, l.head, l.open = nil, 0, nil
 	}
 	p.active = nil
 	for _, w := range slices.Concat(unknown.waiters, unwritten.waiters) {
-		w.lane.lost++
+		w.queue.lost++
 	}
 	p.ready.Broadcast()
-	close(p.landed)
+	close(p.results)
 	p.mu.Unlock()
-	fail := func(f *flight, r fsm.Result) {
+	fail := func(f *proposal, r fsm.Result) {
 		for _, w := range f.waiters {
 			if w.done != nil {
 				w.done.Complete(w.token, r)

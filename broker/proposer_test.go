@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// TestLanesTakeTurns cuts an entry while one session floods: another session's publish is in it.
-func TestLanesTakeTurns(t *testing.T) {
+// A session that floods its queue does not keep another session's publish out of the next entry.
+func TestQueuesAreServedRoundRobin(t *testing.T) {
 	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
 	flood, calm := p.newLane(), p.newLane()
 	publish := func(body int) submission {
@@ -26,23 +26,24 @@ func TestLanesTakeTurns(t *testing.T) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	f := &flight{}
+	f := &proposal{}
 	cut := p.cut(nil, f)
 	bytes, found := 0, false
 	for i := range cut {
 		bytes += cut[i].size
-		found = found || f.waiters[i].lane == calm
+		found = found || f.waiters[i].queue == calm
 	}
 	if !found {
-		t.Fatalf("%d commands of a flood went into the entry and the other session's one did not", len(cut))
+		t.Fatalf("the entry has %d commands of the flooding session and none of the other", len(cut))
 	}
 	if bytes > defaultEntryBytes {
-		t.Fatalf("the entry has %d bytes", bytes)
+		t.Fatalf("the entry has %d bytes, more than the limit", bytes)
 	}
 }
 
-// TestAFanOutGetsSmallEntries: 2,048 messages to 10,000 queues are 20 million copies, which every node makes while everybody waits.
-func TestAFanOutGetsSmallEntries(t *testing.T) {
+// 2,048 messages to 10,000 queues are 20 million copies, which every node makes while all clients
+// wait.
+func TestFanOutShrinksEntries(t *testing.T) {
 	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
 	l := p.newLane()
 	cut := func() int {
@@ -51,25 +52,24 @@ func TestAFanOutGetsSmallEntries(t *testing.T) {
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return len(p.cut(nil, &flight{}))
+		return len(p.cut(nil, &proposal{}))
 	}
 	if n := cut(); n != maxEntryCommands {
-		t.Fatalf("an entry had %d commands", n)
+		t.Fatalf("the first entry has %d commands, want the maximum", n)
 	}
-	p.allow(maxEntryCommands, maxEntryCommands*10_000)
+	p.adaptCommandLimit(maxEntryCommands, maxEntryCommands*10_000)
 	if n := cut(); n != 6 {
-		t.Errorf("the one behind it had %d", n)
+		t.Errorf("the entry after a fan-out has %d commands, want 6", n)
 	}
 	for range 20 {
-		p.allow(6, 6)
+		p.adaptCommandLimit(6, 6)
 	}
 	if n := cut(); n != maxEntryCommands {
-		t.Errorf("later ones had %d", n)
+		t.Errorf("a later entry has %d commands, want the maximum", n)
 	}
 }
 
-// TestALaneIsBounded fills a lane until it has no room.
-func TestALaneIsBounded(t *testing.T) {
+func TestQueueIsBounded(t *testing.T) {
 	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
 	l := p.newLane()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -77,16 +77,16 @@ func TestALaneIsBounded(t *testing.T) {
 	s := submission{publish: fsm.Publish{Body: make([]byte, 1<<20)}, size: 1 << 20}
 	for range 4 {
 		if err := l.submit(ctx, true, s); err != nil {
-			t.Fatalf("a lane with room refused: %v", err)
+			t.Fatalf("a queue with capacity refused a command: %v", err)
 		}
 	}
 	if err := l.submit(ctx, true, s); err == nil {
-		t.Fatal("a full lane took another command")
+		t.Fatal("a full queue accepted a command")
 	}
 }
 
-// TestClientsDoNotHoldUpTheBroker: what they have on its way is as much as there may be, and the broker has something on its way, too.
-func TestClientsDoNotHoldUpTheBroker(t *testing.T) {
+// The broker's own queue accepts commands even when clients have exhausted MaxInFlight.
+func TestClientsDoNotBlockSystemQueue(t *testing.T) {
 	l := newLeadership(New(Config{MaxInFlight: 1 << 20}), 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -94,16 +94,16 @@ func TestClientsDoNotHoldUpTheBroker(t *testing.T) {
 	client := l.proposer.newLane()
 	check(t, client.submit(ctx, true, large))
 	if client.submit(ctx, true, small) == nil {
-		t.Error("a client's lane has no bound")
+		t.Error("a client's queue accepted a command beyond MaxInFlight")
 	}
 	for range 2 {
 		check(t, l.system.submit(ctx, true, small))
 	}
 }
 
-// TestALaneKeepsWhatWaits: one that always has something waiting, as that of a client which publishes faster than entries are committed,
-// keeps memory for that only.
-func TestALaneKeepsWhatWaits(t *testing.T) {
+// A queue that never runs empty, because its client publishes faster than entries commit, uses
+// memory only for the waiting commands.
+func TestBusyQueueReusesMemory(t *testing.T) {
 	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
 	l := p.newLane()
 	s := submission{publish: fsm.Publish{Vhost: 1, RoutingKey: "q", Body: make([]byte, 10_000)}}
@@ -116,27 +116,27 @@ func TestALaneKeepsWhatWaits(t *testing.T) {
 	submit(300)
 	for range 2000 {
 		p.mu.Lock()
-		f := &flight{}
+		f := &proposal{}
 		cut := len(p.cut(nil, f))
 		p.mu.Unlock()
 		p.release(f)
 		submit(cut)
 	}
-	if waiting := len(l.queue) - l.head; waiting != 300 || cap(l.queue) > 5*waiting {
-		t.Errorf("%d commands wait, and the lane has room for %d", waiting, cap(l.queue))
+	if waiting := len(l.items) - l.head; waiting != 300 || cap(l.items) > 5*waiting {
+		t.Errorf("%d commands are waiting, and the queue's capacity is %d", waiting, cap(l.items))
 	}
 }
 
-// TestALaneForgetsABurst once it is over, though commands come now and then: the memory is for messages.
-func TestALaneForgetsABurst(t *testing.T) {
+// Trim frees the capacity of a past burst even while single commands keep arriving.
+func TestTrimReleasesBurstCapacity(t *testing.T) {
 	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
 	l := p.newLane()
-	round := func(commands int) (room int) {
+	round := func(commands int) (capacity int) {
 		for range commands {
 			check(t, l.submit(t.Context(), true, submission{command: fsm.MemberBoots{}, size: 10}))
 		}
 		for p.mu.Lock(); len(p.active) > 0; {
-			f := &flight{}
+			f := &proposal{}
 			p.cut(nil, f)
 			p.mu.Unlock()
 			p.release(f)
@@ -144,15 +144,15 @@ func TestALaneForgetsABurst(t *testing.T) {
 		}
 		p.mu.Unlock()
 		l.trim()
-		return cap(l.queue)
+		return cap(l.items)
 	}
 	for range 3 {
-		if room := round(20_000); room < 20_000 {
-			t.Errorf("there is room for %d commands while 20,000 come each time", room)
+		if capacity := round(20_000); capacity < 20_000 {
+			t.Errorf("got capacity %d during bursts of 20,000 commands", capacity)
 		}
 	}
 	round(1)
-	if room := round(1); room > 4*spareCommands {
-		t.Errorf("there is room for %d commands while one comes now and then", room)
+	if capacity := round(1); capacity > 4*spareCommands {
+		t.Errorf("got capacity %d after the bursts ended", capacity)
 	}
 }

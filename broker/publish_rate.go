@@ -6,25 +6,26 @@ import (
 	"time"
 )
 
-// rateBurst is the time whose messages may come at once after a pause, at least one.
+// rateBurst is the size of a RateLimiter's bucket, as a time at the full rate. The bucket holds at
+// least one message.
 const rateBurst = 100 * time.Millisecond
 
-// publishRate lets so many messages a second into a vhost, or from a user (max-publish-rate). Who has to wait does so in
-// the order of coming, and nothing is dropped: a front end reads no further publishes meanwhile. It goes by the monotonic clock
-// of the leader; the next leader begins anew.
+// RateLimiter is a token bucket that enforces the max-publish-rate of a vhost or user. Publishers
+// wait in arrival order, and no message is dropped. It uses the leader's monotonic clock, and a new
+// leader starts afresh. Safe for concurrent use.
 type publishRate struct {
-	turn chan struct{} // capacity 1: who waits for time to pass has put something in
+	turn chan struct{} // capacity 1; held by the first waiter
 
 	mu      sync.Mutex
-	rate    float64       // messages a second; 0: any number; guarded by mu
-	saved   float64       // messages that may go at once, as of at; guarded by mu
-	at      time.Time     // guarded by mu
-	waiting int           // who came first goes first; guarded by mu
+	rate    float64       // messages per second; 0 for unlimited; guarded by mu
+	tokens  float64       // available messages; guarded by mu
+	at      time.Time     // when tokens was last updated; guarded by mu
+	waiting int           // callers in Wait, which go first; guarded by mu
 	changed chan struct{} // closed and replaced when the rate changes; guarded by mu
 }
 
 func newPublishRate(rate int64) *publishRate {
-	return &publishRate{turn: make(chan struct{}, 1), changed: make(chan struct{}), rate: float64(rate), saved: 1, at: time.Now()}
+	return &publishRate{turn: make(chan struct{}, 1), changed: make(chan struct{}), rate: float64(rate), tokens: 1, at: time.Now()}
 }
 
 func (r *publishRate) set(rate int64) {
@@ -33,57 +34,59 @@ func (r *publishRate) set(rate int64) {
 	if r.rate == float64(rate) {
 		return
 	}
-	r.save()
+	r.refill()
 	r.rate = float64(rate)
 	close(r.changed)
 	r.changed = make(chan struct{})
 }
 
-// burst is how many messages may go at once. The caller holds mu.
+// burst returns the bucket size in messages. The caller holds mu.
 func (r *publishRate) burst() float64 { return max(1, r.rate*rateBurst.Seconds()) }
 
-// save adds what the time since the last look allows. The caller holds mu.
-func (r *publishRate) save() {
+// refill adds the tokens earned since the last update. The caller holds mu.
+func (r *publishRate) refill() {
 	now := time.Now()
-	r.saved = min(r.saved+r.rate*now.Sub(r.at).Seconds(), r.burst())
+	r.tokens = min(r.tokens+r.rate*now.Sub(r.at).Seconds(), r.burst())
 	r.at = now
 }
 
-// admits reports whether n messages may go now, and nobody waits for that.
+// Available reports whether TryTake(n) would succeed.
 func (r *publishRate) admits(n int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.has(n)
 }
 
-// has is admits for who holds mu.
+// has is Available for a caller that holds mu.
 func (r *publishRate) has(n int) bool {
-	r.save()
-	return r.rate == 0 || r.waiting == 0 && r.saved >= float64(n)
+	r.refill()
+	return r.rate == 0 || r.waiting == 0 && r.tokens >= float64(n)
 }
 
-// admit lets n messages go if they may go now.
+// TryTake takes n tokens if they are available and no caller is waiting, and reports whether it
+// did.
 func (r *publishRate) admit(n int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.has(n) {
 		return false
 	}
-	r.saved -= float64(n)
+	r.tokens -= float64(n)
 	return true
 }
 
-// giveBack takes back what admit let go.
+// Refund returns n tokens that TryTake took.
 func (r *publishRate) giveBack(n int) {
 	r.mu.Lock()
-	r.saved += float64(n)
+	r.tokens += float64(n)
 	r.mu.Unlock()
 }
 
-// wait returns when n messages may go, or when ended is closed: then their submission is refused with the reason for that.
+// Wait blocks until it has taken n tokens. It also returns nil when ended is closed, because the
+// caller's submission will then fail with the cause.
 func (r *publishRate) wait(ctx context.Context, n int, ended <-chan struct{}) error {
-	r.note(1)
-	defer r.note(-1)
+	r.addWaiting(1)
+	defer r.addWaiting(-1)
 	select {
 	case r.turn <- struct{}{}:
 	case <-ended:
@@ -97,50 +100,51 @@ func (r *publishRate) wait(ctx context.Context, n int, ended <-chan struct{}) er
 		if n = left; n == 0 {
 			return nil
 		}
-		again := time.NewTimer(pause)
+		timer := time.NewTimer(pause)
 		select {
-		case <-again.C:
+		case <-timer.C:
 		case <-changed:
 		case <-ended:
-			again.Stop()
+			timer.Stop()
 			return nil
 		case <-ctx.Done():
-			again.Stop()
+			timer.Stop()
 			return ctx.Err()
 		}
-		again.Stop()
+		timer.Stop()
 	}
 }
 
-func (r *publishRate) note(by int) {
+func (r *publishRate) addWaiting(by int) {
 	r.mu.Lock()
 	r.waiting += by
 	r.mu.Unlock()
 }
 
-// take lets as many of n messages go as may go now. It returns how many are left, after what time more may go, and a channel
-// that is closed when that changes.
+// take takes up to n tokens. It returns how many are still needed, how long to wait for more, and a
+// channel that is closed when the rate changes.
 func (r *publishRate) take(n int) (left int, pause time.Duration, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.save()
+	r.refill()
 	if r.rate == 0 {
 		return 0, 0, nil
 	}
-	some := min(n, int(r.saved))
-	r.saved -= float64(some)
-	missing := min(float64(n-some), r.burst()) - r.saved
-	return n - some, time.Duration(missing/r.rate*float64(time.Second)) + 1, r.changed
+	taken := min(n, int(r.tokens))
+	r.tokens -= float64(taken)
+	missing := min(float64(n-taken), r.burst()) - r.tokens
+	return n - taken, time.Duration(missing/r.rate*float64(time.Second)) + 1, r.changed
 }
 
-// publishRates are all that are set. They are never changed: another one takes their place.
+// RateLimits is an immutable set of the rate limiters of all vhosts and users. Nil is the empty
+// set.
 type publishRates struct {
 	vhosts map[uint64]*publishRate
 	users  map[string]*publishRate
 }
 
-// limitRates takes the rates over from the state, those of vhosts and users that had one already in place.
-func (l *leadership) limitRates() {
+// updateRateLimits loads the publish rate limits from the replicated state.
+func (l *leadership) updateRateLimits() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	vhosts, users := l.broker.machine.PublishRates()
@@ -148,31 +152,32 @@ func (l *leadership) limitRates() {
 	if old == nil {
 		old = &publishRates{}
 	}
-	fresh := &publishRates{vhosts: follow(old.vhosts, vhosts), users: follow(old.users, users)}
+	fresh := &publishRates{vhosts: updateLimiters(old.vhosts, vhosts), users: updateLimiters(old.users, users)}
 	if len(fresh.vhosts)+len(fresh.users) == 0 {
 		fresh = nil
 	}
 	l.rates.Store(fresh)
 }
 
-func follow[K comparable](old map[K]*publishRate, rates map[K]int64) map[K]*publishRate {
+func updateLimiters[K comparable](old map[K]*publishRate, rates map[K]int64) map[K]*publishRate {
 	fresh := make(map[K]*publishRate, len(rates))
-	for of, rate := range rates {
-		if fresh[of] = old[of]; fresh[of] == nil {
-			fresh[of] = newPublishRate(rate)
+	for key, rate := range rates {
+		if fresh[key] = old[key]; fresh[key] == nil {
+			fresh[key] = newPublishRate(rate)
 		}
-		fresh[of].set(rate)
+		fresh[key].set(rate)
 	}
-	for of, r := range old {
-		if fresh[of] == nil {
-			r.set(0) // who waits goes on
+	for key, r := range old {
+		if fresh[key] == nil {
+			r.set(0) // release its waiters
 		}
 	}
 	return fresh
 }
 
-// publishRates returns those that hold for the session, nil for none. Without any in the whole cluster that is one look at a pointer.
-func (s *Session) publishRates() (ofUser, ofVhost *publishRate) {
+// rateLimiters returns the limiters that apply to the session; either may be nil. If the cluster
+// has no rate limits, it costs one atomic load.
+func (s *Session) rateLimiters() (ofUser, ofVhost *publishRate) {
 	r := s.leadership.rates.Load()
 	if r == nil || s.operator {
 		return nil, nil
@@ -180,16 +185,16 @@ func (s *Session) publishRates() (ofUser, ofVhost *publishRate) {
 	return r.users[s.Client.User], r.vhosts[s.Vhost.Number]
 }
 
-// waitForRate waits until the session may publish n messages more.
+// waitForRate waits until the rate limits allow the session to publish n messages.
 func (s *Session) waitForRate(ctx context.Context, n int) error {
-	ofUser, ofVhost := s.publishRates()
+	ofUser, ofVhost := s.rateLimiters()
 	for _, r := range []*publishRate{ofUser, ofVhost} {
 		if r == nil || r.admit(n) {
 			continue
 		}
-		s.slowed.Add(1)
+		s.rateLimited.Add(1)
 		err := r.wait(ctx, n, s.ended)
-		s.slowed.Add(-1)
+		s.rateLimited.Add(-1)
 		if err != nil {
 			return err
 		}
@@ -197,15 +202,16 @@ func (s *Session) waitForRate(ctx context.Context, n int) error {
 	return nil
 }
 
-// rateAdmits reports whether the session may publish a message now.
-func (s *Session) rateAdmits() bool {
-	ofUser, ofVhost := s.publishRates()
+// rateAllows reports whether the rate limits allow the session to publish a message now.
+func (s *Session) rateAllows() bool {
+	ofUser, ofVhost := s.rateLimiters()
 	return (ofUser == nil || ofUser.admits(1)) && (ofVhost == nil || ofVhost.admits(1))
 }
 
-// admitByRate lets n messages of the session go if they may go now.
-func (s *Session) admitByRate(n int) bool {
-	ofUser, ofVhost := s.publishRates()
+// takeRate counts n messages against the session's rate limits if both allow them now, and reports
+// whether they do.
+func (s *Session) takeRate(n int) bool {
+	ofUser, ofVhost := s.rateLimiters()
 	if ofUser != nil && !ofUser.admit(n) {
 		return false
 	}

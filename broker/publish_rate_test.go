@@ -10,27 +10,27 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// goes has a message wait, or n of them, and ends the test if it may not go.
-func (r *publishRate) goes(t *testing.T, n int) {
+// mustWait takes n tokens and fails the test on an error.
+func (r *publishRate) mustWait(t *testing.T, n int) {
 	t.Helper()
 	if err := r.wait(t.Context(), n, nil); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestPublishRateIsExact: many who publish at once, and one who publishes many at once, get as many a second as the rate says
-// beside the first burst.
+// Concurrent publishers and large batches both get exactly the configured rate after the initial
+// burst.
 func TestPublishRateIsExact(t *testing.T) {
 	for _, c := range []struct{ rate, publishers, each, batch int }{{100, 1, 1000, 1}, {100, 7, 100, 1}, {3, 2, 10, 1}, {10_000, 3, 9000, 1}, {100, 2, 3, 500}, {1, 1, 2, 7}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newPublishRate(int64(c.rate))
-			time.Sleep(time.Hour) // however long nobody publishes
+			time.Sleep(time.Hour) // idle time does not enlarge the burst
 			began := time.Now()
 			var all sync.WaitGroup
 			for range c.publishers {
 				all.Go(func() {
 					for range c.each {
-						r.goes(t, c.batch)
+						r.mustWait(t, c.batch)
 					}
 				})
 			}
@@ -44,12 +44,12 @@ func TestPublishRateIsExact(t *testing.T) {
 	}
 }
 
-// TestWhoWaitsForTheRateHearsOfChanges: a higher rate counts at once, none lets everybody go, and who gives up holds
-// nobody up.
-func TestWhoWaitsForTheRateHearsOfChanges(t *testing.T) {
+// A higher rate applies to waiters immediately, removing the limit releases them, and a waiter that
+// gives up does not block the others.
+func TestRateChangesApplyToWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newPublishRate(1)
-		r.goes(t, 1)
+		r.mustWait(t, 1)
 		began := time.Now()
 		ctx, giveUp := context.WithCancel(t.Context())
 		var all sync.WaitGroup
@@ -62,9 +62,9 @@ func TestWhoWaitsForTheRateHearsOfChanges(t *testing.T) {
 		ended := make(chan struct{})
 		all.Go(func() { _ = r.wait(t.Context(), 1000, ended) })
 		synctest.Wait()
-		all.Go(func() { r.goes(t, 10) })
+		all.Go(func() { r.mustWait(t, 10) })
 		if synctest.Wait(); r.admit(1) {
-			t.Error("one goes before those who wait")
+			t.Error("TryTake overtook the waiters")
 		}
 		giveUp()
 		close(ended)
@@ -72,24 +72,24 @@ func TestWhoWaitsForTheRateHearsOfChanges(t *testing.T) {
 		r.set(10)
 		all.Wait()
 		if took := time.Since(began); took < 900*time.Millisecond || took > 1100*time.Millisecond {
-			t.Errorf("ten messages at ten a second took %v", took)
+			t.Errorf("ten messages at ten per second took %v", took)
 		}
 		for range 3 {
-			all.Go(func() { r.goes(t, 1_000_000) })
+			all.Go(func() { r.mustWait(t, 1_000_000) })
 		}
 		synctest.Wait()
 		r.set(0)
 		all.Wait()
 		if took := time.Since(began); took > 1100*time.Millisecond || !r.admit(1_000_000) {
-			t.Errorf("without a rate some waited for %v", took)
+			t.Errorf("waiters took %v after the limit was removed", took)
 		}
 	})
 }
 
-// TestPublishRatesOfUsersAndVhosts: a limit holds when it is set, for whom it is set, until it is taken away, and after a change of
-// leader.
+// A rate limit applies to its user or vhost from when it is set until it is removed, and survives a
+// leader change.
 func TestPublishRatesOfUsersAndVhosts(t *testing.T) {
-	a := startAlone(t, Config{})
+	a := startNode(t, Config{})
 	w := a.connect()
 	open := func(user, vhost string) *Session {
 		s, err := a.broker.Open(Client{User: user}, vhost, w)
@@ -97,19 +97,19 @@ func TestPublishRatesOfUsersAndVhosts(t *testing.T) {
 		t.Cleanup(s.Close)
 		return s
 	}
-	check(t, w.session.PutVhost(within(t), "other"))
+	check(t, w.session.PutVhost(testContext(t), "other"))
 	ada, bob, elsewhere := open("ada", "/"), open("bob", "/"), open("ada", "other")
 	limited := func(when string, who map[*Session]bool) {
 		t.Helper()
 		for _, s := range []*Session{ada, bob, elsewhere} {
 			if s.LetIn(1000) == who[s] {
-				t.Errorf("%s: %s in %s is limited: %v", when, s.Client.User, s.Vhost.Name, !who[s])
+				t.Errorf("%s: user %s in vhost %s: got limited = %v, want the opposite", when, s.Client.User, s.Vhost.Name, !who[s])
 			}
 		}
 	}
 	set := func(user string, rate int64) {
 		t.Helper()
-		check(t, ada.PutLimit(within(t), fsm.PutLimit{User: user, Name: "max-publish-rate", Value: rate}))
+		check(t, ada.PutLimit(testContext(t), fsm.PutLimit{User: user, Name: "max-publish-rate", Value: rate}))
 	}
 	limited("before", nil)
 	set("ada", 1)
@@ -119,7 +119,7 @@ func TestPublishRatesOfUsersAndVhosts(t *testing.T) {
 	set("ada", -1)
 	limited("for a vhost", map[*Session]bool{ada: true, bob: true})
 	ada.leadership.rates.Store(nil)
-	ada.leadership.limitRates() // as a new leader does
+	ada.leadership.updateRateLimits() // as a new leader does
 	limited("from the state", map[*Session]bool{ada: true, bob: true})
 	set("", -1)
 	limited("after", nil)

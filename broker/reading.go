@@ -8,103 +8,108 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// reading is how far a view has read its queue, or one level of priority of it. The view's mu guards it.
-type reading struct {
-	cursor   uint64        // the truth has been read up to here
-	ahead    []fsm.Message // read and not handed out, before cursor
-	room     *messageList  // what ahead lies in; nil while ahead is empty
-	returned sequenceHeap  // before ahead: live again
+// reader is a dispatcher's position in its queue, or in one priority level of it. Guarded by the
+// dispatcher's mu.
+type reader struct {
+	cursor   uint64        // next sequence to read from the replicated state
+	ahead    []fsm.Message // read-ahead: undelivered messages below cursor
+	buffer   *messageList  // backing array of ahead; nil while ahead is empty
+	requeued sequenceHeap  // messages that were put back after being read
 }
 
-// messageList is room for what a view reads at once. Views borrow it, for most of them have nothing to hand out.
+// messageList is a read-ahead buffer. The buffers are pooled, because most dispatchers are idle.
 type messageList []fsm.Message
 
 var messageLists = sync.Pool{New: func() any { return new(messageList) }}
 
-// readings are those of the levels of a queue with priorities. The plain level's is the view's own.
-type readings struct {
-	others map[uint8]*reading // by the codes of their levels
-	levels []fsm.Level        // room for a list
+// levelReaders holds the readers of a priority queue. The default level uses the dispatcher's own
+// reader.
+type levelReaders struct {
+	others map[uint8]*reader // by level code
+	levels []fsm.Level       // the levels as last fetched
 }
 
-// of returns the reading of a level, made at first use. The caller holds mu.
-func (v *view) readingOf(code uint8) *reading {
+// readerOf returns the reader of a priority level, creating it on first use. The caller holds mu.
+func (v *view) readerOf(code uint8) *reader {
 	if code == 0 {
-		return &v.reading
+		return &v.reader
 	}
 	r := v.levels.others[code]
 	if r == nil {
-		r = &reading{cursor: v.queue.FirstLive}
+		r = &reader{cursor: v.queue.FirstLive}
 		if v.levels.others == nil {
-			v.levels.others = map[uint8]*reading{}
+			v.levels.others = map[uint8]*reader{}
 		}
 		v.levels.others[code] = r
 	}
 	return r
 }
 
-// readingFor returns the reading of a live message's level. The caller holds mu.
-func (v *view) readingFor(sequence uint64) *reading {
+// readerFor returns the reader of a live message's priority level. The caller holds mu.
+func (v *view) readerFor(sequence uint64) *reader {
 	if v.levels == nil {
-		return &v.reading
+		return &v.reader
 	}
-	return v.readingOf(v.leadership.broker.machine.LevelOf(v.queue.Number, sequence))
+	return v.readerOf(v.leadership.broker.machine.LevelOf(v.queue.Number, sequence))
 }
 
-// putBack has a live message back that consumers do not hold any more. The caller holds mu.
-func (v *view) putBack(sequence uint64) { heap.Push(&v.readingFor(sequence).returned, sequence) }
+// putBack makes a message that was already read deliverable again. The caller holds mu.
+func (v *view) putBack(sequence uint64) { heap.Push(&v.readerFor(sequence).requeued, sequence) }
 
-// isGone reports whether a message has left the queue, or died.
+// isGone reports whether a message has left the queue or is waiting to be dead-lettered.
 func (v *view) isGone(sequence uint64) bool {
 	return v.leadership.broker.machine.Live(v.queue.Number, []fsm.Run{{From: sequence, To: sequence}}) == 0
 }
 
-// readAfresh forgets what was read and not handed out: it may be gone. The caller holds mu.
-func (v *view) readAfresh() {
+// dropReadAhead discards the read-ahead of all levels, whose messages may be gone. The caller holds
+// mu.
+func (v *view) dropAllReadAhead() {
 	if v.groups != nil {
-		v.groups.looked = time.Time{}
+		v.groups.lastPruned = time.Time{}
 	}
-	v.reading.afresh()
+	v.reader.dropReadAhead()
 	if v.levels != nil {
 		for _, r := range v.levels.others {
-			r.afresh()
+			r.dropReadAhead()
 		}
 	}
 }
 
-// rest lets go of what was read ahead of a get, or for a consumer that takes nothing now: of each of thousands of queues it may be a mebibyte.
+// ReleaseIfIdle frees the read-ahead if nothing was delivered since the previous call. Thousands of
+// idle queues could otherwise keep a mebibyte each. It does not block.
 func (v *view) rest() {
 	v.mu.Do(func() {
-		if v.handed == v.idle {
-			v.readAfresh()
+		if v.delivered == v.lastDelivered {
+			v.dropAllReadAhead()
 		}
-		v.idle = v.handed
+		v.lastDelivered = v.delivered
 	})
 }
 
-func (r *reading) afresh() {
+func (r *reader) dropReadAhead() {
 	if len(r.ahead) > 0 {
-		r.again(r.ahead[0].Sequence)
+		r.rewind(r.ahead[0].Sequence)
 	}
 }
 
-// again has the truth read again from a sequence on.
-func (r *reading) again(sequence uint64) {
+// rewind discards the read-ahead and continues reading at sequence.
+func (r *reader) rewind(sequence uint64) {
 	r.cursor = sequence
 	if len(r.ahead) > 0 {
 		clear(r.ahead)
-		r.giveRoomBack()
+		r.releaseBuffer()
 	}
 }
 
-// giveRoomBack is called when nothing is left ahead: what was handed out is cleared.
-func (r *reading) giveRoomBack() {
-	messageLists.Put(r.room)
-	r.ahead, r.room = nil, nil
+// releaseBuffer returns the read-ahead buffer to the pool. Its messages must have been cleared.
+func (r *reader) releaseBuffer() {
+	messageLists.Put(r.buffer)
+	r.ahead, r.buffer = nil, nil
 }
 
-// hasRead reports whether something was read and not handed out. The caller holds mu.
-func (v *view) hasRead() bool {
+// hasReadAhead reports whether any level has read messages that are not delivered yet. The caller
+// holds mu.
+func (v *view) hasReadAhead() bool {
 	if len(v.ahead) > 0 {
 		return true
 	}
@@ -128,19 +133,19 @@ const (
 	readUnclaimed            // the first message needs a claim
 )
 
-// front removes the first live message from the view, of the highest level that has one. With
-// claimedOnly it skips levels whose first message needs a claim, unless it is urgent (see
-// urgentIn). The caller holds mu.
+// front takes the first live message of the highest priority level that has one. With claimedOnly
+// it skips levels whose first message needs a claim, unless that is urgent (see urgentIn). The
+// caller holds mu.
 func (v *view) front(claimedOnly bool) (m fsm.Message, status readStatus) {
-	v.retime()
+	v.refreshTTLs()
 	if v.levels == nil {
-		return v.frontOf(&v.reading, 0, claimedOnly)
+		return v.frontOf(&v.reader, 0, claimedOnly)
 	}
 	unclaimed := false
 	v.levels.levels = v.leadership.broker.machine.Levels(v.queue.Number, v.levels.levels[:0])
 	for i, l := range v.levels.levels {
-		r := v.readingOf(l.Code)
-		if len(r.ahead)+len(r.returned) == 0 && r.cursor > l.Last {
+		r := v.readerOf(l.Code)
+		if len(r.ahead)+len(r.requeued) == 0 && r.cursor > l.Last {
 			continue
 		}
 		if m, status = v.frontOf(r, l.Code, claimedOnly); status == readOK || status == readWait {
@@ -156,33 +161,33 @@ func (v *view) front(claimedOnly bool) (m fsm.Message, status readStatus) {
 	if unclaimed {
 		return m, readUnclaimed
 	}
-	v.forget()
+	v.reset()
 	for _, r := range v.levels.others {
-		r.forget()
+		r.reset()
 	}
 	return m, readEmpty
 }
 
-// forget drops what was read or came back of a level in which nothing is live any more: nobody looks at it there, and it would seem that there is
-// something to hand out.
-func (r *reading) forget() {
-	r.afresh()
-	r.returned = r.returned[:0]
+// reset discards the read-ahead and the requeued messages of a level with no live messages. Such a
+// level is no longer read, so its leftovers would look deliverable forever.
+func (r *reader) reset() {
+	r.dropReadAhead()
+	r.requeued = r.requeued[:0]
 }
 
-// frontOf is front of one level. The caller holds mu.
-func (v *view) frontOf(r *reading, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
+// frontOf is front for one priority level. The caller holds mu.
+func (v *view) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
 	machine, number := v.leadership.broker.machine, v.queue.Number
-	for len(r.returned) > 0 && (len(r.ahead) == 0 || r.returned[0] < r.ahead[0].Sequence) {
-		sequence := heap.Pop(&r.returned).(uint64)
+	for len(r.requeued) > 0 && (len(r.ahead) == 0 || r.requeued[0] < r.ahead[0].Sequence) {
+		sequence := heap.Pop(&r.requeued).(uint64)
 		m, live, err := machine.Get(number, sequence)
 		if err != nil {
-			heap.Push(&r.returned, sequence)
-			v.damaged(err)
+			heap.Push(&r.requeued, sequence)
+			v.readFailed(err)
 			return m, readWait
 		}
 		if live && claimedOnly && v.needsClaim(&m) {
-			heap.Push(&r.returned, sequence)
+			heap.Push(&r.requeued, sequence)
 			return m, readUnclaimed
 		}
 		if live {
@@ -190,22 +195,22 @@ func (v *view) frontOf(r *reading, code uint8, claimedOnly bool) (m fsm.Message,
 		}
 	}
 	if len(r.ahead) == 0 {
-		r.room = messageLists.Get().(*messageList)
+		r.buffer = messageLists.Get().(*messageList)
 		var next uint64
 		var err error
 		if v.levels == nil {
-			r.ahead, next, err = machine.Read(number, r.cursor, readAheadCount, readAheadBytes, *r.room)
+			r.ahead, next, err = machine.Read(number, r.cursor, readAheadCount, readAheadBytes, *r.buffer)
 		} else {
-			r.ahead, next, err = machine.ReadLevel(number, code, r.cursor, readAheadCount, readAheadBytes, *r.room)
+			r.ahead, next, err = machine.ReadLevel(number, code, r.cursor, readAheadCount, readAheadBytes, *r.buffer)
 		}
-		if *r.room = r.ahead[:0]; err == nil {
+		if *r.buffer = r.ahead[:0]; err == nil {
 			r.cursor = max(next, r.cursor)
 		}
 		if len(r.ahead) == 0 {
-			r.giveRoomBack()
+			r.releaseBuffer()
 		}
 		if err != nil {
-			v.damaged(err)
+			v.readFailed(err)
 			return m, readWait
 		}
 		if len(r.ahead) == 0 {
@@ -213,7 +218,7 @@ func (v *view) frontOf(r *reading, code uint8, claimedOnly bool) (m fsm.Message,
 		}
 	}
 	m = r.ahead[0]
-	v.reserve(m.Sequence)
+	v.extendMark(m.Sequence)
 	if m.Sequence > v.mark {
 		return m, readWait
 	}
@@ -222,7 +227,7 @@ func (v *view) frontOf(r *reading, code uint8, claimedOnly bool) (m fsm.Message,
 	}
 	r.ahead[0] = fsm.Message{}
 	if r.ahead = r.ahead[1:]; len(r.ahead) == 0 {
-		r.giveRoomBack()
+		r.releaseBuffer()
 	}
 	return m, readOK
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// TestTheActiveConsumerGoesOn once one of a higher priority, for which it had to make way, is gone without having had a turn.
-func TestTheActiveConsumerGoesOn(t *testing.T) {
-	a := startAlone(t, Config{})
+// The active consumer resumes when a higher-priority consumer leaves before taking over.
+func TestActiveConsumerResumes(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true, Arguments: singleActive})
 	first, high := w.channel(1), w.channel(2)
@@ -21,15 +21,15 @@ func TestTheActiveConsumerGoesOn(t *testing.T) {
 	w.next("first", "1")
 	w.consume(high, Consumer{Queue: "q", Tag: "high", Priority: 5})
 	w.publish("q", "2")
-	w.blocked("q")
-	check(t, high.Cancel(within(t), "high"))
+	w.awaitNoCredit("q")
+	check(t, high.Cancel(testContext(t), "high"))
 	w.next("first", "2")
 }
 
-// TestNobodyLooksForARetryInVain: a message whose time to come again has come waits for a consumer that has room.
-func TestNobodyLooksForARetryInVain(t *testing.T) {
+// A deferred message that is due waits for a consumer with credit without polling.
+func TestDueRetryIsNotPolled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := startAlone(t, Config{})
+		a := startNode(t, Config{})
 		w := a.connect()
 		arguments, err := amqp091.AppendMap(nil, amqp091.Map{"x-delayed-retry-min": int64(3)})
 		check(t, err)
@@ -40,29 +40,28 @@ func TestNobodyLooksForARetryInVain(t *testing.T) {
 		w.publish("q", "1", "2")
 		check(t, ch.SettleTag(fsm.Return, w.next("", "1").Tag, false))
 		second := w.next("", "2")
-		time.Sleep(time.Second) // the first one is due
+		time.Sleep(time.Second) // the first message becomes due
 		synctest.Wait()
 		info, _ := a.machine.Queue(1, "q")
-		v := a.broker.current.Load().existingView(info.Number)
-		if again := v.readAgain(); again != 0 {
-			t.Errorf("it looks again in %v", again)
+		v := a.broker.current.Load().existingDispatcher(info.Number)
+		if again := v.retryDelay(); again != 0 {
+			t.Errorf("got retry delay %v, want none", again)
 		}
 		check(t, ch.SettleTag(fsm.Acknowledge, second.Tag, false))
 		w.next("", "1")
 	})
 }
 
-// TestWhatNobodyTakesIsNotKept in memory once more.
-func TestWhatNobodyTakesIsNotKept(t *testing.T) {
+func TestIdleReadAheadIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := startAlone(t, Config{})
+		a := startNode(t, Config{})
 		w := a.connect()
 		w.declare(Queue{Name: "q", Durable: true})
 		w.publish("q", "1", "2", "3")
 		ch := w.channel(1)
 		get := func(want string) {
 			t.Helper()
-			found, err := ch.Get(within(t), "q", true, func(d *Delivery, _ uint64) {
+			found, err := ch.Get(testContext(t), "q", true, func(d *Delivery, _ uint64) {
 				if string(d.Message.Body) != want {
 					t.Errorf("got %q, want %q", d.Message.Body, want)
 				}
@@ -72,12 +71,12 @@ func TestWhatNobodyTakesIsNotKept(t *testing.T) {
 			}
 		}
 		get("1")
-		time.Sleep(3 * restInterval)
+		time.Sleep(3 * idleInterval)
 		info, _ := a.machine.Queue(1, "q")
-		v := a.broker.current.Load().existingView(info.Number)
+		v := a.broker.current.Load().existingDispatcher(info.Number)
 		v.mu.Lock()
-		if v.hasRead() {
-			t.Error("it is kept")
+		if v.hasReadAhead() {
+			t.Error("the idle dispatcher kept its read-ahead")
 		}
 		v.mu.Unlock()
 		get("2")

@@ -14,36 +14,36 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Streams between nodes that the broker serves.
+// The streams between nodes that a Repairer serves.
 const (
 	streamHash   cluster.StreamKind = 16 // a node's state hash at an index
 	streamExport cluster.StreamKind = 17 // a node's whole state
 )
 
 const (
-	hashTimeout     = 5 * time.Second
-	damageRetry     = 5 * time.Second  // a damage is looked at again, by the repair and by who reads the queue
-	repairAside     = 10 * time.Minute // between two times that leadership is handed over because of a damage that nobody could repair
-	repairTimeout   = 30 * time.Minute
-	leastPause      = time.Minute // after a repair that no other node's state would have helped; twice as long after each further one
-	longestPause    = 8 * time.Minute
-	mendTimeout     = 30 * time.Second // how long a request waits for a damage to be repaired
-	transferTimeout = 5 * time.Second
+	hashTimeout      = 5 * time.Second
+	corruptionRetry  = 5 * time.Second  // between checks for corrupt message files
+	transferInterval = 10 * time.Minute // between leadership transfers for unrepairable corruption
+	repairTimeout    = 30 * time.Minute
+	minBackoff       = time.Minute // after a repair failed for a local reason; doubles each time
+	maxBackoff       = 8 * time.Minute
+	awaitTimeout     = 30 * time.Second // how long a request waits for a repair
+	transferTimeout  = 5 * time.Second
 )
 
-// repairWhenWrong exchanges this node's state when it is in the minority at an audit (rule 15), or when it cannot
-// read messages that it should have.
+// Run replaces this node's state when an audit finds it in the minority (rule 15) or its message
+// files are corrupt. It returns when ctx ends.
 func (b *Broker) repairWhenWrong(ctx context.Context) {
-	tick := time.NewTicker(damageRetry)
+	tick := time.NewTicker(corruptionRetry)
 	defer tick.Stop()
 	for {
 		select {
 		case a := <-b.suspects:
-			b.judge(ctx, a)
+			b.checkAudit(ctx, a)
 		case <-tick.C:
-			b.mend(ctx)
+			b.repairCorruption(ctx)
 		case done := <-b.unreadable:
-			b.mend(ctx)
+			b.repairCorruption(ctx)
 			if done != nil {
 				close(done)
 			}
@@ -53,31 +53,33 @@ func (b *Broker) repairWhenWrong(ctx context.Context) {
 	}
 }
 
-// mend repairs the message files if they are known to be damaged. When no other node has what this one cannot read, it is little use that
-// one of them leads: two with a damage each would hand leadership to and fro.
-func (b *Broker) mend(ctx context.Context) {
+// repairCorruption repairs the message files if they are known to be corrupt or missing. After a
+// failed repair it transfers leadership only every transferInterval, because two nodes with corrupt
+// files would otherwise pass it back and forth.
+func (b *Broker) repairCorruption(ctx context.Context) {
 	if damaged, missing := b.machine.Damaged(); missing || len(damaged) > 0 {
-		if !b.pausing() {
-			b.log.Error("message files are damaged; fetching the state from another node", "files", damaged, "missing", missing)
+		if !b.backingOff() {
+			b.log.Error("message files are corrupt; fetching the state from another node", "files", damaged, "missing", missing)
 		}
-		if missing || time.Since(b.unrepaired) > repairAside {
-			b.stepAside(ctx)
+		if missing || time.Since(b.failingSince) > transferInterval {
+			b.stepDown(ctx)
 		}
-		if b.repair(ctx, b.others()) {
-			b.unrepaired = time.Time{}
-		} else if b.unrepaired.IsZero() || time.Since(b.unrepaired) > repairAside {
-			b.unrepaired = time.Now()
+		if b.repair(ctx, b.peers()) {
+			b.failingSince = time.Time{}
+		} else if b.failingSince.IsZero() || time.Since(b.failingSince) > transferInterval {
+			b.failingSince = time.Now()
 		}
 	}
 }
 
-// awaitMend is for a request that found a queue damaged. It returns nil when the damage was looked after, so that reading again
-// is worth a try, and an error when another node serves the queue now, or nobody can help.
-func (l *leadership) awaitMend(ctx context.Context, queue, vhost string, damage error) error {
-	if len(l.broker.others()) == 0 {
-		return damagedError(queue, vhost, damage)
+// awaitRepair is called by a request that found a queue corrupt. It returns nil after a repair
+// attempt, when reading again may succeed. It returns an error if the leadership ended, the wait
+// timed out or there is no other node.
+func (l *leadership) awaitRepair(ctx context.Context, queue, vhost string, cause error) error {
+	if len(l.broker.peers()) == 0 {
+		return corruptionError(queue, vhost, cause)
 	}
-	waiting, cancel := context.WithTimeout(ctx, mendTimeout)
+	waiting, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
 	defer context.AfterFunc(l.context, cancel)()
 	done := make(chan struct{})
@@ -96,38 +98,39 @@ func (l *leadership) awaitMend(ctx context.Context, queue, vhost string, damage 
 	case l.context.Err() != nil:
 		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
 	}
-	return damagedError(queue, vhost, damage)
+	return corruptionError(queue, vhost, cause)
 }
 
-func damagedError(queue, vhost string, damage error) error {
-	return errorf(fsm.InternalError, "INTERNAL_ERROR - queue '%s' in vhost '%s' is damaged: %v", queue, vhost, damage)
+func corruptionError(queue, vhost string, cause error) error {
+	return errorf(fsm.InternalError, "INTERNAL_ERROR - queue '%s' in vhost '%s' is corrupt: %v", queue, vhost, cause)
 }
 
-// readKept reads messages of a queue as the machine's ReadKept does, once more after a repair when they are damaged.
+// readKept calls Machine.ReadKept, and retries once after a repair if the messages are corrupt.
 func (l *leadership) readKept(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count, bytes int) (kept []fsm.Kept, next uint64, err error) {
 	for tried := false; ; tried = true {
-		kept, next, damage := l.broker.machine.ReadKept(q.Number, from, upto, count, bytes)
+		kept, next, cause := l.broker.machine.ReadKept(q.Number, from, upto, count, bytes)
 		switch {
-		case damage == nil:
+		case cause == nil:
 			return kept, next, nil
 		case tried:
-			return nil, 0, damagedError(q.Name, q.Vhost, damage)
+			return nil, 0, corruptionError(q.Name, q.Vhost, cause)
 		}
-		if err := l.awaitMend(ctx, q.Name, q.Vhost, damage); err != nil {
+		if err := l.awaitRepair(ctx, q.Name, q.Vhost, cause); err != nil {
 			return nil, 0, err
 		}
 	}
 }
 
-// judge asks everybody for the hash at the audit's index: only the minority is wrong. The leader has this done after each audit, a follower
-// when the audit contradicts it.
-func (b *Broker) judge(ctx context.Context, a fsm.Audit) {
+// checkAudit compares the members' state hashes at the audit's index, and repairs this node if a
+// majority disagrees with it. The leader does this after each audit, and a follower when an audit
+// contradicts its own hash.
+func (b *Broker) checkAudit(ctx context.Context, a fsm.Audit) {
 	own, ok := b.hashAt(a.Index)
 	if !ok {
 		return
 	}
 	votes := map[uint64][]string{own: {b.node.Self().Server}}
-	for _, server := range b.others() {
+	for _, server := range b.peers() {
 		if hash, err := b.askHash(ctx, server, a.Index); err == nil {
 			votes[hash] = append(votes[hash], server)
 		}
@@ -138,32 +141,33 @@ func (b *Broker) judge(ctx context.Context, a fsm.Audit) {
 			continue
 		}
 		if hash == own {
-			return // somebody else is wrong and hears of it from its own machine
+			return // a diverged node detects that itself
 		}
-		b.log.Error("this node's state differs from the majority's; taking theirs", "index", a.Index, "own", fmt.Sprintf("%016x", own), "majority", fmt.Sprintf("%016x", hash))
-		b.stepAside(ctx)
+		b.log.Error("state differs from the majority; replacing it", "index", a.Index, "own", fmt.Sprintf("%016x", own), "majority", fmt.Sprintf("%016x", hash))
+		b.stepDown(ctx)
 		b.repair(ctx, servers)
 		return
 	}
 	if len(votes) == 1 {
-		return // nobody contradicts, or who does is not reached: the next audit will tell
+		return // no reachable node disagrees; the next audit checks again
 	}
-	b.log.Error("the nodes' states differ and there is no majority: nothing is overwritten; stop the cluster and compare the nodes", "index", a.Index, "hashes", votes)
+	b.log.Error("node states differ and no majority agrees; not repairing; stop the cluster and compare the nodes", "index", a.Index, "hashes", votes)
 }
 
-// stepAside hands leadership over if this node leads: what it cannot read, another node serves at once.
-func (b *Broker) stepAside(ctx context.Context) {
-	if !b.node.Leadership().Local || len(b.others()) == 0 {
+// stepDown transfers leadership if this node is the leader, so that another node serves clients
+// during the repair.
+func (b *Broker) stepDown(ctx context.Context) {
+	if !b.node.Leadership().Local || len(b.peers()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	if err := b.node.TransferLeadership(ctx); err != nil {
-		b.log.Error("could not hand leadership over before the repair", "error", err)
+		b.log.Error("failed to transfer leadership before repair", "error", err)
 	}
 }
 
-func (b *Broker) others() []string {
+func (b *Broker) peers() []string {
 	var servers []string
 	for _, m := range b.node.Members() {
 		if m.Server != b.node.Self().Server {
@@ -173,29 +177,30 @@ func (b *Broker) others() []string {
 	return servers
 }
 
-// pausing reports whether it is too early for another repair.
-func (b *Broker) pausing() bool { return time.Now().Before(b.resume) }
+// backingOff reports whether it is too early for another repair.
+func (b *Broker) backingOff() bool { return time.Now().Before(b.retryAt) }
 
-// repair replaces the state by the first one of the servers that can be had, and reports whether there was one. When it is this node that
-// cannot take a state, of whatever server, the next repair waits: each one costs the sender and the network as much as the state is large.
+// repair replaces the state with that of the first server that supplies it, and reports whether one
+// did. If the failure is local, so that no other server would help, it backs off, because each
+// attempt transfers the whole state.
 func (b *Broker) repair(ctx context.Context, servers []string) bool {
-	if b.pausing() {
+	if b.backingOff() {
 		return false
 	}
 	for _, server := range servers {
 		err := b.fetchState(ctx, server)
 		if err == nil {
-			b.log.Warn("the state was replaced by another node's", "from", server)
-			b.pause = 0
+			b.log.Warn("replaced the state with a copy from another node", "from", server)
+			b.backoff = 0
 			return true
 		}
 		if errors.Is(err, fsm.ErrOutrun) || errors.Is(err, syscall.ENOSPC) {
-			b.pause = min(max(2*b.pause, leastPause), longestPause)
-			b.resume = time.Now().Add(b.pause)
-			b.log.Error("could not take another node's state", "from", server, "error", err, "next_try_in", b.pause)
+			b.backoff = min(max(2*b.backoff, minBackoff), maxBackoff)
+			b.retryAt = time.Now().Add(b.backoff)
+			b.log.Error("failed to install the state from another node", "from", server, "error", err, "next_try_in", b.backoff)
 			return false
 		}
-		b.log.Error("could not fetch the state", "from", server, "error", err)
+		b.log.Error("failed to fetch the state from another node", "from", server, "error", err)
 	}
 	return false
 }
@@ -214,15 +219,16 @@ func (b *Broker) fetchState(ctx context.Context, server string) error {
 	return b.machine.Replace(c)
 }
 
-// serveExport sends the whole state.
+// serveExport sends this node's whole state to a peer.
 func (b *Broker) serveExport(from cluster.Member, c net.Conn) {
 	defer c.Close()
 	if _, err := b.machine.Export(c); err != nil {
-		b.log.Warn("could not send the state to a node that asked for it", "to", from.NodeID, "error", err)
+		b.log.Warn("failed to send the state to another node", "to", from.NodeID, "error", err)
 	}
 }
 
-// hashAt returns the hash of this node's state behind an entry. It is not known to a node that lacks messages: its state differs, as it knows.
+// hashAt returns this node's state hash after the entry at index. A node that knows it lacks
+// messages reports no hash.
 func (b *Broker) hashAt(index uint64) (hash uint64, ok bool) {
 	if _, missing := b.machine.Damaged(); missing {
 		return 0, false
@@ -230,7 +236,8 @@ func (b *Broker) hashAt(index uint64) (hash uint64, ok bool) {
 	return b.machine.HashAt(index)
 }
 
-// serveHash answers an index with the version of its hash, 0 when that is not known, and the hash.
+// serveHash reads an 8-byte index and replies with a 1-byte hash version and the 8-byte state hash.
+// The version is 0 if the hash is unknown.
 func (b *Broker) serveHash(_ cluster.Member, c net.Conn) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(hashTimeout))
@@ -262,8 +269,8 @@ func (b *Broker) askHash(ctx context.Context, server string, index uint64) (uint
 	if _, err := io.ReadFull(c, answer[:]); err != nil {
 		return 0, err
 	}
-	if answer[0] != byte(b.machine.HashVersion()) { // one of the two has yet to apply a level change
-		return 0, errors.New("the hash at that index is not known any more, or another one")
+	if answer[0] != byte(b.machine.HashVersion()) { // one of the nodes may not have applied a feature level change yet
+		return 0, errors.New("the peer has no hash for that index, or uses another hash version")
 	}
 	return binary.BigEndian.Uint64(answer[1:]), nil
 }

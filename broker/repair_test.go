@@ -12,14 +12,14 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// sound is a node whose only other one sends the state of a machine to whoever asks.
-type sound struct {
+// exportingNode is a Node whose peers all send the state of one machine.
+type exportingNode struct {
 	Node
 	machine *fsm.Machine
 	asked   int
 }
 
-func (s *sound) DialStream(context.Context, string, cluster.StreamKind) (net.Conn, error) {
+func (s *exportingNode) DialStream(context.Context, string, cluster.StreamKind) (net.Conn, error) {
 	s.asked++
 	here, there := net.Pipe()
 	go func() {
@@ -29,8 +29,9 @@ func (s *sound) DialStream(context.Context, string, cluster.StreamKind) (net.Con
 	return here, nil
 }
 
-// A node without room for another one's state asks for it less and less often, and at the usual pace once it has got one.
-func TestARepairThatCannotSucceedIsTriedSeldom(t *testing.T) {
+// A node without disk space for a peer's state backs off, and stops doing so after a successful
+// repair.
+func TestRepairBacksOffWithoutDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := uint64(0)
 		other := fsm.New(fsm.Options{})
@@ -43,22 +44,22 @@ func TestARepairThatCannotSucceedIsTriedSeldom(t *testing.T) {
 		if _, err := other.Apply(1, 1, batch.Finish()); err != nil {
 			t.Fatal(err)
 		}
-		node := &sound{machine: other}
+		node := &exportingNode{machine: other}
 		b := New(Config{})
 		b.node, b.machine = node, m
 		tryFor := func(d time.Duration) (asked int) {
 			before := node.asked
-			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(damageRetry) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(corruptionRetry) {
 				b.repair(t.Context(), []string{"a", "b"})
 			}
 			return node.asked - before
 		}
 		if asked := tryFor(15 * time.Minute); asked != 4 { // after 0, 1, 3 and 7 minutes
-			t.Errorf("in 15 minutes the state was asked for %d times", asked)
+			t.Errorf("got %d attempts in 15 minutes, want 4", asked)
 		}
 		free = 1 << 20
-		if asked := tryFor(time.Minute); asked != int(time.Minute/damageRetry) {
-			t.Errorf("with room it was asked for %d times in a minute", asked)
+		if asked := tryFor(time.Minute); asked != int(time.Minute/corruptionRetry) {
+			t.Errorf("got %d attempts in a minute with free space, want one per check", asked)
 		}
 	})
 }

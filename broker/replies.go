@@ -9,15 +9,15 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// ReplyQueue is the name that stands for a channel's own replies: consumed from, it makes the channel a reply
-// consumer, and in a request's reply-to property it stands for that consumer's address. Addresses begin with it and a
-// dot.
+// ReplyQueue is the pseudo-queue of direct reply-to. Consuming from it makes a channel a reply
+// consumer, and in a request's reply-to property it stands for that consumer's address. Reply
+// addresses start with ReplyQueue and a dot.
 const ReplyQueue = "amq.rabbitmq.reply-to"
 
 const replyPrefix = ReplyQueue + "."
 
-// replies are the channels that take replies directly, by address: at most one address for each channel. They live
-// with the leadership.
+// replies maps reply addresses to the channels that consume them. A channel has at most one
+// address, and addresses end with the leadership.
 type replies struct {
 	mu       sync.RWMutex
 	channels map[string]*Channel // guarded by mu
@@ -46,38 +46,38 @@ func (r *replies) remove(address string) {
 
 // replyConsumer is a channel's subscription to its replies.
 type replyConsumer struct {
-	tag, address string         // address is empty without one
+	tag, address string         // address is empty if the channel consumes no replies
 	backlog      []*fsm.Message // replies waiting for the socket, charged to the session's replyBudget
 }
 
-// replySize is the approximate memory that a waiting reply takes, in bytes.
+// replySize returns the approximate memory use of a waiting reply, in bytes.
 func replySize(m *fsm.Message) int64 {
 	const overhead = 256
 	return int64(overhead + len(m.Properties) + len(m.Body))
 }
 
-// ConsumeReplies makes the channel a consumer of replies and returns the address at which they reach it, which nobody
-// can guess. An empty tag is made up. started is called with the tag before the first reply. A channel is one such
-// consumer at most. Cancel and Close end it. It does not block.
+// ConsumeReplies makes the channel a reply consumer and returns its unguessable address. An empty
+// tag is generated. started is called with the tag before the first reply. A channel has at most
+// one reply consumer, which Cancel or Close ends. ConsumeReplies does not block.
 func (ch *Channel) ConsumeReplies(tag string, started func(tag string)) (address string, err error) {
 	if tag == "" {
-		tag = generatedName("amq.ctag-")
+		tag = generateName("amq.ctag-")
 	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	if err := ch.admit(tag); err != nil {
+	if err := ch.checkNewConsumer(tag); err != nil {
 		return "", err
 	}
 	if ch.replies.address != "" {
 		return "", errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - reply consumer already set")
 	}
-	ch.replies = replyConsumer{tag: tag, address: generatedName(replyPrefix)}
+	ch.replies = replyConsumer{tag: tag, address: generateName(replyPrefix)}
 	ch.session.leadership.replies.put(ch.replies.address, ch)
 	started(tag)
 	return ch.replies.address, nil
 }
 
-// ReplyAddress is where replies reach the channel, "" when it does not consume them.
+// ReplyAddress returns the channel's reply address, or "" if it has no reply consumer.
 func (ch *Channel) ReplyAddress() string {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -102,16 +102,16 @@ func (ch *Channel) endReplies() {
 	}
 }
 
-// ReplyAlive reports whether a name is ReplyQueue or the address of a reply consumer that is there.
+// ReplyAlive reports whether name is ReplyQueue or the address of an existing reply consumer.
 func (s *Session) ReplyAlive(name string) bool {
 	return name == ReplyQueue || isReply(name) && s.leadership.replies.get(name) != nil
 }
 
-// isReply reports whether a queue's name is an address for replies.
+// isReply reports whether a queue name is a reply address.
 func isReply(name string) bool { return strings.HasPrefix(name, replyPrefix) }
 
-// IsReply reports whether a message published so goes to a reply consumer. Its body must be in one piece: uploads go
-// through the log, and it does not.
+// IsReply reports whether a message with this exchange and routing key is a direct reply. Direct
+// replies bypass the log, so their body must not be sent as an upload.
 func IsReply(exchange, key string) bool { return exchange == "" && isReply(key) }
 
 func (p *Publication) isReply() bool { return IsReply(p.Exchange, p.RoutingKey) }

@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// maxReplyBacklog bounds the bytes of direct replies that wait for one connection's socket.
+	// MaxReplyBacklog bounds the bytes of direct replies that wait for one connection's socket.
 	maxReplyBacklog = 64 << 20
 	// minReplyBacklog may wait for each connection, even if others have used the shared budget.
-	minReplyBacklog = outgoingMax - outgoingHigh
+	minReplyBacklog = outgoingMax - highWater
 	// replyStallTimeout is how long a responder waits for a requester that makes no progress.
 	replyStallTimeout = 10 * time.Second
 )
 
 // replyBudget bounds the direct replies that wait for one connection. Safe for concurrent use.
 type replyBudget struct {
-	all *allowance // shared by all connections
+	shared *allowance // shared by all connections
 
 	mu      sync.Mutex
 	bytes   int64
@@ -31,7 +31,7 @@ type replyBudget struct {
 func (b *replyBudget) acquire(ctx context.Context, done <-chan struct{}, size int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.bytes >= minReplyBacklog && (b.bytes+size > maxReplyBacklog || b.all.bytes.Load()+size > b.all.most) {
+	for b.bytes >= minReplyBacklog && (b.bytes+size > maxReplyBacklog || b.shared.bytes.Load()+size > b.shared.limit) {
 		if b.stalled {
 			return false
 		}
@@ -55,7 +55,7 @@ func (b *replyBudget) acquire(ctx context.Context, done <-chan struct{}, size in
 		b.stalled = b.freed == freed
 	}
 	b.bytes += size
-	b.all.bytes.Add(size)
+	b.shared.bytes.Add(size)
 	return true
 }
 
@@ -64,7 +64,7 @@ func (b *replyBudget) release(size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.bytes -= size
-	b.all.bytes.Add(-size)
+	b.shared.bytes.Add(-size)
 	b.stalled = false
 	if b.freed != nil {
 		close(b.freed)

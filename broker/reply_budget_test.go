@@ -16,14 +16,14 @@ const testReplyBytes = 1 << 20
 
 // slowRequester consumes direct replies and reads them only when the test does.
 type slowRequester struct {
-	*sluggish
+	*slowClient
 	replies   *Channel
-	responder *wire
+	responder *testClient
 	body      []byte // reused, as the front ends reuse their buffers
 }
 
-func (a *alone) slowRequester() *slowRequester {
-	r := &slowRequester{sluggish: a.sluggish(), responder: a.connect(), body: make([]byte, testReplyBytes)}
+func (a *testNode) slowRequester() *slowRequester {
+	r := &slowRequester{slowClient: a.connectSlow(), responder: a.connect(), body: make([]byte, testReplyBytes)}
 	r.replies = r.channel(1)
 	_, err := r.replies.ConsumeReplies("r", func(string) {})
 	check(a.t, err)
@@ -35,7 +35,7 @@ func (r *slowRequester) respond(n int) (confirmed int) {
 	for i := range n {
 		r.body[0] = byte(i)
 		reply := []Publication{{RoutingKey: r.replies.ReplyAddress(), Body: r.body}}
-		check(r.t, r.responder.session.Publish(within(r.t), reply, CompleterFunc(func(result fsm.Result) {
+		check(r.t, r.responder.session.Publish(testContext(r.t), reply, CompleterFunc(func(result fsm.Result) {
 			if result.Code == fsm.OK {
 				confirmed++
 			}
@@ -58,7 +58,7 @@ func (r *slowRequester) read(n int, pause time.Duration) {
 func TestSlowRequesterThrottlesItsResponder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const replies, budget = 20, 10 * testReplyBytes
-		a := startAlone(t, Config{ReplyMemory: budget})
+		a := startNode(t, Config{ReplyMemory: budget})
 		r := a.slowRequester()
 		confirmed := make(chan int, 1)
 		go func() { confirmed <- r.respond(replies) }()
@@ -77,7 +77,7 @@ func TestStalledRequesterDelaysItsResponderOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const fit, excess = maxReplyBacklog / testReplyBytes, 10
 		var log bytes.Buffer
-		a := startAlone(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		a := startNode(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		r := a.slowRequester()
 		began := time.Now()
 		if n := r.respond(fit + excess); n != fit || time.Since(began) != replyStallTimeout {
@@ -96,10 +96,10 @@ func TestStalledRequesterDelaysItsResponderOnce(t *testing.T) {
 
 func TestWaitingRepliesEndWithTheirConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := startAlone(t, Config{})
+		a := startNode(t, Config{})
 		cancelled, closed := a.slowRequester(), a.slowRequester()
 		cancelled.respond(5)
-		check(t, cancelled.replies.Cancel(within(t), "r"))
+		check(t, cancelled.replies.Cancel(testContext(t), "r"))
 		cancelled.read(5, 0)
 		closed.respond(5) // the first is in the output buffer
 		closed.replies.Close()

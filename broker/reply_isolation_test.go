@@ -8,7 +8,7 @@ import (
 
 func TestStalledRequesterLeavesRoomForOtherRequesters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := startAlone(t, Config{MaxInFlight: 16 * testReplyBytes})
+		a := startNode(t, Config{MaxInFlight: 16 * testReplyBytes})
 		a.slowRequester().respond(16)
 		r, began := a.slowRequester(), time.Now()
 		if n := r.respond(6); n != 6 || time.Since(began) > 0 {

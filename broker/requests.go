@@ -5,133 +5,137 @@ import (
 	"sync/atomic"
 )
 
-// Bounds of what waits on a channel for an earlier request; at them the connection's socket is not read.
+// Limits on requests that wait behind an earlier one. When they are reached, the connection's
+// socket is not read.
 const (
-	maxRequests      = 1024    // requests
-	maxRequestsBytes = 4 << 20 // of their payloads, but one request always fits
-	// maxWaitingBytes is that of all channels of a connection together.
+	maxRequests      = 1024    // per channel
+	maxRequestsBytes = 4 << 20 // per channel; a single request always fits
+	// maxWaitingBytes is the limit over all channels of a connection.
 	maxWaitingBytes = 16 << 20
-	// leastWaitingBytes may wait on each connection, however much waits on the others.
-	leastWaitingBytes = 64 << 10
+	// minWaitingBytes may wait on each connection even if the shared budget is exhausted.
+	minWaitingBytes = 64 << 10
 )
 
-// Waiting is what the requests of all channels of a connection keep in memory. The zero value is nothing, and has no part in what all
-// connections may keep.
+// Waiting accounts for the memory of the queued requests on all channels of a connection. The zero
+// value is empty and is not charged to a shared budget.
 type Waiting struct {
-	all *allowance
+	budget *allowance
 
 	mu    sync.Mutex
 	bytes int           // guarded by mu
-	less  chan struct{} // closed and replaced when bytes shrank; nil while nobody waits for that; guarded by mu
+	freed chan struct{} // closed when bytes shrinks; nil without waiters; guarded by mu
 }
 
-// allowance is what all connections keep of something together, in bytes, and how much that may be: clients that wait, or are slow, must not
-// use up the memory, however many they are.
+// Budget bounds the memory that all connections together use for one purpose, so that any number of
+// slow or blocked clients cannot exhaust it. Safe for concurrent use.
 type allowance struct {
-	bytes  atomic.Int64
-	large  atomic.Int64 // see reserve
-	forced atomic.Int64 // when it last gave in, Unix ns
-	most   int64
+	bytes      atomic.Int64
+	reserved   atomic.Int64 // see Reserve
+	lastForced atomic.Int64 // when Reserve last exceeded the limit, in Unix ns
+	limit      int64
 }
 
-// NewWaiting returns the Waiting of a connection.
-func (b *Broker) NewWaiting() *Waiting { return &Waiting{all: &b.waiting} }
+// NewWaiting returns the Waiting for a new connection. It is charged to the broker's
+// Config.MaxInFlight.
+func (b *Broker) NewWaiting() *Waiting { return &Waiting{budget: &b.waiting} }
 
-// room reports whether so many bytes more may wait. What waits already will end, and have who waits for room look again. The caller holds mu.
-func (w *Waiting) room(bytes int) bool {
+// fits reports whether bytes more may wait. They always may if nothing is waiting, since no
+// completion would wake the caller then. The caller holds mu.
+func (w *Waiting) fits(bytes int) bool {
 	now := w.bytes + bytes
-	return bytes == 0 || w.bytes == 0 || now <= leastWaitingBytes || now <= maxWaitingBytes && (w.all == nil || w.all.bytes.Load()+int64(bytes) <= w.all.most)
+	return bytes == 0 || w.bytes == 0 || now <= minWaitingBytes || now <= maxWaitingBytes && (w.budget == nil || w.budget.bytes.Load()+int64(bytes) <= w.budget.limit)
 }
 
-// add waits until there is room for so many bytes more.
+// add waits until bytes more fit, and charges them.
 func (w *Waiting) add(bytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for !w.room(bytes) {
-		if w.less == nil {
-			w.less = make(chan struct{})
+	for !w.fits(bytes) {
+		if w.freed == nil {
+			w.freed = make(chan struct{})
 		}
-		less := w.less
+		freed := w.freed
 		w.mu.Unlock()
-		<-less
+		<-freed
 		w.mu.Lock()
 	}
-	w.change(bytes)
+	w.adjust(bytes)
 }
 
-// change notes that so many bytes more wait. The caller holds mu.
-func (w *Waiting) change(bytes int) {
+// adjust changes the charged bytes. The caller holds mu.
+func (w *Waiting) adjust(bytes int) {
 	w.bytes += bytes
-	if w.all != nil {
-		w.all.bytes.Add(int64(bytes))
+	if w.budget != nil {
+		w.budget.bytes.Add(int64(bytes))
 	}
 }
 
 func (w *Waiting) remove(bytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.change(-bytes)
-	if w.less != nil {
-		close(w.less)
-		w.less = nil
+	w.adjust(-bytes)
+	if w.freed != nil {
+		close(w.freed)
+		w.freed = nil
 	}
 }
 
-// Requests runs what one channel asks for in the order in which it came, on a goroutine that lives only while there
-// is something to run. A connection's reader hands it what has to wait for the log; while it is busy everything after
-// that on the channel goes through it too, so that a publish never overtakes the declare in front of it.
+// Requests runs one channel's requests in arrival order, on a goroutine that exists only while
+// there is work. The connection's reader passes it the requests that must wait for the log. While
+// it is busy, all later frames of the channel must go through it too, so that a publish never
+// overtakes an earlier declare.
 type Requests struct {
 	work   *sync.WaitGroup
 	before func()
-	all    *Waiting
+	shared *Waiting
 
-	mu      sync.Mutex
-	room    sync.Cond // broadcast when waiting shrank or the goroutine ended; waits on mu
-	waiting []request // guarded by mu
-	bytes   int       // of what waits and what runs; guarded by mu
-	running bool      // the goroutine lives; guarded by mu
+	mu       sync.Mutex
+	progress sync.Cond // broadcast when a request or the goroutine ends; waits on mu
+	waiting  []request // guarded by mu
+	bytes    int       // of the waiting and running requests; guarded by mu
+	running  bool      // the goroutine exists; guarded by mu
 }
 
-// request is what waits, and the bytes that it keeps in memory.
+// request is a queued request with the memory that it retains, in bytes.
 type request struct {
 	run   func()
 	bytes int
 }
 
-// NewRequests returns Requests whose goroutine counts in work: its owner waits for that. before, if any, is called on
-// the goroutine ahead of each request and may block: until the client has read its answers, say. all is what the
-// connection's other channels share with this one.
+// NewRequests returns an empty Requests whose goroutine is tracked by work. shared accounts for all
+// channels of the connection. If before is not nil, it is called ahead of each request and may
+// block, for example until the client has read earlier answers.
 func NewRequests(work *sync.WaitGroup, all *Waiting, before func()) *Requests {
-	r := &Requests{work: work, all: all, before: before}
-	r.room.L = &r.mu
+	r := &Requests{work: work, shared: all, before: before}
+	r.progress.L = &r.mu
 	return r
 }
 
-// Busy reports whether something runs or waits: then what comes next must go through Do. It is for the one goroutine
-// that calls Do.
+// Busy reports whether a request is running or queued, in which case the next one must go through
+// Do. Only the goroutine that calls Do may call it.
 func (r *Requests) Busy() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.running
 }
 
-// Rest waits until nothing runs or waits. It is for the one goroutine that calls Do.
+// Rest waits until no request is running or queued. Only the goroutine that calls Do may call it.
 func (r *Requests) Rest() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for r.running {
-		r.room.Wait()
+		r.progress.Wait()
 	}
 }
 
-// Do runs a request after those before it. bytes is what it keeps in memory. Do blocks while too much waits; what is
-// in front must end by itself, at the latest with the connection.
+// Do queues a request that retains the given bytes of memory. It blocks while too much is queued,
+// so every request must return eventually, at the latest when the connection closes.
 func (r *Requests) Do(bytes int, run func()) {
-	r.all.add(bytes)
+	r.shared.add(bytes)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for len(r.waiting) >= maxRequests || r.bytes > 0 && r.bytes+bytes > maxRequestsBytes {
-		r.room.Wait()
+		r.progress.Wait()
 	}
 	r.waiting = append(r.waiting, request{run, bytes})
 	r.bytes += bytes
@@ -141,13 +145,13 @@ func (r *Requests) Do(bytes int, run func()) {
 	}
 }
 
-// runAll runs requests until none waits.
+// runAll runs requests until the queue is empty.
 func (r *Requests) runAll() {
 	for {
 		r.mu.Lock()
 		if len(r.waiting) == 0 {
 			r.running, r.waiting = false, nil
-			r.room.Broadcast()
+			r.progress.Broadcast()
 			r.mu.Unlock()
 			return
 		}
@@ -159,10 +163,10 @@ func (r *Requests) runAll() {
 			r.before()
 		}
 		next.run()
-		r.all.remove(next.bytes)
+		r.shared.remove(next.bytes)
 		r.mu.Lock()
 		r.bytes -= next.bytes
-		r.room.Broadcast()
+		r.progress.Broadcast()
 		r.mu.Unlock()
 	}
 }

@@ -14,7 +14,7 @@ func TestRequestsRunInOrderAndEnd(t *testing.T) {
 		before := 0
 		r := NewRequests(&work, new(Waiting), func() { before++ })
 		if r.Busy() {
-			t.Fatal("busy with nothing")
+			t.Fatal("an empty Requests is busy")
 		}
 		hold := make(chan struct{})
 		var got []int
@@ -35,7 +35,7 @@ func TestRequestsRunInOrderAndEnd(t *testing.T) {
 		r.Do(0, func() { again = true })
 		work.Wait()
 		if !again {
-			t.Fatal("nothing ran after a rest")
+			t.Fatal("no request ran after Rest")
 		}
 	})
 }
@@ -59,22 +59,22 @@ func TestRequestsAreBounded(t *testing.T) {
 				if bytes > 0 {
 					want = 4
 				}
-				if taken != want && (bytes > 0 || taken != want+1) { // the first may have begun before
-					t.Errorf("%d requests were taken while the first ran, want %d", taken, want)
+				if taken != want && (bytes > 0 || taken != want+1) { // the first request may already be running
+					t.Errorf("%d requests were accepted while the first ran, want %d", taken, want)
 				}
 				close(hold)
 				synctest.Wait()
 				work.Wait()
 				if taken != maxRequests+10 {
-					t.Errorf("%d requests were taken in the end", taken)
+					t.Errorf("%d requests were accepted in the end, want all", taken)
 				}
 			})
 		})
 	}
 }
 
-// TestRequestsOfAllChannelsAreBounded: what the channels of a connection keep waiting is bounded together, and a request that
-// keeps nothing passes.
+// The channels of a connection share one limit, which does not apply to a request that retains no
+// memory.
 func TestRequestsOfAllChannelsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var work sync.WaitGroup
@@ -90,17 +90,17 @@ func TestRequestsOfAllChannelsAreBounded(t *testing.T) {
 			}
 		}()
 		if synctest.Wait(); taken != 4 {
-			t.Errorf("%d quarters of what may wait were taken", taken)
+			t.Errorf("%d requests of a quarter of the limit were accepted, want 4", taken)
 		}
 		close(hold)
 		if synctest.Wait(); taken != 10 || all.bytes != 0 {
-			t.Errorf("%d were taken at the end, %d bytes are left", taken, all.bytes)
+			t.Errorf("got %d requests and %d bytes left, want 10 and 0", taken, all.bytes)
 		}
 	})
 }
 
-// TestRequestsOfAllConnectionsAreBounded: publishes that are held up because memory is short do not use it up, however many connections send
-// them. Each may have one wait.
+// Publishes that wait during a memory alarm share one budget, however many connections send them.
+// Each connection may always queue one.
 func TestRequestsOfAllConnectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const connections, each, size = 10, 8, 256 << 10
@@ -119,11 +119,11 @@ func TestRequestsOfAllConnectionsAreBounded(t *testing.T) {
 			}()
 		}
 		if synctest.Wait(); taken.Load() < each || taken.Load() > each+connections {
-			t.Errorf("%d requests wait on %d connections, all may have %d", taken.Load(), connections, each)
+			t.Errorf("%d requests are queued on %d connections with a budget for %d", taken.Load(), connections, each)
 		}
 		close(hold)
 		if synctest.Wait(); taken.Load() != connections*each || b.waiting.bytes.Load() != 0 {
-			t.Errorf("%d were taken at the end, %d bytes are left", taken.Load(), b.waiting.bytes.Load())
+			t.Errorf("got %d requests and %d bytes left, want all and 0", taken.Load(), b.waiting.bytes.Load())
 		}
 	})
 }

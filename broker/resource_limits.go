@@ -6,13 +6,13 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// PutLimit sets or takes away a limit of the session's vhost or, when c.User is set, of a user (see fsm.PutLimit). What
-// exists stays.
+// PutLimit sets or clears a limit of the session's vhost or, if c.User is set, of a user (see
+// fsm.PutLimit). Existing objects and connections are not affected.
 func (s *Session) PutLimit(ctx context.Context, c fsm.PutLimit) error {
 	if c.User == "" {
 		c.Vhost = s.Vhost.Number
 	}
-	_, err := s.lane.call(ctx, c)
+	_, err := s.submissions.call(ctx, c)
 	return err
 }
 
@@ -22,9 +22,9 @@ type LimitRow struct {
 	Value             int64
 }
 
-// Limits lists the limits of all vhosts and users whose name contains a filter.
+// Limits lists the limits of all vhosts and users whose name contains filter.
 func (s *Session) Limits(ctx context.Context, filter string) (rows []LimitRow, err error) {
-	if err := s.readable(ctx); err != nil {
+	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
 	machine := s.leadership.broker.machine
@@ -55,10 +55,11 @@ func (i *Inspection) UserLimits(user string) fsm.Limits {
 	return i.leadership.broker.machine.UserLimits(user)
 }
 
-// LimitedUsers lists the users with limits.
+// LimitedUsers lists the users that have limits.
 func (i *Inspection) LimitedUsers() []string { return i.leadership.broker.machine.LimitedUsers() }
 
-// admitConnection refuses a connection to a vhost, or of a user, that has as many as it may have. The caller holds mu.
+// admitConnection refuses a connection if its vhost or user has reached the connection limit. The
+// caller holds mu.
 func (l *leadership) admitConnection(s *Session) error {
 	machine, user := l.broker.machine, s.Client.User
 	ofVhost, ofUser := machine.VhostLimits(s.Vhost.Number).Connections, machine.UserLimits(user).Connections
@@ -86,7 +87,8 @@ func (l *leadership) admitConnection(s *Session) error {
 	return nil
 }
 
-// admitChannel refuses a channel of a user who has as many as they may have, on all connections.
+// admitChannel refuses a channel if the session's user has reached the channel limit, counted over
+// all connections.
 func (l *leadership) admitChannel(by *Session) error {
 	user := by.Client.User
 	limit := l.broker.machine.UserLimits(user).Channels

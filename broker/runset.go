@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// runSet is a set of sequence numbers that are mostly close together: bitmaps of runSetPage numbers each. The zero
-// value is empty.
+// runSet is a set of mostly adjacent sequence numbers, stored as bitmaps of runSetPage numbers
+// each. The zero value is empty.
 type runSet struct {
 	pages map[uint64]*runSetBits
 	n     int
@@ -57,7 +57,7 @@ func (s *runSet) remove(q uint64) {
 	}
 }
 
-// runs returns the numbers, but for some, as ascending, disjoint runs.
+// runs returns the numbers that are not in without, as ascending, disjoint runs.
 func (s *runSet) runs(without *runSet) []fsm.Run {
 	var runs []fsm.Run
 	for _, key := range sortedKeys(s.pages) {

@@ -13,54 +13,56 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Client says who a session is for.
+// Client describes the client of a session.
 type Client struct {
-	Name      string // as the client calls itself
-	Peer      string // its address, HOST:PORT
-	Local     string // the address at which it came in
+	Name      string // the name that the client supplied
+	Peer      string // the client's address, as HOST:PORT
+	Local     string // the address that the client connected to
 	User      string
 	Protocol  string
-	Mechanism string // of its login
+	Mechanism string // the authentication mechanism
 
-	Properties []byte // what AMQP clients tell of themselves: a field table without its length prefix
-	ChannelMax uint16 // what was agreed on; 0 where the protocol has none of it
+	Properties []byte // AMQP client properties: a field table without its length prefix
+	ChannelMax uint16 // negotiated, like the next two; 0 if the protocol has no such setting
 	FrameMax   uint32
 	Heartbeat  time.Duration
 }
 
-// Session is one client connection on the serving leader. It ends with the leadership that accepted it. Safe for
-// concurrent use; calls that take a context block until the state machine has applied what they ask for.
+// Session is one client connection on the leader. It ends with the leadership that accepted it.
+// Methods that take a context block until the state machine has applied their request. Safe for
+// concurrent use.
 type Session struct {
 	ID        fsm.Session
 	Client    Client
 	Vhost     fsm.VhostInfo
 	Connected time.Time
 
-	leadership *leadership
-	operator   bool // it is no connection: no list shows it
-	receiver   Receiver
-	lane       *lane
-	ended      chan struct{} // closed when the leadership is over, Close was called or somebody else ended the session
-	holding    atomic.Int32  // publishes that wait for a watermark
-	slowed     atomic.Int32  // publishes that wait for a max-publish-rate
-	exchanges  exchangeCache
+	leadership  *leadership
+	operator    bool // opened by Operate; not counted as a connection
+	receiver    Receiver
+	submissions *lane
+	ended       chan struct{} // see Ended
+	blocked     atomic.Int32  // publishes blocked by an alarm
+	rateLimited atomic.Int32  // publishes waiting for a rate limit
+	exchanges   exchangeCache
 
-	consuming atomic.Int64  // consumers of all channels
-	moved     atomic.Uint64 // large bodies that were moved
+	consumers   atomic.Int64  // consumers on all channels
+	moveUploads atomic.Uint64 // numbers the uploads of Move
 
-	unfinished  unfinished
+	incomplete  incompleteUsage
 	replyBudget replyBudget
 
-	mu       sync.Mutex
-	closed   bool                // guarded by mu
-	reason   string              // why somebody else ended the session; guarded by mu
-	channels map[uint32]*Channel // guarded by mu
-	owns     bool                // has exclusive queues or uploads; guarded by mu
-	uploads  atomic.Int64        // begun, and not given up by DropUpload
-	departed uint64              // the system lane's position behind all that consumers got without acknowledgement; guarded by mu
+	mu        sync.Mutex
+	closed    bool                // guarded by mu
+	reason    string              // see Reason; guarded by mu
+	channels  map[uint32]*Channel // guarded by mu
+	owns      bool                // may own exclusive queues or uploads; guarded by mu
+	uploads   atomic.Int64        // uploads started and not dropped
+	autoAcked uint64              // autoAcked is the system queue's position after the auto-acks of the session's former consumers. Guarded by mu.
 }
 
-// Open starts a session in a vhost. It fails with NotLeader or NoLeader when this node does not serve.
+// Open starts a session in a vhost. It fails with NotLeader or NoLeader if this node is not
+// serving.
 func (b *Broker) Open(client Client, vhost string, r Receiver) (*Session, error) {
 	return b.open(client, vhost, r, false)
 }
@@ -70,15 +72,15 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 	if l == nil {
 		return nil, b.refusal()
 	}
-	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r, replyBudget: replyBudget{all: &b.replyBacklog},
-		lane: l.proposer.newLane(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
+	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r, replyBudget: replyBudget{shared: &b.replyBacklog},
+		submissions: l.proposer.newLane(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return nil, b.refusal()
 	}
 	var ok bool
-	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && !(operator && vhost == "") { // under mu: whoever deletes it ends the sessions that are there
+	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && !(operator && vhost == "") { // Look up the vhost under mu, so that a concurrent DeleteVhost sees the session.
 		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - vhost %s not found", vhost)
 	}
 	if len(l.sessions) >= maxSessions {
@@ -87,8 +89,8 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 	if err := l.admitConnection(s); err != nil {
 		return nil, err
 	}
-	l.last++
-	s.ID = fsm.Session{Term: l.term, Number: l.last}
+	l.lastSession++
+	s.ID = fsm.Session{Term: l.term, Number: l.lastSession}
 	l.sessions[s.ID.Number] = s
 	if !operator {
 		b.stats.connections.Add(1)
@@ -97,12 +99,13 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 	return s, nil
 }
 
-// Ended is closed when the session is over: its leadership ended, an operator ended it, its vhost was deleted, or
-// Close was called. Its front end then closes the connection and calls Close.
+// Ended returns a channel that is closed when the session ends: because the leadership ended, an
+// operator closed it, its vhost was deleted, or Close was called. The front end must then close the
+// connection and call Close.
 func (s *Session) Ended() <-chan struct{} { return s.ended }
 
-// Reason says, once Ended is closed, why somebody else ended the session: what the operator gave, or that the vhost
-// was deleted. It is "" when the leadership is over or Close was called.
+// Reason returns why the broker or an operator ended the session, once Ended is closed. It is "" if
+// the leadership ended or Close was called.
 func (s *Session) Reason() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,18 +121,19 @@ func (s *Session) end(reason string) {
 	}
 }
 
-// Close ends the session: its channels close, what they hold returns, and its exclusive queues and uploads go.
+// Close ends the session. It closes the channels, requeues their unacknowledged deliveries, and
+// deletes the session's exclusive queues and uploads.
 func (s *Session) Close() {
-	for _, ch := range s.list() {
+	for _, ch := range s.listChannels() {
 		ch.Close()
 	}
-	s.lane.seal() // a request that is being served must not leave anything behind after ClientGone
+	s.submissions.seal() // a running request must not create anything after ClientGone
 	s.mu.Lock()
 	owns := s.owns
 	s.mu.Unlock()
 	if owns {
 		c := fsm.ClientGone{Session: s.ID}
-		_ = s.lane.submit(context.Background(), false, submission{command: c, size: fsm.Size(c)}) // fails only when the leadership is over: then the next one does it
+		_ = s.submissions.submit(context.Background(), false, submission{command: c, size: fsm.Size(c)}) // if the leadership has ended, the next one cleans up
 	}
 	s.end("")
 	l := s.leadership
@@ -143,7 +147,7 @@ func (s *Session) Close() {
 	}
 }
 
-// Channel opens a channel.
+// Channel opens the channel with the given number.
 func (s *Session) Channel(id uint32) (*Channel, error) {
 	if err := s.leadership.admitChannel(s); err != nil {
 		return nil, err
@@ -154,7 +158,7 @@ func (s *Session) Channel(id uint32) (*Channel, error) {
 	case s.closed:
 		return nil, s.leadership.broker.refusal()
 	case s.channels[id] != nil:
-		return nil, errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is open already", id)
+		return nil, errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is already open", id)
 	case len(s.channels) >= maxChannels:
 		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - a connection has at most %d channels", maxChannels)
 	}
@@ -164,7 +168,7 @@ func (s *Session) Channel(id uint32) (*Channel, error) {
 	return ch, nil
 }
 
-func (s *Session) forget(ch *Channel) {
+func (s *Session) removeChannel(ch *Channel) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.channels[ch.ID] == ch {
@@ -173,10 +177,10 @@ func (s *Session) forget(ch *Channel) {
 	}
 }
 
-// Drained tells the broker that the receiver is writable again.
+// Drained tells the broker that the session's Receiver is writable again.
 func (s *Session) Drained() {
-	channels := s.list()
-	for _, ch := range channels { // first, because responders may be blocked on them
+	channels := s.listChannels()
+	for _, ch := range channels { // replies first, because responders may be blocked on them
 		ch.mu.Lock()
 		ch.flushReplies()
 		ch.mu.Unlock()
@@ -188,58 +192,60 @@ func (s *Session) Drained() {
 	}
 }
 
-// list returns the session's channels.
-func (s *Session) list() []*Channel {
+// listChannels returns the session's channels.
+func (s *Session) listChannels() []*Channel {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.channels))
 }
 
-// leave takes a consumer out of its queue. Settled waits for an auto-delete queue that goes with it, whose position in the
-// session's lane is returned, and for the end of what it got without acknowledgement.
+// leave removes a consumer from its dispatcher. If that deletes an auto-delete queue, it returns
+// the deletion's position in the session's submission queue. Settled waits for the deletion and for
+// the consumer's auto-acks.
 func (s *Session) leave(c *consumer) (gone uint64) {
-	gone, consumed := c.view.leave(c)
+	gone, consumed := c.dispatcher.leave(c)
 	s.mu.Lock()
-	s.departed = max(s.departed, consumed)
+	s.autoAcked = max(s.autoAcked, consumed)
 	s.mu.Unlock()
 	return gone
 }
 
-// Settled waits until everything that the session has submitted so far is applied, and all that went with channels
-// and consumers of it is gone: what they got without acknowledgement, too. It may be called after Close.
+// Settled waits until everything that the session has submitted so far is applied, including the
+// effects of closed channels and cancelled consumers, such as their auto-acks. It may be called
+// after Close.
 func (s *Session) Settled(ctx context.Context) error {
-	if err := s.lane.wait(ctx); err != nil {
+	if err := s.submissions.wait(ctx); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	departed := s.departed
+	departed := s.autoAcked
 	s.mu.Unlock()
 	return s.leadership.system.waitFor(ctx, departed)
 }
 
-// handOut has a queue's consumers get what they can of what the session sent before.
-func (s *Session) handOut(ctx context.Context, v *view) error {
-	if err := s.lane.show(ctx); err != nil {
+// deliverPublished lets a queue's consumers take what they can of the session's earlier publishes.
+func (s *Session) deliverPublished(ctx context.Context, v *view) error {
+	if err := s.submissions.show(ctx); err != nil {
 		return err
 	}
 	return v.handOut(ctx)
 }
 
-// verify makes sure that this node still leads, in this term, and that the state holds all that any client has been told
-// (rule 10).
+// verify confirms that this node is still the leader in this term, so that its state reflects
+// everything confirmed to any client (rule 10).
 func (l *leadership) verify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
 	if err := l.broker.node.VerifyLeader(ctx); err != nil {
-		return errorf(NoLeader, "NO_LEADER - this node could not confirm that it leads: %v", err)
+		return errorf(NoLeader, "NO_LEADER - this node could not confirm its leadership: %v", err)
 	}
-	if l.over() {
+	if l.isClosed() {
 		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
 	}
 	return nil
 }
 
-// queue finds a queue that the session may use.
+// queue looks up a queue and checks that it is not exclusive to another session.
 func (s *Session) queue(name string) (fsm.QueueInfo, error) {
 	q, ok := s.leadership.broker.machine.Queue(s.Vhost.Number, name)
 	if !ok {
@@ -251,11 +257,12 @@ func (s *Session) queue(name string) (fsm.QueueInfo, error) {
 	return q, nil
 }
 
-// find is queue with the queue's view. That there is none is said only by a node that leads.
-func (s *Session) find(ctx context.Context, name string) (fsm.QueueInfo, *view, error) {
+// findQueue is like queue, but also returns the queue's dispatcher. It verifies leadership before
+// it reports NotFound.
+func (s *Session) findQueue(ctx context.Context, name string) (fsm.QueueInfo, *view, error) {
 	q, err := s.queue(name)
 	if err == nil {
-		if v := s.leadership.view(q.Number); v != nil {
+		if v := s.leadership.dispatcher(q.Number); v != nil {
 			return q, v, nil
 		}
 		err = s.noQueue(name)
@@ -270,7 +277,8 @@ func (s *Session) find(ctx context.Context, name string) (fsm.QueueInfo, *view, 
 
 func (s *Session) noQueue(name string) error { return s.leadership.noQueue(name, s.Vhost.Name) }
 
-// noQueue is the answer to who asks for a queue that is not there. With the leadership all queues go from it, but not from the cluster.
+// noQueue returns the error for a missing queue. After the leadership has ended that is NotLeader,
+// because the queue may still exist in the cluster.
 func (l *leadership) noQueue(name, vhost string) error {
 	if l.context.Err() != nil {
 		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
@@ -278,24 +286,28 @@ func (l *leadership) noQueue(name, vhost string) error {
 	return errorf(fsm.NotFound, "NOT_FOUND - no queue '%s' in vhost '%s'", name, vhost)
 }
 
-// Publication is one publish of a session.
+// Publication is one message to publish.
 type Publication struct {
 	Exchange, RoutingKey string
 	Properties, Body     []byte
 	Upload               uint64
 	Producer             []byte
 	Sequence             uint64
-	Token                uint64 // returned to the Completer
+	Token                uint64 // passed to the Completer
 }
 
-// submissions are lists on their way into lanes, which copy them.
-var submissions = sync.Pool{New: func() any { return new([]submission) }}
+// submissionPool holds scratch slices for Submit. The submission queue copies their elements.
+var submissionPool = sync.Pool{New: func() any { return new([]submission) }}
 
-// Publish submits messages, in order; done hears of each. It blocks while the session has too much in flight. The
-// slices must not change until done was called. A message for a reply consumer (exchange "", its address as the key)
-// goes straight to that, and done hears of it before Publish returns, on the caller's goroutine: routed to 1, or to 0
-// when nobody is there. Publish blocks while that consumer has too many unread replies, and done
-// gets QueueFull if it has stopped reading. After an error nothing was submitted and done hears of nothing.
+// Publish submits messages in order and passes each result to done. It blocks while the session is
+// blocked, throttled or has too much in flight. The slices of a message must not be modified until
+// its result has arrived. If Publish returns an error, nothing was submitted and done is not
+// called.
+//
+// A direct reply (see IsReply) bypasses the log, and done is called for it on the caller's
+// goroutine before Publish returns. Its Routed is 1, or 0 if the reply consumer does not exist.
+// Publish blocks while that consumer has too many unread replies, and done gets QueueFull if it has
+// stopped reading.
 func (s *Session) Publish(ctx context.Context, messages []Publication, done Completer) error {
 	if err := s.waitForFlow(ctx); err != nil {
 		return err
@@ -306,14 +318,15 @@ func (s *Session) Publish(ctx context.Context, messages []Publication, done Comp
 	return s.Submit(ctx, messages, done)
 }
 
-// Submit is Publish of messages that were let in already (LetIn): it does not wait when publishes are held up.
+// Submit is Publish for messages that LetIn has already admitted. It does not wait for alarms or
+// rate limits.
 func (s *Session) Submit(ctx context.Context, messages []Publication, done Completer) error {
-	scratch := submissions.Get().(*[]submission)
+	scratch := submissionPool.Get().(*[]submission)
 	subs := append((*scratch)[:0], make([]submission, len(messages))...)
 	defer func() {
 		clear(subs)
 		*scratch = subs
-		submissions.Put(scratch)
+		submissionPool.Put(scratch)
 	}()
 	n := 0
 	for i := range messages {
@@ -329,7 +342,7 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 		sub.done, sub.token = done, m.Token
 	}
 	s.leadership.broker.stats.publishes.Add(uint64(len(messages)))
-	if err := s.lane.submit(ctx, true, subs[:n]...); err != nil {
+	if err := s.submissions.submit(ctx, true, subs[:n]...); err != nil {
 		return err
 	}
 	if n == len(messages) {
@@ -343,60 +356,61 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 	return nil
 }
 
-// waitForFlow waits while publishes are held up, or this session's are slowed.
+// waitForFlow waits while the session is throttled near a watermark or publishes are blocked.
 func (s *Session) waitForFlow(ctx context.Context) error {
 	flow := s.leadership.broker.flow
 	if flow.pacing.near.Load() {
-		if err := flow.pacing.wait(ctx, s.lane.share, s.ended); err != nil {
+		if err := flow.pacing.wait(ctx, s.submissions.account, s.ended); err != nil {
 			return err
 		}
 	}
 	if !flow.blocked.Load() {
 		return nil
 	}
-	s.holding.Add(1)
-	defer s.holding.Add(-1)
+	s.blocked.Add(1)
+	defer s.blocked.Add(-1)
 	return flow.wait(ctx, s.ended)
 }
 
-// HeldUp reports whether Publish would wait now, because the node holds publishes up, or slows those of this session, its
-// vhost or its user down. A front end then has the publish wait aside, so that what settles deliveries passes it.
-func (s *Session) HeldUp() bool { return s.lacksRoom() || !s.rateAdmits() }
+// HeldUp reports whether Publish would wait because of an alarm, throttling or a rate limit. The
+// front end then queues the publish separately, so that acknowledgements can overtake it.
+func (s *Session) HeldUp() bool { return s.underPressure() || !s.rateAllows() }
 
-// lacksRoom reports whether publishes wait for memory or disk.
-func (s *Session) lacksRoom() bool {
+// underPressure reports whether the session's publishes would wait for memory or disk space.
+func (s *Session) underPressure() bool {
 	flow := s.leadership.broker.flow
-	return flow.blocked.Load() || flow.pacing.slows(s.lane.share)
+	return flow.blocked.Load() || flow.pacing.slows(s.submissions.account)
 }
 
-// LetIn reports whether n messages may be published now: then Submit takes them, and they count. If not, Publish has them
-// wait.
-func (s *Session) LetIn(n int) bool { return !s.lacksRoom() && s.admitByRate(n) }
+// LetIn reports whether n messages may be published now. If so, they count against the rate limits
+// and the caller passes them to Submit. Otherwise the caller uses Publish, which waits.
+func (s *Session) LetIn(n int) bool { return !s.underPressure() && s.takeRate(n) }
 
-// BodyPart submits a piece of a large body; done hears of it.
+// BodyPart submits one part of a large body and passes the result to done.
 func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte, token uint64, done Completer) error {
 	if err := s.waitForFlow(ctx); err != nil {
 		return err
 	}
-	s.own()
+	s.markOwner()
 	if offset == 0 {
 		s.uploads.Add(1)
 	}
 	c := &fsm.BodyPart{Session: s.ID, Upload: upload, Offset: offset, Total: total, Bytes: bytes}
-	return s.lane.submit(ctx, true, submission{command: c, size: fsm.Size(c), done: done, token: token})
+	return s.submissions.submit(ctx, true, submission{command: c, size: fsm.Size(c), done: done, token: token})
 }
 
-// DropUpload gives up a large body whose message will not come. It does not block, so it counts for no more bodies than there were.
+// DropUpload discards a large body that will not be published. It bypasses backpressure, so calls
+// beyond the number of started uploads are ignored.
 func (s *Session) DropUpload(upload uint64) {
 	if s.uploads.Add(-1) < 0 {
 		s.uploads.Add(1)
 		return
 	}
 	c := &fsm.DropUpload{Session: s.ID, Upload: upload}
-	_ = s.lane.submit(context.Background(), false, submission{command: c, size: fsm.Size(c)}) // refused only when the leadership is over
+	_ = s.submissions.submit(context.Background(), false, submission{command: c, size: fsm.Size(c)})
 }
 
-func (s *Session) own() {
+func (s *Session) markOwner() {
 	s.mu.Lock()
 	s.owns = true
 	s.mu.Unlock()

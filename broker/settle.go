@@ -9,18 +9,19 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Range is a range of delivery tags, both ends included.
+// Range is an inclusive range of delivery tags.
 type Range struct{ From, To uint64 }
 
-// taken are deliveries of one view that left a channel's outstanding ones.
-type taken struct {
-	view    *view
-	entries []entry
-	numbers []uint64 // room for sequences
+// queueDeliveries holds deliveries of one queue that were removed from a channel's outstanding
+// list.
+type queueDeliveries struct {
+	dispatcher *view
+	entries    []entry
+	numbers    []uint64 // scratch space for sequences
 }
 
-// sequences returns the deliveries' sequences; the list is valid until the next call.
-func (t *taken) sequences() []uint64 {
+// sequences returns the deliveries' sequence numbers. The slice is valid until the next call.
+func (t *queueDeliveries) sequences() []uint64 {
 	t.numbers = slices.Grow(t.numbers[:0], len(t.entries))
 	for i := range t.entries {
 		t.numbers = append(t.numbers, t.entries[i].sequence)
@@ -28,8 +29,8 @@ func (t *taken) sequences() []uint64 {
 	return t.numbers
 }
 
-// consumers returns who got the deliveries, each as often as it did.
-func (t *taken) consumers() []*consumer {
+// consumers returns the consumer of each delivery, omitting gets.
+func (t *queueDeliveries) consumers() []*consumer {
 	var list []*consumer
 	for i := range t.entries {
 		if c := t.entries[i].consumer; c != nil {
@@ -39,63 +40,63 @@ func (t *taken) consumers() []*consumer {
 	return list
 }
 
-// takings are deliveries by their views.
-type takings struct {
-	list  []taken
-	at    map[*view]int // index in list; nil while there is one
+// deliverySet holds deliveries grouped by queue.
+type deliverySet struct {
+	list  []queueDeliveries
+	at    map[*view]int // index into list; nil while list has at most one element
 	n     int
-	spare taken // room for the first
+	spare queueDeliveries // recycled memory for the first element
 }
 
-// spareTakings are those of acknowledgements that are over.
-var spareTakings = sync.Pool{New: func() any { return new(takings) }}
+// deliverySetPool holds the sets of completed acknowledgements for reuse.
+var deliverySetPool = sync.Pool{New: func() any { return new(deliverySet) }}
 
-// maxSpareTaken is the most deliveries whose room is kept.
-const maxSpareTaken = 4096
+// maxPooledDeliveries is the largest capacity that is returned to deliverySetPool.
+const maxPooledDeliveries = 4096
 
-// recycle keeps the memory of takings that nobody looks at any more, if they were of one view, as nearly always.
-func (t *takings) recycle() {
-	if len(t.list) != 1 || cap(t.list[0].entries) > maxSpareTaken {
+// recycle returns the set to the pool if it is small and covers one queue, which is the usual case.
+func (t *deliverySet) recycle() {
+	if len(t.list) != 1 || cap(t.list[0].entries) > maxPooledDeliveries {
 		return
 	}
 	first := &t.list[0]
 	clear(first.entries)
-	t.spare = taken{entries: first.entries[:0], numbers: first.numbers[:0]}
-	*first = taken{}
+	t.spare = queueDeliveries{entries: first.entries[:0], numbers: first.numbers[:0]}
+	*first = queueDeliveries{}
 	t.list, t.n = t.list[:0], 0
-	spareTakings.Put(t)
+	deliverySetPool.Put(t)
 }
 
-// begin adds a view without deliveries.
-func (t *takings) begin(v *view) {
-	t.spare.view = v
+// addQueue appends an empty element for a queue.
+func (t *deliverySet) addQueue(v *view) {
+	t.spare.dispatcher = v
 	t.list = append(t.list, t.spare)
-	t.spare = taken{}
+	t.spare = queueDeliveries{}
 }
 
-func (t *takings) add(e entry) {
+func (t *deliverySet) add(e entry) {
 	t.n++
 	last := len(t.list) - 1
-	if last >= 0 && t.list[last].view == e.view {
+	if last >= 0 && t.list[last].dispatcher == e.dispatcher {
 		t.list[last].entries = append(t.list[last].entries, e)
 		return
 	}
 	if last == 0 {
-		t.at = map[*view]int{t.list[0].view: 0}
+		t.at = map[*view]int{t.list[0].dispatcher: 0}
 	}
-	i, known := t.at[e.view]
+	i, known := t.at[e.dispatcher]
 	if !known {
 		i = len(t.list)
-		t.begin(e.view)
+		t.addQueue(e.dispatcher)
 		if t.at != nil {
-			t.at[e.view] = i
+			t.at[e.dispatcher] = i
 		}
 	}
 	t.list[i].entries = append(t.list[i].entries, e)
 }
 
 // all yields every delivery.
-func (t *takings) all(yield func(entry) bool) {
+func (t *deliverySet) all(yield func(entry) bool) {
 	for _, p := range t.list {
 		for _, e := range p.entries {
 			if !yield(e) {
@@ -105,15 +106,15 @@ func (t *takings) all(yield func(entry) bool) {
 	}
 }
 
-// unknownTag is AMQP's refusal of a tag that is not outstanding.
+// unknownTag returns AMQP's error for a tag that is not outstanding.
 func unknownTag(tag uint64) error {
 	return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - unknown delivery tag %d", tag)
 }
 
-// take removes the deliveries that an acknowledgement in AMQP's manner names: tag, and with multiple all before it;
-// 0 with multiple is all there are. A tag that is not outstanding takes nothing. The consumers' credit stays used up
-// until release. The caller holds mu.
-func (ch *Channel) take(tag uint64, multiple bool, into *takings) error {
+// take removes the deliveries that an AMQP acknowledgement names: tag and, with multiple, all
+// earlier ones. Tag 0 with multiple names all of them. If tag is not outstanding, nothing is
+// removed. The credit stays in use until releaseCredit. The caller holds mu.
+func (ch *Channel) take(tag uint64, multiple bool, into *deliverySet) error {
 	from, to := tag, tag
 	if multiple {
 		from = 0
@@ -128,14 +129,15 @@ func (ch *Channel) take(tag uint64, multiple bool, into *takings) error {
 	return nil
 }
 
-// maxUnknown is how many ranges of tags that were not outstanding are named: they fit every frame.
+// maxUnknown is the maximum number of ranges of unknown tags that are reported. That many fit in
+// any frame.
 const maxUnknown = 1024
 
-// takeRanges removes the deliveries in the ranges; a range in which there is none is an error, and the others are taken all
-// the same. It returns which tags in the ranges were not outstanding, nil when that is too much to say. The consumers' credit
-// stays used up until release. The caller holds mu.
-func (ch *Channel) takeRanges(ranges []Range, into *takings) (unknown []Range, err error) {
-	next := uint64(0) // the first tag of the range that was not looked at
+// takeRanges removes the deliveries in the given ranges. A range without any delivery is an error,
+// but the other ranges are still removed. unknown lists the tags that were not outstanding, or is
+// nil if there are too many. The credit stays in use until releaseCredit. The caller holds mu.
+func (ch *Channel) takeRanges(ranges []Range, into *deliverySet) (unknown []Range, err error) {
+	next := uint64(0) // first tag of the current range that is not accounted for
 	miss := func(to uint64) {
 		if next <= to && len(unknown) <= maxUnknown {
 			unknown = append(unknown, Range{next, to})
@@ -159,8 +161,9 @@ func (ch *Channel) takeRanges(ranges []Range, into *takings) (unknown []Range, e
 	return unknown, err
 }
 
-// release gives the credit of taken deliveries back to their consumers. The caller holds mu of their channel.
-func (t *takings) release() {
+// releaseCredit returns the deliveries' credit to their consumers. The caller holds the channel's
+// mu.
+func (t *deliverySet) releaseCredit() {
 	for e := range t.all {
 		if e.consumer != nil {
 			e.consumer.release()
@@ -168,8 +171,9 @@ func (t *takings) release() {
 	}
 }
 
-// release gives consumers their credit back. The caller may hold their view's mu.
-func release(consumers []*consumer) {
+// releaseCredit returns the credit for one delivery to each element of consumers. The caller may
+// hold the dispatcher's mu, but no window's lock.
+func releaseCredit(consumers []*consumer) {
 	for _, c := range consumers {
 		c.channel.mu.Lock()
 		c.release()
@@ -177,23 +181,24 @@ func release(consumers []*consumer) {
 	}
 }
 
-// credits reports whether deliveries that end so have their credit released at once. What returns must be in its place
-// in the queue first: it is the next to be delivered, not what lies behind it.
-func credits(kind fsm.SettleKind) bool { return kind != fsm.Return }
+// releasesCreditEarly reports whether a settlement frees its credit before it is applied. A requeue
+// does not, so that the requeued message is delivered before later ones.
+func releasesCreditEarly(kind fsm.SettleKind) bool { return kind != fsm.Return }
 
-// SettleTag acknowledges, rejects or returns a delivery, and with multiple all outstanding ones up to it; tag 0 with
-// multiple is all there are and always allowed. A tag that is not outstanding is a PreconditionFailed and settles
-// nothing. It does not wait for the log: Session.Settled waits until it is applied. It costs what it settles.
+// SettleTag acknowledges, rejects or requeues a delivery and, with multiple, all earlier
+// outstanding ones. Tag 0 with multiple settles all of them and never fails. A tag that is not
+// outstanding fails with PreconditionFailed and settles nothing. SettleTag does not wait for the
+// log; use Session.Settled to wait.
 func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error {
 	if !multiple {
 		return ch.settleOne(kind, tag)
 	}
-	t := spareTakings.Get().(*takings)
+	t := deliverySetPool.Get().(*deliverySet)
 	defer t.recycle()
 	ch.mu.Lock()
 	err := ch.take(tag, true, t)
-	if credits(kind) {
-		t.release()
+	if releasesCreditEarly(kind) {
+		t.releaseCredit()
 	}
 	ch.unlockAndClaim()
 	if err == nil {
@@ -202,7 +207,7 @@ func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) err
 	return err
 }
 
-// settleOne is SettleTag of the case that counts, without allocating.
+// settleOne is the allocation-free fast path of SettleTag for a single tag.
 func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 	var found entry
 	ch.mu.Lock()
@@ -211,31 +216,32 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 		return unknownTag(tag)
 	}
 	var later []*consumer
-	if c := found.consumer; c != nil && credits(kind) {
+	if c := found.consumer; c != nil && releasesCreditEarly(kind) {
 		c.release()
 	} else if c != nil {
 		later = []*consumer{c}
 	}
 	ch.unlockAndClaim()
-	ch.session.leadership.broker.stats.settled(kind, 1)
-	ch.session.lane.submitSettle(found.view, kind, later, found.sequence)
+	ch.session.leadership.broker.stats.countSettled(kind, 1)
+	ch.session.submissions.submitSettle(found.dispatcher, kind, later, found.sequence)
 	return nil
 }
 
-// settle ends taken deliveries, whose credit was released if the kind credits.
-func (ch *Channel) settle(kind fsm.SettleKind, t *takings) {
-	ch.session.leadership.broker.stats.settled(kind, t.n)
+// settle submits the settlement of removed deliveries. The caller has released their credit if
+// releasesCreditEarly(kind).
+func (ch *Channel) settle(kind fsm.SettleKind, t *deliverySet) {
+	ch.session.leadership.broker.stats.countSettled(kind, t.n)
 	for i := range t.list {
 		p := &t.list[i]
 		var later []*consumer
-		if !credits(kind) {
+		if !releasesCreditEarly(kind) {
 			later = p.consumers()
 		}
-		ch.session.lane.submitSettle(p.view, kind, later, p.sequences()...)
+		ch.session.submissions.submitSettle(p.dispatcher, kind, later, p.sequences()...)
 	}
 }
 
-// Recover returns all outstanding deliveries of the channel to their queues and waits until that is applied.
+// Recover requeues all outstanding deliveries of the channel and waits until that is applied.
 func (ch *Channel) Recover(ctx context.Context) error {
 	if err := ch.SettleTag(fsm.Return, 0, true); err != nil {
 		return err
@@ -243,15 +249,16 @@ func (ch *Channel) Recover(ctx context.Context) error {
 	return ch.session.Settled(ctx)
 }
 
-// Settle acknowledges, rejects or returns deliveries. done is told once when all of it is applied, with the first
-// failure if there is one; tags that are not outstanding are a precondition failure, and what else was named is
-// settled all the same. done hears which tags those are, unless they are too many.
+// Settle acknowledges, rejects or requeues ranges of deliveries. done is called once, when
+// everything is applied, with the first failure if there was one. A range without outstanding tags
+// is a PreconditionFailed, but the other ranges are still settled. done also receives the tags that
+// were not outstanding, unless there are too many.
 func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.Result, unknown []Range)) {
-	var t takings
+	var t deliverySet
 	ch.mu.Lock()
 	unknown, err := ch.takeRanges(ranges, &t)
-	if credits(kind) {
-		t.release()
+	if releasesCreditEarly(kind) {
+		t.releaseCredit()
 	}
 	ch.unlockAndClaim()
 	outcome := fsm.Result{}
@@ -262,16 +269,16 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 		done(outcome, unknown)
 		return
 	}
-	ch.session.leadership.broker.stats.settled(kind, t.n)
+	ch.session.leadership.broker.stats.countSettled(kind, t.n)
 	var mu sync.Mutex
 	left := len(t.list)
 	for i := range t.list {
-		v := t.list[i].view
+		v := t.list[i].dispatcher
 		var later []*consumer
-		if !credits(kind) {
+		if !releasesCreditEarly(kind) {
 			later = t.list[i].consumers()
 		}
-		v.settle(ch.session.lane, kind, t.list[i].sequences(), later, func(r fsm.Result) {
+		v.settle(ch.session.submissions, kind, t.list[i].sequences(), later, func(r fsm.Result) {
 			mu.Lock()
 			if r.Code != fsm.OK && outcome.Code == fsm.OK {
 				outcome = r

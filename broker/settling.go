@@ -8,53 +8,55 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Bounds of one settle command that others join.
+// Limits of a merged settle command.
 const (
-	maxJoined      = 1024 // deliveries
-	joinedRunBytes = 20   // at most so many does one delivery more add to the command
+	maxMerged = 1024 // deliveries
+	runBytes  = 20   // maximum bytes that one more delivery adds
 )
 
-// settling is a settle command of a lane that is not cut yet: what the session settles next of the same queue in the
-// same way joins it, so that a client which acknowledges one by one costs a command for each entry and not for each
-// message. Guarded by the proposer's mu until it is cut; from then on nobody joins.
-type settling struct {
-	view      *view
-	kind      fsm.SettleKind
-	sequences []uint64
-	counted   int         // of them, see count
-	consumers []*consumer // who have their credit back once it is applied, one for each delivery of theirs
+// settlement is a settle command that absorbs the session's following settlements of the same queue
+// and kind until it is cut. A client that acknowledges messages one by one thus costs one command
+// per entry instead of one per message. Guarded by the proposer's lock until it is cut.
+type settlement struct {
+	dispatcher *view
+	kind       fsm.SettleKind
+	sequences  []uint64
+	runs       int         // see countRuns
+	consumers  []*consumer // regain one credit per element when the command is applied
 }
 
-// submitSettle puts the end of deliveries into the lane; nobody hears of it but the view and the consumers whose credit
-// waits for it. It does not wait for room: what is delivered bounds what can be settled.
+// Settle submits the settlement of deliveries to q, merging it into the previous one if possible.
+// Each element of consumers regains the credit for one delivery once it is applied. Settle ignores
+// backpressure, because the number of deliveries already bounds it.
 func (l *lane) submitSettle(v *view, kind fsm.SettleKind, consumers []*consumer, sequences ...uint64) {
 	v.returning(kind, sequences, 1)
 	p := l.proposer
 	p.mu.Lock()
-	if o := l.open; o != nil && o.view == v && o.kind == kind && len(o.sequences) < maxJoined {
+	if o := l.open; o != nil && o.dispatcher == v && o.kind == kind && len(o.sequences) < maxMerged {
 		counted := l.count(o.sequences[len(o.sequences)-1], sequences)
 		o.sequences = append(o.sequences, sequences...)
-		o.counted += counted
+		o.runs += counted
 		o.consumers = append(o.consumers, consumers...)
-		l.bytes += joinedRunBytes * counted
-		p.bytes += joinedRunBytes * counted
-		p.uncut += joinedRunBytes * counted
+		l.bytes += runBytes * counted
+		p.bytes += runBytes * counted
+		p.uncut += runBytes * counted
 		p.mu.Unlock()
 		return
 	}
 	p.mu.Unlock()
-	s := &settling{view: v, kind: kind, sequences: append(make([]uint64, 0, max(8, len(sequences))), sequences...),
-		counted: l.count(math.MaxUint64, sequences), consumers: append([]*consumer(nil), consumers...)}
-	_ = l.submit(context.Background(), false, submission{settling: s, done: s, prepare: s.command}) // refused only when the leadership is over
+	s := &settlement{dispatcher: v, kind: kind, sequences: append(make([]uint64, 0, max(8, len(sequences))), sequences...),
+		runs: l.count(math.MaxUint64, sequences), consumers: append([]*consumer(nil), consumers...)}
+	_ = l.submit(context.Background(), false, submission{settling: s, done: s, prepare: s.command}) // Submit fails only after the leadership has ended.
 }
 
-// size is what the command takes in an entry. The caller holds the proposer's mu.
-func (s *settling) size() int { return 32 + joinedRunBytes*s.counted }
+// Size implements proposer.Mergeable.
+func (s *settlement) size() int { return 32 + runBytes*s.runs }
 
-// count is for how many deliveries the ends of some count that come behind another one's. In the broker's own lane, which has those that need no
-// acknowledgement, a run of them is one: beside many busy publishers they would fill it, and new consumers wait for room there.
+// countRuns returns how many runs to charge to q for sequences that follow last. A client is
+// charged for each sequence. The system queue, which carries the auto-acks, is charged for actual
+// runs only: beside many busy publishers it would otherwise fill up and block new consumers.
 func (l *lane) count(last uint64, sequences []uint64) (n int) {
-	if l.share != nil {
+	if l.account != nil {
 		return len(sequences)
 	}
 	for _, sequence := range sequences {
@@ -66,16 +68,17 @@ func (l *lane) count(last uint64, sequences []uint64) (n int) {
 	return n
 }
 
-func (s *settling) command() fsm.Command {
-	return &fsm.Settle{Queue: s.view.queue.Number, Kind: s.kind, Runs: toRuns(s.sequences)}
+func (s *settlement) command() fsm.Command {
+	return &fsm.Settle{Queue: s.dispatcher.queue.Number, Kind: s.kind, Runs: toRuns(s.sequences)}
 }
 
-// Complete lets go of the messages, or has them back (Completer).
-func (s *settling) Complete(_ uint64, r fsm.Result) {
-	s.view.ended(r, s.kind, s.sequences, s.consumers)
+// Complete implements proposer.Completer.
+func (s *settlement) Complete(_ uint64, r fsm.Result) {
+	s.dispatcher.finishSettle(r, s.kind, s.sequences, s.consumers)
 }
 
-// returning notes that messages are on their way back, once more (by 1) or once less (by -1).
+// TrackRequeue records that a requeue of the messages is about to be submitted (by = 1) or has
+// failed (by = -1). It does nothing unless kind is fsm.Return.
 func (v *view) returning(kind fsm.SettleKind, sequences []uint64, by int) {
 	if kind != fsm.Return {
 		return
@@ -83,17 +86,17 @@ func (v *view) returning(kind fsm.SettleKind, sequences []uint64, by int) {
 	note := func() {
 		for _, sequence := range sequences {
 			if by > 0 {
-				v.back.add(sequence)
+				v.requeuing.add(sequence)
 			} else {
-				v.back.remove(sequence)
+				v.requeuing.remove(sequence)
 			}
 			if v.groups != nil {
-				v.groups.returning(sequence, by)
+				v.groups.trackRequeue(sequence, by)
 			}
 		}
 	}
-	if by < 0 { // called when that is applied: somebody may have waited for them
-		sequences = slices.Clone(sequences) // the caller's room, and this may have to wait
+	if by < 0 { // a consumer may have been waiting for the requeue
+		sequences = slices.Clone(sequences) // the caller may reuse the slice before Do runs
 		v.mu.Do(func() { note(); v.wake() })
 		return
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestIdleQueuesSharingAPrefetchCountAddNoCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := startAlone(t, Config{})
+		a := startNode(t, Config{})
 		w := a.connect()
 		ch := w.channel(1)
 		ch.Qos(50, true)
@@ -39,7 +39,7 @@ func TestIdleQueuesSharingAPrefetchCountAddNoCommands(t *testing.T) {
 func TestManyLimitedQueuesShareOnePrefetchCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const queues = 20
-		w := startAlone(t, Config{}).connect()
+		w := startNode(t, Config{}).connect()
 		ch := w.channel(1)
 		ch.Qos(1, true)
 		table, _ := amqp091.AppendMap(nil, amqp091.Map{"x-max-length": int64(2)})

@@ -16,16 +16,16 @@ const slowBodyBytes = 16 << 10
 // slowQueue is a queue far below its length limit, with a consumer that has no prefetch count and
 // reads only when the test does.
 type slowQueue struct {
-	*alone
-	publisher *wire
-	consumer  *sluggish
+	*testNode
+	publisher *testClient
+	consumer  *slowClient
 	channel   *Channel
 	number    uint64
 }
 
 func startSlowQueue(t *testing.T, arguments amqp091.Map) *slowQueue {
-	a := startAlone(t, Config{})
-	q := &slowQueue{alone: a, publisher: a.connect(), consumer: a.sluggish()}
+	a := startNode(t, Config{})
+	q := &slowQueue{testNode: a, publisher: a.connect(), consumer: a.connectSlow()}
 	arguments["x-max-length"] = int64(1_000_000)
 	q.number = q.publisher.declareLimited(arguments)
 	q.channel = q.consumer.channel(1)
@@ -37,7 +37,7 @@ func startSlowQueue(t *testing.T, arguments amqp091.Map) *slowQueue {
 func (q *slowQueue) publish(n int, priority byte) {
 	m := Publication{RoutingKey: "q", Properties: []byte{8, 0, priority}, Body: make([]byte, slowBodyBytes)}
 	m.Body[0] = priority
-	check(q.t, q.publisher.session.Publish(within(q.t), slices.Repeat([]Publication{m}, n), nil))
+	check(q.t, q.publisher.session.Publish(testContext(q.t), slices.Repeat([]Publication{m}, n), nil))
 	time.Sleep(100 * time.Millisecond)
 }
 
@@ -63,7 +63,7 @@ func TestPurgeRemovesTheBacklogOfASlowConsumer(t *testing.T) {
 		q := startSlowQueue(t, amqp091.Map{})
 		q.publish(500, 0)
 		want := q.undelivered()
-		n, err := q.publisher.session.Purge(within(t), "q")
+		n, err := q.publisher.session.Purge(testContext(t), "q")
 		check(t, err)
 		if n != want || q.undelivered() != 0 {
 			t.Errorf("purged %d of %d messages", n, want)
@@ -115,9 +115,9 @@ func TestBacklogOfASlowConsumerIsReportedAsReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := startSlowQueue(t, amqp091.Map{})
 		q.publish(500, 0)
-		state, err := q.publisher.session.QueueExists(within(t), "q")
+		state, err := q.publisher.session.QueueExists(testContext(t), "q")
 		check(t, err)
-		rows, err := q.publisher.session.Queues(within(t), "q")
+		rows, err := q.publisher.session.Queues(testContext(t), "q")
 		check(t, err)
 		if want, listed := q.undelivered(), rows[0].Messages-rows[0].Held; want == 0 || state.Ready != want || listed != want {
 			t.Errorf("declare reports %d ready messages and the list %d, want %d", state.Ready, listed, want)

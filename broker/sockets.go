@@ -2,31 +2,33 @@ package broker
 
 import "net"
 
-// Each network connection of a client is an open file, and without any left a node could write no log and hear no other node. So there may be
-// MaxSockets of them. Those that have not said yet who they are make room for others.
+// Each client socket uses a file descriptor, and a node that runs out of them can neither write its
+// log nor reach its peers. Config.MaxSockets therefore limits them. At the limit, pre-handshake
+// connections are closed in favor of new ones.
 
-// Enter has room for a client that takes up so many network connections, until Leave is called for as many. False: there are as many as there may
-// be, and it has to be sent away.
+// Enter reserves the given number of sockets for a client, until Leave is called with the same
+// number. It returns false if the limit is reached, and the caller must then reject the client.
 func (b *Broker) Enter(sockets int) bool {
-	if b.sockets.Add(int64(sockets)) <= int64(b.config.MaxSockets) || b.silent.CloseOldest() { // whose place will be free in a moment
+	if b.sockets.Add(int64(sockets)) <= int64(b.config.MaxSockets) || b.preHandshake.CloseOldest() { // which frees a socket shortly
 		return true
 	}
 	b.Leave(sockets)
 	b.Rejected()
-	b.crowded.Write(b.log, "a client was sent away: there are as many network connections as there may be; more need a higher limit of open files (ulimit -n, LimitNOFILE)",
+	b.socketWarning.Write(b.log, "rejected a client because the socket limit is reached; raise the open file limit (ulimit -n, LimitNOFILE)",
 		"most", b.config.MaxSockets)
 	return false
 }
 
-// Leave gives up what Enter returned true for.
+// Leave releases the sockets that Enter reserved.
 func (b *Broker) Leave(sockets int) { b.sockets.Add(-int64(sockets)) }
 
-// Await says that a client's connection has yet to say who it is, until Greeted is called: it may be closed for another one.
+// Await registers a connection that has not completed its handshake. Until Greeted is called, it
+// may be closed in favor of a newer one.
 func (b *Broker) Await(c net.Conn) {
-	if b.silent.Add(c) {
+	if b.preHandshake.Add(c) {
 		b.Rejected()
 	}
 }
 
-// Greeted says that it has, or has ended.
-func (b *Broker) Greeted(c net.Conn) { b.silent.Remove(c) }
+// Greeted records that a connection passed to Await has completed its handshake or was closed.
+func (b *Broker) Greeted(c net.Conn) { b.preHandshake.Remove(c) }

@@ -7,10 +7,11 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Stats are the broker's figures since this process started, for metrics. Gauges are of this moment.
+// Stats holds the broker's metrics. Counters are cumulative since the process started, and gauges
+// are current. Views is the number of queue dispatchers.
 type Stats struct {
 	Connections, Channels, Consumers, Views int64
-	Blocked                                 bool // publishes are held up
+	Blocked                                 bool // an alarm is blocking publishes
 
 	Publishes, Confirms, Returned         uint64 // messages submitted, confirmed, returned as unroutable
 	Deliveries, Redeliveries, Acks, Nacks uint64
@@ -18,23 +19,23 @@ type Stats struct {
 	Refused                               uint64 // requests answered with an error
 	RepliesDropped                        uint64 // direct replies that were addressed to a live requester and not delivered
 	ConnectionsOpened, ConnectionsRefused uint64
-	Commit                                Histogram // entry handed to Raft → applied here, seconds
-	Apply                                 Histogram // one log entry applied to the state machine, on any node, seconds
-	Wait                                  Histogram // command submitted → its entry handed to Raft, seconds
+	Commit                                Histogram // from proposing an entry to applying it
+	Apply                                 Histogram // time to apply one entry, also on followers
+	Wait                                  Histogram // from submitting a command to proposing it
 }
 
-// Histogram is a snapshot of a latency distribution: Counts[i] observations were at most Bounds[i] seconds and above
-// the bound before; the last count has no upper bound.
+// Histogram is a snapshot of a latency distribution. Counts[i] is the number of observations above
+// Bounds[i-1] and at most Bounds[i] seconds; the last count has no upper bound.
 type Histogram struct {
 	Bounds []float64
 	Counts []uint64
 	Sum    float64
 }
 
-// latencyBounds are the buckets of every latency histogram, in seconds.
+// bounds are the upper bounds of the buckets, in seconds.
 var latencyBounds = []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}
 
-// latency counts durations into latencyBounds. Safe for concurrent use; the zero value is ready.
+// Histogram counts durations in fixed buckets. Safe for concurrent use; the zero value is empty.
 type latency struct {
 	counts [16]atomic.Uint64
 	nanos  atomic.Int64
@@ -57,7 +58,7 @@ func (l *latency) snapshot() Histogram {
 	return h
 }
 
-// counters are the live form of Stats.
+// counters holds the live values behind Stats.
 type counters struct {
 	connections, channels, consumers                                              atomic.Int64
 	publishes, confirms, returned, deliveries, redeliveries, acks, nacks          atomic.Uint64
@@ -66,8 +67,8 @@ type counters struct {
 	commit, wait, apply                                                           latency
 }
 
-// settled counts deliveries that a client ended.
-func (c *counters) settled(kind fsm.SettleKind, n int) {
+// countSettled counts deliveries that a client settled.
+func (c *counters) countSettled(kind fsm.SettleKind, n int) {
 	if kind == fsm.Acknowledge {
 		c.acks.Add(uint64(n))
 	} else {
@@ -75,7 +76,7 @@ func (c *counters) settled(kind fsm.SettleKind, n int) {
 	}
 }
 
-// Stats returns the broker's figures.
+// Stats returns the broker's current metrics.
 func (b *Broker) Stats() Stats {
 	c := &b.stats
 	s := Stats{
@@ -90,13 +91,13 @@ func (b *Broker) Stats() Stats {
 	s.Blocked = b.flow.blocked.Load()
 	if l := b.current.Load(); l != nil {
 		l.mu.Lock()
-		s.Views = int64(len(l.views))
+		s.Views = int64(len(l.dispatchers))
 		l.mu.Unlock()
 	}
 	return s
 }
 
-// ObserveApply counts how long the state machine took for a log entry.
+// ObserveApply records how long the state machine took to apply a log entry.
 func (b *Broker) ObserveApply(took time.Duration) { b.stats.apply.observe(took) }
 
 // Refused counts a request that was answered with an error.
@@ -105,5 +106,5 @@ func (b *Broker) Refused() { b.stats.refused.Add(1) }
 // Returned counts a message that was returned as unroutable.
 func (b *Broker) Returned() { b.stats.returned.Add(1) }
 
-// Rejected counts a connection that was not let in.
+// Rejected counts a refused connection.
 func (b *Broker) Rejected() { b.stats.connectionsRefused.Add(1) }

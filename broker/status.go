@@ -9,10 +9,11 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// statusTimeout is how long a member may take to report.
+// statusTimeout is how long a member may take to report its status.
 const statusTimeout = 2 * time.Second
 
-// Status returns what this node knows of the cluster. Members that do not report are unreachable; that is no error.
+// Status returns the status of the cluster as seen from this node. Members that do not answer are
+// reported as unreachable, which is not an error.
 func (b *Broker) Status(ctx context.Context) (native.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -22,7 +23,7 @@ func (b *Broker) Status(ctx context.Context) (native.ClusterStatus, error) {
 		s.Members = append(s.Members, memberStatus(m))
 		s.FeatureLevel = max(s.FeatureLevel, m.FeatureLevel)
 	}
-	s.FeatureLevel = max(s.FeatureLevel, b.machine.FeatureLevel()) // this node may be no member
+	s.FeatureLevel = max(s.FeatureLevel, b.machine.FeatureLevel()) // this node may not be a member
 	return s, nil
 }
 

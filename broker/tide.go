@@ -5,44 +5,46 @@ import (
 	"time"
 )
 
-// tideTime is over how long the rise of something is smoothed. Collections and snapshots relieve a node in steps.
-const tideTime = 2 * time.Second
+// smoothingTime is the time constant of an ewmaRate. Smoothing is needed because garbage
+// collections and snapshots free memory in steps.
+const smoothingTime = 2 * time.Second
 
-// tide is how fast a number of bytes rises.
-type tide struct {
+// ewmaRate is the exponentially weighted moving average of a byte count's rate of change.
+type ewmaRate struct {
 	last uint64
-	rise float64 // bytes a second, smoothed; negative when it falls
+	rate float64 // bytes per second; negative while the count falls
 }
 
-func (t *tide) note(now uint64, passed time.Duration) {
-	if passed > 0 {
-		weight := 1 - math.Exp(-passed.Seconds()/tideTime.Seconds())
-		t.rise += weight * ((float64(now)-float64(t.last))/passed.Seconds() - t.rise)
+func (t *ewmaRate) observe(now uint64, elapsed time.Duration) {
+	if elapsed > 0 {
+		weight := 1 - math.Exp(-elapsed.Seconds()/smoothingTime.Seconds())
+		t.rate += weight * ((float64(now)-float64(t.last))/elapsed.Seconds() - t.rate)
 	}
 	t.last = now
 }
 
-// tides are those by which a node knows how much of what comes in stays. They belong to one goroutine.
-type tides struct {
+// usageRates estimates how much of the incoming data stays in memory. Not safe for concurrent use.
+type usageRates struct {
 	at                       time.Time
-	taken, memory, unwritten tide
+	taken, memory, unwritten ewmaRate
 }
 
-// note takes in where the node is, and returns how many bytes a second leave its memory again and how many are written to
-// message files: what comes in less what memory, and what waits to be written, rise.
-func (t *tides) note(w *Watermarks, now time.Time) (memory, unwritten float64) {
-	var passed time.Duration
+// sample reads the current usage. It returns the rates, in bytes per second, at which data leaves
+// memory and is written to message files. Each is the ingress rate minus the growth of the
+// respective usage.
+func (t *usageRates) sample(w *Watermarks, now time.Time) (memory, unwritten float64) {
+	var elapsed time.Duration
 	if !t.at.IsZero() {
-		passed = now.Sub(t.at)
+		elapsed = now.Sub(t.at)
 	}
 	t.at = now
-	read := func(t *tide, f func() uint64) {
+	read := func(t *ewmaRate, f func() uint64) {
 		if f != nil {
-			t.note(f(), passed)
+			t.observe(f(), elapsed)
 		}
 	}
 	read(&t.taken, w.Taken)
 	read(&t.memory, w.MemoryUsed)
 	read(&t.unwritten, w.Unwritten)
-	return max(0, t.taken.rise-t.memory.rise), max(0, t.taken.rise-t.unwritten.rise)
+	return max(0, t.taken.rate-t.memory.rate), max(0, t.taken.rate-t.unwritten.rate)
 }

@@ -6,21 +6,21 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Held are deliveries that a transaction not committed yet has settled: their tags are not outstanding, and their
-// consumers' credit is still used up. They end with Channel.Commit or Channel.PutBack; when the channel closes first
-// they return to their queues.
+// Held is a set of deliveries that were settled in an uncommitted transaction. Their tags are no
+// longer outstanding, but they still use their consumers' credit. Channel.Commit or Channel.PutBack
+// consumes the set. If the channel closes first, the deliveries are requeued.
 type Held struct {
-	takings
-	owner *Channel // nil once it ended; guarded by the channel's mu
+	deliverySet
+	owner *Channel // nil once consumed; guarded by the channel's mu
 }
 
-// Take takes deliveries for a transaction, by the rules of SettleTag, at once: a second settling of the same tag is
-// refused.
+// Take removes deliveries from the outstanding ones for a transaction, selecting them as SettleTag
+// does. It takes effect immediately, so settling the same tag again fails.
 func (ch *Channel) Take(tag uint64, multiple bool) (*Held, error) {
 	h := &Held{owner: ch}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	if err := ch.take(tag, multiple, &h.takings); err != nil {
+	if err := ch.take(tag, multiple, &h.deliverySet); err != nil {
 		return nil, err
 	}
 	if ch.held == nil {
@@ -30,16 +30,17 @@ func (ch *Channel) Take(tag uint64, multiple bool) (*Held, error) {
 	return h, nil
 }
 
-// Empty reports whether nothing was taken.
+// Empty reports whether the set contains no deliveries.
 func (h *Held) Empty() bool { return h.n == 0 }
 
-// PutBack makes taken deliveries outstanding again, with the tags they had. Held ones that ended are passed over.
+// PutBack makes held deliveries outstanding again under their original tags. It ignores sets that
+// were already consumed.
 func (ch *Channel) PutBack(held ...*Held) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	var all []entry
 	for _, h := range held {
-		if !ch.claim(h) {
+		if !ch.consumeHeld(h) {
 			continue
 		}
 		for i := range h.list {
@@ -51,8 +52,9 @@ func (ch *Channel) PutBack(held ...*Held) {
 	}
 }
 
-// claim makes the caller the one who ends held deliveries. The caller holds mu.
-func (ch *Channel) claim(h *Held) bool {
+// consumeHeld marks a set as consumed and reports whether it was still held by the channel. The
+// caller holds mu.
+func (ch *Channel) consumeHeld(h *Held) bool {
 	if h == nil || h.owner != ch {
 		return false
 	}
@@ -61,7 +63,8 @@ func (ch *Channel) claim(h *Held) bool {
 	return true
 }
 
-// Operation is one of a transaction: a publish, or the end of deliveries, either taken before or named by ranges.
+// Operation is one operation of a transaction: a publish or, if Settle is set, the settlement of
+// the deliveries in Held or Ranges.
 type Operation struct {
 	Publication
 	Settle bool
@@ -70,17 +73,17 @@ type Operation struct {
 	Ranges []Range
 }
 
-// transaction is what Commit makes of operations.
+// transaction is the state of one Commit.
 type transaction struct {
 	command fsm.Transaction
-	first   []int // index of each operation's first command; -1 of one that has none
-	settled []takings
-	kinds   []fsm.SettleKind // of settled
+	first   []int // index of each operation's first command; -1 for a direct reply
+	settled []deliverySet
+	kinds   []fsm.SettleKind // parallel to settled
 }
 
-// Commit applies operations at one index, all or none (rule 8). The result has a part for each operation. After an
-// error nothing was applied, and what was to be settled is outstanding again; only when the context ended or
-// leadership was lost the outcome is unknown.
+// Commit applies the operations atomically (rule 8). The result has one part per operation. After
+// an error, the deliveries to be settled are outstanding again and nothing was applied, except that
+// the outcome is unknown if ctx ended or leadership was lost.
 func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Result, error) {
 	s := ch.session
 	if publishes := countPublishes(operations); publishes > 0 {
@@ -100,19 +103,19 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	var err error
 	switch {
 	case len(t.command.Operations) > fsm.MaxTransactionOperations:
-		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a transaction has at most %d operations", fsm.MaxTransactionOperations)
+		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a transaction may have at most %d operations", fsm.MaxTransactionOperations)
 	case size > fsm.MaxTransactionBytes:
-		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a transaction has at most %d bytes", fsm.MaxTransactionBytes)
+		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a transaction may have at most %d bytes", fsm.MaxTransactionBytes)
 	}
 	var r fsm.Result
 	if err == nil {
-		r, err = s.lane.callSubmission(ctx, submission{command: &t.command, size: size})
+		r, err = s.submissions.callSubmission(ctx, submission{command: &t.command, size: size})
 	}
 	if err != nil {
 		ch.restore(t)
 		return r, err
 	}
-	ch.committed(t)
+	ch.finishCommit(t)
 	parts := make([]fsm.Result, len(operations))
 	for i, first := range t.first {
 		switch o := &operations[i]; {
@@ -135,7 +138,7 @@ func countPublishes(operations []Operation) (n int) {
 	return n
 }
 
-// collect makes the commands of a transaction and takes what it settles.
+// collect builds the commands of a transaction and removes the deliveries that it settles.
 func (ch *Channel) collect(t *transaction, operations []Operation) error {
 	s := ch.session
 	for i := range operations {
@@ -157,32 +160,33 @@ func (ch *Channel) collect(t *transaction, operations []Operation) error {
 }
 
 func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
-	var some takings
+	var some deliverySet
 	ch.mu.Lock()
 	if o.Held == nil {
 		_, err = ch.takeRanges(o.Ranges, &some)
-	} else if ch.claim(o.Held) {
-		some = o.Held.takings
+	} else if ch.consumeHeld(o.Held) {
+		some = o.Held.deliverySet
 	} else {
-		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the deliveries that the transaction settles went back to their queues")
+		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the deliveries that the transaction settles have been requeued")
 	}
 	ch.mu.Unlock()
 	t.settled, t.kinds = append(t.settled, some), append(t.kinds, o.Kind)
 	for i := range some.list {
 		p := &some.list[i]
-		p.view.returning(o.Kind, p.sequences(), 1)
-		t.command.Operations = append(t.command.Operations, &fsm.Settle{Queue: p.view.queue.Number, Kind: o.Kind, Runs: toRuns(p.sequences())})
+		p.dispatcher.returning(o.Kind, p.sequences(), 1)
+		t.command.Operations = append(t.command.Operations, &fsm.Settle{Queue: p.dispatcher.queue.Number, Kind: o.Kind, Runs: toRuns(p.sequences())})
 	}
 	return err
 }
 
-// committed ends what the transaction settled: the messages are gone or have returned, and credit is free.
-func (ch *Channel) committed(t *transaction) {
+// finishCommit tells the dispatchers that a transaction's settlements were applied, which releases
+// their credit.
+func (ch *Channel) finishCommit(t *transaction) {
 	for i := range t.settled {
-		ch.session.leadership.broker.stats.settled(t.kinds[i], t.settled[i].n)
+		ch.session.leadership.broker.stats.countSettled(t.kinds[i], t.settled[i].n)
 		for _, p := range t.settled[i].list {
-			p.view.settled(t.kinds[i], p.sequences(), p.consumers())
-			if p.view.isLimited() { // takes the view's lock, so the credit has been released
+			p.dispatcher.settled(t.kinds[i], p.sequences(), p.consumers())
+			if p.dispatcher.isLimited() { // IsLimited takes the dispatcher's lock, so the credit has been released by then.
 				ch.mu.Lock()
 				ch.unlockAndClaim()
 			}
@@ -190,13 +194,13 @@ func (ch *Channel) committed(t *transaction) {
 	}
 }
 
-// restore makes outstanding again what a transaction took that failed. When the channel was closed meanwhile it
-// returns to its queues, behind the transaction: that may still be applied.
+// restore makes the deliveries of a failed transaction outstanding again. If the channel has closed
+// meanwhile, it requeues them instead, ordered after the transaction, which may still be applied.
 func (ch *Channel) restore(t *transaction) {
 	var all []entry
 	for i := range t.settled {
 		for _, p := range t.settled[i].list {
-			p.view.returning(t.kinds[i], p.sequences(), -1)
+			p.dispatcher.returning(t.kinds[i], p.sequences(), -1)
 			all = append(all, p.entries...)
 		}
 	}
@@ -209,7 +213,7 @@ func (ch *Channel) restore(t *transaction) {
 	for i := range t.settled {
 		for _, p := range t.settled[i].list {
 			if closed {
-				ch.session.lane.submitSettle(p.view, fsm.Return, nil, p.sequences()...)
+				ch.session.submissions.submitSettle(p.dispatcher, fsm.Return, nil, p.sequences()...)
 			}
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-func (w *wire) commit(ch *Channel, operations ...Operation) fsm.Result {
+func (w *testClient) commit(ch *Channel, operations ...Operation) fsm.Result {
 	w.t.Helper()
-	r, err := ch.Commit(within(w.t), operations)
+	r, err := ch.Commit(testContext(w.t), operations)
 	check(w.t, err)
 	return r
 }
@@ -20,17 +20,17 @@ func take(t *testing.T, ch *Channel, tag uint64, multiple bool) *Held {
 	return h
 }
 
-// TestRow154And155TakingAndPuttingBack: a tag is taken at once, a rollback makes it outstanding again.
-func TestRow154And155TakingAndPuttingBack(t *testing.T) {
-	_, w, ch := filled(t, 4)
+// Take removes a tag immediately, and a rollback makes it outstanding again.
+func TestTakeAndPutBack(t *testing.T) {
+	_, w, ch := startWithDeliveries(t, 4)
 	h := take(t, ch, 2, true)
 	_, err := ch.Take(2, false)
-	refused(t, err, fsm.PreconditionFailed, "unknown delivery tag 2")
-	refused(t, ch.SettleTag(fsm.Acknowledge, 1, false), fsm.PreconditionFailed, "unknown delivery tag 1")
+	wantError(t, err, fsm.PreconditionFailed, "unknown delivery tag 2")
+	wantError(t, ch.SettleTag(fsm.Acknowledge, 1, false), fsm.PreconditionFailed, "unknown delivery tag 1")
 	three := take(t, ch, 3, false)
 	ch.PutBack(three, h, h, nil)
-	if w.left() != 4 {
-		t.Fatal("a rollback settled something")
+	if w.messagesLeft() != 4 {
+		t.Fatal("a rollback settled a message")
 	}
 	check(t, ch.SettleTag(fsm.Acknowledge, 2, true))
 	again := take(t, ch, 0, true)
@@ -39,36 +39,36 @@ func TestRow154And155TakingAndPuttingBack(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	w.next("t", "new")
-	if n := w.left(); n != 1 {
-		t.Fatalf("%d messages are left", n)
+	if n := w.messagesLeft(); n != 1 {
+		t.Fatalf("got %d messages, want 1", n)
 	}
-	_, err = ch.Commit(within(t), []Operation{{Settle: true, Kind: fsm.Acknowledge, Held: again}})
-	refused(t, err, fsm.PreconditionFailed, "went back")
+	_, err = ch.Commit(testContext(t), []Operation{{Settle: true, Kind: fsm.Acknowledge, Held: again}})
+	wantError(t, err, fsm.PreconditionFailed, "have been requeued")
 }
 
-// TestRow158ARefusedPublishCommitsNothing, and what was to be acknowledged is outstanding again.
-func TestRow158ARefusedPublishCommitsNothing(t *testing.T) {
-	_, w, ch := filled(t, 2)
+// A refused publish fails the whole transaction, and its acknowledged deliveries are outstanding
+// again.
+func TestRefusedPublishCommitsNothing(t *testing.T) {
+	_, w, ch := startWithDeliveries(t, 2)
 	h := take(t, ch, 0, true)
-	_, err := ch.Commit(within(t), []Operation{{Settle: true, Kind: fsm.Acknowledge, Held: h},
+	_, err := ch.Commit(testContext(t), []Operation{{Settle: true, Kind: fsm.Acknowledge, Held: h},
 		{Publication: Publication{RoutingKey: "q", Body: []byte("new")}}, {Publication: Publication{Exchange: "missing"}}})
-	refused(t, err, fsm.NotFound, "no exchange 'missing'")
-	if n := w.left(); n != 2 {
-		t.Fatalf("%d messages are left", n)
+	wantError(t, err, fsm.NotFound, "no exchange 'missing'")
+	if n := w.messagesLeft(); n != 2 {
+		t.Fatalf("got %d messages, want 2", n)
 	}
 	check(t, ch.SettleTag(fsm.Acknowledge, 1, false))
 	check(t, ch.SettleTag(fsm.Acknowledge, 2, false))
 }
 
-// TestRow159AClosedChannelReturnsWhatATransactionHeld.
-func TestRow159AClosedChannelReturnsWhatATransactionHeld(t *testing.T) {
-	a, w, ch := filled(t, 3)
+func TestCloseRequeuesHeldDeliveries(t *testing.T) {
+	a, w, ch := startWithDeliveries(t, 3)
 	h := take(t, ch, 2, true)
 	ch.Close()
-	check(t, w.session.Settled(within(t)))
+	check(t, w.session.Settled(testContext(t)))
 	ch.PutBack(h)
-	_, err := ch.Commit(within(t), []Operation{{Settle: true, Kind: fsm.Acknowledge, Held: h}})
-	refused(t, err, fsm.PreconditionFailed, "went back")
+	_, err := ch.Commit(testContext(t), []Operation{{Settle: true, Kind: fsm.Acknowledge, Held: h}})
+	wantError(t, err, fsm.PreconditionFailed, "have been requeued")
 	other := a.connect()
 	other.consume(other.channel(1), Consumer{Queue: "q", Tag: "o"})
 	for _, body := range []string{"1", "2", "3"} {
@@ -76,9 +76,9 @@ func TestRow159AClosedChannelReturnsWhatATransactionHeld(t *testing.T) {
 	}
 }
 
-// TestATransactionKeepsCredit: a consumer gets nothing for what it has acknowledged and not committed.
-func TestATransactionKeepsCredit(t *testing.T) {
-	w := startAlone(t, Config{}).connect()
+// An acknowledgement in a transaction frees its credit only at the commit.
+func TestTransactionKeepsCredit(t *testing.T) {
+	w := startNode(t, Config{}).connect()
 	ch := w.channel(1)
 	w.declare(Queue{Name: "q"})
 	ch.Qos(1, false)
@@ -86,14 +86,14 @@ func TestATransactionKeepsCredit(t *testing.T) {
 	w.consume(ch, Consumer{Queue: "q", Tag: "t"})
 	w.publish("q", "1", "2", "3")
 	h := take(t, ch, w.next("t", "1").Tag, false)
-	w.blocked("q")
-	w.nothing()
+	w.awaitNoCredit("q")
+	w.wantNoDelivery()
 	w.commit(ch, Operation{Settle: true, Kind: fsm.Acknowledge, Held: h})
 	h = take(t, ch, w.next("t", "2").Tag, false)
 	ch.PutBack(h)
-	w.blocked("q")
+	w.awaitNoCredit("q")
 	check(t, ch.SettleTag(fsm.Return, 2, false))
-	w.next("t", "2") // in its place again before there is credit for the next
-	w.blocked("q")
-	w.nothing()
+	w.next("t", "2") // requeued before the credit is released
+	w.awaitNoCredit("q")
+	w.wantNoDelivery()
 }

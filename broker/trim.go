@@ -6,7 +6,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// trimQueues drops, in bounded steps and until the leadership ends, what is too much in queues whose limits were lowered.
+// trimQueues drops the excess messages of queues whose length limit was lowered, in bounded steps,
+// until ctx ends.
 func (l *leadership) trimQueues(ctx context.Context) {
 	for {
 		for _, number := range l.broker.machine.Overfull() {
@@ -26,10 +27,10 @@ func (l *leadership) trimQueues(ctx context.Context) {
 	}
 }
 
-// limitsChanged is called when a queue has other limits than before: what consumers get is claimed from now on. What they hold already is
-// claimed, but for who came after changePolicies (policies.go) looked.
+// limitsChanged makes a queue's dispatcher claim its deliveries if the queue now has a length
+// limit.
 func (l *leadership) limitsChanged(number uint64) {
-	v := l.existingView(number)
+	v := l.existingDispatcher(number)
 	info, ok := l.broker.machine.QueueByNumber(number)
 	if v == nil || !ok || !info.Limited {
 		return
@@ -41,26 +42,26 @@ func (l *leadership) limitsChanged(number uint64) {
 	})
 }
 
-// startClaiming claims the held messages and the consumers' credit. The caller holds mu.
+// startClaiming claims the unacknowledged messages and the consumers' credit. The caller holds mu.
 func (v *view) startClaiming() {
 	machine, number := v.leadership.broker.machine, v.queue.Number
-	v.claims = newClaiming()
-	if back := v.back.runs(&runSet{}); len(back) > 0 {
+	v.claims = newClaimState()
+	if back := v.requeuing.runs(&runSet{}); len(back) > 0 {
 		v.claims.floor = back[len(back)-1].To + 1
 	}
-	if runs := v.held.runs(&v.back); len(runs) > 0 {
+	if runs := v.unacked.runs(&v.requeuing); len(runs) > 0 {
 		for _, r := range runs {
 			for s := r.From; s <= r.To; s++ {
-				v.claims.hold(s, machine.NextSize(number, machine.LevelOf(number, s), s))
+				v.claims.trackSize(s, machine.NextSize(number, machine.LevelOf(number, s), s))
 			}
 		}
 		v.submitClaims(v.claimCommand(&fsm.Claim{Queue: number, Runs: runs}, func(int) {}))
 	}
-	for _, s := range v.passed.sequences { // see expireRead
+	for _, s := range v.skipped.sequences { // see expireRead
 		v.putBack(s)
 	}
-	v.passed = passed{}
-	for _, c := range v.turns.all() {
+	v.skipped = skippedExpired{}
+	for _, c := range v.consumers.all() {
 		v.countCredit(c)
 	}
 	v.balance()

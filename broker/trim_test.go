@@ -7,42 +7,44 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// limit has a policy limit the queue q to n messages. It returns when that is submitted; applied waits for the rest.
-func (w *wire) limit(n byte) (applied func()) {
+// limit sets a policy that limits the queue "q" to n messages. It returns once the policy is
+// submitted; applied waits for the result.
+func (w *testClient) limit(n byte) (applied func()) {
 	w.t.Helper()
-	before := w.session.lane.position()
+	before := w.session.submissions.position()
 	done := make(chan error, 1)
 	go func() {
-		_, err := w.session.PutPolicy(within(w.t), fsm.PutPolicy{Name: "p", Pattern: "^q$", ApplyTo: "queues", Definition: []byte{10, 'm', 'a', 'x', '-', 'l', 'e', 'n', 'g', 't', 'h', 'b', n}})
+		_, err := w.session.PutPolicy(testContext(w.t), fsm.PutPolicy{Name: "p", Pattern: "^q$", ApplyTo: "queues", Definition: []byte{10, 'm', 'a', 'x', '-', 'l', 'e', 'n', 'g', 't', 'h', 'b', n}})
 		done <- err
 	}()
-	eventually(w.t, "the policy is submitted", func() bool { return w.session.lane.position() > before })
+	eventually(w.t, "the policy is submitted", func() bool { return w.session.submissions.position() > before })
 	return func() {
 		w.t.Helper()
 		check(w.t, <-done)
 	}
 }
 
-// TestALimitDropsNothingThatIsHeld: not even what comes in the same entry makes a queue drop what its consumers hold.
-func TestALimitDropsNothingThatIsHeld(t *testing.T) {
-	_, w, _ := filled(t, 5)
+// A new length limit drops no unacknowledged messages, even with a publish queued right behind the
+// policy.
+func TestNewLimitKeepsUnackedMessages(t *testing.T) {
+	_, w, _ := startWithDeliveries(t, 5)
 	p := w.session.leadership.proposer
-	p.pause(within(t))
+	p.pause(testContext(t))
 	applied := w.limit(3)
-	check(t, w.session.Publish(within(t), []Publication{{RoutingKey: "q", Body: []byte("6")}}, CompleterFunc(func(fsm.Result) {})))
+	check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: "q", Body: []byte("6")}}, CompleterFunc(func(fsm.Result) {})))
 	p.resume()
 	applied()
-	if n := w.left(); n != 6 {
-		t.Errorf("%d messages are left of 5 that a consumer holds and a new one", n)
+	if n := w.messagesLeft(); n != 6 {
+		t.Errorf("got %d messages, want 5 unacknowledged ones and 1 new one", n)
 	}
 }
 
-// TestAGetFindsWhatReturnedAsALimitCame: the message returns before the log hears that it was held.
-func TestAGetFindsWhatReturnedAsALimitCame(t *testing.T) {
-	a, w, ch := filled(t, 2)
-	check(t, ch.Cancel(within(t), "t"))
+// A get finds a message that was requeued while a length limit was being set.
+func TestGetFindsMessageRequeuedDuringNewLimit(t *testing.T) {
+	a, w, ch := startWithDeliveries(t, 2)
+	check(t, ch.Cancel(testContext(t), "t"))
 	p := w.session.leadership.proposer
-	p.pause(within(t))
+	p.pause(testContext(t))
 	a.gate.Lock()
 	applied := w.limit(100)
 	p.resume()
@@ -54,13 +56,13 @@ func TestAGetFindsWhatReturnedAsALimitCame(t *testing.T) {
 	now, cancel := context.WithCancel(t.Context())
 	cancel()
 	p.pause(now)
-	check(t, ch.SettleTag(fsm.Acknowledge, 1, false)) // so it is the client's turn before the broker's
+	check(t, ch.SettleTag(fsm.Acknowledge, 1, false)) // puts the client's queue ahead of the broker's
 	a.gate.Unlock()
 	applied()
 	check(t, ch.SettleTag(fsm.Return, 2, false))
 	p.resume()
 	for _, want := range []bool{true, false} {
-		found, err := ch.Get(within(t), "q", false, func(*Delivery, uint64) {})
+		found, err := ch.Get(testContext(t), "q", false, func(*Delivery, uint64) {})
 		if check(t, err); found != want {
 			t.Fatalf("found %v, want %v", found, want)
 		}

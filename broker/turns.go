@@ -5,27 +5,27 @@ import (
 	"slices"
 )
 
-// turns is whose turn it is among a queue's consumers: those of the highest priority that can take a message, one
-// after the other. Finding the next costs the consumers that cannot, and those of one priority. The zero value is
-// empty. The view's mu guards it.
-type turns struct {
+// roundRobin selects the next consumer of a queue: it rotates among the highest-priority consumers
+// that can take a message. A selection is linear in the number of consumers that cannot. The zero
+// value is empty. Guarded by the dispatcher's mu.
+type roundRobin struct {
 	levels []level // highest priority first, none empty
 	n      int
 }
 
-// level is the consumers of one priority, in the order in which they came.
+// level holds the consumers of one priority in joining order.
 type level struct {
 	priority  int64
 	consumers []*consumer
-	next      int // whose turn it is
-	picked    int // whom pick returned last
+	next      int // index at which pick starts
+	picked    int // index that pick last returned
 }
 
-func (t *turns) find(priority int64) (i int, found bool) {
+func (t *roundRobin) find(priority int64) (i int, found bool) {
 	return slices.BinarySearchFunc(t.levels, priority, func(l level, p int64) int { return cmp.Compare(p, l.priority) })
 }
 
-func (t *turns) add(c *consumer) {
+func (t *roundRobin) add(c *consumer) {
 	i, found := t.find(c.priority)
 	if !found {
 		t.levels = slices.Insert(t.levels, i, level{priority: c.priority})
@@ -34,8 +34,8 @@ func (t *turns) add(c *consumer) {
 	t.n++
 }
 
-// remove takes a consumer out and reports whether it was there.
-func (t *turns) remove(c *consumer) bool {
+// remove removes a consumer and reports whether it was present.
+func (t *roundRobin) remove(c *consumer) bool {
 	i, found := t.find(c.priority)
 	if !found {
 		return false
@@ -56,8 +56,9 @@ func (t *turns) remove(c *consumer) bool {
 	return true
 }
 
-// pick returns whose turn it is of those that can take a message, nil when none can. The turn passes with served.
-func (t *turns) pick() *consumer {
+// pick returns the next consumer that can take a message, or nil. The rotation advances only when
+// advance is called.
+func (t *roundRobin) pick() *consumer {
 	for i := range t.levels {
 		l := &t.levels[i]
 		for n := range l.consumers {
@@ -71,15 +72,15 @@ func (t *turns) pick() *consumer {
 	return nil
 }
 
-// served passes the turn on from the consumer that pick returned just before.
-func (t *turns) served(c *consumer) {
+// advance moves the rotation past c, which pick has just returned.
+func (t *roundRobin) advance(c *consumer) {
 	if i, found := t.find(c.priority); found {
 		t.levels[i].next = t.levels[i].picked + 1
 	}
 }
 
-// first returns the consumer that came first of the highest priority, nil without any.
-func (t *turns) first() *consumer {
+// first returns the oldest consumer of the highest priority, or nil.
+func (t *roundRobin) first() *consumer {
 	if len(t.levels) == 0 {
 		return nil
 	}
@@ -87,7 +88,7 @@ func (t *turns) first() *consumer {
 }
 
 // all returns every consumer.
-func (t *turns) all() []*consumer {
+func (t *roundRobin) all() []*consumer {
 	list := make([]*consumer, 0, t.n)
 	for _, l := range t.levels {
 		list = append(list, l.consumers...)
@@ -95,12 +96,13 @@ func (t *turns) all() []*consumer {
 	return list
 }
 
-// isActive reports whether a consumer of the view receives.
+// IsActive reports whether a consumer is eligible for deliveries. It is false for one that waits
+// behind a single active consumer.
 func (v *view) isActive(c *consumer) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.single && v.active == nil {
-		return v.turns.first() == c
+		return v.consumers.first() == c
 	}
 	return !v.single || v.active == c
 }

@@ -12,35 +12,38 @@ import (
 )
 
 const (
-	// unfinishedPart: messages that have not come in completely may take that part of a node's memory, and of what there may be of large
-	// bodies, whoever sends them.
-	unfinishedPart = 4
-	// stallTime is how long nothing may come of a connection's messages while they take more than that, and others wait for it.
-	stallTime = 10 * time.Second
+	// incompleteDivisor sets the fraction of the node's memory, and of fsm.MaxUploadBytes, that the
+	// incomplete messages of all connections may use.
+	incompleteDivisor = 4
+	// stallTimeout is how long a connection's incomplete messages may make no progress while that
+	// fraction is exceeded and memory is short.
+	stallTimeout = 10 * time.Second
 )
 
-// unfinished is what a connection takes with messages that have not come in completely, or whose transaction is open.
-type unfinished struct {
-	partial atomic.Int64 // bytes that the front end keeps
+// incompleteUsage tracks the memory of a connection's partly received messages and open
+// transactions.
+type incompleteUsage struct {
+	partial atomic.Int64 // bytes buffered by the front end
 
-	// Only upkeep uses these.
-	bytes uint64        // with what is in the state
-	since time.Duration // when that was last another, by the leadership's age
+	// Only the maintenance goroutine uses these fields.
+	bytes uint64        // partial plus the uploads in the replicated state
+	since time.Duration // the leadership's age when bytes last changed
 }
 
-// Unfinished is told by the front end how many bytes more, or less, it keeps of messages that have not come in completely, or whose transaction
-// is open.
-func (s *Session) Unfinished(bytes int64) { s.unfinished.partial.Add(bytes) }
+// Unfinished adds bytes, which may be negative, to the memory that the front end uses for the
+// session's partly received messages and open transactions.
+func (s *Session) Unfinished(bytes int64) { s.incomplete.partial.Add(bytes) }
 
-// endStalled ends connections that have begun messages and do not go on with them, while others wait for the memory that these take: those
-// first that have not gone on for longest, and no more than it takes. They may be honest, and wait for the memory of each other.
+// endStalled closes connections whose incomplete messages make no progress while other clients wait
+// for their memory. Even well-behaved clients can deadlock this way. It closes the longest-stalled
+// connections first, and no more than necessary.
 func (l *leadership) endStalled(sessions []*Session) {
 	b, now := l.broker, l.age()
-	most := uint64(fsm.MaxUploadBytes)
+	limit := uint64(fsm.MaxUploadBytes)
 	if bound := b.config.Watermarks.MaxMemory; bound > 0 {
-		most = min(most, bound)
+		limit = min(limit, bound)
 	}
-	most /= unfinishedPart
+	limit /= incompleteDivisor
 	var total uint64
 	var stalled []*Session
 	for _, s := range sessions {
@@ -49,27 +52,28 @@ func (l *leadership) endStalled(sessions []*Session) {
 			continue
 		default:
 		}
-		u := &s.unfinished
+		u := &s.incomplete
 		if bytes := uint64(u.partial.Load()) + b.machine.UploadBytes(s.ID); bytes != u.bytes {
 			u.bytes, u.since = bytes, now
 		}
 		total += u.bytes
-		if u.bytes > 0 && !s.operator && now-u.since >= stallTime {
+		if u.bytes > 0 && !s.operator && now-u.since >= stallTimeout {
 			stalled = append(stalled, s)
 		}
 	}
-	if total <= most || !strings.Contains(b.ShortOf(), "memory") && b.machine.Totals().UploadBytes <= fsm.MaxUploadBytes/2 {
+	if total <= limit || !strings.Contains(b.ShortOf(), "memory") && b.machine.Totals().UploadBytes <= fsm.MaxUploadBytes/2 {
 		return
 	}
-	slices.SortStableFunc(stalled, func(x, y *Session) int { return cmp.Compare(x.unfinished.since, y.unfinished.since) })
+	slices.SortStableFunc(stalled, func(x, y *Session) int { return cmp.Compare(x.incomplete.since, y.incomplete.since) })
 	for _, s := range stalled {
-		if total <= most {
+		if total <= limit {
 			return
 		}
-		total -= s.unfinished.bytes
-		reason := fmt.Sprintf("messages that this connection has begun have not gone on for %d s, and others wait for the %d KiB that they take",
-			(now-s.unfinished.since)/time.Second, s.unfinished.bytes>>10)
-		b.log.Warn("a connection is closed", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
+		total -= s.incomplete.bytes
+		reason := fmt.Sprintf("incomplete messages on this connection made no progress for %d s, and other clients "+
+			"need the %d KiB that they use",
+			(now-s.incomplete.since)/time.Second, s.incomplete.bytes>>10)
+		b.log.Warn("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
 		s.end(reason)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// TestWhoStallsWithMemoryGivesWay: connections begin large bodies until memory is short, and go on with none of them. Those that have stalled for
-// longest go, and others publish again.
-func TestWhoStallsWithMemoryGivesWay(t *testing.T) {
+// Connections start large bodies until the memory alarm is raised, and then stall. The
+// longest-stalled ones are closed, which unblocks other publishers.
+func TestStalledUploadsAreClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var machine atomic.Pointer[fsm.Machine]
 		used := func() uint64 {
@@ -21,24 +21,25 @@ func TestWhoStallsWithMemoryGivesWay(t *testing.T) {
 			}
 			return 0
 		}
-		a := startAlone(t, Config{Watermarks: Watermarks{MemoryUsed: used, MaxMemory: 16 << 20}})
+		a := startNode(t, Config{Watermarks: Watermarks{MemoryUsed: used, MaxMemory: 16 << 20}})
 		machine.Store(a.machine)
-		begin := func(parts int) *wire {
+		begin := func(parts int) *testClient {
 			w := a.connect()
 			for i := range uint64(parts) {
-				check(t, w.session.BodyPart(within(t), 1, i<<20, 100<<20, make([]byte, 1<<20), 0, CompleterFunc(func(fsm.Result) {})))
+				check(t, w.session.BodyPart(testContext(t), 1, i<<20, 100<<20, make([]byte, 1<<20), 0, CompleterFunc(func(fsm.Result) {})))
 			}
-			check(t, w.session.lane.wait(within(t)))
+			check(t, w.session.submissions.wait(testContext(t)))
 			time.Sleep(time.Second)
 			return w
 		}
-		// Nothing else happens when one of them begins, so that each looks stalled a second after the one before.
-		time.Sleep((upkeepInterval + watermarkInterval) / 2)
-		var stalled []*wire
+		// Offset the starts from the periodic tasks, so that the connections stall one second
+		// apart.
+		time.Sleep((maintenanceInterval + watermarkInterval) / 2)
+		var stalled []*testClient
 		for range 5 {
 			w := begin(4)
 			stalled = append(stalled, w)
-			go func() { // as front ends do
+			go func() { // as a front end does
 				<-w.session.Ended()
 				w.session.Close()
 			}()
@@ -46,12 +47,12 @@ func TestWhoStallsWithMemoryGivesWay(t *testing.T) {
 		healthy := a.connect()
 		healthy.declare(Queue{Name: "q"})
 		if !a.broker.Blocked() {
-			t.Fatal("memory is not short")
+			t.Fatal("the memory alarm is not raised")
 		}
 		healthy.publish("q", "m")
 		for i, w := range stalled {
-			if reason := w.session.Reason(); (reason != "") != (i < 2) || i < 2 && !strings.Contains(reason, "messages that this connection has begun") {
-				t.Errorf("connection %d was ended for %q", i, reason)
+			if reason := w.session.Reason(); (reason != "") != (i < 2) || i < 2 && !strings.Contains(reason, "incomplete messages on this connection") {
+				t.Errorf("connection %d has close reason %q", i, reason)
 			}
 		}
 	})

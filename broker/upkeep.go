@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// upkeep does what a leader does from time to time, until the leadership ends: boot ids of members that came (rule
-// 13), audits (rule 15), auto-delete queues whose consumers did not return (rule 12), queues that nobody uses
-// (x-expires), acknowledgements that did not come, what was read ahead for nobody.
-func (l *leadership) upkeep(ctx context.Context) {
-	tick := time.NewTicker(upkeepInterval)
+// maintain runs the leader's periodic tasks until ctx ends. It records new boot IDs (rule 13),
+// starts audits (rule 15), deletes abandoned auto-delete queues (rule 12) and unused x-expires
+// queues, enforces acknowledgement timeouts, closes stalled connections and frees idle buffers.
+func (l *leadership) maintain(ctx context.Context) {
+	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
 	audited, auditedAt, stated := uint64(0), time.Now(), fsm.Audit{}
 	restedAt := time.Now()
@@ -19,8 +19,8 @@ func (l *leadership) upkeep(ctx context.Context) {
 		select {
 		case <-tick.C:
 		case <-l.broker.node.BootsRenewed():
-			// At once: had this leader gone before the state knows of a process that is left, the next one would take the change
-			// for a cold start.
+			// Record new boot IDs immediately. If this leader failed first, the next one could
+			// mistake the failover for a cold start.
 			l.recordBoots()
 			continue
 		case <-ctx.Done():
@@ -30,26 +30,26 @@ func (l *leadership) upkeep(ctx context.Context) {
 		l.dropAbandoned()
 		l.dropUnused()
 		l.expireDeliveries()
-		if time.Since(restedAt) >= restInterval {
+		if time.Since(restedAt) >= idleInterval {
 			restedAt = time.Now()
-			for _, v := range l.allViews() {
+			for _, v := range l.allDispatchers() {
 				v.rest()
 			}
 		}
-		sessions := l.snapshot()
+		sessions := l.listSessions()
 		l.endStalled(sessions)
 		for _, s := range sessions {
-			s.lane.trim()
+			s.submissions.trim()
 		}
 		if time.Since(auditedAt) >= l.broker.config.AuditEvery {
 			auditedAt = time.Now()
 			index, hash := l.broker.machine.Hash()
-			if index > audited+1 { // an audit is an entry too: none follows upon itself
+			if index > audited+1 { // skip the audit if the previous audit is the only new entry
 				audited = index + 1
 				stated = fsm.Audit{Index: index, Version: l.broker.machine.HashVersion(), Hash: hash}
 				l.send(stated)
 			}
-		} else if stated.Index > 0 { // what this node states never contradicts it, so it asks the others itself
+		} else if stated.Index > 0 { // The leader's own audit never contradicts it, so it must ask the other nodes.
 			select {
 			case l.broker.suspects <- stated:
 			default:
@@ -63,7 +63,7 @@ func (l *leadership) send(c fsm.Command) {
 	_ = l.system.submit(l.context, false, submission{command: c, size: fsm.Size(c)})
 }
 
-// recordBoots writes the boot ids that the state does not know yet.
+// recordBoots submits the boot IDs that are not in the replicated state yet.
 func (l *leadership) recordBoots() {
 	recorded := map[fsm.MemberBoot]bool{}
 	for _, b := range l.broker.machine.Boots() {
@@ -80,16 +80,16 @@ func (l *leadership) recordBoots() {
 	}
 }
 
-// dropUnused deletes queues that were not used for as long as their x-expires says. A use that is in the log before
-// the command keeps the queue.
+// dropUnused deletes the queues whose x-expires period has passed. A use that precedes the command
+// in the log keeps the queue.
 func (l *leadership) dropUnused() {
 	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.now(), dropStep) {
 		l.send(fsm.DeleteUnused{Queue: q.Number, Since: q.Since})
 	}
 }
 
-// dropAbandoned deletes auto-delete queues that had a consumer under an earlier leader and got none since. Under this one there must have
-// been time for that.
+// dropAbandoned deletes auto-delete queues that had a consumer under an earlier leader and none
+// since. Consumers first get Config.AbandonedAfter to return to this leader.
 func (l *leadership) dropAbandoned() {
 	if l.age() < l.broker.config.AbandonedAfter {
 		return

@@ -7,67 +7,68 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// view is one queue as the leader serves it: who consumes, what they hold, and where in the truth reading goes on.
-// It is rebuilt from nothing in each term. Its lock may be held while a channel's is taken, never the other way round.
+// Dispatcher delivers the messages of one queue. It tracks the queue's consumers, its
+// unacknowledged messages and its read position in the replicated state. It lasts for one
+// leadership. Safe for concurrent use.
 type view struct {
 	leadership *leadership
-	queue      fsm.QueueInfo // as it was when the view was made: only what never changes may be used
-	single     bool          // only the active consumer receives (x-single-active-consumer)
-	quorum     bool          // declared as x-queue-type quorum
-	signal     chan struct{} // capacity 1: something may be deliverable
+	queue      fsm.QueueInfo // as of creation; only the immutable fields may be used
+	single     bool          // x-single-active-consumer is set
+	quorum     bool          // x-queue-type is quorum
+	signal     chan struct{} // capacity 1; wakes the delivery loop
 
-	mu        viewLock
+	mu        combiningLock
 	closed    bool
-	running   bool // dispatch's goroutine lives
-	turns     turns
-	active    *consumer // who receives, when single; nil until the next message
-	joining   int       // consumers that wait for their first commands
+	running   bool // the delivery loop is running
+	consumers roundRobin
+	active    *consumer // the single active consumer; nil until the next delivery
+	joining   int       // consumers that are waiting in Join
 	present   bool
 	exclusive *consumer
-	deleting  chan struct{} // closed when a delete that looked at the consumers, or that the last one leaves behind, has its result; nil without one
-	frozen    int           // purges and deletes that are on their way: nothing is handed out, nor read for that (rule 3)
-	thaws     int           // of them that are over
+	deleting  chan struct{} // closed when a pending conditional delete ends; nil if none
+	frozen    int           // commands in flight that suspend deliveries and reads (rule 3)
+	thaws     int           // number of freezes that have ended
 
-	reading
-	levels       *readings     // of a queue with priorities; nil otherwise
-	deferred     deferredHeap  // live again and not deliverable yet
-	deferredMost int           // of them before those that are gone are dropped
-	held         runSet        // handed out, and not settled in the truth yet
-	back         runSet        // of these: given back, which is on its way into the log
-	consumed     uint64        // the system lane's position behind the end of what was handed out without acknowledgement
-	groups       *groups       // nil unless messages go out by groups
-	age          time.Duration // of the leadership when deliverSome began: one look at the clock for many deliveries
+	reader
+	levels        *levelReaders // nil unless the queue has priorities
+	deferred      deferredHeap  // requeued messages that are not due yet
+	deferredLimit int           // length of deferred at which it is pruned
+	unacked       runSet        // delivered messages whose settlement is not applied yet
+	requeuing     runSet        // the part of unacked whose requeue is in flight
+	autoAcked     uint64        // the system queue's position after the last auto-ack
+	groups        *groups       // nil unless the queue has message groups
+	age           time.Duration // the leadership's age, read once per batch of deliveries
 
-	unwanted  uint64 // what lives for no time and is not above it expires: nobody was there for it
-	lifetimes uint64 // the version that what was read goes by: see fsm.Machine.LifetimesVersion
-	passed    passed
+	zeroTTLMark uint64 // messages with a TTL of zero up to this sequence are expired
+	ttlVersion  uint64 // Machine.LifetimesVersion of the read-ahead
+	skipped     skippedExpired
 
-	claims *claiming // of a queue whose length is limited; nil otherwise
+	claims *claimState // nil unless the queue has a length limit
 
-	mark     uint64 // sequences up to it may be handed out in this term (rule 11)
-	asked    uint64 // the mark that is on its way
-	handed   uint64 // messages that were handed out
-	idle     uint64 // handed, when rest looked last
-	lastSize int    // bytes of the message that was handed out last
-	crowded  bool   // the next one has to wait for what others are sent
+	mark          uint64 // delivery mark: highest deliverable sequence (rule 11)
+	pendingMark   uint64 // the last mark submitted
+	delivered     uint64 // number of messages delivered
+	lastDelivered uint64 // delivered as of the last ReleaseIfIdle
+	lastSize      int    // body size of the last message delivered
+	overBudget    bool   // the next message is waiting for the output budget
 
-	damage error     // why the queue cannot be read
-	again  time.Time // when that is tried again
+	readErr error     // the last read error; nil if the queue is readable
+	delay   time.Time // when to read again after readErr
 }
 
 func newView(l *leadership, q fsm.QueueInfo) *view {
-	v := &view{leadership: l, queue: q, single: q.SingleActiveConsumer(), quorum: q.Quorum(), signal: make(chan struct{}, 1), reading: reading{cursor: q.FirstLive}, mark: q.Mark, asked: q.Mark, unwanted: q.Next - 1}
+	v := &view{leadership: l, queue: q, single: q.SingleActiveConsumer(), quorum: q.Quorum(), signal: make(chan struct{}, 1), reader: reader{cursor: q.FirstLive}, mark: q.Mark, pendingMark: q.Mark, zeroTTLMark: q.Next - 1}
 	if q.Limited {
-		v.claims = newClaiming()
+		v.claims = newClaimState()
 	}
 	if q.Prioritized() {
-		v.levels = &readings{}
+		v.levels = &levelReaders{}
 	}
 	v.groups = newGroups(v)
 	return v
 }
 
-// wake lets dispatch look again. It never blocks.
+// Wake makes the delivery loop check for deliverable messages. It does not block.
 func (v *view) wake() {
 	select {
 	case v.signal <- struct{}{}:
@@ -75,8 +76,8 @@ func (v *view) wake() {
 	}
 }
 
-// dispatch hands messages to consumers as long as there are any.
-func (v *view) dispatch() {
+// run is the delivery loop. It returns when the queue has no consumers or the leadership ends.
+func (v *view) run() {
 	retry := time.NewTimer(time.Hour)
 	defer retry.Stop()
 	for {
@@ -84,8 +85,8 @@ func (v *view) dispatch() {
 			if !v.deliverAll() {
 				return
 			}
-			if again := v.readAgain(); again > 0 {
-				retry.Reset(again)
+			if delay := v.retryDelay(); delay > 0 {
+				retry.Reset(delay)
 			}
 		} else {
 			retry.Reset(leaseRetry)
@@ -99,29 +100,30 @@ func (v *view) dispatch() {
 	}
 }
 
-// deliverAll hands out what it can. It returns false, and dispatch ends, when nobody consumes any more.
+// deliverAll delivers as many messages as possible. It returns false if the delivery loop must end
+// because no consumers are left.
 func (v *view) deliverAll() bool {
 	for {
 		v.mu.Lock()
-		if v.closed || v.turns.n == 0 {
+		if v.closed || v.consumers.n == 0 {
 			v.running = false
 			v.mu.Unlock()
 			return false
 		}
-		if !v.deliverSome() {
+		if !v.deliverBatch() {
 			return true
 		}
 	}
 }
 
-// deliverSome hands out a number of messages at most, and reports whether there may be more to hand out. The caller
-// holds mu, which is released.
-func (v *view) deliverSome() (more bool) {
-	v.age, v.crowded = v.leadership.age(), false
+// deliverBatch delivers up to ReadAheadCount messages and reports whether there may be more. The
+// caller holds mu, and deliverBatch releases it.
+func (v *view) deliverBatch() (more bool) {
+	v.age, v.overBudget = v.leadership.age(), false
 	var removed []uint64
-	var m fsm.Message // one for all: it is on the heap
+	var m fsm.Message // declared once, because it escapes to the heap
 	outgoing := &v.leadership.broker.outgoing
-	v.undefer() // also when nobody can take it: else its time would seem to come again and again
+	v.releaseDeferred() // Do this even if no consumer is ready, or the retry timer would keep firing.
 	if v.claims != nil {
 		v.claims.blocked = false
 	}
@@ -131,9 +133,9 @@ func (v *view) deliverSome() (more bool) {
 			more = false
 			break
 		}
-		size := v.unreadSize()
+		size := v.nextSize()
 		if !outgoing.reserve(size) {
-			v.crowded, more = true, false
+			v.overBudget, more = true, false
 			break
 		}
 		turn := c
@@ -148,17 +150,17 @@ func (v *view) deliverSome() (more bool) {
 		}
 		v.lastSize = len(m.Body)
 		if c == turn {
-			v.turns.served(c)
+			v.consumers.advance(c)
 		}
-		v.held.add(m.Sequence)
-		v.handed++
+		v.unacked.add(m.Sequence)
+		v.delivered++
 		delivered := c.channel.deliver(c, v, &m)
 		outgoing.release(size)
-		if !delivered { // closed or out of credit meanwhile: it was not handed out
+		if !delivered { // the consumer was cancelled or lost its credit after pick
 			if v.claims != nil {
 				v.claims.reserved++
 			}
-			v.notHeld(m.Sequence, fsm.Return)
+			v.untrack(m.Sequence, fsm.Return)
 			continue
 		}
 		if c.autoAck {
@@ -168,36 +170,38 @@ func (v *view) deliverSome() (more bool) {
 	if v.claims != nil {
 		v.claimForDelivery()
 	}
-	if len(removed) > 0 { // with mu held: a consumer that leaves knows what to wait for
+	if len(removed) > 0 { // submitted under mu, so that Leave returns a position that covers them
 		v.leadership.system.submitSettle(v, fsm.Acknowledge, nil, removed...)
-		v.consumed = v.leadership.system.position()
+		v.autoAcked = v.leadership.system.position()
 	}
 	v.mu.Unlock()
 	return more
 }
 
-// handOut gives ready messages to the consumers that can take them, before a request looks at what is ready: consumers
-// that wait come first. What a client publishes faster than that is left to dispatch. What was claimed for consumers that have gone is back then.
+// Flush delivers ready messages to the consumers that can take them, so that a request that
+// inspects or removes ready messages does not overtake waiting consumers. It also waits until the
+// claims of departed consumers are released. Its work is bounded; the delivery loop handles the
+// rest.
 func (v *view) handOut(ctx context.Context) error {
-	for range maxHandOut {
+	for range maxFlushBatches {
 		v.mu.Lock()
 		if v.closed || !v.leadership.broker.node.LeaseValid() {
 			v.mu.Unlock()
 			return nil
 		}
-		if v.turns.n > 0 {
-			if v.deliverSome() {
+		if v.consumers.n > 0 {
+			if v.deliverBatch() {
 				continue
 			}
 			v.mu.Lock()
 		}
 		k := v.claims
-		waiting := k != nil && k.removing > 0 || (v.hasRead() && v.asked > v.mark || k != nil && k.blocked) && v.pick() != nil
+		waiting := k != nil && k.removing > 0 || (v.hasReadAhead() && v.pendingMark > v.mark || k != nil && k.blocked) && v.pick() != nil
 		v.mu.Unlock()
 		if !waiting {
 			return nil
 		}
-		// The mark, a claim, or the end of one is on its way in the log: behind it comes this.
+		// Wait for the delivery mark, claim or release that is in flight.
 		if _, err := v.leadership.system.call(ctx, fsm.MemberBoots{}); err != nil {
 			return err
 		}
@@ -205,7 +209,7 @@ func (v *view) handOut(ctx context.Context) error {
 	return nil
 }
 
-// pick returns the next consumer that can take a message, nil when none can. The caller holds mu.
+// pick returns the next consumer that can take a message, or nil. The caller holds mu.
 func (v *view) pick() *consumer {
 	if v.frozen > 0 {
 		return nil
@@ -213,13 +217,13 @@ func (v *view) pick() *consumer {
 	if v.single {
 		return v.pickActive()
 	}
-	return v.turns.pick()
+	return v.consumers.pick()
 }
 
 // pickActive returns the active consumer if it can take a message. The caller holds mu.
 func (v *view) pickActive() *consumer {
 	next := v.nextActive()
-	if next == nil || v.active == nil && v.back.n > 0 { // the previous consumer's messages come first
+	if next == nil || v.active == nil && v.requeuing.n > 0 { // the previous consumer's messages come first
 		return nil
 	}
 	if v.active = next; !next.ready() {
@@ -228,10 +232,11 @@ func (v *view) pickActive() *consumer {
 	return next
 }
 
-// nextActive returns the consumer that gets the next message. One of a higher priority replaces
-// the active one as soon as that holds nothing; until then the result is nil. The caller holds mu.
+// nextActive returns the consumer that gets the next message. A consumer of a higher priority
+// replaces the active one once that has no unacknowledged deliveries; until then the result is nil.
+// The caller holds mu.
 func (v *view) nextActive() *consumer {
-	switch first := v.turns.first(); {
+	switch first := v.consumers.first(); {
 	case first == nil || v.active == nil:
 		return first
 	case first.priority <= v.active.priority:
@@ -242,51 +247,52 @@ func (v *view) nextActive() *consumer {
 	return nil
 }
 
-// take removes the first ready message from the view; ok is false when there is none that may be handed out now.
-// The caller holds mu.
+// take takes the first ready message. ok is false if none can be delivered now. The caller holds
+// mu.
 func (v *view) take() (m fsm.Message, ok bool) {
-	if v.frozen > 0 || v.resting() {
+	if v.frozen > 0 || v.backingOff() {
 		return m, false
 	}
 	if v.claims != nil {
 		return v.takeClaimed()
 	}
-	v.undefer()
+	v.releaseDeferred()
 	for {
 		m, status := v.front(false)
-		if status != readOK || !v.isUntimely(&m) {
+		if status != readOK || !v.skipIfUntimely(&m) {
 			return m, status == readOK
 		}
 	}
 }
 
-// resting reports whether the queue could not be read and is left alone for a while. The caller holds mu.
-func (v *view) resting() bool {
-	if v.damage != nil && time.Now().Before(v.again) {
+// backingOff reports whether reading is suspended after a read error. The caller holds mu.
+func (v *view) backingOff() bool {
+	if v.readErr != nil && time.Now().Before(v.delay) {
 		return true
 	}
-	v.damage = nil
+	v.readErr = nil
 	return false
 }
 
-func (v *view) damaged(err error) {
-	v.damage, v.again = err, time.Now().Add(damageRetry)
+func (v *view) readFailed(err error) {
+	v.readErr, v.delay = err, time.Now().Add(corruptionRetry)
 	select {
 	case v.leadership.broker.unreadable <- nil:
 	default: // the repairer is at work, and looks again afterwards
 	}
-	v.leadership.broker.log.Error("a queue cannot be read; it is not served until it can be, or is repaired from another node", "queue", v.queue.Name, "vhost", v.queue.Vhost, "error", err)
+	v.leadership.broker.log.Error("failed to read queue; deliveries are suspended until the read succeeds or another node repairs it", "queue", v.queue.Name, "vhost", v.queue.Vhost, "error", err)
 }
 
-// readAgain returns for how long a queue that could not be read is left alone yet, or one whose messages are to be retried
-// later, or of which too much is set aside; 0 when it can be read.
-func (v *view) readAgain() time.Duration {
+// retryDelay returns when the delivery loop must run again even without a wake-up, or 0 if it need
+// not. That is the case after a read error, and while messages wait for the output budget, their
+// due time or their group.
+func (v *view) retryDelay() time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	switch {
-	case v.damage != nil:
-		return max(time.Until(v.again), damageRetry/10)
-	case v.crowded:
+	case v.readErr != nil:
+		return max(time.Until(v.delay), corruptionRetry/10)
+	case v.overBudget:
 		return crowdedRetry
 	case v.groups != nil && v.groups.aside >= maxAside:
 		return asideInterval
@@ -294,13 +300,14 @@ func (v *view) readAgain() time.Duration {
 	return v.untilDeferred()
 }
 
-// reserve asks for a higher mark when the sequence comes near it. The caller holds mu.
-func (v *view) reserve(sequence uint64) {
-	if sequence+markStep/2 <= v.mark || v.asked > v.mark {
+// extendMark submits a higher delivery mark if sequence is close to the current one. The caller
+// holds mu.
+func (v *view) extendMark(sequence uint64) {
+	if sequence+markStep/2 <= v.mark || v.pendingMark > v.mark {
 		return
 	}
-	v.asked = sequence + markStep
-	upto := v.asked
+	v.pendingMark = sequence + markStep
+	upto := v.pendingMark
 	c := fsm.Mark{Queue: v.queue.Number, Upto: upto}
 	done := CompleterFunc(func(r fsm.Result) {
 		v.mu.Do(func() {
@@ -313,13 +320,12 @@ func (v *view) reserve(sequence uint64) {
 	_ = v.leadership.system.submit(context.Background(), false, submission{command: c, size: fsm.Size(c), done: done})
 }
 
-// settle sends the end of deliveries through a lane and, once it is applied, lets go of the messages, or has them
-// back when they return. Then the consumers have their credit back, one for each delivery of theirs, and done, if any, hears of it.
+// SettleAndNotify is like Settle, but uses a command of its own and calls done with the result.
 func (v *view) settle(l *lane, kind fsm.SettleKind, sequences []uint64, consumers []*consumer, done func(fsm.Result)) {
 	v.returning(kind, sequences, 1)
 	c := &fsm.Settle{Queue: v.queue.Number, Kind: kind, Runs: toRuns(sequences)}
 	applied := CompleterFunc(func(r fsm.Result) {
-		v.ended(r, kind, sequences, consumers)
+		v.finishSettle(r, kind, sequences, consumers)
 		if done != nil {
 			done(r)
 		}
@@ -330,23 +336,24 @@ func (v *view) settle(l *lane, kind fsm.SettleKind, sequences []uint64, consumer
 	}
 }
 
-// ended is settled if the end of deliveries is applied; if not, only their credit is free.
-func (v *view) ended(r fsm.Result, kind fsm.SettleKind, sequences []uint64, consumers []*consumer) {
+// finishSettle handles the result of a settle command. If it failed, only the credit is released.
+func (v *view) finishSettle(r fsm.Result, kind fsm.SettleKind, sequences []uint64, consumers []*consumer) {
 	if r.Code == fsm.OK {
 		v.settled(kind, sequences, consumers)
 	} else {
-		release(consumers)
+		releaseCredit(consumers)
 	}
 }
 
-// settled lets go of messages whose end is applied, or has them back, and only then gives consumers their credit: who gets the next
-// message must get one that returned, not what lies behind it. It does not block.
+// Settled records that a settlement was applied, and then returns one credit to each element of
+// consumers. This order ensures that a requeued message is delivered before later ones. It does not
+// block.
 func (v *view) settled(kind fsm.SettleKind, sequences []uint64, consumers []*consumer) {
 	v.mu.Do(func() {
 		for _, q := range sequences {
-			v.notHeld(q, kind)
+			v.untrack(q, kind)
 		}
-		release(consumers)
+		releaseCredit(consumers)
 		if kind == fsm.Return {
 			v.balance()
 		}
@@ -356,14 +363,15 @@ func (v *view) settled(kind fsm.SettleKind, sequences []uint64, consumers []*con
 	})
 }
 
-// notHeld lets go of a message that was handed out, or has it back. The caller holds mu.
-func (v *view) notHeld(sequence uint64, kind fsm.SettleKind) {
-	v.held.remove(sequence)
+// untrack removes a message from the unacknowledged set, and puts it back if it was requeued. The
+// caller holds mu.
+func (v *view) untrack(sequence uint64, kind fsm.SettleKind) {
+	v.unacked.remove(sequence)
 	if v.claims != nil {
-		v.claims.unhold(sequence)
+		v.claims.untrackSize(sequence)
 	}
 	if kind == fsm.Return {
-		v.back.remove(sequence)
+		v.requeuing.remove(sequence)
 	}
 	if v.groups != nil {
 		v.groups.settled(sequence, kind)
@@ -372,23 +380,25 @@ func (v *view) notHeld(sequence uint64, kind fsm.SettleKind) {
 	}
 }
 
-// freeze has nothing handed out until thaw. It comes before a command is submitted that removes ready messages, or may have others do so,
-// and waits for who reads messages from the disk: when the command is cut, everybody's confirms would wait for that.
+// Freeze suspends deliveries until Thaw. Call it before submitting a command that removes ready
+// messages or may cause their removal. It waits for a disk read in progress, which would otherwise
+// delay all confirms when the command is cut.
 func (v *view) freeze() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.frozen++
-	v.readAfresh()
+	v.dropAllReadAhead()
 }
 
-// inHand returns what consumers hold of a frozen queue. It is asked for when the command is cut.
+// UnackedRuns returns the unacknowledged messages that are not being requeued. Call it on a frozen
+// dispatcher when the command is cut.
 func (v *view) inHand() []fsm.Run {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.held.runs(&v.back)
+	return v.unacked.runs(&v.requeuing)
 }
 
-// thaw does not block.
+// Thaw undoes one Freeze. It does not block.
 func (v *view) thaw() {
 	v.mu.Do(func() {
 		v.frozen--
@@ -397,29 +407,30 @@ func (v *view) thaw() {
 	})
 }
 
-// thawed returns how often the queue was frozen and is not any more.
+// Thaws returns the number of freezes that have ended.
 func (v *view) thawed() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.thaws
 }
 
-// counts returns how many messages consumers hold and how many consumers there are.
+// Counts returns the numbers of unacknowledged messages and of consumers.
 func (v *view) counts() (held uint64, consumers int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return uint64(v.held.n), v.turns.n
+	return uint64(v.unacked.n), v.consumers.n
 }
 
-// close ends the view; with gone its queue was deleted and its consumers are told. It does not block.
+// Close stops the dispatcher. If deleted is set, the queue was deleted and the consumers' sinks are
+// told. It does not block.
 func (v *view) close(gone bool) {
 	v.mu.Do(func() {
 		if v.closed {
 			return
 		}
 		v.closed = true
-		consumers := v.turns.all()
-		v.turns, v.active = turns{}, nil
+		consumers := v.consumers.all()
+		v.consumers, v.active = roundRobin{}, nil
 		v.leadership.broker.stats.consumers.Add(-int64(len(consumers)))
 		v.wake()
 		if gone {

@@ -5,51 +5,53 @@ import (
 	"sync/atomic"
 )
 
-// viewLock is a mutex that can be left something to do. Who hands out messages holds it while they are read from the disk, which may take long; the
-// one goroutine that tells of applied entries must not wait for that, or nobody in the cluster would get a confirm meanwhile.
-type viewLock struct {
+// combiningLock is a mutex whose holder also runs functions that other goroutines queued with Do. A
+// dispatcher holds its lock during disk reads. The goroutine that delivers the results of all
+// entries must not wait for those, or every confirm in the cluster would be delayed.
+type combiningLock struct {
 	mutex sync.Mutex
 
-	waiting atomic.Int32 // how many of them left has
-	leaving sync.Mutex   // guards left
-	left    []func()
+	waiting atomic.Int32 // number of queued functions that have not finished
+	queueMu sync.Mutex   // guards queued
+	queued  []func()
 }
 
-// Lock waits for the lock, and does first what was left.
-func (l *viewLock) Lock() {
+// Lock acquires the lock and runs the queued functions.
+func (l *combiningLock) Lock() {
 	l.mutex.Lock()
-	l.catchUp()
+	l.runQueued()
 }
 
-// Unlock gives the lock back once nothing is left to do.
-func (l *viewLock) Unlock() {
+// Unlock runs the queued functions and releases the lock.
+func (l *combiningLock) Unlock() {
 	for {
-		l.catchUp()
+		l.runQueued()
 		l.mutex.Unlock()
-		if l.waiting.Load() == 0 || !l.mutex.TryLock() { // who has the lock now will see to it
+		if l.waiting.Load() == 0 || !l.mutex.TryLock() { // the new holder runs them
 			return
 		}
 	}
 }
 
-// Do has f called with the lock held, in the order of the calls of Do: now, or by who has the lock, before anybody else gets it. It does not wait.
-func (l *viewLock) Do(f func()) {
-	l.leaving.Lock()
-	l.left = append(l.left, f)
+// Do runs f with the lock held: immediately if the lock is free, and otherwise before the next Lock
+// returns. Functions run in the order of the Do calls. Do does not wait for the lock.
+func (l *combiningLock) Do(f func()) {
+	l.queueMu.Lock()
+	l.queued = append(l.queued, f)
 	l.waiting.Add(1)
-	l.leaving.Unlock()
+	l.queueMu.Unlock()
 	if l.mutex.TryLock() {
 		l.Unlock()
 	}
 }
 
-// catchUp does what was left. The caller holds the mutex.
-func (l *viewLock) catchUp() {
+// runQueued runs the queued functions. The caller holds the mutex.
+func (l *combiningLock) runQueued() {
 	for l.waiting.Load() > 0 {
-		l.leaving.Lock()
-		all := l.left
-		l.left = nil
-		l.leaving.Unlock()
+		l.queueMu.Lock()
+		all := l.queued
+		l.queued = nil
+		l.queueMu.Unlock()
 		for _, f := range all {
 			f()
 		}

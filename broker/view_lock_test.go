@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// TestNobodyWaitsForAQueueThatReads: while a queue reads messages from a slow disk, clients of others get their confirms.
-func TestNobodyWaitsForAQueueThatReads(t *testing.T) {
-	a := startAlone(t, Config{})
+// While a queue reads from a slow disk, publishers to other queues still get their confirms.
+func TestSlowReadDoesNotDelayConfirms(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
 	for _, name := range []string{"slow", "other"} {
 		w.declare(Queue{Name: name, Durable: true})
@@ -20,33 +20,36 @@ func TestNobodyWaitsForAQueueThatReads(t *testing.T) {
 	w.consume(ch, Consumer{Queue: "slow"})
 	first, second := w.next("", "1"), w.next("", "2")
 	info, _ := a.machine.Queue(1, "slow")
-	v := a.broker.current.Load().existingView(info.Number)
-	v.mu.Lock() // as while it reads
+	v := a.broker.current.Load().existingDispatcher(info.Number)
+	v.mu.Lock() // simulates a disk read
 	check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false))
 	check(t, ch.SettleTag(fsm.Acknowledge, second.Tag, false))
 	w.publish("other", "3")
-	if v.held.n != 2 {
-		t.Errorf("%d messages are held", v.held.n)
+	if v.unacked.n != 2 {
+		t.Errorf("got %d unacknowledged messages during the read, want 2", v.unacked.n)
 	}
 	v.mu.Unlock()
 	if held, _ := v.counts(); held != 0 {
-		t.Errorf("%d messages are held when it goes on", held)
+		t.Errorf("got %d unacknowledged messages after the read, want 0", held)
 	}
 }
 
-// TestNobodyWaitsForACommandThatWaitsForAQueue: what purges, moves, deletes, expires or limits a queue's messages looks at who holds them,
-// and must not do so where everybody's entries are made.
-func TestNobodyWaitsForACommandThatWaitsForAQueue(t *testing.T) {
-	for name, do := range map[string]func(w *wire) error{
-		"purge":  func(w *wire) error { _, err := w.session.Purge(t.Context(), "slow"); return err },
-		"delete": func(w *wire) error { _, err := w.session.DeleteQueue(t.Context(), "slow", false, false); return err },
-		"policy": func(w *wire) error {
+// A purge, delete or policy change needs the dispatcher's lock, but must not wait for it on the
+// proposer's goroutine.
+func TestSlowReadDoesNotBlockProposer(t *testing.T) {
+	for name, do := range map[string]func(w *testClient) error{
+		"purge": func(w *testClient) error { _, err := w.session.Purge(t.Context(), "slow"); return err },
+		"delete": func(w *testClient) error {
+			_, err := w.session.DeleteQueue(t.Context(), "slow", false, false)
+			return err
+		},
+		"policy": func(w *testClient) error {
 			_, err := w.session.PutPolicy(t.Context(), fsm.PutPolicy{Name: "short", Pattern: "slow", ApplyTo: "queues", Definition: []byte("\x0amax-lengthI\x00\x00\x01\x2c")})
 			return err
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := startAlone(t, Config{})
+			a := startNode(t, Config{})
 			w, other := a.connect(), a.connect()
 			for _, name := range []string{"slow", "other"} {
 				w.declare(Queue{Name: name, Durable: true})
@@ -55,8 +58,8 @@ func TestNobodyWaitsForACommandThatWaitsForAQueue(t *testing.T) {
 			w.consume(w.channel(1), Consumer{Queue: "slow"})
 			w.next("", "1")
 			info, _ := a.machine.Queue(1, "slow")
-			v := a.broker.current.Load().existingView(info.Number)
-			v.mu.Lock() // as while it reads
+			v := a.broker.current.Load().existingDispatcher(info.Number)
+			v.mu.Lock() // simulates a disk read
 			done := make(chan error, 1)
 			go func() { done <- do(w) }()
 			for range 200 {
@@ -68,9 +71,9 @@ func TestNobodyWaitsForACommandThatWaitsForAQueue(t *testing.T) {
 	}
 }
 
-// TestWhatReturnsComesBeforeTheNextMessage though the queue was handing out others when it came back.
-func TestWhatReturnsComesBeforeTheNextMessage(t *testing.T) {
-	a := startAlone(t, Config{})
+// A requeued message precedes the next one even if the requeue is applied during a delivery batch.
+func TestRequeueDuringBatchPreservesOrder(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
 	for _, name := range []string{"q", "other"} {
 		w.declare(Queue{Name: name, Durable: true})
@@ -81,18 +84,18 @@ func TestWhatReturnsComesBeforeTheNextMessage(t *testing.T) {
 	w.consume(ch, Consumer{Queue: "q"})
 	first := w.next("", "1")
 	info, _ := a.machine.Queue(1, "q")
-	v := a.broker.current.Load().existingView(info.Number)
+	v := a.broker.current.Load().existingDispatcher(info.Number)
 	a.gate.Lock()
 	check(t, ch.SettleTag(fsm.Return, first.Tag, false))
-	v.mu.Lock() // it begins to hand out before the return is applied
+	v.mu.Lock() // the batch starts before the requeue is applied
 	a.gate.Unlock()
-	w.publish("other", "3") // and goes on behind it
-	v.deliverSome()
+	w.publish("other", "3") // and continues after it
+	v.deliverBatch()
 	w.next("", "1")
 }
 
-func TestViewLockDoesWhatWasLeft(t *testing.T) {
-	var l viewLock
+func TestCombiningLockRunsQueuedFunctionsInOrder(t *testing.T) {
+	var l combiningLock
 	var work sync.WaitGroup
 	var order []int // guarded by l
 	for range 4 {
@@ -114,29 +117,30 @@ func TestViewLockDoesWhatWasLeft(t *testing.T) {
 	for _, i := range order {
 		if i >= 0 {
 			if i != next {
-				t.Fatalf("%d came in the place of %d", i, next)
+				t.Fatalf("got function %d, want %d", i, next)
 			}
 			next++
 		}
 	}
 	if next != 4000 || len(order) != 8000 {
-		t.Errorf("%d were done of 4000, and %d in all", next, len(order))
+		t.Errorf("%d of 4000 queued functions ran, and %d in total", next, len(order))
 	}
 }
 
-// TestAnotherConsumerTakesNothingAway: who waits gets a message that lives for no time though another one comes, or asks, just then.
-func TestAnotherConsumerTakesNothingAway(t *testing.T) {
-	a := startAlone(t, Config{})
+// A waiting consumer gets a message with a TTL of zero even if another consumer joins or a get
+// arrives at that moment.
+func TestZeroTTLSurvivesJoin(t *testing.T) {
+	a := startNode(t, Config{})
 	w := a.connect()
 	arguments, err := amqp091.AppendMap(nil, amqp091.Map{"x-message-ttl": int64(0)})
 	check(t, err)
 	w.declare(Queue{Name: "q", Durable: true, Arguments: arguments})
 	w.consume(w.channel(1), Consumer{Queue: "q"})
 	info, _ := a.machine.Queue(1, "q")
-	v := a.broker.current.Load().existingView(info.Number)
+	v := a.broker.current.Load().existingDispatcher(info.Number)
 	v.mu.Lock()
 	w.publish("q", "m")
-	v.expireUnwanted()
+	v.expireZeroTTL()
 	v.mu.Unlock()
 	w.next("", "m")
 }

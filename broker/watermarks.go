@@ -9,108 +9,115 @@ import (
 	"time"
 )
 
-// Watermarks are where a node stops taking publishes, so that it breaks neither its memory nor its disk. Consuming
-// goes on above them. Near one of them those whose publishes make queues grow are slowed, before everybody is stopped.
-// A nil function or a zero bound leaves that one out.
+// Watermarks are the memory and disk limits at which a node blocks publishes. Consumers are never
+// blocked. Near a watermark, publishers that make queues grow are throttled first. A nil function
+// or a zero limit disables the respective watermark.
 type Watermarks struct {
 	MemoryUsed func() uint64 // bytes
 	MaxMemory  uint64
-	// Unwritten are bytes of messages that are in memory until they are in a message file, which takes a snapshot.
+	// Unwritten returns the bytes of messages that stay in memory until a snapshot writes them to a
+	// message file.
 	Unwritten    func() uint64
 	MaxUnwritten uint64
-	// Taken are the bytes of messages that have come in since the start: what of them does not stay need not be slowed.
+	// Taken returns the total bytes of messages received since the start. It is used to avoid
+	// throttling traffic that does not accumulate.
 	Taken       func() uint64
 	DiskFree    func() (uint64, error) // bytes
 	MinDiskFree uint64
-	// Relieve is called when memory is nearly short: a snapshot lets bodies leave memory. It may take long.
+	// Relieve is called near a memory watermark to take a snapshot, which moves message bodies out
+	// of memory. It may block for a long time.
 	Relieve func() error
-	// Reclaim is called when the disk is nearly short: snapshots let go of what was consumed. It may take long.
+	// Reclaim is called near the disk watermark to free the space of consumed messages. It may
+	// block for a long time.
 	Reclaim func() error
 }
 
 const (
 	watermarkInterval = 100 * time.Millisecond
-	relieveInterval   = 5 * time.Second
-	// goOnParts: what was stopped goes on when that part of the bound is free again, so that it does not stop and go on
-	// with every message.
-	goOnParts = 32
+	reclaimInterval   = 5 * time.Second
+	// resumeDivisor sets the hysteresis of the memory alarm: it clears when usage is below the
+	// watermark by this fraction, so that it does not toggle with every message.
+	resumeDivisor = 32
 )
 
-// strain is how far a node is from its watermarks.
-type strain struct {
-	reason string        // publishes are held up for it; "" when they are not
-	short  string        // of what, in RabbitMQ's words
-	near   bool          // some watermark is near
-	memory bool          // it is one of memory
-	disk   bool          // it is the disk's
-	left   uint64        // bytes that may come in within paceTime, for the nearest of those that are near
-	look   time.Duration // when to look again; 0 is watermarkInterval
+// pressure describes how close a node is to its watermarks.
+type pressure struct {
+	reason     string        // why publishes must be blocked; "" if they need not be
+	low        string        // the resources whose watermark is exceeded
+	near       bool          // some watermark is near
+	nearMemory bool          // a memory watermark is near
+	nearDisk   bool          // the disk watermark is near
+	headroom   uint64        // bytes that may arrive within paceTime, if near
+	interval   time.Duration // time until the next check; 0 means CheckInterval
 }
 
-// add takes one watermark into account. used may be above bound; relief is how many bytes a second it is relieved of.
-func (l *strain) add(used, bound, nearBy uint64, relief float64, blocked bool) (above bool) {
+// add adds one memory watermark to the pressure and reports whether it is exceeded. The watermark
+// is near if fewer than nearBy bytes are left. drainRate is the rate at which the usage is freed,
+// in bytes per second. blocked says whether the alarm is already raised.
+func (l *pressure) add(used, bound, nearBy uint64, relief float64, blocked bool) (above bool) {
 	if blocked {
-		bound -= bound / goOnParts
+		bound -= bound / resumeDivisor
 	}
 	left := uint64(0)
 	if used < bound {
 		left = bound - used
 	}
 	if left < nearBy {
-		may := left + uint64(relief*paceTime.Seconds()*2*float64(left)/float64(nearBy))
-		if !l.near || may < l.left {
-			l.left = may
+		allowed := left + uint64(relief*paceTime.Seconds()*2*float64(left)/float64(nearBy))
+		if !l.near || allowed < l.headroom {
+			l.headroom = allowed
 		}
 		l.near = true
 	}
 	return used > bound
 }
 
-// measure says where the node is. was is what publishes are held up for already: strain.short.
-func (w *Watermarks) measure(t *tides, was string) (l strain) {
+// measure returns the node's current pressure. was holds the resources whose alarm is already
+// raised.
+func (w *Watermarks) measure(t *usageRates, was string) (l pressure) {
 	both := shortOf(true, true)
 	blocked := was == lowMemory || was == both
-	memory, unwritten := t.note(w, time.Now())
+	memory, unwritten := t.sample(w, time.Now())
 	if w.MemoryUsed != nil && w.MaxMemory > 0 && l.add(t.memory.last, w.MaxMemory, w.MaxMemory/4, memory, blocked) {
-		l.reason = fmt.Sprintf("the node's messages take more than %d MiB of memory; consume messages or give it more", w.MaxMemory>>20)
+		l.reason = fmt.Sprintf("messages use more than %d MiB of memory; consume messages or give the node more memory", w.MaxMemory>>20)
 	}
 	if w.Unwritten != nil && w.MaxUnwritten > 0 && l.add(t.unwritten.last, w.MaxUnwritten, w.MaxUnwritten/2, unwritten, blocked) && l.reason == "" {
-		l.reason = fmt.Sprintf("messages come faster than the disk takes them, more than %d MiB wait to be written", w.MaxUnwritten>>20)
+		l.reason = fmt.Sprintf("messages arrive faster than the disk can write them; more than %d MiB are waiting to be written", w.MaxUnwritten>>20)
 	}
-	l.memory = l.near
+	l.nearMemory = l.near
 	if l.reason != "" {
-		l.short = lowMemory
+		l.low = lowMemory
 	}
 	l.addDisk(w, was == lowDisk || was == both)
 	return l
 }
 
-// watchWatermarks slows, stops and lets go on publishes until the context ends: those of a leader also for what other
-// voters are short of.
+// WatchWatermarks throttles, blocks and unblocks publishes until ctx ends. On the leader it also
+// considers the pressure of the other voters.
 func (b *Broker) watchWatermarks(ctx context.Context) {
 	w := &b.config.Watermarks
 	tick := time.NewTimer(0)
 	defer tick.Stop()
-	memory := relief{b: b, what: "memory", call: w.Relieve}
-	disk := relief{b: b, what: "disk space", call: w.Reclaim}
+	memory := reclaimer{b: b, what: "memory", call: w.Relieve}
+	disk := reclaimer{b: b, what: "disk space", call: w.Reclaim}
 	defer memory.wait()
 	defer disk.wait()
-	var tides tides
+	var tides usageRates
 	for {
-		own := w.measure(&tides, b.alarms.own().short)
-		b.alarms.setOwn(own)
-		l := b.allAlarms(own)
-		if b.flow.set(l.reason, l.short) {
+		own := w.measure(&tides, b.alarms.localPressure().low)
+		b.alarms.setLocal(own)
+		l := b.clusterPressure(own)
+		if b.flow.set(l.reason, l.low) {
 			if l.reason != "" {
-				b.log.Warn("publishes are held up; consuming goes on", "reason", l.reason)
+				b.log.Warn("publishes blocked by a resource alarm; consumers are not affected", "reason", l.reason)
 			} else {
-				b.log.Info("publishes go on")
+				b.log.Info("publishes unblocked")
 			}
 		}
-		b.flow.pacing.set(l.near, l.left)
-		memory.when(own.memory)
-		disk.when(own.disk)
-		tick.Reset(cmp.Or(own.look, watermarkInterval))
+		b.flow.pacing.set(l.near, l.headroom)
+		memory.runIf(own.nearMemory)
+		disk.runIf(own.nearDisk)
+		tick.Reset(cmp.Or(own.interval, watermarkInterval))
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -121,8 +128,9 @@ func (b *Broker) watchWatermarks(ctx context.Context) {
 	}
 }
 
-// relief calls what gives something back, now and then and never twice at a time. It is used by one goroutine.
-type relief struct {
+// reclaimer runs a function that frees a resource in the background, at most once per
+// reclaimInterval and never concurrently. Not safe for concurrent use.
+type reclaimer struct {
 	b       *Broker
 	what    string
 	call    func() error
@@ -131,8 +139,8 @@ type relief struct {
 	work    sync.WaitGroup
 }
 
-func (r *relief) when(needed bool) {
-	if !needed || r.call == nil || time.Since(r.last) < relieveInterval || r.working.Load() {
+func (r *reclaimer) runIf(needed bool) {
+	if !needed || r.call == nil || time.Since(r.last) < reclaimInterval || r.working.Load() {
 		return
 	}
 	r.last = time.Now()
@@ -145,4 +153,4 @@ func (r *relief) when(needed bool) {
 	})
 }
 
-func (r *relief) wait() { r.work.Wait() }
+func (r *reclaimer) wait() { r.work.Wait() }
