@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/strangers"
 	"github.com/warrenmq/warren/fsm"
@@ -94,10 +95,10 @@ type Broker struct {
 	socketWarning strangers.Warning // rate-limits the log of rejected sockets
 	loginWarning  strangers.Warning // rate-limits the log of refused logins
 
-	waiting  allowance // requests that wait to run
-	outgoing allowance // data that waits to be written to clients
+	waiting  *connio.Budget // requests that wait to run
+	outgoing *connio.Budget // data that waits to be written to clients
 
-	replyBacklog allowance // direct replies that wait for their requesters
+	replyBacklog *connio.Budget // direct replies that wait for their requesters
 	replyDrops   strangers.Warning
 
 	node    Node
@@ -110,7 +111,8 @@ type Broker struct {
 	changed chan struct{} // see Changed; guarded by mu
 
 	suspects chan fsm.Audit // audits that this node's hash contradicts; the repairer reads it
-	// unreadable tells the repairer that a queue is damaged; it closes the channel, unless that is nil, when it has done what it can.
+	// unreadable tells the repairer that a queue is damaged; it closes the channel, unless that is
+	// nil, when it has done what it can.
 	unreadable chan chan struct{}
 	// What follows is the repairer's own.
 	failingSince time.Time     // since when no other node has what this one cannot read
@@ -147,8 +149,8 @@ func New(c Config) *Broker {
 	if c.LoopbackUsers == nil {
 		c.LoopbackUsers = []string{"guest"}
 	}
-	return &Broker{config: c, log: c.Logger, preHandshake: strangers.NewConnections(maxPreHandshake), loginWarning: strangers.Warning{Most: 10}, waiting: allowance{limit: int64(c.MaxInFlight)}, outgoing: allowance{limit: int64(c.MaxInFlight)},
-		replyBacklog: allowance{limit: int64(c.ReplyMemory)}, clock: clock{wrong: c.ClockError}, flow: newFlow(), alarms: newAlarms(), changed: make(chan struct{}), suspects: make(chan fsm.Audit, 1), unreadable: make(chan chan struct{})}
+	return &Broker{config: c, log: c.Logger, preHandshake: strangers.NewConnections(maxPreHandshake), loginWarning: strangers.Warning{Most: 10}, waiting: connio.NewBudget(c.MaxInFlight), outgoing: connio.NewBudget(c.MaxInFlight),
+		replyBacklog: connio.NewBudget(c.ReplyMemory), clock: clock{wrong: c.ClockError}, flow: newFlow(), alarms: newAlarms(), changed: make(chan struct{}), suspects: make(chan fsm.Audit, 1), unreadable: make(chan chan struct{})}
 }
 
 // Attach connects the broker to its node and state machine. Call it once, before Run and before any

@@ -78,7 +78,8 @@ type Channel struct {
 	creditChanged map[*view]struct{}
 }
 
-// deliver gives a message to a consumer; false when the consumer is gone or has no credit. The caller holds the view's lock.
+// deliver gives a message to a consumer; false when the consumer is gone or has no credit. The
+// caller holds the view's lock.
 func (ch *Channel) deliver(c *consumer, v *view, m *fsm.Message) bool {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -308,7 +309,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 		}
 		m, ok, retry, err := v.takeForGet(ctx, ch)
 		if !ok {
-			s.leadership.broker.outgoing.release(reserved)
+			s.leadership.broker.outgoing.Release(reserved)
 		}
 		if err != nil {
 			v.mu.Unlock()
@@ -335,7 +336,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 			}
 			ch.mu.Unlock()
 			v.mu.Unlock()
-			s.leadership.broker.outgoing.release(reserved)
+			s.leadership.broker.outgoing.Release(reserved)
 			switch {
 			case !ok:
 				s.submissions.submitSettle(v, fsm.Return, nil, m.Sequence)

@@ -6,7 +6,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// firstUnread returns a sequence below which no message is waiting for delivery. The caller holds mu.
+// firstUnread returns a sequence below which no message is waiting for delivery. The caller holds
+// mu.
 func (v *view) firstUnread() uint64 {
 	v.releaseDeferred()
 	if v.levels == nil {
@@ -135,8 +136,8 @@ func (v *view) requeuedCount() (n int) {
 	return n
 }
 
-// takeUnlimitedForGet takes the first ready message for a get. retry reports that there may be one once the
-// commands in flight are applied. The caller holds mu, which may be released meanwhile.
+// takeUnlimitedForGet takes the first ready message for a get. retry reports that there may be one
+// once the commands in flight are applied. The caller holds mu, which may be released meanwhile.
 func (v *view) takeForGet(ctx context.Context, ch *Channel) (m fsm.Message, ok, retry bool, err error) {
 	k := v.claims
 	if k == nil {

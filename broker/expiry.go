@@ -11,8 +11,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// expiry ends messages whose time is over, until the leadership ends. What is handed out is checked again then, so that
-// nobody gets an expired message; here they leave their queues. A queue costs nothing until its first message is due.
+// expiry ends messages whose time is over, until the leadership ends. What is handed out is checked
+// again then, so that nobody gets an expired message; here they leave their queues. A queue costs
+// nothing until its first message is due.
 type expiry struct {
 	leadership *leadership
 	mu         sync.Mutex

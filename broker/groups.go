@@ -68,7 +68,8 @@ func (v *view) takeGrouped(turn *consumer) (m fsm.Message, to *consumer, ok bool
 	return m, to, true
 }
 
-// takeUnlimitedForGet is takeUnlimitedForGet for a queue without a length limit. The caller holds mu.
+// takeUnlimitedForGet is takeUnlimitedForGet for a queue without a length limit. The caller holds
+// mu.
 func (v *view) takeUnlimitedForGet(ch *Channel) (m fsm.Message, ok bool) {
 	gs := v.groups
 	if gs == nil {

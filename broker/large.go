@@ -4,46 +4,14 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/fsm"
 )
-
-// Each delivery is copied into its connection's output buffer. Outgoing.Writable bounds that for
-// small messages, but a single large message per connection can exhaust memory if many clients
-// receive one at once. Large messages therefore reserve space in the Budget first.
-
-const (
-	largeMessageShare = 8
-	crowdedRetry      = 50 * time.Millisecond
-	forceInterval     = time.Second
-)
-
-// excess returns the part of a connection's buffered bytes that counts towards reservations.
-func (a *allowance) excess(bytes int) int64 {
-	return min(max(int64(bytes)-minBuffered, 0), a.limit/largeMessageShare)
-}
-
-// Reserve reserves space for a message of the given size and reports whether it succeeded. Small
-// messages always succeed. The caller calls Release once the message is in an output buffer, which
-// accounts for it from then on.
-func (a *allowance) reserve(bytes int) bool {
-	size := a.excess(bytes)
-	if size == 0 || a.reserved.Add(size)-size <= a.limit {
-		return true
-	}
-	now, last := time.Now().UnixNano(), a.lastForced.Load()
-	if now-last >= int64(forceInterval) && a.lastForced.CompareAndSwap(last, now) {
-		return true
-	}
-	a.reserved.Add(-size)
-	return false
-}
-
-func (a *allowance) release(bytes int) { a.reserved.Add(-a.excess(bytes)) }
 
 // waitInTurn waits until there may be room for a large message, after reserve was refused.
 func (l *leadership) waitInTurn(ctx context.Context) error {
 	select {
-	case <-time.After(crowdedRetry):
+	case <-time.After(connio.ReserveRetry):
 		return nil
 	case <-l.context.Done():
 		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
@@ -57,7 +25,7 @@ func (l *leadership) waitInTurn(ctx context.Context) error {
 func (v *view) lockWithBudget(ctx context.Context, r Receiver) (reserved int, err error) {
 	for {
 		v.mu.Lock()
-		if size := v.nextSize(); !r.Full() && v.leadership.broker.outgoing.reserve(size) {
+		if size := v.nextSize(); !r.Full() && v.leadership.broker.outgoing.Reserve(size) {
 			return size, nil
 		}
 		v.mu.Unlock()
@@ -72,7 +40,7 @@ func (v *view) lockWithBudget(ctx context.Context, r Receiver) (reserved int, er
 func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (kept []fsm.Kept, next uint64, reserved int, err error) {
 	for {
 		reserved = l.broker.machine.NextKeptSize(q.Number, from)
-		if l.broker.outgoing.reserve(reserved) {
+		if l.broker.outgoing.Reserve(reserved) {
 			break
 		}
 		if err := l.waitInTurn(ctx); err != nil {
@@ -80,7 +48,7 @@ func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, 
 		}
 	}
 	if kept, next, err = l.readKept(ctx, q, from, upto, count, readAheadBytes); err != nil {
-		l.broker.outgoing.release(reserved)
+		l.broker.outgoing.Release(reserved)
 	}
 	return kept, next, reserved, err
 }

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -93,7 +93,7 @@ func TestLargeDeliveriesShareOutputBudget(t *testing.T) {
 					s.consume(ch, Consumer{Queue: q})
 				}
 				synctest.Wait()
-				waiting := int(a.broker.outgoing.bytes.Load())
+				waiting := int(a.broker.outgoing.Used())
 				if waiting > clients/2*size { // nine or ten, plus one for each elapsed second
 					t.Errorf("%d messages are buffered at once", waiting/size)
 				}
@@ -112,7 +112,7 @@ func TestLargeDeliveriesShareOutputBudget(t *testing.T) {
 						t.Error("an idle dispatcher still polls for the output budget")
 					}
 				}
-				if large := a.broker.outgoing.reserved.Load(); large != 0 {
+				if large := a.broker.outgoing.Reserved(); large != 0 {
 					t.Errorf("%d bytes are still reserved", large)
 				}
 			})
@@ -134,7 +134,7 @@ func TestGetsWaitForOutputBuffer(t *testing.T) {
 			go s.get(s.channel(i+1), "q")
 		}
 		synctest.Wait()
-		if waiting := a.broker.outgoing.bytes.Load(); waiting != outgoingMax {
+		if waiting := a.broker.outgoing.Used(); waiting != connio.MaxBuffered {
 			t.Errorf("%d MiB are buffered, want the buffer's limit", waiting>>20)
 		}
 		_, err := io.ReadFull(s.reads, make([]byte, channels*size))
@@ -156,17 +156,21 @@ func TestPeekAndMoveWaitForOutputBudget(t *testing.T) {
 				w.declare(Queue{Name: "q"})
 				w.declare(Queue{Name: "to"})
 				w.publish("q", string(make([]byte, size)))
-				a.broker.outgoing.reserved.Add(2 * maxBytes)
-				a.broker.outgoing.lastForced.Store(time.Now().UnixNano())
+				others := 0 // reservations that exhaust the budget
+				for a.broker.outgoing.Reserve(size) {
+					others++
+				}
 				done := make(chan error, 1)
 				go func() { done <- ask(w.session) }()
 				synctest.Wait()
 				if len(done) > 0 {
 					t.Error("the request did not wait for the output budget")
 				}
-				a.broker.outgoing.reserved.Add(-2 * maxBytes)
+				for range others {
+					a.broker.outgoing.Release(size)
+				}
 				check(t, <-done)
-				if large := a.broker.outgoing.reserved.Load(); large != 0 {
+				if large := a.broker.outgoing.Reserved(); large != 0 {
 					t.Errorf("%d bytes are still reserved", large)
 				}
 			})
@@ -189,7 +193,7 @@ func TestLimitedQueueReadsFewLargeMessages(t *testing.T) {
 	info, _ := a.machine.Queue(1, "q")
 	v, maxBytes := a.broker.current.Load().dispatcher(info.Number), 0
 	s := a.connectSlow()
-	s.before = func() { maxBytes = max(maxBytes, len(v.ahead)*size+int(a.broker.outgoing.bytes.Load())) }
+	s.before = func() { maxBytes = max(maxBytes, len(v.ahead)*size+int(a.broker.outgoing.Used())) }
 	s.consume(s.channel(1), Consumer{Queue: "q", AutoAck: true})
 	body := make([]byte, size)
 	for i := range messages {

@@ -64,7 +64,8 @@ func (l *leadership) queueRow(q fsm.QueueInfo) QueueRow {
 	return row
 }
 
-// Bindings lists the bindings of the session's vhost whose source, destination or key contains the filter.
+// Bindings lists the bindings of the session's vhost whose source, destination or key contains the
+// filter.
 func (s *Session) Bindings(ctx context.Context, filter string) ([]fsm.BindingInfo, error) {
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err

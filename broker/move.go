@@ -159,7 +159,7 @@ func (m *moveStep) run(ctx context.Context) error {
 			}
 		}
 		err = m.moveMatched(ctx, matched)
-		m.session.leadership.broker.outgoing.release(reserved)
+		m.session.leadership.broker.outgoing.Release(reserved)
 		if err != nil {
 			return err
 		}

@@ -108,7 +108,8 @@ func BenchmarkAckSparseRanges(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/ranges, "ns/range")
 }
 
-// BenchmarkAckInOrder delivers and acknowledges one by one behind a message that is never acknowledged.
+// BenchmarkAckInOrder delivers and acknowledges one by one behind a message that is never
+// acknowledged.
 func BenchmarkAckInOrder(b *testing.B) {
 	var o outstanding
 	v := &view{}

@@ -63,7 +63,8 @@ func (p *pacing) set(near bool, headroom uint64) {
 	p.near.Store(near)
 }
 
-// landed notes what the publishes of an applied entry did to the queues, and charges those that make one grow.
+// landed notes what the publishes of an applied entry did to the queues, and charges those that
+// make one grow.
 func (p *pacing) landed(f *proposal) {
 	now := time.Now()
 	p.mu.Lock()

@@ -86,7 +86,8 @@ func publishOf(results *sync.WaitGroup) submission {
 
 var body256 = make([]byte, 256)
 
-// BenchmarkView reads a queue of 100,000 messages of 256 bytes as a leader does: each is taken, held, and let go when it is settled.
+// BenchmarkView reads a queue of 100,000 messages of 256 bytes as a leader does: each is taken,
+// held, and let go when it is settled.
 func BenchmarkView(b *testing.B) {
 	const messages = 100_000
 	a := startNode(b, Config{})

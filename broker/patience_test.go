@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// startInstantProposer returns a manual node, a proposer that runs until the test ends, and a submission
-// queue. The test completes entries by calling Applied.
+// startInstantProposer returns a manual node, a proposer that runs until the test ends, and a
+// submission queue. The test completes entries by calling Applied.
 func startProposer(t *testing.T, c Config) (*manualNode, *proposer, *lane) {
 	node := &manualNode{entries: make(chan func(error), 10)}
 	b := New(c)

@@ -110,7 +110,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
 			full = !r.add(&kept[i])
 		}
-		s.leadership.broker.outgoing.release(reserved)
+		s.leadership.broker.outgoing.Release(reserved)
 		if full {
 			break
 		}

@@ -47,7 +47,7 @@ func (r *replies) remove(address string) {
 // replyConsumer is a channel's subscription to its replies.
 type replyConsumer struct {
 	tag, address string         // address is empty if the channel consumes no replies
-	backlog      []*fsm.Message // replies waiting for the socket, charged to the session's replyBudget
+	backlog      []*fsm.Message // replies waiting for the socket, charged to the session's ReplyBudget
 }
 
 // replySize returns the approximate memory use of a waiting reply, in bytes.
@@ -94,7 +94,7 @@ func (ch *Channel) endReplies() {
 		if !ch.closed {
 			ch.deliverReply(m)
 		}
-		ch.session.replyBudget.release(replySize(m))
+		ch.session.replyBudget.Release(replySize(m))
 	}
 	if ch.replies.address != "" {
 		ch.session.leadership.replies.remove(ch.replies.address)
@@ -133,14 +133,14 @@ func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
 		return fsm.Result{}
 	}
 	m := &fsm.Message{Properties: p.Properties, Body: p.Body}
-	if !requester.replyBudget.acquire(ctx, s.ended, replySize(m)) {
+	if !requester.replyBudget.Acquire(ctx, s.ended, replySize(m)) {
 		requester.droppedReplies(1, "the requester's backlog is full")
 		return fsm.Result{Code: fsm.QueueFull, Message: "QUEUE_FULL - the requester is not reading its direct replies"}
 	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	if ch.replies.address != p.RoutingKey {
-		requester.replyBudget.release(replySize(m))
+		requester.replyBudget.Release(replySize(m))
 		return fsm.Result{}
 	}
 	m.RoutingKey = ch.replies.address
@@ -161,7 +161,7 @@ func (ch *Channel) flushReplies() {
 			r.backlog = nil
 		}
 		ch.deliverReply(m)
-		ch.session.replyBudget.release(replySize(m))
+		ch.session.replyBudget.Release(replySize(m))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -63,10 +64,10 @@ func TestSlowRequesterThrottlesItsResponder(t *testing.T) {
 		confirmed := make(chan int, 1)
 		go func() { confirmed <- r.respond(replies) }()
 		synctest.Wait()
-		if waiting := a.broker.replyBacklog.bytes.Load(); len(confirmed) > 0 || waiting > budget {
+		if waiting := a.broker.replyBacklog.Used(); len(confirmed) > 0 || waiting > budget {
 			t.Errorf("the responder was not throttled: %d bytes are waiting", waiting)
 		}
-		r.read(replies, replyStallTimeout/2)
+		r.read(replies, connio.ReplyStallTimeout/2)
 		if n := <-confirmed; n != replies {
 			t.Errorf("%d of %d replies were confirmed", n, replies)
 		}
@@ -75,12 +76,12 @@ func TestSlowRequesterThrottlesItsResponder(t *testing.T) {
 
 func TestStalledRequesterDelaysItsResponderOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const fit, excess = maxReplyBacklog / testReplyBytes, 10
+		const fit, excess = connio.MaxReplyBacklog / testReplyBytes, 10
 		var log bytes.Buffer
 		a := startNode(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		r := a.slowRequester()
 		began := time.Now()
-		if n := r.respond(fit + excess); n != fit || time.Since(began) != replyStallTimeout {
+		if n := r.respond(fit + excess); n != fit || time.Since(began) != connio.ReplyStallTimeout {
 			t.Fatalf("%d replies were confirmed in %v", n, time.Since(began))
 		}
 		synctest.Wait()
@@ -103,7 +104,7 @@ func TestWaitingRepliesEndWithTheirConsumer(t *testing.T) {
 		cancelled.read(5, 0)
 		closed.respond(5) // the first is in the output buffer
 		closed.replies.Close()
-		if dropped, left := a.broker.Stats().RepliesDropped, a.broker.replyBacklog.bytes.Load(); dropped != 4 || left != 0 {
+		if dropped, left := a.broker.Stats().RepliesDropped, a.broker.replyBacklog.Used(); dropped != 4 || left != 0 {
 			t.Errorf("%d replies were dropped and %d bytes are left", dropped, left)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -50,7 +51,7 @@ type Session struct {
 	moveUploads atomic.Uint64 // numbers the uploads of Move
 
 	incomplete  incompleteUsage
-	replyBudget replyBudget
+	replyBudget *connio.ReplyBudget
 
 	mu        sync.Mutex
 	closed    bool                // guarded by mu
@@ -72,7 +73,7 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 	if l == nil {
 		return nil, b.refusal()
 	}
-	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r, replyBudget: replyBudget{shared: &b.replyBacklog},
+	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r, replyBudget: connio.NewReplyBudget(b.replyBacklog),
 		submissions: l.proposer.newLane(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -122,7 +123,7 @@ func (v *view) deliverBatch() (more bool) {
 	v.age, v.overBudget = v.leadership.age(), false
 	var removed []uint64
 	var m fsm.Message // declared once, because it escapes to the heap
-	outgoing := &v.leadership.broker.outgoing
+	outgoing := v.leadership.broker.outgoing
 	v.releaseDeferred() // Do this even if no consumer is ready, or the retry timer would keep firing.
 	if v.claims != nil {
 		v.claims.blocked = false
@@ -134,7 +135,7 @@ func (v *view) deliverBatch() (more bool) {
 			break
 		}
 		size := v.nextSize()
-		if !outgoing.reserve(size) {
+		if !outgoing.Reserve(size) {
 			v.overBudget, more = true, false
 			break
 		}
@@ -145,7 +146,7 @@ func (v *view) deliverBatch() (more bool) {
 			m, c, more = v.takeGrouped(turn)
 		}
 		if !more {
-			outgoing.release(size)
+			outgoing.Release(size)
 			break
 		}
 		v.lastSize = len(m.Body)
@@ -155,7 +156,7 @@ func (v *view) deliverBatch() (more bool) {
 		v.unacked.add(m.Sequence)
 		v.delivered++
 		delivered := c.channel.deliver(c, v, &m)
-		outgoing.release(size)
+		outgoing.Release(size)
 		if !delivered { // the consumer was cancelled or lost its credit after pick
 			if v.claims != nil {
 				v.claims.reserved++
@@ -293,7 +294,7 @@ func (v *view) retryDelay() time.Duration {
 	case v.readErr != nil:
 		return max(time.Until(v.delay), corruptionRetry/10)
 	case v.overBudget:
-		return crowdedRetry
+		return connio.ReserveRetry
 	case v.groups != nil && v.groups.aside >= maxAside:
 		return asideInterval
 	}

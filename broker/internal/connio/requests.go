@@ -1,9 +1,6 @@
-package broker
+package connio
 
-import (
-	"sync"
-	"sync/atomic"
-)
+import "sync"
 
 // Limits on requests that wait behind an earlier one. When they are reached, the connection's
 // socket is not read.
@@ -19,25 +16,15 @@ const (
 // Waiting accounts for the memory of the queued requests on all channels of a connection. The zero
 // value is empty and is not charged to a shared budget.
 type Waiting struct {
-	budget *allowance
+	budget *Budget
 
 	mu    sync.Mutex
 	bytes int           // guarded by mu
 	freed chan struct{} // closed when bytes shrinks; nil without waiters; guarded by mu
 }
 
-// Budget bounds the memory that all connections together use for one purpose, so that any number of
-// slow or blocked clients cannot exhaust it. Safe for concurrent use.
-type allowance struct {
-	bytes      atomic.Int64
-	reserved   atomic.Int64 // see Reserve
-	lastForced atomic.Int64 // when Reserve last exceeded the limit, in Unix ns
-	limit      int64
-}
-
-// NewWaiting returns the Waiting for a new connection. It is charged to the broker's
-// Config.MaxInFlight.
-func (b *Broker) NewWaiting() *Waiting { return &Waiting{budget: &b.waiting} }
+// NewWaiting returns a connection's Waiting, which is charged to budget.
+func NewWaiting(budget *Budget) *Waiting { return &Waiting{budget: budget} }
 
 // fits reports whether bytes more may wait. They always may if nothing is waiting, since no
 // completion would wake the caller then. The caller holds mu.
@@ -105,8 +92,8 @@ type request struct {
 // NewRequests returns an empty Requests whose goroutine is tracked by work. shared accounts for all
 // channels of the connection. If before is not nil, it is called ahead of each request and may
 // block, for example until the client has read earlier answers.
-func NewRequests(work *sync.WaitGroup, all *Waiting, before func()) *Requests {
-	r := &Requests{work: work, shared: all, before: before}
+func NewRequests(work *sync.WaitGroup, shared *Waiting, before func()) *Requests {
+	r := &Requests{work: work, shared: shared, before: before}
 	r.progress.L = &r.mu
 	return r
 }

@@ -1,4 +1,4 @@
-package broker
+package connio
 
 import (
 	"fmt"
@@ -33,7 +33,7 @@ func read(t *testing.T, from io.Reader, want string) {
 // data.
 func TestPendingIsCollectedBeforeWrite(t *testing.T) {
 	client, server := net.Pipe()
-	o := NewOutgoing(server, nil)
+	o := NewOutgoing(server, nil, nil)
 	var work sync.WaitGroup
 	p, q := &countingPending{text: "p"}, &countingPending{text: "q"}
 	o.Pend(p)
@@ -60,7 +60,7 @@ func TestPendingIsCollectedBeforeWrite(t *testing.T) {
 // A channel's close must follow its pending confirms.
 func TestAppendBehindFollowsPending(t *testing.T) {
 	client, server := net.Pipe()
-	o := NewOutgoing(server, nil)
+	o := NewOutgoing(server, nil, nil)
 	p := &countingPending{text: "confirms "}
 	o.Append(func(b []byte) []byte { return append(b, "return "...) })
 	o.Pend(p)
@@ -76,7 +76,7 @@ func TestAppendBehindFollowsPending(t *testing.T) {
 }
 
 func TestPendDoesNotAllocate(t *testing.T) {
-	o := NewOutgoing(nil, nil)
+	o := NewOutgoing(nil, nil, nil)
 	p := &countingPending{}
 	turn := func() {
 		for range 10 {
@@ -96,7 +96,7 @@ func TestPendDoesNotAllocate(t *testing.T) {
 func TestNothingIsAddedAfterAFailedWrite(t *testing.T) {
 	client, server := net.Pipe()
 	_ = client.Close()
-	o := NewOutgoing(server, nil)
+	o := NewOutgoing(server, nil, nil)
 	p := &countingPending{text: "x"}
 	o.Pend(p)
 	if err := o.Run(); err == nil {
@@ -113,7 +113,7 @@ func TestNothingIsAddedAfterAFailedWrite(t *testing.T) {
 func TestLargeBufferIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
-		o := NewOutgoing(server, nil)
+		o := NewOutgoing(server, nil, nil)
 		var work sync.WaitGroup
 		work.Go(func() { _ = o.Run() })
 		work.Go(func() { _, _ = io.Copy(io.Discard, client) })
@@ -153,12 +153,12 @@ func TestLargeBufferIsReleased(t *testing.T) {
 func TestSlowClientsShareMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const clients, limit, frame = 40, 1 << 20, 10_000
-		b := New(Config{MaxInFlight: limit})
+		budget := NewBudget(limit)
 		var work sync.WaitGroup
 		waiting, smallest := 0, limit
 		for range clients {
 			client, server := net.Pipe()
-			o := b.NewOutgoing(server, nil)
+			o := NewOutgoing(server, budget, nil)
 			for o.Writable() {
 				o.Append(func(b []byte) []byte { return append(b, make([]byte, frame)...) })
 			}

@@ -1,4 +1,4 @@
-package broker
+package connio
 
 import (
 	"slices"
@@ -104,12 +104,12 @@ func TestRequestsOfAllChannelsAreBounded(t *testing.T) {
 func TestRequestsOfAllConnectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const connections, each, size = 10, 8, 256 << 10
-		b := New(Config{MaxInFlight: each * size})
+		budget := NewBudget(each * size)
 		var work sync.WaitGroup
 		var taken atomic.Int32
 		hold := make(chan struct{})
 		for range connections {
-			r := NewRequests(&work, b.NewWaiting(), nil)
+			r := NewRequests(&work, NewWaiting(budget), nil)
 			go func() {
 				r.Do(0, func() { <-hold })
 				for range each {
@@ -122,8 +122,8 @@ func TestRequestsOfAllConnectionsAreBounded(t *testing.T) {
 			t.Errorf("%d requests are queued on %d connections with a budget for %d", taken.Load(), connections, each)
 		}
 		close(hold)
-		if synctest.Wait(); taken.Load() != connections*each || b.waiting.bytes.Load() != 0 {
-			t.Errorf("got %d requests and %d bytes left, want all and 0", taken.Load(), b.waiting.bytes.Load())
+		if synctest.Wait(); taken.Load() != connections*each || budget.Used() != 0 {
+			t.Errorf("got %d requests and %d bytes left, want all and 0", taken.Load(), budget.Used())
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package broker
+package connio
 
 import (
 	"net"
@@ -11,7 +11,7 @@ const (
 	highWater      = 1 << 20  // deliveries to consumers pause above this
 	minBuffered    = 64 << 10 // they pause above this while the shared budget is exhausted
 	accountingStep = 16 << 10 // granularity of updates to the shared budget
-	outgoingMax    = 8 << 20  // gets and the connection's reader pause above this
+	MaxBuffered    = 8 << 20  // gets and the connection's reader pause above this
 	maxSpareBuffer = 1 << 20  // larger buffers are never reused
 	smallBuffer    = 16 << 10 // larger buffers are reused only while they are needed
 	writeChunk     = 1 << 20  // the client must read this much within writeTimeout
@@ -31,7 +31,7 @@ type Outgoing struct {
 	drained   func()        // called by Run, without locks, when Writable becomes true again
 	idle      time.Duration // idle time after which heartbeat is called
 	heartbeat func()
-	budget    *allowance // shared by all connections; may be nil
+	budget    *Budget // shared by all connections; may be nil
 
 	mu         sync.Mutex
 	buf        []byte
@@ -47,15 +47,9 @@ type Outgoing struct {
 }
 
 // NewOutgoing returns an empty output buffer for conn. budget and drained may be nil.
-func NewOutgoing(conn net.Conn, drained func()) *Outgoing {
-	return &Outgoing{conn: conn, drained: drained, signal: make(chan struct{}, 1), written: make(chan struct{})}
-}
-
-// NewOutgoing is the function of that name for a client of the broker.
-func (b *Broker) NewOutgoing(conn net.Conn, drained func()) *Outgoing {
-	o := NewOutgoing(conn, drained)
-	o.budget = &b.outgoing
-	return o
+func NewOutgoing(conn net.Conn, budget *Budget, drained func()) *Outgoing {
+	return &Outgoing{conn: conn, budget: budget, drained: drained,
+		signal: make(chan struct{}, 1), written: make(chan struct{})}
 }
 
 // account charges the buffered bytes to the shared budget. The caller holds mu.
@@ -146,7 +140,7 @@ func (o *Outgoing) Writable() bool {
 func (o *Outgoing) Full() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.closed || len(o.buf)+o.writing >= outgoingMax
+	return o.closed || len(o.buf)+o.writing >= MaxBuffered
 }
 
 // WaitForRoom blocks while the buffer is at its hard limit, so that a client must read before it
@@ -154,7 +148,7 @@ func (o *Outgoing) Full() bool {
 func (o *Outgoing) WaitForRoom(done <-chan struct{}) {
 	for {
 		o.mu.Lock()
-		full, written := !o.closed && len(o.buf)+o.writing >= outgoingMax, o.written
+		full, written := !o.closed && len(o.buf)+o.writing >= MaxBuffered, o.written
 		o.mu.Unlock()
 		if !full {
 			return

@@ -1,4 +1,4 @@
-package broker
+package connio
 
 import (
 	"context"
@@ -8,16 +8,16 @@ import (
 
 const (
 	// MaxReplyBacklog bounds the bytes of direct replies that wait for one connection's socket.
-	maxReplyBacklog = 64 << 20
+	MaxReplyBacklog = 64 << 20
 	// minReplyBacklog may wait for each connection, even if others have used the shared budget.
-	minReplyBacklog = outgoingMax - highWater
-	// replyStallTimeout is how long a responder waits for a requester that makes no progress.
-	replyStallTimeout = 10 * time.Second
+	minReplyBacklog = MaxBuffered - highWater
+	// ReplyStallTimeout is how long a responder waits for a requester that makes no progress.
+	ReplyStallTimeout = 10 * time.Second
 )
 
-// replyBudget bounds the direct replies that wait for one connection. Safe for concurrent use.
-type replyBudget struct {
-	shared *allowance // shared by all connections
+// ReplyBudget bounds the direct replies that wait for one connection. Safe for concurrent use.
+type ReplyBudget struct {
+	shared *Budget // shared by all connections
 
 	mu      sync.Mutex
 	bytes   int64
@@ -25,13 +25,16 @@ type replyBudget struct {
 	freed   chan struct{} // closed by release; nil while no responder waits
 }
 
-// acquire waits until a reply of the given size fits; below minReplyBacklog it always does. It
-// fails if the context ends, done is closed, or nothing is released for replyStallTimeout. After a
+// NewReplyBudget returns a connection's ReplyBudget, which is charged to shared.
+func NewReplyBudget(shared *Budget) *ReplyBudget { return &ReplyBudget{shared: shared} }
+
+// Acquire waits until a reply of the given size fits; below minReplyBacklog it always does. It
+// fails if the context ends, done is closed, or nothing is released for ReplyStallTimeout. After a
 // timeout it does not wait again until something is released.
-func (b *replyBudget) acquire(ctx context.Context, done <-chan struct{}, size int64) bool {
+func (b *ReplyBudget) Acquire(ctx context.Context, done <-chan struct{}, size int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.bytes >= minReplyBacklog && (b.bytes+size > maxReplyBacklog || b.shared.bytes.Load()+size > b.shared.limit) {
+	for b.bytes >= minReplyBacklog && (b.bytes+size > MaxReplyBacklog || b.shared.bytes.Load()+size > b.shared.limit) {
 		if b.stalled {
 			return false
 		}
@@ -42,7 +45,7 @@ func (b *replyBudget) acquire(ctx context.Context, done <-chan struct{}, size in
 		b.mu.Unlock()
 		select {
 		case <-freed:
-		case <-time.After(replyStallTimeout):
+		case <-time.After(ReplyStallTimeout):
 		case <-done:
 			cancelled = true
 		case <-ctx.Done():
@@ -59,8 +62,8 @@ func (b *replyBudget) acquire(ctx context.Context, done <-chan struct{}, size in
 	return true
 }
 
-// release undoes acquire.
-func (b *replyBudget) release(size int64) {
+// Release undoes acquire.
+func (b *ReplyBudget) Release(size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.bytes -= size

@@ -1,0 +1,62 @@
+package connio
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// largeMessageShare limits what one connection counts towards reservations to this fraction of
+	// the limit, so that a single slow client cannot stop the others.
+	largeMessageShare = 8
+	// forceInterval is how often Reserve admits one message regardless of the limit, so that
+	// deliveries progress however slow the clients are.
+	forceInterval = time.Second
+	// ReserveRetry is how long a caller should wait after Reserve has failed.
+	ReserveRetry = 50 * time.Millisecond
+)
+
+// Budget bounds the memory that all connections together use for one purpose, so that any number of
+// slow or blocked clients cannot exhaust it. Safe for concurrent use.
+type Budget struct {
+	bytes      atomic.Int64
+	reserved   atomic.Int64 // see Reserve
+	lastForced atomic.Int64 // when Reserve last exceeded the limit, in Unix ns
+	limit      int64
+}
+
+// NewBudget returns an unused budget of limit bytes.
+func NewBudget(limit int) *Budget { return &Budget{limit: int64(limit)} }
+
+// Used returns the bytes that connections have charged to the budget.
+func (b *Budget) Used() int64 { return b.bytes.Load() }
+
+// Reserved returns the bytes that count against Reserve.
+func (b *Budget) Reserved() int64 { return b.reserved.Load() }
+
+// excess returns the part of a connection's buffered bytes that counts towards reservations.
+func (b *Budget) excess(bytes int) int64 {
+	return min(max(int64(bytes)-minBuffered, 0), b.limit/largeMessageShare)
+}
+
+// Reserve reserves output space for a message of the given size and reports whether it succeeded.
+// Small messages always succeed. The caller calls Release once the message is in an Outgoing, which
+// accounts for it from then on.
+//
+// Outgoing.Writable bounds each connection, but even one large message per connection can exhaust
+// memory if many clients receive one at once.
+func (b *Budget) Reserve(bytes int) bool {
+	size := b.excess(bytes)
+	if size == 0 || b.reserved.Add(size)-size <= b.limit {
+		return true
+	}
+	now, last := time.Now().UnixNano(), b.lastForced.Load()
+	if now-last >= int64(forceInterval) && b.lastForced.CompareAndSwap(last, now) {
+		return true
+	}
+	b.reserved.Add(-size)
+	return false
+}
+
+// Release undoes Reserve.
+func (b *Budget) Release(bytes int) { b.reserved.Add(-b.excess(bytes)) }

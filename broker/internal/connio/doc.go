@@ -1,0 +1,12 @@
+// Package connio bounds the memory that client connections use in the broker.
+//
+// An Outgoing buffers the data to be written to a connection, Requests queues a channel's requests
+// that wait for the log, and a ReplyBudget bounds the direct replies that wait for a socket. Each
+// limits its own connection and charges a Budget that all connections share. Every connection may
+// use a small minimum even when the shared budget is exhausted, so slow clients cannot starve the
+// others.
+//
+// The owner of an Outgoing calls Run on a goroutine of its own. Requests starts a goroutine while
+// it has work. The package's locks are leaves, with one exception: Pending.AppendPending and the
+// functions passed to Append run under the Outgoing's lock.
+package connio
