@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/strangers"
 	"github.com/warrenmq/warren/fsm"
@@ -87,8 +88,7 @@ type Broker struct {
 	log    *slog.Logger
 	clock  clock
 	stats  counters
-	flow   *flow
-	alarms *alarms
+	flow   *flow.Controller
 
 	sockets       atomic.Int64 // open client sockets
 	preHandshake  *strangers.Connections
@@ -149,18 +149,29 @@ func New(c Config) *Broker {
 	if c.LoopbackUsers == nil {
 		c.LoopbackUsers = []string{"guest"}
 	}
-	return &Broker{config: c, log: c.Logger, preHandshake: strangers.NewConnections(maxPreHandshake), loginWarning: strangers.Warning{Most: 10}, waiting: connio.NewBudget(c.MaxInFlight), outgoing: connio.NewBudget(c.MaxInFlight),
-		replyBacklog: connio.NewBudget(c.ReplyMemory), clock: clock{wrong: c.ClockError}, flow: newFlow(), alarms: newAlarms(), changed: make(chan struct{}), suspects: make(chan fsm.Audit, 1), unreadable: make(chan chan struct{})}
+	b := &Broker{
+		config:       c,
+		log:          c.Logger,
+		clock:        clock{wrong: c.ClockError},
+		preHandshake: strangers.NewConnections(maxPreHandshake),
+		loginWarning: strangers.Warning{Most: 10},
+		waiting:      connio.NewBudget(c.MaxInFlight),
+		outgoing:     connio.NewBudget(c.MaxInFlight),
+		replyBacklog: connio.NewBudget(c.ReplyMemory),
+		changed:      make(chan struct{}),
+		suspects:     make(chan fsm.Audit, 1), unreadable: make(chan chan struct{}),
+	}
+	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
+	return b
 }
 
 // Attach connects the broker to its node and state machine. Call it once, before Run and before any
 // front end starts.
 func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	b.node, b.machine = node, machine
-	b.alarms.node = node.Self().NodeID
 	node.HandleStream(streamExport, b.serveExport)
 	node.HandleStream(streamHash, b.serveHash)
-	node.HandleStream(streamAlarms, b.receiveAlarms)
+	b.flow.Attach(node)
 }
 
 var errReplaced = errors.New("the replicated state was replaced while this node was the leader")
@@ -191,8 +202,8 @@ func (b *Broker) Run(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { b.repairWhenWrong(ctx) })
-	background.Go(func() { b.watchWatermarks(ctx) })
-	background.Go(func() { b.tellAlarms(ctx) })
+	background.Go(func() { b.flow.WatchWatermarks(ctx) })
+	background.Go(func() { b.flow.ReportAlarms(ctx) })
 	lastLed := time.Now() // when a leader was last known
 	for ctx.Err() == nil {
 		change := b.node.LeadershipChanged()

@@ -43,7 +43,7 @@ func (l *leadership) submitMessage(ctx context.Context, m *fsm.Message, command 
 // because they use as much disk space as publishes. It does not block them entirely, since moving
 // them may be what frees space.
 func (l *leadership) throttle(ctx context.Context, bytes int) error {
-	reason, changed := l.broker.flow.state()
+	reason, changed := l.broker.flow.State()
 	if reason == "" {
 		return nil
 	}

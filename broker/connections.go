@@ -42,9 +42,9 @@ func (s *Session) row() ConnectionRow {
 		state = StateClosing
 	case s.blocked.Load() > 0:
 		state = StateBlocked
-	case s.leadership.broker.flow.blocked.Load():
+	case s.leadership.broker.flow.Blocked():
 		state = StateBlocking
-	case s.rateLimited.Load() > 0, s.leadership.broker.flow.pacing.slows(s.submissions.account):
+	case s.rateLimited.Load() > 0, s.leadership.broker.flow.Pacer().Throttles(s.submissions.account):
 		state = StateFlow
 	}
 	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state, Channels: len(s.channels), Connected: s.Connected.UnixMilli()}

@@ -72,7 +72,7 @@ func (l *leadership) routeDeadLetters(ctx context.Context) {
 func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 	next := time.Hour
 	workers := maxConcurrentQueues
-	if reason, _ := dr.leadership.broker.flow.state(); reason != "" { // see throttle
+	if reason, _ := dr.leadership.broker.flow.State(); reason != "" { // see throttle
 		workers = 1
 	}
 	var work sync.WaitGroup

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -14,8 +15,8 @@ import (
 // are guarded by the proposer's mu.
 type lane struct {
 	proposer   *proposer
-	account    *share // the client's pacing account; nil for the broker's queues
-	priority   bool   // its commands precede those of all other queues in an entry
+	account    *flow.Account // the client's pacing account; nil for the broker's queues
+	priority   bool          // its commands precede those of all other queues in an entry
 	items      []submission
 	head       int           // index in items of the first command not cut yet
 	peak       int           // maximum length of items since the last Trim
@@ -35,7 +36,7 @@ type lane struct {
 }
 
 func (p *proposer) newLane() *lane {
-	return &lane{proposer: p, account: &share{}, changed: make(chan struct{})}
+	return &lane{proposer: p, account: &flow.Account{}, changed: make(chan struct{})}
 }
 
 // hasCapacity reports whether the queue accepts another command. The limit over all queues does not

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -43,8 +44,8 @@ type leadership struct {
 	burials     chan chan struct{} // closed when that is done for all that had died before
 	overran     chan struct{}      // capacity 1: a queue has more messages than its limits let it have
 	replies     replies
-	hasTimeouts atomic.Bool                  // some consumer has had an acknowledgement timeout
-	rates       atomic.Pointer[publishRates] // nil if no rate is limited; written with mu held
+	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
+	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
 }
 
 // lastNumbers remembers the last batch and session numbers of a term, so that a leadership that

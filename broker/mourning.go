@@ -24,7 +24,7 @@ type deathRecord struct {
 // is closed.
 func (s *Session) buried(ctx context.Context) {
 	l := s.leadership
-	reason, changed := l.broker.flow.state()
+	reason, changed := l.broker.flow.State()
 	if reason != "" || !s.submissions.mourns(l.broker.machine) {
 		return
 	}

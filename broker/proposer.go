@@ -307,7 +307,7 @@ func (p *proposer) finish() {
 			}
 		}
 		p.stats.confirms.Add(confirmed)
-		p.leadership.broker.flow.pacing.landed(f)
+		p.charge(f)
 		p.adaptCommandLimit(len(f.waiters), copies)
 		p.release(f)
 		p.leadership.wakeDispatchers(f.applied.Grown)
@@ -325,6 +325,17 @@ func (p *proposer) finish() {
 			}
 		}
 		p.recycle(f)
+	}
+}
+
+// charge reports the clients' results to the pacer.
+func (p *proposer) charge(f *proposal) {
+	charges := p.leadership.broker.flow.Pacer().Begin()
+	defer charges.End()
+	for i := range min(len(f.waiters), len(f.applied.Results)) {
+		if w := &f.waiters[i]; w.queue.account != nil {
+			charges.Add(w.queue.account, w.size, &f.applied.Results[i])
+		}
 	}
 }
 

@@ -357,36 +357,6 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 	return nil
 }
 
-// waitForFlow waits while the session is throttled near a watermark or publishes are blocked.
-func (s *Session) waitForFlow(ctx context.Context) error {
-	flow := s.leadership.broker.flow
-	if flow.pacing.near.Load() {
-		if err := flow.pacing.wait(ctx, s.submissions.account, s.ended); err != nil {
-			return err
-		}
-	}
-	if !flow.blocked.Load() {
-		return nil
-	}
-	s.blocked.Add(1)
-	defer s.blocked.Add(-1)
-	return flow.wait(ctx, s.ended)
-}
-
-// HeldUp reports whether Publish would wait because of an alarm, throttling or a rate limit. The
-// front end then queues the publish separately, so that acknowledgements can overtake it.
-func (s *Session) HeldUp() bool { return s.underPressure() || !s.rateAllows() }
-
-// underPressure reports whether the session's publishes would wait for memory or disk space.
-func (s *Session) underPressure() bool {
-	flow := s.leadership.broker.flow
-	return flow.blocked.Load() || flow.pacing.slows(s.submissions.account)
-}
-
-// LetIn reports whether n messages may be published now. If so, they count against the rate limits
-// and the caller passes them to Submit. Otherwise the caller uses Publish, which waits.
-func (s *Session) LetIn(n int) bool { return !s.underPressure() && s.takeRate(n) }
-
 // BodyPart submits one part of a large body and passes the result to done.
 func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte, token uint64, done Completer) error {
 	if err := s.waitForFlow(ctx); err != nil {

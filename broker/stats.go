@@ -88,7 +88,7 @@ func (b *Broker) Stats() Stats {
 		RepliesDropped: c.repliesDropped.Load(),
 		Commit:         c.commit.snapshot(), Wait: c.wait.snapshot(), Apply: c.apply.snapshot(),
 	}
-	s.Blocked = b.flow.blocked.Load()
+	s.Blocked = b.flow.Blocked()
 	if l := b.current.Load(); l != nil {
 		l.mu.Lock()
 		s.Views = int64(len(l.dispatchers))

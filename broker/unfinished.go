@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -61,7 +61,7 @@ func (l *leadership) endStalled(sessions []*Session) {
 			stalled = append(stalled, s)
 		}
 	}
-	if total <= limit || !strings.Contains(b.ShortOf(), "memory") && b.machine.Totals().UploadBytes <= fsm.MaxUploadBytes/2 {
+	if total <= limit || b.flow.Low()&flow.Memory == 0 && b.machine.Totals().UploadBytes <= fsm.MaxUploadBytes/2 {
 		return
 	}
 	slices.SortStableFunc(stalled, func(x, y *Session) int { return cmp.Compare(x.incomplete.since, y.incomplete.since) })

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -34,7 +35,7 @@ func TestStalledUploadsAreClosed(t *testing.T) {
 		}
 		// Offset the starts from the periodic tasks, so that the connections stall one second
 		// apart.
-		time.Sleep((maintenanceInterval + watermarkInterval) / 2)
+		time.Sleep((maintenanceInterval + flow.CheckInterval) / 2)
 		var stalled []*testClient
 		for range 5 {
 			w := begin(4)

@@ -1,4 +1,4 @@
-package broker
+package flow
 
 import (
 	"context"
@@ -29,7 +29,7 @@ const (
 // Pacer throttles the sessions whose publishes make queues grow while a watermark is near. A
 // publish is charged to its session's Account when it is applied, and the session's next publish
 // waits until the debt has decayed. Safe for concurrent use.
-type pacing struct {
+type Pacer struct {
 	near atomic.Bool
 
 	mu          sync.Mutex
@@ -47,50 +47,59 @@ type trend struct{ first, last, arrived uint64 }
 
 // Account is one session's debt to a Pacer. The zero value has no debt. Its fields are guarded by
 // the Pacer's mu.
-type share struct {
+type Account struct {
 	owed       float64   // bytes
 	updated    time.Time // when owed was last updated
 	lastWindow uint64    // the last window in which the account was charged
 }
 
-func newPacing() *pacing { return &pacing{trends: map[uint64]*trend{}, growing: map[uint64]bool{}} }
+// NewPacer returns a Pacer that does not throttle.
+func NewPacer() *Pacer { return &Pacer{trends: map[uint64]*trend{}, growing: map[uint64]bool{}} }
 
 // set records whether a watermark is near and, if so, how many bytes may arrive within paceTime.
-func (p *pacing) set(near bool, headroom uint64) {
+func (p *Pacer) set(near bool, headroom uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.headroom = headroom
 	p.near.Store(near)
 }
 
-// landed notes what the publishes of an applied entry did to the queues, and charges those that
-// make one grow.
-func (p *pacing) landed(f *proposal) {
+// Charges records the results of one applied entry. It holds the Pacer's lock until End.
+type Charges struct {
+	pacer *Pacer
+	now   time.Time
+	near  bool
+}
+
+// Begin starts to record an applied entry. The caller must call End.
+func (p *Pacer) Begin() Charges {
 	now := time.Now()
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	if now.Sub(p.began) >= trendWindow {
 		p.startWindow(now)
 	}
-	near := p.near.Load()
-	for i := range min(len(f.waiters), len(f.applied.Results)) {
-		w, r := &f.waiters[i], &f.applied.Results[i]
-		if w.queue.account == nil {
-			continue
-		}
-		if p.observe(r, w.size) && near {
-			p.charge(w.queue.account, float64(w.size)*float64(max(r.Routed, 1)), now)
-		}
-		for j := range r.Parts { // of a transaction, whose size is that of all parts
-			if p.observe(&r.Parts[j], w.size/len(r.Parts)) && near {
-				p.charge(w.queue.account, float64(w.size/len(r.Parts))*float64(r.Parts[j].Routed), now)
-			}
+	return Charges{pacer: p, now: now, near: p.near.Load()}
+}
+
+// Add records the result of a command of the given size, and charges the account if the command
+// published to a growing queue.
+func (c *Charges) Add(a *Account, size int, r *fsm.Result) {
+	p := c.pacer
+	if p.observe(r, size) && c.near {
+		p.charge(a, float64(size)*float64(max(r.Routed, 1)), c.now)
+	}
+	for i := range r.Parts { // a transaction's size is divided evenly among its parts
+		if p.observe(&r.Parts[i], size/len(r.Parts)) && c.near {
+			p.charge(a, float64(size/len(r.Parts))*float64(r.Parts[i].Routed), c.now)
 		}
 	}
 }
 
+// End finishes the entry.
+func (c *Charges) End() { c.pacer.mu.Unlock() }
+
 // startWindow evaluates the trends of the current window and starts a new one.
-func (p *pacing) startWindow(now time.Time) {
+func (p *Pacer) startWindow(now time.Time) {
 	clear(p.growing)
 	for queue, t := range p.trends {
 		p.growing[queue] = t.last > t.first && t.last-t.first > t.arrived/growthDivisor
@@ -101,7 +110,7 @@ func (p *pacing) startWindow(now time.Time) {
 }
 
 // observe adds a publish to its queue's trend and reports whether the queue is growing.
-func (p *pacing) observe(r *fsm.Result, size int) bool {
+func (p *Pacer) observe(r *fsm.Result, size int) bool {
 	if r.Longest.Queue == 0 || r.Duplicate {
 		return false
 	}
@@ -118,46 +127,49 @@ func (p *pacing) observe(r *fsm.Result, size int) bool {
 	return p.growing[r.Longest.Queue]
 }
 
-func (p *pacing) charge(s *share, bytes float64, now time.Time) {
-	p.decay(s, now)
-	if s.lastWindow != p.window {
-		s.lastWindow = p.window
+func (p *Pacer) charge(a *Account, bytes float64, now time.Time) {
+	p.decay(a, now)
+	if a.lastWindow != p.window {
+		a.lastWindow = p.window
 		p.charged++
 	}
-	s.owed += bytes
+	a.owed += bytes
 }
 
 // decay reduces an account's debt by the time that has passed, and returns the account's allowed
 // rate in bytes per second.
-func (p *pacing) decay(s *share, now time.Time) (rate float64) {
+func (p *Pacer) decay(a *Account, now time.Time) (rate float64) {
 	rate = float64(max(p.headroom, 1)) / paceTime.Seconds() / float64(max(p.lastCharged, p.charged, 1))
 	if !p.near.Load() {
-		s.owed = 0
+		a.owed = 0
 	}
-	if elapsed := now.Sub(s.updated); elapsed > 0 {
-		s.owed = max(0, s.owed-rate*elapsed.Seconds())
+	if elapsed := now.Sub(a.updated); elapsed > 0 {
+		a.owed = max(0, a.owed-rate*elapsed.Seconds())
 	}
-	s.updated = now
+	a.updated = now
 	return rate
 }
 
 // delay returns how long the account's session must wait before it publishes.
-func (p *pacing) delay(s *share) time.Duration {
+func (p *Pacer) delay(a *Account) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	rate := p.decay(s, time.Now())
-	return time.Duration(min(s.owed/rate, maxPause.Seconds()) * float64(time.Second))
+	rate := p.decay(a, time.Now())
+	return time.Duration(min(a.owed/rate, maxPause.Seconds()) * float64(time.Second))
 }
 
 // Throttles reports whether Wait would block for the account.
-func (p *pacing) slows(s *share) bool { return p.near.Load() && p.delay(s) > 0 }
+func (p *Pacer) Throttles(a *Account) bool { return p.near.Load() && p.delay(a) > 0 }
 
 // Wait blocks until the account's debt has decayed, for at most maxPause. It also returns nil when
 // ended is closed.
-func (p *pacing) wait(ctx context.Context, s *share, ended <-chan struct{}) error {
+func (p *Pacer) Wait(ctx context.Context, a *Account, ended <-chan struct{}) error {
+	if !p.near.Load() {
+		return nil
+	}
 	until := time.Now().Add(maxPause)
 	for p.near.Load() {
-		pause := min(p.delay(s), time.Until(until), watermarkInterval)
+		pause := min(p.delay(a), time.Until(until), CheckInterval)
 		if pause <= 0 {
 			return nil
 		}

@@ -1,4 +1,4 @@
-package broker
+package flow
 
 import (
 	"testing"
@@ -19,7 +19,7 @@ func TestPacingFollowsDiskSpeed(t *testing.T) {
 		run := func(disk float64, d time.Duration) (rate float64) {
 			began, before := time.Now(), taken
 			for time.Since(began) < d {
-				l := w.measure(&usage, "")
+				l := w.measure(&usage, 0)
 				if l.reason != "" {
 					t.Fatalf("blocked after %v: %s", time.Since(began), l.reason)
 				}
@@ -27,13 +27,13 @@ func TestPacingFollowsDiskSpeed(t *testing.T) {
 				if l.near {
 					may = min(demand, float64(l.headroom)/paceTime.Seconds())
 				}
-				in := uint64(may * watermarkInterval.Seconds())
+				in := uint64(may * CheckInterval.Seconds())
 				taken, unwritten = taken+in, unwritten+in
 				if time.Since(snapshot).Seconds() >= step/disk { // the snapshot has finished
 					snapshot = time.Now()
 					unwritten -= min(unwritten, step)
 				}
-				time.Sleep(watermarkInterval)
+				time.Sleep(CheckInterval)
 			}
 			return float64(taken-before) / d.Seconds()
 		}
@@ -46,7 +46,7 @@ func TestPacingFollowsDiskSpeed(t *testing.T) {
 		}
 		demand = 0
 		run(50e6, 10*time.Second)
-		if l := w.measure(&usage, ""); l.near {
+		if l := w.measure(&usage, 0); l.near {
 			t.Errorf("the watermark is still near after everything was written: %+v", l)
 		}
 	})
@@ -62,16 +62,16 @@ func TestDrainingTrafficIsNotThrottled(t *testing.T) {
 			var usage usageRates
 			var rates []float64
 			for range 100 {
-				l := w.measure(&usage, "")
+				l := w.measure(&usage, 0)
 				if !l.near || l.reason != "" {
 					t.Fatalf("%+v", l)
 				}
 				rate := min(60e6, float64(l.headroom)/paceTime.Seconds())
 				rates = append(rates, rate)
-				in := rate * watermarkInterval.Seconds()
+				in := rate * CheckInterval.Seconds()
 				taken += uint64(in)
 				used += stays * in
-				time.Sleep(watermarkInterval)
+				time.Sleep(CheckInterval)
 			}
 			if last := rates[len(rates)-1]; (last > 50e6) != (stays < 1) {
 				t.Errorf("with a fraction of %v accumulating, the allowed rate is %.0f bytes/s", stays, last)

@@ -1,4 +1,4 @@
-package broker
+package flow
 
 import (
 	"context"
@@ -11,29 +11,29 @@ import (
 
 // pacerFixture feeds a Pacer with simulated applied publishes.
 type pacerFixture struct {
-	*pacing
+	*Pacer
 	backlog map[uint64]uint64 // bytes, by queue number
 }
 
 // publish waits as Session.Publish does and adds a message to a queue. If consumed is set, it then
 // removes the message again.
-func (p *pacerFixture) publish(s *share, queue uint64, size int, consumed bool) {
-	_ = p.wait(context.Background(), s, nil)
+func (p *pacerFixture) publish(s *Account, queue uint64, size int, consumed bool) {
+	_ = p.Wait(context.Background(), s, nil)
 	if p.backlog[queue] += uint64(size); consumed {
 		defer func() { p.backlog[queue] -= uint64(size) }()
 	}
-	f := &proposal{waiters: []waiter{{queue: &lane{account: s}, size: size, publish: true}}}
-	f.applied.Results = []fsm.Result{{Routed: 1, Longest: fsm.Backlog{Queue: queue, Bytes: p.backlog[queue]}}}
-	p.landed(f)
+	charges := p.Begin()
+	charges.Add(s, size, &fsm.Result{Routed: 1, Longest: fsm.Backlog{Queue: queue, Bytes: p.backlog[queue]}})
+	charges.End()
 }
 
 // A publisher whose queue is consumed is unaffected. A publisher whose queue grows slows down with
 // the headroom, but never stops.
 func TestPacerThrottlesOnlyGrowingQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pacerFixture{newPacing(), map[uint64]uint64{}}
+		p := &pacerFixture{NewPacer(), map[uint64]uint64{}}
 		const size = 10_000
-		run := func(s *share, queue uint64, consumed bool, d time.Duration) (rate int) {
+		run := func(s *Account, queue uint64, consumed bool, d time.Duration) (rate int) {
 			for end := time.Now().Add(d); time.Now().Before(end); {
 				p.publish(s, queue, size, consumed)
 				time.Sleep(time.Millisecond)
@@ -41,7 +41,7 @@ func TestPacerThrottlesOnlyGrowingQueues(t *testing.T) {
 			}
 			return rate / int(d.Seconds())
 		}
-		grower, steady := &share{}, &share{}
+		grower, steady := &Account{}, &Account{}
 		full := run(grower, 1, false, 3*time.Second)
 		for _, left := range []uint64{4 << 20, 1 << 20, 100_000} {
 			p.set(true, left)
@@ -50,11 +50,11 @@ func TestPacerThrottlesOnlyGrowingQueues(t *testing.T) {
 			if got := float64(run(grower, 1, false, 20*time.Second)); got < want/2 || got > want*1.1 {
 				t.Errorf("headroom %d: the growing queue receives %.0f bytes/s, want %.0f", left, got, want)
 			}
-			if !p.slows(grower) {
+			if !p.Throttles(grower) {
 				t.Errorf("headroom %d: the publisher to the growing queue is not throttled", left)
 			}
 			run(steady, 2, true, 3*time.Second)
-			if got := run(steady, 2, true, 3*time.Second); got < full*9/10 || p.slows(steady) {
+			if got := run(steady, 2, true, 3*time.Second); got < full*9/10 || p.Throttles(steady) {
 				t.Errorf("headroom %d: the consumed queue receives %d bytes/s, want about %d", left, got, full)
 			}
 		}
@@ -66,7 +66,7 @@ func TestPacerThrottlesOnlyGrowingQueues(t *testing.T) {
 			t.Errorf("two publishes without headroom took %v", took)
 		}
 		p.set(false, 0)
-		if p.slows(grower) {
+		if p.Throttles(grower) {
 			t.Error("a publisher is throttled far from the watermark")
 		}
 	})
@@ -75,10 +75,10 @@ func TestPacerThrottlesOnlyGrowingQueues(t *testing.T) {
 // Two throttled publishers each get half of the rate.
 func TestPacerSharesHeadroom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pacerFixture{newPacing(), map[uint64]uint64{}}
+		p := &pacerFixture{NewPacer(), map[uint64]uint64{}}
 		const left, size = 1 << 20, 1000
 		p.set(true, left)
-		shares := []*share{{}, {}}
+		shares := []*Account{{}, {}}
 		sent := 0
 		done := time.Now().Add(40 * time.Second)
 		for time.Now().Before(done) {

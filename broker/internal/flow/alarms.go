@@ -1,4 +1,4 @@
-package broker
+package flow
 
 import (
 	"context"
@@ -50,9 +50,9 @@ func newAlarms() *alarms { return &alarms{changed: make(chan struct{}), others: 
 
 // LocalAlarm returns this node's own alarm, ignoring other nodes: the reason, and the scarce
 // resources in RabbitMQ's wording. Both are empty when there is no alarm.
-func (b *Broker) Alarm() (reason, short string) {
-	own := b.alarms.localPressure()
-	return own.reason, own.low
+func (c *Controller) LocalAlarm() (reason, low string) {
+	local := c.alarms.localPressure()
+	return local.reason, local.low.String()
 }
 
 func (a *alarms) localPressure() pressure {
@@ -108,40 +108,39 @@ func (a *alarms) reports(servers []string) (list []report) {
 }
 
 // clusterPressure combines the local pressure with, on the leader, that of the other voters.
-func (b *Broker) clusterPressure(own pressure) pressure {
-	l := own
-	memory, disk := strings.Contains(own.low, "memory"), strings.Contains(own.low, "disk")
+func (c *Controller) clusterPressure(own pressure) pressure {
+	p := own
 	var reasons []string
 	if own.reason != "" {
-		reasons = append(reasons, onNode(b.alarms.node, own.reason))
+		reasons = append(reasons, onNode(c.alarms.node, own.reason))
 	}
-	if b.current.Load() != nil {
-		for _, r := range b.alarms.reports(b.node.Voters()) {
+	if c.leading() {
+		for _, r := range c.alarms.reports(c.node.Voters()) {
 			s := r.pressure
-			if s.near && (!l.near || s.headroom < l.headroom) {
-				l.near, l.headroom = true, s.headroom
+			if s.near && (!p.near || s.headroom < p.headroom) {
+				p.near, p.headroom = true, s.headroom
 			}
 			if s.reason != "" {
 				reasons = append(reasons, onNode(r.node, s.reason))
-				memory, disk = memory || strings.Contains(s.low, "memory"), disk || strings.Contains(s.low, "disk")
+				p.low |= s.low
 			}
 		}
 	}
-	l.reason, l.low = strings.Join(reasons, "; "), shortOf(memory, disk)
-	return l
+	p.reason = strings.Join(reasons, "; ")
+	return p
 }
 
 func onNode(node, reason string) string { return fmt.Sprintf("node '%s': %s", node, reason) }
 
 // ReportAlarms reports the local pressure to the current leader until ctx ends.
-func (b *Broker) tellAlarms(ctx context.Context) {
+func (c *Controller) ReportAlarms(ctx context.Context) {
 	for ctx.Err() == nil {
-		change := b.node.LeadershipChanged()
-		at := b.node.Leadership()
+		change := c.node.LeadershipChanged()
+		at := c.node.Leadership()
 		var retry <-chan time.Time
 		if !at.Local && at.Server != "" {
-			if err := b.reportAlarmsTo(ctx, at.Server, change); err != nil {
-				b.log.Debug("failed to report resource alarms to the leader", "error", err)
+			if err := c.reportAlarmsTo(ctx, at.Server, change); err != nil {
+				c.log.Debug("failed to report resource alarms to the leader", "error", err)
 				retry = time.After(alarmRetry)
 			}
 		}
@@ -154,21 +153,21 @@ func (b *Broker) tellAlarms(ctx context.Context) {
 }
 
 // reportAlarmsTo reports to one leader until the leadership changes, ctx ends or a write fails.
-func (b *Broker) reportAlarmsTo(ctx context.Context, leader string, change <-chan struct{}) error {
+func (c *Controller) reportAlarmsTo(ctx context.Context, leader string, change <-chan struct{}) error {
 	dialing, cancel := context.WithTimeout(ctx, alarmTimeout)
-	c, err := b.node.DialStream(dialing, leader, streamAlarms)
+	conn, err := c.node.DialStream(dialing, leader, streamAlarms)
 	cancel()
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	tick := time.NewTicker(alarmInterval)
 	defer tick.Stop()
 	for {
-		s, urgent := b.alarms.next()
-		_ = c.SetWriteDeadline(time.Now().Add(alarmTimeout))
-		if _, err := c.Write(s.encode()); err != nil {
+		s, urgent := c.alarms.next()
+		_ = conn.SetWriteDeadline(time.Now().Add(alarmTimeout))
+		if _, err := conn.Write(s.encode()); err != nil {
 			return err
 		}
 		select {
@@ -183,16 +182,16 @@ func (b *Broker) reportAlarmsTo(ctx context.Context, leader string, change <-cha
 }
 
 // receiveAlarms records a follower's reports until its connection ends or times out.
-func (b *Broker) receiveAlarms(from cluster.Member, c net.Conn) {
-	defer c.Close()
-	defer b.alarms.forget(from.Server, c)
+func (c *Controller) receiveAlarms(from cluster.Member, conn net.Conn) {
+	defer conn.Close()
+	defer c.alarms.forget(from.Server, conn)
 	for {
-		_ = c.SetReadDeadline(time.Now().Add(alarmTimeout))
-		s, err := readPressure(c)
+		_ = conn.SetReadDeadline(time.Now().Add(alarmTimeout))
+		s, err := readPressure(conn)
 		if err != nil {
 			return
 		}
-		b.alarms.record(from.Server, report{from.NodeID, s, c})
+		c.alarms.record(from.Server, report{from.NodeID, s, conn})
 	}
 }
 
@@ -205,34 +204,40 @@ const (
 	knownFlags        = flagNear | flagMemory | flagDisk
 )
 
-func (l *pressure) encode() []byte {
-	reason := l.reason[:min(len(l.reason), maxReasonBytes)]
+func (p *pressure) encode() []byte {
+	reason := p.reason[:min(len(p.reason), maxReasonBytes)]
 	b := make([]byte, reportHeaderBytes, reportHeaderBytes+len(reason))
-	for flag, set := range map[byte]bool{flagNear: l.near, flagMemory: strings.Contains(l.low, "memory"), flagDisk: strings.Contains(l.low, "disk")} {
+	for flag, set := range map[byte]bool{flagNear: p.near, flagMemory: p.low&Memory != 0, flagDisk: p.low&Disk != 0} {
 		if set {
 			b[0] |= flag
 		}
 	}
-	binary.BigEndian.PutUint64(b[1:], l.headroom)
+	binary.BigEndian.PutUint64(b[1:], p.headroom)
 	binary.BigEndian.PutUint16(b[9:], uint16(len(reason)))
 	return append(b, reason...)
 }
 
 var errMalformedReport = errors.New("malformed resource alarm report")
 
-func readPressure(r io.Reader) (l pressure, err error) {
+func readPressure(r io.Reader) (p pressure, err error) {
 	var head [reportHeaderBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return l, err
+		return p, err
 	}
 	flags, length := head[0], binary.BigEndian.Uint16(head[9:])
 	if flags&^knownFlags != 0 || length > maxReasonBytes {
-		return l, errMalformedReport
+		return p, errMalformedReport
 	}
 	reason := make([]byte, length)
 	if _, err := io.ReadFull(r, reason); err != nil {
-		return l, err
+		return p, err
 	}
-	return pressure{reason: string(reason), low: shortOf(flags&flagMemory != 0, flags&flagDisk != 0), near: flags&flagNear != 0,
-		headroom: binary.BigEndian.Uint64(head[1:])}, nil
+	p = pressure{reason: string(reason), near: flags&flagNear != 0, headroom: binary.BigEndian.Uint64(head[1:])}
+	if flags&flagMemory != 0 {
+		p.low |= Memory
+	}
+	if flags&flagDisk != 0 {
+		p.low |= Disk
+	}
+	return p, nil
 }

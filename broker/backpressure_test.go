@@ -7,7 +7,48 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/warrenmq/warren/fsm"
 )
+
+// A rate limit applies to its user or vhost from when it is set until it is removed, and survives a
+// leader change.
+func TestPublishRatesOfUsersAndVhosts(t *testing.T) {
+	a := startNode(t, Config{})
+	w := a.connect()
+	open := func(user, vhost string) *Session {
+		s, err := a.broker.Open(Client{User: user}, vhost, w)
+		check(t, err)
+		t.Cleanup(s.Close)
+		return s
+	}
+	check(t, w.session.PutVhost(testContext(t), "other"))
+	ada, bob, elsewhere := open("ada", "/"), open("bob", "/"), open("ada", "other")
+	limited := func(when string, who map[*Session]bool) {
+		t.Helper()
+		for _, s := range []*Session{ada, bob, elsewhere} {
+			if s.LetIn(1000) == who[s] {
+				t.Errorf("%s: user %s in vhost %s: got limited = %v, want the opposite", when, s.Client.User, s.Vhost.Name, !who[s])
+			}
+		}
+	}
+	set := func(user string, rate int64) {
+		t.Helper()
+		check(t, ada.PutLimit(testContext(t), fsm.PutLimit{User: user, Name: "max-publish-rate", Value: rate}))
+	}
+	limited("before", nil)
+	set("ada", 1)
+	limited("for a user", map[*Session]bool{ada: true, elsewhere: true})
+	set("", 1)
+	limited("for both", map[*Session]bool{ada: true, bob: true, elsewhere: true})
+	set("ada", -1)
+	limited("for a vhost", map[*Session]bool{ada: true, bob: true})
+	ada.leadership.rates.Store(nil)
+	ada.leadership.updateRateLimits() // as a new leader does
+	limited("from the state", map[*Session]bool{ada: true, bob: true})
+	set("", -1)
+	limited("after", nil)
+}
 
 // Near the memory watermark, a connection that makes a queue grow is throttled and listed as such.
 // A connection whose queue is consumed keeps its rate, and neither is blocked.

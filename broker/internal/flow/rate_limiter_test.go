@@ -1,4 +1,4 @@
-package broker
+package flow
 
 import (
 	"context"
@@ -6,14 +6,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/warrenmq/warren/fsm"
 )
 
 // mustWait takes n tokens and fails the test on an error.
-func (r *publishRate) mustWait(t *testing.T, n int) {
+func (r *RateLimiter) mustWait(t *testing.T, n int) {
 	t.Helper()
-	if err := r.wait(t.Context(), n, nil); err != nil {
+	if err := r.Wait(t.Context(), n, nil); err != nil {
 		t.Error(err)
 	}
 }
@@ -23,7 +21,7 @@ func (r *publishRate) mustWait(t *testing.T, n int) {
 func TestPublishRateIsExact(t *testing.T) {
 	for _, c := range []struct{ rate, publishers, each, batch int }{{100, 1, 1000, 1}, {100, 7, 100, 1}, {3, 2, 10, 1}, {10_000, 3, 9000, 1}, {100, 2, 3, 500}, {1, 1, 2, 7}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newPublishRate(int64(c.rate))
+			r := newRateLimiter(int64(c.rate))
 			time.Sleep(time.Hour) // idle time does not enlarge the burst
 			began := time.Now()
 			var all sync.WaitGroup
@@ -48,22 +46,22 @@ func TestPublishRateIsExact(t *testing.T) {
 // gives up does not block the others.
 func TestRateChangesApplyToWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newPublishRate(1)
+		r := newRateLimiter(1)
 		r.mustWait(t, 1)
 		began := time.Now()
 		ctx, giveUp := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		all.Go(func() {
-			if err := r.wait(ctx, 1000, nil); err != context.Canceled {
+			if err := r.Wait(ctx, 1000, nil); err != context.Canceled {
 				t.Error(err)
 			}
 		})
 		synctest.Wait()
 		ended := make(chan struct{})
-		all.Go(func() { _ = r.wait(t.Context(), 1000, ended) })
+		all.Go(func() { _ = r.Wait(t.Context(), 1000, ended) })
 		synctest.Wait()
 		all.Go(func() { r.mustWait(t, 10) })
-		if synctest.Wait(); r.admit(1) {
+		if synctest.Wait(); r.TryTake(1) {
 			t.Error("TryTake overtook the waiters")
 		}
 		giveUp()
@@ -80,47 +78,8 @@ func TestRateChangesApplyToWaiters(t *testing.T) {
 		synctest.Wait()
 		r.set(0)
 		all.Wait()
-		if took := time.Since(began); took > 1100*time.Millisecond || !r.admit(1_000_000) {
+		if took := time.Since(began); took > 1100*time.Millisecond || !r.TryTake(1_000_000) {
 			t.Errorf("waiters took %v after the limit was removed", took)
 		}
 	})
-}
-
-// A rate limit applies to its user or vhost from when it is set until it is removed, and survives a
-// leader change.
-func TestPublishRatesOfUsersAndVhosts(t *testing.T) {
-	a := startNode(t, Config{})
-	w := a.connect()
-	open := func(user, vhost string) *Session {
-		s, err := a.broker.Open(Client{User: user}, vhost, w)
-		check(t, err)
-		t.Cleanup(s.Close)
-		return s
-	}
-	check(t, w.session.PutVhost(testContext(t), "other"))
-	ada, bob, elsewhere := open("ada", "/"), open("bob", "/"), open("ada", "other")
-	limited := func(when string, who map[*Session]bool) {
-		t.Helper()
-		for _, s := range []*Session{ada, bob, elsewhere} {
-			if s.LetIn(1000) == who[s] {
-				t.Errorf("%s: user %s in vhost %s: got limited = %v, want the opposite", when, s.Client.User, s.Vhost.Name, !who[s])
-			}
-		}
-	}
-	set := func(user string, rate int64) {
-		t.Helper()
-		check(t, ada.PutLimit(testContext(t), fsm.PutLimit{User: user, Name: "max-publish-rate", Value: rate}))
-	}
-	limited("before", nil)
-	set("ada", 1)
-	limited("for a user", map[*Session]bool{ada: true, elsewhere: true})
-	set("", 1)
-	limited("for both", map[*Session]bool{ada: true, bob: true, elsewhere: true})
-	set("ada", -1)
-	limited("for a vhost", map[*Session]bool{ada: true, bob: true})
-	ada.leadership.rates.Store(nil)
-	ada.leadership.updateRateLimits() // as a new leader does
-	limited("from the state", map[*Session]bool{ada: true, bob: true})
-	set("", -1)
-	limited("after", nil)
 }

@@ -1,31 +1,34 @@
-package broker
+package flow
 
 import (
 	"context"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"go.uber.org/goleak"
 )
 
 func TestMemoryWatermarkBlocksAndUnblocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used, relieved atomic.Uint64
-		b := New(Config{Watermarks: Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 20, Relieve: func() error { relieved.Add(1); return nil }}})
+		c := newController(Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 20, Relieve: func() error { relieved.Add(1); return nil }})
 		ctx, cancel := context.WithCancel(t.Context())
-		go b.watchWatermarks(ctx)
+		go c.WatchWatermarks(ctx)
 		synctest.Wait()
-		if err := b.flow.wait(ctx, nil); err != nil {
+		if err := c.Wait(ctx, nil); err != nil {
 			t.Fatalf("below the watermark: %v", err)
 		}
 		used.Store(2 << 20)
-		time.Sleep(watermarkInterval)
+		time.Sleep(CheckInterval)
 		synctest.Wait()
-		if reason, _ := b.Flow(); reason == "" {
+		if reason, _ := c.State(); reason == "" {
 			t.Fatal("publishes are not blocked above the watermark")
 		}
 		passed := make(chan error, 1)
-		go func() { passed <- b.flow.wait(ctx, nil) }()
+		go func() { passed <- c.Wait(ctx, nil) }()
 		time.Sleep(10 * reclaimInterval)
 		synctest.Wait()
 		if n := relieved.Load(); n < 9 || n > 12 {
@@ -47,7 +50,7 @@ func TestMemoryWatermarkBlocksAndUnblocks(t *testing.T) {
 
 func TestDiskWatermark(t *testing.T) {
 	w := Watermarks{DiskFree: func() (uint64, error) { return 100 << 20, nil }, MinDiskFree: 200 << 20}
-	if l := w.measure(new(usageRates), ""); l.reason == "" || l.low != "low on disk" || l.nearMemory {
+	if l := w.measure(new(usageRates), 0); l.reason == "" || l.low.String() != "low on disk" || l.nearMemory {
 		t.Fatalf("100 MiB free with a watermark of 200 MiB: got %+v, want a disk alarm", l)
 	}
 }
@@ -57,22 +60,22 @@ func TestDiskWatermark(t *testing.T) {
 func TestMemoryAlarmDoesNotRaiseDiskAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used atomic.Uint64
-		b := New(Config{Watermarks: Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 30,
-			DiskFree: func() (uint64, error) { return 220 << 20, nil }, MinDiskFree: 200 << 20}})
+		c := newController(Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 30,
+			DiskFree: func() (uint64, error) { return 220 << 20, nil }, MinDiskFree: 200 << 20})
 		ctx, cancel := context.WithCancel(t.Context())
-		go b.watchWatermarks(ctx)
+		go c.WatchWatermarks(ctx)
 		look := func(memory uint64, d time.Duration) string {
 			used.Store(memory)
 			time.Sleep(d)
 			synctest.Wait()
-			reason, _ := b.Flow()
+			reason, _ := c.State()
 			return reason
 		}
 		if reason := look(0, time.Second); reason != "" {
 			t.Errorf("blocked before the memory alarm: %s", reason)
 		}
-		if look(2<<30, time.Second); b.ShortOf() != lowMemory {
-			t.Errorf("got %q, want a memory alarm only", b.ShortOf())
+		if look(2<<30, time.Second); c.Low() != Memory {
+			t.Errorf("got %q, want a memory alarm only", c.Low())
 		}
 		if reason := look(0, scaled(time.Minute, time.Hour)); reason != "" {
 			t.Errorf("still blocked after the memory alarm cleared: %s", reason)
@@ -80,4 +83,11 @@ func TestMemoryAlarmDoesNotRaiseDiskAlarm(t *testing.T) {
 		cancel()
 		synctest.Wait()
 	})
+}
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// newController returns the Controller of a follower.
+func newController(w Watermarks) *Controller {
+	return New(slog.New(slog.DiscardHandler), w, func() bool { return false })
 }

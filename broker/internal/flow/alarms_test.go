@@ -1,4 +1,4 @@
-package broker
+package flow
 
 import (
 	"bytes"
@@ -15,10 +15,10 @@ import (
 // A connected voter's alarm blocks the leader's publishers, and the reason names the node. A
 // follower reports only its own alarm.
 func TestLeaderCombinesVoterAlarms(t *testing.T) {
-	b := New(Config{})
+	b := newController(Watermarks{})
 	b.alarms.node = "n1"
 	b.node = votersNode{list: []string{"s1", "s2"}}
-	b.current.Store(&leadership{})
+	b.leading = func() bool { return true }
 	tell := func(server string, s pressure) (end func()) {
 		there, here := net.Pipe()
 		heard := make(chan struct{})
@@ -33,19 +33,19 @@ func TestLeaderCombinesVoterAlarms(t *testing.T) {
 		}
 		return func() { _ = there.Close(); <-heard }
 	}
-	full := pressure{reason: "the disk is full", low: lowDisk, near: true, headroom: 0}
+	full := pressure{reason: "the disk is full", low: Disk, near: true, headroom: 0}
 	end := tell("s2", full)
-	endStranger := tell("s9", pressure{reason: "not a voter", low: lowMemory, near: true})
-	own := pressure{reason: "memory is gone", low: lowMemory, near: true, headroom: 7}
+	endStranger := tell("s9", pressure{reason: "not a voter", low: Memory, near: true})
+	own := pressure{reason: "memory is gone", low: Memory, near: true, headroom: 7}
 	l := b.clusterPressure(own)
-	if l.reason != "node 'n1': memory is gone; node 'n2': the disk is full" || l.low != "low on memory & disk" || !l.near || l.headroom != 0 {
+	if l.reason != "node 'n1': memory is gone; node 'n2': the disk is full" || l.low.String() != "low on memory & disk" || !l.near || l.headroom != 0 {
 		t.Errorf("%+v", l)
 	}
-	b.current.Store(nil)
-	if l := b.clusterPressure(own); l.reason != "node 'n1': memory is gone" || l.low != lowMemory || l.headroom != 7 {
+	b.leading = func() bool { return false }
+	if l := b.clusterPressure(own); l.reason != "node 'n1': memory is gone" || l.low != Memory || l.headroom != 7 {
 		t.Errorf("on a follower: got %+v, want only the local alarm", l)
 	}
-	b.current.Store(&leadership{})
+	b.leading = func() bool { return true }
 	end()
 	endStranger()
 	if l := b.clusterPressure(pressure{}); l != (pressure{}) {
@@ -63,11 +63,11 @@ func (v votersNode) Voters() []string { return v.list }
 // A follower reports changes immediately, and reconnects when the connection breaks.
 func TestFollowerReportsAlarms(t *testing.T) {
 	n := &followerNode{change: make(chan struct{}), dialled: make(chan net.Conn, 1)}
-	b := New(Config{})
+	b := newController(Watermarks{})
 	b.node = n
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { b.tellAlarms(ctx); close(done) }()
+	go func() { b.ReportAlarms(ctx); close(done) }()
 	for _, reason := range []string{"", "the disk is full"} {
 		b.alarms.setLocal(pressure{reason: reason})
 		c := <-n.dialled
@@ -110,7 +110,7 @@ func (n *followerNode) DialStream(ctx context.Context, server string, kind clust
 }
 
 func FuzzReadPressure(f *testing.F) {
-	for _, s := range []pressure{{}, {reason: "r", low: lowDisk, near: true, headroom: 1}, {low: "low on memory & disk"}} {
+	for _, s := range []pressure{{}, {reason: "r", low: Disk, near: true, headroom: 1}, {low: Memory | Disk}} {
 		f.Add(s.encode())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -1,4 +1,4 @@
-package broker
+package flow
 
 import (
 	"context"
@@ -13,7 +13,7 @@ const rateBurst = 100 * time.Millisecond
 // RateLimiter is a token bucket that enforces the max-publish-rate of a vhost or user. Publishers
 // wait in arrival order, and no message is dropped. It uses the leader's monotonic clock, and a new
 // leader starts afresh. Safe for concurrent use.
-type publishRate struct {
+type RateLimiter struct {
 	turn chan struct{} // capacity 1; held by the first waiter
 
 	mu      sync.Mutex
@@ -24,11 +24,11 @@ type publishRate struct {
 	changed chan struct{} // closed and replaced when the rate changes; guarded by mu
 }
 
-func newPublishRate(rate int64) *publishRate {
-	return &publishRate{turn: make(chan struct{}, 1), changed: make(chan struct{}), rate: float64(rate), tokens: 1, at: time.Now()}
+func newRateLimiter(rate int64) *RateLimiter {
+	return &RateLimiter{turn: make(chan struct{}, 1), changed: make(chan struct{}), rate: float64(rate), tokens: 1, at: time.Now()}
 }
 
-func (r *publishRate) set(rate int64) {
+func (r *RateLimiter) set(rate int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.rate == float64(rate) {
@@ -41,31 +41,31 @@ func (r *publishRate) set(rate int64) {
 }
 
 // burst returns the bucket size in messages. The caller holds mu.
-func (r *publishRate) burst() float64 { return max(1, r.rate*rateBurst.Seconds()) }
+func (r *RateLimiter) burst() float64 { return max(1, r.rate*rateBurst.Seconds()) }
 
 // refill adds the tokens earned since the last update. The caller holds mu.
-func (r *publishRate) refill() {
+func (r *RateLimiter) refill() {
 	now := time.Now()
 	r.tokens = min(r.tokens+r.rate*now.Sub(r.at).Seconds(), r.burst())
 	r.at = now
 }
 
 // Available reports whether TryTake(n) would succeed.
-func (r *publishRate) admits(n int) bool {
+func (r *RateLimiter) Available(n int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.has(n)
 }
 
 // has is Available for a caller that holds mu.
-func (r *publishRate) has(n int) bool {
+func (r *RateLimiter) has(n int) bool {
 	r.refill()
 	return r.rate == 0 || r.waiting == 0 && r.tokens >= float64(n)
 }
 
 // TryTake takes n tokens if they are available and no caller is waiting, and reports whether it
 // did.
-func (r *publishRate) admit(n int) bool {
+func (r *RateLimiter) TryTake(n int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.has(n) {
@@ -76,7 +76,7 @@ func (r *publishRate) admit(n int) bool {
 }
 
 // Refund returns n tokens that TryTake took.
-func (r *publishRate) giveBack(n int) {
+func (r *RateLimiter) Refund(n int) {
 	r.mu.Lock()
 	r.tokens += float64(n)
 	r.mu.Unlock()
@@ -84,7 +84,7 @@ func (r *publishRate) giveBack(n int) {
 
 // Wait blocks until it has taken n tokens. It also returns nil when ended is closed, because the
 // caller's submission will then fail with the cause.
-func (r *publishRate) wait(ctx context.Context, n int, ended <-chan struct{}) error {
+func (r *RateLimiter) Wait(ctx context.Context, n int, ended <-chan struct{}) error {
 	r.addWaiting(1)
 	defer r.addWaiting(-1)
 	select {
@@ -115,7 +115,7 @@ func (r *publishRate) wait(ctx context.Context, n int, ended <-chan struct{}) er
 	}
 }
 
-func (r *publishRate) addWaiting(by int) {
+func (r *RateLimiter) addWaiting(by int) {
 	r.mu.Lock()
 	r.waiting += by
 	r.mu.Unlock()
@@ -123,7 +123,7 @@ func (r *publishRate) addWaiting(by int) {
 
 // take takes up to n tokens. It returns how many are still needed, how long to wait for more, and a
 // channel that is closed when the rate changes.
-func (r *publishRate) take(n int) (left int, pause time.Duration, changed <-chan struct{}) {
+func (r *RateLimiter) take(n int) (left int, pause time.Duration, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.refill()
@@ -138,32 +138,16 @@ func (r *publishRate) take(n int) (left int, pause time.Duration, changed <-chan
 
 // RateLimits is an immutable set of the rate limiters of all vhosts and users. Nil is the empty
 // set.
-type publishRates struct {
-	vhosts map[uint64]*publishRate
-	users  map[string]*publishRate
+type RateLimits struct {
+	vhosts map[uint64]*RateLimiter
+	users  map[string]*RateLimiter
 }
 
-// updateRateLimits loads the publish rate limits from the replicated state.
-func (l *leadership) updateRateLimits() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	vhosts, users := l.broker.machine.PublishRates()
-	old := l.rates.Load()
-	if old == nil {
-		old = &publishRates{}
-	}
-	fresh := &publishRates{vhosts: updateLimiters(old.vhosts, vhosts), users: updateLimiters(old.users, users)}
-	if len(fresh.vhosts)+len(fresh.users) == 0 {
-		fresh = nil
-	}
-	l.rates.Store(fresh)
-}
-
-func updateLimiters[K comparable](old map[K]*publishRate, rates map[K]int64) map[K]*publishRate {
-	fresh := make(map[K]*publishRate, len(rates))
+func updateLimiters[K comparable](old map[K]*RateLimiter, rates map[K]int64) map[K]*RateLimiter {
+	fresh := make(map[K]*RateLimiter, len(rates))
 	for key, rate := range rates {
 		if fresh[key] = old[key]; fresh[key] == nil {
-			fresh[key] = newPublishRate(rate)
+			fresh[key] = newRateLimiter(rate)
 		}
 		fresh[key].set(rate)
 	}
@@ -175,51 +159,20 @@ func updateLimiters[K comparable](old map[K]*publishRate, rates map[K]int64) map
 	return fresh
 }
 
-// rateLimiters returns the limiters that apply to the session; either may be nil. If the cluster
-// has no rate limits, it costs one atomic load.
-func (s *Session) rateLimiters() (ofUser, ofVhost *publishRate) {
-	r := s.leadership.rates.Load()
-	if r == nil || s.operator {
-		return nil, nil
+// Update returns the set for the given rates, in messages per second. Limiters that exist in l are
+// carried over with their tokens and waiters.
+func (l *RateLimits) Update(vhosts map[uint64]int64, users map[string]int64) *RateLimits {
+	if l == nil {
+		l = &RateLimits{}
 	}
-	return r.users[s.Client.User], r.vhosts[s.Vhost.Number]
+	next := &RateLimits{vhosts: updateLimiters(l.vhosts, vhosts), users: updateLimiters(l.users, users)}
+	if len(next.vhosts)+len(next.users) == 0 {
+		return nil
+	}
+	return next
 }
 
-// waitForRate waits until the rate limits allow the session to publish n messages.
-func (s *Session) waitForRate(ctx context.Context, n int) error {
-	ofUser, ofVhost := s.rateLimiters()
-	for _, r := range []*publishRate{ofUser, ofVhost} {
-		if r == nil || r.admit(n) {
-			continue
-		}
-		s.rateLimited.Add(1)
-		err := r.wait(ctx, n, s.ended)
-		s.rateLimited.Add(-1)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// rateAllows reports whether the rate limits allow the session to publish a message now.
-func (s *Session) rateAllows() bool {
-	ofUser, ofVhost := s.rateLimiters()
-	return (ofUser == nil || ofUser.admits(1)) && (ofVhost == nil || ofVhost.admits(1))
-}
-
-// takeRate counts n messages against the session's rate limits if both allow them now, and reports
-// whether they do.
-func (s *Session) takeRate(n int) bool {
-	ofUser, ofVhost := s.rateLimiters()
-	if ofUser != nil && !ofUser.admit(n) {
-		return false
-	}
-	if ofVhost == nil || ofVhost.admit(n) {
-		return true
-	}
-	if ofUser != nil {
-		ofUser.giveBack(n)
-	}
-	return false
+// Lookup returns the limiters of a user and a vhost; either may be nil. l must not be nil.
+func (l *RateLimits) Lookup(user string, vhost uint64) (ofUser, ofVhost *RateLimiter) {
+	return l.users[user], l.vhosts[vhost]
 }

@@ -1,0 +1,131 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/internal/flow"
+)
+
+// Watermarks are the memory and disk limits at which a node blocks publishes. Consumers are never
+// blocked. Near a watermark, publishers that make queues grow are throttled first. A nil function
+// or a zero limit disables the respective watermark.
+type Watermarks struct {
+	MemoryUsed func() uint64 // bytes
+	MaxMemory  uint64
+	// Unwritten returns the bytes of messages that stay in memory until a snapshot writes them to a
+	// message file.
+	Unwritten    func() uint64
+	MaxUnwritten uint64
+	// Taken returns the total bytes of messages received since the start. It is used to avoid
+	// throttling traffic that does not accumulate.
+	Taken       func() uint64
+	DiskFree    func() (uint64, error) // bytes
+	MinDiskFree uint64
+	// Relieve is called near a memory watermark to take a snapshot, which moves message bodies out
+	// of memory. It may block for a long time.
+	Relieve func() error
+	// Reclaim is called near the disk watermark to free the space of consumed messages. It may
+	// block for a long time.
+	Reclaim func() error
+}
+
+// Flow returns the reason why publishes are blocked, or "" if they are not, and a channel that is
+// closed when the reason changes.
+func (b *Broker) Flow() (reason string, changed <-chan struct{}) { return b.flow.State() }
+
+// ShortOf returns the reason for blocking publishes as it is sent to AMQP clients: "low on memory",
+// "low on disk" or "low on memory & disk". It returns "" if publishes are not blocked.
+func (b *Broker) ShortOf() string { return b.flow.Low().String() }
+
+// Blocked reports whether an alarm is blocking publishes, so that Session.Publish would wait. It is
+// a single atomic load.
+func (b *Broker) Blocked() bool { return b.flow.Blocked() }
+
+// Alarm returns why this node itself blocks publishes, and the scarce resources in the wording of
+// ShortOf. Both are "" if it has no alarm. On the leader, Flow and ShortOf also cover the other
+// voters.
+func (b *Broker) Alarm() (reason, short string) { return b.flow.LocalAlarm() }
+
+// waitForFlow waits while the session is throttled near a watermark or publishes are blocked.
+func (s *Session) waitForFlow(ctx context.Context) error {
+	control := s.leadership.broker.flow
+	if err := control.Pacer().Wait(ctx, s.submissions.account, s.ended); err != nil {
+		return err
+	}
+	if !control.Blocked() {
+		return nil
+	}
+	s.blocked.Add(1)
+	defer s.blocked.Add(-1)
+	return control.Wait(ctx, s.ended)
+}
+
+// HeldUp reports whether Publish would wait because of an alarm, throttling or a rate limit. The
+// front end then queues the publish separately, so that acknowledgements can overtake it.
+func (s *Session) HeldUp() bool { return s.underPressure() || !s.rateAllows() }
+
+// underPressure reports whether the session's publishes would wait for memory or disk space.
+func (s *Session) underPressure() bool {
+	control := s.leadership.broker.flow
+	return control.Blocked() || control.Pacer().Throttles(s.submissions.account)
+}
+
+// LetIn reports whether n messages may be published now. If so, they count against the rate limits
+// and the caller passes them to Submit. Otherwise the caller uses Publish, which waits.
+func (s *Session) LetIn(n int) bool { return !s.underPressure() && s.takeRate(n) }
+
+// updateRateLimits loads the publish rate limits from the replicated state.
+func (l *leadership) updateRateLimits() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rates.Store(l.rates.Load().Update(l.broker.machine.PublishRates()))
+}
+
+// rateLimiters returns the limiters that apply to the session; either may be nil. If the cluster
+// has no rate limits, it costs one atomic load.
+func (s *Session) rateLimiters() (ofUser, ofVhost *flow.RateLimiter) {
+	r := s.leadership.rates.Load()
+	if r == nil || s.operator {
+		return nil, nil
+	}
+	return r.Lookup(s.Client.User, s.Vhost.Number)
+}
+
+// waitForRate waits until the rate limits allow the session to publish n messages.
+func (s *Session) waitForRate(ctx context.Context, n int) error {
+	ofUser, ofVhost := s.rateLimiters()
+	for _, r := range []*flow.RateLimiter{ofUser, ofVhost} {
+		if r == nil || r.TryTake(n) {
+			continue
+		}
+		s.rateLimited.Add(1)
+		err := r.Wait(ctx, n, s.ended)
+		s.rateLimited.Add(-1)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rateAllows reports whether the rate limits allow the session to publish a message now.
+func (s *Session) rateAllows() bool {
+	ofUser, ofVhost := s.rateLimiters()
+	return (ofUser == nil || ofUser.Available(1)) && (ofVhost == nil || ofVhost.Available(1))
+}
+
+// takeRate counts n messages against the session's rate limits if both allow them now, and reports
+// whether they do.
+func (s *Session) takeRate(n int) bool {
+	ofUser, ofVhost := s.rateLimiters()
+	if ofUser != nil && !ofUser.TryTake(n) {
+		return false
+	}
+	if ofVhost == nil || ofVhost.TryTake(n) {
+		return true
+	}
+	if ofUser != nil {
+		ofUser.Refund(n)
+	}
+	return false
+}
