@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/repair"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/strangers"
 	"github.com/warrenmq/warren/fsm"
@@ -84,11 +85,12 @@ type Config struct {
 // the Broker first, then the machine and the node, then call Attach and Run. Safe for concurrent
 // use.
 type Broker struct {
-	config Config
-	log    *slog.Logger
-	clock  clock
-	stats  counters
-	flow   *flow.Controller
+	config   Config
+	log      *slog.Logger
+	clock    clock
+	stats    counters
+	flow     *flow.Controller
+	repairer *repair.Repairer
 
 	sockets       atomic.Int64 // open client sockets
 	preHandshake  *strangers.Connections
@@ -109,15 +111,6 @@ type Broker struct {
 
 	mu      sync.Mutex
 	changed chan struct{} // see Changed; guarded by mu
-
-	suspects chan fsm.Audit // audits that this node's hash contradicts; the repairer reads it
-	// unreadable tells the repairer that a queue is damaged; it closes the channel, unless that is
-	// nil, when it has done what it can.
-	unreadable chan chan struct{}
-	// What follows is the repairer's own.
-	failingSince time.Time     // since when no other node has what this one cannot read
-	backoff      time.Duration // after the last repair, if it failed in a way that the next one would, too
-	retryAt      time.Time     // the end of it
 }
 
 // New returns a Broker. It serves no clients until Run is called.
@@ -159,7 +152,7 @@ func New(c Config) *Broker {
 		outgoing:     connio.NewBudget(c.MaxInFlight),
 		replyBacklog: connio.NewBudget(c.ReplyMemory),
 		changed:      make(chan struct{}),
-		suspects:     make(chan fsm.Audit, 1), unreadable: make(chan chan struct{}),
+		repairer:     repair.New(c.Logger),
 	}
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
 	return b
@@ -169,8 +162,7 @@ func New(c Config) *Broker {
 // front end starts.
 func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	b.node, b.machine = node, machine
-	node.HandleStream(streamExport, b.serveExport)
-	node.HandleStream(streamHash, b.serveHash)
+	b.repairer.Attach(node, machine)
 	b.flow.Attach(node)
 }
 
@@ -181,10 +173,7 @@ var errReplaced = errors.New("the replicated state was replaced while this node 
 func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	b.clock.applied()
 	if a.Suspect != nil {
-		select {
-		case b.suspects <- *a.Suspect:
-		default: // one repair at a time
-		}
+		b.repairer.Suspect(*a.Suspect)
 	}
 	l := b.current.Load()
 	if l == nil {
@@ -201,7 +190,7 @@ func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 func (b *Broker) Run(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
-	background.Go(func() { b.repairWhenWrong(ctx) })
+	background.Go(func() { b.repairer.Run(ctx) })
 	background.Go(func() { b.flow.WatchWatermarks(ctx) })
 	background.Go(func() { b.flow.ReportAlarms(ctx) })
 	lastLed := time.Now() // when a leader was last known

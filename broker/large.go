@@ -1,24 +1,6 @@
 package broker
 
-import (
-	"context"
-	"time"
-
-	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/fsm"
-)
-
-// waitInTurn waits until there may be room for a large message, after reserve was refused.
-func (l *leadership) waitInTurn(ctx context.Context) error {
-	select {
-	case <-time.After(connio.ReserveRetry):
-		return nil
-	case <-l.context.Done():
-		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+import "context"
 
 // lockWithBudget acquires mu once the client's output buffer is not full and the next message fits
 // in the output budget. It returns the reserved bytes, which the caller must release.
@@ -33,24 +15,6 @@ func (v *view) lockWithBudget(ctx context.Context, r Receiver) (reserved int, er
 			return 0, err
 		}
 	}
-}
-
-// readWithBudget calls readKept once the next message fits in the output budget. It returns the
-// reserved bytes, which the caller releases when it no longer needs the messages.
-func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (kept []fsm.Kept, next uint64, reserved int, err error) {
-	for {
-		reserved = l.broker.machine.NextKeptSize(q.Number, from)
-		if l.broker.outgoing.Reserve(reserved) {
-			break
-		}
-		if err := l.waitInTurn(ctx); err != nil {
-			return nil, 0, 0, err
-		}
-	}
-	if kept, next, err = l.readKept(ctx, q, from, upto, count, readAheadBytes); err != nil {
-		l.broker.outgoing.Release(reserved)
-	}
-	return kept, next, reserved, err
 }
 
 // nextSize returns the known or estimated body size of the next message, or 0 if there is none. The

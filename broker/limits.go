@@ -35,6 +35,7 @@ const (
 	expireStep  = 4096 // messages that one command of expiry ends
 	expireBytes = 4096 // what such a command takes in an entry, about
 
+	corruptionRetry     = 5 * time.Second
 	leaseRetry          = 5 * time.Millisecond
 	bootsRetry          = 10 * time.Millisecond
 	leadRetry           = 50 * time.Millisecond // after a leadership failed within its term

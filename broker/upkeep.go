@@ -50,10 +50,7 @@ func (l *leadership) maintain(ctx context.Context) {
 				l.send(stated)
 			}
 		} else if stated.Index > 0 { // The leader's own audit never contradicts it, so it must ask the other nodes.
-			select {
-			case l.broker.suspects <- stated:
-			default:
-			}
+			l.broker.repairer.Suspect(stated)
 			stated = fsm.Audit{}
 		}
 	}

@@ -277,10 +277,7 @@ func (v *view) backingOff() bool {
 
 func (v *view) readFailed(err error) {
 	v.readErr, v.delay = err, time.Now().Add(corruptionRetry)
-	select {
-	case v.leadership.broker.unreadable <- nil:
-	default: // the repairer is at work, and looks again afterwards
-	}
+	v.leadership.broker.repairer.ReportCorruption()
 	v.leadership.broker.log.Error("failed to read queue; deliveries are suspended until the read succeeds or another node repairs it", "queue", v.queue.Name, "vhost", v.queue.Vhost, "error", err)
 }
 

@@ -1,11 +1,14 @@
-package broker
+package repair
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"go.uber.org/goleak"
 
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
@@ -45,12 +48,12 @@ func TestRepairBacksOffWithoutDiskSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 		node := &exportingNode{machine: other}
-		b := New(Config{})
-		b.node, b.machine = node, m
+		r := New(slog.New(slog.DiscardHandler))
+		r.node, r.machine = node, m
 		tryFor := func(d time.Duration) (asked int) {
 			before := node.asked
-			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(corruptionRetry) {
-				b.repair(t.Context(), []string{"a", "b"})
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(checkInterval) {
+				r.repair(t.Context(), []string{"a", "b"})
 			}
 			return node.asked - before
 		}
@@ -58,8 +61,25 @@ func TestRepairBacksOffWithoutDiskSpace(t *testing.T) {
 			t.Errorf("got %d attempts in 15 minutes, want 4", asked)
 		}
 		free = 1 << 20
-		if asked := tryFor(time.Minute); asked != int(time.Minute/corruptionRetry) {
+		if asked := tryFor(time.Minute); asked != int(time.Minute/checkInterval) {
 			t.Errorf("got %d attempts in a minute with free space, want one per check", asked)
+		}
+	})
+}
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func TestAwaitReturnsAfterCheckOrTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := New(slog.New(slog.DiscardHandler))
+		r.machine = fsm.New(fsm.Options{})
+		began := time.Now()
+		if ok := r.Await(t.Context()); ok || time.Since(began) != awaitTimeout {
+			t.Errorf("without Run: got %v after %v, want false after %v", ok, time.Since(began), awaitTimeout)
+		}
+		go r.Run(t.Context())
+		if !r.Await(t.Context()) {
+			t.Error("with Run: got false, want true")
 		}
 	})
 }
