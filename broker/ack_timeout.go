@@ -67,7 +67,7 @@ func (ch *Channel) expire(now time.Duration) {
 		}
 	}
 	for _, t := range late.list { // Requeue before leaving: a queue's next active consumer waits for requeues in flight.
-		ch.session.submissions.submitSettle(t.dispatcher, fsm.Return, t.consumers(), t.sequences()...)
+		t.dispatcher.Settle(ch.session.submissions, fsm.Return, t.consumers(), t.sequences()...)
 	}
 	for _, c := range gone {
 		ch.session.leave(c)

@@ -49,7 +49,7 @@ func (b *Broker) Alarm() (reason, short string) { return b.flow.LocalAlarm() }
 // waitForFlow waits while the session is throttled near a watermark or publishes are blocked.
 func (s *Session) waitForFlow(ctx context.Context) error {
 	control := s.leadership.broker.flow
-	if err := control.Pacer().Wait(ctx, s.submissions.account, s.ended); err != nil {
+	if err := control.Pacer().Wait(ctx, s.submissions.Account(), s.ended); err != nil {
 		return err
 	}
 	if !control.Blocked() {
@@ -67,7 +67,7 @@ func (s *Session) HeldUp() bool { return s.underPressure() || !s.rateAllows() }
 // underPressure reports whether the session's publishes would wait for memory or disk space.
 func (s *Session) underPressure() bool {
 	control := s.leadership.broker.flow
-	return control.Blocked() || control.Pacer().Throttles(s.submissions.account)
+	return control.Blocked() || control.Pacer().Throttles(s.submissions.Account())
 }
 
 // LetIn reports whether n messages may be published now. If so, they count against the rate limits

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/repair"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/strangers"
@@ -41,6 +41,8 @@ type Node interface {
 	Remove(ctx context.Context, nodeID string) error
 	Stats() cluster.Stats
 }
+
+var _ proposer.TrackingNode = (*cluster.Node)(nil)
 
 // Config configures a Broker. Zero values select the defaults.
 type Config struct {
@@ -87,7 +89,7 @@ type Config struct {
 type Broker struct {
 	config   Config
 	log      *slog.Logger
-	clock    clock
+	clock    proposer.Clock
 	stats    counters
 	flow     *flow.Controller
 	repairer *repair.Repairer
@@ -145,7 +147,7 @@ func New(c Config) *Broker {
 	b := &Broker{
 		config:       c,
 		log:          c.Logger,
-		clock:        clock{wrong: c.ClockError},
+		clock:        proposer.Clock{Offset: c.ClockError},
 		preHandshake: strangers.NewConnections(maxPreHandshake),
 		loginWarning: strangers.Warning{Most: 10},
 		waiting:      connio.NewBudget(c.MaxInFlight),
@@ -171,7 +173,7 @@ var errReplaced = errors.New("the replicated state was replaced while this node 
 // Applied implements fsm.Observer. It reports whether the broker kept the entry's results for
 // waiting callers. It may be called before Attach.
 func (b *Broker) Applied(a fsm.Applied) (kept bool) {
-	b.clock.applied()
+	b.clock.NoteApplied()
 	if a.Suspect != nil {
 		b.repairer.Suspect(*a.Suspect)
 	}
@@ -182,7 +184,7 @@ func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	if a.Replaced { // Entries may have taken effect without a result, and the dispatchers are stale.
 		l.fail(errReplaced)
 	}
-	return l.proposer.applied(a)
+	return l.proposer.Applied(a)
 }
 
 // Run serves clients whenever the node is the leader. It returns after ctx has ended and the last
@@ -302,8 +304,8 @@ func (b *Broker) HandOver(ctx context.Context) error {
 		return nil
 	}
 	if l := b.current.Load(); l != nil {
-		l.proposer.pause(ctx)
-		defer l.proposer.resume()
+		l.proposer.Pause(ctx)
+		defer l.proposer.Resume()
 	}
 	return b.node.TransferLeadership(ctx)
 }
@@ -338,43 +340,6 @@ func (b *Broker) refusal() *Error {
 		return errorf(NotLeader, "NOT_LEADER - the leader is node '%s' at %s", at.Leader.NodeID, at.Leader.Clients.Native)
 	}
 	return errorf(NoLeader, "NO_LEADER - the cluster currently has no leader; try again")
-}
-
-// Reply codes that the broker adds to those of the state machine.
-const (
-	NotLeader      fsm.Code = 600
-	NoLeader       fsm.Code = 601
-	LeadershipLost fsm.Code = 602
-	Overloaded     fsm.Code = 603
-)
-
-// Error is a refused request, with the reply code and text that the client receives.
-type Error struct {
-	Code    fsm.Code
-	Message string
-}
-
-func (e *Error) Error() string { return e.Message }
-
-func errorf(code fsm.Code, format string, args ...any) *Error {
-	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
-}
-
-// resultError converts a failed result to an *Error. It returns nil for a successful one.
-func resultError(r fsm.Result) error {
-	if r.Code == fsm.OK {
-		return nil
-	}
-	return &Error{Code: r.Code, Message: r.Message}
-}
-
-// AsError returns the *Error in err's chain. Any other error becomes an InternalError.
-func AsError(err error) *Error {
-	var e *Error
-	if errors.As(err, &e) {
-		return e
-	}
-	return errorf(fsm.InternalError, "INTERNAL_ERROR - %v", err)
 }
 
 // generateName returns a unique name in RabbitMQ's format: prefix followed by 22 random base64

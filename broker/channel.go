@@ -243,7 +243,7 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 	if c == nil {
 		return nil
 	}
-	return ch.session.submissions.waitFor(ctx, ch.session.leave(c))
+	return ch.session.submissions.WaitFor(ctx, ch.session.leave(c))
 }
 
 // cancelled takes a consumer out whose queue is gone and tells the client.
@@ -279,7 +279,7 @@ func (ch *Channel) dropConsumer(c *consumer) bool {
 // requeued.
 func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer func(*Delivery, uint64)) (found bool, err error) {
 	s := ch.session
-	if err := s.submissions.show(ctx); err != nil {
+	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return false, err
 	}
 	s.buried(ctx)
@@ -291,7 +291,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 		return false, errorf(fsm.ResourceLocked, "RESOURCE_LOCKED - cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by quorum queues with single active consumer", queue, s.Vhost.Name)
 	}
 	if s.leadership.broker.machine.Expires(info.Number) {
-		s.leadership.send(fsm.UseQueue{Queue: info.Number})
+		s.leadership.system.Post(fsm.UseQueue{Queue: info.Number})
 	}
 	if err := s.leadership.verify(ctx); err != nil {
 		return false, err
@@ -339,9 +339,9 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 			s.leadership.broker.outgoing.Release(reserved)
 			switch {
 			case !ok:
-				s.submissions.submitSettle(v, fsm.Return, nil, m.Sequence)
+				v.Settle(s.submissions, fsm.Return, nil, m.Sequence)
 			case autoAck:
-				s.submissions.submitSettle(v, fsm.Acknowledge, nil, m.Sequence)
+				v.Settle(s.submissions, fsm.Acknowledge, nil, m.Sequence)
 			}
 			return ok, nil
 		}
@@ -364,7 +364,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 			return false, nil
 		}
 		// The mark, or what froze the queue, is on its way in the log: behind it comes this.
-		if _, err := s.leadership.system.call(ctx, fsm.MemberBoots{}); err != nil {
+		if err := s.leadership.system.Barrier(ctx); err != nil {
 			return false, err
 		}
 	}
@@ -396,7 +396,7 @@ func (ch *Channel) Close() {
 	ch.unacked, ch.held = outstanding{}, nil
 	ch.mu.Unlock()
 	for _, t := range requeued.list { // Requeue before leaving: a queue's next active consumer waits for requeues in flight.
-		ch.session.submissions.submitSettle(t.dispatcher, fsm.Return, nil, t.sequences()...)
+		t.dispatcher.Settle(ch.session.submissions, fsm.Return, nil, t.sequences()...)
 	}
 	for _, c := range consumers {
 		ch.session.leave(c)

@@ -45,7 +45,7 @@ func (v *view) needsClaim(m *fsm.Message) bool {
 	switch {
 	case v.claims.releasing.has(m.Sequence):
 		return true
-	case v.isClaimed(m), v.isExpired(m, false), m.NotBefore > 0 && m.NotBefore > v.leadership.broker.clock.now():
+	case v.isClaimed(m), v.isExpired(m, false), m.NotBefore > 0 && m.NotBefore > v.leadership.broker.clock.Now():
 		return false
 	}
 	return !v.isGone(m.Sequence)
@@ -101,7 +101,7 @@ func (v *view) claimForDelivery() {
 	switch {
 	case !k.blocked:
 	case k.adding > 0:
-		v.leadership.claims.flush()
+		v.leadership.claims.Flush()
 	case k.removing == 0 && v.requeuing.n == 0 && k.reserved > 0:
 		// The next message became ready without taking a claim: it was requeued, or the queue's
 		// limit was removed.
@@ -189,7 +189,7 @@ func (v *view) claimForGet(ctx context.Context, sequence uint64) (ok bool, err e
 	select {
 	case <-done:
 	case <-v.leadership.context.Done():
-		err = errorf(NotLeader, "NOT_LEADER - this node no longer leads")
+		err = errNotLeader()
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -155,8 +156,8 @@ func (v *view) addClaims(n int) {
 	}
 	open := &openClaim{claim: fsm.Claim{Queue: v.queue.Number, More: uint64(n), From: from}}
 	k.adding++
-	v.submitClaims(submission{prepare: open.cut, size: fsm.Size(&open.claim), lazy: true,
-		done: v.afterClaim(func(int) { k.adding-- })})
+	v.submitClaims(proposer.Submission{Prepare: open.cut, Size: fsm.Size(&open.claim), Lazy: true,
+		Done: v.afterClaim(func(int) { k.adding-- })})
 	k.open = open
 }
 
@@ -227,7 +228,7 @@ func (v *view) expireClaimed(due []uint64) {
 
 // unclaim returns the command that releases messages, of which the given number are known to be
 // claimed. The caller holds mu and submits it.
-func (v *view) unclaim(sequences []uint64, claimed int) submission {
+func (v *view) unclaim(sequences []uint64, claimed int) proposer.Submission {
 	k := v.claims
 	for _, s := range sequences {
 		k.releasing.add(s)
@@ -267,8 +268,8 @@ func (v *view) expireRead() {
 	v.submitClaims(v.unclaim(sequences, len(claimed)), expire)
 }
 
-func (v *view) claimCommand(c fsm.Command, applied func(messages int)) submission {
-	return submission{command: c, size: fsm.Size(c), done: v.afterClaim(applied)}
+func (v *view) claimCommand(c fsm.Command, applied func(messages int)) proposer.Submission {
+	return proposer.NewSubmission(c, v.afterClaim(applied))
 }
 
 // afterClaim returns a Completer that calls applied with mu held and resumes delivery.
@@ -288,7 +289,7 @@ func (v *view) afterClaim(applied func(messages int)) Completer {
 }
 
 // submitClaims puts commands at the start of the next entry. The caller holds mu.
-func (v *view) submitClaims(commands ...submission) {
+func (v *view) submitClaims(commands ...proposer.Submission) {
 	v.claims.open = nil
-	_ = v.leadership.claims.submit(context.Background(), false, commands...) // Submit fails only after the leadership has ended.
+	_ = v.leadership.claims.Submit(context.Background(), false, commands...) // Submit fails only after the leadership has ended.
 }

@@ -216,12 +216,12 @@ func TestDroppedMessagesAreNotClaimed(t *testing.T) {
 				}
 				first := take(w, ch)
 				fill("new")
-				before := a.broker.stats.entries.Load()
+				before := a.broker.Stats().Entries
 				check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false))
 				if d := take(w, ch); string(d.Message.Body) != "new" {
 					t.Errorf("got %q, want a new message", d.Message.Body)
 				}
-				if entries := a.broker.stats.entries.Load() - before; entries > maxEntries {
+				if entries := a.broker.Stats().Entries - before; entries > maxEntries {
 					t.Errorf("the delivery took %d entries", entries)
 				}
 			})

@@ -44,7 +44,7 @@ func (s *Session) row() ConnectionRow {
 		state = StateBlocked
 	case s.leadership.broker.flow.Blocked():
 		state = StateBlocking
-	case s.rateLimited.Load() > 0, s.leadership.broker.flow.Pacer().Throttles(s.submissions.account):
+	case s.rateLimited.Load() > 0, s.leadership.broker.flow.Pacer().Throttles(s.submissions.Account()):
 		state = StateFlow
 	}
 	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state, Channels: len(s.channels), Connected: s.Connected.UnixMilli()}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -151,7 +152,7 @@ func (v *view) join(ctx context.Context, c *consumer, started func()) error {
 	v.extendMark(v.cursor)
 	v.mu.Unlock()
 
-	_, err := v.leadership.system.call(ctx, fsm.MemberBoots{})
+	err := v.leadership.system.Barrier(ctx)
 	v.mu.Lock()
 	v.joining--
 	if err == nil && v.closed {
@@ -230,7 +231,7 @@ func (v *view) noteLeft(c *consumer) bool {
 // left. The system queue keeps these commands in order. The caller holds mu.
 func (v *view) submitPresence(present bool) {
 	c := fsm.ConsumerPresence{Queue: v.queue.Number, Present: present}
-	_ = v.leadership.system.submit(context.Background(), false, submission{command: c, size: fsm.Size(c)})
+	v.leadership.system.Post(c)
 }
 
 // autoDelete deletes an auto-delete queue after its last consumer has left, and returns the
@@ -242,7 +243,7 @@ func (v *view) autoDelete(last *consumer) uint64 {
 	v.deleting = deleting
 	c := fsm.ConsumerPresence{Queue: v.queue.Number}
 	lane := last.channel.session.submissions
-	if err := lane.submit(context.Background(), false, submission{command: c, size: fsm.Size(c), done: CompleterFunc(func(fsm.Result) {
+	if err := lane.Submit(context.Background(), false, proposer.Submission{Command: c, Size: fsm.Size(c), Done: CompleterFunc(func(fsm.Result) {
 		v.mu.Do(func() {
 			v.deleting = nil
 			close(deleting)
@@ -251,7 +252,7 @@ func (v *view) autoDelete(last *consumer) uint64 {
 		v.deleting = nil
 		close(deleting)
 	}
-	return lane.position()
+	return lane.Position()
 }
 
 func (v *view) notFound() error { return v.leadership.noQueue(v.queue.Name, v.queue.Vhost) }

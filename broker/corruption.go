@@ -24,7 +24,7 @@ func (l *leadership) awaitRepair(ctx context.Context, queue, vhost string, cause
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case l.context.Err() != nil:
-		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
+		return errNotLeader()
 	}
 	return corruptionError(queue, vhost, cause)
 }
@@ -73,7 +73,7 @@ func (l *leadership) waitInTurn(ctx context.Context) error {
 	case <-time.After(connio.ReserveRetry):
 		return nil
 	case <-l.context.Done():
-		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
+		return errNotLeader()
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -72,7 +72,7 @@ func TestPublishesAfterNewLimitReachConsumer(t *testing.T) {
 		definition, err := amqp091.AppendMap(nil, amqp091.Map{"max-length": int64(0), "overflow": "reject-publish"})
 		check(t, err)
 		a.latency.Store(int64(time.Millisecond))
-		w.session.leadership.send(fsm.MemberBoots{}) // the policy and the publishes queue up behind it
+		w.session.leadership.system.Post(fsm.MemberBoots{}) // the policy and the publishes queue up behind it
 		synctest.Wait()
 		go func() {
 			if _, err := w.session.PutPolicy(testContext(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
@@ -99,7 +99,7 @@ func TestClaimsFollowCredit(t *testing.T) {
 func walkLimitedQueue(t *testing.T, random *rand.Rand) {
 	a := startNode(t, Config{})
 	w := a.connect()
-	w.session.leadership.send(fsm.RaiseFeatureLevel{Level: uint16(random.IntN(2))})
+	w.session.leadership.system.Post(fsm.RaiseFeatureLevel{Level: uint16(random.IntN(2))})
 	single := random.IntN(4) == 0
 	arguments := amqp091.Map{"x-max-length": random.Int64N(12), "x-single-active-consumer": single,
 		"x-overflow": []string{"drop-head", "reject-publish"}[random.IntN(2)]}

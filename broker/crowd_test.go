@@ -343,3 +343,8 @@ func TestStressWithChangingLimit(t *testing.T) {
 		})
 	}
 }
+
+// tokenCompleter adapts a function that needs the token to the Completer interface.
+type tokenCompleter func(token uint64, r fsm.Result)
+
+func (c tokenCompleter) Complete(token uint64, r fsm.Result) { c(token, r) }

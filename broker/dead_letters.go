@@ -191,3 +191,30 @@ func (dr *deadLetterRouter) submit(ctx context.Context, number uint64, m *fsm.Me
 		return &fsm.DeadLetter{Queue: number, Sequence: m.Sequence, Deaths: m.Deaths, Message: p}
 	}, done)
 }
+
+// AwaitDeadLetters waits until the dead letters caused by a client's own commands have been routed,
+// so that a client finds a dead letter right after rejecting the message. Other clients do not
+// wait. It waits for one routing step only, which may not cover a large backlog or unroutable dead
+// letters, and not at all while publishes are blocked (see throttle). It returns early when ended
+// is closed.
+func (s *Session) buried(ctx context.Context) {
+	l := s.leadership
+	reason, changed := l.broker.flow.State()
+	if reason != "" || !s.submissions.HasPendingDeadLetters() {
+		return
+	}
+	routed := make(chan struct{})
+	select {
+	case l.burials <- routed:
+	case <-changed:
+		return
+	case <-l.context.Done():
+	case <-ctx.Done():
+	}
+	select {
+	case <-routed:
+	case <-changed:
+	case <-l.context.Done():
+	case <-ctx.Done():
+	}
+}

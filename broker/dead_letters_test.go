@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -157,12 +158,12 @@ func TestDeadLettersOutliveAnAutoDeleteQueue(t *testing.T) {
 			w.publish("q", "m")
 			d := w.next("t", "m")
 			p := w.session.leadership.proposer
-			p.pause(testContext(t)) // the following commands stay in the submission queues
-			large := Publication{RoutingKey: "nowhere", Body: make([]byte, laneTurnBytes)}
+			p.Pause(testContext(t)) // the following commands stay in the submission queues
+			large := Publication{RoutingKey: "nowhere", Body: make([]byte, proposer.TurnBytes)}
 			check(t, w.session.Publish(testContext(t), []Publication{large, large}, CompleterFunc(func(fsm.Result) {})))
 			check(t, ch.SettleTag(fsm.Reject, d.Tag, false))
 			leave(w, ch)
-			p.resume()
+			p.Resume()
 			observer.next("dead", "m")
 			_, err := observer.session.QueueExists(testContext(t), "q")
 			wantError(t, err, fsm.NotFound, "no queue 'q'")
@@ -175,9 +176,9 @@ func TestUnroutableDeadLetterIsNotRewritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRejecter(t)
 		m.reject(m.message("late", strings.Repeat("x", 100_000)))
-		before := m.node.broker.stats.entryBytes.Load()
+		before := m.node.broker.Stats().EntryBytes
 		time.Sleep(10 * maxDeadRetry)
-		if written := m.node.broker.stats.entryBytes.Load() - before; written > 50_000 {
+		if written := m.node.broker.Stats().EntryBytes - before; written > 50_000 {
 			t.Errorf("%d bytes were written", written)
 		}
 		m.consumeDeadLetters("late").next("late", strings.Repeat("x", 100_000))

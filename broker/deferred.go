@@ -34,7 +34,7 @@ func (h *deferredHeap) Pop() any {
 // groups never defer, whatever their policy, because later messages of the group would overtake the
 // deferred one. The caller holds mu.
 func (v *view) deferIfEarly(m *fsm.Message) bool {
-	if m.NotBefore == 0 || v.groups != nil || m.NotBefore <= v.leadership.broker.clock.now() {
+	if m.NotBefore == 0 || v.groups != nil || m.NotBefore <= v.leadership.broker.clock.Now() {
 		return false
 	}
 	heap.Push(&v.deferred, deferredMessage{m.NotBefore, m.Sequence})
@@ -56,7 +56,7 @@ func (v *view) releaseDeferred() {
 	if len(v.deferred) == 0 {
 		return
 	}
-	for now := v.leadership.broker.clock.now(); len(v.deferred) > 0 && v.deferred[0].at <= now; {
+	for now := v.leadership.broker.clock.Now(); len(v.deferred) > 0 && v.deferred[0].at <= now; {
 		v.putBack(heap.Pop(&v.deferred).(deferredMessage).sequence)
 	}
 }
@@ -68,6 +68,6 @@ func (v *view) untilDeferred() time.Duration {
 	if len(v.deferred) == 0 {
 		return 0
 	}
-	wait := time.Duration(v.deferred[0].at-v.leadership.broker.clock.now()) * time.Millisecond
+	wait := time.Duration(v.deferred[0].at-v.leadership.broker.clock.Now()) * time.Millisecond
 	return min(max(wait, time.Millisecond), maxDeferredWait)
 }

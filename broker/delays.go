@@ -17,7 +17,7 @@ func (l *leadership) releaseDelayed(ctx context.Context) {
 	defer tick.Stop()
 	unreadable := map[uint64]time.Time{} // retry times of queues that could not be read
 	for {
-		due := l.broker.machine.Delaying(l.broker.clock.now())
+		due := l.broker.machine.Delaying(l.broker.clock.Now())
 		maps.DeleteFunc(unreadable, func(number uint64, retryAt time.Time) bool {
 			return !time.Now().Before(retryAt) || !slices.Contains(due, number)
 		})
@@ -47,7 +47,7 @@ func (l *leadership) releaseDelayed(ctx context.Context) {
 // releaseBatch routes one batch of a queue's due messages in order of due time, and waits until
 // that is applied. It reports whether there may be more, and returns any read error.
 func (l *leadership) releaseBatch(ctx context.Context, number uint64) (more bool, err error) {
-	due, err := l.broker.machine.ReadDelayed(number, l.broker.clock.now(), releaseStep, readAheadBytes)
+	due, err := l.broker.machine.ReadDelayed(number, l.broker.clock.Now(), releaseStep, readAheadBytes)
 	if err != nil {
 		return false, err
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -39,7 +40,7 @@ func (l *leadership) expireMessages(ctx context.Context) {
 // applied, and reports whether there may be more. Queues without a due message cost nothing.
 func (e *expiry) pass(ctx context.Context) (more bool) {
 	l := e.leadership
-	due := l.broker.machine.Due(l.broker.clock.now(), math.MaxInt)
+	due := l.broker.machine.Due(l.broker.clock.Now(), math.MaxInt)
 	e.pruneIdle(due)
 	for _, number := range due {
 		if e.isIdle(number) {
@@ -52,8 +53,8 @@ func (e *expiry) pass(ctx context.Context) (more bool) {
 				return false
 			}
 		}
-		_ = l.system.submit(ctx, true, submission{size: expireBytes, prepare: e.prepareExpiry(number, last, thaws),
-			done: CompleterFunc(func(r fsm.Result) {
+		_ = l.system.Submit(ctx, true, proposer.Submission{Size: expireBytes, Prepare: e.prepareExpiry(number, last, thaws),
+			Done: CompleterFunc(func(r fsm.Result) {
 				e.mu.Lock()
 				defer e.mu.Unlock()
 				switch {
@@ -65,7 +66,7 @@ func (e *expiry) pass(ctx context.Context) (more bool) {
 				}
 			})})
 	}
-	if err := l.system.wait(ctx); err != nil {
+	if err := l.system.Wait(ctx); err != nil {
 		return false
 	}
 	e.mu.Lock()
@@ -98,7 +99,7 @@ func (e *expiry) isIdle(number uint64) bool {
 // See Dispatcher.PrepareExpiry for last and thaws.
 func (e *expiry) prepareExpiry(number, last uint64, thaws int) func() fsm.Command {
 	l := e.leadership
-	machine, now := l.broker.machine, l.broker.clock.now()
+	machine, now := l.broker.machine, l.broker.clock.Now()
 	v := l.existingDispatcher(number)
 	if v == nil {
 		return func() fsm.Command {
@@ -141,7 +142,7 @@ func (v *view) isExpired(m *fsm.Message, aside bool) bool {
 	case m.Expires < 0:
 		return aside || m.DeliveryCount > 0 || m.Sequence <= v.zeroTTLMark
 	}
-	return m.ExpiredAt(v.leadership.broker.clock.now())
+	return m.ExpiredAt(v.leadership.broker.clock.Now())
 }
 
 // skipIfUntimely reports whether a message is expired or not due yet, and if so remembers it. The

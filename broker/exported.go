@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/fsm"
 )
 
-// This file declares the released types that package connio implements.
+// This file declares the released types that internal packages implement or mirror.
 
 // Outgoing is a connection's output buffer. Any goroutine may append to it. Run writes everything
 // that has accumulated in as few calls as possible, without waiting for more. Safe for concurrent
@@ -105,3 +106,15 @@ func (r *Requests) Rest() { r.impl().Rest() }
 // Do queues a request that retains the given bytes of memory. It blocks while too much is queued,
 // so every request must return eventually, at the latest when the connection closes.
 func (r *Requests) Do(bytes int, run func()) { r.impl().Do(bytes, run) }
+
+// Completer receives the results of submitted commands. Complete is called in log order, from the
+// goroutine that delivers all results, and must not block.
+type Completer interface {
+	Complete(token uint64, r fsm.Result)
+}
+
+// CompleterFunc adapts a function to the Completer interface.
+type CompleterFunc func(fsm.Result)
+
+// Complete calls f with the result.
+func (pr CompleterFunc) Complete(_ uint64, r fsm.Result) { pr(r) }

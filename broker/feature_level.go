@@ -36,7 +36,7 @@ func (l *leadership) raiseFeatureLevel(ctx context.Context) error {
 	defer cancel()
 	target := commonFeatureLevel(b.node.Status(poll), b.node.Members())
 	for level := b.machine.FeatureLevel() + 1; level <= target; level++ {
-		if _, err := l.system.call(ctx, fsm.RaiseFeatureLevel{Level: level}); err != nil {
+		if _, err := l.system.Call(ctx, fsm.RaiseFeatureLevel{Level: level}); err != nil {
 			return fmt.Errorf("raise the feature level to %d: %w", level, err)
 		}
 		b.log.Info("raised the cluster feature level", "feature_level", level)
@@ -61,16 +61,4 @@ func commonFeatureLevel(reports []cluster.MemberStatus, members []cluster.Member
 		level = min(level, allowed[m.Server])
 	}
 	return level
-}
-
-// checkFeatureLevel refuses submissions that the cluster's feature level does not allow.
-func checkFeatureLevel(machine *fsm.Machine, subs []submission) error {
-	for i := range subs {
-		if c := subs[i].command; c != nil {
-			if err := resultError(machine.CheckFeatureLevel(c)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

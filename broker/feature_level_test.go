@@ -25,13 +25,3 @@ func TestCommonFeatureLevel(t *testing.T) {
 		}
 	}
 }
-
-func TestCommandAboveTheFeatureLevelIsNotProposed(t *testing.T) {
-	b := New(Config{})
-	b.machine = fsm.New(fsm.Options{})
-	lane := newLeadership(b, 1).system
-	err := lane.submit(t.Context(), true, submission{command: fsm.RaiseFeatureLevel{Level: 2}})
-	if err == nil || AsError(err).Code != fsm.PreconditionFailed || lane.position() != 0 {
-		t.Fatalf("got error %v and %d queued commands, want 406 and none", err, lane.position())
-	}
-}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -23,9 +24,9 @@ type leadership struct {
 	term       uint64
 	began      time.Time
 	leaderless time.Duration // how long the cluster had no leader before
-	proposer   *proposer
-	system     *lane // the broker's own commands
-	claims     *lane // claims on limited queues; first in every entry
+	proposer   *proposer.Proposer
+	system     *proposer.Queue // the broker's own commands
+	claims     *proposer.Queue // claims on limited queues; first in every entry
 	ready      atomic.Bool
 	context    context.Context // ends with the leadership
 	cancel     context.CancelFunc
@@ -71,22 +72,72 @@ func (n *lastNumbers) set(term, batch, session uint64) {
 }
 
 func newLeadership(b *Broker, term uint64) *leadership {
-	l := &leadership{broker: b, term: term, began: time.Now(), failed: make(chan struct{}), died: make(chan struct{}, 1), burials: make(chan chan struct{}, 64), overran: make(chan struct{}, 1), dispatchers: map[uint64]*view{}, sessions: map[uint64]*Session{}}
-	l.context, l.cancel = context.WithCancel(context.Background())
 	batch, session := b.lastNumbers.get(term)
-	l.lastSession = session
-	l.proposer = newProposer(l, batch, &b.stats)
-	l.system = l.proposer.newLane()
-	l.system.account = nil
-	l.claims = l.proposer.newLane()
-	l.claims.account, l.claims.priority = nil, true
+	l := &leadership{
+		broker:      b,
+		term:        term,
+		began:       time.Now(),
+		failed:      make(chan struct{}),
+		dispatchers: map[uint64]*view{},
+		sessions:    map[uint64]*Session{},
+		lastSession: session,
+		died:        make(chan struct{}, 1), burials: make(chan chan struct{}, 64), overran: make(chan struct{}, 1),
+	}
+	l.context, l.cancel = context.WithCancel(context.Background())
+	l.proposer = proposer.New(proposer.Options{
+		Node:          b.node,
+		Machine:       b.machine,
+		Clock:         &b.clock,
+		Pacer:         b.flow.Pacer(),
+		Stats:         &b.stats.log,
+		Term:          term,
+		LastBatch:     batch,
+		EntryBytes:    b.config.EntryBytes,
+		MaxInFlight:   b.config.MaxInFlight,
+		Overlap:       b.config.Overlap,
+		Fail:          l.fail,
+		Failed:        l.failed,
+		NewError:      func(code fsm.Code, text string) error { return &Error{Code: code, Message: text} },
+		BeforeResults: l.beforeResults,
+		AfterResults:  l.afterResults,
+	})
+	l.system = l.proposer.NewSystemQueue()
+	l.claims = l.proposer.NewPriorityQueue()
 	return l
+}
+
+// beforeResults puts an entry's new limits into effect before the client that set them is answered.
+func (l *leadership) beforeResults(a *fsm.Applied) {
+	if a.Resources {
+		l.updateRateLimits()
+	}
+	for _, number := range a.Limited {
+		l.limitsChanged(number)
+	}
+}
+
+// afterResults triggers the background work that an applied entry calls for.
+func (l *leadership) afterResults(a *fsm.Applied) {
+	l.wakeDispatchers(a.Grown)
+	l.closeDeleted(a.Deleted)
+	if a.Overfull {
+		select {
+		case l.overran <- struct{}{}:
+		default:
+		}
+	}
+	if len(a.Dying) > 0 {
+		select {
+		case l.died <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // run starts the leadership and performs maintenance until it is closed.
 func (l *leadership) run() {
-	l.work.Go(l.proposer.run)
-	l.work.Go(l.proposer.finish)
+	l.work.Go(l.proposer.Run)
+	l.work.Go(l.proposer.DeliverResults)
 	defer l.work.Wait()
 	if err := l.begin(l.context); err != nil {
 		if l.context.Err() == nil {
@@ -111,9 +162,9 @@ func (l *leadership) run() {
 // returns.
 func (l *leadership) begin(ctx context.Context) error {
 	b := l.broker
-	b.clock.start(b.machine.Clock())
+	b.clock.Start(b.machine.Clock())
 	// Once the term's first entry is applied, so is everything that earlier leaders committed.
-	if _, err := l.system.call(ctx, fsm.MemberBoots{}); err != nil {
+	if err := l.system.Barrier(ctx); err != nil {
 		return fmt.Errorf("apply the term's first entry: %w", err)
 	}
 	boots, cold, err := l.detectColdStart(ctx)
@@ -121,11 +172,11 @@ func (l *leadership) begin(ctx context.Context) error {
 		return err
 	}
 	if cold {
-		if ahead := b.clock.startCold(b.machine.Clock()); ahead > time.Minute {
+		if ahead := b.clock.StartCold(b.machine.Clock()); ahead > time.Minute {
 			b.log.Error("stored clock is ahead of the wall clock; TTLs and delays use the stored clock until the wall clock catches up", "ahead", ahead)
 		}
 	} else {
-		b.clock.goOn(b.machine.Clock())
+		b.clock.CatchUp(b.machine.Clock())
 	}
 	// A new cluster or a single node serves its first client at the newest level. Other clusters
 	// rise in the background, so that a failover does not wait for an unreachable member.
@@ -135,11 +186,11 @@ func (l *leadership) begin(ctx context.Context) error {
 		}
 	}
 	if id := b.node.ClusterID(); b.machine.ClusterID() == "" && id != "" {
-		if _, err := l.system.call(ctx, fsm.FoundCluster{ID: id}); err != nil {
+		if _, err := l.system.Call(ctx, fsm.FoundCluster{ID: id}); err != nil {
 			return fmt.Errorf("write the cluster id: %w", err)
 		}
 	}
-	if _, err := l.system.call(ctx, fsm.LeaderStarted{Leader: b.node.Self().Server, Cold: cold, Boots: boots}); err != nil {
+	if _, err := l.system.Call(ctx, fsm.LeaderStarted{Leader: b.node.Self().Server, Cold: cold, Boots: boots}); err != nil {
 		return fmt.Errorf("begin the term: %w", err)
 	}
 	if err := l.repeat(ctx, fsm.DropExclusive{Limit: dropStep}); err != nil {
@@ -160,15 +211,15 @@ func (l *leadership) begin(ctx context.Context) error {
 // renewUnused restarts the x-expires period of queues that would expire sooner than the cluster was
 // without a leader, because clients could not use them during that time.
 func (l *leadership) renewUnused() {
-	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.now()+l.leaderless.Milliseconds(), math.MaxInt) {
-		l.send(fsm.UseQueue{Queue: q.Number})
+	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.Now()+l.leaderless.Milliseconds(), math.MaxInt) {
+		l.system.Post(fsm.UseQueue{Queue: q.Number})
 	}
 }
 
 // repeat applies a command that works in bounded steps until it has nothing left to do.
 func (l *leadership) repeat(ctx context.Context, c fsm.Command) error {
 	for {
-		r, err := l.system.call(ctx, c)
+		r, err := l.system.Call(ctx, c)
 		if err != nil || r.Messages == 0 {
 			return err
 		}
@@ -185,11 +236,11 @@ func (l *leadership) endFormerSessions(ctx context.Context) error {
 		}
 		for _, owner := range owners {
 			c := fsm.ClientGone{Session: owner}
-			if err := l.system.submit(ctx, true, submission{command: c, size: fsm.Size(c)}); err != nil {
+			if err := l.system.Submit(ctx, true, proposer.NewSubmission(c, nil)); err != nil {
 				return err
 			}
 		}
-		if err := l.system.wait(ctx); err != nil {
+		if err := l.system.Wait(ctx); err != nil {
 			return err
 		}
 	}
@@ -267,11 +318,8 @@ func (l *leadership) close() {
 	l.mu.Unlock()
 	l.ready.Store(false)
 	l.cancel()
-	l.proposer.close()
-	l.proposer.mu.Lock()
-	number := l.proposer.number
-	l.proposer.mu.Unlock()
-	l.broker.lastNumbers.set(l.term, number, session)
+	l.proposer.Close()
+	l.broker.lastNumbers.set(l.term, l.proposer.LastBatch(), session)
 	for _, s := range sessions {
 		s.end("")
 	}

@@ -5,14 +5,7 @@ import "time"
 // Bounds of what clients can make grow.
 const (
 	defaultEntryBytes  = 1000 << 10 // Config.EntryBytes
-	maxProposals       = 2          // entries on their way
-	maxEntryCommands   = 2048
-	maxEntryCopies     = 65_536  // of messages in queues, about: each is some hundred bytes and a fraction of a microsecond on all nodes
-	maxQueueBytes      = 4 << 20 // a session's commands that are not applied yet; then its socket is not read
-	maxQueueCommands   = 32_768
-	defaultInFlight    = 256 << 20 // Config.MaxInFlight
-	maxLingerBytes     = 64 << 10  // of acknowledgements that wait for company: then they leave
-	laneTurnBytes      = 32 << 10  // what one session may put into an entry before the next one's turn
+	defaultInFlight    = 256 << 20  // Config.MaxInFlight
 	maxSessions        = 65_536
 	defaultSockets     = 131_072 // Config.MaxSockets
 	maxPreHandshake    = 16_384  // connections that have not said yet who they are

@@ -320,7 +320,7 @@ func (m *moveStep) submit(ctx context.Context, c *fsm.Move, done func(outcome)) 
 	if p := &c.Messages[0].Message; len(p.Body) > fsm.MaxInlineBody { // such a message is alone in its command
 		upload = operatorUpload | s.moveUploads.Add(1)
 		s.markOwner()
-		if err := s.submissions.sendParts(ctx, p, s.ID, upload); err != nil {
+		if err := s.submissions.SendParts(ctx, p, s.ID, upload); err != nil {
 			return err
 		}
 	}

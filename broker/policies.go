@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -31,7 +32,7 @@ func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) 
 // The other queues in use therefore claim theirs first, and stay frozen until the command is
 // applied.
 func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	if err := inRange(c); err != nil {
+	if err := s.submissions.Check(c); err != nil {
 		return fsm.Result{}, err
 	}
 	var frozen []*view
@@ -40,7 +41,7 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 			v.thaw()
 		}
 	}
-	var all []submission
+	var all []proposer.Submission
 	served := s.leadership.dispatchersInUse(s.Vhost.Name)
 	for _, v := range served {
 		if v.isLimited() {
@@ -48,18 +49,18 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 		}
 		v.freeze()
 		frozen = append(frozen, v)
-		all = append(all, submission{size: 512, prepare: func() fsm.Command { return &fsm.Claim{Queue: v.queue.Number, Runs: v.inHand()} }})
+		all = append(all, proposer.Submission{Size: 512, Prepare: func() fsm.Command { return &fsm.Claim{Queue: v.queue.Number, Runs: v.inHand()} }})
 	}
 	done := make(chan fsm.Result, 1)
 	// The consumers' credit is claimed in the next entry, so no publish may follow in this one.
-	all = append(all, submission{command: c, size: fsm.Size(c), last: len(frozen) > 0, done: CompleterFunc(func(r fsm.Result) {
+	all = append(all, proposer.Submission{Command: c, Size: fsm.Size(c), Last: len(frozen) > 0, Done: CompleterFunc(func(r fsm.Result) {
 		thaw()
 		for _, v := range served { // the TTLs of their messages may be longer now
 			v.wake()
 		}
 		done <- r
 	})})
-	if err := s.submissions.submit(ctx, true, all...); err != nil {
+	if err := s.submissions.Submit(ctx, true, all...); err != nil {
 		thaw()
 		return fsm.Result{}, err
 	}

@@ -12,7 +12,7 @@ func (s *Session) PutLimit(ctx context.Context, c fsm.PutLimit) error {
 	if c.User == "" {
 		c.Vhost = s.Vhost.Number
 	}
-	_, err := s.submissions.call(ctx, c)
+	_, err := s.submissions.Call(ctx, c)
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -41,7 +42,7 @@ type Session struct {
 	leadership  *leadership
 	operator    bool // opened by Operate; not counted as a connection
 	receiver    Receiver
-	submissions *lane
+	submissions *proposer.Queue
 	ended       chan struct{} // see Ended
 	blocked     atomic.Int32  // publishes blocked by an alarm
 	rateLimited atomic.Int32  // publishes waiting for a rate limit
@@ -74,7 +75,7 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 		return nil, b.refusal()
 	}
 	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r, replyBudget: connio.NewReplyBudget(b.replyBacklog),
-		submissions: l.proposer.newLane(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
+		submissions: l.proposer.NewQueue(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -128,13 +129,13 @@ func (s *Session) Close() {
 	for _, ch := range s.listChannels() {
 		ch.Close()
 	}
-	s.submissions.seal() // a running request must not create anything after ClientGone
+	s.submissions.Seal() // a running request must not create anything after ClientGone
 	s.mu.Lock()
 	owns := s.owns
 	s.mu.Unlock()
 	if owns {
 		c := fsm.ClientGone{Session: s.ID}
-		_ = s.submissions.submit(context.Background(), false, submission{command: c, size: fsm.Size(c)}) // if the leadership has ended, the next one cleans up
+		s.submissions.Post(c) // if the leadership has ended, the next one cleans up
 	}
 	s.end("")
 	l := s.leadership
@@ -215,18 +216,18 @@ func (s *Session) leave(c *consumer) (gone uint64) {
 // effects of closed channels and cancelled consumers, such as their auto-acks. It may be called
 // after Close.
 func (s *Session) Settled(ctx context.Context) error {
-	if err := s.submissions.wait(ctx); err != nil {
+	if err := s.submissions.Wait(ctx); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	departed := s.autoAcked
 	s.mu.Unlock()
-	return s.leadership.system.waitFor(ctx, departed)
+	return s.leadership.system.WaitFor(ctx, departed)
 }
 
 // deliverPublished lets a queue's consumers take what they can of the session's earlier publishes.
 func (s *Session) deliverPublished(ctx context.Context, v *view) error {
-	if err := s.submissions.show(ctx); err != nil {
+	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return err
 	}
 	return v.handOut(ctx)
@@ -241,7 +242,7 @@ func (l *leadership) verify(ctx context.Context) error {
 		return errorf(NoLeader, "NO_LEADER - this node could not confirm its leadership: %v", err)
 	}
 	if l.isClosed() {
-		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
+		return errNotLeader()
 	}
 	return nil
 }
@@ -282,7 +283,7 @@ func (s *Session) noQueue(name string) error { return s.leadership.noQueue(name,
 // because the queue may still exist in the cluster.
 func (l *leadership) noQueue(name, vhost string) error {
 	if l.context.Err() != nil {
-		return errorf(NotLeader, "NOT_LEADER - this node no longer leads")
+		return errNotLeader()
 	}
 	return errorf(fsm.NotFound, "NOT_FOUND - no queue '%s' in vhost '%s'", name, vhost)
 }
@@ -298,7 +299,7 @@ type Publication struct {
 }
 
 // submissionPool holds scratch slices for Submit. The submission queue copies their elements.
-var submissionPool = sync.Pool{New: func() any { return new([]submission) }}
+var submissionPool = sync.Pool{New: func() any { return new([]proposer.Submission) }}
 
 // Publish submits messages in order and passes each result to done. It blocks while the session is
 // blocked, throttled or has too much in flight. The slices of a message must not be modified until
@@ -322,14 +323,14 @@ func (s *Session) Publish(ctx context.Context, messages []Publication, done Comp
 // Submit is Publish for messages that LetIn has already admitted. It does not wait for alarms or
 // rate limits.
 func (s *Session) Submit(ctx context.Context, messages []Publication, done Completer) error {
-	scratch := submissionPool.Get().(*[]submission)
-	subs := append((*scratch)[:0], make([]submission, len(messages))...)
+	scratch := submissionPool.Get().(*[]proposer.Submission)
+	subs := append((*scratch)[:0], make([]proposer.Submission, len(messages))...)
 	defer func() {
 		clear(subs)
 		*scratch = subs
 		submissionPool.Put(scratch)
 	}()
-	n := 0
+	n, completer := 0, proposer.Completer(done) // convert once, not per message
 	for i := range messages {
 		m := &messages[i]
 		if m.isReply() {
@@ -337,13 +338,13 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 		}
 		sub := &subs[n]
 		n++
-		sub.publish = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties,
+		sub.Publish = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties,
 			Body: m.Body, Upload: m.Upload, Session: s.ID, Producer: m.Producer, Sequence: m.Sequence}
-		sub.size = fsm.Size(&sub.publish)
-		sub.done, sub.token = done, m.Token
+		sub.Size = fsm.Size(&sub.Publish)
+		sub.Done, sub.Token = completer, m.Token
 	}
 	s.leadership.broker.stats.publishes.Add(uint64(len(messages)))
-	if err := s.submissions.submit(ctx, true, subs[:n]...); err != nil {
+	if err := s.submissions.Submit(ctx, true, subs[:n]...); err != nil {
 		return err
 	}
 	if n == len(messages) {
@@ -367,7 +368,7 @@ func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, by
 		s.uploads.Add(1)
 	}
 	c := &fsm.BodyPart{Session: s.ID, Upload: upload, Offset: offset, Total: total, Bytes: bytes}
-	return s.submissions.submit(ctx, true, submission{command: c, size: fsm.Size(c), done: done, token: token})
+	return s.submissions.Submit(ctx, true, proposer.Submission{Command: c, Size: fsm.Size(c), Done: done, Token: token})
 }
 
 // DropUpload discards a large body that will not be published. It bypasses backpressure, so calls
@@ -378,7 +379,7 @@ func (s *Session) DropUpload(upload uint64) {
 		return
 	}
 	c := &fsm.DropUpload{Session: s.ID, Upload: upload}
-	_ = s.submissions.submit(context.Background(), false, submission{command: c, size: fsm.Size(c)})
+	s.submissions.Post(c)
 }
 
 func (s *Session) markOwner() {

@@ -223,7 +223,7 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 	}
 	ch.unlockAndClaim()
 	ch.session.leadership.broker.stats.countSettled(kind, 1)
-	ch.session.submissions.submitSettle(found.dispatcher, kind, later, found.sequence)
+	found.dispatcher.Settle(ch.session.submissions, kind, later, found.sequence)
 	return nil
 }
 
@@ -237,7 +237,7 @@ func (ch *Channel) settle(kind fsm.SettleKind, t *deliverySet) {
 		if !releasesCreditEarly(kind) {
 			later = p.consumers()
 		}
-		ch.session.submissions.submitSettle(p.dispatcher, kind, later, p.sequences()...)
+		p.dispatcher.Settle(ch.session.submissions, kind, later, p.sequences()...)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -191,8 +192,8 @@ func TestSettledFailsAfterLeadershipEnds(t *testing.T) {
 // BenchmarkSettleTag measures an acknowledgement until it is in the submission queue.
 func BenchmarkSettleTag(b *testing.B) {
 	l := &leadership{broker: New(Config{}), term: 1}
-	p := newProposer(l, 0, &counters{})
-	ch := &Channel{ID: 1, session: &Session{leadership: l, submissions: p.newLane()}}
+	newQueue := func() *proposer.Queue { return proposer.New(proposer.Options{}).NewQueue() }
+	ch := &Channel{ID: 1, session: &Session{leadership: l, submissions: newQueue()}}
 	v := newView(l, fsm.QueueInfo{Number: 1})
 	b.ReportAllocs()
 	for tag := uint64(1); b.Loop(); tag++ {
@@ -200,10 +201,8 @@ func BenchmarkSettleTag(b *testing.B) {
 		if err := ch.SettleTag(fsm.Acknowledge, tag, false); err != nil {
 			b.Fatal(err)
 		}
-		if tag%1000 == 0 {
-			p.mu.Lock()
-			p.cut(nil, &proposal{})
-			p.mu.Unlock()
+		if tag%1000 == 0 { // drop the merged command, as cutting an entry would
+			ch.session.submissions = newQueue()
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -28,35 +29,43 @@ type settlement struct {
 // Settle submits the settlement of deliveries to q, merging it into the previous one if possible.
 // Each element of consumers regains the credit for one delivery once it is applied. Settle ignores
 // backpressure, because the number of deliveries already bounds it.
-func (l *lane) submitSettle(v *view, kind fsm.SettleKind, consumers []*consumer, sequences ...uint64) {
+func (v *view) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*consumer, sequences ...uint64) {
 	v.returning(kind, sequences, 1)
-	p := l.proposer
-	p.mu.Lock()
-	if o := l.open; o != nil && o.dispatcher == v && o.kind == kind && len(o.sequences) < maxMerged {
-		counted := l.count(o.sequences[len(o.sequences)-1], sequences)
-		o.sequences = append(o.sequences, sequences...)
-		o.runs += counted
-		o.consumers = append(o.consumers, consumers...)
-		l.bytes += runBytes * counted
-		p.bytes += runBytes * counted
-		p.uncut += runBytes * counted
-		p.mu.Unlock()
+	if q.Merge(func(open proposer.Mergeable) (bytes int, ok bool) {
+		s, ok := open.(*settlement)
+		if !ok || s.dispatcher != v || s.kind != kind || len(s.sequences) >= maxMerged {
+			return 0, false
+		}
+		runs := countRuns(q, s.sequences[len(s.sequences)-1], sequences)
+		s.sequences = append(s.sequences, sequences...)
+		s.runs += runs
+		s.consumers = append(s.consumers, consumers...)
+		return runBytes * runs, true
+	}) {
 		return
 	}
-	p.mu.Unlock()
-	s := &settlement{dispatcher: v, kind: kind, sequences: append(make([]uint64, 0, max(8, len(sequences))), sequences...),
-		runs: l.count(math.MaxUint64, sequences), consumers: append([]*consumer(nil), consumers...)}
-	_ = l.submit(context.Background(), false, submission{settling: s, done: s, prepare: s.command}) // Submit fails only after the leadership has ended.
+	s := &settlement{
+		dispatcher: v,
+		kind:       kind,
+		sequences:  append(make([]uint64, 0, max(8, len(sequences))), sequences...),
+		runs:       countRuns(q, math.MaxUint64, sequences),
+		consumers:  append([]*consumer(nil), consumers...),
+	}
+	// Submit fails only after the leadership has ended.
+	_ = q.Submit(context.Background(), false, proposer.Submission{Settlement: s, Done: s, Prepare: s.command})
 }
 
+// Kind implements proposer.Mergeable.
+func (s *settlement) Kind() fsm.SettleKind { return s.kind }
+
 // Size implements proposer.Mergeable.
-func (s *settlement) size() int { return 32 + runBytes*s.runs }
+func (s *settlement) Size() int { return 32 + runBytes*s.runs }
 
 // countRuns returns how many runs to charge to q for sequences that follow last. A client is
 // charged for each sequence. The system queue, which carries the auto-acks, is charged for actual
 // runs only: beside many busy publishers it would otherwise fill up and block new consumers.
-func (l *lane) count(last uint64, sequences []uint64) (n int) {
-	if l.account != nil {
+func countRuns(q *proposer.Queue, last uint64, sequences []uint64) (n int) {
+	if q.Account() != nil {
 		return len(sequences)
 	}
 	for _, sequence := range sequences {

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/latency"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -32,39 +34,19 @@ type Histogram struct {
 	Sum    float64
 }
 
-// bounds are the upper bounds of the buckets, in seconds.
-var latencyBounds = []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}
-
-// Histogram counts durations in fixed buckets. Safe for concurrent use; the zero value is empty.
-type latency struct {
-	counts [16]atomic.Uint64
-	nanos  atomic.Int64
-}
-
-func (l *latency) observe(d time.Duration) {
-	s, i := d.Seconds(), 0
-	for i < len(latencyBounds) && s > latencyBounds[i] {
-		i++
-	}
-	l.counts[i].Add(1)
-	l.nanos.Add(int64(d))
-}
-
-func (l *latency) snapshot() Histogram {
-	h := Histogram{Bounds: latencyBounds, Counts: make([]uint64, len(l.counts)), Sum: time.Duration(l.nanos.Load()).Seconds()}
-	for i := range l.counts {
-		h.Counts[i] = l.counts[i].Load()
-	}
-	return h
+func snapshot(h *latency.Histogram) Histogram {
+	bounds, counts, sum := h.Snapshot()
+	return Histogram{Bounds: bounds, Counts: counts, Sum: sum}
 }
 
 // counters holds the live values behind Stats.
 type counters struct {
-	connections, channels, consumers                                              atomic.Int64
-	publishes, confirms, returned, deliveries, redeliveries, acks, nacks          atomic.Uint64
-	entries, commands, entryBytes, refused, connectionsOpened, connectionsRefused atomic.Uint64
-	repliesDropped                                                                atomic.Uint64
-	commit, wait, apply                                                           latency
+	connections, channels, consumers               atomic.Int64
+	publishes, returned, repliesDropped            atomic.Uint64
+	deliveries, redeliveries, acks, nacks          atomic.Uint64
+	refused, connectionsOpened, connectionsRefused atomic.Uint64
+	apply                                          latency.Histogram
+	log                                            proposer.Stats
 }
 
 // countSettled counts deliveries that a client settled.
@@ -81,12 +63,12 @@ func (b *Broker) Stats() Stats {
 	c := &b.stats
 	s := Stats{
 		Connections: c.connections.Load(), Channels: c.channels.Load(), Consumers: c.consumers.Load(),
-		Publishes: c.publishes.Load(), Confirms: c.confirms.Load(), Returned: c.returned.Load(),
+		Publishes: c.publishes.Load(), Confirms: c.log.Confirms.Load(), Returned: c.returned.Load(),
 		Deliveries: c.deliveries.Load(), Redeliveries: c.redeliveries.Load(), Acks: c.acks.Load(), Nacks: c.nacks.Load(),
-		Entries: c.entries.Load(), Commands: c.commands.Load(), EntryBytes: c.entryBytes.Load(), Refused: c.refused.Load(),
+		Entries: c.log.Entries.Load(), Commands: c.log.Commands.Load(), EntryBytes: c.log.EntryBytes.Load(), Refused: c.refused.Load(),
 		ConnectionsOpened: c.connectionsOpened.Load(), ConnectionsRefused: c.connectionsRefused.Load(),
 		RepliesDropped: c.repliesDropped.Load(),
-		Commit:         c.commit.snapshot(), Wait: c.wait.snapshot(), Apply: c.apply.snapshot(),
+		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
 	s.Blocked = b.flow.Blocked()
 	if l := b.current.Load(); l != nil {
@@ -98,7 +80,7 @@ func (b *Broker) Stats() Stats {
 }
 
 // ObserveApply records how long the state machine took to apply a log entry.
-func (b *Broker) ObserveApply(took time.Duration) { b.stats.apply.observe(took) }
+func (b *Broker) ObserveApply(took time.Duration) { b.stats.apply.Observe(took) }
 
 // Refused counts a request that was answered with an error.
 func (b *Broker) Refused() { b.stats.refused.Add(1) }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -26,7 +27,7 @@ type Queue struct {
 // DeclareExchange creates an exchange. It also succeeds if an equivalent one exists.
 func (s *Session) DeclareExchange(ctx context.Context, e Exchange) error {
 	c := fsm.PutExchange{Vhost: s.Vhost.Number, Name: e.Name, Type: e.Kind, Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal, Arguments: e.Arguments}
-	_, err := s.submissions.call(ctx, c)
+	_, err := s.submissions.Call(ctx, c)
 	return err
 }
 
@@ -82,7 +83,7 @@ func (s *Session) readBarrier(ctx context.Context) error {
 
 // DeleteExchange removes an exchange.
 func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool) error {
-	_, err := s.submissions.call(ctx, fsm.DeleteExchange{Vhost: s.Vhost.Number, Name: name, IfUnused: ifUnused})
+	_, err := s.submissions.Call(ctx, fsm.DeleteExchange{Vhost: s.Vhost.Number, Name: name, IfUnused: ifUnused})
 	return err
 }
 
@@ -107,7 +108,7 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	if q.Exclusive {
 		s.markOwner()
 	}
-	r, err := s.submissions.call(ctx, fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
+	r, err := s.submissions.Call(ctx, fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
 		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: s.ID})
 	if err != nil {
 		return QueueState{}, err
@@ -145,7 +146,7 @@ func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, err
 	if strings.HasPrefix(name, ReplyQueue) {
 		return s.replyState(name)
 	}
-	if err := s.submissions.show(ctx); err != nil {
+	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return QueueState{}, err
 	}
 	if err := s.renewLease(ctx, name); err != nil {
@@ -177,7 +178,7 @@ func (s *Session) renewLease(ctx context.Context, name string) error {
 	if err != nil || q.InUse || !s.leadership.broker.machine.Expires(q.Number) {
 		return nil // the caller reports a missing or locked queue, after verifying leadership
 	}
-	_, err = s.submissions.call(ctx, fsm.UseQueue{Queue: q.Number})
+	_, err = s.submissions.Call(ctx, fsm.UseQueue{Queue: q.Number})
 	return err
 }
 
@@ -251,7 +252,7 @@ func (s *Session) removeReady(ctx context.Context, v *view, command func(held []
 // delivered until the result arrives (rule 3). size is the command's estimated size in bytes.
 func (s *Session) submitFrozen(ctx context.Context, v *view, size int, command func(held []fsm.Run) fsm.Command, done func(fsm.Result)) error {
 	v.freeze()
-	err := s.submissions.submit(ctx, true, submission{size: size, prepare: func() fsm.Command { return command(v.inHand()) }, done: CompleterFunc(func(r fsm.Result) {
+	err := s.submissions.Submit(ctx, true, proposer.Submission{Size: size, Prepare: func() fsm.Command { return command(v.inHand()) }, Done: CompleterFunc(func(r fsm.Result) {
 		v.thaw()
 		done(r)
 	})})
@@ -273,7 +274,7 @@ func (s *Session) Bind(ctx context.Context, b Binding) error {
 	if err := b.check(); err != nil {
 		return err
 	}
-	_, err := s.submissions.call(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source, Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
+	_, err := s.submissions.Call(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source, Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
 	return err
 }
 
@@ -293,7 +294,7 @@ func (s *Session) Unbind(ctx context.Context, b Binding) error {
 	if err := b.check(); err != nil {
 		return err
 	}
-	_, err := s.submissions.call(ctx, fsm.DeleteBinding{Vhost: s.Vhost.Number, Source: b.Source, Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
+	_, err := s.submissions.Call(ctx, fsm.DeleteBinding{Vhost: s.Vhost.Number, Source: b.Source, Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
 	return err
 }
 
@@ -302,7 +303,7 @@ func (s *Session) PutVhost(ctx context.Context, name string) error {
 	if name == "" || len(name) > fsm.MaxNameBytes {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a vhost name must have 1 to %d bytes, got %d", fsm.MaxNameBytes, len(name))
 	}
-	_, err := s.submissions.call(ctx, fsm.PutVhost{Name: name})
+	_, err := s.submissions.Call(ctx, fsm.PutVhost{Name: name})
 	return err
 }
 
@@ -310,7 +311,7 @@ func (s *Session) PutVhost(ctx context.Context, name string) error {
 // this one. answer is called after the deletion and before the sessions end.
 func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) error {
 	info, there := s.leadership.broker.machine.Vhost(name)
-	if _, err := s.submissions.call(ctx, fsm.DeleteVhost{Name: name}); err != nil {
+	if _, err := s.submissions.Call(ctx, fsm.DeleteVhost{Name: name}); err != nil {
 		return err
 	}
 	answer()

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -109,7 +110,7 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	}
 	var r fsm.Result
 	if err == nil {
-		r, err = s.submissions.callSubmission(ctx, submission{command: &t.command, size: size})
+		r, err = s.submissions.CallSubmission(ctx, proposer.Submission{Command: &t.command, Size: size})
 	}
 	if err != nil {
 		ch.restore(t)
@@ -213,7 +214,7 @@ func (ch *Channel) restore(t *transaction) {
 	for i := range t.settled {
 		for _, p := range t.settled[i].list {
 			if closed {
-				ch.session.submissions.submitSettle(p.dispatcher, fsm.Return, nil, p.sequences()...)
+				p.dispatcher.Settle(ch.session.submissions, fsm.Return, nil, p.sequences()...)
 			}
 		}
 	}

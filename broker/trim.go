@@ -12,7 +12,7 @@ func (l *leadership) trimQueues(ctx context.Context) {
 	for {
 		for _, number := range l.broker.machine.Overfull() {
 			for more := true; more; {
-				r, err := l.system.call(ctx, &fsm.Trim{Queue: number, Limit: trimStep})
+				r, err := l.system.Call(ctx, &fsm.Trim{Queue: number, Limit: trimStep})
 				if err != nil {
 					break
 				}

@@ -11,13 +11,13 @@ import (
 // submitted; applied waits for the result.
 func (w *testClient) limit(n byte) (applied func()) {
 	w.t.Helper()
-	before := w.session.submissions.position()
+	before := w.session.submissions.Position()
 	done := make(chan error, 1)
 	go func() {
 		_, err := w.session.PutPolicy(testContext(w.t), fsm.PutPolicy{Name: "p", Pattern: "^q$", ApplyTo: "queues", Definition: []byte{10, 'm', 'a', 'x', '-', 'l', 'e', 'n', 'g', 't', 'h', 'b', n}})
 		done <- err
 	}()
-	eventually(w.t, "the policy is submitted", func() bool { return w.session.submissions.position() > before })
+	eventually(w.t, "the policy is submitted", func() bool { return w.session.submissions.Position() > before })
 	return func() {
 		w.t.Helper()
 		check(w.t, <-done)
@@ -29,10 +29,10 @@ func (w *testClient) limit(n byte) (applied func()) {
 func TestNewLimitKeepsUnackedMessages(t *testing.T) {
 	_, w, _ := startWithDeliveries(t, 5)
 	p := w.session.leadership.proposer
-	p.pause(testContext(t))
+	p.Pause(testContext(t))
 	applied := w.limit(3)
 	check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: "q", Body: []byte("6")}}, CompleterFunc(func(fsm.Result) {})))
-	p.resume()
+	p.Resume()
 	applied()
 	if n := w.messagesLeft(); n != 6 {
 		t.Errorf("got %d messages, want 5 unacknowledged ones and 1 new one", n)
@@ -44,23 +44,21 @@ func TestGetFindsMessageRequeuedDuringNewLimit(t *testing.T) {
 	a, w, ch := startWithDeliveries(t, 2)
 	check(t, ch.Cancel(testContext(t), "t"))
 	p := w.session.leadership.proposer
-	p.pause(testContext(t))
+	p.Pause(testContext(t))
 	a.gate.Lock()
 	applied := w.limit(100)
-	p.resume()
+	p.Resume()
 	eventually(t, "the policy is in an entry", func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return p.uncut == 0
+		return p.QueuedBytes() == 0
 	})
 	now, cancel := context.WithCancel(t.Context())
 	cancel()
-	p.pause(now)
+	p.Pause(now)
 	check(t, ch.SettleTag(fsm.Acknowledge, 1, false)) // puts the client's queue ahead of the broker's
 	a.gate.Unlock()
 	applied()
 	check(t, ch.SettleTag(fsm.Return, 2, false))
-	p.resume()
+	p.Resume()
 	for _, want := range []bool{true, false} {
 		found, err := ch.Get(testContext(t), "q", false, func(*Delivery, uint64) {})
 		if check(t, err); found != want {

@@ -29,7 +29,7 @@ func TestStalledUploadsAreClosed(t *testing.T) {
 			for i := range uint64(parts) {
 				check(t, w.session.BodyPart(testContext(t), 1, i<<20, 100<<20, make([]byte, 1<<20), 0, CompleterFunc(func(fsm.Result) {})))
 			}
-			check(t, w.session.submissions.wait(testContext(t)))
+			check(t, w.session.submissions.Wait(testContext(t)))
 			time.Sleep(time.Second)
 			return w
 		}

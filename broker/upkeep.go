@@ -39,7 +39,7 @@ func (l *leadership) maintain(ctx context.Context) {
 		sessions := l.listSessions()
 		l.endStalled(sessions)
 		for _, s := range sessions {
-			s.submissions.trim()
+			s.submissions.Trim()
 		}
 		if time.Since(auditedAt) >= l.broker.config.AuditEvery {
 			auditedAt = time.Now()
@@ -47,17 +47,13 @@ func (l *leadership) maintain(ctx context.Context) {
 			if index > audited+1 { // skip the audit if the previous audit is the only new entry
 				audited = index + 1
 				stated = fsm.Audit{Index: index, Version: l.broker.machine.HashVersion(), Hash: hash}
-				l.send(stated)
+				l.system.Post(stated)
 			}
 		} else if stated.Index > 0 { // The leader's own audit never contradicts it, so it must ask the other nodes.
 			l.broker.repairer.Suspect(stated)
 			stated = fsm.Audit{}
 		}
 	}
-}
-
-func (l *leadership) send(c fsm.Command) {
-	_ = l.system.submit(l.context, false, submission{command: c, size: fsm.Size(c)})
 }
 
 // recordBoots submits the boot IDs that are not in the replicated state yet.
@@ -73,15 +69,15 @@ func (l *leadership) recordBoots() {
 		}
 	}
 	if len(fresh) > 0 {
-		l.send(fsm.MemberBoots{Boots: fresh})
+		l.system.Post(fsm.MemberBoots{Boots: fresh})
 	}
 }
 
 // dropUnused deletes the queues whose x-expires period has passed. A use that precedes the command
 // in the log keeps the queue.
 func (l *leadership) dropUnused() {
-	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.now(), dropStep) {
-		l.send(fsm.DeleteUnused{Queue: q.Number, Since: q.Since})
+	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.Now(), dropStep) {
+		l.system.Post(fsm.DeleteUnused{Queue: q.Number, Since: q.Since})
 	}
 }
 
@@ -92,8 +88,8 @@ func (l *leadership) dropAbandoned() {
 		return
 	}
 	m := l.broker.machine
-	before := l.broker.clock.now() - l.broker.config.AbandonedAfter.Milliseconds()
+	before := l.broker.clock.Now() - l.broker.config.AbandonedAfter.Milliseconds()
 	for _, n := range m.AbandonedQueues(before, dropStep) {
-		l.send(fsm.DeleteUnused{Queue: n, Since: before})
+		l.system.Post(fsm.DeleteUnused{Queue: n, Since: before})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -172,8 +173,8 @@ func (v *view) deliverBatch() (more bool) {
 		v.claimForDelivery()
 	}
 	if len(removed) > 0 { // submitted under mu, so that Leave returns a position that covers them
-		v.leadership.system.submitSettle(v, fsm.Acknowledge, nil, removed...)
-		v.autoAcked = v.leadership.system.position()
+		v.Settle(v.leadership.system, fsm.Acknowledge, nil, removed...)
+		v.autoAcked = v.leadership.system.Position()
 	}
 	v.mu.Unlock()
 	return more
@@ -203,7 +204,7 @@ func (v *view) handOut(ctx context.Context) error {
 			return nil
 		}
 		// Wait for the delivery mark, claim or release that is in flight.
-		if _, err := v.leadership.system.call(ctx, fsm.MemberBoots{}); err != nil {
+		if err := v.leadership.system.Barrier(ctx); err != nil {
 			return err
 		}
 	}
@@ -315,11 +316,11 @@ func (v *view) extendMark(sequence uint64) {
 			v.wake()
 		})
 	})
-	_ = v.leadership.system.submit(context.Background(), false, submission{command: c, size: fsm.Size(c), done: done})
+	_ = v.leadership.system.Submit(context.Background(), false, proposer.NewSubmission(c, done))
 }
 
 // SettleAndNotify is like Settle, but uses a command of its own and calls done with the result.
-func (v *view) settle(l *lane, kind fsm.SettleKind, sequences []uint64, consumers []*consumer, done func(fsm.Result)) {
+func (v *view) settle(l *proposer.Queue, kind fsm.SettleKind, sequences []uint64, consumers []*consumer, done func(fsm.Result)) {
 	v.returning(kind, sequences, 1)
 	c := &fsm.Settle{Queue: v.queue.Number, Kind: kind, Runs: toRuns(sequences)}
 	applied := CompleterFunc(func(r fsm.Result) {
@@ -328,7 +329,7 @@ func (v *view) settle(l *lane, kind fsm.SettleKind, sequences []uint64, consumer
 			done(r)
 		}
 	})
-	if err := l.submit(context.Background(), false, submission{command: c, size: fsm.Size(c), done: applied}); err != nil && done != nil {
+	if err := l.Submit(context.Background(), false, proposer.NewSubmission(c, applied)); err != nil && done != nil {
 		e := AsError(err)
 		done(fsm.Result{Code: e.Code, Message: e.Message})
 	}

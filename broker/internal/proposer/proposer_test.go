@@ -1,4 +1,4 @@
-package broker
+package proposer
 
 import (
 	"context"
@@ -7,13 +7,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
 
 // manualNode is a Node that accepts entries and leaves it to the test to complete them.
 type manualNode struct {
-	Node
 	entries chan func(error) // the done callback of each proposed entry
 }
 
@@ -28,22 +26,19 @@ func (s *manualNode) ProposeTracked(entry []byte, accepted func(), done func(err
 // an unknown outcome, and a command that was not cut is reported as not written.
 func TestRule06ResultsComeFromApply(t *testing.T) {
 	node := &manualNode{entries: make(chan func(error), 2)}
-	b := New(Config{})
-	b.node, b.machine = node, fsm.New(fsm.Options{})
-	l := newLeadership(b, 1)
-	p := l.proposer
+	p := newTestProposer(Options{Node: node})
 	ended := make(chan struct{}, 2)
-	go func() { p.run(); ended <- struct{}{} }()
-	go func() { p.finish(); ended <- struct{}{} }()
-	lane := p.newLane()
+	go func() { p.Run(); ended <- struct{}{} }()
+	go func() { p.DeliverResults(); ended <- struct{}{} }()
+	q := p.NewQueue()
 	type outcome struct {
 		token uint64
 		code  fsm.Code
 	}
 	outcomes := make(chan outcome, 16)
 	submit := func(token uint64) {
-		s := submission{command: fsm.PutVhost{Name: fmt.Sprint(token)}, token: token, done: tokenCompleter(func(token uint64, r fsm.Result) { outcomes <- outcome{token, r.Code} })}
-		if err := lane.submit(context.Background(), true, s); err != nil {
+		s := Submission{Command: fsm.PutVhost{Name: fmt.Sprint(token)}, Token: token, Done: tokenCompleter(func(token uint64, r fsm.Result) { outcomes <- outcome{token, r.Code} })}
+		if err := q.Submit(context.Background(), true, s); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -53,26 +48,26 @@ func TestRule06ResultsComeFromApply(t *testing.T) {
 
 	// Neither Raft's callback nor an entry of another term completes the command.
 	answer(nil)
-	p.applied(fsm.Applied{Term: 2, Number: 1, Results: []fsm.Result{{Code: fsm.OK}}})
+	p.Applied(fsm.Applied{Term: 2, Number: 1, Results: []fsm.Result{{Code: fsm.OK}}})
 	select {
 	case o := <-outcomes:
 		t.Fatalf("command %d got result %v before it was applied", o.token, o.code)
 	default:
 	}
-	p.applied(fsm.Applied{Term: 1, Number: 1, Results: []fsm.Result{{Code: fsm.OK}}})
+	p.Applied(fsm.Applied{Term: 1, Number: 1, Results: []fsm.Result{{Code: fsm.OK}}})
 	if o := <-outcomes; o.token != 1 || o.code != fsm.OK {
 		t.Errorf("got %+v, want command 1 to succeed", o)
 	}
 	answer = <-node.entries // proposed once the first entry is applied
 	submit(3)
 
-	answer(fmt.Errorf("%w (simulated)", cluster.ErrOutcomeUnknown))
+	answer(errors.New("outcome unknown"))
 	select {
-	case <-l.failed:
+	case <-p.options.Failed:
 	default:
 		t.Error("Fail was not called for an entry with an unknown outcome")
 	}
-	p.close()
+	p.Close()
 	want := map[uint64]fsm.Code{2: LeadershipLost, 3: NotLeader}
 	var order []uint64
 	for range want {
@@ -87,11 +82,11 @@ func TestRule06ResultsComeFromApply(t *testing.T) {
 	for range cap(ended) {
 		<-ended
 	}
-	var e *Error
-	if err := lane.submit(context.Background(), true, submission{size: 1}); !errors.As(err, &e) || e.Code != NotLeader {
+	var e *testError
+	if err := q.Submit(context.Background(), true, Submission{Size: 1}); !errors.As(err, &e) || e.Code != NotLeader {
 		t.Errorf("Submit after Close: got %v, want NotLeader", err)
 	}
-	if err := lane.wait(context.Background()); !errors.As(err, &e) || e.Code != LeadershipLost {
+	if err := q.Wait(context.Background()); !errors.As(err, &e) || e.Code != LeadershipLost {
 		t.Errorf("Wait for lost commands: got %v, want LeadershipLost", err)
 	}
 }

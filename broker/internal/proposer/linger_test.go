@@ -1,4 +1,4 @@
-package broker
+package proposer
 
 import (
 	"context"
@@ -12,15 +12,14 @@ import (
 
 // startInstantProposer returns a manual node, a proposer that runs until the test ends, and a
 // submission queue. The test completes entries by calling Applied.
-func startProposer(t *testing.T, c Config) (*manualNode, *proposer, *lane) {
+func startProposer(t *testing.T, o Options) (*manualNode, *Proposer, *Queue) {
 	node := &manualNode{entries: make(chan func(error), 10)}
-	b := New(c)
-	b.node, b.machine = node, fsm.New(fsm.Options{})
-	p := newLeadership(b, 1).proposer
-	t.Cleanup(p.close)
-	go p.run()
-	go p.finish()
-	return node, p, p.newLane()
+	o.Node = node
+	p := newTestProposer(o)
+	t.Cleanup(p.Close)
+	go p.Run()
+	go p.DeliverResults()
+	return node, p, p.NewQueue()
 }
 
 // Acknowledgements linger on their own, but are proposed immediately with a publish or when a
@@ -28,27 +27,27 @@ func startProposer(t *testing.T, c Config) (*manualNode, *proposer, *lane) {
 func TestAcknowledgementsLinger(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		then func(*lane)
+		then func(*Queue)
 		wait time.Duration
 	}{
-		{"alone", func(*lane) {}, ackLinger},
-		{"with a publish", func(l *lane) {
-			_ = l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1}, size: 64})
+		{"alone", func(*Queue) {}, ackLinger},
+		{"with a publish", func(q *Queue) {
+			_ = q.Submit(t.Context(), true, Submission{Publish: fsm.Publish{Vhost: 1}, Size: 64})
 		}, 0},
-		{"before a leadership transfer", func(l *lane) { go l.proposer.pause(context.Background()) }, 0},
-		{"awaited", func(l *lane) { go func() { _ = l.wait(context.Background()) }() }, 0},
+		{"before a leadership transfer", func(q *Queue) { go q.proposer.Pause(context.Background()) }, 0},
+		{"awaited", func(q *Queue) { go func() { _ = q.Wait(context.Background()) }() }, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				node, _, l := startProposer(t, Config{})
-				s := &settlement{kind: fsm.Acknowledge}
+				node, _, q := startProposer(t, Options{})
+				s := &fixedSettlement{kind: fsm.Acknowledge}
 				prepare := func() fsm.Command { return &fsm.Settle{Kind: fsm.Acknowledge} }
-				if err := l.submit(t.Context(), true, submission{settling: s, prepare: prepare}); err != nil {
+				if err := q.Submit(t.Context(), true, Submission{Settlement: s, Prepare: prepare}); err != nil {
 					t.Fatal(err)
 				}
 				began := time.Now()
 				synctest.Wait()
-				c.then(l)
+				c.then(q)
 				<-node.entries
 				if took := time.Since(began); took != c.wait {
 					t.Errorf("the entry was proposed after %v, want %v", took, c.wait)
@@ -62,20 +61,20 @@ func TestAcknowledgementsLinger(t *testing.T) {
 // the client may be waiting for confirms, so they do not.
 func TestPipelinedPublishesLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, p, l := startProposer(t, Config{})
+		node, p, q := startProposer(t, Options{})
 		entries := uint64(0)
 		// after submits publishes and returns the time until an entry was proposed.
 		after := func(publishes int) time.Duration {
 			began := time.Now()
 			for range publishes {
-				check(t, l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1}, size: 64}))
+				check(t, q.Submit(t.Context(), true, Submission{Publish: fsm.Publish{Vhost: 1}, Size: 64}))
 			}
 			<-node.entries
 			return time.Since(began)
 		}
 		apply := func() {
 			entries++
-			if !p.applied(fsm.Applied{Term: 1, Number: entries}) {
+			if !p.Applied(fsm.Applied{Term: 1, Number: entries}) {
 				t.Fatalf("entry %d was not in flight", entries)
 			}
 			synctest.Wait()
@@ -90,10 +89,10 @@ func TestPipelinedPublishesLinger(t *testing.T) {
 		for range 3 {
 			expect("synchronous publisher", after(1), 0)
 		}
-		check(t, l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1}, size: 64}))
+		check(t, q.Submit(t.Context(), true, Submission{Publish: fsm.Publish{Vhost: 1}, Size: 64}))
 		<-node.entries
 		for range 2 {
-			check(t, l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1}, size: 64}))
+			check(t, q.Submit(t.Context(), true, Submission{Publish: fsm.Publish{Vhost: 1}, Size: 64}))
 		}
 		apply()
 		<-node.entries
@@ -101,7 +100,7 @@ func TestPipelinedPublishesLinger(t *testing.T) {
 		expect("the first of three", after(1), publishLinger)
 		call, err := amqp091.AppendProperties(nil, &amqp091.Properties{ReplyTo: "r"})
 		check(t, err)
-		check(t, l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1, Properties: call}, size: 64}))
+		check(t, q.Submit(t.Context(), true, Submission{Publish: fsm.Publish{Vhost: 1, Properties: call}, Size: 64}))
 		expect("RPC request", after(0), 0)
 		expect("three of three", after(3), 0)
 		time.Sleep(publishLinger)
@@ -116,7 +115,7 @@ func TestPipelinedPublishesLinger(t *testing.T) {
 // A full entry overlaps the one in flight, except while messages are being consumed.
 func TestFullEntriesOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, p, l := startProposer(t, Config{EntryBytes: 1000})
+		node, p, q := startProposer(t, Options{EntryBytes: 1000})
 		expect := func(what string, entries int) {
 			t.Helper()
 			synctest.Wait()
@@ -125,7 +124,7 @@ func TestFullEntriesOverlap(t *testing.T) {
 			}
 		}
 		publish := func() {
-			check(t, l.submit(t.Context(), true, submission{publish: fsm.Publish{Vhost: 1}, size: 600}))
+			check(t, q.Submit(t.Context(), true, Submission{Publish: fsm.Publish{Vhost: 1}, Size: 600}))
 			synctest.Wait()
 		}
 		publish()
@@ -138,17 +137,17 @@ func TestFullEntriesOverlap(t *testing.T) {
 			publish()
 		}
 		expect("more than two entries queued", maxProposals)
-		if p.applied(fsm.Applied{Term: 1, Number: 2}) {
+		if p.Applied(fsm.Applied{Term: 1, Number: 2}) {
 			t.Error("an entry was accepted although its predecessor was not applied")
 		}
 		for n := range uint64(2) {
-			p.applied(fsm.Applied{Term: 1, Number: n + 1})
+			p.Applied(fsm.Applied{Term: 1, Number: n + 1})
 		}
 		expect("both entries applied", 2*maxProposals)
 		settle := func() fsm.Command { return &fsm.Settle{Kind: fsm.Acknowledge} }
-		check(t, l.submit(t.Context(), true, submission{settling: &settlement{kind: fsm.Acknowledge}, prepare: settle, size: 8}))
+		check(t, q.Submit(t.Context(), true, Submission{Settlement: &fixedSettlement{kind: fsm.Acknowledge}, Prepare: settle, Size: 8}))
 		for n := range uint64(2) {
-			p.applied(fsm.Applied{Term: 1, Number: n + 3})
+			p.Applied(fsm.Applied{Term: 1, Number: n + 3})
 		}
 		expect("messages are consumed", 2*maxProposals+1)
 	})

@@ -1,4 +1,4 @@
-package broker
+package proposer
 
 import (
 	"time"
@@ -30,17 +30,17 @@ type linger struct {
 }
 
 // mayLinger reports whether a submission can be delayed because no client is waiting for it.
-func (s *submission) mayLinger() bool {
-	return s.pipelined || s.lazy || s.settling != nil && s.settling.kind == fsm.Acknowledge
+func (s *Submission) mayLinger() bool {
+	return s.pipelined || s.Lazy || s.Settlement != nil && s.Settlement.Kind() == fsm.Acknowledge
 }
 
 // settles reports whether a submission settles deliveries. A transaction is assumed to.
-func (s *submission) settles() bool {
-	switch s.command.(type) {
+func (s *Submission) settles() bool {
+	switch s.Command.(type) {
 	case *fsm.Settle, *fsm.Transaction:
 		return true
 	}
-	return s.settling != nil
+	return s.Settlement != nil
 }
 
 // pipeline estimates how many publishes a client sends without waiting for confirms. Guarded by the
@@ -58,38 +58,38 @@ const activityWindow = time.Second
 // addPublish counts a publish and reports whether its client is expected to publish more before the
 // confirm, because it recently had more publishes unconfirmed. A client at its recent maximum may
 // have filled its window and be waiting.
-func (w *pipeline) addPublish(now time.Time) bool {
-	w.unconfirmed++
-	if now.Sub(w.since) > activityWindow {
-		w.since, w.depth = now, 0
+func (l *pipeline) addPublish(now time.Time) bool {
+	l.unconfirmed++
+	if now.Sub(l.since) > activityWindow {
+		l.since, l.depth = now, 0
 	}
-	if w.unconfirmed < w.depth {
+	if l.unconfirmed < l.depth {
 		return true
 	}
-	w.depth = w.unconfirmed
+	l.depth = l.unconfirmed
 	return false
 }
 
 // isRPC reports whether a publish looks like an RPC request or reply, which is sensitive to
 // latency.
-func (s *submission) isRPC() bool {
-	properties := amqp091.PropertyBytes(s.publish.Properties)
+func (s *Submission) isRPC() bool {
+	properties := amqp091.PropertyBytes(s.Publish.Properties)
 	return properties.Has(amqp091.PropertyReplyTo) || properties.Has(amqp091.PropertyCorrelationID)
 }
 
 // pipelinedDue reports whether queued pipelined publishes have lingered long enough. If they have
 // not, it arms a timer for the remaining time. The caller holds mu.
-func (p *proposer) pipelinedDue() bool {
-	w := &p.linger
-	if !w.pipelined {
+func (p *Proposer) pipelinedDue() bool {
+	l := &p.linger
+	if !l.pipelined {
 		return false
 	}
-	left := publishLinger - time.Since(w.lastCut)
-	if left > 0 && w.publishTimer == nil {
-		w.publishTimer = time.AfterFunc(left, func() {
+	left := publishLinger - time.Since(l.lastCut)
+	if left > 0 && l.publishTimer == nil {
+		l.publishTimer = time.AfterFunc(left, func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			w.publishTimer = nil
+			l.publishTimer = nil
 			p.ready.Signal()
 		})
 	}
@@ -97,40 +97,40 @@ func (p *proposer) pipelinedDue() bool {
 }
 
 // noteSubmission updates the linger state for a new submission. The caller holds mu.
-func (p *proposer) noteSubmission(s *submission) {
-	w := &p.linger
+func (p *Proposer) noteSubmission(s *Submission) {
+	l := &p.linger
 	if s.settles() {
-		w.lastSettle = time.Now()
+		l.lastSettle = time.Now()
 	}
 	if s.pipelined {
-		w.pipelined = true
+		l.pipelined = true
 		return
 	}
 	if !s.mayLinger() {
-		w.urgent++
+		l.urgent++
 		return
 	}
-	if !w.oldestAck.IsZero() {
+	if !l.oldestAck.IsZero() {
 		return
 	}
-	w.oldestAck = time.Now()
-	if w.ackTimer == nil {
-		w.ackTimer = time.AfterFunc(ackLinger, p.onAckTimer)
+	l.oldestAck = time.Now()
+	if l.ackTimer == nil {
+		l.ackTimer = time.AfterFunc(ackLinger, p.onAckTimer)
 	}
 }
 
 // onAckTimer flushes acknowledgements that have lingered long enough. The timer is not reset for
 // each entry, so it is rearmed here if it fired early.
-func (p *proposer) onAckTimer() {
+func (p *Proposer) onAckTimer() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w := &p.linger
-	w.ackTimer = nil
-	if p.closed || w.oldestAck.IsZero() {
+	l := &p.linger
+	l.ackTimer = nil
+	if p.closed || l.oldestAck.IsZero() {
 		return
 	}
-	if left := ackLinger - time.Since(w.oldestAck); left > 0 {
-		w.ackTimer = time.AfterFunc(left, p.onAckTimer)
+	if left := ackLinger - time.Since(l.oldestAck); left > 0 {
+		l.ackTimer = time.AfterFunc(left, p.onAckTimer)
 		return
 	}
 	p.flush()
@@ -138,7 +138,7 @@ func (p *proposer) onAckTimer() {
 
 // flush ends the linger time of all queued submissions, because a caller has started to wait. The
 // caller holds mu.
-func (p *proposer) flush() {
+func (p *Proposer) flush() {
 	p.linger.flushing = len(p.active) > 0
 	if p.due() {
 		p.ready.Signal()

@@ -1,7 +1,8 @@
-package broker
+package proposer
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/warrenmq/warren/fsm"
@@ -9,19 +10,19 @@ import (
 
 // A session that floods its queue does not keep another session's publish out of the next entry.
 func TestQueuesAreServedRoundRobin(t *testing.T) {
-	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
-	flood, calm := p.newLane(), p.newLane()
-	publish := func(body int) submission {
-		s := submission{publish: fsm.Publish{Vhost: 1, RoutingKey: "q", Body: make([]byte, body)}}
-		s.size = fsm.Size(&s.publish)
+	p := newTestProposer(Options{})
+	flood, calm := p.NewQueue(), p.NewQueue()
+	publish := func(body int) Submission {
+		s := Submission{Publish: fsm.Publish{Vhost: 1, RoutingKey: "q", Body: make([]byte, body)}}
+		s.Size = fsm.Size(&s.Publish)
 		return s
 	}
 	for range 4000 {
-		if err := flood.submit(context.Background(), false, publish(1000)); err != nil {
+		if err := flood.Submit(context.Background(), false, publish(1000)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := calm.submit(context.Background(), false, publish(10)); err != nil {
+	if err := calm.Submit(context.Background(), false, publish(10)); err != nil {
 		t.Fatal(err)
 	}
 	p.mu.Lock()
@@ -30,7 +31,7 @@ func TestQueuesAreServedRoundRobin(t *testing.T) {
 	cut := p.cut(nil, f)
 	bytes, found := 0, false
 	for i := range cut {
-		bytes += cut[i].size
+		bytes += cut[i].Size
 		found = found || f.waiters[i].queue == calm
 	}
 	if !found {
@@ -44,11 +45,11 @@ func TestQueuesAreServedRoundRobin(t *testing.T) {
 // 2,048 messages to 10,000 queues are 20 million copies, which every node makes while all clients
 // wait.
 func TestFanOutShrinksEntries(t *testing.T) {
-	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
-	l := p.newLane()
+	p := newTestProposer(Options{})
+	q := p.NewQueue()
 	cut := func() int {
 		for range 3000 {
-			check(t, l.submit(context.Background(), false, submission{publish: fsm.Publish{RoutingKey: "q"}, size: 10}))
+			check(t, q.Submit(context.Background(), false, Submission{Publish: fsm.Publish{RoutingKey: "q"}, Size: 10}))
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -70,47 +71,48 @@ func TestFanOutShrinksEntries(t *testing.T) {
 }
 
 func TestQueueIsBounded(t *testing.T) {
-	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
-	l := p.newLane()
+	p := newTestProposer(Options{})
+	q := p.NewQueue()
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	s := submission{publish: fsm.Publish{Body: make([]byte, 1<<20)}, size: 1 << 20}
+	s := Submission{Publish: fsm.Publish{Body: make([]byte, 1<<20)}, Size: 1 << 20}
 	for range 4 {
-		if err := l.submit(ctx, true, s); err != nil {
+		if err := q.Submit(ctx, true, s); err != nil {
 			t.Fatalf("a queue with capacity refused a command: %v", err)
 		}
 	}
-	if err := l.submit(ctx, true, s); err == nil {
+	if err := q.Submit(ctx, true, s); err == nil {
 		t.Fatal("a full queue accepted a command")
 	}
 }
 
 // The broker's own queue accepts commands even when clients have exhausted MaxInFlight.
 func TestClientsDoNotBlockSystemQueue(t *testing.T) {
-	l := newLeadership(New(Config{MaxInFlight: 1 << 20}), 1)
+	p := newTestProposer(Options{MaxInFlight: 1 << 20})
+	system := p.NewSystemQueue()
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	large, small := submission{command: fsm.MemberBoots{}, size: 1 << 20}, submission{command: fsm.MemberBoots{}, size: 10}
-	client := l.proposer.newLane()
-	check(t, client.submit(ctx, true, large))
-	if client.submit(ctx, true, small) == nil {
+	large, small := Submission{Command: fsm.MemberBoots{}, Size: 1 << 20}, Submission{Command: fsm.MemberBoots{}, Size: 10}
+	client := p.NewQueue()
+	check(t, client.Submit(ctx, true, large))
+	if client.Submit(ctx, true, small) == nil {
 		t.Error("a client's queue accepted a command beyond MaxInFlight")
 	}
 	for range 2 {
-		check(t, l.system.submit(ctx, true, small))
+		check(t, system.Submit(ctx, true, small))
 	}
 }
 
 // A queue that never runs empty, because its client publishes faster than entries commit, uses
 // memory only for the waiting commands.
 func TestBusyQueueReusesMemory(t *testing.T) {
-	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
-	l := p.newLane()
-	s := submission{publish: fsm.Publish{Vhost: 1, RoutingKey: "q", Body: make([]byte, 10_000)}}
-	s.size = fsm.Size(&s.publish)
+	p := newTestProposer(Options{})
+	q := p.NewQueue()
+	s := Submission{Publish: fsm.Publish{Vhost: 1, RoutingKey: "q", Body: make([]byte, 10_000)}}
+	s.Size = fsm.Size(&s.Publish)
 	submit := func(n int) {
 		for range n {
-			check(t, l.submit(t.Context(), true, s))
+			check(t, q.Submit(t.Context(), true, s))
 		}
 	}
 	submit(300)
@@ -122,18 +124,18 @@ func TestBusyQueueReusesMemory(t *testing.T) {
 		p.release(f)
 		submit(cut)
 	}
-	if waiting := len(l.items) - l.head; waiting != 300 || cap(l.items) > 5*waiting {
-		t.Errorf("%d commands are waiting, and the queue's capacity is %d", waiting, cap(l.items))
+	if waiting := len(q.items) - q.head; waiting != 300 || cap(q.items) > 5*waiting {
+		t.Errorf("%d commands are waiting, and the queue's capacity is %d", waiting, cap(q.items))
 	}
 }
 
 // Trim frees the capacity of a past burst even while single commands keep arriving.
 func TestTrimReleasesBurstCapacity(t *testing.T) {
-	p := newProposer(&leadership{broker: New(Config{}), term: 1}, 0, &counters{})
-	l := p.newLane()
+	p := newTestProposer(Options{})
+	q := p.NewQueue()
 	round := func(commands int) (capacity int) {
 		for range commands {
-			check(t, l.submit(t.Context(), true, submission{command: fsm.MemberBoots{}, size: 10}))
+			check(t, q.Submit(t.Context(), true, Submission{Command: fsm.MemberBoots{}, Size: 10}))
 		}
 		for p.mu.Lock(); len(p.active) > 0; {
 			f := &proposal{}
@@ -143,8 +145,8 @@ func TestTrimReleasesBurstCapacity(t *testing.T) {
 			p.mu.Lock()
 		}
 		p.mu.Unlock()
-		l.trim()
-		return cap(l.items)
+		q.Trim()
+		return cap(q.items)
 	}
 	for range 3 {
 		if capacity := round(20_000); capacity < 20_000 {
@@ -154,5 +156,36 @@ func TestTrimReleasesBurstCapacity(t *testing.T) {
 	round(1)
 	if capacity := round(1); capacity > 4*spareCommands {
 		t.Errorf("got capacity %d after the bursts ended", capacity)
+	}
+}
+
+func TestCommandAboveTheFeatureLevelIsNotProposed(t *testing.T) {
+	q := newTestProposer(Options{}).NewSystemQueue()
+	var e *testError
+	err := q.Submit(t.Context(), true, Submission{Command: fsm.RaiseFeatureLevel{Level: 2}})
+	if !errors.As(err, &e) || e.Code != fsm.PreconditionFailed || q.Position() != 0 {
+		t.Fatalf("got error %v and %d queued commands, want 406 and none", err, q.Position())
+	}
+}
+
+func TestMergeStopsAtATransactionAndAtTheCut(t *testing.T) {
+	p := newTestProposer(Options{})
+	q := p.NewQueue()
+	settle := Submission{Settlement: &fixedSettlement{}, Command: &fsm.Settle{}}
+	merge := func() bool { return q.Merge(func(Mergeable) (int, bool) { return 0, true }) }
+	check(t, q.Submit(t.Context(), true, settle))
+	if !merge() {
+		t.Error("Merge failed right after a settlement")
+	}
+	q.Post(&fsm.Transaction{})
+	if merge() {
+		t.Error("Merge succeeded across a transaction")
+	}
+	check(t, q.Submit(t.Context(), true, settle))
+	p.mu.Lock()
+	p.cut(nil, &proposal{})
+	p.mu.Unlock()
+	if merge() {
+		t.Error("Merge succeeded after the cut")
 	}
 }

@@ -1,4 +1,4 @@
-package broker
+package proposer
 
 import (
 	"sync"
@@ -8,8 +8,8 @@ import (
 // Clock is the batch clock that timestamps log entries (rule 14). Within a term it advances from
 // the last applied value by monotonic time, and slews towards the wall clock by at most 10%. Only a
 // cold start sets it to the wall clock. Safe for concurrent use; the zero value is ready.
-type clock struct {
-	wrong func() time.Duration // Offset is added to the wall clock if it is not nil. It lets tests simulate clock jumps.
+type Clock struct {
+	Offset func() time.Duration // Offset is added to the wall clock if it is not nil. It lets tests simulate clock jumps.
 
 	mu        sync.Mutex
 	value     float64   // Unix ms; guarded by mu
@@ -17,14 +17,15 @@ type clock struct {
 	lastApply time.Time // when this node last applied an entry; guarded by mu
 }
 
-func (c *clock) applied() {
+// NoteApplied records that this node has just applied an entry.
+func (c *Clock) NoteApplied() {
 	c.mu.Lock()
 	c.lastApply = time.Now()
 	c.mu.Unlock()
 }
 
 // Start begins a term at the clock value of the last applied entry.
-func (c *clock) start(value int64) {
+func (c *Clock) Start(value int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.value, c.at = float64(value), c.lastApply
@@ -35,7 +36,7 @@ func (c *clock) start(value int64) {
 
 // CatchUp advances the clock to value if it is behind, after the term's first entry has been
 // applied. Calling Start again instead would lose the time that this entry took.
-func (c *clock) goOn(value int64) {
+func (c *Clock) CatchUp(value int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.value = max(c.advance(), float64(value))
@@ -43,7 +44,7 @@ func (c *clock) goOn(value int64) {
 
 // StartCold sets the clock to the later of the wall clock and the stored value. It returns how far
 // the stored value is ahead of the wall clock.
-func (c *clock) startCold(value int64) time.Duration {
+func (c *Clock) StartCold(value int64) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.at = time.Now()
@@ -53,14 +54,14 @@ func (c *clock) startCold(value int64) time.Duration {
 }
 
 // Now returns the batch clock in Unix milliseconds.
-func (c *clock) now() int64 {
+func (c *Clock) Now() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return int64(c.advance())
 }
 
 // advance updates the value to the current time and returns it. The caller holds mu.
-func (c *clock) advance() float64 {
+func (c *Clock) advance() float64 {
 	now := time.Now()
 	elapsed := float64(now.Sub(c.at)) / float64(time.Millisecond)
 	drift := float64(c.wall(now).UnixMicro())/1000 - (c.value + elapsed)
@@ -70,9 +71,9 @@ func (c *clock) advance() float64 {
 }
 
 // wall returns the wall clock reading at the given time, including Offset.
-func (c *clock) wall(at time.Time) time.Time {
-	if c.wrong == nil {
+func (c *Clock) wall(at time.Time) time.Time {
+	if c.Offset == nil {
 		return at
 	}
-	return at.Add(c.wrong())
+	return at.Add(c.Offset())
 }

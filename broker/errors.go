@@ -1,0 +1,49 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Reply codes that the broker adds to those of the state machine.
+const (
+	NotLeader      fsm.Code = proposer.NotLeader
+	NoLeader       fsm.Code = 601
+	LeadershipLost fsm.Code = proposer.LeadershipLost
+	Overloaded     fsm.Code = 603
+)
+
+// Error is a refused request, with the reply code and text that the client receives.
+type Error struct {
+	Code    fsm.Code
+	Message string
+}
+
+func (e *Error) Error() string { return e.Message }
+
+func errorf(code fsm.Code, format string, args ...any) *Error {
+	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// resultError converts a failed result to an *Error. It returns nil for a successful one.
+func resultError(r fsm.Result) error {
+	if r.Code == fsm.OK {
+		return nil
+	}
+	return &Error{Code: r.Code, Message: r.Message}
+}
+
+// AsError returns the *Error in err's chain. Any other error becomes an InternalError.
+func AsError(err error) *Error {
+	var e *Error
+	if errors.As(err, &e) {
+		return e
+	}
+	return errorf(fsm.InternalError, "INTERNAL_ERROR - %v", err)
+}
+
+// errNotLeader returns the error for a request whose leadership has ended.
+func errNotLeader() error { return errorf(NotLeader, "%s", proposer.NotLeaderText) }

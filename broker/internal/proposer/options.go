@@ -1,0 +1,82 @@
+package proposer
+
+import (
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/latency"
+	"github.com/warrenmq/warren/fsm"
+)
+
+const (
+	maxProposals     = 2 // entries in flight
+	maxEntryCommands = 2048
+	// maxEntryCopies is the approximate limit on the queued copies of messages that one entry
+	// creates. Each costs every node a few hundred bytes and a fraction of a microsecond.
+	maxEntryCopies = 65_536
+	// maxQueueBytes and maxQueueCommands bound a submission queue's unfinished commands. Beyond
+	// them, the client's socket is not read.
+	maxQueueBytes    = 4 << 20
+	maxQueueCommands = 32_768
+	// maxLingerBytes is the queued size at which an entry is cut without lingering further.
+	maxLingerBytes = 64 << 10
+	// TurnBytes is how much one submission queue may add to an entry before the next is served.
+	TurnBytes = 32 << 10
+)
+
+// The reply codes of commands that fail because the leadership has ended.
+const (
+	NotLeader      fsm.Code = 600 // the command was not written
+	LeadershipLost fsm.Code = 602 // the command's outcome is unknown
+)
+
+// The reply texts of those codes.
+const (
+	NotLeaderText      = "NOT_LEADER - this node is no longer the leader"
+	leadershipLostText = "LEADERSHIP_LOST - the leader changed before the outcome was known"
+)
+
+// Options holds the dependencies and settings of a Proposer. All pointers and functions are
+// required.
+type Options struct {
+	Node    Node
+	Machine *fsm.Machine
+	Clock   *Clock
+	Pacer   *flow.Pacer
+	Stats   *Stats
+
+	Term        uint64
+	LastBatch   uint64 // the last batch number already used in Term
+	EntryBytes  int    // size at which an entry is full
+	MaxInFlight int    // limit on the unfinished bytes of all clients' queues
+	Overlap     bool   // overlap full entries even while messages are being consumed
+
+	// Fail is called when Raft reports an error for an entry. It must close Failed, which stops the
+	// Proposer from cutting further entries.
+	Fail   func(error)
+	Failed <-chan struct{}
+	// NewError creates the error that callers receive for a reply code and text.
+	NewError func(code fsm.Code, text string) error
+	// BeforeResults and AfterResults are called for each applied entry, before and after its
+	// Completers. They must not block or retain the argument.
+	BeforeResults, AfterResults func(*fsm.Applied)
+}
+
+// Stats holds a Proposer's metrics. Successive proposers may share one.
+type Stats struct {
+	Confirms, Entries, Commands, EntryBytes atomic.Uint64
+
+	Wait   latency.Histogram // from submitting a command to proposing it
+	Commit latency.Histogram // from proposing an entry to applying it
+}
+
+// Node is the part of a Raft node that a Proposer uses.
+type Node interface {
+	Propose(entry []byte, done func(error))
+}
+
+// TrackingNode is a Node that reports when Raft accepts an entry. With any other Node, only one
+// entry is in flight at a time.
+type TrackingNode interface {
+	ProposeTracked(entry []byte, accepted func(), done func(error))
+}

@@ -1,0 +1,319 @@
+package proposer
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// waiter is the recipient of the result of one command in a proposal.
+type waiter struct {
+	queue   *Queue
+	done    Completer
+	token   uint64
+	size    int
+	publish bool
+}
+
+// proposal is a log entry from when it is cut until its results have been delivered.
+type proposal struct {
+	number    uint64
+	waiters   []waiter
+	proposed  time.Time
+	isApplied bool        // guarded by the proposer's mu
+	applied   fsm.Applied // valid once isApplied is set
+}
+
+// Proposer packs the commands of all submission queues into log entries, serving the queues round
+// robin. Safe for concurrent use.
+//
+// Normally one entry is in flight at a time, and commands that arrive meanwhile are batched into
+// the next. When none is in flight, a command that a caller waits for is proposed immediately. A
+// full entry may overlap the previous one, so that disk writes and replication run in parallel.
+// That is disabled while messages are being consumed, because acknowledgements would wait for both
+// entries and snapshots would write more bodies.
+//
+// An entry is proposed only after Raft has accepted the previous one. Raft could otherwise refuse
+// the first and commit the second, and resent publishes would end up behind later ones.
+type Proposer struct {
+	options Options
+
+	mu           sync.Mutex
+	ready        sync.Cond     // signalled when an entry may be due; waits on mu
+	active       []*Queue      // queues with submissions, in round-robin order; guarded by mu
+	inFlight     []*proposal   // in log order, at most maxProposals; guarded by mu
+	closed       bool          // guarded by mu
+	paused       bool          // see Pause; guarded by mu
+	ended        chan struct{} // closed and replaced when a proposal ends; guarded by mu
+	number       uint64        // number of the last batch; guarded by mu
+	indexed      uint64        // number of the last batch that Raft accepted; guarded by mu
+	spare        []*proposal   // finished proposals for reuse; guarded by mu
+	bytes        int           // size of all unfinished commands; guarded by mu
+	uncut        int           // the part of bytes that is not cut yet; guarded by mu
+	commandLimit int           // command limit of the next entry; guarded by mu
+	linger
+
+	results chan *proposal // applied proposals for DeliverResults; never full; closed by Close
+}
+
+// New returns a Proposer. The caller must run Run and DeliverResults on a goroutine each.
+func New(o Options) *Proposer {
+	p := &Proposer{options: o, number: o.LastBatch, commandLimit: maxEntryCommands,
+		ended: make(chan struct{}), results: make(chan *proposal, maxProposals)}
+	p.ready.L = &p.mu
+	return p
+}
+
+// LastBatch returns the number of the last batch that was cut.
+func (p *Proposer) LastBatch() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.number
+}
+
+// QueuedBytes returns the size of the submissions that are not in an entry yet.
+func (p *Proposer) QueuedBytes() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.uncut
+}
+
+// resultError converts a failed result to an error. It returns nil for a successful one.
+func (p *Proposer) resultError(r fsm.Result) error {
+	if r.Code == fsm.OK {
+		return nil
+	}
+	return p.options.NewError(r.Code, r.Message)
+}
+
+// Run cuts and proposes entries until the proposer is closed.
+func (p *Proposer) Run() {
+	var cut []Submission
+	for {
+		p.mu.Lock()
+		for !p.closed && !p.due() {
+			p.ready.Wait()
+		}
+		if p.closed {
+			p.mu.Unlock()
+			return
+		}
+		pr := &proposal{}
+		if last := len(p.spare) - 1; last >= 0 {
+			pr, p.spare = p.spare[last], p.spare[:last]
+		}
+		cut, p.lastCut = p.cut(cut[:0], pr), time.Now()
+		p.number++
+		pr.number = p.number
+		p.inFlight = append(p.inFlight, pr)
+		p.mu.Unlock()
+		p.propose(pr, cut)
+		clear(cut)
+	}
+}
+
+// due reports whether an entry is to be cut now. The caller holds mu.
+func (p *Proposer) due() bool {
+	if p.paused || len(p.active) == 0 {
+		return false
+	}
+	select {
+	case <-p.options.Failed: // later entries must not commit after a failed one
+		return false
+	default:
+	}
+	if len(p.inFlight) > 0 {
+		return len(p.inFlight) < maxProposals && p.indexed == p.number && p.uncut >= p.options.EntryBytes && p.commandLimit == maxEntryCommands &&
+			(p.options.Overlap || time.Since(p.lastSettle) > activityWindow)
+	}
+	return p.urgent > 0 || p.flushing || p.uncut >= maxLingerBytes || p.pipelinedDue()
+}
+
+// cut takes submissions from the queues round robin until the entry is full. The caller holds mu.
+func (p *Proposer) cut(into []Submission, pr *proposal) []Submission {
+	bytes, turns, allowed := 0, 0, p.commandLimit
+filling:
+	for turns < len(p.active) && len(into) < allowed {
+		q := p.active[turns]
+		turn := 0
+		for q.head < len(q.items) && (q.priority || turn < TurnBytes) && len(into) < allowed {
+			s := &q.items[q.head]
+			if s.Settlement != nil {
+				s.Size = s.Settlement.Size()
+			}
+			if bytes > 0 && bytes+s.Size > p.options.EntryBytes {
+				break filling
+			}
+			into = append(into, *s)
+			pr.waiters = append(pr.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size, publish: s.isPublish()})
+			bytes += s.Size
+			p.uncut -= s.Size
+			turn += s.Size
+			if !s.mayLinger() {
+				p.urgent--
+			}
+			if q.open != nil && q.open == s.Settlement {
+				q.open = nil
+			}
+			if s.Last {
+				allowed = len(into)
+			}
+			*s = Submission{}
+			q.head++
+		}
+		if q.priority && q.head < len(q.items) { // a priority queue stays at the front
+			break
+		}
+		turns++
+		if q.head < len(q.items) {
+			p.active = append(p.active, q)
+		} else {
+			q.active, q.items, q.head = false, q.items[:0], 0
+		}
+	}
+	p.active = slices.Delete(p.active, 0, turns)
+	if len(p.active) == 0 {
+		p.flushing, p.pipelined, p.oldestAck = false, false, time.Time{}
+	}
+	return into
+}
+
+// propose encodes an entry and passes it to Raft.
+func (p *Proposer) propose(pr *proposal, cut []Submission) {
+	size := 64
+	for i := range cut {
+		s := &cut[i]
+		if s.Prepare != nil {
+			s.Command = s.Prepare()
+		}
+		if s.Command == nil {
+			size += s.Publish.EncodedSize() // exact, so that the buffer need not grow
+		} else {
+			size += fsm.Size(s.Command)
+		}
+	}
+	var b fsm.Batch
+	b.Begin(p.options.Term, pr.number, p.options.Clock.Now(), size)
+	for i := range cut {
+		if s := &cut[i]; s.Command != nil {
+			b.Append(s.Command)
+		} else {
+			b.AppendPublish(&s.Publish)
+		}
+	}
+	entry := b.Finish()
+	pr.proposed = time.Now()
+	if since := cut[0].since; !since.IsZero() {
+		p.options.Stats.Wait.Observe(pr.proposed.Sub(since))
+	}
+	p.options.Stats.Entries.Add(1)
+	p.options.Stats.Commands.Add(uint64(len(cut)))
+	p.options.Stats.EntryBytes.Add(uint64(len(entry)))
+	done := func(err error) {
+		if err != nil {
+			p.options.Fail(err)
+		}
+	}
+	if node, ok := p.options.Node.(TrackingNode); ok {
+		number := pr.number
+		node.ProposeTracked(entry, func() { p.accepted(number) }, done)
+	} else {
+		p.options.Node.Propose(entry, done)
+	}
+}
+
+// accepted records that Raft assigned a log index to a batch, so that the next one may overlap it.
+func (p *Proposer) accepted(number uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.indexed = number
+	if p.due() {
+		p.ready.Signal()
+	}
+}
+
+// Pause stops cutting entries and waits until none is in flight, so that a leadership transfer
+// leaves no outcome unknown (rule 6). Lingering commands are flushed first, because acknowledged
+// messages would otherwise be redelivered.
+func (p *Proposer) Pause(ctx context.Context) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.oldestAck.IsZero() || p.pipelined {
+		p.flush()
+		for last := p.number; p.number == last && !p.closed && ctx.Err() == nil; {
+			p.awaitProposalEnd(ctx)
+		}
+	}
+	p.paused = true
+	for len(p.inFlight) > 0 && !p.closed && ctx.Err() == nil {
+		p.awaitProposalEnd(ctx)
+	}
+}
+
+// awaitProposalEnd waits until a proposal ends or ctx does. The caller holds mu, which is released
+// meanwhile.
+func (p *Proposer) awaitProposalEnd(ctx context.Context) {
+	ended := p.ended
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	select {
+	case <-ended:
+	case <-ctx.Done():
+	}
+}
+
+// Resume undoes Pause.
+func (p *Proposer) Resume() {
+	p.mu.Lock()
+	p.paused = false
+	p.ready.Signal()
+	p.mu.Unlock()
+}
+
+// Close stops the proposer. Commands in flight fail with LeadershipLost, because their outcome is
+// unknown. Commands that were not cut fail with NotLeader.
+func (p *Proposer) Close() {
+	p.mu.Lock()
+	if p.closed {
+		p.mu.Unlock()
+		return
+	}
+	p.closed = true
+	for _, timer := range []*time.Timer{p.ackTimer, p.publishTimer} {
+		if timer != nil {
+			timer.Stop()
+		}
+	}
+	unknown, unwritten := &proposal{}, &proposal{}
+	for _, pr := range p.inFlight {
+		if !pr.isApplied {
+			unknown.waiters = append(unknown.waiters, pr.waiters...)
+		}
+	}
+	for _, q := range p.active {
+		for _, s := range q.items[q.head:] {
+			unwritten.waiters = append(unwritten.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size})
+		}
+		q.items, q.head, q.open = nil, 0, nil
+	}
+	p.active = nil
+	for _, w := range slices.Concat(unknown.waiters, unwritten.waiters) {
+		w.queue.lost++
+	}
+	p.ready.Broadcast()
+	close(p.results)
+	p.mu.Unlock()
+	fail := func(pr *proposal, r fsm.Result) {
+		for _, w := range pr.waiters {
+			if w.done != nil {
+				w.done.Complete(w.token, r)
+			}
+		}
+		p.release(pr)
+	}
+	fail(unknown, fsm.Result{Code: LeadershipLost, Message: leadershipLostText})
+	fail(unwritten, fsm.Result{Code: NotLeader, Message: NotLeaderText})
+}

@@ -1,0 +1,320 @@
+package proposer
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Queue is a submission queue: the ordered commands of one session, or of the broker itself. It
+// bounds the bytes and commands that its owner has in flight. Safe for concurrent use; its fields
+// are guarded by the proposer's mu.
+type Queue struct {
+	proposer   *Proposer
+	account    *flow.Account // the client's pacing account; nil for the broker's queues
+	priority   bool          // its commands precede those of all other queues in an entry
+	items      []Submission
+	head       int           // index in items of the first command not cut yet
+	peak       int           // maximum length of items since the last Trim
+	active     bool          // the queue is in Proposer.active
+	bytes      int           // size of the submitted, unfinished commands
+	unfinished int           // number of submitted, unfinished commands
+	finished   uint64        // commands finished, including lost ones
+	sent       uint64        // commands submitted
+	lost       uint64        // trailing commands that failed because the leadership ended
+	visible    uint64        // position of the last command that can add or requeue messages
+	deaths     []deathRecord // see HasPendingDeadLetters; oldest first
+	sealed     bool          // see Seal
+	open       Mergeable     // the last submitted Mergeable, until it is cut
+	watched    int           // callers waiting on changed
+	changed    chan struct{} // closed and replaced by wake
+	pipeline
+}
+
+// NewQueue returns a submission queue for a client.
+func (p *Proposer) NewQueue() *Queue {
+	return &Queue{proposer: p, account: &flow.Account{}, changed: make(chan struct{})}
+}
+
+// NewSystemQueue returns a submission queue for the broker's own commands. It is exempt from pacing
+// and from Options.MaxInFlight.
+func (p *Proposer) NewSystemQueue() *Queue { return &Queue{proposer: p, changed: make(chan struct{})} }
+
+// NewPriorityQueue returns a system queue whose commands precede all others in an entry.
+func (p *Proposer) NewPriorityQueue() *Queue {
+	return &Queue{proposer: p, priority: true, changed: make(chan struct{})}
+}
+
+// Account returns a client queue's pacing account, and nil for a system queue.
+func (q *Queue) Account() *flow.Account { return q.account }
+
+// hasCapacity reports whether the queue accepts another command. The limit over all queues does not
+// apply to an empty queue, nor to the broker's own: that one nearly always has auto-acks in flight,
+// and new consumers wait for it.
+func (q *Queue) hasCapacity() bool {
+	return q.bytes < maxQueueBytes && q.unfinished < maxQueueCommands && (q.bytes == 0 || q.account == nil || q.proposer.bytes < q.proposer.options.MaxInFlight)
+}
+
+// wake wakes all callers that wait on changed. The caller holds mu.
+func (q *Queue) wake() {
+	close(q.changed)
+	q.changed = make(chan struct{})
+}
+
+// Submit appends commands to the queue in order and takes ownership of them. With wait, it first
+// blocks until the queue has capacity. It submits nothing and returns an error if the feature level
+// is too low for a command, the proposer is closed, or, with wait, ctx ends or the queue is sealed.
+func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error {
+	p := q.proposer
+	if err := p.checkFeatureLevel(subs); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	for wait && !p.closed && !q.sealed && !q.hasCapacity() {
+		q.watched++
+		p.flush()
+		changed := q.changed
+		p.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		p.mu.Lock()
+		q.watched--
+		if ctx.Err() != nil {
+			p.mu.Unlock()
+			return ctx.Err()
+		}
+	}
+	defer p.mu.Unlock()
+	switch {
+	case p.closed:
+		if !wait { // such callers may ignore the error, so Wait must report the loss
+			n := uint64(len(subs))
+			q.sent, q.lost, q.finished = q.sent+n, q.lost+n, q.finished+n
+		}
+		return p.options.NewError(NotLeader, NotLeaderText)
+	case wait && q.sealed:
+		return errSealed
+	}
+	now := time.Now()
+	for i := range subs {
+		if s := &subs[i]; s.Settlement != nil {
+			s.Size, q.open = s.Settlement.Size(), s.Settlement
+		} else if _, ok := s.Command.(*fsm.Transaction); ok { // later requeues must not merge into a command before it
+			q.open = nil
+		}
+		q.bytes += subs[i].Size
+		p.bytes += subs[i].Size
+		p.uncut += subs[i].Size
+		q.sent++
+		subs[i].pipelined = subs[i].isPublish() && q.addPublish(now) && !subs[i].isRPC()
+		p.noteSubmission(&subs[i])
+		if s := subs[i].Settlement; s == nil || s.Kind() != fsm.Acknowledge {
+			q.visible = q.sent
+		}
+	}
+	if len(subs) > 0 {
+		subs[0].since = now
+	}
+	q.compact(len(subs))
+	q.items = append(q.items, subs...)
+	q.peak = max(q.peak, len(q.items))
+	q.unfinished += len(subs)
+	if !q.active && len(subs) > 0 {
+		q.active = true
+		if q.priority {
+			p.active = slices.Insert(p.active, 0, q)
+		} else {
+			p.active = append(p.active, q)
+		}
+	}
+	if p.due() {
+		p.ready.Signal()
+	}
+	return nil
+}
+
+// Post submits a command without waiting for capacity or for its result. If the proposer is closed,
+// the command is dropped, and Wait reports that.
+func (q *Queue) Post(c fsm.Command) { _ = q.Submit(context.Background(), false, NewSubmission(c, nil)) }
+
+// Merge offers the queue's last submitted Mergeable to merge, unless it has been cut or a
+// transaction has followed it. merge runs under the proposer's lock, and reports whether it added
+// to the command and by how many bytes. Merge reports whether that happened.
+func (q *Queue) Merge(merge func(open Mergeable) (bytes int, ok bool)) bool {
+	p := q.proposer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if q.open == nil {
+		return false
+	}
+	bytes, ok := merge(q.open)
+	q.bytes += bytes
+	p.bytes += bytes
+	p.uncut += bytes
+	return ok
+}
+
+// Flush ends the linger time of the queue's waiting commands.
+func (q *Queue) Flush() {
+	q.proposer.mu.Lock()
+	defer q.proposer.mu.Unlock()
+	if q.active {
+		q.proposer.flush()
+	}
+}
+
+// compact reuses the space of cut commands if appending n more would grow items. A queue that never
+// runs empty thus uses memory only for its waiting commands. The caller holds mu.
+func (q *Queue) compact(n int) {
+	waiting := len(q.items) - q.head
+	if len(q.items)+n <= cap(q.items) || q.head < waiting {
+		return
+	}
+	copy(q.items, q.items[q.head:])
+	clear(q.items[waiting:])
+	q.items, q.head = q.items[:waiting], 0
+}
+
+// spareCommands is the capacity that an idle queue may always keep.
+const spareCommands = 64
+
+// Trim releases the capacity that a past burst left behind. Call it periodically: a Submission is
+// far larger than a small encoded command, so each connection could otherwise keep megabytes.
+func (q *Queue) Trim() {
+	q.proposer.mu.Lock()
+	defer q.proposer.mu.Unlock()
+	if !q.active && cap(q.items) > 4*max(q.peak, spareCommands) {
+		q.items = nil
+	}
+	q.peak = len(q.items)
+}
+
+// errSealed fails requests that are still running when their client disconnects.
+var errSealed = errors.New("the client has disconnected")
+
+// Seal makes Submit with wait fail from now on, which rejects the requests of a disconnected
+// client. Cleanup commands, which are submitted without wait, are still accepted.
+func (q *Queue) Seal() {
+	q.proposer.mu.Lock()
+	defer q.proposer.mu.Unlock()
+	q.sealed = true
+	q.wake()
+}
+
+// Position returns the number of commands submitted so far, for use with WaitFor.
+func (q *Queue) Position() uint64 {
+	q.proposer.mu.Lock()
+	defer q.proposer.mu.Unlock()
+	return q.sent
+}
+
+// WaitVisible waits until the messages published, rejected or requeued so far have taken effect.
+// Unlike Wait, it does not wait for trailing acknowledgements.
+func (q *Queue) WaitVisible(ctx context.Context) error {
+	q.proposer.mu.Lock()
+	target := q.visible
+	q.proposer.mu.Unlock()
+	return q.WaitFor(ctx, target)
+}
+
+// Wait waits until all commands submitted so far have finished. It fails with LeadershipLost if the
+// leadership ended before they were applied.
+func (q *Queue) Wait(ctx context.Context) error { return q.WaitFor(ctx, q.Position()) }
+
+// WaitFor is like Wait, but only for the commands up to a Position.
+func (q *Queue) WaitFor(ctx context.Context, target uint64) error {
+	p := q.proposer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for q.finished < target && ctx.Err() == nil {
+		q.watched++
+		p.flush()
+		changed := q.changed
+		p.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		p.mu.Lock()
+		q.watched--
+	}
+	if target > q.sent-q.lost {
+		return p.options.NewError(LeadershipLost, leadershipLostText)
+	}
+	return ctx.Err()
+}
+
+// Check refuses a command with a value that the log cannot encode.
+func (q *Queue) Check(c fsm.Command) error {
+	if err := fsm.Check(c); err != nil {
+		return q.proposer.options.NewError(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - a value in the request is out of range: "+err.Error())
+	}
+	return nil
+}
+
+// Barrier writes an empty command and waits for it. When it returns nil, all earlier commands of
+// the queue, and all earlier entries of the log, are applied.
+func (q *Queue) Barrier(ctx context.Context) error {
+	_, err := q.Call(ctx, fsm.MemberBoots{})
+	return err
+}
+
+// Call checks and submits one command and waits for its result. A failed result is also returned as
+// an error.
+func (q *Queue) Call(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	if err := q.Check(c); err != nil {
+		return fsm.Result{}, err
+	}
+	return q.CallSubmission(ctx, Submission{Command: c, Size: fsm.Size(c)})
+}
+
+// CallSubmission submits s and waits for its result. It replaces s.Done.
+func (q *Queue) CallSubmission(ctx context.Context, s Submission) (fsm.Result, error) {
+	done := make(chan fsm.Result, 1)
+	s.Done = CompleterFunc(func(r fsm.Result) { done <- r })
+	if err := q.Submit(ctx, true, s); err != nil {
+		return fsm.Result{}, err
+	}
+	select {
+	case r := <-done:
+		return r, q.proposer.resultError(r)
+	case <-ctx.Done():
+		return fsm.Result{}, ctx.Err()
+	}
+}
+
+// partBytes is the size of the parts in which a large body is written to the log.
+const partBytes = 256 << 10
+
+// SendParts submits p's body in parts and changes p to refer to the upload instead. The caller then
+// submits the command that carries p. SendParts blocks while the queue is full.
+func (q *Queue) SendParts(ctx context.Context, p *fsm.Publish, session fsm.Session, upload uint64) error {
+	body := p.Body
+	p.Session, p.Upload, p.Body = session, upload, nil
+	for at := 0; at < len(body); at += partBytes {
+		part := fsm.BodyPart{Session: session, Upload: upload, Offset: uint64(at), Total: uint64(len(body)), Bytes: body[at:min(at+partBytes, len(body))]}
+		if err := q.Submit(ctx, true, Submission{Command: &part, Size: fsm.Size(&part)}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFeatureLevel refuses submissions that the cluster's feature level does not allow.
+func (p *Proposer) checkFeatureLevel(subs []Submission) error {
+	for i := range subs {
+		if c := subs[i].Command; c != nil {
+			if err := p.resultError(p.options.Machine.CheckFeatureLevel(c)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,127 @@
+package proposer
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Applied must be called for each entry that the state machine applies. It reports whether the
+// entry is this proposer's, in which case it takes ownership of the results. It does not block.
+func (p *Proposer) Applied(a fsm.Applied) bool {
+	if a.Replaced || a.Term != p.options.Term {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.IndexFunc(p.inFlight, func(pr *proposal) bool { return !pr.isApplied })
+	if i < 0 || p.inFlight[i].number != a.Number || p.closed {
+		return false
+	}
+	pr := p.inFlight[i]
+	pr.isApplied, pr.applied = true, a
+	p.results <- pr
+	return true
+}
+
+// DeliverResults passes results to their Completers in log order until the proposer is closed.
+func (p *Proposer) DeliverResults() {
+	for pr := range p.results {
+		p.options.Stats.Commit.Observe(time.Since(pr.proposed))
+		p.options.BeforeResults(&pr.applied)
+		p.countConfirmed(pr)
+		confirmed, copies := uint64(0), 0
+		for i := range pr.waiters {
+			w := &pr.waiters[i]
+			var r fsm.Result
+			if i < len(pr.applied.Results) {
+				r = pr.applied.Results[i]
+			}
+			if w.done != nil {
+				w.done.Complete(w.token, r)
+			}
+			if w.publish && r.Code == fsm.OK {
+				confirmed++
+				copies += int(r.Routed)
+			}
+		}
+		p.options.Stats.Confirms.Add(confirmed)
+		p.charge(pr)
+		p.adaptCommandLimit(len(pr.waiters), copies)
+		p.release(pr)
+		p.options.AfterResults(&pr.applied)
+		p.recycle(pr)
+	}
+}
+
+// charge reports the clients' results to the pacer.
+func (p *Proposer) charge(pr *proposal) {
+	charges := p.options.Pacer.Begin()
+	defer charges.End()
+	for i := range min(len(pr.waiters), len(pr.applied.Results)) {
+		if w := &pr.waiters[i]; w.queue.account != nil {
+			charges.Add(w.queue.account, w.size, &pr.applied.Results[i])
+		}
+	}
+}
+
+// countConfirmed updates the queues' unconfirmed counts. It runs before the confirms are sent, so
+// that a client's next publish sees the new count.
+func (p *Proposer) countConfirmed(pr *proposal) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range pr.waiters {
+		if w := &pr.waiters[i]; w.publish {
+			w.queue.unconfirmed--
+		}
+	}
+}
+
+// adaptCommandLimit shrinks the next entry if the last one routed to very many queues, because all
+// clients wait while an entry is applied. Otherwise it lets the limit recover.
+func (p *Proposer) adaptCommandLimit(commands, copies int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if copies > maxEntryCopies {
+		p.commandLimit = max(1, commands*maxEntryCopies/copies)
+	} else {
+		p.commandLimit = min(2*p.commandLimit, maxEntryCommands)
+	}
+}
+
+// release ends a proposal and returns its capacity to the submission queues.
+func (p *Proposer) release(pr *proposal) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	deadly := pr.applied.Deadly
+	for i := range pr.waiters {
+		w := &pr.waiters[i]
+		q := w.queue
+		q.bytes -= w.size
+		p.bytes -= w.size
+		q.unfinished--
+		q.finished++
+		for ; len(deadly) > 0 && deadly[0].Command == i; deadly = deadly[1:] {
+			q.recordDeath(deadly[0].Queue)
+		}
+		last := i+1 == len(pr.waiters) || pr.waiters[i+1].queue != q
+		if last && q.watched > 0 {
+			q.wake()
+		}
+	}
+	p.inFlight = slices.DeleteFunc(p.inFlight, func(other *proposal) bool { return other == pr })
+	close(p.ended)
+	p.ended = make(chan struct{})
+	p.ready.Signal()
+}
+
+// recycle keeps a finished proposal's memory for reuse.
+func (p *Proposer) recycle(pr *proposal) {
+	p.options.Machine.Recycle(pr.applied.Results)
+	clear(pr.waiters)
+	*pr = proposal{waiters: pr.waiters[:0]}
+	p.mu.Lock()
+	p.spare = append(p.spare, pr)
+	p.mu.Unlock()
+}

@@ -1,0 +1,56 @@
+package proposer
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Completer receives the results of submitted commands. Complete is called in log order, from the
+// goroutine that delivers all results, and must not block.
+type Completer interface {
+	Complete(token uint64, r fsm.Result)
+}
+
+// CompleterFunc adapts a function to the Completer interface.
+type CompleterFunc func(fsm.Result)
+
+// Complete calls f with the result.
+func (pr CompleterFunc) Complete(_ uint64, r fsm.Result) { pr(r) }
+
+// Submission is one command waiting for a log entry.
+type Submission struct {
+	// Publish is the command if Command and Prepare are nil. It is stored inline to avoid an
+	// allocation per message.
+	Publish fsm.Publish
+	Command fsm.Command
+	// Prepare, if set, builds the command when the entry is cut. The feature level is checked
+	// before that, so a Prepare that builds a gated command needs one of the same kind in Command.
+	Prepare func() fsm.Command
+	// Settlement, if set, lets later settlements merge into this one, and determines Size.
+	Settlement Mergeable
+	Size       int       // estimated encoded size in bytes
+	Done       Completer // may be nil
+	Token      uint64    // passed to Done
+	Lazy       bool      // the command may linger, as acknowledgements do
+	Last       bool      // no command may follow it in its entry
+
+	pipelined bool      // a publish whose client does not wait for the confirm
+	since     time.Time // time of submission; set on the first of each Submit call
+}
+
+// NewSubmission returns the submission of a command. done may be nil.
+func NewSubmission(c fsm.Command, done Completer) Submission {
+	return Submission{Command: c, Size: fsm.Size(c), Done: done}
+}
+
+// Mergeable is a settle command that can grow until it is cut; see Queue.Merge. Its methods are
+// called with the proposer's lock held.
+type Mergeable interface {
+	// Size returns the command's estimated encoded size in bytes.
+	Size() int
+	// Kind returns how the command settles its messages.
+	Kind() fsm.SettleKind
+}
+
+func (s *Submission) isPublish() bool { return s.Command == nil && s.Prepare == nil }
