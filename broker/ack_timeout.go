@@ -8,14 +8,14 @@ import (
 
 // ackTimeout returns the acknowledgement timeout for a consumer of the queue: the consumer's own,
 // else the queue's, else the broker's. Zero means no timeout.
-func (v *view) ackTimeout(own time.Duration) time.Duration {
+func (b *Broker) ackTimeout(queue uint64, own time.Duration) time.Duration {
 	if own > 0 {
 		return own
 	}
-	if ms, ok := v.leadership.broker.machine.ConsumerTimeout(v.queue.Number); ok {
+	if ms, ok := b.machine.ConsumerTimeout(queue); ok {
 		return time.Duration(min(ms, maxAckTimeout.Milliseconds())) * time.Millisecond
 	}
-	return v.leadership.broker.config.ConsumerTimeout
+	return b.config.ConsumerTimeout
 }
 
 // age returns the monotonic time since the leadership began.

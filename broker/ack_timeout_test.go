@@ -97,7 +97,7 @@ func TestNoCancellationOnClosedChannel(t *testing.T) {
 	info, err := w.session.queue("q")
 	check(t, err)
 	v := w.session.leadership.dispatcher(info.Number)
-	v.mu.Lock() // holds up expire before it notifies the client
+	v.Probe().Lock() // holds up expire before it notifies the client
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -106,7 +106,7 @@ func TestNoCancellationOnClosedChannel(t *testing.T) {
 	eventually(t, "the consumer is removed", func() bool { ch.mu.Lock(); defer ch.mu.Unlock(); return len(ch.consumers) == 0 })
 	ch.Close()
 	w.channel(1)
-	v.mu.Unlock()
+	v.Probe().Unlock()
 	<-ended
 	if len(w.cancelled) > 0 {
 		t.Errorf("%+v", <-w.cancelled)

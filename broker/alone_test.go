@@ -231,8 +231,8 @@ func (w *testClient) awaitNoCredit(queue string) {
 	check(w.t, err)
 	v := w.session.leadership.dispatcher(info.Number)
 	eventually(w.t, "no consumer can take a message from "+queue, func() bool {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		return v.pick() == nil
+		v.Probe().Lock()
+		defer v.Probe().Unlock()
+		return !v.Probe().HasReadyConsumer()
 	})
 }

@@ -3,6 +3,8 @@ package broker
 import (
 	"errors"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 )
 
 // restartLeadership fails the leadership, as happens when Raft refuses an entry during an
@@ -76,7 +78,7 @@ func TestEndedLeadershipReportsNotLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.restartLeadership()
-	if err := v.join(t.Context(), &consumer{}, nil); AsError(err).Code != NotLeader {
+	if err := w.session.leadership.joinError(v, v.Join(t.Context(), &dispatch.Consumer{}, nil)); AsError(err).Code != NotLeader {
 		t.Errorf("joining a closed dispatcher: got %v, want NotLeader", err)
 	}
 	if _, err := w.session.QueueExists(t.Context(), ReplyQueue+".x"); AsError(err).Code != NotLeader {

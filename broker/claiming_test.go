@@ -122,7 +122,7 @@ func TestLimitedQueuePreservesSingleActiveOrder(t *testing.T) {
 	v := a.broker.current.Load().existingDispatcher(info.Number)
 	a.gate.Lock()
 	check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false))
-	eventually(t, "a claim is in flight", func() bool { v.mu.Lock(); defer v.mu.Unlock(); return v.claims.adding > 0 })
+	eventually(t, "a claim is in flight", func() bool { v.Probe().Lock(); defer v.Probe().Unlock(); return v.Probe().State().ClaimsAdding > 0 })
 	one.session.Close()
 	a.gate.Unlock()
 	for _, body := range []string{"2", "3", "4"} {

@@ -147,7 +147,7 @@ func (b *Broker) Channels() ([]ChannelRow, error) {
 				held += h.n
 			}
 			rows = append(rows, ChannelRow{Session: s.Name(), Client: s.Client, Vhost: s.Vhost.Name, Number: ch.ID, Consumers: len(ch.consumers),
-				Prefetch: ch.prefetch, Limit: ch.limit, Unacked: ch.unacked.n, Held: held, Mode: ch.mode})
+				Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.n, Held: held, Mode: ch.mode})
 			ch.mu.Unlock()
 		}
 		slices.SortFunc(rows[from:], func(a, b ChannelRow) int { return cmp.Compare(a.Number, b.Number) })
@@ -173,7 +173,7 @@ type ConsumerRow struct {
 // sorted by queue and tag.
 func (s *Session) Consumers(filter string) []ConsumerRow {
 	return s.leadership.consumers(func(other *Session, c *consumer) bool {
-		return other.Vhost.Number == s.Vhost.Number && (contains(c.tag, filter) || contains(c.dispatcher.queue.Name, filter))
+		return other.Vhost.Number == s.Vhost.Number && (contains(c.tag, filter) || contains(c.Dispatcher.Queue().Name, filter))
 	})
 }
 
@@ -195,8 +195,8 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 			ch.mu.Lock()
 			for _, c := range ch.consumers {
 				if wanted(s, c) {
-					rows = append(rows, ConsumerRow{Queue: c.dispatcher.queue.Name, Tag: c.tag, Session: s.Name(), Vhost: s.Vhost.Name, Client: s.Client,
-						Channel: ch.ID, AutoAck: c.autoAck, Exclusive: c.exclusive, Priority: c.priority, Prefetch: c.prefetch, Unacked: c.unacked,
+					rows = append(rows, ConsumerRow{Queue: c.Dispatcher.Queue().Name, Tag: c.tag, Session: s.Name(), Vhost: s.Vhost.Name, Client: s.Client,
+						Channel: ch.ID, AutoAck: c.AutoAck, Exclusive: c.Exclusive, Priority: c.Priority, Prefetch: c.Prefetch, Unacked: c.Unacked(),
 						Timeout: c.timeout, Arguments: c.arguments})
 					listed = append(listed, c)
 				}
@@ -205,7 +205,7 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 		}
 	}
 	for i, c := range listed { // IsActive takes the dispatcher's lock, which must not be taken under a channel's.
-		rows[i].Active = c.dispatcher.isActive(c)
+		rows[i].Active = c.Dispatcher.IsActive(&c.Consumer)
 	}
 	slices.SortFunc(rows, func(a, b ConsumerRow) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.Session, b.Session))

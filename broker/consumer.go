@@ -1,26 +1,38 @@
 package broker
 
 import (
+	"bytes"
 	"context"
-	"sync/atomic"
+	"errors"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
+// Consumer holds the parameters of Channel.Consume.
+type Consumer struct {
+	Queue     string
+	Tag       string // generated if empty
+	AutoAck   bool
+	Exclusive bool
+	Priority  int64         // the highest-priority consumer with credit gets each message
+	Timeout   time.Duration // acknowledgement timeout; 0 uses the queue's or the broker's
+	Arguments []byte        // shown in listings only; a field table without its length prefix
+}
+
 // ReadArguments sets Priority and Timeout from x-priority and x-consumer-timeout in Arguments.
 func (c *Consumer) ReadArguments(vhost string) error {
 	integer := func(argument string) (int64, error) {
-		v, found := amqp091.Table(c.Arguments).Lookup(argument)
+		d, found := amqp091.Table(c.Arguments).Lookup(argument)
 		if !found {
 			return 0, nil
 		}
-		number, ok := v.Int()
+		number, ok := d.Int()
 		if !ok {
 			return 0, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid arg '%s' for queue '%s' in vhost '%s': \"expected integer, got %s\"",
-				argument, c.Queue, vhost, v.TypeName())
+				argument, c.Queue, vhost, d.TypeName())
 		}
 		return number, nil
 	}
@@ -37,222 +49,194 @@ func (c *Consumer) ReadArguments(vhost string) error {
 	return err
 }
 
-// consumer is one subscription of a channel to a queue.
+// consumer is a channel's subscription to a queue. It is its own dispatch.Sink.
 type consumer struct {
-	tag        string
-	channel    *Channel
-	dispatcher *view
-	autoAck    bool
-	exclusive  bool
-	priority   int64
-	timeout    time.Duration // within which its deliveries must be settled; 0: none
-	arguments  []byte
-	prefetch   uint32       // 0: no bound
-	unacked    uint32       // guarded by the channel's mu
-	cancelled  bool         // guarded by the channel's mu
-	share      *creditShare // nil unless a limited queue counts its credit; guarded by the channel's mu
-	parked     atomic.Bool  // it was found to take nothing, and what changes that has not come; written with the channel's mu held
+	dispatch.Consumer
+	tag       string
+	channel   *Channel
+	timeout   time.Duration // acknowledgement timeout; 0 for none
+	arguments []byte
 }
 
-// ready reports whether the consumer can take a message now. If it cannot, it is parked and skipped
-// without locking until it is unparked.
-func (c *consumer) ready() bool {
-	if c.parked.Load() {
-		return false
+// Writable implements dispatch.Sink.
+func (c *consumer) Writable() bool { return c.channel.session.receiver.Writable() }
+
+// Deliver implements dispatch.Sink. It assigns the delivery tag. The channel's mu is held.
+func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
+	ch, d := c.channel, c.Dispatcher
+	l := ch.session.leadership
+	ch.lastTag++
+	if !c.AutoAck {
+		if c.timeout > 0 {
+			age = l.age()
+		}
+		ch.unacked.add(ch.lastTag, unacked{dispatcher: d, consumer: c, sequence: m.Sequence, since: age})
 	}
-	ch := c.channel
+	l.broker.stats.deliveries.Add(1)
+	if m.Redelivered {
+		l.broker.stats.redeliveries.Add(1)
+	}
+	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: c.tag, Tag: ch.lastTag,
+		Queue: d.Queue().Name, Quorum: d.Quorum(), Redelivered: m.Redelivered, Message: m})
+}
+
+// QueueDeleted implements dispatch.Sink.
+func (c *consumer) QueueDeleted() {
+	if ch := c.channel; ch.dropConsumer(c) {
+		ch.notifyCancelled(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: QueueGone})
+	}
+}
+
+// joinError converts an error of Dispatcher.Join to the error that the client receives.
+func (l *leadership) joinError(d *dispatch.Dispatcher, err error) error {
+	switch q := d.Queue(); {
+	case errors.Is(err, dispatch.ErrClosed):
+		return l.noQueue(q.Name, q.Vhost)
+	case errors.Is(err, dispatch.ErrExclusive):
+		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - queue '%s' in vhost '%s' in exclusive use", q.Name, q.Vhost)
+	}
+	return err
+}
+
+// Consume starts a consumer and blocks until it is registered. started is called with the consumer
+// tag before the first delivery. A duplicate tag or too many consumers fail with NotAllowed, which
+// closes an AMQP connection.
+func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag string)) error {
+	tag := want.Tag
+	if tag == "" {
+		tag = generateName("amq.ctag-")
+	}
 	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	ready := !c.cancelled && !ch.closed && c.hasCredit() && ch.session.receiver.Writable()
-	c.parked.Store(!ready)
-	return ready
-}
-
-// hasCredit reports whether the prefetch counts allow another delivery. An auto-ack consumer uses
-// no credit, but still waits while the window's limit is reached. The caller holds the window's
-// lock.
-func (c *consumer) hasCredit() bool {
-	ch := c.channel
-	return (c.autoAck || c.prefetch == 0 || c.unacked < c.prefetch) && (ch.limit == 0 || uint32(ch.used) < ch.limit)
-}
-
-// unpark makes the dispatcher consider the consumer again. The caller holds the window's lock.
-func (c *consumer) unpark() {
-	c.parked.Store(false)
-	c.dispatcher.wake()
-}
-
-// useCredit takes the credit for one delivery. The caller holds the window's lock.
-func (c *consumer) useCredit() {
-	c.unacked++
-	c.channel.used++
-	c.addCredit(-1)
-}
-
-// ReleaseCredit returns the credit for one delivery. If the window was full, its other consumers
-// are unparked too. The caller holds the window's lock.
-func (c *consumer) release() {
-	ch := c.channel
-	c.unacked--
-	ch.used--
-	c.addCredit(1)
-	c.unpark()
-	if ch.limit > 0 && uint32(ch.used) == ch.limit-1 {
-		ch.unpark()
-	}
-}
-
-// Unpark makes the dispatchers consider all consumers of the window again, for example after their
-// connection has become writable. The caller holds the lock.
-func (ch *Channel) unpark() {
-	for _, c := range ch.consumers {
-		c.unpark()
-	}
-}
-
-// idle reports whether the consumer has no unacknowledged deliveries.
-func (c *consumer) idle() bool {
-	c.channel.mu.Lock()
-	defer c.channel.mu.Unlock()
-	return c.unacked == 0
-}
-
-// Join starts deliveries to a consumer that was added to a Window. It first waits until the
-// consumer's presence (rule 12) and a delivery mark (rule 11) are in the replicated state. started
-// is called before the first delivery. Join fails with ErrClosed or ErrExclusive, or with the error
-// of ctx or the submission queue.
-func (v *view) join(ctx context.Context, c *consumer, started func()) error {
-	v.mu.Lock()
-	for v.deleting != nil {
-		deleting := v.deleting
-		v.mu.Unlock()
-		select {
-		case <-deleting:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		v.mu.Lock()
-	}
-	if v.closed {
-		v.mu.Unlock()
-		return v.notFound()
-	}
-	if v.exclusive != nil || c.exclusive && (v.single || v.consumers.n+v.joining > 0) {
-		v.mu.Unlock()
-		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - queue '%s' in vhost '%s' in exclusive use", v.queue.Name, v.queue.Vhost)
-	}
-	if c.exclusive {
-		v.exclusive = c
-	}
-	v.joining++
-	if !v.present {
-		v.present = true
-		v.submitPresence(true)
-	}
-	v.extendMark(v.cursor)
-	v.mu.Unlock()
-
-	err := v.leadership.system.Barrier(ctx)
-	v.mu.Lock()
-	v.joining--
-	if err == nil && v.closed {
-		err = v.notFound()
-	}
+	err := ch.checkNewConsumer(tag)
+	ch.mu.Unlock()
 	if err != nil {
-		if v.noteLeft(c) {
-			v.submitPresence(false)
-		}
-		v.mu.Unlock()
 		return err
 	}
-	v.expireZeroTTL()
-	v.consumers.add(c)
-	v.countCredit(c)
-	v.balance()
-	started()
-	if !v.running {
-		v.running = true
-		v.leadership.start(v.run)
+	_, d, err := ch.session.findQueue(ctx, want.Queue)
+	if err != nil {
+		return err
 	}
-	v.mu.Unlock()
-	v.leadership.broker.stats.consumers.Add(1)
-	v.wake()
+	if err := ch.session.deliverPublished(ctx, d); err != nil {
+		return err
+	}
+	c := &consumer{
+		Consumer:  dispatch.Consumer{Dispatcher: d, AutoAck: want.AutoAck, Exclusive: want.Exclusive, Priority: want.Priority},
+		tag:       tag,
+		channel:   ch,
+		timeout:   ch.session.leadership.broker.ackTimeout(d.Queue().Number, want.Timeout),
+		arguments: listedArguments(want.Arguments),
+	}
+	c.Sink = c
+	ch.mu.Lock()
+	if err = ch.checkNewConsumer(tag); err == nil {
+		c.Prefetch = ch.prefetch
+		ch.addConsumer(c)
+		if c.timeout > 0 && (ch.minTimeout == 0 || c.timeout < ch.minTimeout) {
+			ch.minTimeout = c.timeout
+			ch.session.leadership.hasTimeouts.Store(true)
+		}
+	}
+	ch.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if err := d.Join(ctx, &c.Consumer, func() { started(tag) }); err != nil {
+		ch.mu.Lock()
+		ch.removeConsumer(c)
+		ch.mu.Unlock()
+		return ch.session.leadership.joinError(d, err)
+	}
+	ch.mu.Lock()
+	gone := ch.closed
+	ch.mu.Unlock()
+	if gone { // Close ran during Join and could not remove the consumer from the dispatcher.
+		ch.session.leave(c)
+	}
 	return nil
 }
 
-// Leave stops deliveries to a consumer. Its unacknowledged deliveries stay unacknowledged. client
-// is the submission queue of the consumer's session.
-//
-// Leave returns two positions to wait for, each 0 if there is none: deleted, in client, if an
-// auto-delete queue is deleted with its last consumer, and autoAcked, in the system queue, for the
-// acknowledgements of an auto-ack consumer's deliveries.
-func (v *view) leave(c *consumer) (gone, autoAcked uint64) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if c.autoAck {
-		autoAcked = v.autoAcked
-	}
-	if !v.consumers.remove(c) { // the dispatcher is closed
-		return 0, autoAcked
-	}
-	if v.active == c {
-		v.active = nil
-	}
-	if v.single {
-		v.wake() // the active consumer may change or resume
-	}
-	c.leavePool()
-	v.balance()
-	v.leadership.broker.stats.consumers.Add(-1)
+// checkNewConsumer returns an error if the channel cannot add a consumer with the given tag. The
+// caller holds mu.
+func (ch *Channel) checkNewConsumer(tag string) error {
 	switch {
-	case !v.noteLeft(c):
-	case v.queue.AutoDelete:
-		gone = v.autoDelete(c)
-	default:
-		v.submitPresence(false)
+	case ch.closed:
+		return errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is closed", ch.ID)
+	case ch.consumers[tag] != nil || ch.replies.address != "" && ch.replies.tag == tag:
+		return errorf(fsm.NotAllowed, "NOT_ALLOWED - attempt to reuse consumer tag '%s'", tag)
+	case ch.session.consumers.Load() >= maxConsumers:
+		return errorf(fsm.NotAllowed, "NOT_ALLOWED - reached maximum (%d) of consumers per connection", maxConsumers)
 	}
-	return gone, autoAcked
+	return nil
 }
 
-// noteLeft records that a consumer has left or failed to join, and reports whether it was the last
-// one. The caller holds mu.
-func (v *view) noteLeft(c *consumer) bool {
-	if v.exclusive == c {
-		v.exclusive = nil
-	}
-	last := v.present && !v.closed && v.consumers.n+v.joining == 0
-	if last {
-		v.present = false
-	}
-	return last
+// addConsumer registers a consumer with the channel. The caller holds mu.
+func (ch *Channel) addConsumer(c *consumer) {
+	ch.consumers[c.tag] = c
+	ch.window.Add(&c.Consumer)
+	ch.session.consumers.Add(1)
 }
 
-// submitPresence records in the replicated state that the first consumer has joined or the last has
-// left. The system queue keeps these commands in order. The caller holds mu.
-func (v *view) submitPresence(present bool) {
-	c := fsm.ConsumerPresence{Queue: v.queue.Number, Present: present}
-	v.leadership.system.Post(c)
-}
-
-// autoDelete deletes an auto-delete queue after its last consumer has left, and returns the
-// command's position in client. Using the client's submission queue orders the deletion after the
-// client's rejections, which would otherwise produce no dead letters. Join waits until the command
-// is applied. The caller holds mu.
-func (v *view) autoDelete(last *consumer) uint64 {
-	deleting := make(chan struct{})
-	v.deleting = deleting
-	c := fsm.ConsumerPresence{Queue: v.queue.Number}
-	lane := last.channel.session.submissions
-	if err := lane.Submit(context.Background(), false, proposer.Submission{Command: c, Size: fsm.Size(c), Done: CompleterFunc(func(fsm.Result) {
-		v.mu.Do(func() {
-			v.deleting = nil
-			close(deleting)
-		})
-	})}); err != nil { // the leadership has ended
-		v.deleting = nil
-		close(deleting)
+// removeConsumer stops deliveries to a consumer and unregisters it, if it is registered. The caller
+// holds mu.
+func (ch *Channel) removeConsumer(c *consumer) {
+	ch.window.Remove(&c.Consumer)
+	if ch.consumers[c.tag] == c {
+		delete(ch.consumers, c.tag)
+		ch.session.consumers.Add(-1)
 	}
-	return lane.Position()
 }
 
-func (v *view) notFound() error { return v.leadership.noQueue(v.queue.Name, v.queue.Vhost) }
+// listedArguments returns a copy of a consumer's arguments for listings, or nil if they are too
+// large to keep.
+func listedArguments(arguments []byte) []byte {
+	if len(arguments) > maxListedArguments {
+		return nil
+	}
+	return bytes.Clone(arguments)
+}
+
+// Cancel cancels a consumer after delivering what it can take of the session's earlier publishes.
+// Its unacknowledged deliveries stay outstanding on the channel. If it was the last consumer of an
+// auto-delete queue, Cancel waits until the queue is deleted. An unknown tag is not an error.
+func (ch *Channel) Cancel(ctx context.Context, tag string) error {
+	ch.mu.Lock()
+	c := ch.consumers[tag]
+	ch.mu.Unlock()
+	if c != nil {
+		if err := ch.session.deliverPublished(ctx, c.Dispatcher); err != nil {
+			return err
+		}
+	}
+	ch.mu.Lock()
+	c = ch.consumers[tag]
+	if c != nil {
+		ch.removeConsumer(c)
+	} else if ch.replies.tag == tag {
+		ch.endReplies()
+	}
+	ch.mu.Unlock()
+	if c == nil {
+		return nil
+	}
+	return ch.session.submissions.WaitFor(ctx, ch.session.leave(c))
+}
+
+// notifyCancelled tells the client that a consumer was cancelled. It does nothing on a closed
+// channel, whose number the client may have reused.
+func (ch *Channel) notifyCancelled(c Cancellation) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if !ch.closed {
+		ch.session.receiver.Cancelled(c)
+	}
+}
+
+// dropConsumer removes a consumer on the broker's initiative and reports whether the client must be
+// told.
+func (ch *Channel) dropConsumer(c *consumer) bool {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	known := ch.consumers[c.tag] == c && !ch.closed
+	ch.removeConsumer(c)
+	return known
+}

@@ -240,31 +240,6 @@ func TestQueueDeletionFreesConsumerTag(t *testing.T) {
 	w.consume(ch, Consumer{Queue: "q", Tag: "t"})
 }
 
-// BenchmarkPickAmongBlocked finds the one of 5,000 consumers that can take a message.
-func BenchmarkPickAmongBlocked(b *testing.B) {
-	const consumers = 5000
-	l := &leadership{broker: New(Config{}), term: 1}
-	v := newView(l, fsm.QueueInfo{Number: 1})
-	s := &Session{leadership: l, receiver: &testClient{}}
-	var all []*consumer
-	for range consumers {
-		c := &consumer{channel: &Channel{session: s}, dispatcher: v, prefetch: 1, unacked: 1}
-		v.consumers.add(c)
-		all = append(all, c)
-	}
-	for i := 0; b.Loop(); i++ {
-		c := all[i*2503%consumers]
-		c.channel.mu.Lock()
-		c.release()
-		c.channel.mu.Unlock()
-		if v.consumers.pick() != c {
-			b.Fatal("another one was picked")
-		}
-		v.consumers.advance(c)
-		c.useCredit()
-	}
-}
-
 // Messages published before a cancel, get or purge go to the consumers that were already waiting.
 func TestWaitingConsumersPrecedeRequests(t *testing.T) {
 	w := startNode(t, Config{}).connect()

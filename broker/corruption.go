@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -61,7 +62,7 @@ func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, 
 			return nil, 0, 0, err
 		}
 	}
-	if kept, next, err = l.readKept(ctx, q, from, upto, count, readAheadBytes); err != nil {
+	if kept, next, err = l.readKept(ctx, q, from, upto, count, dispatch.ReadAheadBytes); err != nil {
 		l.broker.outgoing.Release(reserved)
 	}
 	return kept, next, reserved, err

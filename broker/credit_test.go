@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -44,7 +45,7 @@ func TestLimitAppliesBehindAStalledConsumerWithoutPrefetch(t *testing.T) {
 				w, s := a.connect(), a.connectSlow()
 				number := w.declareLimited(amqp091.Map{"x-max-length": int64(limit), "x-overflow": overflow})
 				s.consume(s.channel(1), Consumer{Queue: "q", AutoAck: true})
-				bound, body := min(unboundedClaims, unboundedClaimBytes/size), make([]byte, size)
+				bound, body := min(dispatch.UnboundedClaims, dispatch.UnboundedClaimBytes/size), make([]byte, size)
 				for range 24 {
 					w.burst(bound/16, body)
 					synctest.Wait()
@@ -150,10 +151,10 @@ func walkLimitedQueue(t *testing.T, random *rand.Rand) {
 		synctest.Wait()
 		held, credit := 0, 0
 		for i, ch := range channels {
-			held += ch.used
-			free := int(ch.prefetch) - ch.used
-			if ch.limit > 0 {
-				free = max(0, min(free, int(ch.limit)-ch.used))
+			held += ch.window.Used()
+			free := int(ch.prefetch) - ch.window.Used()
+			if ch.window.Limit() > 0 {
+				free = max(0, min(free, int(ch.window.Limit())-ch.window.Used()))
 			}
 			if !single || i == 0 {
 				credit += free

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -150,7 +151,7 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 		dr.large.Lock()
 		defer dr.large.Unlock()
 	}
-	dying, err := dr.leadership.broker.machine.ReadDying(number, from, without, readAheadCount, readAheadBytes)
+	dying, err := dr.leadership.broker.machine.ReadDying(number, from, without, dispatch.ReadAheadCount, dispatch.ReadAheadBytes)
 	if err != nil {
 		return 0, err
 	}

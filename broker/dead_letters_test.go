@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -93,7 +94,7 @@ func TestUnroutableDeadLetterDelaysNoOther(t *testing.T) {
 
 // All unroutable dead letters are retried in order, even while more messages die.
 func TestUnroutableDeadLettersAreRetried(t *testing.T) {
-	const stuck = 3*readAheadCount + 1
+	const stuck = 3*dispatch.ReadAheadCount + 1
 	synctest.Test(t, func(t *testing.T) {
 		m := newRejecter(t)
 		free := m.consumeDeadLetters("free")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -47,7 +48,7 @@ func (l *leadership) releaseDelayed(ctx context.Context) {
 // releaseBatch routes one batch of a queue's due messages in order of due time, and waits until
 // that is applied. It reports whether there may be more, and returns any read error.
 func (l *leadership) releaseBatch(ctx context.Context, number uint64) (more bool, err error) {
-	due, err := l.broker.machine.ReadDelayed(number, l.broker.clock.Now(), releaseStep, readAheadBytes)
+	due, err := l.broker.machine.ReadDelayed(number, l.broker.clock.Now(), releaseStep, dispatch.ReadAheadBytes)
 	if err != nil {
 		return false, err
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -47,9 +48,9 @@ func (e *expiry) pass(ctx context.Context) (more bool) {
 			continue
 		}
 		last, thaws := l.broker.machine.LastSequence(number), 0
-		if v := l.existingDispatcher(number); v != nil { // waiting consumers are served first
-			thaws = v.thawed()
-			if err := v.handOut(ctx); err != nil {
+		if d := l.existingDispatcher(number); d != nil { // waiting consumers are served first
+			thaws = d.Thaws()
+			if err := d.Flush(ctx); err != nil {
 				return false
 			}
 		}
@@ -62,7 +63,7 @@ func (e *expiry) pass(ctx context.Context) (more bool) {
 				case r.Messages == 0:
 					e.idle[number] = time.Now().Add(expiryIdle)
 				default:
-					more = more || r.Messages >= expireStep
+					more = more || r.Messages >= dispatch.ExpireStep
 				}
 			})})
 	}
@@ -100,95 +101,14 @@ func (e *expiry) isIdle(number uint64) bool {
 func (e *expiry) prepareExpiry(number, last uint64, thaws int) func() fsm.Command {
 	l := e.leadership
 	machine, now := l.broker.machine, l.broker.clock.Now()
-	v := l.existingDispatcher(number)
-	if v == nil {
+	d := l.existingDispatcher(number)
+	if d == nil {
 		return func() fsm.Command {
 			if l.existingDispatcher(number) != nil { // a client may have received the messages since
 				return &fsm.Expire{Queue: number}
 			}
-			return &fsm.Expire{Queue: number, Runs: toRuns(machine.ExpiredIn(number, now, expireStep))}
+			return &fsm.Expire{Queue: number, Runs: dispatch.ToRuns(machine.ExpiredIn(number, now, dispatch.ExpireStep))}
 		}
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	lifetimes := machine.LifetimesVersion()
-	var due []uint64
-	if v.frozen == 0 && v.thaws == thaws { // otherwise consumers may be waiting for the messages
-		for _, sequence := range machine.ExpiredIn(number, now, expireStep+v.unacked.n) {
-			if sequence <= last && !v.unacked.has(sequence) {
-				due = append(due, sequence)
-				v.zeroTTLMark = max(v.zeroTTLMark, sequence)
-			}
-		}
-	}
-	if v.claims != nil {
-		v.expireClaimed(due)
-	}
-	return func() fsm.Command {
-		if machine.LifetimesVersion() != lifetimes {
-			due = nil
-		}
-		return &fsm.Expire{Queue: number, Runs: toRuns(due)}
-	}
-}
-
-// isExpired reports whether a message's TTL forbids delivering it. A message with a TTL of zero can
-// only go to a consumer that is already waiting: it expires instead of being redelivered or being
-// set aside behind its group (aside). The caller holds mu.
-func (v *view) isExpired(m *fsm.Message, aside bool) bool {
-	switch {
-	case m.Expires == 0:
-		return false
-	case m.Expires < 0:
-		return aside || m.DeliveryCount > 0 || m.Sequence <= v.zeroTTLMark
-	}
-	return m.ExpiredAt(v.leadership.broker.clock.Now())
-}
-
-// skipIfUntimely reports whether a message is expired or not due yet, and if so remembers it. The
-// caller holds mu.
-func (v *view) skipIfUntimely(m *fsm.Message) bool {
-	if v.isExpired(m, false) {
-		v.skipped.add(m.Sequence, v)
-		return true
-	}
-	return v.deferIfEarly(m)
-}
-
-// skippedExpired lists the messages that were skipped because they had expired. They are removed
-// from the queue soon, unless a policy extends their TTL. Guarded by the dispatcher's mu.
-type skippedExpired struct {
-	sequences []uint64
-	limit     int // length at which removed messages are pruned
-}
-
-func (p *skippedExpired) add(sequence uint64, v *view) {
-	if p.sequences = append(p.sequences, sequence); len(p.sequences) > p.limit {
-		p.sequences = slices.DeleteFunc(p.sequences, v.isGone)
-		p.limit = 2*len(p.sequences) + skippedSpare
-	}
-}
-
-// refreshTTLs discards the read-ahead and reconsiders skipped messages after a policy has changed
-// TTLs. The caller holds mu.
-func (v *view) refreshTTLs() {
-	machine := v.leadership.broker.machine
-	version := machine.LifetimesVersion()
-	if version == v.ttlVersion {
-		return
-	}
-	v.ttlVersion = version
-	v.dropAllReadAhead()
-	for _, sequence := range v.skipped.sequences { // their TTL may be longer now
-		v.putBack(sequence)
-	}
-	v.skipped = skippedExpired{}
-}
-
-// expireZeroTTL marks the queue's current messages with a TTL of zero as expired, unless a consumer
-// is about to receive them. The caller holds mu.
-func (v *view) expireZeroTTL() {
-	if v.frozen == 0 && v.pick() == nil {
-		v.zeroTTLMark = max(v.zeroTTLMark, v.leadership.broker.machine.LastSequence(v.queue.Number))
-	}
+	return d.PrepareExpiry(now, last, thaws)
 }

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -119,9 +120,9 @@ func (w *testClient) awaitFullyRead(queue string) {
 	check(w.t, err)
 	v := w.session.leadership.dispatcher(info.Number)
 	eventually(w.t, "all messages are read", func() bool {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		return v.cursor > w.session.leadership.broker.machine.LastSequence(info.Number) && len(v.ahead) == 0
+		v.Probe().Lock()
+		defer v.Probe().Unlock()
+		return v.Probe().State().Cursor > w.session.leadership.broker.machine.LastSequence(info.Number) && v.Probe().State().ReadAhead == 0
 	})
 }
 
@@ -435,7 +436,7 @@ func TestRemovedMessagesDoNotBlockGroups(t *testing.T) {
 		w.next("slow", "a 0")
 		w.consume(other, Consumer{Queue: "q", Tag: "other"})
 		flood := func(properties []byte) {
-			list := slices.Repeat([]Publication{{RoutingKey: "q", Properties: properties}}, maxAside)
+			list := slices.Repeat([]Publication{{RoutingKey: "q", Properties: properties}}, dispatch.MaxAside)
 			check(t, w.session.Publish(testContext(t), list, CompleterFunc(func(fsm.Result) {})))
 		}
 		expiring := append(grouped("a"), "\x041000"...)

@@ -108,7 +108,7 @@ func TestLargeDeliveriesShareOutputBudget(t *testing.T) {
 				reading.Wait()
 				synctest.Wait()
 				for _, v := range a.broker.current.Load().dispatchers {
-					if v.overBudget {
+					if v.Probe().State().OverBudget {
 						t.Error("an idle dispatcher still polls for the output budget")
 					}
 				}
@@ -193,7 +193,7 @@ func TestLimitedQueueReadsFewLargeMessages(t *testing.T) {
 	info, _ := a.machine.Queue(1, "q")
 	v, maxBytes := a.broker.current.Load().dispatcher(info.Number), 0
 	s := a.connectSlow()
-	s.before = func() { maxBytes = max(maxBytes, len(v.ahead)*size+int(a.broker.outgoing.Used())) }
+	s.before = func() { maxBytes = max(maxBytes, v.Probe().State().ReadAhead*size+int(a.broker.outgoing.Used())) }
 	s.consume(s.channel(1), Consumer{Queue: "q", AutoAck: true})
 	body := make([]byte, size)
 	for i := range messages {
@@ -203,8 +203,8 @@ func TestLimitedQueueReadsFewLargeMessages(t *testing.T) {
 			t.Fatalf("got message %d, want %d", body[0], i)
 		}
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	v.Probe().Lock()
+	defer v.Probe().Unlock()
 	if maxBytes > 2*size {
 		t.Errorf("%d MiB were in memory at once", maxBytes>>20)
 	}

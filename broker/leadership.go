@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
@@ -20,25 +21,25 @@ import (
 // proposer, the dispatchers and the sessions. Any change of term ends it and closes every client
 // connection (rule 1).
 type leadership struct {
-	broker     *Broker
-	term       uint64
-	began      time.Time
-	leaderless time.Duration // how long the cluster had no leader before
-	proposer   *proposer.Proposer
-	system     *proposer.Queue // the broker's own commands
-	claims     *proposer.Queue // claims on limited queues; first in every entry
-	ready      atomic.Bool
-	context    context.Context // ends with the leadership
-	cancel     context.CancelFunc
-	failed     chan struct{} // closed by fail when an entry's outcome is unknown
-	failOnce   sync.Once
-	work       sync.WaitGroup // all goroutines of the leadership
+	broker      *Broker
+	term        uint64
+	began       time.Time
+	leaderless  time.Duration // how long the cluster had no leader before
+	proposer    *proposer.Proposer
+	system      *proposer.Queue // the broker's own commands
+	dispatchEnv *dispatch.Env
+	ready       atomic.Bool
+	context     context.Context // ends with the leadership
+	cancel      context.CancelFunc
+	failed      chan struct{} // closed by fail when an entry's outcome is unknown
+	failOnce    sync.Once
+	work        sync.WaitGroup // all goroutines of the leadership
 
 	mu          sync.Mutex
-	closed      bool                // guarded by mu
-	dispatchers map[uint64]*view    // by queue number; guarded by mu
-	sessions    map[uint64]*Session // by number; guarded by mu
-	lastSession uint64              // the last session number; guarded by mu
+	closed      bool                            // guarded by mu
+	dispatchers map[uint64]*dispatch.Dispatcher // by queue number; guarded by mu
+	sessions    map[uint64]*Session             // by number; guarded by mu
+	lastSession uint64                          // the last session number; guarded by mu
 
 	uploads     atomic.Uint64      // large bodies that the leadership itself moves
 	died        chan struct{}      // capacity 1: messages died whose dead letters are to be routed
@@ -78,7 +79,7 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		term:        term,
 		began:       time.Now(),
 		failed:      make(chan struct{}),
-		dispatchers: map[uint64]*view{},
+		dispatchers: map[uint64]*dispatch.Dispatcher{},
 		sessions:    map[uint64]*Session{},
 		lastSession: session,
 		died:        make(chan struct{}, 1), burials: make(chan chan struct{}, 64), overran: make(chan struct{}, 1),
@@ -102,7 +103,21 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		AfterResults:  l.afterResults,
 	})
 	l.system = l.proposer.NewSystemQueue()
-	l.claims = l.proposer.NewPriorityQueue()
+	l.dispatchEnv = &dispatch.Env{
+		Machine:          b.machine,
+		Clock:            &b.clock,
+		Logger:           b.log,
+		Outgoing:         b.outgoing,
+		System:           l.system,
+		Claims:           l.proposer.NewPriorityQueue(),
+		Consumers:        &b.stats.consumers,
+		Began:            l.began,
+		Ended:            l.context.Done(),
+		NotLeader:        errNotLeader,
+		LeaseValid:       b.node.LeaseValid,
+		Go:               l.start,
+		ReportCorruption: b.repairer.ReportCorruption,
+	}
 	return l
 }
 
@@ -259,8 +274,8 @@ func (l *leadership) detectColdStart(ctx context.Context) (boots []fsm.MemberBoo
 			known[m.Server] = true
 		}
 		voters, seen := l.broker.node.Voters(), 0
-		for _, v := range voters {
-			if known[v] {
+		for _, d := range voters {
+			if known[d] {
 				seen++
 			}
 		}
@@ -323,8 +338,8 @@ func (l *leadership) close() {
 	for _, s := range sessions {
 		s.end("")
 	}
-	for _, v := range views {
-		v.close(false)
+	for _, d := range views {
+		d.Close(false)
 	}
 }
 
@@ -345,24 +360,24 @@ func (l *leadership) start(f func()) {
 
 // dispatcher returns a queue's dispatcher, creating it on first use. It returns nil if the queue
 // does not exist or the leadership is closed.
-func (l *leadership) dispatcher(number uint64) *view {
+func (l *leadership) dispatcher(number uint64) *dispatch.Dispatcher {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return nil
 	}
-	v := l.dispatchers[number]
-	if v == nil {
+	d := l.dispatchers[number]
+	if d == nil {
 		if info, ok := l.broker.machine.QueueByNumber(number); ok {
-			v = newView(l, info)
-			l.dispatchers[number] = v
+			d = dispatch.New(l.dispatchEnv, info)
+			l.dispatchers[number] = d
 		}
 	}
-	return v
+	return d
 }
 
 // existingDispatcher returns a queue's dispatcher, or nil if it has none yet.
-func (l *leadership) existingDispatcher(number uint64) *view {
+func (l *leadership) existingDispatcher(number uint64) *dispatch.Dispatcher {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.dispatchers[number]
@@ -376,8 +391,8 @@ func (l *leadership) wakeDispatchers(numbers []uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, n := range numbers {
-		if v := l.dispatchers[n]; v != nil {
-			v.wake()
+		if d := l.dispatchers[n]; d != nil {
+			d.Wake()
 		}
 	}
 }
@@ -386,11 +401,22 @@ func (l *leadership) wakeDispatchers(numbers []uint64) {
 func (l *leadership) closeDeleted(numbers []uint64) {
 	for _, n := range numbers {
 		l.mu.Lock()
-		v := l.dispatchers[n]
+		d := l.dispatchers[n]
 		delete(l.dispatchers, n)
 		l.mu.Unlock()
-		if v != nil {
-			v.close(true)
+		if d != nil {
+			d.Close(true)
 		}
 	}
+}
+
+// limitsChanged makes a queue's dispatcher claim its deliveries if the queue now has a length
+// limit.
+func (l *leadership) limitsChanged(number uint64) {
+	d := l.existingDispatcher(number)
+	info, ok := l.broker.machine.QueueByNumber(number)
+	if d == nil || !ok || !info.Limited {
+		return
+	}
+	d.StartClaiming()
 }

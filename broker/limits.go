@@ -13,11 +13,6 @@ const (
 	maxConsumers       = 65_536  // of a session
 	maxListedArguments = 1024    // bytes of a consumer's arguments that lists can show; more are not kept
 	maxExchangesCached = 256     // of a session
-	readAheadCount     = 256     // messages a view reads at once
-	readAheadBytes     = 1 << 20
-	maxFlushBatches    = 16    // times readAheadCount messages that a request hands to consumers before it looks itself
-	maxAside           = 16384 // messages of groups that a view sets aside; then it reads no further
-	markStep           = 8192  // sequence numbers that a view reserves at once (rule 11)
 	maxAckTimeout      = 365 * 24 * time.Hour
 	dropStep           = 1000 // objects that one command of a leadership's start deletes
 
@@ -25,21 +20,15 @@ const (
 	throttledRate       = 1 << 20 // a second of dead letters, and of delayed messages, while publishes are held up
 
 	trimStep    = 4096 // messages that one command drops of a queue whose limit was lowered
-	expireStep  = 4096 // messages that one command of expiry ends
 	expireBytes = 4096 // what such a command takes in an entry, about
 
 	corruptionRetry     = 5 * time.Second
-	leaseRetry          = 5 * time.Millisecond
 	bootsRetry          = 10 * time.Millisecond
 	leadRetry           = 50 * time.Millisecond // after a leadership failed within its term
 	verifyTimeout       = 5 * time.Second
 	idleInterval        = 10 * time.Second // after which a queue that hands out nothing lets go of what it has read
 	maintenanceInterval = time.Second
 	expiryInterval      = 100 * time.Millisecond
-	skippedSpare        = 1024                   // messages whose time was over that may be remembered beyond twice those that are there
-	deferredSpare       = 1024                   // messages to be retried later that may be remembered beyond twice those that are there
-	maxDeferredWait     = 200 * time.Millisecond // between looks at a queue whose messages are to be retried later
-	asideInterval       = time.Second            // between looks at whether what is set aside has left its queue
 	releaseInterval     = 50 * time.Millisecond
 	releaseStep         = 1024            // delayed messages that are on their way to their queues at once
 	expiryIdle          = time.Second     // a queue in which all that is due is held is left alone

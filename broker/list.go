@@ -57,8 +57,8 @@ func (s *Session) Queues(ctx context.Context, filter string) ([]QueueRow, error)
 
 func (l *leadership) queueRow(q fsm.QueueInfo) QueueRow {
 	row := QueueRow{QueueInfo: q}
-	if v := l.existingDispatcher(q.Number); v != nil {
-		row.Held, row.Consumers = v.counts()
+	if d := l.existingDispatcher(q.Number); d != nil {
+		row.Held, row.Consumers = d.Counts()
 		row.Held = l.reportedUnacked(q, row.Held)
 	}
 	return row

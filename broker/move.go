@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -70,15 +71,15 @@ func (s *Session) Move(ctx context.Context, m Move) (*Moved, error) {
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	info, v, err := s.findQueue(ctx, m.Queue)
+	info, d, err := s.findQueue(ctx, m.Queue)
 	if err != nil {
 		return nil, err
 	}
-	mv := &moveStep{Move: m, session: s, dispatcher: v, number: info.Number, targets: map[string]uint64{}, deadline: time.Now().Add(maxStepTime)}
+	mv := &moveStep{Move: m, session: s, dispatcher: d, number: info.Number, targets: map[string]uint64{}, deadline: time.Now().Add(maxStepTime)}
 	if err := mv.resolveTarget(info); err != nil {
 		return nil, err
 	}
-	if err := mv.dispatcher.handOut(ctx); err != nil { // waiting consumers are served first
+	if err := mv.dispatcher.Flush(ctx); err != nil { // waiting consumers are served first
 		return nil, err
 	}
 	mv.out.Next, mv.out.Upto = max(m.From, 1), m.Upto
@@ -103,7 +104,7 @@ func (m *Move) check() error {
 type moveStep struct {
 	Move
 	session    *Session
-	dispatcher *view
+	dispatcher *dispatch.Dispatcher
 	number     uint64
 	targets    map[string]uint64 // queue numbers by name; 0 if the queue is unavailable
 	deadline   time.Time
@@ -144,7 +145,7 @@ func (m *moveStep) run(ctx context.Context) error {
 				return err
 			}
 		}
-		kept, next, reserved, err := m.session.leadership.readWithBudget(ctx, m.dispatcher.queue, m.out.Next, m.out.Upto, maxMoveMessages)
+		kept, next, reserved, err := m.session.leadership.readWithBudget(ctx, *m.dispatcher.Queue(), m.out.Next, m.out.Upto, maxMoveMessages)
 		if err != nil {
 			return err
 		}
@@ -249,10 +250,9 @@ func (m *moveStep) keep(n uint64, reason string) {
 
 // count tallies the messages of a dry run.
 func (m *moveStep) count(matched []fsm.Kept) {
-	m.dispatcher.mu.Lock()
-	defer m.dispatcher.mu.Unlock()
+	unacked := m.dispatcher.AreUnacked(sequencesOf(matched))
 	for i := range matched {
-		if m.dispatcher.unacked.has(matched[i].Sequence) {
+		if unacked[i] {
 			m.out.Held++
 			continue
 		}
@@ -325,7 +325,7 @@ func (m *moveStep) submit(ctx context.Context, c *fsm.Move, done func(outcome)) 
 		}
 	}
 	held := 0
-	return s.submitFrozen(ctx, m.dispatcher, fsm.Size(c), func(runs []fsm.Run) fsm.Command {
+	return m.dispatcher.SubmitFrozen(ctx, s.submissions, fsm.Size(c), func(runs []fsm.Run) fsm.Command {
 		c.Messages = slices.DeleteFunc(c.Messages, func(x fsm.Moved) bool {
 			if !inRuns(runs, x.Sequence) {
 				return false
@@ -342,16 +342,13 @@ func (m *moveStep) submit(ctx context.Context, c *fsm.Move, done func(outcome)) 
 
 // remove deletes the messages that are not unacknowledged.
 func (m *moveStep) remove(ctx context.Context, matched []fsm.Kept) error {
-	sequences := make([]uint64, len(matched))
-	for i := range matched {
-		sequences[i] = matched[i].Sequence
-	}
+	sequences := sequencesOf(matched)
 	held := 0
 	done := make(chan outcome, 1)
-	if err := m.session.submitFrozen(ctx, m.dispatcher, deleteEntryBytes, func(runs []fsm.Run) fsm.Command {
+	if err := m.dispatcher.SubmitFrozen(ctx, m.session.submissions, deleteEntryBytes, func(runs []fsm.Run) fsm.Command {
 		free := slices.DeleteFunc(sequences, func(q uint64) bool { return inRuns(runs, q) })
 		held = len(matched) - len(free)
-		return &fsm.DeleteMessages{Queue: m.number, Runs: toRuns(free)}
+		return &fsm.DeleteMessages{Queue: m.number, Runs: dispatch.ToRuns(free)}
 	}, func(r fsm.Result) { done <- outcome{held, r} }); err != nil {
 		return err
 	}
@@ -375,4 +372,12 @@ func inRuns(runs []fsm.Run, sequence uint64) bool {
 		return 0
 	})
 	return found
+}
+
+func sequencesOf(messages []fsm.Kept) []uint64 {
+	sequences := make([]uint64, len(messages))
+	for i := range messages {
+		sequences[i] = messages[i].Sequence
+	}
+	return sequences
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 )
 
 // outstanding holds a channel's unacknowledged deliveries in tag order. Adding or removing a
@@ -25,7 +27,7 @@ type entry struct {
 func (e entry) isTombstone() bool { return e.dispatcher == nil }
 
 type unacked struct {
-	dispatcher *view
+	dispatcher *dispatch.Dispatcher
 	consumer   *consumer // nil for a get
 	sequence   uint64
 	since      time.Duration // since is the leadership's age at the time of delivery. It may be slightly earlier if the consumer has no timeout.

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 )
 
 // outstanding behaves like a sorted map under random adds, takes and put-backs.
 func TestOutstandingIsASortedMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		v := &view{}
+		v := &dispatch.Dispatcher{}
 		var o outstanding
 		model := map[uint64]uint64{}
 		var last uint64
@@ -70,7 +72,7 @@ func TestOutstandingIsASortedMap(t *testing.T) {
 func TestUnknownRangeDoesNotFailOthers(t *testing.T) {
 	ch := &Channel{lastTag: 5}
 	for tag := uint64(2); tag <= 5; tag++ {
-		ch.unacked.add(tag, unacked{dispatcher: &view{}})
+		ch.unacked.add(tag, unacked{dispatcher: &dispatch.Dispatcher{}})
 	}
 	var taken deliverySet
 	unknown, err := ch.takeRanges([]Range{{1, 1}, {3, 3}, {5, 5}}, &taken)
@@ -85,7 +87,7 @@ func TestUnknownRangeDoesNotFailOthers(t *testing.T) {
 // BenchmarkAckSparseRanges acknowledges 65,536 overlapping ranges among 655,360 tags. Scanning the
 // outstanding deliveries for each range would be quadratic.
 func BenchmarkAckSparseRanges(b *testing.B) {
-	v := &view{}
+	v := &dispatch.Dispatcher{}
 	const ranges = 65_536
 	for b.Loop() {
 		b.StopTimer()
@@ -112,7 +114,7 @@ func BenchmarkAckSparseRanges(b *testing.B) {
 // acknowledged.
 func BenchmarkAckInOrder(b *testing.B) {
 	var o outstanding
-	v := &view{}
+	v := &dispatch.Dispatcher{}
 	o.add(1, unacked{dispatcher: v})
 	b.ReportAllocs()
 	for tag := uint64(2); b.Loop(); tag++ {

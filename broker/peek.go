@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -97,7 +98,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	if p.Filter.empty() && p.Skip > 0 {
 		r.out.Next, r.out.Skipped = machine.SkipKept(info.Number, r.out.Next, p.Skip)
 	}
-	count := readAheadCount
+	count := dispatch.ReadAheadCount
 	if p.Filter.empty() {
 		count = min(count, r.limit)
 	}
@@ -160,19 +161,21 @@ func (r *peekScan) add(m *fsm.Kept) bool {
 // findHolders marks the unacknowledged messages and fills in their holders. If there are any, it
 // scans the outstanding deliveries of all channels.
 func (l *leadership) findHolders(number uint64, messages []PeekedMessage) {
-	v := l.existingDispatcher(number)
-	if v == nil {
+	d := l.existingDispatcher(number)
+	if d == nil {
 		return
 	}
 	held := map[uint64]*PeekedMessage{}
-	v.mu.Lock()
+	sequences := make([]uint64, len(messages))
 	for i := range messages {
-		if m := &messages[i]; !m.Dying && v.unacked.has(m.Sequence) {
+		sequences[i] = messages[i].Sequence
+	}
+	for i, unacked := range d.AreUnacked(sequences) {
+		if m := &messages[i]; !m.Dying && unacked {
 			m.State = HeldBack
 			held[m.Sequence] = m
 		}
 	}
-	v.mu.Unlock()
 	if len(held) == 0 {
 		return
 	}
@@ -180,7 +183,7 @@ func (l *leadership) findHolders(number uint64, messages []PeekedMessage) {
 	for _, s := range l.listSessions() {
 		for _, ch := range s.listChannels() {
 			note := func(e entry) {
-				if m := held[e.sequence]; e.dispatcher == v && m != nil {
+				if m := held[e.sequence]; e.dispatcher == d && m != nil {
 					m.Holder = &Holder{Connection: s.Name(), Client: s.Client, Channel: ch.ID, Since: now.Add(e.since - age).UnixMilli()}
 					if e.consumer != nil {
 						m.Holder.ConsumerTag = e.consumer.tag

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -35,28 +36,28 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 	if err := s.submissions.Check(c); err != nil {
 		return fsm.Result{}, err
 	}
-	var frozen []*view
+	var frozen []*dispatch.Dispatcher
 	thaw := func() {
-		for _, v := range frozen {
-			v.thaw()
+		for _, d := range frozen {
+			d.Thaw()
 		}
 	}
 	var all []proposer.Submission
 	served := s.leadership.dispatchersInUse(s.Vhost.Name)
-	for _, v := range served {
-		if v.isLimited() {
+	for _, d := range served {
+		if d.IsLimited() {
 			continue
 		}
-		v.freeze()
-		frozen = append(frozen, v)
-		all = append(all, proposer.Submission{Size: 512, Prepare: func() fsm.Command { return &fsm.Claim{Queue: v.queue.Number, Runs: v.inHand()} }})
+		d.Freeze()
+		frozen = append(frozen, d)
+		all = append(all, proposer.Submission{Size: 512, Prepare: func() fsm.Command { return &fsm.Claim{Queue: d.Queue().Number, Runs: d.UnackedRuns()} }})
 	}
 	done := make(chan fsm.Result, 1)
 	// The consumers' credit is claimed in the next entry, so no publish may follow in this one.
 	all = append(all, proposer.Submission{Command: c, Size: fsm.Size(c), Last: len(frozen) > 0, Done: CompleterFunc(func(r fsm.Result) {
 		thaw()
-		for _, v := range served { // the TTLs of their messages may be longer now
-			v.wake()
+		for _, d := range served { // the TTLs of their messages may be longer now
+			d.Wake()
 		}
 		done <- r
 	})})
@@ -74,26 +75,16 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 
 // dispatchersInUse returns the dispatchers in a vhost that have consumers or unacknowledged
 // messages.
-func (l *leadership) dispatchersInUse(vhost string) []*view {
-	return slices.DeleteFunc(l.allDispatchers(), func(v *view) bool {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		return v.queue.Vhost != vhost || v.consumers.n+v.joining+v.unacked.n == 0
+func (l *leadership) dispatchersInUse(vhost string) []*dispatch.Dispatcher {
+	return slices.DeleteFunc(l.allDispatchers(), func(d *dispatch.Dispatcher) bool {
+		return d.Queue().Vhost != vhost || !d.InUse()
 	})
 }
 
-func (l *leadership) allDispatchers() []*view {
+func (l *leadership) allDispatchers() []*dispatch.Dispatcher {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Collect(maps.Values(l.dispatchers))
-}
-
-// IsLimited reports whether the queue has a length limit, so that deliveries must be claimed in the
-// log first.
-func (v *view) isLimited() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.claims != nil
 }
 
 // Policies lists the policies in the session's vhost whose name contains filter, in order of
@@ -112,11 +103,11 @@ func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([
 }
 
 // Policies lists the policies of a vhost in order of precedence.
-func (i *Inspection) Policies(v fsm.VhostInfo, operator bool) []fsm.PolicyInfo {
-	return i.leadership.broker.machine.Policies(v.Number, operator)
+func (i *Inspection) Policies(d fsm.VhostInfo, operator bool) []fsm.PolicyInfo {
+	return i.leadership.broker.machine.Policies(d.Number, operator)
 }
 
 // Policy looks up a policy by name.
-func (i *Inspection) Policy(v fsm.VhostInfo, operator bool, name string) (fsm.PolicyInfo, bool) {
-	return i.leadership.broker.machine.Policy(v.Number, operator, name)
+func (i *Inspection) Policy(d fsm.VhostInfo, operator bool, name string) (fsm.PolicyInfo, bool) {
+	return i.leadership.broker.machine.Policy(d.Number, operator, name)
 }

@@ -18,13 +18,13 @@ func TestZeroTTLSurvivesFreeze(t *testing.T) {
 	info, err := w.session.queue("q")
 	check(t, err)
 	v := w.session.leadership.dispatcher(info.Number)
-	v.freeze()
+	v.Freeze()
 	w.publish("q", "now")
 	e := &expiry{leadership: w.session.leadership, idle: map[uint64]time.Time{}}
 	e.pass(testContext(t))
 	other := a.connect()
 	other.consume(other.channel(1), Consumer{Queue: "q", Tag: "t", AutoAck: true}) // joining calls expireZeroTTL
-	v.thaw()
+	v.Thaw()
 	select {
 	case <-w.delivered:
 	case <-other.delivered:

@@ -44,7 +44,7 @@ func TestDueRetryIsNotPolled(t *testing.T) {
 		synctest.Wait()
 		info, _ := a.machine.Queue(1, "q")
 		v := a.broker.current.Load().existingDispatcher(info.Number)
-		if again := v.retryDelay(); again != 0 {
+		if again := v.Probe().RetryDelay(); again != 0 {
 			t.Errorf("got retry delay %v, want none", again)
 		}
 		check(t, ch.SettleTag(fsm.Acknowledge, second.Tag, false))
@@ -74,11 +74,11 @@ func TestIdleReadAheadIsReleased(t *testing.T) {
 		time.Sleep(3 * idleInterval)
 		info, _ := a.machine.Queue(1, "q")
 		v := a.broker.current.Load().existingDispatcher(info.Number)
-		v.mu.Lock()
-		if v.hasReadAhead() {
+		v.Probe().Lock()
+		if v.Probe().State().ReadAhead > 0 {
 			t.Error("the idle dispatcher kept its read-ahead")
 		}
-		v.mu.Unlock()
+		v.Probe().Unlock()
 		get("2")
 	})
 }

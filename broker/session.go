@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -164,7 +165,7 @@ func (s *Session) Channel(id uint32) (*Channel, error) {
 	case len(s.channels) >= maxChannels:
 		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - a connection has at most %d channels", maxChannels)
 	}
-	ch := &Channel{ID: id, session: s, consumers: map[string]*consumer{}}
+	ch := newChannel(id, s)
 	s.channels[id] = ch
 	s.leadership.broker.stats.channels.Add(1)
 	return ch, nil
@@ -189,7 +190,7 @@ func (s *Session) Drained() {
 	}
 	for _, ch := range channels {
 		ch.mu.Lock()
-		ch.unpark()
+		ch.window.Unpark()
 		ch.mu.Unlock()
 	}
 }
@@ -205,7 +206,7 @@ func (s *Session) listChannels() []*Channel {
 // the deletion's position in the session's submission queue. Settled waits for the deletion and for
 // the consumer's auto-acks.
 func (s *Session) leave(c *consumer) (gone uint64) {
-	gone, consumed := c.dispatcher.leave(c)
+	gone, consumed := c.Dispatcher.Leave(&c.Consumer, s.submissions)
 	s.mu.Lock()
 	s.autoAcked = max(s.autoAcked, consumed)
 	s.mu.Unlock()
@@ -226,11 +227,11 @@ func (s *Session) Settled(ctx context.Context) error {
 }
 
 // deliverPublished lets a queue's consumers take what they can of the session's earlier publishes.
-func (s *Session) deliverPublished(ctx context.Context, v *view) error {
+func (s *Session) deliverPublished(ctx context.Context, d *dispatch.Dispatcher) error {
 	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return err
 	}
-	return v.handOut(ctx)
+	return d.Flush(ctx)
 }
 
 // verify confirms that this node is still the leader in this term, so that its state reflects
@@ -261,11 +262,11 @@ func (s *Session) queue(name string) (fsm.QueueInfo, error) {
 
 // findQueue is like queue, but also returns the queue's dispatcher. It verifies leadership before
 // it reports NotFound.
-func (s *Session) findQueue(ctx context.Context, name string) (fsm.QueueInfo, *view, error) {
+func (s *Session) findQueue(ctx context.Context, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error) {
 	q, err := s.queue(name)
 	if err == nil {
-		if v := s.leadership.dispatcher(q.Number); v != nil {
-			return q, v, nil
+		if d := s.leadership.dispatcher(q.Number); d != nil {
+			return q, d, nil
 		}
 		err = s.noQueue(name)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -15,7 +16,7 @@ type Range struct{ From, To uint64 }
 // queueDeliveries holds deliveries of one queue that were removed from a channel's outstanding
 // list.
 type queueDeliveries struct {
-	dispatcher *view
+	dispatcher *dispatch.Dispatcher
 	entries    []entry
 	numbers    []uint64 // scratch space for sequences
 }
@@ -30,11 +31,11 @@ func (t *queueDeliveries) sequences() []uint64 {
 }
 
 // consumers returns the consumer of each delivery, omitting gets.
-func (t *queueDeliveries) consumers() []*consumer {
-	var list []*consumer
+func (t *queueDeliveries) consumers() []*dispatch.Consumer {
+	var list []*dispatch.Consumer
 	for i := range t.entries {
 		if c := t.entries[i].consumer; c != nil {
-			list = append(list, c)
+			list = append(list, &c.Consumer)
 		}
 	}
 	return list
@@ -43,7 +44,7 @@ func (t *queueDeliveries) consumers() []*consumer {
 // deliverySet holds deliveries grouped by queue.
 type deliverySet struct {
 	list  []queueDeliveries
-	at    map[*view]int // index into list; nil while list has at most one element
+	at    map[*dispatch.Dispatcher]int // index into list; nil while list has at most one element
 	n     int
 	spare queueDeliveries // recycled memory for the first element
 }
@@ -68,8 +69,8 @@ func (t *deliverySet) recycle() {
 }
 
 // addQueue appends an empty element for a queue.
-func (t *deliverySet) addQueue(v *view) {
-	t.spare.dispatcher = v
+func (t *deliverySet) addQueue(d *dispatch.Dispatcher) {
+	t.spare.dispatcher = d
 	t.list = append(t.list, t.spare)
 	t.spare = queueDeliveries{}
 }
@@ -82,7 +83,7 @@ func (t *deliverySet) add(e entry) {
 		return
 	}
 	if last == 0 {
-		t.at = map[*view]int{t.list[0].dispatcher: 0}
+		t.at = map[*dispatch.Dispatcher]int{t.list[0].dispatcher: 0}
 	}
 	i, known := t.at[e.dispatcher]
 	if !known {
@@ -166,18 +167,8 @@ func (ch *Channel) takeRanges(ranges []Range, into *deliverySet) (unknown []Rang
 func (t *deliverySet) releaseCredit() {
 	for e := range t.all {
 		if e.consumer != nil {
-			e.consumer.release()
+			e.consumer.ReleaseCredit()
 		}
-	}
-}
-
-// releaseCredit returns the credit for one delivery to each element of consumers. The caller may
-// hold the dispatcher's mu, but no window's lock.
-func releaseCredit(consumers []*consumer) {
-	for _, c := range consumers {
-		c.channel.mu.Lock()
-		c.release()
-		c.channel.mu.Unlock()
 	}
 }
 
@@ -200,7 +191,7 @@ func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) err
 	if releasesCreditEarly(kind) {
 		t.releaseCredit()
 	}
-	ch.unlockAndClaim()
+	ch.window.UnlockAndClaim()
 	if err == nil {
 		ch.settle(kind, t)
 	}
@@ -215,13 +206,13 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 		ch.mu.Unlock()
 		return unknownTag(tag)
 	}
-	var later []*consumer
+	var later []*dispatch.Consumer
 	if c := found.consumer; c != nil && releasesCreditEarly(kind) {
-		c.release()
+		c.ReleaseCredit()
 	} else if c != nil {
-		later = []*consumer{c}
+		later = []*dispatch.Consumer{&c.Consumer}
 	}
-	ch.unlockAndClaim()
+	ch.window.UnlockAndClaim()
 	ch.session.leadership.broker.stats.countSettled(kind, 1)
 	found.dispatcher.Settle(ch.session.submissions, kind, later, found.sequence)
 	return nil
@@ -233,7 +224,7 @@ func (ch *Channel) settle(kind fsm.SettleKind, t *deliverySet) {
 	ch.session.leadership.broker.stats.countSettled(kind, t.n)
 	for i := range t.list {
 		p := &t.list[i]
-		var later []*consumer
+		var later []*dispatch.Consumer
 		if !releasesCreditEarly(kind) {
 			later = p.consumers()
 		}
@@ -260,7 +251,7 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 	if releasesCreditEarly(kind) {
 		t.releaseCredit()
 	}
-	ch.unlockAndClaim()
+	ch.window.UnlockAndClaim()
 	outcome := fsm.Result{}
 	if err != nil {
 		outcome = fsm.Result{Code: AsError(err).Code, Message: err.Error()}
@@ -272,23 +263,27 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 	ch.session.leadership.broker.stats.countSettled(kind, t.n)
 	var mu sync.Mutex
 	left := len(t.list)
-	for i := range t.list {
-		v := t.list[i].dispatcher
-		var later []*consumer
-		if !releasesCreditEarly(kind) {
-			later = t.list[i].consumers()
+	finished := func(r fsm.Result) {
+		mu.Lock()
+		if r.Code != fsm.OK && outcome.Code == fsm.OK {
+			outcome = r
 		}
-		v.settle(ch.session.submissions, kind, t.list[i].sequences(), later, func(r fsm.Result) {
-			mu.Lock()
-			if r.Code != fsm.OK && outcome.Code == fsm.OK {
-				outcome = r
-			}
-			left--
-			last := left == 0
-			mu.Unlock()
-			if last {
-				done(outcome, unknown)
-			}
-		})
+		left--
+		last := left == 0
+		mu.Unlock()
+		if last {
+			done(outcome, unknown)
+		}
+	}
+	for i := range t.list {
+		p := &t.list[i]
+		var later []*dispatch.Consumer
+		if !releasesCreditEarly(kind) {
+			later = p.consumers()
+		}
+		if err := p.dispatcher.SettleAndNotify(ch.session.submissions, kind, p.sequences(), later, finished); err != nil {
+			e := AsError(err)
+			finished(fsm.Result{Code: e.Code, Message: e.Message})
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -170,7 +171,7 @@ func TestSettledFailsWhenAutoAcksAreLost(t *testing.T) {
 			check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: "q"}}, CompleterFunc(func(fsm.Result) {})))
 			w.next("", "")
 			l := w.session.leadership
-			l.dispatcher(info.Number).counts() // waits for the dispatcher to finish the delivery
+			l.dispatcher(info.Number).Counts() // waits for the dispatcher to finish the delivery
 			if first == "client" {
 				w.session.Close()
 			}
@@ -193,8 +194,8 @@ func TestSettledFailsAfterLeadershipEnds(t *testing.T) {
 func BenchmarkSettleTag(b *testing.B) {
 	l := &leadership{broker: New(Config{}), term: 1}
 	newQueue := func() *proposer.Queue { return proposer.New(proposer.Options{}).NewQueue() }
-	ch := &Channel{ID: 1, session: &Session{leadership: l, submissions: newQueue()}}
-	v := newView(l, fsm.QueueInfo{Number: 1})
+	ch := newChannel(1, &Session{leadership: l, submissions: newQueue()})
+	v := dispatch.New(&dispatch.Env{}, fsm.QueueInfo{Number: 1})
 	b.ReportAllocs()
 	for tag := uint64(1); b.Loop(); tag++ {
 		ch.unacked.add(tag, unacked{dispatcher: v, sequence: tag})

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -121,8 +121,8 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 // exceed the limit.
 func (s *Session) queueState(name string, number, messages uint64) QueueState {
 	out := QueueState{Name: name, Ready: messages}
-	if v := s.leadership.existingDispatcher(number); v != nil {
-		held, consumers := v.counts()
+	if d := s.leadership.existingDispatcher(number); d != nil {
+		held, consumers := d.Counts()
 		if q, ok := s.leadership.broker.machine.QueueByNumber(number); ok && q.Limited {
 			messages, held = q.Messages, s.leadership.reportedUnacked(q, held)
 		}
@@ -160,8 +160,8 @@ func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, err
 	if err != nil {
 		return QueueState{}, err
 	}
-	if v := s.leadership.existingDispatcher(q.Number); v != nil {
-		if err := v.handOut(ctx); err != nil {
+	if d := s.leadership.existingDispatcher(q.Number); d != nil {
+		if err := d.Flush(ctx); err != nil {
 			return QueueState{}, err
 		}
 		if q, err = s.queue(name); err != nil {
@@ -188,7 +188,7 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	if err := s.Settled(ctx); err != nil {
 		return 0, err
 	}
-	info, v, err := s.findQueue(ctx, name)
+	info, d, err := s.findQueue(ctx, name)
 	if err != nil {
 		if AsError(err).Code == fsm.NotFound {
 			return 0, nil
@@ -197,22 +197,13 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	}
 	c := fsm.DeleteQueue{Vhost: s.Vhost.Number, Name: name, Number: info.Number, IfEmpty: ifEmpty, Session: s.ID}
 	if ifUnused {
-		v.mu.Lock()
-		if v.deleting != nil || v.consumers.n+v.joining > 0 {
-			v.mu.Unlock()
+		unblock, unused := d.BlockJoins()
+		if !unused {
 			return 0, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - queue '%s' in vhost '%s' in use", name, s.Vhost.Name)
 		}
-		deleting := make(chan struct{})
-		v.deleting = deleting
-		v.mu.Unlock()
-		defer func() {
-			v.mu.Lock()
-			v.deleting = nil
-			v.mu.Unlock()
-			close(deleting)
-		}()
+		defer unblock()
 	}
-	return s.removeReady(ctx, v, func(held []fsm.Run) fsm.Command { c.Held = held; return c })
+	return s.removeReady(ctx, d, func(held []fsm.Run) fsm.Command { c.Held = held; return c })
 }
 
 // Purge removes the ready messages of a queue and returns their number.
@@ -220,23 +211,23 @@ func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
 	if err := s.Settled(ctx); err != nil {
 		return 0, err
 	}
-	info, v, err := s.findQueue(ctx, name)
+	info, d, err := s.findQueue(ctx, name)
 	if err != nil {
 		return 0, err
 	}
-	if err := v.handOut(ctx); err != nil {
+	if err := d.Flush(ctx); err != nil {
 		return 0, err
 	}
-	resume := v.releaseForPurge()
+	resume := d.ReleaseForPurge()
 	defer resume()
-	return s.removeReady(ctx, v, func(held []fsm.Run) fsm.Command { return fsm.Purge{Queue: info.Number, Held: held} })
+	return s.removeReady(ctx, d, func(held []fsm.Run) fsm.Command { return fsm.Purge{Queue: info.Number, Held: held} })
 }
 
 // removeReady applies a command that removes ready messages, and returns how many it removed. See
 // Dispatcher.SubmitFrozen.
-func (s *Session) removeReady(ctx context.Context, v *view, command func(held []fsm.Run) fsm.Command) (uint64, error) {
+func (s *Session) removeReady(ctx context.Context, d *dispatch.Dispatcher, command func(held []fsm.Run) fsm.Command) (uint64, error) {
 	done := make(chan fsm.Result, 1)
-	if err := s.submitFrozen(ctx, v, 4096, command, func(r fsm.Result) { done <- r }); err != nil {
+	if err := d.SubmitFrozen(ctx, s.submissions, 4096, command, func(r fsm.Result) { done <- r }); err != nil {
 		return 0, err
 	}
 	select {
@@ -245,21 +236,6 @@ func (s *Session) removeReady(ctx context.Context, v *view, command func(held []
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
-}
-
-// SubmitFrozen submits a command that removes ready messages to q, without waiting for its result.
-// command is called with the unacknowledged messages when the entry is cut, and nothing is
-// delivered until the result arrives (rule 3). size is the command's estimated size in bytes.
-func (s *Session) submitFrozen(ctx context.Context, v *view, size int, command func(held []fsm.Run) fsm.Command, done func(fsm.Result)) error {
-	v.freeze()
-	err := s.submissions.Submit(ctx, true, proposer.Submission{Size: size, Prepare: func() fsm.Command { return command(v.inHand()) }, Done: CompleterFunc(func(r fsm.Result) {
-		v.thaw()
-		done(r)
-	})})
-	if err != nil {
-		v.thaw()
-	}
-	return err
 }
 
 // Binding holds the parameters of Bind and Unbind.

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -174,8 +175,8 @@ func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
 	t.settled, t.kinds = append(t.settled, some), append(t.kinds, o.Kind)
 	for i := range some.list {
 		p := &some.list[i]
-		p.dispatcher.returning(o.Kind, p.sequences(), 1)
-		t.command.Operations = append(t.command.Operations, &fsm.Settle{Queue: p.dispatcher.queue.Number, Kind: o.Kind, Runs: toRuns(p.sequences())})
+		p.dispatcher.TrackRequeue(o.Kind, p.sequences(), 1)
+		t.command.Operations = append(t.command.Operations, &fsm.Settle{Queue: p.dispatcher.Queue().Number, Kind: o.Kind, Runs: dispatch.ToRuns(p.sequences())})
 	}
 	return err
 }
@@ -186,10 +187,10 @@ func (ch *Channel) finishCommit(t *transaction) {
 	for i := range t.settled {
 		ch.session.leadership.broker.stats.countSettled(t.kinds[i], t.settled[i].n)
 		for _, p := range t.settled[i].list {
-			p.dispatcher.settled(t.kinds[i], p.sequences(), p.consumers())
-			if p.dispatcher.isLimited() { // IsLimited takes the dispatcher's lock, so the credit has been released by then.
+			p.dispatcher.Settled(t.kinds[i], p.sequences(), p.consumers())
+			if p.dispatcher.IsLimited() { // IsLimited takes the dispatcher's lock, so the credit has been released by then.
 				ch.mu.Lock()
-				ch.unlockAndClaim()
+				ch.window.UnlockAndClaim()
 			}
 		}
 	}
@@ -201,7 +202,7 @@ func (ch *Channel) restore(t *transaction) {
 	var all []entry
 	for i := range t.settled {
 		for _, p := range t.settled[i].list {
-			p.dispatcher.returning(t.kinds[i], p.sequences(), -1)
+			p.dispatcher.TrackRequeue(t.kinds[i], p.sequences(), -1)
 			all = append(all, p.entries...)
 		}
 	}

@@ -32,8 +32,8 @@ func (l *leadership) maintain(ctx context.Context) {
 		l.expireDeliveries()
 		if time.Since(restedAt) >= idleInterval {
 			restedAt = time.Now()
-			for _, v := range l.allDispatchers() {
-				v.rest()
+			for _, d := range l.allDispatchers() {
+				d.ReleaseIfIdle()
 			}
 		}
 		sessions := l.listSessions()

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"sync"
 	"testing"
 
 	"github.com/warrenmq/warren/fsm"
@@ -21,15 +20,15 @@ func TestSlowReadDoesNotDelayConfirms(t *testing.T) {
 	first, second := w.next("", "1"), w.next("", "2")
 	info, _ := a.machine.Queue(1, "slow")
 	v := a.broker.current.Load().existingDispatcher(info.Number)
-	v.mu.Lock() // simulates a disk read
+	v.Probe().Lock() // simulates a disk read
 	check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false))
 	check(t, ch.SettleTag(fsm.Acknowledge, second.Tag, false))
 	w.publish("other", "3")
-	if v.unacked.n != 2 {
-		t.Errorf("got %d unacknowledged messages during the read, want 2", v.unacked.n)
+	if v.Probe().State().Unacked != 2 {
+		t.Errorf("got %d unacknowledged messages during the read, want 2", v.Probe().State().Unacked)
 	}
-	v.mu.Unlock()
-	if held, _ := v.counts(); held != 0 {
+	v.Probe().Unlock()
+	if held, _ := v.Counts(); held != 0 {
 		t.Errorf("got %d unacknowledged messages after the read, want 0", held)
 	}
 }
@@ -59,13 +58,13 @@ func TestSlowReadDoesNotBlockProposer(t *testing.T) {
 			w.next("", "1")
 			info, _ := a.machine.Queue(1, "slow")
 			v := a.broker.current.Load().existingDispatcher(info.Number)
-			v.mu.Lock() // simulates a disk read
+			v.Probe().Lock() // simulates a disk read
 			done := make(chan error, 1)
 			go func() { done <- do(w) }()
 			for range 200 {
 				other.publish("other", "2")
 			}
-			v.mu.Unlock()
+			v.Probe().Unlock()
 			check(t, <-done)
 		})
 	}
@@ -87,44 +86,11 @@ func TestRequeueDuringBatchPreservesOrder(t *testing.T) {
 	v := a.broker.current.Load().existingDispatcher(info.Number)
 	a.gate.Lock()
 	check(t, ch.SettleTag(fsm.Return, first.Tag, false))
-	v.mu.Lock() // the batch starts before the requeue is applied
+	v.Probe().Lock() // the batch starts before the requeue is applied
 	a.gate.Unlock()
 	w.publish("other", "3") // and continues after it
-	v.deliverBatch()
+	v.Probe().DeliverAndUnlock()
 	w.next("", "1")
-}
-
-func TestCombiningLockRunsQueuedFunctionsInOrder(t *testing.T) {
-	var l combiningLock
-	var work sync.WaitGroup
-	var order []int // guarded by l
-	for range 4 {
-		work.Go(func() {
-			for range 1000 {
-				l.Lock()
-				order = append(order, -1)
-				l.Unlock()
-			}
-		})
-	}
-	for i := range 4000 {
-		l.Do(func() { order = append(order, i) })
-	}
-	work.Wait()
-	l.Lock()
-	defer l.Unlock()
-	next := 0
-	for _, i := range order {
-		if i >= 0 {
-			if i != next {
-				t.Fatalf("got function %d, want %d", i, next)
-			}
-			next++
-		}
-	}
-	if next != 4000 || len(order) != 8000 {
-		t.Errorf("%d of 4000 queued functions ran, and %d in total", next, len(order))
-	}
 }
 
 // A waiting consumer gets a message with a TTL of zero even if another consumer joins or a get
@@ -138,9 +104,9 @@ func TestZeroTTLSurvivesJoin(t *testing.T) {
 	w.consume(w.channel(1), Consumer{Queue: "q"})
 	info, _ := a.machine.Queue(1, "q")
 	v := a.broker.current.Load().existingDispatcher(info.Number)
-	v.mu.Lock()
+	v.Probe().Lock()
 	w.publish("q", "m")
-	v.expireZeroTTL()
-	v.mu.Unlock()
+	v.Probe().ExpireZeroTTL()
+	v.Probe().Unlock()
 	w.next("", "m")
 }

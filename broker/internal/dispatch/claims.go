@@ -1,4 +1,4 @@
-package broker
+package dispatch
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 // until delivery. Guarded by the dispatcher's mu.
 type claimState struct {
 	credit creditPool
-	sole   *consumer // the single active consumer, whose credit alone counts
+	sole   *Consumer // the single active consumer, whose credit alone counts
 
 	reserved int        // claims not yet used for a delivery, if all commands in flight succeed
 	open     *openClaim // the last command submitted, if it only adds claims
@@ -45,8 +45,8 @@ const (
 	// Consumers without a prefetch count may fall behind by UnboundedClaims messages or
 	// UnboundedClaimBytes bytes before the length limit applies. The count is large enough for the
 	// largest transaction.
-	unboundedClaims     = fsm.MaxTransactionOperations * 5 / 4
-	unboundedClaimBytes = 16 << 20
+	UnboundedClaims     = fsm.MaxTransactionOperations * 5 / 4
+	UnboundedClaimBytes = 16 << 20
 )
 
 func newClaimState() *claimState { return &claimState{unackedSizes: map[uint64]int{}} }
@@ -63,18 +63,18 @@ func (k *claimState) untrackSize(sequence uint64) {
 }
 
 // countCredit includes a new consumer in the credit of a limited queue. The caller holds mu.
-func (v *view) countCredit(c *consumer) {
-	if v.claims != nil && !v.single {
-		c.joinPool(&v.claims.credit)
+func (d *Dispatcher) countCredit(c *Consumer) {
+	if d.claims != nil && !d.single {
+		c.joinPool(&d.claims.credit)
 	}
 }
 
 // capacity returns the number of claims needed for consumers with a prefetch count and for those
 // without. A full socket does not reduce credit. The caller holds mu.
-func (v *view) capacity() (bounded, unbounded int) {
-	k := v.claims
-	if v.single {
-		if next := v.nextActive(); next != k.sole {
+func (d *Dispatcher) capacity() (bounded, unbounded int) {
+	k := d.claims
+	if d.single {
+		if next := d.nextActive(); next != k.sole {
 			if k.sole != nil {
 				k.sole.leavePool()
 			}
@@ -84,37 +84,37 @@ func (v *view) capacity() (bounded, unbounded int) {
 		}
 	}
 	credit := k.credit.bounded.Load()
-	if v.consumers.n > 0 { // a requeue in flight frees the credit for its own redelivery
-		credit += int64(v.requeuing.n)
+	if d.consumers.n > 0 { // a requeue in flight frees the credit for its own redelivery
+		credit += int64(d.requeuing.n)
 	}
 	bounded = int(min(credit, maxClaims))
 	if k.credit.unbounded.Load() == 0 {
 		return bounded, 0
 	}
-	q := v.leadership.broker.machine.Occupancy(v.queue.Number)
-	messages, bytes := int64(q.Messages)-int64(v.unacked.n), int64(q.Bytes)-int64(k.unackedBytes)
-	if bytes <= unboundedClaimBytes {
-		return bounded, unboundedClaims
+	q := d.env.Machine.Occupancy(d.queue.Number)
+	messages, bytes := int64(q.Messages)-int64(d.unacked.n), int64(q.Bytes)-int64(k.unackedBytes)
+	if bytes <= UnboundedClaimBytes {
+		return bounded, UnboundedClaims
 	}
-	return bounded, int(min(max(messages*unboundedClaimBytes/bytes, 1), unboundedClaims))
+	return bounded, int(min(max(messages*UnboundedClaimBytes/bytes, 1), UnboundedClaims))
 }
 
 // balance makes the claims match the consumers' credit. Its commands precede every publish that is
 // submitted later. The caller holds mu.
-func (v *view) balance() {
-	k := v.claims
-	if k == nil || v.closed || k.purging > 0 {
+func (d *Dispatcher) balance() {
+	k := d.claims
+	if k == nil || d.closed || k.purging > 0 {
 		return
 	}
-	bounded, unbounded := v.capacity()
+	bounded, unbounded := d.capacity()
 	switch missing := bounded + unbounded - k.reserved; {
 	case missing > unbounded/8: // unbounded credit is renewed in batches
-		v.addClaims(missing)
+		d.addClaims(missing)
 	case missing >= 0:
-	case k.adding > 0 || v.leadership.broker.machine.Occupancy(v.queue.Number).Awaited > 0:
-		v.replaceClaims(0, -missing)
+	case k.adding > 0 || d.env.Machine.Occupancy(d.queue.Number).Awaited > 0:
+		d.replaceClaims(0, -missing)
 	case unbounded == 0: // otherwise a consumer will still take the messages
-		v.releaseClaims(-missing)
+		d.releaseClaims(-missing)
 	}
 }
 
@@ -144,9 +144,9 @@ func (o *openClaim) cut() fsm.Command {
 
 // addClaims claims the next n messages. The command waits for the next entry, unless take finds
 // that a delivery depends on it. The caller holds mu.
-func (v *view) addClaims(n int) {
-	k, from := v.claims, v.firstUnread()
-	if v.requeuing.n == 0 {
+func (d *Dispatcher) addClaims(n int) {
+	k, from := d.claims, d.firstUnread()
+	if d.requeuing.n == 0 {
 		k.floor = 0
 	}
 	from = max(from, k.floor)
@@ -154,21 +154,21 @@ func (v *view) addClaims(n int) {
 	if k.open != nil && k.open.extend(uint64(n), from) {
 		return
 	}
-	open := &openClaim{claim: fsm.Claim{Queue: v.queue.Number, More: uint64(n), From: from}}
+	open := &openClaim{claim: fsm.Claim{Queue: d.queue.Number, More: uint64(n), From: from}}
 	k.adding++
-	v.submitClaims(proposer.Submission{Prepare: open.cut, Size: fsm.Size(&open.claim), Lazy: true,
-		Done: v.afterClaim(func(int) { k.adding-- })})
+	d.submitClaims(proposer.Submission{Prepare: open.cut, Size: fsm.Size(&open.claim), Lazy: true,
+		Done: d.afterClaim(func(int) { k.adding-- })})
 	k.open = open
 }
 
 // replaceClaims adds claims, which take ready messages first, and then withdraws up to less of the
 // claims that still wait for a message. The caller holds mu.
-func (v *view) replaceClaims(more, less int) {
-	k := v.claims
+func (d *Dispatcher) replaceClaims(more, less int) {
+	k := d.claims
 	k.reserved += more - less
 	k.removing++
-	c := &fsm.Claim{Queue: v.queue.Number, More: uint64(more), Less: uint64(less), From: v.firstUnread()}
-	v.submitClaims(v.claimCommand(c, func(withdrawn int) {
+	c := &fsm.Claim{Queue: d.queue.Number, More: uint64(more), Less: uint64(less), From: d.firstUnread()}
+	d.submitClaims(d.claimCommand(c, func(withdrawn int) {
 		k.removing--
 		k.reserved += less - withdrawn
 	}))
@@ -176,120 +176,163 @@ func (v *view) replaceClaims(more, less int) {
 
 // releaseClaims makes up to n of the newest claimed, undelivered messages ready again. The caller
 // holds mu.
-func (v *view) releaseClaims(n int) {
-	k := v.claims
+func (d *Dispatcher) releaseClaims(n int) {
+	k := d.claims
 	var sequences []uint64
-	for _, r := range slices.Backward(v.leadership.broker.machine.ClaimedRuns(v.queue.Number)) {
+	for _, r := range slices.Backward(d.env.Machine.ClaimedRuns(d.queue.Number)) {
 		for s := r.To; s >= r.From && len(sequences) < n; s-- {
-			if !v.unacked.has(s) && !k.releasing.has(s) && !k.forGets.has(s) {
+			if !d.unacked.has(s) && !k.releasing.has(s) && !k.forGets.has(s) {
 				sequences = append(sequences, s)
 			}
 		}
 	}
-	for batch := range slices.Chunk(sequences, trimStep) {
-		v.submitClaims(v.unclaim(batch, len(batch)))
+	for batch := range slices.Chunk(sequences, releaseStep) {
+		d.submitClaims(d.unclaim(batch, len(batch)))
 	}
 }
 
 // ReleaseForPurge makes all undelivered messages ready, because a purge skips claimed ones. Nothing
 // is delivered or claimed until resume is called.
-func (v *view) releaseForPurge() (resume func()) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	k := v.claims
+func (d *Dispatcher) ReleaseForPurge() (resume func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	k := d.claims
 	if k == nil {
 		return func() {}
 	}
 	k.purging++
-	v.frozen++
-	v.releaseClaims(k.reserved)
+	d.frozen++
+	d.releaseClaims(k.reserved)
 	return func() {
-		v.mu.Lock()
+		d.mu.Lock()
 		k.purging--
-		v.balance()
-		v.mu.Unlock()
-		v.thaw()
+		d.balance()
+		d.mu.Unlock()
+		d.Thaw()
 	}
 }
 
 // expireClaimed removes those of the due messages that are claimed, which Expire alone would skip.
 // The caller holds mu.
-func (v *view) expireClaimed(due []uint64) {
-	k := v.claims
-	claimed := slices.DeleteFunc(v.leadership.broker.machine.Claimed(v.queue.Number, due), func(s uint64) bool {
+func (d *Dispatcher) expireClaimed(due []uint64) {
+	k := d.claims
+	claimed := slices.DeleteFunc(d.env.Machine.Claimed(d.queue.Number, due), func(s uint64) bool {
 		return k.releasing.has(s) || k.forGets.has(s)
 	})
 	if len(claimed) > 0 {
-		expire := &fsm.Expire{Queue: v.queue.Number, Runs: toRuns(claimed)}
-		v.submitClaims(v.unclaim(claimed, len(claimed)), v.claimCommand(expire, func(int) {}))
-		v.balance()
+		expire := &fsm.Expire{Queue: d.queue.Number, Runs: ToRuns(claimed)}
+		d.submitClaims(d.unclaim(claimed, len(claimed)), d.claimCommand(expire, func(int) {}))
+		d.balance()
 	}
 }
 
 // unclaim returns the command that releases messages, of which the given number are known to be
 // claimed. The caller holds mu and submits it.
-func (v *view) unclaim(sequences []uint64, claimed int) proposer.Submission {
-	k := v.claims
+func (d *Dispatcher) unclaim(sequences []uint64, claimed int) proposer.Submission {
+	k := d.claims
 	for _, s := range sequences {
 		k.releasing.add(s)
 	}
 	k.reserved -= claimed
 	k.removing++
-	c := &fsm.Settle{Queue: v.queue.Number, Kind: fsm.Unclaim, Runs: toRuns(sequences)}
-	return v.claimCommand(c, func(released int) {
+	c := &fsm.Settle{Queue: d.queue.Number, Kind: fsm.Unclaim, Runs: ToRuns(sequences)}
+	return d.claimCommand(c, func(released int) {
 		k.removing--
 		k.reserved += claimed - released
 		for _, s := range sequences {
 			k.releasing.remove(s)
 		}
-		v.dropAllReadAhead() // messages that were read ahead are still marked as claimed
+		d.dropAllReadAhead() // messages that were read ahead are still marked as claimed
 	})
 }
 
 // expireRead removes the expired messages that reading has passed. Left in the queue, they could
 // take claims that no delivery would ever use. The caller holds mu.
-func (v *view) expireRead() {
-	k := v.claims
+func (d *Dispatcher) expireRead() {
+	k := d.claims
 	sequences := k.expired
 	if len(sequences) == 0 {
 		return
 	}
 	k.expired = nil
 	k.expiring += len(sequences)
-	claimed := v.leadership.broker.machine.Claimed(v.queue.Number, sequences)
-	expire := v.claimCommand(&fsm.Expire{Queue: v.queue.Number, Runs: toRuns(sequences)}, func(int) {
+	claimed := d.env.Machine.Claimed(d.queue.Number, sequences)
+	expire := d.claimCommand(&fsm.Expire{Queue: d.queue.Number, Runs: ToRuns(sequences)}, func(int) {
 		k.expiring -= len(sequences)
 		for _, s := range sequences {
-			if !v.isGone(s) { // a policy has extended its TTL
-				v.putBack(s)
+			if !d.isGone(s) { // a policy has extended its TTL
+				d.putBack(s)
 			}
 		}
 	})
-	v.submitClaims(v.unclaim(sequences, len(claimed)), expire)
+	d.submitClaims(d.unclaim(sequences, len(claimed)), expire)
 }
 
-func (v *view) claimCommand(c fsm.Command, applied func(messages int)) proposer.Submission {
-	return proposer.NewSubmission(c, v.afterClaim(applied))
+func (d *Dispatcher) claimCommand(c fsm.Command, applied func(messages int)) proposer.Submission {
+	return proposer.NewSubmission(c, d.afterClaim(applied))
 }
 
 // afterClaim returns a Completer that calls applied with mu held and resumes delivery.
-func (v *view) afterClaim(applied func(messages int)) Completer {
-	return CompleterFunc(func(r fsm.Result) {
+func (d *Dispatcher) afterClaim(applied func(messages int)) proposer.Completer {
+	return proposer.CompleterFunc(func(r fsm.Result) {
 		if r.Code != fsm.OK { // the leadership has ended
 			return
 		}
-		v.mu.Do(func() {
+		d.mu.Do(func() {
 			applied(int(r.Messages))
-			if v.consumers.n == 0 { // otherwise the delivery loop balances
-				v.balance()
+			if d.consumers.n == 0 { // otherwise the delivery loop balances
+				d.balance()
 			}
-			v.wake()
+			d.Wake()
 		})
 	})
 }
 
 // submitClaims puts commands at the start of the next entry. The caller holds mu.
-func (v *view) submitClaims(commands ...proposer.Submission) {
-	v.claims.open = nil
-	_ = v.leadership.claims.Submit(context.Background(), false, commands...) // Submit fails only after the leadership has ended.
+func (d *Dispatcher) submitClaims(commands ...proposer.Submission) {
+	d.claims.open = nil
+	_ = d.env.Claims.Submit(context.Background(), false, commands...) // Submit fails only after the leadership has ended.
+}
+
+// StartClaiming makes the dispatcher claim its deliveries, after the queue has been given a length
+// limit. It also claims the messages that are already unacknowledged. It does not block.
+func (d *Dispatcher) StartClaiming() {
+	d.mu.Do(func() {
+		if d.claims == nil {
+			d.startClaiming()
+		}
+	})
+}
+
+// startClaiming claims the unacknowledged messages and the consumers' credit. The caller holds mu.
+func (d *Dispatcher) startClaiming() {
+	machine, number := d.env.Machine, d.queue.Number
+	d.claims = newClaimState()
+	if back := d.requeuing.runs(&runSet{}); len(back) > 0 {
+		d.claims.floor = back[len(back)-1].To + 1
+	}
+	if runs := d.unacked.runs(&d.requeuing); len(runs) > 0 {
+		for _, r := range runs {
+			for s := r.From; s <= r.To; s++ {
+				d.claims.trackSize(s, machine.NextSize(number, machine.LevelOf(number, s), s))
+			}
+		}
+		d.submitClaims(d.claimCommand(&fsm.Claim{Queue: number, Runs: runs}, func(int) {}))
+	}
+	for _, s := range d.skipped.sequences { // see expireRead
+		d.putBack(s)
+	}
+	d.skipped = skippedExpired{}
+	for _, c := range d.consumers.all() {
+		d.countCredit(c)
+	}
+	d.balance()
+}
+
+// IsLimited reports whether the queue has a length limit, so that deliveries must be claimed in the
+// log first.
+func (d *Dispatcher) IsLimited() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.claims != nil
 }

@@ -1,4 +1,4 @@
-package broker
+package dispatch
 
 import (
 	"container/heap"
@@ -30,46 +30,46 @@ type levelReaders struct {
 }
 
 // readerOf returns the reader of a priority level, creating it on first use. The caller holds mu.
-func (v *view) readerOf(code uint8) *reader {
+func (d *Dispatcher) readerOf(code uint8) *reader {
 	if code == 0 {
-		return &v.reader
+		return &d.reader
 	}
-	r := v.levels.others[code]
+	r := d.levels.others[code]
 	if r == nil {
-		r = &reader{cursor: v.queue.FirstLive}
-		if v.levels.others == nil {
-			v.levels.others = map[uint8]*reader{}
+		r = &reader{cursor: d.queue.FirstLive}
+		if d.levels.others == nil {
+			d.levels.others = map[uint8]*reader{}
 		}
-		v.levels.others[code] = r
+		d.levels.others[code] = r
 	}
 	return r
 }
 
 // readerFor returns the reader of a live message's priority level. The caller holds mu.
-func (v *view) readerFor(sequence uint64) *reader {
-	if v.levels == nil {
-		return &v.reader
+func (d *Dispatcher) readerFor(sequence uint64) *reader {
+	if d.levels == nil {
+		return &d.reader
 	}
-	return v.readerOf(v.leadership.broker.machine.LevelOf(v.queue.Number, sequence))
+	return d.readerOf(d.env.Machine.LevelOf(d.queue.Number, sequence))
 }
 
 // putBack makes a message that was already read deliverable again. The caller holds mu.
-func (v *view) putBack(sequence uint64) { heap.Push(&v.readerFor(sequence).requeued, sequence) }
+func (d *Dispatcher) putBack(sequence uint64) { heap.Push(&d.readerFor(sequence).requeued, sequence) }
 
 // isGone reports whether a message has left the queue or is waiting to be dead-lettered.
-func (v *view) isGone(sequence uint64) bool {
-	return v.leadership.broker.machine.Live(v.queue.Number, []fsm.Run{{From: sequence, To: sequence}}) == 0
+func (d *Dispatcher) isGone(sequence uint64) bool {
+	return d.env.Machine.Live(d.queue.Number, []fsm.Run{{From: sequence, To: sequence}}) == 0
 }
 
 // dropReadAhead discards the read-ahead of all levels, whose messages may be gone. The caller holds
 // mu.
-func (v *view) dropAllReadAhead() {
-	if v.groups != nil {
-		v.groups.lastPruned = time.Time{}
+func (d *Dispatcher) dropAllReadAhead() {
+	if d.groups != nil {
+		d.groups.lastPruned = time.Time{}
 	}
-	v.reader.dropReadAhead()
-	if v.levels != nil {
-		for _, r := range v.levels.others {
+	d.reader.dropReadAhead()
+	if d.levels != nil {
+		for _, r := range d.levels.others {
 			r.dropReadAhead()
 		}
 	}
@@ -77,12 +77,12 @@ func (v *view) dropAllReadAhead() {
 
 // ReleaseIfIdle frees the read-ahead if nothing was delivered since the previous call. Thousands of
 // idle queues could otherwise keep a mebibyte each. It does not block.
-func (v *view) rest() {
-	v.mu.Do(func() {
-		if v.delivered == v.lastDelivered {
-			v.dropAllReadAhead()
+func (d *Dispatcher) ReleaseIfIdle() {
+	d.mu.Do(func() {
+		if d.delivered == d.lastDelivered {
+			d.dropAllReadAhead()
 		}
-		v.lastDelivered = v.delivered
+		d.lastDelivered = d.delivered
 	})
 }
 
@@ -109,12 +109,12 @@ func (r *reader) releaseBuffer() {
 
 // hasReadAhead reports whether any level has read messages that are not delivered yet. The caller
 // holds mu.
-func (v *view) hasReadAhead() bool {
-	if len(v.ahead) > 0 {
+func (d *Dispatcher) hasReadAhead() bool {
+	if len(d.ahead) > 0 {
 		return true
 	}
-	if v.levels != nil {
-		for _, r := range v.levels.others {
+	if d.levels != nil {
+		for _, r := range d.levels.others {
 			if len(r.ahead) > 0 {
 				return true
 			}
@@ -136,23 +136,23 @@ const (
 // front takes the first live message of the highest priority level that has one. With claimedOnly
 // it skips levels whose first message needs a claim, unless that is urgent (see urgentIn). The
 // caller holds mu.
-func (v *view) front(claimedOnly bool) (m fsm.Message, status readStatus) {
-	v.refreshTTLs()
-	if v.levels == nil {
-		return v.frontOf(&v.reader, 0, claimedOnly)
+func (d *Dispatcher) front(claimedOnly bool) (m fsm.Message, status readStatus) {
+	d.refreshTTLs()
+	if d.levels == nil {
+		return d.frontOf(&d.reader, 0, claimedOnly)
 	}
 	unclaimed := false
-	v.levels.levels = v.leadership.broker.machine.Levels(v.queue.Number, v.levels.levels[:0])
-	for i, l := range v.levels.levels {
-		r := v.readerOf(l.Code)
+	d.levels.levels = d.env.Machine.Levels(d.queue.Number, d.levels.levels[:0])
+	for i, l := range d.levels.levels {
+		r := d.readerOf(l.Code)
 		if len(r.ahead)+len(r.requeued) == 0 && r.cursor > l.Last {
 			continue
 		}
-		if m, status = v.frontOf(r, l.Code, claimedOnly); status == readOK || status == readWait {
+		if m, status = d.frontOf(r, l.Code, claimedOnly); status == readOK || status == readWait {
 			return m, status
 		}
-		if status == readUnclaimed && i < len(v.levels.levels)-1 {
-			if v.claims.urgent = v.urgentIn(r); v.claims.urgent > 0 {
+		if status == readUnclaimed && i < len(d.levels.levels)-1 {
+			if d.claims.urgent = d.urgentIn(r); d.claims.urgent > 0 {
 				return m, status
 			}
 		}
@@ -161,8 +161,8 @@ func (v *view) front(claimedOnly bool) (m fsm.Message, status readStatus) {
 	if unclaimed {
 		return m, readUnclaimed
 	}
-	v.reset()
-	for _, r := range v.levels.others {
+	d.reset()
+	for _, r := range d.levels.others {
 		r.reset()
 	}
 	return m, readEmpty
@@ -176,17 +176,17 @@ func (r *reader) reset() {
 }
 
 // frontOf is front for one priority level. The caller holds mu.
-func (v *view) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
-	machine, number := v.leadership.broker.machine, v.queue.Number
+func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
+	machine, number := d.env.Machine, d.queue.Number
 	for len(r.requeued) > 0 && (len(r.ahead) == 0 || r.requeued[0] < r.ahead[0].Sequence) {
 		sequence := heap.Pop(&r.requeued).(uint64)
 		m, live, err := machine.Get(number, sequence)
 		if err != nil {
 			heap.Push(&r.requeued, sequence)
-			v.readFailed(err)
+			d.readFailed(err)
 			return m, readWait
 		}
-		if live && claimedOnly && v.needsClaim(&m) {
+		if live && claimedOnly && d.needsClaim(&m) {
 			heap.Push(&r.requeued, sequence)
 			return m, readUnclaimed
 		}
@@ -198,10 +198,10 @@ func (v *view) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, 
 		r.buffer = messageLists.Get().(*messageList)
 		var next uint64
 		var err error
-		if v.levels == nil {
-			r.ahead, next, err = machine.Read(number, r.cursor, readAheadCount, readAheadBytes, *r.buffer)
+		if d.levels == nil {
+			r.ahead, next, err = machine.Read(number, r.cursor, ReadAheadCount, ReadAheadBytes, *r.buffer)
 		} else {
-			r.ahead, next, err = machine.ReadLevel(number, code, r.cursor, readAheadCount, readAheadBytes, *r.buffer)
+			r.ahead, next, err = machine.ReadLevel(number, code, r.cursor, ReadAheadCount, ReadAheadBytes, *r.buffer)
 		}
 		if *r.buffer = r.ahead[:0]; err == nil {
 			r.cursor = max(next, r.cursor)
@@ -210,7 +210,7 @@ func (v *view) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, 
 			r.releaseBuffer()
 		}
 		if err != nil {
-			v.readFailed(err)
+			d.readFailed(err)
 			return m, readWait
 		}
 		if len(r.ahead) == 0 {
@@ -218,11 +218,11 @@ func (v *view) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, 
 		}
 	}
 	m = r.ahead[0]
-	v.extendMark(m.Sequence)
-	if m.Sequence > v.mark {
+	d.extendMark(m.Sequence)
+	if m.Sequence > d.mark {
 		return m, readWait
 	}
-	if claimedOnly && v.needsClaim(&m) {
+	if claimedOnly && d.needsClaim(&m) {
 		return m, readUnclaimed
 	}
 	r.ahead[0] = fsm.Message{}
@@ -243,4 +243,40 @@ func (h *sequenceHeap) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last
+}
+
+// nextSize returns the known or estimated body size of the next message, or 0 if there is none. The
+// caller holds mu.
+func (d *Dispatcher) nextSize() int {
+	switch {
+	case d.groups != nil && d.groups.aside > 0: // the next message may be one that was set aside
+		return d.lastSize
+	case d.levels == nil:
+		return d.nextSizeIn(&d.reader, 0)
+	}
+	for known := true; ; known = false { // Try the cached priority levels first; they are usually still current.
+		for _, l := range d.levels.levels {
+			if size := d.nextSizeIn(d.readerOf(l.Code), l.Code); size > 0 {
+				return size
+			}
+		}
+		if !known {
+			return 0
+		}
+		d.levels.levels = d.env.Machine.Levels(d.queue.Number, d.levels.levels[:0])
+	}
+}
+
+// nextSizeIn is nextSize for one priority level.
+func (d *Dispatcher) nextSizeIn(r *reader, code uint8) int {
+	from := r.cursor
+	if len(r.ahead) > 0 {
+		from = r.ahead[0].Sequence
+	}
+	if len(r.requeued) > 0 && r.requeued[0] < from {
+		from = r.requeued[0]
+	} else if len(r.ahead) > 0 {
+		return len(r.ahead[0].Body)
+	}
+	return d.env.Machine.NextSize(d.queue.Number, code, from)
 }

@@ -1,4 +1,4 @@
-package broker
+package dispatch
 
 import "sync/atomic"
 
@@ -22,16 +22,16 @@ type creditShare struct {
 }
 
 // count adds (sign 1) or subtracts (sign -1) a consumer's credit.
-func (s *creditShare) count(c *consumer, sign int64) {
+func (s *creditShare) count(c *Consumer, sign int64) {
 	s.consumers += int(sign)
 	s.unacked += int(sign) * int(c.unacked)
 	switch {
-	case c.autoAck:
+	case c.AutoAck:
 		s.autoAck += sign
-	case c.prefetch == 0:
+	case c.Prefetch == 0:
 		s.unlimited += sign
 	default:
-		s.prefetch += sign * (int64(c.prefetch) - int64(c.unacked))
+		s.prefetch += sign * (int64(c.Prefetch) - int64(c.unacked))
 	}
 }
 
@@ -58,59 +58,59 @@ func (s *creditShare) update(limit uint32, used int) bool {
 }
 
 // joinPool counts the consumer's credit in its queue's pool.
-func (c *consumer) joinPool(pool *creditPool) {
-	ch := c.channel
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	if c.share = ch.shares[c.dispatcher]; c.share == nil {
-		if ch.shares == nil {
-			ch.shares = map[*view]*creditShare{}
+func (c *Consumer) joinPool(pool *creditPool) {
+	w := c.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if c.share = w.shares[c.Dispatcher]; c.share == nil {
+		if w.shares == nil {
+			w.shares = map[*Dispatcher]*creditShare{}
 		}
 		c.share = &creditShare{pool: pool}
-		ch.shares[c.dispatcher] = c.share
+		w.shares[c.Dispatcher] = c.share
 	}
 	c.share.count(c, 1)
-	c.share.update(ch.limit, ch.usedFor(c.share))
-	if len(ch.shares) == maxCoupledQueues+1 {
-		ch.updateShares()
+	c.share.update(w.limit, w.usedFor(c.share))
+	if len(w.shares) == maxCoupledQueues+1 {
+		w.updateShares()
 	}
 }
 
 // leavePool undoes joinPool, if that was called.
-func (c *consumer) leavePool() {
-	ch := c.channel
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
+func (c *Consumer) leavePool() {
+	w := c.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if c.share == nil {
 		return
 	}
 	c.share.count(c, -1)
-	c.share.update(ch.limit, ch.usedFor(c.share))
+	c.share.update(w.limit, w.usedFor(c.share))
 	if c.share.consumers == 0 {
-		delete(ch.shares, c.dispatcher)
-		delete(ch.creditChanged, c.dispatcher)
+		delete(w.shares, c.Dispatcher)
+		delete(w.creditChanged, c.Dispatcher)
 	}
 	c.share = nil
-	if len(ch.shares) == maxCoupledQueues {
-		ch.updateShares()
+	if len(w.shares) == maxCoupledQueues {
+		w.updateShares()
 	}
 }
 
 // addCredit updates the pools after the consumer used (-1) or regained (1) the credit for one
 // delivery. The caller holds the window's lock.
-func (c *consumer) addCredit(n int64) {
-	ch := c.channel
+func (c *Consumer) addCredit(n int64) {
+	w := c.window
 	if s := c.share; s != nil {
 		s.unacked -= int(n)
-		if c.prefetch > 0 {
+		if c.Prefetch > 0 {
 			s.prefetch += n
 		}
-		if ch.updateShare(c.dispatcher, s) && ch.limit > 0 {
-			c.dispatcher.wake()
+		if w.updateShare(c.Dispatcher, s) && w.limit > 0 {
+			c.Dispatcher.Wake()
 		}
 	}
-	if ch.limit > 0 && len(ch.shares) <= maxCoupledQueues {
-		ch.updateShares()
+	if w.limit > 0 && len(w.shares) <= maxCoupledQueues {
+		w.updateShares()
 	}
 }
 
@@ -120,50 +120,29 @@ func (c *consumer) addCredit(n int64) {
 const maxCoupledQueues = 4
 
 // usedFor returns how much of the window's limit a share regards as used. The caller holds mu.
-func (ch *Channel) usedFor(s *creditShare) int {
-	if len(ch.shares) > maxCoupledQueues {
+func (w *Window) usedFor(s *creditShare) int {
+	if len(w.shares) > maxCoupledQueues {
 		return s.unacked
 	}
-	return ch.used
+	return w.used
 }
 
 // updateShares updates the pools of all limited queues that the window's consumers consume from.
 // The caller holds mu.
-func (ch *Channel) updateShares() {
-	for v, s := range ch.shares {
-		if ch.updateShare(v, s) {
-			v.wake()
+func (w *Window) updateShares() {
+	for d, s := range w.shares {
+		if w.updateShare(d, s) {
+			d.Wake()
 		}
 	}
 }
 
-func (ch *Channel) updateShare(v *view, s *creditShare) (changed bool) {
-	if changed = s.update(ch.limit, ch.usedFor(s)); changed {
-		if ch.creditChanged == nil {
-			ch.creditChanged = map[*view]struct{}{}
+func (w *Window) updateShare(d *Dispatcher, s *creditShare) (changed bool) {
+	if changed = s.update(w.limit, w.usedFor(s)); changed {
+		if w.creditChanged == nil {
+			w.creditChanged = map[*Dispatcher]struct{}{}
 		}
-		ch.creditChanged[v] = struct{}{}
+		w.creditChanged[d] = struct{}{}
 	}
 	return changed
-}
-
-// UnlockAndClaim releases the lock and adjusts the claims of the limited queues whose credit
-// changed, so that the client's next publish finds the new credit in the log. The caller holds no
-// dispatcher's lock.
-func (ch *Channel) unlockAndClaim() {
-	if len(ch.creditChanged) == 0 {
-		ch.mu.Unlock()
-		return
-	}
-	views := make([]*view, 0, 4)
-	for v := range ch.creditChanged {
-		views = append(views, v)
-	}
-	clear(ch.creditChanged)
-	ch.mu.Unlock()
-	for _, v := range views {
-		v.mu.Lock()
-		v.balance()
-		v.mu.Unlock()
-	}
 }

@@ -1,4 +1,4 @@
-package broker
+package dispatch
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ type roundRobin struct {
 // level holds the consumers of one priority in joining order.
 type level struct {
 	priority  int64
-	consumers []*consumer
+	consumers []*Consumer
 	next      int // index at which pick starts
 	picked    int // index that pick last returned
 }
@@ -25,18 +25,18 @@ func (t *roundRobin) find(priority int64) (i int, found bool) {
 	return slices.BinarySearchFunc(t.levels, priority, func(l level, p int64) int { return cmp.Compare(p, l.priority) })
 }
 
-func (t *roundRobin) add(c *consumer) {
-	i, found := t.find(c.priority)
+func (t *roundRobin) add(c *Consumer) {
+	i, found := t.find(c.Priority)
 	if !found {
-		t.levels = slices.Insert(t.levels, i, level{priority: c.priority})
+		t.levels = slices.Insert(t.levels, i, level{priority: c.Priority})
 	}
 	t.levels[i].consumers = append(t.levels[i].consumers, c)
 	t.n++
 }
 
 // remove removes a consumer and reports whether it was present.
-func (t *roundRobin) remove(c *consumer) bool {
-	i, found := t.find(c.priority)
+func (t *roundRobin) remove(c *Consumer) bool {
+	i, found := t.find(c.Priority)
 	if !found {
 		return false
 	}
@@ -58,7 +58,7 @@ func (t *roundRobin) remove(c *consumer) bool {
 
 // pick returns the next consumer that can take a message, or nil. The rotation advances only when
 // advance is called.
-func (t *roundRobin) pick() *consumer {
+func (t *roundRobin) pick() *Consumer {
 	for i := range t.levels {
 		l := &t.levels[i]
 		for n := range l.consumers {
@@ -73,14 +73,14 @@ func (t *roundRobin) pick() *consumer {
 }
 
 // advance moves the rotation past c, which pick has just returned.
-func (t *roundRobin) advance(c *consumer) {
-	if i, found := t.find(c.priority); found {
+func (t *roundRobin) advance(c *Consumer) {
+	if i, found := t.find(c.Priority); found {
 		t.levels[i].next = t.levels[i].picked + 1
 	}
 }
 
 // first returns the oldest consumer of the highest priority, or nil.
-func (t *roundRobin) first() *consumer {
+func (t *roundRobin) first() *Consumer {
 	if len(t.levels) == 0 {
 		return nil
 	}
@@ -88,8 +88,8 @@ func (t *roundRobin) first() *consumer {
 }
 
 // all returns every consumer.
-func (t *roundRobin) all() []*consumer {
-	list := make([]*consumer, 0, t.n)
+func (t *roundRobin) all() []*Consumer {
+	list := make([]*Consumer, 0, t.n)
 	for _, l := range t.levels {
 		list = append(list, l.consumers...)
 	}
@@ -98,11 +98,11 @@ func (t *roundRobin) all() []*consumer {
 
 // IsActive reports whether a consumer is eligible for deliveries. It is false for one that waits
 // behind a single active consumer.
-func (v *view) isActive(c *consumer) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.single && v.active == nil {
-		return v.consumers.first() == c
+func (d *Dispatcher) IsActive(c *Consumer) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.single && d.active == nil {
+		return d.consumers.first() == c
 	}
-	return !v.single || v.active == c
+	return !d.single || d.active == c
 }

@@ -1,4 +1,4 @@
-package broker
+package dispatch
 
 import (
 	"container/heap"
@@ -33,41 +33,41 @@ func (h *deferredHeap) Pop() any {
 // deferIfEarly reports whether a message is not due yet, and if so keeps it for later. Queues with
 // groups never defer, whatever their policy, because later messages of the group would overtake the
 // deferred one. The caller holds mu.
-func (v *view) deferIfEarly(m *fsm.Message) bool {
-	if m.NotBefore == 0 || v.groups != nil || m.NotBefore <= v.leadership.broker.clock.Now() {
+func (d *Dispatcher) deferIfEarly(m *fsm.Message) bool {
+	if m.NotBefore == 0 || d.groups != nil || m.NotBefore <= d.env.Clock.Now() {
 		return false
 	}
-	heap.Push(&v.deferred, deferredMessage{m.NotBefore, m.Sequence})
-	if len(v.deferred) > v.deferredLimit {
-		v.pruneDeferred()
+	heap.Push(&d.deferred, deferredMessage{m.NotBefore, m.Sequence})
+	if len(d.deferred) > d.deferredLimit {
+		d.pruneDeferred()
 	}
 	return true
 }
 
 // pruneDeferred drops the deferred messages that have left the queue. The caller holds mu.
-func (v *view) pruneDeferred() {
-	v.deferred = slices.DeleteFunc(v.deferred, func(d deferredMessage) bool { return v.isGone(d.sequence) })
-	heap.Init(&v.deferred)
-	v.deferredLimit = 2*len(v.deferred) + deferredSpare
+func (d *Dispatcher) pruneDeferred() {
+	d.deferred = slices.DeleteFunc(d.deferred, func(m deferredMessage) bool { return d.isGone(m.sequence) })
+	heap.Init(&d.deferred)
+	d.deferredLimit = 2*len(d.deferred) + deferredSpare
 }
 
 // releaseDeferred makes the deferred messages that are due deliverable. The caller holds mu.
-func (v *view) releaseDeferred() {
-	if len(v.deferred) == 0 {
+func (d *Dispatcher) releaseDeferred() {
+	if len(d.deferred) == 0 {
 		return
 	}
-	for now := v.leadership.broker.clock.Now(); len(v.deferred) > 0 && v.deferred[0].at <= now; {
-		v.putBack(heap.Pop(&v.deferred).(deferredMessage).sequence)
+	for now := d.env.Clock.Now(); len(d.deferred) > 0 && d.deferred[0].at <= now; {
+		d.putBack(heap.Pop(&d.deferred).(deferredMessage).sequence)
 	}
 }
 
 // untilDeferred returns how long to wait before checking the deferred messages again, or 0 if there
 // are none. The wait is capped, because the batch clock may run faster than real time. The caller
 // holds mu.
-func (v *view) untilDeferred() time.Duration {
-	if len(v.deferred) == 0 {
+func (d *Dispatcher) untilDeferred() time.Duration {
+	if len(d.deferred) == 0 {
 		return 0
 	}
-	wait := time.Duration(v.deferred[0].at-v.leadership.broker.clock.Now()) * time.Millisecond
+	wait := time.Duration(d.deferred[0].at-d.env.Clock.Now()) * time.Millisecond
 	return min(max(wait, time.Millisecond), maxDeferredWait)
 }

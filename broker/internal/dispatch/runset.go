@@ -1,6 +1,7 @@
-package broker
+package dispatch
 
 import (
+	"maps"
 	"math/bits"
 	"slices"
 
@@ -60,7 +61,7 @@ func (s *runSet) remove(q uint64) {
 // runs returns the numbers that are not in without, as ascending, disjoint runs.
 func (s *runSet) runs(without *runSet) []fsm.Run {
 	var runs []fsm.Run
-	for _, key := range sortedKeys(s.pages) {
+	for _, key := range slices.Sorted(maps.Keys(s.pages)) {
 		less := without.pages[key]
 		for i, w := range s.pages[key].words {
 			if less != nil {
@@ -80,8 +81,8 @@ func (s *runSet) runs(without *runSet) []fsm.Run {
 	return runs
 }
 
-// toRuns sorts sequence numbers in place and returns them as ascending, disjoint runs.
-func toRuns(sequences []uint64) []fsm.Run {
+// ToRuns sorts sequence numbers in place and returns them as ascending, disjoint runs.
+func ToRuns(sequences []uint64) []fsm.Run {
 	slices.Sort(sequences)
 	var runs []fsm.Run
 	for _, q := range sequences {

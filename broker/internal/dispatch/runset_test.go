@@ -1,6 +1,7 @@
-package broker
+package dispatch
 
 import (
+	"maps"
 	"slices"
 	"testing"
 
@@ -26,7 +27,7 @@ func TestRunSetIsASet(t *testing.T) {
 		if s.n != len(model) {
 			t.Fatalf("%d numbers, want %d", s.n, len(model))
 		}
-		want := toRuns(sortedKeys(model))
+		want := ToRuns(slices.Sorted(maps.Keys(model)))
 		if got := s.runs(&runSet{}); !slices.Equal(got, want) {
 			t.Fatalf("runs %v, want %v", got, want)
 		}
@@ -37,7 +38,7 @@ func TestRunSetIsASet(t *testing.T) {
 }
 
 func TestToRunsJoinsNeighbours(t *testing.T) {
-	got := toRuns([]uint64{9, 3, 1, 2, 7, 8, 3})
+	got := ToRuns([]uint64{9, 3, 1, 2, 7, 8, 3})
 	want := []fsm.Run{{From: 1, To: 3}, {From: 7, To: 9}}
 	if !slices.Equal(got, want) {
 		t.Fatalf("runs %v, want %v", got, want)

@@ -1,4 +1,4 @@
-package broker
+package dispatch
 
 import (
 	"context"
@@ -19,21 +19,21 @@ const (
 // and kind until it is cut. A client that acknowledges messages one by one thus costs one command
 // per entry instead of one per message. Guarded by the proposer's lock until it is cut.
 type settlement struct {
-	dispatcher *view
+	dispatcher *Dispatcher
 	kind       fsm.SettleKind
 	sequences  []uint64
 	runs       int         // see countRuns
-	consumers  []*consumer // regain one credit per element when the command is applied
+	consumers  []*Consumer // regain one credit per element when the command is applied
 }
 
 // Settle submits the settlement of deliveries to q, merging it into the previous one if possible.
 // Each element of consumers regains the credit for one delivery once it is applied. Settle ignores
 // backpressure, because the number of deliveries already bounds it.
-func (v *view) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*consumer, sequences ...uint64) {
-	v.returning(kind, sequences, 1)
+func (d *Dispatcher) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*Consumer, sequences ...uint64) {
+	d.TrackRequeue(kind, sequences, 1)
 	if q.Merge(func(open proposer.Mergeable) (bytes int, ok bool) {
 		s, ok := open.(*settlement)
-		if !ok || s.dispatcher != v || s.kind != kind || len(s.sequences) >= maxMerged {
+		if !ok || s.dispatcher != d || s.kind != kind || len(s.sequences) >= maxMerged {
 			return 0, false
 		}
 		runs := countRuns(q, s.sequences[len(s.sequences)-1], sequences)
@@ -45,11 +45,11 @@ func (v *view) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*consu
 		return
 	}
 	s := &settlement{
-		dispatcher: v,
+		dispatcher: d,
 		kind:       kind,
 		sequences:  append(make([]uint64, 0, max(8, len(sequences))), sequences...),
 		runs:       countRuns(q, math.MaxUint64, sequences),
-		consumers:  append([]*consumer(nil), consumers...),
+		consumers:  append([]*Consumer(nil), consumers...),
 	}
 	// Submit fails only after the leadership has ended.
 	_ = q.Submit(context.Background(), false, proposer.Submission{Settlement: s, Done: s, Prepare: s.command})
@@ -78,7 +78,7 @@ func countRuns(q *proposer.Queue, last uint64, sequences []uint64) (n int) {
 }
 
 func (s *settlement) command() fsm.Command {
-	return &fsm.Settle{Queue: s.dispatcher.queue.Number, Kind: s.kind, Runs: toRuns(s.sequences)}
+	return &fsm.Settle{Queue: s.dispatcher.queue.Number, Kind: s.kind, Runs: ToRuns(s.sequences)}
 }
 
 // Complete implements proposer.Completer.
@@ -88,29 +88,85 @@ func (s *settlement) Complete(_ uint64, r fsm.Result) {
 
 // TrackRequeue records that a requeue of the messages is about to be submitted (by = 1) or has
 // failed (by = -1). It does nothing unless kind is fsm.Return.
-func (v *view) returning(kind fsm.SettleKind, sequences []uint64, by int) {
+func (d *Dispatcher) TrackRequeue(kind fsm.SettleKind, sequences []uint64, by int) {
 	if kind != fsm.Return {
 		return
 	}
 	note := func() {
 		for _, sequence := range sequences {
 			if by > 0 {
-				v.requeuing.add(sequence)
+				d.requeuing.add(sequence)
 			} else {
-				v.requeuing.remove(sequence)
+				d.requeuing.remove(sequence)
 			}
-			if v.groups != nil {
-				v.groups.trackRequeue(sequence, by)
+			if d.groups != nil {
+				d.groups.trackRequeue(sequence, by)
 			}
 		}
 	}
 	if by < 0 { // a consumer may have been waiting for the requeue
 		sequences = slices.Clone(sequences) // the caller may reuse the slice before Do runs
-		v.mu.Do(func() { note(); v.wake() })
+		d.mu.Do(func() { note(); d.Wake() })
 		return
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	note()
-	v.balance()
+	d.balance()
+}
+
+// SettleAndNotify is like Settle, but uses a command of its own and calls done with the result. If
+// it returns an error, done is not called.
+func (d *Dispatcher) SettleAndNotify(q *proposer.Queue, kind fsm.SettleKind, sequences []uint64, consumers []*Consumer, done func(fsm.Result)) error {
+	d.TrackRequeue(kind, sequences, 1)
+	c := &fsm.Settle{Queue: d.queue.Number, Kind: kind, Runs: ToRuns(sequences)}
+	applied := proposer.CompleterFunc(func(r fsm.Result) {
+		d.finishSettle(r, kind, sequences, consumers)
+		done(r)
+	})
+	return q.Submit(context.Background(), false, proposer.NewSubmission(c, applied))
+}
+
+// finishSettle handles the result of a settle command. If it failed, only the credit is released.
+func (d *Dispatcher) finishSettle(r fsm.Result, kind fsm.SettleKind, sequences []uint64, consumers []*Consumer) {
+	if r.Code == fsm.OK {
+		d.Settled(kind, sequences, consumers)
+	} else {
+		releaseCredit(consumers)
+	}
+}
+
+// Settled records that a settlement was applied, and then returns one credit to each element of
+// consumers. This order ensures that a requeued message is delivered before later ones. It does not
+// block.
+func (d *Dispatcher) Settled(kind fsm.SettleKind, sequences []uint64, consumers []*Consumer) {
+	d.mu.Do(func() {
+		for _, q := range sequences {
+			d.untrack(q, kind)
+		}
+		releaseCredit(consumers)
+		if kind == fsm.Return {
+			d.balance()
+		}
+		if kind == fsm.Return || d.groups != nil {
+			d.Wake()
+		}
+	})
+}
+
+// untrack removes a message from the unacknowledged set, and puts it back if it was requeued. The
+// caller holds mu.
+func (d *Dispatcher) untrack(sequence uint64, kind fsm.SettleKind) {
+	d.unacked.remove(sequence)
+	if d.claims != nil {
+		d.claims.untrackSize(sequence)
+	}
+	if kind == fsm.Return {
+		d.requeuing.remove(sequence)
+	}
+	if d.groups != nil {
+		d.groups.settled(sequence, kind)
+	} else if kind == fsm.Return {
+		d.putBack(sequence)
+	}
 }

@@ -1,4 +1,4 @@
-package broker
+package dispatch
 
 import (
 	"container/heap"
@@ -13,7 +13,7 @@ import (
 // the next consumer in the round robin. A message whose holder cannot take it is set aside, so that
 // other groups proceed. Guarded by the dispatcher's mu.
 type groups struct {
-	dispatcher *view
+	dispatcher *Dispatcher
 	grouping   fsm.Grouping
 	named      map[fsm.Group]*group // groups with unacknowledged or set-aside messages
 	bySequence map[uint64]*group    // by sequence of each unacknowledged message
@@ -40,69 +40,55 @@ type group struct {
 	index     int        // position in that heap
 }
 
-func newGroups(v *view) *groups {
-	grouping, ok := v.queue.Grouping()
+func newGroups(d *Dispatcher) *groups {
+	grouping, ok := d.queue.Grouping()
 	if !ok {
 		return nil
 	}
-	return &groups{dispatcher: v, grouping: grouping, named: map[fsm.Group]*group{}, bySequence: map[uint64]*group{}, waiting: map[holder]*groupHeap{}}
+	return &groups{dispatcher: d, grouping: grouping, named: map[fsm.Group]*group{}, bySequence: map[uint64]*group{}, waiting: map[holder]*groupHeap{}}
 }
 
 // takeGrouped takes the first deliverable message and returns it with its recipient: the holder of
 // its group if there is one, and turn otherwise. ok is false if there is no such message. The
 // caller holds mu.
-func (v *view) takeGrouped(turn *consumer) (m fsm.Message, to *consumer, ok bool) {
-	gs := v.groups
+func (d *Dispatcher) takeGrouped(turn *Consumer) (m fsm.Message, to *Consumer, ok bool) {
+	gs := d.groups
 	g, m := gs.next(func(h holder) bool {
-		c, ok := h.(*consumer)
-		return ok && (!v.single || v.active == c) && c.ready()
+		c, ok := h.(*Consumer)
+		return ok && (!d.single || d.active == c) && c.ready()
 	})
 	if g == nil {
 		return m, nil, false
 	}
 	to = turn
 	if g.holder != nil {
-		to = g.holder.(*consumer)
+		to = g.holder.(*Consumer)
 	}
 	gs.assign(g, to, m.Sequence)
 	return m, to, true
 }
 
-// takeUnlimitedForGet is takeUnlimitedForGet for a queue without a length limit. The caller holds
-// mu.
-func (v *view) takeUnlimitedForGet(ch *Channel) (m fsm.Message, ok bool) {
-	gs := v.groups
-	if gs == nil {
-		return v.take()
-	}
-	g, m := gs.next(func(h holder) bool { return h == holder(ch) })
-	if g != nil {
-		gs.assign(g, ch, m.Sequence)
-	}
-	return m, g != nil
-}
-
 // next takes the first message whose group has no holder, or a holder that can take it. It sets
 // aside the messages that it skips. g is nil if there is no such message.
 func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
-	v := gs.dispatcher
-	if v.frozen > 0 || v.readErr != nil && time.Now().Before(v.delay) {
+	d := gs.dispatcher
+	if d.frozen > 0 || d.readErr != nil && time.Now().Before(d.retryAt) {
 		return nil, m
 	}
-	v.readErr = nil
+	d.readErr = nil
 	gs.setAsideRequeued()
-	for v.readErr == nil {
+	for d.readErr == nil {
 		if g = gs.oldest(canTake); g != nil {
 			if gs.takeAside(g, &m) {
 				return g, m
 			}
 			continue
 		}
-		if gs.aside >= maxAside && !gs.pruneAside() {
+		if gs.aside >= MaxAside && !gs.pruneAside() {
 			break
 		}
 		var ok bool
-		if m, ok = v.take(); !ok {
+		if m, ok = d.take(); !ok {
 			break
 		}
 		g = gs.groupOf(&m)
@@ -155,10 +141,10 @@ func (gs *groups) setAside(g *group, sequence uint64) {
 // takeAside takes a group's first set-aside message. ok is false if the message is gone, expired or
 // unreadable.
 func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
-	v := gs.dispatcher
-	read, live, err := v.leadership.broker.machine.Get(v.queue.Number, g.aside[0])
+	d := gs.dispatcher
+	read, live, err := d.env.Machine.Get(d.queue.Number, g.aside[0])
 	if err != nil {
-		v.readFailed(err)
+		d.readFailed(err)
 		return false
 	}
 	if g.aside = g.aside[1:]; len(g.aside) == 0 {
@@ -169,8 +155,8 @@ func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	if !live {
 		return false
 	}
-	if v.isExpired(&read, true) {
-		v.skipped.add(read.Sequence, v)
+	if d.isExpired(&read, true) {
+		d.skipped.add(read.Sequence, d)
 		return false
 	}
 	*m = read
@@ -192,19 +178,19 @@ func (gs *groups) pruneAside() (hasCapacity bool) {
 		gs.aside += len(g.aside)
 		gs.reindex(g)
 	}
-	return gs.aside < maxAside
+	return gs.aside < MaxAside
 }
 
 // setAsideRequeued moves requeued messages from the reader to their groups.
 func (gs *groups) setAsideRequeued() {
-	v := gs.dispatcher
-	for len(v.requeued) > 0 {
-		m, live, err := v.leadership.broker.machine.Get(v.queue.Number, v.requeued[0])
+	d := gs.dispatcher
+	for len(d.requeued) > 0 {
+		m, live, err := d.env.Machine.Get(d.queue.Number, d.requeued[0])
 		if err != nil {
-			v.readFailed(err)
+			d.readFailed(err)
 			return
 		}
-		sequence := heap.Pop(&v.requeued).(uint64)
+		sequence := heap.Pop(&d.requeued).(uint64)
 		if live {
 			gs.setAside(gs.groupOf(&m), sequence)
 		}

@@ -1,0 +1,57 @@
+package dispatch
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// BenchmarkView measures reading a queue of 100,000 messages of 256 bytes: each message is taken,
+// tracked as unacknowledged and released.
+func BenchmarkView(b *testing.B) {
+	const messages = 100_000
+	f := newFixture(b)
+	f.publish(messages, make([]byte, 256))
+	queue, _ := f.env.Machine.QueueByNumber(f.d.queue.Number)
+	queue.Mark = messages + markStep // no delivery mark is needed
+	b.ReportAllocs()
+	b.ResetTimer()
+	for i := 0; i < b.N; {
+		d := New(f.env, queue)
+		d.mu.Lock()
+		for ; i < b.N; i++ {
+			m, ok := d.take()
+			if !ok {
+				break
+			}
+			d.unacked.add(m.Sequence)
+			d.untrack(m.Sequence, fsm.Acknowledge)
+		}
+		d.mu.Unlock()
+	}
+}
+
+// BenchmarkPickAmongBlocked measures finding the one consumer among 5,000 that has credit.
+func BenchmarkPickAmongBlocked(b *testing.B) {
+	const consumers = 5000
+	d := New(&Env{}, fsm.QueueInfo{Number: 1})
+	var all []*Consumer
+	for range consumers {
+		c := &Consumer{Sink: &testSink{}, Dispatcher: d, Prefetch: 1, unacked: 1}
+		NewWindow(new(sync.Mutex)).Add(c)
+		d.consumers.add(c)
+		all = append(all, c)
+	}
+	for i := 0; b.Loop(); i++ {
+		c := all[i*2503%consumers]
+		c.window.mu.Lock()
+		c.ReleaseCredit()
+		c.window.mu.Unlock()
+		if d.consumers.pick() != c {
+			b.Fatal("picked a consumer without credit")
+		}
+		d.consumers.advance(c)
+		c.useCredit()
+	}
+}

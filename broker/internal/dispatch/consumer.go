@@ -1,0 +1,125 @@
+package dispatch
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Sink receives a consumer's deliveries. Its methods are called with the dispatcher's lock held, so
+// they must not block or call the Dispatcher.
+type Sink interface {
+	// Writable reports whether the consumer's connection can take another delivery. The window's
+	// lock is held. After it has returned false, call Window.Unpark to resume.
+	Writable() bool
+	// Deliver receives a message, and must not retain m itself. The window's lock is held. age is
+	// the time since Env.Began at or shortly before the delivery.
+	Deliver(m *fsm.Message, age time.Duration)
+	// QueueDeleted reports that the consumer has ended with its queue. The window's lock is not
+	// held.
+	QueueDeleted()
+}
+
+// Consumer is one subscription to a queue. Set its exported fields, add it to a Window, and then
+// pass it to Dispatcher.Join.
+type Consumer struct {
+	Sink       Sink
+	Dispatcher *Dispatcher
+	AutoAck    bool // the dispatcher acknowledges each delivery itself
+	Exclusive  bool
+	Priority   int64
+	Prefetch   uint32 // limit on unacknowledged deliveries; 0 for none
+
+	// The window's lock guards these fields, but parked may be read without it.
+	window    *Window
+	unacked   uint32
+	cancelled bool
+	share     *creditShare // nil unless a limited queue counts its credit
+	parked    atomic.Bool  // see ready
+}
+
+// Unacked returns the number of deliveries that use the consumer's credit. The caller holds the
+// window's lock.
+func (c *Consumer) Unacked() uint32 { return c.unacked }
+
+// deliver passes a message to the sink. It returns false if the consumer was cancelled, or another
+// queue has used the window's credit since the consumer was picked. The caller holds the
+// dispatcher's lock.
+func (c *Consumer) deliver(m *fsm.Message, age time.Duration) bool {
+	c.window.mu.Lock()
+	defer c.window.mu.Unlock()
+	if c.cancelled || !c.hasCredit() {
+		return false
+	}
+	if !c.AutoAck {
+		c.useCredit()
+	}
+	c.Sink.Deliver(m, age)
+	return true
+}
+
+// ready reports whether the consumer can take a message now. If it cannot, it is parked and skipped
+// without locking until it is unparked.
+func (c *Consumer) ready() bool {
+	if c.parked.Load() {
+		return false
+	}
+	w := c.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ready := !c.cancelled && c.hasCredit() && c.Sink.Writable()
+	c.parked.Store(!ready)
+	return ready
+}
+
+// hasCredit reports whether the prefetch counts allow another delivery. An auto-ack consumer uses
+// no credit, but still waits while the window's limit is reached. The caller holds the window's
+// lock.
+func (c *Consumer) hasCredit() bool {
+	w := c.window
+	return (c.AutoAck || c.Prefetch == 0 || c.unacked < c.Prefetch) && (w.limit == 0 || uint32(w.used) < w.limit)
+}
+
+// unpark makes the dispatcher consider the consumer again. The caller holds the window's lock.
+func (c *Consumer) unpark() {
+	c.parked.Store(false)
+	c.Dispatcher.Wake()
+}
+
+// useCredit takes the credit for one delivery. The caller holds the window's lock.
+func (c *Consumer) useCredit() {
+	c.unacked++
+	c.window.used++
+	c.addCredit(-1)
+}
+
+// ReleaseCredit returns the credit for one delivery. If the window was full, its other consumers
+// are unparked too. The caller holds the window's lock.
+func (c *Consumer) ReleaseCredit() {
+	w := c.window
+	c.unacked--
+	w.used--
+	c.addCredit(1)
+	c.unpark()
+	if w.limit > 0 && uint32(w.used) == w.limit-1 {
+		w.Unpark()
+	}
+}
+
+// idle reports whether the consumer has no unacknowledged deliveries.
+func (c *Consumer) idle() bool {
+	c.window.mu.Lock()
+	defer c.window.mu.Unlock()
+	return c.unacked == 0
+}
+
+// releaseCredit returns the credit for one delivery to each element of consumers. The caller may
+// hold the dispatcher's mu, but no window's lock.
+func releaseCredit(consumers []*Consumer) {
+	for _, c := range consumers {
+		c.window.mu.Lock()
+		c.ReleaseCredit()
+		c.window.mu.Unlock()
+	}
+}

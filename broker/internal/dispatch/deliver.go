@@ -1,0 +1,252 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// run is the delivery loop. It returns when the queue has no consumers or the leadership ends.
+func (d *Dispatcher) run() {
+	retry := time.NewTimer(time.Hour)
+	defer retry.Stop()
+	for {
+		if d.env.LeaseValid() {
+			if !d.deliverAll() {
+				return
+			}
+			if delay := d.retryDelay(); delay > 0 {
+				retry.Reset(delay)
+			}
+		} else {
+			retry.Reset(leaseRetry)
+		}
+		select {
+		case <-d.signal:
+		case <-retry.C:
+		case <-d.env.Ended:
+			return
+		}
+	}
+}
+
+// deliverAll delivers as many messages as possible. It returns false if the delivery loop must end
+// because no consumers are left.
+func (d *Dispatcher) deliverAll() bool {
+	for {
+		d.mu.Lock()
+		if d.closed || d.consumers.n == 0 {
+			d.running = false
+			d.mu.Unlock()
+			return false
+		}
+		if !d.deliverBatch() {
+			return true
+		}
+	}
+}
+
+// deliverBatch delivers up to ReadAheadCount messages and reports whether there may be more. The
+// caller holds mu, and deliverBatch releases it.
+func (d *Dispatcher) deliverBatch() (more bool) {
+	age := time.Since(d.env.Began) // read once for the whole batch
+	d.overBudget = false
+	var removed []uint64
+	var m fsm.Message // declared once, because it escapes to the heap
+	outgoing := d.env.Outgoing
+	d.releaseDeferred() // Do this even if no consumer is ready, or the retry timer would keep firing.
+	if d.claims != nil {
+		d.claims.blocked = false
+	}
+	for range ReadAheadCount {
+		c := d.pick()
+		if c == nil {
+			more = false
+			break
+		}
+		size := d.nextSize()
+		if !outgoing.Reserve(size) {
+			d.overBudget, more = true, false
+			break
+		}
+		turn := c
+		if d.groups == nil {
+			m, more = d.take()
+		} else {
+			m, c, more = d.takeGrouped(turn)
+		}
+		if !more {
+			outgoing.Release(size)
+			break
+		}
+		d.lastSize = len(m.Body)
+		if c == turn {
+			d.consumers.advance(c)
+		}
+		d.unacked.add(m.Sequence)
+		d.delivered++
+		delivered := c.deliver(&m, age)
+		outgoing.Release(size)
+		if !delivered { // the consumer was cancelled or lost its credit after pick
+			if d.claims != nil {
+				d.claims.reserved++
+			}
+			d.untrack(m.Sequence, fsm.Return)
+			continue
+		}
+		if c.AutoAck {
+			removed = append(removed, m.Sequence)
+		}
+	}
+	if d.claims != nil {
+		d.claimForDelivery()
+	}
+	if len(removed) > 0 { // submitted under mu, so that Leave returns a position that covers them
+		d.Settle(d.env.System, fsm.Acknowledge, nil, removed...)
+		d.autoAcked = d.env.System.Position()
+	}
+	d.mu.Unlock()
+	return more
+}
+
+// Flush delivers ready messages to the consumers that can take them, so that a request that
+// inspects or removes ready messages does not overtake waiting consumers. It also waits until the
+// claims of departed consumers are released. Its work is bounded; the delivery loop handles the
+// rest.
+func (d *Dispatcher) Flush(ctx context.Context) error {
+	for range maxFlushBatches {
+		d.mu.Lock()
+		if d.closed || !d.env.LeaseValid() {
+			d.mu.Unlock()
+			return nil
+		}
+		if d.consumers.n > 0 {
+			if d.deliverBatch() {
+				continue
+			}
+			d.mu.Lock()
+		}
+		k := d.claims
+		waiting := k != nil && k.removing > 0 || (d.hasReadAhead() && d.pendingMark > d.mark || k != nil && k.blocked) && d.pick() != nil
+		d.mu.Unlock()
+		if !waiting {
+			return nil
+		}
+		// Wait for the delivery mark, claim or release that is in flight.
+		if err := d.env.System.Barrier(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pick returns the next consumer that can take a message, or nil. The caller holds mu.
+func (d *Dispatcher) pick() *Consumer {
+	if d.frozen > 0 {
+		return nil
+	}
+	if d.single {
+		return d.pickActive()
+	}
+	return d.consumers.pick()
+}
+
+// pickActive returns the active consumer if it can take a message. The caller holds mu.
+func (d *Dispatcher) pickActive() *Consumer {
+	next := d.nextActive()
+	if next == nil || d.active == nil && d.requeuing.n > 0 { // the previous consumer's messages come first
+		return nil
+	}
+	if d.active = next; !next.ready() {
+		return nil
+	}
+	return next
+}
+
+// nextActive returns the consumer that gets the next message. A consumer of a higher priority
+// replaces the active one once that has no unacknowledged deliveries; until then the result is nil.
+// The caller holds mu.
+func (d *Dispatcher) nextActive() *Consumer {
+	switch first := d.consumers.first(); {
+	case first == nil || d.active == nil:
+		return first
+	case first.Priority <= d.active.Priority:
+		return d.active
+	case d.active.idle():
+		return first
+	}
+	return nil
+}
+
+// take takes the first ready message. ok is false if none can be delivered now. The caller holds
+// mu.
+func (d *Dispatcher) take() (m fsm.Message, ok bool) {
+	if d.frozen > 0 || d.backingOff() {
+		return m, false
+	}
+	if d.claims != nil {
+		return d.takeClaimed()
+	}
+	d.releaseDeferred()
+	for {
+		m, status := d.front(false)
+		if status != readOK || !d.skipIfUntimely(&m) {
+			return m, status == readOK
+		}
+	}
+}
+
+// backingOff reports whether reading is suspended after a read error. The caller holds mu.
+func (d *Dispatcher) backingOff() bool {
+	if d.readErr != nil && time.Now().Before(d.retryAt) {
+		return true
+	}
+	d.readErr = nil
+	return false
+}
+
+func (d *Dispatcher) readFailed(err error) {
+	d.readErr, d.retryAt = err, time.Now().Add(corruptionRetry)
+	d.env.ReportCorruption()
+	d.env.Logger.Error("failed to read queue; deliveries are suspended until the read succeeds or another node repairs it", "queue", d.queue.Name, "vhost", d.queue.Vhost, "error", err)
+}
+
+// retryDelay returns when the delivery loop must run again even without a wake-up, or 0 if it need
+// not. That is the case after a read error, and while messages wait for the output budget, their
+// due time or their group.
+func (d *Dispatcher) retryDelay() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case d.readErr != nil:
+		return max(time.Until(d.retryAt), corruptionRetry/10)
+	case d.overBudget:
+		return connio.ReserveRetry
+	case d.groups != nil && d.groups.aside >= MaxAside:
+		return asideInterval
+	}
+	return d.untilDeferred()
+}
+
+// extendMark submits a higher delivery mark if sequence is close to the current one. The caller
+// holds mu.
+func (d *Dispatcher) extendMark(sequence uint64) {
+	if sequence+markStep/2 <= d.mark || d.pendingMark > d.mark {
+		return
+	}
+	d.pendingMark = sequence + markStep
+	upto := d.pendingMark
+	c := fsm.Mark{Queue: d.queue.Number, Upto: upto}
+	done := proposer.CompleterFunc(func(r fsm.Result) {
+		d.mu.Do(func() {
+			if r.Code == fsm.OK {
+				d.mark = upto
+			}
+			d.Wake()
+		})
+	})
+	_ = d.env.System.Submit(context.Background(), false, proposer.NewSubmission(c, done))
+}

@@ -1,0 +1,170 @@
+package dispatch
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Env holds the dependencies that all dispatchers of a leadership share.
+type Env struct {
+	Machine  *fsm.Machine
+	Clock    *proposer.Clock
+	Logger   *slog.Logger
+	Outgoing *connio.Budget // output budget for large messages
+
+	System *proposer.Queue // for delivery marks, consumer presence and auto-acks
+	Claims *proposer.Queue // for claims; must be a priority queue
+
+	Consumers *atomic.Int64 // gauge of the joined consumers
+
+	Began time.Time       // start of the leadership
+	Ended <-chan struct{} // closed when the leadership ends
+	// NotLeader returns the error for a request that Ended interrupts.
+	NotLeader func() error
+	// LeaseValid reports whether the leader may deliver to consumers now (rule 10).
+	LeaseValid func() bool
+	// Go runs a function on a goroutine that the leadership waits for.
+	Go func(func())
+	// ReportCorruption is called when a queue cannot be read. It must not block.
+	ReportCorruption func()
+}
+
+// Dispatcher delivers the messages of one queue. It tracks the queue's consumers, its
+// unacknowledged messages and its read position in the replicated state. It lasts for one
+// leadership. Safe for concurrent use.
+type Dispatcher struct {
+	env    *Env
+	queue  fsm.QueueInfo // as of creation; only the immutable fields may be used
+	single bool          // x-single-active-consumer is set
+	quorum bool          // x-queue-type is quorum
+	signal chan struct{} // capacity 1; wakes the delivery loop
+
+	mu        combiningLock
+	closed    bool
+	running   bool // the delivery loop is running
+	consumers roundRobin
+	active    *Consumer     // the single active consumer; nil until the next delivery
+	joining   int           // consumers that are waiting in Join
+	present   bool          // the replicated state was told that there are consumers
+	exclusive *Consumer     // nil unless an exclusive consumer has joined
+	deleting  chan struct{} // closed when a pending conditional delete ends; nil if none
+	frozen    int           // commands in flight that suspend deliveries and reads (rule 3)
+	thaws     int           // number of freezes that have ended
+
+	reader
+	levels        *levelReaders // nil unless the queue has priorities
+	deferred      deferredHeap  // requeued messages that are not due yet
+	deferredLimit int           // length of deferred at which it is pruned
+	unacked       runSet        // delivered messages whose settlement is not applied yet
+	requeuing     runSet        // the part of unacked whose requeue is in flight
+	autoAcked     uint64        // the system queue's position after the last auto-ack
+	groups        *groups       // nil unless the queue has message groups
+
+	zeroTTLMark uint64 // messages with a TTL of zero up to this sequence are expired
+	ttlVersion  uint64 // Machine.LifetimesVersion of the read-ahead
+	skipped     skippedExpired
+
+	claims *claimState // nil unless the queue has a length limit
+
+	mark          uint64 // delivery mark: highest deliverable sequence (rule 11)
+	pendingMark   uint64 // the last mark submitted
+	delivered     uint64 // number of messages delivered
+	lastDelivered uint64 // delivered as of the last ReleaseIfIdle
+	lastSize      int    // body size of the last message delivered
+	overBudget    bool   // the next message is waiting for the output budget
+
+	readErr error     // the last read error; nil if the queue is readable
+	retryAt time.Time // when to read again after readErr
+}
+
+// New returns a Dispatcher for a queue. It starts no goroutine until a consumer joins.
+func New(env *Env, q fsm.QueueInfo) *Dispatcher {
+	d := &Dispatcher{
+		env:         env,
+		queue:       q,
+		single:      q.SingleActiveConsumer(),
+		quorum:      q.Quorum(),
+		signal:      make(chan struct{}, 1),
+		reader:      reader{cursor: q.FirstLive},
+		mark:        q.Mark,
+		pendingMark: q.Mark,
+		zeroTTLMark: q.Next - 1,
+	}
+	if q.Limited {
+		d.claims = newClaimState()
+	}
+	if q.Prioritized() {
+		d.levels = &levelReaders{}
+	}
+	d.groups = newGroups(d)
+	return d
+}
+
+// Queue describes the queue as of New. Only its immutable fields are current, and the caller must
+// not modify it.
+func (d *Dispatcher) Queue() *fsm.QueueInfo { return &d.queue }
+
+// Quorum reports whether the queue was declared with x-queue-type quorum.
+func (d *Dispatcher) Quorum() bool { return d.quorum }
+
+// SingleActive reports whether the queue was declared with x-single-active-consumer.
+func (d *Dispatcher) SingleActive() bool { return d.single }
+
+// InUse reports whether the queue has consumers or unacknowledged messages.
+func (d *Dispatcher) InUse() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.consumers.n+d.joining+d.unacked.n > 0
+}
+
+// AreUnacked reports for each sequence whether that message is unacknowledged.
+func (d *Dispatcher) AreUnacked(sequences []uint64) []bool {
+	unacked := make([]bool, len(sequences))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i, sequence := range sequences {
+		unacked[i] = d.unacked.has(sequence)
+	}
+	return unacked
+}
+
+// Wake makes the delivery loop check for deliverable messages. It does not block.
+func (d *Dispatcher) Wake() {
+	select {
+	case d.signal <- struct{}{}:
+	default:
+	}
+}
+
+// Counts returns the numbers of unacknowledged messages and of consumers.
+func (d *Dispatcher) Counts() (held uint64, consumers int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return uint64(d.unacked.n), d.consumers.n
+}
+
+// Close stops the dispatcher. If deleted is set, the queue was deleted and the consumers' sinks are
+// told. It does not block.
+func (d *Dispatcher) Close(deleted bool) {
+	d.mu.Do(func() {
+		if d.closed {
+			return
+		}
+		d.closed = true
+		consumers := d.consumers.all()
+		d.consumers, d.active = roundRobin{}, nil
+		d.env.Consumers.Add(-int64(len(consumers)))
+		d.Wake()
+		if deleted {
+			for _, c := range consumers {
+				c.leavePool()
+				c.Sink.QueueDeleted()
+			}
+		}
+	})
+}

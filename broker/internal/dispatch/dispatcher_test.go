@@ -1,0 +1,180 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// fixture is the dispatcher of one queue on a log that commits immediately.
+type fixture struct {
+	t        testing.TB
+	env      *Env
+	d        *Dispatcher
+	proposer *proposer.Proposer
+	client   *proposer.Queue
+	index    uint64
+}
+
+func newFixture(t testing.TB) *fixture {
+	f := &fixture{t: t}
+	ctx, cancel := context.WithCancel(context.Background())
+	var work sync.WaitGroup
+	machine, clock := fsm.New(fsm.Options{Observer: f}), &proposer.Clock{}
+	clock.StartCold(0)
+	f.proposer = proposer.New(proposer.Options{
+		Node: f, Machine: machine, Clock: clock, Pacer: flow.NewPacer(), Stats: &proposer.Stats{},
+		Term: 1, EntryBytes: 1 << 20, MaxInFlight: 1 << 30,
+		Fail:          func(err error) { t.Error(err) },
+		NewError:      func(_ fsm.Code, text string) error { return errors.New(text) },
+		BeforeResults: func(*fsm.Applied) {},
+		AfterResults:  func(*fsm.Applied) {},
+	})
+	f.client = f.proposer.NewQueue()
+	f.env = &Env{
+		Machine: machine, Clock: clock, Outgoing: connio.NewBudget(1 << 30),
+		System: f.proposer.NewSystemQueue(), Claims: f.proposer.NewPriorityQueue(),
+		Consumers: new(atomic.Int64), Began: time.Now(), Ended: ctx.Done(),
+		LeaseValid: func() bool { return true }, Go: work.Go,
+	}
+	work.Go(f.proposer.Run)
+	work.Go(f.proposer.DeliverResults)
+	t.Cleanup(func() {
+		cancel()
+		f.proposer.Close()
+		work.Wait()
+	})
+	r, err := f.client.Call(ctx, fsm.PutQueue{Vhost: 1, Name: "q", Durable: true})
+	f.check(err)
+	queue, _ := machine.QueueByNumber(r.Queue)
+	f.d = New(f.env, queue)
+	return f
+}
+
+func (f *fixture) Propose(entry []byte, done func(error)) {
+	f.index++
+	_, err := f.env.Machine.Apply(f.index, 1, entry)
+	done(err)
+}
+
+func (f *fixture) Applied(a fsm.Applied) bool { return f.proposer.Applied(a) }
+
+func (f *fixture) check(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *fixture) publish(n int, body []byte) {
+	for range n {
+		f.client.Post(&fsm.Publish{Vhost: 1, RoutingKey: "q", Body: body})
+	}
+	f.check(f.client.Wait(f.t.Context()))
+	f.d.Wake()
+}
+
+// join adds a consumer to a window and to the dispatcher.
+func (f *fixture) join(w *Window, c *Consumer) (*testSink, error) {
+	sink := &testSink{}
+	c.Sink, c.Dispatcher = sink, f.d
+	w.mu.Lock()
+	w.Add(c)
+	w.mu.Unlock()
+	return sink, f.d.Join(f.t.Context(), c, func() {})
+}
+
+// want waits until the dispatcher is idle and compares a sink's deliveries so far.
+func (f *fixture) want(sink *testSink, sequences ...uint64) {
+	f.t.Helper()
+	f.check(f.client.Wait(f.t.Context()))
+	synctest.Wait()
+	if !slices.Equal(sink.sequences, sequences) {
+		f.t.Fatalf("got deliveries %v, want %v", sink.sequences, sequences)
+	}
+}
+
+// testSink records the sequences that it receives.
+type testSink struct {
+	sequences []uint64
+	deleted   bool
+}
+
+func (s *testSink) Writable() bool { return true }
+func (s *testSink) QueueDeleted()  { s.deleted = true }
+func (s *testSink) Deliver(m *fsm.Message, _ time.Duration) {
+	s.sequences = append(s.sequences, m.Sequence)
+}
+
+func TestRequeuedMessagePrecedesLaterOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.publish(3, nil)
+		c := &Consumer{Prefetch: 1}
+		sink, err := f.join(NewWindow(new(sync.Mutex)), c)
+		f.check(err)
+		f.want(sink, 1)
+		f.d.Settle(f.client, fsm.Return, []*Consumer{c}, 1)
+		f.want(sink, 1, 1)
+		f.d.Settle(f.client, fsm.Acknowledge, []*Consumer{c}, 1)
+		f.want(sink, 1, 1, 2)
+	})
+}
+
+func TestWindowLimitsAndRemovesConsumers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		var mu sync.Mutex
+		w, first := NewWindow(&mu), &Consumer{}
+		mu.Lock()
+		w.SetLimit(2)
+		w.UnlockAndClaim()
+		one, err := f.join(w, first)
+		f.check(err)
+		two, err := f.join(w, &Consumer{})
+		f.check(err)
+		f.publish(4, nil)
+		f.want(one, 1)
+		f.want(two, 2)
+
+		mu.Lock()
+		w.Remove(first)
+		w.SetLimit(0)
+		w.UnlockAndClaim()
+		f.want(one, 1)
+		f.want(two, 2, 3, 4)
+	})
+}
+
+func TestJoinErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		w := NewWindow(new(sync.Mutex))
+		sink, err := f.join(w, &Consumer{Exclusive: true})
+		f.check(err)
+		if _, err := f.join(w, &Consumer{}); !errors.Is(err, ErrExclusive) {
+			t.Errorf("beside an exclusive consumer: got %v, want ErrExclusive", err)
+		}
+		f.d.Close(true)
+		if _, err := f.join(w, &Consumer{}); !errors.Is(err, ErrClosed) {
+			t.Errorf("after Close: got %v, want ErrClosed", err)
+		}
+		if synctest.Wait(); !sink.deleted || f.env.Consumers.Load() != 0 {
+			t.Errorf("got deleted = %v and %d consumers, want true and 0", sink.deleted, f.env.Consumers.Load())
+		}
+	})
+}

@@ -1,0 +1,18 @@
+// Package dispatch decides which consumer receives which message of a queue. It deals in consumers,
+// credit and sequence numbers; delivery tags, channels and sessions belong to its caller.
+//
+// A Dispatcher reads one queue from the replicated state and passes each message to the Sink of a
+// Consumer that has credit. A Window holds the credit that several consumers share. A delivered
+// message is unacknowledged until its settlement is applied, and is not delivered again meanwhile.
+// A requeued message regains its original position. Consumer priorities, single active consumers,
+// message priorities, message groups, TTLs and retry delays are all handled here.
+//
+// Deliveries are not written to the log. Two kinds of commands make that safe. A delivery mark
+// (rule 11) covers a range of sequences before they are delivered, so that a new leader flags them
+// as redelivered. On a queue with a length limit, a claim (rule 3) exempts each delivered message
+// from the limit.
+//
+// Each Dispatcher runs one goroutine while it has consumers. Locks are taken in this order: the
+// dispatcher's, a window's, the proposer's. A dispatcher may hold its lock during a disk read, so
+// methods that run when a result arrives queue their work instead of waiting for the lock.
+package dispatch

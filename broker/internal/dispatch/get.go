@@ -1,0 +1,171 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// GetResult is the outcome of Dispatcher.Get.
+type GetResult struct {
+	Found    bool
+	Sequence uint64 // of the message, if Found
+	ReadErr  error  // why the queue cannot be read; see RetryRead
+}
+
+// BeginGet must precede Get. It serves the waiting consumers first, and expires the messages with a
+// TTL of zero that none of them takes.
+func (d *Dispatcher) BeginGet(ctx context.Context) error {
+	if err := d.Flush(ctx); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.expireZeroTTL()
+	return nil
+}
+
+// Get takes the first ready message without using credit, and marks it unacknowledged. The caller
+// must settle it eventually. w becomes the holder of the message's group. Get waits while full
+// returns true or the output budget is exhausted.
+//
+// deliver is called with the message and the queue's number of unacknowledged messages. The
+// dispatcher's lock is held, and the window's is not.
+func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool, deliver func(m *fsm.Message, unacked uint64)) (GetResult, error) {
+	for {
+		reserved, err := d.lockWithBudget(ctx, full)
+		if err != nil {
+			return GetResult{}, err
+		}
+		m, ok, retry, err := d.takeForGet(ctx, w)
+		if ok {
+			d.unacked.add(m.Sequence)
+			d.delivered++
+			d.lastSize = len(m.Body)
+			deliver(&m, uint64(d.unacked.n))
+			d.mu.Unlock()
+			d.env.Outgoing.Release(reserved)
+			return GetResult{Found: true, Sequence: m.Sequence}, nil
+		}
+		d.env.Outgoing.Release(reserved)
+		retry = retry || d.pendingMark > d.mark || d.frozen > 0
+		readErr := d.readErr
+		d.mu.Unlock()
+		if err != nil || readErr != nil || !retry {
+			return GetResult{ReadErr: readErr}, err
+		}
+		// Wait for the delivery mark, or the command that froze the queue.
+		if err := d.env.System.Barrier(ctx); err != nil {
+			return GetResult{}, err
+		}
+	}
+}
+
+// RetryRead ends the backoff after a read error, because the queue may have been repaired.
+func (d *Dispatcher) RetryRead() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.retryAt = time.Time{}
+}
+
+// lockWithBudget acquires mu once the client's output buffer is not full and the next message fits
+// in the output budget. It returns the reserved bytes, which the caller must release.
+func (d *Dispatcher) lockWithBudget(ctx context.Context, full func() bool) (reserved int, err error) {
+	for {
+		d.mu.Lock()
+		if size := d.nextSize(); !full() && d.env.Outgoing.Reserve(size) {
+			return size, nil
+		}
+		d.mu.Unlock()
+		select {
+		case <-time.After(connio.ReserveRetry):
+		case <-d.env.Ended:
+			return 0, d.env.NotLeader()
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+}
+
+// takeUnlimitedForGet takes the first ready message for a get. retry reports that there may be one
+// once the commands in flight are applied. The caller holds mu, which may be released meanwhile.
+func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, ok, retry bool, err error) {
+	k := d.claims
+	if k == nil {
+		m, ok = d.takeUnlimitedForGet(w)
+		return m, ok, false, nil
+	}
+	for !ok {
+		if d.frozen > 0 || k.releasing.n > 0 {
+			return m, false, true, nil
+		}
+		if d.backingOff() {
+			return m, false, false, nil
+		}
+		var status readStatus
+		m, status = d.nextLimited(false)
+		d.expireRead()
+		if status != readOK {
+			return m, false, k.expiring > 0, nil
+		}
+		if ok = m.Claimed; ok { // no consumer has taken it, so the get uses its claim
+			k.reserved--
+		} else if ok, err = d.claimForGet(ctx, m.Sequence); err != nil {
+			return m, false, false, err
+		}
+	}
+	k.trackSize(m.Sequence, len(m.Body))
+	d.Wake() // the delivery loop replaces the claim
+	return m, true, false, nil
+}
+
+// claimForGet claims a message that was taken from the reader, and puts it back if that fails. The
+// caller holds mu, which is released meanwhile.
+func (d *Dispatcher) claimForGet(ctx context.Context, sequence uint64) (ok bool, err error) {
+	k := d.claims
+	var applied, claimed, abandoned bool // guarded by mu
+	done := make(chan struct{})
+	k.forGets.add(sequence)
+	c := &fsm.Claim{Queue: d.queue.Number, Runs: []fsm.Run{{From: sequence, To: sequence}}}
+	d.submitClaims(d.claimCommand(c, func(n int) {
+		applied, claimed = true, n == 1
+		if abandoned || !claimed {
+			k.reserved += n
+			k.forGets.remove(sequence)
+			d.putBack(sequence)
+		}
+		close(done)
+	}))
+	d.mu.Unlock()
+	select {
+	case <-done:
+	case <-d.env.Ended:
+		err = d.env.NotLeader()
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	d.mu.Lock()
+	if abandoned = !applied; abandoned {
+		return false, err
+	}
+	if claimed {
+		k.forGets.remove(sequence)
+	}
+	return claimed, nil
+}
+
+// takeUnlimitedForGet is takeUnlimitedForGet for a queue without a length limit. The caller holds
+// mu.
+func (d *Dispatcher) takeUnlimitedForGet(w *Window) (m fsm.Message, ok bool) {
+	gs := d.groups
+	if gs == nil {
+		return d.take()
+	}
+	g, m := gs.next(func(h holder) bool { return h == holder(w) })
+	if g != nil {
+		gs.assign(g, w, m.Sequence)
+	}
+	return m, g != nil
+}
