@@ -103,7 +103,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return false, err
 	}
-	s.buried(ctx)
+	s.leadership.sweeper.AwaitDeadLetters(ctx, s.submissions)
 	info, d, err := s.findQueue(ctx, queue)
 	if err != nil {
 		return false, err

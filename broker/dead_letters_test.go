@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/sweep"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -80,13 +81,13 @@ func TestUnroutableDeadLetterDelaysNoOther(t *testing.T) {
 					t.Errorf("round %d: the dead letter %s the unroutable one took %v", round, d.Message.Body, took)
 				}
 			}
-			time.Sleep(maxDeadRetry / 4)
+			time.Sleep(sweep.MaxDeadLetterRetry / 4)
 		}
 		late := m.consumeDeadLetters("late")
 		for round := range 4 {
 			late.next("late", fmt.Sprint(round))
 		}
-		time.Sleep(3 * maxDeadRetry)
+		time.Sleep(3 * sweep.MaxDeadLetterRetry)
 		free.wantNoDelivery() // no duplicates
 		late.wantNoDelivery()
 	})
@@ -103,10 +104,10 @@ func TestUnroutableDeadLettersAreRetried(t *testing.T) {
 			all = append(all, m.message("late", fmt.Sprint(i)))
 		}
 		m.reject(all...)
-		time.Sleep(2 * deadRetry) // the first retry fails
+		time.Sleep(2 * sweep.MinDeadLetterRetry) // the first retry fails
 		late := m.consumeDeadLetters("late")
-		for began := time.Now(); len(late.delivered) < stuck; time.Sleep(deadRetry / 10) {
-			if time.Since(began) > maxDeadRetry {
+		for began := time.Now(); len(late.delivered) < stuck; time.Sleep(sweep.MinDeadLetterRetry / 10) {
+			if time.Since(began) > sweep.MaxDeadLetterRetry {
 				t.Fatalf("got %d of %d dead letters", len(late.delivered), stuck)
 			}
 			m.reject(m.message("free", "other"))
@@ -115,7 +116,7 @@ func TestUnroutableDeadLettersAreRetried(t *testing.T) {
 		for i := range stuck {
 			late.next("late", fmt.Sprint(i))
 		}
-		time.Sleep(3 * maxDeadRetry)
+		time.Sleep(3 * sweep.MaxDeadLetterRetry)
 		free.wantNoDelivery()
 		late.wantNoDelivery()
 	})
@@ -133,7 +134,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 		check(t, err)
 		free.next("free", "last")
 		late := m.consumeDeadLetters("late")
-		time.Sleep(3 * maxDeadRetry)
+		time.Sleep(3 * sweep.MaxDeadLetterRetry)
 		late.next("late", "stuck")
 		if dying := m.node.broker.machine.DyingQueues(); len(dying) > 0 {
 			t.Errorf("queues %v still have dead letters", dying)
@@ -178,7 +179,7 @@ func TestUnroutableDeadLetterIsNotRewritten(t *testing.T) {
 		m := newRejecter(t)
 		m.reject(m.message("late", strings.Repeat("x", 100_000)))
 		before := m.node.broker.Stats().EntryBytes
-		time.Sleep(10 * maxDeadRetry)
+		time.Sleep(10 * sweep.MaxDeadLetterRetry)
 		if written := m.node.broker.Stats().EntryBytes - before; written > 50_000 {
 			t.Errorf("%d bytes were written", written)
 		}

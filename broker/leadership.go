@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/sweep"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -28,6 +29,7 @@ type leadership struct {
 	proposer    *proposer.Proposer
 	system      *proposer.Queue // the broker's own commands
 	dispatchEnv *dispatch.Env
+	sweeper     *sweep.Sweeper
 	ready       atomic.Bool
 	context     context.Context // ends with the leadership
 	cancel      context.CancelFunc
@@ -41,10 +43,6 @@ type leadership struct {
 	sessions    map[uint64]*Session             // by number; guarded by mu
 	lastSession uint64                          // the last session number; guarded by mu
 
-	uploads     atomic.Uint64      // large bodies that the leadership itself moves
-	died        chan struct{}      // capacity 1: messages died whose dead letters are to be routed
-	burials     chan chan struct{} // closed when that is done for all that had died before
-	overran     chan struct{}      // capacity 1: a queue has more messages than its limits let it have
 	replies     replies
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
@@ -82,7 +80,6 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		dispatchers: map[uint64]*dispatch.Dispatcher{},
 		sessions:    map[uint64]*Session{},
 		lastSession: session,
-		died:        make(chan struct{}, 1), burials: make(chan chan struct{}, 64), overran: make(chan struct{}, 1),
 	}
 	l.context, l.cancel = context.WithCancel(context.Background())
 	l.proposer = proposer.New(proposer.Options{
@@ -118,7 +115,22 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		Go:               l.start,
 		ReportCorruption: b.repairer.ReportCorruption,
 	}
+	l.sweeper = l.newSweeper()
 	return l
+}
+
+func (l *leadership) newSweeper() *sweep.Sweeper {
+	b := l.broker
+	return sweep.New(sweep.Env{
+		Machine:    b.machine,
+		Clock:      &b.clock,
+		Logger:     b.log,
+		Flow:       b.flow,
+		System:     l.system,
+		Term:       l.term,
+		Ended:      l.context.Done(),
+		Dispatcher: l.existingDispatcher,
+	})
 }
 
 // beforeResults puts an entry's new limits into effect before the client that set them is answered.
@@ -135,18 +147,7 @@ func (l *leadership) beforeResults(a *fsm.Applied) {
 func (l *leadership) afterResults(a *fsm.Applied) {
 	l.wakeDispatchers(a.Grown)
 	l.closeDeleted(a.Deleted)
-	if a.Overfull {
-		select {
-		case l.overran <- struct{}{}:
-		default:
-		}
-	}
-	if len(a.Dying) > 0 {
-		select {
-		case l.died <- struct{}{}:
-		default:
-		}
-	}
+	l.sweeper.Applied(a)
 }
 
 // run starts the leadership and performs maintenance until it is closed.
@@ -165,10 +166,7 @@ func (l *leadership) run() {
 	l.ready.Store(true)
 	l.broker.log.Info("serving clients", "term", l.term)
 	l.broker.announce()
-	l.start(func() { l.expireMessages(l.context) })
-	l.start(func() { l.routeDeadLetters(l.context) })
-	l.start(func() { l.releaseDelayed(l.context) })
-	l.start(func() { l.trimQueues(l.context) })
+	l.sweeper.Start(l.context, l.start)
 	l.start(func() { l.watchFeatureLevel(l.context) })
 	l.maintain(l.context)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/sweep"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -15,7 +16,6 @@ const (
 	maxStepTime      = time.Second
 	maxMoveMessages  = 256
 	maxMoveBytes     = 64 << 10 // approximate size of a command, not counting its first message
-	moveOverhead     = 160      // approximate encoding overhead of a message, in bytes
 	operatorUpload   = 1 << 63  // marks upload numbers, so that they differ from a client's own
 	deleteEntryBytes = 8192     // maximum size of a command that deletes maxMoveMessages
 )
@@ -197,7 +197,7 @@ func (m *moveStep) moveMatched(ctx context.Context, matched []fsm.Kept) error {
 				continue
 			}
 			c.Messages = append(c.Messages, moved)
-			size += moveOverhead + fsm.Size(&moved.Message)
+			size += sweep.MessageOverhead + fsm.Size(&moved.Message)
 		}
 		matched = matched[n:]
 		if len(c.Messages) == 0 {

@@ -20,8 +20,7 @@ func TestZeroTTLSurvivesFreeze(t *testing.T) {
 	v := w.session.leadership.dispatcher(info.Number)
 	v.Freeze()
 	w.publish("q", "now")
-	e := &expiry{leadership: w.session.leadership, idle: map[uint64]time.Time{}}
-	e.pass(testContext(t))
+	w.session.leadership.newSweeper().ExpireOnce(testContext(t))
 	other := a.connect()
 	other.consume(other.channel(1), Consumer{Queue: "q", Tag: "t", AutoAck: true}) // joining calls expireZeroTTL
 	v.Thaw()

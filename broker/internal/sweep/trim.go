@@ -1,4 +1,4 @@
-package broker
+package sweep
 
 import (
 	"context"
@@ -8,11 +8,11 @@ import (
 
 // trimQueues drops the excess messages of queues whose length limit was lowered, in bounded steps,
 // until ctx ends.
-func (l *leadership) trimQueues(ctx context.Context) {
+func (s *Sweeper) trimQueues(ctx context.Context) {
 	for {
-		for _, number := range l.broker.machine.Overfull() {
+		for _, number := range s.env.Machine.Overfull() {
 			for more := true; more; {
-				r, err := l.system.Call(ctx, &fsm.Trim{Queue: number, Limit: trimStep})
+				r, err := s.env.System.Call(ctx, &fsm.Trim{Queue: number, Limit: trimStep})
 				if err != nil {
 					break
 				}
@@ -20,7 +20,7 @@ func (l *leadership) trimQueues(ctx context.Context) {
 			}
 		}
 		select {
-		case <-l.overran:
+		case <-s.overfull:
 		case <-ctx.Done():
 			return
 		}

@@ -1,4 +1,4 @@
-package broker
+package sweep
 
 import (
 	"context"
@@ -8,15 +8,16 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
 // deadLetterRouter routes dead letters. A dead message stays in its queue in the dying state until
 // an fsm.DeadLetter command carries it to its destination.
 type deadLetterRouter struct {
-	leadership *leadership
-	progress   map[uint64]*queueProgress // by queue number
-	large      sync.Mutex                // large serializes dead letters that are uploaded in parts, because every node keeps an extra copy of each in memory meanwhile.
+	sweeper  *Sweeper
+	progress map[uint64]*queueProgress // by queue number
+	large    sync.Mutex                // large serializes dead letters that are uploaded in parts, because every node keeps an extra copy of each in memory meanwhile.
 }
 
 // queueProgress tracks the dead letters of one queue. They are routed in bounded steps, so that a
@@ -36,19 +37,19 @@ func (r *queueProgress) backOff() {
 		*r = queueProgress{}
 		return
 	}
-	r.backoff = min(max(2*r.backoff, deadRetry), maxDeadRetry)
+	r.backoff = min(max(2*r.backoff, MinDeadLetterRetry), MaxDeadLetterRetry)
 	r.retryAt = time.Now().Add(r.backoff)
 	r.from, r.to = 0, 0
 }
 
-func (l *leadership) routeDeadLetters(ctx context.Context) {
-	dr := &deadLetterRouter{leadership: l, progress: map[uint64]*queueProgress{}}
+func (s *Sweeper) routeDeadLetters(ctx context.Context) {
+	dr := &deadLetterRouter{sweeper: s, progress: map[uint64]*queueProgress{}}
 	retry := time.NewTimer(time.Hour)
 	defer retry.Stop()
 	var waiters []chan struct{} // callers of AwaitDeadLetters that arrived before the step
 	for {
-		for range len(l.burials) {
-			waiters = append(waiters, <-l.burials)
+		for range len(s.waiters) {
+			waiters = append(waiters, <-s.waiters)
 		}
 		next := dr.step(ctx)
 		for _, routed := range waiters {
@@ -57,9 +58,9 @@ func (l *leadership) routeDeadLetters(ctx context.Context) {
 		waiters = nil
 		retry.Reset(next)
 		select {
-		case routed := <-l.burials:
+		case routed := <-s.waiters:
 			waiters = append(waiters, routed)
-		case <-l.died:
+		case <-s.died:
 		case <-retry.C:
 		case <-ctx.Done():
 			return
@@ -73,14 +74,14 @@ func (l *leadership) routeDeadLetters(ctx context.Context) {
 func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 	next := time.Hour
 	workers := maxConcurrentQueues
-	if reason, _ := dr.leadership.broker.flow.State(); reason != "" { // see throttle
+	if reason, _ := dr.sweeper.env.Flow.State(); reason != "" { // see throttle
 		workers = 1
 	}
 	var work sync.WaitGroup
 	var mu sync.Mutex // guards next
 	sooner := func(wait time.Duration) { mu.Lock(); next = min(next, wait); mu.Unlock() }
 	slots := make(chan struct{}, workers)
-	dying := dr.leadership.broker.machine.DyingQueues()
+	dying := dr.sweeper.env.Machine.DyingQueues()
 	maps.DeleteFunc(dr.progress, func(number uint64, _ *queueProgress) bool { // deleted or empty queues
 		_, found := slices.BinarySearch(dying, number)
 		return !found
@@ -100,8 +101,8 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 			defer func() { <-slots }()
 			wait, err := dr.advance(ctx, number, r)
 			if err != nil {
-				info, _ := dr.leadership.broker.machine.QueueByNumber(number)
-				dr.leadership.broker.log.Error("failed to read dead letters; will retry", "queue", info.Name, "vhost", info.Vhost, "error", err)
+				info, _ := dr.sweeper.env.Machine.QueueByNumber(number)
+				dr.sweeper.env.Logger.Error("failed to read dead letters; will retry", "queue", info.Name, "vhost", info.Vhost, "error", err)
 				wait, r.skipUntil = corruptionRetry, time.Now().Add(corruptionRetry)
 			}
 			sooner(wait)
@@ -132,7 +133,7 @@ func (dr *deadLetterRouter) advance(ctx context.Context, number uint64, r *queue
 		return min(next, wait), nil
 	}
 	if r.to == 0 { // later messages are not part of this retry
-		r.to = dr.leadership.broker.machine.LastSequence(number) + 1
+		r.to = dr.sweeper.env.Machine.LastSequence(number) + 1
 	}
 	if last, err = dr.routeBatch(ctx, number, r, r.from, fsm.DyingSet{}); err != nil {
 		return 0, err
@@ -147,11 +148,11 @@ func (dr *deadLetterRouter) advance(ctx context.Context, number uint64, r *queue
 // in without, and records which are stuck. It returns the last sequence that it read, or 0 if there
 // was none.
 func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *queueProgress, from uint64, without fsm.DyingSet) (last uint64, err error) {
-	if dr.leadership.broker.machine.NextDyingSize(number, from, without) > fsm.MaxInlineBody {
+	if dr.sweeper.env.Machine.NextDyingSize(number, from, without) > fsm.MaxInlineBody {
 		dr.large.Lock()
 		defer dr.large.Unlock()
 	}
-	dying, err := dr.leadership.broker.machine.ReadDying(number, from, without, dispatch.ReadAheadCount, dispatch.ReadAheadBytes)
+	dying, err := dr.sweeper.env.Machine.ReadDying(number, from, without, dispatch.ReadAheadCount, dispatch.ReadAheadBytes)
 	if err != nil {
 		return 0, err
 	}
@@ -159,7 +160,7 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 	for i := range dying {
 		sequence := dying[i].Sequence
 		last = sequence
-		if dr.leadership.broker.machine.Stays(number, &dying[i]) {
+		if dr.sweeper.env.Machine.Stays(number, &dying[i]) {
 			stuck <- sequence
 			continue
 		}
@@ -187,8 +188,8 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 }
 
 // submit submits the command that routes one dead letter.
-func (dr *deadLetterRouter) submit(ctx context.Context, number uint64, m *fsm.Message, done CompleterFunc) error {
-	return dr.leadership.submitMessage(ctx, m, func(p fsm.Publish) fsm.Command {
+func (dr *deadLetterRouter) submit(ctx context.Context, number uint64, m *fsm.Message, done proposer.CompleterFunc) error {
+	return dr.sweeper.submitMessage(ctx, m, func(p fsm.Publish) fsm.Command {
 		return &fsm.DeadLetter{Queue: number, Sequence: m.Sequence, Deaths: m.Deaths, Message: p}
 	}, done)
 }
@@ -196,26 +197,24 @@ func (dr *deadLetterRouter) submit(ctx context.Context, number uint64, m *fsm.Me
 // AwaitDeadLetters waits until the dead letters caused by a client's own commands have been routed,
 // so that a client finds a dead letter right after rejecting the message. Other clients do not
 // wait. It waits for one routing step only, which may not cover a large backlog or unroutable dead
-// letters, and not at all while publishes are blocked (see throttle). It returns early when ended
-// is closed.
-func (s *Session) buried(ctx context.Context) {
-	l := s.leadership
-	reason, changed := l.broker.flow.State()
-	if reason != "" || !s.submissions.HasPendingDeadLetters() {
+// letters, and not at all while publishes are blocked (see throttle).
+func (s *Sweeper) AwaitDeadLetters(ctx context.Context, client *proposer.Queue) {
+	reason, changed := s.env.Flow.State()
+	if reason != "" || !client.HasPendingDeadLetters() {
 		return
 	}
 	routed := make(chan struct{})
 	select {
-	case l.burials <- routed:
+	case s.waiters <- routed:
 	case <-changed:
 		return
-	case <-l.context.Done():
+	case <-s.env.Ended:
 	case <-ctx.Done():
 	}
 	select {
 	case <-routed:
 	case <-changed:
-	case <-l.context.Done():
+	case <-s.env.Ended:
 	case <-ctx.Done():
 	}
 }

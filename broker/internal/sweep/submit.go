@@ -1,4 +1,4 @@
-package broker
+package sweep
 
 import (
 	"context"
@@ -9,25 +9,25 @@ import (
 )
 
 // submitMessage submits a command that carries a stored message, uploading a large body first.
-func (l *leadership) submitMessage(ctx context.Context, m *fsm.Message, command func(fsm.Publish) fsm.Command, done CompleterFunc) error {
-	if err := l.throttle(ctx, moveOverhead+len(m.Properties)+len(m.Body)); err != nil {
+func (s *Sweeper) submitMessage(ctx context.Context, m *fsm.Message, command func(fsm.Publish) fsm.Command, done proposer.CompleterFunc) error {
+	if err := s.throttle(ctx, MessageOverhead+len(m.Properties)+len(m.Body)); err != nil {
 		return err
 	}
 	p := fsm.Publish{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}
 	if len(m.Body) > fsm.MaxInlineBody {
-		if err := l.system.SendParts(ctx, &p, fsm.Session{Term: l.term}, l.uploads.Add(1)); err != nil { // session 0 is reserved for the leader
+		if err := s.env.System.SendParts(ctx, &p, fsm.Session{Term: s.env.Term}, s.uploads.Add(1)); err != nil { // session 0 is reserved for the leader
 			return err
 		}
 	}
 	c := command(p)
-	return l.system.Submit(ctx, true, proposer.NewSubmission(c, done))
+	return s.env.System.Submit(ctx, true, proposer.NewSubmission(c, done))
 }
 
 // throttle limits the rate of dead letters and delayed messages while publishes are blocked,
 // because they use as much disk space as publishes. It does not block them entirely, since moving
 // them may be what frees space.
-func (l *leadership) throttle(ctx context.Context, bytes int) error {
-	reason, changed := l.broker.flow.State()
+func (s *Sweeper) throttle(ctx context.Context, bytes int) error {
+	reason, changed := s.env.Flow.State()
 	if reason == "" {
 		return nil
 	}
