@@ -2,23 +2,30 @@ package broker
 
 import "time"
 
-// Bounds of what clients can make grow.
+// Defaults of Config.
 const (
-	defaultEntryBytes  = 1000 << 10 // Config.EntryBytes
-	defaultInFlight    = 256 << 20  // Config.MaxInFlight
-	maxSessions        = 65_536
-	defaultSockets     = 131_072 // Config.MaxSockets
-	maxPreHandshake    = 16_384  // connections that have not said yet who they are
-	maxChannels        = 2047    // of a session
-	maxConsumers       = 65_536  // of a session
-	maxListedArguments = 1024    // bytes of a consumer's arguments that lists can show; more are not kept
-	maxExchangesCached = 256     // of a session
-	maxAckTimeout      = 365 * 24 * time.Hour
-	dropStep           = 1000 // objects that one command of a leadership's start deletes
+	defaultEntryBytes = 1000 << 10
+	defaultInFlight   = 256 << 20
+	defaultSockets    = 131_072
+)
 
-	bootsRetry          = 10 * time.Millisecond
-	leadRetry           = 50 * time.Millisecond // after a leadership failed within its term
-	verifyTimeout       = 5 * time.Second
-	idleInterval        = 10 * time.Second // after which a queue that hands out nothing lets go of what it has read
+// Limits on what clients can allocate.
+const (
+	maxSessions        = 65_536
+	maxPreHandshake    = 16_384 // connections that have not completed their handshake
+	maxChannels        = 2047   // per session
+	maxConsumers       = 65_536 // per session
+	maxExchangesCached = 256    // per session
+	maxListedArguments = 1024   // bytes of a consumer's arguments that are kept for listings
+	maxAckTimeout      = 365 * 24 * time.Hour
+)
+
+// Step sizes and intervals of a leadership.
+const (
+	dropStep            = 1000                  // objects deleted per command or maintenance round
+	bootsRetry          = 10 * time.Millisecond // between checks for a majority's boot IDs
+	leadRetry           = 50 * time.Millisecond // before a failed leadership restarts in its term
+	verifyTimeout       = 5 * time.Second       // for confirming leadership with a majority
+	idleInterval        = 10 * time.Second      // between releases of idle dispatchers' read-ahead
 	maintenanceInterval = time.Second
 )

@@ -228,3 +228,18 @@ func TestDroppedMessagesAreNotClaimed(t *testing.T) {
 		})
 	}
 }
+
+// A stale message count from a declaration is never reported as exceeding the queue's limit.
+func TestReadyCountRespectsLimit(t *testing.T) {
+	a := startNode(t, Config{})
+	w := a.connect()
+	w.declare(Queue{Name: "q", Durable: true, Arguments: []byte("\x0cx-max-lengthb\x02")})
+	w.publish("q", "1", "2")
+	ch := w.channel(1)
+	w.consume(ch, Consumer{Queue: "q"})
+	info, err := w.session.queue("q")
+	check(t, err)
+	if s := w.session.queueState("q", info.Number, 3); s.Ready > 2 {
+		t.Errorf("got %d ready messages, want at most 2", s.Ready)
+	}
+}

@@ -1,0 +1,28 @@
+// Package broker implements the protocol-independent side of serving clients on the Raft leader.
+// The front ends, such as broker/amqp and broker/native, translate their protocols into calls on a
+// Session and its Channels.
+//
+// The broker keeps no durable state. Every change is a command in the Raft log, and takes effect
+// only when the state machine (package fsm) has applied it. Sessions, consumers and unacknowledged
+// deliveries last for one leadership: a change of term ends every session, and the next leader
+// redelivers what was not acknowledged (rule 1).
+//
+// This package owns sessions, channels, delivery tags, transactions, topology requests and the
+// leadership's lifecycle. Its internal packages do the rest:
+//
+//   - proposer batches commands into log entries and returns their results.
+//   - dispatch decides which consumer receives which message.
+//   - sweep expires, dead-letters, releases and trims messages in the background.
+//   - flow throttles and blocks publishers when memory or disk space is short.
+//   - repair replaces a diverged or corrupt state with another node's.
+//   - connio bounds the memory of client connections.
+//
+// # Concurrency
+//
+// Broker.Run starts goroutines for repair and flow control. Each leadership adds those of its
+// proposer, sweeper and dispatchers, and one for maintenance, and waits for them when it ends.
+// Requests run on the goroutines of the front ends.
+//
+// Locks are taken in this order: a dispatcher's, a channel's, and then the proposer's or a
+// Receiver's own. The leadership's lock may be taken under a dispatcher's, never the reverse.
+package broker

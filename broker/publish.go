@@ -1,0 +1,103 @@
+package broker
+
+import (
+	"context"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Publication is one message to publish.
+type Publication struct {
+	Exchange, RoutingKey string
+	Properties, Body     []byte
+	Upload               uint64
+	Producer             []byte
+	Sequence             uint64
+	Token                uint64 // passed to the Completer
+}
+
+// submissionPool holds scratch slices for Submit. The submission queue copies their elements.
+var submissionPool = sync.Pool{New: func() any { return new([]proposer.Submission) }}
+
+// Publish submits messages in order and passes each result to done. It blocks while the session is
+// blocked, throttled or has too much in flight. The slices of a message must not be modified until
+// its result has arrived. If Publish returns an error, nothing was submitted and done is not
+// called.
+//
+// A direct reply (see IsReply) bypasses the log, and done is called for it on the caller's
+// goroutine before Publish returns. Its Routed is 1, or 0 if the reply consumer does not exist.
+// Publish blocks while that consumer has too many unread replies, and done gets QueueFull if it has
+// stopped reading.
+func (s *Session) Publish(ctx context.Context, messages []Publication, done Completer) error {
+	if err := s.waitForFlow(ctx); err != nil {
+		return err
+	}
+	if err := s.waitForRate(ctx, len(messages)); err != nil {
+		return err
+	}
+	return s.Submit(ctx, messages, done)
+}
+
+// Submit is Publish for messages that LetIn has already admitted. It does not wait for alarms or
+// rate limits.
+func (s *Session) Submit(ctx context.Context, messages []Publication, done Completer) error {
+	scratch := submissionPool.Get().(*[]proposer.Submission)
+	subs := append((*scratch)[:0], make([]proposer.Submission, len(messages))...)
+	defer func() {
+		clear(subs)
+		*scratch = subs
+		submissionPool.Put(scratch)
+	}()
+	n, completer := 0, proposer.Completer(done) // convert once, not per message
+	for i := range messages {
+		m := &messages[i]
+		if m.isReply() {
+			continue
+		}
+		sub := &subs[n]
+		n++
+		sub.Publish = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties,
+			Body: m.Body, Upload: m.Upload, Session: s.ID, Producer: m.Producer, Sequence: m.Sequence}
+		sub.Size = fsm.Size(&sub.Publish)
+		sub.Done, sub.Token = completer, m.Token
+	}
+	s.leadership.broker.stats.publishes.Add(uint64(len(messages)))
+	if err := s.submissions.Submit(ctx, true, subs[:n]...); err != nil {
+		return err
+	}
+	if n == len(messages) {
+		return nil
+	}
+	for i := range messages {
+		if m := &messages[i]; m.isReply() {
+			done.Complete(m.Token, s.reply(ctx, m))
+		}
+	}
+	return nil
+}
+
+// BodyPart submits one part of a large body and passes the result to done.
+func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte, token uint64, done Completer) error {
+	if err := s.waitForFlow(ctx); err != nil {
+		return err
+	}
+	s.markOwner()
+	if offset == 0 {
+		s.uploads.Add(1)
+	}
+	c := &fsm.BodyPart{Session: s.ID, Upload: upload, Offset: offset, Total: total, Bytes: bytes}
+	return s.submissions.Submit(ctx, true, proposer.Submission{Command: c, Size: fsm.Size(c), Done: done, Token: token})
+}
+
+// DropUpload discards a large body that will not be published. It bypasses backpressure, so calls
+// beyond the number of started uploads are ignored.
+func (s *Session) DropUpload(upload uint64) {
+	if s.uploads.Add(-1) < 0 {
+		s.uploads.Add(1)
+		return
+	}
+	c := &fsm.DropUpload{Session: s.ID, Upload: upload}
+	s.submissions.Post(c)
+}

@@ -1,0 +1,150 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// begin prepares the replicated state for this term (rules 11 to 14). No client is served before it
+// returns.
+func (l *leadership) begin(ctx context.Context) error {
+	b := l.broker
+	b.clock.Start(b.machine.Clock())
+	// Once the term's first entry is applied, so is everything that earlier leaders committed.
+	if err := l.system.Barrier(ctx); err != nil {
+		return fmt.Errorf("apply the term's first entry: %w", err)
+	}
+	boots, cold, err := l.detectColdStart(ctx)
+	if err != nil {
+		return err
+	}
+	if cold {
+		if ahead := b.clock.StartCold(b.machine.Clock()); ahead > time.Minute {
+			b.log.Error("stored clock is ahead of the wall clock; TTLs and delays use the stored clock until the wall clock catches up", "ahead", ahead)
+		}
+	} else {
+		b.clock.CatchUp(b.machine.Clock())
+	}
+	// A new cluster or a single node serves its first client at the newest level. Other clusters
+	// rise in the background, so that a failover does not wait for an unreachable member.
+	if b.machine.ClusterID() == "" || len(b.node.Members()) == 1 {
+		if err := l.raiseFeatureLevel(ctx); err != nil {
+			return err
+		}
+	}
+	if id := b.node.ClusterID(); b.machine.ClusterID() == "" && id != "" {
+		if _, err := l.system.Call(ctx, fsm.FoundCluster{ID: id}); err != nil {
+			return fmt.Errorf("write the cluster id: %w", err)
+		}
+	}
+	if _, err := l.system.Call(ctx, fsm.LeaderStarted{Leader: b.node.Self().Server, Cold: cold, Boots: boots}); err != nil {
+		return fmt.Errorf("begin the term: %w", err)
+	}
+	if err := l.repeat(ctx, fsm.DropExclusive{Limit: dropStep}); err != nil {
+		return fmt.Errorf("drop exclusive queues: %w", err)
+	}
+	if err := l.endFormerSessions(ctx); err != nil {
+		return fmt.Errorf("end earlier sessions of this term: %w", err)
+	}
+	if cold {
+		if err := l.repeat(ctx, fsm.DropTransient{Limit: dropStep}); err != nil {
+			return fmt.Errorf("drop transient objects: %w", err)
+		}
+	}
+	l.renewUnused()
+	return nil
+}
+
+// renewUnused restarts the x-expires period of queues that would expire sooner than the cluster was
+// without a leader, because clients could not use them during that time.
+func (l *leadership) renewUnused() {
+	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.Now()+l.leaderless.Milliseconds(), math.MaxInt) {
+		l.system.Post(fsm.UseQueue{Queue: q.Number})
+	}
+}
+
+// repeat applies a command that works in bounded steps until it has nothing left to do.
+func (l *leadership) repeat(ctx context.Context, c fsm.Command) error {
+	for {
+		r, err := l.system.Call(ctx, c)
+		if err != nil || r.Messages == 0 {
+			return err
+		}
+	}
+}
+
+// endFormerSessions ends the sessions of a leadership that failed in this same term. They could not
+// submit ClientGone, and DropExclusive only deletes the queues of earlier terms.
+func (l *leadership) endFormerSessions(ctx context.Context) error {
+	for {
+		owners := l.broker.machine.Owners(l.term, dropStep)
+		if len(owners) == 0 {
+			return nil
+		}
+		for _, owner := range owners {
+			c := fsm.ClientGone{Session: owner}
+			if err := l.system.Submit(ctx, true, proposer.NewSubmission(c, nil)); err != nil {
+				return err
+			}
+		}
+		if err := l.system.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// detectColdStart reports whether the whole cluster was down (rule 13), which is the case if none
+// of the known boot IDs is in the replicated state. It waits until it knows the boot IDs of a
+// majority of voters, including this node.
+func (l *leadership) detectColdStart(ctx context.Context) (boots []fsm.MemberBoot, cold bool, err error) {
+	tick := time.NewTicker(bootsRetry)
+	defer tick.Stop()
+	for {
+		boots = l.knownBoots()
+		known := map[string]bool{}
+		for _, m := range boots {
+			known[m.Server] = true
+		}
+		voters, seen := l.broker.node.Voters(), 0
+		for _, d := range voters {
+			if known[d] {
+				seen++
+			}
+		}
+		if known[l.broker.node.Self().Server] && seen > len(voters)/2 {
+			return boots, !l.anyRecorded(boots), nil
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil, false, ctx.Err()
+		}
+	}
+}
+
+// knownBoots returns the boot IDs that this node has seen, sorted by server.
+func (l *leadership) knownBoots() []fsm.MemberBoot {
+	seen := l.broker.node.Boots()
+	boots := make([]fsm.MemberBoot, 0, len(seen))
+	for _, server := range sortedKeys(seen) {
+		boots = append(boots, fsm.MemberBoot{Server: server, Boot: seen[server]})
+	}
+	return boots
+}
+
+func (l *leadership) anyRecorded(boots []fsm.MemberBoot) bool {
+	for _, recorded := range l.broker.machine.Boots() {
+		for _, b := range boots {
+			if b.Server == recorded.Server && bytes.Equal(b.Boot[:], recorded.Boot[:]) {
+				return true
+			}
+		}
+	}
+	return false
+}
