@@ -9,38 +9,41 @@ import (
 
 // Overdue deliveries are requeued and their consumer is cancelled. Other consumers are unaffected.
 func TestAckTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // Fake time ensures that the second delivery precedes the first timeout.
+	// Fake time ensures that the second delivery precedes the first timeout.
+	synctest.Test(t, func(t *testing.T) {
 		a := startNode(t, Config{ConsumerTimeout: time.Hour})
 		w, other := a.connect(), a.connect()
 		ch := w.channel(1)
 		w.declare(Queue{Name: "q"})
 		w.declare(Queue{Name: "slow"})
-		w.consume(ch, Consumer{Queue: "slow", Tag: "patient"})
+		w.consume(ch, Consumer{Queue: "slow", Tag: "lenient"})
 		w.publish("slow", "s")
-		w.next("patient", "s")
-		w.consume(ch, Consumer{Queue: "q", Tag: "hasty", Timeout: 100 * time.Millisecond})
+		w.next("lenient", "s")
+		w.consume(ch, Consumer{Queue: "q", Tag: "strict", Timeout: 100 * time.Millisecond})
 		w.publish("q", "1", "2")
-		w.next("hasty", "1")
-		w.next("hasty", "2")
+		w.next("strict", "1")
+		w.next("strict", "2")
 		other.consume(other.channel(1), Consumer{Queue: "q", Tag: "o"})
 		select {
 		case c := <-w.cancelled:
-			if c != (Cancellation{Channel: 1, ConsumerTag: "hasty", Cause: AckTimeout, Timeout: 100 * time.Millisecond}) {
-				t.Fatalf("%+v", c)
+			if c != (Cancellation{Channel: 1, ConsumerTag: "strict", Cause: AckTimeout,
+				Timeout: 100 * time.Millisecond}) {
+				t.Fatalf("unexpected cancellation: %+v", c)
 			}
 		case <-testContext(t).Done():
 			t.Fatal("the consumer was not cancelled")
 		}
 		for _, body := range []string{"1", "2"} {
 			if d := other.next("o", body); !d.Redelivered {
-				t.Fatalf("%+v", d)
+				t.Fatalf("unexpected delivery: %+v", d)
 			}
 		}
-		if rows := w.session.Consumers("patient"); len(rows) != 1 || rows[0].Unacked != 1 || rows[0].Timeout != time.Hour {
-			t.Fatalf("%+v", rows)
+		if rows := w.session.Consumers("lenient"); len(rows) != 1 || rows[0].Unacked != 1 ||
+			rows[0].Timeout != time.Hour {
+			t.Fatalf("unexpected consumers: %+v", rows)
 		}
-		if rows := w.session.Consumers("hasty"); len(rows) != 0 || len(w.cancelled) != 0 {
-			t.Fatalf("%+v", rows)
+		if rows := w.session.Consumers("strict"); len(rows) != 0 || len(w.cancelled) != 0 {
+			t.Fatalf("unexpected consumers: %+v", rows)
 		}
 	})
 }
@@ -54,7 +57,7 @@ func TestAckTimeoutPrecedence(t *testing.T) {
 	w.consume(ch, Consumer{Queue: "q", Tag: "own", Timeout: time.Minute})
 	rows := w.session.Consumers("q")
 	if len(rows) != 2 || rows[0].Timeout != time.Minute || rows[1].Timeout != time.Second {
-		t.Fatalf("%+v", rows)
+		t.Fatalf("unexpected consumers: %+v", rows)
 	}
 }
 
@@ -96,19 +99,20 @@ func TestNoCancellationOnClosedChannel(t *testing.T) {
 	w.next("t", "m")
 	info, err := w.session.queue("q")
 	check(t, err)
-	v := w.session.leadership.dispatcher(info.Number)
-	v.Probe().Lock() // holds up expire before it notifies the client
+	disp := w.session.leadership.dispatcher(info.Number)
+	disp.Probe().Lock() // holds up expire before it notifies the client
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		ch.expire(w.session.leadership.age() + time.Hour)
 	}()
-	eventually(t, "the consumer is removed", func() bool { ch.mu.Lock(); defer ch.mu.Unlock(); return len(ch.consumers) == 0 })
+	eventually(t, "the consumer is removed",
+		func() bool { ch.mu.Lock(); defer ch.mu.Unlock(); return len(ch.consumers) == 0 })
 	ch.Close()
 	w.channel(1)
-	v.Probe().Unlock()
+	disp.Probe().Unlock()
 	<-ended
 	if len(w.cancelled) > 0 {
-		t.Errorf("%+v", <-w.cancelled)
+		t.Errorf("unexpected cancellation: %+v", <-w.cancelled)
 	}
 }

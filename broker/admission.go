@@ -57,7 +57,8 @@ func clip(s string) string { return s[:min(len(s), 64)] }
 // Enter reserves the given number of sockets for a client, until Leave is called with the same
 // number. It returns false if the limit is reached, and the caller must then reject the client.
 func (b *Broker) Enter(sockets int) bool {
-	if b.sockets.Add(int64(sockets)) <= int64(b.config.MaxSockets) || b.preHandshake.CloseOldest() { // which frees a socket shortly
+	if b.sockets.Add(int64(sockets)) <= int64(b.config.MaxSockets) || b.preHandshake.CloseOldest() {
+		// A closed pre-handshake connection releases its socket shortly.
 		return true
 	}
 	b.Leave(sockets)

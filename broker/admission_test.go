@@ -33,13 +33,15 @@ func TestLogin(t *testing.T) {
 		{"no loopback users", Config{LoopbackUsers: []string{}}, "guest", "guest", far, true},
 		{"configured user", Config{DefaultUser: "warren", DefaultPassword: "secret"}, "warren", "secret", far, true},
 		{"guest replaced", Config{DefaultUser: "warren", DefaultPassword: "secret"}, "guest", "guest", here, false},
-		{"configured loopback user", Config{DefaultUser: "warren", DefaultPassword: "secret", LoopbackUsers: []string{"warren"}}, "warren", "secret", far, false},
+		{"configured loopback user", Config{DefaultUser: "warren", DefaultPassword: "secret",
+			LoopbackUsers: []string{"warren"}}, "warren", "secret", far, false},
 	} {
 		err := New(c.config).Login(c.user, c.password, c.peer)
 		if (err == nil) != c.good {
 			t.Errorf("%s: got error %v, want the opposite outcome", c.name, err)
 		}
-		if err != nil && (AsError(err).Code != fsm.AccessRefused || err.Error() != "ACCESS_REFUSED - Login was refused") {
+		if err != nil && (AsError(err).Code != fsm.AccessRefused ||
+			err.Error() != "ACCESS_REFUSED - Login was refused") {
 			t.Errorf("%s: got %v, want a refusal that gives no reason", c.name, err)
 		}
 	}
@@ -47,9 +49,9 @@ func TestLogin(t *testing.T) {
 
 func TestPreHandshakeConnectionIsEvicted(t *testing.T) {
 	b := New(Config{MaxSockets: 2})
-	here, there := net.Pipe()
+	here, found := net.Pipe()
 	defer here.Close()
-	defer there.Close()
+	defer found.Close()
 	if first, second, third := b.Enter(1), b.Enter(1), b.Enter(1); !first || !second || third {
 		t.Fatal("Enter did not admit exactly two sockets")
 	}
@@ -57,7 +59,7 @@ func TestPreHandshakeConnectionIsEvicted(t *testing.T) {
 	if !b.Enter(1) {
 		t.Error("a pre-handshake connection kept a new client out")
 	}
-	if _, err := there.Write([]byte{1}); err == nil {
+	if _, err := found.Write([]byte{1}); err == nil {
 		t.Error("the pre-handshake connection is still open")
 	}
 	b.Greeted(here)

@@ -28,7 +28,8 @@ func TestPublishRatesOfUsersAndVhosts(t *testing.T) {
 		t.Helper()
 		for _, s := range []*Session{ada, bob, elsewhere} {
 			if s.LetIn(1000) == who[s] {
-				t.Errorf("%s: user %s in vhost %s: got limited = %v, want the opposite", when, s.Client.User, s.Vhost.Name, !who[s])
+				t.Errorf("%s: user %s in vhost %s: got limited = %v, want the opposite", when,
+					s.Client.User, s.Vhost.Name, !who[s])
 			}
 		}
 	}
@@ -84,7 +85,8 @@ func TestOnlyGrowingPublisherIsThrottled(t *testing.T) {
 		both(time.Second)
 		slowed, flown := both(4 * time.Second)
 		if slowed > free/4 || slowed == 0 || flown < flowing*9/10 {
-			t.Errorf("the growing queue received %d and then %d messages, the consumed queue %d and then %d", free, slowed, flowing, flown)
+			t.Errorf("the growing queue received %d and then %d messages, the consumed queue %d and then %d",
+				free, slowed, flowing, flown)
 		}
 		offender.publish("grows", body)
 		for w, want := range map[*testClient]string{offender: StateFlow, other: StateRunning} {

@@ -181,7 +181,8 @@ func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	if l == nil {
 		return false
 	}
-	if a.Replaced { // Entries may have taken effect without a result, and the dispatchers are stale.
+	if a.Replaced {
+		// Entries may have taken effect without a result, and the dispatchers are stale.
 		l.fail(errReplaced)
 	}
 	return l.proposer.Applied(a)
@@ -289,7 +290,8 @@ type Where struct {
 // Where returns this node's knowledge of the current leader.
 func (b *Broker) Where() Where {
 	at := b.node.Leadership()
-	w := Where{Serving: b.serving() != nil, NodeID: at.Leader.NodeID, Leader: at.Leader.Clients, Term: at.Term, Members: b.node.Members()}
+	w := Where{Serving: b.serving() != nil, NodeID: at.Leader.NodeID, Leader: at.Leader.Clients,
+		Term: at.Term, Members: b.node.Members()}
 	if at.Local && !w.Serving { // the leader is not ready for clients yet
 		w.Leader = cluster.Addresses{}
 	}
@@ -337,7 +339,8 @@ func (b *Broker) Refusal() error { return b.refusal() }
 // refusal is Refusal with a concrete result type.
 func (b *Broker) refusal() *Error {
 	if at := b.node.Leadership(); !at.Local && at.Server != "" {
-		return errorf(NotLeader, "NOT_LEADER - the leader is node '%s' at %s", at.Leader.NodeID, at.Leader.Clients.Native)
+		return errorf(NotLeader, "NOT_LEADER - the leader is node '%s' at %s", at.Leader.NodeID,
+			at.Leader.Clients.Native)
 	}
 	return errorf(NoLeader, "NO_LEADER - the cluster currently has no leader; try again")
 }

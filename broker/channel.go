@@ -98,7 +98,8 @@ func (ch *Channel) Qos(count uint32, perChannel bool) {
 // Get takes the first ready message of a queue and reports whether there was one. It calls answer
 // with the delivery and the number of messages still ready, before the delivery can be settled or
 // requeued.
-func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer func(*Delivery, uint64)) (found bool, err error) {
+func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
+	answer func(*Delivery, uint64)) (found bool, err error) {
 	s := ch.session
 	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return false, err
@@ -109,7 +110,9 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 		return false, err
 	}
 	if d.SingleActive() && d.Quorum() {
-		return false, errorf(fsm.ResourceLocked, "RESOURCE_LOCKED - cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by quorum queues with single active consumer", queue, s.Vhost.Name)
+		return false, errorf(fsm.ResourceLocked,
+			"RESOURCE_LOCKED - cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by quorum queues with single active consumer",
+			queue, s.Vhost.Name)
 	}
 	if s.leadership.broker.machine.Expires(info.Number) {
 		s.leadership.system.Post(fsm.UseQueue{Queue: info.Number})
@@ -137,7 +140,8 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool, answer f
 
 // getOnce takes one message from a dispatcher and passes it to answer. If the channel has closed
 // meanwhile, it requeues the message and reports that none was found.
-func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck bool, answer func(*Delivery, uint64)) (dispatch.GetResult, error) {
+func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck bool,
+	answer func(*Delivery, uint64)) (dispatch.GetResult, error) {
 	s, l := ch.session, ch.session.leadership
 	closed := false
 	r, err := d.Get(ctx, ch.window, s.receiver.Full, func(m *fsm.Message, delivered uint64) {
@@ -182,7 +186,8 @@ func (ch *Channel) Close() {
 		ch.window.Remove(&c.Consumer)
 	}
 	ch.session.consumers.Add(-int64(len(consumers)))
-	ch.consumers = map[string]*consumer{} // A concurrent Consume sees that the channel is closed and removes its own consumer.
+	// A concurrent Consume sees that the channel is closed and removes its own consumer.
+	ch.consumers = map[string]*consumer{}
 	ch.endReplies()
 	var requeued deliverySet
 	for e := range ch.unacked.all {
@@ -196,7 +201,8 @@ func (ch *Channel) Close() {
 	}
 	ch.unacked, ch.held = outstanding{}, nil
 	ch.mu.Unlock()
-	for _, t := range requeued.list { // Requeue before leaving: a queue's next active consumer waits for requeues in flight.
+	// Requeue before leaving: a queue's next active consumer waits for requeues in flight.
+	for _, t := range requeued.list {
 		t.dispatcher.Settle(ch.session.submissions, fsm.Return, nil, t.sequences()...)
 	}
 	for _, c := range consumers {

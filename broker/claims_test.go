@@ -39,7 +39,8 @@ func TestClaimsAreReleasedWithoutConsumers(t *testing.T) {
 							if got++; got%3 == 0 {
 								kind = fsm.Return
 							}
-							_ = ch.SettleTag(kind, d.Tag, false) // the tag may belong to an earlier channel
+							// The tag may belong to an earlier channel.
+							_ = ch.SettleTag(kind, d.Tag, false)
 						case <-end:
 							end = nil
 						}
@@ -59,7 +60,8 @@ func TestClaimsAreReleasedWithoutConsumers(t *testing.T) {
 		if _, err := w.session.Purge(testContext(t), "q"); err != nil {
 			t.Fatal(err)
 		}
-		if found, err := w.channel(100).Get(testContext(t), "q", true, func(*Delivery, uint64) {}); found || err != nil {
+		if found, err := w.channel(100).Get(testContext(t), "q", true,
+			func(*Delivery, uint64) {}); found || err != nil {
 			t.Errorf("get after purge: found %t, error %v; want nothing", found, err)
 		}
 		entries := func() uint64 { a.gate.Lock(); defer a.gate.Unlock(); return a.index }
@@ -119,10 +121,14 @@ func TestLimitedQueuePreservesSingleActiveOrder(t *testing.T) {
 	first := one.next("one", "1")
 	one.next("one", "2")
 	info, _ := a.machine.Queue(1, "q")
-	v := a.broker.current.Load().existingDispatcher(info.Number)
+	disp := a.broker.current.Load().existingDispatcher(info.Number)
 	a.gate.Lock()
 	check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false))
-	eventually(t, "a claim is in flight", func() bool { v.Probe().Lock(); defer v.Probe().Unlock(); return v.Probe().State().ClaimsAdding > 0 })
+	eventually(t, "a claim is in flight", func() bool {
+		disp.Probe().Lock()
+		defer disp.Probe().Unlock()
+		return disp.Probe().State().ClaimsAdding > 0
+	})
 	one.session.Close()
 	a.gate.Unlock()
 	for _, body := range []string{"2", "3", "4"} {
@@ -153,7 +159,9 @@ func TestClaimsSurviveExpiredRequeue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := startNode(t, Config{})
 		w := a.connect()
-		arguments, err := amqp091.AppendMap(nil, amqp091.Map{"x-max-length": int64(1), "x-overflow": "reject-publish", "x-max-priority": int64(9), "x-message-ttl": int64(1000)})
+		arguments, err := amqp091.AppendMap(nil,
+			amqp091.Map{"x-max-length": int64(1), "x-overflow": "reject-publish",
+				"x-max-priority": int64(9), "x-message-ttl": int64(1000)})
 		check(t, err)
 		w.declare(Queue{Name: "q", Durable: true, Arguments: arguments})
 		ch := w.channel(1)
@@ -165,7 +173,8 @@ func TestClaimsSurviveExpiredRequeue(t *testing.T) {
 			for i := range list {
 				list[i] = Publication{RoutingKey: "q", Properties: []byte(properties)}
 			}
-			check(t, w.session.Publish(testContext(t), list, CompleterFunc(func(r fsm.Result) { check(t, resultError(r)) })))
+			check(t, w.session.Publish(testContext(t), list,
+				CompleterFunc(func(r fsm.Result) { check(t, resultError(r)) })))
 			check(t, w.session.Settled(testContext(t)))
 		}
 		publish(priority, 1)

@@ -47,7 +47,8 @@ func (s *Session) row() ConnectionRow {
 	case s.rateLimited.Load() > 0, s.leadership.broker.flow.Pacer().Throttles(s.submissions.Account()):
 		state = StateFlow
 	}
-	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state, Channels: len(s.channels), Connected: s.Connected.UnixMilli()}
+	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state,
+		Channels: len(s.channels), Connected: s.Connected.UnixMilli()}
 }
 
 // Connections lists the connections of all vhosts whose client name or address contains filter.
@@ -146,7 +147,8 @@ func (b *Broker) Channels() ([]ChannelRow, error) {
 			for h := range ch.held {
 				held += h.n
 			}
-			rows = append(rows, ChannelRow{Session: s.Name(), Client: s.Client, Vhost: s.Vhost.Name, Number: ch.ID, Consumers: len(ch.consumers),
+			rows = append(rows, ChannelRow{Session: s.Name(), Client: s.Client, Vhost: s.Vhost.Name,
+				Number: ch.ID, Consumers: len(ch.consumers),
 				Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.n, Held: held, Mode: ch.mode})
 			ch.mu.Unlock()
 		}
@@ -173,7 +175,8 @@ type ConsumerRow struct {
 // sorted by queue and tag.
 func (s *Session) Consumers(filter string) []ConsumerRow {
 	return s.leadership.consumers(func(other *Session, c *consumer) bool {
-		return other.Vhost.Number == s.Vhost.Number && (contains(c.tag, filter) || contains(c.Dispatcher.Queue().Name, filter))
+		return other.Vhost.Number == s.Vhost.Number &&
+			(contains(c.tag, filter) || contains(c.Dispatcher.Queue().Name, filter))
 	})
 }
 
@@ -195,8 +198,10 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 			ch.mu.Lock()
 			for _, c := range ch.consumers {
 				if wanted(s, c) {
-					rows = append(rows, ConsumerRow{Queue: c.Dispatcher.Queue().Name, Tag: c.tag, Session: s.Name(), Vhost: s.Vhost.Name, Client: s.Client,
-						Channel: ch.ID, AutoAck: c.AutoAck, Exclusive: c.Exclusive, Priority: c.Priority, Prefetch: c.Prefetch, Unacked: c.Unacked(),
+					rows = append(rows, ConsumerRow{Queue: c.Dispatcher.Queue().Name, Tag: c.tag,
+						Session: s.Name(), Vhost: s.Vhost.Name, Client: s.Client,
+						Channel: ch.ID, AutoAck: c.AutoAck, Exclusive: c.Exclusive,
+						Priority: c.Priority, Prefetch: c.Prefetch, Unacked: c.Unacked(),
 						Timeout: c.timeout, Arguments: c.arguments})
 					listed = append(listed, c)
 				}
@@ -204,11 +209,13 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 			ch.mu.Unlock()
 		}
 	}
-	for i, c := range listed { // IsActive takes the dispatcher's lock, which must not be taken under a channel's.
+	// IsActive takes the dispatcher's lock, which must not be taken under a channel's.
+	for i, c := range listed {
 		rows[i].Active = c.Dispatcher.IsActive(&c.Consumer)
 	}
 	slices.SortFunc(rows, func(a, b ConsumerRow) int {
-		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.Session, b.Session))
+		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue),
+			cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.Session, b.Session))
 	})
 	return rows
 }

@@ -30,27 +30,30 @@ func TestListAndCloseConnections(t *testing.T) {
 	one.consume(ch, Consumer{Queue: "q", Tag: "t", Priority: 3, Arguments: []byte("\x01xt\x01")})
 	connections, err := a.broker.Connections()
 	check(t, err)
-	if len(connections) != 2 || connections[0].State != StateRunning || connections[0].Channels != 1 || connections[0].Client.Label() != "127.0.0.1:1 -> 127.0.0.1:5672" {
-		t.Fatalf("%+v", connections)
+	if len(connections) != 2 || connections[0].State != StateRunning || connections[0].Channels != 1 ||
+		connections[0].Client.Label() != "127.0.0.1:1 -> 127.0.0.1:5672" {
+		t.Fatalf("unexpected connections: %+v", connections)
 	}
 	channels, err := a.broker.Channels()
 	check(t, err)
-	if len(channels) != 1 || channels[0].Number != 7 || channels[0].Consumers != 1 || channels[0].Prefetch != 5 || !channels[0].Confirm || channels[0].Session != one.session.Name() {
-		t.Fatalf("%+v", channels)
+	if len(channels) != 1 || channels[0].Number != 7 || channels[0].Consumers != 1 ||
+		channels[0].Prefetch != 5 || !channels[0].Confirm || channels[0].Session != one.session.Name() {
+		t.Fatalf("unexpected channels: %+v", channels)
 	}
 	consumers, err := a.broker.Consumers()
 	check(t, err)
-	if len(consumers) != 1 || !consumers[0].Active || consumers[0].Priority != 3 || len(consumers[0].Arguments) != 4 || consumers[0].Vhost != "/" {
-		t.Fatalf("%+v", consumers)
+	if len(consumers) != 1 || !consumers[0].Active || consumers[0].Priority != 3 ||
+		len(consumers[0].Arguments) != 4 || consumers[0].Vhost != "/" {
+		t.Fatalf("unexpected consumers: %+v", consumers)
 	}
 	wantError(t, a.broker.CloseSession("9-9", "x"), fsm.NotFound, "no connection '9-9'")
-	check(t, a.broker.CloseSession(one.session.Name(), "go away"))
-	wantEnded(t, one.session, "go away")
+	check(t, a.broker.CloseSession(one.session.Name(), "closed by name"))
+	wantEnded(t, one.session, "closed by name")
 	if connections, _ = a.broker.Connections(); connections[0].State != StateClosing {
-		t.Fatalf("%+v", connections)
+		t.Fatalf("unexpected connections: %+v", connections)
 	}
-	check(t, a.broker.CloseSession("127.0.0.1:2 -> 127.0.0.1:5672", "you too"))
-	wantEnded(t, two.session, "you too")
+	check(t, a.broker.CloseSession("127.0.0.1:2 -> 127.0.0.1:5672", "closed by label"))
+	wantEnded(t, two.session, "closed by label")
 	own := a.connect()
 	own.session.Close()
 	wantEnded(t, own.session, "")
@@ -84,13 +87,13 @@ func TestFindExchangeTracksChanges(t *testing.T) {
 		check(t, w.session.DeclareExchange(testContext(t), Exchange{Name: "e", Kind: "fanout", Internal: true}))
 		for range 2 {
 			if e, ok := w.session.FindExchange("e"); !ok || !e.Internal {
-				t.Fatalf("%+v", e)
+				t.Fatalf("unexpected exchange: %+v", e)
 			}
 		}
 		check(t, w.session.DeleteExchange(testContext(t), "e", false))
 	}
 	if e, ok := w.session.FindExchange(""); !ok || e.Type != "direct" {
-		t.Fatalf("%+v", e)
+		t.Fatalf("unexpected exchange: %+v", e)
 	}
 	if n := testing.AllocsPerRun(100, func() { w.session.FindExchange("amq.topic") }); n != 0 {
 		t.Errorf("got %v allocations, want 0", n)
@@ -107,7 +110,7 @@ func TestReservedQueueNames(t *testing.T) {
 	}
 	state, err := w.session.QueueExists(testContext(t), made.Name)
 	if err != nil || state.Name != made.Name {
-		t.Fatalf("%+v %v", state, err)
+		t.Fatalf("got state %+v and error %v", state, err)
 	}
 }
 
@@ -124,9 +127,11 @@ func TestExclusiveQueueRefusesOtherConnections(t *testing.T) {
 	_, purged := s.Purge(ctx, "mine")
 	_, deleted := s.DeleteQueue(ctx, "mine", true, true)
 	for what, err := range map[string]error{"declare": declared, "redeclare": open, "passive": passive, "get": got, "purge": purged, "delete": deleted,
-		"consume": ch.Consume(ctx, Consumer{Queue: "mine"}, nil), "bind": s.Bind(ctx, Binding{Destination: "mine", Source: "amq.direct"})} {
+		"consume": ch.Consume(ctx, Consumer{Queue: "mine"}, nil),
+		"bind":    s.Bind(ctx, Binding{Destination: "mine", Source: "amq.direct"})} {
 		t.Run(what, func(t *testing.T) {
-			wantError(t, err, fsm.ResourceLocked, "RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'mine' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.")
+			wantError(t, err, fsm.ResourceLocked,
+				"RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'mine' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.")
 		})
 	}
 	check(t, s.Unbind(ctx, Binding{Destination: "mine", Source: "amq.direct"}))
@@ -152,7 +157,8 @@ func TestDeleteChecksIfUnusedBeforeIfEmpty(t *testing.T) {
 	if n, err := w.session.DeleteQueue(testContext(t), "q", true, false); err != nil || n != 1 {
 		t.Fatalf("got %d ready messages and error %v, want 1", n, err)
 	}
-	check(t, ch.SettleTag(fsm.Acknowledge, 0, true)) // acknowledging messages of a deleted queue is allowed
+	// Acknowledging messages of a deleted queue is allowed.
+	check(t, ch.SettleTag(fsm.Acknowledge, 0, true))
 	if n, err := w.session.DeleteQueue(testContext(t), "q", true, true); err != nil || n != 0 {
 		t.Fatalf("got %d ready messages and error %v, want 0", n, err)
 	}

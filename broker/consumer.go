@@ -25,14 +25,15 @@ type Consumer struct {
 // ReadArguments sets Priority and Timeout from x-priority and x-consumer-timeout in Arguments.
 func (c *Consumer) ReadArguments(vhost string) error {
 	integer := func(argument string) (int64, error) {
-		d, found := amqp091.Table(c.Arguments).Lookup(argument)
+		value, found := amqp091.Table(c.Arguments).Lookup(argument)
 		if !found {
 			return 0, nil
 		}
-		number, ok := d.Int()
+		number, ok := value.Int()
 		if !ok {
-			return 0, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid arg '%s' for queue '%s' in vhost '%s': \"expected integer, got %s\"",
-				argument, c.Queue, vhost, d.TypeName())
+			return 0, errorf(fsm.PreconditionFailed,
+				"PRECONDITION_FAILED - invalid arg '%s' for queue '%s' in vhost '%s': \"expected integer, got %s\"",
+				argument, c.Queue, vhost, value.TypeName())
 		}
 		return number, nil
 	}
@@ -42,7 +43,8 @@ func (c *Consumer) ReadArguments(vhost string) error {
 	}
 	timeout, err := integer("x-consumer-timeout")
 	if err == nil && timeout < 0 {
-		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue '%s' in vhost '%s': {value_negative,%d}",
+		err = errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue '%s' in vhost '%s': {value_negative,%d}",
 			c.Queue, vhost, timeout)
 	}
 	c.Timeout = time.Duration(min(timeout, maxAckTimeout.Milliseconds())) * time.Millisecond
@@ -120,7 +122,8 @@ func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag 
 		return err
 	}
 	c := &consumer{
-		Consumer:  dispatch.Consumer{Dispatcher: d, AutoAck: want.AutoAck, Exclusive: want.Exclusive, Priority: want.Priority},
+		Consumer: dispatch.Consumer{Dispatcher: d, AutoAck: want.AutoAck, Exclusive: want.Exclusive,
+			Priority: want.Priority},
 		tag:       tag,
 		channel:   ch,
 		timeout:   ch.session.leadership.broker.ackTimeout(d.Queue().Number, want.Timeout),
@@ -298,7 +301,8 @@ func (ch *Channel) expire(now time.Duration) {
 			gone = append(gone, e.consumer)
 		}
 	}
-	for _, t := range late.list { // Requeue before leaving: a queue's next active consumer waits for requeues in flight.
+	// Requeue before leaving: a queue's next active consumer waits for requeues in flight.
+	for _, t := range late.list {
 		t.dispatcher.Settle(ch.session.submissions, fsm.Return, t.consumers(), t.sequences()...)
 	}
 	for _, c := range gone {

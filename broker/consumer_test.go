@@ -113,12 +113,16 @@ func TestConsumeRefusals(t *testing.T) {
 	ch, second := w.channel(1), w.channel(2)
 	consume := func(c Consumer) error { return ch.Consume(testContext(t), c, func(string) {}) }
 	w.consume(ch, Consumer{Queue: "q", Tag: "t"})
-	wantError(t, consume(Consumer{Queue: "missing", Tag: "t"}), fsm.NotAllowed, "NOT_ALLOWED - attempt to reuse consumer tag 't'")
+	wantError(t, consume(Consumer{Queue: "missing", Tag: "t"}), fsm.NotAllowed,
+		"NOT_ALLOWED - attempt to reuse consumer tag 't'")
 	w.consume(second, Consumer{Queue: "q", Tag: "t"})
 	wantError(t, consume(Consumer{Queue: "missing"}), fsm.NotFound, "NOT_FOUND - no queue 'missing' in vhost '/'")
-	wantError(t, other.channel(1).Consume(testContext(t), Consumer{Queue: "mine", Exclusive: true}, func(string) {}), fsm.ResourceLocked, "does not match that of the original declaration")
-	wantError(t, consume(Consumer{Queue: "q", Exclusive: true}), fsm.AccessRefused, "ACCESS_REFUSED - queue 'q' in vhost '/' in exclusive use")
-	wantError(t, consume(Consumer{Queue: "single", Exclusive: true}), fsm.AccessRefused, "queue 'single' in vhost '/' in exclusive use")
+	wantError(t, other.channel(1).Consume(testContext(t), Consumer{Queue: "mine", Exclusive: true},
+		func(string) {}), fsm.ResourceLocked, "does not match that of the original declaration")
+	wantError(t, consume(Consumer{Queue: "q", Exclusive: true}), fsm.AccessRefused,
+		"ACCESS_REFUSED - queue 'q' in vhost '/' in exclusive use")
+	wantError(t, consume(Consumer{Queue: "single", Exclusive: true}), fsm.AccessRefused,
+		"queue 'single' in vhost '/' in exclusive use")
 	w.consume(ch, Consumer{Queue: "mine", Exclusive: true})
 	wantError(t, consume(Consumer{Queue: "mine"}), fsm.AccessRefused, "queue 'mine' in vhost '/' in exclusive use")
 }
@@ -141,7 +145,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 	w.awaitNoCredit("q")
 	w.wantNoDelivery()
 	if rows := w.session.Consumers("first"); len(rows) != 1 || !rows[0].Active {
-		t.Fatalf("%+v", rows)
+		t.Fatalf("unexpected consumers: %+v", rows)
 	}
 	check(t, ch.SettleTag(fsm.Acknowledge, two.Tag, false))
 	w.next("high", "3")
@@ -231,7 +235,7 @@ func TestQueueDeletionFreesConsumerTag(t *testing.T) {
 	select {
 	case c := <-w.cancelled:
 		if c.ConsumerTag != "t" || c.Channel != 1 || c.Cause != QueueGone {
-			t.Fatalf("%+v", c)
+			t.Fatalf("unexpected cancellation: %+v", c)
 		}
 	case <-testContext(t).Done():
 		t.Fatal("the consumer was not cancelled")
@@ -248,7 +252,8 @@ func TestWaitingConsumersPrecedeRequests(t *testing.T) {
 	for i := range 200 {
 		w.consume(ch, Consumer{Queue: "q", Tag: "a", AutoAck: true})
 		for _, body := range []string{"1", "2", "3"} {
-			check(t, w.session.Publish(t.Context(), []Publication{{RoutingKey: "q", Body: []byte(body)}}, CompleterFunc(func(fsm.Result) {})))
+			check(t, w.session.Publish(t.Context(),
+				[]Publication{{RoutingKey: "q", Body: []byte(body)}}, CompleterFunc(func(fsm.Result) {})))
 		}
 		switch i % 3 {
 		case 0:

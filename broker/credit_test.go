@@ -73,10 +73,12 @@ func TestPublishesAfterNewLimitReachConsumer(t *testing.T) {
 		definition, err := amqp091.AppendMap(nil, amqp091.Map{"max-length": int64(0), "overflow": "reject-publish"})
 		check(t, err)
 		a.latency.Store(int64(time.Millisecond))
-		w.session.leadership.system.Post(fsm.MemberBoots{}) // the policy and the publishes queue up behind it
+		// The policy and the publishes queue up behind it.
+		w.session.leadership.system.Post(fsm.MemberBoots{})
 		synctest.Wait()
 		go func() {
-			if _, err := w.session.PutPolicy(testContext(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
+			if _, err := w.session.PutPolicy(testContext(t),
+				fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
 				t.Error(err)
 			}
 		}()
@@ -112,7 +114,8 @@ func walkLimitedQueue(t *testing.T, random *rand.Rand) {
 	number := w.declareLimited(arguments)
 	a.latency.Store(random.Int64N(2) * int64(time.Millisecond))
 	// None, two priorities, and TTLs of 0 and 2 ms.
-	properties := []string{"", "", "\x08\x00\x01", "\x08\x00\x02", "\x01\x00\x010", "\x09\x00\x02\x010", "\x01\x00\x012"}
+	properties := []string{"", "", "\x08\x00\x01", "\x08\x00\x02", "\x01\x00\x010", "\x09\x00\x02\x010",
+		"\x01\x00\x012"}
 	var channels []*Channel // with one consumer each, oldest first
 	for step := range uint32(400) {
 		if len(channels) == 0 || len(channels) < 3 && random.IntN(10) == 0 {

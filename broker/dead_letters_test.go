@@ -50,7 +50,9 @@ func (m *rejecter) consumeDeadLetters(key string) *testClient {
 // message publishes a message and returns its delivery.
 func (m *rejecter) message(key, body string) Delivery {
 	m.t.Helper()
-	check(m.t, m.session.Publish(testContext(m.t), []Publication{{Exchange: "amq.fanout", RoutingKey: key, Body: []byte(body)}}, CompleterFunc(func(fsm.Result) {})))
+	check(m.t, m.session.Publish(testContext(m.t),
+		[]Publication{{Exchange: "amq.fanout", RoutingKey: key, Body: []byte(body)}},
+		CompleterFunc(func(fsm.Result) {})))
 	return m.next("q", body)
 }
 
@@ -71,7 +73,8 @@ func TestUnroutableDeadLetterDelaysNoOther(t *testing.T) {
 		m := newRejecter(t)
 		free := m.consumeDeadLetters("free")
 		for round := range 4 {
-			before, stuck, behind := m.message("free", "before"), m.message("late", fmt.Sprint(round)), m.message("free", "behind")
+			before, stuck, behind := m.message("free", "before"), m.message("late",
+				fmt.Sprint(round)), m.message("free", "behind")
 			m.reject(stuck)
 			for _, d := range []Delivery{behind, before} {
 				began := time.Now()
@@ -193,9 +196,13 @@ func TestDeadLettersAreThrottledOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Uint64
 		free.Store(1 << 40)
-		a := startNode(t, Config{Watermarks: Watermarks{DiskFree: func() (uint64, error) { return free.Load(), nil }, MinDiskFree: 1 << 30}})
+		a := startNode(t, Config{Watermarks: Watermarks{DiskFree: func() (uint64,
+			error) {
+			return free.Load(), nil
+		}, MinDiskFree: 1 << 30}})
 		w := a.connect()
-		arguments, err := amqp091.AppendMap(nil, map[string]any{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+		arguments, err := amqp091.AppendMap(nil,
+			map[string]any{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 		check(t, err)
 		w.declare(Queue{Name: "q", Arguments: arguments})
 		w.declare(Queue{Name: "dead"})
@@ -237,7 +244,8 @@ func TestDeadLettersOfManyQueuesShareEntries(t *testing.T) {
 		a := startNode(t, Config{})
 		w := a.connect()
 		w.declare(Queue{Name: "dead"})
-		arguments, err := amqp091.AppendMap(nil, amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+		arguments, err := amqp091.AppendMap(nil,
+			amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 		check(t, err)
 		ch := w.channel(1)
 		for i := range queues {
@@ -250,7 +258,8 @@ func TestDeadLettersOfManyQueuesShareEntries(t *testing.T) {
 		a.latency.Store(int64(entry))
 		began := time.Now()
 		check(t, ch.SettleTag(fsm.Reject, 0, true))
-		eventually(t, "all dead letters are routed", func() bool { q, _ := a.machine.Queue(1, "dead"); return q.Messages == queues })
+		eventually(t, "all dead letters are routed",
+			func() bool { q, _ := a.machine.Queue(1, "dead"); return q.Messages == queues })
 		if took := time.Since(began); took > queues*entry/4 {
 			t.Errorf("routing took as long as %d entries", took/entry)
 		}
@@ -265,15 +274,19 @@ func TestLargeDeadLettersAreSerialized(t *testing.T) {
 		a := startNode(t, Config{})
 		w := a.connect()
 		w.declare(Queue{Name: "dead"})
-		arguments, err := amqp091.AppendMap(nil, amqp091.Map{"x-message-ttl": int64(60_000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+		arguments, err := amqp091.AppendMap(nil,
+			amqp091.Map{"x-message-ttl": int64(60_000), "x-dead-letter-exchange": "",
+				"x-dead-letter-routing-key": "dead"})
 		check(t, err)
 		for i := range queues {
 			q := fmt.Sprint(i)
 			w.declare(Queue{Name: q, Arguments: arguments})
 			for at := uint64(0); at < size; at += fsm.MaxInlineBody {
-				check(t, w.session.BodyPart(testContext(t), 1, at, size, make([]byte, fsm.MaxInlineBody), 0, CompleterFunc(func(fsm.Result) {})))
+				check(t, w.session.BodyPart(testContext(t), 1, at, size,
+					make([]byte, fsm.MaxInlineBody), 0, CompleterFunc(func(fsm.Result) {})))
 			}
-			check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: q, Upload: 1}}, CompleterFunc(func(fsm.Result) {})))
+			check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: q, Upload: 1}},
+				CompleterFunc(func(fsm.Result) {})))
 		}
 		check(t, w.session.Settled(testContext(t)))
 		peak := uint64(0)

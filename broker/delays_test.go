@@ -30,7 +30,8 @@ func TestDelayedMessagesAreFairAcrossVhosts(t *testing.T) {
 		calm.declare(Queue{Name: "q", Durable: true})
 		calm.consume(calm.channel(1), Consumer{Queue: "q", Tag: "c"})
 		publish := func(w *testClient, after time.Duration) {
-			check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: "q", Properties: delay(after)}}, CompleterFunc(func(fsm.Result) {})))
+			check(t, w.session.Publish(testContext(t),
+				[]Publication{{RoutingKey: "q", Properties: delay(after)}}, CompleterFunc(func(fsm.Result) {})))
 		}
 		for i := range 1000 { // one is due each millisecond
 			publish(busy, 100*time.Millisecond+time.Duration(i)*time.Millisecond)

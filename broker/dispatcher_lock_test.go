@@ -19,16 +19,16 @@ func TestSlowReadDoesNotDelayConfirms(t *testing.T) {
 	w.consume(ch, Consumer{Queue: "slow"})
 	first, second := w.next("", "1"), w.next("", "2")
 	info, _ := a.machine.Queue(1, "slow")
-	v := a.broker.current.Load().existingDispatcher(info.Number)
-	v.Probe().Lock() // simulates a disk read
+	disp := a.broker.current.Load().existingDispatcher(info.Number)
+	disp.Probe().Lock() // simulates a disk read
 	check(t, ch.SettleTag(fsm.Acknowledge, first.Tag, false))
 	check(t, ch.SettleTag(fsm.Acknowledge, second.Tag, false))
 	w.publish("other", "3")
-	if v.Probe().State().Unacked != 2 {
-		t.Errorf("got %d unacknowledged messages during the read, want 2", v.Probe().State().Unacked)
+	if disp.Probe().State().Unacked != 2 {
+		t.Errorf("got %d unacknowledged messages during the read, want 2", disp.Probe().State().Unacked)
 	}
-	v.Probe().Unlock()
-	if held, _ := v.Counts(); held != 0 {
+	disp.Probe().Unlock()
+	if held, _ := disp.Counts(); held != 0 {
 		t.Errorf("got %d unacknowledged messages after the read, want 0", held)
 	}
 }
@@ -43,7 +43,9 @@ func TestSlowReadDoesNotBlockProposer(t *testing.T) {
 			return err
 		},
 		"policy": func(w *testClient) error {
-			_, err := w.session.PutPolicy(t.Context(), fsm.PutPolicy{Name: "short", Pattern: "slow", ApplyTo: "queues", Definition: []byte("\x0amax-lengthI\x00\x00\x01\x2c")})
+			_, err := w.session.PutPolicy(t.Context(),
+				fsm.PutPolicy{Name: "short", Pattern: "slow", ApplyTo: "queues",
+					Definition: []byte("\x0amax-lengthI\x00\x00\x01\x2c")})
 			return err
 		},
 	} {
@@ -57,14 +59,14 @@ func TestSlowReadDoesNotBlockProposer(t *testing.T) {
 			w.consume(w.channel(1), Consumer{Queue: "slow"})
 			w.next("", "1")
 			info, _ := a.machine.Queue(1, "slow")
-			v := a.broker.current.Load().existingDispatcher(info.Number)
-			v.Probe().Lock() // simulates a disk read
+			disp := a.broker.current.Load().existingDispatcher(info.Number)
+			disp.Probe().Lock() // simulates a disk read
 			done := make(chan error, 1)
 			go func() { done <- do(w) }()
 			for range 200 {
 				other.publish("other", "2")
 			}
-			v.Probe().Unlock()
+			disp.Probe().Unlock()
 			check(t, <-done)
 		})
 	}
@@ -83,13 +85,13 @@ func TestRequeueDuringBatchPreservesOrder(t *testing.T) {
 	w.consume(ch, Consumer{Queue: "q"})
 	first := w.next("", "1")
 	info, _ := a.machine.Queue(1, "q")
-	v := a.broker.current.Load().existingDispatcher(info.Number)
+	disp := a.broker.current.Load().existingDispatcher(info.Number)
 	a.gate.Lock()
 	check(t, ch.SettleTag(fsm.Return, first.Tag, false))
-	v.Probe().Lock() // the batch starts before the requeue is applied
+	disp.Probe().Lock() // the batch starts before the requeue is applied
 	a.gate.Unlock()
 	w.publish("other", "3") // and continues after it
-	v.Probe().DeliverAndUnlock()
+	disp.Probe().DeliverAndUnlock()
 	w.next("", "1")
 }
 
@@ -103,10 +105,10 @@ func TestZeroTTLSurvivesJoin(t *testing.T) {
 	w.declare(Queue{Name: "q", Durable: true, Arguments: arguments})
 	w.consume(w.channel(1), Consumer{Queue: "q"})
 	info, _ := a.machine.Queue(1, "q")
-	v := a.broker.current.Load().existingDispatcher(info.Number)
-	v.Probe().Lock()
+	disp := a.broker.current.Load().existingDispatcher(info.Number)
+	disp.Probe().Lock()
 	w.publish("q", "m")
-	v.Probe().ExpireZeroTTL()
-	v.Probe().Unlock()
+	disp.Probe().ExpireZeroTTL()
+	disp.Probe().Unlock()
 	w.next("", "m")
 }

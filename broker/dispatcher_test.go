@@ -43,8 +43,8 @@ func TestDueRetryIsNotPolled(t *testing.T) {
 		time.Sleep(time.Second) // the first message becomes due
 		synctest.Wait()
 		info, _ := a.machine.Queue(1, "q")
-		v := a.broker.current.Load().existingDispatcher(info.Number)
-		if again := v.Probe().RetryDelay(); again != 0 {
+		disp := a.broker.current.Load().existingDispatcher(info.Number)
+		if again := disp.Probe().RetryDelay(); again != 0 {
 			t.Errorf("got retry delay %v, want none", again)
 		}
 		check(t, ch.SettleTag(fsm.Acknowledge, second.Tag, false))
@@ -67,18 +67,18 @@ func TestIdleReadAheadIsReleased(t *testing.T) {
 				}
 			})
 			if !found || err != nil {
-				t.Error(found, err)
+				t.Errorf("get: found %v, error %v; want a message", found, err)
 			}
 		}
 		get("1")
 		time.Sleep(3 * idleInterval)
 		info, _ := a.machine.Queue(1, "q")
-		v := a.broker.current.Load().existingDispatcher(info.Number)
-		v.Probe().Lock()
-		if v.Probe().State().ReadAhead > 0 {
+		disp := a.broker.current.Load().existingDispatcher(info.Number)
+		disp.Probe().Lock()
+		if disp.Probe().State().ReadAhead > 0 {
 			t.Error("the idle dispatcher kept its read-ahead")
 		}
-		v.Probe().Unlock()
+		disp.Probe().Unlock()
 		get("2")
 	})
 }

@@ -117,4 +117,4 @@ type Completer interface {
 type CompleterFunc func(fsm.Result)
 
 // Complete calls f with the result.
-func (pr CompleterFunc) Complete(_ uint64, r fsm.Result) { pr(r) }
+func (f CompleterFunc) Complete(_ uint64, r fsm.Result) { f(r) }

@@ -35,7 +35,8 @@ func TestMatchesTopic(t *testing.T) {
 }
 
 func TestFilterComparesHeadersAsText(t *testing.T) {
-	properties, err := amqp091.AppendProperties(nil, &amqp091.Properties{Headers: amqp091.Map{"s": "x", "n": int32(-3), "b": true, "f": 1.5, "v": nil}})
+	properties, err := amqp091.AppendProperties(nil,
+		&amqp091.Properties{Headers: amqp091.Map{"s": "x", "n": int32(-3), "b": true, "f": 1.5, "v": nil}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +46,8 @@ func TestFilterComparesHeadersAsText(t *testing.T) {
 		want   bool
 	}{
 		{Filter{}, true},
-		{Filter{Headers: []HeaderFilter{{"s", "x", false}, {"n", "-3", false}, {"b", "true", false}, {"f", "1.5", false}}}, true},
+		{Filter{Headers: []HeaderFilter{{"s", "x", false}, {"n", "-3", false}, {"b", "true", false},
+			{"f", "1.5", false}}}, true},
 		{Filter{Headers: []HeaderFilter{{"s", "x", false}, {"n", "3", false}}}, false},
 		{Filter{Headers: []HeaderFilter{{"v", "", true}}}, true},
 		{Filter{Headers: []HeaderFilter{{"w", "", true}}}, false},
@@ -63,12 +65,15 @@ func TestFilterComparesHeadersAsText(t *testing.T) {
 
 func FuzzFirstDeath(f *testing.F) {
 	f.Add([]byte{0, 0})
-	properties, _ := amqp091.AppendProperties(nil, &amqp091.Properties{Headers: amqp091.Map{"x-first-death-queue": "q", "x-first-death-reason": "expired",
-		"x-death": []any{amqp091.Map{"queue": "q", "reason": "expired", "count": int64(2), "routing-keys": []any{"k"}}}}})
+	properties, _ := amqp091.AppendProperties(nil,
+		&amqp091.Properties{Headers: amqp091.Map{"x-first-death-queue": "q", "x-first-death-reason": "expired",
+			"x-death": []any{amqp091.Map{"queue": "q", "reason": "expired", "count": int64(2),
+				"routing-keys": []any{"k"}}}}})
 	f.Add(properties)
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if first, ok := firstDeath(p); !ok && first.hasKey || len(first.queue)+len(first.exchange)+len(first.key) > 3*fsm.MaxNameBytes {
-			t.Fatalf("%+v", first)
+		if first, ok := firstDeath(p); !ok && first.hasKey ||
+			len(first.queue)+len(first.exchange)+len(first.key) > 3*fsm.MaxNameBytes {
+			t.Fatalf("unexpected origin: %+v", first)
 		}
 		countDeaths(p)
 	})

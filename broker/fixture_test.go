@@ -32,7 +32,8 @@ type testNode struct {
 
 func startNode(t testing.TB, c Config) *testNode {
 	b := New(c)
-	a := &testNode{t: t, broker: b, machine: fsm.New(fsm.Options{Observer: b}), queue: make(chan func(), 64), changed: make(chan struct{})}
+	a := &testNode{t: t, broker: b, machine: fsm.New(fsm.Options{Observer: b}),
+		queue: make(chan func(), 64), changed: make(chan struct{})}
 	b.Attach(a, a.machine)
 	ctx, cancel := context.WithCancel(context.Background())
 	var work, committing sync.WaitGroup
@@ -146,7 +147,8 @@ func (w *testClient) publish(key string, bodies ...string) {
 func (w *testClient) send(key, body string) uint32 {
 	w.t.Helper()
 	done := make(chan fsm.Result, 1)
-	check(w.t, w.session.Publish(testContext(w.t), []Publication{{RoutingKey: key, Body: []byte(body)}}, CompleterFunc(func(r fsm.Result) { done <- r })))
+	check(w.t, w.session.Publish(testContext(w.t), []Publication{{RoutingKey: key, Body: []byte(body)}},
+		CompleterFunc(func(r fsm.Result) { done <- r })))
 	select {
 	case r := <-done:
 		check(w.t, resultError(r))
@@ -229,10 +231,10 @@ func (w *testClient) awaitNoCredit(queue string) {
 	w.t.Helper()
 	info, err := w.session.queue(queue)
 	check(w.t, err)
-	v := w.session.leadership.dispatcher(info.Number)
+	disp := w.session.leadership.dispatcher(info.Number)
 	eventually(w.t, "no consumer can take a message from "+queue, func() bool {
-		v.Probe().Lock()
-		defer v.Probe().Unlock()
-		return !v.Probe().HasReadyConsumer()
+		disp.Probe().Lock()
+		defer disp.Probe().Unlock()
+		return !disp.Probe().HasReadyConsumer()
 	})
 }

@@ -35,7 +35,8 @@ func (w *testClient) publishGrouped(queue string, bodies ...string) {
 			p.Properties = nil
 		}
 		done := make(chan fsm.Result, 1)
-		check(w.t, w.session.Publish(testContext(w.t), []Publication{p}, CompleterFunc(func(r fsm.Result) { done <- r })))
+		check(w.t, w.session.Publish(testContext(w.t), []Publication{p},
+			CompleterFunc(func(r fsm.Result) { done <- r })))
 		if r := <-done; r.Code != fsm.OK || r.Routed != 1 {
 			w.t.Fatalf("%q: %+v", b, r)
 		}
@@ -118,11 +119,12 @@ func (w *testClient) awaitFullyRead(queue string) {
 	w.t.Helper()
 	info, err := w.session.queue(queue)
 	check(w.t, err)
-	v := w.session.leadership.dispatcher(info.Number)
+	disp := w.session.leadership.dispatcher(info.Number)
 	eventually(w.t, "all messages are read", func() bool {
-		v.Probe().Lock()
-		defer v.Probe().Unlock()
-		return v.Probe().State().Cursor > w.session.leadership.broker.machine.LastSequence(info.Number) && v.Probe().State().ReadAhead == 0
+		disp.Probe().Lock()
+		defer disp.Probe().Unlock()
+		return disp.Probe().State().Cursor > w.session.leadership.broker.machine.LastSequence(info.Number) &&
+			disp.Probe().State().ReadAhead == 0
 	})
 }
 
@@ -138,7 +140,9 @@ func TestGroupsAreDeliveredInParallel(t *testing.T) {
 	for g := range groups { // publish group by group
 		for n := range each {
 			done := make(chan fsm.Result, 1)
-			check(t, w.session.Publish(testContext(t), []Publication{{Exchange: "amq.topic", RoutingKey: fmt.Sprint("g", g), Body: []byte{byte(n)}}}, CompleterFunc(func(r fsm.Result) { done <- r })))
+			check(t, w.session.Publish(testContext(t),
+				[]Publication{{Exchange: "amq.topic", RoutingKey: fmt.Sprint("g", g),
+					Body: []byte{byte(n)}}}, CompleterFunc(func(r fsm.Result) { done <- r })))
 			<-done
 		}
 	}
@@ -150,7 +154,8 @@ func TestGroupsAreDeliveredInParallel(t *testing.T) {
 	for n := range groups * each {
 		d := w.next("", "")
 		if d.Message.Body[0] != position[d.Message.RoutingKey] {
-			t.Fatalf("got message %d of %s, want %d", d.Message.Body[0], d.Message.RoutingKey, position[d.Message.RoutingKey])
+			t.Fatalf("got message %d of %s, want %d", d.Message.Body[0], d.Message.RoutingKey,
+				position[d.Message.RoutingKey])
 		}
 		position[d.Message.RoutingKey]++
 		got[d.ConsumerTag]++
@@ -260,7 +265,8 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		round++
 		queue := fmt.Sprint("q", round)
-		o := &groupOracle{states: map[string][]messageState{}, holders: map[string]string{}, held: map[string][]*heldDelivery{}}
+		o := &groupOracle{states: map[string][]messageState{}, holders: map[string]string{},
+			held: map[string][]*heldDelivery{}}
 		publisher := a.connect()
 		publisher.declare(Queue{Name: queue, Arguments: byHeader})
 		sessions := map[string]*groupClient{}
@@ -268,12 +274,14 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 		open := func(slot int) {
 			opened++
 			g := &groupClient{groupOracle: o, name: fmt.Sprint("s", slot, ".", opened), client: &testClient{t: t}}
-			s, err := a.broker.Open(Client{Name: g.name, Peer: "127.0.0.1:1", Local: "127.0.0.1:5672", User: "guest"}, "/", g)
+			s, err := a.broker.Open(Client{Name: g.name, Peer: "127.0.0.1:1", Local: "127.0.0.1:5672",
+				User: "guest"}, "/", g)
 			check(t, err)
 			g.client.session = s
 			g.ch = g.client.channel(1)
 			g.ch.Qos(uint32(rapid.IntRange(0, 3).Draw(r, "prefetch")), false)
-			g.client.consume(g.ch, Consumer{Queue: queue, Tag: "c0", Priority: int64(rapid.IntRange(0, 1).Draw(r, "priority"))})
+			g.client.consume(g.ch, Consumer{Queue: queue, Tag: "c0",
+				Priority: int64(rapid.IntRange(0, 1).Draw(r, "priority"))})
 			sessions[fmt.Sprint(slot)] = g
 		}
 		for slot := range 8 {
@@ -303,7 +311,7 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 			}
 			return list
 		}
-		back := func(list []*heldDelivery) {
+		requeued := func(list []*heldDelivery) {
 			o.mu.Lock()
 			defer o.mu.Unlock()
 			for _, x := range list {
@@ -336,14 +344,14 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 				if list := take(g, true, stateRequeuing); list != nil {
 					// Tags ascend, so multiple covers exactly this list.
 					check(t, g.ch.SettleTag(fsm.Return, list[len(list)-1].tag, true))
-					back(list)
+					requeued(list)
 				}
 			case 8:
 				list := take(g, false, stateRequeuing)
 				for _, x := range list {
 					check(t, x.channel.SettleTag(fsm.Return, x.tag, false))
 				}
-				back(list)
+				requeued(list)
 			case 9:
 				check(t, g.ch.Cancel(testContext(t), "c0"))
 				g.client.consume(g.ch, Consumer{Queue: queue, Tag: "c0"})
@@ -357,7 +365,7 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 				}
 				o.mu.Unlock()
 				g.client.session.Close()
-				back(list)
+				requeued(list)
 				open(slot)
 			case 11:
 				get := &groupClient{groupOracle: o, name: g.name, ch: g.ch}
@@ -409,7 +417,10 @@ func TestGroupsIgnoreDelayedRetry(t *testing.T) {
 	a := startNode(t, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true, Arguments: byHeader})
-	_, err := w.session.PutPolicy(testContext(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "queues", Definition: []byte("\x11delayed-retry-minI\x00\x36\xee\x80")}) // an hour
+	// The policy sets a retry delay of one hour.
+	_, err := w.session.PutPolicy(testContext(t),
+		fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "queues",
+			Definition: []byte("\x11delayed-retry-minI\x00\x36\xee\x80")})
 	check(t, err)
 	w.publishGrouped("q", "a 1", "a 2")
 	ch := w.channel(1)

@@ -64,7 +64,9 @@ func (l *leadership) endStalled(sessions []*Session) {
 	if total <= limit || b.flow.Low()&flow.Memory == 0 && b.machine.Totals().UploadBytes <= fsm.MaxUploadBytes/2 {
 		return
 	}
-	slices.SortStableFunc(stalled, func(x, y *Session) int { return cmp.Compare(x.incomplete.since, y.incomplete.since) })
+	slices.SortStableFunc(stalled, func(x, y *Session) int {
+		return cmp.Compare(x.incomplete.since, y.incomplete.since)
+	})
 	for _, s := range stalled {
 		if total <= limit {
 			return

@@ -27,7 +27,8 @@ func TestStalledUploadsAreClosed(t *testing.T) {
 		begin := func(parts int) *testClient {
 			w := a.connect()
 			for i := range uint64(parts) {
-				check(t, w.session.BodyPart(testContext(t), 1, i<<20, 100<<20, make([]byte, 1<<20), 0, CompleterFunc(func(fsm.Result) {})))
+				check(t, w.session.BodyPart(testContext(t), 1, i<<20, 100<<20, make([]byte, 1<<20), 0,
+					CompleterFunc(func(fsm.Result) {})))
 			}
 			check(t, w.session.submissions.Wait(testContext(t)))
 			time.Sleep(time.Second)
@@ -52,7 +53,8 @@ func TestStalledUploadsAreClosed(t *testing.T) {
 		}
 		healthy.publish("q", "m")
 		for i, w := range stalled {
-			if reason := w.session.Reason(); (reason != "") != (i < 2) || i < 2 && !strings.Contains(reason, "incomplete messages on this connection") {
+			if reason := w.session.Reason(); (reason != "") != (i < 2) || i < 2 &&
+				!strings.Contains(reason, "incomplete messages on this connection") {
 				t.Errorf("connection %d has close reason %q", i, reason)
 			}
 		}

@@ -32,9 +32,9 @@ func TestRestartDeletesExclusiveQueues(t *testing.T) {
 	a := startNode(t, Config{})
 	former, other := a.connect(), a.connect()
 	former.declare(Queue{Name: "mine", Exclusive: true})
-	former.declare(Queue{Name: "mine too", Exclusive: true, Durable: true})
-	other.declare(Queue{Name: "other's", Exclusive: true})
-	other.declare(Queue{Name: "everybody's", Durable: true})
+	former.declare(Queue{Name: "mine-durable", Exclusive: true, Durable: true})
+	other.declare(Queue{Name: "other", Exclusive: true})
+	other.declare(Queue{Name: "shared", Durable: true})
 	a.restartLeadership()
 	former.session.Close()
 	w := a.connect()
@@ -51,7 +51,8 @@ func TestRestartDeletesExclusiveQueues(t *testing.T) {
 func TestRestartDropsClientState(t *testing.T) {
 	a := startNode(t, Config{})
 	w := a.connect()
-	w.declare(Queue{Name: "q", Durable: true, Arguments: []byte("\x0cx-max-lengthb\x02")}) // a limited queue, so deliveries are claimed
+	// The queue is limited, so deliveries are claimed.
+	w.declare(Queue{Name: "q", Durable: true, Arguments: []byte("\x0cx-max-lengthb\x02")})
 	ch := w.channel(1)
 	w.consume(ch, Consumer{Queue: "q", Tag: "t", Exclusive: true})
 	w.publish("q", "1")
@@ -74,12 +75,13 @@ func TestEndedLeadershipReportsNotLeader(t *testing.T) {
 	a := startNode(t, Config{})
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true})
-	_, v, err := w.session.findQueue(t.Context(), "q")
+	_, disp, err := w.session.findQueue(t.Context(), "q")
 	if err != nil {
 		t.Fatal(err)
 	}
 	a.restartLeadership()
-	if err := w.session.leadership.joinError(v, v.Join(t.Context(), &dispatch.Consumer{}, nil)); AsError(err).Code != NotLeader {
+	if err := w.session.leadership.joinError(disp,
+		disp.Join(t.Context(), &dispatch.Consumer{}, nil)); AsError(err).Code != NotLeader {
 		t.Errorf("joining a closed dispatcher: got %v, want NotLeader", err)
 	}
 	if _, err := w.session.QueueExists(t.Context(), ReplyQueue+".x"); AsError(err).Code != NotLeader {
@@ -101,8 +103,11 @@ func TestRequestsFailAfterLeadershipEnds(t *testing.T) {
 			_, err := ch.Get(ctx, q, false, func(*Delivery, uint64) {})
 			return err
 		},
-		"consume": func(ctx context.Context, q string) error { return ch.Consume(ctx, Consumer{Queue: q}, func(string) {}) },
-		"purge":   func(ctx context.Context, q string) error { _, err := w.session.Purge(ctx, q); return err },
+		"consume": func(ctx context.Context,
+			q string) error {
+			return ch.Consume(ctx, Consumer{Queue: q}, func(string) {})
+		},
+		"purge": func(ctx context.Context, q string) error { _, err := w.session.Purge(ctx, q); return err },
 		"delete": func(ctx context.Context, q string) error {
 			_, err := w.session.DeleteQueue(ctx, q, false, false)
 			return err

@@ -17,7 +17,9 @@ func (w *testClient) limit(n byte) (applied func()) {
 	before := w.session.submissions.Position()
 	done := make(chan error, 1)
 	go func() {
-		_, err := w.session.PutPolicy(testContext(w.t), fsm.PutPolicy{Name: "p", Pattern: "^q$", ApplyTo: "queues", Definition: []byte{10, 'm', 'a', 'x', '-', 'l', 'e', 'n', 'g', 't', 'h', 'b', n}})
+		_, err := w.session.PutPolicy(testContext(w.t),
+			fsm.PutPolicy{Name: "p", Pattern: "^q$", ApplyTo: "queues",
+				Definition: []byte{10, 'm', 'a', 'x', '-', 'l', 'e', 'n', 'g', 't', 'h', 'b', n}})
 		done <- err
 	}()
 	eventually(w.t, "the policy is submitted", func() bool { return w.session.submissions.Position() > before })
@@ -34,7 +36,8 @@ func TestNewLimitKeepsUnackedMessages(t *testing.T) {
 	p := w.session.leadership.proposer
 	p.Pause(testContext(t))
 	applied := w.limit(3)
-	check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: "q", Body: []byte("6")}}, CompleterFunc(func(fsm.Result) {})))
+	check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: "q", Body: []byte("6")}},
+		CompleterFunc(func(fsm.Result) {})))
 	p.Resume()
 	applied()
 	if n := w.messagesLeft(); n != 6 {
@@ -57,7 +60,8 @@ func TestGetFindsMessageRequeuedDuringNewLimit(t *testing.T) {
 	now, cancel := context.WithCancel(t.Context())
 	cancel()
 	p.Pause(now)
-	check(t, ch.SettleTag(fsm.Acknowledge, 1, false)) // puts the client's queue ahead of the broker's
+	// This acknowledgement puts the client's submission queue ahead of the broker's.
+	check(t, ch.SettleTag(fsm.Acknowledge, 1, false))
 	a.gate.Unlock()
 	applied()
 	check(t, ch.SettleTag(fsm.Return, 2, false))
@@ -87,7 +91,8 @@ func TestRequeueDuringANewLimitLosesNoCredit(t *testing.T) {
 		check(t, ch.SettleTag(fsm.Return, 1, false)) // applied before the policy
 		synctest.Wait()
 		go func() {
-			if _, err := w.session.PutPolicy(testContext(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
+			if _, err := w.session.PutPolicy(testContext(t),
+				fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "all", Definition: definition}); err != nil {
 				t.Error(err)
 			}
 		}()

@@ -49,7 +49,8 @@ func (l *leadership) maintain(ctx context.Context) {
 				stated = fsm.Audit{Index: index, Version: l.broker.machine.HashVersion(), Hash: hash}
 				l.system.Post(stated)
 			}
-		} else if stated.Index > 0 { // The leader's own audit never contradicts it, so it must ask the other nodes.
+		} else if stated.Index > 0 {
+			// The leader's own audit never contradicts it, so it must ask the other nodes.
 			l.broker.repairer.Suspect(stated)
 			stated = fsm.Audit{}
 		}

@@ -75,7 +75,8 @@ func (s *Session) Move(ctx context.Context, m Move) (*Moved, error) {
 	if err != nil {
 		return nil, err
 	}
-	mv := &moveStep{Move: m, session: s, dispatcher: d, number: info.Number, targets: map[string]uint64{}, deadline: time.Now().Add(maxStepTime)}
+	mv := &moveStep{Move: m, session: s, dispatcher: d, number: info.Number,
+		targets: map[string]uint64{}, deadline: time.Now().Add(maxStepTime)}
 	if err := mv.resolveTarget(info); err != nil {
 		return nil, err
 	}
@@ -91,11 +92,13 @@ func (s *Session) Move(ctx context.Context, m Move) (*Moved, error) {
 
 func (m *Move) check() error {
 	if m.Target > TargetNowhere {
-		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid move target %d; use a queue (0), an exchange (1), the "+
-			"original queue (2), the original exchange (3) or nowhere (4)", m.Target)
+		return errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - invalid move target %d; use a queue (0), an exchange (1), the "+
+				"original queue (2), the original exchange (3) or nowhere (4)", m.Target)
 	}
 	if len(m.Key) > fsm.MaxNameBytes {
-		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a routing key of %d bytes is longer than %d", len(m.Key), fsm.MaxNameBytes)
+		return errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - a routing key of %d bytes is longer than %d", len(m.Key), fsm.MaxNameBytes)
 	}
 	return m.Filter.check()
 }
@@ -121,7 +124,8 @@ func (m *moveStep) resolveTarget(from fsm.QueueInfo) error {
 			return err
 		}
 		if to.Number == from.Number {
-			return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - queue '%s' in vhost '%s' is both the source and the target", m.To, s.Vhost.Name)
+			return errorf(fsm.PreconditionFailed,
+				"PRECONDITION_FAILED - queue '%s' in vhost '%s' is both the source and the target", m.To, s.Vhost.Name)
 		}
 		m.targets[m.To] = to.Number
 	case TargetExchange:
@@ -130,7 +134,8 @@ func (m *moveStep) resolveTarget(from fsm.QueueInfo) error {
 			return errorf(fsm.NotFound, "NOT_FOUND - no exchange '%s' in vhost '%s'", m.To, s.Vhost.Name)
 		}
 		if e.Internal {
-			return errorf(fsm.AccessRefused, "ACCESS_REFUSED - cannot publish to internal exchange '%s' in vhost '%s'", m.To, s.Vhost.Name)
+			return errorf(fsm.AccessRefused,
+				"ACCESS_REFUSED - cannot publish to internal exchange '%s' in vhost '%s'", m.To, s.Vhost.Name)
 		}
 	}
 	return nil
@@ -141,11 +146,13 @@ func (m *moveStep) resolveTarget(from fsm.QueueInfo) error {
 func (m *moveStep) run(ctx context.Context) error {
 	for scanned, bytes, handled := 0, 0, 0; scanned < maxScanned && bytes < maxScannedBytes && handled < maxStepMoves && time.Now().Before(m.deadline); {
 		if !m.DryRun && m.Target != TargetNowhere {
-			if err := m.session.waitForFlow(ctx); err != nil { // a move uses as much disk space as a publish
+			if err := m.session.waitForFlow(ctx); err != nil {
+				// A move uses as much disk space as a publish.
 				return err
 			}
 		}
-		kept, next, reserved, err := m.session.leadership.readWithBudget(ctx, *m.dispatcher.Queue(), m.out.Next, m.out.Upto, maxMoveMessages)
+		kept, next, reserved, err := m.session.leadership.readWithBudget(ctx, *m.dispatcher.Queue(),
+			m.out.Next, m.out.Upto, maxMoveMessages)
 		if err != nil {
 			return err
 		}
@@ -224,12 +231,12 @@ func (m *moveStep) moveMatched(ctx context.Context, matched []fsm.Kept) error {
 // outcome is the result of one command of a move, with the number of unacknowledged messages that
 // it skipped.
 type outcome struct {
-	held   int
-	result fsm.Result
+	unacked int
+	result  fsm.Result
 }
 
 func (m *moveStep) tally(o outcome) error {
-	m.out.Held += uint64(o.held)
+	m.out.Held += uint64(o.unacked)
 	if err := resultError(o.result); err != nil {
 		return err
 	}
@@ -317,39 +324,40 @@ func (m *moveStep) queueNumber(name string) uint64 {
 func (m *moveStep) submit(ctx context.Context, c *fsm.Move, done func(outcome)) error {
 	s := m.session
 	upload := uint64(0)
-	if p := &c.Messages[0].Message; len(p.Body) > fsm.MaxInlineBody { // such a message is alone in its command
+	if p := &c.Messages[0].Message; len(p.Body) > fsm.MaxInlineBody {
+		// A message this large is alone in its command.
 		upload = operatorUpload | s.moveUploads.Add(1)
 		s.markOwner()
 		if err := s.submissions.SendParts(ctx, p, s.ID, upload); err != nil {
 			return err
 		}
 	}
-	held := 0
+	unacked := 0
 	return m.dispatcher.SubmitFrozen(ctx, s.submissions, fsm.Size(c), func(runs []fsm.Run) fsm.Command {
 		c.Messages = slices.DeleteFunc(c.Messages, func(x fsm.Moved) bool {
 			if !inRuns(runs, x.Sequence) {
 				return false
 			}
-			held++
+			unacked++
 			return true
 		})
 		if len(c.Messages) == 0 && upload != 0 {
 			return &fsm.DropUpload{Session: s.ID, Upload: upload}
 		}
 		return c
-	}, func(r fsm.Result) { done(outcome{held, r}) })
+	}, func(r fsm.Result) { done(outcome{unacked, r}) })
 }
 
 // remove deletes the messages that are not unacknowledged.
 func (m *moveStep) remove(ctx context.Context, matched []fsm.Kept) error {
 	sequences := sequencesOf(matched)
-	held := 0
+	unacked := 0
 	done := make(chan outcome, 1)
 	if err := m.dispatcher.SubmitFrozen(ctx, m.session.submissions, deleteEntryBytes, func(runs []fsm.Run) fsm.Command {
 		free := slices.DeleteFunc(sequences, func(q uint64) bool { return inRuns(runs, q) })
-		held = len(matched) - len(free)
+		unacked = len(matched) - len(free)
 		return &fsm.DeleteMessages{Queue: m.number, Runs: dispatch.ToRuns(free)}
-	}, func(r fsm.Result) { done <- outcome{held, r} }); err != nil {
+	}, func(r fsm.Result) { done <- outcome{unacked, r} }); err != nil {
 		return err
 	}
 	select {

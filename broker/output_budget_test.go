@@ -45,8 +45,9 @@ func (s *slowClient) Full() bool     { return s.out.Full() }
 
 // get gets a message and buffers it like a delivery.
 func (s *slowClient) get(ch *Channel, queue string) {
-	if found, err := ch.Get(testContext(s.t), queue, false, func(d *Delivery, _ uint64) { s.Deliver(*d) }); !found || err != nil {
-		s.t.Error(found, err)
+	if found, err := ch.Get(testContext(s.t), queue, false,
+		func(d *Delivery, _ uint64) { s.Deliver(*d) }); !found || err != nil {
+		s.t.Errorf("get: found %v, error %v; want a message", found, err)
 	}
 }
 
@@ -107,8 +108,8 @@ func TestLargeDeliveriesShareOutputBudget(t *testing.T) {
 				}
 				reading.Wait()
 				synctest.Wait()
-				for _, v := range a.broker.current.Load().dispatchers {
-					if v.Probe().State().OverBudget {
+				for _, disp := range a.broker.current.Load().dispatchers {
+					if disp.Probe().State().OverBudget {
 						t.Error("an idle dispatcher still polls for the output budget")
 					}
 				}
@@ -191,9 +192,9 @@ func TestLimitedQueueReadsFewLargeMessages(t *testing.T) {
 		w.publish("q", string(bytes.Repeat([]byte{byte(i)}, size)))
 	}
 	info, _ := a.machine.Queue(1, "q")
-	v, maxBytes := a.broker.current.Load().dispatcher(info.Number), 0
+	disp, maxBytes := a.broker.current.Load().dispatcher(info.Number), 0
 	s := a.connectSlow()
-	s.before = func() { maxBytes = max(maxBytes, v.Probe().State().ReadAhead*size+int(a.broker.outgoing.Used())) }
+	s.before = func() { maxBytes = max(maxBytes, disp.Probe().State().ReadAhead*size+int(a.broker.outgoing.Used())) }
 	s.consume(s.channel(1), Consumer{Queue: "q", AutoAck: true})
 	body := make([]byte, size)
 	for i := range messages {
@@ -203,8 +204,8 @@ func TestLimitedQueueReadsFewLargeMessages(t *testing.T) {
 			t.Fatalf("got message %d, want %d", body[0], i)
 		}
 	}
-	v.Probe().Lock()
-	defer v.Probe().Unlock()
+	disp.Probe().Lock()
+	defer disp.Probe().Unlock()
 	if maxBytes > 2*size {
 		t.Errorf("%d MiB were in memory at once", maxBytes>>20)
 	}

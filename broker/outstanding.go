@@ -30,7 +30,9 @@ type unacked struct {
 	dispatcher *dispatch.Dispatcher
 	consumer   *consumer // nil for a get
 	sequence   uint64
-	since      time.Duration // since is the leadership's age at the time of delivery. It may be slightly earlier if the consumer has no timeout.
+	// since is the leadership's age at the time of delivery. It may be slightly earlier if the
+	// consumer has no timeout.
+	since time.Duration
 }
 
 // outstandingSlack is the number of tombstones allowed beyond the number of live entries.

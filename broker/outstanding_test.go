@@ -13,17 +13,17 @@ import (
 // outstanding behaves like a sorted map under random adds, takes and put-backs.
 func TestOutstandingIsASortedMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		v := &dispatch.Dispatcher{}
+		disp := &dispatch.Dispatcher{}
 		var o outstanding
 		model := map[uint64]uint64{}
 		var last uint64
-		var back []entry
+		var requeued []entry
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			switch rapid.IntRange(0, 3).Draw(t, "step") {
 			case 0:
 				for range rapid.IntRange(1, 300).Draw(t, "deliveries") {
 					last += uint64(rapid.SampledFrom([]int{1, 1, 1, 50}).Draw(t, "gap"))
-					o.add(last, unacked{dispatcher: v, sequence: last * 10})
+					o.add(last, unacked{dispatcher: disp, sequence: last * 10})
 					model[last] = last * 10
 				}
 			case 1, 2:
@@ -42,17 +42,17 @@ func TestOutstandingIsASortedMap(t *testing.T) {
 						t.Fatalf("tag %d has sequence %d", e.tag, e.sequence)
 					}
 					got = append(got, e.tag)
-					back = append(back, e)
+					requeued = append(requeued, e)
 				})
 				if n != len(want) || !slices.Equal(got, want) {
 					t.Fatalf("take(%d, %d) = %v, want %v", from, to, got, want)
 				}
 			case 3:
-				o.putBack(back)
-				for _, e := range back {
+				o.putBack(requeued)
+				for _, e := range requeued {
 					model[e.tag] = e.sequence
 				}
-				back = nil
+				requeued = nil
 			}
 			var tags []uint64
 			for e := range o.all {
@@ -79,7 +79,8 @@ func TestUnknownRangeDoesNotFailOthers(t *testing.T) {
 	if err == nil || taken.n != 2 || ch.unacked.n != 2 || !slices.Equal(unknown, []Range{{1, 1}}) {
 		t.Errorf("%d taken, %d left, %v unknown, error %v", taken.n, ch.unacked.n, unknown, err)
 	}
-	if unknown, err = ch.takeRanges([]Range{{1, 5}, {7, 7}}, &taken); err == nil || !slices.Equal(unknown, []Range{{1, 1}, {3, 3}, {5, 5}, {7, 7}}) {
+	if unknown, err = ch.takeRanges([]Range{{1, 5}, {7, 7}}, &taken); err == nil ||
+		!slices.Equal(unknown, []Range{{1, 1}, {3, 3}, {5, 5}, {7, 7}}) {
 		t.Errorf("%v unknown, error %v", unknown, err)
 	}
 }
@@ -87,14 +88,14 @@ func TestUnknownRangeDoesNotFailOthers(t *testing.T) {
 // BenchmarkAckSparseRanges acknowledges 65,536 overlapping ranges among 655,360 tags. Scanning the
 // outstanding deliveries for each range would be quadratic.
 func BenchmarkAckSparseRanges(b *testing.B) {
-	v := &dispatch.Dispatcher{}
+	disp := &dispatch.Dispatcher{}
 	const ranges = 65_536
 	for b.Loop() {
 		b.StopTimer()
 		ch := &Channel{}
 		for i := range uint64(ranges * 10) {
 			if i%10 == 5 || i%2 == 0 {
-				ch.unacked.add(i+1, unacked{dispatcher: v, sequence: i})
+				ch.unacked.add(i+1, unacked{dispatcher: disp, sequence: i})
 			}
 		}
 		ch.lastTag = ranges * 10
@@ -114,11 +115,11 @@ func BenchmarkAckSparseRanges(b *testing.B) {
 // acknowledged.
 func BenchmarkAckInOrder(b *testing.B) {
 	var o outstanding
-	v := &dispatch.Dispatcher{}
-	o.add(1, unacked{dispatcher: v})
+	disp := &dispatch.Dispatcher{}
+	o.add(1, unacked{dispatcher: disp})
 	b.ReportAllocs()
 	for tag := uint64(2); b.Loop(); tag++ {
-		o.add(tag, unacked{dispatcher: v})
+		o.add(tag, unacked{dispatcher: disp})
 		o.take(tag, tag, func(entry) {})
 	}
 }

@@ -184,7 +184,8 @@ func (l *leadership) findHolders(number uint64, messages []PeekedMessage) {
 		for _, ch := range s.listChannels() {
 			note := func(e entry) {
 				if m := held[e.sequence]; e.dispatcher == d && m != nil {
-					m.Holder = &Holder{Connection: s.Name(), Client: s.Client, Channel: ch.ID, Since: now.Add(e.since - age).UnixMilli()}
+					m.Holder = &Holder{Connection: s.Name(), Client: s.Client, Channel: ch.ID,
+						Since: now.Add(e.since - age).UnixMilli()}
 					if e.consumer != nil {
 						m.Holder.ConsumerTag = e.consumer.tag
 					}

@@ -43,24 +43,27 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 		}
 	}
 	var all []proposer.Submission
-	served := s.leadership.dispatchersInUse(s.Vhost.Name)
-	for _, d := range served {
+	inUse := s.leadership.dispatchersInUse(s.Vhost.Name)
+	for _, d := range inUse {
 		if d.IsLimited() {
 			continue
 		}
 		d.Freeze()
 		frozen = append(frozen, d)
-		all = append(all, proposer.Submission{Size: 512, Prepare: func() fsm.Command { return &fsm.Claim{Queue: d.Queue().Number, Runs: d.UnackedRuns()} }})
+		claim := func() fsm.Command { return &fsm.Claim{Queue: d.Queue().Number, Runs: d.UnackedRuns()} }
+		all = append(all, proposer.Submission{Size: 512, Prepare: claim})
 	}
 	done := make(chan fsm.Result, 1)
-	// The consumers' credit is claimed in the next entry, so no publish may follow in this one.
-	all = append(all, proposer.Submission{Command: c, Size: fsm.Size(c), Last: len(frozen) > 0, Done: CompleterFunc(func(r fsm.Result) {
+	change := proposer.NewSubmission(c, CompleterFunc(func(r fsm.Result) {
 		thaw()
-		for _, d := range served { // the TTLs of their messages may be longer now
+		for _, d := range inUse { // the TTLs of their messages may be longer now
 			d.Wake()
 		}
 		done <- r
-	})})
+	}))
+	// The consumers' credit is claimed in the next entry, so no publish may follow in this one.
+	change.Last = len(frozen) > 0
+	all = append(all, change)
 	if err := s.submissions.Submit(ctx, true, all...); err != nil {
 		thaw()
 		return fsm.Result{}, err

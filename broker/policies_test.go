@@ -17,13 +17,14 @@ func TestZeroTTLSurvivesFreeze(t *testing.T) {
 	w.consume(w.channel(1), Consumer{Queue: "q", Tag: "t", AutoAck: true})
 	info, err := w.session.queue("q")
 	check(t, err)
-	v := w.session.leadership.dispatcher(info.Number)
-	v.Freeze()
+	disp := w.session.leadership.dispatcher(info.Number)
+	disp.Freeze()
 	w.publish("q", "now")
 	w.session.leadership.newSweeper().ExpireOnce(testContext(t))
 	other := a.connect()
-	other.consume(other.channel(1), Consumer{Queue: "q", Tag: "t", AutoAck: true}) // joining calls expireZeroTTL
-	v.Thaw()
+	// A joining consumer triggers expireZeroTTL.
+	other.consume(other.channel(1), Consumer{Queue: "q", Tag: "t", AutoAck: true})
+	disp.Thaw()
 	select {
 	case <-w.delivered:
 	case <-other.delivered:
@@ -41,7 +42,10 @@ func TestPolicyRevivesSkippedMessage(t *testing.T) {
 				a := startNode(t, Config{})
 				w := a.connect()
 				w.declare(Queue{Name: "q", Durable: true, Arguments: []byte(arguments)})
-				_, err := w.session.PutPolicy(testContext(t), fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "queues", Definition: []byte("\x0bmessage-ttlI\x00\x00\x01\x2c")}) // 300 ms
+				// The policy sets a TTL of 300 ms.
+				_, err := w.session.PutPolicy(testContext(t),
+					fsm.PutPolicy{Name: "p", Pattern: "q", ApplyTo: "queues",
+						Definition: []byte("\x0bmessage-ttlI\x00\x00\x01\x2c")})
 				check(t, err)
 				ch := w.channel(1)
 				ch.Qos(1, false)
@@ -50,7 +54,8 @@ func TestPolicyRevivesSkippedMessage(t *testing.T) {
 				held := w.next("t", "held")
 				time.Sleep(200 * time.Millisecond)
 				w.publish("q", "saved")
-				time.Sleep(400 * time.Millisecond) // expired but still queued, because the queue was found idle
+				// The message expires but stays queued, because the sweeper found the queue idle.
+				time.Sleep(400 * time.Millisecond)
 				check(t, ch.SettleTag(fsm.Acknowledge, held.Tag, false))
 				check(t, w.session.Settled(testContext(t)))
 				time.Sleep(50 * time.Millisecond) // the dispatcher has skipped it

@@ -58,8 +58,9 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 		}
 		sub := &subs[n]
 		n++
-		sub.Publish = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties,
-			Body: m.Body, Upload: m.Upload, Session: s.ID, Producer: m.Producer, Sequence: m.Sequence}
+		sub.Publish = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey,
+			Properties: m.Properties,
+			Body:       m.Body, Upload: m.Upload, Session: s.ID, Producer: m.Producer, Sequence: m.Sequence}
 		sub.Size = fsm.Size(&sub.Publish)
 		sub.Done, sub.Token = completer, m.Token
 	}
@@ -79,7 +80,8 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 }
 
 // BodyPart submits one part of a large body and passes the result to done.
-func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte, token uint64, done Completer) error {
+func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte,
+	token uint64, done Completer) error {
 	if err := s.waitForFlow(ctx); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (r *replies) remove(address string) {
 // replyConsumer is a channel's subscription to its replies.
 type replyConsumer struct {
 	tag, address string         // address is empty if the channel consumes no replies
-	backlog      []*fsm.Message // replies waiting for the socket, charged to the session's ReplyBudget
+	backlog      []*fsm.Message // replies waiting for the socket, charged to the session's replyBudget
 }
 
 // replySize returns the approximate memory use of a waiting reply, in bytes.
@@ -169,12 +169,14 @@ func (ch *Channel) flushReplies() {
 func (ch *Channel) deliverReply(m *fsm.Message) {
 	ch.lastTag++
 	ch.session.leadership.broker.stats.deliveries.Add(1)
-	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: ch.replies.tag, Tag: ch.lastTag, Queue: ReplyQueue, Message: m})
+	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: ch.replies.tag, Tag: ch.lastTag,
+		Queue: ReplyQueue, Message: m})
 }
 
 // droppedReplies counts and logs replies that were addressed to this session.
 func (s *Session) droppedReplies(n int, reason string) {
 	b := s.leadership.broker
 	b.stats.repliesDropped.Add(uint64(n))
-	b.replyDrops.Write(b.log, "dropped direct replies", "count", n, "reason", reason, "requester", s.Client.Peer, "vhost", s.Vhost.Name)
+	b.replyDrops.Write(b.log, "dropped direct replies", "count", n, "reason", reason, "requester",
+		s.Client.Peer, "vhost", s.Vhost.Name)
 }

@@ -15,7 +15,8 @@ func TestDirectReplies(t *testing.T) {
 	started := ""
 	address, err := ch.ConsumeReplies("r", func(tag string) { started = tag })
 	check(t, err)
-	if started != "r" || !strings.HasPrefix(address, "amq.rabbitmq.reply-to.") || len(address) < 40 || ch.ReplyAddress() != address {
+	if started != "r" || !strings.HasPrefix(address, "amq.rabbitmq.reply-to.") || len(address) < 40 ||
+		ch.ReplyAddress() != address {
 		t.Fatalf("started %q at %q", started, address)
 	}
 	_, err = ch.ConsumeReplies("", func(string) { t.Error("a second reply consumer started") })
@@ -27,24 +28,25 @@ func TestDirectReplies(t *testing.T) {
 	}
 	d := requester.next("r", "pong")
 	if d.Tag != 1 || d.Message.Exchange != "" || d.Message.RoutingKey != address || d.Redelivered {
-		t.Fatalf("%+v", d)
+		t.Fatalf("unexpected delivery: %+v", d)
 	}
 	wantError(t, ch.SettleTag(fsm.Acknowledge, 1, false), fsm.PreconditionFailed, "unknown delivery tag 1")
 
 	for _, name := range []string{address, ReplyQueue} {
 		state, err := responder.session.DeclareQueue(testContext(t), Queue{Name: name})
 		if err != nil || state != (QueueState{Name: name, Consumers: 1}) || !responder.session.ReplyAlive(name) {
-			t.Fatalf("%s: %+v %v", name, state, err)
+			t.Fatalf("%s: got state %+v and error %v", name, state, err)
 		}
 	}
 	err = responder.session.Bind(testContext(t), Binding{Destination: address, Source: "amq.direct"})
 	wantError(t, err, fsm.AccessRefused, "ACCESS_REFUSED - cannot bind or unbind to a volatile (direct reply-to) queue")
 
 	responderChannel := responder.channel(1)
-	r := responder.commit(responderChannel, Operation{Publication: Publication{RoutingKey: address, Body: []byte("in a transaction")}},
+	r := responder.commit(responderChannel,
+		Operation{Publication: Publication{RoutingKey: address, Body: []byte("in a transaction")}},
 		Operation{Publication: Publication{RoutingKey: "nowhere"}})
 	if r.Parts[0].Routed != 1 || r.Parts[1].Routed != 0 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("unexpected result: %+v", r)
 	}
 	requester.next("r", "in a transaction")
 

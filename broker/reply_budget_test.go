@@ -85,7 +85,8 @@ func TestStalledRequesterDelaysItsResponderOnce(t *testing.T) {
 			t.Fatalf("%d replies were confirmed in %v", n, time.Since(began))
 		}
 		synctest.Wait()
-		if n := a.broker.Stats().RepliesDropped; n != excess || strings.Count(log.String(), "dropped direct replies") != 1 {
+		if n := a.broker.Stats().RepliesDropped; n != excess ||
+			strings.Count(log.String(), "dropped direct replies") != 1 {
 			t.Errorf("%d drops were counted, and the log has:\n%s", n, &log)
 		}
 		r.read(fit, 0)

@@ -80,9 +80,11 @@ func (l *leadership) admitConnection(s *Session) error {
 	}
 	switch {
 	case ofVhost >= 0 && inVhost >= ofVhost:
-		return errorf(fsm.NotAllowed, "NOT_ALLOWED - access to vhost '%s' refused for user '%s': connection limit (%d) is reached", s.Vhost.Name, user, ofVhost)
+		return errorf(fsm.NotAllowed, "NOT_ALLOWED - access to vhost '%s' refused for user '%s': connection limit (%d) is reached",
+			s.Vhost.Name, user, ofVhost)
 	case ofUser >= 0 && byUser >= ofUser:
-		return errorf(fsm.NotAllowed, "NOT_ALLOWED - connection refused for user '%s': user connection limit (%d) is reached", user, ofUser)
+		return errorf(fsm.NotAllowed, "NOT_ALLOWED - connection refused for user '%s': user connection limit (%d) is reached",
+			user, ofUser)
 	}
 	return nil
 }
@@ -110,7 +112,8 @@ func (l *leadership) admitChannel(by *Session) error {
 		s.mu.Unlock()
 	}
 	if open >= limit {
-		return errorf(fsm.NotAllowed, "NOT_ALLOWED - number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)", user, limit)
+		return errorf(fsm.NotAllowed, "NOT_ALLOWED - number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
+			user, limit)
 	}
 	return nil
 }

@@ -55,13 +55,15 @@ type Session struct {
 	incomplete  incompleteUsage
 	replyBudget *connio.ReplyBudget
 
-	mu        sync.Mutex
-	closed    bool                // guarded by mu
-	reason    string              // see Reason; guarded by mu
-	channels  map[uint32]*Channel // guarded by mu
-	owns      bool                // may own exclusive queues or uploads; guarded by mu
-	uploads   atomic.Int64        // uploads started and not dropped
-	autoAcked uint64              // autoAcked is the system queue's position after the auto-acks of the session's former consumers. Guarded by mu.
+	mu       sync.Mutex
+	closed   bool                // guarded by mu
+	reason   string              // see Reason; guarded by mu
+	channels map[uint32]*Channel // guarded by mu
+	owns     bool                // may own exclusive queues or uploads; guarded by mu
+	uploads  atomic.Int64        // uploads started and not dropped
+	// autoAcked is the system queue's position after the auto-acks of the session's former
+	// consumers. Guarded by mu.
+	autoAcked uint64
 }
 
 // Open starts a session in a vhost. It fails with NotLeader or NoLeader if this node is not
@@ -75,7 +77,8 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 	if l == nil {
 		return nil, b.refusal()
 	}
-	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r, replyBudget: connio.NewReplyBudget(b.replyBacklog),
+	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r,
+		replyBudget: connio.NewReplyBudget(b.replyBacklog),
 		submissions: l.proposer.NewQueue(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +86,8 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 		return nil, b.refusal()
 	}
 	var ok bool
-	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && !(operator && vhost == "") { // Look up the vhost under mu, so that a concurrent DeleteVhost sees the session.
+	// Look up the vhost under mu, so that a concurrent DeleteVhost sees the session.
+	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && !(operator && vhost == "") {
 		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - vhost %s not found", vhost)
 	}
 	if len(l.sessions) >= maxSessions {
@@ -163,7 +167,7 @@ func (s *Session) Channel(id uint32) (*Channel, error) {
 	case s.channels[id] != nil:
 		return nil, errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is already open", id)
 	case len(s.channels) >= maxChannels:
-		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - a connection has at most %d channels", maxChannels)
+		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - a connection may have at most %d channels", maxChannels)
 	}
 	ch := newChannel(id, s)
 	s.channels[id] = ch
@@ -255,7 +259,9 @@ func (s *Session) queue(name string) (fsm.QueueInfo, error) {
 		return q, s.noQueue(name)
 	}
 	if q.Exclusive && q.Owner != s.ID {
-		return q, errorf(fsm.ResourceLocked, "RESOURCE_LOCKED - cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.", name, s.Vhost.Name)
+		return q, errorf(fsm.ResourceLocked,
+			"RESOURCE_LOCKED - cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.",
+			name, s.Vhost.Name)
 	}
 	return q, nil
 }

@@ -281,7 +281,8 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 		if !releasesCreditEarly(kind) {
 			later = p.consumers()
 		}
-		if err := p.dispatcher.SettleAndNotify(ch.session.submissions, kind, p.sequences(), later, finished); err != nil {
+		if err := p.dispatcher.SettleAndNotify(ch.session.submissions, kind, p.sequences(), later,
+			finished); err != nil {
 			e := AsError(err)
 			finished(fsm.Result{Code: e.Code, Message: e.Message})
 		}

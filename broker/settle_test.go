@@ -39,7 +39,8 @@ func TestUnknownTagSettlesNothing(t *testing.T) {
 	_, w, ch := startWithDeliveries(t, 5)
 	unknown := func(tag uint64, multiple bool) {
 		t.Helper()
-		wantError(t, ch.SettleTag(fsm.Acknowledge, tag, multiple), fsm.PreconditionFailed, fmt.Sprintf("PRECONDITION_FAILED - unknown delivery tag %d", tag))
+		wantError(t, ch.SettleTag(fsm.Acknowledge, tag, multiple), fsm.PreconditionFailed,
+			fmt.Sprintf("PRECONDITION_FAILED - unknown delivery tag %d", tag))
 	}
 	unknown(0, false)
 	unknown(6, false)
@@ -75,7 +76,7 @@ func TestRequeuePreservesOrder(t *testing.T) {
 	other.consume(other.channel(1), Consumer{Queue: "q", Tag: "o"})
 	for _, body := range []string{"1", "2", "3"} {
 		if d := other.next("o", body); !d.Redelivered || d.Message.DeliveryCount != 1 {
-			t.Fatalf("%+v", d)
+			t.Fatalf("unexpected delivery: %+v", d)
 		}
 	}
 	if w.messagesLeft() != 4 {
@@ -89,7 +90,7 @@ func TestRecover(t *testing.T) {
 	check(t, ch.Recover(testContext(t)))
 	for i, body := range []string{"1", "3"} {
 		if d := w.next("t", body); !d.Redelivered || d.Tag != uint64(4+i) {
-			t.Fatalf("%+v", d)
+			t.Fatalf("unexpected delivery: %+v", d)
 		}
 	}
 	wantError(t, ch.SettleTag(fsm.Acknowledge, 1, false), fsm.PreconditionFailed, "unknown delivery tag 1")
@@ -168,7 +169,8 @@ func TestSettledFailsWhenAutoAcksAreLost(t *testing.T) {
 			w.consume(w.channel(1), Consumer{Queue: "q", AutoAck: true})
 			info, err := w.session.queue("q")
 			check(t, err)
-			check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: "q"}}, CompleterFunc(func(fsm.Result) {})))
+			check(t, w.session.Publish(testContext(t), []Publication{{RoutingKey: "q"}},
+				CompleterFunc(func(fsm.Result) {})))
 			w.next("", "")
 			l := w.session.leadership
 			l.dispatcher(info.Number).Counts() // waits for the dispatcher to finish the delivery
@@ -195,10 +197,10 @@ func BenchmarkSettleTag(b *testing.B) {
 	l := &leadership{broker: New(Config{}), term: 1}
 	newQueue := func() *proposer.Queue { return proposer.New(proposer.Options{}).NewQueue() }
 	ch := newChannel(1, &Session{leadership: l, submissions: newQueue()})
-	v := dispatch.New(&dispatch.Env{}, fsm.QueueInfo{Number: 1})
+	disp := dispatch.New(&dispatch.Env{}, fsm.QueueInfo{Number: 1})
 	b.ReportAllocs()
 	for tag := uint64(1); b.Loop(); tag++ {
-		ch.unacked.add(tag, unacked{dispatcher: v, sequence: tag})
+		ch.unacked.add(tag, unacked{dispatcher: disp, sequence: tag})
 		if err := ch.SettleTag(fsm.Acknowledge, tag, false); err != nil {
 			b.Fatal(err)
 		}

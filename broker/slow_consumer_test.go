@@ -119,7 +119,8 @@ func TestBacklogOfASlowConsumerIsReportedAsReady(t *testing.T) {
 		check(t, err)
 		rows, err := q.publisher.session.Queues(testContext(t), "q")
 		check(t, err)
-		if want, listed := q.undelivered(), rows[0].Messages-rows[0].Held; want == 0 || state.Ready != want || listed != want {
+		if want, listed := q.undelivered(), rows[0].Messages-rows[0].Held; want == 0 ||
+			state.Ready != want || listed != want {
 			t.Errorf("declare reports %d ready messages and the list %d, want %d", state.Ready, listed, want)
 		}
 	})

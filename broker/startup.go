@@ -26,7 +26,8 @@ func (l *leadership) begin(ctx context.Context) error {
 	}
 	if cold {
 		if ahead := b.clock.StartCold(b.machine.Clock()); ahead > time.Minute {
-			b.log.Error("stored clock is ahead of the wall clock; TTLs and delays use the stored clock until the wall clock catches up", "ahead", ahead)
+			b.log.Error("stored clock is ahead of the wall clock; TTLs and delays use the stored clock until the wall clock catches up",
+				"ahead", ahead)
 		}
 	} else {
 		b.clock.CatchUp(b.machine.Clock())
@@ -43,7 +44,8 @@ func (l *leadership) begin(ctx context.Context) error {
 			return fmt.Errorf("write the cluster id: %w", err)
 		}
 	}
-	if _, err := l.system.Call(ctx, fsm.LeaderStarted{Leader: b.node.Self().Server, Cold: cold, Boots: boots}); err != nil {
+	if _, err := l.system.Call(ctx, fsm.LeaderStarted{Leader: b.node.Self().Server, Cold: cold,
+		Boots: boots}); err != nil {
 		return fmt.Errorf("begin the term: %w", err)
 	}
 	if err := l.repeat(ctx, fsm.DropExclusive{Limit: dropStep}); err != nil {

@@ -1,29 +1,39 @@
 package broker
 
 import (
+	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/latency"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/native"
 )
 
 // Stats holds the broker's metrics. Counters are cumulative since the process started, and gauges
 // are current. Views is the number of queue dispatchers.
 type Stats struct {
 	Connections, Channels, Consumers, Views int64
-	Blocked                                 bool // an alarm is blocking publishes
 
-	Publishes, Confirms, Returned         uint64 // messages submitted, confirmed, returned as unroutable
+	Blocked bool // an alarm is blocking publishes
+
+	// Publishes, Confirms and Returned count the messages that were submitted, confirmed and
+	// returned as unroutable.
+	Publishes, Confirms, Returned         uint64
 	Deliveries, Redeliveries, Acks, Nacks uint64
-	Entries, Commands, EntryBytes         uint64 // log entries cut by the proposer
+	Entries, Commands, EntryBytes         uint64 // of the log entries that this node proposed
 	Refused                               uint64 // requests answered with an error
-	RepliesDropped                        uint64 // direct replies that were addressed to a live requester and not delivered
+	// RepliesDropped counts the direct replies that were addressed to a live requester and not
+	// delivered.
+	RepliesDropped                        uint64
 	ConnectionsOpened, ConnectionsRefused uint64
-	Commit                                Histogram // from proposing an entry to applying it
-	Apply                                 Histogram // time to apply one entry, also on followers
-	Wait                                  Histogram // from submitting a command to proposing it
+
+	Commit Histogram // from proposing an entry to applying it
+	Apply  Histogram // time to apply one entry, also on followers
+	Wait   Histogram // from submitting a command to proposing it
 }
 
 // Histogram is a snapshot of a latency distribution. Counts[i] is the number of observations above
@@ -64,8 +74,10 @@ func (b *Broker) Stats() Stats {
 	s := Stats{
 		Connections: c.connections.Load(), Channels: c.channels.Load(), Consumers: c.consumers.Load(),
 		Publishes: c.publishes.Load(), Confirms: c.log.Confirms.Load(), Returned: c.returned.Load(),
-		Deliveries: c.deliveries.Load(), Redeliveries: c.redeliveries.Load(), Acks: c.acks.Load(), Nacks: c.nacks.Load(),
-		Entries: c.log.Entries.Load(), Commands: c.log.Commands.Load(), EntryBytes: c.log.EntryBytes.Load(), Refused: c.refused.Load(),
+		Deliveries: c.deliveries.Load(), Redeliveries: c.redeliveries.Load(), Acks: c.acks.Load(),
+		Nacks:   c.nacks.Load(),
+		Entries: c.log.Entries.Load(), Commands: c.log.Commands.Load(),
+		EntryBytes: c.log.EntryBytes.Load(), Refused: c.refused.Load(),
 		ConnectionsOpened: c.connectionsOpened.Load(), ConnectionsRefused: c.connectionsRefused.Load(),
 		RepliesDropped: c.repliesDropped.Load(),
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
@@ -90,3 +102,49 @@ func (b *Broker) Returned() { b.stats.returned.Add(1) }
 
 // Rejected counts a refused connection.
 func (b *Broker) Rejected() { b.stats.connectionsRefused.Add(1) }
+
+// statusTimeout is how long a member may take to report its status.
+const statusTimeout = 2 * time.Second
+
+// Status returns the status of the cluster as seen from this node. Members that do not answer are
+// reported as unreachable, which is not an error.
+func (b *Broker) Status(ctx context.Context) (native.ClusterStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	at := b.node.Leadership()
+	s := native.ClusterStatus{ClusterID: b.node.ClusterID(), NodeID: b.node.Self().NodeID,
+		Leader: at.Leader.NodeID, Term: at.Term}
+	for _, m := range b.node.Status(ctx) {
+		s.Members = append(s.Members, memberStatus(m))
+		s.FeatureLevel = max(s.FeatureLevel, m.FeatureLevel)
+	}
+	s.FeatureLevel = max(s.FeatureLevel, b.machine.FeatureLevel()) // this node may not be a member
+	return s, nil
+}
+
+func memberStatus(m cluster.MemberStatus) native.MemberStatus {
+	row := native.MemberStatus{ID: m.NodeID, State: native.StateUnreachable,
+		Native: m.Clients.Native, AMQP: m.Clients.AMQP, HTTP: m.Clients.HTTP, Raft: m.Raft, Gossip: m.Gossip,
+		Version: m.Version, SupportedFeatureLevel: m.Commands}
+	if !m.Reachable {
+		return row
+	}
+	row.AppliedIndex, row.CommitIndex, row.StateHashIndex = m.AppliedIndex, m.CommitIndex, m.HashIndex
+	row.StateHash = fmt.Sprintf("%016x", m.StateHash)
+	row.Alarm, row.Short, row.DiskFree, row.MinDiskFree = m.Alarm, m.Short, m.DiskFree, m.MinDiskFree
+	row.MaxFeatureLevel = m.MaxFeatureLevel
+	if row.Quarantine = m.Quarantined; m.Incomplete && m.Quarantined == "" {
+		row.Quarantine = "messages are missing from its state"
+	}
+	switch {
+	case m.Leader:
+		row.State = native.StateLeader
+	case !m.Voter:
+		row.State = native.StateNonvoter
+	case row.Quarantine != "":
+		row.State = native.StateQuarantined
+	default:
+		row.State = native.StateFollower
+	}
+	return row
+}

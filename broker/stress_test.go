@@ -92,7 +92,8 @@ func (c *stressClient) take(d *Delivery) {
 		violation = "again without the redelivered flag"
 	}
 	if violation != "" && !c.t.Failed() { // report only the first violation
-		c.t.Errorf("message %s was delivered from queue %s to consumer %q %s", d.Message.Body, d.Queue, d.ConsumerTag, violation)
+		c.t.Errorf("message %s was delivered from queue %s to consumer %q %s", d.Message.Body, d.Queue,
+			d.ConsumerTag, violation)
 	}
 	f.delivered, f.dead = true, dead
 	if dead {
@@ -163,7 +164,8 @@ func (st *stress) publish(messages int) {
 		for range 1 + rand.IntN(8) {
 			properties := append(grouped(string(rune('a'+rand.IntN(4)))), byte(rand.IntN(6)))
 			properties[0] |= 0x08 // the priority flag
-			list = append(list, Publication{RoutingKey: "q", Properties: properties, Body: []byte(fmt.Sprint(n)), Token: uint64(n)})
+			list = append(list, Publication{RoutingKey: "q", Properties: properties,
+				Body: []byte(fmt.Sprint(n)), Token: uint64(n)})
 			n++
 		}
 		var waiting sync.WaitGroup
@@ -194,12 +196,14 @@ func (st *stress) publish(messages int) {
 func (c *stressClient) use(consume bool) {
 	defer c.leave()
 	kind := func() fsm.SettleKind {
-		return []fsm.SettleKind{fsm.Return, fsm.Return, fsm.Reject, fsm.Acknowledge, fsm.Acknowledge, fsm.Acknowledge}[rand.IntN(6)]
+		return []fsm.SettleKind{fsm.Return, fsm.Return, fsm.Reject, fsm.Acknowledge, fsm.Acknowledge,
+			fsm.Acknowledge}[rand.IntN(6)]
 	}
 	c.channel.Qos(uint32(1+rand.IntN(4)), rand.IntN(3) == 0)
 	for i := 0; consume && i < 3; i++ {
 		tag := fmt.Sprint(i)
-		if !c.ok(c.channel.Consume(c.ctx, Consumer{Queue: "q", Tag: tag, Priority: int64(rand.IntN(2))}, func(string) {})) {
+		if !c.ok(c.channel.Consume(c.ctx, Consumer{Queue: "q", Tag: tag, Priority: int64(rand.IntN(2))},
+			func(string) {})) {
 			return
 		}
 		for range rand.IntN(6) {
@@ -310,7 +314,8 @@ const deadLetters = "\x16x-dead-letter-exchangeS\x00\x00\x00\x00\x19x-dead-lette
 // dead-lettered after it was settled.
 func TestStress(t *testing.T) {
 	for _, kind := range []string{"plain", "roomy", "priority", "roomy priority", "single", "roomy single", "group", "group priority", "group single",
-		"retry", "roomy priority retry", "tight", "tight priority", "tight single", "ttl", "tight ttl priority retry", "group ttl", "once", "tight once", "group once"} {
+		"retry", "roomy priority retry", "tight", "tight priority", "tight single", "ttl",
+		"tight ttl priority retry", "group ttl", "once", "tight once", "group once"} {
 		t.Run(kind, func(t *testing.T) { runStress(t, 8000, kind, nil) })
 	}
 }

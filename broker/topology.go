@@ -26,7 +26,8 @@ type Queue struct {
 
 // DeclareExchange creates an exchange. It also succeeds if an equivalent one exists.
 func (s *Session) DeclareExchange(ctx context.Context, e Exchange) error {
-	c := fsm.PutExchange{Vhost: s.Vhost.Number, Name: e.Name, Type: e.Kind, Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal, Arguments: e.Arguments}
+	c := fsm.PutExchange{Vhost: s.Vhost.Number, Name: e.Name, Type: e.Kind, Durable: e.Durable,
+		AutoDelete: e.AutoDelete, Internal: e.Internal, Arguments: e.Arguments}
 	_, err := s.submissions.Call(ctx, c)
 	return err
 }
@@ -103,12 +104,14 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	} else if strings.HasPrefix(q.Name, ReplyQueue) {
 		return s.replyState(q.Name)
 	} else if strings.HasPrefix(q.Name, "amq.") {
-		return QueueState{}, errorf(fsm.AccessRefused, "ACCESS_REFUSED - queue name '%s' contains reserved prefix 'amq.*'", q.Name)
+		return QueueState{}, errorf(fsm.AccessRefused,
+			"ACCESS_REFUSED - queue name '%s' contains reserved prefix 'amq.*'", q.Name)
 	}
 	if q.Exclusive {
 		s.markOwner()
 	}
-	r, err := s.submissions.Call(ctx, fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
+	r, err := s.submissions.Call(ctx, fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name,
+		Durable: q.Durable, Exclusive: q.Exclusive,
 		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: s.ID})
 	if err != nil {
 		return QueueState{}, err
@@ -122,17 +125,17 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 func (s *Session) queueState(name string, number, messages uint64) QueueState {
 	out := QueueState{Name: name, Ready: messages}
 	if d := s.leadership.existingDispatcher(number); d != nil {
-		held, consumers := d.Counts()
+		unacked, consumers := d.Counts()
 		if q, ok := s.leadership.broker.machine.QueueByNumber(number); ok && q.Limited {
-			messages, held = q.Messages, s.leadership.reportedUnacked(q, held)
+			messages, unacked = q.Messages, s.leadership.reportedUnacked(q, unacked)
 		}
-		out.Ready = messages - min(messages, held)
+		out.Ready = messages - min(messages, unacked)
 		out.Consumers = uint32(consumers)
 	}
 	return out
 }
 
-// replyState answers the declaration of an address for replies.
+// replyState answers the declaration of a reply address.
 func (s *Session) replyState(name string) (QueueState, error) {
 	if !s.ReplyAlive(name) {
 		return QueueState{}, s.noQueue(name)
@@ -199,11 +202,12 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	if ifUnused {
 		unblock, unused := d.BlockJoins()
 		if !unused {
-			return 0, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - queue '%s' in vhost '%s' in use", name, s.Vhost.Name)
+			return 0, errorf(fsm.PreconditionFailed,
+				"PRECONDITION_FAILED - queue '%s' in vhost '%s' in use", name, s.Vhost.Name)
 		}
 		defer unblock()
 	}
-	return s.removeReady(ctx, d, func(held []fsm.Run) fsm.Command { c.Held = held; return c })
+	return s.removeReady(ctx, d, func(unacked []fsm.Run) fsm.Command { c.Held = unacked; return c })
 }
 
 // Purge removes the ready messages of a queue and returns their number.
@@ -220,12 +224,13 @@ func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
 	}
 	resume := d.ReleaseForPurge()
 	defer resume()
-	return s.removeReady(ctx, d, func(held []fsm.Run) fsm.Command { return fsm.Purge{Queue: info.Number, Held: held} })
+	return s.removeReady(ctx, d, func(unacked []fsm.Run) fsm.Command { return fsm.Purge{Queue: info.Number, Held: unacked} })
 }
 
 // removeReady applies a command that removes ready messages, and returns how many it removed. See
 // Dispatcher.SubmitFrozen.
-func (s *Session) removeReady(ctx context.Context, d *dispatch.Dispatcher, command func(held []fsm.Run) fsm.Command) (uint64, error) {
+func (s *Session) removeReady(ctx context.Context, d *dispatch.Dispatcher,
+	command func(unacked []fsm.Run) fsm.Command) (uint64, error) {
 	done := make(chan fsm.Result, 1)
 	if err := d.SubmitFrozen(ctx, s.submissions, 4096, command, func(r fsm.Result) { done <- r }); err != nil {
 		return 0, err
@@ -250,14 +255,16 @@ func (s *Session) Bind(ctx context.Context, b Binding) error {
 	if err := b.check(); err != nil {
 		return err
 	}
-	_, err := s.submissions.Call(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source, Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
+	_, err := s.submissions.Call(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source,
+		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
 	return err
 }
 
 // check refuses a binding that must not reach the log.
 func (b *Binding) check() error {
 	if b.Kind > fsm.ToExchange {
-		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid binding destination type %d; use a queue (0) or an exchange (1)", b.Kind)
+		return errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - invalid binding destination type %d; use a queue (0) or an exchange (1)", b.Kind)
 	}
 	if b.Kind == fsm.ToQueue && strings.HasPrefix(b.Destination, ReplyQueue) {
 		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - cannot bind or unbind to a volatile (direct reply-to) queue")
@@ -270,14 +277,16 @@ func (s *Session) Unbind(ctx context.Context, b Binding) error {
 	if err := b.check(); err != nil {
 		return err
 	}
-	_, err := s.submissions.Call(ctx, fsm.DeleteBinding{Vhost: s.Vhost.Number, Source: b.Source, Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
+	_, err := s.submissions.Call(ctx, fsm.DeleteBinding{Vhost: s.Vhost.Number, Source: b.Source,
+		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
 	return err
 }
 
 // PutVhost creates a virtual host.
 func (s *Session) PutVhost(ctx context.Context, name string) error {
 	if name == "" || len(name) > fsm.MaxNameBytes {
-		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a vhost name must have 1 to %d bytes, got %d", fsm.MaxNameBytes, len(name))
+		return errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - a vhost name must have 1 to %d bytes, got %d", fsm.MaxNameBytes, len(name))
 	}
 	_, err := s.submissions.Call(ctx, fsm.PutVhost{Name: name})
 	return err
@@ -286,13 +295,14 @@ func (s *Session) PutVhost(ctx context.Context, name string) error {
 // DeleteVhost deletes a virtual host with its contents and ends its sessions, possibly including
 // this one. answer is called after the deletion and before the sessions end.
 func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) error {
-	info, there := s.leadership.broker.machine.Vhost(name)
+	info, found := s.leadership.broker.machine.Vhost(name)
 	if _, err := s.submissions.Call(ctx, fsm.DeleteVhost{Name: name}); err != nil {
 		return err
 	}
 	answer()
-	if there {
-		s.leadership.endSessions(fmt.Sprintf("vhost '%s' is deleted", name), func(other *Session) bool { return other.Vhost.Number == info.Number })
+	if found {
+		s.leadership.endSessions(fmt.Sprintf("vhost '%s' is deleted", name),
+			func(other *Session) bool { return other.Vhost.Number == info.Number })
 	}
 	return nil
 }

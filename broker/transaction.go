@@ -105,9 +105,11 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	var err error
 	switch {
 	case len(t.command.Operations) > fsm.MaxTransactionOperations:
-		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a transaction may have at most %d operations", fsm.MaxTransactionOperations)
+		err = errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - a transaction may have at most %d operations", fsm.MaxTransactionOperations)
 	case size > fsm.MaxTransactionBytes:
-		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a transaction may have at most %d bytes", fsm.MaxTransactionBytes)
+		err = errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - a transaction may have at most %d bytes", fsm.MaxTransactionBytes)
 	}
 	var r fsm.Result
 	if err == nil {
@@ -154,29 +156,32 @@ func (ch *Channel) collect(t *transaction, operations []Operation) error {
 		case o.isReply():
 			t.first[i] = -1
 		default:
-			t.command.Operations = append(t.command.Operations, &fsm.Publish{Vhost: s.Vhost.Number, Exchange: o.Exchange, RoutingKey: o.RoutingKey,
-				Properties: o.Properties, Body: o.Body, Upload: o.Upload, Session: s.ID})
+			t.command.Operations = append(t.command.Operations,
+				&fsm.Publish{Vhost: s.Vhost.Number, Exchange: o.Exchange, RoutingKey: o.RoutingKey,
+					Properties: o.Properties, Body: o.Body, Upload: o.Upload, Session: s.ID})
 		}
 	}
 	return nil
 }
 
 func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
-	var some deliverySet
+	var selected deliverySet
 	ch.mu.Lock()
 	if o.Held == nil {
-		_, err = ch.takeRanges(o.Ranges, &some)
+		_, err = ch.takeRanges(o.Ranges, &selected)
 	} else if ch.consumeHeld(o.Held) {
-		some = o.Held.deliverySet
+		selected = o.Held.deliverySet
 	} else {
-		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the deliveries that the transaction settles have been requeued")
+		err = errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - the deliveries that the transaction settles have been requeued")
 	}
 	ch.mu.Unlock()
-	t.settled, t.kinds = append(t.settled, some), append(t.kinds, o.Kind)
-	for i := range some.list {
-		p := &some.list[i]
+	t.settled, t.kinds = append(t.settled, selected), append(t.kinds, o.Kind)
+	for i := range selected.list {
+		p := &selected.list[i]
 		p.dispatcher.TrackRequeue(o.Kind, p.sequences(), 1)
-		t.command.Operations = append(t.command.Operations, &fsm.Settle{Queue: p.dispatcher.Queue().Number, Kind: o.Kind, Runs: dispatch.ToRuns(p.sequences())})
+		t.command.Operations = append(t.command.Operations,
+			&fsm.Settle{Queue: p.dispatcher.Queue().Number, Kind: o.Kind, Runs: dispatch.ToRuns(p.sequences())})
 	}
 	return err
 }
@@ -188,7 +193,8 @@ func (ch *Channel) finishCommit(t *transaction) {
 		ch.session.leadership.broker.stats.countSettled(t.kinds[i], t.settled[i].n)
 		for _, p := range t.settled[i].list {
 			p.dispatcher.Settled(t.kinds[i], p.sequences(), p.consumers())
-			if p.dispatcher.IsLimited() { // IsLimited takes the dispatcher's lock, so the credit has been released by then.
+			if p.dispatcher.IsLimited() {
+				// IsLimited takes the dispatcher's lock, so the credit has been released by then.
 				ch.mu.Lock()
 				ch.window.UnlockAndClaim()
 			}

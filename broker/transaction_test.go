@@ -34,9 +34,10 @@ func TestTakeAndPutBack(t *testing.T) {
 	}
 	check(t, ch.SettleTag(fsm.Acknowledge, 2, true))
 	again := take(t, ch, 0, true)
-	r := w.commit(ch, Operation{Settle: true, Kind: fsm.Acknowledge, Held: again}, Operation{Publication: Publication{RoutingKey: "q", Body: []byte("new")}})
+	r := w.commit(ch, Operation{Settle: true, Kind: fsm.Acknowledge, Held: again},
+		Operation{Publication: Publication{RoutingKey: "q", Body: []byte("new")}})
 	if len(r.Parts) != 2 || r.Parts[1].Routed != 1 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("unexpected result: %+v", r)
 	}
 	w.next("t", "new")
 	if n := w.messagesLeft(); n != 1 {
@@ -52,7 +53,8 @@ func TestRefusedPublishCommitsNothing(t *testing.T) {
 	_, w, ch := startWithDeliveries(t, 2)
 	h := take(t, ch, 0, true)
 	_, err := ch.Commit(testContext(t), []Operation{{Settle: true, Kind: fsm.Acknowledge, Held: h},
-		{Publication: Publication{RoutingKey: "q", Body: []byte("new")}}, {Publication: Publication{Exchange: "missing"}}})
+		{Publication: Publication{RoutingKey: "q", Body: []byte("new")}},
+		{Publication: Publication{Exchange: "missing"}}})
 	wantError(t, err, fsm.NotFound, "no exchange 'missing'")
 	if n := w.messagesLeft(); n != 2 {
 		t.Fatalf("got %d messages, want 2", n)

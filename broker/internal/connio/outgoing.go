@@ -55,7 +55,8 @@ func NewOutgoing(conn net.Conn, budget *Budget, drained func()) *Outgoing {
 // account charges the buffered bytes to the shared budget. The caller holds mu.
 func (o *Outgoing) account() {
 	now := len(o.buf) + o.writing
-	if change := now - o.charged; o.budget != nil && (change >= accountingStep || -change >= accountingStep || now == 0 && change != 0) {
+	if change := now - o.charged; o.budget != nil &&
+		(change >= accountingStep || -change >= accountingStep || now == 0 && change != 0) {
 		o.budget.bytes.Add(int64(change))
 		o.budget.reserved.Add(o.budget.excess(now) - o.budget.excess(o.charged))
 		o.charged = now
@@ -128,7 +129,8 @@ func (o *Outgoing) Writable() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	waiting := len(o.buf) + o.writing
-	if o.closed || waiting >= highWater || waiting >= minBuffered && o.budget != nil && o.budget.bytes.Load() >= o.budget.limit {
+	if o.closed || waiting >= highWater ||
+		waiting >= minBuffered && o.budget != nil && o.budget.bytes.Load() >= o.budget.limit {
 		o.throttled = true
 		return false
 	}

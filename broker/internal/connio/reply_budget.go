@@ -22,7 +22,7 @@ type ReplyBudget struct {
 	mu      sync.Mutex
 	bytes   int64
 	stalled bool          // a wait timed out, and nothing has been released since
-	freed   chan struct{} // closed by release; nil while no responder waits
+	freed   chan struct{} // closed by Release; nil while no responder waits
 }
 
 // NewReplyBudget returns a connection's ReplyBudget, which is charged to shared.
@@ -62,7 +62,7 @@ func (b *ReplyBudget) Acquire(ctx context.Context, done <-chan struct{}, size in
 	return true
 }
 
-// Release undoes acquire.
+// Release undoes Acquire.
 func (b *ReplyBudget) Release(size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -30,7 +30,8 @@ func NewWaiting(budget *Budget) *Waiting { return &Waiting{budget: budget} }
 // completion would wake the caller then. The caller holds mu.
 func (w *Waiting) fits(bytes int) bool {
 	now := w.bytes + bytes
-	return bytes == 0 || w.bytes == 0 || now <= minWaitingBytes || now <= maxWaitingBytes && (w.budget == nil || w.budget.bytes.Load()+int64(bytes) <= w.budget.limit)
+	return bytes == 0 || w.bytes == 0 || now <= minWaitingBytes ||
+		now <= maxWaitingBytes && (w.budget == nil || w.budget.bytes.Load()+int64(bytes) <= w.budget.limit)
 }
 
 // add waits until bytes more fit, and charges them.

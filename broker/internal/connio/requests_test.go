@@ -59,7 +59,8 @@ func TestRequestsAreBounded(t *testing.T) {
 				if bytes > 0 {
 					want = 4
 				}
-				if taken != want && (bytes > 0 || taken != want+1) { // the first request may already be running
+				if taken != want && (bytes > 0 || taken != want+1) {
+					// The first request may already be running.
 					t.Errorf("%d requests were accepted while the first ran, want %d", taken, want)
 				}
 				close(hold)

@@ -51,10 +51,10 @@ func (d *Dispatcher) needsClaim(m *fsm.Message) bool {
 // priority level ends at its first unclaimed message. The caller holds mu, and calls expireRead
 // before releasing it.
 func (d *Dispatcher) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
-	k := d.claims
-	k.urgent = 0
+	claims := d.claims
+	claims.urgent = 0
 	d.releaseDeferred()
-	for len(k.expired)+k.expiring < ExpireStep {
+	for len(claims.expired)+claims.expiring < ExpireStep {
 		m, status := d.front(claimedOnly)
 		if status != readOK {
 			return m, status
@@ -63,7 +63,7 @@ func (d *Dispatcher) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
 		case !m.Claimed && d.isGone(m.Sequence):
 			d.dropAllReadAhead() // other messages in the read-ahead may be gone too
 		case d.isExpired(&m, false):
-			k.expired = append(k.expired, m.Sequence)
+			claims.expired = append(claims.expired, m.Sequence)
 		case d.deferIfEarly(&m):
 		case claimedOnly && !m.Claimed: // its retry delay has just ended
 			d.putBack(m.Sequence)
@@ -76,34 +76,35 @@ func (d *Dispatcher) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
 
 // takeClaimed is take for a limited queue. The caller holds mu.
 func (d *Dispatcher) takeClaimed() (fsm.Message, bool) {
-	k := d.claims
+	claims := d.claims
 	m, status := d.nextLimited(true)
-	if status == readUnclaimed && d.levels != nil { // an entry may have added a level during the read
+	if status == readUnclaimed && d.levels != nil {
+		// An entry may have added a level during the read.
 		m, status = d.nextLimited(true)
 	}
-	k.blocked = status == readUnclaimed
+	claims.blocked = status == readUnclaimed
 	if status == readOK {
-		k.reserved--
-		k.trackSize(m.Sequence, len(m.Body))
+		claims.reserved--
+		claims.trackSize(m.Sequence, len(m.Body))
 	}
 	return m, status == readOK
 }
 
 // claimForDelivery submits the commands that the next deliveries need. The caller holds mu.
 func (d *Dispatcher) claimForDelivery() {
-	k := d.claims
+	claims := d.claims
 	d.expireRead()
 	d.balance()
 	switch {
-	case !k.blocked:
-	case k.adding > 0:
+	case !claims.blocked:
+	case claims.adding > 0:
 		d.env.Claims.Flush()
-	case k.removing == 0 && d.requeuing.n == 0 && k.reserved > 0:
+	case claims.removing == 0 && d.requeuing.n == 0 && claims.reserved > 0:
 		// The next message became ready without taking a claim: it was requeued, or the queue's
 		// limit was removed.
-		n := k.reserved
-		if k.urgent > 0 {
-			n = min(n, k.urgent)
+		n := claims.reserved
+		if claims.urgent > 0 {
+			n = min(n, claims.urgent)
 		} else if requeued := d.requeuedCount(); requeued > 0 {
 			n = min(n, requeued)
 		}

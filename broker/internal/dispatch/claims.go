@@ -52,14 +52,14 @@ const (
 func newClaimState() *claimState { return &claimState{unackedSizes: map[uint64]int{}} }
 
 // trackSize records the size of a delivered message until untrackSize is called.
-func (k *claimState) trackSize(sequence uint64, size int) {
-	k.unackedSizes[sequence] = size
-	k.unackedBytes += size
+func (s *claimState) trackSize(sequence uint64, size int) {
+	s.unackedSizes[sequence] = size
+	s.unackedBytes += size
 }
 
-func (k *claimState) untrackSize(sequence uint64) {
-	k.unackedBytes -= k.unackedSizes[sequence]
-	delete(k.unackedSizes, sequence)
+func (s *claimState) untrackSize(sequence uint64) {
+	s.unackedBytes -= s.unackedSizes[sequence]
+	delete(s.unackedSizes, sequence)
 }
 
 // countCredit includes a new consumer in the credit of a limited queue. The caller holds mu.
@@ -72,27 +72,27 @@ func (d *Dispatcher) countCredit(c *Consumer) {
 // capacity returns the number of claims needed for consumers with a prefetch count and for those
 // without. A full socket does not reduce credit. The caller holds mu.
 func (d *Dispatcher) capacity() (bounded, unbounded int) {
-	k := d.claims
+	claims := d.claims
 	if d.single {
-		if next := d.nextActive(); next != k.sole {
-			if k.sole != nil {
-				k.sole.leavePool()
+		if next := d.nextActive(); next != claims.sole {
+			if claims.sole != nil {
+				claims.sole.leavePool()
 			}
-			if k.sole = next; next != nil {
-				next.joinPool(&k.credit)
+			if claims.sole = next; next != nil {
+				next.joinPool(&claims.credit)
 			}
 		}
 	}
-	credit := k.credit.bounded.Load()
+	credit := claims.credit.bounded.Load()
 	if d.consumers.n > 0 { // a requeue in flight frees the credit for its own redelivery
 		credit += int64(d.requeuing.n)
 	}
 	bounded = int(min(credit, maxClaims))
-	if k.credit.unbounded.Load() == 0 {
+	if claims.credit.unbounded.Load() == 0 {
 		return bounded, 0
 	}
 	q := d.env.Machine.Occupancy(d.queue.Number)
-	messages, bytes := int64(q.Messages)-int64(d.unacked.n), int64(q.Bytes)-int64(k.unackedBytes)
+	messages, bytes := int64(q.Messages)-int64(d.unacked.n), int64(q.Bytes)-int64(claims.unackedBytes)
 	if bytes <= UnboundedClaimBytes {
 		return bounded, UnboundedClaims
 	}
@@ -102,16 +102,16 @@ func (d *Dispatcher) capacity() (bounded, unbounded int) {
 // balance makes the claims match the consumers' credit. Its commands precede every publish that is
 // submitted later. The caller holds mu.
 func (d *Dispatcher) balance() {
-	k := d.claims
-	if k == nil || d.closed || k.purging > 0 {
+	claims := d.claims
+	if claims == nil || d.closed || claims.purging > 0 {
 		return
 	}
 	bounded, unbounded := d.capacity()
-	switch missing := bounded + unbounded - k.reserved; {
+	switch missing := bounded + unbounded - claims.reserved; {
 	case missing > unbounded/8: // unbounded credit is renewed in batches
 		d.addClaims(missing)
 	case missing >= 0:
-	case k.adding > 0 || d.env.Machine.Occupancy(d.queue.Number).Awaited > 0:
+	case claims.adding > 0 || d.env.Machine.Occupancy(d.queue.Number).Awaited > 0:
 		d.replaceClaims(0, -missing)
 	case unbounded == 0: // otherwise a consumer will still take the messages
 		d.releaseClaims(-missing)
@@ -145,43 +145,43 @@ func (o *openClaim) cut() fsm.Command {
 // addClaims claims the next n messages. The command waits for the next entry, unless take finds
 // that a delivery depends on it. The caller holds mu.
 func (d *Dispatcher) addClaims(n int) {
-	k, from := d.claims, d.firstUnread()
+	claims, from := d.claims, d.firstUnread()
 	if d.requeuing.n == 0 {
-		k.floor = 0
+		claims.floor = 0
 	}
-	from = max(from, k.floor)
-	k.reserved += n
-	if k.open != nil && k.open.extend(uint64(n), from) {
+	from = max(from, claims.floor)
+	claims.reserved += n
+	if claims.open != nil && claims.open.extend(uint64(n), from) {
 		return
 	}
 	open := &openClaim{claim: fsm.Claim{Queue: d.queue.Number, More: uint64(n), From: from}}
-	k.adding++
+	claims.adding++
 	d.submitClaims(proposer.Submission{Prepare: open.cut, Size: fsm.Size(&open.claim), Lazy: true,
-		Done: d.afterClaim(func(int) { k.adding-- })})
-	k.open = open
+		Done: d.afterClaim(func(int) { claims.adding-- })})
+	claims.open = open
 }
 
 // replaceClaims adds claims, which take ready messages first, and then withdraws up to less of the
 // claims that still wait for a message. The caller holds mu.
 func (d *Dispatcher) replaceClaims(more, less int) {
-	k := d.claims
-	k.reserved += more - less
-	k.removing++
+	claims := d.claims
+	claims.reserved += more - less
+	claims.removing++
 	c := &fsm.Claim{Queue: d.queue.Number, More: uint64(more), Less: uint64(less), From: d.firstUnread()}
 	d.submitClaims(d.claimCommand(c, func(withdrawn int) {
-		k.removing--
-		k.reserved += less - withdrawn
+		claims.removing--
+		claims.reserved += less - withdrawn
 	}))
 }
 
 // releaseClaims makes up to n of the newest claimed, undelivered messages ready again. The caller
 // holds mu.
 func (d *Dispatcher) releaseClaims(n int) {
-	k := d.claims
+	claims := d.claims
 	var sequences []uint64
 	for _, r := range slices.Backward(d.env.Machine.ClaimedRuns(d.queue.Number)) {
 		for s := r.To; s >= r.From && len(sequences) < n; s-- {
-			if !d.unacked.has(s) && !k.releasing.has(s) && !k.forGets.has(s) {
+			if !d.unacked.has(s) && !claims.releasing.has(s) && !claims.forGets.has(s) {
 				sequences = append(sequences, s)
 			}
 		}
@@ -196,16 +196,16 @@ func (d *Dispatcher) releaseClaims(n int) {
 func (d *Dispatcher) ReleaseForPurge() (resume func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	k := d.claims
-	if k == nil {
+	claims := d.claims
+	if claims == nil {
 		return func() {}
 	}
-	k.purging++
+	claims.purging++
 	d.frozen++
-	d.releaseClaims(k.reserved)
+	d.releaseClaims(claims.reserved)
 	return func() {
 		d.mu.Lock()
-		k.purging--
+		claims.purging--
 		d.balance()
 		d.mu.Unlock()
 		d.Thaw()
@@ -215,9 +215,9 @@ func (d *Dispatcher) ReleaseForPurge() (resume func()) {
 // expireClaimed removes those of the due messages that are claimed, which Expire alone would skip.
 // The caller holds mu.
 func (d *Dispatcher) expireClaimed(due []uint64) {
-	k := d.claims
+	claims := d.claims
 	claimed := slices.DeleteFunc(d.env.Machine.Claimed(d.queue.Number, due), func(s uint64) bool {
-		return k.releasing.has(s) || k.forGets.has(s)
+		return claims.releasing.has(s) || claims.forGets.has(s)
 	})
 	if len(claimed) > 0 {
 		expire := &fsm.Expire{Queue: d.queue.Number, Runs: ToRuns(claimed)}
@@ -229,18 +229,18 @@ func (d *Dispatcher) expireClaimed(due []uint64) {
 // unclaim returns the command that releases messages, of which the given number are known to be
 // claimed. The caller holds mu and submits it.
 func (d *Dispatcher) unclaim(sequences []uint64, claimed int) proposer.Submission {
-	k := d.claims
+	claims := d.claims
 	for _, s := range sequences {
-		k.releasing.add(s)
+		claims.releasing.add(s)
 	}
-	k.reserved -= claimed
-	k.removing++
+	claims.reserved -= claimed
+	claims.removing++
 	c := &fsm.Settle{Queue: d.queue.Number, Kind: fsm.Unclaim, Runs: ToRuns(sequences)}
 	return d.claimCommand(c, func(released int) {
-		k.removing--
-		k.reserved += claimed - released
+		claims.removing--
+		claims.reserved += claimed - released
 		for _, s := range sequences {
-			k.releasing.remove(s)
+			claims.releasing.remove(s)
 		}
 		d.dropAllReadAhead() // messages that were read ahead are still marked as claimed
 	})
@@ -249,16 +249,16 @@ func (d *Dispatcher) unclaim(sequences []uint64, claimed int) proposer.Submissio
 // expireRead removes the expired messages that reading has passed. Left in the queue, they could
 // take claims that no delivery would ever use. The caller holds mu.
 func (d *Dispatcher) expireRead() {
-	k := d.claims
-	sequences := k.expired
+	claims := d.claims
+	sequences := claims.expired
 	if len(sequences) == 0 {
 		return
 	}
-	k.expired = nil
-	k.expiring += len(sequences)
+	claims.expired = nil
+	claims.expiring += len(sequences)
 	claimed := d.env.Machine.Claimed(d.queue.Number, sequences)
 	expire := d.claimCommand(&fsm.Expire{Queue: d.queue.Number, Runs: ToRuns(sequences)}, func(int) {
-		k.expiring -= len(sequences)
+		claims.expiring -= len(sequences)
 		for _, s := range sequences {
 			if !d.isGone(s) { // a policy has extended its TTL
 				d.putBack(s)
@@ -291,7 +291,8 @@ func (d *Dispatcher) afterClaim(applied func(messages int)) proposer.Completer {
 // submitClaims puts commands at the start of the next entry. The caller holds mu.
 func (d *Dispatcher) submitClaims(commands ...proposer.Submission) {
 	d.claims.open = nil
-	_ = d.env.Claims.Submit(context.Background(), false, commands...) // Submit fails only after the leadership has ended.
+	// Submit fails only after the leadership has ended.
+	_ = d.env.Claims.Submit(context.Background(), false, commands...)
 }
 
 // StartClaiming makes the dispatcher claim its deliveries, after the queue has been given a length
@@ -308,8 +309,8 @@ func (d *Dispatcher) StartClaiming() {
 func (d *Dispatcher) startClaiming() {
 	machine, number := d.env.Machine, d.queue.Number
 	d.claims = newClaimState()
-	if back := d.requeuing.runs(&runSet{}); len(back) > 0 {
-		d.claims.floor = back[len(back)-1].To + 1
+	if requeuing := d.requeuing.runs(&runSet{}); len(requeuing) > 0 {
+		d.claims.floor = requeuing[len(requeuing)-1].To + 1
 	}
 	if runs := d.unacked.runs(&d.requeuing); len(runs) > 0 {
 		for _, r := range runs {

@@ -57,7 +57,8 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 	var removed []uint64
 	var m fsm.Message // declared once, because it escapes to the heap
 	outgoing := d.env.Outgoing
-	d.releaseDeferred() // Do this even if no consumer is ready, or the retry timer would keep firing.
+	// Release deferred messages even if no consumer is ready, or the retry timer would keep firing.
+	d.releaseDeferred()
 	if d.claims != nil {
 		d.claims.blocked = false
 	}
@@ -129,8 +130,9 @@ func (d *Dispatcher) Flush(ctx context.Context) error {
 			}
 			d.mu.Lock()
 		}
-		k := d.claims
-		waiting := k != nil && k.removing > 0 || (d.hasReadAhead() && d.pendingMark > d.mark || k != nil && k.blocked) && d.pick() != nil
+		claims := d.claims
+		waiting := claims != nil && claims.removing > 0 ||
+			(d.hasReadAhead() && d.pendingMark > d.mark || claims != nil && claims.blocked) && d.pick() != nil
 		d.mu.Unlock()
 		if !waiting {
 			return nil
@@ -157,7 +159,8 @@ func (d *Dispatcher) pick() *Consumer {
 // pickActive returns the active consumer if it can take a message. The caller holds mu.
 func (d *Dispatcher) pickActive() *Consumer {
 	next := d.nextActive()
-	if next == nil || d.active == nil && d.requeuing.n > 0 { // the previous consumer's messages come first
+	if next == nil || d.active == nil && d.requeuing.n > 0 {
+		// The previous consumer's messages come first.
 		return nil
 	}
 	if d.active = next; !next.ready() {
@@ -211,7 +214,8 @@ func (d *Dispatcher) backingOff() bool {
 func (d *Dispatcher) readFailed(err error) {
 	d.readErr, d.retryAt = err, time.Now().Add(corruptionRetry)
 	d.env.ReportCorruption()
-	d.env.Logger.Error("failed to read queue; deliveries are suspended until the read succeeds or another node repairs it", "queue", d.queue.Name, "vhost", d.queue.Vhost, "error", err)
+	d.env.Logger.Error("failed to read queue; deliveries are suspended until the read succeeds or another node repairs it",
+		"queue", d.queue.Name, "vhost", d.queue.Vhost, "error", err)
 }
 
 // retryDelay returns when the delivery loop must run again even without a wake-up, or 0 if it need

@@ -142,7 +142,7 @@ func (d *Dispatcher) Wake() {
 }
 
 // Counts returns the numbers of unacknowledged messages and of consumers.
-func (d *Dispatcher) Counts() (held uint64, consumers int) {
+func (d *Dispatcher) Counts() (unacked uint64, consumers int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return uint64(d.unacked.n), d.consumers.n

@@ -44,12 +44,17 @@ func (d *Dispatcher) Thaws() int {
 // SubmitFrozen submits a command that removes ready messages to q, without waiting for its result.
 // command is called with the unacknowledged messages when the entry is cut, and nothing is
 // delivered until the result arrives (rule 3). size is the command's estimated size in bytes.
-func (d *Dispatcher) SubmitFrozen(ctx context.Context, q *proposer.Queue, size int, command func(unacked []fsm.Run) fsm.Command, done func(fsm.Result)) error {
+func (d *Dispatcher) SubmitFrozen(ctx context.Context, q *proposer.Queue, size int,
+	command func(unacked []fsm.Run) fsm.Command, done func(fsm.Result)) error {
 	d.Freeze()
-	err := q.Submit(ctx, true, proposer.Submission{Size: size, Prepare: func() fsm.Command { return command(d.UnackedRuns()) }, Done: proposer.CompleterFunc(func(r fsm.Result) {
-		d.Thaw()
-		done(r)
-	})})
+	err := q.Submit(ctx, true, proposer.Submission{
+		Size:    size,
+		Prepare: func() fsm.Command { return command(d.UnackedRuns()) },
+		Done: proposer.CompleterFunc(func(r fsm.Result) {
+			d.Thaw()
+			done(r)
+		}),
+	})
 	if err != nil {
 		d.Thaw()
 	}

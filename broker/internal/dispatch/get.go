@@ -33,7 +33,8 @@ func (d *Dispatcher) BeginGet(ctx context.Context) error {
 //
 // deliver is called with the message and the queue's number of unacknowledged messages. The
 // dispatcher's lock is held, and the window's is not.
-func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool, deliver func(m *fsm.Message, unacked uint64)) (GetResult, error) {
+func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
+	deliver func(m *fsm.Message, unacked uint64)) (GetResult, error) {
 	for {
 		reserved, err := d.lockWithBudget(ctx, full)
 		if err != nil {
@@ -92,13 +93,13 @@ func (d *Dispatcher) lockWithBudget(ctx context.Context, full func() bool) (rese
 // takeUnlimitedForGet takes the first ready message for a get. retry reports that there may be one
 // once the commands in flight are applied. The caller holds mu, which may be released meanwhile.
 func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, ok, retry bool, err error) {
-	k := d.claims
-	if k == nil {
+	claims := d.claims
+	if claims == nil {
 		m, ok = d.takeUnlimitedForGet(w)
 		return m, ok, false, nil
 	}
 	for !ok {
-		if d.frozen > 0 || k.releasing.n > 0 {
+		if d.frozen > 0 || claims.releasing.n > 0 {
 			return m, false, true, nil
 		}
 		if d.backingOff() {
@@ -108,15 +109,15 @@ func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, 
 		m, status = d.nextLimited(false)
 		d.expireRead()
 		if status != readOK {
-			return m, false, k.expiring > 0, nil
+			return m, false, claims.expiring > 0, nil
 		}
 		if ok = m.Claimed; ok { // no consumer has taken it, so the get uses its claim
-			k.reserved--
+			claims.reserved--
 		} else if ok, err = d.claimForGet(ctx, m.Sequence); err != nil {
 			return m, false, false, err
 		}
 	}
-	k.trackSize(m.Sequence, len(m.Body))
+	claims.trackSize(m.Sequence, len(m.Body))
 	d.Wake() // the delivery loop replaces the claim
 	return m, true, false, nil
 }
@@ -124,16 +125,16 @@ func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, 
 // claimForGet claims a message that was taken from the reader, and puts it back if that fails. The
 // caller holds mu, which is released meanwhile.
 func (d *Dispatcher) claimForGet(ctx context.Context, sequence uint64) (ok bool, err error) {
-	k := d.claims
+	claims := d.claims
 	var applied, claimed, abandoned bool // guarded by mu
 	done := make(chan struct{})
-	k.forGets.add(sequence)
+	claims.forGets.add(sequence)
 	c := &fsm.Claim{Queue: d.queue.Number, Runs: []fsm.Run{{From: sequence, To: sequence}}}
 	d.submitClaims(d.claimCommand(c, func(n int) {
 		applied, claimed = true, n == 1
 		if abandoned || !claimed {
-			k.reserved += n
-			k.forGets.remove(sequence)
+			claims.reserved += n
+			claims.forGets.remove(sequence)
 			d.putBack(sequence)
 		}
 		close(done)
@@ -151,7 +152,7 @@ func (d *Dispatcher) claimForGet(ctx context.Context, sequence uint64) (ok bool,
 		return false, err
 	}
 	if claimed {
-		k.forGets.remove(sequence)
+		claims.forGets.remove(sequence)
 	}
 	return claimed, nil
 }

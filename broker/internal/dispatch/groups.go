@@ -45,7 +45,8 @@ func newGroups(d *Dispatcher) *groups {
 	if !ok {
 		return nil
 	}
-	return &groups{dispatcher: d, grouping: grouping, named: map[fsm.Group]*group{}, bySequence: map[uint64]*group{}, waiting: map[holder]*groupHeap{}}
+	return &groups{dispatcher: d, grouping: grouping, named: map[fsm.Group]*group{},
+		bySequence: map[uint64]*group{}, waiting: map[holder]*groupHeap{}}
 }
 
 // takeGrouped takes the first deliverable message and returns it with its recipient: the holder of

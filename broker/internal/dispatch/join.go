@@ -89,7 +89,7 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 	if c.AutoAck {
 		autoAcked = d.autoAcked
 	}
-	if !d.consumers.remove(c) { // the dispatcher is closed
+	if !d.consumers.remove(c) { // it is still joining, or the dispatcher is closed
 		return 0, autoAcked
 	}
 	if d.active == c {
@@ -139,12 +139,14 @@ func (d *Dispatcher) autoDelete(client *proposer.Queue) uint64 {
 	deleting := make(chan struct{})
 	d.deleting = deleting
 	c := fsm.ConsumerPresence{Queue: d.queue.Number}
-	if err := client.Submit(context.Background(), false, proposer.Submission{Command: c, Size: fsm.Size(c), Done: proposer.CompleterFunc(func(fsm.Result) {
+	done := proposer.CompleterFunc(func(fsm.Result) {
 		d.mu.Do(func() {
 			d.deleting = nil
 			close(deleting)
 		})
-	})}); err != nil { // the leadership has ended
+	})
+	if err := client.Submit(context.Background(), false, proposer.NewSubmission(c, done)); err != nil {
+		// The leadership has ended.
 		d.deleting = nil
 		close(deleting)
 	}

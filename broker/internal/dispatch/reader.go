@@ -254,7 +254,8 @@ func (d *Dispatcher) nextSize() int {
 	case d.levels == nil:
 		return d.nextSizeIn(&d.reader, 0)
 	}
-	for known := true; ; known = false { // Try the cached priority levels first; they are usually still current.
+	// Try the cached priority levels first; they are usually still current.
+	for known := true; ; known = false {
 		for _, l := range d.levels.levels {
 			if size := d.nextSizeIn(d.readerOf(l.Code), l.Code); size > 0 {
 				return size

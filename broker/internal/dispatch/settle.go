@@ -117,7 +117,8 @@ func (d *Dispatcher) TrackRequeue(kind fsm.SettleKind, sequences []uint64, by in
 
 // SettleAndNotify is like Settle, but uses a command of its own and calls done with the result. If
 // it returns an error, done is not called.
-func (d *Dispatcher) SettleAndNotify(q *proposer.Queue, kind fsm.SettleKind, sequences []uint64, consumers []*Consumer, done func(fsm.Result)) error {
+func (d *Dispatcher) SettleAndNotify(q *proposer.Queue, kind fsm.SettleKind, sequences []uint64,
+	consumers []*Consumer, done func(fsm.Result)) error {
 	d.TrackRequeue(kind, sequences, 1)
 	c := &fsm.Settle{Queue: d.queue.Number, Kind: kind, Runs: ToRuns(sequences)}
 	applied := proposer.CompleterFunc(func(r fsm.Result) {

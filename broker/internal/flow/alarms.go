@@ -24,7 +24,7 @@ const (
 	// that the majority can continue without it.
 	alarmTimeout   = 3 * alarmInterval
 	alarmRetry     = 500 * time.Millisecond
-	maxReasonBytes = 1024 // bytes
+	maxReasonBytes = 1024
 )
 
 // alarms holds the pressure of this node and, on the leader, of the followers. Every node stores

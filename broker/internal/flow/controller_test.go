@@ -14,7 +14,8 @@ import (
 func TestMemoryWatermarkBlocksAndUnblocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used, relieved atomic.Uint64
-		c := newController(Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 20, Relieve: func() error { relieved.Add(1); return nil }})
+		c := newController(Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 20,
+			Relieve: func() error { relieved.Add(1); return nil }})
 		ctx, cancel := context.WithCancel(t.Context())
 		go c.WatchWatermarks(ctx)
 		synctest.Wait()
@@ -50,8 +51,8 @@ func TestMemoryWatermarkBlocksAndUnblocks(t *testing.T) {
 
 func TestDiskWatermark(t *testing.T) {
 	w := Watermarks{DiskFree: func() (uint64, error) { return 100 << 20, nil }, MinDiskFree: 200 << 20}
-	if l := w.measure(new(usageRates), 0); l.reason == "" || l.low.String() != "low on disk" || l.nearMemory {
-		t.Fatalf("100 MiB free with a watermark of 200 MiB: got %+v, want a disk alarm", l)
+	if p := w.measure(new(usageRates), 0); p.reason == "" || p.low.String() != "low on disk" || p.nearMemory {
+		t.Fatalf("100 MiB free with a watermark of 200 MiB: got %+v, want a disk alarm", p)
 	}
 }
 
@@ -64,20 +65,20 @@ func TestMemoryAlarmDoesNotRaiseDiskAlarm(t *testing.T) {
 			DiskFree: func() (uint64, error) { return 220 << 20, nil }, MinDiskFree: 200 << 20})
 		ctx, cancel := context.WithCancel(t.Context())
 		go c.WatchWatermarks(ctx)
-		look := func(memory uint64, d time.Duration) string {
+		reasonAfter := func(memory uint64, d time.Duration) string {
 			used.Store(memory)
 			time.Sleep(d)
 			synctest.Wait()
 			reason, _ := c.State()
 			return reason
 		}
-		if reason := look(0, time.Second); reason != "" {
+		if reason := reasonAfter(0, time.Second); reason != "" {
 			t.Errorf("blocked before the memory alarm: %s", reason)
 		}
-		if look(2<<30, time.Second); c.Low() != Memory {
+		if reasonAfter(2<<30, time.Second); c.Low() != Memory {
 			t.Errorf("got %q, want a memory alarm only", c.Low())
 		}
-		if reason := look(0, scaled(time.Minute, time.Hour)); reason != "" {
+		if reason := reasonAfter(0, scaled(time.Minute, time.Hour)); reason != "" {
 			t.Errorf("still blocked after the memory alarm cleared: %s", reason)
 		}
 		cancel()

@@ -25,7 +25,8 @@ type RateLimiter struct {
 }
 
 func newRateLimiter(rate int64) *RateLimiter {
-	return &RateLimiter{turn: make(chan struct{}, 1), changed: make(chan struct{}), rate: float64(rate), tokens: 1, at: time.Now()}
+	return &RateLimiter{turn: make(chan struct{}, 1), changed: make(chan struct{}), rate: float64(rate),
+		tokens: 1, at: time.Now()}
 }
 
 func (r *RateLimiter) set(rate int64) {

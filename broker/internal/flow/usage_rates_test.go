@@ -12,20 +12,21 @@ func TestPacingFollowsDiskSpeed(t *testing.T) {
 	const bound, step = 57 << 20, 14 << 20
 	synctest.Test(t, func(t *testing.T) {
 		var taken, unwritten uint64
-		w := Watermarks{Unwritten: func() uint64 { return unwritten }, MaxUnwritten: bound, Taken: func() uint64 { return taken }}
+		w := Watermarks{Unwritten: func() uint64 { return unwritten }, MaxUnwritten: bound,
+			Taken: func() uint64 { return taken }}
 		var usage usageRates
 		demand := 200e6 // bytes per second
 		snapshot := time.Now()
 		run := func(disk float64, d time.Duration) (rate float64) {
 			began, before := time.Now(), taken
 			for time.Since(began) < d {
-				l := w.measure(&usage, 0)
-				if l.reason != "" {
-					t.Fatalf("blocked after %v: %s", time.Since(began), l.reason)
+				p := w.measure(&usage, 0)
+				if p.reason != "" {
+					t.Fatalf("blocked after %v: %s", time.Since(began), p.reason)
 				}
 				may := demand
-				if l.near {
-					may = min(demand, float64(l.headroom)/paceTime.Seconds())
+				if p.near {
+					may = min(demand, float64(p.headroom)/paceTime.Seconds())
 				}
 				in := uint64(may * CheckInterval.Seconds())
 				taken, unwritten = taken+in, unwritten+in
@@ -46,8 +47,8 @@ func TestPacingFollowsDiskSpeed(t *testing.T) {
 		}
 		demand = 0
 		run(50e6, 10*time.Second)
-		if l := w.measure(&usage, 0); l.near {
-			t.Errorf("the watermark is still near after everything was written: %+v", l)
+		if p := w.measure(&usage, 0); p.near {
+			t.Errorf("the watermark is still near after everything was written: %+v", p)
 		}
 	})
 }
@@ -58,15 +59,16 @@ func TestDrainingTrafficIsNotThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, stays := range []float64{0.01, 1} {
 			taken, used := uint64(0), float64(280<<20)
-			w := Watermarks{MemoryUsed: func() uint64 { return uint64(used) }, MaxMemory: 345 << 20, Taken: func() uint64 { return taken }}
+			w := Watermarks{MemoryUsed: func() uint64 { return uint64(used) }, MaxMemory: 345 << 20,
+				Taken: func() uint64 { return taken }}
 			var usage usageRates
 			var rates []float64
 			for range 100 {
-				l := w.measure(&usage, 0)
-				if !l.near || l.reason != "" {
-					t.Fatalf("%+v", l)
+				p := w.measure(&usage, 0)
+				if !p.near || p.reason != "" {
+					t.Fatalf("unexpected pressure: %+v", p)
 				}
-				rate := min(60e6, float64(l.headroom)/paceTime.Seconds())
+				rate := min(60e6, float64(p.headroom)/paceTime.Seconds())
 				rates = append(rates, rate)
 				in := rate * CheckInterval.Seconds()
 				taken += uint64(in)

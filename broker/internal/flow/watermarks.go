@@ -71,10 +71,13 @@ func (w *Watermarks) measure(t *usageRates, was Resources) (p pressure) {
 	blocked := was&Memory != 0
 	memory, unwritten := t.sample(w, time.Now())
 	if w.MemoryUsed != nil && w.MaxMemory > 0 && p.add(t.memory.last, w.MaxMemory, w.MaxMemory/4, memory, blocked) {
-		p.reason = fmt.Sprintf("messages use more than %d MiB of memory; consume messages or give the node more memory", w.MaxMemory>>20)
+		p.reason = fmt.Sprintf("messages use more than %d MiB of memory; consume messages or give the node more memory",
+			w.MaxMemory>>20)
 	}
-	if w.Unwritten != nil && w.MaxUnwritten > 0 && p.add(t.unwritten.last, w.MaxUnwritten, w.MaxUnwritten/2, unwritten, blocked) && p.reason == "" {
-		p.reason = fmt.Sprintf("messages arrive faster than the disk can write them; more than %d MiB are waiting to be written", w.MaxUnwritten>>20)
+	if w.Unwritten != nil && w.MaxUnwritten > 0 &&
+		p.add(t.unwritten.last, w.MaxUnwritten, w.MaxUnwritten/2, unwritten, blocked) && p.reason == "" {
+		p.reason = fmt.Sprintf("messages arrive faster than the disk can write them; more than %d MiB are waiting to be written",
+			w.MaxUnwritten>>20)
 	}
 	p.nearMemory = p.near
 	if p.reason != "" {
@@ -185,6 +188,7 @@ func (p *pressure) addDisk(w *Watermarks, blocked bool) {
 	if free >= minFree {
 		return
 	}
-	p.reason = fmt.Sprintf("the disk has less than %d MiB free; consume messages, free up space or enlarge the disk", w.MinDiskFree>>20)
+	p.reason = fmt.Sprintf("the disk has less than %d MiB free; consume messages, free up space or enlarge the disk",
+		w.MinDiskFree>>20)
 	p.low |= Disk
 }

@@ -78,7 +78,8 @@ func startInstantProposer(b *testing.B) *Proposer {
 }
 
 func publishOf(results *sync.WaitGroup) Submission {
-	s := Submission{Publish: fsm.Publish{Vhost: 1, RoutingKey: "q", Body: body256}, Done: CompleterFunc(func(fsm.Result) { results.Done() })}
+	s := Submission{Publish: fsm.Publish{Vhost: 1, RoutingKey: "q", Body: body256},
+		Done: CompleterFunc(func(fsm.Result) { results.Done() })}
 	s.Size = fsm.Size(&s.Publish)
 	return s
 }

@@ -9,7 +9,8 @@ import (
 // the last applied value by monotonic time, and slews towards the wall clock by at most 10%. Only a
 // cold start sets it to the wall clock. Safe for concurrent use; the zero value is ready.
 type Clock struct {
-	Offset func() time.Duration // Offset is added to the wall clock if it is not nil. It lets tests simulate clock jumps.
+	// Offset is added to the wall clock if it is not nil. It lets tests simulate clock jumps.
+	Offset func() time.Duration
 
 	mu        sync.Mutex
 	value     float64   // Unix ms; guarded by mu

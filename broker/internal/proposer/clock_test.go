@@ -78,19 +78,20 @@ func TestRule14ColdStartUsesWallClock(t *testing.T) {
 
 func TestRule14WallClockJumpChangesOnlyRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var wrong time.Duration
-		c := Clock{Offset: func() time.Duration { return wrong }}
+		var offset time.Duration
+		c := Clock{Offset: func() time.Duration { return offset }}
 		c.NoteApplied()
 		c.Start(time.Now().UnixMilli())
 		for _, jump := range []struct {
 			by   time.Duration
 			want int64
 		}{{time.Hour, 11_000}, {-time.Hour, 9_000}} {
-			wrong = jump.by
+			offset = jump.by
 			before := c.Now()
 			time.Sleep(10 * time.Second)
 			if got := c.Now() - before; got < jump.want-10 || got > jump.want+10 {
-				t.Errorf("after a wall clock jump of %v, the clock advanced by %d ms in 10 s, want %d", jump.by, got, jump.want)
+				t.Errorf("after a wall clock jump of %v, the clock advanced by %d ms in 10 s, want %d",
+					jump.by, got, jump.want)
 			}
 		}
 	})

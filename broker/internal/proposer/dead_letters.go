@@ -34,7 +34,8 @@ func (q *Queue) HasPendingDeadLetters() bool {
 	if len(routed) == 0 {
 		return false
 	}
-	dying := q.proposer.options.Machine.DyingQueues() // called without mu, because it may wait for an entry being applied
+	// DyingQueues is called without mu, because it may wait for an entry being applied.
+	dying := q.proposer.options.Machine.DyingQueues()
 	routed = slices.DeleteFunc(routed, func(d deathRecord) bool {
 		_, found := slices.BinarySearch(dying, d.queue)
 		return found

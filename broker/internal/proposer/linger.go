@@ -58,15 +58,15 @@ const activityWindow = time.Second
 // addPublish counts a publish and reports whether its client is expected to publish more before the
 // confirm, because it recently had more publishes unconfirmed. A client at its recent maximum may
 // have filled its window and be waiting.
-func (l *pipeline) addPublish(now time.Time) bool {
-	l.unconfirmed++
-	if now.Sub(l.since) > activityWindow {
-		l.since, l.depth = now, 0
+func (p *pipeline) addPublish(now time.Time) bool {
+	p.unconfirmed++
+	if now.Sub(p.since) > activityWindow {
+		p.since, p.depth = now, 0
 	}
-	if l.unconfirmed < l.depth {
+	if p.unconfirmed < p.depth {
 		return true
 	}
-	l.depth = l.unconfirmed
+	p.depth = p.unconfirmed
 	return false
 }
 

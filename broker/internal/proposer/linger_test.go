@@ -145,7 +145,8 @@ func TestFullEntriesOverlap(t *testing.T) {
 		}
 		expect("both entries applied", 2*maxProposals)
 		settle := func() fsm.Command { return &fsm.Settle{Kind: fsm.Acknowledge} }
-		check(t, q.Submit(t.Context(), true, Submission{Settlement: &fixedSettlement{kind: fsm.Acknowledge}, Prepare: settle, Size: 8}))
+		check(t, q.Submit(t.Context(), true,
+			Submission{Settlement: &fixedSettlement{kind: fsm.Acknowledge}, Prepare: settle, Size: 8}))
 		for n := range uint64(2) {
 			p.Applied(fsm.Applied{Term: 1, Number: n + 3})
 		}

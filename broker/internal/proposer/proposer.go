@@ -126,7 +126,8 @@ func (p *Proposer) due() bool {
 	default:
 	}
 	if len(p.inFlight) > 0 {
-		return len(p.inFlight) < maxProposals && p.indexed == p.number && p.uncut >= p.options.EntryBytes && p.commandLimit == maxEntryCommands &&
+		return len(p.inFlight) < maxProposals && p.indexed == p.number &&
+			p.uncut >= p.options.EntryBytes && p.commandLimit == maxEntryCommands &&
 			(p.options.Overlap || time.Since(p.lastSettle) > activityWindow)
 	}
 	return p.urgent > 0 || p.flushing || p.uncut >= maxLingerBytes || p.pipelinedDue()
@@ -148,7 +149,8 @@ filling:
 				break filling
 			}
 			into = append(into, *s)
-			pr.waiters = append(pr.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size, publish: s.isPublish()})
+			pr.waiters = append(pr.waiters,
+				waiter{queue: q, done: s.Done, token: s.Token, size: s.Size, publish: s.isPublish()})
 			bytes += s.Size
 			p.uncut -= s.Size
 			turn += s.Size

@@ -37,7 +37,8 @@ func TestRule06ResultsComeFromApply(t *testing.T) {
 	}
 	outcomes := make(chan outcome, 16)
 	submit := func(token uint64) {
-		s := Submission{Command: fsm.PutVhost{Name: fmt.Sprint(token)}, Token: token, Done: tokenCompleter(func(token uint64, r fsm.Result) { outcomes <- outcome{token, r.Code} })}
+		s := Submission{Command: fsm.PutVhost{Name: fmt.Sprint(token)}, Token: token,
+			Done: tokenCompleter(func(token uint64, r fsm.Result) { outcomes <- outcome{token, r.Code} })}
 		if err := q.Submit(context.Background(), true, s); err != nil {
 			t.Fatal(err)
 		}

@@ -56,7 +56,8 @@ func (q *Queue) Account() *flow.Account { return q.account }
 // apply to an empty queue, nor to the broker's own: that one nearly always has auto-acks in flight,
 // and new consumers wait for it.
 func (q *Queue) hasCapacity() bool {
-	return q.bytes < maxQueueBytes && q.unfinished < maxQueueCommands && (q.bytes == 0 || q.account == nil || q.proposer.bytes < q.proposer.options.MaxInFlight)
+	return q.bytes < maxQueueBytes && q.unfinished < maxQueueCommands &&
+		(q.bytes == 0 || q.account == nil || q.proposer.bytes < q.proposer.options.MaxInFlight)
 }
 
 // wake wakes all callers that wait on changed. The caller holds mu.
@@ -105,7 +106,8 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 	for i := range subs {
 		if s := &subs[i]; s.Settlement != nil {
 			s.Size, q.open = s.Settlement.Size(), s.Settlement
-		} else if _, ok := s.Command.(*fsm.Transaction); ok { // later requeues must not merge into a command before it
+		} else if _, ok := s.Command.(*fsm.Transaction); ok {
+			// Later requeues must not merge into a command before the transaction.
 			q.open = nil
 		}
 		q.bytes += subs[i].Size
@@ -299,7 +301,8 @@ func (q *Queue) SendParts(ctx context.Context, p *fsm.Publish, session fsm.Sessi
 	body := p.Body
 	p.Session, p.Upload, p.Body = session, upload, nil
 	for at := 0; at < len(body); at += partBytes {
-		part := fsm.BodyPart{Session: session, Upload: upload, Offset: uint64(at), Total: uint64(len(body)), Bytes: body[at:min(at+partBytes, len(body))]}
+		part := fsm.BodyPart{Session: session, Upload: upload, Offset: uint64(at),
+			Total: uint64(len(body)), Bytes: body[at:min(at+partBytes, len(body))]}
 		if err := q.Submit(ctx, true, Submission{Command: &part, Size: fsm.Size(&part)}); err != nil {
 			return err
 		}

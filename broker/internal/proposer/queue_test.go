@@ -92,7 +92,8 @@ func TestClientsDoNotBlockSystemQueue(t *testing.T) {
 	system := p.NewSystemQueue()
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	large, small := Submission{Command: fsm.MemberBoots{}, Size: 1 << 20}, Submission{Command: fsm.MemberBoots{}, Size: 10}
+	large, small := Submission{Command: fsm.MemberBoots{},
+		Size: 1 << 20}, Submission{Command: fsm.MemberBoots{}, Size: 10}
 	client := p.NewQueue()
 	check(t, client.Submit(ctx, true, large))
 	if client.Submit(ctx, true, small) == nil {

@@ -138,7 +138,8 @@ func (r *Repairer) Run(ctx context.Context) {
 func (r *Repairer) repairCorruption(ctx context.Context) {
 	if damaged, missing := r.machine.Damaged(); missing || len(damaged) > 0 {
 		if !r.backingOff() {
-			r.log.Error("message files are corrupt; fetching the state from another node", "files", damaged, "missing", missing)
+			r.log.Error("message files are corrupt; fetching the state from another node", "files",
+				damaged, "missing", missing)
 		}
 		if missing || time.Since(r.failingSince) > transferInterval {
 			r.stepDown(ctx)
@@ -173,7 +174,8 @@ func (r *Repairer) checkAudit(ctx context.Context, a fsm.Audit) {
 		if hash == own {
 			return // a diverged node detects that itself
 		}
-		r.log.Error("state differs from the majority; replacing it", "index", a.Index, "own", fmt.Sprintf("%016x", own), "majority", fmt.Sprintf("%016x", hash))
+		r.log.Error("state differs from the majority; replacing it", "index", a.Index, "own",
+			fmt.Sprintf("%016x", own), "majority", fmt.Sprintf("%016x", hash))
 		r.stepDown(ctx)
 		r.repair(ctx, servers)
 		return
@@ -181,7 +183,8 @@ func (r *Repairer) checkAudit(ctx context.Context, a fsm.Audit) {
 	if len(votes) == 1 {
 		return // no reachable node disagrees; the next audit checks again
 	}
-	r.log.Error("node states differ and no majority agrees; not repairing; stop the cluster and compare the nodes", "index", a.Index, "hashes", votes)
+	r.log.Error("node states differ and no majority agrees; not repairing; stop the cluster and compare the nodes",
+		"index", a.Index, "hashes", votes)
 }
 
 // stepDown transfers leadership if this node is the leader, so that another node serves clients
@@ -227,7 +230,8 @@ func (r *Repairer) repair(ctx context.Context, servers []string) bool {
 		if errors.Is(err, fsm.ErrOutrun) || errors.Is(err, syscall.ENOSPC) {
 			r.backoff = min(max(2*r.backoff, minBackoff), maxBackoff)
 			r.retryAt = time.Now().Add(r.backoff)
-			r.log.Error("failed to install the state from another node", "from", server, "error", err, "next_try_in", r.backoff)
+			r.log.Error("failed to install the state from another node", "from", server, "error", err,
+				"next_try_in", r.backoff)
 			return false
 		}
 		r.log.Error("failed to fetch the state from another node", "from", server, "error", err)

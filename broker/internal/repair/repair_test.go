@@ -18,12 +18,12 @@ import (
 // exportingNode is a Node whose peers all send the state of one machine.
 type exportingNode struct {
 	Node
-	machine *fsm.Machine
-	asked   int
+	machine  *fsm.Machine
+	attempts int
 }
 
 func (s *exportingNode) DialStream(context.Context, string, cluster.StreamKind) (net.Conn, error) {
-	s.asked++
+	s.attempts++
 	here, there := net.Pipe()
 	go func() {
 		defer there.Close()
@@ -38,7 +38,8 @@ func TestRepairBacksOffWithoutDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := uint64(0)
 		other := fsm.New(fsm.Options{})
-		m := fsm.New(fsm.Options{Files: vfs.NewMem(), Dir: "/messages", Free: func() (uint64, error) { return free, nil }})
+		m := fsm.New(fsm.Options{Files: vfs.NewMem(), Dir: "/messages",
+			Free: func() (uint64, error) { return free, nil }})
 		defer m.Close()
 		var batch fsm.Batch
 		batch.Begin(1, 1, 1, 0)
@@ -50,19 +51,19 @@ func TestRepairBacksOffWithoutDiskSpace(t *testing.T) {
 		node := &exportingNode{machine: other}
 		r := New(slog.New(slog.DiscardHandler))
 		r.node, r.machine = node, m
-		tryFor := func(d time.Duration) (asked int) {
-			before := node.asked
+		tryFor := func(d time.Duration) (attempts int) {
+			before := node.attempts
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(checkInterval) {
 				r.repair(t.Context(), []string{"a", "b"})
 			}
-			return node.asked - before
+			return node.attempts - before
 		}
-		if asked := tryFor(15 * time.Minute); asked != 4 { // after 0, 1, 3 and 7 minutes
-			t.Errorf("got %d attempts in 15 minutes, want 4", asked)
+		if attempts := tryFor(15 * time.Minute); attempts != 4 { // after 0, 1, 3 and 7 minutes
+			t.Errorf("got %d attempts in 15 minutes, want 4", attempts)
 		}
 		free = 1 << 20
-		if asked := tryFor(time.Minute); asked != int(time.Minute/checkInterval) {
-			t.Errorf("got %d attempts in a minute with free space, want one per check", asked)
+		if attempts := tryFor(time.Minute); attempts != int(time.Minute/checkInterval) {
+			t.Errorf("got %d attempts in a minute with free space, want one per check", attempts)
 		}
 	})
 }

@@ -75,7 +75,8 @@ func (r *Repairer) askHash(ctx context.Context, server string, index uint64) (ui
 	if _, err := io.ReadFull(c, answer[:]); err != nil {
 		return 0, err
 	}
-	if answer[0] != byte(r.machine.HashVersion()) { // one of the nodes may not have applied a feature level change yet
+	if answer[0] != byte(r.machine.HashVersion()) {
+		// One of the nodes may not have applied a feature level change yet.
 		return 0, errors.New("the peer has no hash for that index, or uses another hash version")
 	}
 	return binary.BigEndian.Uint64(answer[1:]), nil

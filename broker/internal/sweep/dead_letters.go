@@ -15,9 +15,11 @@ import (
 // deadLetterRouter routes dead letters. A dead message stays in its queue in the dying state until
 // an fsm.DeadLetter command carries it to its destination.
 type deadLetterRouter struct {
-	sweeper  *Sweeper
+	*Sweeper
 	progress map[uint64]*queueProgress // by queue number
-	large    sync.Mutex                // large serializes dead letters that are uploaded in parts, because every node keeps an extra copy of each in memory meanwhile.
+	// large serializes dead letters that are uploaded in parts, because every node keeps an extra
+	// copy of each in memory meanwhile.
+	large sync.Mutex
 }
 
 // queueProgress tracks the dead letters of one queue. They are routed in bounded steps, so that a
@@ -43,7 +45,7 @@ func (r *queueProgress) backOff() {
 }
 
 func (s *Sweeper) routeDeadLetters(ctx context.Context) {
-	dr := &deadLetterRouter{sweeper: s, progress: map[uint64]*queueProgress{}}
+	dr := &deadLetterRouter{Sweeper: s, progress: map[uint64]*queueProgress{}}
 	retry := time.NewTimer(time.Hour)
 	defer retry.Stop()
 	var waiters []chan struct{} // callers of AwaitDeadLetters that arrived before the step
@@ -74,15 +76,16 @@ func (s *Sweeper) routeDeadLetters(ctx context.Context) {
 func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 	next := time.Hour
 	workers := maxConcurrentQueues
-	if reason, _ := dr.sweeper.env.Flow.State(); reason != "" { // see throttle
+	if reason, _ := dr.env.Flow.State(); reason != "" { // see throttle
 		workers = 1
 	}
 	var work sync.WaitGroup
 	var mu sync.Mutex // guards next
 	sooner := func(wait time.Duration) { mu.Lock(); next = min(next, wait); mu.Unlock() }
 	slots := make(chan struct{}, workers)
-	dying := dr.sweeper.env.Machine.DyingQueues()
-	maps.DeleteFunc(dr.progress, func(number uint64, _ *queueProgress) bool { // deleted or empty queues
+	dying := dr.env.Machine.DyingQueues()
+	maps.DeleteFunc(dr.progress, func(number uint64, _ *queueProgress) bool {
+		// Forget the queues that were deleted or have no dead letters.
 		_, found := slices.BinarySearch(dying, number)
 		return !found
 	})
@@ -101,8 +104,9 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 			defer func() { <-slots }()
 			wait, err := dr.advance(ctx, number, r)
 			if err != nil {
-				info, _ := dr.sweeper.env.Machine.QueueByNumber(number)
-				dr.sweeper.env.Logger.Error("failed to read dead letters; will retry", "queue", info.Name, "vhost", info.Vhost, "error", err)
+				info, _ := dr.env.Machine.QueueByNumber(number)
+				dr.env.Logger.Error("failed to read dead letters; will retry", "queue", info.Name,
+					"vhost", info.Vhost, "error", err)
 				wait, r.skipUntil = corruptionRetry, time.Now().Add(corruptionRetry)
 			}
 			sooner(wait)
@@ -115,7 +119,8 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 // advance routes one batch of a queue's new dead letters and, if their retry is due, one batch of
 // the stuck ones. It returns the time until there is more work, assuming that no further messages
 // die, and any read error.
-func (dr *deadLetterRouter) advance(ctx context.Context, number uint64, r *queueProgress) (next time.Duration, err error) {
+func (dr *deadLetterRouter) advance(ctx context.Context, number uint64,
+	r *queueProgress) (next time.Duration, err error) {
 	last, err := dr.routeBatch(ctx, number, r, 0, r.stuck)
 	if err != nil {
 		return 0, err
@@ -133,7 +138,7 @@ func (dr *deadLetterRouter) advance(ctx context.Context, number uint64, r *queue
 		return min(next, wait), nil
 	}
 	if r.to == 0 { // later messages are not part of this retry
-		r.to = dr.sweeper.env.Machine.LastSequence(number) + 1
+		r.to = dr.env.Machine.LastSequence(number) + 1
 	}
 	if last, err = dr.routeBatch(ctx, number, r, r.from, fsm.DyingSet{}); err != nil {
 		return 0, err
@@ -147,12 +152,13 @@ func (dr *deadLetterRouter) advance(ctx context.Context, number uint64, r *queue
 // routeBatch routes the next dead letters of a queue, starting at sequence from and skipping those
 // in without, and records which are stuck. It returns the last sequence that it read, or 0 if there
 // was none.
-func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *queueProgress, from uint64, without fsm.DyingSet) (last uint64, err error) {
-	if dr.sweeper.env.Machine.NextDyingSize(number, from, without) > fsm.MaxInlineBody {
+func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *queueProgress,
+	from uint64, without fsm.DyingSet) (last uint64, err error) {
+	if dr.env.Machine.NextDyingSize(number, from, without) > fsm.MaxInlineBody {
 		dr.large.Lock()
 		defer dr.large.Unlock()
 	}
-	dying, err := dr.sweeper.env.Machine.ReadDying(number, from, without, dispatch.ReadAheadCount, dispatch.ReadAheadBytes)
+	dying, err := dr.env.Machine.ReadDying(number, from, without, dispatch.ReadAheadCount, dispatch.ReadAheadBytes)
 	if err != nil {
 		return 0, err
 	}
@@ -160,7 +166,7 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 	for i := range dying {
 		sequence := dying[i].Sequence
 		last = sequence
-		if dr.sweeper.env.Machine.Stays(number, &dying[i]) {
+		if dr.env.Machine.Stays(number, &dying[i]) {
 			stuck <- sequence
 			continue
 		}
@@ -188,8 +194,9 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 }
 
 // submit submits the command that routes one dead letter.
-func (dr *deadLetterRouter) submit(ctx context.Context, number uint64, m *fsm.Message, done proposer.CompleterFunc) error {
-	return dr.sweeper.submitMessage(ctx, m, func(p fsm.Publish) fsm.Command {
+func (dr *deadLetterRouter) submit(ctx context.Context, number uint64, m *fsm.Message,
+	done proposer.CompleterFunc) error {
+	return dr.submitMessage(ctx, m, func(p fsm.Publish) fsm.Command {
 		return &fsm.DeadLetter{Queue: number, Sequence: m.Sequence, Deaths: m.Deaths, Message: p}
 	}, done)
 }

@@ -27,12 +27,13 @@ func (s *Sweeper) releaseDelayed(ctx context.Context) {
 			if !unreadable[number].IsZero() {
 				continue
 			}
-			some, err := s.releaseBatch(ctx, number)
+			released, err := s.releaseBatch(ctx, number)
 			if err != nil {
-				s.env.Logger.Error("failed to read delayed messages; they stay delayed until the read succeeds or another node repairs them", "queue", number, "error", err)
+				s.env.Logger.Error("failed to read delayed messages; they stay delayed until the read succeeds or another node repairs them",
+					"queue", number, "error", err)
 				unreadable[number] = time.Now().Add(corruptionRetry)
 			}
-			more = more || some
+			more = more || released
 		}
 		if more {
 			continue

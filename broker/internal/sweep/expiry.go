@@ -44,18 +44,19 @@ func (s *Sweeper) ExpireOnce(ctx context.Context) (more bool) {
 				return false
 			}
 		}
-		_ = s.env.System.Submit(ctx, true, proposer.Submission{Size: expireBytes, Prepare: s.prepareExpiry(number, last, thaws),
-			Done: proposer.CompleterFunc(func(r fsm.Result) {
-				s.mu.Lock()
-				defer s.mu.Unlock()
-				switch {
-				case r.Code != fsm.OK:
-				case r.Messages == 0:
-					s.idle[number] = time.Now().Add(expiryIdle)
-				default:
-					more = more || r.Messages >= dispatch.ExpireStep
-				}
-			})})
+		_ = s.env.System.Submit(ctx, true,
+			proposer.Submission{Size: expireBytes, Prepare: s.prepareExpiry(number, last, thaws),
+				Done: proposer.CompleterFunc(func(r fsm.Result) {
+					s.mu.Lock()
+					defer s.mu.Unlock()
+					switch {
+					case r.Code != fsm.OK:
+					case r.Messages == 0:
+						s.idle[number] = time.Now().Add(expiryIdle)
+					default:
+						more = more || r.Messages >= dispatch.ExpireStep
+					}
+				})})
 	}
 	if err := s.env.System.Wait(ctx); err != nil {
 		return false
@@ -96,7 +97,8 @@ func (s *Sweeper) prepareExpiry(number, last uint64, thaws int) func() fsm.Comma
 			if s.env.Dispatcher(number) != nil { // a client may have received the messages since
 				return &fsm.Expire{Queue: number}
 			}
-			return &fsm.Expire{Queue: number, Runs: dispatch.ToRuns(machine.ExpiredIn(number, now, dispatch.ExpireStep))}
+			return &fsm.Expire{Queue: number,
+				Runs: dispatch.ToRuns(machine.ExpiredIn(number, now, dispatch.ExpireStep))}
 		}
 	}
 	return d.PrepareExpiry(now, last, thaws)

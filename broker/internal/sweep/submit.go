@@ -9,13 +9,15 @@ import (
 )
 
 // submitMessage submits a command that carries a stored message, uploading a large body first.
-func (s *Sweeper) submitMessage(ctx context.Context, m *fsm.Message, command func(fsm.Publish) fsm.Command, done proposer.CompleterFunc) error {
+func (s *Sweeper) submitMessage(ctx context.Context, m *fsm.Message,
+	command func(fsm.Publish) fsm.Command, done proposer.CompleterFunc) error {
 	if err := s.throttle(ctx, MessageOverhead+len(m.Properties)+len(m.Body)); err != nil {
 		return err
 	}
 	p := fsm.Publish{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}
 	if len(m.Body) > fsm.MaxInlineBody {
-		if err := s.env.System.SendParts(ctx, &p, fsm.Session{Term: s.env.Term}, s.uploads.Add(1)); err != nil { // session 0 is reserved for the leader
+		if err := s.env.System.SendParts(ctx, &p, fsm.Session{Term: s.env.Term}, s.uploads.Add(1)); err != nil {
+			// Session 0 is reserved for the leader.
 			return err
 		}
 	}

@@ -111,7 +111,8 @@ func TestDelayedMessageIsReleasedWhenDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.call(fsm.PutQueue{Vhost: 1, Name: "q"})
-		properties, err := amqp091.AppendProperties(nil, &amqp091.Properties{Headers: amqp091.Map{"x-delay": int32(1000)}})
+		properties, err := amqp091.AppendProperties(nil,
+			&amqp091.Properties{Headers: amqp091.Map{"x-delay": int32(1000)}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -35,7 +35,8 @@ func corruptionError(queue, vhost string, cause error) error {
 }
 
 // readKept calls Machine.ReadKept, and retries once after a repair if the messages are corrupt.
-func (l *leadership) readKept(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count, bytes int) (kept []fsm.Kept, next uint64, err error) {
+func (l *leadership) readKept(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count,
+	bytes int) (kept []fsm.Kept, next uint64, err error) {
 	for tried := false; ; tried = true {
 		kept, next, cause := l.broker.machine.ReadKept(q.Number, from, upto, count, bytes)
 		switch {
@@ -52,13 +53,14 @@ func (l *leadership) readKept(ctx context.Context, q fsm.QueueInfo, from, upto u
 
 // readWithBudget calls readKept once the next message fits in the output budget. It returns the
 // reserved bytes, which the caller releases when it no longer needs the messages.
-func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (kept []fsm.Kept, next uint64, reserved int, err error) {
+func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, upto uint64,
+	count int) (kept []fsm.Kept, next uint64, reserved int, err error) {
 	for {
 		reserved = l.broker.machine.NextKeptSize(q.Number, from)
 		if l.broker.outgoing.Reserve(reserved) {
 			break
 		}
-		if err := l.waitInTurn(ctx); err != nil {
+		if err := l.awaitBudgetRetry(ctx); err != nil {
 			return nil, 0, 0, err
 		}
 	}
@@ -68,8 +70,8 @@ func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, 
 	return kept, next, reserved, err
 }
 
-// waitInTurn waits until there may be room for a large message, after reserve was refused.
-func (l *leadership) waitInTurn(ctx context.Context) error {
+// awaitBudgetRetry waits until a refused reservation of the output budget should be retried.
+func (l *leadership) awaitBudgetRetry(ctx context.Context) error {
 	select {
 	case <-time.After(connio.ReserveRetry):
 		return nil
