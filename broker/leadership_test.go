@@ -103,8 +103,7 @@ func TestRequestsFailAfterLeadershipEnds(t *testing.T) {
 			_, err := ch.Get(ctx, q, false, func(*Delivery, uint64) {})
 			return err
 		},
-		"consume": func(ctx context.Context,
-			q string) error {
+		"consume": func(ctx context.Context, q string) error {
 			return ch.Consume(ctx, Consumer{Queue: q}, func(string) {})
 		},
 		"purge": func(ctx context.Context, q string) error { _, err := w.session.Purge(ctx, q); return err },

@@ -155,6 +155,8 @@ func (r *Repairer) repairCorruption(ctx context.Context) {
 // checkAudit compares the members' state hashes at the audit's index, and repairs this node if a
 // majority disagrees with it. The leader does this after each audit, and a follower when an audit
 // contradicts its own hash.
+//
+// The chaos tests detect divergence by the word "differ" in the two error messages logged here.
 func (r *Repairer) checkAudit(ctx context.Context, a fsm.Audit) {
 	own, ok := r.hashAt(a.Index)
 	if !ok {
