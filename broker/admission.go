@@ -23,7 +23,7 @@ func (b *Broker) Login(user, password string, peer net.Addr) error {
 	default:
 		return nil
 	}
-	b.loginWarning.Write(b.log, "login refused", "user", clip(user), "peer", address(peer), "reason", reason)
+	b.loginWarning.Warn(b.log, "login refused", "user", clip(user), "peer", address(peer), "reason", reason)
 	return errorf(fsm.AccessRefused, "ACCESS_REFUSED - Login was refused")
 }
 
@@ -63,7 +63,7 @@ func (b *Broker) Enter(sockets int) bool {
 	}
 	b.Leave(sockets)
 	b.Rejected()
-	b.socketWarning.Write(b.log, "rejected a client because the socket limit is reached; raise the open file limit (ulimit -n, LimitNOFILE)",
+	b.socketWarning.Warn(b.log, "rejected a client because the socket limit is reached; raise the open file limit (ulimit -n, LimitNOFILE)",
 		"most", b.config.MaxSockets)
 	return false
 }

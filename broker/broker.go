@@ -16,7 +16,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/repair"
 	"github.com/warrenmq/warren/cluster"
-	"github.com/warrenmq/warren/cluster/strangers"
+	"github.com/warrenmq/warren/cluster/connlimit"
+	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -95,15 +96,15 @@ type Broker struct {
 	repairer *repair.Repairer
 
 	sockets       atomic.Int64 // open client sockets
-	preHandshake  *strangers.Connections
-	socketWarning strangers.Warning // rate-limits the log of rejected sockets
-	loginWarning  strangers.Warning // rate-limits the log of refused logins
+	preHandshake  *connlimit.Set
+	socketWarning ratelog.Limiter // rate-limits the log of rejected sockets
+	loginWarning  ratelog.Limiter // rate-limits the log of refused logins
 
 	waiting  *connio.Budget // requests that wait to run
 	outgoing *connio.Budget // data that waits to be written to clients
 
 	replyBacklog *connio.Budget // direct replies that wait for their requesters
-	replyDrops   strangers.Warning
+	replyDrops   ratelog.Limiter
 
 	node    Node
 	machine *fsm.Machine
@@ -148,8 +149,8 @@ func New(c Config) *Broker {
 		config:       c,
 		log:          c.Logger,
 		clock:        proposer.Clock{Offset: c.ClockError},
-		preHandshake: strangers.NewConnections(maxPreHandshake),
-		loginWarning: strangers.Warning{Most: 10},
+		preHandshake: connlimit.New(maxPreHandshake),
+		loginWarning: ratelog.Limiter{Burst: 10},
 		waiting:      connio.NewBudget(c.MaxInFlight),
 		outgoing:     connio.NewBudget(c.MaxInFlight),
 		replyBacklog: connio.NewBudget(c.ReplyMemory),

@@ -177,6 +177,6 @@ func (ch *Channel) deliverReply(m *fsm.Message) {
 func (s *Session) droppedReplies(n int, reason string) {
 	b := s.leadership.broker
 	b.stats.repliesDropped.Add(uint64(n))
-	b.replyDrops.Write(b.log, "dropped direct replies", "count", n, "reason", reason, "requester",
+	b.replyDrops.Warn(b.log, "dropped direct replies", "count", n, "reason", reason, "requester",
 		s.Client.Peer, "vhost", s.Vhost.Name)
 }
