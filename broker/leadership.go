@@ -185,7 +185,7 @@ func (l *leadership) close() {
 		return
 	}
 	l.closed = true
-	views, sessions := slices.Collect(maps.Values(l.dispatchers)), slices.Collect(maps.Values(l.sessions))
+	dispatchers, sessions := slices.Collect(maps.Values(l.dispatchers)), slices.Collect(maps.Values(l.sessions))
 	session := l.lastSession
 	l.mu.Unlock()
 	l.ready.Store(false)
@@ -195,7 +195,7 @@ func (l *leadership) close() {
 	for _, s := range sessions {
 		s.end("")
 	}
-	for _, d := range views {
+	for _, d := range dispatchers {
 		d.Close(false)
 	}
 }

@@ -228,7 +228,7 @@ func TestIncompleteNodeVotesButDoesNotLead(t *testing.T) {
 		for i := range configs {
 			configs[i].Incomplete = func() error {
 				if incomplete[i].Load() {
-					return errors.New("a message file is damaged")
+					return errors.New("a message file is corrupt")
 				}
 				return nil
 			}

@@ -370,7 +370,7 @@ func TestLimitCountsOnlyTheUnclaimedPartOfATransaction(t *testing.T) {
 		if q.refuses {
 			begin(prefetch + q.limit + 1)
 			tx.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "partial tx completion: nothing was published: "+
-				"QUEUE_FULL - queue '"+q.name+"' in vhost '/' has no room for what the transaction publishes")
+				"QUEUE_FULL - queue '"+q.name+"' in vhost '/' does not have capacity for the transaction's messages")
 		}
 		begin(prefetch + q.limit)
 		tx.Call(&amqp091.TxCommit{})

@@ -185,7 +185,7 @@ func TestRejectPublishNacksAtLimit(t *testing.T) {
 		silent.Call(&amqp091.TxSelect{})
 		silent.Put("", free, "8")
 		silent.Put("", q, "9")
-		silent.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, fmt.Sprintf("partial tx completion: nothing was published: QUEUE_FULL - queue '%s' in vhost '/' has no room for what the transaction publishes", q))
+		silent.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, fmt.Sprintf("partial tx completion: nothing was published: QUEUE_FULL - queue '%s' in vhost '/' does not have capacity for the transaction's messages", q))
 		ch.ExpectDepth(free, 1)
 
 		if got := ch.Drain(q); !slices.Equal(got, []string{"1", "2", "3"}) {
@@ -252,7 +252,7 @@ func TestFullQueueAbortsTransaction(t *testing.T) {
 	ch.Put("", free, "1")
 	ch.Put("", full, "2")
 	ch.Put("", full, "3")
-	ch.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "partial tx completion: nothing was published: QUEUE_FULL - queue '"+full+"' in vhost '/' has no room for what the transaction publishes")
+	ch.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "partial tx completion: nothing was published: QUEUE_FULL - queue '"+full+"' in vhost '/' does not have capacity for the transaction's messages")
 	ch.ExpectDepth(full, 0)
 	ch.ExpectDepth(free, 1) // neither the publish nor the ack took effect
 }

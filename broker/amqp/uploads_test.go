@@ -72,7 +72,7 @@ func TestAlarmClosesClientWithUnfinishedMessage(t *testing.T) {
 				begin(ch, ch.Message(nil, &amqp091.BasicPublish{RoutingKey: []byte("q")}, nil, make([]byte, 1<<20)))
 				used.Store(2 << 20)
 				m := c.Expect(0, amqp091.ConnectionCloseID).Method.(*amqp091.ConnectionClose)
-				if m.ReplyCode != uint16(amqp091.ConnectionForced) || !strings.Contains(m.ReplyText, "messages that this connection has begun") {
+				if m.ReplyCode != uint16(amqp091.ConnectionForced) || !strings.Contains(m.ReplyText, "incomplete messages on this connection") {
 					t.Error(amqptest.Describe(m))
 				}
 				c.Send(0, &amqp091.ConnectionCloseOk{})

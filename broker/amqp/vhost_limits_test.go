@@ -96,7 +96,7 @@ func TestVhostByteLimitIsEnforced(t *testing.T) {
 	tx.Call(&amqp091.TxSelect{})
 	tx.Put("", queues[0], "")
 	tx.Put("", queues[1], "ten  bytes")
-	tx.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "partial tx completion: nothing was published: QUEUE_FULL - vhost '"+vhost+"' has no room for what the transaction publishes (max-bytes)")
+	tx.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "partial tx completion: nothing was published: QUEUE_FULL - the transaction's messages would exceed the limit of vhost '"+vhost+"' (max-bytes)")
 	got := ch.MustGet(queues[0])
 	if refused := put(ch, 1, "", queues[0], "ten  bytes"); len(refused) != 1 {
 		t.Error("an unacknowledged delivery freed capacity")

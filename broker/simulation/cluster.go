@@ -190,9 +190,9 @@ func (c *Cluster) Wipe(i int) {
 // Disk returns a node's disk.
 func (c *Cluster) Disk(i int) *vfs.Mem { return c.machines[i].disk }
 
-// Rot flips a random bit in a random file under folder, a subdirectory of node i's data directory.
+// Rot flips a random bit in a random file under dir, a subdirectory of node i's data directory.
 // The node must be down. Rot returns the file and whether it corrupted one.
-func (c *Cluster) Rot(i int, folder string) (file string, corrupted bool) {
+func (c *Cluster) Rot(i int, dir string) (file string, corrupted bool) {
 	disk := c.machines[i].disk
 	var files []string
 	var walk func(dir string)
@@ -207,7 +207,7 @@ func (c *Cluster) Rot(i int, folder string) (file string, corrupted bool) {
 			}
 		}
 	}
-	walk(path.Join(dataDir, folder))
+	walk(path.Join(dataDir, dir))
 	if len(files) == 0 {
 		return "", false
 	}

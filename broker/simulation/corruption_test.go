@@ -82,12 +82,12 @@ func TestCorruptSnapshotFromLeaderIsRepaired(t *testing.T) {
 			if !await(recoveryTimeout, func() bool {
 				m := c.Server(victim).Machine()
 				q, _ := m.Queue(1, "q")
-				damaged, missing := m.Damaged()
-				return q.Messages == messages && !missing && len(damaged) == 0 && c.Server(victim).Node().CaughtUp()
+				corrupt, missing := m.Damaged()
+				return q.Messages == messages && !missing && len(corrupt) == 0 && c.Server(victim).Node().CaughtUp()
 			}) {
 				q, _ := c.Server(victim).Machine().Queue(1, "q")
-				damaged, missing := c.Server(victim).Machine().Damaged()
-				t.Fatalf("got %d of %d messages; corrupt files %v, missing messages %t", q.Messages, messages, damaged, missing)
+				corrupt, missing := c.Server(victim).Machine().Damaged()
+				t.Fatalf("got %d of %d messages; corrupt files %v, missing messages %t", q.Messages, messages, corrupt, missing)
 			}
 			c.Crash(victim, 0)
 		}
@@ -155,7 +155,7 @@ func TestTwoCorruptNodesDoNotFlapLeadership(t *testing.T) {
 		}
 		if !await(recoveryTimeout, func() bool {
 			for _, i := range []int{first, second} {
-				if damaged, missing := c.Server(i).Machine().Damaged(); missing || len(damaged) > 0 {
+				if corrupt, missing := c.Server(i).Machine().Damaged(); missing || len(corrupt) > 0 {
 					return false
 				}
 			}

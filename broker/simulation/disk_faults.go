@@ -67,7 +67,7 @@ func (n *Nemesis) corrupt(ctx context.Context, _ int) {
 	if n.cluster.machines[i].process == nil || !corrupted {
 		return
 	}
-	n.cluster.Log.Info("nemesis corrupted a file", "rots", file)
+	n.cluster.Log.Info("nemesis corrupted a file", "file", file)
 	var files []store.Damage
 	var missing bool
 	if !await(recoveryTimeout, func() bool {

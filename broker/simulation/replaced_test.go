@@ -14,7 +14,7 @@ import (
 func (c *Cluster) isIntact(i int) bool {
 	m := c.Server(i).Machine()
 	q, _ := m.Queue(1, "q")
-	if damaged, missing := m.Damaged(); q.Messages != messages || missing || len(damaged) > 0 || !c.Server(i).Node().CaughtUp() {
+	if corrupt, missing := m.Damaged(); q.Messages != messages || missing || len(corrupt) > 0 || !c.Server(i).Node().CaughtUp() {
 		return false
 	}
 	out, _, err := m.Read(q.Number, 1, 2*messages, 1<<30, nil)

@@ -175,13 +175,13 @@ func (n *Nemesis) compareStates() {
 		for _, i := range n.cluster.Up() {
 			m := n.cluster.Server(i).Machine()
 			applied, _ := m.Applied()
-			damaged, missing := m.Damaged()
-			intact = intact && len(damaged) == 0 && !missing
+			corrupt, missing := m.Damaged()
+			intact = intact && len(corrupt) == 0 && !missing
 			hash, known := m.HashAt(lowest)
 			if known {
 				hashes = append(hashes, hash)
 			}
-			lines = append(lines, fmt.Sprintf("%s: applied %d, hash %016x at %d (known: %t), intact: %t", n.cluster.machines[i].name, applied, hash, lowest, known, !missing && len(damaged) == 0))
+			lines = append(lines, fmt.Sprintf("%s: applied %d, hash %016x at %d (known: %t), intact: %t", n.cluster.machines[i].name, applied, hash, lowest, known, !missing && len(corrupt) == 0))
 		}
 		state = strings.Join(lines, "; ")
 		if intact && len(hashes) == Nodes {

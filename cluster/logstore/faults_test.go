@@ -220,9 +220,9 @@ func TestCorruptionIsDetected(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := readIndexes(d)
-		var damage *DamageError
+		var corruption *DamageError
 		switch {
-		case errors.As(err, &damage):
+		case errors.As(err, &corruption):
 			detected++
 		case err != nil:
 			t.Errorf("%v: got %v, want a *DamageError", rot, err)

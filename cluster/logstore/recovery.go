@@ -203,11 +203,11 @@ func (s *Store) load() error {
 // dropIfCovered reports whether err is corruption before seg that the snapshot makes irrelevant, so
 // that the log can start at seg. If so, it records the error for Dropped.
 func (s *Store) dropIfCovered(seg *segment, err error) bool {
-	var damage *DamageError
-	if !errors.As(err, &damage) || seg.first == 0 || seg.first > s.opt.SnapshotIndex+1 {
+	var corruption *DamageError
+	if !errors.As(err, &corruption) || seg.first == 0 || seg.first > s.opt.SnapshotIndex+1 {
 		return false
 	}
-	s.dropped = errors.Join(s.dropped, damage)
+	s.dropped = errors.Join(s.dropped, corruption)
 	return true
 }
 
@@ -279,7 +279,7 @@ func (s *Store) checkStaleMark(generations []uint64) error {
 			continue
 		}
 		seg, err := s.openSegment(g)
-		if _, damaged := err.(*DamageError); damaged {
+		if _, corrupt := err.(*DamageError); corrupt {
 			continue // a crash interrupted its creation
 		}
 		if err != nil {

@@ -160,11 +160,11 @@ func TestRule17EverySegmentHasItsOwnSeed(t *testing.T) {
 func TestRule17StaleGroupHeadersAreIgnored(t *testing.T) {
 	for name, c := range map[string]struct {
 		seed, shift int64
-		damage      bool
+		corruption  bool
 	}{
 		"other segment":           {seed: 1},
 		"other offset":            {shift: 8},
-		"same segment and offset": {damage: true},
+		"same segment and offset": {corruption: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := vfs.NewMem()
@@ -176,7 +176,7 @@ func TestRule17StaleGroupHeadersAreIgnored(t *testing.T) {
 			groupHeader{synced: 9, first: 10, length: 40, count: 1}.put(header, off+c.shift, seg.seeded+uint32(c.seed))
 			s.Close()
 			overwrite(t, mem, seg.generation, off, header)
-			if c.damage {
+			if c.corruption {
 				wantCorruption(t, smallOptions(mem))
 			} else if got := contents(t, open(t, smallOptions(mem))); got != "1-3" {
 				t.Error(got)

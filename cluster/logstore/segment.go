@@ -172,7 +172,7 @@ func classifyReadError(f vfs.File, err error) error {
 func (e *DamageError) Unwrap() error { return e.Err }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("raft log damaged: %s at byte %d, entry %d: %s; quarantine this node and let it fetch the state from its peers",
+	return fmt.Sprintf("raft log is corrupt: %s at byte %d, entry %d: %s; quarantine this node and let it fetch the state from its peers",
 		e.File, e.Offset, e.Index, e.Reason)
 }
 

@@ -189,8 +189,8 @@ func TestRule17BitFlipsAreDetected(t *testing.T) {
 				t.Fatal(err)
 			}
 			s, err := Open(smallOptions(mem))
-			var damage *DamageError
-			if errors.As(err, &damage) {
+			var corruption *DamageError
+			if errors.As(err, &corruption) {
 				continue
 			}
 			if err != nil {
@@ -218,8 +218,8 @@ func TestRule17MissingOrTruncatedSegmentIsDetected(t *testing.T) {
 			f, _ := mem.OpenFile("log/"+segmentName(1), 2, 0)
 			f.Truncate(200)
 		}
-		var damage *DamageError
-		if _, err := Open(smallOptions(mem)); !errors.As(err, &damage) {
+		var corruption *DamageError
+		if _, err := Open(smallOptions(mem)); !errors.As(err, &corruption) {
 			t.Errorf("remove=%v: got %v, want a *DamageError", remove, err)
 		}
 	}
@@ -242,9 +242,9 @@ func FuzzRecovery(f *testing.F) {
 		s.Close()
 		overwrite(t, mem, 1, int64(off), junk)
 		s, err = Open(smallOptions(mem))
-		var damage *DamageError
+		var corruption *DamageError
 		switch {
-		case errors.As(err, &damage):
+		case errors.As(err, &corruption):
 		case err != nil:
 			t.Fatal(err)
 		default:

@@ -35,7 +35,7 @@ type ErrDamaged struct {
 func (e *ErrDamaged) Referred() bool { return path.Base(path.Dir(e.File)) == filesDir }
 
 func (e *ErrDamaged) Error() string {
-	return fmt.Sprintf("snapshot file %s is damaged at offset %d: %s", e.File, e.Offset, e.What)
+	return fmt.Sprintf("snapshot file %s is corrupt at offset %d: %s", e.File, e.Offset, e.What)
 }
 
 // writeSealed creates and syncs a sealed file.

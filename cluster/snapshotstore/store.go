@@ -92,8 +92,8 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	metas, broken, err := s.Look()
 	for _, b := range broken {
-		var damage *ErrDamaged
-		if err == nil && !errors.As(b.Err, &damage) && !errors.Is(b.Err, fs.ErrNotExist) {
+		var corruption *ErrDamaged
+		if err == nil && !errors.As(b.Err, &corruption) && !errors.Is(b.Err, fs.ErrNotExist) {
 			return nil, b.Err
 		}
 	}
@@ -237,7 +237,7 @@ func (s *Store) reapDamaged(maxIndex uint64) error {
 	names, err := s.fs.ReadDir(s.dir)
 	errs := []error{err}
 	for _, name := range names {
-		if id, damaged := strings.CutSuffix(name, damagedSuffix); damaged && IndexOf(id) <= maxIndex {
+		if id, corrupt := strings.CutSuffix(name, damagedSuffix); corrupt && IndexOf(id) <= maxIndex {
 			errs = append(errs, s.fs.RemoveAll(path.Join(s.dir, name)))
 		}
 	}

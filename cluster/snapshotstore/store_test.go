@@ -257,8 +257,8 @@ func TestCorruptionErrorNamesFile(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, _, err = s.Open(id)
-			var damage *ErrDamaged
-			if !errors.As(err, &damage) || damage.File != file {
+			var corruption *ErrDamaged
+			if !errors.As(err, &corruption) || corruption.File != file {
 				t.Fatalf("byte %d of %s: error %v", at, name, err)
 			}
 		}
@@ -267,8 +267,8 @@ func TestCorruptionErrorNamesFile(t *testing.T) {
 	s := newStore(t, mem, 2)
 	id, _ := take(s, 1, "text", "", nil)
 	writeFile(t, mem, path.Join("/data/snapshots", id, streamFile), []byte("te"))
-	var damage *ErrDamaged
-	if _, _, err := s.Open(id); !errors.As(err, &damage) || damage.Offset != 2 {
+	var corruption *ErrDamaged
+	if _, _, err := s.Open(id); !errors.As(err, &corruption) || corruption.Offset != 2 {
 		t.Errorf("short stream: error %v", err)
 	}
 }
@@ -292,8 +292,8 @@ func TestCorruptStreamFailsBeforeEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		b, err := io.ReadAll(r)
-		var damage *ErrDamaged
-		if !errors.As(err, &damage) || int64(len(b)) >= meta.Size {
+		var corruption *ErrDamaged
+		if !errors.As(err, &corruption) || int64(len(b)) >= meta.Size {
 			t.Errorf("byte %d: %d bytes of %d, %v", at, len(b), meta.Size, err)
 		}
 		if err := r.Close(); err != nil {

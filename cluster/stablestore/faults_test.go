@@ -241,8 +241,8 @@ func TestCorruptionOfEitherFileIsRepaired(t *testing.T) {
 	votes := images(t, dir)
 	last := votes[len(votes)-1]
 	n := 0
-	try := func(what string, damage func(b []byte) []byte) {
-		for _, hit := range []image{{damage(bytes.Clone(last.database)), last.copy}, {last.database, damage(bytes.Clone(last.copy))}} {
+	try := func(what string, corruption func(b []byte) []byte) {
+		for _, hit := range []image{{corruption(bytes.Clone(last.database)), last.copy}, {last.database, corruption(bytes.Clone(last.copy))}} {
 			hit.write(t, dir)
 			n++
 			if err := checkRecovery(dir, uint64(len(votes)), uint64(len(votes))); err != nil {

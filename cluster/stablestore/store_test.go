@@ -77,8 +77,8 @@ func TestRule18CorruptValueIsRepairedOrReported(t *testing.T) {
 	}
 	raw[3] ^= 1
 	raw[len(raw)-1] ^= 1
-	var damage *DamageError
-	if _, err := s.Reopen().GetUint64(keyTerm); !errors.As(err, &damage) {
+	var corruption *DamageError
+	if _, err := s.Reopen().GetUint64(keyTerm); !errors.As(err, &corruption) {
 		t.Errorf("both halves corrupt: got %v, want a *DamageError", err)
 	}
 }
@@ -110,7 +110,7 @@ func TestRule18EitherFileMayBeLost(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		do      func(t *testing.T, database, side, old string)
-		damaged bool
+		corrupt bool
 	}{
 		{"nothing", func(*testing.T, string, string, string) {}, false},
 		{"database removed", func(t *testing.T, d, _, _ string) { os.Remove(d) }, false},
@@ -141,8 +141,8 @@ func TestRule18EitherFileMayBeLost(t *testing.T) {
 			c.do(t, filepath.Join(dir, databaseFile), filepath.Join(dir, copyFile), old)
 			for range 2 { // the second Open must give the same result
 				s, err := Open(vfs.OS{}, dir, false)
-				var damage *DamageError
-				if errors.As(err, &damage) != c.damaged || (err != nil) != c.damaged {
+				var corruption *DamageError
+				if errors.As(err, &corruption) != c.corrupt || (err != nil) != c.corrupt {
 					t.Fatalf("unexpected result from Open: %v", err)
 				}
 				if err == nil {
@@ -150,7 +150,7 @@ func TestRule18EitherFileMayBeLost(t *testing.T) {
 					s.Close()
 				}
 			}
-			if !c.damaged {
+			if !c.corrupt {
 				os.Remove(filepath.Join(dir, databaseFile)) // the copy must have been repaired
 				check(t, reopen(t, dir), 5, "n2@7f")
 			}
@@ -185,8 +185,8 @@ func TestRule18CrashAtEachCallOfTheCopy(t *testing.T) {
 				clear(db)
 			}
 			s, err = openOn(mem, db)
-			var damage *DamageError
-			if lost && errors.As(err, &damage) {
+			var corruption *DamageError
+			if lost && errors.As(err, &corruption) {
 				if finished {
 					t.Fatal(err)
 				}

@@ -40,5 +40,5 @@ type Damage struct {
 }
 
 func (d *Damage) Error() string {
-	return fmt.Sprintf("%s is damaged at offset %d: %s", d.File, d.Offset, d.What)
+	return fmt.Sprintf("%s is corrupt at offset %d: %s", d.File, d.Offset, d.What)
 }

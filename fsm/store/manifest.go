@@ -50,7 +50,7 @@ const (
 )
 
 // ErrManifest reports a corrupt or truncated manifest.
-var ErrManifest = errors.New("snapshot manifest is damaged")
+var ErrManifest = errors.New("snapshot manifest is corrupt")
 
 // ErrNewerFormat marks intact data that only a later release can read. It is not corruption:
 // nothing may be moved aside or repaired because of it.

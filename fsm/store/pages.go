@@ -117,7 +117,7 @@ func (p *Page) Guard(b []byte, sum uint32, read func()) {
 }
 
 func (p *Page) fail(cause error) {
-	p.pages.fatal(fmt.Errorf("an index page mapped from %s is damaged: %w; this node's disk is failing. "+
+	p.pages.fatal(fmt.Errorf("an index page mapped from %s is corrupt: %w; this node's disk is failing. "+
 		"A restart rebuilds the index from the message files", p.pages.name, cause))
 }
 

@@ -136,10 +136,10 @@ func (r *Repairer) Run(ctx context.Context) {
 // failed repair it transfers leadership only every transferInterval, because two nodes with corrupt
 // files would otherwise pass it back and forth.
 func (r *Repairer) repairCorruption(ctx context.Context) {
-	if damaged, missing := r.machine.Damaged(); missing || len(damaged) > 0 {
+	if corrupt, missing := r.machine.Damaged(); missing || len(corrupt) > 0 {
 		if !r.backingOff() {
 			r.log.Error("message files are corrupt; fetching the state from another node", "files",
-				damaged, "missing", missing)
+				corrupt, "missing", missing)
 		}
 		if missing || time.Since(r.failingSince) > transferInterval {
 			r.stepDown(ctx)

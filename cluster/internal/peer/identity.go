@@ -141,7 +141,7 @@ func decodeIdentity(data []byte) (v Record, err error) {
 		return v, errors.New("not an identity file of a supported version")
 	}
 	if sum != checksum(body) {
-		return v, errors.New("checksum mismatch: the file is damaged")
+		return v, errors.New("checksum mismatch: the file is corrupt")
 	}
 	if err := json.Unmarshal(body, &v); err != nil {
 		return v, err

@@ -68,7 +68,7 @@ func TestOpenIdentityRejectsCorruptOrForeignFile(t *testing.T) {
 	if err := vfs.FlipBit(disk, "/data/identity", 8*40); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := OpenIdentity(disk, "/data", "n1", nil); err == nil || !strings.Contains(err.Error(), "damaged") {
+	if _, _, err := OpenIdentity(disk, "/data", "n1", nil); err == nil || !strings.Contains(err.Error(), "corrupt") {
 		t.Error(err)
 	}
 	if _, err := disk.OpenFile("/data/identity", os.O_RDONLY, 0); err != nil {

@@ -30,7 +30,7 @@ func (s *Stores) moveAside(name string, corruption error) error {
 	// The store may be missing altogether.
 	if err := s.opt.Files.Rename(path.Join(s.opt.DataDir, name), path.Join(s.opt.DataDir, aside)); err != nil &&
 		!errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("move the damaged %s aside: %w", name, err)
+		return fmt.Errorf("move the corrupt %s aside: %w", name, err)
 	}
 	if err := s.opt.Files.SyncDir(s.opt.DataDir); err != nil {
 		return err

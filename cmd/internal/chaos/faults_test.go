@@ -70,11 +70,11 @@ func TestLoggedDivergenceIsAViolation(t *testing.T) {
 	}
 	defer log.Close()
 	logger := slog.New(slog.NewTextHandler(log, nil))
-	logger.Error("could not fetch the state", "error", "the clusters differ")
-	logger.Error("this node's state differs from the majority's; taking theirs", "index", 7)
+	logger.Error("failed to fetch the state", "error", "the clusters differ")
+	logger.Error("state differs from the majority; replacing it", "index", 7)
 	r := newRun(Options{Rate: 1, Log: io.Discard})
 	r.cluster = c
-	if found := r.finish().Violations; len(found) != 1 || !strings.Contains(found[0], "taking theirs") || !strings.Contains(found[0], "index=7") {
+	if found := r.finish().Violations; len(found) != 1 || !strings.Contains(found[0], "replacing it") || !strings.Contains(found[0], "index=7") {
 		t.Errorf("got violations %q, want only the divergence", found)
 	}
 }

@@ -156,7 +156,7 @@ func (s *amqp) unexpected(err error) error {
 	switch {
 	case err == nil || !errors.As(err, &e) || !e.Server || e.Code == amqp091.ConnectionForced:
 		return nil
-	case e.Code == amqp091.InternalError && (s.external || strings.Contains(e.Reason, "' is damaged: ")):
+	case e.Code == amqp091.InternalError && (s.external || strings.Contains(e.Reason, "' is corrupt: ")):
 		return nil
 	}
 	return err

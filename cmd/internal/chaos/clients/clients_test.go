@@ -106,7 +106,7 @@ func TestAMQPUnexpectedErrors(t *testing.T) {
 		expected bool
 	}{
 		{amqp091.InternalError, "INTERNAL_ERROR - no such file", false, false},
-		{amqp091.InternalError, "INTERNAL_ERROR - queue 'q' in vhost '/' is damaged: a checksum is wrong", false, true},
+		{amqp091.InternalError, "INTERNAL_ERROR - queue 'q' in vhost '/' is corrupt: a checksum is wrong", false, true},
 		{amqp091.InternalError, "INTERNAL_ERROR", true, true},
 		{amqp091.ConnectionForced, "CONNECTION_FORCED", false, true},
 		{amqp091.NotFound, "NOT_FOUND", true, false},

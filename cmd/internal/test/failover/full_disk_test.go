@@ -79,7 +79,7 @@ func testFullDisk(t *testing.T, size int) {
 		return err
 	})
 	out, err := exec.Command(warren, "cluster", "status", "--servers", strings.Join(c.Servers(), ",")).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "publishes are held up: node '"+small.id+"': the disk has less than 16 MiB") {
+	if err != nil || !strings.Contains(string(out), "publishing is blocked: node '"+small.id+"': the disk has less than 16 MiB") {
 		t.Errorf("cluster status: %v\n%s", err, out)
 	}
 	depth := c.Depth("q")
@@ -185,7 +185,7 @@ func testReserveExhausted(t *testing.T) {
 		t.Fatal("the node neither answers nor exits on a full disk")
 	}
 	var exit *exec.ExitError
-	if !errors.As(n.err, &exit) || exit.ExitCode() != server.ExitDisk || !n.Logged("disk", "is full", "nothing that was confirmed is lost") {
+	if !errors.As(n.err, &exit) || exit.ExitCode() != server.ExitDisk || !n.Logged("disk", "is full", "no confirmed message is lost") {
 		t.Errorf("the node exited with %v, want the disk failure status and a log line with the reason", n.err)
 	}
 	n.cmd = nil

@@ -156,7 +156,7 @@ func (u *upgrade) verify() {
 	hash := u.AwaitConverged().Members[0].StateHash
 	u.ExpectKept("kept", published)
 	for _, n := range u.nodes {
-		if n.Logged("state", "differ") || n.Logged("damaged") {
+		if n.Logged("state", "differ") || n.Logged("damaged") || n.Logged("corrupt") {
 			u.t.Errorf("%s reported a diverged or corrupt state", n.id)
 		}
 	}

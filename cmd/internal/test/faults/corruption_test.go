@@ -109,7 +109,7 @@ func (l diskImage) startCorrupted(corruption vfstest.Rot) (outcome string, err e
 			if outcome != "" && !strings.HasPrefix(outcome, "refuses") {
 				return outcome, fmt.Errorf("the node started once and then failed: %w", err)
 			}
-			if text := err.Error(); !strings.Contains(text, "damage") && !strings.Contains(text, corruption.File) {
+			if text := err.Error(); !strings.Contains(text, "corrupt") && !strings.Contains(text, corruption.File) {
 				return "refuses", fmt.Errorf("the error does not report the corruption: %w", err)
 			}
 			outcome = "refuses: " + err.Error()

@@ -102,9 +102,9 @@ func (t *loadedCluster) unhealthy() (why string) {
 		if err, ended := c.Ended(i); ended {
 			return fmt.Sprintf("node %d exited: %v", i+1, err)
 		}
-		damaged, missing := s.Machine().Damaged()
-		if missing || len(damaged) > 0 || s.Node().Quarantined() || !s.Node().CaughtUp() {
-			return fmt.Sprintf("node %d: corrupt %v, missing %t, quarantined %t, caught up %t", i+1, damaged, missing, s.Node().Quarantined(), s.Node().CaughtUp())
+		corrupt, missing := s.Machine().Damaged()
+		if missing || len(corrupt) > 0 || s.Node().Quarantined() || !s.Node().CaughtUp() {
+			return fmt.Sprintf("node %d: corrupt %v, missing %t, quarantined %t, caught up %t", i+1, corrupt, missing, s.Node().Quarantined(), s.Node().CaughtUp())
 		}
 		index, _ := s.Machine().Hash()
 		lowest = min(lowest, index)
@@ -340,7 +340,7 @@ func TestCorruptMessageFilesOnLeader(t *testing.T) {
 				return
 			}
 		}
-		if log := c.log.take(); !strings.Contains(log, "is damaged at offset") {
+		if log := c.log.take(); !strings.Contains(log, "is corrupt at offset") {
 			t.Error("the corruption was not logged")
 		}
 		if !eventually(func() bool { return c.unhealthy() == "" }) {

@@ -221,7 +221,7 @@ func (p *runner) runSteps(u *session) error {
 		late := ctx.Err() == context.DeadlineExceeded
 		cancel()
 		// The broker reported a failed read; retry once.
-		if err != nil && !late && !again && strings.Contains(err.Error(), "is damaged") {
+		if err != nil && !late && !again && strings.Contains(err.Error(), "is corrupt") {
 			again = true
 			<-time.After(readRetryDelay)
 			continue
@@ -253,7 +253,7 @@ func (p *runner) checkHangDetected() error {
 	if len(p.exits) == 0 || errors.Is(p.exits[0], errHung) {
 		return errors.New("the node did not detect the hung disk")
 	}
-	if text := p.exits[0].Error(); !strings.Contains(text, "does not answer") && !strings.Contains(text, "stop") {
+	if text := p.exits[0].Error(); !strings.Contains(text, "is not responding") && !strings.Contains(text, "stop") {
 		return errors.New("the node exited for a reason other than the hung disk")
 	}
 	return nil

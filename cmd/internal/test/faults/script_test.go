@@ -66,8 +66,8 @@ func readState(s *server.Server) (model, error) {
 	for _, b := range machine.Bindings(1) {
 		m.bindings = append(m.bindings, b.Source+">"+b.Destination)
 	}
-	if damaged, missing := machine.Damaged(); missing || len(damaged) > 0 {
-		return m, fmt.Errorf("corrupt: %v, missing %t", damaged, missing)
+	if corrupt, missing := machine.Damaged(); missing || len(corrupt) > 0 {
+		return m, fmt.Errorf("corrupt: %v, missing %t", corrupt, missing)
 	}
 	return m, nil
 }
