@@ -128,7 +128,7 @@ func (c *Connection) noLeaderError(ctx context.Context) error {
 // run is the supervisor goroutine. It serves a link until it fails and then establishes the next.
 func (c *Connection) run(l *link) {
 	defer c.wg.Done()
-	short := 0 // consecutive links that lasted at most a second
+	shortLinks := 0 // consecutive links that lasted at most a second
 	for {
 		start := time.Now()
 		c.serve(l)
@@ -136,12 +136,12 @@ func (c *Connection) run(l *link) {
 			return
 		}
 		c.o.log.Warn("connection lost", "server", l.addr, "error", l.cause)
-		if short++; time.Since(start) > time.Second {
-			short = 0
+		if shortLinks++; time.Since(start) > time.Second {
+			shortLinks = 0
 		}
-		if short > 1 { // the first retry is immediate
+		if shortLinks > 1 { // the first retry is immediate
 			select {
-			case <-time.After(min(c.o.backoffMin<<min(short-2, 10), c.o.backoffMax, fastRetry)):
+			case <-time.After(min(c.o.backoffMin<<min(shortLinks-2, 10), c.o.backoffMax, fastRetry)):
 			case <-c.ctx.Done():
 				return
 			}

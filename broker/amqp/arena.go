@@ -36,7 +36,7 @@ func (n *connection) allocate(size int) []byte {
 		n.arena.pinned.Store(false)
 		n.arena.refs.Store(1)
 	}
-	n.usedArena = true
+	n.frameInArena = true
 	a := n.arena
 	a.used += size
 	return a.memory[a.used-size : a.used-size : a.used]

@@ -42,7 +42,7 @@ type connection struct {
 	batch         publishBatch
 
 	arena              *arena // current arena; nil until a message needs one
-	usedArena          bool   // the frame being read was given arena memory
+	frameInArena       bool   // the frame being read was given arena memory
 	incompleteInArenas int    // incomplete messages stored in arenas
 	names              amqp091.Strings
 

@@ -44,11 +44,11 @@ func (c *channel) settle(kind fsm.SettleKind, tag uint64, multiple bool, id amqp
 }
 
 // recover requeues all unacknowledged deliveries of the channel.
-func (c *channel) recover(answer bool) error {
+func (c *channel) recover(sendOk bool) error {
 	if err := c.Recover(c.context); err != nil {
 		return exceptionOf(err, amqp091.BasicRecoverID)
 	}
-	if answer {
+	if sendOk {
 		c.send(&amqp091.BasicRecoverOk{})
 	}
 	return nil

@@ -61,8 +61,8 @@ func (c *channel) readContent(f amqp091.Frame) error {
 	before := len(m.Body)
 	complete, err := m.Take(n.reader, f)
 	n.partialBytes += len(m.Body) - before
-	if n.usedArena {
-		n.usedArena, m.inArena = false, true
+	if n.frameInArena {
+		n.frameInArena, m.inArena = false, true
 		n.incompleteInArenas++
 	}
 	switch {

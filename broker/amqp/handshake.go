@@ -25,13 +25,13 @@ const (
 
 // clientInfo holds the identity and capabilities that a client announced in the handshake.
 type clientInfo struct {
-	user         string
-	mechanism    string
-	name         string
-	properties   []byte // client properties, as an encoded field table
-	cancelNotify bool   // the client accepts basic.cancel from the server
-	blockedNotify,
-	refusalNotify bool
+	user               string
+	mechanism          string
+	name               string
+	properties         []byte // client properties, as an encoded field table
+	cancelNotify       bool   // the client accepts basic.cancel from the server
+	blockedNotify      bool   // the client accepts connection.blocked
+	loginFailureNotify bool   // the client accepts connection.close after a failed login
 }
 
 // handshake runs the AMQP handshake up to connection.open-ok. It returns nil if the connection is
@@ -133,7 +133,7 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 	if err := m.Decode(args); err != nil {
 		return n.closureFor(err)
 	}
-	n.peer.read(m.ClientProperties)
+	n.peer.parseProperties(m.ClientProperties)
 	user, password, ok := parseCredentials(m.Mechanism, []byte(m.Response))
 	if !ok {
 		n.server.broker.Refused()
@@ -153,7 +153,7 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 // socket is closed after a delay, to slow down password guessing.
 func (n *connection) rejectLogin(mechanism string) *closure {
 	n.server.broker.Refused()
-	if n.peer.refusalNotify {
+	if n.peer.loginFailureNotify {
 		n.send(0, &amqp091.ConnectionClose{ReplyCode: uint16(amqp091.AccessRefused),
 			ReplyText: "ACCESS_REFUSED - Login was refused using authentication mechanism " + mechanism + ". For details see the broker logfile."})
 	}
@@ -243,7 +243,7 @@ func (n *connection) open(id amqp091.MethodID, args []byte) *closure {
 }
 
 // parseProperties extracts the connection name and capabilities from the client properties.
-func (c *clientInfo) read(properties amqp091.Table) {
+func (c *clientInfo) parseProperties(properties amqp091.Table) {
 	c.properties = properties
 	if v, ok := properties.Lookup("connection_name"); ok {
 		if name, ok := v.Text(); ok {
@@ -252,13 +252,13 @@ func (c *clientInfo) read(properties amqp091.Table) {
 	}
 	v, _ := properties.Lookup("capabilities")
 	capabilities, _ := v.Table()
-	can := func(name string) bool {
+	supports := func(name string) bool {
 		v, _ := capabilities.Lookup(name)
 		yes, _ := v.Bool()
 		return yes
 	}
-	c.cancelNotify, c.blockedNotify = can("consumer_cancel_notify"), can("connection.blocked")
-	c.refusalNotify = can("authentication_failure_close")
+	c.cancelNotify, c.blockedNotify = supports("consumer_cancel_notify"), supports("connection.blocked")
+	c.loginFailureNotify = supports("authentication_failure_close")
 }
 
 // parseAMQPlain parses an AMQPLAIN response, which is a field table without its length prefix.

@@ -411,9 +411,9 @@ func (h *History) ack(of [2]string) {
 	}
 }
 
-func (c *queued) markRemoved(why string, died bool) {
+func (c *queued) markRemoved(why string, deadLettered bool) {
 	if c.removedAt.IsZero() {
-		c.removedAt, c.cause, c.deadLettered = time.Now(), why, died
+		c.removedAt, c.cause, c.deadLettered = time.Now(), why, deadLettered
 	}
 }
 

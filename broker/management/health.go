@@ -12,8 +12,9 @@ func Local(escapedPath string) bool {
 	return path == "/api/health/checks/local-alarms" || path == "/api/health/checks/node-is-quorum-critical"
 }
 
-func lowMemory(short string) bool { return strings.Contains(short, "memory") }
-func lowDisk(short string) bool   { return strings.Contains(short, "disk") }
+// lowMemory and lowDisk report which resources an alarm names, as in "low on memory & disk".
+func lowMemory(scarce string) bool { return strings.Contains(scarce, "memory") }
+func lowDisk(scarce string) bool   { return strings.Contains(scarce, "disk") }
 
 func (c *call) healthy() error { return c.ok(object{"status": "ok"}) }
 
@@ -42,15 +43,15 @@ func (c *call) alarms() error {
 
 // localAlarms checks only this node for alarms.
 func (c *call) localAlarms() error {
-	reason, short := c.Broker.Alarm()
-	return c.reportAlarms("There are alarms in effect on this node: "+reason, alarmsOf(c.nodeName(), short))
+	reason, scarce := c.Broker.Alarm()
+	return c.reportAlarms("There are alarms in effect on this node: "+reason, alarmsOf(c.nodeName(), scarce))
 }
 
-func alarmsOf(node, short string) (list []object) {
-	if lowMemory(short) {
+func alarmsOf(node, scarce string) (list []object) {
+	if lowMemory(scarce) {
 		list = append(list, object{"node": node, "resource": "memory"})
 	}
-	if lowDisk(short) {
+	if lowDisk(scarce) {
 		list = append(list, object{"node": node, "resource": "disk"})
 	}
 	return list

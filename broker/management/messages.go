@@ -116,11 +116,11 @@ func (c *call) getMessages() error {
 		}
 		// A get that removes messages must not truncate them unless the client asked for that.
 		needFullBody := b["truncate"] == nil && kind != fsm.Return
-		items, budget, last, large := []object{}, maxMessageBytes, uint64(0), 0
-		for found := true; found && len(items) < count && budget > 0 && large == 0; {
+		items, budget, last, oversizedBytes := []object{}, maxMessageBytes, uint64(0), 0
+		for found := true; found && len(items) < count && budget > 0 && oversizedBytes == 0; {
 			if found, err = ch.Get(c.ctx, q.Name, false, func(d *broker.Delivery, ready uint64) {
 				if needFullBody && len(d.Message.Body) > truncate {
-					large = len(d.Message.Body)
+					oversizedBytes = len(d.Message.Body)
 					return
 				}
 				o := messageObject(d.Message, truncate, encoding)
@@ -134,11 +134,11 @@ func (c *call) getMessages() error {
 		if last > 0 {
 			c.settle(ch, kind, 1, last)
 		}
-		if large > 0 {
+		if oversizedBytes > 0 {
 			c.settle(ch, fsm.Return, last+1, last+1)
 		}
-		if large > 0 && last == 0 {
-			return badRequest("the message has %d bytes, but a response is limited to %d; set truncate, or fetch the message over AMQP", large, truncate)
+		if oversizedBytes > 0 && last == 0 {
+			return badRequest("the message has %d bytes, but a response is limited to %d; set truncate, or fetch the message over AMQP", oversizedBytes, truncate)
 		}
 		return c.ok(items)
 	})

@@ -40,13 +40,13 @@ var exchangeTypes = []object{
 
 func (c *call) overview() error {
 	var queues, exchanges int
-	var messages, held uint64
+	var messages, unacked uint64
 	for _, v := range c.inspection.Vhosts() {
 		exchanges += len(c.inspection.Exchanges(v))
 		for _, q := range c.inspection.Queues(v) {
 			queues++
 			messages += q.Messages
-			held += min(q.Held, q.Messages)
+			unacked += min(q.Held, q.Messages)
 		}
 	}
 	s := c.Broker.Stats()
@@ -54,7 +54,7 @@ func (c *call) overview() error {
 		"management_version": compatibleVersion, "rabbitmq_version": compatibleVersion, "product_name": "Warren", "product_version": c.Version,
 		"erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(), "cluster_name": c.cluster(), "node": c.nodeName(),
 		"object_totals": object{"consumers": s.Consumers, "queues": queues, "exchanges": exchanges, "connections": s.Connections, "channels": s.Channels},
-		"queue_totals":  object{"messages": messages, "messages_ready": messages - held, "messages_unacknowledged": held},
+		"queue_totals":  object{"messages": messages, "messages_ready": messages - unacked, "messages_unacknowledged": unacked},
 		"message_stats": object{"publish": s.Publishes, "confirm": s.Confirms, "return_unroutable": s.Returned, "deliver_get": s.Deliveries,
 			"redeliver": s.Redeliveries, "ack": s.Acks},
 		"churn_rates": object{"connection_created": s.ConnectionsOpened, "connection_closed": s.ConnectionsOpened - uint64(max(s.Connections, 0))},

@@ -16,17 +16,17 @@ func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
 }
 
 func (c *call) vhostObject(v fsm.VhostInfo) object {
-	var messages, held, delayed uint64
+	var messages, unacked, delayed uint64
 	for _, n := range c.inspection.Delayed(v) {
 		delayed += n
 	}
 	for _, q := range c.inspection.Queues(v) {
 		messages += q.Messages
-		held += min(q.Held, q.Messages)
+		unacked += min(q.Held, q.Messages)
 	}
 	return object{"name": v.Name, "description": "", "tags": []string{}, "default_queue_type": "classic", "tracing": false,
-		"metadata": object{"description": "", "tags": []string{}}, "messages": messages, "messages_ready": messages - held,
-		"messages_unacknowledged": held, "messages_delayed": delayed, "cluster_state": object{c.nodeName(): "running"}}
+		"metadata": object{"description": "", "tags": []string{}}, "messages": messages, "messages_ready": messages - unacked,
+		"messages_unacknowledged": unacked, "messages_delayed": delayed, "cluster_state": object{c.nodeName(): "running"}}
 }
 
 func (c *call) vhosts() error {

@@ -38,13 +38,13 @@ type connection struct {
 	waiting  *broker.Waiting
 
 	// Only the reader goroutine uses these fields.
-	hello      native.Hello
-	user       string // authenticated user; empty for an anonymous client
-	session    *broker.Session
-	channels   map[uint32]*channel // open channels
-	closing    map[uint32]*channel // closed channels whose response may be pending
-	batch      publishBatch
-	lastLeader int // bytes of an incomplete frame, as last reported to the session
+	hello         native.Hello
+	user          string // authenticated user; empty for an anonymous client
+	session       *broker.Session
+	channels      map[uint32]*channel // open channels
+	closing       map[uint32]*channel // closed channels whose response may be pending
+	batch         publishBatch
+	reportedBytes int // bytes of an incomplete frame, as last reported to the session
 
 	mu      sync.Mutex
 	current *broker.Session // copy of session for other goroutines; guarded by mu
@@ -87,9 +87,9 @@ func (n *connection) reportUnfinished() {
 	if now <= helloFrameMax {
 		now = 0
 	}
-	if n.session != nil && now != n.lastLeader {
-		n.session.Unfinished(int64(now - n.lastLeader))
-		n.lastLeader = now
+	if n.session != nil && now != n.reportedBytes {
+		n.session.Unfinished(int64(now - n.reportedBytes))
+		n.reportedBytes = now
 	}
 }
 

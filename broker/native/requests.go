@@ -77,7 +77,7 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 		delete(n.channels, head.Channel)
 		n.trackClosing(c)
 	}
-	c.requests.Do(len(payload), func() { n.response(c, t, head, f) })
+	c.requests.Do(len(payload), func() { n.respond(c, t, head, f) })
 	return true
 }
 
@@ -278,7 +278,7 @@ func ranges(list []native.Range) []broker.Range {
 }
 
 // respond executes a request on its channel's worker and sends the response.
-func (n *connection) response(c *channel, t native.Type, head native.Head, f native.Frame) {
+func (n *connection) respond(c *channel, t native.Type, head native.Head, f native.Frame) {
 	response, err := n.execute(n.context, c, head, f)
 	switch {
 	case err != nil:

@@ -126,9 +126,9 @@ func (n *connection) rows(ctx context.Context, f *native.List) (rows []native.Ro
 	case native.ListQueues:
 		list, err := s.Queues(ctx, f.Name)
 		for _, q := range list {
-			held := min(q.Held, q.Messages)
+			unacked := min(q.Held, q.Messages)
 			rows = append(rows, &native.QueueRow{Vhost: vhost, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete, Arguments: q.Arguments,
-				Messages: q.Messages, Ready: q.Messages - held, Unacknowledged: held, MessageBytes: q.MessageBytes, Consumers: uint32(q.Consumers)})
+				Messages: q.Messages, Ready: q.Messages - unacked, Unacknowledged: unacked, MessageBytes: q.MessageBytes, Consumers: uint32(q.Consumers)})
 		}
 		return rows, err
 	case native.ListBindings:

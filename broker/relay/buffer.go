@@ -17,10 +17,10 @@ var busyBuffers = sync.Pool{New: func() any { return new([busyBuffer]byte) }}
 // buffer holds the bytes read from a connection and not yet forwarded. A node may relay thousands
 // of connections, so each holds a large buffer only while it has data to forward.
 type buffer struct {
-	idle [idleBuffer]byte
-	busy *[busyBuffer]byte
-	held int                 // number of buffered bytes, at the start of the buffer
-	next func() (int, error) // reads more data after the buffered bytes
+	idle     [idleBuffer]byte
+	busy     *[busyBuffer]byte
+	buffered int                 // number of buffered bytes, at the start of the buffer
+	next     func() (int, error) // reads more data after the buffered bytes
 }
 
 func newBuffer(from net.Conn) *buffer {
@@ -35,9 +35,9 @@ func newBuffer(from net.Conn) *buffer {
 // when it is called.
 func (b *buffer) read() ([]byte, error) {
 	n, err := b.next()
-	b.held += n
+	b.buffered += n
 	b.shrink() // forwarding may block for a long time
-	return b.space()[:b.held], err
+	return b.space()[:b.buffered], err
 }
 
 // plainReader returns a read function for connections that cannot signal readiness. It uses the
@@ -51,7 +51,7 @@ func (b *buffer) plainReader(from net.Conn) func() (int, error) {
 		} else {
 			b.shrink()
 		}
-		free := b.space()[b.held:]
+		free := b.space()[b.buffered:]
 		n, err := from.Read(free)
 		full = n == len(free)
 		return n, err
@@ -60,8 +60,8 @@ func (b *buffer) plainReader(from net.Conn) func() (int, error) {
 
 // drop removes the first n bytes after they have been forwarded.
 func (b *buffer) drop(n int) {
-	all := b.space()[:b.held]
-	b.held = copy(all, all[n:])
+	all := b.space()[:b.buffered]
+	b.buffered = copy(all, all[n:])
 }
 
 func (b *buffer) space() []byte {
@@ -75,14 +75,14 @@ func (b *buffer) space() []byte {
 func (b *buffer) grow() {
 	if b.busy == nil {
 		b.busy = busyBuffers.Get().(*[busyBuffer]byte)
-		copy(b.busy[:], b.idle[:b.held])
+		copy(b.busy[:], b.idle[:b.buffered])
 	}
 }
 
 // shrink switches back to the small buffer if the buffered bytes fit in it.
 func (b *buffer) shrink() {
-	if b.held < idleBuffer {
-		copy(b.idle[:], b.space()[:b.held])
+	if b.buffered < idleBuffer {
+		copy(b.idle[:], b.space()[:b.buffered])
 		b.release()
 	}
 }

@@ -24,7 +24,7 @@ func (b *buffer) socketReader(from net.Conn) func() (int, error) {
 	try := func(fd uintptr) (done bool) {
 		b.grow()
 		for {
-			n, failed = syscall.Read(int(fd), b.busy[b.held:])
+			n, failed = syscall.Read(int(fd), b.busy[b.buffered:])
 			if failed != syscall.EINTR {
 				break
 			}

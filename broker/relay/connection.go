@@ -254,11 +254,11 @@ func (r *connection) copyToLeader(upstream net.Conn) (sent uint64) {
 	b := newBuffer(r.client)
 	defer b.release()
 	for {
-		held, err := b.read()
-		sent += uint64(len(held))
-		if len(held) > 0 {
-			_, _ = upstream.Write(held)
-			b.drop(len(held))
+		data, err := b.read()
+		sent += uint64(len(data))
+		if len(data) > 0 {
+			_, _ = upstream.Write(data)
+			b.drop(len(data))
 		}
 		if err != nil {
 			if !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -278,14 +278,14 @@ func (r *connection) copyToClient(upstream net.Conn) (f frameTracker) {
 	b := newBuffer(upstream)
 	defer b.release()
 	for {
-		held, err := b.read()
+		data, err := b.read()
 		first := !f.started
-		if whole := f.advance(held, busyBuffer); whole > 0 {
+		if whole := f.advance(data, busyBuffer); whole > 0 {
 			if first {
 				r.server.broker.Greeted(r.client)
 			}
 			_ = r.client.SetWriteDeadline(time.Now().Add(writeTimeout))
-			if _, err := r.client.Write(held[:whole]); err != nil {
+			if _, err := r.client.Write(data[:whole]); err != nil {
 				r.mu.Lock()
 				r.clientClosed = true
 				r.mu.Unlock()

@@ -79,7 +79,7 @@ func (d *disk) free() (uint64, error) {
 
 // compactionBudget returns the bytes that compaction may use for copies of message files, and
 // whether disk space is low.
-func (d *disk) compactionBudget() (bytes int64, short bool) {
+func (d *disk) compactionBudget() (bytes int64, low bool) {
 	if d.space == nil || d.minFree == 0 {
 		return math.MaxInt64, false
 	}

@@ -31,7 +31,7 @@ type Net struct {
 	rand      *rand.Rand
 	listeners map[string]*listener     // by address
 	cut       map[[2]string]bool       // keyed by sending and receiving host
-	late      map[string]time.Duration // extra latency by sending host
+	latency   map[string]time.Duration // extra latency by sending host
 	conns     map[*conn]struct{}       // both ends of every connection
 	changed   chan struct{}            // closed and replaced when a path is cut or healed
 	ports     int
@@ -39,7 +39,7 @@ type Net struct {
 
 // NewNet returns a network whose packet delays are drawn from seed.
 func NewNet(seed uint64) *Net {
-	return &Net{rand: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*listener{}, cut: map[[2]string]bool{}, late: map[string]time.Duration{},
+	return &Net{rand: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*listener{}, cut: map[[2]string]bool{}, latency: map[string]time.Duration{},
 		conns: map[*conn]struct{}{}, changed: make(chan struct{})}
 }
 
@@ -55,7 +55,7 @@ func (n *Net) Cut(from, to string) {
 func (n *Net) Late(from string, by time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.late[from] = by
+	n.latency[from] = by
 }
 
 // Heal undoes all calls of [Net.Cut] and [Net.Late].
@@ -63,7 +63,7 @@ func (n *Net) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cut)
-	clear(n.late)
+	clear(n.latency)
 	n.wake()
 }
 
@@ -83,7 +83,7 @@ func (n *Net) path(from, to string) (open bool, changed <-chan struct{}) {
 func (n *Net) delay(from string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.late[from] + minDelay + time.Duration(n.rand.Int64N(int64(maxDelay-minDelay)))
+	return n.latency[from] + minDelay + time.Duration(n.rand.Int64N(int64(maxDelay-minDelay)))
 }
 
 // Reset breaks all connections of a host, as the exit of its process would. A peer behind a cut

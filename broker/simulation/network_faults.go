@@ -37,12 +37,12 @@ func (n *Nemesis) isolate(ctx context.Context, i int) {
 // oneWay cuts one direction of the paths between a node and one or both of its peers.
 func (n *Nemesis) oneWay(ctx context.Context, i int) {
 	names := n.cluster.Names()
-	hears, one := n.rand.IntN(2) == 0, n.rand.IntN(2) == 0
+	inbound, one := n.rand.IntN(2) == 0, n.rand.IntN(2) == 0
 	for _, j := range n.rand.Perm(Nodes) {
 		if j == i {
 			continue
 		}
-		if hears {
+		if inbound {
 			n.cluster.Net.Cut(names[j], names[i])
 		} else {
 			n.cluster.Net.Cut(names[i], names[j])

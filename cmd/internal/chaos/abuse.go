@@ -49,8 +49,8 @@ func Abuse(ctx context.Context, o Options) (report AbuseReport, err error) {
 		return report, err
 	}
 	leader, lost := r.cluster.leader(ctx), r.native.Lost()
-	for _, p := range meters {
-		p.reset()
+	for _, m := range meters {
+		m.reset()
 	}
 	attacks := r.attack(ctx)
 	if now := r.cluster.leader(ctx); now != leader {
@@ -73,14 +73,14 @@ func Abuse(ctx context.Context, o Options) (report AbuseReport, err error) {
 // checkHealthyClients reports a violation for each healthy client that lost its connection or
 // waited longer than maxAbuseGap.
 func (r *run) checkHealthyClients(meters []*gapMeter) {
-	for _, p := range meters {
-		_, gap := p.get()
-		p.gaps.add(gap)
-		if p.lost.Load() > 0 {
-			r.history.Violation("a healthy %s client lost its connection %d times", p.protocol, p.lost.Load())
+	for _, m := range meters {
+		_, gap := m.get()
+		m.gaps.add(gap)
+		if m.lost.Load() > 0 {
+			r.history.Violation("a healthy %s client lost its connection %d times", m.protocol, m.lost.Load())
 		}
 		if gap > maxAbuseGap {
-			r.history.Violation("a healthy %s client waited %v for %s", p.protocol, gap, p.event)
+			r.history.Violation("a healthy %s client waited %v for %s", m.protocol, gap, m.event)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // durations collects latency samples. It is safe for concurrent use.
 type durations struct {
-	mu      sync.Mutex // guards all
+	mu      sync.Mutex // guards samples
 	samples []time.Duration
 }
 

@@ -42,8 +42,8 @@ func (r *run) killLeaders(ctx context.Context, kills int) (meters []*gapMeter, e
 		if leader < 0 {
 			return nil, errors.Join(errors.New("no leader"), ctx.Err())
 		}
-		for _, p := range meters {
-			p.reset()
+		for _, m := range meters {
+			m.reset()
 		}
 		if err := r.cluster.kill(leader); err != nil {
 			return nil, err
@@ -52,9 +52,9 @@ func (r *run) killLeaders(ctx context.Context, kills int) (meters []*gapMeter, e
 			return nil, err
 		}
 		longest := time.Duration(0)
-		for _, p := range meters {
-			_, gap := p.get()
-			p.gaps.add(gap)
+		for _, m := range meters {
+			_, gap := m.get()
+			m.gaps.add(gap)
 			longest = max(longest, gap)
 		}
 		r.logf("kill %d of %d: %s; all clients recovered after %d ms", kill+1, kills, r.cluster.nodes[leader].id, longest.Milliseconds())

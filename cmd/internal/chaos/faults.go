@@ -187,9 +187,9 @@ func (inj *injector) isolate(ctx context.Context, node int) error {
 func (inj *injector) cutOneWay(ctx context.Context, node int) error {
 	var routes []network.Route
 	inbound := inj.rand.IntN(2) == 0
-	for _, w := range inj.routesOf(node) {
-		if (w.To == node) == inbound {
-			routes = append(routes, w)
+	for _, route := range inj.routesOf(node) {
+		if (route.To == node) == inbound {
+			routes = append(routes, route)
 		}
 	}
 	return inj.cut(ctx, routes...)

@@ -160,14 +160,14 @@ func (r *historyFile) close() error { return errors.Join(r.Flush(), r.file.Close
 
 // finish stops the nodes and runs the final checks on their logs and on the history.
 func (r *run) finish() Result {
-	f := Result{Seed: r.Seed, Seconds: time.Since(r.begin).Seconds()}
+	result := Result{Seed: r.Seed, Seconds: time.Since(r.begin).Seconds()}
 	if r.cluster != nil {
-		f.Network = r.cluster.net.Kind()
+		result.Network = r.cluster.net.Kind()
 		r.reportError("during the final shutdown: ", r.cluster.stopAll())
 		r.reportError("reading the node logs: ", r.checkLogsForDivergence())
 	}
-	f.Violations, f.Counts = r.history.Finish(nil)
-	return f
+	result.Violations, result.Counts = r.history.Finish(nil)
+	return result
 }
 
 // reportError records a failed check as a violation, unless the run was interrupted.

@@ -77,9 +77,9 @@ func (c *chaos) Run(ctx context.Context, std Streams) error {
 }
 
 // finish writes the JSON report, prints the summary and returns an error if there were violations.
-func (c *chaos) finish(std Streams, report any, f runner.Result, err error, print func() error) error {
-	if f.Dir != "" {
-		fmt.Fprintf(std.Err, "\nthe run's history and any node data and logs are in %s\n", f.Dir)
+func (c *chaos) finish(std Streams, report any, result runner.Result, err error, print func() error) error {
+	if result.Dir != "" {
+		fmt.Fprintf(std.Err, "\nthe run's history and any node data and logs are in %s\n", result.Dir)
 	}
 	if err == nil && c.JSON != "" {
 		err = writeJSON(c.JSON, report)
@@ -90,15 +90,15 @@ func (c *chaos) finish(std Streams, report any, f runner.Result, err error, prin
 	switch {
 	case err != nil:
 		return err
-	case len(f.Violations) == 0:
-		_, err := fmt.Fprintf(std.Out, "\nclean: no violations (seed %d)\n", f.Seed)
+	case len(result.Violations) == 0:
+		_, err := fmt.Fprintf(std.Out, "\nclean: no violations (seed %d)\n", result.Seed)
 		return err
 	}
 	fmt.Fprintln(std.Out)
-	for _, v := range f.Violations {
+	for _, v := range result.Violations {
 		fmt.Fprintln(std.Out, v)
 	}
-	return fmt.Errorf("found %d violations (seed %d)", len(f.Violations), f.Seed)
+	return fmt.Errorf("found %d violations (seed %d)", len(result.Violations), result.Seed)
 }
 
 func writeJSON(file string, report any) error {

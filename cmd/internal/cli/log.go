@@ -41,13 +41,13 @@ func (s *logWriter) Write(line []byte) (int, error) {
 		s.drained = make(chan struct{})
 		go s.drain()
 	}
-	written, late := s.drained, s.blocked
+	drained, blocked := s.drained, s.blocked
 	s.mu.Unlock()
-	if late {
+	if blocked {
 		return len(line), nil
 	}
 	select {
-	case <-written:
+	case <-drained:
 	case <-time.After(logWriteTimeout):
 		s.mu.Lock()
 		s.blocked = s.drained != nil

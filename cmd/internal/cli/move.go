@@ -29,7 +29,7 @@ func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb
 		want.Limit = *m.Limit
 	}
 	return m.withConnection(ctx, func(conn *client.Connection) error {
-		steps, touch, stop := m.touch(ctx)
+		steps, touch, stop := m.idleTimeout(ctx)
 		defer stop()
 		shown := time.Now()
 		sum, err := conn.Move(steps, want, func(t client.Tally) {

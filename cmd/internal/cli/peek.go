@@ -46,7 +46,7 @@ type peek struct {
 // Run prints messages without consuming them.
 func (p *peek) Run(ctx context.Context, std Streams) error {
 	return p.withConnection(ctx, func(conn *client.Connection) error {
-		ctx, touch, stop := p.touch(ctx)
+		ctx, touch, stop := p.idleTimeout(ctx)
 		defer stop()
 		want := client.Peek{Offset: p.Offset, Limit: p.Limit, Truncate: max(p.Truncate, 1), Filter: p.filter.filter()}
 		if !p.JSON {
@@ -74,7 +74,7 @@ func (p *peek) Run(ctx context.Context, std Streams) error {
 }
 
 // idleTimeout returns a context that expires when --timeout passes without a call to touch.
-func (t *target) touch(ctx context.Context) (_ context.Context, touch, stop func()) {
+func (t *target) idleTimeout(ctx context.Context) (_ context.Context, touch, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(t.Timeout, func() { cancel(context.DeadlineExceeded) })
 	return causeContext{ctx}, func() { timer.Reset(t.Timeout) }, func() { timer.Stop(); cancel(nil) }

@@ -13,7 +13,7 @@ import (
 // Logger returns a logger with the configured level and format.
 func (s *Serve) Logger(w io.Writer) *slog.Logger {
 	var level slog.Level
-	_ = level.UnmarshalText([]byte(s.LogLevel)) // already validated by Problems
+	_ = level.UnmarshalText([]byte(s.LogLevel)) // Problems reports an invalid level
 	options := &slog.HandlerOptions{Level: level}
 	if s.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, options))

@@ -133,8 +133,8 @@ func awaitListening(ctx context.Context, p *localcluster.Process, address string
 
 // findProgram returns the first executable that exists. Each name is a path or is looked up in
 // PATH.
-func findProgram(epmdProcess ...string) (string, bool) {
-	for _, name := range epmdProcess {
+func findProgram(names ...string) (string, bool) {
+	for _, name := range names {
 		if path, err := exec.LookPath(name); err == nil {
 			return path, true
 		}

@@ -48,7 +48,7 @@ func (a *AMQP) Open(ctx context.Context, name string, settled func(*Delivery, Di
 
 // Try logs in to the next node once and disconnects.
 func (a *AMQP) Try(ctx context.Context) error {
-	s, err := a.login(ctx, "look", a.URLs[int(a.opened.Add(1))%len(a.URLs)])
+	s, err := a.login(ctx, "login check", a.URLs[int(a.opened.Add(1))%len(a.URLs)])
 	if err == nil {
 		s.Close(ctx)
 	}
