@@ -51,7 +51,7 @@ func TestDeduplicationHeaderDropsDuplicates(t *testing.T) {
 	ch.Refused(&amqp091.ExchangeDeclare{Exchange: e, Type: "fanout"}, amqp091.PreconditionFailed,
 		"inequivalent arg 'x-deduplication-header' for exchange '"+e+"' in vhost '/': received none but current is the value 'id' of type 'longstr'")
 	ch.Refused(&amqp091.QueueDeclare{Queue: name(t, "bad"), Arguments: table(t, amqp091.Map{"x-deduplication-size": int32(2)})}, amqp091.PreconditionFailed,
-		"invalid arg 'x-deduplication-size' for queue '"+name(t, "bad")+"' in vhost '/': \"it means nothing without x-deduplication-header\"")
+		"invalid arg 'x-deduplication-size' for queue '"+name(t, "bad")+"' in vhost '/': \"requires x-deduplication-header\"")
 }
 
 // The messages of a group go to one consumer at a time, in order. If that consumer disconnects, the
