@@ -44,14 +44,16 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 }
 
 // listAndLoad calls list with the read lock held, then loads the pending contents from files
-// without the lock. It retries if compaction removed a file in between. It does not call list if
-// the queue does not exist.
+// without the lock. It retries if compaction removed a file in between. If the queue does not
+// exist, or is deleted before a retry, out keeps its original length.
 func (m *Machine) listAndLoad(number uint64, out *[]msgstore.Message, list func(*queue) []msgstore.PendingRead) (err error) {
+	original := len(*out)
 	for range readAttempts {
 		m.mu.RLock()
 		q, files := m.state.anyQueue(number), m.files
 		if q == nil {
 			m.mu.RUnlock()
+			*out = (*out)[:original]
 			return nil
 		}
 		loads := list(q)
