@@ -1,6 +1,6 @@
-# The static binary and nothing else. Build from the repository's root:
+# An image that contains only the static binary. Build it from the repository root:
 #   docker build -f deploy/docker/Dockerfile -t warren .
-# A node listens on its own loopback unless told otherwise. One node for clients outside the container:
+# A node listens on loopback by default. To serve clients outside the container:
 #   docker run -p 5670:5670 -e WARREN_NATIVE_ADDR=0.0.0.0:5670 -e WARREN_ADVERTISE_NATIVE=127.0.0.1:5670 -v warren:/data warren
 FROM golang:1.26 AS build
 WORKDIR /src
@@ -14,15 +14,15 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/warrenmq/warr
 
 FROM scratch
 COPY --from=build /warren /warren
-# The folder exists with its owner, so that a new named volume gets that owner.
+# A new named volume inherits the owner of this directory.
 COPY --from=build --chown=65532:65532 /data /data
 USER 65532:65532
 ENV WARREN_DATA_DIR=/data
 VOLUME /data
 EXPOSE 5670 5672 5680 5690 5690/udp 15672
 STOPSIGNAL SIGTERM
-# Orchestrators end a container that is not healthy. One that waits for the other nodes or is catching up must not be, nor one
-# that restores a large state: it answers once it has.
+# Check liveness, not readiness: an orchestrator must not restart a node that is waiting for its
+# peers or catching up. The long start period allows for restoring a large state.
 HEALTHCHECK --interval=5s --timeout=4s --start-period=1h CMD ["/warren", "health", "--live"]
 ENTRYPOINT ["/warren"]
 CMD ["serve"]

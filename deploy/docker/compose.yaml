@@ -1,16 +1,16 @@
-# Three nodes on one host, to try a cluster. In production each node has a host of its own.
+# Three nodes on one host, to try a cluster. In production, use one host per node.
 #   docker compose -f deploy/docker/compose.yaml up --build
 #   docker compose -f deploy/docker/compose.yaml exec n1 /warren cluster status
-# AMQP clients log in as warren with the password below: guest may come from the node's own host only, and through a
-# container's bridge nobody does. Choose a password of your own.
-# Nodes tell clients the names n1, n2 and n3, so clients belong in the same network, or use the tools inside a container.
+# AMQP clients log in as warren, because guest cannot connect through the container bridge. Set
+# WARREN_DEFAULT_PASSWORD to replace the default password.
+# The nodes advertise the names n1, n2 and n3, so clients must be on the same container network.
 x-node: &node
   build:
     context: ../..
     dockerfile: deploy/docker/Dockerfile
   image: warren
   restart: unless-stopped
-  stop_grace_period: 20s # above close-within
+  stop_grace_period: 20s # longer than --close-within
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
