@@ -1,0 +1,154 @@
+package tidy
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+const (
+	raft    = "github.com/hashicorp/raft"
+	hclog   = "github.com/hashicorp/go-hclog"
+	msgpack = "github.com/vmihailenco/msgpack/v5"
+	xxhash  = "github.com/cespare/xxhash/v2"
+	kong    = "github.com/alecthomas/kong"
+	amqp091 = "github.com/rabbitmq/amqp091-go"
+	sys     = "golang.org/x/sys/..."
+	text    = "golang.org/x/text/..."
+	vfs     = "fsm/store/vfs"
+)
+
+// allowedImports lists what each package may import besides the standard library. Warren's paths
+// omit the module, and "x/..." includes everything below x. Keep docs/architecture.md in step.
+var allowedImports = map[string][]string{
+	"protocol/amqp091":          {},
+	"protocol/amqp091/generate": {},
+	"protocol/native":           {"protocol/amqp091", msgpack},
+
+	"fsm":                   {"fsm/internal/...", "fsm/store", vfs, msgpack, xxhash, raft},
+	"fsm/internal/cowlist":  {},
+	"fsm/internal/digest":   {xxhash},
+	"fsm/internal/msgstore": {"fsm/internal/digest", "fsm/store", vfs},
+	"fsm/internal/table":    {},
+	"fsm/internal/wire":     {},
+	"fsm/store":             {vfs},
+	"fsm/store/vfs":         {sys},
+	"fsm/store/vfs/vfstest": {vfs},
+
+	"cluster":                     {"cluster/internal/...", "cluster/ratelog", "cluster/watchdog", vfs, raft, msgpack},
+	"cluster/clustertest":         {"cluster"},
+	"cluster/connlimit":           {},
+	"cluster/internal/logadapter": {hclog},
+	"cluster/internal/peer":       {vfs, msgpack},
+	"cluster/internal/gossip": {
+		"cluster/internal/logadapter", "cluster/internal/peer", "cluster/ratelog",
+		"github.com/hashicorp/memberlist",
+	},
+	"cluster/internal/storage": {
+		"cluster/internal/logadapter", "cluster/internal/peer", "cluster/logstore",
+		"cluster/snapshotstore", "cluster/stablestore", "cluster/watchdog", vfs, raft,
+	},
+	"cluster/internal/transport": {
+		"cluster/connlimit", "cluster/internal/logadapter", "cluster/internal/peer", "cluster/ratelog",
+		raft, msgpack, "github.com/hashicorp/go-msgpack/v2/codec",
+	},
+	"cluster/logstore":      {vfs, raft},
+	"cluster/loopback":      {},
+	"cluster/ratelog":       {},
+	"cluster/snapshotstore": {vfs, raft, hclog},
+	"cluster/stablestore":   {vfs, raft, "github.com/hashicorp/raft-boltdb/v2", "go.etcd.io/bbolt/..."},
+	"cluster/strangers":     {"cluster/connlimit", "cluster/ratelog"},
+	"cluster/watchdog":      {raft},
+
+	"broker":                   {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
+	"broker/internal/connio":   {},
+	"broker/internal/dispatch": {"broker/internal/connio", "broker/internal/proposer", "fsm"},
+	"broker/internal/flow":     {"cluster", "fsm"},
+	"broker/internal/latency":  {},
+	"broker/internal/netio":    {},
+	"broker/internal/proposer": {"broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091"},
+	"broker/internal/repair":   {"cluster", "fsm"},
+	"broker/internal/sweep":    {"broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
+
+	"broker/amqp":       {"broker", "broker/internal/netio", "cluster/ratelog", "fsm", "protocol/amqp091"},
+	"broker/native":     {"broker", "broker/internal/netio", "cluster/ratelog", "fsm", "protocol/native"},
+	"broker/management": {"broker", "fsm", "protocol/...", text},
+	"broker/relay":      {"broker", "cluster", "cluster/ratelog", "protocol/amqp091"},
+	"broker/httpapi": {
+		"broker", "cluster", "cluster/connlimit", "fsm", "protocol/native",
+		"github.com/prometheus/client_golang/...",
+	},
+	"broker/server": {
+		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
+		"cluster", "fsm", vfs,
+	},
+
+	"broker/amqp/amqptest": {"protocol/amqp091"},
+	"broker/brokertest":    {"broker/server", "cluster"},
+	"broker/faults":        {},
+	"broker/history":       {},
+	"broker/simulation": {
+		"broker", "broker/history", "broker/server", "client", "cluster", "cluster/stablestore",
+		"fsm/store", vfs,
+	},
+
+	"client": {"protocol/native"},
+
+	"cmd/warren":       {"cmd/internal/cli"},
+	"cmd/internal/cli": {"broker/server", "client", "cmd/internal/...", "protocol/native", kong, text},
+	"cmd/internal/config": {
+		"broker/server", "cluster", "cmd/internal/units", kong, sys, text,
+		"github.com/BurntSushi/toml", "github.com/agnivade/levenshtein", "go.yaml.in/yaml/v3",
+	},
+	"cmd/internal/bench": {
+		"client", "cmd/internal/bench/usage", "cmd/internal/ledger", amqp091,
+		"github.com/HdrHistogram/hdrhistogram-go", "github.com/nats-io/nats.go/...",
+	},
+	"cmd/internal/bench/systems": {"client", "cluster/loopback", "cmd/internal/bench", "cmd/internal/localcluster"},
+	"cmd/internal/bench/usage":   {},
+	"cmd/internal/chaos": {
+		"broker/history", "client", "cmd/internal/chaos/...", "cmd/internal/localcluster",
+		"protocol/native", vfs, sys,
+	},
+	"cmd/internal/chaos/abuse":      {"cmd/internal/chaos/clients", "protocol/amqp091"},
+	"cmd/internal/chaos/clients":    {"client", "protocol/amqp091", amqp091},
+	"cmd/internal/chaos/conditions": {"broker/server", vfs},
+	"cmd/internal/chaos/network":    {"cluster", "cluster/loopback", sys},
+	"cmd/internal/demo":             {"client", "cmd/internal/bench", "cmd/internal/localcluster"},
+	"cmd/internal/ledger":           {},
+	"cmd/internal/localcluster":     {"client", "cluster/loopback", "protocol/native"},
+	"cmd/internal/units":            {"github.com/dustin/go-humanize", "github.com/xhit/go-str2duration/v2"},
+}
+
+func TestImportsAreAllowed(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.test() || within(s.name, "cmd/internal/test") {
+			continue
+		}
+		allowed, known := allowedImports[s.dir()]
+		if !known {
+			t.Errorf("%s: package %s is not in allowedImports", s.name, s.dir())
+			continue
+		}
+		for _, p := range s.imports() {
+			if host, _, _ := strings.Cut(p, "/"); !strings.Contains(host, ".") {
+				continue // standard library
+			}
+			p = strings.TrimPrefix(p, module)
+			if !slices.ContainsFunc(allowed, func(pattern string) bool {
+				dir, tree := strings.CutSuffix(pattern, "/...")
+				return p == dir || tree && within(p, dir)
+			}) {
+				t.Errorf("%s imports %s, which is not allowed for %s", s.name, p, s.dir())
+			}
+		}
+	}
+}
+
+func TestRule24OnlyOneFileOfFSMImportsRaft(t *testing.T) {
+	for _, s := range sources(t) {
+		if within(s.name, "fsm") && !s.test() && s.name != "fsm/raft.go" && slices.Contains(s.imports(), raft) {
+			t.Errorf("%s imports hashicorp/raft; only fsm/raft.go may", s.name)
+		}
+	}
+}
