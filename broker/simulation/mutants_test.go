@@ -10,46 +10,47 @@ import (
 	"testing"
 )
 
-// mutants are faults of the product, each a change of its source.
-var mutants = []struct{ name, file, was, is string }{
-	{"the log is not synced", "cluster/logstore/store.go",
+// mutants are deliberate bugs. Each replaces the text original in file with mutated.
+var mutants = []struct{ name, file, original, mutated string }{
+	{"log is not fsynced", "cluster/logstore/store.go",
 		"	s.mu.RUnlock()\n	if err := s.opt.Watch(tail.file.Sync);", "	s.mu.RUnlock()\n	if err := error(nil);"},
-	{"a leader does not wait for its own disk", "cluster/machine.go",
-		"!m.await(l.Index)", "false"},
-	{"a snapshot forgets what producers have published", "fsm/restore_state.go",
+	{"leader confirms before its own fsync", "cluster/machine.go",
+		"!m.waitSynced(l.Index)", "false"},
+	{"restore drops producers", "fsm/image_restore.go",
 		"range i.Producers {", "range i.Producers[:0] {"},
-	{"a snapshot forgets the last number that was given", "fsm/restore_state.go",
+	{"restore reuses an object number", "fsm/image_restore.go",
 		"= i.LastNumber, i.LastStamp", "= i.LastNumber-1, i.LastStamp"},
-	{"a message gets a number in the order of a map", "fsm/publish.go",
-		"	position := s.position\n", "	position := s.position\n	for n := range s.queues {\n		position += n\n		break\n	}\n"},
-	{"a new leader forgets what was delivered", "fsm/lifetime.go",
-		"q.suspicion = min(q.mark, q.messages.last)", "q.suspicion = 0"},
-	{"a delay is cut short", "fsm/publish.go",
+	{"message id depends on map order", "fsm/publish.go",
+		"	position := s.entry.position\n", "	position := s.entry.position\n	for n := range s.queues {\n		position += n\n		break\n	}\n"},
+	{"new leader does not mark redeliveries", "fsm/lifecycle.go",
+		"q.redeliveryMark = min(q.mark, q.messages.Last())", "q.redeliveryMark = 0"},
+	{"delay is too short", "fsm/publish.go",
 		"s.delay(e, p, ms)", "s.delay(e, p, ms/2)"},
-	{"a length limit lets one message too many in", "fsm/limits.go",
+	{"length limit is off by one", "fsm/length_limits.go",
 		"count > uint64(l.length) ||", "count > uint64(l.length)+1 ||"},
-	{"a queue that was emptied gives its last number again", "fsm/messages.go",
-		"	m.last++\n", "	if m.count > 0 || m.last == 0 {\n		m.last++\n	}\n"},
-	{"a message is dropped when it comes back a second time", "fsm/publish.go",
-		"q.rules.deliveryLimit >= 0 && ", "(q.rules.deliveryLimit >= 0 || q.messages.deliveries(at) > 1) && "},
-	{"the name of a snapshot is not synced", "cluster/snapshotstore/sink.go",
+	{"emptied queue reuses a sequence", "fsm/internal/msgstore/queue.go",
+		"	q.last++\n", "	if q.count > 0 || q.last == 0 {\n		q.last++\n	}\n"},
+	{"second requeue drops the message", "fsm/publish.go",
+		"q.rules.deliveryLimit >= 0 && ", "(q.rules.deliveryLimit >= 0 || q.messages.Deliveries(at) > 1) && "},
+	{"snapshot directory is not fsynced", "cluster/snapshotstore/sink.go",
 		"if err := files.SyncDir(s.dir); err != nil {", "if err := error(nil); err != nil {"},
 }
 
-// TestMutantsHaveTheirPlaces tells who changes the source that a fault has to be planted elsewhere from then on.
-func TestMutantsHaveTheirPlaces(t *testing.T) {
+// TestMutantsMatchSource fails when a source change has made a mutant inapplicable.
+func TestMutantsMatchSource(t *testing.T) {
 	for _, m := range mutants {
 		source, err := os.ReadFile(filepath.Join("../..", m.file))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Count(string(source), m.was) != 1 {
-			t.Errorf("%s does not have %q once any more: plant this fault where it belongs now", m.file, m.was)
+		if strings.Count(string(source), m.original) != 1 {
+			t.Errorf("%s does not contain %q exactly once: update the mutant", m.file, m.original)
 		}
 	}
 }
 
-// TestMutants builds the simulation with each fault in the source and expects it to be found by a directed run or by some seed.
+// TestMutants builds the simulation with each mutant and requires a directed run or a seed to
+// detect it.
 func TestMutants(t *testing.T) {
 	if !*mutate {
 		t.Skip("only with -mutate")
@@ -71,7 +72,7 @@ func TestMutants(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(mutated, []byte(strings.Replace(string(source), m.was, m.is, 1)), 0o600); err != nil {
+			if err := os.WriteFile(mutated, []byte(strings.Replace(string(source), m.original, m.mutated, 1)), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			if err := os.WriteFile(overlay, replace, 0o600); err != nil {

@@ -17,6 +17,7 @@ failed=0
 CGO_ENABLED=0 go build -o "$dir/warren" ./cmd/warren
 go test -c -o "$dir/failover.test" ./cmd/internal/test/failover
 go test -c -o "$dir/fsm.test" ./fsm
+go test -c -o "$dir/msgstore.test" ./fsm/internal/msgstore
 
 # figure NAME TIMEOUT_SECONDS DESCRIPTION COMMAND... runs a measurement and prints its results.
 figure() {
@@ -35,11 +36,11 @@ figure() {
 	if [ $status -ne 0 ]; then failed=1; fi
 }
 nodes=("$dir/failover.test" -warren "$dir/warren" -long -test.v -test.timeout 30m -test.run)
-machine=("$dir/fsm.test" -test.run - -test.benchtime 1x -test.bench)
+once=(-test.run - -test.benchtime 1x -test.bench)
 
 figure memory 900 "resident memory with 3,000,000 messages of 1 KiB and a limit of 768 MiB" "${nodes[@]}" '^TestBacklogMemory$'
-figure stall 600 "apply latency during snapshots of 5,000,000 messages" "${machine[@]}" SnapshotStall
-figure unchanged 600 "cost of a snapshot of 5,000,000 unchanged messages" "${machine[@]}" SnapshotHold
+figure stall 600 "apply latency during snapshots of 5,000,000 messages" "$dir/fsm.test" "${once[@]}" SnapshotStall
+figure unchanged 600 "cost of a snapshot of 5,000,000 unchanged messages" "$dir/msgstore.test" "${once[@]}" SnapshotHold
 figure disk 900 "disk usage with one unacknowledged message while 20 GB pass through its queue" "${nodes[@]}" '^TestBacklogDisk$'
 figure restart 600 "restart time after kill -9 with 5,000,000 messages and 10,000 queues" \
 	"${nodes[@]}" '^TestBacklogIdle$/^10000-queues-of-10-and-4900000$'
