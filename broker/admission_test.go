@@ -13,7 +13,7 @@ func (a namedAddr) Network() string { return "tcp" }
 func (a namedAddr) String() string  { return string(a) }
 
 func TestLogin(t *testing.T) {
-	here, mapped, far := namedAddr("127.0.0.1:4711"), namedAddr("[::ffff:127.0.0.1]:4711"), namedAddr("10.0.0.1:4711")
+	here, mapped, remote := namedAddr("127.0.0.1:4711"), namedAddr("[::ffff:127.0.0.1]:4711"), namedAddr("10.0.0.1:4711")
 	for _, c := range []struct {
 		name           string
 		config         Config
@@ -24,17 +24,17 @@ func TestLogin(t *testing.T) {
 		{"default", Config{}, "guest", "guest", here, true},
 		{"IPv6", Config{}, "guest", "guest", namedAddr("[::1]:4711"), true},
 		{"IPv4-mapped IPv6", Config{}, "guest", "guest", mapped, true},
-		{"remote", Config{}, "guest", "guest", far, false},
+		{"remote", Config{}, "guest", "guest", remote, false},
 		{"no address", Config{}, "guest", "guest", nil, false},
 		{"host name", Config{}, "guest", "guest", namedAddr("localhost:1"), false},
 		{"wrong password", Config{}, "guest", "guess", here, false},
 		{"wrong user", Config{}, "ghost", "guest", here, false},
 		{"nothing", Config{}, "", "", here, false},
-		{"no loopback users", Config{LoopbackUsers: []string{}}, "guest", "guest", far, true},
-		{"configured user", Config{DefaultUser: "warren", DefaultPassword: "secret"}, "warren", "secret", far, true},
+		{"no loopback users", Config{LoopbackUsers: []string{}}, "guest", "guest", remote, true},
+		{"configured user", Config{DefaultUser: "warren", DefaultPassword: "secret"}, "warren", "secret", remote, true},
 		{"guest replaced", Config{DefaultUser: "warren", DefaultPassword: "secret"}, "guest", "guest", here, false},
 		{"configured loopback user", Config{DefaultUser: "warren", DefaultPassword: "secret",
-			LoopbackUsers: []string{"warren"}}, "warren", "secret", far, false},
+			LoopbackUsers: []string{"warren"}}, "warren", "secret", remote, false},
 	} {
 		err := New(c.config).Login(c.user, c.password, c.peer)
 		if (err == nil) != c.good {

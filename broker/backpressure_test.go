@@ -24,12 +24,12 @@ func TestPublishRatesOfUsersAndVhosts(t *testing.T) {
 	}
 	check(t, w.session.PutVhost(testContext(t), "other"))
 	ada, bob, elsewhere := open("ada", "/"), open("bob", "/"), open("ada", "other")
-	limited := func(when string, who map[*Session]bool) {
+	limited := func(when string, want map[*Session]bool) {
 		t.Helper()
 		for _, s := range []*Session{ada, bob, elsewhere} {
-			if s.LetIn(1000) == who[s] {
+			if s.LetIn(1000) == want[s] {
 				t.Errorf("%s: user %s in vhost %s: got limited = %v, want the opposite", when,
-					s.Client.User, s.Vhost.Name, !who[s])
+					s.Client.User, s.Vhost.Name, !want[s])
 			}
 		}
 	}
@@ -72,21 +72,21 @@ func TestOnlyGrowingPublisherIsThrottled(t *testing.T) {
 			}
 			return n
 		}
-		both := func(d time.Duration) (grown, flown int) {
+		both := func(d time.Duration) (grown, consumed int) {
 			var work sync.WaitGroup
 			work.Go(func() { grown = publish(offender, "grows", d) })
-			work.Go(func() { flown = publish(other, "flows", d) })
+			work.Go(func() { consumed = publish(other, "flows", d) })
 			work.Wait()
-			return grown, flown
+			return grown, consumed
 		}
 		both(3 * time.Second) // the pacer needs a window to detect growth
-		free, flowing := both(4 * time.Second)
+		free, consumedBefore := both(4 * time.Second)
 		used.Store(62 << 20)
 		both(time.Second)
-		slowed, flown := both(4 * time.Second)
-		if slowed > free/4 || slowed == 0 || flown < flowing*9/10 {
+		slowed, consumed := both(4 * time.Second)
+		if slowed > free/4 || slowed == 0 || consumed < consumedBefore*9/10 {
 			t.Errorf("the growing queue received %d and then %d messages, the consumed queue %d and then %d",
-				free, slowed, flowing, flown)
+				free, slowed, consumedBefore, consumed)
 		}
 		offender.publish("grows", body)
 		for w, want := range map[*testClient]string{offender: StateFlow, other: StateRunning} {

@@ -103,13 +103,13 @@ func TestFindExchangeTracksChanges(t *testing.T) {
 // Names that start with "amq." cannot be declared, but a generated one can be declared passively.
 func TestReservedQueueNames(t *testing.T) {
 	w := startNode(t, Config{}).connect()
-	made := w.declare(Queue{Exclusive: true})
-	for _, name := range []string{made.Name, "amq.mine"} {
+	generated := w.declare(Queue{Exclusive: true})
+	for _, name := range []string{generated.Name, "amq.mine"} {
 		_, err := w.session.DeclareQueue(testContext(t), Queue{Name: name, Exclusive: true})
 		wantError(t, err, fsm.AccessRefused, "queue name '"+name+"' contains reserved prefix 'amq.*'")
 	}
-	state, err := w.session.QueueExists(testContext(t), made.Name)
-	if err != nil || state.Name != made.Name {
+	state, err := w.session.QueueExists(testContext(t), generated.Name)
+	if err != nil || state.Name != generated.Name {
 		t.Fatalf("got state %+v and error %v", state, err)
 	}
 }

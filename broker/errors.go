@@ -10,10 +10,10 @@ import (
 
 // Reply codes that the broker adds to those of the state machine.
 const (
-	NotLeader      fsm.Code = proposer.NotLeader
-	NoLeader       fsm.Code = 601
-	LeadershipLost fsm.Code = proposer.LeadershipLost
-	Overloaded     fsm.Code = 603
+	NotLeader      fsm.Code = proposer.NotLeader      // the request was not written; send it to the leader
+	NoLeader       fsm.Code = 601                     // no leader is known or ready; retry later
+	LeadershipLost fsm.Code = proposer.LeadershipLost // the request's outcome is unknown
+	Overloaded     fsm.Code = 603                     // the node has reached its connection limit
 )
 
 // Error is a refused request, with the reply code and text that the client receives.

@@ -13,8 +13,8 @@ import (
 func (l *leadership) maintain(ctx context.Context) {
 	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
-	audited, auditedAt, stated := uint64(0), time.Now(), fsm.Audit{}
-	restedAt := time.Now()
+	audited, auditedAt, pending := uint64(0), time.Now(), fsm.Audit{}
+	releasedAt := time.Now()
 	for {
 		select {
 		case <-tick.C:
@@ -30,8 +30,8 @@ func (l *leadership) maintain(ctx context.Context) {
 		l.dropAbandoned()
 		l.dropUnused()
 		l.expireDeliveries()
-		if time.Since(restedAt) >= idleInterval {
-			restedAt = time.Now()
+		if time.Since(releasedAt) >= idleInterval {
+			releasedAt = time.Now()
 			for _, d := range l.allDispatchers() {
 				d.ReleaseIfIdle()
 			}
@@ -46,13 +46,13 @@ func (l *leadership) maintain(ctx context.Context) {
 			index, hash := l.broker.machine.Hash()
 			if index > audited+1 { // skip the audit if the previous audit is the only new entry
 				audited = index + 1
-				stated = fsm.Audit{Index: index, Version: l.broker.machine.HashVersion(), Hash: hash}
-				l.system.Post(stated)
+				pending = fsm.Audit{Index: index, Version: l.broker.machine.HashVersion(), Hash: hash}
+				l.system.Post(pending)
 			}
-		} else if stated.Index > 0 {
+		} else if pending.Index > 0 {
 			// The leader's own audit never contradicts it, so it must ask the other nodes.
-			l.broker.repairer.Suspect(stated)
-			stated = fsm.Audit{}
+			l.broker.repairer.Suspect(pending)
+			pending = fsm.Audit{}
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (s *slowClient) get(ch *Channel, queue string) {
 func TestLargeDeliveriesShareOutputBudget(t *testing.T) {
 	const clients, maxBytes, size = 30, 1 << 20, 256 << 10
 	priorities, limited := amqp091.Map{"x-max-priority": int64(3)}, amqp091.Map{"x-max-length": int64(clients)}
-	for name, way := range map[string]struct {
+	for name, tc := range map[string]struct {
 		arguments amqp091.Map
 		queues    int
 		get       bool
@@ -73,20 +73,20 @@ func TestLargeDeliveriesShareOutputBudget(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a := startNode(t, Config{MaxInFlight: maxBytes})
 				w := a.connect()
-				arguments, err := amqp091.AppendMap(nil, way.arguments)
+				arguments, err := amqp091.AppendMap(nil, tc.arguments)
 				check(t, err)
 				body := string(make([]byte, size))
 				for i := range clients {
-					q := fmt.Sprint(i % way.queues)
+					q := fmt.Sprint(i % tc.queues)
 					w.declare(Queue{Name: q, Durable: true, Arguments: arguments})
 					w.publish(q, body)
 				}
 				var all []*slowClient
 				for i := range clients {
-					s, q := a.connectSlow(), fmt.Sprint(i%way.queues)
+					s, q := a.connectSlow(), fmt.Sprint(i%tc.queues)
 					all = append(all, s)
 					ch := s.channel(1)
-					if way.get {
+					if tc.get {
 						go s.get(ch, q)
 						continue
 					}

@@ -209,12 +209,12 @@ func (s *Session) listChannels() []*Channel {
 // leave removes a consumer from its dispatcher. If that deletes an auto-delete queue, it returns
 // the deletion's position in the session's submission queue. Settled waits for the deletion and for
 // the consumer's auto-acks.
-func (s *Session) leave(c *consumer) (gone uint64) {
-	gone, consumed := c.Dispatcher.Leave(&c.Consumer, s.submissions)
+func (s *Session) leave(c *consumer) (deleted uint64) {
+	deleted, autoAcked := c.Dispatcher.Leave(&c.Consumer, s.submissions)
 	s.mu.Lock()
-	s.autoAcked = max(s.autoAcked, consumed)
+	s.autoAcked = max(s.autoAcked, autoAcked)
 	s.mu.Unlock()
-	return gone
+	return deleted
 }
 
 // Settled waits until everything that the session has submitted so far is applied, including the
@@ -225,9 +225,9 @@ func (s *Session) Settled(ctx context.Context) error {
 		return err
 	}
 	s.mu.Lock()
-	departed := s.autoAcked
+	autoAcked := s.autoAcked
 	s.mu.Unlock()
-	return s.leadership.system.WaitFor(ctx, departed)
+	return s.leadership.system.WaitFor(ctx, autoAcked)
 }
 
 // deliverPublished lets a queue's consumers take what they can of the session's earlier publishes.
@@ -277,8 +277,8 @@ func (s *Session) findQueue(ctx context.Context, name string) (fsm.QueueInfo, *d
 		err = s.noQueue(name)
 	}
 	if AsError(err).Code == fsm.NotFound {
-		if gone := s.leadership.verify(ctx); gone != nil {
-			err = gone
+		if verifyErr := s.leadership.verify(ctx); verifyErr != nil {
+			err = verifyErr
 		}
 	}
 	return q, nil, err

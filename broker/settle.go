@@ -198,7 +198,7 @@ func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) err
 	return err
 }
 
-// settleOne is the allocation-free fast path of SettleTag for a single tag.
+// settleOne is the fast path of SettleTag for a single tag. It needs no deliverySet.
 func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 	var found entry
 	ch.mu.Lock()

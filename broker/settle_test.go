@@ -115,8 +115,8 @@ func TestAcknowledgementsAreMerged(t *testing.T) {
 	if left := w.messagesLeft(); left != 0 {
 		t.Fatalf("got %d messages, want 0", left)
 	}
-	if made := a.broker.Stats().Commands - before; made > 100 {
-		t.Errorf("%d acknowledgements cost %d commands", n, made)
+	if commands := a.broker.Stats().Commands - before; commands > 100 {
+		t.Errorf("%d acknowledgements cost %d commands", n, commands)
 	}
 }
 

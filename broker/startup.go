@@ -114,8 +114,8 @@ func (l *leadership) detectColdStart(ctx context.Context) (boots []fsm.MemberBoo
 			known[m.Server] = true
 		}
 		voters, seen := l.broker.node.Voters(), 0
-		for _, d := range voters {
-			if known[d] {
+		for _, server := range voters {
+			if known[server] {
 				seen++
 			}
 		}

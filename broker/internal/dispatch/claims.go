@@ -142,8 +142,8 @@ func (o *openClaim) cut() fsm.Command {
 	return &o.claim
 }
 
-// addClaims claims the next n messages. The command waits for the next entry, unless take finds
-// that a delivery depends on it. The caller holds mu.
+// addClaims claims the next n messages. The command waits for the next entry, unless
+// claimForDelivery finds that a delivery depends on it. The caller holds mu.
 func (d *Dispatcher) addClaims(n int) {
 	claims, from := d.claims, d.firstUnread()
 	if d.requeuing.n == 0 {

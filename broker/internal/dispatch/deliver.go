@@ -54,7 +54,7 @@ func (d *Dispatcher) deliverAll() bool {
 func (d *Dispatcher) deliverBatch() (more bool) {
 	age := time.Since(d.env.Began) // read once for the whole batch
 	d.overBudget = false
-	var removed []uint64
+	var autoAcked []uint64
 	var m fsm.Message // declared once, because it escapes to the heap
 	outgoing := d.env.Outgoing
 	// Release deferred messages even if no consumer is ready, or the retry timer would keep firing.
@@ -99,14 +99,14 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			continue
 		}
 		if c.AutoAck {
-			removed = append(removed, m.Sequence)
+			autoAcked = append(autoAcked, m.Sequence)
 		}
 	}
 	if d.claims != nil {
 		d.claimForDelivery()
 	}
-	if len(removed) > 0 { // submitted under mu, so that Leave returns a position that covers them
-		d.Settle(d.env.System, fsm.Acknowledge, nil, removed...)
+	if len(autoAcked) > 0 { // submitted under mu, so that Leave returns a position that covers them
+		d.Settle(d.env.System, fsm.Acknowledge, nil, autoAcked...)
 		d.autoAcked = d.env.System.Position()
 	}
 	d.mu.Unlock()

@@ -90,7 +90,7 @@ func (d *Dispatcher) lockWithBudget(ctx context.Context, full func() bool) (rese
 	}
 }
 
-// takeUnlimitedForGet takes the first ready message for a get. retry reports that there may be one
+// takeForGet takes the first ready message for a get. retry reports that there may be one
 // once the commands in flight are applied. The caller holds mu, which may be released meanwhile.
 func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, ok, retry bool, err error) {
 	claims := d.claims
@@ -157,8 +157,7 @@ func (d *Dispatcher) claimForGet(ctx context.Context, sequence uint64) (ok bool,
 	return claimed, nil
 }
 
-// takeUnlimitedForGet is takeUnlimitedForGet for a queue without a length limit. The caller holds
-// mu.
+// takeUnlimitedForGet is takeForGet for a queue without a length limit. The caller holds mu.
 func (d *Dispatcher) takeUnlimitedForGet(w *Window) (m fsm.Message, ok bool) {
 	gs := d.groups
 	if gs == nil {

@@ -61,8 +61,8 @@ func (d *Dispatcher) isGone(sequence uint64) bool {
 	return d.env.Machine.Live(d.queue.Number, []fsm.Run{{From: sequence, To: sequence}}) == 0
 }
 
-// dropReadAhead discards the read-ahead of all levels, whose messages may be gone. The caller holds
-// mu.
+// dropAllReadAhead discards the read-ahead of all levels, whose messages may be gone. The caller
+// holds mu.
 func (d *Dispatcher) dropAllReadAhead() {
 	if d.groups != nil {
 		d.groups.lastPruned = time.Time{}

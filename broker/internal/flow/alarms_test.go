@@ -115,16 +115,16 @@ func FuzzReadPressure(f *testing.F) {
 	for _, s := range []pressure{{}, {reason: "r", low: Disk, near: true, headroom: 1}, {low: Memory | Disk}} {
 		f.Add(s.encode())
 	}
-	f.Fuzz(func(t *testing.T, controller []byte) {
-		s, err := readPressure(bytes.NewReader(controller))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		s, err := readPressure(bytes.NewReader(data))
 		if err != nil {
 			if !errors.Is(err, errMalformedReport) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 				t.Fatal(err)
 			}
 			return
 		}
-		if again := s.encode(); !bytes.Equal(again, controller[:len(again)]) {
-			t.Fatalf("decoded %x and encoded it as %x", controller, again)
+		if again := s.encode(); !bytes.Equal(again, data[:len(again)]) {
+			t.Fatalf("decoded %x and encoded it as %x", data, again)
 		}
 	})
 }

@@ -24,11 +24,11 @@ func TestPacingFollowsDiskSpeed(t *testing.T) {
 				if p.reason != "" {
 					t.Fatalf("blocked after %v: %s", time.Since(began), p.reason)
 				}
-				may := demand
+				allowed := demand
 				if p.near {
-					may = min(demand, float64(p.headroom)/paceTime.Seconds())
+					allowed = min(demand, float64(p.headroom)/paceTime.Seconds())
 				}
-				in := uint64(may * CheckInterval.Seconds())
+				in := uint64(allowed * CheckInterval.Seconds())
 				taken, unwritten = taken+in, unwritten+in
 				if time.Since(snapshot).Seconds() >= step/disk { // the snapshot has finished
 					snapshot = time.Now()

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// startInstantProposer returns a manual node, a proposer that runs until the test ends, and a
+// startProposer returns a manual node, a proposer that runs until the test ends, and a
 // submission queue. The test completes entries by calling Applied.
 func startProposer(t *testing.T, o Options) (*manualNode, *Proposer, *Queue) {
 	node := &manualNode{entries: make(chan func(error), 10)}
