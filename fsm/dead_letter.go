@@ -98,7 +98,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 }
 
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
-// or the reason reason the message must stay in q.
+// or the reason why the message must stay in q.
 func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, queues []*queue, stays Result) {
 	if q.rules.deadLetter { // the policy may have been removed since the message died
 		e = q.vhost.exchanges[q.rules.deadExchange]

@@ -21,8 +21,8 @@ func TestDeadLetterPropertiesFitInAFrame(t *testing.T) {
 		if c.Deaths, c.Message.Properties = d.deaths, d.properties; len(d.properties) > maxDeadLetterProperties {
 			t.Fatalf("after %d deaths the properties have %d bytes, which exceeds the limit", i+1, len(d.properties))
 		}
-		told, _ := table.Parse(d.history[0].bytes, nil)
-		texts := table.Strings(table.Find(told, "routing-keys"))
+		entryFields, _ := table.Parse(d.history[0].bytes, nil)
+		texts := table.Strings(table.Find(entryFields, "routing-keys"))
 		if len(texts) == 0 || texts[0] != "own" || i == 0 && len(texts) != 1+len(copies) {
 			t.Fatalf("x-death entry %d lists %d routing keys", i+1, len(texts))
 		}

@@ -147,14 +147,14 @@ func (s *state) dropOldestDedupEntry(w *dedupWindow) {
 	if key := w.at(w.first).key; w.positions[key] == w.first {
 		delete(w.positions, key)
 	}
-	aging := w.hasExpiry()
+	hadExpiry := w.hasExpiry()
 	w.first++
 	if w.first%dedupBlockSize == 0 {
 		w.blocks[0] = nil
 		w.blocks = w.blocks[1:]
 	}
 	switch {
-	case !aging:
+	case !hadExpiry:
 	case w.count() == 0:
 		heap.Remove(&s.expiringWindows, w.heapIndex)
 	default:

@@ -318,7 +318,7 @@ func (m *model) applyLifecycle(c Command) Result {
 			if q.inUse || c.Cold {
 				q.inUse, q.since = false, m.clock
 			}
-			q.awaited = 0
+			q.pendingClaims = 0
 			for i := range q.live {
 				q.live[i].claimed = false
 			}
@@ -384,8 +384,8 @@ func (m *model) applyLifecycle(c Command) Result {
 		}
 	case *BodyPart:
 		key := modelUpload{c.Session, c.Upload}
-		have, there := m.uploads[key]
-		if c.Upload == 0 || len(c.Bytes) == 0 || c.Offset != uint64(len(have)) || there && m.totals[key] != c.Total || c.Offset+uint64(len(c.Bytes)) > c.Total {
+		have, exists := m.uploads[key]
+		if c.Upload == 0 || len(c.Bytes) == 0 || c.Offset != uint64(len(have)) || exists && m.totals[key] != c.Total || c.Offset+uint64(len(c.Bytes)) > c.Total {
 			m.dropUpload(key)
 			return Result{Code: PreconditionFailed}
 		}
@@ -441,15 +441,15 @@ func (m *model) dropTransient(limit int) Result {
 	if remain > 0 || limit == 0 {
 		return Result{Messages: uint64(max(remain, 1))}
 	}
-	looks := limit * dropScanFactor
+	scanBudget := limit * dropScanFactor
 	for _, q := range m.queues {
 		if q.number < m.cursor.queue {
 			continue
 		}
-		if looks == 0 {
+		if scanBudget == 0 {
 			return Result{Messages: 1}
 		}
-		looks--
+		scanBudget--
 		if q.number > m.cursor.queue {
 			m.cursor = dropCursor{queue: q.number}
 		}
@@ -460,10 +460,10 @@ func (m *model) dropTransient(limit int) Result {
 			if x.Sequence < m.cursor.sequence {
 				continue
 			}
-			if limit == 0 || looks == 0 {
+			if limit == 0 || scanBudget == 0 {
 				return Result{Messages: 1}
 			}
-			looks--
+			scanBudget--
 			m.cursor.sequence = x.Sequence + 1
 			if x.transient {
 				q.removeIf(func(y *modelMessage) bool { return y.Sequence == x.Sequence })

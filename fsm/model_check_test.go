@@ -194,13 +194,13 @@ func checkDerived(t *rapid.T, s *state) {
 	}
 }
 
-func (r Result) shown() string {
+func (r Result) summary() string {
 	r.Message, r.Parts, r.Longest = "", nil, Backlog{}
 	return fmt.Sprintf("%+v", r)
 }
 
 func compareResults(t *rapid.T, c Command, got, want Result) {
-	if got.shown() != want.shown() || (got.Code == OK) != (got.Message == "") || len(got.Parts) != len(want.Parts) {
+	if got.summary() != want.summary() || (got.Code == OK) != (got.Message == "") || len(got.Parts) != len(want.Parts) {
 		t.Fatalf("%T %+v:\n got %+v\nwant %+v", c, c, got, want)
 	}
 	for i := range got.Parts {

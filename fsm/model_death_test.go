@@ -7,14 +7,14 @@ import (
 )
 
 // kill ends the live messages for which f is true and returns their number.
-func (q *modelQueue) kill(why Reason, f func(*modelMessage) bool) uint64 {
+func (q *modelQueue) kill(reason Reason, f func(*modelMessage) bool) uint64 {
 	return q.removeIf(func(x *modelMessage) bool {
 		if !f(x) {
 			return false
 		}
 		if q.dead {
 			dead := *x
-			dead.why, dead.claimed, dead.Expires = why, false, 0
+			dead.reason, dead.claimed, dead.Expires = reason, false, 0
 			at, _ := slices.BinarySearchFunc(q.dying, x.Sequence, func(y modelMessage, s uint64) int { return cmp.Compare(y.Sequence, s) })
 			q.dying = slices.Insert(q.dying, at, dead)
 		}
@@ -46,8 +46,8 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	}
 	body := c.Message.Body
 	if key := (modelUpload{c.Message.Session, c.Message.Upload}); c.Message.Upload != 0 {
-		parts, there := m.uploads[key]
-		if !there || m.totals[key] != uint64(len(parts)) {
+		parts, exists := m.uploads[key]
+		if !exists || m.totals[key] != uint64(len(parts)) {
 			return Result{Code: PreconditionFailed}
 		}
 		body = bytes.Clone(parts)
@@ -56,15 +56,15 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	if c.Deaths == 0 { // the command's x-death header is not trusted
 		x.history = nil
 	}
-	history := slices.DeleteFunc(slices.Clone(x.history), func(d modelDeath) bool { return d == modelDeath{q.name, x.why} })
-	history = slices.Insert(history, 0, modelDeath{q.name, x.why})
+	history := slices.DeleteFunc(slices.Clone(x.history), func(d modelDeath) bool { return d == modelDeath{q.name, x.reason} })
+	history = slices.Insert(history, 0, modelDeath{q.name, x.reason})
 	reached := map[*modelQueue]bool{}
 	if e := m.exchange(q.vhost, "amq.fanout"); e != nil && q.dead {
 		m.route(e, &c.Message, map[*modelExchange]bool{}, reached)
 	}
 	for to := range reached {
 		for _, d := range history {
-			if d.why == Rejected {
+			if d.reason == Rejected {
 				break
 			}
 			if d.queue == to.name {
@@ -85,7 +85,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 		m.position++
 	} else {
 		// Reuse the real encoder, which other tests cover.
-		d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.why, c, m.clock)
+		d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.reason, c, m.clock)
 		m.checked = q.keep
 		m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.properties), body, history, uint8(len(history)))
 		m.checked = false

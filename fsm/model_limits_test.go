@@ -63,10 +63,10 @@ func (q *modelQueue) exceeds(messages, size int) bool {
 }
 
 func (q *modelQueue) hasCapacity(messages, size int) bool {
-	if q.length < 0 && q.bytes < 0 || q.overflow == "" || q.overflow == "drop-head" || int(q.awaited) >= messages {
+	if q.length < 0 && q.bytes < 0 || q.overflow == "" || q.overflow == "drop-head" || int(q.pendingClaims) >= messages {
 		return true
 	}
-	return !q.exceeds(messages-int(q.awaited), size)
+	return !q.exceeds(messages-int(q.pendingClaims), size)
 }
 
 // enforceLimits drops the oldest ready messages until the queue is within its limits.
@@ -110,7 +110,7 @@ func (m *model) queuesAccept(c *Transaction) bool {
 				continue
 			}
 			messages[q], size[q] = messages[q]+1, size[q]+body
-			if m.featureLevel >= 1 && messages[q] <= int(q.awaited) {
+			if m.featureLevel >= 1 && messages[q] <= int(q.pendingClaims) {
 				size[q] = 0
 			}
 			if !q.hasCapacity(messages[q], size[q]) {
@@ -143,19 +143,19 @@ func (m *model) claim(c *Claim) Result {
 	}
 	next := slices.Clone(q.live)
 	slices.SortStableFunc(next, func(a, b modelMessage) int { return cmp.Compare(q.level(&b), q.level(&a)) })
-	there := uint64(0)
+	available := uint64(0)
 	for _, x := range next {
-		if at := slices.IndexFunc(q.live, func(y modelMessage) bool { return y.Sequence == x.Sequence }); there < c.More && x.Sequence >= c.From &&
+		if at := slices.IndexFunc(q.live, func(y modelMessage) bool { return y.Sequence == x.Sequence }); available < c.More && x.Sequence >= c.From &&
 			!q.live[at].claimed && x.NotBefore <= m.clock && (q.expiry(&x) <= 0 || q.expiry(&x) > m.clock) {
 			q.live[at].claimed = true
-			there++
+			available++
 		}
 	}
-	n += there
-	q.awaited += c.More - there
+	n += available
+	q.pendingClaims += c.More - available
 	if c.Less > 0 {
-		n = min(c.Less, q.awaited)
-		q.awaited -= n
+		n = min(c.Less, q.pendingClaims)
+		q.pendingClaims -= n
 	}
 	return Result{Messages: n}
 }

@@ -128,7 +128,7 @@ func (q *modelQueue) checkKept(t *rapid.T, machine *Machine) {
 		want = append(want, Kept{Message: x.Message})
 	}
 	for _, x := range q.dying {
-		want = append(want, Kept{Message: x.Message, Dying: true, Reason: x.why})
+		want = append(want, Kept{Message: x.Message, Dying: true, Reason: x.reason})
 	}
 	slices.SortFunc(want, func(a, b Kept) int { return int(a.Sequence) - int(b.Sequence) })
 	for skip := range want {

@@ -69,7 +69,7 @@ type modelQueue struct {
 	ttl, limit                              int64 // -1: none
 	length, bytes                           int64 // limits on ready messages; -1 if unlimited
 	overflow                                string
-	awaited                                 uint64
+	pendingClaims                           uint64
 	dead                                    bool // dead letters go to amq.fanout
 	keep                                    bool // dead letters are retained until a queue accepts them
 	live, dying                             []modelMessage
@@ -80,7 +80,7 @@ type modelQueue struct {
 type modelMessage struct {
 	Message
 	transient bool
-	why       Reason
+	reason    Reason
 	claimed   bool
 	history   []modelDeath // newest first
 	arrived   int64        // negative if the queue's TTL was 0 on arrival
@@ -88,8 +88,8 @@ type modelMessage struct {
 }
 
 type modelDeath struct {
-	queue string
-	why   Reason
+	queue  string
+	reason Reason
 }
 
 type modelBinding struct {
@@ -339,13 +339,13 @@ func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, prop
 			Properties: bytes.Clone(properties), Body: bytes.Clone(body), ID: [2]uint64{m.index, m.position}, Expires: expires, Deaths: deaths},
 			transient: mode != 2 && !q.keepAll, history: history}
 		if !reached[q] {
-			x.why = MaxLength
+			x.reason = MaxLength
 			q.dying = append(q.dying, x)
 			continue
 		}
 		q.arrive(&x, max(m.clock, 1))
-		if limited := q.length >= 0 || q.bytes >= 0; limited && q.awaited > 0 {
-			q.awaited--
+		if limited := q.length >= 0 || q.bytes >= 0; limited && q.pendingClaims > 0 {
+			q.pendingClaims--
 			x.claimed = true
 		}
 		q.live = append(q.live, x)
@@ -391,8 +391,8 @@ func (m *model) settle(c *Settle) Result {
 				x.claimed = false
 				if x.DeliveryCount++; q.retry && (q.limit < 0 || int64(x.DeliveryCount) <= q.limit) {
 					x.NotBefore = max(m.clock, 1) + min(int64(10)<<min(x.DeliveryCount-1, 10), 70)
-				} else if m.featureLevel >= 1 && q.awaited > 0 && (q.limit < 0 || int64(x.DeliveryCount) <= q.limit) {
-					q.awaited--
+				} else if m.featureLevel >= 1 && q.pendingClaims > 0 && (q.limit < 0 || int64(x.DeliveryCount) <= q.limit) {
+					q.pendingClaims--
 					x.claimed = true
 				}
 				n++

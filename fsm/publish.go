@@ -21,7 +21,7 @@ const partiallyRefused = 1 << 31
 // maxPropertyBytes limits the encoded properties of a message.
 const maxPropertyBytes = 1 << 20
 
-// checkPublish returns the exchange of a publish, or a refusal. known tells whether the producer is
+// checkPublish returns the exchange of a publish, or a refusal. known is true if the producer is
 // tracked, and highest is then its highest sequence.
 func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange, Result) {
 	v := s.vhosts[p.Vhost]

@@ -93,8 +93,8 @@ const maxRetryMultiplier = 1000
 // retry is the backoff applied before a requeued message is redelivered. The zero value means no
 // delay.
 type retry struct {
-	minimum, limit int64 // ms; a maximum of 0 means maxPeriod
-	factor         int64 // exponential backoff factor; 0 means linear backoff
+	minimum, maximum int64 // ms; a maximum of 0 means maxPeriod
+	factor           int64 // exponential backoff factor; 0 means linear backoff
 }
 
 // retry reads RabbitMQ's delayed-retry arguments and Warren's x-delayed-retry-multiplier. Warren
@@ -105,7 +105,7 @@ func (s *settings) retry() (r retry) {
 		return r
 	}
 	r.minimum = min(max(s.integer("x-delayed-retry-min"), 0), maxPeriod)
-	r.limit = max(s.integer("x-delayed-retry-max"), 0)
+	r.maximum = max(s.integer("x-delayed-retry-max"), 0)
 	r.factor = max(s.integer("x-delayed-retry-multiplier"), 0)
 	return r
 }
@@ -113,8 +113,8 @@ func (s *settings) retry() (r retry) {
 // wait returns the delay in ms after a message's n-th requeue.
 func (r *retry) wait(n int64) int64 {
 	limit := int64(maxPeriod)
-	if r.limit > 0 {
-		limit = min(limit, r.limit)
+	if r.maximum > 0 {
+		limit = min(limit, r.maximum)
 	}
 	switch {
 	case r.minimum <= 0 || n <= 0:

@@ -21,12 +21,12 @@ func parseCriteria(arguments []byte) (*criteria, Result) {
 		return nil, refuse(PreconditionFailed, "the binding's arguments are not a field table")
 	}
 	c, withX := &criteria{}, false
-	if how := table.Find(fields, "x-match"); how != nil {
-		if how.Tag != 'S' {
+	if xMatch := table.Find(fields, "x-match"); xMatch != nil {
+		if xMatch.Tag != 'S' {
 			return nil, refuse(PreconditionFailed,
-				"Invalid x-match field type %s (value %s); expected longstr", how.TypeName(), how.Text())
+				"Invalid x-match field type %s (value %s); expected longstr", xMatch.TypeName(), xMatch.Text())
 		}
-		switch mode := string(how.Value); mode {
+		switch mode := string(xMatch.Value); mode {
 		case "all", "any", "all-with-x", "any-with-x":
 			c.any, withX = strings.HasPrefix(mode, "any"), strings.HasSuffix(mode, "-with-x")
 		default:

@@ -9,8 +9,8 @@ import (
 
 // TestListMatchesModel compares a List with a plain set and checks that views never change.
 func TestListMatchesModel(t *testing.T) {
-	type thing struct{ number, row int }
-	content := func(v View[thing]) (all []int) {
+	type element struct{ number, row int }
+	content := func(v View[element]) (all []int) {
 		for x := range v.All {
 			all = append(all, x.number)
 		}
@@ -18,15 +18,15 @@ func TestListMatchesModel(t *testing.T) {
 		return all
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		var r List[thing]
-		var live []*thing
-		var views []View[thing]
+		var r List[element]
+		var live []*element
+		var views []View[element]
 		var wants [][]int
 		next := 0
 		for range rapid.IntRange(1, 12).Draw(t, "steps") {
 			for range rapid.IntRange(0, 400).Draw(t, "add") {
 				next++
-				x := &thing{number: next}
+				x := &element{number: next}
 				x.row = r.Add(x)
 				live = append(live, x)
 			}

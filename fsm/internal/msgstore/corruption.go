@@ -32,13 +32,13 @@ func (f *Files) ReportCorruption(d *store.Damage) {
 }
 
 // reportLost records corruption found by a restore, whose messages are missing from the index.
-func (f *Files) reportLost(damaged []*store.Damage) {
-	for _, d := range damaged {
+func (f *Files) reportLost(corrupt []*store.Damage) {
+	for _, d := range corrupt {
 		f.ReportCorruption(d)
 	}
 	f.corruptions.mu.Lock()
 	defer f.corruptions.mu.Unlock()
-	f.corruptions.missing = f.corruptions.missing || len(damaged) > 0
+	f.corruptions.missing = f.corruptions.missing || len(corrupt) > 0
 }
 
 // Lost returns a corruption error if a restore lost messages, and nil otherwise or if f is nil.

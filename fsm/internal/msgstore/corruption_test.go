@@ -80,13 +80,13 @@ func TestCorruptionOfAnyByteIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatalf("byte %d: one corrupt file failed the whole restore: %v", at, err)
 		}
-		for _, d := range next.damaged {
+		for _, d := range next.corrupt {
 			outcome["reported at restore"]++
 			if filepath.Base(d.File) != filepath.Base(name) || d.Queue != 1 || d.Offset > int64(at) {
 				t.Errorf("byte %d: wrong corruption report %v for queue %d", at, d, d.Queue)
 			}
 		}
-		if len(next.damaged) == 0 {
+		if len(next.corrupt) == 0 {
 			var d *store.Damage
 			if err := next.equalDisk(b, 1, good, name); errors.As(err, &d) {
 				outcome["reported on read"]++
@@ -167,8 +167,8 @@ func TestMissingAndTruncatedFilesAreReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(next.damaged) != 2 || next.damaged[0].Queue != 1 || next.damaged[1].Queue != 2 || next.damaged[1].Offset != 100 {
-		t.Errorf("corruptions = %v, want one for each queue", next.damaged)
+	if len(next.corrupt) != 2 || next.corrupt[0].Queue != 1 || next.corrupt[1].Queue != 2 || next.corrupt[1].Offset != 100 {
+		t.Errorf("corruptions = %v, want one for each queue", next.corrupt)
 	}
 }
 
@@ -216,8 +216,8 @@ func TestStreamCorruptionIsReported(t *testing.T) {
 			if at >= second {
 				corrupt, other = 2, 1
 			}
-			if len(next.damaged) == 0 || len(next.damaged) > 2 || next.damaged[0].Queue != corrupt {
-				t.Fatalf("byte %d: corruptions = %v, want one or two in queue %d", at, next.damaged, corrupt)
+			if len(next.corrupt) == 0 || len(next.corrupt) > 2 || next.corrupt[0].Queue != corrupt {
+				t.Fatalf("byte %d: corruptions = %v, want one or two in queue %d", at, next.corrupt, corrupt)
 			}
 			if got, want := next.queues[other].count, b.queues[other].count; got != want {
 				t.Fatalf("byte %d: queue %d has %d messages, want %d", at, other, got, want)

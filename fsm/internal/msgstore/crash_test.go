@@ -139,8 +139,8 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		if err != nil {
 			return fmt.Errorf("restore snapshot %d: %w", meta.Index, err)
 		}
-		if len(next.damaged) > 0 {
-			return fmt.Errorf("restore snapshot %d: %w", meta.Index, next.damaged[0])
+		if len(next.corrupt) > 0 {
+			return fmt.Errorf("restore snapshot %d: %w", meta.Index, next.corrupt[0])
 		}
 		if err := want[meta.Index].equal(next); err != nil {
 			return fmt.Errorf("snapshot %d: %w", meta.Index, err)
@@ -229,8 +229,8 @@ func TestRule16SnapshotRecoversFromOneFailedCall(t *testing.T) {
 		if err := errors.Join(err, r.Close()); err != nil {
 			t.Fatalf("call %d: %v", nth, err)
 		}
-		if err := want.equal(next); err != nil || len(next.damaged) > 0 {
-			t.Fatalf("call %d: %v, corruption %v", nth, err, next.damaged)
+		if err := want.equal(next); err != nil || len(next.corrupt) > 0 {
+			t.Fatalf("call %d: %v, corruption %v", nth, err, next.corrupt)
 		}
 		if made < nth {
 			return

@@ -97,11 +97,11 @@ func TestCompactionRespectsDiskSpace(t *testing.T) {
 	for s := uint64(1); s <= 14; s++ {
 		m.Remove(s)
 	}
-	expect := func(what string, collected bool) {
+	expect := func(what string, compacted bool) {
 		t.Helper()
 		m.Append(&Content{Hash: 1}, 0) // make the queue differ from the last snapshot
 		b.snap(t, mem)
-		if now := b.bytes(t, mem); now < full/2 != collected {
+		if now := b.bytes(t, mem); now < full/2 != compacted {
 			t.Errorf("%s: the files went from %d to %d bytes", what, full, now)
 		}
 	}

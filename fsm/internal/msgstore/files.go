@@ -30,7 +30,7 @@ const (
 	// limits their concurrent fsyncs.
 	writeBatch      = 64
 	syncConcurrency = 16
-	// smallSyncBytes is the most unsynced data for which a file is fsynced concurrently with
+	// smallSyncBytes is the largest unsynced size at which a file is fsynced concurrently with
 	// others. Several large fsyncs could starve Apply of CPUs, because the Go runtime is slow to
 	// notice threads that are blocked on the disk.
 	smallSyncBytes = 256 << 10
@@ -106,7 +106,7 @@ func (f *Files) CompactionPending() bool { return f.compactionPending.Load() }
 func (f *Files) NeedsSnapshot() bool { return f.needsSnapshot.Load() }
 
 // forQueue returns the file list of a queue, creating it if necessary.
-func (f *Files) content(number uint64) *queueFiles {
+func (f *Files) forQueue(number uint64) *queueFiles {
 	q := f.queues[number]
 	if q == nil {
 		q = &queueFiles{next: 1, files: make(map[uint32]store.File)}
@@ -140,7 +140,7 @@ func (f *Files) write(views []QueueView, keep bool, withQueue func(uint64, func(
 		var at []int
 		for ; start < len(views) && len(jobs) < writeBatch; start++ {
 			v := &views[start]
-			q := f.content(v.number)
+			q := f.forQueue(v.number)
 			if q.known && q.version == v.version && (q.lowSpace || !lowSpace) {
 				entries[start] = q.entry
 				continue

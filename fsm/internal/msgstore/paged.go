@@ -30,8 +30,8 @@ func newPager(o Options) *pager {
 		if o.Room == nil {
 			return false
 		}
-		_, short := o.Room()
-		return short
+		_, low := o.Room()
+		return low
 	}
 	return p
 }

@@ -19,7 +19,7 @@ type modelMessages struct {
 	live      []uint64
 	dying     []uint64
 	counts    map[uint64]uint32
-	why       map[uint64]uint8
+	reason    map[uint64]uint8
 	expiry    map[uint64]int64
 	hashes    map[uint64]uint64
 	bytes     map[uint64]int
@@ -40,7 +40,7 @@ func (m *modelMessages) remove(s uint64) bool {
 
 func (m *modelMessages) state(s uint64) uint32 {
 	if slices.Contains(m.dying, s) {
-		return m.counts[s] | slotDying | uint32(m.why[s])<<slotReason | uint32(m.codes[s])<<slotPriority
+		return m.counts[s] | slotDying | uint32(m.reason[s])<<slotReason | uint32(m.codes[s])<<slotPriority
 	}
 	return m.counts[s] | uint32(m.codes[s])<<slotPriority
 }
@@ -159,7 +159,7 @@ func TestQueueMatchesModel(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		var q Queue
-		model := &modelMessages{clock: 1, arrived: map[uint64]int64{}, exact: map[uint64]int64{}, why: map[uint64]uint8{}, expiry: map[uint64]int64{}, codes: map[uint64]uint8{}, counts: map[uint64]uint32{}, hashes: map[uint64]uint64{}, bytes: map[uint64]int{}, locations: map[uint64]location{}}
+		model := &modelMessages{clock: 1, arrived: map[uint64]int64{}, exact: map[uint64]int64{}, reason: map[uint64]uint8{}, expiry: map[uint64]int64{}, codes: map[uint64]uint8{}, counts: map[uint64]uint32{}, hashes: map[uint64]uint64{}, bytes: map[uint64]int{}, locations: map[uint64]location{}}
 		var views []kept
 		paging := newPager(Options{Files: vfs.NewMem(), Dir: "/", PageBytes: rapid.SampledFrom([]int{1, 3000, 10_000}).Draw(t, "page bytes")})
 		sequence := rapid.Custom(func(t *rapid.T) uint64 { return rapid.Uint64Range(0, model.last+3).Draw(t, "sequence") })
@@ -278,32 +278,32 @@ func TestQueueMatchesModel(t *testing.T) {
 				}
 				paging.relocate(v.chunks, 0, sparse, q.applyRelocations)
 			},
-			"raise": func(t *rapid.T) {
+			"countDelivery": func(t *rapid.T) {
 				s := sequence.Draw(t, "s")
 				_, ok := slices.BinarySearch(model.live, s)
 				if got := q.CountDelivery(s); got != ok {
-					t.Fatalf("raise %d: %v", s, got)
+					t.Fatalf("CountDelivery(%d) = %v", s, got)
 				}
 				if ok {
 					model.counts[s]++
 				}
 			},
 			"kill": func(t *rapid.T) {
-				s, why := sequence.Draw(t, "s"), uint8(rapid.IntRange(0, 3).Draw(t, "why"))
+				s, reason := sequence.Draw(t, "s"), uint8(rapid.IntRange(0, 3).Draw(t, "reason"))
 				ok := model.remove(s)
-				if got := q.MarkDying(s, why); got != ok {
+				if got := q.MarkDying(s, reason); got != ok {
 					t.Fatalf("kill %d: %v", s, got)
 				}
 				if ok {
 					i, _ := slices.BinarySearch(model.dying, s)
-					model.dying, model.why[s] = slices.Insert(model.dying, i, s), why
+					model.dying, model.reason[s] = slices.Insert(model.dying, i, s), reason
 				}
 			},
-			"bury": func(t *rapid.T) {
+			"removeDying": func(t *rapid.T) {
 				s := sequence.Draw(t, "s")
 				i, ok := slices.BinarySearch(model.dying, s)
-				if why, dying := q.DeathReason(s); dying != ok || ok && why != model.why[s] {
-					t.Fatalf("death of %d: %v, %v", s, why, dying)
+				if reason, dying := q.DeathReason(s); dying != ok || ok && reason != model.reason[s] {
+					t.Fatalf("death of %d: %v, %v", s, reason, dying)
 				}
 				if next, some := q.NextDying(s, SequenceSet{}); some != (i < len(model.dying)) || some && next != model.dying[i] {
 					t.Fatalf("nextDying(%d): %d, %v", s, next, some)
@@ -314,8 +314,8 @@ func TestQueueMatchesModel(t *testing.T) {
 					model.dying = slices.Delete(model.dying, i, i+1)
 				}
 			},
-			"lifetime": func(t *rapid.T) {
-				q.ttl = newQueueTTL(rapid.SampledFrom([]int64{-1, -1, 0, 100, 3000, 20_000}).Draw(t, "lifetime"))
+			"ttl": func(t *rapid.T) {
+				q.ttl = newQueueTTL(rapid.SampledFrom([]int64{-1, -1, 0, 100, 3000, 20_000}).Draw(t, "ttl"))
 			},
 			"expire": func(t *rapid.T) {
 				now := rapid.SampledFrom([]int64{0, 500, 1100, model.clock, model.clock, model.clock + 1000, model.clock + 30_000}).Draw(t, "now")

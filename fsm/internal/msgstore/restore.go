@@ -99,8 +99,8 @@ func Restore(r io.Reader, o RestoreOptions) (_ *Restored, err error) {
 }
 
 // Commit prepares the restored files for use: it records the corruption found and cleans up the
-// directories of earlier processes. repair tells that the state replaces a faulty one, so that the
-// files need a snapshot soon.
+// directories of earlier processes. repair is true if the state replaces a faulty one, in which
+// case the files need a snapshot soon.
 func (r *Restored) Commit(repair bool) error {
 	if r.root == nil {
 		return nil

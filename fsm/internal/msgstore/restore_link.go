@@ -21,10 +21,10 @@ func (r *Restored) linkAll(source FileSource, queues []store.Queue) error {
 	}
 	slices.SortStableFunc(order, func(a, b *store.Queue) int { return cmp.Compare(b.Count, a.Count) })
 	var next atomic.Int64
-	var working sync.WaitGroup
+	var workers sync.WaitGroup
 	errs := make([]error, runtime.GOMAXPROCS(0))
 	for w := range errs {
-		working.Go(func() {
+		workers.Go(func() {
 			for at := next.Add(1) - 1; at < int64(len(order)); at = next.Add(1) - 1 {
 				if err := r.link(source, order[at]); err != nil {
 					errs[w] = fmt.Errorf("restore queue %d: %w", order[at].Number, err)
@@ -34,7 +34,7 @@ func (r *Restored) linkAll(source FileSource, queues []store.Queue) error {
 			}
 		})
 	}
-	working.Wait()
+	workers.Wait()
 	slices.SortStableFunc(r.Corruptions, func(a, b *store.Damage) int { return cmp.Compare(a.Queue, b.Queue) })
 	return errors.Join(errs...)
 }
@@ -64,7 +64,7 @@ func (r *Restored) link(source FileSource, q *store.Queue) error {
 // adopt hard-links a queue's files into the new directory and returns those that exist.
 func (r *Restored) adopt(source FileSource, q *store.Queue) (present []store.File, err error) {
 	r.mu.Lock()
-	queue := r.Files.content(q.Number)
+	queue := r.Files.forQueue(q.Number)
 	r.mu.Unlock()
 	queue.next = q.NextFile
 	for _, f := range q.Files {
@@ -120,8 +120,8 @@ func (r *Restored) readIndexes(queue uint64, files []store.File, yield func(file
 		return i
 	}
 	var ahead chan index
-	var reading sync.WaitGroup
-	defer reading.Wait()
+	var readers sync.WaitGroup
+	defer readers.Wait()
 	for at, f := range files {
 		var i index
 		if ahead == nil {
@@ -132,11 +132,11 @@ func (r *Restored) readIndexes(queue uint64, files []store.File, yield func(file
 		if ahead = nil; at+1 < len(files) {
 			next := make(chan index, 1)
 			ahead = next
-			reading.Go(func() { next <- read(files[at+1]) })
+			readers.Go(func() { next <- read(files[at+1]) })
 		}
 		if r.noteCorruption(i.err) {
 			r.mu.Lock()
-			delete(r.Files.content(queue).files, f.Number)
+			delete(r.Files.forQueue(queue).files, f.Number)
 			r.mu.Unlock()
 			continue
 		}

@@ -15,7 +15,7 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 	var w *store.Writer
 	var queue *queueFiles
 	if r.Files != nil {
-		queue = r.Files.content(q.Number)
+		queue = r.Files.forQueue(q.Number)
 		defer func() {
 			if w != nil && err != nil {
 				w.Abandon()
@@ -26,30 +26,30 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 	var buf []byte // reused for each record, unless the message stays in memory
 	var record store.Record
 	for _, f := range q.Files {
-		damaged := 0
+		corrupt := 0
 		for left := f.LiveBytes(); left > 0; {
 			frame, err := readFrame(in, buf, left, offset)
 			if err != nil {
 				return err
 			}
 			record = store.Record{}
-			_, what := store.DecodeFrame(frame, &record)
+			_, problem := store.DecodeFrame(frame, &record)
 			at := offset
 			left -= int64(len(frame))
 			offset += int64(len(frame))
-			if what != "" && r.localRecord != nil {
+			if problem != "" && r.localRecord != nil {
 				if own := r.localRecord(q.Number, frame); own != nil {
-					if _, what = store.DecodeFrame(own, &record); what == "" {
+					if _, problem = store.DecodeFrame(own, &record); problem == "" {
 						frame, r.needsSnapshot = own, true
 					}
 				}
 			}
-			if what != "" {
+			if problem != "" {
 				// The sender's file is corrupt. If the record's length prefix is intact, only this
 				// record is lost. A second failure suggests that the framing is lost, so the rest
 				// of the file is skipped.
-				r.Corruptions = append(r.Corruptions, &store.Damage{File: streamName, Offset: at, Queue: q.Number, What: what})
-				if damaged++; damaged > 1 {
+				r.Corruptions = append(r.Corruptions, &store.Damage{File: streamName, Offset: at, Queue: q.Number, What: problem})
+				if corrupt++; corrupt > 1 {
 					if _, err := io.CopyN(io.Discard, in, left); err != nil {
 						return truncatedError(offset, err)
 					}

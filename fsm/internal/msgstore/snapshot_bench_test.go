@@ -19,7 +19,7 @@ func BenchmarkSnapshot(b *testing.B) {
 	const count = 1_000_000
 	for b.Loop() {
 		dir := b.TempDir()
-		options := Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages")}
+		options := Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages"), IndexMemoryMessages: benchIndexMemory}
 		q := newBacklog(b, options)
 		q.keep = false
 		m := new(Queue)
@@ -86,7 +86,7 @@ func BenchmarkSnapshot(b *testing.B) {
 func BenchmarkSnapshotManyQueues(b *testing.B) {
 	for b.Loop() {
 		dir := b.TempDir()
-		options := Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages")}
+		options := Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages"), IndexMemoryMessages: benchIndexMemory}
 		snapshots, err := snapshotstore.New(vfs.OS{}, path.Join(dir, "snapshots"), 2, nil)
 		if err != nil {
 			b.Fatal(err)
@@ -135,3 +135,7 @@ func BenchmarkSnapshotManyQueues(b *testing.B) {
 		r.Close()
 	}
 }
+
+// benchIndexMemory equals fsm.DefaultIndexMemoryMessages, so that the benchmarks page out as much
+// of the index as a server does.
+const benchIndexMemory = 1_000_000

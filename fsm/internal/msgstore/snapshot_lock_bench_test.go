@@ -14,7 +14,7 @@ func BenchmarkSnapshotHold(b *testing.B) {
 	const count = 5_000_000
 	for b.Loop() {
 		dir := b.TempDir()
-		q := newBacklog(b, Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages")})
+		q := newBacklog(b, Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages"), IndexMemoryMessages: benchIndexMemory})
 		q.keep = false
 		m := new(Queue)
 		q.queues[1] = m

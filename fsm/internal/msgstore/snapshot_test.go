@@ -22,7 +22,7 @@ type backlog struct {
 	queues  map[uint64]*Queue
 	root    *Root
 	files   *Files
-	damaged []*store.Damage
+	corrupt []*store.Damage
 	keep    bool
 	numbers [3]uint64
 }
@@ -74,7 +74,7 @@ func (b *backlog) restored(r io.Reader, o Options) (*backlog, error) {
 	if string(state.State) != "state" {
 		return nil, fmt.Errorf("state is %q", state.State)
 	}
-	next.queues, next.files, next.damaged = state.Queues, state.Files, state.Corruptions
+	next.queues, next.files, next.corrupt = state.Queues, state.Files, state.Corruptions
 	return next, nil
 }
 
@@ -102,19 +102,19 @@ func (b *backlog) contents() (map[uint64][]Message, error) {
 
 // equal returns an error describing the first difference between two backlogs.
 func (b *backlog) equal(other *backlog) error {
-	mine, err := b.contents()
+	ownContents, err := b.contents()
 	if err != nil {
 		return err
 	}
-	theirs, err := other.contents()
+	otherContents, err := other.contents()
 	if err != nil {
 		return err
 	}
-	if len(mine) != len(theirs) {
-		return fmt.Errorf("%d queues and %d", len(mine), len(theirs))
+	if len(ownContents) != len(otherContents) {
+		return fmt.Errorf("queue counts differ: %d and %d", len(ownContents), len(otherContents))
 	}
-	for number, want := range mine {
-		got := theirs[number]
+	for number, want := range ownContents {
+		got := otherContents[number]
 		if len(got) != len(want) {
 			return fmt.Errorf("queue %d has %d messages and %d", number, len(want), len(got))
 		}
