@@ -227,3 +227,16 @@ func TestLimitedQueueRenewsClaims(t *testing.T) {
 		w.next("", "")
 	}
 }
+
+// Queued requests are charged to the broker's shared budget until they have run.
+func TestQueuedRequestsAreChargedToTheBroker(t *testing.T) {
+	const size = 100
+	b := New(Config{})
+	var work sync.WaitGroup
+	var during int64
+	NewRequests(&work, b.NewWaiting(), nil).Do(size, func() { during = b.waiting.Used() })
+	work.Wait()
+	if after := b.waiting.Used(); during != size || after != 0 {
+		t.Errorf("got %d bytes during the request and %d after it, want %d and 0", during, after, size)
+	}
+}
