@@ -56,7 +56,7 @@ func TestUncleanShutdownIsAViolation(t *testing.T) {
 	eventually(t, "the third node to exit", c.nodes[2].Ended)
 	r := newRun(Options{Rate: 1, Log: io.Discard})
 	r.cluster = c
-	if found := strings.Join(r.finish().Violations, ""); !strings.Contains(found, "status 3") || !strings.Contains(found, "ended by itself") || strings.Contains(found, "status 0") {
+	if found := strings.Join(r.finish().Violations, ""); !strings.Contains(found, "status 3") || !strings.Contains(found, "had already exited") || strings.Contains(found, "status 0") {
 		t.Errorf("got violations %q", found)
 	}
 }
@@ -98,7 +98,7 @@ func TestCrashBetweenFaultsIsAViolation(t *testing.T) {
 			}
 		}
 		found, _ := inj.history.Finish(nil)
-		if err != nil || len(found) != 1 || !strings.Contains(found[0], "ended") || !c.nodes[0].Running() || c.nodes[0].Ended() {
+		if err != nil || len(found) != 1 || !strings.Contains(found[0], "exited") || !c.nodes[0].Running() || c.nodes[0].Ended() {
 			t.Errorf("%s: got error %v and violations %q", what, err, found)
 		}
 	}
