@@ -68,7 +68,7 @@ func sources(t *testing.T) []source {
 		return nil
 	})
 	if err != nil || len(all) < 50 {
-		t.Fatalf("%d sources: %v", len(all), err)
+		t.Fatalf("found %d source files, want at least 50 (error: %v)", len(all), err)
 	}
 	return all
 }
