@@ -1,0 +1,83 @@
+package docs
+
+import (
+	"io/fs"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	link        = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
+)
+
+// anchors returns the fragment identifiers that GitHub derives from a page's headings.
+func anchors(page string) []string {
+	var all []string
+	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
+		title := notInAnchor.ReplaceAllString(strings.ToLower(m[1]), "")
+		all = append(all, strings.ReplaceAll(title, " ", "-"))
+	}
+	return all
+}
+
+func TestLinksResolveAndEveryPageIsLinked(t *testing.T) {
+	pages := readFiles(t, ".md")
+	linked := map[string]bool{"README.md": true}
+	for name, page := range pages {
+		for _, m := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
+			if strings.Contains(m[1], "://") {
+				continue
+			}
+			file, anchor, _ := strings.Cut(m[1], "#")
+			target := name
+			if file != "" {
+				target = path.Join(path.Dir(name), file)
+				linked[target] = true
+			}
+			if _, err := fs.Stat(repository, target); err != nil {
+				t.Errorf("%s links to %s: %v", name, m[1], err)
+			} else if anchor != "" && !slices.Contains(anchors(pages[target]), anchor) {
+				t.Errorf("%s links to %s, but %s has no such heading", name, m[1], target)
+			}
+		}
+	}
+	for name := range pages {
+		if !linked[name] {
+			t.Errorf("no page links to %s", name)
+		}
+	}
+}
+
+func TestPathsInPagesExist(t *testing.T) {
+	quoted := regexp.MustCompile("(?:`| \\./)((?:" + strings.Join(sourceDirs, "|") + `)/[\w./-]*\w)`)
+	for name, page := range readFiles(t, ".md") {
+		for _, m := range quoted.FindAllStringSubmatch(page, -1) {
+			if _, err := fs.Stat(repository, m[1]); err != nil {
+				t.Errorf("%s mentions %s: %v", name, m[1], err)
+			}
+		}
+	}
+}
+
+func TestPagesAndRulesCitedInCodeExist(t *testing.T) {
+	pages := readFiles(t, ".md")
+	page := regexp.MustCompile(`docs/[\w/-]+\.md`)
+	rule := regexp.MustCompile(`\b[Rr]ules? (\d+)`)
+	for name, source := range readFiles(t, ".go") {
+		for _, cited := range page.FindAllString(source, -1) {
+			if pages[cited] == "" {
+				t.Errorf("%s cites %s, which does not exist", name, cited)
+			}
+		}
+		for _, m := range rule.FindAllStringSubmatch(source, -1) {
+			if !strings.Contains(pages["docs/invariants.md"], "\n"+m[1]+". **") {
+				t.Errorf("%s cites %s, which is not in docs/invariants.md", name, m[0])
+			}
+		}
+	}
+}
