@@ -70,7 +70,7 @@ func TestExclusiveQueueAccess(t *testing.T) {
 		outcomeCase{bind, ""}, outcomeCase{bindQueue("amq.direct", "x", "l"), lockedQueue("x")}, outcomeCase{DeleteQueue{Vhost: 1, Name: "x", Session: other}, lockedQueue("x")},
 		outcomeCase{DeleteQueue{Vhost: 1, Name: "x", Session: other, IfEmpty: true}, lockedQueue("x")})
 	w.is("routed from another connection", w.routed("amq.direct", "k"), uint32(1))
-	w.expect(outcomeCase{DeleteBinding(bindQueue("amq.direct", "x", "k")), lockedQueue("x")}, // by another connection
+	w.expect(outcomeCase{DeleteBinding(bindQueue("amq.direct", "x", "k")), lockedQueue("x")}, // another connection may not unbind
 		outcomeCase{DeleteBinding(bindQueue("amq.direct", "x", "missing")), ""}, outcomeCase{DeleteBinding(bind), ""})
 	w.is("routed after the owner unbinds", w.routed("amq.direct", "k"), uint32(0))
 	w.expect(outcomeCase{DeleteQueue{Vhost: 1, Name: "x", Session: mine}, ""})
@@ -105,7 +105,7 @@ func TestEquivalenceOfIntegerWidthsAndQueueTypes(t *testing.T) {
 		outcomeCase{durableQueue("c"), ""}, outcomeCase{classicQueue("q", "x-max-length", int32(7)), ""}, outcomeCase{classicQueue("c"), ""}, outcomeCase{quorumQueue("k"), ""},
 		outcomeCase{durableQueue("k"), unequal("x-queue-type", "k", none, quorum)}, outcomeCase{classicQueue("k"), unequal("x-queue-type", "k", "'classic'", "'quorum'")},
 		outcomeCase{quorumQueue("q", "x-max-length", int32(7)), unequal("x-queue-type", "q", quorum, none)}, outcomeCase{quorumQueue("c"), unequal("x-queue-type", "c", "'quorum'", "'classic'")},
-		outcomeCase{quorumQueue("k", "x-max-priority", int32(1)), ""}, // not compared: quorum queues do not have it
+		outcomeCase{quorumQueue("k", "x-max-priority", int32(1)), ""}, // x-max-priority is not compared for quorum queues
 		outcomeCase{durableQueue("q", "x-max-length", int32(7), "x-max-priority", int32(1)), unequal("x-max-priority", "q", "the value '1' of type 'signedint'", none)})
 }
 
@@ -214,7 +214,7 @@ func TestQueueArgumentValidation(t *testing.T) {
 	w.expect(outcomeCase{durableQueue("n", "x-dead-letter-exchange", "", "x-dead-letter-routing-key", strings.Repeat("k", 256)),
 		failed406 + `invalid arg 'x-dead-letter-routing-key' for queue 'n' in vhost '/': "routing key must be at most 255 bytes long, got 256"`})
 	w.expect(outcomeCase{durableQueue("n", "x-dead-letter-exchange", int32(1), "x-queue-type", "odd"), failed406 + "invalid type 'signedint' for arg 'x-dead-letter-exchange' in queue 'n' in vhost '/'"},
-		// A queue without a type accepts any combination.
+		// A queue without a type accepts any mix of classic and quorum arguments.
 		outcomeCase{durableQueue("n", "x-max-priority", int32(9), "x-delivery-limit", int32(3), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "k"), ""})
 	w.is("queues", w.Totals().Queues, 1)
 }

@@ -9,9 +9,9 @@ import (
 // each entry and is neither hashed nor stored in snapshots.
 type applyContext struct {
 	command         int    // index of the current command
-	position        uint64 // messages published so far; the second half of a Message.ID
+	position        uint64 // messages published so far in this entry; the second half of a Message.ID
 	dropped         int    // messages dropped by length limits so far; see maxDropped
-	capacityChecked bool   // the current command has verified that its messages fit
+	capacityChecked bool   // the current command already checked that its messages fit the limits
 
 	// The entry's effects, which are passed to the Observer. See Applied.
 	grown            []uint64
@@ -37,7 +37,7 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 	}
 	s.index, s.term, s.entry = index, term, applyContext{}
 	results := slices.Grow(buf[:0], int(h.Count))[:h.Count]
-	if h.Term != term { // the batch was built by another leadership (rule 1)
+	if h.Term != term { // the batch was built in a different term than it was logged in (rule 1)
 		for i := range results {
 			results[i] = Result{Code: StaleTerm, Message: "STALE_TERM - the leader changed before the command was committed"}
 		}

@@ -29,7 +29,7 @@ func TestRule15AuditDetectsDivergence(t *testing.T) {
 	both()
 	bad.is("suspect in the following entry", bad.observed.Suspect, (*Audit)(nil))
 
-	var b bytes.Buffer // repair from a peer's state; earlier entries are then skipped
+	var b bytes.Buffer // repair the corrupt node from the healthy node's exported state
 	at, err := good.Export(&b)
 	if err != nil || at != good.index {
 		t.Fatal(err)
@@ -75,7 +75,8 @@ func TestRule15HashesOfTheLast1024Entries(t *testing.T) {
 	}
 }
 
-// An audited hash stays available to other nodes, however many entries follow.
+// A state hash that an Audit command checked stays available to other nodes, however many entries
+// follow.
 func TestRule15AuditedHashIsRetained(t *testing.T) {
 	w := newHarness(t)
 	w.do(Mark{})

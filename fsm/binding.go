@@ -7,11 +7,12 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// The lists that contain a binding. They index binding.at.
+// These constants name the three lists that contain a binding. binding.at holds the binding's
+// position in each list.
 const (
-	listFrom = iota // the source's outgoing bindings
-	listInto        // the destination's incoming bindings
-	listSlot        // the source's list for one direct key or topic node
+	listFrom = iota // all bindings of the source exchange
+	listInto        // all bindings that lead to the destination queue or exchange
+	listSlot        // the source exchange's bindings with the same direct key or topic pattern
 	listKinds
 )
 

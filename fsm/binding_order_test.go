@@ -24,10 +24,10 @@ func TestResultsDoNotDependOnBindingOrder(t *testing.T) {
 			t.Errorf("longest queue = %+v, want %+v", got, want)
 		}
 	}
-	longest(to("full", "", "8 bytes."), "a", 8) // b is equally long
+	longest(to("full", "", "8 bytes."), "a", 8) // queue b is equally long, so the older queue a wins
 	longest(to("", "c", "10 bytes.."), "c", 10)
 	longest(to("", "d", "8 bytes."), "d", 8)
-	longest(to("long", "", "8 bytes."), "d", 16) // c had 18 bytes before it dropped its head
+	longest(to("long", "", "8 bytes."), "d", 16) // queue c had 18 bytes until its limit dropped the oldest message
 
 	from := mustQueue(t, m, "from")
 	l.apply(to("", "from", "1"), to("", "from", "2"), &Settle{Queue: from, Kind: Reject, Runs: []Run{{2, 2}}})

@@ -24,7 +24,8 @@ type Claim struct {
 	From       uint64
 }
 
-// MaxAwaited is the maximum number of pending claims of one queue. See Claim.More.
+// MaxAwaited is the maximum number of future messages that one queue can have reserved for waiting
+// consumers. See Claim.More.
 const MaxAwaited = 1 << 20
 
 func (Claim) opcode() Opcode { return OpClaim }
@@ -63,7 +64,8 @@ func (s *state) applyClaim(c *Claim) Result {
 	return Result{Messages: n}
 }
 
-// claimNext claims a newly enqueued or requeued message if the queue has a pending claim.
+// claimNext reserves a newly enqueued or requeued message for delivery if a consumer is waiting for
+// one, that is, if the queue has a pending claim.
 func (q *queue) claimNext(sequence uint64) {
 	if q.pendingClaims > 0 {
 		q.pendingClaims--

@@ -153,8 +153,8 @@ type DeleteBinding struct {
 	Session     Session
 }
 
-// Purge removes the ready messages of a queue, that is, the live messages that are neither claimed
-// nor in Held. Result.Messages is the number removed.
+// Purge removes all messages of a queue except those that are reserved for delivery, await
+// dead-lettering, or are listed in Held as unacknowledged. Result.Messages is the number removed.
 type Purge struct {
 	Queue uint64
 	Held  []Run
@@ -186,22 +186,22 @@ type SettleKind uint8
 // The kinds of settlement.
 const (
 	Acknowledge SettleKind = 0 // remove the message
-	Reject      SettleKind = 1 // remove it, dead-lettering it if the queue is so configured
-	Return      SettleKind = 2 // requeue it and count the delivery against the delivery limit
-	Unclaim     SettleKind = 3 // release the claim on a message that was not delivered
+	Reject      SettleKind = 1 // remove the message, dead-lettering it if the queue is so configured
+	Return      SettleKind = 2 // requeue the message and count the delivery against the delivery limit
+	Unclaim     SettleKind = 3 // make a message that was reserved but not delivered available again
 )
 
-// Settle ends the delivery of messages of one queue. Sequences that are not live are skipped (rule
-// 2). Result.Messages is the number of messages affected.
+// Settle ends the delivery of messages of one queue. Messages that are already gone or await
+// dead-lettering are skipped (rule 2). Result.Messages is the number of messages affected.
 type Settle struct {
 	Queue uint64
 	Kind  SettleKind
 	Runs  []Run // ascending and disjoint
 }
 
-// Expire removes the messages in Runs that have expired at the batch clock and skips the others.
-// Result.Messages is the number removed. No message in Runs may be unacknowledged, or be delivered
-// before the command is applied (rule 3).
+// Expire removes the messages in Runs that have expired by the log entry's timestamp and skips the
+// others. Result.Messages is the number removed. The broker must not list unacknowledged messages,
+// nor deliver a listed message before the command is applied (rule 3).
 type Expire struct {
 	Queue uint64
 	Runs  []Run
@@ -245,17 +245,20 @@ type Transaction struct {
 // ClientGone ends a session and deletes its exclusive queues and uploads.
 type ClientGone struct{ Session Session }
 
-// LeaderStarted is the first command of each leadership. It sets every queue's redelivery watermark
-// (rule 11), drops all uploads and records the boot IDs. Queues that were in use, or all queues
-// after a cold start, become unused as of now. Cold means that the whole cluster was down (rule
-// 13); the batch clock is then the wall clock, and DropTransient follows.
+// LeaderStarted is the first command of each new leader. It flags the messages that earlier leaders
+// may have delivered as redelivered (rule 11), drops all uploads and records the boot IDs. Queues
+// that had consumers count as unused from now on.
+//
+// Cold means that the whole cluster was down (rule 13). In that case all queues count as unused
+// from now on, the entry's timestamp is the wall clock, and DropTransient follows.
 type LeaderStarted struct {
 	Leader string
 	Cold   bool
 	Boots  []MemberBoot
 }
 
-// MemberBoot is the boot ID of a member's process, as sent in the preface of a Raft connection.
+// MemberBoot identifies one run of a member's process by its boot ID, which the member sends when
+// it opens a Raft connection.
 type MemberBoot struct {
 	Server string
 	Boot   [16]byte
@@ -280,7 +283,7 @@ type ConsumerPresence struct {
 	Present bool
 }
 
-// DeleteUnused deletes a queue if it has been unused since batch clock Since (in ms) or earlier.
+// DeleteUnused deletes a queue if it was last used at or before Since, in Unix ms.
 type DeleteUnused struct {
 	Queue uint64
 	Since int64
@@ -306,8 +309,8 @@ type DropUpload struct {
 	Upload  uint64
 }
 
-// Mark raises a queue's delivery mark, allowing deliveries up to sequence Upto in this term (rule
-// 11).
+// Mark allows the leader to deliver a queue's messages up to sequence Upto in this term. The next
+// leader flags those messages as redelivered (rule 11).
 type Mark struct {
 	Queue uint64
 	Upto  uint64

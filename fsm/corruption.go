@@ -58,8 +58,8 @@ func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 }
 
 // Mended reports whether a new snapshot should be taken soon. That is the case if the latest
-// snapshot has corrupt records that this node has repaired, or if it was streamed from another
-// node, so that every restart would copy its messages.
+// snapshot has corrupt records that this node has repaired. It is also the case if that snapshot
+// was streamed from another node, because every restart must then copy its messages.
 func (m *Machine) Mended() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// kill ends a live message. If the queue has a dead-letter exchange, the message stays until a
-// DeadLetter command routes it; otherwise it is removed.
+// kill takes a rejected, expired or dropped message out of delivery. If the queue has a dead-letter
+// exchange, the message stays until a DeadLetter command routes it; otherwise it is removed.
 func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 	if !q.rules.deadLetter {
 		q.messages.Remove(sequence)
@@ -26,8 +26,8 @@ func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 	}
 }
 
-// rejectRuns kills the live messages in the ascending runs with reason Rejected and returns their
-// number.
+// rejectRuns rejects the messages in the ascending runs, which dead-letters or removes them, and
+// returns their number.
 func (s *state) rejectRuns(q *queue, runs []Run) (n uint64) {
 	for _, r := range runs {
 		for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
@@ -38,7 +38,8 @@ func (s *state) rejectRuns(q *queue, runs []Run) (n uint64) {
 	return n
 }
 
-// applyDeadLetter moves a dying message to the queues that the dead-letter exchange routes it to.
+// applyDeadLetter moves a message that awaits dead-lettering to the queues that the dead-letter
+// exchange routes it to.
 func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	p := &c.Message
 	if p.Upload != 0 {
@@ -100,7 +101,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
 // or the reason why the message must stay in q.
 func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, queues []*queue, stays Result) {
-	if q.rules.deadLetter { // the policy may have been removed since the message died
+	if q.rules.deadLetter { // the policy that set the dead-letter exchange may have been removed in the meantime
 		e = q.vhost.exchanges[q.rules.deadExchange]
 	}
 	if e != nil {
@@ -164,10 +165,10 @@ func (m *Machine) ReadDying(number, from uint64, without DyingSet, count, bytes 
 	return fromStoreMessages(listed), err
 }
 
-// Reason is the cause of a message's death, as recorded in its x-death header.
+// Reason tells why a message is dead-lettered, as recorded in its x-death header.
 type Reason uint8
 
-// The causes of death. They must fit in two bits.
+// The reasons for dead-lettering a message. They must fit in two bits.
 const (
 	Rejected Reason = iota
 	Expired

@@ -2,7 +2,8 @@ package fsm
 
 import "testing"
 
-// A dying message is dead-lettered even if its queue is deleted first, whatever deletes the queue.
+// A rejected message is dead-lettered even if its queue is deleted first, whatever deletes the
+// queue.
 func TestDeadLettersSurviveQueueDeletion(t *testing.T) {
 	w := newHarness(t)
 	dead := w.queue("dead")

@@ -12,9 +12,9 @@ const (
 	// maxDeathEntries limits the length of an x-death header. The oldest entries are dropped.
 	maxDeathEntries = 255
 	// maxDeadLetterProperties limits a dead letter's properties, in bytes, to what a publisher may
-	// send, because clients must receive them in one frame. Without the limit, every death would
-	// add another copy of a long CC header. deathOverheadBytes of the limit are reserved for the
-	// other fields that a death adds.
+	// send, because clients must receive them in one frame. Without the limit, each dead-lettering
+	// would add another copy of a long CC header. Of this limit, deathOverheadBytes are reserved
+	// for the other header fields that dead-lettering adds.
 	maxDeadLetterProperties = 131_052
 	deathOverheadBytes      = 4096
 )
@@ -25,7 +25,7 @@ type death struct {
 	key        string
 	properties []byte // includes the BCC header, if any
 	deaths     uint8
-	history    []deathEntry // newest first; the broker wrote the first deaths entries
+	history    []deathEntry // x-death entries, newest first; deaths counts the leading ones that the broker wrote
 }
 
 // deathEntry is one entry of an x-death header.
@@ -34,8 +34,9 @@ type deathEntry struct {
 	bytes         []byte // the encoded field table
 }
 
-// newDeath records a death in the message's headers. An existing entry with the same queue and
-// reason moves to the front and has its count incremented; its other fields are unchanged.
+// newDeath records one dead-lettering in the message's x-death header. An existing entry with the
+// same queue and reason moves to the front and has its count incremented; its other fields are
+// unchanged.
 func newDeath(q *queue, reason Reason, c *DeadLetter, clock int64) *death {
 	p := &c.Message
 	fields := table.Headers(p.Properties, nil)
@@ -62,8 +63,8 @@ func newDeath(q *queue, reason Reason, c *DeadLetter, clock int64) *death {
 	return d
 }
 
-// wouldCycle reports whether the message already died in q and has not been rejected since. Routing
-// it to q again would loop forever.
+// wouldCycle reports whether the message was already dead-lettered from q and has not been rejected
+// since. Routing it to q again would loop forever.
 func (d *death) wouldCycle(q *queue) bool {
 	for _, e := range d.history[:d.deaths] {
 		if e.reason == Rejected.String() {
@@ -76,7 +77,7 @@ func (d *death) wouldCycle(q *queue) bool {
 	return false
 }
 
-// headers returns the message's encoded headers with this death added.
+// headers returns the message's encoded headers, updated to record this dead-lettering.
 func (d *death) headers(q *queue, reason Reason, p *Publish, fields []table.Field) (encoded []byte) {
 	first := table.Find(fields, "x-first-death-queue") == nil
 	for i := range fields {
@@ -155,8 +156,9 @@ func incrementCount(encoded []byte) (out []byte) {
 	return out
 }
 
-// newDeathEntry encodes the x-death entry for a first death. The entry always lists the message's
-// routing key, followed by as many CC keys as fit.
+// newDeathEntry encodes the x-death entry for a message that is dead-lettered from q for this
+// reason for the first time. The entry always lists the message's routing key, followed by as many
+// CC keys as fit.
 func newDeathEntry(q *queue, reason Reason, p *Publish, fields []table.Field, clock int64) (encoded []byte) {
 	var keys []byte
 	for i, key := range append([]string{p.RoutingKey}, table.Strings(table.Find(fields, "CC"))...) {

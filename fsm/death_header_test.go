@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// A message with a long CC header dies in many queues in turn. Its properties must not grow by the
-// CC keys each time, or no AMQP client could receive them.
+// A message with a long CC header is dead-lettered from many queues in turn. Its properties must
+// not grow by the CC keys each time, or no AMQP client could receive them.
 func TestDeadLetterPropertiesFitInAFrame(t *testing.T) {
 	var copies []any
 	for i := range 300 {

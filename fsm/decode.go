@@ -26,7 +26,7 @@ func (d *decoder) decodePublish(p *Publish) {
 	properties, body := d.Uint(), d.Uint()
 	if n == 10 {
 		p.Upload, p.Session, p.Producer, p.Sequence = d.Uint(), d.session(), d.Bin(), d.Uint()
-		if p.Upload == 0 && len(p.Producer) == 0 { // the encoder would have used the short form
+		if p.Upload == 0 && len(p.Producer) == 0 { // without an upload or a producer, the encoder writes only 5 fields
 			d.Fail()
 		}
 	}

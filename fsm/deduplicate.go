@@ -46,8 +46,8 @@ func (s *settings) deduplication() (d deduplication) {
 // key exactly when a headers exchange would consider them equal.
 type valueKey [2]uint64
 
-// keyOf returns the key of the message's deduplication header. ok is false if the header is missing
-// or void.
+// keyOf returns a hash of the value of the message's deduplication header. ok is false if the
+// header is missing or void.
 func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 	tag, value, ok := table.Header(properties, d.header)
 	if !ok || tag == 'V' {
@@ -108,9 +108,9 @@ func (s *state) recordSeen(w *dedupWindow, properties []byte) {
 	}
 }
 
-// enforceDedupLimit evicts values until the global limit is met. It must run only after all
-// destination queues have recorded a message. Before that, the largest window depends on the
-// routing order, which differs between nodes.
+// enforceDedupLimit evicts values from the largest deduplication window until all windows together
+// are within the limit. It must run only after all destination queues have recorded a message.
+// Before that, which window is largest depends on the routing order, which differs between nodes.
 func (s *state) enforceDedupLimit() {
 	for s.dedupEntries > s.dedupLimit {
 		largest := s.largestWindow()
@@ -150,7 +150,8 @@ func (s *state) filterDuplicates(queues []*queue, properties []byte, body uint64
 	return fresh, refused
 }
 
-// largestWindow returns the window with the most values. Ties go to the newest exchange or queue.
+// largestWindow returns the deduplication window with the most values. Ties go to the newest
+// exchange or queue.
 func (s *state) largestWindow() (largest *dedupWindow) {
 	for _, w := range s.windows {
 		if largest == nil || w.count() > largest.count() || w.count() == largest.count() && w.number > largest.number {
@@ -160,7 +161,8 @@ func (s *state) largestWindow() (largest *dedupWindow) {
 	return largest
 }
 
-// expireDedupEntries evicts a batch of expired values, so that idle windows release their memory.
+// expireDedupEntries evicts a batch of expired deduplication values, so that idle exchanges and
+// queues release their memory too.
 func (s *state) expireDedupEntries() {
 	for range dedupEvictBatch {
 		if len(s.expiringWindows) == 0 || s.expiringWindows[0].nextExpiry() > s.clock {

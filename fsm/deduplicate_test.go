@@ -114,8 +114,8 @@ func mustQueue(t *testing.T, m *Machine, name string) uint64 {
 	return q.Number
 }
 
-// A value is forgotten exactly at the time limit and the size limit, expired values release their
-// memory, and snapshots preserve the window.
+// A deduplication value is forgotten exactly at the time limit and the size limit, expired values
+// release their memory, and snapshots preserve the recorded values.
 func TestDeduplicationWindow(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -162,7 +162,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	}
 }
 
-// When all windows together exceed the global limit, the largest one evicts values.
+// When all deduplication windows together exceed the global limit, the largest one evicts values.
 func TestDeduplicationIsBounded(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -179,7 +179,7 @@ func TestDeduplicationIsBounded(t *testing.T) {
 	}
 }
 
-// Eviction must not depend on which queue a message reached first.
+// Which deduplication values are evicted must not depend on which queue a message reached first.
 func TestDeduplicationEvictionIsDeterministic(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
@@ -189,7 +189,7 @@ func TestDeduplicationEvictionIsDeterministic(t *testing.T) {
 		PutBinding{Vhost: 1, Source: "e", Destination: "b"}, PutBinding{Vhost: 1, Source: "e", Destination: "a"})
 	l.addRestored()
 	for _, m := range l.machines {
-		m.state.dedupLimit = 3000 // exceeded by whichever queue is reached first
+		m.state.dedupLimit = 3000 // the queue that a message reaches first takes the total over this limit
 	}
 	for id := range 1100 {
 		l.apply(publishWithHeaders("e", "", "id", fmt.Sprint(id)))
@@ -200,7 +200,8 @@ func TestDeduplicationEvictionIsDeterministic(t *testing.T) {
 	l.apply(publishWithHeaders("e", "", "id", "0"), publishWithHeaders("", "a", "id", "0"), publishWithHeaders("", "b", "id", "0"))
 }
 
-// New limits apply immediately to the recorded values. A new header starts an empty window.
+// New deduplication limits apply immediately to the recorded values. Changing the deduplication
+// header discards those values.
 func TestDeduplicationRulesChange(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}

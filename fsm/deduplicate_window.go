@@ -21,13 +21,13 @@ type dedupWindow struct {
 	next       uint64 // position of the next value; never decreases
 
 	// Derived fields.
-	blocks    []*[dedupBlockSize]dedupEntry // starts with the block that contains first; shared with snapshots
+	blocks    []*[dedupBlockSize]dedupEntry // the values, from the oldest one's block on; shared with snapshots
 	positions map[valueKey]uint64           // latest position of each value
 	sum       uint64                        // sum of the values' digests
 	heapIndex int                           // index in state.expiringWindows, if present
 }
 
-// dedupEntry is a header value and the batch clock at which it was seen.
+// dedupEntry is the hash of a header value and the time at which it was seen, in Unix ms.
 type dedupEntry struct {
 	key valueKey
 	at  int64
@@ -53,8 +53,8 @@ func (w *dedupWindow) isExpired(position uint64, clock int64) bool {
 	return position < w.first || position+w.rules.size < w.next || w.rules.window > 0 && w.at(position).at+w.rules.window <= clock
 }
 
-// nextExpiry returns the batch clock at which the oldest value expires. The window must not be
-// empty.
+// nextExpiry returns the time, in Unix ms, at which the oldest value expires. The window must not
+// be empty.
 func (w *dedupWindow) nextExpiry() int64 { return w.at(w.first).at + w.rules.window }
 
 // digest hashes the window's counters, but not its values. It is 0 until the first value is added.

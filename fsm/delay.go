@@ -47,8 +47,8 @@ func parseDelay(fields []table.Field) (ms int64, ok bool) {
 	return 0, false
 }
 
-// negateDelay returns the properties with the x-delay header negated, which marks the message as
-// released.
+// negateDelay returns the properties with the x-delay header negated, which shows that the
+// message's delay is over.
 func negateDelay(properties []byte) []byte {
 	fields := table.Headers(properties, nil)
 	ms, ok := parseDelay(fields)
@@ -102,7 +102,7 @@ func (s *state) countDelayQueues() (n int) {
 // initDelayQueue makes q the delay queue of its vhost.
 func (s *state) initDelayQueue(q *queue) {
 	q.vhost.delayed = q
-	q.alwaysPersistent = true // delayed messages survive a cold start regardless of delivery mode
+	q.alwaysPersistent = true // delayed messages survive a whole-cluster restart regardless of delivery mode
 	q.messages.EnableSchedule()
 }
 
@@ -137,8 +137,8 @@ func (s *state) appendDelayed(q *queue, exchange string, p *Publish, body []byte
 	s.enqueuedBytes += c.MemorySize()
 }
 
-// wouldDrop reports whether q is full and would refuse a released message without dead-lettering
-// it. The message would be lost, because no publisher is waiting for the refusal.
+// wouldDrop reports whether q is full and would refuse a message whose delay is over without
+// dead-lettering it. The message would be lost, because no publisher is waiting for the refusal.
 func (q *queue) wouldDrop(properties []byte, body uint64, now int64) bool {
 	dies := q.rules.overflow == rejectDead && q.rules.deadLetter
 	return !dies && !q.hasCapacity(1, body) && !q.window.has(properties, now)
@@ -231,8 +231,8 @@ func (s *state) applyRelease(c *Release) Result {
 	return Result{Messages: 1, Routed: routed}
 }
 
-// Delaying returns, in ascending order, the numbers of the delay queues that have messages due at
-// batch clock now, in ms.
+// Delaying returns, in ascending order, the numbers of the internal queues that hold delayed
+// messages due at time now, in Unix ms.
 func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
-// dropScanFactor is the number of queues and messages that DropTransient may examine per unit of
-// its Limit.
+// dropScanFactor bounds the work of a DropTransient command, which examines at most Limit ×
+// dropScanFactor queues and messages.
 const dropScanFactor = 64
 
 // orderedList is a list of objects in ascending order of number. Numbers only grow, so appending

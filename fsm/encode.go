@@ -91,7 +91,7 @@ func (c Purge) appendTo(b []byte) []byte {
 
 func (c Publish) appendTo(b []byte) []byte { return c.encode(b) }
 
-// encode appends p to b. It uses the short form if p has neither an upload nor a producer.
+// encode appends p to b. It omits the upload and producer fields if p uses neither.
 func (p *Publish) encode(b []byte) []byte {
 	long := p.Upload != 0 || len(p.Producer) > 0
 	if long {

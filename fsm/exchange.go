@@ -134,8 +134,8 @@ func (s *state) applyDeleteExchange(c *DeleteExchange) Result {
 }
 
 // deleteExchange removes an exchange, its bindings, and any auto-delete exchanges that thereby lose
-// their last binding. It is iterative because a client could build a chain long enough to overflow
-// the stack.
+// their last binding. It avoids recursion because a client could build a chain of exchanges long
+// enough to overflow the stack.
 func (s *state) deleteExchange(e *exchange) {
 	for pending := []*exchange{e}; len(pending) > 0; {
 		e, pending = pending[len(pending)-1], pending[:len(pending)-1]

@@ -30,8 +30,8 @@ func (s *state) applyExpire(c *Expire) Result {
 	return Result{Messages: n}
 }
 
-// Due returns, in ascending order, up to limit numbers of queues that may have expired messages at
-// batch clock now, in ms. Its cost is proportional to the number of queues with expiring messages.
+// Due returns, in ascending order, the numbers of up to limit queues that may have expired messages
+// at time now, in Unix ms. Its cost is proportional to the number of queues with expiring messages.
 func (m *Machine) Due(now int64, limit int) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -69,8 +69,8 @@ func (m *Machine) LastSequence(queue uint64) uint64 {
 	return 0
 }
 
-// ExpiredIn returns the sequences of up to limit live messages of a queue that have expired at
-// batch clock now, in ms.
+// ExpiredIn returns the sequences of up to limit messages of a queue that have expired at time now,
+// in Unix ms. Messages that await dead-lettering are excluded.
 func (m *Machine) ExpiredIn(queue uint64, now int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -7,10 +7,11 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// This file connects released types to their counterparts in internal packages. The released types
-// must stay defined here, because turning one into an alias is an incompatible API change.
+// This file connects public types to their counterparts in internal packages. The public types must
+// stay defined in this package, because turning one into an alias is an incompatible API change.
 
-// The message store recognizes the same optional interfaces as this package documents.
+// These assertions check that the public FileSink and FileSource satisfy the interfaces that the
+// message store looks for.
 var (
 	_ msgstore.FileSink   = FileSink(nil)
 	_ msgstore.FileSource = FileSource(nil)
@@ -35,8 +36,8 @@ func fromStoreMessages(s []msgstore.Message) []Message {
 	return unsafe.Slice((*Message)(unsafe.SliceData(s)), cap(s))[:len(s)]
 }
 
-// DyingSet is a set of dying messages of one queue that ReadDying should skip. A million
-// consecutive sequences take about half a megabyte. The zero value is an empty set.
+// DyingSet is a set of messages of one queue that await dead-lettering and that ReadDying should
+// skip. A million consecutive sequences take about half a megabyte. The zero value is an empty set.
 type DyingSet struct{ set msgstore.SequenceSet }
 
 // Len returns the number of messages in the set.

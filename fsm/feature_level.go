@@ -30,12 +30,15 @@ var featureLevels = []featureLevel{
 
 // Changes to the meaning of existing commands, and the level at which each takes effect.
 const (
-	// levelTypedPolicies: a classic queue ignores the policy keys of quorum queues.
+	// levelTypedPolicies is the level from which a classic queue ignores policy keys that are meant
+	// for quorum queues.
 	levelTypedPolicies = 1
-	// levelDeclareRenews: PutQueue renews the x-expires lease of a quorum queue too.
+	// levelDeclareRenews is the level from which redeclaring a quorum queue restarts its x-expires
+	// period, as it does for other queues.
 	levelDeclareRenews = 1
-	// levelClaimsExempt: a requeued message takes a waiting claim, and the messages of a
-	// transaction that take claims do not count towards x-max-length-bytes.
+	// levelClaimsExempt is the level from which a requeued message is reserved for a waiting
+	// consumer, like a new one. From this level on, a transaction's messages that are reserved for
+	// waiting consumers also do not count towards x-max-length-bytes.
 	levelClaimsExempt = 1
 )
 

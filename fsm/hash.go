@@ -93,7 +93,8 @@ func (r *hashRing) get(index uint64) (uint64, bool) {
 	return 0, false
 }
 
-// audit is like get, but also retains the hash for later lookups by other nodes.
+// audit returns the state hash at index, like get, and also retains it for later lookups by other
+// nodes.
 func (r *hashRing) audit(index uint64) (hash uint64, ok bool) {
 	if hash, ok = r.get(index); ok {
 		r.audited[r.audits%auditedHashes] = struct{ index, hash uint64 }{index, hash}

@@ -15,7 +15,7 @@ import (
 )
 
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the
-// structs in this file are frozen: see image_versions.go.
+// structs in this file must never change: see image_versions.go.
 type image struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
@@ -42,7 +42,7 @@ type image struct {
 	Policies    []policyImage
 	Users       []userImage // only users that have limits
 
-	v3 sectionV3 // encoded separately
+	v3 sectionV3 // fields added by image version 3, encoded as a separate array
 }
 
 type bootImage struct {
@@ -60,9 +60,9 @@ type vhostImage struct {
 	Number  uint64
 	Name    string
 	Waiting []waitingImage // sorted by exchange
-	Limits  [2]uint64      // connections and queues, encoded as in resourceLimits
-	Bytes   uint64         // encoded as in resourceLimits
-	Rate    uint64         // encoded as in resourceLimits
+	Limits  [2]uint64      // max-connections and max-queues, each plus one; 0 means unlimited
+	Bytes   uint64         // max-bytes plus one; 0 means unlimited
+	Rate    uint64         // max-publish-rate plus one; 0 means unlimited
 }
 
 type userImage struct {
@@ -70,7 +70,7 @@ type userImage struct {
 	_msgpack struct{} `msgpack:",as_array"`
 
 	Name   string
-	Limits [2]uint64 // connections and channels
+	Limits [2]uint64 // max-connections and max-channels, each plus one; 0 means unlimited
 	Rate   uint64
 }
 
@@ -127,14 +127,14 @@ type queueImage struct {
 	Arrivals        []byte
 	Lingers         bool
 
-	arrivals msgstore.Arrivals // source of Arrivals, which is encoded outside the lock
+	arrivals msgstore.Arrivals // message arrival times; encoded into Arrivals after the lock is released
 }
 
 type bindingImage struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
-	Source, Destination uint64 // object numbers
+	Source, Destination uint64 // the numbers that identify the source exchange and the destination
 	Key                 string
 	Arguments           []byte
 }
@@ -147,7 +147,7 @@ type producerImage struct {
 	Highest  uint64
 	Used     int64
 	Stamp    uint64
-	Outcomes []uint64 // flattened (from, to, routed) triples
+	Outcomes []uint64 // three numbers per range of sequences: first, last, queues reached
 }
 
 type uploadImage struct {

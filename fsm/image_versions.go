@@ -24,7 +24,8 @@ type sectionV3 struct {
 	StrategyExempt []uint64
 }
 
-// eachSection passes the arrays of an image of the given version to an encoder or a decoder.
+// eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
+// given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
 	if err := code(i); err != nil || version < 3 {
 		return err

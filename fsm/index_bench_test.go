@@ -22,7 +22,7 @@ func BenchmarkIndex(b *testing.B) {
 		name        string
 		count, size int
 		properties  []byte
-		memory      int // messages of which the index stays on the heap
+		memory      int // number of messages whose index stays on the heap
 	}{
 		{"1000000-of-64", 1_000_000, 64, plain, 1 << 30},
 		{"1000000-of-any-size", 1_000_000, 0, append(plain[:len(plain):len(plain)], make([]byte, 100)...), 1 << 30},

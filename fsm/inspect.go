@@ -16,7 +16,7 @@ func (m *Machine) Applied() (index, term uint64) {
 	return m.state.index, m.state.term
 }
 
-// Clock returns the batch clock of the last applied entry, in Unix ms.
+// Clock returns the replicated time as of the last applied entry, in Unix ms.
 func (m *Machine) Clock() int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -231,8 +231,8 @@ func (m *Machine) Check(c Command) (r Result) {
 	return r
 }
 
-// Live returns the number of live messages of a queue within runs, which must be ascending and
-// disjoint.
+// Live returns the number of messages of a queue within runs, excluding those that await
+// dead-lettering. The runs must be ascending and disjoint.
 func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -272,15 +272,16 @@ func (b *binding) info() BindingInfo {
 	return i
 }
 
-// UnusedQueue is a queue whose x-expires lease has run out. Since is the batch clock of its last
-// use, in ms.
+// UnusedQueue is a queue that has been unused for its whole x-expires period. Since is the time of
+// its last use, in Unix ms.
 type UnusedQueue struct {
 	Number uint64
 	Since  int64
 }
 
-// UnusedQueues returns up to limit queues whose x-expires lease has run out at batch clock now, in
-// ascending order of number. Its cost is proportional to the number of queues that can expire.
+// UnusedQueues returns up to limit queues that have been unused for their whole x-expires period at
+// time now (Unix ms), oldest queue first. Its cost is proportional to the number of queues that can
+// expire.
 func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -294,8 +295,8 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	return unused[:min(len(unused), limit)]
 }
 
-// Owners returns the sessions that own the first limit exclusive queues of a term, in ascending
-// order of number.
+// Owners returns the sessions that own the oldest limit exclusive queues declared in a term, sorted
+// by session number.
 func (m *Machine) Owners(term uint64, limit int) []Session {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -311,8 +312,8 @@ func (m *Machine) Owners(term uint64, limit int) []Session {
 	return slices.Compact(owners)
 }
 
-// AbandonedQueues returns, in ascending order, up to limit numbers of auto-delete queues that once
-// had a consumer and have had none since batch clock before, in ms (rule 12).
+// AbandonedQueues returns, in ascending order, the numbers of up to limit auto-delete queues that
+// lost their last consumer no later than the time before, in Unix ms (rule 12).
 func (m *Machine) AbandonedQueues(before int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -34,7 +34,8 @@ func TestRule1StaleBatchHasNoEffectAndMovesNoClock(t *testing.T) {
 	w.is("clock", w.Clock(), int64(1000))
 	index, term := w.Applied()
 	w.is("applied", []uint64{index, term}, []uint64{w.index, 2})
-	// No proposal waits for a stale batch.
+	// The notification has batch number 0, because no proposal waits for a batch from an earlier
+	// term.
 	w.is("notification", []any{w.observed.Number, len(w.observed.Results), len(w.observed.Grown)}, []any{uint64(0), 2, 0})
 	if _, ok := w.HashAt(w.index); !ok {
 		t.Error("the entry has no hash")
@@ -285,7 +286,7 @@ func TestRule11RedeliveryWatermark(t *testing.T) {
 	w.reload()
 	w.term++
 	w.do(LeaderStarted{Leader: "n3"})
-	w.publish("q", "e") // new, although the earlier mark covered its sequence
+	w.publish("q", "e") // e is not flagged as redelivered, although the old Mark covered its sequence
 	w.is("term after", w.bodies(q), "a! b! c! d! e")
 	i, _ := w.QueueByNumber(q)
 	w.is("mark and redelivery watermark", []uint64{i.Mark, i.Suspicion}, []uint64{4, 4})
@@ -351,7 +352,7 @@ func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 	_, hash := w.Hash()
 	id := persist(true)
 	w.publish("q", "c", "d")
-	persist(false) // c and d are in the file now
+	persist(false) // the cancelled snapshot leaves messages c and d in the message file
 	_ = w.Close()
 	w.Machine = New(options)
 	_, r, err := snapshots.Open(id)

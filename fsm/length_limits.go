@@ -17,9 +17,9 @@ const (
 	rejectDead                    // refuse the new message and dead-letter it
 )
 
-// maxDropped limits how many messages one log entry drops to enforce length limits. Beyond it, each
-// message enqueued may still drop minDropped more. A queue can stay over its limit after a very
-// large message or a lowered limit, until Trim commands finish the work.
+// maxDropped limits how many messages one log entry drops to enforce length limits. Once it is
+// reached, each message enqueued may still drop minDropped more. A queue can therefore stay over
+// its limit after a very large message or a lowered limit, until Trim commands drop the rest.
 const (
 	maxDropped = 65_536
 	minDropped = 16
@@ -41,7 +41,7 @@ func (l *limits) exceeded(count, bytes uint64) bool {
 }
 
 func (s *settings) limits(quorum bool) limits {
-	if _, grouped := s.text("x-group-key"); grouped { // message groups ignore limits; see checkGroupKey
+	if _, grouped := s.text("x-group-key"); grouped { // queues with message groups have no length limits; see checkGroupKey
 		return limits{length: -1, bytes: -1}
 	}
 	l := limits{length: s.integer("x-max-length"), bytes: s.integer("x-max-length-bytes")}
@@ -54,8 +54,9 @@ func (s *settings) limits(quorum bool) limits {
 	return l
 }
 
-// ready returns the number and size of the messages that count towards the limits: unclaimed live
-// messages and, with at-least-once dead-lettering, dying messages.
+// ready returns the number and size of the messages that count towards the length limits. Messages
+// reserved for delivery do not count. Messages awaiting dead-lettering count only with
+// at-least-once dead-lettering.
 func (q *queue) ready() (count, bytes uint64) {
 	m := &q.messages
 	claimed, claimedBytes := m.Claimed()
@@ -76,15 +77,15 @@ func (q *queue) hasCapacity(messages, bytes uint64) bool {
 	return !q.rules.exceeded(count+messages-q.pendingClaims, size+bytes)
 }
 
-// enforceLimits drops ready messages until q is within its limits or the entry's drop budget is
-// spent. Trim removes the rest.
+// enforceLimits drops ready messages until q is within its limits or the log entry may drop no more
+// (see maxDropped). Later Trim commands drop the rest.
 func (s *state) enforceLimits(q *queue) {
 	s.entry.dropped += int(s.trim(q, max(maxDropped-s.entry.dropped, minDropped)))
 }
 
-// trimOverfull spends the rest of the entry's drop budget on those of the queues that are still
-// over their limits. It goes by queue number, because the budget may not cover all of them and the
-// routing order differs between nodes.
+// trimOverfull drops messages from those of the queues that are still over their limits, until the
+// log entry has dropped maxDropped. Because it may stop early, it visits the queues in order of
+// number rather than in routing order, which differs between nodes.
 func (s *state) trimOverfull(queues []*queue) {
 	slices.SortFunc(queues, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
 	for _, q := range queues {
@@ -120,8 +121,8 @@ func (s *state) trim(q *queue, limit int) (dropped uint64) {
 	return dropped
 }
 
-// limitsChanged updates the indexes after a queue's limits have changed. Excess messages are left
-// for Trim.
+// limitsChanged updates s.refusing and s.overfull after a queue's length limits have changed. It
+// leaves excess messages for later Trim commands to drop.
 func (s *state) limitsChanged(q *queue) {
 	s.entry.limited = append(s.entry.limited, q.number)
 	delete(s.refusing, q.number)
@@ -135,8 +136,8 @@ func (s *state) limitsChanged(q *queue) {
 	}
 }
 
-// refuseMessage counts a message that the full queue q refuses. With reject-publish-dlx, the
-// message is stored in q as a dying message until it is dead-lettered.
+// refuseMessage counts a message that the full queue q refuses. With reject-publish-dlx, q stores
+// the message until it is dead-lettered.
 func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 	s.counters.refusedMaxLength++
 	if q.rules.overflow != rejectDead || !q.rules.deadLetter {
@@ -148,8 +149,8 @@ func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 	s.counters.droppedMaxLength++
 }
 
-// queueFull returns the result of a publish that at least one queue refused and routed queues
-// accepted.
+// queueFull returns the result of a publish that at least one queue refused. routed is the number
+// of queues that accepted it.
 func queueFull(routed uint32) Result {
 	return Result{Code: QueueFull, Routed: routed,
 		Message: "QUEUE_FULL - a destination queue is full and refused the message (x-overflow)"}
@@ -166,8 +167,9 @@ func findFullQueue(queues []*queue, body uint64, source *queue) (full *queue) {
 	return full
 }
 
-// findFullQueueForTx returns a queue that would refuse the transaction's publishes, or nil. The
-// transaction's settles free no capacity, because only ready messages count towards the limits.
+// findFullQueueForTx returns a queue that would refuse the transaction's publishes, or nil. Acks
+// and rejects in the transaction free no capacity, because only ready messages count towards the
+// limits.
 func (s *state) findFullQueueForTx(c *Transaction) *queue {
 	if len(s.refusing) == 0 {
 		return nil
@@ -181,7 +183,7 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 		}
 		body := s.bodyBytes(p)
 		e := s.vhosts[p.Vhost].exchanges[p.Exchange]
-		if delayOf(p.Properties) > 0 || e.window.has(p.Properties, s.clock) { // delayed or duplicate: not enqueued now
+		if delayOf(p.Properties) > 0 || e.window.has(p.Properties, s.clock) { // the message would not be enqueued now
 			continue
 		}
 		var full *queue
@@ -240,9 +242,10 @@ func (m *Machine) Overfull() (numbers []uint64) {
 	return numbers
 }
 
-// Occupancy is the size of a queue and the number of its pending claims.
+// Occupancy holds the size of a queue and the number of future messages reserved for its waiting
+// consumers.
 type Occupancy struct {
-	Messages, Bytes uint64 // live messages, claimed or not, and the size of their bodies
+	Messages, Bytes uint64 // message count and total body size, excluding dead letters
 	Awaited         uint64
 	MaxLength       int64 // the limit on ready messages; -1 if there is none
 }
@@ -257,7 +260,8 @@ func (m *Machine) Occupancy(queue uint64) Occupancy {
 	return Occupancy{}
 }
 
-// ClaimedRuns returns the claimed messages of a queue as ascending, disjoint runs.
+// ClaimedRuns returns the messages of a queue that are reserved for delivery, as ascending,
+// disjoint ranges of sequences.
 func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -267,7 +271,7 @@ func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	return nil
 }
 
-// Claimed returns those of the given sequences that are live and claimed in a queue.
+// Claimed returns those of the given sequences whose messages are reserved for delivery in a queue.
 func (m *Machine) Claimed(queue uint64, sequences []uint64) (claimed []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

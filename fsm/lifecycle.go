@@ -26,7 +26,8 @@ func (s *state) dropUploads(id Session, c *session) {
 	}
 }
 
-// applyLeaderStarted resets the state that is valid for only one leadership (rules 7, 11 and 12).
+// applyLeaderStarted resets the state that is valid for only one leader's term (rules 7, 11 and
+// 12).
 func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	s.leader = string([]byte(c.Leader))
 	s.cursor = dropCursor{}
@@ -37,7 +38,7 @@ func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	for _, q := range s.queues {
 		q.redeliveryMark = min(q.mark, q.messages.Last())
 		q.mark = q.redeliveryMark
-		if q.inUse || c.Cold { // cluster downtime does not count as time unused
+		if q.inUse || c.Cold { // time during which the cluster was down does not count towards x-expires
 			q.inUse, q.unusedSince = false, s.clock
 		}
 		q.pendingClaims = 0

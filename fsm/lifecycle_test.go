@@ -63,7 +63,7 @@ func TestUnusedQueueExpires(t *testing.T) {
 	unused(1500, UnusedQueue{classic, 1000}, UnusedQueue{kept, 1000})
 	w.is("bounded", len(w.UnusedQueues(1500, 1)), 1)
 	w.now = 1400
-	w.do(declare, quorum) // at feature level 0 this does not renew a quorum queue
+	w.do(declare, quorum) // at feature level 0, redeclaring does not restart a quorum queue's x-expires period
 	unused(1500, UnusedQueue{kept, 1000})
 	w.do(UseQueue{Queue: kept})
 	unused(1500)
@@ -84,7 +84,7 @@ func TestNoQueueExpiresWhileAllNodesAreDown(t *testing.T) {
 	w.now = 1000
 	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-expires", int32(500))}).Queue
 	w.now, w.term = 1400, 2
-	w.do(LeaderStarted{Leader: "n"}) // a leader change does not renew the lease
+	w.do(LeaderStarted{Leader: "n"}) // a leader change does not restart the x-expires period
 	w.is("unused", w.UnusedQueues(1500, 10), []UnusedQueue{{q, 1000}})
 	w.now, w.term = 9000, 3
 	w.do(LeaderStarted{Leader: "n", Cold: true})

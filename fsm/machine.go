@@ -22,11 +22,11 @@ type Applied struct {
 	Grown     []uint64 // queues that received messages, without duplicates
 	Deleted   []uint64 // queues that were deleted
 	Dying     []uint64 // queues with new messages awaiting dead-lettering, without duplicates
-	Deadly    []Deadly // the commands that caused those deaths, in order
+	Deadly    []Deadly // the commands that left messages awaiting dead-lettering, in order
 	Overfull  bool     // a queue exceeds its length limits; see Machine.Overfull
 	Limited   []uint64 // queues whose length limits changed
 	Resources bool     // the limits of a vhost or a user changed
-	// Suspect is set if the entry contained an audit that disagrees with this node's hash.
+	// Suspect is set if the entry contained an Audit whose state hash differs from this node's.
 	Suspect *Audit
 	// Replaced is set if a restore or a repair replaced the whole state. Only Index and Term are
 	// set with it.
@@ -76,15 +76,15 @@ type QueueInfo struct {
 	Owner        Session
 	Messages     uint64
 	MessageBytes uint64 // total size of the bodies
-	Limited      bool   // the queue has a length limit, so deliveries need a Claim
+	Limited      bool   // the queue has a length limit, so a Claim must reserve each delivery
 	Claimed      uint64
 	FirstLive    uint64 // sequence of the first live message, or Next if the queue is empty
 	Next         uint64 // sequence that the next message will get
 	Mark         uint64
-	Suspicion    uint64 // redelivery watermark: messages up to it may have been delivered in an earlier term
+	Suspicion    uint64 // messages up to this sequence may have been delivered in an earlier term
 	HadConsumer  bool
 	InUse        bool   // the replicated state records a consumer
-	UnusedSince  int64  // batch clock in ms; 0 while in use
+	UnusedSince  int64  // time of the last use in Unix ms; 0 while in use
 	Duplicates   uint64 // number of messages dropped as duplicates
 	Governed
 }
@@ -109,18 +109,18 @@ type Message struct {
 	DeliveryCount uint32
 	Redelivered   bool      // DeliveryCount > 0, or possibly delivered in an earlier term
 	ID            [2]uint64 // log index and position in the entry; unique in the cluster
-	// Expires is the batch clock at which the message expires, in ms, or 0 for never. A negative
+	// Expires is the time at which the message expires, in Unix ms, or 0 for never. A negative
 	// value stands for a TTL of 0: the message expires at -Expires unless it is delivered
 	// immediately.
 	Expires int64
-	Deaths  uint8 // see DeadLetter
-	Claimed bool  // see Claim
-	// NotBefore is the batch clock, in ms, before which the message must not be redelivered. It is
-	// 0 if there is no retry delay.
+	Deaths  uint8 // number of leading x-death entries that the broker wrote; see DeadLetter
+	Claimed bool  // reserved for delivery; see Claim
+	// NotBefore is the time, in Unix ms, before which the message must not be redelivered. It is 0
+	// if there is no retry delay.
 	NotBefore int64
 }
 
-// ExpiredAt reports whether the message has expired at batch clock now, in ms.
+// ExpiredAt reports whether the message has expired at time now, in Unix ms.
 func (m *Message) ExpiredAt(now int64) bool {
 	return m.Expires != 0 && max(m.Expires, -m.Expires) <= now
 }
@@ -151,7 +151,7 @@ type Machine struct {
 	progress msgstore.RestoreProgress
 
 	applying sync.Mutex   // held across a state change and its notification, to keep them in order
-	buffer   *entryBuffer // non-nil while Keep is active; guarded by applying
+	buffer   *entryBuffer // entries applied during a state transfer (see Keep); guarded by applying
 	mu       sync.RWMutex // guards state, files, hashes and failed
 	state    *state
 	files    *msgstore.Files // message files in use; replaced together with state
@@ -160,8 +160,8 @@ type Machine struct {
 
 	featureLevel atomic.Uint32 // copy of state.featureLevel, written with mu held
 
-	exchangesVersion atomic.Uint64 // see ExchangesVersion
-	ttlVersion       atomic.Uint64 // see LifetimesVersion
+	exchangesVersion atomic.Uint64 // incremented when an exchange changes
+	ttlVersion       atomic.Uint64 // incremented when a queue's message TTL changes
 	results          sync.Pool     // holds *[]Result; see Recycle
 }
 
@@ -201,7 +201,7 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 		m.ttlVersion.Add(1)
 	}
 	if h.Term != term {
-		h.Number = 0 // a batch from another term has no waiting proposal
+		h.Number = 0 // no proposal waits for a batch that was built in another term
 	}
 	e := &s.entry
 	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results,

@@ -46,8 +46,8 @@ func (l *entryLog) apply(commands ...Command) []Result {
 	return results
 }
 
-// addRestored adds a machine restored from an export of the first. Its bindings are ordered by
-// number, whereas those of the first machine are ordered by their history.
+// addRestored adds a machine restored from an export of the first machine. The two may route in
+// different orders, because a restore sorts the bindings.
 func (l *entryLog) addRestored() *Machine {
 	l.t.Helper()
 	var b bytes.Buffer
@@ -62,7 +62,8 @@ func (l *entryLog) addRestored() *Machine {
 	return m
 }
 
-// checkHash compares the incrementally maintained sums with sums computed from scratch.
+// checkHash recomputes the state's hash sum and message totals from scratch, and compares them with
+// the incrementally maintained values.
 func checkHash(t interface {
 	Helper()
 	Fatalf(string, ...any)

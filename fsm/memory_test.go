@@ -38,7 +38,7 @@ func (m *Machine) verifyMemory() error {
 // After a snapshot, cached bodies stay within their budget, which shrinks when the index needs the
 // memory.
 func TestSnapshotEvictsBodies(t *testing.T) {
-	// 100 messages fit in a chunk of 128 slots.
+	// The index of 100 messages fits in one chunk of 128 slots.
 	const each, index = 100 + msgstore.ContentBytes, msgstore.ChunkBytes + 128*40
 	for _, c := range []struct {
 		memory int64
@@ -57,7 +57,7 @@ func TestSnapshotEvictsBodies(t *testing.T) {
 		if memory, unwritten := m.Bodies(); memory != 100*each || unwritten != 100*each {
 			t.Fatalf("before the snapshot: %d bytes in memory, %d unwritten; want all messages in both", memory, unwritten)
 		}
-		for round := range uint64(2) { // first newly written contents, then those already cached
+		for round := range uint64(2) { // round 0 writes the bodies to files; round 1 finds them already written
 			sink, err := snapshots.Create(1, 101+round, 1, raft.Configuration{}, 1, nil)
 			if err != nil {
 				t.Fatal(err)
@@ -85,7 +85,8 @@ func TestSnapshotEvictsBodies(t *testing.T) {
 	}
 }
 
-// A consumed large body must not be kept alive by the batch in which other contents were allocated.
+// A consumed large body must be freed even if a message published just before it is still in the
+// queue.
 func TestConsumedLargeBodyIsFreed(t *testing.T) {
 	w := newHarness(t)
 	q := w.queue("q")

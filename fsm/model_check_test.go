@@ -125,7 +125,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		Moved: m.counters.moved, Deduplicated: m.counters.deduplicated, Waiting: waiting, WaitingBytes: waitingBytes, Delayed: m.counters.delayed, Released: m.counters.released,
 		ReleasedUnrouted: m.counters.releasedUnrouted, DelayedDiscarded: m.counters.delayedDiscarded,
 		DroppedMaxLength: m.counters.droppedMaxLength, RefusedMaxLength: m.counters.refusedMaxLength, RefusedMaxBytes: m.counters.refusedMaxBytes}
-	totals.Remembered, totals.UploadBytes = machine.state.dedupEntries, machine.state.uploadBytes // see checkDerived
+	totals.Remembered, totals.UploadBytes = machine.state.dedupEntries, machine.state.uploadBytes // checkDerived verifies these
 	if machine.Totals().replicated() != totals || bindings != totals.Bindings {
 		bad("totals", machine.Totals(), totals)
 	}
@@ -135,8 +135,8 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 }
 
 // checkConservation checks that the counters account for every message. An enqueued message is
-// still live or left in one counted way. A dead message is still dying, was dead-lettered, or was
-// unroutable.
+// either still in its queue or counted under exactly one reason for leaving. A message due for
+// dead-lettering is still waiting, was dead-lettered, or was unroutable.
 func checkConservation(t *rapid.T, s *state) {
 	n := &s.counters
 	var live, dying uint64
@@ -163,7 +163,7 @@ func checkConservation(t *rapid.T, s *state) {
 	}
 }
 
-// checkDerived recomputes the derived fields of a state and compares them.
+// checkDerived recomputes the derived fields of a state and compares them with the stored values.
 func checkDerived(t *rapid.T, s *state) {
 	uploads, received := 0, uint64(0)
 	for _, c := range s.sessions {
@@ -217,11 +217,12 @@ type observerFunc func(Applied)
 func (f observerFunc) Applied(a Applied) bool { f(a); return true }
 
 // TestMachineEqualsModel applies the same random history to a machine and the model, and compares
-// results, contents, order and counts. A second machine, which occasionally goes through a
-// snapshot, an export or an install, must have the first one's hash at every index.
+// results, contents, order and counts. A second machine is occasionally snapshotted, or restored
+// from a snapshot or an export. It must have the same hash as the first machine at every index.
 func TestMachineEqualsModel(t *testing.T) {
 	var reached counters
-	// A round is 100 histories. Rounds continue past the minimum until every counter has changed.
+	// Each round runs 100 random histories. After minRounds, rounds continue until every counter
+	// has been incremented or maxRounds is reached.
 	minRounds, maxRounds := scaled(2, 8), 64
 	if testing.Short() {
 		minRounds, maxRounds = 2, 2
@@ -343,7 +344,8 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 	}
 }
 
-// begin performs the work that precedes an entry's commands.
+// begin starts a log entry in the model. Unless the entry is from a stale term, it advances the
+// clock and drops idle producers.
 func (m *model) begin(clock int64, stale bool) {
 	m.index++
 	m.position = 0
@@ -359,8 +361,8 @@ func (m *model) begin(clock int64, stale bool) {
 	}
 }
 
-// transferState passes a machine's state through an export, an install, a restart or just a
-// snapshot, and returns the resulting machine.
+// transferState randomly exports or snapshots a machine, usually restores a new machine from the
+// result, and returns the machine to continue with.
 func transferState(t *rapid.T, m *Machine, snapshots *snapshotstore.Store, mem vfs.FS, options Options, index uint64) *Machine {
 	other := options
 	other.Dir = path.Join("/data", fmt.Sprint("other", index))
@@ -393,14 +395,14 @@ func transferState(t *rapid.T, m *Machine, snapshots *snapshotstore.Store, mem v
 		t.Fatal(err)
 	}
 	switch how {
-	case 1: // an install on another node
+	case 1: // another node installs the snapshot
 		next := New(other)
 		if err := next.FSM().Restore(io.NopCloser(struct{ anyReader }{r})); err != nil {
 			t.Fatal(err)
 		}
 		_ = r.Close()
 		return next
-	case 2: // a restart
+	case 2: // the node restarts from its own snapshot
 		_ = m.Close()
 		next := New(options)
 		if err := next.FSM().Restore(r); err != nil {

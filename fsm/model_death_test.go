@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// kill ends the live messages for which f is true and returns their number.
+// kill removes the messages for which f is true and returns their number. If the queue has a
+// dead-letter exchange, they move to q.dying.
 func (q *modelQueue) kill(reason Reason, f func(*modelMessage) bool) uint64 {
 	return q.removeIf(func(x *modelMessage) bool {
 		if !f(x) {
@@ -53,7 +54,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 		body = bytes.Clone(parts)
 	}
 	x := q.dying[at]
-	if c.Deaths == 0 { // the command's x-death header is not trusted
+	if c.Deaths == 0 { // the broker wrote none of the x-death entries, so cycle detection ignores them
 		x.history = nil
 	}
 	history := slices.DeleteFunc(slices.Clone(x.history), func(d modelDeath) bool { return d == modelDeath{q.name, x.reason} })

@@ -79,7 +79,8 @@ func (m *model) checkDuplicate(w *modelWindow, p *Publish) bool {
 	return true
 }
 
-// checkWindows recomputes the derived fields of the deduplication windows and compares them.
+// checkWindows recomputes the derived fields of the deduplication windows and compares them with
+// the stored values.
 func checkWindows(t *rapid.T, s *state) {
 	values, aging := uint64(0), 0
 	for _, w := range s.windows {

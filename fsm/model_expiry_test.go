@@ -2,12 +2,12 @@ package fsm
 
 import "github.com/warrenmq/warren/fsm/internal/msgstore"
 
-// modelStep is a period in which all arrivals at a queue without a TTL get the time of the last
-// one.
+// modelStep is a period in which a queue without a TTL does not track individual arrival times. All
+// messages that arrive in the period get the arrival time of the last one.
 type modelStep struct {
 	number int
 	clock  int64 // arrival time of the step's last message
-	before int64 // the same for the previous step; 0 if there is none
+	before int64 // arrival time of the previous step's last message; 0 if there is none
 }
 
 // arrive records the arrival time of a message that is about to be enqueued.

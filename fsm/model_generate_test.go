@@ -329,7 +329,7 @@ func (d drawer) deadLetter() Command {
 	c := &DeadLetter{Queue: d.queue(), Sequence: rapid.Uint64Range(0, 9).Draw(d.T, "sequence"), Message: *d.publish()}
 	for _, q := range slices.Concat(d.m.draining, d.m.queues) {
 		for _, x := range q.dying {
-			if q.number == c.Queue && x.Sequence == c.Sequence { // a leader sends only the message that actually died
+			if q.number == c.Queue && x.Sequence == c.Sequence { // a leader sends the stored message, never random contents
 				c.Deaths, c.Message.Exchange, c.Message.RoutingKey, c.Message.Properties = x.Deaths, x.Exchange, x.RoutingKey, x.Properties
 			}
 		}

@@ -170,8 +170,8 @@ func (d drawer) claim() *Claim {
 	return &Claim{Queue: d.queue(), Runs: d.runs()}
 }
 
-// checkLimits checks that a drop-head queue is within its limits and that its claim index matches
-// its messages.
+// checkLimits checks that a drop-head queue is within its limits, and that the queue's index of
+// messages reserved for delivery is consistent.
 func checkLimits(t *rapid.T, q *queue) {
 	if q.rules.overflow == dropHead && q.rules.exceeded(q.ready()) {
 		count, size := q.ready()

@@ -173,7 +173,8 @@ func (m *model) configureExchange(e *modelExchange) {
 	}
 }
 
-// checkRules recomputes the rules of all queues and exchanges and compares them.
+// checkRules recomputes the policies of all queues and exchanges, and the rules of all queues, and
+// compares them with the stored values.
 func checkRules(t *rapid.T, s *state) {
 	for _, q := range s.queues {
 		g := q.vhost.matchPolicies(q.policyTarget())

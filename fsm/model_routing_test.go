@@ -29,7 +29,8 @@ func modelWords(key string) []string {
 	return strings.Split(key, ".")
 }
 
-// modelHeaders matches tables whose values are all strings.
+// modelHeaders reports whether a message matches the arguments of a headers binding. It compares
+// all values as strings.
 func modelHeaders(arguments, properties []byte) bool {
 	want, _ := table.Parse(arguments, nil)
 	have := map[string]string{}
@@ -58,7 +59,7 @@ func modelHeaders(arguments, properties []byte) bool {
 	return matched == asked
 }
 
-// The CC and BCC headers used in drawn messages.
+// The CC and BCC headers used in randomly generated messages.
 var (
 	drawnCC  = array("CC", "a.b", "q0", int32(1), "x0")
 	drawnBCC = array("BCC", "a", "q1")

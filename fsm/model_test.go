@@ -20,7 +20,7 @@ type model struct {
 	vhosts          []*modelVhost
 	exchanges       []*modelExchange // ascending by number
 	queues          []*modelQueue    // ascending by number
-	draining        []*modelQueue    // deleted queues that still have dying messages
+	draining        []*modelQueue    // deleted queues whose messages still await dead-lettering
 	bindings        []*modelBinding
 	producers       map[string]*modelProducer
 	uploads         map[modelUpload][]byte
@@ -29,7 +29,7 @@ type model struct {
 	cursor          dropCursor
 	counters        counters
 	grown, deleted  map[uint64]bool
-	checked         bool // capacity was already checked
+	checked         bool // the current command already checked that its messages fit
 	policies        []*modelPolicy
 }
 
@@ -58,7 +58,7 @@ type modelQueue struct {
 	vhost                                   *modelVhost
 	name                                    string
 	durable, exclusive, autoDelete, keepAll bool
-	expires                                 int64 // -1: never
+	expires                                 int64 // x-expires in ms; -1 means never
 	retry                                   bool  // retry after 10, 20, 40, 70 ms
 	policy, operator                        string
 	arguments                               []byte
@@ -66,7 +66,7 @@ type modelQueue struct {
 	mark, redeliveryMark, last              uint64
 	hadConsumer, inUse                      bool
 	since                                   int64
-	ttl, limit                              int64 // -1: none
+	ttl, limit                              int64 // message TTL in ms and delivery limit; -1 means none
 	length, bytes                           int64 // limits on ready messages; -1 if unlimited
 	overflow                                string
 	pendingClaims                           uint64
@@ -83,8 +83,8 @@ type modelMessage struct {
 	reason    Reason
 	claimed   bool
 	history   []modelDeath // newest first
-	arrived   int64        // negative if the queue's TTL was 0 on arrival
-	step      int          // modelStep.number; 0 if the queue had a TTL
+	arrived   int64        // arrival time; negated if the queue's TTL was 0 on arrival
+	step      int          // number of the modelStep in which the message arrived; 0 if the queue had a TTL
 }
 
 type modelDeath struct {
@@ -310,7 +310,8 @@ func (m *model) record(known *modelProducer, p *Publish, routed uint32) {
 	known.highest, known.used = max(known.highest, p.Sequence), m.clock
 }
 
-// enqueue appends a message to the reached queues and removes those that refuse it from reached.
+// enqueue appends a message to each queue in reached. A queue that refuses the message is deleted
+// from that set.
 func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, properties, body []byte, history []modelDeath, deaths uint8) {
 	mode := byte(0)
 	if _, d, ok := table.HeadersAndMode(properties); ok {
@@ -318,7 +319,7 @@ func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, prop
 	}
 	own, _, limited := table.Expiration(properties)
 	for q := range reached {
-		expires := int64(0) // from the per-message TTL
+		expires := int64(0) // expiry time under the message's own TTL; 0 means never
 		if now := max(m.clock, 1); limited && own == 0 {
 			expires = -now
 		} else if limited {

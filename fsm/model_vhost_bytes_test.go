@@ -51,7 +51,8 @@ func (m *model) growth(p *Publish) (bytes int) {
 	return bytes
 }
 
-// has is like checkDuplicate but does not count the duplicate.
+// has reports whether the window has already seen the message. Unlike checkDuplicate, it does not
+// count the duplicate.
 func (w *modelWindow) has(p *Publish, now int64) bool {
 	value, ok := w.value(p)
 	return ok && slices.ContainsFunc(w.entries, func(h modelDedupEntry) bool { return h.value == value && (w.time == 0 || h.at+w.time > now) })
@@ -81,8 +82,8 @@ func (m *model) vhostsAccept(c *Transaction) bool {
 	return true
 }
 
-// max-bytes covers ready, unacknowledged, dying and delayed messages in all of a vhost's queues. A
-// message that does not fit is enqueued nowhere.
+// max-bytes covers all messages in a vhost: ready, unacknowledged, delayed and awaiting
+// dead-lettering. A message that does not fit is enqueued nowhere.
 func TestVhostMaxBytes(t *testing.T) {
 	w := newHarness(t)
 	body := func(n int) []byte { return make([]byte, n) }
@@ -99,14 +100,14 @@ func TestVhostMaxBytes(t *testing.T) {
 	same := &Publish{Vhost: 1, RoutingKey: "once", Body: body(10), Properties: properties(encodeTable("id", "1"), 2)}
 	late := &Publish{Vhost: 1, RoutingKey: "a", Body: body(10), Properties: properties(encodeTable("x-delay", "1000"), 2)}
 	w.expect(outcomeCase{to("", "a", 60), ""}, outcomeCase{to("amq.fanout", "", 21), full(60, 100)}, outcomeCase{to("amq.fanout", "", 10), ""}, outcomeCase{same, ""}, outcomeCase{late, ""},
-		// Delayed messages count too.
+		// The vhost is full now, because the delayed message counts too.
 		outcomeCase{to("", "b", 1), full(100, 100)}, outcomeCase{same, ""}, outcomeCase{late, full(100, 100)},
-		outcomeCase{to("", "b", 0), ""}, outcomeCase{to("", "nowhere", 50), ""}, // these add no bytes
+		outcomeCase{to("", "b", 0), ""}, outcomeCase{to("", "nowhere", 50), ""}, // empty and unroutable messages add no bytes
 		outcomeCase{&Transaction{Operations: []Command{to("", "a", 0), to("", "a", 1)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"})
 	a, b := w.queueNumber("a"), w.queueNumber("b")
-	w.do(&Settle{Queue: b, Kind: Reject, Runs: []Run{{1, 1}}}) // a dying message still counts
+	w.do(&Settle{Queue: b, Kind: Reject, Runs: []Run{{1, 1}}}) // a message awaiting dead-lettering still counts
 	w.expect(outcomeCase{to("", "a", 1), full(100, 100)})
-	w.do(&DeadLetter{Queue: b, Sequence: 1, Message: *to("amq.fanout", "", 10)}) // unroutable, which frees its bytes
+	w.do(&DeadLetter{Queue: b, Sequence: 1, Message: *to("amq.fanout", "", 10)}) // the unroutable dead letter frees its bytes
 	w.expect(outcomeCase{to("", "a", 11), full(90, 100)}, outcomeCase{to("", "a", 10), ""})
 	w.do(&Settle{Queue: a, Runs: []Run{{1, 1}}})
 	w.expect(outcomeCase{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 31)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"},

@@ -9,10 +9,10 @@ import (
 // MaxMoved is the maximum number of messages in one Move.
 const MaxMoved = 1024
 
-// Move atomically moves live messages from a queue to another queue or through an exchange, so a
-// message is never duplicated or lost. No message may be unacknowledged, or be delivered before the
-// command is applied (rule 3). Messages that are no longer live or have expired are skipped, and
-// unroutable messages stay where they are.
+// Move atomically moves messages from a queue to another queue or through an exchange, so a message
+// is never duplicated or lost. The broker must not list unacknowledged messages, nor deliver a
+// listed message before the command is applied (rule 3). Messages that are gone, await
+// dead-lettering or have expired are skipped, and unroutable messages stay where they are.
 //
 // Result.Messages is the number moved. Result.Parts holds a Result for each message, in order, with
 // the number of queues reached in Routed or the reason why the message stayed in Code.

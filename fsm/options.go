@@ -30,7 +30,8 @@ type Options struct {
 	End func(error)
 	// CollectRecords (default 2000) and CollectBytes (default 64 MiB) are the compaction
 	// thresholds. A snapshot compacts a queue whose message files exceed either threshold, and any
-	// single file larger than CollectBytes, if more than half of the contents are dead.
+	// single file larger than CollectBytes, if more than half of the contents belong to removed
+	// messages.
 	CollectRecords int
 	CollectBytes   int64
 	// Room returns the disk space available for compaction, in bytes, and whether the disk is so

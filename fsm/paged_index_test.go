@@ -91,8 +91,8 @@ func (p *pagedMachine) restarted() *pagedMachine {
 	return &again
 }
 
-// chunks returns the number of the queue's chunks on the heap and in pages, and the number of
-// pages.
+// chunks returns how many chunks of the queue's index are on the heap, how many are paged to disk,
+// and the number of pages.
 func (p *pagedMachine) chunks() (heap, paged, pages int) {
 	return p.state.queues[p.queue].messages.IndexLayout()
 }
@@ -106,7 +106,7 @@ func TestLongQueueIndexIsPaged(t *testing.T) {
 	p.publish(messages)
 	p.snapshot()
 	p.apply(Mark{Queue: p.queue, Upto: 1})
-	p.snapshot() // pages out the chunks that the first snapshot packed
+	p.snapshot() // the second snapshot pages out the index chunks that the first one packed
 	check := func(p *pagedMachine, atMost int) {
 		t.Helper()
 		heap, paged, _ := p.chunks()
@@ -130,7 +130,7 @@ func TestLongQueueIndexIsPaged(t *testing.T) {
 		t.Error("the hash changed across the restart")
 	}
 
-	// Leave one or two chunks in every page.
+	// Acknowledge six of every seven index chunks, which leaves one or two chunks in every page.
 	var runs []Run
 	for from := uint64(1); from < messages; from += 7 * msgstore.ChunkSlots {
 		runs = append(runs, Run{from, from + 6*msgstore.ChunkSlots - 1})
@@ -158,7 +158,7 @@ func TestLongQueueIndexIsPaged(t *testing.T) {
 	}
 }
 
-// If pages cannot be written, the index stays on the heap.
+// If index pages cannot be written to disk, the index stays on the heap.
 func TestPageWriteFailureIsTolerated(t *testing.T) {
 	files := vfs.Faulty(vfs.NewMem(), vfs.Rule{Op: vfs.OpWrite, Path: "index.page", Err: syscall.ENOSPC, Count: -1})
 	p := newPaged(t, files)
@@ -179,7 +179,8 @@ func TestPageWriteFailureIsTolerated(t *testing.T) {
 	}
 }
 
-// Bodies far from the head of a queue are evicted once written, regardless of the budget.
+// Bodies far from the head of a queue are evicted from memory once they are written to a file, even
+// if BodyMemory has room for them.
 func TestBodiesFarFromTheHeadAreEvicted(t *testing.T) {
 	p := newPaged(t, vfs.NewMem())
 	defer p.Close()

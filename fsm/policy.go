@@ -11,7 +11,8 @@ import (
 )
 
 // policy applies settings to the queues and exchanges of a vhost whose names match a pattern. An
-// operator policy overrides a user policy, except that the smaller of two numbers wins.
+// operator policy overrides a user policy, except that the smaller value wins if both set the same
+// numeric limit.
 type policy struct {
 	vhost      *vhost
 	operator   bool
@@ -181,8 +182,9 @@ func mergeDefinitions(user, operator []byte) (merged []byte) {
 	return table.Sorted(merged)
 }
 
-// rematchPolicies updates the effective policy g after one policy changed from before to after,
-// either of which is nil if absent. It returns g itself if the change does not affect the target.
+// rematchPolicies returns the policies that apply to o after one policy changed from before to
+// after. before is nil for a new policy, and after is nil for a deleted one. g holds the policies
+// that applied so far, and is returned as is if the change does not affect o.
 func (v *vhost) rematchPolicies(g *effectivePolicy, o policyTarget, operator bool, before, after *policy) *effectivePolicy {
 	var user, op *policy
 	if g != nil {

@@ -96,7 +96,8 @@ func (s *state) policyChanged(v *vhost, operator bool, before, after *policy) {
 	}
 }
 
-// policyTarget returns the queue as policies match it. No policy applies to a delay queue.
+// policyTarget returns the name and kind by which policies select the queue. No policy applies to
+// the internal queue of delayed messages.
 func (q *queue) policyTarget() policyTarget {
 	switch {
 	case q.isDelayQueue():
@@ -107,8 +108,8 @@ func (q *queue) policyTarget() policyTarget {
 	return policyTarget{q.name, toClassic}
 }
 
-// policyTarget returns the exchange as policies match it. No policy applies to the default
-// exchange, which routes only by queue name.
+// policyTarget returns the name and kind by which policies select the exchange. No policy applies
+// to the default exchange, which routes only by queue name.
 func (e *exchange) policyTarget() policyTarget {
 	if e.name == "" {
 		return policyTarget{}

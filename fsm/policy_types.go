@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// policyFields returns the policy settings that act on q. From levelTypedPolicies on, it omits
-// the keys that q's declared type refuses as arguments.
+// policyFields returns the policy settings that apply to q. From feature level levelTypedPolicies
+// on, it omits settings meant for quorum queues if q was declared as a classic queue.
 func (s *state) policyFields(q *queue, arguments []table.Field) []table.Field {
 	fields := q.policies.fields()
 	if s.featureLevel < levelTypedPolicies || declaredTypes(arguments) != classic {
@@ -15,7 +15,7 @@ func (s *state) policyFields(q *queue, arguments []table.Field) []table.Field {
 	}
 	return slices.DeleteFunc(fields, func(f table.Field) bool {
 		switch f.Name {
-		case "consumer-timeout": // RabbitMQ 3.12 to 4.2 apply it to classic queues
+		case "consumer-timeout": // RabbitMQ 3.12 to 4.2 apply this key to classic queues too
 			return false
 		case "dead-letter-strategy":
 			if _, exempt := slices.BinarySearch(s.strategyExempt, q.number); exempt {
@@ -28,8 +28,9 @@ func (s *state) policyFields(q *queue, arguments []table.Field) []table.Field {
 	})
 }
 
-// migrateToTypedPolicies applies levelTypedPolicies to existing queues. A classic queue that is
-// retaining dead letters keeps following dead-letter-strategy: ignoring it would discard them.
+// migrateToTypedPolicies makes existing classic queues ignore policy keys meant for quorum queues.
+// A queue that is currently retaining dead letters keeps following dead-letter-strategy, because
+// ignoring that key would discard them.
 func (s *state) migrateToTypedPolicies() {
 	for _, q := range sortedQueues(s.queues) {
 		arguments, _ := table.Parse(q.arguments, nil)
@@ -50,8 +51,8 @@ func (q *queue) policyInfo() Governed {
 	return info
 }
 
-// setPolicyDefinition derives q.policyDefinition. Queues that ignore no key share the policy's
-// bytes.
+// setPolicyDefinition sets q.policyDefinition to the policy settings that apply to q. If all of
+// them apply, the queue shares the policy's encoded definition instead of copying it.
 func (s *state) setPolicyDefinition(q *queue) {
 	q.policyDefinition = nil
 	if q.policies == nil {

@@ -9,7 +9,8 @@ type priorities struct{ highest, defaultLevel uint8 }
 // quorumPriorities is the priority configuration of a queue declared as a quorum queue.
 var quorumPriorities = priorities{highest: 31, defaultLevel: 4}
 
-// code returns the level code for a message priority. The default level has code 0.
+// code returns the number that identifies a message's priority level in the message store. The
+// queue's default level has code 0.
 func (p priorities) code(priority uint8) uint8 {
 	switch level := min(priority, p.highest); {
 	case level == p.defaultLevel:
@@ -54,7 +55,8 @@ func (m *Machine) Levels(number uint64, into []Level) []Level {
 	return into
 }
 
-// LevelOf returns the level code of a live message, or 0 if the message is not live.
+// LevelOf returns the Level.Code of a message's priority level, or 0 if the message is gone or
+// awaits dead-lettering.
 func (m *Machine) LevelOf(number, sequence uint64) uint8 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -8,13 +8,13 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
-// ProducerIdle is how long a producer is tracked after its last publish, in ms of the batch clock.
+// ProducerIdle is how long a producer is tracked after its last publish, in ms.
 const ProducerIdle = 24 * 60 * 60 * 1000
 
 const (
-	// maxOutcomeRuns limits the outcome runs of all producers together. A producer that publishes
-	// in order to the same queues needs one run. Above this limit or MaxProducers, the least
-	// recently used producers are dropped.
+	// maxOutcomeRuns limits the ranges of sequences recorded for all producers together. A producer
+	// that publishes in order to the same queues needs one range. Above this limit or MaxProducers,
+	// the least recently used producers are dropped.
 	maxOutcomeRuns = 4 << 20
 	// producerEvictBatch is the maximum number of idle producers that one log entry drops.
 	producerEvictBatch = 1000
@@ -29,17 +29,17 @@ type producer struct {
 	sum            uint64 // derived: sum of the outcomes' digests
 	hash           uint64 // contribution to state.sum
 	previous, next *producer
-	dirty, gone    bool // valid only while an entry is applied
+	dirty, gone    bool // modified or dropped by the log entry being applied
 }
 
-// producerRecord is the part of a producer that snapshots store. A record from an earlier epoch of
-// producers.rows may be shared with a snapshot and must be copied before it is modified.
+// producerRecord is the part of a producer that snapshots store. A record whose epoch is older than
+// that of producers.rows may be shared with a snapshot, and must be copied before it is modified.
 type producerRecord struct {
 	epoch    uint64
 	id       string
 	highest  uint64
-	outcomes []outcome // ascending and disjoint; runs entirely below the window are dropped
-	used     int64     // batch clock of the last publish
+	outcomes []outcome // ascending and disjoint; those too old to deduplicate are dropped
+	used     int64     // time of the last publish, in Unix ms
 	stamp    uint64    // orders producers by last use
 }
 
@@ -53,7 +53,7 @@ type outcome struct {
 type producers struct {
 	byID map[string]*producer
 	ring producer // sentinel; ring.next is the least recently used
-	runs int      // total number of outcome runs
+	runs int      // total number of outcomes recorded for all producers
 	rows cowlist.List[producerRecord]
 }
 
@@ -83,7 +83,7 @@ func tooOld(highest, sequence uint64) bool {
 	return highest >= ProducerWindow && sequence < highest-ProducerWindow
 }
 
-// find returns the index of the first outcome that ends at or after sequence.
+// find returns the index of the first range in p.outcomes that ends at or after sequence.
 func (p *producer) find(sequence uint64) int {
 	n := len(p.outcomes)
 	if n == 0 || p.outcomes[n-1].to < sequence {
@@ -92,8 +92,8 @@ func (p *producer) find(sequence uint64) int {
 	return sort.Search(n, func(i int) bool { return p.outcomes[i].to >= sequence })
 }
 
-// outcome returns the number of queues that a sequence reached. ok is false if the sequence has not
-// taken effect.
+// outcome returns the number of queues that the publish with this sequence reached. ok is false if
+// that publish has not taken effect.
 func (p *producer) outcome(sequence uint64) (routed uint32, ok bool) {
 	at := p.find(sequence)
 	if at == len(p.outcomes) || p.outcomes[at].from > sequence {
@@ -102,7 +102,8 @@ func (p *producer) outcome(sequence uint64) (routed uint32, ok bool) {
 	return p.outcomes[at].routed, true
 }
 
-// record adds a sequence that is new and not too old, and returns the change in the number of runs.
+// record notes that the publish with this sequence took effect, and returns the change in
+// len(p.outcomes). The sequence must be new and within the deduplication window.
 func (p *producer) record(sequence uint64, routed uint32) int {
 	before := len(p.outcomes)
 	at := p.find(sequence)

@@ -6,11 +6,12 @@ import (
 )
 
 const (
-	// contentBatch is the number of contents allocated together. The whole batch stays in memory
-	// while any of its contents is in use or still unassigned.
+	// contentBatch is the number of msgstore.Content structs allocated together. The whole batch
+	// stays in memory while any of them is in use or still unassigned.
 	contentBatch = 32
-	// largeBodyBytes is the body size from which a content is allocated separately, so that a batch
-	// does not keep a large consumed body in memory.
+	// largeBodyBytes is the body size from which a message's msgstore.Content is allocated on its
+	// own. In a shared allocation, other messages would keep the large body in memory after it is
+	// consumed.
 	largeBodyBytes = 64 << 10
 )
 
@@ -103,7 +104,7 @@ func (s *state) applyPublish(p *Publish) Result {
 		}
 	} else {
 		r = queueFull(routed)
-		// A retry must not duplicate the accepted copies.
+		// Record a partly accepted publish, so that a retry does not duplicate the accepted copies.
 		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 {
 			s.recordPublish(known, p.Producer, p.Sequence, routed|partiallyRefused)
 		}
@@ -114,9 +115,9 @@ func (s *state) applyPublish(p *Publish) Result {
 	return r
 }
 
-// routeAndEnqueue appends the message to each destination queue that neither has seen it nor
-// refuses it. routed includes the queues that dropped it as a duplicate. longest is the accepting
-// queue with the most bytes. A delayed message goes to the delay queue instead.
+// routeAndEnqueue appends the message to its destination queues, except those that are full or drop
+// it as a duplicate. routed still counts the queues that dropped it as a duplicate. longest is the
+// accepting queue with the most bytes. A delayed message goes to the vhost's delay queue instead.
 func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused int, longest *queue) {
 	if ms := delayOf(p.Properties); ms > 0 {
 		return 1, 0, s.delay(e, p, ms)
@@ -144,8 +145,8 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 	return routed - uint32(refused), refused, longest
 }
 
-// enqueue appends one shared content to the queues. It returns the number of full queues that
-// refused it, and the accepting queue with the most bytes.
+// enqueue appends the message c to all the queues, which share it. It returns the number of full
+// queues that refused it, and the accepting queue with the most bytes.
 func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, longest *queue) {
 	ttl, _, limited := table.Expiration(c.Properties)
 	if !limited {
@@ -153,7 +154,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 	}
 	now, expires := max(s.clock, 1), s.expiry(ttl)
 	priority, hasPriority := table.Priority(c.Properties)
-	var persistent *msgstore.Content // copy of a transient message for always-persistent queues (rule 9)
+	var persistent *msgstore.Content // persistent copy of a transient message, for quorum queues (rule 9)
 	for _, q := range queues {
 		limited := q.rules.limited()
 		if limited && !s.entry.capacityChecked && !q.hasCapacity(1, uint64(len(c.Body))) {
@@ -258,8 +259,9 @@ func (s *state) applySettle(c *Settle) Result {
 	return Result{Messages: n}
 }
 
-// applyTransaction validates every publish before the first takes effect (rule 8). A transaction
-// can affect that validation only through producer sequences and uploads, so the loop tracks both.
+// applyTransaction validates every publish before the first takes effect (rule 8). An earlier
+// publish can invalidate a later one only by advancing a producer's sequence or by using the same
+// upload, so the validation loop tracks both.
 func (s *state) applyTransaction(c *Transaction) Result {
 	type uploadKey struct {
 		session Session

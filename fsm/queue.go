@@ -43,7 +43,8 @@ func (s *state) registerQueue(q *queue) {
 	}
 }
 
-// anyQueue looks up a queue by number, including deleted queues that are still draining.
+// anyQueue looks up a queue by number, including deleted queues whose messages still await
+// dead-lettering.
 func (s *state) anyQueue(number uint64) *queue {
 	if q := s.queues[number]; q != nil {
 		return q
@@ -175,7 +176,7 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 		return locked(v, c.Name)
 	}
 	ready := q.messages.CountReadyOutside(toStoreRuns(c.Held))
-	// Claimed but undelivered messages count too.
+	// Messages that are reserved for delivery but not yet delivered also make the queue non-empty.
 	if c.IfEmpty && q.messages.Len() > q.messages.CountLive(toStoreRuns(c.Held)) {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}

@@ -194,9 +194,9 @@ func checkDeadLetterKey(f *table.Field, all []table.Field) string {
 	return ""
 }
 
-// checkGroupKey refuses message groups in combination with length limits or delayed retries. A
-// message waiting for its group's consumer is neither ready nor unacknowledged, and a retry would
-// let later messages overtake it.
+// checkGroupKey refuses message groups in combination with length limits or delayed retries. Length
+// limits count ready messages, but a message waiting for its group's consumer is neither ready nor
+// unacknowledged. A delayed retry would let later messages of the group overtake the retried one.
 func checkGroupKey(f *table.Field, all []table.Field) string {
 	for _, other := range []string{"x-max-length", "x-max-length-bytes", "x-delayed-retry-min"} {
 		if table.Find(all, other) != nil {

@@ -98,7 +98,8 @@ type retry struct {
 }
 
 // retry reads RabbitMQ's delayed-retry arguments and Warren's x-delayed-retry-multiplier. Warren
-// counts every requeue as a failed delivery, so the types all, failed and returned are equivalent.
+// counts every requeue as a failed delivery, so the retry types "all", "failed" and "returned" are
+// equivalent.
 func (s *settings) retry() (r retry) {
 	kind, given := s.text("x-delayed-retry-type")
 	if given && kind == "disabled" {

@@ -11,7 +11,8 @@ import (
 )
 
 // FSM returns the machine's adapter for hashicorp/raft. Results reach the broker through the
-// Observer. An apply future carries nil, or a fatal error after which the process must end.
+// Observer. The response of a raft.ApplyFuture is nil, or a fatal error after which the process
+// must end.
 func (m *Machine) FSM() raft.FSM { return raftFSM{m} }
 
 type raftFSM struct{ m *Machine }
@@ -43,9 +44,9 @@ func (f raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 }
 
 // Restore replaces the state. After an error the machine refuses entries and snapshots until
-// another Restore succeeds. At startup Raft then tries an older snapshot. During an install Raft
-// only logs the error, so the next entry ends the process instead of being applied to the old
-// state.
+// another Restore succeeds. At startup Raft then tries an older snapshot. When installing the
+// leader's snapshot, Raft only logs the error, so the next entry ends the process instead of being
+// applied to the old state.
 func (f raftFSM) Restore(r io.ReadCloser) error {
 	err := errors.Join(f.m.restore(r, false), r.Close())
 	if err != nil {

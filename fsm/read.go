@@ -43,9 +43,9 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 	return fromStoreMessages(listed), next, nil
 }
 
-// listAndLoad calls list with the read lock held, then loads the pending contents from files
-// without the lock. It retries if compaction removed a file in between. If the queue does not
-// exist, or is deleted before a retry, out keeps its original length.
+// listAndLoad calls list with the read lock held to fill out, then releases the lock and loads the
+// message contents that are only on disk. It retries if compaction removed a file in between. If
+// the queue does not exist, or is deleted before a retry, out keeps its original length.
 func (m *Machine) listAndLoad(number uint64, out *[]msgstore.Message, list func(*queue) []msgstore.PendingRead) (err error) {
 	original := len(*out)
 	for range readAttempts {
@@ -68,7 +68,8 @@ func (m *Machine) listAndLoad(number uint64, out *[]msgstore.Message, list func(
 	return err
 }
 
-// Get reads one live message. ok is false if the message is not live or the queue does not exist.
+// Get reads one message. ok is false if the queue does not exist, or if the message is gone or
+// awaits dead-lettering.
 func (m *Machine) Get(queue, sequence uint64) (msg Message, ok bool, err error) {
 	out, _, err := m.Read(queue, sequence, 1, 1, nil)
 	if err != nil || len(out) == 0 || out[0].Sequence != sequence {
@@ -110,7 +111,7 @@ func (m *Machine) sizeOf(number uint64, find func(*queue) (uint64, bool)) int {
 	return q.messages.BodySize(sequence)
 }
 
-// Kept is a message stored in a queue: either live, or dying and awaiting dead-lettering.
+// Kept is any message stored in a queue, including one that awaits dead-lettering.
 type Kept struct {
 	Message       // Properties are as published, including BCC
 	Dying    bool // awaits dead-lettering; Reason is the cause
@@ -147,8 +148,9 @@ func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kep
 	return out, next, nil
 }
 
-// SkipKept skips up to n live and dying messages of a queue, starting at sequence from, without
-// reading them. It returns the sequence at which to continue and the number skipped.
+// SkipKept skips up to n messages of a queue, including those awaiting dead-lettering, starting at
+// sequence from and without reading them. It returns the sequence at which to continue and the
+// number skipped.
 func (m *Machine) SkipKept(number, from, n uint64) (next, skipped uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

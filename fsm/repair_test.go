@@ -88,9 +88,9 @@ func TestReplaceRemovesOldFiles(t *testing.T) {
 	checkNothingSetAside(t, mem, "/data/messages")
 }
 
-// A node installs the leader's snapshot and restarts before taking its own. Its message files must
-// be removed before they are recreated, so that the disk holds at most two copies. The node's first
-// own snapshot ends the copying.
+// A node installs the leader's snapshot and restarts before taking its own. Each restart copies the
+// messages out of that snapshot, and must first remove the previous copy so that the disk holds at
+// most two. Once the node has taken its own snapshot, restarts no longer copy.
 func TestRestartRemovesFilesOfInstalledState(t *testing.T) {
 	const size = 1 << 20
 	disk := vfstest.NewSmall(t.TempDir(), size*5/2)
@@ -128,7 +128,7 @@ func TestRestartRemovesFilesOfInstalledState(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range 3 { // the install, and two restarts
+	for range 3 { // the first pass installs the snapshot, and the other two are restarts
 		restart(sink.ID())
 		if !m.Mended() {
 			t.Error("Mended = false after restoring a streamed snapshot, want true")
@@ -256,7 +256,7 @@ func TestInstallRepairsCorruptRecordFromLocalCopy(t *testing.T) {
 			}
 			good := stream.Bytes()
 			record := bytes.Index(good, []byte("message 2")) + len("message 2")
-			const length = 4 // skip the length prefix, without which the framing is lost
+			const length = 4 // leave the record's length prefix intact, or later records could not be found
 			for at := record + length; at < bytes.Index(good, []byte("message 3"))+len("message 3"); at++ {
 				bad := bytes.Clone(good)
 				bad[at] ^= 1

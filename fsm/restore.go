@@ -10,11 +10,12 @@ import (
 )
 
 // restore reads a snapshot or an export, builds a new state and swaps it in. On error the old state
-// is kept and the new files are removed. With repair set, it refuses a state that is corrupt or
-// cannot catch up with the current one.
+// is kept and the new files are removed. With repair set, it refuses a state that is corrupt, or
+// that is older than the current one and cannot be brought up to date from buffered entries.
 func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 	defer func() {
-		// Retrying cannot help, and the entries after such a state could not be applied either.
+		// A state in a newer format is fatal: retrying cannot help, and this release could not
+		// apply the entries that follow it either.
 		if errors.Is(err, store.ErrNewerFormat) && m.options.OnFatal != nil {
 			m.options.OnFatal(err)
 		}
@@ -65,7 +66,7 @@ func (m *Machine) swap(next *state, restored *msgstore.Restored, repair bool) er
 			return err
 		}
 	}
-	m.buffer = nil // later entries do not continue the buffered ones
+	m.buffer = nil // the entries buffered so far belong to the replaced state
 	m.mu.Lock()
 	if err := restored.Commit(repair); err != nil {
 		m.mu.Unlock()

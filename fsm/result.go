@@ -39,11 +39,11 @@ const (
 type Result struct {
 	Code      Code
 	Message   string  // AMQP-style error text, such as "NOT_FOUND - no queue 'q' in vhost '/'"
-	Routed    uint32  // publish: number of queues reached
-	Duplicate bool    // publish: already applied earlier; Routed repeats the original outcome
-	Created   bool    // put: the object is new
-	Queue     uint64  // PutQueue: the queue's number
-	Longest   Backlog // publish: the destination queue with the most bytes
+	Routed    uint32  // for a publish, the number of queues reached
+	Duplicate bool    // the publish was applied before; Routed repeats the original outcome
+	Created   bool    // a Put command created the object
+	Queue     uint64  // for PutQueue, the queue's number
+	Longest   Backlog // for a publish, the destination queue with the most bytes
 	Messages  uint64  // a count whose meaning each command documents
 	Parts     []Result
 }

@@ -13,12 +13,12 @@ const (
 
 // router holds the scratch space for routing one message. It is reused for the next message.
 type router struct {
-	round       uint64 // identifies the current message; marks visited queues, exchanges and nodes
+	round       uint64 // incremented per message; stamped on the queues, exchanges and topic nodes visited
 	key         [1]string
 	keys        []string // the routing key plus any CC and BCC keys
 	queues      []*queue
 	exchanges   []*exchange // work list of exchanges to visit
-	step        uint64      // identifies the current word in topic matching
+	step        uint64      // incremented per word of the routing key in topic matching
 	nodes, next []*topicNode
 	headers     []table.Field
 	parsed      bool
@@ -47,8 +47,8 @@ func (r *router) route(e *exchange, key string, properties []byte) []*queue {
 	return r.queues
 }
 
-// older returns the queue with the lower number. It breaks ties in the same way on every node,
-// regardless of routing order. a may be nil.
+// older returns the queue that was created first. Callers use it to choose between queues in the
+// same way on every node, regardless of routing order. a may be nil.
 func older(a, b *queue) *queue {
 	if a == nil || b.number < a.number {
 		return b

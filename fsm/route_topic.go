@@ -8,12 +8,12 @@ import "strings"
 type topicNode struct {
 	parent   *topicNode
 	word     string
-	children map[string]*topicNode // literal words
-	star     *topicNode            // '*'
-	hash     *topicNode            // '#'
+	children map[string]*topicNode // children for literal words
+	star     *topicNode            // child for the wildcard '*'
+	hash     *topicNode            // child for the wildcard '#'
 	bindings bindingList
-	seen     uint64 // scratch: the last router.step that visited the node
-	taken    uint64 // scratch: the last router.round that used the node's bindings
+	seen     uint64 // router.step at the last visit; avoids visiting the node twice per word
+	taken    uint64 // router.round at the last match; avoids using the bindings twice per message
 }
 
 // words calls yield for each dot-separated word of a key. The empty key has no words.
@@ -74,8 +74,8 @@ func (n *topicNode) prune() {
 	}
 }
 
-// enter adds n to the current step's candidates, along with the nodes reached from it by a '#' that
-// matches zero words.
+// enter adds n to the trie nodes that match the words so far. It also adds n's chain of '#'
+// children, because '#' can match zero words.
 func (r *router) enter(n *topicNode) {
 	for ; n != nil && n.seen != r.step; n = n.hash {
 		n.seen = r.step

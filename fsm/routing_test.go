@@ -28,7 +28,7 @@ func TestHeadersMatching(t *testing.T) {
 		{encodeTable("n", int64(1<<40)), encodeTable("n", int32(0)), false}, {encodeTable("n", int32(-1)), encodeTable("n", int8(-1)), true},
 		{encodeTable("n", int32(1)), encodeTable("n", "1"), false}, {encodeTable("n", "1"), encodeTable("n", int32(1)), false},
 		{encodeTable("n", int32(1)), encodeTable("n", true), false}, {encodeTable("t", true), encodeTable("t", true), true}, {encodeTable("t", true), encodeTable("t", false), false},
-		// 1.0 as float and double.
+		// The value 1.0 as a float matches 1.0 as a double, but not the integer 1.
 		{[]byte("\x01ff\x3f\x80\x00\x00"), []byte("\x01fd\x3f\xf0\x00\x00\x00\x00\x00\x00"), true},
 		{[]byte("\x01ff\x3f\x80\x00\x00"), encodeTable("f", int32(1)), false},
 		{[]byte("\x01nu\xff\xff"), encodeTable("n", int32(65535)), true}, {[]byte("\x01ns\xff\xff"), encodeTable("n", int32(-1)), true},
@@ -168,7 +168,8 @@ func TestTopicWorstCaseIsBounded(t *testing.T) {
 	r, visits := router{}, 0
 	key := strings.Repeat("a.", 127) + "b"
 	r.match(&root, key)
-	// Each step enters each node at most once; count them step by step.
+	// Matching enters each trie node at most once per word. Count the nodes entered for keys of
+	// increasing length.
 	for i := range strings.Count(key, ".") + 2 {
 		visits += len(r.match(&root, strings.Join(slices.Repeat([]string{"a"}, i), ".")))
 	}

@@ -30,7 +30,8 @@ type snapshot struct {
 	index uint64
 }
 
-// release ends the snapshot's lease on the message files. It must be called exactly once.
+// release tells the message store that the snapshot no longer needs the message files. It must be
+// called exactly once.
 func (s *snapshot) release() {
 	if s.Files != nil {
 		s.Files.Release()
@@ -108,7 +109,7 @@ func (m *Machine) capture() *snapshot {
 	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
 		q := e.Value.(*queue)
 		s.Views = append(s.Views, q.messages.View(q.number))
-		if q.messages.MemoryUsage().Index != q.memoryUsage.Index { // View freed an empty index
+		if q.messages.MemoryUsage().Index != q.memoryUsage.Index { // taking the view freed the queue's empty index
 			m.state.updateMemoryUsage(q)
 		}
 	}

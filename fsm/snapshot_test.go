@@ -32,7 +32,7 @@ func applyTo(t interface{ Fatalf(string, ...any) }, index uint64, commands []Com
 	}
 }
 
-// replicated clears the totals that differ between nodes.
+// replicated returns t without the totals that differ between nodes.
 func (t Totals) replicated() Totals {
 	t.IndexBytes, t.IndexPagedBytes = 0, 0
 	return t
@@ -141,7 +141,7 @@ func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 			}
 			next := m
 			switch rapid.IntRange(0, 3).Draw(t, "then") {
-			case 0: // a restart
+			case 0: // the node restarts from its own snapshot
 				m.Close()
 				next = New(options)
 				_, r, err := snapshots.Open(sink.ID())
@@ -151,7 +151,7 @@ func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 				if err := errors.Join(next.restore(r, false), r.Close()); err != nil {
 					t.Fatal(err)
 				}
-			case 1: // a follower's install
+			case 1: // a follower installs the snapshot
 				_, r, err := snapshots.Open(sink.ID())
 				if err != nil {
 					t.Fatal(err)
@@ -162,7 +162,7 @@ func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 				if err := errors.Join(next.restore(struct{ anyReader }{r}, false), r.Close()); err != nil {
 					t.Fatal(err)
 				}
-			case 2: // a repair, while entries are applied
+			case 2: // the state is repaired from another node's export while entries are applied
 				var b bytes.Buffer
 				release := m.Keep()
 				if at, err := straight.Export(&b); err != nil || at != index {

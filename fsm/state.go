@@ -12,17 +12,17 @@ import (
 // guards the state.
 type state struct {
 	index, term uint64       // the last applied entry
-	clock       int64        // batch clock in Unix ms; never decreases (rule 14)
+	clock       int64        // replicated time in Unix ms; never decreases (rule 14)
 	cluster     string       // cluster ID; empty before FoundCluster
-	leader      string       // set by the last LeaderStarted
-	boots       []MemberBoot // in recording order, one per server, at most maxBoots
+	leader      string       // the leader named by the last LeaderStarted command
+	boots       []MemberBoot // members' boot IDs in recording order, one per server, at most maxBoots
 	lastNumber  uint64       // last number assigned to a vhost, exchange or queue (rule 2)
-	lastStamp   uint64       // last recency stamp assigned to a producer
+	lastStamp   uint64       // last value assigned to producerRecord.stamp, which orders producers by use
 	cursor      dropCursor   // where DropTransient resumes
 	counters    counters
 
 	featureLevel   uint16   // see feature_level.go
-	strategyExempt []uint64 // queue numbers, ascending; set once, by migrateToTypedPolicies
+	strategyExempt []uint64 // sorted numbers of the classic queues that still follow dead-letter-strategy
 
 	producers producers
 	windows   map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
@@ -31,11 +31,11 @@ type state struct {
 	vhosts          map[uint64]*vhost
 	vhostNames      map[string]*vhost
 	queues          map[uint64]*queue
-	byNumber        orderedList // all queues, including draining ones
+	byNumber        orderedList // all queues, including deleted ones that still hold dead letters
 	drop            dropIndex
 	expiring        map[uint64]*queue         // queues with x-expires
 	timed           map[uint64]*queue         // queues with messages that expire
-	dying           map[uint64]*queue         // queues with dying messages, including draining ones
+	dying           map[uint64]*queue         // queues, deleted or not, with messages awaiting dead-lettering
 	userLimits      map[string]resourceLimits // only users that have limits
 	refusing        map[uint64]*queue         // queues that refuse messages when full
 	overfull        map[uint64]*queue         // drop-head queues that exceed their limits
@@ -47,8 +47,8 @@ type state struct {
 	dedupLimit      uint64 // maxDedupEntries, unless a test lowers it
 	exchanges       cowlist.List[exchange]
 	bindings        cowlist.List[binding]
-	messages        uint64               // live messages in all named queues, as of the last entry
-	bytes           uint64               // total body size of those messages
+	messages        uint64               // messages in all queues, excluding delayed ones and dead letters
+	bytes           uint64               // total body size of the messages counted in state.messages
 	delayedMessages uint64               // delayed messages, as of the last entry
 	delayedBytes    uint64               // total body size of the delayed messages
 	memory          msgstore.MemoryUsage // memory used by all queues
@@ -64,7 +64,7 @@ type state struct {
 	ttlChanged       bool        // a queue's message TTL changed; cleared by Machine.Apply
 
 	// Buffers that are reused across entries to avoid allocations.
-	spare   []msgstore.Content // unassigned contents; see newContent
+	spare   []msgstore.Content // preallocated and not yet used; see newContent
 	router  router
 	publish Publish
 	settle  Settle
@@ -76,15 +76,15 @@ type counters struct {
 	expired, deadLettered, deadUnrouted, overDeliveryLimit          uint64
 
 	died         uint64 // messages that entered dead-lettering
-	discarded    uint64 // purged, deleted or lost at a cold start
-	moved        uint64 // moved by operators
-	deduplicated uint64 // dropped by header deduplication
+	discarded    uint64 // messages purged, deleted or lost when the whole cluster restarted
+	moved        uint64 // messages moved by operators
+	deduplicated uint64 // messages dropped by header deduplication
 
 	delayed, released, releasedUnrouted, delayedDiscarded uint64
 
-	droppedMaxLength uint64 // dropped by length limits
-	refusedMaxLength uint64 // refused by a full queue, counted per queue
-	refusedMaxBytes  uint64 // refused by a vhost's max-bytes limit
+	droppedMaxLength uint64 // messages dropped by length limits
+	refusedMaxLength uint64 // messages refused by a full queue, counted per queue
+	refusedMaxBytes  uint64 // messages refused by a vhost's max-bytes limit
 }
 
 // all returns the counters in the order used by snapshots and the state hash. New counters must be
@@ -131,14 +131,14 @@ type exchange struct {
 	arguments  []byte
 
 	// Derived fields.
-	routes    string // kind, or the x-delayed-type of an x-delayed-message exchange
+	routes    string // type used for routing: kind, or a delayed exchange's x-delayed-type
 	policies  *effectivePolicy
 	alternate string      // name of the alternate exchange; empty if none
 	from      bindingList // bindings with this exchange as the source
 	into      bindingList // bindings with this exchange as the destination
 	direct    map[string]*bindingList
 	topic     *topicNode    // root of the trie; nil until a topic exchange has a binding
-	visited   uint64        // scratch: the last router.round that visited the exchange
+	visited   uint64        // router.round at the last visit; avoids two visits per message
 	transient *list.Element // element in state.drop; nil if durable
 	row       int           // index in state.exchanges
 	window    *dedupWindow  // nil unless deduplication is on
@@ -156,12 +156,12 @@ type queue struct {
 	autoDelete     bool
 	arguments      []byte
 	owner          Session // set only for an exclusive queue
-	mark           uint64  // delivery mark: highest sequence deliverable in this term (rule 11)
+	mark           uint64  // highest sequence that the leader may deliver in this term (rule 11)
 	redeliveryMark uint64  // messages up to this sequence may have been delivered in an earlier term
 	hadConsumer    bool
 	inUse          bool
-	unusedSince    int64  // batch clock; 0 while in use
-	pendingClaims  uint64 // number of future messages to claim on arrival; see Claim
+	unusedSince    int64  // time of the last use in Unix ms; 0 while in use
+	pendingClaims  uint64 // number of future messages reserved for waiting consumers; see Claim
 	draining       bool   // deleted, but still has messages awaiting dead-lettering
 	messages       msgstore.Queue
 
@@ -173,7 +173,7 @@ type queue struct {
 	window           *dedupWindow // nil unless deduplication is on
 	alwaysPersistent bool         // the delivery mode is ignored, as on a quorum queue (rule 9)
 	into             bindingList
-	fixed            uint64 // cached fixedDigest
+	fixed            uint64 // cached hash of the queue's immutable fields
 	hash             uint64 // contribution to state.sum
 	counted          uint64 // contribution to state.messages
 	countedBytes     uint64
@@ -181,11 +181,11 @@ type queue struct {
 	inAll            *list.Element        // element in state.byNumber
 	inTransient      *list.Element        // element in state.drop.queues
 	inExclusive      *list.Element
-	visited          uint64 // scratch: the last router.round that reached the queue
-	touched          bool   // listed in state.touched
-	timed            bool   // listed in state.timed
-	grown            bool   // listed in applyContext.grown
-	died             bool   // listed in applyContext.died
+	visited          uint64 // router.round at the last visit; avoids two copies of one message
+	touched          bool   // the current entry modified the queue; listed in state.touched
+	timed            bool   // the queue has messages that may expire; listed in state.timed
+	grown            bool   // the current entry added messages; listed in applyContext.grown
+	died             bool   // the current entry produced dead letters; listed in applyContext.died
 	gone             bool
 }
 

@@ -22,18 +22,18 @@ func (m *Machine) Export(w io.Writer) (index uint64, err error) {
 }
 
 // Replace replaces the whole state with an exported one. Apply then skips entries up to that
-// state's index. The current state is kept if Replace fails, which includes the case that the
-// export is behind and the entries buffered by Keep do not close the gap.
+// state's index. Replace fails if the export is older than the current state and the entries
+// buffered since the call to Keep do not close the gap. On any failure the current state is kept.
 func (m *Machine) Replace(r io.Reader) error {
 	err := m.restore(m.abortOnOverflow(r), true)
 	if errors.Is(err, ErrOutrun) {
-		return ErrOutrun // drop the wrapping, which would report the aborted stream as corrupt
+		return ErrOutrun // return it unwrapped, because the wrapping error reports the aborted stream as corrupt
 	}
 	return err
 }
 
-// ErrOutrun is returned by Replace when more entries were applied during the transfer than Keep can
-// buffer. A transfer from a different node would fail in the same way.
+// ErrOutrun is returned by Replace when more entries were applied during the state transfer than
+// the machine can buffer (see Keep). A transfer from a different node would fail in the same way.
 var ErrOutrun = errors.New("too many entries were applied during the state transfer to catch up")
 
 // entryBuffer holds, in order, the entries applied since Keep was called, up to maxBufferedBytes.
@@ -95,8 +95,8 @@ func (r *overflowReader) Read(b []byte) (int, error) {
 	return r.Reader.Read(b)
 }
 
-// catchUp replays on next, a state received from another node, the entries that this node has
-// applied beyond it. The caller must hold m.applying.
+// catchUp brings next, a state received from another node, up to date by replaying the later
+// entries that this node has already applied. The caller must hold m.applying.
 func (m *Machine) catchUp(next *state) error {
 	now := m.state.index
 	if next.index >= now {

@@ -40,7 +40,8 @@ func exported(t *testing.T, machines ...*Machine) *bytes.Buffer {
 	return b
 }
 
-// Replace stops reading a state as soon as it can no longer catch up.
+// Replace stops reading a transferred state as soon as the buffer of entries applied during the
+// transfer overflows.
 func TestReplaceAbortsWhenOutrun(t *testing.T) {
 	m := New(Options{})
 	stream := exported(t, m)

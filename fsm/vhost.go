@@ -50,7 +50,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 		s.deleteQueue(q)
 	}
 	for _, q := range s.dying {
-		if q.vhost == v { // its dead letters can no longer be routed
+		if q.vhost == v { // without the vhost, the queue's dead letters can no longer be routed
 			s.removeQueue(q)
 		}
 	}
@@ -119,7 +119,8 @@ func (s *state) growth(e *exchange, p *Publish, body uint64) (bytes uint64) {
 }
 
 // findFullVhostForTx returns a vhost whose max-bytes limit the transaction's publishes would
-// exceed, or nil. The transaction's settles free no capacity.
+// exceed, or nil. Bytes that the transaction's acks and rejects would free are not taken into
+// account.
 func (s *state) findFullVhostForTx(c *Transaction) *vhost {
 	var grown map[*vhost]uint64
 	for _, o := range c.Operations {
