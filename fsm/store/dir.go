@@ -69,7 +69,7 @@ func (d *Dir) Path(queue uint64, number uint32) string {
 	return path.Join(d.shard(queue), FileName(queue, number))
 }
 
-// Adopt hard-links the message file at the path from into the directory.
+// Adopt adds an existing message file, whose path is from, to the directory by hard-linking it.
 func (d *Dir) Adopt(queue uint64, number uint32, from string) error {
 	if err := d.fs.MkdirAll(d.shard(queue), 0o750); err != nil {
 		return err

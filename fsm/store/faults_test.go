@@ -14,7 +14,8 @@ import (
 
 var errWrongMessage = errors.New("wrong message")
 
-// action is one step of a scripted history, with its effect on the model.
+// action is one step of a scripted test: an operation on the store, and the same change to the
+// model of its expected content.
 type action struct {
 	name  string
 	do    func(b *testStore, retry bool) error // retry is true if the action already failed
@@ -87,8 +88,8 @@ func newRun(t *testing.T) *run {
 	return r
 }
 
-// check compares the store with the model, and determines whether an uncertain action was
-// committed.
+// check compares the store with the model. If the last action failed, check also determines whether
+// it was committed anyway.
 func (r *run) check(b *testStore) error {
 	got, err := b.content()
 	if err != nil && !errors.Is(err, errWrongMessage) { // the injected fault hit this read
@@ -153,7 +154,7 @@ func (r *run) ignoreIfDown(err error) error {
 	return err
 }
 
-// play runs the whole history, with a power loss after each process.
+// play runs all scripted actions, simulating a power loss whenever a simulated process ends.
 func (r *run) play() error {
 	for done := false; !done; {
 		done = r.next == len(r.actions)

@@ -21,7 +21,7 @@ const (
 	// syncStep is the number of unsynced bytes at which a Writer calls fsync. It is small because
 	// the Raft log's fsyncs queue behind any other data in flight to the disk.
 	syncStep = 2 << 20
-	// maxPause limits how long a gentle Writer sleeps after an fsync.
+	// maxPause limits how long a Writer sleeps after an fsync; see Writer.Gentle.
 	maxPause = 100 * time.Millisecond
 	// blockEntries is the maximum number of entries in an index block.
 	blockEntries = 1 << 16
@@ -35,9 +35,9 @@ type File struct {
 	Number  uint32
 	Length  int64    // bytes that belong to the snapshot; later bytes are ignored
 	Index   int64    // offset of the last index block; 0 if there is none
-	Records uint64   // number of records, live or dead
-	Valid   uint64   // number of live records
-	Live    []Extent // ranges of the live records, ascending and not adjacent
+	Records uint64   // number of records, including those of removed messages
+	Valid   uint64   // number of records whose messages are still in the queue
+	Live    []Extent // byte ranges of the records still in use, ascending and not adjacent
 }
 
 // LiveBytes returns the total size of the live records.
@@ -73,8 +73,8 @@ type Writer struct {
 	startLength int64  // length of the file when the Writer opened it
 	remove      func() // removes the file; nil unless the Writer created it
 	buffers
-	written int64 // offset up to which out has been written
-	synced  int64 // offset up to which out is known to be synced
+	written int64 // offset up to which the file has been written
+	synced  int64 // offset up to which the file is known to be fsynced
 	gentle  bool
 	err     error
 }
@@ -83,7 +83,7 @@ type Writer struct {
 // add about 10% to the cost of a snapshot.
 type buffers struct {
 	buf   []byte // frames not yet written
-	block []byte // index block under construction, including header space
+	block []byte // index block under construction, with space reserved for its headers
 }
 
 var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
@@ -240,7 +240,7 @@ func (w *Writer) Finish() (File, error) {
 	return w.file, w.err
 }
 
-// Abandon discards what the Writer wrote: it truncates a continued file to its recorded length and
+// Abandon discards what the Writer wrote. It truncates a reopened file to its previous length and
 // removes a newly created one. The number of a removed file must not be reused.
 func (w *Writer) Abandon() {
 	if w.remove == nil {
@@ -287,7 +287,7 @@ func (d *Dir) ReadIndex(queue uint64, f File) ([]Entry, error) {
 		entries, err = d.scan(queue, f)
 	}
 	var found *Damage
-	if err != nil && !errors.As(err, &found) { // an unreadable sector
+	if err != nil && !errors.As(err, &found) { // report an I/O error, such as a bad sector, as corruption
 		err = damage(f.Index, err.Error())
 	}
 	if err != nil {
@@ -298,7 +298,7 @@ func (d *Dir) ReadIndex(queue uint64, f File) ([]Entry, error) {
 
 // readBlocks follows the chain of index blocks from the last to the first.
 func readBlocks(r io.ReaderAt, f File, damage func(int64, string) error) ([]Entry, error) {
-	var blocks [][]byte // payloads, last block first
+	var blocks [][]byte // payloads of the index blocks, last block first
 	var total uint64
 	for at, end := f.Index, f.Length; at != 0; {
 		if at < fileHeaderSize || at+frameHeaderSize+blockHeaderSize > end {

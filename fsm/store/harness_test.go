@@ -53,7 +53,7 @@ type testStore struct {
 type committedFile struct {
 	File
 	entries []Entry
-	own     bool // created by this process, which may append to it
+	own     bool // whether this process created the file and may therefore append to it
 }
 
 // openTestStore simulates a process start. It links the manifest's files into a fresh directory and

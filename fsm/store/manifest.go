@@ -19,13 +19,13 @@ type Manifest struct {
 // Queue describes a queue's messages in a manifest.
 type Queue struct {
 	Number   uint64
-	Last     uint64 // last sequence number assigned; higher records are ignored
+	Last     uint64 // last sequence number assigned; records with a higher one are ignored
 	Count    uint64 // number of live messages
-	Bytes    uint64 // total size of their bodies
-	Sum      uint64 // sum of their hashes
+	Bytes    uint64 // total body size of the messages
+	Sum      uint64 // sum of the messages' hashes
 	NextFile uint32 // lower bound for the next file number
 	Changes  []Change
-	Files    []File // by ascending Number; file 0 exists only in the stream
+	Files    []File // ascending by Number; file 0 lists unwritten messages in a snapshot stream
 }
 
 // Change holds the mutable state of a message, such as its delivery count, which an immutable
@@ -42,8 +42,8 @@ const changeHasTime = 1 << 32
 const (
 	manifestMagic      = "WRNMAN\x00\x01" // the last byte is the format version
 	manifestHeaderSize = 20               // magic (8), body length (8), CRC-32C of the body (4)
-	// maxManifestVersion is the highest version reserved for later releases. A higher byte is
-	// corrupt.
+	// maxManifestVersion is the highest format version reserved for later releases. A version byte
+	// above it is treated as corruption.
 	maxManifestVersion = 15
 	// maxManifest is the largest body length, in bytes, that a manifest may declare.
 	maxManifest = 8 << 30
@@ -121,8 +121,8 @@ func ReadManifest(r io.Reader) (*Manifest, error) {
 	}
 	version, known := head[7], manifestMagic[7]
 	if string(head[:7]) == manifestMagic[:7] && version > known && version <= maxManifestVersion {
-		// The manifest's checksum does not cover its version. The snapshot store's does, and is
-		// verified at the end of the stream.
+		// The manifest's checksum does not cover the version byte, but the snapshot store's
+		// checksum does. Read to the end of the stream, where that checksum is verified.
 		if _, err := io.Copy(io.Discard, r); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrManifest, err)
 		}

@@ -41,7 +41,7 @@ func NewPages(fs vfs.FS, name string, fatal func(error)) *Pages {
 		fatal = func(err error) { panic(err) }
 	}
 	if _, err := fs.Stat(name); err == nil {
-		_ = fs.Remove(name) // on failure, the next Write truncates the file
+		_ = fs.Remove(name) // if the removal fails, the next Write truncates the file
 	}
 	return &Pages{fs: fs, name: name, fatal: fatal}
 }

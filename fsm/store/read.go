@@ -81,9 +81,9 @@ func (d *Dir) records(queue uint64, number uint32, e Extent, yield func([]byte, 
 }
 
 // Copy calls yield with the bytes of a file's live records. After a corrupt record it copies the
-// rest of that extent unverified, because the receiver may have a good copy of the record.
-// Unreadable ranges are replaced with zeros. The corruption is returned once everything has been
-// copied.
+// rest of that byte range unverified, because the receiver may have a good copy of the record.
+// Unreadable ranges are replaced with zeros. Any corruption is returned in damage once everything
+// has been copied.
 func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (damage *Damage, err error) {
 	for _, e := range f.Live {
 		at := e.From
@@ -114,8 +114,9 @@ func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (damage *Dama
 	return damage, nil
 }
 
-// Decode decodes the frame at the start of b into r and verifies its sequence number. The queue,
-// the file number and the offset at identify the frame in the *Damage that it returns on failure.
+// Decode decodes the frame at the start of b into r and verifies its sequence number. On failure it
+// returns a *Damage. The parameters queue, number and at are used only to say in that error which
+// file and offset are corrupt.
 func (d *Dir) Decode(b []byte, queue uint64, number uint32, at int64, sequence uint64, r *Record) error {
 	_, problem := DecodeFrame(b, r)
 	if problem == "" && r.Sequence != sequence {

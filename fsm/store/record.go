@@ -13,9 +13,9 @@ type Record struct {
 	ID               [2]uint64
 	Transient        bool
 	Priority         uint8
-	Deaths           uint8 // leading x-death entries added by this cluster, not by a client
-	Expires          int64 // expiry time on the batch clock, in ms; 0 means never
-	Came             int64 // arrival time on the batch clock, in ms; 0 if not recorded
+	Deaths           uint8 // number of leading x-death entries added by this cluster, not by a client
+	Expires          int64 // expiry time in Unix ms; 0 means never
+	Came             int64 // arrival time in Unix ms; 0 if not recorded
 	Exchange         string
 	RoutingKey       string
 	Properties, Body []byte
@@ -24,8 +24,8 @@ type Record struct {
 const (
 	frameHeaderSize  = 8  // payload length and checksum
 	recordHeaderSize = 42 // fixed part of a record's payload
-	extraBytes       = 10 // optional expiry, priority and deaths of a record or index entry
-	arrivalBytes     = 8  // optional arrival time, after the extra bytes
+	extraBytes       = 10 // size of the optional expiry time, priority and death count
+	arrivalBytes     = 8  // size of the optional arrival time
 	blockHeaderSize  = 16 // fixed part of an index block's payload
 	entryBytes       = 32
 	// maxFrame is the largest payload length that a frame may declare. It leaves ample margin above

@@ -75,8 +75,8 @@ func Errorf(code Code, cause MethodID, format string, args ...any) *Error {
 	return &Error{Code: code, Cause: cause, Text: fmt.Sprintf(format, args...)}
 }
 
-// Hard reports whether the error must close the connection. An error on channel 0 always must,
-// regardless of Hard.
+// Hard reports whether the error must close the whole connection rather than one channel. An error
+// on channel 0 always closes the connection, even if Hard returns false.
 func (e *Error) Hard() bool { return e.Fatal || e.Code.Hard() }
 
 // ReplyText returns "NAME - explanation" as valid UTF-8, truncated to the 255 bytes that a close

@@ -11,8 +11,8 @@ import (
 type Content struct {
 	// MaxBytes is the largest body accepted; 0 means MaxBodyBytes.
 	MaxBytes uint64
-	// Allot, if set, replaces make for allocating a small message's properties and body. It must
-	// return an empty slice with at least the given capacity.
+	// Allot, if set, is called instead of the built-in make to allocate a small message's
+	// properties and body. It must return an empty slice with at least the given capacity.
 	Allot func(capacity int) []byte
 
 	// Size is the body size declared by the header frame. It never exceeds MaxBodyBytes.

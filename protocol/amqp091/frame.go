@@ -16,7 +16,7 @@ const (
 	MinFrameMax   = 4096              // smallest frame_max that can be negotiated
 	MaxBodyBytes  = 512 << 20         // largest message body; more is a frame error
 	headerBytes   = 7                 // frame header: type, channel and size
-	contentBytes  = 2 + 2 + 8         // content header fields before the properties
+	contentBytes  = 2 + 2 + 8         // size of the content header fields that precede the properties
 	noLimit       = MaxBodyBytes + 12 // payload limit used when frame_max is 0
 )
 

@@ -99,13 +99,13 @@ func DecodeMethod(payload []byte) (Method, error) {
 type arguments struct {
 	b       []byte
 	failure failure
-	cause   error // set when failure is failedTable
+	cause   error // why a field table was rejected; set only if failure is failedTable
 }
 
 type failure uint8
 
 const (
-	failedShort failure = iota + 1 // too few bytes
+	failedShort failure = iota + 1 // the arguments are truncated
 	failedUTF8
 	failedTable
 )

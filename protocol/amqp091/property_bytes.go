@@ -33,7 +33,7 @@ const (
 	PropertyAppID           Property = 1 << 3
 	PropertyClusterID       Property = 1 << 2
 
-	flagMore = 1 // continuation flag, which Check rejects; bit 1 is ignored
+	flagMore = 1 // announces a second flags word, which Check rejects; the unused bit 1 is ignored
 )
 
 // Text reports whether the property is a short string.
@@ -46,7 +46,7 @@ func (p Property) Text() bool {
 }
 
 // Check validates the properties, allocating nothing if they are valid. It rejects a second flags
-// word, truncated values, trailing bytes, and headers that fail Table.Check; the last error also
+// word, truncated values, trailing bytes, and invalid headers. The error for invalid headers also
 // wraps ErrTable.
 func (p PropertyBytes) Check() error {
 	if len(p) == 0 {
@@ -78,7 +78,7 @@ func (p PropertyBytes) Check() error {
 // propertyCursor iterates over the values in a PropertyBytes.
 type propertyCursor struct {
 	flags     uint16
-	rest      []byte // bytes after value
+	rest      []byte // bytes that follow the current value
 	property  Property
 	value     []byte // current value, without its length prefix
 	prefix    int    // size of the length prefix

@@ -10,7 +10,7 @@ import (
 const (
 	smallBuffer = 4 << 10  // size of the buffer that each Reader owns
 	largeBuffer = 64 << 10 // size of the pooled buffer used under load
-	readAhead   = 64 << 10 // bytes allocated ahead of the received data, before doubling
+	readAhead   = 64 << 10 // bytes first allocated for a payload beyond those received; then it doubles
 )
 
 // largeBuffers is shared by all Readers, so that idle connections do not hold a large buffer.
@@ -30,11 +30,11 @@ type Reader struct {
 	source io.Reader
 	limit  uint32 // maximum payload size
 
-	buffer  []byte // small or large; buffer[at:end] is unread
+	buffer  []byte // the small or the large buffer; buffer[at:end] is unread
 	at, end int
-	full    bool // the last read filled the buffer, so more is likely waiting
+	full    bool // the last read filled the buffer, so more data is probably waiting
 	small   *[smallBuffer]byte
-	large   *[largeBuffer]byte // nil while small is in use
+	large   *[largeBuffer]byte // nil while the small buffer is in use
 	rest    uint32             // unread bytes of the current payload
 	open    bool               // the current frame's end byte is still unread
 }

@@ -4,7 +4,7 @@ package amqp091
 // exchange names and routing keys. The zero value is ready to use. It is not safe for concurrent
 // use.
 type Strings struct {
-	slots [16]string // indexed by hash
+	slots [16]string // cached strings, indexed by their hash
 }
 
 // String returns b as a string. It does not allocate on a cache hit.

@@ -13,8 +13,8 @@ var ErrTable = errors.New("field table")
 
 // Limits on a field table.
 const (
-	MaxTableDepth    = 64     // nesting depth of tables and arrays
-	MaxTableElements = 65_536 // fields and array elements, including nested ones
+	MaxTableDepth    = 64     // maximum nesting depth of tables and arrays
+	MaxTableElements = 65_536 // maximum number of fields and array elements, including nested ones
 )
 
 // Table is a field table in wire format, without its length prefix. Nil is the empty table. If the
@@ -27,7 +27,7 @@ type Array []byte
 // Value is a field value in wire format: a type tag and bytes that alias the table.
 type Value struct {
 	Tag byte
-	Raw []byte // without any length prefix
+	Raw []byte // the value's bytes, without any length prefix
 }
 
 // Check validates the table, including nested tables and arrays, allocating nothing if it is valid.

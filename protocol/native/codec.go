@@ -15,9 +15,9 @@ var ErrMalformed = errors.New("malformed frame")
 // calls do nothing.
 type codec struct {
 	b        []byte
-	at       int // decoding: offset of the next byte
-	left     int // decoding: elements left in the current array
-	ranges   int // decoding: tag ranges so far, limited by MaxRanges
+	at       int // offset of the next byte to decode
+	left     int // number of elements left to decode in the current array
+	ranges   int // number of delivery tag ranges decoded so far; at most MaxRanges
 	encoding bool
 	err      error
 }
@@ -219,7 +219,7 @@ func (c *codec) uint(max uint64) (v uint64) {
 		return uint64(x)
 	case x >= 0xcc && x <= 0xcf:
 		v = c.number(1 << (x - 0xcc))
-	case x >= 0xd0 && x <= 0xd3: // signed encodings are accepted for non-negative values
+	case x >= 0xd0 && x <= 0xd3: // signed encodings are accepted if the value is not negative
 		n := uint64(1) << (x - 0xd0)
 		v = c.number(n)
 		if v>>(8*n-1) != 0 {
@@ -310,8 +310,8 @@ func (c *codec) strings(v *[]string, max int) {
 	c.endNested(outer)
 }
 
-// body encodes or decodes a message body. It is either inline bytes or an integer, the upload
-// number of body parts sent earlier.
+// body encodes or decodes a message body. On the wire it is either the bytes themselves or an
+// integer that identifies the BodyPart frames in which they were sent earlier.
 func (c *codec) body(body *[]byte, upload *uint64) {
 	if c.encoding {
 		if *upload != 0 {
@@ -349,7 +349,7 @@ func (c *codec) skip(n int) {
 			c.take(c.number(2))
 		case x == 0xc6 || x == 0xdb:
 			c.take(c.number(4))
-		case x >= 0xc7 && x <= 0xc9: // extension: length, type, data
+		case x >= 0xc7 && x <= 0xc9: // a MessagePack extension value: length, type byte, data
 			c.take(c.number(1<<(x-0xc7)) + 1)
 		case x == 0xca:
 			c.take(4)

@@ -35,8 +35,8 @@ type HelloOK struct {
 	Reply
 	NodeID    string
 	ClusterID string
-	Leader    string   // leader's native address; empty if there is no leader
-	Members   []string // native addresses of all members
+	Leader    string   // leader's native-protocol address; empty if there is no leader
+	Members   []string // native-protocol addresses of all cluster members
 	FrameMax  uint32
 	Heartbeat uint32 // interval in seconds
 }
@@ -61,9 +61,9 @@ func (h *HelloOK) fields(c *codec) {
 // or is shutting down.
 type Redirect struct {
 	Head
-	Leader  string // leader's native address; empty if unknown
+	Leader  string // leader's native-protocol address; empty if unknown
 	Term    uint64
-	Members []string // native addresses of all members
+	Members []string // native-protocol addresses of all cluster members
 }
 
 // FrameType returns TypeRedirect.
@@ -82,7 +82,7 @@ func (r *Redirect) fields(c *codec) {
 // without other output. A node also sends one when the member list changes.
 type Heartbeat struct {
 	Head
-	Members []string // new list of native addresses; empty if unchanged
+	Members []string // native-protocol addresses of all cluster members; empty if unchanged
 }
 
 // FrameType returns TypeHeartbeat.

@@ -45,7 +45,7 @@ func (f *ConsumeOK) fields(c *codec) {
 type Cancel struct {
 	Head
 	ConsumerTag string
-	QueueGone   bool // push only: the queue was deleted
+	QueueGone   bool // set only by the broker, if the queue was deleted
 }
 
 // FrameType returns TypeCancel.
@@ -81,7 +81,7 @@ func (f *Qos) fields(c *codec) {
 // Delivery is a message sent to a client. If Upload is nonzero, the body was pushed earlier as
 // BodyPart frames with that number; otherwise it is in Body.
 type Delivery struct {
-	ConsumerTag string // empty in a GetOK
+	ConsumerTag string // empty in the response to a Get
 	DeliveryTag uint64 // unique per channel; 0 if no acknowledgement is expected
 	Redelivered bool
 	Exchange    string
@@ -90,8 +90,8 @@ type Delivery struct {
 	Properties  []byte
 	Body        []byte
 	Upload      uint64
-	// ID is the broker's ID for the message, as in PeekRow. It is zero from older brokers, which do
-	// not send it.
+	// ID is the broker's ID for the message, the same as PeekRow.ID. It is zero if the broker is
+	// too old to send it.
 	ID [2]uint64
 }
 

@@ -23,23 +23,23 @@ const (
 	TypePublish         Type = 0x09
 	TypeConsume         Type = 0x0a
 	TypeAck             Type = 0x0b
-	TypeDeliver         Type = 0x0c // push
-	TypeCancel          Type = 0x0d // request and push
+	TypeDeliver         Type = 0x0c // sent by the broker, unsolicited
+	TypeCancel          Type = 0x0d // a client request, or sent by the broker unsolicited
 	TypeNack            Type = 0x0e
 	TypeGet             Type = 0x0f
 	TypeQos             Type = 0x10
-	TypeRedirect        Type = 0x11 // push
+	TypeRedirect        Type = 0x11 // sent by the broker, unsolicited
 	TypeHello           Type = 0x12
-	TypeHeartbeat       Type = 0x13 // both directions; has no response
+	TypeHeartbeat       Type = 0x13 // sent by both sides; has no response
 	TypePurge           Type = 0x14
-	TypeReturn          Type = 0x15 // push
-	TypeFlow            Type = 0x16 // push
+	TypeReturn          Type = 0x15 // sent by the broker, unsolicited
+	TypeFlow            Type = 0x16 // sent by the broker, unsolicited
 	TypeTx              Type = 0x17
 	TypeList            Type = 0x18
 	TypeClusterStatus   Type = 0x19
 	TypeVhostPut        Type = 0x1a
 	TypeVhostDelete     Type = 0x1b
-	TypeBodyPart        Type = 0x1c // request and push
+	TypeBodyPart        Type = 0x1c // a client request, or sent by the broker unsolicited
 	TypePeek            Type = 0x1d
 	TypeMove            Type = 0x1e
 	TypePolicyPut       Type = 0x1f
@@ -93,19 +93,19 @@ const (
 	HeaderBytes     = 8               // size of the frame header
 	DefaultFrameMax = 16<<20 + 64<<10 // maximum payload size unless Hello lowers it
 	MinFrameMax     = 64 << 10        // lowest FrameMax that Hello may request
-	MaxInlineBody   = 1 << 20         // largest body that may be sent without parts
+	MaxInlineBody   = 1 << 20         // largest body that may be sent without BodyPart frames
 	PartBytes       = 256 << 10       // usual size of a body part; less if frames are smaller
-	MaxRanges       = 65_536          // delivery tag ranges per frame
-	MaxTxOperations = 65_536          // operations per Tx
-	MaxRows         = 10_000          // rows per ListOK or PeekOK
-	MaxFilters      = 64              // header filters per Filter
-	MaxMembers      = 1_024           // entries in a member list
+	MaxRanges       = 65_536          // maximum number of delivery tag ranges per frame
+	MaxTxOperations = 65_536          // maximum number of operations per transaction
+	MaxRows         = 10_000          // maximum number of rows per List or Peek response
+	MaxFilters      = 64              // maximum number of header filters per Filter
+	MaxMembers      = 1_024           // maximum number of entries in a list of cluster members
 	ProtocolVersion = 1               // value of Hello.Version
 )
 
 // Head is the start of every payload. RID is a request ID that the client chooses, unique among its
-// requests in flight. A response repeats the RID. A push has RID 0, except for Return, which has
-// the RID of its publish.
+// requests in flight. A response repeats the RID. An unsolicited frame from the broker has RID 0,
+// except for Return, which has the RID of the returned publish.
 type Head struct {
 	RID     uint64
 	Channel uint32

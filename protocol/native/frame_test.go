@@ -234,7 +234,7 @@ func TestReaderHandlesAnySplit(t *testing.T) {
 			}
 			got = append(got, p)
 		}
-		for i, body := range bodies { // compare last, to show that no chunk was overwritten
+		for i, body := range bodies { // compare after all reads, to show that no read overwrote an earlier payload
 			if !bytes.Equal(got[i].Body, body) {
 				t.Errorf("%s: body %d differs", name, i)
 			}

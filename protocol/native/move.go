@@ -2,15 +2,16 @@ package native
 
 // Values of Move.Target.
 const (
-	MoveToQueue         uint8 = 0 // the queue named by To
-	MoveToExchange      uint8 = 1 // the exchange named by To, with RoutingKey
-	MoveToFirstQueue    uint8 = 2 // the queue in the x-first-death-queue header
-	MoveToFirstExchange uint8 = 3 // the exchange and key used before the first dead-lettering
+	MoveToQueue         uint8 = 0 // move to the queue named in Move.To
+	MoveToExchange      uint8 = 1 // publish to the exchange named in Move.To, with Move.RoutingKey
+	MoveToFirstQueue    uint8 = 2 // move to the queue named in the x-first-death-queue header
+	MoveToFirstExchange uint8 = 3 // publish to the exchange and key used before the first dead-lettering
 	MoveToNowhere       uint8 = 4 // delete the messages
 )
 
-// Move moves one bounded batch of messages out of a queue. The client repeats it with From and Upto
-// taken from the MoveOK until MoveOK.Next is 0. Repeating a request is safe.
+// Move moves one bounded batch of messages out of a queue. To move the rest, the client repeats the
+// request with From set to MoveOK.Next and Upto set to MoveOK.Upto, until MoveOK.Next is 0.
+// Retrying a request is safe.
 type Move struct {
 	Head
 	Queue      string
@@ -20,7 +21,7 @@ type Move struct {
 	Restore    bool // give dead letters their original exchange and routing key
 	Filter
 	From   uint64 // first sequence number to consider; 0 means the first message
-	Upto   uint64 // last sequence number to consider; 0 means the current last
+	Upto   uint64 // last sequence number to consider; 0 means the queue's newest message
 	Limit  uint64 // maximum number of messages to move; 0 means no limit
 	DryRun bool   // only count the matching messages
 }
@@ -50,11 +51,11 @@ type MoveOK struct {
 	Reply
 	Matched  uint64
 	Moved    uint64
-	Occupied uint64 // not moved because they are delivered and unacknowledged
-	Kept     uint64 // not moved because they would have reached no queue
-	Reason   string // why the first Kept message was not moved
-	Next     uint64 // From for the next request; 0 when the move is complete
-	Upto     uint64 // Upto for the next request
+	Occupied uint64 // messages not moved because they are delivered and unacknowledged
+	Kept     uint64 // messages not moved because they would have reached no queue
+	Reason   string // why the first message counted in Kept was not moved
+	Next     uint64 // value of Move.From for the next request; 0 when the move is complete
+	Upto     uint64 // value of Move.Upto for the next request
 }
 
 // FrameType returns the response type for TypeMove.

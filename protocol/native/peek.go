@@ -31,7 +31,7 @@ func (f *Peek) fields(c *codec) {
 type PeekOK struct {
 	Reply
 	Skipped uint64 // number of messages skipped, at most Peek.Skip
-	Next    uint64 // From for the next request; 0 at the end of the queue
+	Next    uint64 // value of Peek.From for the next request; 0 at the end of the queue
 	Rows    [][]byte
 }
 
@@ -62,14 +62,14 @@ type PeekRow struct {
 	State      uint8  // one of the Message constants, such as MessageReady
 	Reason     string // dead-letter reason, if State is MessageDying
 	Connection string // ID of the connection that must acknowledge the message, or ""
-	Client     string // client name of that connection
-	Peer       string // network address of that connection
+	Client     string // client name of the connection that holds the message
+	Peer       string // network address of the connection that holds the message
 	Channel    uint32
 	Consumer   string // consumer tag; "" if fetched with Get
 	Since      uint64 // time of the delivery, in Unix ms
 	Deliveries uint32 // number of unsuccessful deliveries
 	Redeliver  bool   // the next delivery will be marked as redelivered
-	Deaths     uint32 // times dead-lettered, according to the x-death header
+	Deaths     uint32 // how often the message was dead-lettered, according to its x-death header
 	Expires    uint64 // expiry time in Unix ms; 0 means never
 	Priority   uint8
 	Exchange   string

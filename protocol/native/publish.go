@@ -52,7 +52,7 @@ func DecodePublish(payload []byte, f *Publish) error {
 type PublishOK struct {
 	Reply
 	Routed    uint32 // number of queues that received the message
-	Duplicate bool   // the sequence was applied earlier; Routed is from that time
+	Duplicate bool   // the publish was applied before; Routed is the count from that time
 }
 
 // FrameType returns the response type for TypePublish.
@@ -90,7 +90,7 @@ type Return struct {
 	Exchange   string
 	RoutingKey string
 	Properties []byte
-	Body       []byte // nil if Upload identifies the publisher's or the broker's body parts
+	Body       []byte // nil if the body was sent, by either side, as BodyPart frames numbered Upload
 	Upload     uint64
 }
 

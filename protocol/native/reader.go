@@ -10,15 +10,15 @@ import (
 // ErrFrameTooLarge is wrapped by the error for a frame that exceeds the Reader's maximum.
 var ErrFrameTooLarge = errors.New("frame exceeds the negotiated maximum size")
 
-// ChunkBytes is the size of the chunks that a Reader allocates. The first chunks are smaller, so
-// that idle connections use little memory.
+// ChunkBytes is the size of the read buffers (chunks) that a Reader allocates. Its first buffers
+// are smaller, so that idle connections use little memory.
 const (
 	ChunkBytes = 64 << 10
 	firstChunk = 8 << 10
 )
 
-// minReadSpace is the free space below which a Reader switches to a new chunk, unless that would
-// copy a large partial frame that still fits.
+// minReadSpace is the free space below which a Reader switches to a new read buffer. It keeps the
+// old buffer if that holds a large partial frame and still has space for the rest of the frame.
 const minReadSpace = 4 << 10
 
 // Reader splits a byte stream into frames. It never overwrites a chunk, so the caller may keep the

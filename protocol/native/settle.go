@@ -65,7 +65,7 @@ func AppendNack(b []byte, f *Nack) []byte {
 // SettleOK is the response to Ack and Nack.
 type SettleOK struct {
 	Reply
-	Unknown []Range // requested tags that were not outstanding; the others are settled
+	Unknown []Range // tags in the request that matched no unacknowledged delivery; the rest took effect
 }
 
 func (f *SettleOK) fields(c *codec) {

@@ -25,7 +25,7 @@ type ClusterStatus struct {
 type MemberStatus struct {
 	ID             string `json:"id" msgpack:"id"`
 	State          string `json:"state" msgpack:"state"`
-	Native         string `json:"native" msgpack:"native"` // advertised address, like the next four
+	Native         string `json:"native" msgpack:"native"` // advertised address, as are AMQP, HTTP, Raft and Gossip
 	AMQP           string `json:"amqp" msgpack:"amqp"`
 	HTTP           string `json:"http" msgpack:"http"`
 	Raft           string `json:"raft" msgpack:"raft"`

@@ -10,7 +10,7 @@ const blockSize = 256
 type List[T any] struct {
 	blocks []*block[T]
 	count  int
-	epoch  uint64 // incremented by each View
+	epoch  uint64 // number of views taken so far
 }
 
 type block[T any] struct {
@@ -71,7 +71,7 @@ type View[T any] struct {
 	count  int
 }
 
-// View returns a point-in-time view at the cost of one pointer per block.
+// View returns a point-in-time view of the list. It copies only one pointer per block of elements.
 func (l *List[T]) View() View[T] {
 	l.epoch++
 	return View[T]{slices.Clone(l.blocks), l.count}

@@ -8,17 +8,19 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
-// A queue without a TTL records approximate arrival times, in case a policy adds a TTL later. Times
-// are accurate to arrivalStep. When there are maxArrivals steps, an eighth of them are merged away,
-// which reduces the accuracy to about a twentieth of a message's age.
+// A queue without a TTL records approximate arrival times, in case a policy adds a TTL later.
+// Messages that arrive within arrivalStep of each other form a step, which has a single time. When
+// a queue has maxArrivals steps, an eighth of them are merged into their neighbours, which reduces
+// the accuracy to about a twentieth of a message's age.
 const (
-	arrivalStep   = 1000 // ms
-	maxArrivals   = 512  // steps per queue, 16 bytes each
+	arrivalStep   = 1000 // accuracy of the arrival times, in ms
+	maxArrivals   = 512  // most arrival records kept per queue, 16 bytes each
 	finestDivisor = 64
 )
 
-// arrival records that the messages after the previous arrival, up to sequence, arrived at batch
-// clock value clock or slightly earlier. A message is therefore never considered older than it is.
+// arrival is the approximate arrival time of a group of consecutive messages: those after the
+// previous group, up to and including sequence. They arrived at time clock or slightly earlier, so
+// a message is never considered older than it is.
 type arrival struct {
 	sequence uint64
 	clock    int64
@@ -30,9 +32,9 @@ func (a arrival) digest() uint64 {
 
 // Arrivals holds the approximate arrival times of the messages that do not store an exact one.
 type Arrivals struct {
-	past []arrival // ascending; elements are immutable because snapshots share them
-	last arrival   // the current step, extended as messages arrive
-	sum  uint64    // sum of the digests of past
+	past []arrival // earlier groups of messages, oldest first; never modified, because snapshots share them
+	last arrival   // the newest group of messages, extended as messages arrive
+	sum  uint64    // sum of the hashes of the elements of past
 }
 
 // recordArrival records the approximate arrival time of the next message.
@@ -51,15 +53,15 @@ func (q *Queue) recordArrival(now int64) {
 	}
 }
 
-// step closes the current step and starts a new one.
+// step moves the newest arrival record to a.past and makes next the newest.
 func (a *Arrivals) step(next arrival) {
 	a.past = append(a.past, a.last)
 	a.sum += a.last.digest()
 	a.last = next
 }
 
-// compact drops the steps before sequence first, always keeping one, and merges steps if there are
-// too many.
+// compact drops the arrival records of messages before sequence first, always keeping one record.
+// If too many records remain, it merges adjacent ones.
 func (a *Arrivals) compact(first uint64) {
 	for len(a.past) > 1 && a.past[0].sequence < first {
 		a.sum -= a.past[0].digest()
@@ -68,7 +70,7 @@ func (a *Arrivals) compact(first uint64) {
 	if len(a.past) < maxArrivals {
 		return
 	}
-	// The divisor stays well above 0; see TestArrivalsAreBounded.
+	// The loop ends long before the divisor reaches 0; see TestArrivalsAreBounded.
 	for divisor := int64(finestDivisor); len(a.past) > maxArrivals*7/8; divisor = divisor * 3 / 4 {
 		a.past = a.merged(divisor)
 	}
@@ -78,8 +80,8 @@ func (a *Arrivals) compact(first uint64) {
 	}
 }
 
-// merged returns a copy of past in which adjacent steps are merged if together they span at most
-// 1/divisor of their age.
+// merged returns a copy of a.past in which adjacent arrival records are merged if the period that
+// they cover together is at most 1/divisor of their age.
 func (a *Arrivals) merged(divisor int64) (kept []arrival) {
 	kept = append(kept, a.past[0])
 	for i := 1; i < len(a.past); i++ {
@@ -102,8 +104,8 @@ func (a *Arrivals) timeOf(sequence uint64) int64 {
 	return a.last.clock
 }
 
-// Encode returns the snapshot encoding of the arrivals: each step's sequence and time as varint
-// deltas.
+// Encode returns the snapshot encoding of the arrival records. Each record's sequence number and
+// time are written as varint differences from the previous record.
 func (a *Arrivals) Encode() (b []byte) {
 	if a.last == (arrival{}) {
 		return nil

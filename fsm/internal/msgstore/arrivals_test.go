@@ -8,12 +8,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// For any arrival pattern, a queue keeps a bounded number of steps, never overestimates a message's
-// age, and underestimates it only slightly.
+// For any arrival pattern, a queue keeps a bounded number of arrival records, never overestimates a
+// message's age, and underestimates it only slightly.
 func TestArrivalsAreBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var m Queue
-		var exact []int64 // exact arrival time of each sequence, from 1
+		var exact []int64 // exact arrival time of each message, indexed by sequence number minus 1
 		now, gone := int64(1_700_000_000_000), uint64(0)
 		m.appendIn(0, &Content{}, m.noteArrival(now), 0)
 		exact = append(exact, now)

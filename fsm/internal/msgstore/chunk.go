@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// chunkSlots is the number of sequences that one chunk covers. It is small enough that
-// copy-on-write after a snapshot takes about a microsecond, and large enough that a million
-// messages need only a few thousand chunks.
+// chunkSlots is the number of sequence numbers that one chunk of a queue's index covers. It is
+// small enough that copying a chunk after a snapshot takes about a microsecond, and large enough
+// that a million messages need only a few thousand chunks.
 const chunkSlots = 256
 
 // slot is the index entry of one message, whose content is in memory, in a file, or both. A new
@@ -28,9 +28,9 @@ type slot struct {
 // The layout of slot.state.
 const (
 	maxDeliveryCount = 1<<18 - 1 // the delivery count saturates here
-	slotClaimed      = 1 << 18   // claimed for delivery from a length-limited queue (rule 3)
-	slotDeferred     = 1 << 19   // has a retry delay
-	slotPriority     = 20        // shift of the eight-bit level code
+	slotClaimed      = 1 << 18   // reserved for or delivered to a consumer of a length-limited queue (rule 3)
+	slotDeferred     = 1 << 19   // the message has a retry delay
+	slotPriority     = 20        // bit offset of the eight-bit code of the message's priority level
 	slotDying        = 1 << 28   // awaits dead-lettering; the next two bits hold the reason
 	slotReason       = 29
 	slotTransient    = 1 << 31
@@ -50,7 +50,8 @@ func (s *slot) status() Status {
 	}
 }
 
-// changed reports whether the slot has mutable state that the manifest must record.
+// changed reports whether the message has state that its immutable file record cannot hold, such as
+// a delivery count. The snapshot manifest must record that state.
 func (s *slot) changed() bool { return s.state&^slotFixed != 0 }
 
 // size returns the bytes of memory used by the slot's content.
@@ -61,29 +62,29 @@ func (s *slot) size() uint64 {
 	return s.content.MemorySize()
 }
 
-// chunk holds the messages of chunkSlots consecutive sequences. A chunk whose epoch is older than
-// its queue's may be shared with a snapshot and must be copied before it is modified. All times are
-// batch clock values in ms.
+// chunk is the part of a queue's index that covers chunkSlots consecutive sequence numbers. A chunk
+// whose epoch is older than its queue's may be shared with a snapshot and must be copied before it
+// is modified. All times are in Unix ms.
 type chunk struct {
-	index       uint64 // the first sequence is index*chunkSlots + 1
+	index       uint64 // chunk number; its first sequence number is index*chunkSlots + 1
 	epoch       uint64
-	serial      uint64      // unique among the queue's chunks and their copies
-	live        slotSet     // positions of live messages
+	serial      uint64      // ID that is unique among the queue's chunks and their copies
+	live        slotSet     // positions of the messages that consumers can receive
 	dying       slotSet     // positions of messages awaiting dead-lettering
-	leveled     slotSet     // live messages outside the default priority level
-	count       int         // number of live and dying messages
-	unwritten   int         // messages not yet written to a file
-	changed     int         // messages for which slot.changed is true
-	cached      int         // messages whose content is in memory
-	slots       []slot      // removed messages have zero slots; nil while packed
-	packed      []byte      // immutable packed form of slots, or nil
-	page        *store.Page // the page that holds packed; nil if packed is on the heap
-	sum         uint32      // checksum of packed, if it is in a page
-	packedSlots slotSet     // positions encoded in packed
-	width       int         // length of slots when unpacked
-	arrived     []int64     // arrival times, negated under a queue TTL of 0; 0 defers to Queue.arrivals
+	leveled     slotSet     // positions of the live messages with a non-default priority
+	count       int         // number of messages, including those awaiting dead-lettering
+	unwritten   int         // number of messages not yet written to a file
+	changed     int         // number of messages with mutable state, such as a delivery count
+	cached      int         // number of messages whose content is in memory
+	slots       []slot      // one per message, zero if it was removed; nil while the chunk is packed
+	packed      []byte      // compact, immutable encoding of slots; nil unless the chunk is packed
+	page        *store.Page // the memory-mapped page that holds packed; nil if packed is on the heap
+	sum         uint32      // checksum of packed; set only if page is not nil
+	packedSlots slotSet     // positions of the slots that are encoded in packed
+	width       int         // length that slots had before the chunk was packed
+	arrived     []int64     // arrival times, negated if the queue's TTL was 0; 0 means see Queue.arrivals
 	expires     []int64     // per-message expiry times; 0 means never; allocated on demand
-	soonest     int64       // lower bound on expires; 0 if no message expires
+	soonest     int64       // no time in expires is earlier than this; 0 if no message expires
 	deferred    []int64     // earliest redelivery times; allocated on demand
 }
 
@@ -92,19 +93,20 @@ func (c *chunk) first() uint64 { return c.index*chunkSlots + 1 }
 // has reports whether position i holds a live message.
 func (c *chunk) has(i int) bool { return c.live.has(i) }
 
-// contains reports whether position i holds a live or dying message.
+// contains reports whether position i holds a message, either live or awaiting dead-lettering.
 func (c *chunk) contains(i int) bool { return c.live.has(i) || c.dying.has(i) }
 
-// from returns the first live position at or after i, or -1.
+// from returns the position of the first live message at or after position i, or -1.
 func (c *chunk) from(i int) int { return c.live.from(i) }
 
-// after returns the first live position after i, or -1.
+// after returns the position of the first live message after position i, or -1.
 func (c *chunk) after(i int) int { return c.live.from(i + 1) }
 
-// occupied returns the positions of the live and dying messages.
+// occupied returns the positions of all messages, including those that await dead-lettering.
 func (c *chunk) occupied() slotSet { return c.live.or(c.dying) }
 
-// arrivedAt returns the arrival time stored for position i, or 0. See chunk.arrived.
+// arrivedAt returns the arrival time stored for the message at position i, or 0 if none is stored.
+// The time is negated if the queue's TTL was 0 when the message arrived.
 func (c *chunk) arrivedAt(i int) int64 {
 	if i >= len(c.arrived) {
 		return 0
@@ -112,7 +114,7 @@ func (c *chunk) arrivedAt(i int) int64 {
 	return c.arrived[i]
 }
 
-// expiresAt returns the expiry time that position i has from its per-message TTL, or 0 for never.
+// expiresAt returns when the message at position i expires under its own TTL, or 0 for never.
 func (c *chunk) expiresAt(i int) int64 {
 	if i >= len(c.expires) {
 		return 0
@@ -120,7 +122,8 @@ func (c *chunk) expiresAt(i int) int64 {
 	return c.expires[i]
 }
 
-// notBefore returns the earliest redelivery time of position i, or 0 if it has no retry delay.
+// notBefore returns the earliest time at which the message at position i may be redelivered, or 0
+// if it has no retry delay.
 func (c *chunk) notBefore(i int) int64 {
 	if i >= len(c.deferred) {
 		return 0
@@ -128,8 +131,8 @@ func (c *chunk) notBefore(i int) int64 {
 	return c.deferred[i]
 }
 
-// times combines the expiry, arrival and retry times of position i for the message's hash
-// contribution.
+// times combines the expiry, arrival and retry times of the message at position i into one value,
+// which goes into the queue's hash.
 func (c *chunk) times(i int) int64 {
 	times := c.expiresAt(i)
 	if arrived := c.arrivedAt(i); arrived != 0 {

@@ -6,13 +6,14 @@ import (
 	"slices"
 )
 
-// claims indexes the live messages of a length-limited queue that are reserved for or delivered to
-// a consumer (rule 3). All other live messages are ready. The index is derived from the slot
-// states, which snapshots and the hash cover, and is empty in a queue without claims.
+// claims indexes the claimed messages of a length-limited queue: those that are reserved for or
+// delivered to a consumer (rule 3). All other live messages are ready for delivery. The index can
+// be rebuilt from the messages' state flags, so snapshots and the state hash do not include it. It
+// is empty in a queue without claims.
 type claims struct {
-	chunks       map[uint64]*slotSet // keyed by chunk index
+	chunks       map[uint64]*slotSet // positions of the claimed messages, by chunk index
 	count, bytes uint64
-	from         uint64 // lower bound on the ready messages of the default level
+	from         uint64 // no unclaimed message of the default priority has a lower sequence number
 }
 
 func (h *claims) add(c *chunk, position int, body uint32) {
@@ -39,10 +40,11 @@ func (h *claims) remove(c *chunk, position int, body uint32) {
 	h.bytes -= uint64(body)
 }
 
-// Claimed returns the number of claimed messages and their total body size.
+// Claimed returns the number and total body size of the messages that are reserved for or delivered
+// to a consumer.
 func (q *Queue) Claimed() (count, bytes uint64) { return q.claims.count, q.claims.bytes }
 
-// IsClaimed reports whether a message is claimed.
+// IsClaimed reports whether a message is marked as reserved for or delivered to a consumer.
 func (q *Queue) IsClaimed(sequence uint64) bool {
 	if q.claims.count == 0 || sequence == 0 {
 		return false
@@ -51,7 +53,8 @@ func (q *Queue) IsClaimed(sequence uint64) bool {
 	return set != nil && set.has(int((sequence-1)%chunkSlots))
 }
 
-// Claim claims a message. It returns false if the message is not live or is already claimed.
+// Claim marks a message as reserved for a consumer. It returns false if the message is not live or
+// is already claimed.
 func (q *Queue) Claim(sequence uint64) bool {
 	where, position, ok := q.at(sequence)
 	if !ok || q.IsClaimed(sequence) {
@@ -64,7 +67,8 @@ func (q *Queue) Claim(sequence uint64) bool {
 	return true
 }
 
-// Unclaim makes a claimed message ready again. It returns false if the message is not claimed.
+// Unclaim ends a message's reservation for a consumer, which makes it ready for delivery again. It
+// returns false if the message is not claimed.
 func (q *Queue) Unclaim(sequence uint64) bool {
 	if !q.IsClaimed(sequence) {
 		return false
@@ -78,7 +82,8 @@ func (q *Queue) Unclaim(sequence uint64) bool {
 	return true
 }
 
-// UnclaimAll releases all claims, in time proportional to their number.
+// UnclaimAll makes all messages that are reserved for consumers ready for delivery again. Its cost
+// is proportional to their number.
 func (q *Queue) UnclaimAll() {
 	for _, r := range q.ClaimedRuns() {
 		for sequence := r.From; sequence <= r.To; sequence++ {
@@ -87,7 +92,8 @@ func (q *Queue) UnclaimAll() {
 	}
 }
 
-// ClaimedRuns returns the claimed messages as ascending, disjoint runs.
+// ClaimedRuns returns the sequence numbers of the messages that are reserved for consumers, as
+// ascending, disjoint ranges.
 func (q *Queue) ClaimedRuns() (runs []Run) {
 	if q.claims.count == 0 {
 		return nil
@@ -106,7 +112,8 @@ func (q *Queue) ClaimedRuns() (runs []Run) {
 	return runs
 }
 
-// WithoutClaimed returns the ascending, disjoint runs with the claimed messages removed.
+// WithoutClaimed returns the given sequence ranges without the messages that are reserved for
+// consumers. The ranges must be ascending and disjoint.
 func (q *Queue) WithoutClaimed(runs []Run) []Run {
 	if q.claims.count == 0 {
 		return runs
@@ -126,7 +133,8 @@ func (q *Queue) WithoutClaimed(runs []Run) []Run {
 	return out
 }
 
-// WithClaimed returns the union of the ascending, disjoint runs and the claimed messages.
+// WithClaimed returns the given sequence ranges plus the messages that are reserved for consumers.
+// The ranges must be ascending and disjoint.
 func (q *Queue) WithClaimed(runs []Run) []Run {
 	if q.claims.count == 0 {
 		return runs
@@ -134,21 +142,22 @@ func (q *Queue) WithClaimed(runs []Run) []Run {
 	return NormalizeRuns(append(q.ClaimedRuns(), runs...))
 }
 
-// CountReadyOutside returns the number of live messages that are neither claimed nor in the
-// ascending, disjoint runs.
+// CountReadyOutside returns the number of live messages that are neither reserved for a consumer
+// nor in the given sequence ranges, which must be ascending and disjoint.
 func (q *Queue) CountReadyOutside(runs []Run) uint64 {
 	taken := q.CountLive(runs) + q.claims.count
 	for index, set := range q.claims.chunks {
 		covered, _ := within(runs, index*chunkSlots+1)
 		for w, word := range set {
-			taken -= uint64(bits.OnesCount64(word & covered[w])) // claimed and in runs: counted twice
+			taken -= uint64(bits.OnesCount64(word & covered[w])) // messages both claimed and in runs were counted twice
 		}
 	}
 	return q.count - taken
 }
 
-// firstReady returns the first unclaimed message of a level. For the default level it resumes at
-// the previous result, because any number of dying messages may precede it.
+// firstReady returns the first unclaimed message of the priority level with the given code. For the
+// default level, the search resumes at the previous result, to avoid rescanning the many messages
+// before it that may await dead-lettering.
 func (q *Queue) firstReady(code uint8) (uint64, bool) {
 	if code != 0 {
 		return q.firstReadyIn(code)
@@ -175,8 +184,8 @@ func (q *Queue) firstReady(code uint8) (uint64, bool) {
 	return 0, false
 }
 
-// firstReadyIn implements firstReady for a non-default level. Its cost is proportional to the
-// chunks, not the claims.
+// firstReadyIn returns the first unclaimed message of a non-default priority level. Its cost
+// depends on the number of chunks, not on the number of claimed messages.
 func (q *Queue) firstReadyIn(code uint8) (uint64, bool) {
 	l := q.findLevel(code)
 	if l == nil {
@@ -194,9 +203,9 @@ func (q *Queue) firstReadyIn(code uint8) (uint64, bool) {
 	return 0, false
 }
 
-// ClaimDeliverable claims up to limit messages with sequences of at least from that are deliverable
-// at batch clock now, and returns how many it claimed. It takes the highest priority first, and the
-// oldest message within a priority. defaultLevel is as for LevelCodes.
+// ClaimDeliverable claims up to limit messages that are deliverable at time now and have a sequence
+// number of at least from. It returns how many it claimed. It takes the highest priority first, and
+// the oldest message within a priority. defaultLevel is the priority of messages that set none.
 func (q *Queue) ClaimDeliverable(defaultLevel uint8, from, limit uint64, now int64) (n uint64) {
 	if limit == 0 || from > q.last {
 		return 0
@@ -218,13 +227,14 @@ func (q *Queue) ClaimDeliverable(defaultLevel uint8, from, limit uint64, now int
 	return n
 }
 
-// NextToDrop returns the ready message that drop-head overflow removes first: the oldest of the
-// lowest priority. defaultLevel is as for LevelCodes.
+// NextToDrop returns the unclaimed message that the drop-head overflow policy removes first: the
+// oldest one of the lowest priority. defaultLevel is the priority of messages that set none.
 func (q *Queue) NextToDrop(defaultLevel uint8) (sequence uint64, ok bool) {
 	if sequence, ok = q.firstReadyOfLowestLevel(defaultLevel); !ok {
 		return 0, false
 	}
-	// Its neighbours are likely to be dropped next, so unpack their chunk only once.
+	// The following messages are likely to be dropped next. Unpack their chunk now, so that it is
+	// not decoded again for each of them.
 	if where, _, _ := q.at(sequence); q.chunks[where].packed != nil {
 		q.writable(where)
 	}

@@ -10,10 +10,11 @@ import (
 )
 
 // compactionCandidates returns the files of a queue that should be compacted and whose live records
-// fit in the available space (rule 16). A file qualifies if:
+// fit in the available disk space (rule 16). A record is dead once its message has been removed. A
+// file qualifies if:
 //
 //   - it is mostly dead, and the queue's files as a whole are large and mostly dead;
-//   - it is mostly dead and large, where a nearly full disk lowers the threshold; or
+//   - it is mostly dead and large, with a lower size threshold on a nearly full disk; or
 //   - it is small, and the queue has too many small files.
 //
 // more is true if some qualifying files did not fit.
@@ -104,7 +105,7 @@ func (f *Files) copyLive(number uint64, q *queueFiles, old []uint32, withQueue f
 		})
 		var damage *store.Damage
 		if errors.As(err, &damage) {
-			f.ReportCorruption(damage) // keep the corrupt file; its partial copy is dead space
+			f.ReportCorruption(damage) // keep the corrupt file; the records already copied from it stay unused
 			continue
 		} else if err != nil {
 			w.Abandon()

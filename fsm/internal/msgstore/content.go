@@ -13,8 +13,8 @@ type Content struct {
 	Exchange, RoutingKey string
 	Properties, Body     []byte
 	Hash                 uint64    // result of Digest, computed once (rule 15)
-	ID                   [2]uint64 // log index and position in the entry
-	Transient            bool      // dropped at a cold start (rule 13)
+	ID                   [2]uint64 // index of the publishing log entry, and the message's position in it
+	Transient            bool      // the message is dropped when the whole cluster restarts (rule 13)
 	Deaths               uint8     // number of leading x-death entries written by the broker
 }
 
@@ -43,7 +43,7 @@ func (c *Content) copyTo(msg *Message) {
 	msg.Properties, msg.Body, msg.ID, msg.Deaths = c.Properties, c.Body, c.ID, c.Deaths
 }
 
-// contentOf returns a content that aliases the record.
+// contentOf returns a Content that shares its strings and slices with the record r.
 func contentOf(r *store.Record) *Content {
 	return &Content{Exchange: r.Exchange, RoutingKey: r.RoutingKey, Properties: r.Properties, Body: r.Body, Hash: r.Hash,
 		ID: r.ID, Transient: r.Transient, Deaths: r.Deaths}
@@ -53,8 +53,9 @@ func contentOf(r *store.Record) *Content {
 // copy. A nil map disables sharing.
 type contentCopies map[*Content]*Content
 
-// newContentCopies returns an empty map if contents stay in memory and several queues have
-// unwritten messages, and nil otherwise.
+// newContentCopies returns the map through which queues share the copies of their contents. It
+// returns nil if there is nothing to share: keep is false, so written contents do not stay in
+// memory, or at most one queue has unwritten messages.
 func newContentCopies(views []QueueView, keep bool) contentCopies {
 	if !keep {
 		return nil
@@ -74,7 +75,7 @@ func newContentCopies(views []QueueView, keep bool) contentCopies {
 	return nil
 }
 
-// copyOf returns a copy of c that does not pin the log entry that published it.
+// copyOf returns a deep copy of c, so that the log entry that published c can be garbage collected.
 func (cs contentCopies) copyOf(c *Content) *Content {
 	if copied := cs[c]; copied != nil {
 		return copied

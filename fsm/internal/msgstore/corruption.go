@@ -64,8 +64,8 @@ func (f *Files) Corruptions() (all []store.Damage, missing bool) {
 	return all, f.corruptions.missing
 }
 
-// FindHash returns the sequence of the first live or dying message whose Content.Hash is hash, or 0
-// if there is none. It scans the whole queue.
+// FindHash returns the sequence number of the first message whose Content.Hash is hash, or 0 if
+// there is none. It scans the whole queue, including the messages that await dead-lettering.
 func (q *Queue) FindHash(hash uint64) (sequence uint64) {
 	var cache SlotCache
 	q.eachStored(1, func(c *chunk, position int) bool {
@@ -79,11 +79,12 @@ func (q *Queue) FindHash(hash uint64) (sequence uint64) {
 
 // RecordRef refers to the encoded record of one message. See Queue.RecordOf.
 type RecordRef struct {
-	frame []byte // set if the content is in memory
+	frame []byte // the encoded record; set only if the message's content is in memory
 	slot  slot
 }
 
-// RecordOf returns a reference to the record of a live or dying message. It does no I/O.
+// RecordOf returns a reference to the file record of a message, which may be live or awaiting
+// dead-lettering. It does no I/O.
 func (q *Queue) RecordOf(sequence uint64) (ref RecordRef, ok bool) {
 	where, position, ok := q.slotOf(sequence)
 	if !ok || !q.chunks[where].contains(position) {

@@ -110,8 +110,8 @@ func TestCorruptionOfAnyByteIsReported(t *testing.T) {
 	}
 }
 
-// equalDisk compares one queue with want. It temporarily restores the good bytes of the file, which
-// want shares with the snapshot through a hard link.
+// equalDisk compares one queue of b with the same queue of want. While it reads want, it writes the
+// uncorrupted bytes good back to the named file, because want shares that file through a hard link.
 func (b *backlog) equalDisk(want *backlog, queue uint64, good []byte, name string) error {
 	a := &backlog{queues: map[uint64]*Queue{queue: b.queues[queue]}, files: b.files}
 	got, err := a.contents()
@@ -248,7 +248,7 @@ func TestBytesBeyondTheRecordedLengthAreIgnored(t *testing.T) {
 	if err := next.equal(b); err != nil {
 		t.Fatal(err)
 	}
-	for _, q := range []*backlog{next, b} { // b is the reference that was not restored
+	for _, q := range []*backlog{next, b} { // append to both the restored backlog and the original
 		q.queues[1].Append(&Content{Body: []byte("new"), Hash: 9}, 0)
 	}
 	if err := next.snapshot().Persist(newTestSink(t, options.Files, dir)); err != nil {

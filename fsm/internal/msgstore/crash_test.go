@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// step applies the deterministic changes of round n.
+// step adds and removes messages in two queues. The changes depend only on the round number n.
 func (b *backlog) step(n int) {
 	r := rand.New(rand.NewPCG(uint64(n), 7))
 	for number := uint64(1); number <= 2; number++ {
@@ -125,7 +125,7 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		}
 		return nil
 	}
-	for i, meta := range slices.Backward(metas) { // newest last: continuing from it deletes older snapshots
+	for i, meta := range slices.Backward(metas) { // check the newest last, because resuming from it deletes the older ones
 		if i == 0 && meta.Index != done && meta.Index != done+1 {
 			return fmt.Errorf("the newest snapshot has unexpected index %d", meta.Index)
 		}

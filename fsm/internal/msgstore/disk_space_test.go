@@ -137,8 +137,8 @@ func TestIdleQueueIsCompactedWhenSpaceIsLow(t *testing.T) {
 	}
 }
 
-// Files roll earlier on a full disk, so that compaction has space and more files can be dropped
-// whole.
+// On a nearly full disk, a queue starts new files at a smaller size, so that compaction has space
+// and more files can be deleted without compaction.
 func TestFilesBecomeSmallerOnAFullDisk(t *testing.T) {
 	for space, want := range map[int64]int64{0: minRollBytes, 64 << 20: 8 << 20, 1 << 40: rollBytes} {
 		b := newBacklog(t, Options{Files: vfs.NewMem(), Dir: "/messages", Room: func() (int64, bool) { return space, false }})

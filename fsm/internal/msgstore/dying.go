@@ -4,7 +4,7 @@ package msgstore
 // log entry moves them to their destinations.
 type dying struct {
 	count, bytes uint64
-	from         uint64 // lower bound on their sequences
+	from         uint64 // none of these messages has a lower sequence number
 }
 
 func (d *dying) add(sequence uint64, body uint32) {
@@ -48,7 +48,8 @@ func (q *Queue) MarkDying(sequence uint64, reason uint8) bool {
 	return true
 }
 
-// DeathReason returns the reason passed to MarkDying. ok is false if the message is not dying.
+// DeathReason returns why a message is to be dead-lettered, as passed to MarkDying. ok is false if
+// the message does not await dead-lettering.
 func (q *Queue) DeathReason(sequence uint64) (reason uint8, ok bool) {
 	where, position, ok := q.slotOf(sequence)
 	if !ok || !q.chunks[where].dying.has(position) {
@@ -85,7 +86,8 @@ func (q *Queue) RemoveDying(sequence uint64) {
 	q.dropEmpty(where)
 }
 
-// NextDying returns the first dying sequence that is at least from and not in without.
+// NextDying returns the first message that awaits dead-lettering, has a sequence number of at least
+// from, and is not in the set without.
 func (q *Queue) NextDying(from uint64, without SequenceSet) (uint64, bool) {
 	if from = max(from, q.dying.from, 1); q.dying.count == 0 || from > q.last {
 		return 0, false
@@ -107,8 +109,8 @@ func (q *Queue) NextDying(from uint64, without SequenceSet) (uint64, bool) {
 	return 0, false
 }
 
-// ListDying is like List for dying messages, skipping those in without, which must all be dying. It
-// stops scanning after the last dying message.
+// ListDying is like List, but lists the messages that await dead-lettering. It skips those in the
+// set without, which must contain only such messages. It stops scanning after the last of them.
 func (q *Queue) ListDying(from uint64, without SequenceSet, count, bytes int) (out []Message, loads []PendingRead) {
 	var cache SlotCache
 	count = min(count, int(q.dying.count)-without.count)

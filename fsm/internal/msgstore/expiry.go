@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// chunkExpiry records that no message of a chunk expires before batch clock at, in ms.
+// chunkExpiry records that no message of a chunk expires before the time at, in Unix ms.
 type chunkExpiry struct {
 	at    int64
 	chunk uint64 // chunk index
@@ -26,8 +26,8 @@ func (h *expiryHeap) Pop() any {
 	return last
 }
 
-// expireAt sets the per-message expiry time (see Message.Expires) of a message in the writable
-// chunk c.
+// expireAt sets the expiry time that a message has from its own TTL (see Message.Expires). The
+// message's chunk c must not be shared with a snapshot.
 func (q *Queue) expireAt(c *chunk, position int, at int64) {
 	c.expires = q.setTime(c.expires, position, at)
 	if q.schedule != nil {
@@ -41,7 +41,8 @@ func (q *Queue) expireAt(c *chunk, position int, at int64) {
 	}
 }
 
-// expiryHeapSlack is the number of heap elements allowed in addition to two per chunk.
+// expiryHeapSlack sets when the expiry heap is rebuilt: once it has more than two elements per
+// chunk plus this many.
 const expiryHeapSlack = 64
 
 // pruneExpiryHeap rebuilds the heap when most of it is stale, so that quickly consumed messages
@@ -59,8 +60,8 @@ func (q *Queue) pruneExpiryHeap() {
 	heap.Init(&q.expiring)
 }
 
-// ListExpired returns, in ascending order, the sequences of up to limit live messages that have
-// expired at batch clock now. If there are more, the selection is unspecified.
+// ListExpired returns, in ascending order, the sequence numbers of up to limit live messages that
+// have expired at time now. If more have expired, it is unspecified which of them it returns.
 func (q *Queue) ListExpired(now int64, limit int) (sequences []uint64) {
 	defer func() { // the heap may list a chunk twice
 		slices.Sort(sequences)
@@ -91,8 +92,8 @@ func (q *Queue) ListExpired(now int64, limit int) (sequences []uint64) {
 	return sequences
 }
 
-// maxStillDue limits how many chunks with remaining expired messages refreshExpiry examines per
-// call.
+// maxStillDue is the number of chunks that still hold expired messages after which a call of
+// refreshExpiry stops.
 const maxStillDue = 256
 
 // refreshExpiry recomputes the heap elements that are due at now. It stops after maxStillDue chunks
@@ -126,9 +127,9 @@ func (q *Queue) refreshExpiry(now int64) {
 	}
 }
 
-// Expire ends the messages in ascending, disjoint runs that have expired at batch clock now and are
-// not claimed, and returns their number. If kill is nil it removes them. Otherwise it calls kill
-// for each in order, and kill must call MarkDying.
+// Expire ends the unclaimed messages in runs that have expired at time now, and returns their
+// number. The runs must be ascending and disjoint. If kill is nil, Expire removes the messages.
+// Otherwise it calls kill for each in order, and kill must call MarkDying.
 func (q *Queue) Expire(runs []Run, now int64, kill func(sequence uint64)) (n uint64) {
 	for at := uint64(1); len(runs) > 0; {
 		at = max(at, runs[0].From)
@@ -146,8 +147,8 @@ func (q *Queue) Expire(runs []Run, now int64, kill func(sequence uint64)) (n uin
 	return n
 }
 
-// expireChunk ends those of the named messages in one chunk that have expired and are not claimed,
-// and returns their number. See Expire for kill.
+// expireChunk does the work of Expire for the chunk q.chunks[where]. It considers only the
+// positions in named, and returns the number of messages that it removed or passed to kill.
 func (q *Queue) expireChunk(where int, named slotSet, now int64, kill func(sequence uint64)) uint64 {
 	c := q.chunks[where]
 	named = named.and(c.live)

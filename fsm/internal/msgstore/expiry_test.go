@@ -7,7 +7,7 @@ func TestExpiryHeapIsBounded(t *testing.T) {
 	var m Queue
 	const day = 24 * 60 * 60 * 1000
 	for now := range int64(200_000) {
-		m.Append(new(Content), now+day-now%chunkSlots*1000) // each expires before its predecessor
+		m.Append(new(Content), now+day-now%chunkSlots*1000) // each message expires before the previous one
 		if now >= 10 {
 			m.Remove(uint64(now) - 9)
 		}

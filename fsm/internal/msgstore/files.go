@@ -25,14 +25,14 @@ const (
 	// size shrinks to minRollBytes so that there is space to compact a file.
 	rollBytes        = 64 << 20
 	minRollBytes     = 1 << 20
-	rollSpaceDivisor = 8 // a file takes at most 1/rollSpaceDivisor of the available space
+	rollSpaceDivisor = 8 // a file takes at most 1/rollSpaceDivisor of the available disk space
 	// writeBatch is the number of queues whose files a snapshot keeps open at once. syncConcurrency
 	// limits their concurrent fsyncs.
 	writeBatch      = 64
 	syncConcurrency = 16
-	// smallSyncBytes is the largest unsynced size at which a file is fsynced concurrently with
-	// others. Several large fsyncs could starve Apply of CPUs, because the Go runtime is slow to
-	// notice threads that are blocked on the disk.
+	// smallSyncBytes is the most unsynced data that a file may have to be fsynced concurrently with
+	// other files. Several large fsyncs at once could leave the state machine without a CPU,
+	// because the Go runtime is slow to notice threads that are blocked on the disk.
 	smallSyncBytes = 256 << 10
 	// maxSmallFiles is the number of files below smallFileBytes that a queue may have before they
 	// are merged. Every process start begins new files.
@@ -52,7 +52,7 @@ type Files struct {
 	compactionPending atomic.Bool // the last snapshot lacked the space to finish compaction
 
 	corruptions   corruptions
-	needsSnapshot atomic.Bool // see NeedsSnapshot
+	needsSnapshot atomic.Bool // the files were repaired or copied, and no snapshot refers to them yet
 
 	mu     sync.Mutex // held while a snapshot writes; guards queues
 	queues map[uint64]*queueFiles
@@ -61,13 +61,13 @@ type Files struct {
 // queueFiles tracks the message files of one queue.
 type queueFiles struct {
 	next     uint32                // number of the next file
-	files    map[uint32]store.File // finished and fsynced; Live and Valid are as of the last snapshot
+	files    map[uint32]store.File // finished, fsynced files by number; their live ranges date from the last snapshot
 	open     uint32                // the file that the next snapshot appends to; 0 to start a new one
-	version  uint64                // Queue.version that entry describes
-	known    bool                  // entry is valid
+	version  uint64                // the queue's change counter (Queue.version) when entry was built
+	known    bool                  // whether the cached manifest entry is valid
 	lowSpace bool                  // disk space was low at the last compaction check
 	entry    store.Queue
-	spans    map[uint64]span // cached spans of the last view, by chunk serial
+	spans    map[uint64]span // file ranges of the chunks in the last snapshot, cached by chunk serial
 }
 
 func newFiles(dir *store.Dir, o Options) *Files {
@@ -86,7 +86,7 @@ func newFiles(dir *store.Dir, o Options) *Files {
 }
 
 // Lease keeps the current files readable until Release is called, even if compaction or Retire
-// removes them. A Snapshot needs a lease from its capture until it has been written.
+// removes them. A Snapshot needs a lease from the time it is taken until it has been written.
 func (f *Files) Lease() { f.dir.Lease() }
 
 // Release ends one Lease.
@@ -101,8 +101,8 @@ func (f *Files) Retire() { f.dir.Retire() }
 // CompactionPending reports whether the last snapshot lacked the disk space to finish compaction.
 func (f *Files) CompactionPending() bool { return f.compactionPending.Load() }
 
-// NeedsSnapshot reports whether the files were repaired or copied from a stream, and no snapshot
-// refers to them yet.
+// NeedsSnapshot reports whether the files should be included in a snapshot soon: they were repaired
+// or copied from a snapshot stream, and no local snapshot refers to them yet.
 func (f *Files) NeedsSnapshot() bool { return f.needsSnapshot.Load() }
 
 // forQueue returns the file list of a queue, creating it if necessary.
@@ -124,9 +124,10 @@ type writeJob struct {
 	locations []location    // where the unwritten messages were written, in order
 }
 
-// write appends the views' unwritten messages to their queues' files, compacts mostly dead files,
-// and returns the manifest entries. Messages acknowledged before the views were taken are never
-// written. keep and withQueue are Snapshot.KeepContents and Snapshot.WithQueue.
+// write appends each queue's unwritten messages to its files, compacts files that consist mostly of
+// removed messages, and returns the queues' manifest entries. Messages acknowledged before the
+// views were taken are never written. The parameters keep and withQueue are documented at
+// Snapshot.KeepContents and Snapshot.WithQueue.
 func (f *Files) write(views []QueueView, keep bool, withQueue func(uint64, func(*Queue))) ([]store.Queue, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -161,7 +162,7 @@ func (f *Files) write(views []QueueView, keep bool, withQueue func(uint64, func(
 	return entries, nil
 }
 
-// removeDeletedQueues removes the files of the queues that are not among the views.
+// removeDeletedQueues removes the files of deleted queues, which are the queues missing from views.
 func (f *Files) removeDeletedQueues(views []QueueView) {
 	for number, q := range f.queues {
 		_, found := slices.BinarySearchFunc(views, number, func(v QueueView, n uint64) int { return cmp.Compare(v.number, n) })
@@ -206,15 +207,16 @@ func (f *Files) append(jobs []*writeJob) (err error) {
 
 // appendQueue writes the unwritten messages of one queue. The caller must finish the last file.
 //
-// Like the other long loops of a snapshot, it yields between chunks. The Go runtime preempts only
-// after 10 to 20 ms, which would delay Apply by that much on a machine with few CPUs.
+// Like the other long loops of a snapshot, it yields the CPU between chunks. The Go runtime
+// preempts a goroutine only after 10 to 20 ms, which would delay the state machine by that much on
+// a machine with few CPUs.
 func (f *Files) appendQueue(j *writeJob) error {
 	roll, rolled := f.rollSize(), false
 	unwritten := 0
 	for _, c := range j.view.chunks {
 		unwritten += c.unwritten
 	}
-	j.locations = make([]location, 0, unwritten) // copying a huge slice to grow it is not preemptible
+	j.locations = make([]location, 0, unwritten) // preallocated, because growing a huge slice cannot be preempted
 	for _, c := range j.view.chunks {
 		if c.unwritten == 0 {
 			continue
@@ -256,8 +258,8 @@ func (f *Files) rollSize() int64 {
 	return min(f.rollBytes, max(space/rollSpaceDivisor, minRollBytes))
 }
 
-// openWriter reopens the queue's last file if that is allowed and it is below the roll size, and
-// otherwise creates a new file.
+// openWriter reopens the queue's last file for appending if mayContinue is true and the file is
+// shorter than roll bytes. Otherwise it creates a new file.
 func (f *Files) openWriter(j *writeJob, mayContinue bool, roll int64) (*store.Writer, error) {
 	q := j.queue
 	if file, ok := q.files[q.open]; ok && mayContinue && file.Length < roll {

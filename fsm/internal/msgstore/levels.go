@@ -12,12 +12,12 @@ import (
 
 func levelCode(state uint32) uint8 { return uint8(state >> slotPriority) }
 
-// level is the ordered set of live messages with one level code. It is derived from the messages
-// and is not replicated.
+// level is the ordered set of a queue's live messages that have one priority. It is derived from
+// the messages and is not replicated.
 type level struct {
 	code  uint8
 	count uint64
-	pages []levelPage // ascending by chunk; no page is empty
+	pages []levelPage // the messages, grouped by chunk in ascending order; no group is empty
 }
 
 type levelPage struct {
@@ -62,7 +62,7 @@ func (l *level) remove(chunk uint64, position int) {
 	}
 }
 
-// next returns the level's first sequence that is at least from.
+// next returns the lowest sequence number in the priority level that is at least from.
 func (l *level) next(from uint64) (uint64, bool) {
 	from = max(from, 1)
 	at, found := l.find((from - 1) / chunkSlots)
@@ -79,13 +79,13 @@ func (l *level) next(from uint64) (uint64, bool) {
 	return 0, false
 }
 
-// last returns the level's last sequence. The level must not be empty.
+// last returns the highest sequence number in the priority level, which must not be empty.
 func (l *level) last() uint64 {
 	p := &l.pages[len(l.pages)-1]
 	return p.chunk*chunkSlots + 1 + uint64(p.set.last())
 }
 
-// findLevel returns the level with the given code, or nil if it has no messages.
+// findLevel returns the priority level with the given code, or nil if it has no messages.
 func (q *Queue) findLevel(code uint8) *level {
 	for _, l := range q.levels {
 		if l.code == code {
@@ -95,7 +95,8 @@ func (q *Queue) findLevel(code uint8) *level {
 	return nil
 }
 
-// addToLevel adds a message of the writable chunk c to the level encoded in state.
+// addToLevel adds a message to the priority level encoded in its slot state. The message's chunk c
+// must not be shared with a snapshot.
 func (q *Queue) addToLevel(c *chunk, position int, state uint32) {
 	code := levelCode(state)
 	if code == 0 {
@@ -111,7 +112,8 @@ func (q *Queue) addToLevel(c *chunk, position int, state uint32) {
 	c.leveled.add(position)
 }
 
-// removeFromLevels removes the given positions of c from their levels. It does not modify c.
+// removeFromLevels removes the messages at the given positions of chunk c from their priority
+// levels. It does not modify c.
 func (q *Queue) removeFromLevels(c *chunk, slots []slot, which slotSet) {
 	for i := which.from(0); i >= 0; i = which.from(i + 1) {
 		l := q.findLevel(levelCode(slots[i].state))
@@ -122,7 +124,8 @@ func (q *Queue) removeFromLevels(c *chunk, slots []slot, which slotSet) {
 	}
 }
 
-// NextInLevel returns the first live sequence in a level that is at least from.
+// NextInLevel returns the first live message of a priority level whose sequence number is at least
+// from.
 func (q *Queue) NextInLevel(code uint8, from uint64) (uint64, bool) {
 	if code != 0 {
 		if l := q.findLevel(code); l != nil {
@@ -152,8 +155,9 @@ func (q *Queue) NextInLevel(code uint8, from uint64) (uint64, bool) {
 	return 0, false
 }
 
-// LevelCodes appends the codes of the levels that have live messages, highest priority first.
-// defaultLevel is the priority of code 0, which determines where that code is placed.
+// LevelCodes appends the codes of the priority levels that have live messages, highest priority
+// first. Code 0 stands for the messages that set no priority, and is sorted as if it had the
+// priority defaultLevel.
 func (q *Queue) LevelCodes(defaultLevel uint8, into []uint8) []uint8 {
 	others := uint64(0)
 	for _, l := range q.levels {
@@ -161,7 +165,7 @@ func (q *Queue) LevelCodes(defaultLevel uint8, into []uint8) []uint8 {
 	}
 	rest := q.count > others
 	for _, l := range slices.Backward(q.levels) {
-		if rest && l.code <= defaultLevel { // if defaultLevel > 0, a code is its level plus one
+		if rest && l.code <= defaultLevel { // if defaultLevel > 0, l.code is the priority plus one
 			into, rest = append(into, 0), false
 		}
 		into = append(into, l.code)
@@ -172,7 +176,7 @@ func (q *Queue) LevelCodes(defaultLevel uint8, into []uint8) []uint8 {
 	return into
 }
 
-// LevelOf returns the level code of a live message, or 0 if the message is not live.
+// LevelOf returns the code of a live message's priority level, or 0 if the message is not live.
 func (q *Queue) LevelOf(sequence uint64) uint8 {
 	if len(q.levels) == 0 {
 		return 0
@@ -180,7 +184,8 @@ func (q *Queue) LevelOf(sequence uint64) uint8 {
 	return levelCode(q.state(sequence))
 }
 
-// LastInLevel returns an upper bound on the sequences in a level that LevelCodes has listed.
+// LastInLevel returns an upper bound on the sequence numbers in a priority level. The code must be
+// one that LevelCodes returned.
 func (q *Queue) LastInLevel(code uint8) uint64 {
 	if code == 0 {
 		return q.last

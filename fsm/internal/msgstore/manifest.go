@@ -8,24 +8,24 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// span is a contiguous range of records in one file. Nearly every chunk of a backlog is a single
-// span of unchanged messages. Chunks are immutable once viewed, so their spans can be cached, and
-// building a manifest entry costs only as much as what changed.
+// span is a contiguous range of records in one file. In a backlog, the messages of nearly every
+// chunk form a single span. A chunk never changes once a snapshot has captured it, so its span can
+// be cached, and building a manifest entry only needs to examine the chunks that changed.
 type span struct {
 	file     uint32
 	messages uint32
 	extent   store.Extent
 }
 
-// chunksPerYield is the number of chunks described before yielding the CPU.
+// chunksPerYield is the number of chunks that manifestEntry processes before it yields the CPU.
 const chunksPerYield = 64
 
-// manifestEntry builds the manifest entry of a view. locations lists, in order, where the view's
-// unwritten messages were written. known holds the cached spans of an earlier view by chunk serial,
-// and may be nil.
+// manifestEntry builds the manifest entry of the queue captured in v. locations lists, in order,
+// where the queue's previously unwritten messages were written. known holds the file ranges cached
+// by the previous call, by chunk serial, and may be nil.
 //
-// It also returns the files in use, with Live, Valid and a Length derived from the live records,
-// and the spans to cache for the next view.
+// It also returns the files in use, with their Live, Valid and Length fields derived from the live
+// records, and the file ranges to cache for the next call.
 func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (store.Queue, map[uint32]store.File, map[uint64]span) {
 	d := entryBuilder{entry: store.Queue{Number: v.number, Last: v.last, Count: v.count, Bytes: v.bytes, Sum: v.sum},
 		files: make(map[uint32]*store.File), sorted: true, locations: locations}
@@ -59,12 +59,13 @@ func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (s
 type entryBuilder struct {
 	entry     store.Queue
 	files     map[uint32]*store.File
-	file      *store.File // the file most recently added to
-	sorted    bool        // the extents of every file are in ascending order
-	locations []location  // locations not consumed yet
+	file      *store.File // the file of the most recently added record
+	sorted    bool        // whether the byte ranges of every file are in ascending order
+	locations []location  // locations of the newly written messages that are still to be added
 }
 
-// addChunk adds each message of c. ok is true if the whole chunk is one span that can be cached.
+// addChunk adds each message of c to the manifest entry. ok is true if the messages form one
+// contiguous file range, whole, that can be cached for the next snapshot.
 func (d *entryBuilder) addChunk(c *chunk) (whole span, ok bool) {
 	ok = true
 	var cache SlotCache

@@ -32,9 +32,10 @@ type location struct {
 	file     uint32
 }
 
-// setLocation records that a message has moved from file number from (0 for memory) to p. On the
-// first write it replaces the content with copied, or evicts it if copied is nil. It ignores a
-// message that is gone or no longer in from.
+// setLocation records that a message has moved to the location p from the file numbered from, where
+// 0 means memory. If the message comes from memory, its content is replaced with copied, or evicted
+// if copied is nil. setLocation does nothing if the message has been removed or is no longer in
+// that file.
 func (q *Queue) setLocation(p location, from uint32, copied *Content) {
 	where, position, ok := q.slotOf(p.sequence)
 	if !ok || !q.chunks[where].contains(position) {
@@ -66,9 +67,9 @@ func (q *Queue) evictContent(c *chunk, s *slot) {
 	}
 }
 
-// evict drops written contents from memory, newest first, until at most keep bytes remain. Each
-// call processes at most limit chunks, going down from position end. It returns the position at
-// which to continue, or 0 when it is done.
+// evict drops message contents that are already in a file from memory, newest first, until at most
+// keep bytes remain. Each call processes at most limit chunks, going backwards from
+// q.chunks[end-1]. It returns the value of end for the next call, or 0 when it is done.
 func (q *Queue) evict(keep uint64, end, limit int) int {
 	end = min(end, len(q.chunks))
 	for ; end > 0 && limit > 0 && q.memory > keep; end, limit = end-1, limit-1 {
@@ -89,17 +90,17 @@ func (q *Queue) evict(keep uint64, end, limit int) int {
 	return end
 }
 
-// headCacheBytes is how much of the head of a queue stays in memory after it is written, budget
-// permitting. Copying more would cost a tenth of a CPU under full load, for messages that can be
-// read back from their file before a consumer reaches them.
+// headCacheBytes is how many bytes of messages at the head of a queue stay in memory after they are
+// written, if the memory budget allows. Keeping more would cost a tenth of a CPU in copying under
+// full load, and later messages can be read back from their file before a consumer reaches them.
 const headCacheBytes = 16 << 20
 
-// install updates the queue with the locations of its newly written messages. Contents near the
-// head are replaced by copies and the others are evicted, which releases their log entries either
-// way.
+// install updates the queue with the file locations of its newly written messages. It copies the
+// contents of messages near the head of the queue and evicts the others from memory. Either way,
+// the log entries that published the messages can then be garbage collected.
 func (j *writeJob) install(keep bool, shared contentCopies, withQueue func(uint64, func(*Queue))) {
 	locations := j.locations
-	var ahead uint64 // estimated bytes before the chunk, from the average message size
+	var ahead uint64 // bytes of messages ahead of this chunk, estimated from the average size
 	for _, c := range j.view.chunks {
 		near := ahead < headCacheBytes
 		ahead += uint64(c.count) * (contentBytes + j.view.bytes/max(j.view.count, 1))
@@ -127,8 +128,9 @@ func (j *writeJob) install(keep bool, shared contentCopies, withQueue func(uint6
 	}
 }
 
-// releaseMemory packs the chunks that have changed, then evicts written contents until they fit the
-// budget. Each queue keeps a proportional share, starting at its head.
+// releaseMemory packs the index chunks that have changed, then evicts message contents that are
+// already in a file until the rest fit the memory budget. Each queue keeps the same fraction of its
+// contents, starting at its head.
 func (s *Snapshot) releaseMemory() {
 	views, withQueue := s.Views, s.WithQueue
 	for i := range views {

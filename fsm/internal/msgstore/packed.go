@@ -5,10 +5,11 @@ import (
 	"encoding/binary"
 )
 
-// A packed chunk encodes its live and dying slots in order. Each slot is an 8-byte hash followed by
-// a byte of the flags below. A flag is set if the field differs from its prediction: that the
-// record directly follows the previous one in the same file, with the same sizes and state. The
-// byte is almost always 0. The differing fields follow as varints, in flag order.
+// A packed chunk encodes the slots of its messages in order. Each slot is an 8-byte hash followed
+// by a byte of the flags below. A record is expected to directly follow the previous one in the
+// same file and to have the same sizes and state, so the byte is almost always 0. A flag is set for
+// each field that differs from this expectation. The differing fields follow as varints, in flag
+// order.
 const (
 	packedFile = 1 << iota
 	packedOffset
@@ -17,15 +18,15 @@ const (
 	packedState
 )
 
-// packable reports whether the chunk is unpacked, not empty, and has all its contents only in
-// files.
+// packable reports whether the chunk can be converted to its compact encoding: it is not packed
+// yet, it has messages, and none of their contents is in memory.
 func (c *chunk) packable() bool {
 	return c.packed == nil && c.cached == 0 && c.unwritten == 0 && c.count > 0
 }
 
-// pack packs the chunk at where if possible. Reads and removals leave a chunk packed; any other
-// change unpacks it until the next snapshot. A packed backlog takes about ten bytes per message and
-// has no pointers for the garbage collector to scan.
+// pack converts q.chunks[where] to its compact encoding, if possible. Reads and removals leave a
+// chunk packed; any other change unpacks it until the next snapshot. A packed backlog takes about
+// ten bytes per message and has no pointers for the garbage collector to scan.
 func (q *Queue) pack(where int) {
 	if c := q.chunks[where]; c.packable() {
 		packed := *c
@@ -35,7 +36,7 @@ func (q *Queue) pack(where int) {
 	}
 }
 
-// unpack replaces the packed chunk at where with an unpacked copy.
+// unpack replaces the packed chunk q.chunks[where] with a decoded copy.
 func (q *Queue) unpack(where int) {
 	c := *q.chunks[where]
 	c.slots = make([]slot, c.width)
@@ -44,14 +45,14 @@ func (q *Queue) unpack(where int) {
 	q.replace(where, &c)
 }
 
-// packAt packs the chunk that contains sequence, if possible.
+// packAt converts the chunk that contains the sequence number to its compact encoding, if possible.
 func (q *Queue) packAt(sequence uint64) {
 	if where, ok := q.find((sequence - 1) / chunkSlots); ok {
 		q.pack(where)
 	}
 }
 
-// pack encodes the slots of the chunk's live and dying messages into c.packed.
+// pack encodes the slots of all of the chunk's messages into c.packed.
 func (c *chunk) pack(slots []slot) {
 	kept := c.occupied()
 	b, before := make([]byte, 0, 9*c.count+32), &slot{}
@@ -79,7 +80,7 @@ func (c *chunk) pack(slots []slot) {
 	c.packed, c.page, c.packedSlots = b, nil, kept
 }
 
-// unpack decodes the slots of live and dying messages into slots, leaving the others untouched.
+// unpack decodes c.packed into slots. It does not write the positions of removed messages.
 func (c *chunk) unpack(slots []slot) { c.guarded(func() { c.read(slots) }) }
 
 func (c *chunk) read(slots []slot) {

@@ -44,10 +44,10 @@ type relocation struct {
 	sum    uint32
 }
 
-// relocate writes a queue's packed chunks to pages and calls install for each page. The chunks must
-// not change meanwhile. before is the number of messages that precede the first chunk. Chunks in
-// sparse pages are rewritten so that those pages can be freed; sparse may be nil. If a page cannot
-// be written, the remaining chunks stay where they are.
+// relocate writes a queue's packed chunks to memory-mapped pages and calls install for each page.
+// The chunks must not change meanwhile. before is the number of messages that precede the first
+// chunk. sparse, which may be nil, marks mostly unused pages; their chunks are rewritten so that
+// those pages can be freed. If a page cannot be written, the remaining chunks stay where they are.
 func (p *pager) relocate(chunks []*chunk, before uint64, sparse map[*store.Page]bool, install func([]relocation)) {
 	if p.lowSpace() {
 		return // do not use more space on a nearly full disk
@@ -69,7 +69,7 @@ func (p *pager) relocate(chunks []*chunk, before uint64, sparse map[*store.Page]
 		}
 		batch, size = batch[:0], 0
 	}
-	var back []relocation // the remainder does not fill a page and returns to the heap
+	var back []relocation // chunks that are left over do not fill a page, so they return to the heap
 	for _, c := range batch {
 		if c.page != nil {
 			c.guarded(func() { back = append(back, relocation{chunk: c, packed: bytes.Clone(c.packed)}) })
@@ -127,7 +127,7 @@ func (c *chunk) guarded(read func()) {
 	}
 }
 
-// pageOut pages out the packed chunks of the long queues in a snapshot.
+// pageOut moves the packed index chunks of a snapshot's long queues from the heap to pages on disk.
 func (p *pager) pageOut(views []QueueView, withQueue func(uint64, func(*Queue))) {
 	if p == nil {
 		return
@@ -140,14 +140,15 @@ func (p *pager) pageOut(views []QueueView, withQueue func(uint64, func(*Queue)))
 	}
 }
 
-// pageOutInterval is the number of chunks that compaction updates between two page-outs. It
-// corresponds to several pages.
+// pageOutInterval is the number of chunks that compaction updates before it moves the queue's index
+// back to disk. That many chunks fill several pages.
 const pageOutInterval = 8192
 
-// exceedsHeap reports whether a queue with that many messages has part of its index paged out.
+// exceedsHeap reports whether a queue with that many messages keeps part of its index on disk.
 func (p *pager) exceedsHeap(messages int) bool { return p != nil && uint64(messages) > p.headMessages }
 
-// pageOutQueue pages out the packed chunks of one queue and rewrites its sparse pages.
+// pageOutQueue moves the packed index chunks of one queue to pages on disk, and rewrites the
+// queue's pages that are less than half used.
 func (p *pager) pageOutQueue(number uint64, withQueue func(uint64, func(*Queue))) {
 	var v messagesView
 	withQueue(number, func(q *Queue) { v = q.view() })
@@ -176,10 +177,11 @@ const restorePageBatch = 16
 // heap.
 type restorePager struct {
 	pager *pager // may be nil
-	at    uint64 // heap size of the index after the last page-out
+	at    uint64 // heap bytes of the index after it was last moved to disk
 }
 
-// maybePageOut pages out the index if it has grown by restorePageBatch pages.
+// maybePageOut moves the queue's index to disk if it has grown by restorePageBatch pages since it
+// was last moved.
 func (p *restorePager) maybePageOut(m *Queue) {
 	if p.pager != nil && m.count > p.pager.headMessages && m.index >= p.at+uint64(restorePageBatch*p.pager.bytes) {
 		p.pageOut(m)

@@ -7,34 +7,34 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
-// Queue holds the messages of one queue in sequence order. Sequences start at 1 and are never
-// reused. The zero value is an empty queue. The caller must synchronize access.
+// Queue holds the messages of one queue in order of their sequence numbers, which start at 1 and
+// are never reused. The zero value is an empty queue. The caller must synchronize access.
 //
 // Appending, looking up and removing a message take constant time, as does Next between
-// neighbouring messages. Empty chunks are freed. A message pins the log entry that published it
-// until the next snapshot copies or evicts its content, so pinned memory is bounded by the log
-// written between two snapshots.
+// neighbouring messages. Empty chunks of the index are freed. A message keeps the log entry that
+// published it in memory until the next snapshot copies or evicts its content, so this memory is
+// bounded by the log written between two snapshots.
 type Queue struct {
-	last       uint64        // last sequence assigned
-	chunks     []*chunk      // ascending by index; only the last may be empty
-	epoch      uint64        // incremented by each view
+	last       uint64        // last sequence number assigned
+	chunks     []*chunk      // the message index, in sequence order; only the last chunk may be empty
+	epoch      uint64        // incremented whenever a new point-in-time view is taken
 	version    uint64        // incremented by each change
 	count      uint64        // number of live messages
 	bytes      uint64        // total body size of the live messages
-	totalBytes *uint64       // external total of live and dying body bytes, or nil; see TrackBytes
+	totalBytes *uint64       // body bytes of all queues that share this counter, or nil; see TrackBytes
 	dying      dying         // messages awaiting dead-lettering
-	levels     []*level      // ascending by code; no level is empty
-	claims     claims        // messages claimed for delivery
+	levels     []*level      // non-default priority levels that have messages, ascending by code
+	claims     claims        // messages reserved for or delivered to consumers
 	expiring   expiryHeap    // chunks, ordered by their earliest per-message expiry
 	ttl        queueTTL      // the queue's message TTL
 	arrivals   Arrivals      // approximate arrival times, in case a TTL is set later
-	schedule   *schedule     // replaces expiring in a delay queue
-	memory     uint64        // bytes of contents in memory
-	unwritten  uint64        // the part of memory that is not in a file yet
+	schedule   *schedule     // due times of a delay queue's messages, used instead of expiring; else nil
+	memory     uint64        // bytes of message contents in memory
+	unwritten  uint64        // bytes of message contents that are not in a file yet
 	index      uint64        // heap bytes used by the chunks
-	serial     uint64        // last serial assigned to a chunk
-	sum        uint64        // sum of contribution over live and dying messages
-	viewed     *messagesView // cached view; nil after a change
+	serial     uint64        // last value assigned to chunk.serial
+	sum        uint64        // sum of the hash contributions of all messages
+	viewed     *messagesView // the latest point-in-time view; nil after a change
 }
 
 // contribution returns the amount that one message adds to its queue's hash sum.
@@ -62,14 +62,16 @@ func (q *Queue) Digest(h uint64) uint64 {
 	return digest.Mix(digest.Mix(digest.Mix(h, q.last), q.count), q.sum)
 }
 
-// TrackBytes adds the body size of the live and dying messages to *total and keeps it up to date
-// from then on, so that several queues can share one exact total. It must be called at most once.
+// TrackBytes adds the body size of all messages, including those that await dead-lettering, to
+// *total and keeps it up to date from then on. Several queues can thus share one exact total. It
+// must be called at most once.
 func (q *Queue) TrackBytes(total *uint64) {
 	q.totalBytes = total
 	q.trackBytes(q.bytes + q.dying.bytes)
 }
 
-// Reset discards all messages and settings, and subtracts the messages from the tracked total.
+// Reset discards all messages and settings, and subtracts the messages' size from the total
+// registered with TrackBytes.
 func (q *Queue) Reset() {
 	q.trackBytes(-q.bytes - q.dying.bytes)
 	*q = Queue{}
@@ -98,15 +100,15 @@ func (q *Queue) find(index uint64) (int, bool) {
 	return at, q.chunks[at].index == index
 }
 
-// at returns the chunk position and slot position of a message. ok is false unless the message is
-// live.
+// at locates a live message: it is in q.chunks[where], at the given position. ok is false if there
+// is no such live message.
 func (q *Queue) at(sequence uint64) (where, position int, ok bool) {
 	where, position, ok = q.slotOf(sequence)
 	return where, position, ok && q.chunks[where].has(position)
 }
 
-// slotOf returns the chunk position and slot position for a sequence, whether or not the slot is
-// occupied. ok is false if the chunk does not exist.
+// slotOf locates the slot for a sequence number, whether or not it holds a message: the slot is in
+// q.chunks[where], at the given position. ok is false if the chunk does not exist.
 func (q *Queue) slotOf(sequence uint64) (where, position int, ok bool) {
 	if sequence == 0 || sequence > q.last {
 		return 0, 0, false
@@ -115,7 +117,7 @@ func (q *Queue) slotOf(sequence uint64) (where, position int, ok bool) {
 	return where, int((sequence - 1) % chunkSlots), ok
 }
 
-// own returns the chunk at where, copying it first if a view may share it.
+// own returns q.chunks[where] for modification, copying the chunk first if a snapshot may share it.
 func (q *Queue) own(where int) *chunk {
 	q.viewed = nil
 	c := q.chunks[where]
@@ -131,7 +133,8 @@ func (q *Queue) own(where int) *chunk {
 	return &copied
 }
 
-// writable is like own, but also unpacks the chunk so that its slots can be modified.
+// writable returns q.chunks[where] ready for its slots to be modified: unpacked, and not shared
+// with any snapshot.
 func (q *Queue) writable(where int) *chunk {
 	if q.chunks[where].packed != nil {
 		q.unpack(where)
@@ -139,7 +142,7 @@ func (q *Queue) writable(where int) *chunk {
 	return q.own(where)
 }
 
-// replace installs the unshared chunk c at position where.
+// replace sets q.chunks[where] to c, which must not be shared with a snapshot.
 func (q *Queue) replace(where int, c *chunk) {
 	q.viewed = nil
 	q.serial++
@@ -148,17 +151,19 @@ func (q *Queue) replace(where int, c *chunk) {
 	q.chunks[where] = c
 }
 
-// Enqueue adds a message that arrives at batch clock now to the priority level with the given code,
-// and returns its sequence. expires is the Message.Expires value from its own TTL, or 0.
+// Enqueue adds a message that arrives at time now to the priority level with the given code, and
+// returns its sequence number. expires is the expiry time from the message's own TTL (see
+// Message.Expires), or 0.
 func (q *Queue) Enqueue(code uint8, c *Content, now, expires int64) uint64 {
 	return q.appendIn(code, c, q.noteArrival(now), expires)
 }
 
 // Append adds a message at the default priority without recording its arrival time, and returns its
-// sequence. expires is its Message.Expires value.
+// sequence number. expires is its expiry time (see Message.Expires), or 0.
 func (q *Queue) Append(c *Content, expires int64) uint64 { return q.appendIn(0, c, 0, expires) }
 
-// appendIn adds a message to the level with the given code. arrived is the result of noteArrival.
+// appendIn adds a message to the priority level with the given code. arrived is the arrival time to
+// store with the message, as returned by noteArrival.
 func (q *Queue) appendIn(code uint8, c *Content, arrived, expires int64) uint64 {
 	s := slot{content: c, hash: c.Hash, body: uint32(len(c.Body)), state: uint32(code) << slotPriority}
 	if c.Transient {
@@ -169,7 +174,7 @@ func (q *Queue) appendIn(code uint8, c *Content, arrived, expires int64) uint64 
 	return q.last
 }
 
-// put adds a message at a sequence above all existing ones. The caller must update q.last.
+// put adds a message with a sequence number above all existing ones. The caller must update q.last.
 func (q *Queue) put(sequence uint64, s slot, arrived, expires int64) {
 	index, n := (sequence-1)/chunkSlots, len(q.chunks)
 	if n == 0 || q.chunks[n-1].index != index {
@@ -183,7 +188,7 @@ func (q *Queue) put(sequence uint64, s slot, arrived, expires int64) {
 	q.place(q.writable(n-1), sequence, s, arrived, expires)
 }
 
-// insert creates an empty chunk with the given index at position where.
+// insert creates an empty chunk with the given chunk index and inserts it at q.chunks[where].
 func (q *Queue) insert(where int, index uint64) {
 	q.serial++
 	c := &chunk{index: index, epoch: q.epoch, serial: q.serial}
@@ -191,7 +196,8 @@ func (q *Queue) insert(where int, index uint64) {
 	q.index += c.heapBytes()
 }
 
-// place stores a live or dying message in the writable chunk c and updates all totals.
+// place stores a message in the chunk c and updates all totals. The chunk must be unpacked and not
+// shared with a snapshot.
 func (q *Queue) place(c *chunk, sequence uint64, s slot, arrived, expires int64) {
 	position := int(sequence - c.first())
 	if position >= len(c.slots) {
@@ -266,7 +272,7 @@ func (q *Queue) extend(c *chunk, n int) {
 	c.slots = c.slots[:n]
 }
 
-// Next returns the first live sequence that is at least from.
+// Next returns the lowest sequence number of a live message that is at least from.
 func (q *Queue) Next(from uint64) (uint64, bool) {
 	from = max(from, 1)
 	if from > q.last {
@@ -286,7 +292,7 @@ func (q *Queue) Next(from uint64) (uint64, bool) {
 	return 0, false
 }
 
-// First returns the first live sequence.
+// First returns the sequence number of the first live message.
 func (q *Queue) First() (uint64, bool) { return q.Next(1) }
 
 // state returns the slot state of a live message, or 0 if the message is not live.
@@ -302,8 +308,9 @@ func (q *Queue) state(sequence uint64) uint32 {
 	return cache.slots(q.chunks[where])[position].state
 }
 
-// IsTransient reports whether a live message is dropped at a cold start. Reusing cache across calls
-// avoids unpacking the same part of the index repeatedly.
+// IsTransient reports whether a live message is transient, which means that it is dropped when the
+// whole cluster restarts. Reusing cache across calls avoids unpacking the same part of the index
+// repeatedly.
 func (q *Queue) IsTransient(cache *SlotCache, sequence uint64) bool {
 	where, position, ok := q.at(sequence)
 	return ok && cache.slots(q.chunks[where])[position].state&slotTransient != 0
@@ -329,7 +336,8 @@ func (q *Queue) CountDelivery(sequence uint64) bool {
 	return true
 }
 
-// Postpone makes a live or dying message undeliverable until batch clock at, in ms.
+// Postpone makes a message undeliverable until the time at, in Unix ms. The message may be live or
+// awaiting dead-lettering.
 func (q *Queue) Postpone(sequence uint64, at int64) {
 	where, position, ok := q.slotOf(sequence)
 	if !ok || !q.chunks[where].contains(position) {
@@ -347,7 +355,8 @@ func (q *Queue) Postpone(sequence uint64, at int64) {
 	q.sum += contribution(s.hash, sequence, s.state, c.times(position))
 }
 
-// setState changes a slot's state and updates the hash sum. The chunk must be writable.
+// setState changes a slot's state and updates the queue's hash. The chunk must be unpacked and not
+// shared with a snapshot.
 func (q *Queue) setState(c *chunk, position int, state uint32) {
 	s, sequence, times := &c.slots[position], c.first()+uint64(position), c.times(position)
 	q.sum -= contribution(s.hash, sequence, s.state, times)
@@ -361,7 +370,7 @@ func (q *Queue) setState(c *chunk, position int, state uint32) {
 	q.sum += contribution(s.hash, sequence, s.state, times)
 }
 
-// drop frees the empty chunk at position where.
+// drop frees the empty chunk q.chunks[where].
 func (q *Queue) drop(where int) {
 	q.index -= q.chunks[where].heapBytes()
 	if where == 0 {
@@ -372,8 +381,8 @@ func (q *Queue) drop(where int) {
 	q.chunks = slices.Delete(q.chunks, where, where+1)
 }
 
-// CountLive returns the number of live messages in ascending, disjoint runs. Its cost is
-// proportional to the chunks that the runs cover.
+// CountLive returns the number of live messages in the given sequence ranges, which must be
+// ascending and disjoint. Its cost is proportional to the number of chunks that the ranges cover.
 func (q *Queue) CountLive(runs []Run) uint64 {
 	var total uint64
 	for _, r := range runs {

@@ -23,8 +23,8 @@ type modelMessages struct {
 	expiry    map[uint64]int64
 	hashes    map[uint64]uint64
 	bytes     map[uint64]int
-	locations map[uint64]location // only written messages
-	codes     map[uint64]uint8    // only messages outside the default level
+	locations map[uint64]location // file locations of the messages that have been written
+	codes     map[uint64]uint8    // level codes of the messages with a non-default priority
 	clock     int64
 	arrived   map[uint64]int64 // arrival time stored with the message, or 0
 	exact     map[uint64]int64 // exact arrival time
@@ -115,7 +115,8 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 	}
 }
 
-// checkDyingWithout checks ListDying from a sequence on, with a subset of the messages excluded.
+// checkDyingWithout checks that ListDying starts at sequence number from and omits the messages
+// that it is told to exclude.
 func (m *modelMessages) checkDyingWithout(t *rapid.T, q *Queue, from uint64) {
 	var without SequenceSet
 	for _, s := range m.dying {
@@ -233,7 +234,7 @@ func TestQueueMatchesModel(t *testing.T) {
 					t.Fatalf("removed %d, want %d", n, before-len(model.live))
 				}
 			},
-			"written": func(t *rapid.T) { // mostly consecutive records in one file
+			"written": func(t *rapid.T) { // simulates writing messages, mostly back to back in one file
 				keep, from := rapid.Bool().Draw(t, "keep"), sequence.Draw(t, "s")
 				p := location{offset: int64(rapid.IntRange(32, 1<<40).Draw(t, "offset")), file: rapid.Uint32Range(1, 3).Draw(t, "file")}
 				for _, s := range model.live[min(int(from), len(model.live)):] {
@@ -384,7 +385,7 @@ func TestQueueMatchesModel(t *testing.T) {
 	})
 }
 
-// checkLevels reads the queue level by level and compares the order with the model.
+// checkLevels reads the queue one priority level at a time and compares the order with the model.
 func checkLevels(t *rapid.T, q *Queue, model *modelMessages) {
 	const plain = 3
 	want := slices.Clone(model.live)

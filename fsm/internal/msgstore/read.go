@@ -15,13 +15,14 @@ const (
 
 // PendingRead identifies a listed message whose content must still be read with Files.Load.
 type PendingRead struct {
-	at   int // index in the listed messages
+	at   int // index of the message in the slice that was listed
 	slot slot
 }
 
-// List appends live messages to into, starting at sequence from, and returns the sequence at which
-// to continue. It stops at count messages or the given bytes of bodies, but lists at least one
-// message. Messages whose content is only in a file are also returned in loads.
+// List appends live messages to the slice into, starting at sequence number from, and returns the
+// sequence number at which to continue. It stops after count messages or when their bodies reach
+// the size bytes, but lists at least one message. loads identifies the listed messages whose
+// content must still be read from a file.
 func (q *Queue) List(from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []PendingRead) {
 	return q.listBy(q.Next, from, count, bytes, into)
 }
@@ -117,8 +118,8 @@ func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) erro
 	return nil
 }
 
-// eachStored calls yield for each live and dying message, starting at sequence from, until yield
-// returns false.
+// eachStored calls yield for each message, including those that await dead-lettering, starting at
+// sequence number from. It stops when yield returns false.
 func (q *Queue) eachStored(from uint64, yield func(c *chunk, position int) bool) {
 	if from = max(from, 1); from > q.last {
 		return
@@ -140,8 +141,8 @@ func (q *Queue) eachStored(from uint64, yield func(c *chunk, position int) bool)
 	}
 }
 
-// ListStored is like List for both live and dying messages up to sequence to, and also returns
-// their statuses. next is 0 if no message remains.
+// ListStored is like List, but includes the messages that await dead-lettering, ends at sequence
+// number to, and also returns each message's status. next is 0 if no message remains.
 func (q *Queue) ListStored(from, to uint64, count, bytes int) (out []Message, statuses []Status, next uint64, loads []PendingRead) {
 	var cache SlotCache
 	q.eachStored(from, func(c *chunk, i int) bool {
@@ -163,8 +164,9 @@ func (q *Queue) ListStored(from, to uint64, count, bytes int) (out []Message, st
 	return out, statuses, next, loads
 }
 
-// SkipStored skips up to n live and dying messages, starting at sequence from, and returns the
-// sequence at which to continue and the number skipped. Its cost is proportional to n/256.
+// SkipStored skips up to n messages, including those that await dead-lettering, starting at
+// sequence number from. It returns the sequence number at which to continue and the number skipped.
+// Its cost is proportional to n/256.
 func (q *Queue) SkipStored(from, n uint64) (next, skipped uint64) {
 	next = max(from, 1)
 	where, exact := q.find((next - 1) / chunkSlots)
@@ -186,7 +188,7 @@ func (q *Queue) SkipStored(from, n uint64) (next, skipped uint64) {
 	return next, skipped
 }
 
-// NextStored returns the first live or dying sequence that is at least from.
+// NextStored is like Next, but also finds messages that await dead-lettering.
 func (q *Queue) NextStored(from uint64) (sequence uint64, ok bool) {
 	q.eachStored(from, func(c *chunk, position int) bool {
 		sequence, ok = c.first()+uint64(position), true
@@ -195,7 +197,7 @@ func (q *Queue) NextStored(from uint64) (sequence uint64, ok bool) {
 	return sequence, ok
 }
 
-// BodySize returns the body size of a message, which must be live or dying.
+// BodySize returns the body size of a message, which must be live or awaiting dead-lettering.
 func (q *Queue) BodySize(sequence uint64) int {
 	where, position, _ := q.slotOf(sequence)
 	c := q.chunks[where]

@@ -14,15 +14,17 @@ func (q *Queue) Remove(sequence uint64) bool {
 	return true
 }
 
-// RemoveRuns switches to a single pass over all chunks when the runs span at least bulkMinSequences
-// sequences and at least bulkMinPerChunk per chunk.
+// RemoveRuns switches to a single pass over all chunks when its ranges cover at least
+// bulkMinSequences sequence numbers in total, and at least bulkMinPerChunk for each chunk of the
+// queue.
 const (
 	bulkMinSequences = 4 * chunkSlots
 	bulkMinPerChunk  = 16
 )
 
-// RemoveRuns removes the live messages in ascending, disjoint runs and returns their number. Its
-// cost depends on the number of messages removed, not on the width of the runs.
+// RemoveRuns removes the live messages in the given sequence ranges, which must be ascending and
+// disjoint, and returns their number. Its cost depends on the number of messages removed, not on
+// the width of the ranges.
 func (q *Queue) RemoveRuns(runs []Run) uint64 {
 	threshold := max(bulkMinSequences, bulkMinPerChunk*uint64(len(q.chunks)))
 	var width, removed uint64
@@ -63,7 +65,7 @@ func (q *Queue) removeFrom(where int, which slotSet) {
 	q.dropEmpty(where)
 }
 
-// dropEmpty frees the chunk at position where if it has no messages.
+// dropEmpty frees the chunk q.chunks[where] if it has no messages.
 func (q *Queue) dropEmpty(where int) {
 	c := q.chunks[where]
 	if c.count == 0 && (where < len(q.chunks)-1 || c.length() == chunkSlots) {
@@ -71,13 +73,14 @@ func (q *Queue) dropEmpty(where int) {
 	}
 }
 
-// RemoveExcept removes all live messages outside the ascending, disjoint runs and returns their
-// number.
+// RemoveExcept removes all live messages outside the given sequence ranges, which must be ascending
+// and disjoint, and returns their number.
 func (q *Queue) RemoveExcept(held []Run) uint64 { return q.removeMany(held, true) }
 
-// removeMany removes the live messages inside ascending, disjoint runs, or outside them if invert
-// is set, and returns their number. It keeps purges and bulk acknowledgements fast by updating the
-// totals from the smaller of the removed and the remaining messages.
+// removeMany removes the live messages inside the ascending, disjoint sequence ranges, or outside
+// them if invert is set, and returns their number. To keep purges and bulk acknowledgements fast,
+// it either subtracts the removed messages from the queue's totals or recounts the remaining ones,
+// whichever are fewer.
 func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 	before, removed := q.count, uint64(0)
 	selected := make([]slotSet, len(q.chunks))
@@ -96,7 +99,7 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 	}
 	q.viewed = nil
 	q.version++
-	recompute := removed > before/2 // recompute the totals from the survivors instead of subtracting
+	recompute := removed > before/2 // recount the remaining messages instead of subtracting the removed ones
 	if recompute {
 		q.trackBytes(-q.bytes - q.dying.bytes)
 		q.count, q.bytes, q.memory, q.unwritten, q.sum = 0, 0, 0, 0, 0
@@ -126,7 +129,7 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 		}
 		kept = append(kept, c)
 	}
-	if recompute { // tally counted the dying messages as live
+	if recompute { // the recount included the messages that await dead-lettering
 		q.count, q.bytes = q.count-q.dying.count, q.bytes-q.dying.bytes
 	}
 	clear(q.chunks[len(kept):])
@@ -134,8 +137,8 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 	return removed
 }
 
-// within returns the positions that runs cover in the chunk that starts at sequence first, and the
-// runs that extend beyond that chunk.
+// within intersects the sequence ranges with the chunk that starts at sequence number first. It
+// returns the covered positions of the chunk, and the ranges that extend beyond the chunk.
 func within(runs []Run, first uint64) (covered slotSet, rest []Run) {
 	for len(runs) > 0 && runs[0].From < first+chunkSlots {
 		if r := runs[0]; r.To >= first {
@@ -182,8 +185,9 @@ func (q *Queue) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 	}
 }
 
-// clearSlots removes messages from the chunk at where, whose unpacked slots are given, and returns
-// the modified chunk. It repacks a packed chunk once most of its messages are gone.
+// clearSlots removes the messages at the positions in which from q.chunks[where], and returns the
+// modified chunk. slots holds the chunk's decoded slots. A packed chunk is encoded again once most
+// of its messages are gone.
 func (q *Queue) clearSlots(where int, slots []slot, which slotSet) *chunk {
 	c := q.own(where)
 	if leveled := which.and(c.leveled); leveled != (slotSet{}) {

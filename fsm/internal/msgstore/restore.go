@@ -26,14 +26,14 @@ type RestoreOptions struct {
 // Restored holds the contents of a snapshot that has been read but not yet put into use. The
 // caller must call Commit to use it, or Discard.
 type Restored struct {
-	State         []byte // see Snapshot.State
+	State         []byte // the caller's encoded state, without the messages
 	root          *Root
 	Files         *Files // nil if messages are kept only in memory
 	linked        bool   // the files were hard-linked from a local snapshot
 	stored        bool   // the snapshot is stored on this node's disk
 	progress      *RestoreProgress
-	localRecord   func(queue uint64, corrupt []byte) []byte // see RestoreOptions.LocalRecord
-	needsSnapshot bool                                      // see Files.NeedsSnapshot
+	localRecord   func(queue uint64, corrupt []byte) []byte // finds an intact local copy of a corrupt record; may be nil
+	needsSnapshot bool                                      // the restored files should be included in a snapshot soon
 
 	mu          sync.Mutex // guards the fields below, and Files, while queues are linked
 	Queues      map[uint64]*Queue
@@ -117,7 +117,8 @@ func (r *Restored) Discard() {
 	}
 }
 
-// sourceOf unwraps Raft's reader wrappers and returns the snapshot store's FileSource, or nil.
+// sourceOf returns the FileSource behind r, looking through the wrappers that Raft puts around a
+// snapshot reader. It returns nil if there is none.
 func sourceOf(r io.Reader) FileSource {
 	for {
 		if s, ok := r.(FileSource); ok {

@@ -25,8 +25,8 @@ func (r *Restored) newQueueBuilder(q *store.Queue) *queueBuilder {
 	return b
 }
 
-// add adds a message that is in the given file or has the content c. It packs the previous chunk
-// when it moves on to another.
+// add adds a message to the queue being rebuilt. Its content is either in the given file or in c.
+// If the message belongs to a different chunk than the previous one, add packs the previous chunk.
 func (b *queueBuilder) add(e *store.Entry, file uint32, c *Content) error {
 	if e.Sequence == 0 || e.Sequence > b.queue.Last {
 		return fmt.Errorf("%w: message %d is outside the queue, whose last sequence is %d",

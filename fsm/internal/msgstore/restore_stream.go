@@ -110,8 +110,9 @@ func (q *queueFiles) finishFile(w *store.Writer) error {
 // streamName replaces the file name in corruption reports about a snapshot stream.
 const streamName = "snapshot stream"
 
-// readFrame reads the next frame, reusing buf if it is large enough. If the frame's length exceeds
-// the left bytes that remain of its file, it returns all those bytes, which will fail to decode.
+// readFrame reads the next frame, reusing buf if it is large enough. left is the number of bytes of
+// the current file that remain in the stream. If the frame claims to be longer, readFrame returns
+// all those bytes, which will then fail to decode.
 func readFrame(in *bufio.Reader, buf []byte, left, offset int64) ([]byte, error) {
 	head, err := in.Peek(int(min(store.FrameHead, left)))
 	if err != nil {

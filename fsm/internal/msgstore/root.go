@@ -30,7 +30,7 @@ type Root struct {
 	pager   *pager
 
 	mu      sync.Mutex
-	cleaned bool   // the directories of earlier processes have been handled
+	cleaned bool   // whether the directories of earlier processes have been removed or renamed
 	first   uint64 // lowest directory number used by this process
 	last    uint64 // highest directory number in use
 }
@@ -93,9 +93,10 @@ func (r *Root) checkSpace(m *store.Manifest) error {
 		syscall.ENOSPC, need, free, need-free, r.dir)
 }
 
-// CleanUp handles the directories left by earlier processes, once. If stored is true, a local
-// snapshot and the log contain all their data, so they are removed. Otherwise they may hold the
-// only copy and are renamed for the operator to inspect, never deleted.
+// CleanUp removes or renames the directories left by earlier processes. Once it has succeeded,
+// later calls do nothing. If stored is true, a local snapshot and the log contain all their data,
+// so they are removed. Otherwise they may hold the only copy and are renamed for the operator to
+// inspect, never deleted.
 func (r *Root) CleanUp(stored bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

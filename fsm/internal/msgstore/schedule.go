@@ -2,7 +2,7 @@ package msgstore
 
 import "slices"
 
-// dueTime is the batch clock, in ms, at which a delayed message is due.
+// dueTime identifies a delayed message and the time, in Unix ms, at which it is due.
 type dueTime struct {
 	at       int64
 	sequence uint64
@@ -86,8 +86,8 @@ func (h schedule) first(now int64, limit int) (due []dueTime) {
 	return due
 }
 
-// schedulePositions is a min-heap of indexes into a schedule. It holds the frontier of an in-order
-// traversal.
+// schedulePositions is a min-heap of indexes into a schedule. While the schedule is read in order
+// of due time, it holds the elements that may come next.
 type schedulePositions []int
 
 func (p *schedulePositions) add(h schedule, position int) {
@@ -147,17 +147,18 @@ func (q *Queue) PruneSchedule() {
 	}
 }
 
-// HasDue reports whether any message is due at batch clock now. The schedule must be enabled.
+// HasDue reports whether any delayed message is due at time now. EnableSchedule must have been
+// called.
 func (q *Queue) HasDue(now int64) bool { return len(*q.schedule) > 0 && (*q.schedule)[0].at <= now }
 
-// IsDue reports whether a message is live and due at batch clock now.
+// IsDue reports whether a delayed message is live and due at time now.
 func (q *Queue) IsDue(sequence uint64, now int64) bool {
 	where, position, ok := q.at(sequence)
 	return ok && q.chunks[where].expiresAt(position) <= now
 }
 
-// ListDue is like List for the messages that are due at batch clock now, earliest first. It lists
-// nothing unless the schedule is enabled.
+// ListDue is like List, but lists the delayed messages that are due at time now, earliest first. It
+// lists nothing unless EnableSchedule has been called.
 func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []PendingRead) {
 	if q.schedule == nil {
 		return nil, nil

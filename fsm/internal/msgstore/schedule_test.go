@@ -7,7 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// After any sequence of operations, schedule.first matches a prefix of the sorted list.
+// After any sequence of heap operations, the schedule returns the same due messages, in the same
+// order, as a sorted slice does.
 func TestScheduleEqualsSortedSlice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var h schedule

@@ -32,15 +32,16 @@ type Snapshot struct {
 	State func() []byte
 	// Views holds all queues in ascending order of number.
 	Views []QueueView
-	// Files holds the views' written messages. It is nil if messages are kept only in memory.
+	// Files holds the message files of the queues. It is nil if messages are kept only in memory.
 	Files *Files
 	// KeepContents lets contents near the head of a queue stay in memory after they are written.
 	KeepContents bool
 	// WithQueue calls f with exclusive access to the current messages of a queue. It must not call
 	// f if the queue no longer exists.
 	WithQueue func(number uint64, f func(*Queue))
-	// Memory returns the bytes of all contents in memory and their budget. If it is nil, Persist
-	// neither evicts earlier contents nor pages out the index.
+	// Memory returns the bytes that all message contents use in memory, and the limit on them. If
+	// it is nil, Persist neither evicts the contents written by earlier snapshots nor moves the
+	// index to disk.
 	Memory func() (used, budget uint64)
 }
 

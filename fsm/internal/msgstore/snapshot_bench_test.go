@@ -24,7 +24,7 @@ func BenchmarkSnapshot(b *testing.B) {
 		q.keep = false
 		m := new(Queue)
 		q.queues[1] = m
-		for i := range count / 256 { // an entry of 256 KiB
+		for i := range count / 256 { // each iteration simulates one log entry of 256 KiB
 			entry := bytes.Repeat([]byte{byte(i)}, 256<<10)
 			for j := range 256 {
 				m.Append(&Content{Exchange: "orders", RoutingKey: "order.paid", Properties: entry[:2], Body: entry[j<<10 : (j+1)<<10],

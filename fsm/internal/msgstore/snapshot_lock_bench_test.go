@@ -44,7 +44,7 @@ func BenchmarkSnapshotHold(b *testing.B) {
 		add(count)
 		snapshot("first")
 		add(1)
-		snapshot("second") // builds the spans for the first snapshot's records
+		snapshot("second") // caches the file ranges of the records that the first snapshot wrote
 		add(1)
 		m.Remove(count / 2)
 		snapshot("next")

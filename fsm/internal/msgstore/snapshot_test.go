@@ -206,9 +206,10 @@ func change(t *rapid.T, serial *uint64, both ...*backlog) {
 	}
 }
 
-// TestRule16SnapshotEqualsReplay snapshots a random history at random points, with compaction,
-// eviction and restores from files and streams in between. The result must always equal a plain
-// replay, and every earlier snapshot must stay readable.
+// TestRule16SnapshotEqualsReplay applies random changes to queues and takes snapshots at random
+// points, with compaction, eviction and restores from files and streams in between. The queues must
+// always equal in-memory queues that received the same changes, and every earlier snapshot must
+// stay readable.
 func TestRule16SnapshotEqualsReplay(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		const dir = "/data"

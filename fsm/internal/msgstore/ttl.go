@@ -17,9 +17,9 @@ func (q *Queue) SetTTL(ttl int64) (changed bool) {
 	return q.ttl != previous
 }
 
-// noteArrival records that the next message arrives at batch clock now, and returns the value to
-// store in chunk.arrived. A queue without a TTL uses Arrivals instead, which has no per-message
-// cost, and gets 0.
+// noteArrival records that the next message arrives at time now, and returns the arrival time to
+// store with the message, negated if the queue's TTL is 0. In a queue without a TTL it returns 0
+// and records only an approximate time in q.arrivals, which costs no memory per message.
 func (q *Queue) noteArrival(now int64) (arrived int64) {
 	switch {
 	case !q.ttl.limited:
@@ -31,7 +31,8 @@ func (q *Queue) noteArrival(now int64) (arrived int64) {
 	return now
 }
 
-// sooner returns the earlier of two Message.Expires values.
+// sooner returns the earlier of two expiry times. It compares absolute values, and 0 means never;
+// see Message.Expires.
 func sooner(a, b int64) int64 {
 	if a == 0 || b != 0 && max(b, -b) < max(a, -a) {
 		return b
@@ -39,7 +40,8 @@ func sooner(a, b int64) int64 {
 	return a
 }
 
-// expiryByQueueTTL returns when position i of c expires under the queue's TTL, which must be set.
+// expiryByQueueTTL returns when the message at position i of c expires under the queue's TTL, which
+// must be set.
 func (q *Queue) expiryByQueueTTL(c *chunk, i int) int64 {
 	arrived := c.arrivedAt(i)
 	switch {
@@ -51,8 +53,8 @@ func (q *Queue) expiryByQueueTTL(c *chunk, i int) int64 {
 	return max(arrived, -arrived) + q.ttl.ms
 }
 
-// expiry returns the Message.Expires value of position i of c, considering both its own TTL and the
-// queue's. Dying messages do not expire.
+// expiry returns when the message at position i of c expires (see Message.Expires), considering
+// both its own TTL and the queue's. Messages that await dead-lettering do not expire.
 func (q *Queue) expiry(c *chunk, i int) int64 {
 	switch own := c.expiresAt(i); {
 	case c.dying.has(i):
@@ -64,8 +66,8 @@ func (q *Queue) expiry(c *chunk, i int) int64 {
 	}
 }
 
-// ExpiryOf returns the Message.Expires value of a message. live is false if the message is not
-// live.
+// ExpiryOf returns when a message expires (see Message.Expires). live is false if the message has
+// been removed or awaits dead-lettering.
 func (q *Queue) ExpiryOf(sequence uint64) (at int64, live bool) {
 	where, position, ok := q.at(sequence)
 	if !ok {
@@ -74,14 +76,14 @@ func (q *Queue) ExpiryOf(sequence uint64) (at int64, live bool) {
 	return q.expiry(q.chunks[where], position), true
 }
 
-// IsExpired reports whether a live message has expired at batch clock now. live is false if the
-// message is not live.
+// IsExpired reports whether a message has expired at time now. live is false if the message has
+// been removed or awaits dead-lettering.
 func (q *Queue) IsExpired(sequence uint64, now int64) (expired, live bool) {
 	where, position, ok := q.at(sequence)
 	return ok && q.isExpired(q.chunks[where], position, now), ok
 }
 
-// isExpired reports whether position i of c has expired at batch clock now.
+// isExpired reports whether the message at position i of c has expired at time now.
 func (q *Queue) isExpired(c *chunk, i int, now int64) bool {
 	at := q.expiry(c, i)
 	return at != 0 && max(at, -at) <= now
@@ -91,8 +93,8 @@ func (q *Queue) isExpired(c *chunk, i int, now int64) bool {
 func (q *Queue) MayExpire() bool { return len(q.expiring) > 0 || q.ttl.limited && q.count > 0 }
 
 // NextExpiry returns a time before which no live message expires, or 0 if none expires. Under the
-// queue's TTL, messages expire in arrival order. A message with an approximate arrival time may be
-// found up to one step late.
+// queue's TTL, messages expire in arrival order. If a message's arrival time is only approximate,
+// its expiry may be reported up to arrivalStep late.
 func (q *Queue) NextExpiry() (at int64) {
 	if len(q.expiring) > 0 {
 		at = q.expiring[0].at

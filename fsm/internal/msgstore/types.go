@@ -20,8 +20,8 @@ type Message struct {
 	DeliveryCount uint32
 	Redelivered   bool
 	ID            [2]uint64
-	// Expires is the batch clock at which the message expires, or 0 for never. It is negated for a
-	// TTL of 0, which still allows immediate delivery.
+	// Expires is the time, in Unix ms, at which the message expires, or 0 for never. It is negated
+	// for a TTL of 0, which still allows immediate delivery.
 	Expires   int64
 	Deaths    uint8
 	Claimed   bool
@@ -31,10 +31,10 @@ type Message struct {
 // Status is the state of a stored message, as returned by Queue.ListStored.
 type Status struct {
 	Dying     bool  // awaits dead-lettering
-	Reason    uint8 // as passed to Queue.MarkDying; 0 unless Dying
-	Claimed   bool  // claimed for delivery
+	Reason    uint8 // why the message is to be dead-lettered; 0 unless Dying is set
+	Claimed   bool  // reserved for or delivered to a consumer
 	Deferred  bool  // has a retry delay
-	LevelCode uint8 // priority level
+	LevelCode uint8 // code of the message's priority level; 0 for the default level
 }
 
 // Options configures the storage of messages on disk.
@@ -50,8 +50,8 @@ type Options struct {
 	// End is called when a page of the index cannot be read back. It must not return. If it is nil,
 	// the read panics.
 	End func(error)
-	// CompactRecords and CompactBytes are the sizes above which mostly dead files are compacted.
-	// Zero selects the default.
+	// CompactRecords and CompactBytes are the record count and size above which a queue's files are
+	// compacted if they consist mostly of removed messages. Zero selects the default.
 	CompactRecords int
 	CompactBytes   int64
 	// Room returns the disk space available for compaction and whether space is low. Nil means

@@ -11,10 +11,10 @@ import (
 
 // Parameters from which tests derive expected sizes and tolerances.
 const (
-	ChunkSlots       = chunkSlots       // sequences per chunk of the index
+	ChunkSlots       = chunkSlots       // sequence numbers per chunk of the index
 	ChunkBytes       = chunkBytes       // memory overhead of one chunk
-	ContentBytes     = contentBytes     // memory overhead of one content
-	HeadCacheBytes   = headCacheBytes   // written contents cached at the head of a queue
+	ContentBytes     = contentBytes     // memory overhead of one message's content
+	HeadCacheBytes   = headCacheBytes   // bytes at the head of a queue that stay in memory once written
 	ArrivalStep      = arrivalStep      // accuracy of approximate arrival times, in ms
 	MaxDeliveryCount = maxDeliveryCount // value at which the delivery count saturates
 )
@@ -60,7 +60,8 @@ func (q *Queue) VerifyMemory() error {
 	return nil
 }
 
-// VerifySchedule returns an error if the schedule, which must be enabled, is missing messages.
+// VerifySchedule returns an error if a delay queue tracks due times for fewer messages than it
+// holds. EnableSchedule must have been called.
 func (q *Queue) VerifySchedule() error {
 	if q.count > uint64(len(*q.schedule)) {
 		return fmt.Errorf("%d messages are delayed, but only %d are scheduled", q.count, len(*q.schedule))
@@ -73,7 +74,7 @@ func (q *Queue) VerifySchedule() error {
 func (q *Queue) VerifyClaims() error {
 	var count, bytes uint64
 	var cache SlotCache
-	firstReady := make(map[uint8]uint64) // by level code
+	firstReady := make(map[uint8]uint64) // first unclaimed message of each priority level
 	for at, ok := q.First(); ok; at, ok = q.Next(at + 1) {
 		where, position, _ := q.at(at)
 		s := &cache.slots(q.chunks[where])[position]

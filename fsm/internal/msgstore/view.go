@@ -8,12 +8,12 @@ import (
 // messagesView is a point-in-time view of a queue's messages. Any goroutine may read it without a
 // lock.
 type messagesView struct {
-	last, version, count, bytes, sum uint64 // count and bytes include dying messages
+	last, version, count, bytes, sum uint64 // count and bytes include messages awaiting dead-lettering
 	chunks                           []*chunk
 }
 
-// view returns a point-in-time view at the cost of one pointer per chunk, or for free if nothing
-// changed since the last view. Later modifications copy the chunks they touch.
+// view returns a point-in-time view of the queue. It copies one pointer per chunk, or nothing if
+// the queue has not changed since the last view. Later modifications copy the chunks they touch.
 func (q *Queue) view() messagesView {
 	if q.viewed != nil {
 		return *q.viewed
@@ -28,7 +28,8 @@ func (q *Queue) view() messagesView {
 	return *q.viewed
 }
 
-// all calls yield for each live and dying message of the view, in order, until yield returns false.
+// all calls yield for each message of the view in order, including those that await dead-lettering,
+// until yield returns false.
 func (v *messagesView) all(yield func(c *chunk, position int, s *slot) bool) {
 	var cache SlotCache
 	for _, c := range v.chunks {

@@ -178,8 +178,8 @@ func Headers(properties []byte, into []Field) []Field {
 	return fields
 }
 
-// IsTransient reports whether a message with these properties may be dropped at a cold start.
-// Malformed properties count as persistent.
+// IsTransient reports whether a message with these properties is not persistent, and so may be
+// dropped when the whole cluster restarts. Malformed properties count as persistent.
 func IsTransient(properties []byte) bool {
 	_, mode, ok := HeadersAndMode(properties)
 	return ok && mode != 2

@@ -37,7 +37,7 @@ type Rule struct {
 	Nth   int             // first matching call to affect, counting from 1; 0 means 1
 	Count int             // number of calls to affect; 0 means 1, negative means all
 	Err   error           // error to return; nil means EIO, or success if Hang is set
-	Short int             // bytes that an affected write stores before it fails
+	Short int             // number of bytes that an affected write stores before it fails
 	Hang  <-chan struct{} // if set, an affected call blocks until this is closed
 	Full  int64           // if positive, writes fail with ENOSPC after this many bytes
 

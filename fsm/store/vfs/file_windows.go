@@ -48,7 +48,7 @@ func allocate(f *os.File, size int64) error {
 	err := windows.SetFileInformationByHandle(windows.Handle(f.Fd()), windows.FileAllocationInfo,
 		(*byte)(unsafe.Pointer(&size)), uint32(unsafe.Sizeof(size)))
 	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, windows.ERROR_INVALID_FUNCTION) {
-		return nil // no preallocation; writes allocate as needed
+		return nil // the file system cannot preallocate, so writes allocate space as needed
 	}
 	return wrap("allocate", f, err)
 }

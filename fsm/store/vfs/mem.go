@@ -31,12 +31,12 @@ var _ FS = (*Mem)(nil)
 type node struct {
 	mode os.FileMode
 
-	names   map[string]*node // directories only
+	names   map[string]*node // a directory's visible entries; nil for a file
 	durable map[string]*node
 
-	data      []byte // files only
+	data      []byte // a file's visible contents; nil for a directory
 	synced    []byte
-	pending   []dataOp // applied to data but not yet to synced
+	pending   []dataOp // writes and truncations that are visible but not yet synced
 	badOffset int64    // reads that cover this offset fail with EIO; 0 for none
 }
 

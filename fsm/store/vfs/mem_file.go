@@ -139,7 +139,8 @@ func (f *memFile) Allocate(int64) error {
 	return err
 }
 
-// Map returns a copy, which is equivalent because mapped files are never written again.
+// Map returns a copy of the file's first size bytes. A copy behaves like a real mapping, because
+// mapped files are never written again.
 func (f *memFile) Map(size int) ([]byte, func() error, error) {
 	b := make([]byte, size)
 	_, err := f.ReadAt(b, 0)

@@ -25,7 +25,7 @@ func allocate(f *os.File, size int64) error {
 		switch err := unix.FcntlFstore(f.Fd(), unix.F_PREALLOCATE, &request); err {
 		case unix.EINTR:
 		case unix.ENOTSUP, unix.EINVAL:
-			return nil // no preallocation; writes allocate as needed
+			return nil // the file system cannot preallocate, so writes allocate space as needed
 		default:
 			return wrap("preallocate", f, err)
 		}

@@ -23,7 +23,7 @@ func allocate(f *os.File, size int64) error {
 		case err == unix.EINTR:
 			continue
 		case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS):
-			return nil // no preallocation; writes allocate as needed
+			return nil // the file system cannot preallocate, so writes allocate space as needed
 		}
 		return wrap("fallocate", f, err)
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// These tests state what the stores need from every operating system.
+// The tests in this file check the file system behaviour that Warren's storage requires on every
+// operating system.
 
 func createSynced(t *testing.T, name, content string) vfs.File {
 	t.Helper()

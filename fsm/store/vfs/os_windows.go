@@ -48,7 +48,8 @@ func rename(oldName, newName string) error {
 	return nil
 }
 
-// inParent calls op with the directory and the last element of name. The error names no path.
+// inParent opens the parent directory of name and calls op with it and the base name. It strips the
+// path from any error, so that the caller can add the full path.
 func inParent(name string, op func(parent *os.Root, base string) error) error {
 	name = filepath.Clean(name)
 	parent, err := os.OpenRoot(filepath.Dir(name))
@@ -82,7 +83,7 @@ func openDir(name string) (*os.File, error) {
 }
 
 func freeSpace(dir string) (free uint64, err error) {
-	name, err := windows.UTF16PtrFromString(filepath.Clean(dir) + `\`) // a share needs the backslash
+	name, err := windows.UTF16PtrFromString(filepath.Clean(dir) + `\`) // a network share needs the trailing backslash
 	if err != nil {
 		return 0, err
 	}

@@ -11,7 +11,7 @@ import (
 // reserveSteps is the number of equal steps in which a Reserve releases its space.
 const reserveSteps = 16
 
-// reserveShare limits each file to 1/reserveShare of the reserve.
+// reserveShare limits how much of the reserved disk space a single file may use: 1/reserveShare.
 const reserveShare = 2
 
 // Spacer is a file system that can report its free space.
@@ -111,8 +111,8 @@ func (r *Reserve) Fill() error {
 	return err
 }
 
-// draw releases one step of the reserve for the named file. It returns false if the reserve is
-// empty, the file has used its share, or the release fails.
+// draw frees 1/reserveSteps of the reserved space so that the named file can be written. It returns
+// false if the reserve is empty, the file has used its share, or the reserve file cannot be shrunk.
 func (r *Reserve) draw(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 // Counting checks instead of time avoids blaming the disk when the whole process was paused.
 const checksPerLimit = 8
 
-// removeAllFactor multiplies the time limit for RemoveAll, which may delete many files.
+// removeAllFactor is how many times longer than other calls RemoveAll may take before it counts as
+// hung, because it may delete many files.
 const removeAllFactor = 10
 
 // Watch is a file system that detects hung calls. It is safe for concurrent use.

@@ -39,7 +39,7 @@ func (k Kind) Crash() bool { return k == CrashBefore || k == CrashAfter || k == 
 func (c Call) Kinds() []Kind {
 	switch c.Op {
 	case vfs.OpRead, vfs.OpStat, vfs.OpReadDir, vfs.OpClose:
-		return []Kind{Fails, Hangs} // a crash here equals one at the next modifying call
+		return []Kind{Fails, Hangs} // a crash here has the same effect as one at the next modifying call
 	case vfs.OpWrite:
 		return []Kind{Fails, Short, CrashBefore, CrashAfter, CrashTorn, Hangs}
 	}

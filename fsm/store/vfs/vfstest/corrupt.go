@@ -42,9 +42,9 @@ func Walk(fs vfs.FS, dir string) (files []string, err error) {
 	return files, nil
 }
 
-// Rots returns corruptions for every file under dir. It flips a bit in each byte of a file of up to
-// flips bytes, and in about that many evenly spaced bytes of a larger file. Each file is also
-// truncated and zeroed at several offsets, and removed.
+// Rots returns the corruptions to test for every file under dir. Each file gets about flips
+// single-bit flips at evenly spaced bytes, or one per byte if it is shorter than that. Each file is
+// also truncated and zeroed at several offsets, and removed.
 func Rots(fs vfs.FS, dir string, flips int64) (all []Rot, err error) {
 	cuts := min(16, 2*flips)
 	files, err := Walk(fs, dir)

@@ -15,8 +15,8 @@ import (
 // synctest bubble.
 type Disk struct {
 	Mem *vfs.Mem
-	// EndHung makes a Hangs fault kill the process at once, as the watchdog eventually would. Set
-	// it before the run.
+	// EndHung makes an injected hang kill the simulated process at once, as the watchdog eventually
+	// would. Set it before the run.
 	EndHung bool
 
 	normalize func(string) string // applied to recorded names; may be nil

@@ -19,7 +19,7 @@ type Small struct {
 	size int64
 
 	mu       sync.Mutex
-	taken    int64     // bytes set by Take; guarded by mu
+	taken    int64     // bytes occupied by simulated other programs; guarded by mu
 	free     int64     // conservative estimate of the free bytes; guarded by mu
 	measured time.Time // time of the last measurement; guarded by mu
 }
@@ -32,7 +32,7 @@ func NewSmall(dir string, size int64) *Small { return &Small{dir: dir, size: siz
 // Dir returns the directory whose size is limited.
 func (s *Small) Dir() string { return s.dir }
 
-// Take sets the total number of bytes that simulated other programs occupy on the disk.
+// Take simulates other programs that occupy the given total number of bytes on the disk.
 func (s *Small) Take(bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

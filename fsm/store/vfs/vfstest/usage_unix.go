@@ -16,7 +16,8 @@ func fileUsage(name string) (id uint64, bytes int64, err error) {
 	return info.Sys().(*syscall.Stat_t).Ino, occupied(info), nil
 }
 
-// occupied counts preallocated blocks, and written data that has no blocks yet.
+// occupied returns the disk space that a file uses, including preallocated blocks and written data
+// that has no blocks yet.
 func occupied(info os.FileInfo) int64 {
 	return max(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*512)
 }

@@ -23,5 +23,5 @@ func fileUsage(name string) (id uint64, bytes int64, err error) {
 	return id, int64(info.FileSizeHigh)<<32 | int64(info.FileSizeLow), err
 }
 
-// occupied does not count preallocated space.
+// occupied returns the disk space that a file uses. On Windows this excludes preallocated space.
 func occupied(info os.FileInfo) int64 { return info.Size() }
