@@ -88,8 +88,8 @@ func TestAckTimeoutPreservesSingleActiveOrder(t *testing.T) {
 	}
 }
 
-// A client reopens a channel number while a consumer of the old channel is being cancelled. It
-// would attribute the cancellation to the new channel.
+// A client reopens a channel number while a consumer of the old channel is being cancelled. The
+// cancellation must not be sent, because the client would attribute it to the new channel.
 func TestNoCancellationOnClosedChannel(t *testing.T) {
 	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q"})
@@ -100,7 +100,7 @@ func TestNoCancellationOnClosedChannel(t *testing.T) {
 	info, err := w.session.queue("q")
 	check(t, err)
 	disp := w.session.leadership.dispatcher(info.Number)
-	disp.Probe().Lock() // holds up expire before it notifies the client
+	disp.Probe().Lock() // blocks ch.expire before it notifies the client
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -58,7 +58,7 @@ func clip(s string) string { return s[:min(len(s), 64)] }
 // number. It returns false if the limit is reached, and the caller must then reject the client.
 func (b *Broker) Enter(sockets int) bool {
 	if b.sockets.Add(int64(sockets)) <= int64(b.config.MaxSockets) || b.preHandshake.CloseOldest() {
-		// A closed pre-handshake connection releases its socket shortly.
+		// If a connection was closed to make room, its socket is released shortly.
 		return true
 	}
 	b.Leave(sockets)

@@ -61,7 +61,7 @@ func (s *Session) waitForFlow(ctx context.Context) error {
 }
 
 // HeldUp reports whether Publish would wait because of an alarm, throttling or a rate limit. The
-// front end then queues the publish separately, so that acknowledgements can overtake it.
+// protocol front end then queues the publish separately, so that acknowledgements can overtake it.
 func (s *Session) HeldUp() bool { return s.underPressure() || !s.rateAllows() }
 
 // underPressure reports whether the session's publishes would wait for memory or disk space.

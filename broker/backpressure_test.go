@@ -45,7 +45,7 @@ func TestPublishRatesOfUsersAndVhosts(t *testing.T) {
 	set("ada", -1)
 	limited("for a vhost", map[*Session]bool{ada: true, bob: true})
 	ada.leadership.rates.Store(nil)
-	ada.leadership.updateRateLimits() // as a new leader does
+	ada.leadership.updateRateLimits() // reload the limits from the replicated state, as a new leader does
 	limited("from the state", map[*Session]bool{ada: true, bob: true})
 	set("", -1)
 	limited("after", nil)
@@ -79,7 +79,7 @@ func TestOnlyGrowingPublisherIsThrottled(t *testing.T) {
 			work.Wait()
 			return grown, consumed
 		}
-		both(3 * time.Second) // the pacer needs a window to detect growth
+		both(3 * time.Second) // give the broker time to detect which queue is growing
 		free, consumedBefore := both(4 * time.Second)
 		used.Store(62 << 20)
 		both(time.Second)

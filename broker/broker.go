@@ -64,8 +64,8 @@ type Config struct {
 	// EntryBytes is the size at which a log entry is full. A larger command gets an entry of its
 	// own. The default is 1000 KiB; other values are for tests.
 	EntryBytes int
-	// Overlap allows a second full entry in flight even while messages are being consumed. It is
-	// for tests.
+	// Overlap allows a full log entry to be proposed while the previous one is still in flight,
+	// even when messages are being consumed. It is for tests.
 	Overlap bool
 	// MaxSockets limits the network connections of all clients of this node. See Broker.Enter.
 	MaxSockets int
@@ -97,23 +97,23 @@ type Broker struct {
 
 	sockets       atomic.Int64 // open client sockets
 	preHandshake  *connlimit.Set
-	socketWarning ratelog.Limiter // rate-limits the log of rejected sockets
-	loginWarning  ratelog.Limiter // rate-limits the log of refused logins
+	socketWarning ratelog.Limiter // rate-limits warnings about rejected sockets
+	loginWarning  ratelog.Limiter // rate-limits warnings about refused logins
 
-	waiting  *connio.Budget // requests that wait to run
-	outgoing *connio.Budget // data that waits to be written to clients
+	waiting  *connio.Budget // memory budget for requests that wait to run
+	outgoing *connio.Budget // memory budget for data that waits to be written to clients
 
-	replyBacklog *connio.Budget // direct replies that wait for their requesters
+	replyBacklog *connio.Budget // memory budget for direct replies that requesters have not read
 	replyDrops   ratelog.Limiter
 
 	node    Node
 	machine *fsm.Machine
 
-	current     atomic.Pointer[leadership] // serving or starting; nil on a follower
+	current     atomic.Pointer[leadership] // the leadership that is starting or serving; nil on a follower
 	lastNumbers lastNumbers
 
 	mu      sync.Mutex
-	changed chan struct{} // see Changed; guarded by mu
+	changed chan struct{} // closed when the leader or the serving state changes; guarded by mu
 }
 
 // New returns a Broker. It serves no clients until Run is called.
@@ -183,7 +183,8 @@ func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 		return false
 	}
 	if a.Replaced {
-		// Entries may have taken effect without a result, and the dispatchers are stale.
+		// The state was replaced, so entries may have taken effect without reporting a result, and
+		// the dispatchers are out of date.
 		l.fail(errReplaced)
 	}
 	return l.proposer.Applied(a)
@@ -197,7 +198,7 @@ func (b *Broker) Run(ctx context.Context) {
 	background.Go(func() { b.repairer.Run(ctx) })
 	background.Go(func() { b.flow.WatchWatermarks(ctx) })
 	background.Go(func() { b.flow.ReportAlarms(ctx) })
-	lastLed := time.Now() // when a leader was last known
+	lastLed := time.Now() // when this node last knew of a leader
 	for ctx.Err() == nil {
 		change := b.node.LeadershipChanged()
 		l := b.node.Leadership()
@@ -215,7 +216,7 @@ func (b *Broker) Run(ctx context.Context) {
 		clean := b.lead(ctx, l, time.Since(lastLed))
 		lastLed = time.Now()
 		if !clean {
-			select { // a leadership transfer may be in progress
+			select { // pause before retrying, because a leadership transfer may be in progress
 			case <-change:
 			case <-time.After(leadRetry):
 			case <-ctx.Done():
@@ -224,8 +225,9 @@ func (b *Broker) Run(ctx context.Context) {
 	}
 }
 
-// lead runs one leadership until it ends. It returns false if the leadership failed while the node
-// may still be the Raft leader. leaderless is how long the cluster had no leader before.
+// lead serves clients as the leader until the leadership ends. It returns false if serving failed
+// while the node may still be the Raft leader. leaderless is how long the cluster had no leader
+// before this one.
 func (b *Broker) lead(ctx context.Context, at cluster.Leadership, leaderless time.Duration) (clean bool) {
 	l := newLeadership(b, at.Term)
 	l.leaderless = leaderless

@@ -68,7 +68,7 @@ type Channel struct {
 	lastTag    uint64
 	unacked    outstanding        // bounded only by the client's prefetch counts
 	held       map[*Held]struct{} // deliveries settled in an uncommitted transaction
-	window     *dispatch.Window   // the consumers' credit
+	window     *dispatch.Window   // tracks how many more deliveries the prefetch counts allow
 	consumers  map[string]*consumer
 	replies    replyConsumer
 	prefetch   uint32        // prefetch count for new consumers
@@ -193,7 +193,7 @@ func (ch *Channel) Close() {
 	for e := range ch.unacked.all {
 		requeued.add(e)
 	}
-	for h := range ch.held { // settled in an uncommitted transaction
+	for h := range ch.held { // also requeue deliveries settled in an uncommitted transaction
 		h.owner = nil
 		for e := range h.all {
 			requeued.add(e)
@@ -201,7 +201,8 @@ func (ch *Channel) Close() {
 	}
 	ch.unacked, ch.held = outstanding{}, nil
 	ch.mu.Unlock()
-	// Requeue before leaving: a queue's next active consumer waits for requeues in flight.
+	// Requeue the deliveries before removing the consumers. The next single active consumer then
+	// waits for the requeues, which preserves message order.
 	for _, t := range requeued.list {
 		t.dispatcher.Settle(ch.session.submissions, fsm.Return, nil, t.sequences()...)
 	}

@@ -39,7 +39,7 @@ func TestClaimsAreReleasedWithoutConsumers(t *testing.T) {
 							if got++; got%3 == 0 {
 								kind = fsm.Return
 							}
-							// The tag may belong to an earlier channel.
+							// Ignore the error, because the tag may belong to an earlier channel.
 							_ = ch.SettleTag(kind, d.Tag, false)
 						case <-end:
 							end = nil
@@ -107,8 +107,8 @@ func TestClaimsPreserveOrder(t *testing.T) {
 	})
 }
 
-// The next single active consumer gets the previous one's requeued messages before those that were
-// only claimed.
+// The next single active consumer gets the previous consumer's requeued messages first, before the
+// messages that were reserved for that consumer but never delivered.
 func TestLimitedQueuePreservesSingleActiveOrder(t *testing.T) {
 	a := startNode(t, Config{})
 	one, two := a.connect(), a.connect()
@@ -193,8 +193,8 @@ func TestClaimsSurviveExpiredRequeue(t *testing.T) {
 	})
 }
 
-// The next message of a limited queue is delivered promptly even if many messages in the read-ahead
-// were dropped. Claiming each of them would cost an entry.
+// A queue with a length limit delivers its next message promptly even if the limit has dropped many
+// messages that were already read ahead. Trying to claim each of those would cost a log entry.
 func TestDroppedMessagesAreNotClaimed(t *testing.T) {
 	const length, maxEntries = 100, 20
 	for name, take := range map[string]func(w *testClient, ch *Channel) Delivery{

@@ -18,8 +18,8 @@ func (c *Client) Label() string { return c.Peer + " -> " + c.Local }
 // The values of ConnectionRow.State.
 const (
 	StateRunning  = "running"
-	StateBlocking = "blocking" // an alarm would block its next publish
-	StateBlocked  = "blocked"  // an alarm is blocking one of its publishes
+	StateBlocking = "blocking" // a resource alarm would block the connection's next publish
+	StateBlocked  = "blocked"  // a resource alarm is blocking one of the connection's publishes
 	StateFlow     = "flow"     // throttled near a watermark or by max-publish-rate
 	StateClosing  = "closing"
 )
@@ -164,7 +164,7 @@ type ConsumerRow struct {
 	Client              Client
 	Channel             uint32
 	AutoAck, Exclusive  bool
-	Active              bool // false while waiting behind a single active consumer
+	Active              bool // false while another consumer is the queue's single active consumer
 	Priority            int64
 	Prefetch, Unacked   uint32
 	Timeout             time.Duration
@@ -209,7 +209,7 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 			ch.mu.Unlock()
 		}
 	}
-	// IsActive takes the dispatcher's lock, which must not be taken under a channel's.
+	// IsActive takes the dispatcher's lock, so it must be called without holding a channel's lock.
 	for i, c := range listed {
 		rows[i].Active = c.Dispatcher.IsActive(&c.Consumer)
 	}

@@ -51,7 +51,8 @@ func (c *Consumer) ReadArguments(vhost string) error {
 	return err
 }
 
-// consumer is a channel's subscription to a queue. It is its own dispatch.Sink.
+// consumer is a channel's subscription to a queue. It implements dispatch.Sink to receive the
+// queue's messages.
 type consumer struct {
 	dispatch.Consumer
 	tag       string
@@ -198,9 +199,10 @@ func listedArguments(arguments []byte) []byte {
 	return bytes.Clone(arguments)
 }
 
-// Cancel cancels a consumer after delivering what it can take of the session's earlier publishes.
-// Its unacknowledged deliveries stay outstanding on the channel. If it was the last consumer of an
-// auto-delete queue, Cancel waits until the queue is deleted. An unknown tag is not an error.
+// Cancel cancels a consumer. Messages that the session published earlier are delivered first, as
+// far as the consumer can take them. Its unacknowledged deliveries stay outstanding on the channel.
+// If it was the last consumer of an auto-delete queue, Cancel waits until the queue is deleted. An
+// unknown tag is not an error.
 func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 	ch.mu.Lock()
 	c := ch.consumers[tag]
@@ -301,7 +303,8 @@ func (ch *Channel) expire(now time.Duration) {
 			gone = append(gone, e.consumer)
 		}
 	}
-	// Requeue before leaving: a queue's next active consumer waits for requeues in flight.
+	// Requeue the deliveries before removing the consumers. The next single active consumer then
+	// waits for the requeues, which preserves message order.
 	for _, t := range late.list {
 		t.dispatcher.Settle(ch.session.submissions, fsm.Return, t.consumers(), t.sequences()...)
 	}

@@ -140,7 +140,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 	one, two := w.next("first", "1"), w.next("first", "2")
 	w.consume(ch, Consumer{Queue: "q", Tag: "high", Priority: 5})
 	w.publish("q", "3")
-	w.awaitNoCredit("q") // the active consumer must yield and gets nothing new
+	w.awaitNoCredit("q") // the active consumer gets nothing new while a higher-priority one waits
 	check(t, ch.SettleTag(fsm.Acknowledge, one.Tag, false))
 	w.awaitNoCredit("q")
 	w.wantNoDelivery()
@@ -151,7 +151,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 	w.next("high", "3")
 	check(t, ch.Cancel(testContext(t), "high"))
 	w.publish("q", "4")
-	w.next("first", "4") // although the cancelled consumer has an unacknowledged delivery
+	w.next("first", "4") // delivered although the cancelled consumer has an unacknowledged delivery
 	otherChannel := other.channel(1)
 	other.consume(otherChannel, Consumer{Queue: "q", Tag: "last"})
 	ch.Close()

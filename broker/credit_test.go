@@ -73,7 +73,8 @@ func TestPublishesAfterNewLimitReachConsumer(t *testing.T) {
 		definition, err := amqp091.AppendMap(nil, amqp091.Map{"max-length": int64(0), "overflow": "reject-publish"})
 		check(t, err)
 		a.latency.Store(int64(time.Millisecond))
-		// The policy and the publishes queue up behind it.
+		// Occupy the log with an empty command, so that the policy and the publishes queue up
+		// behind it.
 		w.session.leadership.system.Post(fsm.MemberBoots{})
 		synctest.Wait()
 		go func() {
@@ -113,10 +114,11 @@ func walkLimitedQueue(t *testing.T, random *rand.Rand) {
 	}
 	number := w.declareLimited(arguments)
 	a.latency.Store(random.Int64N(2) * int64(time.Millisecond))
-	// None, two priorities, and TTLs of 0 and 2 ms.
+	// The encoded properties are: none (twice), priorities 1 and 2, a TTL of 0 without and with a
+	// priority, and a TTL of 2 ms.
 	properties := []string{"", "", "\x08\x00\x01", "\x08\x00\x02", "\x01\x00\x010", "\x09\x00\x02\x010",
 		"\x01\x00\x012"}
-	var channels []*Channel // with one consumer each, oldest first
+	var channels []*Channel // open channels with one consumer each, oldest first
 	for step := range uint32(400) {
 		if len(channels) == 0 || len(channels) < 3 && random.IntN(10) == 0 {
 			ch := w.channel(step + 1)

@@ -236,8 +236,8 @@ func TestDeadLettersAreThrottledOnFullDisk(t *testing.T) {
 	})
 }
 
-// With one entry per queue, the dead letters of thousands of queues would take half a minute, and
-// the rejecting client's gets would wait for them.
+// The dead letters of many queues share log entries. With one entry per queue, thousands of queues
+// would take half a minute, and the rejecting client's gets would wait that long.
 func TestDeadLettersOfManyQueuesShareEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const queues, entry = 300, 10 * time.Millisecond

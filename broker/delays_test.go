@@ -33,7 +33,7 @@ func TestDelayedMessagesAreFairAcrossVhosts(t *testing.T) {
 			check(t, w.session.Publish(testContext(t),
 				[]Publication{{RoutingKey: "q", Properties: delay(after)}}, CompleterFunc(func(fsm.Result) {})))
 		}
-		for i := range 1000 { // one is due each millisecond
+		for i := range 1000 { // one message becomes due each millisecond
 			publish(busy, 100*time.Millisecond+time.Duration(i)*time.Millisecond)
 		}
 		publish(calm, 100*time.Millisecond)

@@ -88,9 +88,9 @@ func TestRequeueDuringBatchPreservesOrder(t *testing.T) {
 	disp := a.broker.current.Load().existingDispatcher(info.Number)
 	a.gate.Lock()
 	check(t, ch.SettleTag(fsm.Return, first.Tag, false))
-	disp.Probe().Lock() // the batch starts before the requeue is applied
+	disp.Probe().Lock() // start a delivery batch before the requeue is applied
 	a.gate.Unlock()
-	w.publish("other", "3") // and continues after it
+	w.publish("other", "3") // once this is confirmed, the requeue has been applied
 	disp.Probe().DeliverAndUnlock()
 	w.next("", "1")
 }

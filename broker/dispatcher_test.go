@@ -26,7 +26,8 @@ func TestActiveConsumerResumes(t *testing.T) {
 	w.next("first", "2")
 }
 
-// A deferred message that is due waits for a consumer with credit without polling.
+// When a message's retry delay has ended but no consumer has credit, the dispatcher waits without
+// polling.
 func TestDueRetryIsNotPolled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := startNode(t, Config{})

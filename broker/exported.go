@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// This file declares the released types that internal packages implement or mirror.
+// This file declares the public types that are implemented by, or have a counterpart in, an
+// internal package.
 
 // Outgoing is a connection's output buffer. Any goroutine may append to it. Run writes everything
 // that has accumulated in as few calls as possible, without waiting for more. Safe for concurrent
@@ -42,13 +43,14 @@ func (o *Outgoing) impl() *connio.Outgoing { return (*connio.Outgoing)(o) }
 // Append calls add to append to the buffer. It does not block, and does nothing after Close.
 func (o *Outgoing) Append(add func(b []byte) []byte) { o.impl().Append(add) }
 
-// Pend schedules one call of p.AppendPending for the next write or AppendBehind. The frames follow
-// everything appended until then. Pend does not block, and does nothing after Close. It does not
-// deduplicate, so p must track whether it is already scheduled.
+// Pend schedules one call of p.AppendPending, which happens at the next write or call of
+// AppendBehind. The frames that p produces follow everything appended until then. Pend does not
+// block, and does nothing after Close. It does not deduplicate, so p must track whether it is
+// already scheduled.
 func (o *Outgoing) Pend(p Pending) { o.impl().Pend(p) }
 
-// AppendBehind is like Append, but first collects all pending frames. Use it for frames that must
-// not overtake them, such as a channel's close after its confirms.
+// AppendBehind is like Append, but first appends all frames that were scheduled with Pend. Use it
+// for a frame that must not overtake those, such as a channel's close after its confirms.
 func (o *Outgoing) AppendBehind(add func(b []byte) []byte) { o.impl().AppendBehind(add) }
 
 // Writable reports whether the buffer can take more deliveries for consumers.
@@ -62,8 +64,8 @@ func (o *Outgoing) Full() bool { return o.impl().Full() }
 // can request more. It returns early when done is closed.
 func (o *Outgoing) WaitForRoom(done <-chan struct{}) { o.impl().WaitForRoom(done) }
 
-// Beat arranges for heartbeat to be called whenever nothing has been written for idle. An idle time
-// of zero disables it.
+// Beat arranges for heartbeat to be called whenever nothing has been written for the duration idle.
+// A duration of zero disables heartbeats.
 func (o *Outgoing) Beat(idle time.Duration, heartbeat func()) { o.impl().Beat(idle, heartbeat) }
 
 // Run writes buffered data until a write fails, or until Close has been called and the buffer is
@@ -77,8 +79,8 @@ func (o *Outgoing) Close() { o.impl().Close() }
 // value is empty and is not charged to a shared budget.
 type Waiting connio.Waiting
 
-// NewWaiting returns the Waiting for a new connection. It is charged to the broker's
-// Config.MaxInFlight.
+// NewWaiting returns the memory account for a new connection's queued requests. Their memory counts
+// against the broker's Config.MaxInFlight.
 func (b *Broker) NewWaiting() *Waiting { return (*Waiting)(connio.NewWaiting(b.waiting)) }
 
 // Requests runs one channel's requests in arrival order, on a goroutine that exists only while
@@ -87,9 +89,10 @@ func (b *Broker) NewWaiting() *Waiting { return (*Waiting)(connio.NewWaiting(b.w
 // overtakes an earlier declare.
 type Requests connio.Requests
 
-// NewRequests returns an empty Requests whose goroutine is tracked by work. all accounts for all
-// channels of the connection. If before is not nil, it is called ahead of each request and may
-// block, for example until the client has read earlier answers.
+// NewRequests returns an empty request queue whose goroutine is added to the wait group work. The
+// memory of queued requests is charged to all, which the connection's channels share. If before is
+// not nil, it is called ahead of each request and may block, for example until the client has read
+// earlier answers.
 func NewRequests(work *sync.WaitGroup, all *Waiting, before func()) *Requests {
 	return (*Requests)(connio.NewRequests(work, (*connio.Waiting)(all), before))
 }

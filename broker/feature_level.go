@@ -24,7 +24,7 @@ func (l *leadership) watchFeatureLevel(ctx context.Context) {
 			return
 		}
 		if err := l.raiseFeatureLevel(ctx); err != nil {
-			return // the leadership has ended; the next one polls again
+			return // the leadership has ended; the next leader resumes polling
 		}
 	}
 }

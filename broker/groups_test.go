@@ -43,8 +43,8 @@ func (w *testClient) publishGrouped(queue string, bodies ...string) {
 	}
 }
 
-// A group's messages go in order to the consumer that holds one of them. Other groups and ungrouped
-// messages do not wait.
+// A group's messages go in order to the consumer that has one of them unacknowledged. Other groups
+// and ungrouped messages do not wait.
 func TestGroupHasOneConsumerAtATime(t *testing.T) {
 	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q", Arguments: byHeader})
@@ -68,7 +68,8 @@ func TestGroupHasOneConsumerAtATime(t *testing.T) {
 	w.next("two", " 2")
 	check(t, one.SettleTag(fsm.Acknowledge, second.Tag, false))
 	w.next("one", "a 3")
-	// A cancelled consumer keeps its unacknowledged messages, and thus the group.
+	// A cancelled consumer keeps its unacknowledged messages, so their group goes to no other
+	// consumer.
 	check(t, one.Cancel(testContext(t), "one"))
 	two.Qos(0, false)
 	w.consume(two, Consumer{Queue: "q", Tag: "three"})
@@ -82,7 +83,8 @@ func TestGroupHasOneConsumerAtATime(t *testing.T) {
 	w.wantNoDelivery()
 }
 
-// A get skips groups that others hold, and its channel then holds the message's group.
+// A get skips groups with messages unacknowledged elsewhere. The group of the message that it
+// returns is then reserved for its channel.
 func TestGetHoldsGroup(t *testing.T) {
 	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q", Arguments: byHeader})
@@ -161,7 +163,7 @@ func TestGroupsAreDeliveredInParallel(t *testing.T) {
 		got[d.ConsumerTag]++
 		held = append(held, d)
 		if n < consumers-1 {
-			continue // until each consumer has one
+			continue // acknowledge nothing until each consumer has one message
 		}
 		if n == consumers-1 {
 			for _, d := range held {
@@ -198,7 +200,7 @@ type groupOracle struct {
 	mu        sync.Mutex
 	violation string
 	states    map[string][]messageState  // by group, then by number
-	holders   map[string]string          // holder of each body
+	holders   map[string]string          // the recipient of each message, by body
 	held      map[string][]*heldDelivery // by session name
 }
 
@@ -214,7 +216,7 @@ type groupClient struct {
 	name   string
 	client *testClient
 	ch     *Channel
-	gone   bool // being closed, so further deliveries are requeued; guarded by mu
+	gone   bool // the session is closing, so further deliveries are requeued; guarded by mu
 }
 
 func (g *groupClient) Deliver(d Delivery) {
@@ -342,7 +344,8 @@ func TestGroupsUnderRandomUse(t *testing.T) {
 				}
 			case 6, 7:
 				if list := take(g, true, stateRequeuing); list != nil {
-					// Tags ascend, so multiple covers exactly this list.
+					// Delivery tags ascend, so requeuing with the multiple flag covers exactly this
+					// list.
 					check(t, g.ch.SettleTag(fsm.Return, list[len(list)-1].tag, true))
 					requeued(list)
 				}
@@ -434,8 +437,8 @@ func TestGroupsIgnoreDelayedRetry(t *testing.T) {
 	next.next("c", "a 2")
 }
 
-// Set-aside messages that expired or were purged do not stop the dispatcher from reading other
-// groups.
+// Messages that expired or were purged while waiting for their group's busy consumer do not stop
+// the dispatcher from reading other groups.
 func TestRemovedMessagesDoNotBlockGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startNode(t, Config{}).connect()

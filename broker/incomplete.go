@@ -12,11 +12,12 @@ import (
 )
 
 const (
-	// incompleteDivisor sets the fraction of the node's memory, and of fsm.MaxUploadBytes, that the
-	// incomplete messages of all connections may use.
+	// incompleteDivisor limits the incomplete messages of all connections to 1/incompleteDivisor of
+	// the memory watermark or of fsm.MaxUploadBytes, whichever is smaller.
 	incompleteDivisor = 4
-	// stallTimeout is how long a connection's incomplete messages may make no progress while that
-	// fraction is exceeded and memory is short.
+	// stallTimeout is how long a connection's incomplete messages may make no progress before it is
+	// closed. It applies only while memory is short and incomplete messages exceed their share of
+	// it.
 	stallTimeout = 10 * time.Second
 )
 
@@ -26,8 +27,8 @@ type incompleteUsage struct {
 	partial atomic.Int64 // bytes buffered by the front end
 
 	// Only the maintenance goroutine uses these fields.
-	bytes uint64        // partial plus the uploads in the replicated state
-	since time.Duration // the leadership's age when bytes last changed
+	bytes uint64        // bytes buffered by the front end plus those uploaded to the replicated state
+	since time.Duration // when bytes last changed, measured from the start of the leadership
 }
 
 // Unfinished adds bytes, which may be negative, to the memory that the front end uses for the

@@ -34,14 +34,14 @@ func TestStalledUploadsAreClosed(t *testing.T) {
 			time.Sleep(time.Second)
 			return w
 		}
-		// Offset the starts from the periodic tasks, so that the connections stall one second
-		// apart.
+		// Start the uploads between two runs of the periodic tasks, so that the broker sees the
+		// connections stall one second apart.
 		time.Sleep((maintenanceInterval + flow.CheckInterval) / 2)
 		var stalled []*testClient
 		for range 5 {
 			w := begin(4)
 			stalled = append(stalled, w)
-			go func() { // as a front end does
+			go func() { // close the session when it ends, as a protocol front end does
 				<-w.session.Ended()
 				w.session.Close()
 			}()

@@ -169,8 +169,8 @@ func (s *Session) Bindings(ctx context.Context, filter string) ([]fsm.BindingInf
 }
 
 // reportedUnacked returns how many messages of q to report as unacknowledged, given how many were
-// delivered. Claimed messages that await delivery are a backlog, so they are reported as ready as
-// far as the queue's length limit allows.
+// delivered. Messages that are claimed (reserved for a consumer) but not delivered yet are reported
+// as ready, as long as the ready count stays within the queue's length limit.
 func (l *leadership) reportedUnacked(q fsm.QueueInfo, delivered uint64) uint64 {
 	if q.Claimed <= delivered {
 		return delivered

@@ -22,15 +22,15 @@ type leadership struct {
 	broker      *Broker
 	term        uint64
 	began       time.Time
-	leaderless  time.Duration // how long the cluster had no leader before
+	leaderless  time.Duration // how long the cluster had no leader before this leadership
 	proposer    *proposer.Proposer
-	system      *proposer.Queue // the broker's own commands
+	system      *proposer.Queue // submission queue for the broker's own commands
 	dispatchEnv *dispatch.Env
 	sweeper     *sweep.Sweeper
 	ready       atomic.Bool
 	context     context.Context // ends with the leadership
 	cancel      context.CancelFunc
-	failed      chan struct{} // closed by fail when an entry's outcome is unknown
+	failed      chan struct{} // closed when the outcome of a log entry becomes unknown
 	failOnce    sync.Once
 	work        sync.WaitGroup // all goroutines of the leadership
 
@@ -130,7 +130,8 @@ func (l *leadership) newSweeper() *sweep.Sweeper {
 	})
 }
 
-// beforeResults puts an entry's new limits into effect before the client that set them is answered.
+// beforeResults puts the rate and length limits that a log entry changed into effect, before the
+// client that set them is answered.
 func (l *leadership) beforeResults(a *fsm.Applied) {
 	if a.Resources {
 		l.updateRateLimits()
@@ -206,7 +207,8 @@ func (l *leadership) isClosed() bool {
 	return l.closed
 }
 
-// start runs f in a goroutine that run waits for. It does nothing once the leadership is closed.
+// start runs f in a goroutine that is awaited when the leadership ends. It does nothing once the
+// leadership is closed.
 func (l *leadership) start(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -267,8 +269,9 @@ func (l *leadership) closeDeleted(numbers []uint64) {
 	}
 }
 
-// limitsChanged makes a queue's dispatcher claim its deliveries if the queue now has a length
-// limit.
+// limitsChanged handles a change of a queue's limits. If the queue now has a length limit, its
+// dispatcher starts to claim messages in the log before delivering them, so that the limit cannot
+// drop them.
 func (l *leadership) limitsChanged(number uint64) {
 	d := l.existingDispatcher(number)
 	info, ok := l.broker.machine.QueueByNumber(number)

@@ -27,7 +27,8 @@ func (a *testNode) restartLeadership() {
 	}
 }
 
-// The owners of the exclusive queues could not submit ClientGone before the restart.
+// A leadership that restarts in the same term deletes the exclusive queues of its former sessions,
+// which had no chance to clean up themselves.
 func TestRestartDeletesExclusiveQueues(t *testing.T) {
 	a := startNode(t, Config{})
 	former, other := a.connect(), a.connect()
@@ -51,7 +52,7 @@ func TestRestartDeletesExclusiveQueues(t *testing.T) {
 func TestRestartDropsClientState(t *testing.T) {
 	a := startNode(t, Config{})
 	w := a.connect()
-	// The queue is limited, so deliveries are claimed.
+	// The queue has a length limit, so its deliveries are claimed in the log.
 	w.declare(Queue{Name: "q", Durable: true, Arguments: []byte("\x0cx-max-lengthb\x02")})
 	ch := w.channel(1)
 	w.consume(ch, Consumer{Queue: "q", Tag: "t", Exclusive: true})

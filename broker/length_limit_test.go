@@ -11,7 +11,7 @@ import (
 )
 
 // limit sets a policy that limits the queue "q" to n messages. It returns once the policy is
-// submitted; applied waits for the result.
+// submitted. The returned function waits until the policy is applied.
 func (w *testClient) limit(n byte) (applied func()) {
 	w.t.Helper()
 	before := w.session.submissions.Position()
@@ -88,7 +88,7 @@ func TestRequeueDuringANewLimitLosesNoCredit(t *testing.T) {
 		definition, err := amqp091.AppendMap(nil, amqp091.Map{"max-length": int64(0), "overflow": "reject-publish"})
 		check(t, err)
 		a.latency.Store(int64(time.Millisecond))
-		check(t, ch.SettleTag(fsm.Return, 1, false)) // applied before the policy
+		check(t, ch.SettleTag(fsm.Return, 1, false)) // this requeue is applied before the policy
 		synctest.Wait()
 		go func() {
 			if _, err := w.session.PutPolicy(testContext(t),
@@ -97,7 +97,7 @@ func TestRequeueDuringANewLimitLosesNoCredit(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		check(t, ch.SettleTag(fsm.Return, 2, false)) // applied after it
+		check(t, ch.SettleTag(fsm.Return, 2, false)) // this requeue is applied after the policy
 		time.Sleep(time.Second)
 		check(t, ch.SettleTag(fsm.Acknowledge, 0, true))
 		time.Sleep(time.Second)

@@ -23,9 +23,9 @@ const (
 // Step sizes and intervals of a leadership.
 const (
 	dropStep            = 1000                  // objects deleted per command or maintenance round
-	bootsRetry          = 10 * time.Millisecond // between checks for a majority's boot IDs
-	leadRetry           = 50 * time.Millisecond // before a failed leadership restarts in its term
-	verifyTimeout       = 5 * time.Second       // for confirming leadership with a majority
-	idleInterval        = 10 * time.Second      // between releases of idle dispatchers' read-ahead
+	bootsRetry          = 10 * time.Millisecond // interval between checks for the boot IDs of a majority of voters
+	leadRetry           = 50 * time.Millisecond // delay before a failed leadership restarts in the same term
+	verifyTimeout       = 5 * time.Second       // time allowed for a majority to confirm the leadership
+	idleInterval        = 10 * time.Second      // interval at which idle dispatchers free their read-ahead buffers
 	maintenanceInterval = time.Second
 )

@@ -19,8 +19,8 @@ func (l *leadership) maintain(ctx context.Context) {
 		select {
 		case <-tick.C:
 		case <-l.broker.node.BootsRenewed():
-			// Record new boot IDs immediately. If this leader failed first, the next one could
-			// mistake the failover for a cold start.
+			// Record new boot IDs immediately. If this leader failed before recording them, the
+			// next leader could mistake the failover for a restart of the whole cluster.
 			l.recordBoots()
 			continue
 		case <-ctx.Done():
@@ -50,7 +50,8 @@ func (l *leadership) maintain(ctx context.Context) {
 				l.system.Post(pending)
 			}
 		} else if pending.Index > 0 {
-			// The leader's own audit never contradicts it, so it must ask the other nodes.
+			// An audit carries the leader's own hash, so it cannot reveal that the leader has
+			// diverged. Compare the hash with those of the other nodes instead.
 			l.broker.repairer.Suspect(pending)
 			pending = fsm.Audit{}
 		}
@@ -74,8 +75,8 @@ func (l *leadership) recordBoots() {
 	}
 }
 
-// dropUnused deletes the queues whose x-expires period has passed. A use that precedes the command
-// in the log keeps the queue.
+// dropUnused deletes the queues whose x-expires period has passed. A queue survives if a use of it
+// reaches the log before the delete command does.
 func (l *leadership) dropUnused() {
 	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.Now(), dropStep) {
 		l.system.Post(fsm.DeleteUnused{Queue: q.Number, Since: q.Since})

@@ -10,13 +10,13 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Limits of one step of a move and of its commands.
+// Limits on one call of Session.Move and on the commands that it submits.
 const (
-	maxStepMoves     = 2000 // messages
+	maxStepMoves     = 2000 // messages handled per call
 	maxStepTime      = time.Second
 	maxMoveMessages  = 256
 	maxMoveBytes     = 64 << 10 // approximate size of a command, not counting its first message
-	operatorUpload   = 1 << 63  // marks upload numbers, so that they differ from a client's own
+	operatorUpload   = 1 << 63  // bit set in a move's upload numbers to keep them distinct from a client's
 	deleteEntryBytes = 8192     // maximum size of a command that deletes maxMoveMessages
 )
 

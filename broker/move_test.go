@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// An overlong routing key would reach a fanout exchange's queues, and the message could not be sent
-// to any AMQP client.
+// A move refuses an overlong routing key. A fanout exchange would still route the message, which
+// could then not be sent to any AMQP client.
 func TestMoveRefusesOverlongRoutingKey(t *testing.T) {
 	w := startNode(t, Config{}).connect()
 	w.declare(Queue{Name: "q"})

@@ -95,7 +95,7 @@ func TestLargeDeliveriesShareOutputBudget(t *testing.T) {
 				}
 				synctest.Wait()
 				waiting := int(a.broker.outgoing.Used())
-				if waiting > clients/2*size { // nine or ten, plus one for each elapsed second
+				if waiting > clients/2*size { // expect nine or ten messages, plus one for each elapsed second
 					t.Errorf("%d messages are buffered at once", waiting/size)
 				}
 				var reading sync.WaitGroup
@@ -157,7 +157,7 @@ func TestPeekAndMoveWaitForOutputBudget(t *testing.T) {
 				w.declare(Queue{Name: "q"})
 				w.declare(Queue{Name: "to"})
 				w.publish("q", string(make([]byte, size)))
-				others := 0 // reservations that exhaust the budget
+				others := 0 // number of reservations made to exhaust the budget
 				for a.broker.outgoing.Reserve(size) {
 					others++
 				}

@@ -12,13 +12,14 @@ import (
 // delivery takes amortized constant time after a binary search, and memory use is proportional to
 // the number of deliveries. The zero value is empty.
 type outstanding struct {
-	list []entry // ascending by tag; removed entries remain as tombstones until compact
+	list []entry // ascending by tag; removed entries remain as tombstones until compact runs
 	n    int     // number of live entries
 	peak int     // decaying maximum of n, which decides how much capacity to keep
 }
 
-// entry is an unacknowledged delivery with its tag. A tombstone has no dispatcher, and its sequence
-// is the number of consecutive tombstones known to start there, at least 1.
+// entry is an unacknowledged delivery with its tag. A removed entry (a tombstone) has no
+// dispatcher, and its sequence field holds the number of consecutive tombstones known to start at
+// it, at least 1.
 type entry struct {
 	tag uint64
 	unacked
@@ -30,8 +31,8 @@ type unacked struct {
 	dispatcher *dispatch.Dispatcher
 	consumer   *consumer // nil for a get
 	sequence   uint64
-	// since is the leadership's age at the time of delivery. It may be slightly earlier if the
-	// consumer has no timeout.
+	// since is the time of delivery, measured from the start of the leadership. It may be slightly
+	// too early if the consumer has no acknowledgement timeout.
 	since time.Duration
 }
 

@@ -15,7 +15,7 @@ const (
 	maxPeeked       = 1000     // messages returned
 	maxPeekBytes    = 16 << 20 // bytes returned
 	maxScanned      = 100_000  // messages scanned, also in one step of a Move
-	maxScannedBytes = 64 << 20 // approximate body bytes scanned, likewise
+	maxScannedBytes = 64 << 20 // approximate body bytes scanned, also in one step of a Move
 	peekOverhead    = 256      // bytes counted per returned message besides its contents
 )
 
@@ -68,14 +68,14 @@ func (m *PeekedMessage) Died() uint32 { return countDeaths(m.Properties) }
 // Peeked is the result of a Peek.
 type Peeked struct {
 	Messages []PeekedMessage
-	Skipped  uint64 // how many of Peek.Skip were skipped
+	Skipped  uint64 // number of messages skipped so far, at most Peek.Skip
 	Next     uint64 // Peek.From for the next request; 0 at the end of the queue
 }
 
-// Peek reads messages of a queue, including dying ones, without changing anything. It reflects
-// everything confirmed to any client before the call, but a returned message may have left the
-// queue since. Peek scans a bounded number of messages, so with a filter it may return fewer than
-// the limit, or none, while Next is not 0.
+// Peek reads messages of a queue, including those waiting to be dead-lettered, without changing
+// anything. It reflects everything confirmed to any client before the call, but a returned message
+// may have left the queue since. Peek scans a bounded number of messages, so with a filter it may
+// return fewer than the limit, or none, while Next is not 0.
 func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	if err := p.Filter.check(); err != nil {
 		return nil, err
@@ -158,8 +158,8 @@ func (r *peekScan) add(m *fsm.Kept) bool {
 	return len(r.out.Messages) < r.limit && r.budget > 0
 }
 
-// findHolders marks the unacknowledged messages and fills in their holders. If there are any, it
-// scans the outstanding deliveries of all channels.
+// findHolders marks the messages that are unacknowledged and records which client received each. If
+// there are any, it scans the outstanding deliveries of all channels.
 func (l *leadership) findHolders(number uint64, messages []PeekedMessage) {
 	d := l.existingDispatcher(number)
 	if d == nil {

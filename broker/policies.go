@@ -28,10 +28,10 @@ func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) 
 	return err
 }
 
-// changePolicies applies a command that may give queues a length limit. A limit drops unclaimed
-// messages, and only queues that were already limited have claims on their unacknowledged messages.
-// The other queues in use therefore claim theirs first, and stay frozen until the command is
-// applied.
+// changePolicies applies a command that may give queues a length limit. A limit may drop any
+// message that is not claimed in the log, and queues without a limit do not claim their deliveries.
+// Each such queue that is in use therefore claims its unacknowledged messages first, and suspends
+// deliveries until the command is applied.
 func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if err := s.submissions.Check(c); err != nil {
 		return fsm.Result{}, err
@@ -56,12 +56,13 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 	done := make(chan fsm.Result, 1)
 	change := proposer.NewSubmission(c, CompleterFunc(func(r fsm.Result) {
 		thaw()
-		for _, d := range inUse { // the TTLs of their messages may be longer now
+		for _, d := range inUse { // the policy may have extended the TTLs of the queues' messages
 			d.Wake()
 		}
 		done <- r
 	}))
-	// The consumers' credit is claimed in the next entry, so no publish may follow in this one.
+	// End the log entry with this command. Messages are reserved for consumers only in the next
+	// entry, so the new limit could drop a publish that followed in this one.
 	change.Last = len(frozen) > 0
 	all = append(all, change)
 	if err := s.submissions.Submit(ctx, true, all...); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// A waiting consumer gets a message with a TTL of zero even if it arrives while the dispatcher is
-// frozen.
+// A waiting consumer gets a message with a TTL of zero even if the message arrives while deliveries
+// are suspended by Freeze.
 func TestZeroTTLSurvivesFreeze(t *testing.T) {
 	a := startNode(t, Config{})
 	w := a.connect()
@@ -54,12 +54,13 @@ func TestPolicyRevivesSkippedMessage(t *testing.T) {
 				held := w.next("t", "held")
 				time.Sleep(200 * time.Millisecond)
 				w.publish("q", "saved")
-				// The message expires but stays queued, because the sweeper found the queue idle.
+				// The message expires but stays queued. The sweeper's last check found only an
+				// unacknowledged expired message, so it ignores the queue for a second.
 				time.Sleep(400 * time.Millisecond)
 				check(t, ch.SettleTag(fsm.Acknowledge, held.Tag, false))
 				check(t, w.session.Settled(testContext(t)))
-				time.Sleep(50 * time.Millisecond) // the dispatcher has skipped it
-				if name == "limited" {            // a limited queue removes it immediately
+				time.Sleep(50 * time.Millisecond) // let the dispatcher skip the expired message
+				if name == "limited" {            // a length-limited queue removes the expired message immediately
 					if q, _ := a.machine.Queue(1, "q"); q.Messages != 0 {
 						t.Errorf("%d expired messages are left", q.Messages)
 					}

@@ -93,8 +93,8 @@ func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, by
 	return s.submissions.Submit(ctx, true, proposer.Submission{Command: c, Size: fsm.Size(c), Done: done, Token: token})
 }
 
-// DropUpload discards a large body that will not be published. It bypasses backpressure, so calls
-// beyond the number of started uploads are ignored.
+// DropUpload discards a large body that will not be published. Because it is not subject to
+// backpressure, it ignores calls beyond the number of uploads that the session has started.
 func (s *Session) DropUpload(upload uint64) {
 	if s.uploads.Add(-1) < 0 {
 		s.uploads.Add(1)

@@ -47,7 +47,7 @@ func (r *replies) remove(address string) {
 // replyConsumer is a channel's subscription to its replies.
 type replyConsumer struct {
 	tag, address string         // address is empty if the channel consumes no replies
-	backlog      []*fsm.Message // replies waiting for the socket, charged to the session's replyBudget
+	backlog      []*fsm.Message // replies waiting to be written, charged to the session's replyBudget
 }
 
 // replySize returns the approximate memory use of a waiting reply, in bytes.
@@ -145,7 +145,7 @@ func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
 	}
 	m.RoutingKey = ch.replies.address
 	ch.replies.backlog = append(ch.replies.backlog, m)
-	if ch.flushReplies(); len(ch.replies.backlog) > 0 { // the publisher may reuse its buffers
+	if ch.flushReplies(); len(ch.replies.backlog) > 0 { // copy a reply that must wait; the publisher may reuse its buffers
 		m.Properties, m.Body = bytes.Clone(m.Properties), bytes.Clone(m.Body)
 	}
 	return fsm.Result{Routed: 1}
@@ -173,7 +173,7 @@ func (ch *Channel) deliverReply(m *fsm.Message) {
 		Queue: ReplyQueue, Message: m})
 }
 
-// droppedReplies counts and logs replies that were addressed to this session.
+// droppedReplies counts and logs n direct replies to this session that were dropped.
 func (s *Session) droppedReplies(n int, reason string) {
 	b := s.leadership.broker
 	b.stats.repliesDropped.Add(uint64(n))

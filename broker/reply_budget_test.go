@@ -103,7 +103,7 @@ func TestWaitingRepliesEndWithTheirConsumer(t *testing.T) {
 		cancelled.respond(5)
 		check(t, cancelled.replies.Cancel(testContext(t), "r"))
 		cancelled.read(5, 0)
-		closed.respond(5) // the first is in the output buffer
+		closed.respond(5) // the first reply reaches the output buffer, and four have to wait
 		closed.replies.Close()
 		if dropped, left := a.broker.Stats().RepliesDropped, a.broker.replyBacklog.Used(); dropped != 4 || left != 0 {
 			t.Errorf("%d replies were dropped and %d bytes are left", dropped, left)

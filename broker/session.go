@@ -26,7 +26,7 @@ type Client struct {
 	Mechanism string // the authentication mechanism
 
 	Properties []byte // AMQP client properties: a field table without its length prefix
-	ChannelMax uint16 // negotiated, like the next two; 0 if the protocol has no such setting
+	ChannelMax uint16 // negotiated, as are FrameMax and Heartbeat; 0 if the protocol has no such setting
 	FrameMax   uint32
 	Heartbeat  time.Duration
 }
@@ -44,25 +44,25 @@ type Session struct {
 	operator    bool // opened by Operate; not counted as a connection
 	receiver    Receiver
 	submissions *proposer.Queue
-	ended       chan struct{} // see Ended
+	ended       chan struct{} // closed when the session ends
 	blocked     atomic.Int32  // publishes blocked by an alarm
 	rateLimited atomic.Int32  // publishes waiting for a rate limit
 	exchanges   exchangeCache
 
 	consumers   atomic.Int64  // consumers on all channels
-	moveUploads atomic.Uint64 // numbers the uploads of Move
+	moveUploads atomic.Uint64 // counter that numbers the large bodies uploaded by Move
 
 	incomplete  incompleteUsage
 	replyBudget *connio.ReplyBudget
 
 	mu       sync.Mutex
 	closed   bool                // guarded by mu
-	reason   string              // see Reason; guarded by mu
+	reason   string              // why the broker or an operator ended the session; guarded by mu
 	channels map[uint32]*Channel // guarded by mu
-	owns     bool                // may own exclusive queues or uploads; guarded by mu
+	owns     bool                // the session may own exclusive queues or uploads; guarded by mu
 	uploads  atomic.Int64        // uploads started and not dropped
-	// autoAcked is the system queue's position after the auto-acks of the session's former
-	// consumers. Guarded by mu.
+	// autoAcked is the position in the broker's own submission queue up to which commands must be
+	// applied to cover the auto-acks of the session's former consumers. Guarded by mu.
 	autoAcked uint64
 }
 
@@ -134,13 +134,13 @@ func (s *Session) Close() {
 	for _, ch := range s.listChannels() {
 		ch.Close()
 	}
-	s.submissions.Seal() // a running request must not create anything after ClientGone
+	s.submissions.Seal() // stop running requests from creating anything after the cleanup below
 	s.mu.Lock()
 	owns := s.owns
 	s.mu.Unlock()
 	if owns {
 		c := fsm.ClientGone{Session: s.ID}
-		s.submissions.Post(c) // if the leadership has ended, the next one cleans up
+		s.submissions.Post(c) // if the leadership has ended, the next leader cleans up
 	}
 	s.end("")
 	l := s.leadership
@@ -187,7 +187,7 @@ func (s *Session) removeChannel(ch *Channel) {
 // Drained tells the broker that the session's Receiver is writable again.
 func (s *Session) Drained() {
 	channels := s.listChannels()
-	for _, ch := range channels { // replies first, because responders may be blocked on them
+	for _, ch := range channels { // deliver direct replies first, because their publishers may be blocked
 		ch.mu.Lock()
 		ch.flushReplies()
 		ch.mu.Unlock()
@@ -207,8 +207,8 @@ func (s *Session) listChannels() []*Channel {
 }
 
 // leave removes a consumer from its dispatcher. If that deletes an auto-delete queue, it returns
-// the deletion's position in the session's submission queue. Settled waits for the deletion and for
-// the consumer's auto-acks.
+// the delete command's position in the session's submission queue. A later call of Session.Settled
+// waits for the deletion and for the consumer's auto-acks.
 func (s *Session) leave(c *consumer) (deleted uint64) {
 	deleted, autoAcked := c.Dispatcher.Leave(&c.Consumer, s.submissions)
 	s.mu.Lock()
@@ -230,7 +230,8 @@ func (s *Session) Settled(ctx context.Context) error {
 	return s.leadership.system.WaitFor(ctx, autoAcked)
 }
 
-// deliverPublished lets a queue's consumers take what they can of the session's earlier publishes.
+// deliverPublished waits until the session's earlier publishes are applied, and then delivers as
+// many of a queue's messages as its consumers can take.
 func (s *Session) deliverPublished(ctx context.Context, d *dispatch.Dispatcher) error {
 	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return err

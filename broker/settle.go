@@ -49,7 +49,7 @@ type deliverySet struct {
 	spare queueDeliveries // recycled memory for the first element
 }
 
-// deliverySetPool holds the sets of completed acknowledgements for reuse.
+// deliverySetPool holds deliverySets for reuse by later acknowledgements.
 var deliverySetPool = sync.Pool{New: func() any { return new(deliverySet) }}
 
 // maxPooledDeliveries is the largest capacity that is returned to deliverySetPool.
@@ -114,7 +114,8 @@ func unknownTag(tag uint64) error {
 
 // take removes the deliveries that an AMQP acknowledgement names: tag and, with multiple, all
 // earlier ones. Tag 0 with multiple names all of them. If tag is not outstanding, nothing is
-// removed. The credit stays in use until releaseCredit. The caller holds mu.
+// removed. The deliveries count against the prefetch limits until releaseCredit is called. The
+// caller holds mu.
 func (ch *Channel) take(tag uint64, multiple bool, into *deliverySet) error {
 	from, to := tag, tag
 	if multiple {
@@ -130,13 +131,14 @@ func (ch *Channel) take(tag uint64, multiple bool, into *deliverySet) error {
 	return nil
 }
 
-// maxUnknown is the maximum number of ranges of unknown tags that are reported. That many fit in
-// any frame.
+// maxUnknown is the maximum number of ranges of unknown delivery tags that are reported to a
+// client. It is small enough for the report to fit in any frame.
 const maxUnknown = 1024
 
 // takeRanges removes the deliveries in the given ranges. A range without any delivery is an error,
 // but the other ranges are still removed. unknown lists the tags that were not outstanding, or is
-// nil if there are too many. The credit stays in use until releaseCredit. The caller holds mu.
+// nil if there are too many. The deliveries count against the prefetch limits until releaseCredit
+// is called. The caller holds mu.
 func (ch *Channel) takeRanges(ranges []Range, into *deliverySet) (unknown []Range, err error) {
 	next := uint64(0) // first tag of the current range that is not accounted for
 	miss := func(to uint64) {
@@ -172,8 +174,9 @@ func (t *deliverySet) releaseCredit() {
 	}
 }
 
-// releasesCreditEarly reports whether a settlement frees its credit before it is applied. A requeue
-// does not, so that the requeued message is delivered before later ones.
+// releasesCreditEarly reports whether this kind of settlement frees the consumer's prefetch credit
+// before it is applied. A requeue does not, so that the requeued message is delivered before later
+// ones.
 func releasesCreditEarly(kind fsm.SettleKind) bool { return kind != fsm.Return }
 
 // SettleTag acknowledges, rejects or requeues a delivery and, with multiple, all earlier
@@ -218,8 +221,8 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 	return nil
 }
 
-// settle submits the settlement of removed deliveries. The caller has released their credit if
-// releasesCreditEarly(kind).
+// settle submits the settlement of deliveries that were removed from the channel. The caller must
+// already have released their prefetch credit, unless they are being requeued.
 func (ch *Channel) settle(kind fsm.SettleKind, t *deliverySet) {
 	ch.session.leadership.broker.stats.countSettled(kind, t.n)
 	for i := range t.list {

@@ -34,7 +34,8 @@ func (w *testClient) messagesLeft() uint64 {
 	return info.Messages
 }
 
-// A tag that is not outstanding settles nothing, not even the earlier tags that multiple names.
+// Settling an unknown tag fails and settles nothing, not even earlier tags when the multiple flag
+// is set.
 func TestUnknownTagSettlesNothing(t *testing.T) {
 	_, w, ch := startWithDeliveries(t, 5)
 	unknown := func(tag uint64, multiple bool) {
@@ -204,7 +205,7 @@ func BenchmarkSettleTag(b *testing.B) {
 		if err := ch.SettleTag(fsm.Acknowledge, tag, false); err != nil {
 			b.Fatal(err)
 		}
-		if tag%1000 == 0 { // drop the merged command, as cutting an entry would
+		if tag%1000 == 0 { // drop the merged command, as proposing a log entry would
 			ch.session.submissions = newQueue()
 		}
 	}

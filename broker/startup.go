@@ -16,7 +16,8 @@ import (
 func (l *leadership) begin(ctx context.Context) error {
 	b := l.broker
 	b.clock.Start(b.machine.Clock())
-	// Once the term's first entry is applied, so is everything that earlier leaders committed.
+	// Once the term's first entry is applied, everything that earlier leaders committed is applied
+	// too.
 	if err := l.system.Barrier(ctx); err != nil {
 		return fmt.Errorf("apply the term's first entry: %w", err)
 	}
@@ -32,8 +33,9 @@ func (l *leadership) begin(ctx context.Context) error {
 	} else {
 		b.clock.CatchUp(b.machine.Clock())
 	}
-	// A new cluster or a single node serves its first client at the newest level. Other clusters
-	// rise in the background, so that a failover does not wait for an unreachable member.
+	// A new cluster or a single node raises its feature level before serving the first client.
+	// Other clusters raise it in the background, so that a failover does not wait for an
+	// unreachable member.
 	if b.machine.ClusterID() == "" || len(b.node.Members()) == 1 {
 		if err := l.raiseFeatureLevel(ctx); err != nil {
 			return err
@@ -63,8 +65,8 @@ func (l *leadership) begin(ctx context.Context) error {
 	return nil
 }
 
-// renewUnused restarts the x-expires period of queues that would expire sooner than the cluster was
-// without a leader, because clients could not use them during that time.
+// renewUnused restarts the x-expires period of each queue whose remaining time is shorter than the
+// time that the cluster had no leader, because clients could not use the queue during that outage.
 func (l *leadership) renewUnused() {
 	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.Now()+l.leaderless.Milliseconds(), math.MaxInt) {
 		l.system.Post(fsm.UseQueue{Queue: q.Number})
@@ -81,8 +83,9 @@ func (l *leadership) repeat(ctx context.Context, c fsm.Command) error {
 	}
 }
 
-// endFormerSessions ends the sessions of a leadership that failed in this same term. They could not
-// submit ClientGone, and DropExclusive only deletes the queues of earlier terms.
+// endFormerSessions cleans up after the sessions of an earlier leadership that failed in this same
+// term. Those sessions could not submit their ClientGone command, and the DropExclusive command
+// only deletes the queues of earlier terms.
 func (l *leadership) endFormerSessions(ctx context.Context) error {
 	for {
 		owners := l.broker.machine.Owners(l.term, dropStep)

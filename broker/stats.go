@@ -24,7 +24,7 @@ type Stats struct {
 	// returned as unroutable.
 	Publishes, Confirms, Returned         uint64
 	Deliveries, Redeliveries, Acks, Nacks uint64
-	Entries, Commands, EntryBytes         uint64 // of the log entries that this node proposed
+	Entries, Commands, EntryBytes         uint64 // totals over the log entries that this node proposed
 	Refused                               uint64 // requests answered with an error
 	// RepliesDropped counts the direct replies that were addressed to a live requester and not
 	// delivered.

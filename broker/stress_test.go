@@ -28,8 +28,8 @@ type stress struct {
 type messageModel struct {
 	confirmed, delivered, dead bool
 
-	holder  *stressClient // the client that has it unacknowledged
-	settler *stressClient // the client that acknowledged or rejected it; nil after a redelivery
+	holder  *stressClient // the client that received the message and has not settled it
+	settler *stressClient // the client that acknowledged or rejected the message; nil after a redelivery
 	kind    fsm.SettleKind
 }
 
@@ -38,11 +38,11 @@ type stressClient struct {
 	*stress
 	session *Session
 	channel *Channel
-	tags    chan uint64 // tags of deliveries to its consumers
+	tags    chan uint64 // tags of the deliveries to the client's consumers
 
-	held    map[uint64]*messageModel // by tag; guarded by stress.mu
-	gone    bool                     // it has closed its channel; guarded by stress.mu
-	settled bool                     // its settlements are known to be applied; guarded by stress.mu
+	held    map[uint64]*messageModel // unacknowledged messages by delivery tag; guarded by stress.mu
+	gone    bool                     // the client has closed its channel; guarded by stress.mu
+	settled bool                     // the client's settlements are known to be applied; guarded by stress.mu
 }
 
 // connect opens a session as soon as the node is serving.
@@ -192,7 +192,8 @@ func (st *stress) publish(messages int) {
 	c.session.Close()
 }
 
-// use optionally consumes, then gets messages, settles some of them and leaves.
+// use runs a client's random workload: it consumes if asked to, gets messages, settles some of them
+// and then disconnects.
 func (c *stressClient) use(consume bool) {
 	defer c.leave()
 	kind := func() fsm.SettleKind {

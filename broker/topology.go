@@ -47,7 +47,7 @@ func (s *Session) ExchangeExists(ctx context.Context, name string) error {
 // exchangeCache holds the exchanges that a session recently looked up.
 type exchangeCache struct {
 	mu      sync.Mutex
-	version uint64 // Machine.ExchangesVersion of the entries; guarded by mu
+	version uint64 // Machine.ExchangesVersion when the cache was filled; guarded by mu
 	found   map[string]fsm.ExchangeInfo
 }
 
@@ -120,8 +120,8 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 }
 
 // queueState returns the result of a declaration, excluding unacknowledged messages from the count.
-// For a limited queue it rereads the count together with the claims, because a stale count could
-// exceed the limit.
+// For a queue with a length limit it reads the current message count instead of using the given
+// one, which may be stale and exceed the limit.
 func (s *Session) queueState(name string, number, messages uint64) QueueState {
 	out := QueueState{Name: name, Ready: messages}
 	if d := s.leadership.existingDispatcher(number); d != nil {
@@ -174,8 +174,8 @@ func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, err
 	return s.queueState(name, q.Number, q.Messages), nil
 }
 
-// renewLease restarts the x-expires period of a queue, if it has one. It waits for the result, so
-// a queue that is found afterwards lasts for a full period.
+// renewLease restarts the x-expires period of a queue, if it has one. It waits until that is
+// applied, so a queue that still exists afterwards will not expire for a full period.
 func (s *Session) renewLease(ctx context.Context, name string) error {
 	q, err := s.queue(name)
 	if err != nil || q.InUse || !s.leadership.broker.machine.Expires(q.Number) {
@@ -227,8 +227,8 @@ func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
 	return s.removeReady(ctx, d, func(unacked []fsm.Run) fsm.Command { return fsm.Purge{Queue: info.Number, Held: unacked} })
 }
 
-// removeReady applies a command that removes ready messages, and returns how many it removed. See
-// Dispatcher.SubmitFrozen.
+// removeReady applies a command that removes ready messages, and returns how many it removed. The
+// queue's deliveries are suspended meanwhile; see Dispatcher.SubmitFrozen.
 func (s *Session) removeReady(ctx context.Context, d *dispatch.Dispatcher,
 	command func(unacked []fsm.Run) fsm.Command) (uint64, error) {
 	done := make(chan fsm.Result, 1)

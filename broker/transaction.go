@@ -9,11 +9,11 @@ import (
 )
 
 // Held is a set of deliveries that were settled in an uncommitted transaction. Their tags are no
-// longer outstanding, but they still use their consumers' credit. Channel.Commit or Channel.PutBack
-// consumes the set. If the channel closes first, the deliveries are requeued.
+// longer outstanding, but they still count against the prefetch limits. The set can be passed once
+// to Channel.Commit or Channel.PutBack. If the channel closes first, the deliveries are requeued.
 type Held struct {
 	deliverySet
-	owner *Channel // nil once consumed; guarded by the channel's mu
+	owner *Channel // nil once committed, put back or requeued; guarded by the channel's mu
 }
 
 // Take removes deliveries from the outstanding ones for a transaction, selecting them as SettleTag
@@ -35,8 +35,8 @@ func (ch *Channel) Take(tag uint64, multiple bool) (*Held, error) {
 // Empty reports whether the set contains no deliveries.
 func (h *Held) Empty() bool { return h.n == 0 }
 
-// PutBack makes held deliveries outstanding again under their original tags. It ignores sets that
-// were already consumed.
+// PutBack makes deliveries that Take removed outstanding again under their original tags. It
+// ignores sets that were already committed, put back or requeued.
 func (ch *Channel) PutBack(held ...*Held) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -54,8 +54,8 @@ func (ch *Channel) PutBack(held ...*Held) {
 	}
 }
 
-// consumeHeld marks a set as consumed and reports whether it was still held by the channel. The
-// caller holds mu.
+// consumeHeld detaches a set of deliveries from the channel, so that it is used only once, and
+// reports whether it still belonged to the channel. The caller holds mu.
 func (ch *Channel) consumeHeld(h *Held) bool {
 	if h == nil || h.owner != ch {
 		return false
@@ -80,7 +80,7 @@ type transaction struct {
 	command fsm.Transaction
 	first   []int // index of each operation's first command; -1 for a direct reply
 	settled []deliverySet
-	kinds   []fsm.SettleKind // parallel to settled
+	kinds   []fsm.SettleKind // kinds[i] is how the deliveries in settled[i] are settled
 }
 
 // Commit applies the operations atomically (rule 8). The result has one part per operation. After
@@ -194,7 +194,9 @@ func (ch *Channel) finishCommit(t *transaction) {
 		for _, p := range t.settled[i].list {
 			p.dispatcher.Settled(t.kinds[i], p.sequences(), p.consumers())
 			if p.dispatcher.IsLimited() {
-				// IsLimited takes the dispatcher's lock, so the credit has been released by then.
+				// Claim messages for the credit that Settled released. Settled may run
+				// asynchronously, but has finished by now, because IsLimited takes the dispatcher's
+				// lock.
 				ch.mu.Lock()
 				ch.window.UnlockAndClaim()
 			}
@@ -203,7 +205,8 @@ func (ch *Channel) finishCommit(t *transaction) {
 }
 
 // restore makes the deliveries of a failed transaction outstanding again. If the channel has closed
-// meanwhile, it requeues them instead, ordered after the transaction, which may still be applied.
+// meanwhile, it requeues them instead. The requeue follows the transaction in the log, because the
+// transaction may still be applied.
 func (ch *Channel) restore(t *transaction) {
 	var all []entry
 	for i := range t.settled {

@@ -95,7 +95,7 @@ func TestTransactionKeepsCredit(t *testing.T) {
 	ch.PutBack(h)
 	w.awaitNoCredit("q")
 	check(t, ch.SettleTag(fsm.Return, 2, false))
-	w.next("t", "2") // requeued before the credit is released
+	w.next("t", "2") // the requeue is applied before the credit is released, so "2" precedes "3"
 	w.awaitNoCredit("q")
 	w.wantNoDelivery()
 }

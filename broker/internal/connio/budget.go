@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// largeMessageShare limits what one connection counts towards reservations to this fraction of
-	// the limit, so that a single slow client cannot stop the others.
+	// largeMessageShare caps the bytes that one connection counts against Reserve at
+	// 1/largeMessageShare of the budget, so that a single slow client cannot stop the others.
 	largeMessageShare = 8
 	// forceInterval is how often Reserve admits one message regardless of the limit, so that
 	// deliveries progress however slow the clients are.
@@ -20,7 +20,7 @@ const (
 // slow or blocked clients cannot exhaust it. Safe for concurrent use.
 type Budget struct {
 	bytes      atomic.Int64
-	reserved   atomic.Int64 // see Reserve
+	reserved   atomic.Int64 // bytes of large messages and backlogs that count against Reserve
 	lastForced atomic.Int64 // when Reserve last exceeded the limit, in Unix ns
 	limit      int64
 }
@@ -31,7 +31,7 @@ func NewBudget(limit int) *Budget { return &Budget{limit: int64(limit)} }
 // Used returns the bytes that connections have charged to the budget.
 func (b *Budget) Used() int64 { return b.bytes.Load() }
 
-// Reserved returns the bytes that count against Reserve.
+// Reserved returns the bytes that Reserve compares with the limit.
 func (b *Budget) Reserved() int64 { return b.reserved.Load() }
 
 // excess returns the part of a connection's buffered bytes that counts towards reservations.

@@ -7,6 +7,6 @@
 // others.
 //
 // The owner of an Outgoing calls Run on a goroutine of its own. Requests starts a goroutine while
-// it has work. The package's locks are leaves, with one exception: Pending.AppendPending and the
-// functions passed to Append run under the Outgoing's lock.
+// it has work. No other lock is taken while one of this package is held, with one exception:
+// Pending.AppendPending and the functions passed to Append run under the Outgoing's lock.
 package connio

@@ -9,7 +9,7 @@ import (
 // Limits of an Outgoing, in bytes.
 const (
 	highWater      = 1 << 20  // deliveries to consumers pause above this
-	minBuffered    = 64 << 10 // they pause above this while the shared budget is exhausted
+	minBuffered    = 64 << 10 // deliveries pause above this while the shared budget is exhausted
 	accountingStep = 16 << 10 // granularity of updates to the shared budget
 	MaxBuffered    = 8 << 20  // gets and the connection's reader pause above this
 	maxSpareBuffer = 1 << 20  // larger buffers are never reused
@@ -35,14 +35,14 @@ type Outgoing struct {
 
 	mu         sync.Mutex
 	buf        []byte
-	pending    []Pending // collected before buf is written
+	pending    []Pending // producers whose frames are appended to buf before the next write
 	spare      []byte
 	writing    int       // bytes in the write in progress
 	charged    int       // bytes charged to budget
 	lastFilled time.Time // when a large buffer was last needed
 	throttled  bool
 	closed     bool
-	signal     chan struct{} // capacity 1
+	signal     chan struct{} // capacity 1; wakes the goroutine that writes the buffer
 	written    chan struct{} // closed and replaced after each write
 }
 
@@ -83,9 +83,10 @@ type Pending interface {
 	AppendPending(b []byte) []byte
 }
 
-// Pend schedules one call of p.AppendPending for the next write or AppendBehind. The frames follow
-// everything appended until then. Pend does not block, and does nothing after Close. It does not
-// deduplicate, so p must track whether it is already scheduled.
+// Pend schedules one call of p.AppendPending, which happens at the next write or call of
+// AppendBehind. The frames that p produces follow everything appended until then. Pend does not
+// block, and does nothing after Close. It does not deduplicate, so p must track whether it is
+// already scheduled.
 func (o *Outgoing) Pend(p Pending) {
 	o.mu.Lock()
 	if !o.closed {
@@ -95,8 +96,8 @@ func (o *Outgoing) Pend(p Pending) {
 	o.wake()
 }
 
-// AppendBehind is like Append, but first collects all pending frames. Use it for frames that must
-// not overtake them, such as a channel's close after its confirms.
+// AppendBehind is like Append, but first appends all frames that were scheduled with Pend. Use it
+// for a frame that must not overtake those, such as a channel's close after its confirms.
 func (o *Outgoing) AppendBehind(add func(b []byte) []byte) {
 	o.mu.Lock()
 	if !o.closed {
@@ -163,8 +164,8 @@ func (o *Outgoing) WaitForRoom(done <-chan struct{}) {
 	}
 }
 
-// Beat arranges for heartbeat to be called whenever nothing has been written for idle. An idle time
-// of zero disables it.
+// Beat arranges for heartbeat to be called whenever nothing has been written for the duration idle.
+// A duration of zero disables heartbeats.
 func (o *Outgoing) Beat(idle time.Duration, heartbeat func()) {
 	o.mu.Lock()
 	o.idle, o.heartbeat = idle, heartbeat
@@ -251,8 +252,8 @@ func (o *Outgoing) finishWrite(b []byte, err error) {
 	}
 }
 
-// shouldKeep reports whether a buffer is worth reusing. Otherwise every connection that once had a
-// backlog would keep a megabyte that consuming messages cannot free. The caller holds mu.
+// shouldKeep reports whether a buffer is worth reusing. Large buffers are kept only while they are
+// needed, or every connection that once had a backlog would retain a megabyte. The caller holds mu.
 func (o *Outgoing) shouldKeep(b []byte) bool {
 	switch {
 	case cap(b) <= smallBuffer:

@@ -29,8 +29,8 @@ func read(t *testing.T, from io.Reader, want string) {
 	}
 }
 
-// Pending frames are collected once per Pend, when the writer takes the buffer, after the appended
-// data.
+// Each call of Pend produces its frames once, just before the next write, and they follow the data
+// added with Append.
 func TestPendingIsCollectedBeforeWrite(t *testing.T) {
 	client, server := net.Pipe()
 	o := NewOutgoing(server, nil, nil)
@@ -109,7 +109,8 @@ func TestNothingIsAddedAfterAFailedWrite(t *testing.T) {
 	}
 }
 
-// Thousands of connections that each once had a backlog would otherwise exhaust a node's memory.
+// A large buffer is released when it is no longer needed. Thousands of connections that each once
+// had a backlog would otherwise exhaust a node's memory.
 func TestLargeBufferIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()

@@ -9,7 +9,8 @@ import (
 const (
 	// MaxReplyBacklog bounds the bytes of direct replies that wait for one connection's socket.
 	MaxReplyBacklog = 64 << 20
-	// minReplyBacklog may wait for each connection, even if others have used the shared budget.
+	// minReplyBacklog is how many bytes of replies may always wait for a connection, even if other
+	// connections have used up the shared budget.
 	minReplyBacklog = MaxBuffered - highWater
 	// ReplyStallTimeout is how long a responder waits for a requester that makes no progress.
 	ReplyStallTimeout = 10 * time.Second

@@ -7,9 +7,10 @@ import "sync"
 const (
 	maxRequests      = 1024    // per channel
 	maxRequestsBytes = 4 << 20 // per channel; a single request always fits
-	// maxWaitingBytes is the limit over all channels of a connection.
+	// maxWaitingBytes limits the bytes of queued requests over all channels of a connection.
 	maxWaitingBytes = 16 << 20
-	// minWaitingBytes may wait on each connection even if the shared budget is exhausted.
+	// minWaitingBytes is how many bytes of requests a connection may always queue, even if the
+	// shared budget is exhausted.
 	minWaitingBytes = 64 << 10
 )
 
@@ -23,18 +24,19 @@ type Waiting struct {
 	freed chan struct{} // closed when bytes shrinks; nil without waiters; guarded by mu
 }
 
-// NewWaiting returns a connection's Waiting, which is charged to budget.
+// NewWaiting returns the memory account for a connection's queued requests. Their memory counts
+// against budget.
 func NewWaiting(budget *Budget) *Waiting { return &Waiting{budget: budget} }
 
-// fits reports whether bytes more may wait. They always may if nothing is waiting, since no
-// completion would wake the caller then. The caller holds mu.
+// fits reports whether a request of the given size may be queued. It always may if no bytes are
+// queued, because no finishing request would wake a blocked caller. The caller holds mu.
 func (w *Waiting) fits(bytes int) bool {
 	now := w.bytes + bytes
 	return bytes == 0 || w.bytes == 0 || now <= minWaitingBytes ||
 		now <= maxWaitingBytes && (w.budget == nil || w.budget.bytes.Load()+int64(bytes) <= w.budget.limit)
 }
 
-// add waits until bytes more fit, and charges them.
+// add waits until a request of the given size may be queued, and then accounts for it.
 func (w *Waiting) add(bytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -80,8 +82,8 @@ type Requests struct {
 	mu       sync.Mutex
 	progress sync.Cond // broadcast when a request or the goroutine ends; waits on mu
 	waiting  []request // guarded by mu
-	bytes    int       // of the waiting and running requests; guarded by mu
-	running  bool      // the goroutine exists; guarded by mu
+	bytes    int       // memory retained by the waiting and running requests; guarded by mu
+	running  bool      // the goroutine that runs the requests exists; guarded by mu
 }
 
 // request is a queued request with the memory that it retains, in bytes.
@@ -90,9 +92,10 @@ type request struct {
 	bytes int
 }
 
-// NewRequests returns an empty Requests whose goroutine is tracked by work. shared accounts for all
-// channels of the connection. If before is not nil, it is called ahead of each request and may
-// block, for example until the client has read earlier answers.
+// NewRequests returns an empty request queue whose goroutine is added to the wait group work. The
+// memory of queued requests is charged to shared, which covers all channels of the connection. If
+// before is not nil, it is called ahead of each request and may block, for example until the client
+// has read earlier answers.
 func NewRequests(work *sync.WaitGroup, shared *Waiting, before func()) *Requests {
 	r := &Requests{work: work, shared: shared, before: before}
 	r.progress.L = &r.mu

@@ -14,7 +14,7 @@ func BenchmarkView(b *testing.B) {
 	f := newFixture(b)
 	f.publish(messages, make([]byte, 256))
 	queue, _ := f.env.Machine.QueueByNumber(f.d.queue.Number)
-	queue.Mark = messages + markStep // no delivery mark is needed
+	queue.Mark = messages + markStep // allow all messages to be delivered without writing to the log
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := 0; i < b.N; {

@@ -30,7 +30,8 @@ func (r *reader) first() uint64 {
 	return first
 }
 
-// isClaimed reports whether a message is claimed now; it may have been read earlier.
+// isClaimed reports whether a message is claimed (reserved for delivery) now. It also checks the
+// replicated state, because m may have been read before the claim was applied.
 func (d *Dispatcher) isClaimed(m *fsm.Message) bool {
 	return m.Claimed || len(d.env.Machine.Claimed(d.queue.Number, []uint64{m.Sequence})) > 0
 }
@@ -47,9 +48,9 @@ func (d *Dispatcher) needsClaim(m *fsm.Message) bool {
 	return !d.isGone(m.Sequence)
 }
 
-// nextLimited takes the first deliverable message of a limited queue. With claimedOnly, each
-// priority level ends at its first unclaimed message. The caller holds mu, and calls expireRead
-// before releasing it.
+// nextLimited takes the first deliverable message of a queue with a length limit. With claimedOnly,
+// reading stops in each priority level at the first message that is not claimed. The caller holds
+// mu, and must call expireRead before releasing it.
 func (d *Dispatcher) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
 	claims := d.claims
 	claims.urgent = 0
@@ -65,7 +66,7 @@ func (d *Dispatcher) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
 		case d.isExpired(&m, false):
 			claims.expired = append(claims.expired, m.Sequence)
 		case d.deferIfEarly(&m):
-		case claimedOnly && !m.Claimed: // its retry delay has just ended
+		case claimedOnly && !m.Claimed: // the message's retry delay has just ended, so it has no claim yet
 			d.putBack(m.Sequence)
 		default:
 			return m, readOK
@@ -74,12 +75,13 @@ func (d *Dispatcher) nextLimited(claimedOnly bool) (fsm.Message, readStatus) {
 	return fsm.Message{}, readWait
 }
 
-// takeClaimed is take for a limited queue. The caller holds mu.
+// takeClaimed takes the next claimed message of a queue with a length limit, and reports whether
+// there was one. The caller holds mu.
 func (d *Dispatcher) takeClaimed() (fsm.Message, bool) {
 	claims := d.claims
 	m, status := d.nextLimited(true)
 	if status == readUnclaimed && d.levels != nil {
-		// An entry may have added a level during the read.
+		// Read again, because a log entry may have added a priority level during the first read.
 		m, status = d.nextLimited(true)
 	}
 	claims.blocked = status == readUnclaimed
@@ -90,7 +92,8 @@ func (d *Dispatcher) takeClaimed() (fsm.Message, bool) {
 	return m, status == readOK
 }
 
-// claimForDelivery submits the commands that the next deliveries need. The caller holds mu.
+// claimForDelivery submits the commands that claim messages for the next deliveries. The caller
+// holds mu.
 func (d *Dispatcher) claimForDelivery() {
 	claims := d.claims
 	d.expireRead()
@@ -112,8 +115,9 @@ func (d *Dispatcher) claimForDelivery() {
 	}
 }
 
-// urgentIn returns how many messages of a level must be claimed before lower levels are served:
-// requeued ones, and new ones if credit is renewed only in batches. The caller holds mu.
+// urgentIn returns how many messages of a priority level must be claimed before lower priorities
+// may be delivered. These are its requeued messages or, if there are none and some consumer has no
+// prefetch count, the messages that were read ahead. The caller holds mu.
 func (d *Dispatcher) urgentIn(r *reader) int {
 	if len(r.requeued) == 0 && d.claims.credit.unbounded.Load() > 0 {
 		return len(r.ahead)

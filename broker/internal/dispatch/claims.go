@@ -9,38 +9,40 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// claimState is the part of a Dispatcher that serves a queue with a length limit (rule 3). The
-// limit is enforced in apply and counts only unclaimed messages, so the dispatcher keeps one claim
-// in the log for each delivery that its consumers have credit for, and delivers only claimed
-// messages. A claim takes a ready message, or else the next one to arrive. Bodies are not read
-// until delivery. Guarded by the dispatcher's mu.
+// claimState is the part of a Dispatcher that serves a queue with a length limit (rule 3). A claim
+// reserves a message for delivery. The state machine enforces the limit and counts only unclaimed
+// messages, so the dispatcher keeps one claim in the log for each delivery that its consumers have
+// credit for, and delivers only claimed messages. A claim takes a ready message, or else the next
+// one to arrive. Bodies are not read until delivery. Guarded by the dispatcher's mu.
 type claimState struct {
 	credit creditPool
-	sole   *Consumer // the single active consumer, whose credit alone counts
+	sole   *Consumer // the single active consumer; messages are claimed for no other consumer
 
 	reserved int        // claims not yet used for a delivery, if all commands in flight succeed
 	open     *openClaim // the last command submitted, if it only adds claims
 	adding   int        // commands in flight that add claims
 	removing int        // commands in flight that remove claims
-	purging  int        // purges in progress, during which claims are not balanced
-	urgent   int        // unclaimed messages that the last read would not pass for a lower priority
+	purging  int        // purges in progress, during which claims are not adjusted to credit
+	urgent   int        // messages that must be claimed before a lower priority is delivered
 	blocked  bool       // the last read stopped at an unclaimed message
 
-	// Messages below floor may have been requeued, unclaimed, as the limit was set. Until that is
-	// applied they must not take a claim, which the requeue would remove.
+	// floor is the lowest sequence that a new claim may take. Messages below it may have a requeue
+	// in flight from before the length limit was set, and applying that requeue would remove their
+	// claim.
 	floor uint64
 
-	releasing runSet   // messages whose release is in flight
+	releasing runSet   // messages whose claim is being released by a command in flight
 	forGets   runSet   // messages being claimed for gets
-	expired   []uint64 // read and found expired; see expireRead
-	expiring  int      // such messages whose removal is in flight
+	expired   []uint64 // messages that were read and found expired; expireRead removes them
+	expiring  int      // number of expired messages whose removal is in flight
 
 	unackedSizes map[uint64]int // body sizes of the unacknowledged messages
-	unackedBytes int            // their sum
+	unackedBytes int            // sum of unackedSizes
 }
 
 const (
-	// maxClaims bounds the undelivered messages that prefetch counts exempt from a queue's limit.
+	// maxClaims is the maximum number of undelivered messages that are reserved for consumers with
+	// a prefetch count, and thus exempt from the queue's length limit.
 	maxClaims = 1 << 18
 	// Consumers without a prefetch count may fall behind by UnboundedClaims messages or
 	// UnboundedClaimBytes bytes before the length limit applies. The count is large enough for the
@@ -62,15 +64,17 @@ func (s *claimState) untrackSize(sequence uint64) {
 	delete(s.unackedSizes, sequence)
 }
 
-// countCredit includes a new consumer in the credit of a limited queue. The caller holds mu.
+// countCredit adds a new consumer's credit to the total for which a queue with a length limit
+// claims messages. The caller holds mu.
 func (d *Dispatcher) countCredit(c *Consumer) {
 	if d.claims != nil && !d.single {
 		c.joinPool(&d.claims.credit)
 	}
 }
 
-// capacity returns the number of claims needed for consumers with a prefetch count and for those
-// without. A full socket does not reduce credit. The caller holds mu.
+// capacity returns how many messages must be claimed for consumers with a prefetch count (bounded)
+// and for those without (unbounded). A consumer counts even if its output buffer is full. The
+// caller holds mu.
 func (d *Dispatcher) capacity() (bounded, unbounded int) {
 	claims := d.claims
 	if d.single {
@@ -84,7 +88,7 @@ func (d *Dispatcher) capacity() (bounded, unbounded int) {
 		}
 	}
 	credit := claims.credit.bounded.Load()
-	if d.consumers.n > 0 { // a requeue in flight frees the credit for its own redelivery
+	if d.consumers.n > 0 { // a message being requeued frees one credit, so its redelivery needs a claim
 		credit += int64(d.requeuing.n)
 	}
 	bounded = int(min(credit, maxClaims))
@@ -99,8 +103,9 @@ func (d *Dispatcher) capacity() (bounded, unbounded int) {
 	return bounded, int(min(max(messages*UnboundedClaimBytes/bytes, 1), UnboundedClaims))
 }
 
-// balance makes the claims match the consumers' credit. Its commands precede every publish that is
-// submitted later. The caller holds mu.
+// balance adds or removes claims until there is one for each delivery that the consumers have
+// credit for. Its commands reach the log before any publish that is submitted later. The caller
+// holds mu.
 func (d *Dispatcher) balance() {
 	claims := d.claims
 	if claims == nil || d.closed || claims.purging > 0 {
@@ -108,17 +113,18 @@ func (d *Dispatcher) balance() {
 	}
 	bounded, unbounded := d.capacity()
 	switch missing := bounded + unbounded - claims.reserved; {
-	case missing > unbounded/8: // unbounded credit is renewed in batches
+	case missing > unbounded/8: // claims for consumers without a prefetch count are added in batches
 		d.addClaims(missing)
 	case missing >= 0:
 	case claims.adding > 0 || d.env.Machine.Occupancy(d.queue.Number).Awaited > 0:
 		d.replaceClaims(0, -missing)
-	case unbounded == 0: // otherwise a consumer will still take the messages
+	case unbounded == 0: // a consumer without a prefetch count would still take the surplus messages
 		d.releaseClaims(-missing)
 	}
 }
 
-// openClaim is a submitted command that can take more claims until its entry is cut.
+// openClaim is a submitted Claim command to which more claims can be added until it is placed in a
+// log entry.
 type openClaim struct {
 	mu    sync.Mutex
 	claim fsm.Claim
@@ -142,8 +148,8 @@ func (o *openClaim) cut() fsm.Command {
 	return &o.claim
 }
 
-// addClaims claims the next n messages. The command waits for the next entry, unless
-// claimForDelivery finds that a delivery depends on it. The caller holds mu.
+// addClaims claims the next n messages. The command waits to share a log entry with other commands,
+// unless claimForDelivery finds that a delivery depends on it. The caller holds mu.
 func (d *Dispatcher) addClaims(n int) {
 	claims, from := d.claims, d.firstUnread()
 	if d.requeuing.n == 0 {
@@ -161,8 +167,9 @@ func (d *Dispatcher) addClaims(n int) {
 	claims.open = open
 }
 
-// replaceClaims adds claims, which take ready messages first, and then withdraws up to less of the
-// claims that still wait for a message. The caller holds mu.
+// replaceClaims submits a command that first adds the number of claims given by more, which take
+// ready messages if there are any. It then withdraws claims that are still waiting for a message,
+// up to the number given by less. The caller holds mu.
 func (d *Dispatcher) replaceClaims(more, less int) {
 	claims := d.claims
 	claims.reserved += more - less
@@ -212,8 +219,8 @@ func (d *Dispatcher) ReleaseForPurge() (resume func()) {
 	}
 }
 
-// expireClaimed removes those of the due messages that are claimed, which Expire alone would skip.
-// The caller holds mu.
+// expireClaimed releases and removes the claimed messages among the given expired ones. An Expire
+// command alone would skip them. The caller holds mu.
 func (d *Dispatcher) expireClaimed(due []uint64) {
 	claims := d.claims
 	claimed := slices.DeleteFunc(d.env.Machine.Claimed(d.queue.Number, due), func(s uint64) bool {
@@ -226,8 +233,8 @@ func (d *Dispatcher) expireClaimed(due []uint64) {
 	}
 }
 
-// unclaim returns the command that releases messages, of which the given number are known to be
-// claimed. The caller holds mu and submits it.
+// unclaim returns the command that releases the claims on the given messages. claimed is how many
+// of them are known to be claimed. The caller holds mu and submits the command.
 func (d *Dispatcher) unclaim(sequences []uint64, claimed int) proposer.Submission {
 	claims := d.claims
 	for _, s := range sequences {
@@ -246,8 +253,8 @@ func (d *Dispatcher) unclaim(sequences []uint64, claimed int) proposer.Submissio
 	})
 }
 
-// expireRead removes the expired messages that reading has passed. Left in the queue, they could
-// take claims that no delivery would ever use. The caller holds mu.
+// expireRead removes the messages that were found expired while reading the queue. If they stayed,
+// they could take claims that no delivery would ever use. The caller holds mu.
 func (d *Dispatcher) expireRead() {
 	claims := d.claims
 	sequences := claims.expired
@@ -260,7 +267,7 @@ func (d *Dispatcher) expireRead() {
 	expire := d.claimCommand(&fsm.Expire{Queue: d.queue.Number, Runs: ToRuns(sequences)}, func(int) {
 		claims.expiring -= len(sequences)
 		for _, s := range sequences {
-			if !d.isGone(s) { // a policy has extended its TTL
+			if !d.isGone(s) { // the message survived because a policy extended its TTL
 				d.putBack(s)
 			}
 		}
@@ -272,7 +279,8 @@ func (d *Dispatcher) claimCommand(c fsm.Command, applied func(messages int)) pro
 	return proposer.NewSubmission(c, d.afterClaim(applied))
 }
 
-// afterClaim returns a Completer that calls applied with mu held and resumes delivery.
+// afterClaim returns the Completer for a command that changes claims. It calls the given function
+// with mu held and then wakes the delivery loop.
 func (d *Dispatcher) afterClaim(applied func(messages int)) proposer.Completer {
 	return proposer.CompleterFunc(func(r fsm.Result) {
 		if r.Code != fsm.OK { // the leadership has ended
@@ -280,7 +288,7 @@ func (d *Dispatcher) afterClaim(applied func(messages int)) proposer.Completer {
 		}
 		d.mu.Do(func() {
 			applied(int(r.Messages))
-			if d.consumers.n == 0 { // otherwise the delivery loop balances
+			if d.consumers.n == 0 { // with consumers, the delivery loop adjusts the claims
 				d.balance()
 			}
 			d.Wake()
@@ -288,7 +296,7 @@ func (d *Dispatcher) afterClaim(applied func(messages int)) proposer.Completer {
 	})
 }
 
-// submitClaims puts commands at the start of the next entry. The caller holds mu.
+// submitClaims submits commands that go at the start of the next log entry. The caller holds mu.
 func (d *Dispatcher) submitClaims(commands ...proposer.Submission) {
 	d.claims.open = nil
 	// Submit fails only after the leadership has ended.
@@ -305,7 +313,8 @@ func (d *Dispatcher) StartClaiming() {
 	})
 }
 
-// startClaiming claims the unacknowledged messages and the consumers' credit. The caller holds mu.
+// startClaiming claims the unacknowledged messages, and one more message for each delivery that the
+// consumers have credit for. The caller holds mu.
 func (d *Dispatcher) startClaiming() {
 	machine, number := d.env.Machine, d.queue.Number
 	d.claims = newClaimState()
@@ -320,7 +329,7 @@ func (d *Dispatcher) startClaiming() {
 		}
 		d.submitClaims(d.claimCommand(&fsm.Claim{Queue: number, Runs: runs}, func(int) {}))
 	}
-	for _, s := range d.skipped.sequences { // see expireRead
+	for _, s := range d.skipped.sequences { // reread skipped expired messages, so that expireRead removes them
 		d.putBack(s)
 	}
 	d.skipped = skippedExpired{}

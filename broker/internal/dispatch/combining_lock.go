@@ -27,7 +27,7 @@ func (l *combiningLock) Unlock() {
 	for {
 		l.runQueued()
 		l.mutex.Unlock()
-		if l.waiting.Load() == 0 || !l.mutex.TryLock() { // the new holder runs them
+		if l.waiting.Load() == 0 || !l.mutex.TryLock() { // if TryLock fails, the new holder runs the queued functions
 			return
 		}
 	}

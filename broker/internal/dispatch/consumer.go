@@ -16,8 +16,8 @@ type Sink interface {
 	// Deliver receives a message, and must not retain m itself. The window's lock is held. age is
 	// the time since Env.Began at or shortly before the delivery.
 	Deliver(m *fsm.Message, age time.Duration)
-	// QueueDeleted reports that the consumer has ended with its queue. The window's lock is not
-	// held.
+	// QueueDeleted reports that the queue was deleted, which ends the consumer. The window's lock
+	// is not held.
 	QueueDeleted()
 }
 
@@ -35,8 +35,8 @@ type Consumer struct {
 	window    *Window
 	unacked   uint32
 	cancelled bool
-	share     *creditShare // nil unless a limited queue counts its credit
-	parked    atomic.Bool  // see ready
+	share     *creditShare // nil unless the queue has a length limit and claims messages for this consumer
+	parked    atomic.Bool  // the consumer could not take a message, and is skipped until unpark is called
 }
 
 // Unacked returns the number of deliveries that use the consumer's credit. The caller holds the
@@ -59,8 +59,8 @@ func (c *Consumer) deliver(m *fsm.Message, age time.Duration) bool {
 	return true
 }
 
-// ready reports whether the consumer can take a message now. If it cannot, it is parked and skipped
-// without locking until it is unparked.
+// ready reports whether the consumer can take a message now. If it cannot, it is marked as parked,
+// so that later calls return false without locking until unpark is called.
 func (c *Consumer) ready() bool {
 	if c.parked.Load() {
 		return false
@@ -94,8 +94,8 @@ func (c *Consumer) useCredit() {
 	c.addCredit(-1)
 }
 
-// ReleaseCredit returns the credit for one delivery. If the window was full, its other consumers
-// are unparked too. The caller holds the window's lock.
+// ReleaseCredit returns the credit for one delivery. If the window's shared limit had been reached,
+// deliveries to its other consumers resume too. The caller holds the window's lock.
 func (c *Consumer) ReleaseCredit() {
 	w := c.window
 	c.unacked--

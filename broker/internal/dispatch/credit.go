@@ -2,14 +2,16 @@ package dispatch
 
 import "sync/atomic"
 
-// creditPool is the total credit of a limited queue's consumers. Windows update it as their credit
-// changes, so reading it costs the same for any number of consumers.
+// creditPool is the total prefetch credit of the consumers of a queue with a length limit. Each
+// Window updates it as its credit changes, so reading it costs the same for any number of
+// consumers.
 type creditPool struct {
 	bounded   atomic.Int64 // deliveries that prefetch counts still allow
 	unbounded atomic.Int64 // consumers that no prefetch count restricts
 }
 
-// creditShare is one window's part of a creditPool. Guarded by the window's lock.
+// creditShare is the credit that the consumers of one Window contribute to a queue's creditPool.
+// Guarded by the window's lock.
 type creditShare struct {
 	pool      *creditPool
 	consumers int
@@ -18,7 +20,7 @@ type creditShare struct {
 	autoAck   int64 // consumers that do not acknowledge
 	unacked   int   // unacknowledged deliveries of the consumers
 
-	bounded, unbounded int64 // what the pool currently includes for this share
+	bounded, unbounded int64 // the amounts currently added to the pool's fields of the same names
 }
 
 // count adds (sign 1) or subtracts (sign -1) a consumer's credit.
@@ -42,7 +44,7 @@ func (s *creditShare) update(limit uint32, used int) bool {
 	switch free := int64(limit) - int64(used); {
 	case limit == 0:
 		bounded, unbounded = s.prefetch, s.unlimited+s.autoAck
-	case free <= 0: // this stops auto-ack consumers too
+	case free <= 0: // the shared prefetch limit is reached, which stops auto-ack consumers too
 	case s.unlimited > 0:
 		bounded, unbounded = free, s.autoAck
 	default:
@@ -96,8 +98,8 @@ func (c *Consumer) leavePool() {
 	}
 }
 
-// addCredit updates the pools after the consumer used (-1) or regained (1) the credit for one
-// delivery. The caller holds the window's lock.
+// addCredit updates the queues' credit totals after the consumer used (-1) or regained (1) the
+// credit for one delivery. The caller holds the window's lock.
 func (c *Consumer) addCredit(n int64) {
 	w := c.window
 	if s := c.share; s != nil {
@@ -114,12 +116,13 @@ func (c *Consumer) addCredit(n int64) {
 	}
 }
 
-// maxCoupledQueues is the number of limited queues up to which a window's limit is shared exactly.
-// That costs each of them a command per delivery, so with more, each queue counts only its own
-// deliveries and may exceed its length limit by the window's limit.
+// maxCoupledQueues is the largest number of length-limited queues that track a window's shared
+// prefetch limit exactly. Exact tracking costs each queue a command per delivery. With more queues,
+// each counts only its own deliveries, and may exceed its length limit by the prefetch limit.
 const maxCoupledQueues = 4
 
-// usedFor returns how much of the window's limit a share regards as used. The caller holds mu.
+// usedFor returns how many deliveries count against the window's prefetch limit when computing one
+// queue's credit; see maxCoupledQueues. The caller holds mu.
 func (w *Window) usedFor(s *creditShare) int {
 	if len(w.shares) > maxCoupledQueues {
 		return s.unacked
@@ -127,8 +130,8 @@ func (w *Window) usedFor(s *creditShare) int {
 	return w.used
 }
 
-// updateShares updates the pools of all limited queues that the window's consumers consume from.
-// The caller holds mu.
+// updateShares updates the credit totals of all length-limited queues that the window's consumers
+// consume from. The caller holds mu.
 func (w *Window) updateShares() {
 	for d, s := range w.shares {
 		if w.updateShare(d, s) {

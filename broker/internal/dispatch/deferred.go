@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// deferredMessage is a live message that must not be delivered before the batch clock reaches at,
-// in Unix ms. The time is also in the replicated state, so a new leader finds it when it reads the
-// message.
+// deferredMessage is a queued message that must not be delivered before the time at, in Unix ms on
+// the clock that timestamps log entries. The time is also in the replicated state, so a new leader
+// finds it when it reads the message.
 type deferredMessage struct {
 	at       int64
 	sequence uint64
@@ -61,9 +61,9 @@ func (d *Dispatcher) releaseDeferred() {
 	}
 }
 
-// untilDeferred returns how long to wait before checking the deferred messages again, or 0 if there
-// are none. The wait is capped, because the batch clock may run faster than real time. The caller
-// holds mu.
+// untilDeferred returns how long to wait before checking again for messages whose retry delay has
+// ended, or 0 if no message is delayed. The wait is capped, because the log's clock may run faster
+// than real time. The caller holds mu.
 func (d *Dispatcher) untilDeferred() time.Duration {
 	if len(d.deferred) == 0 {
 		return 0

@@ -57,7 +57,8 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 	var autoAcked []uint64
 	var m fsm.Message // declared once, because it escapes to the heap
 	outgoing := d.env.Outgoing
-	// Release deferred messages even if no consumer is ready, or the retry timer would keep firing.
+	// Release messages whose retry delay has ended even if no consumer is ready, or the retry timer
+	// would keep firing.
 	d.releaseDeferred()
 	if d.claims != nil {
 		d.claims.blocked = false
@@ -105,7 +106,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 	if d.claims != nil {
 		d.claimForDelivery()
 	}
-	if len(autoAcked) > 0 { // submitted under mu, so that Leave returns a position that covers them
+	if len(autoAcked) > 0 { // submit with mu held, so that the position returned by Leave covers these acks
 		d.Settle(d.env.System, fsm.Acknowledge, nil, autoAcked...)
 		d.autoAcked = d.env.System.Position()
 	}
@@ -137,7 +138,8 @@ func (d *Dispatcher) Flush(ctx context.Context) error {
 		if !waiting {
 			return nil
 		}
-		// Wait for the delivery mark, claim or release that is in flight.
+		// Wait until the command that holds up deliveries is applied: a new delivery mark, a claim,
+		// or the release of a claim.
 		if err := d.env.System.Barrier(ctx); err != nil {
 			return err
 		}
@@ -160,7 +162,8 @@ func (d *Dispatcher) pick() *Consumer {
 func (d *Dispatcher) pickActive() *Consumer {
 	next := d.nextActive()
 	if next == nil || d.active == nil && d.requeuing.n > 0 {
-		// The previous consumer's messages come first.
+		// Wait until the previous consumer's messages are requeued, because they must be delivered
+		// first.
 		return nil
 	}
 	if d.active = next; !next.ready() {
@@ -169,9 +172,9 @@ func (d *Dispatcher) pickActive() *Consumer {
 	return next
 }
 
-// nextActive returns the consumer that gets the next message. A consumer of a higher priority
-// replaces the active one once that has no unacknowledged deliveries; until then the result is nil.
-// The caller holds mu.
+// nextActive returns the single active consumer that gets the next message. A consumer of a higher
+// priority takes over once the active one has no unacknowledged deliveries; until then the result
+// is nil. The caller holds mu.
 func (d *Dispatcher) nextActive() *Consumer {
 	switch first := d.consumers.first(); {
 	case first == nil || d.active == nil:
@@ -218,9 +221,9 @@ func (d *Dispatcher) readFailed(err error) {
 		"queue", d.queue.Name, "vhost", d.queue.Vhost, "error", err)
 }
 
-// retryDelay returns when the delivery loop must run again even without a wake-up, or 0 if it need
-// not. That is the case after a read error, and while messages wait for the output budget, their
-// due time or their group.
+// retryDelay returns how soon the delivery loop must run again even without a wake-up, or 0 if it
+// need not. A retry is needed after a read error, and while messages wait for the output budget,
+// for their retry delay or for their group's consumer.
 func (d *Dispatcher) retryDelay() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -235,8 +238,8 @@ func (d *Dispatcher) retryDelay() time.Duration {
 	return d.untilDeferred()
 }
 
-// extendMark submits a higher delivery mark if sequence is close to the current one. The caller
-// holds mu.
+// extendMark submits a command that raises the delivery mark, the highest sequence that may be
+// delivered, if sequence is close to it. The caller holds mu.
 func (d *Dispatcher) extendMark(sequence uint64) {
 	if sequence+markStep/2 <= d.mark || d.pendingMark > d.mark {
 		return

@@ -17,14 +17,14 @@ type Env struct {
 	Logger   *slog.Logger
 	Outgoing *connio.Budget // output budget for large messages
 
-	System *proposer.Queue // for delivery marks, consumer presence and auto-acks
-	Claims *proposer.Queue // for claims; must be a priority queue
+	System *proposer.Queue // submission queue for delivery marks, consumer presence and auto-acks
+	Claims *proposer.Queue // submission queue for claims; must come from NewPriorityQueue
 
 	Consumers *atomic.Int64 // gauge of the joined consumers
 
 	Began time.Time       // start of the leadership
 	Ended <-chan struct{} // closed when the leadership ends
-	// NotLeader returns the error for a request that Ended interrupts.
+	// NotLeader returns the error for a request interrupted by the end of the leadership.
 	NotLeader func() error
 	// LeaseValid reports whether the leader may deliver to consumers now (rule 10).
 	LeaseValid func() bool
@@ -39,7 +39,7 @@ type Env struct {
 // leadership. Safe for concurrent use.
 type Dispatcher struct {
 	env    *Env
-	queue  fsm.QueueInfo // as of creation; only the immutable fields may be used
+	queue  fsm.QueueInfo // the queue when the dispatcher was created; use only its immutable fields
 	single bool          // x-single-active-consumer is set
 	quorum bool          // x-queue-type is quorum
 	signal chan struct{} // capacity 1; wakes the delivery loop
@@ -50,31 +50,31 @@ type Dispatcher struct {
 	consumers roundRobin
 	active    *Consumer     // the single active consumer; nil until the next delivery
 	joining   int           // consumers that are waiting in Join
-	present   bool          // the replicated state was told that there are consumers
+	present   bool          // a command recording that the queue has consumers was submitted
 	exclusive *Consumer     // nil unless an exclusive consumer has joined
-	deleting  chan struct{} // closed when a pending conditional delete ends; nil if none
+	deleting  chan struct{} // closed when a pending auto-delete or if-unused delete ends; nil if none
 	frozen    int           // commands in flight that suspend deliveries and reads (rule 3)
-	thaws     int           // number of freezes that have ended
+	thaws     int           // number of calls of Thaw so far
 
 	reader
 	levels        *levelReaders // nil unless the queue has priorities
 	deferred      deferredHeap  // requeued messages that are not due yet
-	deferredLimit int           // length of deferred at which it is pruned
+	deferredLimit int           // length of the deferred heap at which removed messages are pruned
 	unacked       runSet        // delivered messages whose settlement is not applied yet
 	requeuing     runSet        // the part of unacked whose requeue is in flight
-	autoAcked     uint64        // the system queue's position after the last auto-ack
+	autoAcked     uint64        // position of the last auto-ack command in Env.System
 	groups        *groups       // nil unless the queue has message groups
 
 	zeroTTLMark uint64 // messages with a TTL of zero up to this sequence are expired
-	ttlVersion  uint64 // Machine.LifetimesVersion of the read-ahead
+	ttlVersion  uint64 // Machine.LifetimesVersion when the buffered messages were read
 	skipped     skippedExpired
 
 	claims *claimState // nil unless the queue has a length limit
 
 	mark          uint64 // delivery mark: highest deliverable sequence (rule 11)
-	pendingMark   uint64 // the last mark submitted
+	pendingMark   uint64 // the highest delivery mark submitted, possibly not applied yet
 	delivered     uint64 // number of messages delivered
-	lastDelivered uint64 // delivered as of the last ReleaseIfIdle
+	lastDelivered uint64 // value of delivered at the last call of ReleaseIfIdle
 	lastSize      int    // body size of the last message delivered
 	overBudget    bool   // the next message is waiting for the output budget
 
@@ -105,8 +105,8 @@ func New(env *Env, q fsm.QueueInfo) *Dispatcher {
 	return d
 }
 
-// Queue describes the queue as of New. Only its immutable fields are current, and the caller must
-// not modify it.
+// Queue describes the queue as it was when the dispatcher was created. Only the immutable fields
+// are current, and the caller must not modify the result.
 func (d *Dispatcher) Queue() *fsm.QueueInfo { return &d.queue }
 
 // Quorum reports whether the queue was declared with x-queue-type quorum.

@@ -6,20 +6,21 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// PrepareExpiry selects the expired, undelivered messages up to sequence last, and returns a
-// function that builds their Expire command when its entry is cut. The selection is made now
-// because it needs the lock, for which the proposer must not wait.
+// PrepareExpiry selects the expired, undelivered messages up to sequence last. It returns a
+// function that builds their Expire command when the proposer assembles the log entry. The
+// selection is made now because it needs the dispatcher's lock, for which the proposer must not
+// wait.
 //
 // The selected messages are never delivered (rule 3), unless a policy extends their TTL first, in
-// which case the command is empty. now is the batch clock, and thaws is the result of Thaws from
-// before the caller's Flush.
+// which case the command is empty. now is the time on the log's clock. thaws is the value that
+// Thaws returned before the caller called Flush.
 func (d *Dispatcher) PrepareExpiry(now int64, last uint64, thaws int) func() fsm.Command {
 	machine, number := d.env.Machine, d.queue.Number
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	lifetimes := machine.LifetimesVersion()
 	var due []uint64
-	if d.frozen == 0 && d.thaws == thaws { // otherwise consumers may be waiting for the messages
+	if d.frozen == 0 && d.thaws == thaws { // if deliveries were suspended, consumers may still take the messages
 		for _, sequence := range machine.ExpiredIn(number, now, ExpireStep+d.unacked.n) {
 			if sequence <= last && !d.unacked.has(sequence) {
 				due = append(due, sequence)
@@ -39,8 +40,8 @@ func (d *Dispatcher) PrepareExpiry(now int64, last uint64, thaws int) func() fsm
 }
 
 // isExpired reports whether a message's TTL forbids delivering it. A message with a TTL of zero can
-// only go to a consumer that is already waiting: it expires instead of being redelivered or being
-// set aside behind its group (aside). The caller holds mu.
+// only go to a consumer that is already waiting. It therefore expires if it was requeued, or if
+// aside says that it had to wait for its group's consumer. The caller holds mu.
 func (d *Dispatcher) isExpired(m *fsm.Message, aside bool) bool {
 	switch {
 	case m.Expires == 0:
@@ -51,8 +52,8 @@ func (d *Dispatcher) isExpired(m *fsm.Message, aside bool) bool {
 	return m.ExpiredAt(d.env.Clock.Now())
 }
 
-// skipIfUntimely reports whether a message is expired or not due yet, and if so remembers it. The
-// caller holds mu.
+// skipIfUntimely reports whether a message is expired or its retry delay has not ended. If so, it
+// records the message so that it can be reconsidered later. The caller holds mu.
 func (d *Dispatcher) skipIfUntimely(m *fsm.Message) bool {
 	if d.isExpired(m, false) {
 		d.skipped.add(m.Sequence, d)
@@ -85,7 +86,7 @@ func (d *Dispatcher) refreshTTLs() {
 	}
 	d.ttlVersion = version
 	d.dropAllReadAhead()
-	for _, sequence := range d.skipped.sequences { // their TTL may be longer now
+	for _, sequence := range d.skipped.sequences { // the policy may have extended these messages' TTL
 		d.putBack(sequence)
 	}
 	d.skipped = skippedExpired{}

@@ -8,8 +8,8 @@ import (
 )
 
 // Freeze suspends deliveries until Thaw. Call it before submitting a command that removes ready
-// messages or may cause their removal. It waits for a disk read in progress, which would otherwise
-// delay all confirms when the command is cut.
+// messages or may cause their removal. It waits for any disk read in progress. Otherwise the
+// proposer would wait for that read while building the command, which would delay all confirms.
 func (d *Dispatcher) Freeze() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -17,8 +17,8 @@ func (d *Dispatcher) Freeze() {
 	d.dropAllReadAhead()
 }
 
-// UnackedRuns returns the unacknowledged messages that are not being requeued. Call it on a frozen
-// dispatcher when the command is cut.
+// UnackedRuns returns the unacknowledged messages that are not being requeued. Call it between
+// Freeze and Thaw, while building the command for its log entry.
 func (d *Dispatcher) UnackedRuns() []fsm.Run {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -34,16 +34,17 @@ func (d *Dispatcher) Thaw() {
 	})
 }
 
-// Thaws returns the number of freezes that have ended.
+// Thaws returns how often Thaw was called. A change shows that deliveries were suspended meanwhile.
 func (d *Dispatcher) Thaws() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.thaws
 }
 
-// SubmitFrozen submits a command that removes ready messages to q, without waiting for its result.
-// command is called with the unacknowledged messages when the entry is cut, and nothing is
-// delivered until the result arrives (rule 3). size is the command's estimated size in bytes.
+// SubmitFrozen submits a command that removes ready messages, using the submission queue q, and
+// does not wait for its result. When the log entry is assembled, the function command is called
+// with the unacknowledged messages. Nothing is delivered until the result arrives (rule 3). size is
+// the command's estimated size in bytes.
 func (d *Dispatcher) SubmitFrozen(ctx context.Context, q *proposer.Queue, size int,
 	command func(unacked []fsm.Run) fsm.Command, done func(fsm.Result)) error {
 	d.Freeze()

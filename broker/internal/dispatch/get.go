@@ -11,7 +11,7 @@ import (
 // GetResult is the outcome of Dispatcher.Get.
 type GetResult struct {
 	Found    bool
-	Sequence uint64 // of the message, if Found
+	Sequence uint64 // the message's sequence number, if one was found
 	ReadErr  error  // why the queue cannot be read; see RetryRead
 }
 
@@ -28,11 +28,11 @@ func (d *Dispatcher) BeginGet(ctx context.Context) error {
 }
 
 // Get takes the first ready message without using credit, and marks it unacknowledged. The caller
-// must settle it eventually. w becomes the holder of the message's group. Get waits while full
-// returns true or the output budget is exhausted.
+// must settle it eventually. Until then, other messages of its group go only to gets with the same
+// Window w. Get waits while the function full returns true or the output budget is exhausted.
 //
-// deliver is called with the message and the queue's number of unacknowledged messages. The
-// dispatcher's lock is held, and the window's is not.
+// The function deliver is called with the message and the queue's number of unacknowledged
+// messages. The dispatcher's lock is held, and the window's is not.
 func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 	deliver func(m *fsm.Message, unacked uint64)) (GetResult, error) {
 	for {
@@ -57,7 +57,8 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 		if err != nil || readErr != nil || !retry {
 			return GetResult{ReadErr: readErr}, err
 		}
-		// Wait for the delivery mark, or the command that froze the queue.
+		// Wait until the command that holds up the get is applied, such as a new delivery mark or a
+		// purge.
 		if err := d.env.System.Barrier(ctx); err != nil {
 			return GetResult{}, err
 		}
@@ -111,14 +112,14 @@ func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, 
 		if status != readOK {
 			return m, false, claims.expiring > 0, nil
 		}
-		if ok = m.Claimed; ok { // no consumer has taken it, so the get uses its claim
+		if ok = m.Claimed; ok { // the message was claimed for a consumer, and the get takes over that claim
 			claims.reserved--
 		} else if ok, err = d.claimForGet(ctx, m.Sequence); err != nil {
 			return m, false, false, err
 		}
 	}
 	claims.trackSize(m.Sequence, len(m.Body))
-	d.Wake() // the delivery loop replaces the claim
+	d.Wake() // make the delivery loop replace any claim that the get took over
 	return m, true, false, nil
 }
 

@@ -8,18 +8,18 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// groups delivers a queue's messages by group (x-group-key). While a holder has an unacknowledged
-// message of a group, the group's next messages go to that holder in order; otherwise they go to
-// the next consumer in the round robin. A message whose holder cannot take it is set aside, so that
-// other groups proceed. Guarded by the dispatcher's mu.
+// groups delivers a queue's messages by group (x-group-key). The recipient of a group's
+// unacknowledged messages is its holder. While a group has a holder, its next messages go to that
+// holder in order; otherwise they go to the next consumer in the round robin. A message whose
+// holder is busy is set aside, so that other groups proceed. Guarded by the dispatcher's mu.
 type groups struct {
 	dispatcher *Dispatcher
 	grouping   fsm.Grouping
-	named      map[fsm.Group]*group // groups with unacknowledged or set-aside messages
-	bySequence map[uint64]*group    // by sequence of each unacknowledged message
-	free       groupHeap            // groups with set-aside messages and no holder
+	named      map[fsm.Group]*group // groups with unacknowledged messages or messages waiting for delivery
+	bySequence map[uint64]*group    // the group of each unacknowledged message, by sequence
+	free       groupHeap            // groups with waiting messages that any consumer may take
 	waiting    map[holder]*groupHeap
-	aside      int       // number of set-aside messages
+	aside      int       // number of messages that were read but must wait for their group
 	lastPruned time.Time // when pruneAside last ran
 }
 
@@ -32,12 +32,12 @@ type holder any
 type group struct {
 	name      fsm.Group
 	named     bool
-	holder    holder     // nil while unacked is 0
+	holder    holder     // recipient of the group's unacknowledged messages; nil if there are none
 	unacked   int        // delivered messages whose settlement is not applied yet
 	requeuing int        // requeues in flight, which suspend the group's deliveries
-	aside     []uint64   // set-aside sequences, ascending
-	heap      *groupHeap // nil if aside is empty or a requeue is in flight
-	index     int        // position in that heap
+	aside     []uint64   // sequences of the group's messages that wait for delivery, ascending
+	heap      *groupHeap // the heap that contains the group; nil if no message waits or a requeue is in flight
+	index     int        // the group's position in its heap
 }
 
 func newGroups(d *Dispatcher) *groups {
@@ -49,9 +49,9 @@ func newGroups(d *Dispatcher) *groups {
 		bySequence: map[uint64]*group{}, waiting: map[holder]*groupHeap{}}
 }
 
-// takeGrouped takes the first deliverable message and returns it with its recipient: the holder of
-// its group if there is one, and turn otherwise. ok is false if there is no such message. The
-// caller holds mu.
+// takeGrouped takes the first deliverable message and returns it with its recipient. That is the
+// consumer with unacknowledged messages of the same group, or else turn, the next consumer in the
+// round robin. ok is false if there is no such message. The caller holds mu.
 func (d *Dispatcher) takeGrouped(turn *Consumer) (m fsm.Message, to *Consumer, ok bool) {
 	gs := d.groups
 	g, m := gs.next(func(h holder) bool {
@@ -69,8 +69,9 @@ func (d *Dispatcher) takeGrouped(turn *Consumer) (m fsm.Message, to *Consumer, o
 	return m, to, true
 }
 
-// next takes the first message whose group has no holder, or a holder that can take it. It sets
-// aside the messages that it skips. g is nil if there is no such message.
+// next takes the first message whose group is not tied to a recipient, or whose recipient can take
+// it according to canTake. Skipped messages are kept in their groups for later. g is nil if there
+// is no such message.
 func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 	d := gs.dispatcher
 	if d.frozen > 0 || d.readErr != nil && time.Now().Before(d.retryAt) {
@@ -101,7 +102,7 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 	return nil, m
 }
 
-// oldest returns the group with the oldest set-aside message that can be delivered now, or nil.
+// oldest returns the group whose waiting message is the oldest that can be delivered now, or nil.
 func (gs *groups) oldest(canTake func(holder) bool) (g *group) {
 	if len(gs.free.groups) > 0 {
 		g = gs.free.groups[0]
@@ -139,8 +140,8 @@ func (gs *groups) setAside(g *group, sequence uint64) {
 	gs.reindex(g)
 }
 
-// takeAside takes a group's first set-aside message. ok is false if the message is gone, expired or
-// unreadable.
+// takeAside reads a group's first waiting message into m. ok is false if the message is gone,
+// expired or unreadable.
 func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	d := gs.dispatcher
 	read, live, err := d.env.Machine.Get(d.queue.Number, g.aside[0])
@@ -164,14 +165,14 @@ func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	return true
 }
 
-// pruneAside drops the set-aside messages that were purged or expired, and reports whether more can
-// be set aside now. It scans at most once per asideInterval.
+// pruneAside drops purged and expired messages from those waiting for a busy consumer, and reports
+// whether fewer than MaxAside remain. It scans at most once per asideInterval.
 func (gs *groups) pruneAside() (hasCapacity bool) {
 	if time.Since(gs.lastPruned) < asideInterval {
 		return false
 	}
 	gs.lastPruned = time.Now()
-	for _, g := range gs.named { // unnamed groups have no holder to wait for
+	for _, g := range gs.named { // a message without a group key never waits for a particular consumer
 		gs.aside -= len(g.aside)
 		if g.aside = slices.DeleteFunc(g.aside, gs.dispatcher.isGone); len(g.aside) == 0 {
 			g.aside = nil
@@ -198,7 +199,7 @@ func (gs *groups) setAsideRequeued() {
 	}
 }
 
-// assign records the holder of a delivered message.
+// assign records the recipient of a delivered message, which ties the message's group to it.
 func (gs *groups) assign(g *group, to holder, sequence uint64) {
 	g.holder = to
 	g.unacked++
@@ -218,8 +219,8 @@ func (gs *groups) trackRequeue(sequence uint64, by int) {
 	}
 }
 
-// settled records that a message's settlement was applied. A requeued message is picked up by the
-// following call of next.
+// settled records that a message's settlement was applied. A requeued message returns to its group
+// in the following call of groups.next.
 func (gs *groups) settled(sequence uint64, kind fsm.SettleKind) {
 	if kind == fsm.Return { // groups order messages by sequence, not by priority
 		heap.Push(&gs.dispatcher.requeued, sequence)
@@ -271,10 +272,10 @@ func (gs *groups) reindex(g *group) {
 	}
 }
 
-// groupHeap is a min-heap of groups, ordered by their oldest set-aside message.
+// groupHeap is a min-heap of groups, ordered by their oldest message that is waiting for delivery.
 type groupHeap struct {
 	groups []*group
-	holder holder // nil for the heap of groups without a holder
+	holder holder // the recipient that these groups wait for; nil if any consumer may take them
 }
 
 func (h *groupHeap) Len() int           { return len(h.groups) }

@@ -80,16 +80,17 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 // Leave stops deliveries to a consumer. Its unacknowledged deliveries stay unacknowledged. client
 // is the submission queue of the consumer's session.
 //
-// Leave returns two positions to wait for, each 0 if there is none: deleted, in client, if an
-// auto-delete queue is deleted with its last consumer, and autoAcked, in the system queue, for the
-// acknowledgements of an auto-ack consumer's deliveries.
+// Leave returns two positions that the caller can pass to Queue.WaitFor, each 0 if there is nothing
+// to wait for. deleted is the position in client of the command that deletes an auto-delete queue
+// after its last consumer. autoAcked is the position in Env.System of the last acknowledgement for
+// an auto-ack consumer.
 func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAcked uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if c.AutoAck {
 		autoAcked = d.autoAcked
 	}
-	if !d.consumers.remove(c) { // it is still joining, or the dispatcher is closed
+	if !d.consumers.remove(c) { // the consumer is still joining, or the dispatcher is closed
 		return 0, autoAcked
 	}
 	if d.active == c {
@@ -132,9 +133,9 @@ func (d *Dispatcher) submitPresence(present bool) {
 }
 
 // autoDelete deletes an auto-delete queue after its last consumer has left, and returns the
-// command's position in client. Using the client's submission queue orders the deletion after the
-// client's rejections, which would otherwise produce no dead letters. Join waits until the command
-// is applied. The caller holds mu.
+// command's position in the client's submission queue. Using that queue orders the deletion after
+// the client's rejections, which would otherwise produce no dead letters. Join waits until the
+// command is applied. The caller holds mu.
 func (d *Dispatcher) autoDelete(client *proposer.Queue) uint64 {
 	deleting := make(chan struct{})
 	d.deleting = deleting

@@ -6,7 +6,8 @@ const (
 	// ReadAheadCount and ReadAheadBytes bound one read of messages from the replicated state.
 	ReadAheadCount = 256
 	ReadAheadBytes = 1 << 20
-	// MaxAside is the number of set-aside group messages at which a dispatcher stops reading.
+	// MaxAside is how many messages may wait for their group's busy consumer before a dispatcher
+	// stops reading the queue.
 	MaxAside = 16384
 	// ExpireStep is the number of messages that one Expire command removes.
 	ExpireStep = 4096
@@ -15,13 +16,13 @@ const (
 	markStep        = 8192 // sequences that one delivery mark covers (rule 11)
 	releaseStep     = 4096 // claims that one command releases
 
-	// The lists of skipped and deferred messages are pruned when they exceed twice their live
-	// length by this many entries.
+	// The lists of expired and of delayed messages are pruned when they grow to twice their length
+	// after the last pruning, plus this many entries.
 	skippedSpare  = 1024
 	deferredSpare = 1024
 
-	leaseRetry      = 5 * time.Millisecond   // between checks of an expired leader lease
-	corruptionRetry = 5 * time.Second        // between reads of a corrupt queue
-	maxDeferredWait = 200 * time.Millisecond // between checks for due deferred messages
-	asideInterval   = time.Second            // between scans for removed set-aside messages
+	leaseRetry      = 5 * time.Millisecond   // interval between checks of an expired leader lease
+	corruptionRetry = 5 * time.Second        // interval between reads of a corrupt queue
+	maxDeferredWait = 200 * time.Millisecond // longest interval between checks for ended retry delays
+	asideInterval   = time.Second            // interval between scans for removed messages in groups
 )

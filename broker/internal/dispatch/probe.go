@@ -18,7 +18,8 @@ func (p Probe) Unlock() { p.d.mu.Unlock() }
 // DeliverAndUnlock delivers one batch and releases the lock.
 func (p Probe) DeliverAndUnlock() { p.d.deliverBatch() }
 
-// ExpireZeroTTL does what a joining consumer or a get does to messages with a TTL of zero.
+// ExpireZeroTTL expires the messages with a TTL of zero that no consumer can take, as happens when
+// a consumer joins or a get begins.
 func (p Probe) ExpireZeroTTL() { p.d.expireZeroTTL() }
 
 // HasReadyConsumer reports whether any consumer can take a message.

@@ -25,8 +25,8 @@ var messageLists = sync.Pool{New: func() any { return new(messageList) }}
 // levelReaders holds the readers of a priority queue. The default level uses the dispatcher's own
 // reader.
 type levelReaders struct {
-	others map[uint8]*reader // by level code
-	levels []fsm.Level       // the levels as last fetched
+	others map[uint8]*reader // readers of the non-default priorities, by Level.Code
+	levels []fsm.Level       // the priority levels as last read from the replicated state
 }
 
 // readerOf returns the reader of a priority level, creating it on first use. The caller holds mu.
@@ -133,9 +133,9 @@ const (
 	readUnclaimed            // the first message needs a claim
 )
 
-// front takes the first live message of the highest priority level that has one. With claimedOnly
-// it skips levels whose first message needs a claim, unless that is urgent (see urgentIn). The
-// caller holds mu.
+// front takes the first live message of the highest priority level that has one. With claimedOnly,
+// a level whose first message is not claimed yet is skipped, unless lower priorities must wait for
+// that message (see urgentIn). The caller holds mu.
 func (d *Dispatcher) front(claimedOnly bool) (m fsm.Message, status readStatus) {
 	d.refreshTTLs()
 	if d.levels == nil {
@@ -175,7 +175,7 @@ func (r *reader) reset() {
 	r.requeued = r.requeued[:0]
 }
 
-// frontOf is front for one priority level. The caller holds mu.
+// frontOf takes the first live message of one priority level. The caller holds mu.
 func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
 	machine, number := d.env.Machine, d.queue.Number
 	for len(r.requeued) > 0 && (len(r.ahead) == 0 || r.requeued[0] < r.ahead[0].Sequence) {
@@ -249,7 +249,7 @@ func (h *sequenceHeap) Pop() any {
 // caller holds mu.
 func (d *Dispatcher) nextSize() int {
 	switch {
-	case d.groups != nil && d.groups.aside > 0: // the next message may be one that was set aside
+	case d.groups != nil && d.groups.aside > 0: // the next message may be one that waited for its group
 		return d.lastSize
 	case d.levels == nil:
 		return d.nextSizeIn(&d.reader, 0)
@@ -268,7 +268,8 @@ func (d *Dispatcher) nextSize() int {
 	}
 }
 
-// nextSizeIn is nextSize for one priority level.
+// nextSizeIn returns the body size of the next message of one priority level, or 0 if there is
+// none.
 func (d *Dispatcher) nextSizeIn(r *reader, code uint8) int {
 	from := r.cursor
 	if len(r.ahead) > 0 {

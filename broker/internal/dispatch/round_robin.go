@@ -6,10 +6,10 @@ import (
 )
 
 // roundRobin selects the next consumer of a queue: it rotates among the highest-priority consumers
-// that can take a message. A selection is linear in the number of consumers that cannot. The zero
-// value is empty. Guarded by the dispatcher's mu.
+// that can take a message. A selection takes time linear in the number of busy consumers that it
+// skips. The zero value is empty. Guarded by the dispatcher's mu.
 type roundRobin struct {
-	levels []level // highest priority first, none empty
+	levels []level // consumers by priority, highest first; no level is empty
 	n      int
 }
 

@@ -58,7 +58,8 @@ func (s *runSet) remove(q uint64) {
 	}
 }
 
-// runs returns the numbers that are not in without, as ascending, disjoint runs.
+// runs returns the set's numbers as ascending, disjoint ranges, omitting those that the set named
+// without contains.
 func (s *runSet) runs(without *runSet) []fsm.Run {
 	var runs []fsm.Run
 	for _, key := range slices.Sorted(maps.Keys(s.pages)) {

@@ -11,19 +11,20 @@ import (
 
 // Limits of a merged settle command.
 const (
-	maxMerged = 1024 // deliveries
+	maxMerged = 1024 // deliveries per command
 	runBytes  = 20   // maximum bytes that one more delivery adds
 )
 
-// settlement is a settle command that absorbs the session's following settlements of the same queue
-// and kind until it is cut. A client that acknowledges messages one by one thus costs one command
-// per entry instead of one per message. Guarded by the proposer's lock until it is cut.
+// settlement is a settle command into which the session's later settlements of the same queue and
+// kind are merged, until it is placed in a log entry. A client that acknowledges messages one by
+// one thus costs one command per entry instead of one per message. Guarded by the proposer's lock
+// while it can grow.
 type settlement struct {
 	dispatcher *Dispatcher
 	kind       fsm.SettleKind
 	sequences  []uint64
-	runs       int         // see countRuns
-	consumers  []*Consumer // regain one credit per element when the command is applied
+	runs       int         // number of sequence ranges counted towards the command's size; see countRuns
+	consumers  []*Consumer // each element regains one credit when the command is applied
 }
 
 // Settle submits the settlement of deliveries to q, merging it into the previous one if possible.
@@ -61,9 +62,10 @@ func (s *settlement) Kind() fsm.SettleKind { return s.kind }
 // Size implements proposer.Mergeable.
 func (s *settlement) Size() int { return 32 + runBytes*s.runs }
 
-// countRuns returns how many runs to charge to q for sequences that follow last. A client is
-// charged for each sequence. The system queue, which carries the auto-acks, is charged for actual
-// runs only: beside many busy publishers it would otherwise fill up and block new consumers.
+// countRuns returns how many ranges of sequences to count towards the size of a command in q, whose
+// last sequence so far is last. For a client, every sequence counts as a range. For the broker's
+// own queue, which carries the auto-acks, only actual ranges count. With many busy publishers that
+// queue would otherwise fill up and block new consumers.
 func countRuns(q *proposer.Queue, last uint64, sequences []uint64) (n int) {
 	if q.Account() != nil {
 		return len(sequences)

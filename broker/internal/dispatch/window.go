@@ -2,19 +2,19 @@ package dispatch
 
 import "sync"
 
-// Window is the credit that a set of consumers shares, such as those of one AMQP channel. It is
-// also the holder of the message groups that gets take.
+// Window is the prefetch credit that a set of consumers shares, such as those of one AMQP channel.
+// It also identifies the recipient of a message group whose messages were taken by gets.
 //
 // A Window is guarded by a mutex of its owner, so that a delivery updates the credit and the
 // owner's state under one lock. All methods require that lock.
 type Window struct {
 	mu        *sync.Mutex
-	limit     uint32 // 0 for none
+	limit     uint32 // shared prefetch limit; 0 for none
 	used      int    // unacknowledged deliveries to consumers, including requeues in flight
 	consumers map[*Consumer]struct{}
 
-	shares        map[*Dispatcher]*creditShare // of the limited queues that it consumes from
-	creditChanged map[*Dispatcher]struct{}     // those whose share changed since UnlockAndClaim
+	shares        map[*Dispatcher]*creditShare // credit offered to each queue with a length limit
+	creditChanged map[*Dispatcher]struct{}     // queues whose credit changed since the last UnlockAndClaim
 }
 
 // NewWindow returns an unlimited Window that is guarded by mu.
@@ -57,9 +57,9 @@ func (w *Window) Unpark() {
 	}
 }
 
-// UnlockAndClaim releases the lock and adjusts the claims of the limited queues whose credit
-// changed, so that the client's next publish finds the new credit in the log. The caller holds no
-// dispatcher's lock.
+// UnlockAndClaim releases the lock. For each length-limited queue whose consumers' credit changed,
+// it then adjusts the number of messages claimed for them, so that the change reaches the log
+// before the client's next publish. The caller holds no dispatcher's lock.
 func (w *Window) UnlockAndClaim() {
 	if len(w.creditChanged) == 0 {
 		w.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// streamAlarms is the stream on which a follower periodically reports its pressure to the leader.
+// streamAlarms is the stream on which a follower periodically reports its memory and disk pressure
+// to the leader.
 const streamAlarms cluster.StreamKind = 20
 
 const (
@@ -34,7 +35,7 @@ type alarms struct {
 	node string // this node's ID; set by Attach
 
 	mu      sync.Mutex
-	local   pressure          // guarded by mu
+	local   pressure          // this node's memory and disk pressure; guarded by mu
 	changed chan struct{}     // closed and replaced when local changes; guarded by mu
 	others  map[string]report // reports of connected members, by server ID; guarded by mu
 }
@@ -43,7 +44,7 @@ type alarms struct {
 type report struct {
 	node     string
 	pressure pressure
-	conn     net.Conn // the connection that carried it; the newest one wins
+	conn     net.Conn // the connection that carried the report; only its end discards the report
 }
 
 func newAlarms() *alarms { return &alarms{changed: make(chan struct{}), others: map[string]report{}} }

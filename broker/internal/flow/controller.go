@@ -44,12 +44,12 @@ type Controller struct {
 	alarms     *alarms
 	pacer      *Pacer
 
-	blocked atomic.Bool // reason is not empty
+	blocked atomic.Bool // publishes are blocked, that is, reason is not empty
 
 	mu      sync.Mutex
 	reason  string        // guarded by mu
 	low     Resources     // guarded by mu
-	changed chan struct{} // see State; guarded by mu
+	changed chan struct{} // closed and replaced when the alarm changes; guarded by mu
 }
 
 // New returns a Controller that does not block or throttle until WatchWatermarks runs. leading

@@ -6,6 +6,6 @@
 // voters. RateLimiter enforces the max-publish-rate of users and vhosts independently of that.
 // Nothing in this package delays consumers or drops messages.
 //
-// The owner runs Controller.WatchWatermarks and Controller.ReportAlarms on a goroutine each. The
-// package's locks are leaves.
+// The owner runs Controller.WatchWatermarks and Controller.ReportAlarms on a goroutine each. No
+// other lock is taken while one of this package is held.
 package flow

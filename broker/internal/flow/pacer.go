@@ -18,37 +18,38 @@ const (
 	maxPause = time.Second
 	// trendWindow is how long a queue is observed before it counts as growing.
 	trendWindow = time.Second
-	// growthDivisor defines growth: a queue is growing if more than this fraction of the bytes that
-	// arrived in a window stayed.
+	// growthDivisor defines when a queue counts as growing: more than 1/growthDivisor of the bytes
+	// that arrived during a trendWindow are still in it.
 	growthDivisor = 4
-	// maxTrends is the number of queues observed per window. Publishes to further queues are not
-	// charged.
+	// maxTrends is the maximum number of queues observed for growth during one trendWindow.
+	// Publishes to further queues are not throttled.
 	maxTrends = 4096
 )
 
-// Pacer throttles the sessions whose publishes make queues grow while a watermark is near. A
-// publish is charged to its session's Account when it is applied, and the session's next publish
-// waits until the debt has decayed. Safe for concurrent use.
+// Pacer throttles the sessions whose publishes make queues grow while a watermark is near. When
+// such a publish is applied, its size is added to the session's Account as a debt. The debt decays
+// at the allowed rate, and the session's next publish waits until it is gone. Safe for concurrent
+// use.
 type Pacer struct {
 	near atomic.Bool
 
 	mu          sync.Mutex
 	headroom    uint64            // bytes that may arrive within paceTime; guarded by mu
-	began       time.Time         // start of the current window; guarded by mu
-	window      uint64            // number of the current window; guarded by mu
-	trends      map[uint64]*trend // of the current window, by queue number; guarded by mu
+	began       time.Time         // start of the current observation window; guarded by mu
+	window      uint64            // number of the current observation window; guarded by mu
+	trends      map[uint64]*trend // queue growth in the current window, by queue number; guarded by mu
 	growing     map[uint64]bool   // which queues grew in the previous window; guarded by mu
-	charged     int               // sessions charged in this window; guarded by mu
-	lastCharged int               // sessions charged in the previous window; guarded by mu
+	charged     int               // sessions that incurred debt in this window; guarded by mu
+	lastCharged int               // sessions that incurred debt in the previous window; guarded by mu
 }
 
 // trend holds a queue's size at the start and end of a window, and the bytes that arrived.
 type trend struct{ first, last, arrived uint64 }
 
-// Account is one session's debt to a Pacer. The zero value has no debt. Its fields are guarded by
-// the Pacer's mu.
+// Account holds the bytes that one session has published to growing queues and must still wait for.
+// The zero value owes nothing. Its fields are guarded by the Pacer's mu.
 type Account struct {
-	owed       float64   // bytes
+	owed       float64   // debt in bytes
 	updated    time.Time // when owed was last updated
 	lastWindow uint64    // the last window in which the account was charged
 }
@@ -64,7 +65,8 @@ func (p *Pacer) set(near bool, headroom uint64) {
 	p.near.Store(near)
 }
 
-// Charges records the results of one applied entry. It holds the Pacer's lock until End.
+// Charges adds the publishes of one applied log entry to their sessions' accounts. It holds the
+// Pacer's lock until End is called.
 type Charges struct {
 	pacer *Pacer
 	now   time.Time
@@ -95,10 +97,10 @@ func (c *Charges) Add(a *Account, size int, r *fsm.Result) {
 	}
 }
 
-// End finishes the entry.
+// End finishes recording the log entry and releases the Pacer's lock.
 func (c *Charges) End() { c.pacer.mu.Unlock() }
 
-// startWindow evaluates the trends of the current window and starts a new one.
+// startWindow determines which queues grew in the current observation window, and starts a new one.
 func (p *Pacer) startWindow(now time.Time) {
 	clear(p.growing)
 	for queue, t := range p.trends {

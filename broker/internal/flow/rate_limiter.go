@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// rateBurst is the size of a RateLimiter's bucket, as a time at the full rate. The bucket holds at
-// least one message.
+// rateBurst sets the size of a RateLimiter's bucket: it holds the tokens earned in this time, and
+// at least one.
 const rateBurst = 100 * time.Millisecond
 
 // RateLimiter is a token bucket that enforces the max-publish-rate of a vhost or user. Publishers
@@ -20,7 +20,7 @@ type RateLimiter struct {
 	rate    float64       // messages per second; 0 for unlimited; guarded by mu
 	tokens  float64       // available messages; guarded by mu
 	at      time.Time     // when tokens was last updated; guarded by mu
-	waiting int           // callers in Wait, which go first; guarded by mu
+	waiting int           // callers blocked in Wait, which take precedence over TryTake; guarded by mu
 	changed chan struct{} // closed and replaced when the rate changes; guarded by mu
 }
 
@@ -58,7 +58,7 @@ func (r *RateLimiter) Available(n int) bool {
 	return r.has(n)
 }
 
-// has is Available for a caller that holds mu.
+// has reports whether n tokens can be taken without waiting. The caller holds mu.
 func (r *RateLimiter) has(n int) bool {
 	r.refill()
 	return r.rate == 0 || r.waiting == 0 && r.tokens >= float64(n)
@@ -154,7 +154,7 @@ func updateLimiters[K comparable](old map[K]*RateLimiter, rates map[K]int64) map
 	}
 	for key, r := range old {
 		if fresh[key] == nil {
-			r.set(0) // release its waiters
+			r.set(0) // the limit was removed, so release the publishers that wait for it
 		}
 	}
 	return fresh

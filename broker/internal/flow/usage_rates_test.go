@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A saturating publisher is paced to the disk's speed without reaching the watermark, and follows
-// it when the disk slows down.
+// A publisher that is faster than the disk is throttled to the disk's speed without reaching the
+// watermark. Its rate drops when the disk slows down.
 func TestPacingFollowsDiskSpeed(t *testing.T) {
 	const bound, step = 57 << 20, 14 << 20
 	synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ const (
 	CheckInterval   = 100 * time.Millisecond
 	reclaimInterval = 5 * time.Second
 	// resumeDivisor sets the hysteresis of the memory alarm: it clears when usage is below the
-	// watermark by this fraction, so that it does not toggle with every message.
+	// watermark by 1/resumeDivisor of it, so that it does not toggle with every message.
 	resumeDivisor = 32
 )
 
@@ -40,7 +40,7 @@ type pressure struct {
 	near       bool          // some watermark is near
 	nearMemory bool          // a memory watermark is near
 	nearDisk   bool          // the disk watermark is near
-	headroom   uint64        // bytes that may arrive within paceTime, if near
+	headroom   uint64        // bytes that may arrive within paceTime; valid only if a watermark is near
 	interval   time.Duration // time until the next check; 0 means CheckInterval
 }
 
@@ -65,8 +65,8 @@ func (p *pressure) add(used, bound, nearBy uint64, drainRate float64, blocked bo
 	return used > bound
 }
 
-// measure returns the node's current pressure. was holds the resources whose alarm is already
-// raised.
+// measure returns how close the node is to its watermarks. The argument was lists the resources
+// whose alarm is already raised.
 func (w *Watermarks) measure(t *usageRates, was Resources) (p pressure) {
 	blocked := was&Memory != 0
 	memory, unwritten := t.sample(w, time.Now())
@@ -152,8 +152,8 @@ func (r *reclaimer) wait() { r.work.Wait() }
 
 const (
 	// diskResumeDivisor sets the hysteresis of the disk alarm: it clears when the free space
-	// exceeds the watermark by this fraction. The margin is large because each snapshot temporarily
-	// uses space.
+	// exceeds the watermark by 1/diskResumeDivisor of it. The margin is large because each snapshot
+	// temporarily uses space.
 	diskResumeDivisor = 4
 	// maxDiskRate is the assumed maximum rate at which a disk fills, in bytes per second. It
 	// determines how soon the free space is checked again.

@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// Clock is the batch clock that timestamps log entries (rule 14). Within a term it advances from
-// the last applied value by monotonic time, and slews towards the wall clock by at most 10%. Only a
-// cold start sets it to the wall clock. Safe for concurrent use; the zero value is ready.
+// Clock is the batch clock, which timestamps log entries (rule 14). Within a term it advances from
+// the last applied value by monotonic time, and runs up to 10% faster or slower to approach the
+// wall clock. It is set to the wall clock only after the whole cluster was down. Safe for
+// concurrent use; the zero value is ready.
 type Clock struct {
 	// Offset is added to the wall clock if it is not nil. It lets tests simulate clock jumps.
 	Offset func() time.Duration

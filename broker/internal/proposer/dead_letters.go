@@ -6,10 +6,10 @@ import "slices"
 // letters. Beyond it, a session waits only for dead letters from the most recent queues.
 const maxDeathRecords = 64
 
-// deathRecord records that a submission queue's command dead-lettered messages of a message queue.
+// deathRecord records that a command dead-lettered messages of a message queue.
 type deathRecord struct {
 	queue uint64 // the message queue's number
-	last  uint64 // position of the last such command
+	last  uint64 // position in the submission queue of the last command that did so
 }
 
 // recordDeath notes that the command that just finished dead-lettered messages of a queue. The

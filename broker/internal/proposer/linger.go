@@ -11,21 +11,23 @@ import (
 // crashes meanwhile, their messages are redelivered, as they are for acknowledgements in flight.
 const ackLinger = 10 * time.Millisecond
 
-// publishLinger is the minimum interval between entries that contain only pipelined publishes.
+// publishLinger is the minimum interval between log entries that contain only publishes whose
+// clients are not waiting for the confirms.
 const publishLinger = 2 * time.Millisecond
 
 // linger delays entries that would contain only commands that no client is waiting for:
-// acknowledgements and pipelined publishes. Every entry costs an fsync on every node and wakes a
-// dozen goroutines. Without lingering, traffic of single messages would need several times as many
-// entries, each delaying the next. Guarded by the proposer's mu.
+// acknowledgements, and publishes whose client continues without their confirms. Every entry costs
+// an fsync on every node and wakes a dozen goroutines. Without the delay, traffic of single
+// messages would need several times as many entries, each delaying the next. Guarded by the
+// proposer's mu.
 type linger struct {
-	urgent       int       // queued submissions that must not linger
-	flushing     bool      // cut the queued submissions without further delay
+	urgent       int       // number of queued submissions that must not be delayed
+	flushing     bool      // propose the queued submissions without further delay
 	oldestAck    time.Time // arrival of the oldest queued acknowledgement; zero if none
 	lastSettle   time.Time // when a consumer last settled messages
 	ackTimer     *time.Timer
-	pipelined    bool        // pipelined publishes are queued
-	lastCut      time.Time   // when the last entry was cut
+	pipelined    bool        // publishes are queued whose clients are not waiting for confirms
+	lastCut      time.Time   // when the last log entry was assembled
 	publishTimer *time.Timer // fires after publishLinger; nil unless running
 }
 
@@ -34,7 +36,7 @@ func (s *Submission) mayLinger() bool {
 	return s.pipelined || s.Lazy || s.Settlement != nil && s.Settlement.Kind() == fsm.Acknowledge
 }
 
-// settles reports whether a submission settles deliveries. A transaction is assumed to.
+// settles reports whether a submission settles deliveries. It assumes that every transaction does.
 func (s *Submission) settles() bool {
 	switch s.Command.(type) {
 	case *fsm.Settle, *fsm.Transaction:
@@ -47,12 +49,12 @@ func (s *Submission) settles() bool {
 // proposer's mu.
 type pipeline struct {
 	unconfirmed int       // publishes submitted and not finished
-	depth       int       // recent maximum of unconfirmed
+	depth       int       // recent maximum number of unconfirmed publishes
 	since       time.Time // when depth was last reset
 }
 
-// activityWindow is how long the proposer remembers a client's pipeline depth, and that messages
-// were consumed.
+// activityWindow is how long the proposer remembers a client's maximum number of unconfirmed
+// publishes, and how long after a settlement it regards messages as being consumed.
 const activityWindow = time.Second
 
 // addPublish counts a publish and reports whether its client is expected to publish more before the
@@ -77,8 +79,8 @@ func (s *Submission) isRPC() bool {
 	return properties.Has(amqp091.PropertyReplyTo) || properties.Has(amqp091.PropertyCorrelationID)
 }
 
-// pipelinedDue reports whether queued pipelined publishes have lingered long enough. If they have
-// not, it arms a timer for the remaining time. The caller holds mu.
+// pipelinedDue reports whether publishes that were delayed to share a log entry have waited long
+// enough. If they have not, it arms a timer for the remaining time. The caller holds mu.
 func (p *Proposer) pipelinedDue() bool {
 	l := &p.linger
 	if !l.pipelined {
@@ -96,7 +98,8 @@ func (p *Proposer) pipelinedDue() bool {
 	return left <= 0
 }
 
-// noteSubmission updates the linger state for a new submission. The caller holds mu.
+// noteSubmission records whether a new submission may be delayed, and starts the timer for a
+// delayed acknowledgement. The caller holds mu.
 func (p *Proposer) noteSubmission(s *Submission) {
 	l := &p.linger
 	if s.settles() {
@@ -136,7 +139,7 @@ func (p *Proposer) onAckTimer() {
 	p.flush()
 }
 
-// flush ends the linger time of all queued submissions, because a caller has started to wait. The
+// flush stops delaying the queued submissions, because a caller has started to wait for them. The
 // caller holds mu.
 func (p *Proposer) flush() {
 	p.linger.flushing = len(p.active) > 0

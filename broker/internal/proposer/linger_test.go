@@ -22,7 +22,7 @@ func startProposer(t *testing.T, o Options) (*manualNode, *Proposer, *Queue) {
 	return node, p, p.NewQueue()
 }
 
-// Acknowledgements linger on their own, but are proposed immediately with a publish or when a
+// Acknowledgements alone are delayed, but they are proposed immediately when a publish follows or a
 // caller waits for them.
 func TestAcknowledgementsLinger(t *testing.T) {
 	for _, c := range []struct {
@@ -57,8 +57,8 @@ func TestAcknowledgementsLinger(t *testing.T) {
 	}
 }
 
-// Publishes linger while their client has fewer unconfirmed than its recent maximum. At the maximum
-// the client may be waiting for confirms, so they do not.
+// Publishes are delayed while their client has fewer unconfirmed publishes than its recent maximum.
+// At the maximum they are proposed immediately, because the client may be waiting for confirms.
 func TestPipelinedPublishesLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, p, q := startProposer(t, Options{})
@@ -112,7 +112,8 @@ func TestPipelinedPublishesLinger(t *testing.T) {
 	})
 }
 
-// A full entry overlaps the one in flight, except while messages are being consumed.
+// A full entry is proposed while the previous one is still in flight, except when messages are
+// being consumed.
 func TestFullEntriesOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, p, q := startProposer(t, Options{EntryBytes: 1000})

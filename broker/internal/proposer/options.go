@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	maxProposals     = 2 // entries in flight
+	maxProposals     = 2 // maximum number of log entries in flight
 	maxEntryCommands = 2048
 	// maxEntryCopies is the approximate limit on the queued copies of messages that one entry
 	// creates. Each costs every node a few hundred bytes and a fraction of a microsecond.
@@ -18,7 +18,8 @@ const (
 	// them, the client's socket is not read.
 	maxQueueBytes    = 4 << 20
 	maxQueueCommands = 32_768
-	// maxLingerBytes is the queued size at which an entry is cut without lingering further.
+	// maxLingerBytes is the total size of queued commands at which a log entry is proposed without
+	// waiting for more.
 	maxLingerBytes = 64 << 10
 	// TurnBytes is how much one submission queue may add to an entry before the next is served.
 	TurnBytes = 32 << 10
@@ -30,7 +31,7 @@ const (
 	LeadershipLost fsm.Code = 602 // the command's outcome is unknown
 )
 
-// The reply texts of those codes.
+// The reply texts for NotLeader and LeadershipLost.
 const (
 	NotLeaderText      = "NOT_LEADER - this node is no longer the leader"
 	leadershipLostText = "LEADERSHIP_LOST - the leader changed before the outcome was known"
@@ -49,10 +50,10 @@ type Options struct {
 	LastBatch   uint64 // the last batch number already used in Term
 	EntryBytes  int    // size at which an entry is full
 	MaxInFlight int    // limit on the unfinished bytes of all clients' queues
-	Overlap     bool   // overlap full entries even while messages are being consumed
+	Overlap     bool   // allow two full entries in flight even while messages are being consumed
 
-	// Fail is called when Raft reports an error for an entry. It must close Failed, which stops the
-	// Proposer from cutting further entries.
+	// Fail is called when Raft reports an error for an entry. It must close the channel Failed,
+	// which stops the Proposer from proposing further entries.
 	Fail   func(error)
 	Failed <-chan struct{}
 	// NewError creates the error that callers receive for a reply code and text.

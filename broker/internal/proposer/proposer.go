@@ -18,7 +18,7 @@ type waiter struct {
 	publish bool
 }
 
-// proposal is a log entry from when it is cut until its results have been delivered.
+// proposal tracks a log entry from when it is assembled until its results have been delivered.
 type proposal struct {
 	number    uint64
 	waiters   []waiter
@@ -46,13 +46,13 @@ type Proposer struct {
 	active       []*Queue      // queues with submissions, in round-robin order; guarded by mu
 	inFlight     []*proposal   // in log order, at most maxProposals; guarded by mu
 	closed       bool          // guarded by mu
-	paused       bool          // see Pause; guarded by mu
+	paused       bool          // no new entries are proposed until Resume is called; guarded by mu
 	ended        chan struct{} // closed and replaced when a proposal ends; guarded by mu
 	number       uint64        // number of the last batch; guarded by mu
 	indexed      uint64        // number of the last batch that Raft accepted; guarded by mu
 	spare        []*proposal   // finished proposals for reuse; guarded by mu
 	bytes        int           // size of all unfinished commands; guarded by mu
-	uncut        int           // the part of bytes that is not cut yet; guarded by mu
+	uncut        int           // size of the commands that are not in a log entry yet; guarded by mu
 	commandLimit int           // command limit of the next entry; guarded by mu
 	linger
 
@@ -67,7 +67,7 @@ func New(o Options) *Proposer {
 	return p
 }
 
-// LastBatch returns the number of the last batch that was cut.
+// LastBatch returns the batch number of the last log entry that was assembled.
 func (p *Proposer) LastBatch() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,7 +89,7 @@ func (p *Proposer) resultError(r fsm.Result) error {
 	return p.options.NewError(r.Code, r.Message)
 }
 
-// Run cuts and proposes entries until the proposer is closed.
+// Run assembles and proposes log entries until the proposer is closed.
 func (p *Proposer) Run() {
 	var cut []Submission
 	for {
@@ -115,7 +115,7 @@ func (p *Proposer) Run() {
 	}
 }
 
-// due reports whether an entry is to be cut now. The caller holds mu.
+// due reports whether a log entry should be proposed now. The caller holds mu.
 func (p *Proposer) due() bool {
 	if p.paused || len(p.active) == 0 {
 		return false
@@ -227,7 +227,8 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 	}
 }
 
-// accepted records that Raft assigned a log index to a batch, so that the next one may overlap it.
+// accepted records that Raft assigned a log index to a batch, so that the next batch may be
+// proposed before this one is applied.
 func (p *Proposer) accepted(number uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -237,8 +238,8 @@ func (p *Proposer) accepted(number uint64) {
 	}
 }
 
-// Pause stops cutting entries and waits until none is in flight, so that a leadership transfer
-// leaves no outcome unknown (rule 6). Lingering commands are flushed first, because acknowledged
+// Pause stops proposing entries and waits until none is in flight, so that a leadership transfer
+// leaves no outcome unknown (rule 6). Delayed commands are proposed first, because acknowledged
 // messages would otherwise be redelivered.
 func (p *Proposer) Pause(ctx context.Context) {
 	p.mu.Lock()
@@ -276,7 +277,7 @@ func (p *Proposer) Resume() {
 }
 
 // Close stops the proposer. Commands in flight fail with LeadershipLost, because their outcome is
-// unknown. Commands that were not cut fail with NotLeader.
+// unknown. Commands that are not in a log entry yet fail with NotLeader.
 func (p *Proposer) Close() {
 	p.mu.Lock()
 	if p.closed {

@@ -22,8 +22,8 @@ func (s *manualNode) ProposeTracked(entry []byte, accepted func(), done func(err
 	s.Propose(entry, done)
 }
 
-// Results come from apply, whatever Raft reports. When the proposer closes, an entry in flight has
-// an unknown outcome, and a command that was not cut is reported as not written.
+// Results come from the state machine, whatever Raft reports. When the proposer closes, an entry in
+// flight has an unknown outcome, and a command that is still queued is reported as not written.
 func TestRule06ResultsComeFromApply(t *testing.T) {
 	node := &manualNode{entries: make(chan func(error), 2)}
 	p := newTestProposer(Options{Node: node})

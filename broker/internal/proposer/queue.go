@@ -15,10 +15,10 @@ import (
 // are guarded by the proposer's mu.
 type Queue struct {
 	proposer   *Proposer
-	account    *flow.Account // the client's pacing account; nil for the broker's queues
-	priority   bool          // its commands precede those of all other queues in an entry
+	account    *flow.Account // used to throttle the client; nil for the broker's own queues
+	priority   bool          // this queue's commands precede those of all other queues in an entry
 	items      []Submission
-	head       int           // index in items of the first command not cut yet
+	head       int           // index in items of the first command that is not in a log entry yet
 	peak       int           // maximum length of items since the last Trim
 	active     bool          // the queue is in Proposer.active
 	bytes      int           // size of the submitted, unfinished commands
@@ -27,11 +27,11 @@ type Queue struct {
 	sent       uint64        // commands submitted
 	lost       uint64        // trailing commands that failed because the leadership ended
 	visible    uint64        // position of the last command that can add or requeue messages
-	deaths     []deathRecord // see HasPendingDeadLetters; oldest first
-	sealed     bool          // see Seal
-	open       Mergeable     // the last submitted Mergeable, until it is cut
-	watched    int           // callers waiting on changed
-	changed    chan struct{} // closed and replaced by wake
+	deaths     []deathRecord // message queues in which commands created dead letters, oldest first
+	sealed     bool          // the client has disconnected, so only cleanup commands are accepted
+	open       Mergeable     // the last settle command, while later settlements can merge into it
+	watched    int           // number of callers waiting on the channel changed
+	changed    chan struct{} // closed and replaced to wake the waiting callers
 	pipeline
 }
 
@@ -40,8 +40,8 @@ func (p *Proposer) NewQueue() *Queue {
 	return &Queue{proposer: p, account: &flow.Account{}, changed: make(chan struct{})}
 }
 
-// NewSystemQueue returns a submission queue for the broker's own commands. It is exempt from pacing
-// and from Options.MaxInFlight.
+// NewSystemQueue returns a submission queue for the broker's own commands. It is exempt from
+// throttling and from Options.MaxInFlight.
 func (p *Proposer) NewSystemQueue() *Queue { return &Queue{proposer: p, changed: make(chan struct{})} }
 
 // NewPriorityQueue returns a system queue whose commands precede all others in an entry.
@@ -49,26 +49,28 @@ func (p *Proposer) NewPriorityQueue() *Queue {
 	return &Queue{proposer: p, priority: true, changed: make(chan struct{})}
 }
 
-// Account returns a client queue's pacing account, and nil for a system queue.
+// Account returns the account by which a client is throttled, or nil for the broker's own queues.
 func (q *Queue) Account() *flow.Account { return q.account }
 
-// hasCapacity reports whether the queue accepts another command. The limit over all queues does not
-// apply to an empty queue, nor to the broker's own: that one nearly always has auto-acks in flight,
-// and new consumers wait for it.
+// hasCapacity reports whether the queue accepts another command. Options.MaxInFlight does not apply
+// to an empty queue. Nor does it apply to the broker's own queue, which nearly always has auto-acks
+// in flight and would otherwise block new consumers.
 func (q *Queue) hasCapacity() bool {
 	return q.bytes < maxQueueBytes && q.unfinished < maxQueueCommands &&
 		(q.bytes == 0 || q.account == nil || q.proposer.bytes < q.proposer.options.MaxInFlight)
 }
 
-// wake wakes all callers that wait on changed. The caller holds mu.
+// wake wakes all callers that are waiting for capacity or for commands to finish. The caller holds
+// mu.
 func (q *Queue) wake() {
 	close(q.changed)
 	q.changed = make(chan struct{})
 }
 
-// Submit appends commands to the queue in order and takes ownership of them. With wait, it first
-// blocks until the queue has capacity. It submits nothing and returns an error if the feature level
-// is too low for a command, the proposer is closed, or, with wait, ctx ends or the queue is sealed.
+// Submit appends commands to the queue in order and takes ownership of them. If wait is set, it
+// first blocks until the queue has capacity, and fails if ctx ends or Seal was called. It also
+// fails if the feature level is too low for a command or the proposer is closed. After an error,
+// nothing was submitted.
 func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error {
 	p := q.proposer
 	if err := p.checkFeatureLevel(subs); err != nil {
@@ -94,7 +96,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 	defer p.mu.Unlock()
 	switch {
 	case p.closed:
-		if !wait { // such callers may ignore the error, so Wait must report the loss
+		if !wait { // callers that do not wait may ignore the error, so let Queue.Wait report the loss
 			n := uint64(len(subs))
 			q.sent, q.lost, q.finished = q.sent+n, q.lost+n, q.finished+n
 		}
@@ -107,7 +109,8 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 		if s := &subs[i]; s.Settlement != nil {
 			s.Size, q.open = s.Settlement.Size(), s.Settlement
 		} else if _, ok := s.Command.(*fsm.Transaction); ok {
-			// Later requeues must not merge into a command before the transaction.
+			// Requeues submitted after the transaction must not be merged into a command that
+			// precedes it.
 			q.open = nil
 		}
 		q.bytes += subs[i].Size
@@ -145,9 +148,10 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 // the command is dropped, and Wait reports that.
 func (q *Queue) Post(c fsm.Command) { _ = q.Submit(context.Background(), false, NewSubmission(c, nil)) }
 
-// Merge offers the queue's last submitted Mergeable to merge, unless it has been cut or a
-// transaction has followed it. merge runs under the proposer's lock, and reports whether it added
-// to the command and by how many bytes. Merge reports whether that happened.
+// Merge lets the caller extend the queue's last settle command, and reports whether it did. That is
+// impossible once the command is in a log entry or a transaction has followed it. The function
+// merge runs under the proposer's lock, and reports whether it extended the command and by how many
+// bytes.
 func (q *Queue) Merge(merge func(open Mergeable) (bytes int, ok bool)) bool {
 	p := q.proposer
 	p.mu.Lock()
@@ -162,7 +166,7 @@ func (q *Queue) Merge(merge func(open Mergeable) (bytes int, ok bool)) bool {
 	return ok
 }
 
-// Flush ends the linger time of the queue's waiting commands.
+// Flush has the queue's waiting commands proposed without waiting for others to share their entry.
 func (q *Queue) Flush() {
 	q.proposer.mu.Lock()
 	defer q.proposer.mu.Unlock()
@@ -171,8 +175,9 @@ func (q *Queue) Flush() {
 	}
 }
 
-// compact reuses the space of cut commands if appending n more would grow items. A queue that never
-// runs empty thus uses memory only for its waiting commands. The caller holds mu.
+// compact reuses the space of commands that are already in log entries if appending n more would
+// reallocate items. A queue that never runs empty thus uses memory only for its waiting commands.
+// The caller holds mu.
 func (q *Queue) compact(n int) {
 	waiting := len(q.items) - q.head
 	if len(q.items)+n <= cap(q.items) || q.head < waiting {
@@ -197,11 +202,11 @@ func (q *Queue) Trim() {
 	q.peak = len(q.items)
 }
 
-// errSealed fails requests that are still running when their client disconnects.
+// errSealed is the error for requests that are still running when their client disconnects.
 var errSealed = errors.New("the client has disconnected")
 
-// Seal makes Submit with wait fail from now on, which rejects the requests of a disconnected
-// client. Cleanup commands, which are submitted without wait, are still accepted.
+// Seal rejects the further requests of a disconnected client: Submit fails from now on if its wait
+// argument is set. Cleanup commands, which are submitted without waiting, are still accepted.
 func (q *Queue) Seal() {
 	q.proposer.mu.Lock()
 	defer q.proposer.mu.Unlock()

@@ -42,8 +42,8 @@ func TestQueuesAreServedRoundRobin(t *testing.T) {
 	}
 }
 
-// 2,048 messages to 10,000 queues are 20 million copies, which every node makes while all clients
-// wait.
+// Entries get smaller after a large fan-out. Otherwise 2,048 messages to 10,000 queues would be 20
+// million copies, which every node makes while all clients wait.
 func TestFanOutShrinksEntries(t *testing.T) {
 	p := newTestProposer(Options{})
 	q := p.NewQueue()

@@ -55,7 +55,8 @@ func (p *Proposer) DeliverResults() {
 	}
 }
 
-// charge reports the clients' results to the pacer.
+// charge reports the results of clients' commands to the pacer, which throttles publishers that
+// make queues grow.
 func (p *Proposer) charge(pr *proposal) {
 	charges := p.options.Pacer.Begin()
 	defer charges.End()
@@ -66,8 +67,8 @@ func (p *Proposer) charge(pr *proposal) {
 	}
 }
 
-// countConfirmed updates the queues' unconfirmed counts. It runs before the confirms are sent, so
-// that a client's next publish sees the new count.
+// countConfirmed updates each submission queue's count of unconfirmed publishes. It runs before the
+// confirms are sent, so that a client's next publish sees the new count.
 func (p *Proposer) countConfirmed(pr *proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

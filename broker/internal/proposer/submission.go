@@ -24,19 +24,20 @@ type Submission struct {
 	// allocation per message.
 	Publish fsm.Publish
 	Command fsm.Command
-	// Prepare, if set, builds the command when the entry is cut. The feature level is checked
-	// before that, so a Prepare that builds a gated command needs one of the same kind in Command.
+	// Prepare, if set, builds the command when the log entry is assembled. The feature level is
+	// checked earlier, against Command. If Prepare builds a command that requires a feature level,
+	// Command must therefore hold one of the same kind.
 	Prepare func() fsm.Command
 	// Settlement, if set, lets later settlements merge into this one, and determines Size.
 	Settlement Mergeable
 	Size       int       // estimated encoded size in bytes
 	Done       Completer // may be nil
 	Token      uint64    // passed to Done
-	Lazy       bool      // the command may linger, as acknowledgements do
-	Last       bool      // no command may follow it in its entry
+	Lazy       bool      // the command may wait to share an entry with others, as acknowledgements do
+	Last       bool      // no other command may follow this one in its log entry
 
 	pipelined bool      // a publish whose client does not wait for the confirm
-	since     time.Time // time of submission; set on the first of each Submit call
+	since     time.Time // time of submission; set only on the first submission of each Submit call
 }
 
 // NewSubmission returns the submission of a command. done may be nil.
@@ -44,8 +45,8 @@ func NewSubmission(c fsm.Command, done Completer) Submission {
 	return Submission{Command: c, Size: fsm.Size(c), Done: done}
 }
 
-// Mergeable is a settle command that can grow until it is cut; see Queue.Merge. Its methods are
-// called with the proposer's lock held.
+// Mergeable is a settle command that can grow until it is placed in a log entry; see Queue.Merge.
+// Its methods are called with the proposer's lock held.
 type Mergeable interface {
 	// Size returns the command's estimated encoded size in bytes.
 	Size() int

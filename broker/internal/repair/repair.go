@@ -21,10 +21,10 @@ const (
 
 const (
 	hashTimeout      = 5 * time.Second
-	checkInterval    = 5 * time.Second  // between checks for corrupt message files
-	transferInterval = 10 * time.Minute // between leadership transfers for unrepairable corruption
+	checkInterval    = 5 * time.Second  // interval between checks for corrupt message files
+	transferInterval = 10 * time.Minute // interval between leadership transfers while repairs keep failing
 	repairTimeout    = 30 * time.Minute
-	minBackoff       = time.Minute // after a repair failed for a local reason; doubles each time
+	minBackoff       = time.Minute // first delay after a repair fails for a local reason; doubles each time
 	maxBackoff       = 8 * time.Minute
 	awaitTimeout     = 30 * time.Second // how long a request waits for a repair
 	transferTimeout  = 5 * time.Second
@@ -49,12 +49,12 @@ type Repairer struct {
 	machine *fsm.Machine
 
 	suspects chan fsm.Audit // audits to check against the other nodes
-	// requests asks for a check for corruption. Run closes the received channel, unless it is nil,
+	// requests carries requests to check for corruption. Each is nil, or a channel that Run closes
 	// after the repair attempt.
 	requests chan chan struct{}
 
 	// Only Run uses these fields.
-	failingSince time.Time     // start of the current transferInterval of failed repairs
+	failingSince time.Time     // when repairs began to fail; reset after each transferInterval
 	backoff      time.Duration // the last backoff; 0 after a successful repair
 	retryAt      time.Time     // the end of the backoff
 }
@@ -174,7 +174,7 @@ func (r *Repairer) checkAudit(ctx context.Context, a fsm.Audit) {
 			continue
 		}
 		if hash == own {
-			return // a diverged node detects that itself
+			return // this node agrees with the majority; any diverged node repairs itself
 		}
 		r.log.Error("state differs from the majority; replacing it", "index", a.Index, "own",
 			fmt.Sprintf("%016x", own), "majority", fmt.Sprintf("%016x", hash))

@@ -27,13 +27,13 @@ type deadLetterRouter struct {
 // unroutable ones do not delay them.
 type queueProgress struct {
 	stuck     fsm.DyingSet  // dead letters that reached no queue
-	retryAt   time.Time     // when to retry the stuck ones, in order
+	retryAt   time.Time     // when to retry the dead letters that reached no queue
 	backoff   time.Duration // the last retry delay; 0 if none yet
-	from, to  uint64        // sequences left in the current retry; 0 if none is running
+	from, to  uint64        // range of sequences left in the current retry; 0 if none is running
 	skipUntil time.Time     // a corrupt queue is skipped until this time
 }
 
-// backOff schedules the next retry of the stuck dead letters, doubling the delay.
+// backOff schedules the next retry of the unroutable dead letters, doubling the delay.
 func (r *queueProgress) backOff() {
 	if r.stuck.Len() == 0 {
 		*r = queueProgress{}
@@ -48,7 +48,7 @@ func (s *Sweeper) routeDeadLetters(ctx context.Context) {
 	dr := &deadLetterRouter{Sweeper: s, progress: map[uint64]*queueProgress{}}
 	retry := time.NewTimer(time.Hour)
 	defer retry.Stop()
-	var waiters []chan struct{} // callers of AwaitDeadLetters that arrived before the step
+	var waiters []chan struct{} // callers of AwaitDeadLetters to wake after the next routing step
 	for {
 		for range len(s.waiters) {
 			waiters = append(waiters, <-s.waiters)
@@ -76,7 +76,7 @@ func (s *Sweeper) routeDeadLetters(ctx context.Context) {
 func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 	next := time.Hour
 	workers := maxConcurrentQueues
-	if reason, _ := dr.env.Flow.State(); reason != "" { // see throttle
+	if reason, _ := dr.env.Flow.State(); reason != "" { // route one queue at a time while publishes are blocked
 		workers = 1
 	}
 	var work sync.WaitGroup
@@ -117,8 +117,8 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 }
 
 // advance routes one batch of a queue's new dead letters and, if their retry is due, one batch of
-// the stuck ones. It returns the time until there is more work, assuming that no further messages
-// die, and any read error.
+// those that were unroutable before. It returns the time until there is more work, assuming that no
+// new dead letters appear, and any read error.
 func (dr *deadLetterRouter) advance(ctx context.Context, number uint64,
 	r *queueProgress) (next time.Duration, err error) {
 	last, err := dr.routeBatch(ctx, number, r, 0, r.stuck)
@@ -126,7 +126,7 @@ func (dr *deadLetterRouter) advance(ctx context.Context, number uint64,
 		return 0, err
 	}
 	if next = time.Hour; last > 0 {
-		next = 0 // there may be more
+		next = 0 // there may be more dead letters, so continue immediately
 	}
 	if r.backoff == 0 || r.stuck.Len() == 0 { // start or reset the backoff
 		r.backOff()
@@ -149,9 +149,9 @@ func (dr *deadLetterRouter) advance(ctx context.Context, number uint64,
 	return 0, nil
 }
 
-// routeBatch routes the next dead letters of a queue, starting at sequence from and skipping those
-// in without, and records which are stuck. It returns the last sequence that it read, or 0 if there
-// was none.
+// routeBatch routes the next dead letters of a queue and records which reached no queue. It starts
+// at the sequence from, and skips the set given as without. It returns the last sequence that it
+// read, or 0 if there was none.
 func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *queueProgress,
 	from uint64, without fsm.DyingSet) (last uint64, err error) {
 	if dr.env.Machine.NextDyingSize(number, from, without) > fsm.MaxInlineBody {

@@ -18,7 +18,7 @@ func (s *Sweeper) expireMessages(ctx context.Context) {
 	tick := time.NewTicker(expiryInterval)
 	defer tick.Stop()
 	for {
-		for s.ExpireOnce(ctx) { // repeat while a command was full
+		for s.ExpireOnce(ctx) { // repeat while more expired messages may remain
 		}
 		select {
 		case <-tick.C:
@@ -66,7 +66,8 @@ func (s *Sweeper) ExpireOnce(ctx context.Context) (more bool) {
 	return more
 }
 
-// pruneIdle forgets the idle queues that have no due messages, since they may have been deleted.
+// pruneIdle removes the queues without expired messages from s.idle, since they may have been
+// deleted.
 func (s *Sweeper) pruneIdle(due []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,14 +88,14 @@ func (s *Sweeper) isIdle(number uint64) bool {
 	return ok
 }
 
-// prepareExpiry returns the function that builds a queue's Expire command when its entry is cut.
-// See Dispatcher.PrepareExpiry for last and thaws.
+// prepareExpiry returns the function that builds a queue's Expire command when the log entry is
+// assembled. See Dispatcher.PrepareExpiry for the arguments last and thaws.
 func (s *Sweeper) prepareExpiry(number, last uint64, thaws int) func() fsm.Command {
 	machine, now := s.env.Machine, s.env.Clock.Now()
 	d := s.env.Dispatcher(number)
 	if d == nil {
 		return func() fsm.Command {
-			if s.env.Dispatcher(number) != nil { // a client may have received the messages since
+			if s.env.Dispatcher(number) != nil { // a dispatcher was created meanwhile and may have delivered the messages
 				return &fsm.Expire{Queue: number}
 			}
 			return &fsm.Expire{Queue: number,

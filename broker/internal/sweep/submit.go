@@ -17,7 +17,7 @@ func (s *Sweeper) submitMessage(ctx context.Context, m *fsm.Message,
 	p := fsm.Publish{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}
 	if len(m.Body) > fsm.MaxInlineBody {
 		if err := s.env.System.SendParts(ctx, &p, fsm.Session{Term: s.env.Term}, s.uploads.Add(1)); err != nil {
-			// Session 0 is reserved for the leader.
+			// The upload uses session number 0, which is reserved for the leader.
 			return err
 		}
 	}

@@ -23,15 +23,15 @@ const (
 	MaxDeadLetterRetry = time.Minute
 
 	maxConcurrentQueues = 32      // queues whose dead letters are routed at once
-	throttledRate       = 1 << 20 // bytes per second; see throttle
+	throttledRate       = 1 << 20 // bytes per second that are moved while publishes are blocked
 	trimStep            = 4096    // messages that one Trim command drops
 	releaseStep         = 1024    // delayed messages in flight at once
 	expireBytes         = 4096    // estimated size of an Expire command
 
-	expiryInterval  = 100 * time.Millisecond // between checks for expired messages
-	expiryIdle      = time.Second            // between checks of a queue in Sweeper.idle
-	releaseInterval = 50 * time.Millisecond  // between checks for due delayed messages
-	corruptionRetry = 5 * time.Second        // between reads of a corrupt queue
+	expiryInterval  = 100 * time.Millisecond // interval between checks for expired messages
+	expiryIdle      = time.Second            // the same for a queue whose expired messages are all unacknowledged
+	releaseInterval = 50 * time.Millisecond  // interval between checks for due delayed messages
+	corruptionRetry = 5 * time.Second        // interval between reads of a corrupt queue
 )
 
 // Env holds the dependencies of a Sweeper.
@@ -52,10 +52,10 @@ type Env struct {
 type Sweeper struct {
 	env Env
 
-	uploads  atomic.Uint64      // numbers the uploads of large bodies
-	died     chan struct{}      // capacity 1; there are new dead letters
-	overfull chan struct{}      // capacity 1; a queue exceeds its length limit
-	waiters  chan chan struct{} // each is closed after the next step of dead-letter routing
+	uploads  atomic.Uint64      // counter that numbers the uploads of large bodies
+	died     chan struct{}      // capacity 1; signals that there are new dead letters
+	overfull chan struct{}      // capacity 1; signals that a queue exceeds its length limit
+	waiters  chan chan struct{} // carries channels to close after the next step of dead-letter routing
 
 	mu sync.Mutex
 	// idle holds the queues whose expired messages are all unacknowledged, with the time to check

@@ -19,8 +19,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fixture is a running Sweeper on a log that commits immediately. Package broker tests the
-// interplay with consumers.
+// fixture is a running Sweeper on a log that commits immediately. It has no consumers; the tests of
+// package broker cover those.
 type fixture struct {
 	t        *testing.T
 	machine  *fsm.Machine
