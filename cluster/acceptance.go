@@ -53,8 +53,9 @@ func (l acceptanceLog) IsMonotonic() bool {
 
 func (l acceptanceLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs runs the callbacks first, so that the next entry is encoded during the write. If the
-// write fails, Raft steps down and appends nothing more in this term.
+// StoreLogs runs the entries' acceptance callbacks before it writes them, so that the proposer can
+// encode its next entry during the write. If the write fails, Raft steps down and appends nothing
+// more in this term.
 func (l acceptanceLog) StoreLogs(logs []*raft.Log) error {
 	for _, log := range logs {
 		if accepted := l.waiting.take(log.Data); accepted != nil {

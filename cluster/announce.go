@@ -18,9 +18,9 @@ const (
 // announceBoots tells every member this node's boot counter, retrying until each has received it. A
 // member that knows a higher counter returns it in the handshake (rule 18).
 //
-// Inbound connections are not enough. A leader that dials this node learns that it runs on an old
-// copy, but this node finds out only on a connection that it dials itself. Such a connection also
-// makes peers accept its votes again once it has caught up.
+// Inbound connections are not enough. If this node runs on an old copy of its data directory, a
+// leader that dials it notices, but this node finds out only on a connection that it dials itself.
+// Such a connection also makes peers accept its votes again once it has caught up.
 func (n *Node) announceBoots() {
 	tick := time.NewTicker(announceInterval)
 	defer tick.Stop()
@@ -48,7 +48,7 @@ func (n *Node) bumpBootCounter() {
 	if n.eligibility.Quarantined.Load() {
 		return
 	}
-	// An error here usually means a full disk. The watchdog detects a failing one.
+	// An error here usually means a full disk. A failing disk is detected by the watchdog.
 	if err := n.identity.Update(func(v *peer.Record) { v.Boots++ }); err != nil {
 		n.log.Debug("failed to increment the boot counter", "error", err)
 	}

@@ -30,8 +30,8 @@ type bootstrapper struct {
 	empty          *atomic.Bool // the node has no Raft state; cleared by a bootstrap
 	onBootstrap    func()
 
-	present        []string  // the servers at the last call of isSettled
-	presentSince   time.Time // when that list last changed
+	present        []string  // the servers that were present at the last call of isSettled
+	presentSince   time.Time // when the list of present servers last changed
 	duplicateSince time.Time // when a duplicate node ID appeared; zero if there is none
 	logged         string    // the node IDs that logWaiting last saw
 }
@@ -126,7 +126,7 @@ func (b *bootstrapper) initialVoters() []string {
 	if (len(out) > b.expect || b.joinPeers >= b.expect) && !b.isSettled(out) {
 		return nil
 	}
-	out = out[:b.expect] // present is sorted by node ID; the rest join later
+	out = out[:b.expect] // take the smallest node IDs; the other nodes join later
 	if out[0] != b.server {
 		return nil
 	}

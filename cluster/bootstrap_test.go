@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Three of four nodes may have just formed a cluster without the fourth, which has the smallest ID,
-// knowing it yet.
+// With four nodes and three expected, the node with the smallest ID must wait before it bootstraps,
+// because the other three may have just formed a cluster without it.
 func TestMoreNodesThanExpectedFormOneCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &bootstrapper{
@@ -44,7 +44,8 @@ func TestMoreNodesThanExpectedFormOneCluster(t *testing.T) {
 	})
 }
 
-// Without repeated warnings, the nodes would seem to be merely waiting for each other.
+// A duplicate node ID blocks the bootstrap. Without repeated warnings, the nodes would seem to be
+// merely waiting for each other.
 func TestDuplicateNodeIDIsLoggedRepeatedly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

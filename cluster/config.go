@@ -22,12 +22,14 @@ type Config struct {
 	NodeID  string // stable name of the node; "" uses the stored ID or generates one
 	DataDir string
 	Version string // program version, shown to operators
-	// Commands is the highest feature level that the state machine supports. It is gossiped.
+	// Commands is the highest feature level that the state machine supports. Gossip advertises it
+	// to the other nodes.
 	Commands uint16
 	// FeatureLevel returns the state machine's current level; nil means 0. Peers that do not
 	// support it are refused. It must not block.
 	FeatureLevel func() uint16
-	// MaxFeatureLevel, if set, keeps the cluster from rising above that level. It never lowers it.
+	// MaxFeatureLevel, if set, keeps the cluster's feature level from rising above this value. A
+	// level that is already higher is not lowered.
 	MaxFeatureLevel *uint16
 
 	RaftAddr        string // listen address for Raft; default DefaultRaftAddr
@@ -96,7 +98,7 @@ type Addresses struct{ Native, AMQP, HTTP string }
 type Report struct {
 	AppliedIndex uint64
 	StateHash    uint64
-	HashIndex    uint64 // log index of StateHash; 0 while messages are missing
+	HashIndex    uint64 // log index at which StateHash was computed; 0 while messages are missing
 	ClusterID    string // cluster ID in the replicated state; "" until it is written
 	Bytes        uint64 // size of the state that snapshots store on disk
 	SnapshotDue  bool   // a snapshot would free memory that is needed soon

@@ -17,10 +17,11 @@ import (
 const (
 	// crashRetryDelay is the pause between two checks of the leader.
 	crashRetryDelay = 10 * time.Millisecond
-	// candidateStagger is how long a follower waits for each follower ahead of it in line.
+	// candidateStagger is how long a follower delays its election for each follower that has a
+	// smaller server ID and so may run first.
 	candidateStagger = 150 * time.Millisecond
-	// maxCrashChecks allows about half a second for other voters to see the crash too. After that,
-	// the heartbeat timeout detects it anyway.
+	// maxCrashChecks limits the checks of a suspected leader, which gives other voters about half a
+	// second to see the crash too. After that, the heartbeat timeout detects the crash anyway.
 	maxCrashChecks = 50
 	// crashCheckTimeout bounds one run of checkLeader.
 	crashCheckTimeout = 2 * time.Second
@@ -38,17 +39,17 @@ type crashDetector struct {
 	streams     *transport.Streams
 	transport   *transport.Transport
 	eligibility *transport.Eligibility
-	leadership  func() Leadership // the published leadership
+	leadership  func() Leadership // Node.Leadership
 	spawn       func(func()) bool
 	sendRequest func(ctx context.Context, server string, q request) (reply, error)
 
 	mu        sync.Mutex        // guards the fields below
 	term      uint64            // the last term that this node ended by starting an election
-	leader    string            // the leader of that term
-	recent    []time.Time       // when this node started its last two such elections
+	leader    string            // the crashed leader that this node last ran to replace
+	recent    []time.Time       // start times of this node's last two crash-triggered elections
 	grants    uint64            // number of crashes confirmed to other nodes
-	yieldedAt time.Time         // when a crash was last confirmed to a server ahead in line
-	behind    map[string]uint64 // see markBehind; the value is the term
+	yieldedAt time.Time         // when this node last let a server with a smaller ID run first
+	behind    map[string]uint64 // for each server, the term in which its log was shorter than this node's
 }
 
 // peerDisconnected is called when the last inbound Raft connection from a server ends. If that
@@ -86,7 +87,7 @@ func (d *crashDetector) checkLeader(l Leadership) {
 			return
 		}
 		pause, grants := crashRetryDelay, d.candidaciesGranted()
-		// A voter that confirms the crash also lets this node run first.
+		// A voter that confirms the crash also agrees to let this node run for election first.
 		if d.eligibility.CheckLead() == nil && d.streams.RefusesConnections(ctx, l.Server) &&
 			d.isCrashConfirmed(ctx, l, others) && d.mayReplace(l) {
 			wait := d.remainingHeadStart()
@@ -112,7 +113,7 @@ func (d *crashDetector) confirmCrash(ctx context.Context, from string, q request
 	// (Raft paper, section 5.4.1).
 	term, index := d.raft.lastLog()
 	if q.LastTerm < term || q.LastTerm == term && q.LastIndex < index {
-		// A late request about a previous leader says nothing about the current term.
+		// Record the shorter log only if the request is about the current leader.
 		if l := d.leadership(); l.Server == q.Server {
 			d.markBehind(from, l.Term)
 		}
@@ -122,8 +123,8 @@ func (d *crashDetector) confirmCrash(ctx context.Context, from string, q request
 		d.grantCandidacy(from, q.Server)
 }
 
-// markBehind records that a would-be successor of the given term's leader has a shorter log than
-// this node.
+// markBehind records that server, which wants to replace the given term's leader, has a shorter log
+// than this node.
 func (d *crashDetector) markBehind(server string, term uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -131,8 +132,8 @@ func (d *crashDetector) markBehind(server string, term uint64) {
 	d.behind[server] = term
 }
 
-// countAhead counts the servers in before that can still replace the given term's leader. Servers
-// with a shorter log are excluded, because this node would not vote for them.
+// countAhead counts how many of the given servers can still replace the given term's leader.
+// Servers with a shorter log are excluded, because this node would not vote for them.
 func (d *crashDetector) countAhead(before []string, term uint64) (count int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -152,9 +153,10 @@ func (d *crashDetector) isRateLimited(term uint64) bool {
 	return term <= d.term || len(d.recent) == 2 && time.Since(d.recent[0]) < 2*crashElectionInterval
 }
 
-// grantCandidacy reports whether server may run to replace a crashed leader. It refuses while this
-// node is running itself, however long the fsync of the new term takes, because two candidates
-// would split the vote. A server ahead in line also gets a head start.
+// grantCandidacy reports whether server may run for election to replace a crashed leader. It
+// refuses while this node is a candidate itself, however long the fsync of the new term takes,
+// because two candidates would split the vote. If server has a smaller ID, this node also delays
+// its own election.
 func (d *crashDetector) grantCandidacy(server, leader string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -175,9 +177,10 @@ func (d *crashDetector) candidaciesGranted() uint64 {
 	return d.grants
 }
 
-// claimCandidacy records that this node runs to replace the leader l. grants is the result of
-// candidaciesGranted from before this node asked the other voters. The claim fails if there was a
-// grant since, so at most one of two nodes that ask each other becomes a candidate.
+// claimCandidacy records that this node runs for election to replace the leader l. grants is the
+// result of candidaciesGranted from before this node asked the other voters. The claim fails if
+// this node has allowed another server to run since then, so at most one of two nodes that ask each
+// other becomes a candidate.
 func (d *crashDetector) claimCandidacy(l Leadership, grants uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -190,8 +193,8 @@ func (d *crashDetector) claimCandidacy(l Leadership, grants uint64) bool {
 	return true
 }
 
-// remainingHeadStart returns how long this node still leaves the election to a server ahead in
-// line, whose votes may be slow to arrive.
+// remainingHeadStart returns how much longer this node delays its own election for a server with a
+// smaller ID, whose votes may be slow to arrive.
 func (d *crashDetector) remainingHeadStart() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -199,8 +202,8 @@ func (d *crashDetector) remainingHeadStart() time.Duration {
 }
 
 // mayReplace rechecks, against Raft's current state and term, that this node may replace the leader
-// l. Raft itself checks nothing: a leader would step down, and a non-voter would only raise the
-// term on every node.
+// l. Raft checks nothing when it is told to start an election: a leader would step down, and a
+// non-voter would only raise the term on every node.
 func (d *crashDetector) mayReplace(l Leadership) bool {
 	now := d.raft.leadership()
 	return now.Term == l.Term && now.Server == l.Server && !now.Local &&

@@ -78,7 +78,7 @@ func TestFollowerDoesNotYieldToShorterLog(t *testing.T) {
 		if err := rest[1].Barrier(t.Context()); err != nil { // rest[1] now has the entry
 			t.Fatal(err)
 		}
-		term := leader.Leadership().Term // the term of that entry
+		term := leader.Leadership().Term // the term in which the entry was proposed
 		gone := func(term, index uint64) bool {
 			r, err := rest[0].sendRequest(t.Context(), rest[1].server, request{Op: opLeaderGone, Server: leader.server, LastTerm: term, LastIndex: index})
 			return err == nil && r.Gone
@@ -88,7 +88,7 @@ func TestFollowerDoesNotYieldToShorterLog(t *testing.T) {
 			t.Error("the follower still waits for a candidate with a shorter log")
 		}
 		for _, n := range rest {
-			n.eligibility.Quarantined.Store(true) // neither starts an election; only the test asks
+			n.eligibility.Quarantined.Store(true) // keep both followers from starting an election themselves
 		}
 		leader.fail(errors.New("killed"))
 		eventually(t, "the follower to confirm the crash", func() bool { return gone(100, 1) })

@@ -35,7 +35,7 @@ func rollBackDisk(t *testing.T, restart bool) (lost bool) {
 			t.Fatal("the leader changed unexpectedly")
 		}
 	}
-	for i := range 10 { // let the copy age by half a minute
+	for i := range 10 { // keep writing for half a minute, so that the disk copy becomes outdated
 		if err := s.put(leader, fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +48,7 @@ func rollBackDisk(t *testing.T, restart bool) (lost bool) {
 	if err := s.put(leader, "confirmed"); err != nil {
 		t.Fatal(err)
 	}
-	s.net.Heal() // two of the five nodes fail next
+	s.net.Heal() // reconnect all nodes before two of the five crash
 	s.crash(leader)
 	s.crash(old)
 	old.disk, old.stable = disk, stable

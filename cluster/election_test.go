@@ -7,7 +7,7 @@ import (
 )
 
 // A former leader keeps pooled connections to a follower that has since restarted. Those dead
-// connections must not cost it the follower's vote.
+// connections must not keep the former leader from getting that follower's vote.
 func TestElectionAfterFollowerRestart(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		var sum, worst time.Duration

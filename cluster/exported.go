@@ -18,7 +18,8 @@ func exportMember(m peer.Member) Member {
 	}
 }
 
-// importMember drops Voter and Leader, which are never gossiped.
+// importMember converts a Member to the internal type. It drops Voter and Leader, which are never
+// gossiped.
 func importMember(m Member) peer.Member {
 	return peer.Member{
 		NodeID: m.NodeID, Server: m.Server, ClusterID: m.ClusterID,
@@ -27,7 +28,7 @@ func importMember(m Member) peer.Member {
 	}
 }
 
-// discovery is Discovery in terms of peer.Member.
+// discovery is the Discovery interface with the internal type peer.Member in place of Member.
 type discovery interface {
 	Members() []peer.Member
 	Changed() <-chan struct{}

@@ -32,10 +32,11 @@ func (n *Node) featureLevel() uint16 {
 	return level
 }
 
-// recordFeatureLevel stores a raised level in the identity file, where CheckDataDir finds it.
+// recordFeatureLevel stores a raised feature level in the identity file, where CheckDataDir finds
+// it.
 //
-// The first release ignores that field, but refuses a newer snapshot. A node that started with
-// existing data, and so may have run that release, therefore also takes a snapshot.
+// Warren's first release ignores that field, but refuses to load a snapshot of a higher level. A
+// node that started with existing data may have run that release, so it also takes a snapshot.
 func (n *Node) recordFeatureLevel() error {
 	level := n.featureLevel()
 	if level == n.identity.Get().FeatureLevel {

@@ -50,7 +50,8 @@ func TestLeaderReplicatesBeforeItsFsync(t *testing.T) {
 	})
 }
 
-// The new leader commits the entry only after the old leader has fsynced it.
+// An entry that a deposed leader has not fsynced must not count towards a majority. The new leader
+// commits it only after that fsync.
 func TestDeposedLeadersUnsyncedEntryDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)

@@ -115,7 +115,7 @@ func (n *Node) yieldLeadership() {
 		if err := n.TransferLeadership(ctx); err != nil {
 			n.log.Debug("leader with missing messages failed to transfer leadership", "error", err)
 			select {
-			// Back off: no follower has responded in this term yet, or none may lead.
+			// Wait before retrying: no follower has responded in this term yet, or none may lead.
 			case <-time.After(n.config.Timing.Heartbeat):
 			case <-n.ctx.Done():
 			}
@@ -303,7 +303,7 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 		transfers = append(transfers, func() raft.Future { return n.raft.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
 	}
 	var err error
-	// A follower with missing messages refuses, so try each in turn.
+	// A follower with missing messages refuses the transfer, so try each follower in turn.
 	for _, transfer := range transfers {
 		if err = n.tryTransfer(ctx, transfer); err == nil {
 			return nil

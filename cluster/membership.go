@@ -59,7 +59,7 @@ func (n *Node) runMembership() {
 			n.bootstrap.logWaiting()
 		}
 		foreign = n.logForeignNodes(foreign)
-		n.committed.Store(committed) // deliberately one pass behind: see CaughtUp
+		n.committed.Store(committed) // store the previous pass's commit index, which a slow follower can reach
 		committed = n.transport.LeaderCommit()
 		if n.Leadership().Local {
 			committed = n.raft.CommitIndex()
@@ -151,9 +151,9 @@ func (n *Node) pollStatus(server string) (r reply, committed uint64, ok bool) {
 	return r, probe.committed, ok
 }
 
-// wantsToJoin confirms with a status probe that a node gossiped as empty is still empty. The
-// probe's handshake also makes the node adopt this cluster's ID. A removed node is not empty, so it
-// never rejoins by itself.
+// wantsToJoin reports whether a node that gossip lists as having no Raft state confirms that in a
+// status request. The request's handshake also makes the node adopt this cluster's ID. A removed
+// node still has Raft state, so it never rejoins by itself.
 func (n *Node) wantsToJoin(m peer.Member) bool {
 	if !m.Empty || m.ClusterID != "" && m.ClusterID != n.ClusterID() {
 		return false
@@ -201,8 +201,8 @@ func (n *Node) removeReplaced(m peer.Member, suffrages ...raft.ServerSuffrage) b
 	return true
 }
 
-// changeConfiguration runs a Raft configuration change and reports whether it succeeded. what
-// describes the change in the log if it fails.
+// changeConfiguration runs a Raft configuration change and reports whether it succeeded. The
+// argument what describes the change in the warning that is logged on failure.
 func (n *Node) changeConfiguration(what string, call func() raft.Future) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, configChangeTimeout)
 	defer cancel()
@@ -239,8 +239,8 @@ func (n *Node) Remove(ctx context.Context, nodeID string) error {
 	return nil
 }
 
-// serversToRemove returns the servers that Remove should remove for a node ID. If the ID is
-// duplicated, it spares a running voter and returns the others.
+// serversToRemove returns the servers to remove for a node ID. If several servers share the ID, it
+// leaves out a running voter and returns the others.
 func (n *Node) serversToRemove(ctx context.Context, nodeID string) []raft.Server {
 	var all, others []raft.Server
 	for _, s := range n.raft.servers() {

@@ -37,7 +37,7 @@ type Node struct {
 	log       *slog.Logger
 	server    string      // this node's Raft server ID
 	boot      [16]byte    // random ID of this process
-	static    peer.Member // the fields of Self that never change in this process
+	static    peer.Member // the parts of this node's metadata that never change in this process
 	restarted bool        // the data directory held Raft state at Open
 
 	identity  *peer.Identity
@@ -52,8 +52,8 @@ type Node struct {
 	bootstrap *bootstrapper
 	snapshots *snapshotter
 
-	// running is the same instance as raft, or nil until NewRaft has returned. Callbacks that Raft
-	// can make before then must use it instead of raft.
+	// running holds the same Raft instance as the raft field, or nil until NewRaft has returned.
+	// Callbacks that Raft can make before then must use this field.
 	running atomic.Pointer[raft.Raft]
 
 	// Proposals.
@@ -61,28 +61,28 @@ type Node struct {
 	pending      chan pendingProposal // closed by submitProposals
 	accepting    acceptances
 	inFlight     atomic.Int64  // proposals without an outcome
-	calls        atomic.Int64  // unresolved futures of callRaft
+	calls        atomic.Int64  // Raft futures that callRaft is still waiting for
 	outcomesDone chan struct{} // closed when reportOutcomes returns
 
 	// Leadership.
 	raftChanged   chan struct{} // wakes watchLeadership; capacity 1
-	yielding      atomic.Bool   // yieldLeadership is running
+	yielding      atomic.Bool   // a leader with missing messages is transferring its leadership
 	barrierTerm   atomic.Uint64 // the last term in which readIndex completed a Raft barrier
 	leaderMu      sync.Mutex    // guards leader and leaderChanged
-	leader        Leadership    // its Leader field is not set
+	leader        Leadership    // the cached leadership, without the leader's addresses
 	leaderChanged chan struct{}
 
 	// Membership.
 	membershipChanged chan struct{}           // wakes runMembership; capacity 1
-	probes            map[string]*statusProbe // by server ID; owned by runMembership
+	probes            map[string]*statusProbe // by server ID; accessed only by the membership loop
 	empty             atomic.Bool             // the node has no Raft state yet
-	committed         atomic.Uint64           // the commit index one membership pass ago, or 0
+	committed         atomic.Uint64           // the commit index in the previous pass of the membership loop, or 0
 	removed           atomic.Bool             // the leader reports that this node is not a member
 	duplicateIDLog    ratelog.Limiter
 
 	// Quarantine.
 	eligibility transport.Eligibility
-	catchUp     catchUpTarget // owned by watchLeadership
+	catchUp     catchUpTarget // accessed only by the watchLeadership goroutine
 	knownBoots  atomic.Uint64 // a higher boot counter that a peer has reported for this node
 
 	// Statistics.
@@ -91,7 +91,8 @@ type Node struct {
 	syncTime    atomic.Int64 // nanoseconds
 	slowDiskLog ratelog.Limiter
 
-	// Shutdown. Close closes stopping, cancels ctx, and then closes the other two channels.
+	// Shutdown state. Close first closes the stopping channel, then cancels ctx, and then closes
+	// the disconnected and raftStopped channels.
 	stopping     chan struct{}
 	ctx          context.Context
 	cancel       context.CancelFunc
@@ -148,8 +149,8 @@ func (n *Node) observeDiskOp(op string, d time.Duration) {
 				"call", op, "took", d.Round(time.Millisecond))
 		})
 	}
-	// Count only explicit syncs for the segmented log. Bolt has none and fsyncs inside its other
-	// operations, so count those instead.
+	// For the segmented log, count only explicit syncs. Bolt fsyncs inside its other operations, so
+	// for bolt count those operations instead.
 	if (op == storage.OpSync) == (n.config.LogStore == "bolt") {
 		return
 	}

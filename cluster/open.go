@@ -131,7 +131,7 @@ func (n *Node) openDataDir() error {
 	n.machine = &machine{
 		fsm: c.FSM, observe: c.ObserveApply, report: c.Report, progress: c.Restoring, log: n.log,
 		fatal: n.fail, onInstall: n.checkRestoredState,
-		// n.stores is set below, before Raft can call these.
+		// n.stores is set below, before Raft can call these two functions.
 		waitSynced:     func(index uint64) bool { return n.stores.WaitSynced(index) },
 		newestSnapshot: func() uint64 { i, _ := n.stores.NewestSnapshot(); return i },
 	}

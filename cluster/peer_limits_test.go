@@ -14,7 +14,8 @@ import (
 // A node that loses its data directory at every start, such as a container without a volume, is a
 // new server each time. These tests check that the records about such servers stay bounded.
 
-// An identity file above 1 MiB would be treated as corrupt, on all nodes at once.
+// The identity file must not grow with every server ever seen. Above 1 MiB it would be treated as
+// corrupt, on all nodes at once.
 func TestIdentityDropsNonMembers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)
@@ -62,7 +63,8 @@ func TestFullAddressBookAdmitsNewServer(t *testing.T) {
 	}
 }
 
-// Each restart leaves a non-voter behind if the node never gets promoted.
+// A node that loses its data directory before each promotion must not leave one non-voter behind
+// per restart.
 func TestRepeatedlyEmptiedNodeIsOneMember(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)

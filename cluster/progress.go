@@ -10,8 +10,8 @@ import (
 // progressInterval is how often the progress of a restore or replay is logged.
 const progressInterval = time.Second
 
-// Progress describes a running restore: Messages of Of messages, and Bytes of OfBytes bytes, have
-// been restored.
+// Progress describes a running restore. Messages and Bytes count what has been restored so far; Of
+// and OfBytes are the corresponding totals.
 type Progress struct{ Messages, Of, Bytes, OfBytes uint64 }
 
 func (p Progress) percent() uint64 {

@@ -79,7 +79,7 @@ func (n *Node) reportOutcomes() {
 			err = errHalted
 		}
 		err = classifyOutcome(err)
-		n.accepting.take(p.entry) // still registered if Raft refused it
+		n.accepting.take(p.entry) // the acceptance callback is still registered if Raft refused the entry
 		n.inFlight.Add(-1)
 		p.done(err)
 	}

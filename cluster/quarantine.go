@@ -43,9 +43,9 @@ func (n *Node) checkRestoredState() {
 
 // markIncomplete stops this node from serving clients until its missing messages are repaired.
 //
-// The node still votes, because its log is intact: one incomplete node and one failed node must not
-// prevent the third from leading. If that third node's log is behind, this node leads just long
-// enough to replicate to it (see yieldLeadership).
+// The node still votes, because its log is intact: in a cluster of three, one node with missing
+// messages and one failed node must not prevent the third from leading. If that third node's log is
+// behind, this node leads just long enough to replicate to it (see yieldLeadership).
 func (n *Node) markIncomplete(lost error) {
 	if n.eligibility.Incomplete.Swap(true) {
 		return
@@ -68,12 +68,13 @@ type catchUpTarget struct {
 	commit uint64    // the index to apply; 0 until it is chosen
 }
 
-// catchUpDelay covers two fsyncs of maximum duration. A leader announces a commit only after its
-// own fsync, and an entry may first have to wait for the previous fsync.
+// catchUpDelay is how long a quarantined node waits before it chooses the commit index to catch up
+// to. It covers two fsyncs of maximum duration: a leader announces a commit only after its own
+// fsync, and an entry may first have to wait for the previous fsync.
 const catchUpDelay = 2 * watchdog.DefaultLimit
 
-// canEndQuarantine advances the catch-up target and reports whether it has been reached. Only
-// watchLeadership's goroutine calls it.
+// canEndQuarantine chooses the commit index that a quarantined node must apply, once that choice is
+// due, and reports whether the node has applied it. Only watchLeadership's goroutine calls it.
 func (n *Node) canEndQuarantine() bool {
 	target := &n.catchUp
 	switch commit := n.transport.LeaderCommit(); {

@@ -26,7 +26,7 @@ func TestRaftIssue404NodeVotesOnlyWhenCaughtUp(t *testing.T) {
 		leader := leaderOf(t, nodes)
 		proposeMany(t, leader, 0, 20)
 		fault, released := vfs.Faulty(vfs.OS{}), make(chan struct{})
-		// The first fsync is that of the new, empty segment.
+		// Block the log's fsyncs from the second on; the first only creates the empty segment.
 		fault.Add(vfs.Rule{Op: vfs.OpSync, Path: "seg-*", Nth: 2, Count: -1, Hang: released})
 		slow := joining(t, "n4", configs[0])
 		slow.Files = fault
@@ -170,8 +170,9 @@ func TestRaftIssue695NewTermHeartbeatSkipsFastPath(t *testing.T) {
 	}
 }
 
-// After a lost response, a leader sends its snapshot to a follower that is already further,
-// including a membership change. Raft alone would roll the follower's state and configuration back.
+// After a lost response, a leader sends its snapshot to a follower that has already applied later
+// entries, including a membership change. Raft alone would roll the follower's state and
+// configuration back.
 func TestResentSnapshotIsIgnored(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		nodes := startThree(t, configs)

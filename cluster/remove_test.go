@@ -44,7 +44,8 @@ func TestRemoveRefusesToBreakQuorum(t *testing.T) {
 	})
 }
 
-// The removed node can reach only the leader, which is not the first node it would ask.
+// A removed node must learn of its removal even if it can reach only the leader, and the leader is
+// not the first node in its member list.
 func TestNodeLearnsOfRemovalFromLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 5, 0)

@@ -17,8 +17,8 @@ import (
 )
 
 // requestOp is the type of a node-to-node request. A stream of kind transport.KindRequest carries
-// one request and its reply, each a 4-byte length followed by msgpack. The arrays are frozen,
-// because msgpack requires their exact field count: see replyExtension.
+// one request and its reply, each a 4-byte length followed by a msgpack array. The arrays cannot
+// gain fields, because msgpack requires their exact field count; new fields go in replyExtension.
 
 type requestOp uint8
 
@@ -41,8 +41,8 @@ type request struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack  struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
 	Op        requestOp
-	Server    string // opLeaderGone: the suspected leader
-	LastTerm  uint64 // opLeaderGone: the end of the sender's log
+	Server    string // for opLeaderGone: the leader that is suspected to have exited
+	LastTerm  uint64 // for opLeaderGone: the term of the sender's last log entry
 	LastIndex uint64
 }
 
@@ -60,13 +60,13 @@ type reply struct {
 	StateHash              uint64
 	HashIndex              uint64
 	Quarantined            string
-	KnowsLeader, SawLeader bool   // a leader is known now; a leader has been seen since startup
-	Index                  uint64 // opReadIndex
-	Gone                   bool   // opLeaderGone
+	KnowsLeader, SawLeader bool   // whether a leader is known now, and whether one was seen since startup
+	Index                  uint64 // the answer to opReadIndex
+	Gone                   bool   // the answer to opLeaderGone: true if the leader has exited
 	Resources              wireResources
 	NotMember              bool // set by the leader if the sender is not a member
 
-	extension replyExtension // encoded after the array
+	extension replyExtension // encoded separately, after the reply's msgpack array
 }
 
 // replyExtension holds the fields added to a reply since the first release, which neither sends
@@ -98,7 +98,8 @@ func writeMessage(w io.Writer, values ...any) error {
 	return err
 }
 
-// readMessage reads one message into v, and into as many of the optional values as it holds.
+// readMessage reads one message and decodes its first value into v. Any further values in the
+// message are decoded into optional, in order.
 func readMessage(r io.Reader, v any, optional ...any) error {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

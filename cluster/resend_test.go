@@ -133,9 +133,10 @@ func TestFormerLeaderWithUncommittedEntriesInstallsSnapshot(t *testing.T) {
 	})
 }
 
-// A directory copied from a partitioned leader is restored later, and is sent a snapshot that ends
-// before its uncommitted entries. It is the only survivor of the two nodes that confirmed the last
-// entry, so it must not vote by those stale entries.
+// A data directory copied from a partitioned leader is restored later, and its node is sent a
+// snapshot that ends before its uncommitted entries. That node is the only survivor of the two that
+// stored the last confirmed entry, so it must not compare candidates' logs against those stale
+// entries when it votes.
 func TestRestoredCopyDoesNotVoteByStaleEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulationOf(t, 3, 4096)

@@ -285,7 +285,8 @@ func TestRule10LeaderWithoutMajorityLosesLease(t *testing.T) {
 	})
 }
 
-// Raft's LeaderCh keeps only one value, so it would hide a leadership that was lost and regained.
+// Each term must be reported as a separate leadership. Raft's LeaderCh keeps only one value, so it
+// would hide a leadership that was lost and regained.
 func TestRule01EachTermIsSeparateLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
@@ -360,8 +361,8 @@ func TestRule22SimultaneousStartElectsImmediately(t *testing.T) {
 		if err := s.put(leader, "a"); err != nil {
 			t.Fatal(err)
 		}
-		// Two nodes may run at the same moment and split the vote, which costs a heartbeat timeout.
-		// That is unlikely to happen three times in a row.
+		// Two nodes may become candidates at the same moment and split the vote, which costs a
+		// heartbeat timeout. That is unlikely to happen three times in a row.
 		took := time.Hour
 		for try := 0; try < 3 && took > 400*time.Millisecond; try++ {
 			for _, m := range s.machines {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/storage"
 )
 
-// Without the warning, an operator could not explain delayed confirms.
+// A slow disk operation must be logged, so that an operator can explain delayed publisher confirms.
 func TestSlowDiskOperationIsLogged(t *testing.T) {
 	var out bytes.Buffer
 	n := &Node{log: slog.New(slog.NewTextHandler(&out, nil))}

@@ -28,8 +28,8 @@ func (s slowStable) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// Each write takes two fsyncs of 180 ms. A candidate waits for four writes, three of them within
-// Raft's election timeout.
+// An election must succeed when each write of the term or vote takes two fsyncs of 180 ms. A
+// candidate waits for four such writes, three of them while Raft's election timer is running.
 func TestSlowDisksElectALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)

@@ -41,7 +41,7 @@ func TestLocalSnapshotOvertakenByInstall(t *testing.T) {
 		taken := make(chan error, 1)
 		go func() { taken <- behind.node.Snapshot() }()
 		s.crash(third)
-		<-taken                       // the snapshot may be refused
+		<-taken                       // ignore the result: the local snapshot may be rejected as outdated
 		<-time.After(5 * time.Second) // let the install finish; the leader may lose its lease meanwhile
 		if err := s.put(s.leader(), "last"); err != nil {
 			t.Fatal(err)

@@ -42,8 +42,8 @@ func TestInterruptedSnapshotTransferRestarts(t *testing.T) {
 			cut = !slices.Contains(names, "seg-0000000000000001")
 		}
 		term := leader.node.Leadership().Term
-		// streams counts how often each temporary snapshot was seen. The node's own snapshots take
-		// no virtual time.
+		// streams counts how often each unfinished snapshot directory was seen. Only transfers are
+		// seen repeatedly, because the follower's own snapshots take no virtual time.
 		streams, interrupted := map[string]int{}, 0
 		receiving := func() (name string, size int64) {
 			names, _ := behind.disk.ReadDir("/data/snapshots")
@@ -61,7 +61,7 @@ func TestInterruptedSnapshotTransferRestarts(t *testing.T) {
 				t.Fatalf("after two virtual minutes: got %d entries, want %d; %d transfers", len(behind.fsm.all()), puts, len(streams))
 			}
 			if puts < 120 {
-				put() // about 1 MiB/s
+				put() // keep writing about 1 MiB/s during the transfer
 			}
 			<-time.After(100 * time.Millisecond)
 			name, size := receiving()

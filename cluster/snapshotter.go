@@ -17,9 +17,9 @@ const (
 	// reclaimDelay is the wait before a second snapshot after the state has shrunk. Two snapshots
 	// are retained, so the deleted data stays on disk until the older one is replaced.
 	reclaimDelay = 10 * time.Second
-	// gcThreshold is the number of log bytes covered by a snapshot from which a garbage collection
-	// is forced. The heap would otherwise double before their memory is reused, and first-touch
-	// page faults cost more than all other work on a large message.
+	// gcThreshold is the number of log bytes that a snapshot must cover to force a garbage
+	// collection. The heap would otherwise double before the memory of those entries is reused, and
+	// the page faults on fresh memory cost more than all other work on a large message.
 	gcThreshold = 32 << 20
 )
 
@@ -38,8 +38,8 @@ type snapshotter struct {
 
 	mu    sync.Mutex    // guards the fields below
 	index uint64        // last index of the last snapshot
-	at    time.Time     // when it finished, or when the node started
-	took  time.Duration // how long it took
+	at    time.Time     // when the last snapshot finished, or when the node started
+	took  time.Duration // how long the last snapshot took
 	taken uint64        // snapshots taken by this process
 	// The state's size at the last snapshot and at the one before, which are both retained.
 	stateBytes, prevStateBytes uint64
@@ -50,7 +50,7 @@ func (s *snapshotter) run(ctx context.Context, onTick func()) {
 	tick := time.NewTicker(snapshotTick)
 	defer tick.Stop()
 	var retryAt time.Time
-	failed := false // a failed snapshot stays due
+	failed := false // the last snapshot failed, so it must be retried
 	for {
 		select {
 		case <-tick.C:

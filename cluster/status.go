@@ -76,10 +76,10 @@ type MemberStatus struct {
 	HashIndex    uint64
 	Quarantined  string // why the member may not vote; "" if it may
 	Incomplete   bool   // messages are missing from its state: it votes, but cannot serve clients
-	// MaxFeatureLevel is the highest level that the member supports and its settings allow.
+	// MaxFeatureLevel is the highest feature level that the member supports and its settings allow.
 	MaxFeatureLevel uint16
-	// FeatureLevel is the highest level that the cluster is known to have reached, even before the
-	// log is replayed. It is set only for the local node.
+	// FeatureLevel is the highest feature level that the cluster is known to have reached, even
+	// before the log is replayed. It is set only for the local node.
 	FeatureLevel uint16
 	Resources
 }

@@ -160,7 +160,7 @@ func TestRule18UnreadableLogQuarantinesUntilCaughtUp(t *testing.T) {
 		proposeMany(t, leader, 0, 20)
 		victim := without(nodes, leader)[0]
 		victim.stop(t)
-		// The read after the header fails.
+		// Fail the first read of a segment's contents, which follows the read of its header.
 		victim.config.Files = vfs.Faulty(vfs.OS{}, vfs.Rule{Op: vfs.OpRead, Path: "seg-*", Nth: 2})
 		restarted := start(t, victim.config)
 		if reason := restarted.identity.Get().Quarantined; !strings.Contains(reason, "input/output error") {
@@ -215,8 +215,8 @@ func restartTwice(t *testing.T, n, leader *testNode) *testNode {
 	return n
 }
 
-// The restored copy is two starts old, or one start old. In the second case its boot counter ties
-// with the one that peers know.
+// The restored data directory was copied either two starts or one start ago. In the second case its
+// boot counter equals the one that peers know.
 func TestRule18OutdatedDirectoryVotesOnlyWhenCaughtUp(t *testing.T) {
 	for _, ago := range []uint64{2, 1} {
 		t.Run(fmt.Sprint(ago), func(t *testing.T) {

@@ -50,7 +50,8 @@ func (c *stallingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A response that a follower sent before the call proves nothing about the time after it.
+// VerifyLeader must not count a response that a follower sent before the call, because the leader
+// may have been deposed since.
 func TestRule10OldResponsesDoNotVerifyLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, configs []Config) {
 		var nodes []*testNode

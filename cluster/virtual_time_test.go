@@ -10,8 +10,9 @@ import (
 // sets it, because clustertest imports this package.
 var InMemory func() Config
 
-// inVirtualTime runs a test with the configurations of three nodes. CPU and disk take no virtual
-// time, so the leader stays until the test disturbs it, however busy the machine is.
+// inVirtualTime runs a test on a virtual clock and passes it the configurations of three nodes. CPU
+// and disk take no virtual time, so the leader does not change until the test disturbs it, however
+// busy the machine is.
 func inVirtualTime(t *testing.T, test func(t *testing.T, configs []Config)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

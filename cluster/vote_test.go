@@ -25,7 +25,8 @@ func (s slowTerms) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// The second follower in line must not become a candidate while the first writes its new term.
+// After the leader crashes, the follower with the larger server ID must not become a candidate
+// while the other follower is still writing its new term.
 func TestSlowFsyncDoesNotSplitVoteAfterCrash(t *testing.T) {
 	for _, fsync := range []time.Duration{candidateStagger, 3 * candidateStagger, 3 * time.Second} {
 		t.Run(fmt.Sprint(fsync), func(t *testing.T) {
@@ -58,7 +59,7 @@ func TestFollowersThatAskEachOtherDoNotBothRun(t *testing.T) {
 		l, rest := leader.Leadership(), without(nodes, leader)
 		a, b := rest[0], rest[1]
 		aAsked := a.crashes.candidaciesGranted()
-		b.crashes.grantCandidacy(a.server, l.Server) // a stalls before it reads the answer
+		b.crashes.grantCandidacy(a.server, l.Server) // follower a gets permission to run, but stalls before reading it
 		bAsked := b.crashes.candidaciesGranted()
 		if !a.crashes.grantCandidacy(b.server, l.Server) || !b.crashes.claimCandidacy(l, bAsked) {
 			t.Error("the second follower cannot take over from the stalled one")

@@ -139,7 +139,7 @@ func TestEveryFileCallFailsOnce(t *testing.T) {
 	faults, missed := vfstest.Faults(calls), 0
 	for _, f := range faults {
 		d := newDisk(t)
-		d.EndHung = true // as the watchdog would
+		d.EndHung = true // end the simulated process when a call hangs, as the watchdog would
 		d.Pick(f.Call, f.Kind)
 		if err := withOneFault(d, actions, states); err != nil {
 			t.Errorf("%v: %v", f, err)

@@ -22,7 +22,7 @@ const (
 // mark records, outside the segments, what the log must contain. Recovery uses it to detect missing
 // data.
 type mark struct {
-	seq      uint64 // incremented by each write; the valid copy with the higher value wins
+	seq      uint64 // incremented by each write; recovery uses the valid copy with the higher value
 	complete uint64 // all entries up to this index were synced
 	first    uint64 // earlier entries are deleted; 0 if the log may start at any index
 	head     uint64 // generation of the first segment

@@ -83,21 +83,21 @@ func history(t *testing.T, r *rand.Rand) {
 func step(r *rand.Rand, s *Store, log span, snapshot *uint64, sizes map[uint64]int) (span, error) {
 	inside := func() uint64 { return log.first + r.Uint64N(log.last-log.first+1) }
 	switch what := r.IntN(10); {
-	case log.last > 0 && what == 0: // compaction up to a snapshot
+	case log.last > 0 && what == 0: // delete a prefix that a new snapshot covers
 		at := inside()
 		*snapshot = max(*snapshot, at)
 		if at == log.last {
 			return span{}, s.DeleteRange(log.first, at)
 		}
 		return span{at + 1, log.last}, s.DeleteRange(log.first, at)
-	case log.last > 0 && what < 3 && log.last > *snapshot: // conflict with the leader
+	case log.last > 0 && what < 3 && log.last > *snapshot: // delete a suffix that conflicts with the leader's log
 		at := max(inside(), *snapshot+1)
 		next := span{log.first, at - 1}
 		if at <= log.first {
 			at, next = log.first, span{}
 		}
 		return next, s.DeleteRange(at, log.last)
-	case what == 3: // an installed snapshot
+	case what == 3: // empty the log after installing a snapshot
 		*snapshot = max(*snapshot, log.last) + r.Uint64N(20)
 		return span{}, s.Reset(*snapshot + 1)
 	}

@@ -200,8 +200,8 @@ func (s *Store) load() error {
 	return nil
 }
 
-// dropIfCovered reports whether err is corruption before seg that the snapshot makes irrelevant, so
-// that the log can start at seg. If so, it records the error for Dropped.
+// dropIfCovered reports whether err is corruption before seg in entries that the snapshot covers,
+// so that the log can start at seg. If so, it records the error, which Store.Dropped returns.
 func (s *Store) dropIfCovered(seg *segment, err error) bool {
 	var corruption *DamageError
 	if !errors.As(err, &corruption) || seg.first == 0 || seg.first > s.opt.SnapshotIndex+1 {
@@ -271,8 +271,9 @@ func (s *Store) openSegment(generation uint64) (*segment, error) {
 	return &segment{segmentHeader: h, seeded: h.seed(), file: f, end: segmentHeaderSize}, nil
 }
 
-// checkStaleMark fails if a segment newer than the mark contains entries. Entries are only written
-// to a segment after the mark refers to it, so such a mark must be outdated.
+// checkStaleMark fails if a segment that is newer than the last one named in the mark file contains
+// entries. Entries are only written to a segment after the mark file refers to it, so the mark file
+// must then be outdated.
 func (s *Store) checkStaleMark(generations []uint64) error {
 	for _, g := range generations {
 		if g <= s.mark.tail {
@@ -280,7 +281,7 @@ func (s *Store) checkStaleMark(generations []uint64) error {
 		}
 		seg, err := s.openSegment(g)
 		if _, corrupt := err.(*DamageError); corrupt {
-			continue // a crash interrupted its creation
+			continue // a crash interrupted the segment's creation
 		}
 		if err != nil {
 			return err

@@ -81,7 +81,7 @@ func TestRule17TornTailIsDiscarded(t *testing.T) {
 		s = open(t, smallOptions(mem))
 		want := "1-3"
 		if len(bytes.Trim(next[cut:], "\x00")) == 0 { // the missing bytes are zeros anyway
-			want = "1-5" // complete but unacknowledged, so it may be kept
+			want = "1-5" // the append is complete, so it may be kept although it was never acknowledged
 		}
 		if got := contents(t, s); got != want {
 			t.Fatalf("cut at byte %d of %d: %s, want %s", cut, len(next), got, want)
@@ -185,8 +185,8 @@ func TestRule17StaleGroupHeadersAreIgnored(t *testing.T) {
 	}
 }
 
-// TestRule17IdleMarker checks that the mark covers all entries once MarkDelay has passed, so that
-// corruption of the last group is detected.
+// TestRule17IdleMarker checks that the mark file covers all entries once MarkDelay has passed, so
+// that corruption of the last append is detected.
 func TestRule17IdleMarker(t *testing.T) {
 	for _, idle := range []bool{false, true} {
 		t.Run(fmt.Sprint("idle ", idle), func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestRule17IdleMarker(t *testing.T) {
 						t.Error(d)
 					}
 				} else if got := contents(t, open(t, opt)); got != "0-0" {
-					t.Error(got) // the limitation described in the package documentation
+					t.Error(got) // corruption within MarkDelay of a crash looks like a torn write and is discarded
 				}
 				s.Close()
 			})

@@ -74,7 +74,7 @@ type segment struct {
 	base    uint64     // index of entries[0]; undefined if entries is empty
 	entries []position // costs 8 bytes of memory per entry
 	end     int64      // bytes in use, including the header
-	filled  int64      // bytes ever written, even before reuse; guarded by Store.writeMu
+	filled  int64      // bytes of the file ever written, including before it was reused; guarded by Store.writeMu
 }
 
 func segmentName(generation uint64) string { return fmt.Sprintf("seg-%016x", generation) }
@@ -120,7 +120,7 @@ func (s *segment) read(index uint64, l *raft.Log) error {
 	off := int64(s.entries[i].off)
 	next := s.end
 	if i+1 < len(s.entries) {
-		next = int64(s.entries[i+1].off) // the range may include a group header
+		next = int64(s.entries[i+1].off) // the bytes up to the next entry may include a group header
 	}
 	b := make([]byte, next-off)
 	if _, err := s.file.ReadAt(b, off); err != nil && err != io.EOF {

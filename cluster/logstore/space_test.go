@@ -43,8 +43,8 @@ func TestAppendWithoutPreallocation(t *testing.T) {
 	}
 }
 
-// TestSmallGroupsUsePrefilledSpace checks that small groups overwrite zeros instead of growing the
-// file, so that their fsync has no metadata to write.
+// TestSmallGroupsUsePrefilledSpace checks that small appends overwrite previously written zeros
+// instead of growing the file, so that their fsync has no metadata to write.
 func TestSmallGroupsUsePrefilledSpace(t *testing.T) {
 	s := open(t, Options{FS: vfs.NewMem(), Dir: "log"})
 	store(t, s, entries(1, 1, 100))
@@ -75,7 +75,7 @@ func TestFullDiskDuringZeroFillIsIgnored(t *testing.T) {
 // TestLargeEntryIsSyncedInSteps checks that no single fsync covers much data, even for one huge
 // entry such as a large transaction.
 func TestLargeEntryIsSyncedInSteps(t *testing.T) {
-	var mu sync.Mutex // guards the counters; another goroutine writes the mark
+	var mu sync.Mutex // guards the counters, because a background goroutine also writes files
 	var unsynced, peak int
 	mem := vfs.NewMem()
 	opt := Options{Dir: "log", FS: vfs.Hook(mem, func(op vfs.Op, _ string, size int, call func(int) error) error {

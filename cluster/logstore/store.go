@@ -19,19 +19,19 @@ const (
 	DefaultCacheSize   = 4 << 20     // bytes of recent entries kept in memory
 	maxFree            = 2           // emptied segments kept for reuse
 	maxSegment         = math.MaxUint32
-	// maxUnsynced is the number of bytes of one group after which the store calls fsync. A group
-	// can be a 128 MiB transaction, and a single fsync of that size could trip the watchdog on a
-	// slow disk.
+	// maxUnsynced is the number of bytes after which the store calls fsync within one append. An
+	// append can be a 128 MiB transaction, and a single fsync of that size could exceed the
+	// watchdog's timeout on a slow disk.
 	maxUnsynced = 4 << 20
 )
 
 // Syncing a region of a file that was never written before costs a second, sequential disk write
-// for file system metadata. To avoid that cost for later groups, a small group is followed by
+// for file system metadata. To avoid that cost for later appends, a small append is followed by
 // fillAhead bytes of zeros. All sizes are in bytes.
 const (
 	fillAhead  = 128 << 10
-	fillStep   = 4 << 10  // per write call; some kernels later flush each write as one unit
-	smallGroup = 32 << 10 // above this size, writing the region twice costs more than it saves
+	fillStep   = 4 << 10  // zeros per write call; some kernels later flush each write as one unit
+	smallGroup = 32 << 10 // larger appends get no zeros: writing the region twice costs more than it saves
 )
 
 var zeros [fillStep]byte
@@ -43,7 +43,7 @@ var ErrClosed = errors.New("raft log is closed")
 type Options struct {
 	FS          vfs.FS // nil means vfs.OS
 	Dir         string // created if missing; must not be shared
-	SegmentSize int64  // in bytes; a larger group gets a larger segment
+	SegmentSize int64  // in bytes; an append that exceeds it gets a larger segment
 	CacheSize   int64  // bytes of recent entries kept in memory
 	Made        bool   // the log was opened before, so its absence is corruption
 	// SnapshotIndex is the index of the newest readable snapshot. Entries up to it may be missing
@@ -53,8 +53,9 @@ type Options struct {
 	// is used. DeleteRange records this index when it empties the log, so that the next Open
 	// detects a lost snapshot.
 	NewestSnapshot func() (uint64, error)
-	// MarkDelay is how far the mark may lag behind appends. If it is negative, the mark is updated
-	// only when a segment is started, a range is deleted or the store is closed.
+	// MarkDelay is how far the mark file, which records how much of the log is synced, may lag
+	// behind appends. If it is negative, the mark file is updated only when a segment is started, a
+	// range is deleted or the store is closed.
 	MarkDelay time.Duration
 	// Watch, if set, wraps each fsync of entries and must call sync. Time spent waiting for another
 	// caller's fsync is not included.
@@ -75,7 +76,7 @@ func (l chanMutex) Unlock() { <-l }
 // that error, because the state on disk is unknown until the log is reopened.
 type Store struct {
 	opt     Options
-	dropped error // see Dropped; set by Open
+	dropped error // corruption that Open found in entries covered by the snapshot
 
 	writeMu chanMutex // serializes all modifications; guards buf, nextGen and free
 	buf     []byte
@@ -101,7 +102,7 @@ type Store struct {
 	cache    []*raft.Log // the newest entries, contiguous up to last
 	cached   int64       // total record size of cache, in bytes
 
-	dirty     chan struct{} // capacity 1; signals that the mark is out of date
+	dirty     chan struct{} // capacity 1; signals that the mark file is out of date
 	stop      chan struct{} // closed by Close
 	stopped   chan struct{} // closed when markLoop has exited
 	closeOnce sync.Once
@@ -205,7 +206,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 
 // WriteLogs is like StoreLogs but does not wait for the fsync. The entries are readable at once,
 // but a power loss can discard them until Sync returns. The first entries of an empty log are
-// synced immediately, so that later groups can prove that they existed.
+// synced immediately, so that the headers of later appends can prove that those entries existed.
 func (s *Store) WriteLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -275,12 +276,12 @@ func (s *Store) SyncTo(index uint64) error {
 	return nil
 }
 
-// syncPart syncs the part of a large group that has been written so far.
+// syncPart syncs the part of a large append that has been written so far.
 func (s *Store) syncPart(tail *segment) error {
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
 	if err := s.opt.Watch(tail.file.Sync); err != nil {
-		return s.fail(err) // record it under syncMu: the next fsync would not report it
+		return s.fail(err) // fail the store while syncMu is held, because the next fsync would not report the error
 	}
 	return nil
 }
@@ -414,7 +415,7 @@ func (s *Store) markLoop() {
 			return
 		case <-timer.C:
 		}
-		if !s.markMu.TryLock() { // a write of the mark may be hung; retry later
+		if !s.markMu.TryLock() { // another write of the mark file may be hung; retry later
 			select {
 			case s.dirty <- struct{}{}:
 			default:
@@ -429,7 +430,7 @@ func (s *Store) markLoop() {
 	}
 }
 
-// syncMark durably updates the mark to cover all synced entries.
+// syncMark durably updates the mark file to cover all synced entries.
 func (s *Store) syncMark() error {
 	s.markMu.Lock()
 	defer s.markMu.Unlock()

@@ -68,7 +68,8 @@ var script = []struct {
 	{func(s raft.LogStore) error { return s.DeleteRange(100, 110) }, "111-111"},
 }
 
-// covered is the snapshot index in these tests. The script never deletes a prefix beyond it.
+// covered is the snapshot index in these tests. No step of the scripted history deletes a prefix
+// beyond it.
 const covered = 110
 
 func smallOptions(fs vfs.FS) Options {

@@ -94,7 +94,7 @@ func (s *Store) deletePrefix(first uint64) (more bool, err error) {
 		drop++
 	}
 	s.markMu.Lock()
-	m := s.mark // may lag; update it so that it covers the remaining entries
+	m := s.mark // the stored mark may lag, so update it to cover the remaining entries
 	m.complete, m.tailEnd = s.complete, uint64(s.synced)
 	m.first, m.head = first, s.segments[drop].generation
 	err = s.writeMark(m)
@@ -122,9 +122,9 @@ func (s *Store) deleteSuffix(index uint64) error {
 }
 
 // startSegment starts a new last segment that follows the first n entries of prev and has space for
-// a group of groupSize bytes. If prev is nil, the log becomes empty. A single write of the mark
-// commits the change, so a lowered complete index is durable before any entry is discarded. The
-// caller holds writeMu.
+// an append of groupSize bytes. If prev is nil, the log becomes empty. complete is the new highest
+// index known to be synced. A single write of the mark file commits the change, so a lowered index
+// is durable before any entry is discarded. The caller holds writeMu.
 func (s *Store) startSegment(prev *segment, n int, groupSize int64, complete uint64) error {
 	h := segmentHeader{generation: s.nextGen, salt: newSalt()}
 	if prev != nil {
@@ -256,8 +256,8 @@ func (s *Store) retire(generation uint64) error {
 	return s.keepFree(s.path(segmentName(generation)), s.path(fmt.Sprintf("free-%016x", generation)))
 }
 
-// keepFree renames a segment file to free for later reuse. It removes the file instead if enough
-// are kept already or a huge group made it larger than SegmentSize.
+// keepFree keeps a segment file for later reuse by renaming it to the path free. It removes the
+// file instead if enough are kept already or a huge append made it larger than SegmentSize.
 func (s *Store) keepFree(name, free string) error {
 	info, err := s.opt.FS.Stat(name)
 	if err != nil {

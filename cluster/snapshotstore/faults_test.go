@@ -107,7 +107,7 @@ func (r *history) process(processNumber int) error {
 			file, ranges, want = messageFile, [][2]int64{{1, 3}, {5, 6}}, text+"125|end"
 		}
 		if _, err := take(s, index, text, file, ranges); err != nil {
-			r.uncertain[index] = want // must be either complete or absent
+			r.uncertain[index] = want // a failed snapshot must be either complete or absent
 		} else {
 			r.taken[index] = want
 		}

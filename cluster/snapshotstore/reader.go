@@ -37,7 +37,7 @@ type reader struct {
 	file    vfs.File // linked file being read
 	bufSize int      // size of buf in bytes
 	buf     *bufio.Reader
-	at      int64 // read offset of buf in file
+	at      int64 // offset in the linked file of the next byte that buf returns
 	closed  bool
 }
 
@@ -183,7 +183,7 @@ func classifyReadError(n int, err error, name string, at int64) error {
 	return &ErrDamaged{name, at, err.Error()}
 }
 
-// Close closes the files and releases the lease, which allows the snapshot to be removed.
+// Close closes the reader's files and allows the snapshot to be removed again.
 func (r *reader) Close() error {
 	if r.closed {
 		return nil

@@ -146,7 +146,7 @@ func (k *sink) Close() error {
 		_ = k.store.fs.RemoveAll(k.dir)
 		return fmt.Errorf("snapshot %s: %w", k.meta.ID, err)
 	}
-	if err := k.store.reap(); err != nil { // wastes space, but this snapshot is complete
+	if err := k.store.reap(); err != nil { // a failed cleanup only wastes space; the new snapshot is complete
 		k.store.logger.Warn("failed to remove old snapshots", "error", err)
 	}
 	return nil

@@ -132,7 +132,7 @@ func (s *Store) Look() (metas []*raft.SnapshotMeta, broken []Broken, err error) 
 // IndexOf returns the log index in a snapshot ID, or 0 if id is not a snapshot ID.
 func IndexOf(id string) uint64 {
 	var term, index, at, counter uint64
-	if strings.Contains(id, ".") { // temporary or set aside
+	if strings.Contains(id, ".") { // the directory of an unfinished or corrupt snapshot
 		return 0
 	}
 	if n, err := fmt.Sscanf(id, idFormat, &term, &index, &at, &counter); err != nil || n < 4 {
@@ -232,7 +232,8 @@ func (s *Store) reap() error {
 	return errors.Join(errs...)
 }
 
-// reapDamaged removes the snapshots that were set aside and whose index is at most maxIndex.
+// reapDamaged removes the snapshots that were renamed as corrupt and whose index is at most
+// maxIndex.
 func (s *Store) reapDamaged(maxIndex uint64) error {
 	names, err := s.fs.ReadDir(s.dir)
 	errs := []error{err}

@@ -18,10 +18,10 @@ import (
 // errUnreadable reports a database file that bbolt cannot parse.
 var errUnreadable = errors.New("the database cannot be read")
 
-// readDatabase returns the sealed values in a database file, or none if the file does not exist.
-// bbolt does not validate its pages: on a corrupt one it may panic, read past the end of the file
-// or write to the wrong place. A file from an earlier process is therefore opened read-only, with
-// panics and memory faults recovered.
+// readDatabase returns the values in a database file, still encoded with their checksums, or none
+// if the file does not exist. bbolt does not validate its pages: on a corrupt one it may panic,
+// read past the end of the file or write to the wrong place. A file from an earlier process is
+// therefore opened read-only, with panics and memory faults recovered.
 func readDatabase(file string) (found memBackend, err error) {
 	found = memBackend{}
 	info, err := os.Stat(file)
@@ -30,7 +30,7 @@ func readDatabase(file string) (found memBackend, err error) {
 		return found, nil
 	case err != nil:
 		return nil, err
-	case info.Size() == 0: // bbolt would initialize a new database in it
+	case info.Size() == 0: // bbolt would silently initialize a new database in an empty file
 		return found, fmt.Errorf("%w: the file is empty", errUnreadable)
 	}
 	var bolt *raftboltdb.BoltStore
@@ -64,8 +64,8 @@ func readDatabase(file string) (found memBackend, err error) {
 	return found, nil
 }
 
-// createDatabase atomically and durably replaces file with a new database that holds the sealed
-// values, and opens it.
+// createDatabase atomically and durably replaces file with a new database that holds the given
+// values, and opens it. The values must already be encoded with their checksums.
 func createDatabase(fs vfs.FS, file string, values memBackend) (backend, error) {
 	fresh := file + ".new"
 	if err := ensureSpace(fs, fresh); err != nil {
@@ -109,8 +109,9 @@ func (s singleSyncDB) Set(key, value []byte) error {
 // databaseSpace is an upper bound on the size of a new database, in bytes.
 const databaseSpace = 64 << 10
 
-// ensureSpace creates an empty file after test-writing databaseSpace bytes to it. bbolt bypasses
-// vfs.FS, so this write is what makes a vfs.Reserve release space on a full disk.
+// ensureSpace creates an empty file after test-writing databaseSpace bytes to it. On a full disk,
+// this write makes a vfs.Reserve release some of its reserved space. bbolt's own writes cannot do
+// that, because they bypass vfs.FS.
 func ensureSpace(fs vfs.FS, name string) error {
 	f, err := fs.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {

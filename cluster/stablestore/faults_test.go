@@ -25,7 +25,7 @@ type faultyDB struct {
 
 // call runs do between file system calls that the disk may fail.
 func (d faultyDB) call(op string, do func() error) error {
-	f, err := d.files.OpenFile("database-"+op, os.O_CREATE|os.O_RDWR, 0o600) // do is atomic and durable
+	f, err := d.files.OpenFile("database-"+op, os.O_CREATE|os.O_RDWR, 0o600) // may fail before the operation takes effect
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (d faultyDB) call(op string, do func() error) error {
 	if err := do(); err != nil {
 		return err
 	}
-	return f.Sync() // may fail after do has taken effect
+	return f.Sync() // a failure here comes after the operation has taken effect
 }
 
 func (d faultyDB) Set(k, v []byte) error {

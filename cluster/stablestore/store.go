@@ -55,7 +55,7 @@ func (e *DamageError) Error() string {
 		"it fetch the state from its peers", e.File, what)
 }
 
-// backend stores sealed values. Set is durable when it returns.
+// backend is the database that stores the checksummed values. Set is durable when it returns.
 type backend interface {
 	Set(key, value []byte) error
 	Get(key []byte) ([]byte, error)
@@ -69,9 +69,9 @@ type Store struct {
 
 	mu              sync.Mutex // guards the fields below
 	db              backend
-	copy            *sideCopy         // nil for an in-memory store
+	copy            *sideCopy         // the file that duplicates the database; nil for an in-memory store
 	values          map[string][]byte // the durable values
-	pendingVoteTerm []byte            // LastVoteTerm, held until LastVoteCand is set
+	pendingVoteTerm []byte            // the vote's term, buffered until Raft also sets the candidate
 	err             error
 }
 
@@ -126,8 +126,8 @@ func (s *Store) open(fs vfs.FS, dir string, existed bool) error {
 	return err
 }
 
-// setDatabaseAside renames an unreadable database so that it can be rebuilt from the copy. It
-// returns a *DamageError if the copy is not intact.
+// setDatabaseAside renames an unreadable database so that it can be rebuilt from the copy file. It
+// returns a *DamageError if the copy file is not intact.
 func (s *Store) setDatabaseAside(fs vfs.FS, cause error) error {
 	if len(s.copy.values) == 0 || s.copy.maybeStale {
 		return errors.Join(&DamageError{File: s.file}, cause)
@@ -151,7 +151,7 @@ func (s *Store) load() error {
 	if err != nil {
 		return err
 	}
-	// An incomplete database must be filled from the copy, so the copy must be intact.
+	// A new or replaced database must be filled from the copy file, so that file must be intact.
 	if complete == nil && s.copy != nil && s.copy.maybeStale {
 		return &DamageError{File: s.file}
 	}
@@ -194,8 +194,8 @@ func (s *Store) load() error {
 	return nil
 }
 
-// read returns a value from the database, or nil if it is missing or unrecoverable. intact is false
-// if either half of the sealed value is corrupt.
+// read returns a value from the database, or nil if it is missing or unrecoverable. Each value is
+// stored twice, and intact is false if either instance is corrupt.
 func (s *Store) read(key []byte) (value []byte, intact bool, err error) {
 	b, err := s.db.Get(key)
 	if err != nil {
@@ -294,7 +294,7 @@ func unsealHalf(key, b []byte) ([]byte, bool) {
 	return b[8:], true
 }
 
-// set makes a value durable, first in the copy and then in the database.
+// set makes a value durable, first in the copy file and then in the database.
 func (s *Store) set(key, value []byte) error {
 	if s.err != nil {
 		return s.err
@@ -397,7 +397,7 @@ func (s *Store) Boot() (uint64, error) {
 	return n + 1, s.SetUint64(keyBoots, n+1)
 }
 
-// Close closes the database and the copy.
+// Close closes the database and the copy file.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

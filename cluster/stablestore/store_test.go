@@ -248,8 +248,8 @@ func FuzzDecodeSlot(f *testing.F) {
 	})
 }
 
-// TestNewDatabaseUsesDiskReserve checks that creating the database, which every start does, draws
-// on the disk reserve even though bbolt bypasses vfs.
+// TestNewDatabaseUsesDiskReserve checks that creating the database, which every start does, can use
+// the space reserved for a full disk even though bbolt bypasses vfs.
 func TestNewDatabaseUsesDiskReserve(t *testing.T) {
 	dir := t.TempDir()
 	const size = 1 << 20

@@ -24,7 +24,7 @@ func (s *Connections) CloseOldest() bool { return (*connlimit.Set)(s).CloseOldes
 // Remove removes a connection from the set without closing it.
 func (s *Connections) Remove(c net.Conn) { (*connlimit.Set)(s).Remove(c) }
 
-// WarningEvery is the period to which a Warning's limit applies.
+// WarningEvery is the period within which a Warning logs at most Warning.Most messages.
 const WarningEvery = ratelog.Interval
 
 // Warning is a rate-limited log message. The zero value is ready for use, and a Warning is safe for
@@ -46,8 +46,8 @@ func (w *Warning) Tell(log *slog.Logger, msg string, args ...any) {
 	w.configured().Info(log, msg, args...)
 }
 
-// configured returns the limiter with Most applied. It writes Burst only if Most has changed,
-// because concurrent calls read Burst without holding mu.
+// configured returns the rate limiter after copying w.Most into its Burst field. It writes Burst
+// only if the value has changed, because concurrent calls read Burst without holding mu.
 func (w *Warning) configured() *ratelog.Limiter {
 	w.mu.Lock()
 	defer w.mu.Unlock()

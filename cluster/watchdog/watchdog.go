@@ -19,7 +19,8 @@ type Options struct {
 	// call Close.
 	OnFailure func(error)
 	// Stopped is closed when the node is stopping and no longer communicates with other nodes. It
-	// releases calls blocked in Hold. If it is nil, only Close releases them.
+	// releases the failed store calls that the watchdog is blocking (see Watchdog.Hold). If it is
+	// nil, only Close releases them.
 	Stopped <-chan struct{}
 	// Observe, if set, receives the duration of each write. It must not block.
 	Observe func(op string, d time.Duration)
@@ -30,11 +31,11 @@ type Options struct {
 type Watchdog struct {
 	opt Options
 
-	mu      sync.Mutex // guards the fields from running to ticked
+	mu      sync.Mutex // guards running, spare, err, elapsed and ticked
 	running map[*activeCall]struct{}
 	spare   []*activeCall // free list, bounded by the peak number of concurrent calls
 	err     error
-	elapsed time.Duration // value of now at the last tick
+	elapsed time.Duration // the process's running time, excluding pauses, at the last tick
 	ticked  time.Time
 
 	raftStarted atomic.Bool // set by Run
@@ -47,12 +48,12 @@ type Watchdog struct {
 type call struct {
 	op      string
 	write   bool // report the duration to Observe
-	inParts bool // the time limit applies to each Part, not to the whole call
+	inParts bool // the time limit applies to each disk operation, not to the whole call
 }
 
 type activeCall struct {
 	call
-	start time.Duration // on the clock of Watchdog.now
+	start time.Duration // the process's running time, excluding pauses, when the call began
 }
 
 // New starts a watchdog; Close stops it.
@@ -76,8 +77,8 @@ func (w *Watchdog) Close() {
 // that would make Raft panic; see Hold.
 func (w *Watchdog) Run() { w.raftStarted.Store(true) }
 
-// Hold blocks a failed call until the node is being stopped, and returns true. Before Run it
-// returns false immediately, so that startup code receives the error.
+// Hold blocks a failed store call until the node is being stopped, and returns true. Before Raft
+// has started (see Run), it returns false immediately, so that startup code receives the error.
 func (w *Watchdog) Hold() bool {
 	if !w.raftStarted.Load() {
 		return false
@@ -184,8 +185,9 @@ func never(error) bool { return false }
 func always(error) bool { return true }
 
 // Part applies the time limit to one disk operation inside a store call. The store handles the
-// operation's error, so an error alone does not fail the watchdog. There is no limit before Run,
-// when the log is read in large pieces, or after a failure, when the store is only being closed.
+// operation's error, so an error alone does not fail the watchdog. There is no limit before Raft
+// has started, when the log is read in large pieces, or after a failure, when the store is only
+// being closed.
 func (w *Watchdog) Part(op string, part func() error) error {
 	if !w.raftStarted.Load() || w.Err() != nil {
 		return part()

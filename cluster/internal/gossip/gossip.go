@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	gossipLabel    = "warren" // rejects gossip from other programs
+	gossipLabel    = "warren" // memberlist rejects packets without this label, such as other programs'
 	rejoinInterval = time.Second
 	maxMeta        = memberlist.MetaMaxSize // bytes
 	clusterIDBytes = 16
-	// maxSeen limits how many missing nodes are retried, because each unresponsive address takes
-	// seconds to time out.
+	// maxSeen limits how many absent nodes this node keeps trying to contact, because each
+	// unresponsive address takes seconds to time out.
 	maxSeen = 64
 )
 

@@ -116,7 +116,7 @@ func TestClonedDataDirectoryIsLogged(t *testing.T) {
 func TestLongVersionDoesNotPreventGossip(t *testing.T) {
 	const version = "v0.0.0-20260102030405-0123456789ab+dirty"
 	short := peer.Member{NodeID: "n1", Server: "n1@1", Version: "devel", ClusterID: strings.Repeat("c", clusterIDBytes)}
-	full := short // fills the metadata with a short version
+	full := short // padded below until its metadata, with the short version, reaches the limit
 	for meta := []byte(nil); len(meta) < maxMeta; meta, _ = peer.EncodeMember(full) {
 		full.Raft += "h"
 	}

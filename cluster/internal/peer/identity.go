@@ -25,9 +25,9 @@ import (
 const (
 	identityFile   = "identity"
 	identityHeader = "warren identity 1 "
-	// MaxBootRecords is the number of peer boot records at which the records of non-members are
-	// dropped. A node that loses its data directory at every start appears as a new server each
-	// time.
+	// MaxBootRecords is the size of Record.Peers at which servers that are not cluster members are
+	// dropped from it. The limit is needed because a node that loses its data directory at every
+	// start appears as a new server each time.
 	MaxBootRecords = 64
 )
 
@@ -65,11 +65,11 @@ type Record struct {
 	Quarantined string `json:",omitempty"`
 	// FeatureLevel is the highest feature level that this node has applied.
 	FeatureLevel uint16 `json:",omitempty"`
-	// Peers holds the latest known boot of each other server (rule 18).
+	// Peers holds the latest known boot counter and boot ID of each other server (rule 18).
 	Peers map[string]Boot `json:",omitempty"`
 }
 
-// Boot identifies one start of a peer's data directory.
+// Boot identifies one start of a peer's process by its boot counter and boot ID.
 type Boot struct {
 	Boots uint64
 	Boot  []byte // the random boot ID of the process

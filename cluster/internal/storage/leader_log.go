@@ -33,7 +33,7 @@ type leaderLog struct {
 	raft.LogStore // fsyncs before StoreLogs returns
 	segments      *logstore.Store
 	watchdog      *watchdog.Watchdog
-	isLeader      func() bool   // exact when called from StoreLogs, on Raft's main goroutine
+	isLeader      func() bool   // reports Raft's state; exact in StoreLogs, which runs on Raft's main goroutine
 	fail          func(error)   // fails the node
 	written       chan struct{} // signals syncLoop; capacity 1
 }

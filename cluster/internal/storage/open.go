@@ -24,13 +24,13 @@ import (
 type Options struct {
 	Files    vfs.FS
 	DataDir  string
-	Identity *peer.Identity // records a quarantine
+	Identity *peer.Identity // persists the reason if the node has to be quarantined
 	Logger   *slog.Logger
 
 	LogStore      string           // "segments" or "bolt"
 	SegmentBytes  int64            // size of a log segment
-	TrailingBytes int64            // minimum log retained by compaction
-	DiskTimeout   time.Duration    // the watchdog's limit; 0 selects its default
+	TrailingBytes int64            // minimum size of the log that compaction keeps
+	DiskTimeout   time.Duration    // longest allowed disk operation; 0 selects the watchdog's default
 	Stable        raft.StableStore // optional replacement for the stable store on disk
 
 	// Standalone means that the configuration names no peers to recover lost data from.
@@ -43,7 +43,7 @@ type Options struct {
 	// Unreadable reports whether an error from Restore means that the snapshot is corrupt. If it is
 	// nil, every error does.
 	Unreadable func(error) bool
-	// Incomplete returns what a partial restore left out, or nil.
+	// Incomplete returns an error describing the data that a partial restore left out, or nil.
 	Incomplete func() error
 
 	// IsLeader reports whether Raft is in the leader state.

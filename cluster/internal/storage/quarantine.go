@@ -49,7 +49,7 @@ func (s *Stores) moveAside(name string, corruption error) error {
 // The leader adds only empty nodes, so such a node would stay quarantined forever. Term 0 proves
 // that it took no part, because Raft persists the term before it votes or stores an entry.
 func (s *Stores) clearUnusedClusterID() error {
-	// A lost or recreated stable store proves nothing about the term.
+	// Keep the ID if the stable store was lost or recreated, because the old term is then unknown.
 	if v := s.opt.Identity.Get(); s.Stable == nil || v.ClusterID == "" || v.Quarantined != "" {
 		return nil
 	}

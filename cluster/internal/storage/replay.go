@@ -7,13 +7,13 @@ import (
 // Replay is the part of the log after the snapshot restored at startup. It is applied once a leader
 // reports it committed.
 type Replay struct {
-	From, To uint64 // the entries after From, up to and including To
+	From, To uint64 // the replay covers the indexes after From, up to and including To
 	// BytesAfter returns the size of the log after an index, or 0 for a bolt log.
 	BytesAfter func(after uint64) int64
 }
 
-// PendingReplay returns the commands in the log after the index restored. ok is false if there are
-// none.
+// PendingReplay returns the range of commands in the log that follow the restored snapshot, whose
+// last index is restored. ok is false if there are none.
 func (s *Stores) PendingReplay(restored uint64) (r Replay, ok bool, err error) {
 	last, err := s.Log.LastIndex()
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // continues from there.
 type restoreResult struct {
 	index      uint64   // last index of the restored snapshot; 0 if none was restored
-	term       uint64   // term of that index
+	term       uint64   // term of the restored snapshot's last entry
 	newest     uint64   // last index of the newest snapshot, even if it is unreadable
 	unreadable []string // IDs of the unreadable snapshots
 	cause      error    // why a snapshot was unreadable; nil if none was
@@ -143,8 +143,8 @@ func (r *restoreResult) checkLog(log raft.LogStore) error {
 	return log.DeleteRange(first, last)
 }
 
-// setAsideSnapshots renames the unreadable snapshots. Any quarantine that their loss requires is
-// already durable.
+// setAsideSnapshots renames the unreadable snapshots so that they are no longer listed. If losing
+// them requires a quarantine, the caller has already persisted it.
 func (s *Stores) setAsideSnapshots(found restoreResult) error {
 	for _, id := range found.unreadable {
 		to, err := s.Snapshots.SetAside(id)

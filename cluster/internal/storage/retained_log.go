@@ -40,7 +40,7 @@ func (l *retainedLog) GetLog(index uint64, log *raft.Log) error {
 }
 
 func (l *retainedLog) StoreLogs(logs []*raft.Log) error {
-	l.missingTail.Store(false) // clear before any of the entries can be applied
+	l.missingTail.Store(false) // clear the flag before any of the new entries can be applied
 	return l.LogStore.StoreLogs(logs)
 }
 
@@ -66,7 +66,7 @@ func (l *retainedLog) DeleteRange(lo, hi uint64) error {
 		}
 		return l.LogStore.DeleteRange(lo, hi)
 	}
-	end := hi + 1 // exclusive, so that it cannot underflow
+	end := hi + 1 // an exclusive bound, so that lowering it to a snapshot's index cannot underflow
 	for _, s := range list {
 		end = min(end, s.Index)
 	}
@@ -76,8 +76,8 @@ func (l *retainedLog) DeleteRange(lo, hi uint64) error {
 	return l.LogStore.DeleteRange(lo, end-1)
 }
 
-// keepTrailing lowers end until at least the trailing bytes remain from end onwards. For an empty
-// log, lo is 0, and Raft may still pass a higher end.
+// keepTrailing lowers end, the exclusive bound of a compaction, until at least l.trailing bytes of
+// log would remain. For an empty log, lo is 0, and Raft may still pass a higher end.
 func (l *retainedLog) keepTrailing(lo, end uint64) uint64 {
 	if l.segments == nil || end <= lo {
 		return end

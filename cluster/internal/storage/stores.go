@@ -29,14 +29,15 @@ type Stores struct {
 
 	opt       Options
 	leaderLog *leaderLog      // the same as Log; nil with bolt
-	retained  *retainedLog    // the layer below leaderLog or the bolt cache
+	retained  *retainedLog    // the log layer that limits compaction; wrapped by Log
 	segments  *logstore.Store // nil with bolt
 	watchdog  *watchdog.Watchdog
 	closers   []io.Closer // in order of opening
 	lost      error       // what is missing from the restored state
 }
 
-// Incomplete returns what the state machine could not restore during Open, or nil.
+// Incomplete returns an error describing the data that the state machine could not restore during
+// Open, or nil.
 func (s *Stores) Incomplete() error { return s.lost }
 
 // RaftStarted tells the watchdog that Raft is running, so that it withholds the store errors on

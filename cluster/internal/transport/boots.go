@@ -14,7 +14,8 @@ func (s *Streams) recordHandshake(m peer.Member, boot [16]byte, known uint64) {
 	defer s.mu.Unlock()
 	boots := m.Boots
 	// Handshakes with the same process can be handled out of order, and a newer one may already
-	// have raised known without having been recorded here. Neither makes the peer stale.
+	// have raised the highest known counter without having been recorded here. Neither case means
+	// that the peer's data directory is outdated.
 	if s.bootIDs[m.Server] == boot {
 		if boots = max(boots, s.counters[m.Server]); !s.stale[m.Server] {
 			boots = max(boots, known)

@@ -39,7 +39,7 @@ type progressConn struct {
 
 	// inRequest and readErr belong to the single goroutine that serves an inbound connection.
 	inRequest bool
-	readErr   error      // sticky, so that Raft's draining of a failed snapshot does not wait again
+	readErr   error      // returned by all later reads, so that Raft does not wait again to drain a failed snapshot
 	mu        sync.Mutex // guards deadline
 	deadline  time.Time  // for reading the response; zero for none
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A snapshot install runs on the receiver's main Raft goroutine, which can neither vote nor shut
-// down meanwhile.
+// A stalled transfer must fail, because a snapshot install runs on the receiver's main Raft
+// goroutine, which can neither vote nor shut down meanwhile.
 func TestRule20StalledTransferFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -40,7 +40,8 @@ func TestRule20StalledTransferFails(t *testing.T) {
 	})
 }
 
-// Raft allows 5 s for an RPC regardless of its size.
+// A slow transfer must continue while it makes progress, although Raft allows only 5 s for an RPC
+// regardless of its size.
 func TestRule20SlowTransferContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()

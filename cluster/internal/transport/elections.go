@@ -24,8 +24,8 @@ type Eligibility struct {
 	// Incomplete means that the log is intact but the state lacks messages. The node votes, but
 	// runs for election only if Leaderless is set.
 	Incomplete atomic.Bool
-	// Leaderless means that there has been no leader for a while, so the other nodes may need this
-	// node's log.
+	// Leaderless means that there has been no leader for a while. A node with missing messages may
+	// then run for election, because the other nodes may need its log.
 	Leaderless atomic.Bool
 }
 
@@ -75,8 +75,8 @@ func (t *Transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args
 }
 
 // retryDeadConns repeats an RPC that failed on a dead pooled connection. Raft's transport keeps
-// pooled connections after the peer's process has exited, and each would otherwise cost one
-// election.
+// pooled connections after the peer's process has exited, and each would otherwise make one
+// election fail.
 func (t *Transport) retryDeadConns(call func() error) error {
 	for retries := maxPool; ; retries-- {
 		err := call()
@@ -102,8 +102,8 @@ func (t *Transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *ra
 	if err := t.checkVote(string(id)); err != nil {
 		return err
 	}
-	// Probe first. Raft accepts no entries until this call returns, and Dial would keep retrying a
-	// server that has just crashed.
+	// Check first that the server is reachable. Raft accepts no entries until this call returns,
+	// and Dial would keep retrying a server that has just crashed.
 	if err := t.streams.Probe(string(to)); err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func TestRule18QuarantineBlocksInboundElectionRPCs(t *testing.T) {
 	tr := &Transport{streams: newTestStreams(t), rpcs: make(chan raft.RPC), opt: Options{
 		Raft: func() RaftState { return emptyNode{} }, Log: emptyNode{}, Eligibility: &eligibility,
 	}}
-	go func() { (<-tr.rpcs).RespChan <- raft.RPCResponse{} }() // answers waitIdle before the install
+	go func() { (<-tr.rpcs).RespChan <- raft.RPCResponse{} }() // answer the no-op RPC that the transport sends before an install
 	for _, c := range []any{&raft.RequestVoteRequest{}, &raft.RequestPreVoteRequest{}, &raft.TimeoutNowRequest{}} {
 		answer := make(chan raft.RPCResponse, 1)
 		if tr.filter(&raft.RPC{Command: c, RespChan: answer}) {

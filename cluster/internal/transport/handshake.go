@@ -153,7 +153,7 @@ func (s *Streams) Open(ctx context.Context, server string, kind Kind) (net.Conn,
 	}
 	s.recordHandshake(w.From.Member(), w.Boot, known)
 	s.mu.Lock()
-	s.announced[server] = self.Boots // bounded by the address book, which contains server
+	s.announced[server] = self.Boots // the map stays bounded, because server is in the bounded address book
 	s.mu.Unlock()
 	if w.Known > s.opt.Identity.Get().Boots {
 		s.opt.Membership.Outdated(w.Known, w.From.NodeID)
@@ -176,7 +176,8 @@ func (s *Streams) handshake(c net.Conn, server string, kind Kind, self peer.Memb
 	if w.From.ClusterID != s.opt.Identity.Get().ClusterID {
 		return w, &RefusedError{Server: server, Reason: "the accepting node belongs to cluster " + w.From.ClusterID}
 	}
-	// Not a RefusedError: Dial keeps trying, and reaches the peer as soon as it is upgraded.
+	// Do not return a RefusedError here, so that Dial keeps retrying and reaches the peer as soon
+	// as it is upgraded.
 	if err := s.opt.Membership.CheckPeer(w.From.Member()); err != nil {
 		s.logRefusal(c, w.From.Member(), err.Error())
 		return w, err

@@ -47,7 +47,8 @@ func (r *rejectingPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.Appe
 func (r *rejectingPipeline) Consumer() <-chan raft.AppendFuture { return r.responses }
 func (r *rejectingPipeline) Close() error                       { close(r.closed); return nil }
 
-// Like Raft, the test reads one response and keeps sending.
+// Like Raft, the test stops reading after the first failed response but keeps sending. The sender
+// must get an error instead of blocking.
 func TestFailedPipelineUnblocksSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &rejectingPipeline{sent: make(chan raft.AppendFuture), responses: make(chan raft.AppendFuture), closed: make(chan struct{})}

@@ -42,7 +42,7 @@ const (
 	statusRefused = 1
 )
 
-// hello is the body of the dialer's preface.
+// hello is the body of the handshake message that the dialing node sends.
 type hello struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
@@ -51,7 +51,7 @@ type hello struct {
 	Boot     [16]byte
 }
 
-// welcome is the body of the listener's answer.
+// welcome is the body of the accepting node's reply in the handshake.
 type welcome struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
@@ -63,8 +63,8 @@ type welcome struct {
 
 var errPreface = errors.New("not a connection from a Warren node")
 
-// ReadCaller reads a connection's preface and returns the dialer's node ID and, even on error, all
-// bytes consumed.
+// ReadCaller reads the first handshake message of a connection and returns the dialer's node ID. It
+// also returns all bytes that it consumed, even on error.
 func ReadCaller(r io.Reader) (nodeID string, read []byte, err error) {
 	var b bytes.Buffer
 	var h hello
@@ -72,8 +72,8 @@ func ReadCaller(r io.Reader) (nodeID string, read []byte, err error) {
 	return h.From.NodeID, b.Bytes(), err
 }
 
-// writePreface writes one handshake message. tag is the stream kind in a preface and the status in
-// an answer.
+// writePreface writes one handshake message. tag is the stream kind in the dialer's message and the
+// status in the reply.
 func writePreface(w io.Writer, tag byte, body any) error {
 	b, err := msgpack.Marshal(body)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// readsPerSecond splits one second's budget into small reads, which keeps each wait short.
+// readsPerSecond is the number of reads into which one second's worth of bytes is split, which
+// keeps each wait short.
 const readsPerSecond = 16
 
 // rateLimiter limits the combined throughput of its readers. It is safe for concurrent use.

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// refusalRecheckDelay separates the two dials of RefusesConnections.
+	// refusalRecheckDelay is the pause between the two dials that check whether a peer's process
+	// has exited.
 	refusalRecheckDelay = 5 * time.Millisecond
 	// MaxHandshakes bounds the inbound connections that have not completed the handshake.
 	MaxHandshakes = 128
@@ -26,7 +27,7 @@ const (
 	// for up to 10 s. Retrying inside Dial avoids that, so a restarted server is reached at once.
 	dialRetryWindow    = 30 * time.Second
 	dialRetryDelay     = 100 * time.Millisecond
-	refusalLogInterval = 10 * time.Second // between log lines for the same reason
+	refusalLogInterval = 10 * time.Second // minimum time between logs of refusals with the same reason
 )
 
 // Network opens the connections of the Raft port.
@@ -34,8 +35,8 @@ type Network interface {
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Membership is what the transport needs to know about the node's place in the cluster, and the
-// events that it reports. The methods are called concurrently, with no transport lock held.
+// Membership tells the transport about the node's place in the cluster, and receives the
+// transport's events. The methods are called concurrently, with no transport lock held.
 type Membership interface {
 	// Self returns this node as it is advertised to its peers.
 	Self() peer.Member
@@ -50,7 +51,8 @@ type Membership interface {
 
 	// Joined is called when this node has adopted the cluster ID of a dialing node.
 	Joined()
-	// Outdated is called when the node seenBy knows a higher boot counter for this node.
+	// Outdated is called when the peer seenBy knows a higher boot counter for this node, which
+	// means that this node runs on an old copy of its data directory.
 	Outdated(known uint64, seenBy string)
 	// Disconnected is called when the last inbound Raft connection from a server ends.
 	Disconnected(server string)
@@ -83,7 +85,7 @@ type Streams struct {
 	serveRaft func(net.Conn)  // set by New
 
 	handshakes      chan struct{}  // semaphore for inbound handshakes
-	awaitingPreface *connlimit.Set // inbound connections that have not sent their preface
+	awaitingPreface *connlimit.Set // inbound connections that have not sent their handshake message
 	renewed         chan struct{}  // see BootIDsChanged
 	invalidLog      ratelog.Limiter
 	acceptLog       ratelog.Limiter
@@ -96,7 +98,7 @@ type Streams struct {
 	// These maps are keyed by the peer's server ID.
 	inbound   map[string]int      // number of open inbound Raft connections
 	bootIDs   map[string][16]byte // boot ID of the peer's current process
-	counters  map[string]uint64   // highest boot counter of that process
+	counters  map[string]uint64   // highest boot counter reported by the peer's current process
 	announced map[string]uint64   // this node's boot counter as last sent to the peer
 	stale     map[string]bool     // the peer runs on an outdated data directory (rule 18)
 
@@ -147,8 +149,8 @@ func (s *Streams) Serve() {
 				continue
 			}
 		}
-		// Connections without a preface hold at most half of the slots, so the select below waits
-		// only for real handshakes.
+		// Connections that have not sent their handshake message hold at most half of the handshake
+		// slots, so the select below waits only for handshakes that are making progress.
 		s.awaitingPreface.Add(c)
 		select {
 		case s.handshakes <- struct{}{}:

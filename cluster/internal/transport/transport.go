@@ -53,12 +53,12 @@ type Transport struct {
 	opt     Options
 	streams *Streams
 
-	heartbeat atomic.Pointer[func(raft.RPC)] // the heartbeat fast path
+	heartbeat atomic.Pointer[func(raft.RPC)] // answers heartbeats without Raft's main goroutine
 	incoming  chan raft.RPC                  // RPCs from peers, before filtering
 	local     chan raft.RPC                  // TimeoutNow requests from StartElection
 	rpcs      chan raft.RPC                  // read by Raft
 
-	leaderCommit atomic.Uint64 // see LeaderCommit
+	leaderCommit atomic.Uint64 // highest commit index that a leader has reported since startup
 	leaderTerm   atomic.Uint64 // highest term of an append or install since startup; 0 if none
 	rate         rateLimiter   // for outbound snapshots
 	retention    retentionLeases
@@ -191,7 +191,7 @@ func (t *Transport) observeLeader(term, commit uint64) {
 }
 
 // AppendEntries sends an append and records the contact with the follower. Pipelined appends bypass
-// this method, but heartbeats use it, which is enough for the lease.
+// this method, but heartbeats use it, which is enough to keep the leader lease valid.
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
 	if err := t.prepareAppend(args); err != nil {
