@@ -40,7 +40,8 @@ func TestDeliveryTagsCountUpPerChannel(t *testing.T) {
 	}
 }
 
-// settleMethods builds each of the methods that settle a delivery.
+// settleMethods maps "ack", "nack" and "reject" to functions that build that method for a delivery
+// tag.
 var settleMethods = map[string]func(tag uint64) amqp091.Method{
 	"ack":    func(tag uint64) amqp091.Method { return &amqp091.BasicAck{DeliveryTag: tag} },
 	"nack":   func(tag uint64) amqp091.Method { return &amqp091.BasicNack{DeliveryTag: tag, Requeue: true} },
@@ -54,14 +55,14 @@ func TestUnknownDeliveryTagClosesChannel(t *testing.T) {
 	for kind, settle := range settleMethods {
 		ch.Refused(settle(99), amqp091.PreconditionFailed, "unknown delivery tag 99")
 		d := ch.MustGet(q)
-		other.Refused(settle(d.Tag), amqp091.PreconditionFailed, "unknown delivery tag 1") // another channel's tag
+		other.Refused(settle(d.Tag), amqp091.PreconditionFailed, "unknown delivery tag 1") // the tag belongs to another channel
 		ch.Send(settle(d.Tag))
-		ch.Refused(settle(d.Tag), amqp091.PreconditionFailed, "unknown delivery tag 1") // already settled
+		ch.Refused(settle(d.Tag), amqp091.PreconditionFailed, "unknown delivery tag 1") // the tag was already used
 		if kind == "ack" {
 			c.Fill(q, "m")
 		}
 		ch.Get(q, true)
-		ch.Refused(settle(1), amqp091.PreconditionFailed, "unknown delivery tag 1") // a no-ack delivery
+		ch.Refused(settle(1), amqp091.PreconditionFailed, "unknown delivery tag 1") // delivered in no-ack mode
 		c.Fill(q, "m")
 	}
 }
@@ -236,7 +237,7 @@ func TestQuorumQueueCountsDeliveries(t *testing.T) {
 			t.Errorf("got message ID %q, want id", id)
 		}
 	}
-	// Deliveries to a consumer carry the count too.
+	// Deliveries to a consumer carry x-delivery-count too, like those from basic.get.
 	ch.Leave()
 	ch.Reopen()
 	ch.Consume(q, "t")

@@ -55,7 +55,8 @@ func expectBlocked(c *amqptest.Conn) {
 	}
 }
 
-// dial connects to the node and opens channel 1. Nil capabilities announce all of them.
+// dial connects to the node and opens channel 1. If capabilities is nil, the client announces every
+// capability.
 func (a *alarmNode) dial(t *testing.T, capabilities amqp091.Map) (*amqptest.Conn, *amqptest.Channel) {
 	t.Helper()
 	c := amqptest.DialWith(t, a.AMQPAddr(), amqptest.Options{Capabilities: capabilities})
@@ -92,7 +93,7 @@ func TestBlockedIsSentOnFirstPublishOfAlarm(t *testing.T) {
 	c, ch := node.dial(t, nil)
 	q := ch.Queue("q")
 	ch.Confirm()
-	for i := range uint64(2) { // a second alarm is reported again
+	for i := range uint64(2) { // the second round checks that a later alarm is reported too
 		node.setAlarm(t, true)
 		ch.Put("", q, "1")
 		expectBlocked(c)
@@ -102,7 +103,7 @@ func TestBlockedIsSentOnFirstPublishOfAlarm(t *testing.T) {
 			t.Fatalf("the queue grew to %d messages during the alarm", n)
 		}
 		node.setAlarm(t, false)
-		c.Expect(0, amqp091.ConnectionUnblockedID) // no second connection.blocked precedes it
+		c.Expect(0, amqp091.ConnectionUnblockedID) // also checks that connection.blocked was not sent a second time
 		ch.Settled(2*i+1, 2*i+2)
 	}
 }
@@ -269,7 +270,7 @@ func TestBlockedIsSentToThrottledClient(t *testing.T) {
 	c, ch := node.dial(t, nil)
 	q := ch.Queue("q")
 	ch.Confirm()
-	node.used.Store(999) // just below the limit, which throttles publishers heavily
+	node.used.Store(999) // memory use just below the limit makes the broker throttle publishers heavily
 	for n := uint64(1); ; n++ {
 		if n > 4096 {
 			t.Skip("publishes were never throttled on this machine")

@@ -15,14 +15,15 @@ const arenaBytes = 64 << 10
 type arena struct {
 	memory [arenaBytes]byte
 	used   int
-	refs   atomic.Int64 // publishes without a result, plus one for the reader
-	pinned atomic.Bool  // may still be referenced, so it must not return to the pool
+	refs   atomic.Int64 // number of its publishes that await a result, plus one while the connection is filling it
+	pinned atomic.Bool  // true if its memory may still be in use when refs reaches zero, so it must not be reused
 }
 
 var arenaPool = sync.Pool{New: func() any { return new(arena) }}
 
-// allocate returns an empty slice with the given capacity for amqp091.Content. Small allocations of
-// a busy connection come from its arena.
+// allocate returns an empty slice with the given capacity, in which amqp091.Content stores an
+// incoming message. While the connection is busy, small slices come from its pooled memory block
+// (its arena) instead of the heap.
 func (n *connection) allocate(size int) []byte {
 	if !n.reader.Busy() || size > arenaBytes/4 {
 		return make([]byte, 0, size)
@@ -42,8 +43,9 @@ func (n *connection) allocate(size int) []byte {
 	return a.memory[a.used-size : a.used-size : a.used]
 }
 
-// releaseArena submits the batched publishes and drops the reader's reference to the current arena.
-// The arena is not reused if it may hold an incomplete message.
+// releaseArena submits the batched publishes and stops allocating from the connection's current
+// pooled memory block (its arena). The arena is not reused if it may hold a partly received
+// message.
 func (n *connection) releaseArena() {
 	n.flush()
 	if a := n.arena; a != nil {
@@ -55,8 +57,9 @@ func (n *connection) releaseArena() {
 	}
 }
 
-// pinArena prevents reuse of the current arena, because one of its messages may be read after it
-// has been written to the log.
+// pinArena keeps the connection's current pooled memory block (its arena) from being reused,
+// because one of the messages in it may still be read after that message is written to the Raft
+// log.
 func (n *connection) pinArena() {
 	if n.arena != nil {
 		n.arena.pinned.Store(true)
@@ -69,7 +72,8 @@ func (a *arena) release(publishes int64) {
 	}
 }
 
-// arenaCompleter completes a channel's publishes and releases their references to an arena.
+// arenaCompleter receives the results of publishes whose messages are stored in a pooled memory
+// block (an arena). It passes each result to the channel and releases one reference to the arena.
 type arenaCompleter struct {
 	*channel
 	arena *arena

@@ -84,8 +84,8 @@ func TestQuorumQueueRejectsClassicArguments(t *testing.T) {
 	}
 }
 
-// The restriction applies only to an explicit classic type. A queue without a type accepts every
-// combination.
+// Quorum queue arguments are rejected only if x-queue-type is explicitly classic. A queue declared
+// without a type accepts both classic and quorum arguments.
 func TestClassicQueueRejectsQuorumArguments(t *testing.T) {
 	_, ch := begin(t)
 	q := name(t, "q")
@@ -112,7 +112,7 @@ func TestUnknownQueueArgumentsAreIgnored(t *testing.T) {
 		{Queue: name(t, "Q"), Durable: true, Arguments: table(t, amqp091.Map{"x-made-up": "v", "x-queue-type": "quorum"})}} {
 		ch.Declare(q)
 	}
-	// Unknown arguments are not compared.
+	// Redeclaring a queue with a different value for an unknown argument succeeds.
 	ch.Declare(&amqp091.QueueDeclare{Queue: name(t, "K"), Arguments: table(t, amqp091.Map{"x-made-up": int32(1)})})
 }
 

@@ -20,7 +20,7 @@ func TestBadInputConsumerNeverReads(t *testing.T) {
 	const messages = 64
 	filler.Fill(q, strings.Split(strings.Repeat(strings.Repeat("x", 1<<20)+",", messages-1)+strings.Repeat("x", 1<<20), ",")...)
 	filler.Cut()
-	full := currentUsage() // includes the queued messages
+	full := currentUsage() // this baseline includes the memory of the queued messages
 	nonReader := amqptest.DialWith(t, v.address, amqptest.Options{Heartbeat: 1})
 	ch := nonReader.Channel(1)
 	ch.Send(&amqp091.BasicConsume{Queue: q, ConsumerTag: "t"})

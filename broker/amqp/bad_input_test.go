@@ -230,7 +230,7 @@ func TestBadInputDeepAndHugeTables(t *testing.T) {
 	v.expectClose(openChannelOne, declare(append([]byte("\x01a"), array...)), amqp091.SyntaxError)
 	v.address = large
 	v.expectClose(openChannelOne, declare(bytes.Repeat([]byte("\x00V"), 1_000_000)), amqp091.SyntaxError)
-	// The same limit applies to message headers.
+	// The limit on table nesting also applies to message headers.
 	properties := []byte{0x20, 0, byte(len(deep) >> 24), byte(len(deep) >> 16), byte(len(deep) >> 8), byte(len(deep))}
 	v.expectClose(openChannelOne, message(append(properties, deep...)), amqp091.SyntaxError)
 	if d := time.Since(began); d > amqptest.Patience {

@@ -12,7 +12,8 @@ import (
 )
 
 // channel is an AMQP channel, from channel.open until its number can be reused. Requests that wait
-// for the Raft log run in order on the channel's worker, and later requests queue behind them.
+// for the Raft log run in order on a goroutine of the channel (its worker), and later requests
+// queue behind them.
 type channel struct {
 	*broker.Channel
 	number     uint16
@@ -21,8 +22,9 @@ type channel struct {
 	context    context.Context // cancelled when the channel closes
 	cancel     context.CancelFunc
 
-	// publishing is the context of operations that a resource alarm can block. It is cancelled with
-	// the channel, or earlier to abandon those operations.
+	// publishing is the context for operations that a memory or disk alarm can block, such as
+	// publishes and commits. It is cancelled when the channel closes, or earlier to abandon those
+	// operations.
 	publishing     context.Context
 	stopPublishing context.CancelFunc
 
@@ -31,24 +33,24 @@ type channel struct {
 	confirming bool
 	published  uint64        // number of publishes since confirm.select
 	tx         *transaction  // nil unless the channel is transactional
-	closeDone  chan struct{} // nil until the client sends channel.close; closed once it is handled
+	closeDone  chan struct{} // nil until the client sends channel.close; closed once that request has been handled
 
 	txBytes          atomic.Int64 // bytes buffered in the open transaction
 	pendingMandatory atomic.Int32 // mandatory publishes that await their result
 
-	lastQueue string // last declared queue; used only by requests on the worker
+	lastQueue string // name of the last declared queue; accessed only by the goroutine that runs the channel's requests
 	confirms  confirms
 	uploads   uploads
 
-	state atomic.Uint32 // holds a state value and only increases
-	// closeSent is true once the channel's final method is in the write buffer. No frame may follow
-	// that method. Guarded by the Outgoing's lock.
+	state atomic.Uint32 // one of the state constants; it only advances to later states
+	// closeSent is true once channel.close or close-ok is in the write buffer. No further frame may
+	// be sent on the channel. It is guarded by the lock of the connection's write buffer.
 	closeSent bool
 
 	mu              sync.Mutex
 	failure         *amqp091.Error // the exception that closes the channel; guarded by mu
 	deleting        bool           // a queue.delete is in progress; guarded by mu
-	deferredCancels []string       // tags of consumers to cancel after its reply; guarded by mu
+	deferredCancels []string       // consumers whose basic.cancel is sent after the queue.delete reply; guarded by mu
 }
 
 // state is a stage in the life cycle of a channel.
@@ -56,14 +58,14 @@ type state uint32
 
 const (
 	stateOpen state = iota
-	// stateDraining: the client sent channel.close or an invalid request. New frames are discarded,
-	// but earlier requests still run.
+	// stateDraining means that the client sent channel.close or an invalid request. New frames are
+	// discarded, but earlier requests still run.
 	stateDraining
-	// stateFailing: an exception was raised. New frames and queued requests are discarded, and
-	// channel.close is about to be sent.
+	// stateFailing means that a channel exception was raised. New frames and queued requests are
+	// discarded, and channel.close is about to be sent.
 	stateFailing
-	// stateClosing: channel.close or close-ok was sent. Frames are discarded until the client
-	// replies.
+	// stateClosing means that the server sent channel.close or close-ok. Frames are discarded until
+	// the client replies.
 	stateClosing
 )
 
@@ -121,7 +123,7 @@ func (c *channel) enter(s state) bool {
 // markFailed records the exception that closes the channel. It returns false if the channel has
 // already failed or closed.
 func (c *channel) markFailed(x *amqp091.Error) bool {
-	c.mu.Lock() // close must see the state and the failure change together
+	c.mu.Lock() // the lock makes the state and c.failure change together for c.close, which reads both
 	defer c.mu.Unlock()
 	if !c.enter(stateFailing) {
 		return false
@@ -131,11 +133,13 @@ func (c *channel) markFailed(x *amqp091.Error) bool {
 	return true
 }
 
-// enqueue runs a request on the channel's worker after all earlier requests. bytes is the memory
-// that the request retains while queued. The request is skipped if the channel fails first.
+// enqueue schedules a request to run after all earlier requests of the channel. The bytes argument
+// is the memory that the request retains while queued. The request is skipped if the channel fails
+// first.
 func (c *channel) enqueue(bytes int, request func() error) { c.enqueueThen(bytes, request, func() {}) }
 
-// enqueueThen is like enqueue but calls then afterwards, even if the request was skipped.
+// enqueueThen queues a request as enqueue does, and calls the then function after the request has
+// run or been skipped.
 func (c *channel) enqueueThen(bytes int, request func() error, then func()) {
 	c.requests.Do(bytes, func() {
 		defer then()
@@ -145,8 +149,8 @@ func (c *channel) enqueueThen(bytes int, request func() error, then func()) {
 	})
 }
 
-// runOrEnqueue runs a request immediately if the channel's worker is idle, and enqueues it
-// otherwise. A returned error closes the connection.
+// runOrEnqueue runs a request immediately if no earlier request of the channel is queued or
+// running, and enqueues it otherwise. A returned error closes the connection.
 func (c *channel) runOrEnqueue(bytes int, request func() error) error {
 	if c.requests.Busy() {
 		c.enqueue(bytes, request)
@@ -206,8 +210,8 @@ func (c *channel) handleError(err error) {
 	}
 }
 
-// fail closes the channel for a channel-level exception that the reader detected. Requests received
-// earlier run first.
+// fail closes the channel for a channel-level exception that was detected while reading frames.
+// Requests received earlier run first.
 func (c *channel) fail(x *amqp091.Error) {
 	c.connection.flush()
 	c.stopAccepting()
@@ -221,10 +225,10 @@ func (c *channel) stopAccepting() {
 	c.abortBlockedPublishes()
 }
 
-// abortBlockedPublishes abandons the publishes that an alarm blocks on a closing channel, so that
-// the close does not wait for the alarm to clear. Other earlier requests still run.
+// abortBlockedPublishes abandons a closing channel's publishes if a memory or disk alarm blocks
+// them, so that the close does not wait for the alarm to clear. Other earlier requests still run.
 func (c *channel) abortBlockedPublishes() {
-	if c.connection.server.broker.Blocked() { // watch handles an alarm that starts later
+	if c.connection.server.broker.Blocked() { // if an alarm starts later, the connection's watch goroutine aborts them
 		c.stopPublishing()
 	}
 }
@@ -276,8 +280,8 @@ func (c *channel) handleClose() {
 		c.Channel.Close()
 		c.releaseTransactionBytes()
 		c.abandonUploads()
-		// Settled fails if the connection is closing. A close-ok would then wrongly imply that all
-		// requests were applied.
+		// Waiting for earlier requests to be applied fails if the connection is closing. Send no
+		// close-ok in that case, because it would wrongly imply that they were all applied.
 		if n.session.Settled(n.context) != nil {
 			return
 		}
@@ -292,7 +296,8 @@ func (c *channel) handleClose() {
 	})
 }
 
-// sendFinal sends the channel's final method after any pending confirms.
+// sendFinal sends the last method of the channel, channel.close or close-ok, after any pending
+// confirms.
 func (c *channel) sendFinal(m amqp091.Method) {
 	c.connection.out.AppendBehind(func(b []byte) []byte {
 		c.closeSent = true
@@ -300,13 +305,14 @@ func (c *channel) sendFinal(m amqp091.Method) {
 	})
 }
 
-// send appends a method to the write buffer unless the channel's final method is already there.
-// Clients treat a frame on a closed channel as a connection error.
+// send appends a method to the write buffer, unless the server has already sent channel.close or
+// close-ok. Clients treat a frame on a closed channel as a connection error.
 func (c *channel) send(m amqp091.Method) {
 	c.append(func(b []byte) []byte { return m.AppendFrame(b, c.number) })
 }
 
-// append is like send, but calls add to encode the frames, such as a method with content.
+// append calls add to encode frames into the write buffer, such as a method with its content. It
+// does nothing if the server has already sent channel.close or close-ok.
 func (c *channel) append(add func(b []byte) []byte) {
 	c.connection.out.Append(func(b []byte) []byte {
 		if c.closeSent {

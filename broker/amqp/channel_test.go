@@ -55,7 +55,7 @@ func TestChannelCanBeReopened(t *testing.T) {
 		ch.Leave()
 		ch.Reopen()
 	}
-	ch.Send(&amqp091.ChannelClose{ReplyCode: 200}, &amqp091.ChannelOpen{}) // without waiting for close-ok
+	ch.Send(&amqp091.ChannelClose{ReplyCode: 200}, &amqp091.ChannelOpen{}) // reopen without waiting for close-ok
 	ch.Expect(amqp091.ChannelCloseOkID)
 	ch.Expect(amqp091.ChannelOpenOkID)
 	ch.Quiet()
@@ -117,7 +117,7 @@ func TestReopenedChannelHasFreshState(t *testing.T) {
 			}
 		}
 		ch.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "channel is not transactional")
-		ch.Call(&amqp091.TxSelect{}) // would fail if confirm mode had survived
+		ch.Call(&amqp091.TxSelect{}) // would fail if the reopened channel were still in confirm mode
 		ch.Call(&amqp091.QueuePurge{Queue: q})
 		ch.Call(&amqp091.TxRollback{})
 		ch.Leave()

@@ -22,13 +22,15 @@ type closure struct {
 	delay       time.Duration  // time to wait before closing the socket without sending a frame
 }
 
-// disconnected is the closure of a connection whose socket has closed or timed out.
+// disconnected describes how to close a connection whose socket has already closed or timed out:
+// nothing more is sent.
 var disconnected = &closure{}
 
 // errClientClose stops the read loop when the client sends connection.close.
 var errClientClose = errors.New("connection.close")
 
-// closureFor maps the error that stopped the reader to a closure.
+// closureFor decides how to close the connection, given the error that stopped it from reading
+// frames.
 func (n *connection) closureFor(err error) *closure {
 	var e *amqp091.Error
 	switch {

@@ -129,7 +129,7 @@ func TestFollowerCrashReleasesItsClients(t *testing.T) {
 }
 
 // publishUntilClosed publishes numbered messages asynchronously until the connection closes. It
-// returns the number sent and the length of the confirmed prefix.
+// returns how many were sent, and how many were confirmed without a gap, counting from the first.
 func publishUntilClosed(ch *amqptest.Channel, queue string, disturb func(sent int)) (sent, confirmed int) {
 	ch.T.Helper()
 	ch.Confirm()
@@ -358,7 +358,7 @@ func TestIsolatedLeaderDoesNotDeliver(t *testing.T) {
 			other.PutWith("", q, text, persistent)
 		}
 		other.ExpectDepth(q, 4)
-		ch.Ack(1, false) // frees credit on a leader that cannot commit
+		ch.Ack(1, false) // makes room under the prefetch limit, but the isolated leader cannot commit a delivery
 		for _, m := range readUntilClosed(ch.Conn) {
 			if m.ID() == amqp091.BasicDeliverID {
 				t.Error("the isolated leader delivered a message")

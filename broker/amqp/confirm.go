@@ -13,12 +13,12 @@ type confirms struct {
 	channel *channel
 
 	mu         sync.Mutex
-	contiguous uint64 // all publishes up to this number are confirmed or listed in due; guarded by mu
-	// outOfOrder holds the settled numbers above contiguous. The session's limit on publishes in
-	// flight bounds its size. Guarded by mu.
+	contiguous uint64 // every publish up to this number has a confirm that is sent or queued; guarded by mu
+	// outOfOrder holds the numbers of publishes whose result arrived while an earlier publish still
+	// had none. The session's limit on publishes in flight bounds its size. Guarded by mu.
 	outOfOrder map[uint64]struct{}
 	due        []confirm // frames not yet written; guarded by mu
-	pending    bool      // the writer will call AppendPending; guarded by mu
+	pending    bool      // the writer goroutine has been asked to collect the unsent confirms; guarded by mu
 }
 
 // confirm is a basic.ack or basic.nack frame to be sent.

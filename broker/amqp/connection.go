@@ -14,9 +14,9 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// connection is the server side of one AMQP connection. The goroutine that calls run reads frames,
-// and the Outgoing's goroutine writes them. Each channel runs slow requests on its own worker, so
-// that channels do not delay each other.
+// connection is the server side of one AMQP connection. The goroutine that calls run (the reader)
+// reads frames, and a second goroutine (the writer) writes them. Each channel runs slow requests on
+// its own goroutine, so that channels do not delay each other.
 type connection struct {
 	server  *Server
 	conn    net.Conn
@@ -25,7 +25,7 @@ type connection struct {
 	out     *broker.Outgoing
 	context context.Context // cancelled when the connection closes or raises an exception
 	cancel  context.CancelFunc
-	work    sync.WaitGroup // tracks the writer, the watcher and the channel workers
+	work    sync.WaitGroup // tracks the goroutines that write frames, run watch and run channel requests
 
 	// These fields are set during the handshake and are constant afterwards.
 	peer       clientInfo
@@ -37,30 +37,30 @@ type connection struct {
 	// Only the reader goroutine uses these fields.
 	partialBytes  int    // buffered bytes of incomplete message bodies
 	reportedBytes int    // partialBytes+retainedBytes as last reported to the session
-	retainedBytes int    // bytes of incomplete uploads retained for basic.return
-	lastUpload    uint64 // last upload number assigned
+	retainedBytes int    // bytes of partly received large bodies that are kept in case of basic.return
+	lastUpload    uint64 // number assigned to the latest body that is sent to the Raft log in parts
 	batch         publishBatch
 
-	arena              *arena // current arena; nil until a message needs one
-	frameInArena       bool   // the frame being read was given arena memory
-	incompleteInArenas int    // incomplete messages stored in arenas
+	arena              *arena // pooled memory for incoming messages; nil until a message needs it
+	frameInArena       bool   // the frame being read is stored in pooled memory (an arena)
+	incompleteInArenas int    // number of partly received messages stored in pooled memory (arenas)
 	names              amqp091.Strings
 
 	allocateFunc func(int) []byte // n.allocate, bound once to avoid an allocation per message
 
 	waiting *broker.Waiting
-	queued  atomic.Int64 // publishes queued on channel workers
+	queued  atomic.Int64 // number of publishes waiting in the channels' request queues
 	txBytes atomic.Int64 // bytes published in uncommitted transactions
 
 	deliverable    context.Context // cancelled when the client can no longer receive messages
 	stopDeliveries context.CancelFunc
 
 	mu       sync.Mutex
-	channels map[uint16]*channel // only the reader adds entries; guarded by mu
-	failure  *amqp091.Error      // exception raised outside the reader; guarded by mu
+	channels map[uint16]*channel // open channels by number; only the reader goroutine adds entries; guarded by mu
+	failure  *amqp091.Error      // exception raised by a goroutine other than the reader; guarded by mu
 	blocked  bool                // the client was sent connection.blocked; guarded by mu
-	draining bool                // reading has stopped, queued requests still run; guarded by mu
-	finished bool                // no goroutine may be added to work; guarded by mu
+	draining bool                // reading has stopped, but queued requests still run; guarded by mu
+	finished bool                // the connection has closed, so no more goroutines may start; guarded by mu
 }
 
 func newConnection(s *Server, c net.Conn) *connection {
@@ -80,7 +80,7 @@ func (n *connection) run() {
 	n.work.Go(func() {
 		defer close(written)
 		if n.out.Run() != nil {
-			n.cancel() // the reader may be waiting for a blocked publish
+			n.cancel() // wakes the reader goroutine, which may be waiting for a blocked publish
 			_ = n.conn.Close()
 		}
 	})
@@ -101,7 +101,8 @@ func (n *connection) run() {
 		n.drainRequests()
 	}
 	n.cancel()
-	// If the release failed, close-ok would wrongly imply that all requests were applied.
+	// If the session could not be released cleanly, send an exception instead of close-ok, which
+	// would wrongly imply that all of the client's requests were applied.
 	if err := n.release(); err != nil && end.byClient {
 		end = &closure{exception: forcedException(leaderChanged)}
 	}
@@ -139,7 +140,7 @@ func (n *connection) drainRequests() {
 	n.draining = true
 	channels := slices.Collect(maps.Values(n.channels))
 	n.mu.Unlock()
-	if n.server.broker.Blocked() { // watch handles an alarm that starts later
+	if n.server.broker.Blocked() { // if an alarm starts later, the watch goroutine aborts the blocked publishes
 		n.abortBlockedPublishes()
 	}
 	for _, c := range channels {
@@ -161,7 +162,8 @@ func (n *connection) abortBlockedPublishes() {
 	}
 }
 
-// spawn runs f in a goroutine that run waits for. It does nothing once the connection has closed.
+// spawn runs f in a new goroutine, which the connection waits for when it closes. It does nothing
+// once the connection has closed.
 func (n *connection) spawn(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -256,7 +258,7 @@ func (n *connection) block(reason string) {
 		n.send(0, &amqp091.ConnectionBlocked{Reason: reason})
 	}
 	n.mu.Unlock()
-	if !n.server.broker.Blocked() { // watch may already have seen the alarm clear
+	if !n.server.broker.Blocked() { // the alarm may have cleared already, and the watch goroutine would not notice again
 		n.unblock()
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/warrenmq/warren/broker"
 )
 
-// An alarm may clear between the reader's check in publish and its call of block. The client must
-// not be left marked as blocked.
+// An alarm may clear after a publish has found it active but before connection.blocked is sent. The
+// client must not be left marked as blocked.
 func TestClientIsNotLeftBlockedAfterAlarmClears(t *testing.T) {
 	client, end := net.Pipe()
 	defer client.Close()
 	defer end.Close()
-	b := broker.New(broker.Config{}) // no alarm, so watch would be waiting for the next change
+	b := broker.New(broker.Config{}) // no alarm is active, as if it had just cleared
 	n := &connection{server: &Server{broker: b}, out: broker.NewOutgoing(end, func() {})}
 	n.peer.blockedNotify = true
 	n.block(b.ShortOf())

@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// rejectKind returns the settlement for a basic.reject or basic.nack with the given requeue flag.
+// rejectKind maps the requeue flag of basic.reject or basic.nack to the state machine's action:
+// requeue the message or reject it.
 func rejectKind(requeue bool) fsm.SettleKind {
 	if requeue {
 		return fsm.Return

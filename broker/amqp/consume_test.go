@@ -344,8 +344,8 @@ func TestDisconnectDuringGetRequeuesPromptly(t *testing.T) {
 			ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, ConsumerTag: "t", NoAck: true})
 			ch.ExpectBodies("held")
 			ch.Call(&amqp091.BasicCancel{ConsumerTag: "t"})
-			// The bound is just below the 10 s cleanup timeout, which would requeue the message
-			// anyway.
+			// The 9 s limit is just below the broker's 10 s timeout for cleaning up a closed
+			// connection, after which the message would be requeued anyway.
 			if took := time.Since(began); took > 9*time.Second {
 				t.Fatalf("requeueing the message took %v", took)
 			}

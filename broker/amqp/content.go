@@ -10,12 +10,15 @@ import (
 
 // Limits on messages that are being received, in bytes.
 const (
-	// partBytes is how much of a large body is buffered before it is sent to the log as a part.
+	// partBytes is how much of a large message body is buffered before those bytes are sent to the
+	// Raft log as one part of the body.
 	partBytes = 256 << 10
-	// maxPartialBytes limits a connection's buffered incomplete bodies. Above it, bodies of any
-	// size are sent to the log in parts.
+	// maxPartialBytes limits the total size of the partly received bodies that a connection
+	// buffers. Above this limit, even small bodies are sent to the Raft log in parts.
 	maxPartialBytes = 16 << 20
-	// maxRetainedBytes limits the incomplete uploads that a connection retains for basic.return.
+	// maxRetainedBytes limits the memory that a connection uses for copies of large, partly
+	// received mandatory messages. The copies are kept in case the messages must be sent back with
+	// basic.return.
 	maxRetainedBytes = 256 << 20
 )
 
@@ -25,10 +28,10 @@ type incoming struct {
 	amqp091.Content
 	exchange, key        string
 	mandatory, immediate bool
-	upload               uint64 // upload number; 0 if the body is inline
+	upload               uint64 // identifies a body that is sent to the Raft log in parts; 0 if it is sent whole
 	uploaded             uint64 // bytes sent to the log so far
-	retained             []byte // copy of an uploaded mandatory body, for basic.return
-	inArena              bool   // the message is stored in one of the connection's arenas
+	retained             []byte // copy of a mandatory message's body parts, kept in case of basic.return
+	inArena              bool   // the message is stored in the connection's pooled memory (an arena)
 }
 
 // beginMessage starts receiving the message announced by basic.publish.
@@ -47,8 +50,8 @@ func (c *channel) discardMessage() {
 	c.incoming = incoming{}
 }
 
-// untrackArenaUse removes a completed or discarded message from the connection's count of
-// incomplete messages in arenas.
+// untrackArenaUse removes a completed or discarded message from the connection's count of partly
+// received messages that are stored in pooled memory (arenas).
 func (c *channel) untrackArenaUse() {
 	if c.incoming.inArena {
 		c.connection.incompleteInArenas--
@@ -70,7 +73,8 @@ func (c *channel) readContent(f amqp091.Frame) error {
 		return c.finishMessage()
 	case err != nil:
 		return c.failContent(err)
-	// Direct replies bypass the log, so they are buffered whole.
+	// Replies sent through direct reply-to bypass the Raft log, so they are buffered whole instead
+	// of being sent in parts.
 	case broker.IsReply(m.exchange, m.key) && n.partialBytes <= maxPartialBytes+int(m.MaxBytes):
 	case n.partialBytes > maxPartialBytes && len(m.Body) > 0, m.Size > fsm.MaxInlineBody && len(m.Body) >= partBytes:
 		return c.sendPart()
@@ -116,7 +120,7 @@ func (c *channel) sendPart() error {
 	if n.server.broker.Blocked() {
 		n.block(n.server.broker.ShortOf())
 	}
-	c.enqueue(len(part), send) // not on the reader: BodyPart waits while blocked or throttled
+	c.enqueue(len(part), send) // queued so that reading continues while sending the part is blocked or throttled
 	return nil
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// An earlier request may fail the channel just as the last frame of a message is read. The
-// message's bytes must be subtracted exactly once, because the count decides which incomplete
-// bodies stay in memory.
+// An earlier request may fail the channel just as the last frame of a message is read. The message
+// must then be subtracted exactly once from the connection's count of buffered body bytes, because
+// that count decides which incomplete bodies stay in memory.
 func TestFailingChannelReleasesMessageBytesOnce(t *testing.T) {
 	n := newConnection(&Server{broker: broker.New(broker.Config{})}, nil)
 	n.reader = amqp091.NewReader(bytes.NewReader(amqp091.AppendContent(nil, 1, nil, make([]byte, 5000), amqp091.MinFrameMax)), amqp091.MinFrameMax)

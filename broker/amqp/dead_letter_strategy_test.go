@@ -55,7 +55,7 @@ func TestDropHeadDisablesAtLeastOnceDeadLettering(t *testing.T) {
 	marker := declareQueue(ch, "marker", amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": marks})
 	ch.Put("", marker, "marker")
 	reject(ch, marker)
-	await(ch, marks) // the earlier dead letter has been processed by now
+	await(ch, marks) // once the marker arrives, the earlier dead letter has been processed
 	ch.Exchange(x, "fanout")
 	defer func() { ch.Call(&amqp091.ExchangeDelete{Exchange: x}) }()
 	dead := declareQueue(ch, "dead", nil)

@@ -221,13 +221,13 @@ func TestAtLeastOnceWaitsForMissingExchange(t *testing.T) {
 	marker := declareQueue(ch, "marker", amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
 	ch.Put("", marker, "marker")
 	reject(ch, marker)
-	if d := await(ch, dead); d.Text() != "marker" { // the earlier dead letters have been processed by now
+	if d := await(ch, dead); d.Text() != "marker" { // once the marker arrives, the earlier dead letters have been processed
 		t.Fatalf("got %q, want marker", d.Text())
 	}
 	ch.Exchange(x, "fanout")
 	defer func() { ch.Call(&amqp091.ExchangeDelete{Exchange: x}) }()
 	ch.Bind(dead, x, "", nil)
-	if d := await(ch, dead); d.Text() != atLeastOnce { // at-least-once retries
+	if d := await(ch, dead); d.Text() != atLeastOnce { // only the at-least-once queue retries its dead letter
 		t.Fatalf("got %q, want the at-least-once dead letter", d.Text())
 	}
 	ch.ExpectDepth(dead, 0)
@@ -302,7 +302,8 @@ func TestDeadLettersKeepOrderAndLargeBodies(t *testing.T) {
 	}
 }
 
-// deadLetterTo returns queue arguments that dead-letter to the queue named to, merged with more.
+// deadLetterTo returns queue arguments that send dead letters to the given queue, merged with the
+// arguments in more.
 func deadLetterTo(to string, more amqp091.Map) amqp091.Map {
 	arguments := amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": to}
 	for k, v := range more {
@@ -311,8 +312,8 @@ func deadLetterTo(to string, more amqp091.Map) amqp091.Map {
 	return arguments
 }
 
-// Retry logic commonly republishes a dead letter with its headers and gives up based on the x-death
-// count.
+// Applications often retry by republishing a dead letter with its headers, and give up when its
+// x-death count gets too high. The count must therefore keep growing across republishes.
 func TestRepublishedDeadLetterKeepsDeathCount(t *testing.T) {
 	_, ch := begin(t)
 	dead := declareQueue(ch, "dead", nil)
@@ -326,7 +327,8 @@ func TestRepublishedDeadLetterKeepsDeathCount(t *testing.T) {
 	}
 }
 
-// Each hop drops a different message, so x-death never shows a cycle.
+// Two full queues dead-letter into each other. Each dead letter pushes a different message out of
+// the other queue, so x-death never shows a cycle. Both length limits must still hold.
 func TestMutuallyDeadLetteringQueuesKeepLimits(t *testing.T) {
 	_, ch := begin(t)
 	one, two := name(t, "one"), name(t, "two")

@@ -188,7 +188,7 @@ func TestDelaysSurviveFailover(t *testing.T) {
 			if n, err := strconv.Atoi(d.Text()); err != nil || n > next {
 				t.Fatalf("got %q, want %d", d.Text(), next)
 			} else if n < next && d.Redelivered {
-				continue // the old leader delivered it but crashed before committing that
+				continue // a duplicate: the old leader delivered the message but crashed before committing the delivery
 			}
 			due := time.Duration(next+1) * every
 			// The cluster's clock may run up to 10% fast.

@@ -5,7 +5,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// The broker delivers messages through these methods. They must not block or call back into it.
+// The broker delivers messages through the connection's broker.Receiver methods. They must not
+// block or call back into the broker.
 var _ broker.Receiver = (*connection)(nil)
 
 // Deliver appends basic.deliver and the message to the write buffer.

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker"
 )
 
-// The channel must fail before Cancelled returns, because the client may close it and reuse its
-// number immediately afterwards.
+// When the broker reports an ack timeout, the channel must fail before the Cancelled callback
+// returns, because the client may close the channel and reuse its number immediately afterwards.
 func TestAckTimeoutFailsChannelSynchronously(t *testing.T) {
 	n := newConnection(&Server{broker: broker.New(broker.Config{})}, nil)
 	c := &channel{number: 1, connection: n, requests: broker.NewRequests(&n.work, n.waiting, func() {}), stopPublishing: func() {}}

@@ -128,7 +128,7 @@ func TestDeleteIfUnusedRejectsBoundExchange(t *testing.T) {
 	ch.Call(&amqp091.QueueUnbind{Queue: q, Exchange: x, RoutingKey: "k"})
 	ch.BindExchange(y, x, "k")
 	ch.Refused(&amqp091.ExchangeDelete{Exchange: x, IfUnused: true}, amqp091.PreconditionFailed, "exchange '"+x+"' in vhost '/' in use")
-	ch.Call(&amqp091.ExchangeDelete{Exchange: y, IfUnused: true}) // being a destination does not count as use
+	ch.Call(&amqp091.ExchangeDelete{Exchange: y, IfUnused: true}) // an exchange that is only the destination of a binding is unused
 	ch.Call(&amqp091.ExchangeDelete{Exchange: x, IfUnused: true})
 	expectNoExchange(ch, y)
 }
@@ -148,7 +148,8 @@ func TestAutoDeleteExchangeIsDeletedWithLastBinding(t *testing.T) {
 	expectExchange(ch, x)
 	ch.Call(&amqp091.QueueUnbind{Queue: q, Exchange: x, RoutingKey: "b"})
 	expectNoExchange(ch, x)
-	// So does removing an exchange binding, and deletions cascade along a chain.
+	// Removing the last exchange-to-exchange binding also deletes an auto-delete exchange, and the
+	// deletions cascade along a chain of such exchanges.
 	first, second := declare(name(t, "first")), declare(name(t, "second"))
 	ch.BindExchange(second, first, "k")
 	ch.Bind(q, second, "k", nil)
@@ -161,7 +162,7 @@ func TestAutoDeleteExchangeIsDeletedWithLastBinding(t *testing.T) {
 	ch.Call(&amqp091.ExchangeUnbind{Destination: y, Source: x, RoutingKey: "k"})
 	expectNoExchange(ch, x)
 	expectExchange(ch, y)
-	// So does deleting the bound queue.
+	// Deleting the only bound queue also deletes an auto-delete exchange.
 	x = declare(name(t, "queue"))
 	ch.Bind(q, x, "a", nil)
 	ch.Bind(q, x, "b", nil)
@@ -173,7 +174,7 @@ func TestUnboundAutoDeleteExchangeSurvives(t *testing.T) {
 	_, ch := begin(t)
 	x, y, q := name(t, "x"), ch.Exchange(name(t, "y"), "direct"), ch.Queue(name(t, "q"))
 	ch.Call(&amqp091.ExchangeDeclare{Exchange: x, Type: "direct", AutoDelete: true})
-	ch.BindExchange(x, y, "k") // being a destination does not count as a binding
+	ch.BindExchange(x, y, "k") // only bindings with x as their source count for auto-delete
 	ch.Call(&amqp091.ExchangeUnbind{Destination: x, Source: y, RoutingKey: "k"})
 	ch.Call(&amqp091.QueueUnbind{Queue: q, Exchange: x, RoutingKey: "k"})
 	ch.Call(&amqp091.QueueDelete{Queue: q})

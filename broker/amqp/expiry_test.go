@@ -34,7 +34,7 @@ func TestOnlyUnusedQueuesExpire(t *testing.T) {
 				t.Fatal("got a message from an empty queue")
 			}
 		}
-		if ch.Exists(quorum) || ch.Exists(left) { // check only once, since a passive declare renews the lease
+		if ch.Exists(quorum) || ch.Exists(left) { // check only once, since each check restarts the queue's x-expires timer
 			t.Fatal("an unused queue did not expire")
 		}
 		ch.Put("amq.direct", left, "unconsumed")
@@ -64,7 +64,8 @@ func TestQueueExpiryDoesNotDeadLetter(t *testing.T) {
 	})
 }
 
-// Symfony Messenger and Laravel redeclare a delay queue before each publish.
+// Symfony Messenger and Laravel redeclare a delay queue before each publish. The queue must not
+// expire while it still holds their messages.
 func TestRedeclaredDelayQueueLosesNothing(t *testing.T) {
 	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		delay, target := name(t, "delay"), name(t, "target")

@@ -202,7 +202,7 @@ func TestOversizedMessageClosesChannel(t *testing.T) {
 
 func TestMalformedMethodArgumentsAreFatal(t *testing.T) {
 	declare := (&amqp091.QueueDeclare{Queue: "q"}).Append(nil)
-	// The string overruns the table.
+	// The table contains a string whose declared length extends past the end of the table.
 	table := &amqp091.QueueDeclare{Queue: "q", Arguments: amqp091.Table("\x01aS\x00\x00\x00\x09x")}
 	consume := (&amqp091.BasicConsume{Queue: "q", ConsumerTag: "tag"}).Append(nil)
 	expectConnectionErrors(t, map[string]badInput{
@@ -287,7 +287,7 @@ func TestAllPropertiesRoundTrip(t *testing.T) {
 			t.Errorf("queue %s: sent properties\n %q, got\n %q", q.Queue, properties, d.Properties)
 		}
 	}
-	// The unused property flag is ignored.
+	// The broker ignores the property flag bit that AMQP assigns to no property.
 	k := name(t, "K")
 	c.Raw(bytes.Join([][]byte{publishFrame(k), header(60, 0, 1, []byte{0, 2}), body("x")}, nil))
 	ch.ExpectDepth(k, 1)

@@ -116,8 +116,8 @@ func (n *connection) readHandshakeMethod() (id amqp091.MethodID, args []byte, er
 	}
 }
 
-// rejectUnexpected logs an unexpected handshake frame and returns a closure that drops the
-// connection without a reply.
+// rejectUnexpected logs an unexpected handshake frame. Its result tells the caller to close the
+// socket after a delay, without a reply.
 func (n *connection) rejectUnexpected(id amqp091.MethodID, state string) *closure {
 	n.server.broker.Refused()
 	n.server.handshakeWarning.Warn(n.server.log, "rejected AMQP connection: unexpected frame during handshake", "peer", n.peerAddr(), "state", state, "method", id.String())

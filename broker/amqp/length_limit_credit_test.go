@@ -125,7 +125,8 @@ func (q *limitedQueue) body(i int) string {
 	return fmt.Sprintf("%8d", i) + strings.Repeat(".", q.size-8)
 }
 
-// publish sends frames and then n messages in one write, and returns how many were nacked.
+// publish sends the given raw frames followed by n messages, all in one write. It returns how many
+// of the messages were nacked.
 func (q *limitedQueue) publish(frames []byte, n int) int {
 	for i := range n {
 		frames = q.publisher.Message(frames, &amqp091.BasicPublish{RoutingKey: []byte(q.name)}, nil, []byte(q.body(q.published+i)))
@@ -155,8 +156,9 @@ func (q *limitedQueue) expectDelivered(n int) {
 	q.receive(q.published-n, n)
 }
 
-// expectCredit sends frames and then more messages than the queue and its consumers can take.
-// Exactly credit of them must be delivered, and the length limit must apply to the rest.
+// expectCredit checks that the consumers can take exactly credit more deliveries. It sends the
+// given raw frames and then more messages than the queue and its consumers can hold. The length
+// limit must apply to the messages that are not delivered.
 func (q *limitedQueue) expectCredit(frames []byte, credit int) {
 	q.t.Helper()
 	const excess = 5
@@ -209,7 +211,8 @@ func TestLimitCountsCreditFreedByEarlierAck(t *testing.T) {
 		q.expectCredit((&amqp091.BasicReject{DeliveryTag: 3}).AppendFrame(nil, 1), 1)
 		q.expectCredit(ackFrame(0, true), 20)
 
-		// Ready messages use the new credit first, which frees capacity in the queue.
+		// When an ack lets the consumer take more messages, the queued ones are delivered first,
+		// which makes room in the queue for new publishes.
 		first := q.published
 		if refused := q.publish(nil, q.limit) + q.publish(ackFrame(0, true), 20); refused != 0 {
 			q.t.Fatalf("%d messages were nacked, want 0", refused)
@@ -238,14 +241,14 @@ func TestLimitAddsUpTheCreditOfConsumers(t *testing.T) {
 		q.consume(5, "b")
 		q.consume(1, "c")
 		q.expectCredit(nil, 36)
-		q.consumer.Qos(10, true) // shared by the three consumers
+		q.consumer.Qos(10, true) // one prefetch limit shared by the three consumers
 		q.expectCredit(ackFrame(0, true), 10)
 		q.consumer.Qos(17, true)
 		q.expectCredit(nil, 7)
 		q.consumer.Ack(0, true)
 		q.consumer.Qos(12, true)
 
-		// Deliveries from another queue use up the channel's credit, too.
+		// Deliveries from another queue also count against the channel's prefetch limit.
 		other := q.consumer.Queue(q.name + "-other")
 		q.consumer.Consume(other, "other")
 		q.consumer.Put("", other, "m")

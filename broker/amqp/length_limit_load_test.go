@@ -121,8 +121,8 @@ func TestLengthLimitPreservesRequeueOrder(t *testing.T) {
 	}
 }
 
-// A fast consumer frees credit while earlier deliveries are still being committed. That credit must
-// not be counted twice, or the queue would exceed its limit.
+// A fast consumer's acks make room under its prefetch limit while earlier deliveries are still
+// being committed. That room must not be counted twice, or the queue would exceed its length limit.
 func TestLengthLimitHoldsWithFastConsumer(t *testing.T) {
 	_, ch := begin(t)
 	q := declareQueue(ch, "q", amqp091.Map{"x-max-length": int32(1), "x-overflow": "reject-publish"})

@@ -178,7 +178,8 @@ func TestRejectPublishNacksAtLimit(t *testing.T) {
 		published++
 		ch.ExpectDepth(free, 1)
 
-		// Without confirms the message is dropped silently. In a transaction, nothing is published.
+		// Without confirms, a publish to the full queue is dropped silently. In a transaction, it
+		// makes the commit fail, and none of the messages is published.
 		silent := c.Channel(uint16(published)) // a new channel number in each iteration
 		silent.Put("", q, "7")
 		silent.Quiet()

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// An alarm blocks a message that is uploaded in parts like any other, while other channels keep
-// working.
+// An alarm also blocks a message so large that it is sent to the Raft log in parts. Other channels
+// keep working meanwhile.
 func TestAlarmBlocksLargeMessage(t *testing.T) {
 	t.Parallel()
 	node := startAlarmNode(t)
@@ -85,7 +85,7 @@ func TestTransactionBytesAreBoundedPerConnection(t *testing.T) {
 	fill(first, 100)
 	fill(second, 40)
 	second.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, "")
-	second.Reopen() // closing the channel released its bytes
+	second.Reopen() // closing the channel released the bytes of its transaction
 	fill(second, 20)
 	second.Call(&amqp091.TxCommit{})
 	first.Call(&amqp091.TxRollback{})

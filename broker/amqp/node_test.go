@@ -22,8 +22,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// against validates the tests themselves by running them against another broker, such as RabbitMQ.
-// Tests that need Warren's internals still use their own node or are skipped.
+// The -against flag validates the tests themselves by running them against another broker, such as
+// RabbitMQ. Tests that need Warren's internals still use their own node or are skipped.
 var against = flag.String("against", "", "run the tests against the broker at this address, which must accept the user guest")
 
 // common is the node that tests share. Each test uses unique names, so they can run in parallel.

@@ -163,7 +163,7 @@ func TestPolicyTTLAppliesToExistingMessages(t *testing.T) {
 		p.set(suffix, fsm.PutPolicy{}, amqp091.Map{"message-ttl": int64(time.Hour / time.Millisecond)})
 		ch.ExpectDepth(q, 298)
 		p.set(suffix, fsm.PutPolicy{Operator: true}, amqp091.Map{"message-ttl": int64(0)})
-		other.Ack(held[0].Tag, false) // messages read ahead for the consumer have expired too
+		other.Ack(held[0].Tag, false) // the consumer gets nothing more: messages already loaded for it have expired too
 		other.Quiet()
 		ch.ExpectDepth(dead, 298)
 		other.Nack(held[1].Tag, true, true)

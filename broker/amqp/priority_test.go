@@ -35,7 +35,7 @@ func TestMaxPriorityOrdersDeliveries(t *testing.T) {
 	if got := ch.MustGet(q); got.Text() != "5/3" {
 		t.Fatalf("got %q, want 5/3", got.Text())
 	}
-	ch.Nack(first.Tag, false, true) // requeued to its original position
+	ch.Nack(first.Tag, false, true) // the message returns to its original position in the queue
 	if got := ch.Drain(q); !slices.Equal(got, []string{"9/1", "5/6", "3/5", "1/2", "1/7", "-1/0", "-1/4"}) {
 		t.Fatalf("got unexpected order %q", got)
 	}

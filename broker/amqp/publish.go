@@ -10,20 +10,23 @@ import (
 )
 
 const (
-	// maxPending is the maximum number of publishes that the reader batches before submitting them.
+	// maxPending is the maximum number of publishes that a connection batches before submitting
+	// them to the broker.
 	maxPending = 256
 	// maxExpiration is the maximum per-message TTL in milliseconds: ten years.
 	maxExpiration = 315_360_000_000
 )
 
-// publishBatch holds consecutive publishes of one channel that the reader has not submitted yet.
+// publishBatch holds consecutive publishes of one channel that have been read but not yet submitted
+// to the broker.
 type publishBatch struct {
 	channel *channel
 	list    []broker.Publication
 }
 
-// publish validates a complete message and submits it. In the common case the message joins the
-// reader's batch; otherwise it goes through publishInOrder.
+// publish validates a complete message and submits it to the broker. In the common case, the
+// message joins the connection's current batch of publishes. Otherwise it is submitted on its own,
+// after the channel's queued requests.
 func (c *channel) publish(m incoming) error {
 	n := c.connection
 	if m.immediate {
@@ -40,7 +43,7 @@ func (c *channel) publish(m incoming) error {
 	if n.server.broker.Blocked() {
 		n.pinArena()
 		n.block(n.server.broker.ShortOf())
-		return c.publishInOrder(p, m.mandatory, m.retained) // waits on the worker, not on the reader
+		return c.publishInOrder(p, m.mandatory, m.retained) // the publish waits in the channel's queue, so reading continues
 	}
 	if m.mandatory || m.upload != 0 || c.tx != nil || c.requests.Busy() || !n.session.LetIn(1) {
 		n.pinArena()
@@ -104,7 +107,7 @@ func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retaine
 	return c.runOrEnqueue(0, publish)
 }
 
-// flush submits the reader's batch of publishes.
+// flush submits the connection's batched publishes to the broker.
 func (n *connection) flush() {
 	if len(n.batch.list) == 0 {
 		return
@@ -115,7 +118,8 @@ func (n *connection) flush() {
 		r.refs.Add(int64(len(n.batch.list)))
 		done = &arenaCompleter{c, r}
 	}
-	// Unlike Publish, Submit does not block the reader if an alarm has started meanwhile.
+	// Use Submit rather than Publish, which would block the goroutine that reads frames if an alarm
+	// has started since these publishes were admitted.
 	err := n.session.Submit(c.context, n.batch.list, done)
 	clear(n.batch.list)
 	n.batch.list = n.batch.list[:0]
@@ -200,8 +204,8 @@ func (c *channel) Complete(number uint64, r fsm.Result) {
 	// sent, and the connection is about to close.
 }
 
-// mandatory is the completer of a mandatory publish. If the message was routed to no queue, it
-// sends basic.return before the confirm.
+// mandatory handles the result of a publish that has the mandatory flag. If the message was routed
+// to no queue, it sends basic.return before the confirm.
 type mandatory struct {
 	channel     *channel
 	publication broker.Publication

@@ -26,7 +26,7 @@ func TestExclusiveQueueLocksOutOthers(t *testing.T) {
 		&amqp091.BasicConsume{Queue: q}, &amqp091.BasicGet{Queue: q}, &amqp091.QueuePurge{Queue: q}, &amqp091.QueueDelete{Queue: q}, &amqp091.QueueBind{Queue: q, Exchange: "amq.direct"}} {
 		other.Refused(m, amqp091.ResourceLocked, lockedText(q))
 	}
-	other.Call(&amqp091.QueueUnbind{Queue: q, Exchange: "amq.direct"}) // unbind is allowed
+	other.Call(&amqp091.QueueUnbind{Queue: q, Exchange: "amq.direct"}) // another connection may still unbind an exclusive queue
 	// Any channel of the owning connection has access.
 	c.Channel(2).Look(q)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// disconnectTolerantTB wraps a test for a walker whose connection may close at any time. Such a
-// close ends the walker's goroutine without failing the test.
+// disconnectTolerantTB wraps a test for a random client whose connection may close at any time.
+// Such a close ends the client's goroutine without failing the test.
 type disconnectTolerantTB struct{ testing.TB }
 
 func (m disconnectTolerantTB) Fatalf(format string, args ...any) {
@@ -28,8 +28,9 @@ func (m disconnectTolerantTB) Fatalf(format string, args ...any) {
 
 func (m disconnectTolerantTB) Fatal(args ...any) { m.Fatalf("%s", fmt.Sprint(args...)) }
 
-// The random walk runs through all three nodes while leadership is transferred. Confirmed messages
-// must survive, no exclusive queue may outlive its connection, and the nodes must converge.
+// Clients send random frames through all three nodes while leadership is transferred. Confirmed
+// messages must survive, no exclusive queue may outlive its connection, and the nodes must
+// converge.
 func TestRandomWalkThroughFollowers(t *testing.T) {
 	seed := *walkSeed
 	if seed == 0 {
@@ -68,7 +69,8 @@ func TestRandomWalkThroughFollowers(t *testing.T) {
 			var trying atomic.Bool
 			var moving sync.WaitGroup
 			sent, settled := publishUntilClosed(ch, "healthy", func(n int) {
-				// A transfer can fail, so retry until the connection closes.
+				// A leadership transfer can fail, so retry it until the leader change closes the
+				// connection.
 				if n > 100 && !trying.Swap(true) {
 					moving.Go(func() {
 						_ = leader.process.Broker().HandOver(t.Context())

@@ -18,7 +18,8 @@ var (
 	walkTime = flag.Duration("walk", 2*time.Second, "duration of the random walk")
 )
 
-// chooser supplies a walk's random decisions, from a seed or from fuzz input.
+// chooser supplies the decisions of a client that sends random frames. They come from a seeded
+// generator or from fuzz input.
 type chooser interface{ IntN(n int) int }
 
 // fuzzChooser takes decisions from fuzz input and returns 0 once the input is exhausted.
@@ -40,7 +41,7 @@ func (f *fuzzChooser) IntN(n int) int {
 // walker is a client that sends random valid and invalid frames.
 type walker struct {
 	chooser
-	prefix string // prefix of its object names, which isolates it from other tests
+	prefix string // prefix of the queue and exchange names that it uses, which isolates it from other tests
 }
 
 func pick[V any](w *walker, values ...V) V { return values[w.IntN(len(values))] }
@@ -235,7 +236,7 @@ func TestRandomWalk(t *testing.T) {
 	}
 	walking.Wait()
 	t.Logf("%d connections; the healthy client's longest round trip took %v", walked, worst.Round(time.Millisecond))
-	// Wait for the broker to release the walkers' connections.
+	// Wait for the broker to release the connections of the clients that sent random frames.
 	for until := time.Now().Add(amqptest.Patience); *against == ""; v.roundTrip() {
 		if rows, err := shared(t).Broker().Connections(); err != nil || time.Now().After(until) {
 			t.Fatalf("%d connections remain, error %v", len(rows), err)
@@ -273,8 +274,9 @@ func deleteEventually(ch *amqptest.Channel, q string) {
 	}
 }
 
-// FuzzConnection runs a walk whose decisions come from the fuzzer. Use -fuzzminimizetime 1x:
-// coverage varies between runs of the same input, so minimization does not converge.
+// FuzzConnection sends a sequence of valid and invalid frames that the fuzz input selects. Run it
+// with -fuzzminimizetime 1x, because coverage varies between runs of the same input, so
+// minimization does not converge.
 func FuzzConnection(f *testing.F) {
 	for i := range 8 {
 		random := rand.New(rand.NewPCG(uint64(i), 7))

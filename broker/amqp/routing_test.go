@@ -78,7 +78,7 @@ func TestDeletingManyBindingsDoesNotStopPublishes(t *testing.T) {
 	c, ch := begin(t)
 	x, q, live := ch.Exchange(name(t, "x"), "topic"), ch.Queue(name(t, "q")), ch.Queue(name(t, "live"))
 	ch.Bind(live, x, "live", nil)
-	binders := make([]*amqptest.Channel, 30) // in parallel, because each bind waits for an fsync
+	binders := make([]*amqptest.Channel, 30) // bind on many channels in parallel, because each bind waits for an fsync
 	for i := range 3000 {
 		n := i % len(binders)
 		if binders[n] == nil {

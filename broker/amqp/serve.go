@@ -89,7 +89,8 @@ func (n *connection) serveChannel(number uint16, id amqp091.MethodID, args []byt
 		if c == nil {
 			return e
 		}
-		// Keep the error in order: it is skipped if an earlier request closes the channel.
+		// Raise the error only after the channel's earlier requests have run. It is skipped if one
+		// of them closes the channel.
 		return c.runOrEnqueue(0, func() error { return e })
 	case id == amqp091.ChannelOpenID:
 		var m amqp091.ChannelOpen
@@ -123,7 +124,7 @@ func (c *channel) serveClosing(id amqp091.MethodID) {
 	case amqp091.ChannelCloseOkID:
 		if c.is(stateClosing) {
 			c.discardMessage()
-			c.abandonUploads() // parts may have arrived while the channel was failing
+			c.abandonUploads() // drop any body parts that arrived while the channel was failing
 			c.cancel()
 			n.removeChannel(c)
 		}
@@ -211,8 +212,9 @@ func (c *channel) ack(args []byte) error {
 	return c.handleSettleError(c.settle(fsm.Acknowledge, m.DeliveryTag, m.Multiple, amqp091.BasicAckID))
 }
 
-// handleSettleError closes the channel for a channel-level exception and returns a connection-level
-// exception to the reader.
+// handleSettleError handles the exception, if any, from an ack, nack or reject. A channel-level
+// exception closes the channel. A connection-level exception is returned, which closes the
+// connection.
 func (c *channel) handleSettleError(x *amqp091.Error) error {
 	switch {
 	case x == nil:

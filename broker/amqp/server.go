@@ -44,7 +44,8 @@ const (
 	// maxWarnings is the number of failed handshakes logged per 10 seconds.
 	maxWarnings = 10
 	minFrameMax = 4096
-	// handshakeFrameMax is the frame size limit before tuning. It allows for a long login token.
+	// handshakeFrameMax is the frame size limit in bytes until frame_max has been negotiated. It is
+	// large enough for a long login token.
 	handshakeFrameMax = 16 << 10
 	// maxBody is the body size in bytes above which a message is a frame error, regardless of
 	// Config.MaxMessage.

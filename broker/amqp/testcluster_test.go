@@ -50,7 +50,7 @@ func (p *processNetwork) Dial(ctx context.Context, address string) (net.Conn, er
 	return p.Machine.Dial(ctx, address)
 }
 
-var clusterSlots = make(chan struct{}, 2) // limits the clusters that run concurrently
+var clusterSlots = make(chan struct{}, 2) // limits how many test clusters run concurrently
 
 // withCluster runs a test with three nodes in virtual time. No heartbeat is missed however loaded
 // the machine is, so the leader changes only when the test causes it.

@@ -10,8 +10,9 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// request returns the handler for a method that must wait for the log or the replicated state, or
-// nil if m is not such a method. The handler runs on the channel's worker.
+// request returns the handler for a method that must wait for the Raft log or the replicated state,
+// or nil if m is not such a method. The handler runs on the goroutine that serves the channel's
+// request queue.
 func (c *channel) request(m amqp091.Method) func() error {
 	ctx := c.context
 	switch m := m.(type) {
@@ -168,7 +169,8 @@ func stripLineBreaks(name string) string {
 
 func clamp(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
 
-// refuse returns an exception without a causing method; exceptionOf fills that in.
+// refuse returns an AMQP exception that does not yet name the method that caused it. The method is
+// filled in later, for example by exceptionOf.
 func refuse(code amqp091.Code, format string, args ...any) *amqp091.Error {
 	return amqp091.Errorf(code, 0, format, args...)
 }

@@ -92,8 +92,8 @@ func (t *transaction) commit(ctx context.Context) error {
 	return nil
 }
 
-// rollback discards the buffered publishes and marks the settled deliveries as unacknowledged
-// again.
+// rollback discards the buffered publishes. Deliveries that were acked, nacked or rejected in the
+// transaction become unacknowledged again.
 func (t *transaction) rollback() {
 	for _, o := range t.operations {
 		if o.Settle {

@@ -24,15 +24,16 @@ func (u *uploads) add(number uint64) {
 	u.numbers[number] = struct{}{}
 }
 
-// remove stops tracking an upload. Once its publish is submitted, the state machine drops the
-// upload whatever the result.
+// remove stops tracking a body that was sent in parts. Once the message's publish has been
+// submitted, the state machine frees the parts whether or not the publish succeeds.
 func (u *uploads) remove(number uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.numbers, number)
 }
 
-// takeAll removes and returns all upload numbers in ascending order.
+// takeAll stops tracking all bodies that are being sent in parts, and returns their numbers in
+// ascending order.
 func (u *uploads) takeAll() []uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -41,7 +42,8 @@ func (u *uploads) takeAll() []uint64 {
 	return numbers
 }
 
-// abandonUpload drops an upload that will not be published. It does nothing if number is 0.
+// abandonUpload frees the parts already sent to the Raft log for a message that will not be
+// published. It does nothing if number is 0, which means that the body was not sent in parts.
 func (c *channel) abandonUpload(number uint64) {
 	if number != 0 {
 		c.uploads.remove(number)
@@ -49,7 +51,8 @@ func (c *channel) abandonUpload(number uint64) {
 	}
 }
 
-// abandonUploads drops all remaining uploads of a closing channel.
+// abandonUploads frees the body parts that a closing channel has sent to the Raft log for messages
+// that it has not published.
 func (c *channel) abandonUploads() {
 	for _, number := range c.uploads.takeAll() {
 		c.connection.session.DropUpload(number)

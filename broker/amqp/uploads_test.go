@@ -11,8 +11,9 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// All clients share a budget of 1 GiB for uploads, so an upload that is never published must be
-// dropped while its connection is still open.
+// Large bodies are uploaded to the Raft log in parts, and all clients share a budget of 1 GiB for
+// them. A body that is never published must therefore be dropped while its connection is still
+// open.
 func TestAbandonedUploadsAreDropped(t *testing.T) {
 	large := strings.Repeat("x", 2<<20)
 	n := start(t, server.Config{})

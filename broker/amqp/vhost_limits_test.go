@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// limit creates a vhost that is deleted when the test ends and sets a limit on it. If vhost is
-// empty, it sets the limit through the operator's existing session.
+// limit creates a vhost, which is deleted when the test ends, and sets the limit c on it. If vhost
+// is empty, it creates nothing and sets the limit through p's existing session.
 func (p *operatorSession) limit(vhost string, c fsm.PutLimit) {
 	p.Helper()
 	in := p.session

@@ -69,8 +69,8 @@ func (r *rawClient) reply() native.Reply {
 	}
 }
 
-// Dropping uploads that were never started must not write log entries, or one connection could
-// flood the log and delay the others.
+// Rejecting a transaction that refers to body parts that were never sent must not write log entries
+// to drop those parts. Otherwise one connection could flood the Raft log and delay the others.
 func TestDroppingUnknownUploadsWritesNoLogEntries(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
@@ -90,7 +90,8 @@ func TestDroppingUnknownUploadsWritesNoLogEntries(t *testing.T) {
 	}
 }
 
-// Before the first channel opens, there is no session to charge a large frame's memory to.
+// Large frames are rejected until the first channel opens, because until then the connection has no
+// broker session that accounts for their memory.
 func TestLargeFrameIsRejectedBeforeFirstChannel(t *testing.T) {
 	node := start(t)
 	large := native.Append(nil, &native.Publish{Head: native.Head{RID: 2, Channel: 1}, RoutingKey: "q", Body: make([]byte, 1<<20)})
@@ -109,7 +110,7 @@ func TestPipelinedRequestsGetBackpressure(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)
 	held := make(chan struct{})
-	node.queue <- func() { <-held } // stalls all commits
+	node.queue <- func() { <-held } // blocks the fake node from committing anything until held is closed
 	const requests = 5000
 	var once sync.Once
 	go func() {
@@ -118,7 +119,7 @@ func TestPipelinedRequestsGetBackpressure(t *testing.T) {
 			b = native.Append(b, &native.QueueDeclare{Head: native.Head{RID: uint64(i), Channel: 1}, Name: "q", Durable: true})
 			b = native.Append(b, &native.Publish{Head: native.Head{RID: requests + uint64(i), Channel: 1}, RoutingKey: "q", Body: make([]byte, 1000)})
 		}
-		for len(b) > 0 { // write in chunks, to resume commits partway through
+		for len(b) > 0 { // write in chunks, so that commits can be unblocked after the first chunk
 			n := min(len(b), 1<<20)
 			if _, err := r.conn.Write(b[:n]); err != nil {
 				return

@@ -41,7 +41,7 @@ func TestBatchedAcksHaveIndependentResults(t *testing.T) {
 		}
 		ok(t, all[1].Ack(testContext(t)))
 		ok(t, all[4].Ack(testContext(t)))
-		ok(t, all[5].AckAsync()) // keeps the writer busy
+		ok(t, all[5].AckAsync()) // keeps the client's writer busy, so that the next acks are batched
 		synctest.Wait()
 		outcomes := map[int]chan error{0: nil, 1: nil, 2: nil, 4: nil}
 		for i := range outcomes {

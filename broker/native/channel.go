@@ -11,13 +11,13 @@ import (
 // channel is a channel of a connection, with its queue of requests that wait for the Raft log. The
 // queue stalls while the client does not read its responses.
 type channel struct {
-	// The embedded Channel is replaced when the number is closed and reopened. While the worker is
-	// busy, only its requests may use this field.
+	// The embedded Channel is replaced when the client closes and reopens the channel number. While
+	// requests are queued or running, only the goroutine that runs them may access this field.
 	*broker.Channel
 	number     uint32
 	connection *connection
 	requests   *broker.Requests
-	reopened   bool // a queued reopen may not have run yet; used only by the reader
+	reopened   bool // a request to reopen the channel may still be queued; accessed only by the goroutine that reads frames
 }
 
 func newChannel(b *broker.Channel, n *connection) *channel {
@@ -31,8 +31,8 @@ func (c *channel) Complete(rid uint64, r fsm.Result) {
 	c.connection.out.Append(func(b []byte) []byte { return native.AppendPublishOK(b, &ok) })
 }
 
-// mandatory is the completer of a mandatory publish. It returns the message to the client if it was
-// routed to no queue.
+// mandatory handles the result of a publish that has the mandatory flag. It returns the message to
+// the client if the message was routed to no queue.
 type mandatory struct {
 	channel *channel
 	publish native.Publish
@@ -69,23 +69,25 @@ func (c *channel) settleCallback(of native.Type, rid uint64) func(fsm.Result, []
 	}
 }
 
-// publishBatch holds consecutive publishes of one channel that the reader has not submitted yet.
+// publishBatch holds consecutive publishes of one channel that have been read but not yet submitted
+// to the broker.
 type publishBatch struct {
 	channel *channel
 	list    []broker.Publication
-	bytes   int // total size of their frame payloads
+	bytes   int // total size of the batched publishes' frame payloads
 }
 
-// maxPending is the maximum number of publishes that the reader batches before submitting them.
+// maxPending is the maximum number of publishes that a connection batches before submitting them to
+// the broker.
 const maxPending = 256
 
-// publish adds a publish to the reader's batch; bytes is the size of its frame payload. A batch
-// that has to wait takes only one slot in the channel's bounded request queue. An invalid publish
-// is rejected without affecting the rest of the batch.
+// publish adds a publish to the connection's current batch; bytes is the size of its frame payload.
+// A batch that has to wait takes only one slot in the channel's bounded request queue. An invalid
+// publish is rejected without affecting the rest of the batch.
 func (n *connection) publish(c *channel, p *native.Publish, bytes int) {
 	if err := checkPublish(n.user, p.Exchange, p.RoutingKey, p.Properties, p.Body, p.Upload); err != nil {
 		if p.Upload != 0 {
-			c.requests.Do(0, func() { n.session.DropUpload(p.Upload) }) // after its queued parts
+			c.requests.Do(0, func() { n.session.DropUpload(p.Upload) }) // queued so that it runs after the body's queued parts
 		}
 		n.fail(native.TypePublish, p.Head, err)
 		return
@@ -108,7 +110,7 @@ func (n *connection) publish(c *channel, p *native.Publish, bytes int) {
 	}
 }
 
-// flush submits the reader's batch of publishes.
+// flush submits the connection's batched publishes to the broker.
 func (n *connection) flush() {
 	if len(n.batch.list) == 0 {
 		return
@@ -118,9 +120,10 @@ func (n *connection) flush() {
 	n.batch.list, n.batch.bytes = n.batch.list[:0], 0
 }
 
-// submit submits publishes immediately if possible. If the channel has queued requests, or
-// publishing is blocked or throttled, they wait on the channel's worker so that the reader can
-// continue with acknowledgements. The caller may reuse list afterwards.
+// submit passes publishes to the broker immediately if possible. If the channel has queued
+// requests, or publishing is blocked or throttled, the publishes wait in the channel's request
+// queue so that the connection can keep reading acknowledgements. The caller may reuse list
+// afterwards.
 func (n *connection) submit(c *channel, bytes int, list []broker.Publication, done broker.Completer) {
 	if c.requests.Busy() || !n.session.LetIn(len(list)) {
 		list = slices.Clone(list)

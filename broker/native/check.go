@@ -90,7 +90,7 @@ func checkPublish(user, exchange, routingKey string, properties, body []byte, up
 		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - expiration must be a number of milliseconds in decimal digits, at most ten years")
 	}
 	switch reply := broker.IsReply(exchange, routingKey); {
-	case reply && upload != 0: // parts go through the log, but direct replies bypass it
+	case reply && upload != 0: // a body sent in parts goes through the Raft log, which direct replies bypass
 		return refusal(native.ContentTooLarge, "CONTENT_TOO_LARGE - a direct reply cannot be sent in parts; send it in one frame")
 	case reply:
 		return nil

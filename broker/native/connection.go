@@ -17,9 +17,9 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// connection is the server side of one native connection. The goroutine that calls run reads
-// frames, and the Outgoing's goroutine writes them. Each channel runs slow requests on its own
-// worker, so that channels do not delay each other.
+// connection is the server side of one native connection. The goroutine that calls run (the reader)
+// reads frames, and a second goroutine (the writer) writes them. Each channel runs slow requests on
+// its own goroutine, so that channels do not delay each other.
 type connection struct {
 	server  *Server
 	conn    net.Conn
@@ -29,10 +29,10 @@ type connection struct {
 	quit    chan struct{}   // closed by Server.Close
 	context context.Context // cancelled when the connection closes
 	cancel  context.CancelFunc
-	work    sync.WaitGroup // tracks the writer, the watcher and the channel workers
+	work    sync.WaitGroup // tracks the goroutines that write frames, run watch and run channel requests
 
-	blocked  string        // last blocked reason sent; used by handshake, then by watch
-	members  []string      // last member addresses sent; used by handshake, then by watch
+	blocked  string        // reason for blocking publishes, as last sent to the client; only handshake and watch access it
+	members  []string      // cluster members' addresses, as last sent to the client; only handshake and watch access it
 	frameMax int           // negotiated payload limit in bytes; constant after the handshake
 	uploads  atomic.Uint64 // counts the bodies sent to the client in parts
 	waiting  *broker.Waiting
@@ -42,13 +42,13 @@ type connection struct {
 	user          string // authenticated user; empty for an anonymous client
 	session       *broker.Session
 	channels      map[uint32]*channel // open channels
-	closing       map[uint32]*channel // closed channels whose response may be pending
+	closing       map[uint32]*channel // channels whose close request may not have been answered yet
 	batch         publishBatch
 	reportedBytes int // bytes of an incomplete frame, as last reported to the session
 
 	mu      sync.Mutex
-	current *broker.Session // copy of session for other goroutines; guarded by mu
-	opened  chan struct{}   // closed when current is set; guarded by mu
+	current *broker.Session // the same value as the session field, for goroutines other than the reader; guarded by mu
+	opened  chan struct{}   // closed once the broker session has been opened; guarded by mu
 }
 
 func newConnection(s *Server, c net.Conn) *connection {
@@ -132,7 +132,7 @@ func (n *connection) handshake() bool {
 		frameMax = min(frameMax, h.FrameMax)
 	}
 	heartbeat := min(h.Heartbeat, maxHeartbeat)
-	n.frameMax = int(frameMax) // the reader adopts this limit when the first channel opens
+	n.frameMax = int(frameMax) // incoming frames may use this size only once the first channel opens
 	self, cluster := n.server.broker.Self()
 	where := n.server.broker.Where()
 	n.members = addresses(where)

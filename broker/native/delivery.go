@@ -50,14 +50,15 @@ func (n *connection) sendReturn(f *native.Return) {
 	})
 }
 
-// appendBodyParts appends *body to b as part frames, clears it and sets *upload. It does nothing if
-// the body fits in a frame together with metadataBytes of other fields.
+// appendBodyParts handles a body that does not fit in one frame together with metadataBytes of
+// other fields. It appends the body to b as a series of body part frames, sets *body to nil and
+// stores the number that identifies the parts in *upload. It does nothing if the body fits.
 func (n *connection) appendBodyParts(b []byte, head native.Head, metadataBytes int, body *[]byte, upload *uint64) []byte {
 	whole := *body
 	if len(whole) <= min(native.MaxInlineBody, n.frameMax-metadataBytes-deliveryOverhead) {
 		return b
 	}
-	*body, *upload = nil, 1<<63|n.uploads.Add(1) // the top bit avoids the client's upload numbers
+	*body, *upload = nil, 1<<63|n.uploads.Add(1) // the top bit keeps this number distinct from those the client assigns
 	size := min(native.PartBytes, n.frameMax-partOverhead)
 	for at := 0; at < len(whole); at += size {
 		part := native.BodyPart{Head: native.Head{Channel: head.Channel}, Upload: *upload, Offset: uint64(at), Total: uint64(len(whole)), Bytes: whole[at:min(at+size, len(whole))]}

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// fakeNode is a single cluster node without Raft. It leads when the test says so and commits every
-// proposal immediately.
+// fakeNode is a single cluster node without Raft. The test decides when it is the leader, and it
+// commits every proposal immediately.
 type fakeNode struct {
 	machine *fsm.Machine
 	queue   chan func()

@@ -44,7 +44,8 @@ func TestBlockedPublishesDoNotBlockOtherRequests(t *testing.T) {
 	r.send(publishes...)
 	r.send(&native.ChannelOpen{Head: native.Head{RID: 3, Channel: 3}})
 	r.expect(0)
-	// The body part goes to a channel with no earlier requests.
+	// Send the body part on a channel that has no queued requests. Even there, waiting for the
+	// alarm to clear must not hold up the requests that follow it.
 	r.send(&native.BodyPart{Head: native.Head{RID: 99, Channel: 3}, Upload: 1, Total: 2 << 20, Bytes: make([]byte, 100)},
 		&native.Ack{Head: native.Head{RID: 4, Channel: 1}, Ranges: []native.Range{{From: 1, To: 1}}},
 		&native.QueueDeclare{Head: native.Head{RID: 5, Channel: 2}, Name: "q", Passive: true})
@@ -136,7 +137,7 @@ func TestAcksWorkAfterReconnectDuringAlarm(t *testing.T) {
 		ok(t, ctx.Err())
 	}
 	var confirms []*client.Confirm
-	for range 8 { // 8 MiB, more than a channel may queue
+	for range 8 { // 8 MiB in total, more than the broker queues for one channel
 		confirms = append(confirms, must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{Body: make([]byte, 1<<20)})))
 	}
 	r := connect(t, node)
@@ -215,7 +216,7 @@ func TestAcksOvertakeLargeBlockedPublishes(t *testing.T) {
 			publish(t, ch, "q", "a")
 			d := must[*client.Delivery](t)(ch.Get(testContext(t), "q", false))
 			r := connect(t, node)
-			t.Cleanup(func() { memoryUsed.Store(0) }) // otherwise the connection would not close
+			t.Cleanup(func() { memoryUsed.Store(0) }) // clear the alarm, or the connection would not close
 			network.readGate.Lock()
 			memoryUsed.Store(2 << 20)
 			if kind, _ := r.next(); kind != native.TypeFlow {

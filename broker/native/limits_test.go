@@ -23,7 +23,8 @@ func (r *rawClient) next() (native.Type, []byte) {
 	}
 }
 
-// connectWithFrameMax negotiates a frame size, opens channel 1 and rejects any larger frame.
+// connectWithFrameMax connects with the given maximum frame size and opens channel 1. The returned
+// client fails the test if the server sends a larger frame.
 func connectWithFrameMax(t testing.TB, node *fakeNode, frameMax uint32) *rawClient {
 	t.Helper()
 	r := dialRaw(t, node)
@@ -102,7 +103,7 @@ func TestPipelinedChannelOpensAndClosesSucceed(t *testing.T) {
 		}
 		_, _ = r.conn.Write(b)
 	}()
-	r.expect(0) // the first channel open
+	r.expect(0) // the response to the first channel open
 	close(held)
 	for range 2 * channels {
 		r.expect(0)
@@ -192,8 +193,8 @@ func TestOversizedPropertiesCloseConnectionAndRequeue(t *testing.T) {
 	}
 }
 
-// A body above the inline limit is rejected, both alone and in a transaction, and the connection
-// stays usable.
+// A body larger than native.MaxInlineBody is rejected unless it is sent in parts, both alone and in
+// a transaction. The connection stays usable.
 func TestLargeInlineBodyIsRefused(t *testing.T) {
 	node := start(t)
 	r := connect(t, node)

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// peekOverhead is an upper bound on the bytes that a peek row needs in addition to its strings,
-// properties and body.
+// peekOverhead is an upper bound on the bytes that one message in a peek response needs in addition
+// to its strings, properties and body.
 const peekOverhead = 256
 
 func filter(f native.Filter) broker.Filter {
@@ -59,7 +59,8 @@ func peekRow(m *broker.PeekedMessage) *native.PeekRow {
 	return row
 }
 
-// move handles one step of a move request. The response tells the client where to continue.
+// move handles a request to move messages out of a queue. One request may move only some of them,
+// so the response tells the client where to continue.
 func (n *connection) move(ctx context.Context, f *native.Move, reply native.Reply) (native.Frame, error) {
 	got, err := n.session.Move(ctx, broker.Move{Queue: f.Queue, Filter: filter(f.Filter), Target: broker.Target(f.Target), To: f.To, Key: f.RoutingKey,
 		Restore: f.Restore, From: f.From, Upto: f.Upto, Limit: f.Limit, DryRun: f.DryRun})

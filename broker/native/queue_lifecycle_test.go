@@ -106,8 +106,8 @@ func TestRule12LeaderChangeDeletesExclusiveQueues(t *testing.T) {
 	node.lead(false)
 	_ = conn.Close(t.Context())
 	node.lead(true)
-	// The old leadership may still respond until the broker notices the change. New clients are
-	// served only after the queue is deleted.
+	// Until the broker notices the leader change, it may still answer existing clients as if the
+	// queue existed. New clients are served only after the exclusive queue is deleted.
 	_, later := dial(t, node)
 	eventually(t, "the queue to be deleted", func() bool { return !exists(t, later, "mine") && !exists(t, watcher, "mine") })
 }
@@ -120,12 +120,12 @@ func TestRule13TransientStateIsDroppedOnlyOnColdStart(t *testing.T) {
 	must[client.Confirmation](t)(ch.Publish(testContext(t), "", "durable", client.Message{Body: []byte("kept")}))
 	must[client.Confirmation](t)(ch.Publish(testContext(t), "", "durable", client.Message{Body: []byte("dropped"), Transient: true}))
 	_, watcher := dial(t, node)
-	node.lead(true) // a new term without a restart
+	node.lead(true) // the node is re-elected in a new term without restarting
 	if !exists(t, watcher, "transient") {
 		t.Fatal("a leader change deleted a transient queue")
 	}
 	node.lead(false)
-	node.boot++ // every node of the cluster has restarted
+	node.boot++ // a new boot ID simulates a restart of the whole cluster
 	node.lead(true)
 	_, later := dial(t, node)
 	eventually(t, "the transient message to be dropped", func() bool {

@@ -54,7 +54,7 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 		})
 		return true
 	}
-	switch f := f.(type) { // acks and nacks do not block, so they can usually skip the worker
+	switch f := f.(type) { // acks and nacks do not block, so they can usually skip the channel's request queue
 	case *native.Ack:
 		c.settle(len(payload), func() { c.Settle(fsm.Acknowledge, ranges(f.Ranges), c.settleCallback(t, f.RID)) })
 		return true
@@ -66,7 +66,8 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 		c.settle(len(payload), func() { c.Settle(kind, ranges(f.Ranges), c.settleCallback(t, f.RID)) })
 		return true
 	case *native.BodyPart:
-		// Run on the worker, because BodyPart waits while publishing is blocked.
+		// Queue the request so that the connection keeps reading frames: BodyPart waits while
+		// publishing is blocked.
 		c.requests.Do(len(payload), func() {
 			if err := n.session.BodyPart(n.context, f.Upload, f.Offset, f.Total, f.Bytes, f.RID, plainCompleter{c, t}); err != nil {
 				n.fail(t, head, err)
@@ -81,8 +82,8 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	return true
 }
 
-// runOrEnqueue runs a request immediately if the channel's worker is idle, and enqueues it
-// otherwise.
+// runOrEnqueue runs a request immediately if no earlier request of the channel is queued or
+// running, and enqueues it otherwise.
 func (c *channel) runOrEnqueue(bytes int, request func()) {
 	if c.requests.Busy() {
 		c.requests.Do(bytes, request)
@@ -91,8 +92,9 @@ func (c *channel) runOrEnqueue(bytes int, request func()) {
 	request()
 }
 
-// settle is like runOrEnqueue for acks and nacks, but lets them overtake blocked or throttled
-// publishes. They never overtake the reopening of the channel.
+// settle runs an ack or nack, normally after the channel's queued requests. While publishing is
+// blocked or throttled, it runs the ack or nack immediately, unless a request to reopen the channel
+// may still be queued.
 func (c *channel) settle(bytes int, request func()) {
 	busy := c.requests.Busy()
 	if c.reopened = c.reopened && busy; busy && (c.reopened || !c.connection.session.HeldUp()) {
@@ -102,8 +104,8 @@ func (c *channel) settle(bytes int, request func()) {
 	request()
 }
 
-// newRequest returns an empty frame of type t to decode into, or nil if t is not a request that
-// serve decodes this way.
+// newRequest returns an empty request frame of type t to decode into. It returns nil if t is not a
+// request, and for publishes and heartbeats, which are handled separately.
 func newRequest(t native.Type) native.Frame {
 	switch t {
 	case native.TypeChannelOpen:
@@ -188,7 +190,8 @@ func (n *connection) openChannel(head native.Head, bytes int) {
 	n.ok(native.TypeChannelOpen, head)
 }
 
-// reopen opens a channel number again. It runs on the channel's worker, after the close.
+// reopen opens a channel number again. It runs from the channel's request queue, after the request
+// that closed the channel.
 func (n *connection) reopen(c *channel, head native.Head) {
 	b, err := n.session.Channel(head.Channel)
 	if err != nil { // requests queued after this one assume an open channel, so disconnect
@@ -204,8 +207,9 @@ func (n *connection) reopen(c *channel, head native.Head) {
 	n.ok(native.TypeChannelOpen, head)
 }
 
-// maxClosing limits the channels per connection whose close is unanswered. At the limit, the reader
-// waits for one of them before it reads more frames.
+// maxClosing limits how many channels of a connection may be waiting for the response to their
+// close request. At the limit, the connection stops reading frames until one of those closes has
+// finished.
 const maxClosing = 256
 
 // trackClosing remembers a closing channel, so that the client can reopen its number without
@@ -277,7 +281,7 @@ func ranges(list []native.Range) []broker.Range {
 	return out
 }
 
-// respond executes a request on its channel's worker and sends the response.
+// respond executes a request from the channel's request queue and sends the response.
 func (n *connection) respond(c *channel, t native.Type, head native.Head, f native.Frame) {
 	response, err := n.execute(n.context, c, head, f)
 	switch {

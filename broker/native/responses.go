@@ -12,8 +12,8 @@ func binding(b native.Binding) broker.Binding {
 	return broker.Binding{Kind: fsm.DestinationKind(b.DestinationKind), Destination: b.Destination, Source: b.Exchange, Key: b.BindingKey, Arguments: b.Arguments}
 }
 
-// get handles a get request. It sends a message itself, or returns a response with Found false if
-// the queue is empty.
+// get handles a get request. If the queue has a message, get writes the response to the client
+// directly and returns alreadySent. Otherwise it returns a response with Found set to false.
 func (n *connection) get(ctx context.Context, c *channel, f *native.Get, reply native.Reply) (native.Frame, error) {
 	if err := n.session.Settled(ctx); err != nil {
 		return nil, err

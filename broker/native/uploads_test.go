@@ -8,8 +8,9 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// All clients share a budget of 1 GiB for uploads (rule 7). The upload of a publish that is
-// rejected before it reaches the log must be dropped while its client is still connected.
+// Large bodies are uploaded in parts, and all clients share a budget of 1 GiB for them (rule 7). If
+// a publish is rejected before it reaches the Raft log, its parts must be dropped while the client
+// is still connected.
 func TestRule07RejectedUploadsAreDropped(t *testing.T) {
 	node := start(t)
 	_, ch := dial(t, node)

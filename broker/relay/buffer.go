@@ -5,8 +5,9 @@ import (
 	"sync"
 )
 
-// Buffer sizes in bytes for one direction of a relayed connection. An idle connection holds only
-// idleBuffer. A busy one borrows a busyBuffer, which fits a frame of AMQP's default maximum size.
+// Buffer sizes in bytes for one direction of a relayed connection. An idle connection holds only a
+// small buffer. A busy one borrows a large buffer from a pool, which fits a frame of AMQP's default
+// maximum size.
 const (
 	idleBuffer = 4 << 10
 	busyBuffer = 128 << 10
@@ -31,12 +32,12 @@ func newBuffer(from net.Conn) *buffer {
 	return b
 }
 
-// read waits for data and returns all buffered bytes. Fewer than busyBuffer bytes may be buffered
-// when it is called.
+// read waits for data and returns all buffered bytes. The caller must ensure that fewer than
+// busyBuffer bytes are already buffered, so that there is space to read into.
 func (b *buffer) read() ([]byte, error) {
 	n, err := b.next()
 	b.buffered += n
-	b.shrink() // forwarding may block for a long time
+	b.shrink() // give up the large buffer if possible, because forwarding the data may block for a long time
 	return b.space()[:b.buffered], err
 }
 

@@ -29,7 +29,7 @@ func (b *buffer) socketReader(from net.Conn) func() (int, error) {
 				break
 			}
 		}
-		if failed == syscall.EAGAIN { // the runtime calls try again when the socket is readable
+		if failed == syscall.EAGAIN { // no data yet; the runtime calls this function again when the socket is readable
 			b.shrink()
 			return false
 		}

@@ -14,16 +14,16 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// maxLeaders is the number of leaders that the relay tries for one client if each is lost before it
-// responds.
+// maxLeaders is the maximum number of successive leaders to which the relay forwards one client.
+// The relay tries the next leader if the current one is lost before it responds.
 const maxLeaders = 5
 
 // leaderChanged is the close reason sent to a client whose leader has been replaced.
 const leaderChanged = "the leader of the cluster has changed; connect again"
 
-// connection is a client connection accepted while this node was not serving. run reads the
-// protocol header and connects to the leader, then one goroutine copies in each direction. Only the
-// goroutine that reads from the leader writes to the client.
+// connection is a client connection accepted while this node was not serving as the leader. Its run
+// method reads the protocol header and connects to the leader, and then one goroutine copies data
+// in each direction. Only the goroutine that reads from the leader writes to the client.
 type connection struct {
 	server *Server
 	client net.Conn
@@ -33,10 +33,10 @@ type connection struct {
 	leader       string      // the leader's Raft server ID; guarded by mu
 	node         string      // the leader's node ID; guarded by mu
 	term         uint64      // the leader's term; guarded by mu
-	grace        *time.Timer // runs after a leader change was observed; guarded by mu
-	reason       string      // close reason for the client, set on abandon; guarded by mu
+	grace        *time.Timer // closes the stream to the old leader shortly after a leader change; guarded by mu
+	reason       string      // why the relay gave up on the leader, to be sent to the client; guarded by mu
 	clientClosed bool        // the client has closed its side; guarded by mu
-	sockets      int         // sockets charged to the broker's limit; used only by run
+	sockets      int         // sockets counted against the broker's limit; accessed only by the goroutine that calls run
 }
 
 // run serves the client until it disconnects.
@@ -155,8 +155,9 @@ func (s *Server) openStream(ctx context.Context, server string) (net.Conn, error
 	return s.node.DialStream(ctx, server, streamAMQP)
 }
 
-// observe checks the current leadership against the leader that serves this connection. After a
-// change, the old leader has leaderGrace to close the connection itself before the relay does.
+// observe checks whether the leader that serves this connection is still the current leader. After
+// a change, the old leader has a grace period (leaderGrace) to close the connection itself before
+// the relay does.
 func (r *connection) observe(at cluster.Leadership) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -187,7 +188,8 @@ func (r *connection) abandon(reason string) {
 	r.abandonLocked(reason)
 }
 
-// abandonLocked is abandon for callers that hold mu.
+// abandonLocked closes the stream to the leader and records the close reason for the client. The
+// caller must hold r.mu.
 func (r *connection) abandonLocked(reason string) {
 	if r.reason == "" {
 		r.reason = reason
@@ -213,7 +215,7 @@ func (r *connection) forward(upstream net.Conn, header []byte) (lost bool) {
 		r.mu.Unlock()
 	}()
 	r.mu.Lock()
-	if r.reason != "" { // abandon was called during the dial
+	if r.reason != "" { // the relay gave up on this connection while it was dialling the leader
 		_ = upstream.Close()
 	}
 	r.mu.Unlock()

@@ -37,7 +37,7 @@ type fakeCluster struct {
 	dialled      int
 	heard        map[string]time.Time         // last contact by node
 	sockets      map[string]int               // client sockets by node
-	maxSockets   int                          // limit per node
+	maxSockets   int                          // maximum number of client sockets per node
 	preHandshake map[string]map[net.Conn]bool // pre-handshake connections by node
 }
 
@@ -56,7 +56,8 @@ func (n *fakeCluster) lead(server string) {
 	n.changed = make(chan struct{})
 }
 
-// kill simulates kill -9 of a node without changing the known leader.
+// kill simulates kill -9 of a node. If that node was the leader, the other nodes still consider it
+// the leader.
 func (n *fakeCluster) kill(server string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

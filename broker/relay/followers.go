@@ -18,8 +18,9 @@ const (
 type follower struct {
 	streams     map[net.Conn]struct{}
 	lastContact time.Time // last contact with the node, as of the previous check
-	// silentChecks counts the checks since lastContact changed. Unlike elapsed time, it does not
-	// grow while this node is paused.
+	// silentChecks counts the consecutive checks that found no new contact with the follower. A
+	// count is used instead of elapsed time because it does not grow while this node itself is
+	// paused.
 	silentChecks int
 }
 

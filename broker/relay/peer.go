@@ -26,7 +26,7 @@ var errNotServing = errors.New("the leader is not ready to serve clients")
 // were already read from it.
 type clientConn struct {
 	net.Conn
-	first         []byte // bytes to replay; used only by Read
+	first         []byte // bytes already read from the connection, which Read returns first
 	remote, local net.Addr
 }
 

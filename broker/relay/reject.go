@@ -35,8 +35,8 @@ func forcedClose(reason string) []byte {
 }
 
 // rejectClient closes the connection of a client that has sent its protocol header but cannot be
-// relayed. Clients only report a close reason after sending connection.open, so it runs the
-// handshake up to that point.
+// relayed. Clients report a close reason only after they have sent connection.open, so rejectClient
+// runs the handshake up to that point.
 func rejectClient(ctx context.Context, c net.Conn, reason string) {
 	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now().Add(lingerTimeout)) })()

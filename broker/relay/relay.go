@@ -29,7 +29,8 @@ const (
 	handshakeTimeout = 10 * time.Second
 	// dialTimeout limits one attempt to reach the leader.
 	dialTimeout = 2 * time.Second
-	// dialRetry is the delay after a failed dial. A leader change ends it early.
+	// dialRetry is the delay before retrying a failed dial to the leader. A leader change cuts the
+	// delay short.
 	dialRetry = 200 * time.Millisecond
 	// leaderGrace is how long a deposed leader has to close its connections before the relay does.
 	leaderGrace = time.Second
@@ -76,7 +77,7 @@ type Server struct {
 	context       context.Context // cancelled by Close
 	cancel        context.CancelFunc
 	dials         chan struct{}   // semaphore for dials in progress
-	work          sync.WaitGroup  // tracks the connections and the two watchers
+	work          sync.WaitGroup  // tracks the goroutines that serve connections and watch the leader and the followers
 	acceptWarning ratelog.Limiter // rate-limits warnings about failed accepts
 
 	mu     sync.Mutex

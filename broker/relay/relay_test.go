@@ -186,7 +186,7 @@ func TestShutdownClosesRelayedClientsWithReason(t *testing.T) {
 	n.start(t, "a", echoFront("a"))
 	b := n.start(t, "b", echoFront("b"))
 	c, _ := greet(t, b)
-	silent := connect(t, b) // must not delay the shutdown
+	silent := connect(t, b) // a client that sends nothing must not delay the shutdown
 	defer silent.Close()
 	awaitPreHandshake(t, b, 1)
 	go b.close()

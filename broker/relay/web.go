@@ -17,12 +17,12 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// Limits and timeouts of a Web.
+// Limits and timeouts for proxying HTTP requests to the leader.
 const (
-	webLeaderWait      = 900 * time.Millisecond // wait for a leader; health checks expect a response within 1 s
-	webResponseTimeout = 15 * time.Second       // wait for the leader's response headers
+	webLeaderWait      = 900 * time.Millisecond // longest wait for a leader; health checks expect a response within 1 s
+	webResponseTimeout = 15 * time.Second       // longest wait for the leader's response headers
 	webIdleTimeout     = 30 * time.Second
-	webConnections     = 64 // connections from one node to the leader
+	webConnections     = 64 // maximum number of connections from one node to the leader
 	webHeaderTimeout   = 5 * time.Second
 	webMaxHeaderBytes  = 16 << 10
 )
@@ -43,8 +43,8 @@ type Web struct {
 	work   sync.WaitGroup
 }
 
-// NewWeb returns a Web that uses local to handle requests while this node is the leader. The caller
-// must call Close.
+// NewWeb returns an HTTP handler that passes requests to the local handler while this node is the
+// leader, and proxies them to the leader otherwise. The caller must call Close.
 func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	if l == nil {
 		l = slog.New(slog.DiscardHandler)
@@ -53,8 +53,8 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)
-			// ReverseProxy drops unparsable parameters, which would make a conditional delete
-			// unconditional.
+			// Forward the raw query unchanged. ReverseProxy drops unparsable parameters, which
+			// would make a conditional delete unconditional.
 			r.Out.URL.RawQuery = r.In.URL.RawQuery
 		},
 		Transport: &http.Transport{DialContext: w.dial, MaxConnsPerHost: webConnections, MaxIdleConnsPerHost: webConnections,
@@ -152,7 +152,7 @@ func (w *Web) Close(ctx context.Context) {
 
 // writeUnavailable sends a 503 response in the management API's error format.
 func writeUnavailable(rw http.ResponseWriter, reason string) {
-	b, _ := json.Marshal(map[string]string{"error": "service_unavailable", "reason": reason}) // strings always encode
+	b, _ := json.Marshal(map[string]string{"error": "service_unavailable", "reason": reason}) // encoding strings cannot fail
 	rw.Header().Set("Content-Type", "application/json")
 	rw.Header().Set("Retry-After", "1")
 	rw.WriteHeader(http.StatusServiceUnavailable)

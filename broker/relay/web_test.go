@@ -37,7 +37,7 @@ func ask(t *testing.T, s *httptest.Server, path, body string) (status int, answe
 		t.Fatal(err)
 	}
 	r.Header.Set("Authorization", "Basic x")
-	r.Header.Set(peerHeader, "10.0.0.1:1") // a client's value must not be trusted
+	r.Header.Set(peerHeader, "10.0.0.1:1") // a forged client address, which must not reach the handler
 	a, err := s.Client().Do(r)
 	if err != nil {
 		t.Fatal(err)

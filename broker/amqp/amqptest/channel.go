@@ -80,8 +80,9 @@ func (ch *Channel) Refused(m amqp091.Method, code amqp091.Code, text string) {
 	ch.Reopen()
 }
 
-// ExpectClose waits for channel.close, checks it and sends close-ok. text is the reply text after
-// the code's name; "" matches any text. It returns the events that preceded the close.
+// ExpectClose waits for the broker's channel.close, checks its code, cause and text, and sends
+// close-ok. The text is the reply text without the leading code name; "" matches any text.
+// ExpectClose returns the events that preceded the close.
 func (ch *Channel) ExpectClose(code amqp091.Code, cause amqp091.MethodID, text string) []*Event {
 	ch.T.Helper()
 	before := ch.ReceiveClose(code, cause, text)
@@ -144,8 +145,8 @@ func (ch *Channel) Idle() *Event {
 	return nil
 }
 
-// Nothing fails the test if an event arrives on the channel within d. Prefer Quiet unless the test
-// depends on elapsed time.
+// Nothing fails the test if an event arrives on the channel within d. Unless the test depends on
+// elapsed time, prefer the Quiet method, which makes a round trip instead of waiting.
 func (ch *Channel) Nothing(d time.Duration) {
 	ch.T.Helper()
 	if e := ch.NextWithin(ch.Number, d); e != nil {

@@ -27,7 +27,7 @@ type Conn struct {
 
 	conn      net.Conn
 	reader    *amqp091.Reader
-	readAhead []byte                   // bytes read ahead by wait
+	readAhead []byte                   // bytes read from the socket but not yet passed to reader
 	waiting   map[uint16][]*Event      // received events that the test has not asked for yet
 	partial   map[uint16]*partialEvent // partly received messages, by channel
 }
@@ -120,8 +120,9 @@ func (c *Conn) next(until time.Time) (*Event, error) {
 	}
 }
 
-// wait blocks until data is available or the deadline passes. The rest of the frame then gets the
-// Patience timeout, because the reader cannot resume in the middle of a frame.
+// wait blocks until data is available or the deadline passes. Once data has arrived, it extends the
+// read deadline by Patience, because the frame reader cannot resume after a timeout in the middle
+// of a frame.
 func (c *Conn) wait(until time.Time) error {
 	if c.reader.Buffered() == 0 && len(c.readAhead) == 0 {
 		_ = c.conn.SetReadDeadline(until)
@@ -247,9 +248,9 @@ func (c *Conn) ExpectClosed(within time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// ExpectClose waits for connection.close, checks it, sends close-ok and waits for the socket to
-// close. text is the reply text after the code's name; "" matches any text. Events that precede the
-// close are discarded.
+// ExpectClose waits for the broker's connection.close, checks its code, cause and text, sends
+// close-ok and waits for the socket to close. The text is the reply text without the leading code
+// name; "" matches any text. Events that precede the close are discarded.
 func (c *Conn) ExpectClose(code amqp091.Code, cause amqp091.MethodID, text string) {
 	c.T.Helper()
 	c.ReceiveClose(code, cause, text)
@@ -352,7 +353,8 @@ func describe(code uint16, text string, cause amqp091.MethodID) string {
 	return fmt.Sprintf("close %d %q of %d.%d", code, text, cause.Class(), cause.Method())
 }
 
-// AnyMethod matches any failing method when passed as the expected cause of a close.
+// AnyMethod can be passed as the expected cause of a close to accept whichever method the broker
+// names as the cause.
 const AnyMethod = amqp091.MethodID(0xffffffff)
 
 // Frame reads one raw frame. It must not be called while a message is partly received.

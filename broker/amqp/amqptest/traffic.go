@@ -103,7 +103,8 @@ func (ch *Channel) Exists(queue string) bool {
 // ExpectGone waits until a queue no longer exists.
 func (ch *Channel) ExpectGone(queue string) {
 	ch.T.Helper()
-	// Each passive declare renews an x-expires lease, so the pauses grow until one outlasts it.
+	// Each check is a passive declare, which restarts the queue's x-expires timer. Double the pause
+	// between checks so that the queue eventually has time to expire.
 	for until, pause := time.Now().Add(Patience), time.Millisecond; ch.Exists(queue); pause *= 2 {
 		if time.Now().After(until) {
 			ch.T.Fatalf("queue %s still exists", queue)
@@ -227,7 +228,8 @@ func (ch *Channel) ConsumeWith(m *amqp091.BasicConsume) string {
 	return ch.Call(m).(*amqp091.BasicConsumeOk).ConsumerTag
 }
 
-// Qos sets the prefetch count of consumers started later or, if global is true, of the channel.
+// Qos sets the prefetch count for each consumer that starts later. If global is true, it sets the
+// prefetch count that all consumers of the channel share instead.
 func (ch *Channel) Qos(count uint16, global bool) {
 	ch.T.Helper()
 	ch.Pass(&amqp091.BasicQos{PrefetchCount: count, Global: global})
