@@ -2,9 +2,9 @@ package client
 
 import "slices"
 
-// abandonedConsumer is a consumer that has ended here while its cancellation is still in flight.
-// Its deliveries are requeued only once the broker has answered. Otherwise the broker would deliver
-// them again at once, until they exceed the queue's delivery limit.
+// abandonedConsumer is a consumer that has ended in the client while its cancel request is still in
+// flight. Its deliveries are requeued only once the broker has answered that request. Otherwise the
+// broker would deliver them again at once, until they exceed the queue's delivery limit.
 type abandonedConsumer struct {
 	ch         *Channel
 	tag        string
@@ -21,13 +21,13 @@ func (l *link) requeueUnwanted(ch *Channel, consumerTag string, deliveryTag uint
 			return
 		}
 	}
-	if !ch.closed { // otherwise the broker requeues it
+	if !ch.closed { // the broker itself requeues the deliveries of a closed channel
 		_, _ = (&Delivery{DeliveryTag: deliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleRequeue)
 	}
 }
 
-// cancelAnswered requeues the deliveries of the abandoned consumer that a request cancelled, if
-// any. The caller holds the connection's mu.
+// cancelAnswered handles the response to the cancel request with ID rid. If that request was for an
+// abandoned consumer, it requeues the consumer's deliveries. The caller holds the connection's mu.
 func (l *link) cancelAnswered(rid uint64) {
 	i := slices.IndexFunc(l.abandoned, func(a *abandonedConsumer) bool { return a.cancelRID == rid })
 	if i < 0 {

@@ -9,7 +9,9 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// A cancellation waits behind the channel's blocked publishes, while deliveries and requeues go on.
+// A cancel request can be stuck behind the channel's blocked publishes while the broker keeps
+// delivering. The client must not requeue those deliveries in a loop, which would exhaust the
+// queue's delivery limit.
 func TestTimedOutCancelDoesNotExhaustTheDeliveryLimit(t *testing.T) {
 	simulate(t, func(s *simulated) {
 		s.declare("limited", map[string]any{"x-delivery-limit": int64(5)})

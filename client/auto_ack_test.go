@@ -41,7 +41,7 @@ func TestAutoAckRequeuesUnreceivedDeliveries(t *testing.T) {
 				for _, d := range f.queues["q"] {
 					left = append(left, string(d.Body))
 				}
-				slices.Sort(left) // the fake does not preserve order on requeue
+				slices.Sort(left) // the fake broker does not preserve order on requeue
 				if !slices.Equal(left, []string{"3", "4", "5", "6", "7", "8", "9"}) {
 					t.Errorf("queue holds %q, want 3 to 9", left)
 				}
@@ -50,7 +50,8 @@ func TestAutoAckRequeuesUnreceivedDeliveries(t *testing.T) {
 	}
 }
 
-// Deliveries that were buffered when the link was lost must reach the application exactly once.
+// Deliveries that were buffered when the network connection was lost must reach the application
+// exactly once.
 func TestAutoAckResumesAfterReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 100
@@ -64,7 +65,7 @@ func TestAutoAckResumesAfterReconnect(t *testing.T) {
 			if i%20 == 10 {
 				synctest.Wait() // let the acknowledgements arrive
 				f.dropAll()
-				synctest.Wait() // until the client has noticed
+				synctest.Wait() // wait until the client has noticed the disconnection
 			}
 			if d := <-s.Deliveries(); string(d.Body) != strconv.Itoa(i) {
 				t.Fatalf("delivery %d is %q", i, d.Body)

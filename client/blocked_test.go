@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 )
 
-// If publishing is blocked on a new link, pending publishes and later requests on their channel
-// must wait, while other channels continue.
+// If publishing is blocked after a reconnection, pending publishes and later requests on their
+// channel must wait, while other channels continue.
 func TestPublishesAreNotResentWhileBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, c, ch := setup(t, 0)

@@ -9,27 +9,28 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// call is a pending request other than a publish or a settlement. After a reconnection it is sent
-// again on the new link, unless noRetry is set.
+// call is a pending request other than a publish, ack or nack. After a reconnection it is sent
+// again, unless noRetry is set.
 type call struct {
 	rid       uint64
-	publishes bool // a transaction with publishes, which is subject to flow control
+	publishes bool // the call is a transaction that publishes, so flow control applies to it
 	outbound
 	noRetry   bool
-	onlyEpoch uint64       // epoch of the only link that may carry it; 0 means any
-	detached  bool         // still sent after the caller's context has ended
-	restoring bool         // part of restoring one link; never resent
-	sentEpoch uint64       // epoch of the last link it was sent on; 0 if unsent
-	response  native.Frame // decoding target; nil if the response has no fields
+	onlyEpoch uint64       // number of the only network connection that may carry the call; 0 means any
+	detached  bool         // the call is sent even if the caller's context has ended
+	restoring bool         // the call recreates state after a reconnection, and is never resent
+	sentEpoch uint64       // number of the network connection that the call was last sent on; 0 if unsent
+	response  native.Frame // the response is decoded into this frame; nil if it has no fields
 	reply     native.Reply
 	body      []byte // message body, for a get
-	epoch     uint64 // epoch of the link that carried the response
-	afterSeq  uint64 // publishes with a lower sequence precede this call
+	epoch     uint64 // number of the network connection that carried the response
+	afterSeq  uint64 // publishes with a lower sequence number were made before this call
 	err       error
 	done      chan struct{} // closed by finish
 	onSuccess func(*call)   // runs with mu held when the call succeeds
-	// deletes marks a request that deletes topology. If its context ends after it was sent,
-	// onSuccess runs anyway, so that a reconnection does not redeclare an object that may be gone.
+	// deletes marks a request that deletes a queue, exchange or binding. If its context ends after
+	// it was sent, onSuccess runs anyway, so that a reconnection does not redeclare an object that
+	// may be gone.
 	deletes bool
 }
 
@@ -79,8 +80,8 @@ func (c *Connection) do(ctx context.Context, k *call, build func(rid uint64) nat
 	})
 }
 
-// checkFrameSize rejects a frame that exceeds the broker's limit. The broker would close the link
-// on receiving it, and every later link on which it was resent.
+// checkFrameSize rejects a frame that exceeds the broker's size limit. The broker would close the
+// network connection on receiving it, and again each time the frame was resent.
 func checkFrameSize(frame []byte) error {
 	if size := len(frame) - native.HeaderBytes; size > native.DefaultFrameMax {
 		return fmt.Errorf("%w: frame of %d bytes exceeds the limit of %d; reduce the size of the properties, "+
@@ -122,7 +123,7 @@ func (c *Connection) doBytes(ctx context.Context, k *call, build func(b []byte, 
 		}
 		switch {
 		case k.detached:
-		case k.next > 0: // partly sent: send the rest, but only on this link
+		case k.next > 0: // the request is partly sent: send the rest, but not after a reconnection
 			k.response, k.onlyEpoch = nil, c.epoch
 		default:
 			delete(c.calls, k.rid)
@@ -139,7 +140,8 @@ func (c *Connection) doBytes(ctx context.Context, k *call, build func(b []byte, 
 	}
 }
 
-// receive dispatches one frame from the broker. An error ends the link.
+// receive dispatches one frame from the broker. If it returns an error, the network connection is
+// closed.
 func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 	switch t {
 	case native.TypePublish.Response():
@@ -200,7 +202,7 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 		c.rememberServers(f.Members)
 		c.mu.Unlock()
 		return nil
-	case native.TypeReturn: // redundant: the publish response reports zero queues
+	case native.TypeReturn: // not reported, because the publish response already shows that no queue was reached
 		var f native.Return
 		if err := native.Decode(payload, &f); err != nil {
 			return err
@@ -239,7 +241,8 @@ func (c *Connection) handleOrphanReply(l *link, t native.Type, r *native.Reply, 
 		return err
 	}
 	l.takeParts(get.Upload)
-	// Requeue the message of an abandoned get so that other consumers can receive it.
+	// The caller of this get has stopped waiting. Requeue the message so that other consumers can
+	// receive it.
 	if ch := c.channels[r.Channel]; ch != nil && !ch.closed && get.DeliveryTag != 0 {
 		_, _ = (&Delivery{DeliveryTag: get.DeliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleRequeue)
 	}
@@ -256,18 +259,18 @@ func (c *Connection) handleReply(l *link, t native.Type, payload []byte) error {
 	k := c.calls[r.RID]
 	if k == nil {
 		if r.RID == 0 {
-			return replyError(&r) // a connection-level error: the broker is closing the link
+			return replyError(&r) // a connection-level error: the broker is closing the network connection
 		}
 		return c.handleOrphanReply(l, t, &r, payload)
 	}
 	if retryable(r.Code) && (!k.noRetry || r.Code != native.LeadershipLost) {
-		return replyError(&r) // ends the link; the call is resent on the next one
+		return replyError(&r) // forces a reconnection, after which the call is resent
 	}
 	delete(c.calls, r.RID)
 	if k.publishes {
 		c.creditBytes(len(k.frame) - k.last)
 	}
-	if t == native.TypeChannelClose.Response() { // even on an error, which means it was not open
+	if t == native.TypeChannelClose.Response() { // forget the channel even on an error, which means that it was not open
 		delete(c.channels, r.Channel)
 	}
 	k.reply = r

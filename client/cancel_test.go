@@ -18,8 +18,8 @@ func (h stalledContext) Done() <-chan struct{} {
 	return h.Context.Done()
 }
 
-// The link may be lost after the broker confirms a cancellation but before Cancel returns.
-// Restoring the consumer then would cause an endless loop of deliveries and requeues.
+// The network connection may be lost after the broker confirms a cancellation but before Cancel
+// returns. Restoring the consumer then would cause an endless loop of deliveries and requeues.
 func TestCancelledConsumerIsNotRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)

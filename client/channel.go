@@ -17,11 +17,11 @@ type Channel struct {
 	number uint32
 
 	// The fields below are guarded by conn.mu.
-	closed          bool // the number stays reserved until the broker confirms the close
-	opened          bool // confirmed by the broker; until then the open is a pending call
+	closed          bool // set by Close; the channel number stays reserved until the broker confirms
+	opened          bool // the broker has confirmed opening the channel
 	consumers       map[string]*Consumer
-	prefetch        uint32 // limit for consumers started from now on
-	channelPrefetch uint32 // limit shared by the whole channel; 0 means none
+	prefetch        uint32 // prefetch limit for consumers started from now on
+	channelPrefetch uint32 // prefetch limit shared by all consumers of the channel; 0 means none
 	batches         [3]*settlement
 	isDirty         bool
 }

@@ -44,7 +44,7 @@ func StatusOf(ctx context.Context, server string, opts ...Option) (native.Cluste
 			return native.ClusterStatus{}, err
 		}
 		if t != native.TypeHello.Response() && t != native.TypeClusterStatus.Response() {
-			continue // the status also contains what redirect and flow frames report
+			continue // skip redirect and flow frames: the status response has the same information
 		}
 		var r native.Reply
 		if err := native.DecodeReply(t, payload, &r); err != nil {

@@ -34,29 +34,29 @@ type Connection struct {
 	producer []byte
 	ctx      context.Context // cancelled by Close
 	cancel   context.CancelCauseFunc
-	wg       sync.WaitGroup // the supervisor and Consumer.release goroutines
+	wg       sync.WaitGroup // counts the goroutines of Connection.run and Consumer.release
 
 	mu            sync.Mutex // guards the fields below
-	closing       bool       // new publishes are rejected
-	closed        bool       // all new requests are rejected
-	link          *link      // the current link, possibly still restoring; nil between links
-	ready         *link      // the current link once it is restored, otherwise nil
+	closing       bool       // once set, new publishes are rejected
+	closed        bool       // once set, all new requests are rejected
+	link          *link      // the current network connection, ready or not; nil while reconnecting
+	ready         *link      // equals link once channels and consumers are restored on it; otherwise nil
 	epoch         uint64
-	lastRID       uint64 // calls use even request IDs, publishes odd ones
+	lastRID       uint64 // last request ID given to a call; these are even, and those of publishes odd
 	calls         map[uint64]*call
 	settling      map[uint64]*settlement
 	pub           window
 	channels      map[uint32]*Channel
-	dirty         []*Channel // channels with unsent settlements
+	dirty         []*Channel // channels with unsent acks or nacks
 	topology      topology
 	cluster       string
-	servers       []string // configured addresses, then learned ones, oldest first
-	numConfigured int      // how many of servers were passed to Dial
+	servers       []string // node addresses: those passed to Dial, then discovered ones, oldest first
+	numConfigured int      // number of leading entries in servers that were passed to Dial
 	leaderHint    string   // leader address from the last redirect
 	lastErr       error
-	lockedSince   time.Time     // when restoring first met a lock conflict; zero once restored
+	lockedSince   time.Time     // when the broker first refused to restore an object still in use; zero once ready
 	blocked       string        // why the broker blocks publishes; "" if it does not
-	changed       chan struct{} // closed and replaced when a link becomes ready
+	changed       chan struct{} // closed and replaced when a new network connection is ready for requests
 }
 
 // Dial connects to the leader of a cluster. servers holds the native addresses (host:port, port
@@ -125,10 +125,11 @@ func (c *Connection) noLeaderError(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ErrNoLeader, ctx.Err())
 }
 
-// run is the supervisor goroutine. It serves a link until it fails and then establishes the next.
+// run is the supervisor goroutine. It serves a network connection until it fails, and then connects
+// to the leader again.
 func (c *Connection) run(l *link) {
 	defer c.wg.Done()
-	shortLinks := 0 // consecutive links that lasted at most a second
+	shortLinks := 0 // number of consecutive network connections that lasted at most a second
 	for {
 		start := time.Now()
 		c.serve(l)
@@ -154,7 +155,8 @@ func (c *Connection) run(l *link) {
 	}
 }
 
-// serve runs a link until it fails or the connection is closed.
+// serve starts the reader and writer of one network connection, restores the client's state on it
+// and sends heartbeats. It returns when that network connection fails or c is closed.
 func (c *Connection) serve(l *link) {
 	c.mu.Lock()
 	c.epoch++
@@ -200,7 +202,8 @@ func (c *Connection) serve(l *link) {
 	c.linkLost(l)
 }
 
-// markReady sends the requests that were waiting for a link, and lets new ones be sent directly.
+// markReady sends the requests that were waiting for a network connection, and lets new requests be
+// sent directly on l.
 func (c *Connection) markReady(l *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -213,7 +216,8 @@ func (c *Connection) markReady(l *link) {
 	c.changed = make(chan struct{})
 }
 
-// linkLost fails the requests that cannot be resent safely and keeps the rest for the next link.
+// linkLost cleans up after the network connection l has ended. It fails the requests that cannot be
+// resent safely, and keeps the rest to resend after reconnecting.
 func (c *Connection) linkLost(l *link) {
 	c.mu.Lock()
 	c.link, c.ready = nil, nil
@@ -278,7 +282,7 @@ func (c *Connection) Close(ctx context.Context) error {
 	consumers := c.consumers()
 	c.mu.Unlock()
 	for _, s := range consumers {
-		s.abandon() // otherwise new deliveries could keep the drain from finishing
+		s.abandon() // otherwise acks of new deliveries could prolong the wait below forever
 		if s.autoAck() {
 			s.end(ErrClosed)
 		}
@@ -362,16 +366,18 @@ const (
 	fastRetry      = 100 * time.Millisecond
 )
 
-// After a node replies that it is not the leader, a probe waits at least minProbeWait for the other
-// nodes, rather than for a failed leader that may never reply. The wait grows to 1/probeWaitDivisor
-// of the time spent searching, so that a distant leader is eventually found.
+// After a node replies that it is not the leader, the search for the leader waits at least
+// minProbeWait for the other nodes. The wait is limited because a failed leader may never reply. It
+// grows to 1/probeWaitDivisor of the time spent searching, so that a distant leader is eventually
+// found.
 const (
 	minProbeWait     = 150 * time.Millisecond
 	probeWaitDivisor = 4
 )
 
 // probeServers dials all known servers concurrently, and any leader they redirect to, and returns a
-// link to the leader. It gives up when wait has passed since the first reply from a non-leader.
+// network connection to the leader. It gives up when wait has passed since the first reply from a
+// non-leader.
 func (c *Connection) probeServers(ctx context.Context, wait time.Duration) (*link, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type answer struct {
@@ -399,7 +405,7 @@ func (c *Connection) probeServers(ctx context.Context, wait time.Duration) (*lin
 	var found *link
 	var lastErr error
 	var notNative error // reported only if no address gave another error
-	var refused *Error  // takes precedence: only the leader checks vhosts and limits
+	var refused *Error  // reported before other errors, since only the leader checks vhosts and limits
 	var timeout <-chan time.Time
 	for got := 0; got < len(asked); {
 		select {
@@ -447,7 +453,7 @@ func (c *Connection) probeServers(ctx context.Context, wait time.Duration) (*lin
 }
 
 // accept records the cluster ID and members from a leader's hello response. It returns false if the
-// leader belongs to a different cluster than earlier links did.
+// leader belongs to a different cluster than the one that the client first connected to.
 func (c *Connection) accept(l *link) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -25,7 +25,7 @@ func setup(t *testing.T, nodes int, opts ...Option) (context.Context, *fake, *Co
 	return ctx, f, c, ch
 }
 
-// connect dials the fake's last node, opens a channel and declares the queue q.
+// connect dials the fake cluster's last node, opens a channel and declares the queue q.
 func connect(t *testing.T, f *fake, opts ...Option) (context.Context, *Connection, *Channel) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -191,7 +191,8 @@ func TestLargeBodiesAndGet(t *testing.T) {
 	}
 }
 
-// An oversized frame must fail locally, or the broker would close every link that carried it.
+// An oversized frame must fail in the client, or the broker would close every network connection
+// that carried it.
 func TestOversizedFrameIsRejectedLocally(t *testing.T) {
 	ctx, _, _, ch := setup(t, 1)
 	large := map[string]any{"x": strings.Repeat("x", native.DefaultFrameMax)}

@@ -49,11 +49,11 @@ type Delivery struct {
 
 	ch    *Channel
 	epoch uint64
-	lost  <-chan struct{} // closed when the link that carried the delivery has ended
-	auto  bool            // acknowledged automatically; settling it is a no-op
+	lost  <-chan struct{} // closed when the network connection that carried the delivery has ended
+	auto  bool            // the delivery is acknowledged automatically, so Ack and Nack do nothing
 
-	handled    bool        // Handle settles it, unless the handler does
-	settlement *settlement // of a handled delivery, once requested; guarded by conn.mu
+	handled    bool        // Channel.Handle acks or requeues the delivery, unless its handler does
+	settlement *settlement // the ack or nack requested so far; set only if handled is true; guarded by conn.mu
 }
 
 func newDelivery(ch *Channel, epoch uint64, d *native.Delivery, body []byte) (*Delivery, error) {
@@ -96,12 +96,12 @@ type Consumer struct {
 	confirmed bool // guarded by conn.mu
 
 	mu         sync.Mutex     // held while sending to or closing buffer
-	buffer     chan *Delivery // its capacity is the prefetch; closed by end
-	deliveries chan *Delivery // read by the application: buffer or, with AutoAck, fed by forward
-	forwarder  sync.WaitGroup // the forward goroutine; end waits for it
-	ended      chan struct{}  // closed by end, before buffer
+	buffer     chan *Delivery // received deliveries, up to the prefetch; closed when the consumer ends
+	deliveries chan *Delivery // read by the application; the same channel as buffer unless AutoAck is set
+	forwarder  sync.WaitGroup // counts the goroutine that passes on AutoAck deliveries
+	ended      chan struct{}  // closed when the consumer ends, before buffer is closed
 	once       sync.Once
-	err        error // set before ended is closed
+	err        error // why the consumer ended; set before the ended channel is closed
 }
 
 // Consume starts a consumer on a queue and waits for the broker to confirm it. The client buffers
@@ -233,8 +233,8 @@ func (s *Consumer) All(ctx context.Context) iter.Seq2[*Delivery, error] {
 // unacknowledged until they are settled or the [Channel] is closed. With AutoAck, buffered
 // deliveries are requeued.
 func (s *Consumer) Cancel(ctx context.Context) error {
-	// Detach as soon as the response is read. If that waited for this goroutine, a reconnection in
-	// between would restore the consumer.
+	// Remove the consumer from its channel as soon as the response is read. If the removal waited
+	// for this goroutine to resume, a reconnection in between would restore the consumer.
 	err := s.ch.do(ctx, &call{onSuccess: func(*call) { s.detach() }}, func(rid uint64) native.Frame {
 		return &native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()}
 	})
@@ -246,7 +246,7 @@ func (s *Consumer) Cancel(ctx context.Context) error {
 }
 
 // release cancels the consumer and requeues its buffered deliveries. The returned channel is closed
-// when the broker has confirmed both or the link has ended.
+// when the broker has confirmed both or the network connection has ended.
 func (s *Consumer) release() <-chan struct{} {
 	c, done := s.ch.conn, make(chan struct{})
 	c.mu.Lock()
@@ -260,7 +260,7 @@ func (s *Consumer) release() <-chan struct{} {
 		s.unsubscribe()
 		var requeues []*settlement
 		for d := range s.deliveries {
-			if r, err := d.enqueue(settleRequeue); err == nil { // otherwise the broker requeues it anyway
+			if r, err := d.enqueue(settleRequeue); err == nil { // on an error, the broker requeues the message itself
 				requeues = append(requeues, r)
 			}
 		}
@@ -272,7 +272,7 @@ func (s *Consumer) release() <-chan struct{} {
 }
 
 // unsubscribe is like Cancel but does not wait for a reconnection, since the broker drops a
-// consumer together with its link.
+// consumer when its network connection ends.
 func (s *Consumer) unsubscribe() {
 	c := s.ch.conn
 	k := &call{noRetry: true, onSuccess: func(*call) { s.detach() }}
@@ -293,8 +293,8 @@ func (s *Consumer) remove() {
 	s.detach()
 }
 
-// abandon detaches a consumer that may still exist on the broker, and sends a cancellation on the
-// current link, if any, without waiting for the response.
+// abandon removes a consumer from its channel although it may still exist on the broker. If the
+// client is connected, it also sends a cancel request, without waiting for the response.
 func (s *Consumer) abandon() {
 	c := s.ch.conn
 	c.mu.Lock()
@@ -336,10 +336,10 @@ func (s *Consumer) detach() {
 func (s *Consumer) end(err error) {
 	s.once.Do(func() {
 		s.err = err
-		close(s.ended) // unblocks forward
+		close(s.ended) // unblocks the goroutine that passes on AutoAck deliveries
 		s.mu.Lock()
-		// Deliveries of a closed channel cannot be acknowledged. With AutoAck, forward requeues
-		// them.
+		// Discard the buffered deliveries of a closed channel, since they cannot be acknowledged.
+		// With AutoAck, the forward goroutine requeues them instead.
 		if errors.Is(err, ErrClosed) && !s.autoAck() {
 			s.dropStale()
 		}
@@ -350,12 +350,13 @@ func (s *Consumer) end(err error) {
 }
 
 // forward passes an AutoAck consumer's deliveries to the application and acknowledges each one that
-// is received. It has its own goroutine so that the link's reader never waits for the application.
+// is received. It has its own goroutine so that reading from the network never waits for the
+// application.
 func (s *Consumer) forward() {
 	defer close(s.deliveries)
 	for d := range s.buffer {
 		select {
-		case <-d.lost: // stale: the broker will redeliver it
+		case <-d.lost: // the delivery's network connection is gone, so the broker will redeliver it
 			continue
 		default:
 		}
@@ -375,12 +376,12 @@ func (s *Consumer) forward() {
 	}
 }
 
-// push buffers a delivery without blocking. The link's reader calls it.
+// push buffers a delivery without blocking. The goroutine that reads from the network calls it.
 func (s *Consumer) push(d *Delivery) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
-	case <-s.ended: // ended since the lookup
+	case <-s.ended: // the consumer ended after the caller looked it up
 		_, _ = d.enqueue(settleRequeue)
 		return nil
 	default:
@@ -393,8 +394,8 @@ func (s *Consumer) push(d *Delivery) error {
 	}
 }
 
-// dropStale discards the buffered deliveries after the link or the channel has ended. The broker
-// requeues those messages.
+// dropStale discards the buffered deliveries after the network connection or the channel has ended.
+// The broker requeues those messages.
 func (s *Consumer) dropStale() {
 	for {
 		select {
@@ -422,7 +423,8 @@ func (c *Connection) lookupConsumer(channel uint32, tag string) (*Channel, *Cons
 	return ch, nil
 }
 
-// deliver passes a deliver frame to its consumer. The link's reader calls it.
+// deliver passes a deliver frame to its consumer. The goroutine that reads from the network calls
+// it.
 func (c *Connection) deliver(l *link, f *native.Deliver) error {
 	body := l.body(&f.Delivery)
 	c.mu.Lock()
@@ -435,7 +437,7 @@ func (c *Connection) deliver(l *link, f *native.Deliver) error {
 		return nil
 	}
 	d, err := newDelivery(ch, l.epoch, &f.Delivery, body)
-	if err != nil { // end only the consumer: a new link would receive the same message
+	if err != nil { // end only the consumer: reconnecting would bring the same undecodable message
 		s.abandon()
 		s.end(fmt.Errorf("%w: message %d of queue %s: %w", ErrProtocol, f.DeliveryTag, f.Queue, err))
 		_, _ = (&Delivery{DeliveryTag: f.DeliveryTag, ch: ch, epoch: l.epoch}).enqueue(settleRequeue)

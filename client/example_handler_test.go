@@ -33,16 +33,16 @@ func ExampleChannel_Handle() {
 		log.Fatal(err)
 	}
 
-	running, stop := context.WithCancel(ctx) // in a service: signal.NotifyContext
+	running, stop := context.WithCancel(ctx) // a service would use signal.NotifyContext
 	defer stop()
 	err = ch.Handle(running, "invoices", client.HandleOptions{Concurrency: 4}, func(_ context.Context, d *client.Delivery) error {
 		if !d.Redelivered {
 			fmt.Printf("%s failed\n", d.Body)
-			return errors.New("database unavailable") // requeued
+			return errors.New("database unavailable") // an error requeues the message
 		}
 		fmt.Printf("%s stored\n", d.Body)
 		stop()
-		return nil // acknowledged before Handle returns
+		return nil // the message is acknowledged before Handle returns
 	})
 	fmt.Println("stopped:", err)
 	// Output:

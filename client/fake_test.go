@@ -21,7 +21,7 @@ type fake struct {
 	mu     sync.Mutex // guards the fields below
 	leader int        // -1 if there is no leader
 	conns  map[net.Conn]int
-	seen   map[string]uint32 // routed count by producer and sequence
+	seen   map[string]uint32 // number of queues each publish was routed to, by producer and sequence
 	queues map[string][]native.Delivery
 	order  []uint64 // publish sequences in the order they were applied
 	// loseAfter closes the connection after this many publishes are applied, dropping the unsent
@@ -148,7 +148,7 @@ func (f *fake) fill(queue string, count int) {
 
 func (f *fake) addrs() (out []string) {
 	if len(f.listeners) == 0 {
-		return []string{"0"} // for pipe
+		return []string{"0"} // the node number that the in-memory dialer expects
 	}
 	for _, l := range f.listeners {
 		out = append(out, l.Addr().String())
@@ -168,7 +168,7 @@ func (f *fake) serve(node int, conn net.Conn) {
 	channels := map[uint32]*native.Qos{} // the open channels
 	var tag uint64
 	var delayed []native.Frame
-	refusing := false // stays set for the rest of the connection, as after a loss of leadership
+	refusing := false // once set, all later publishes on this connection are refused, as by a deposed leader
 	requeueRange := func(from, to uint64) {
 		for n := to; n >= from; n-- { // in reverse, since each goes to the front of its queue
 			if d, there := unacked[n]; there {
@@ -234,7 +234,7 @@ func (f *fake) serve(node int, conn net.Conn) {
 		case t == native.TypeChannelClose:
 			delete(channels, head.Channel)
 			maps.DeleteFunc(consumers, func(_ string, q native.Consume) bool { return q.Channel == head.Channel })
-			requeueRange(1, tag) // no test has deliveries on two channels
+			requeueRange(1, tag) // requeue everything, since no test has deliveries on two channels
 			out = native.AppendReply(out, &reply)
 		case t == native.TypeQos:
 			native.Decode(payload, channels[head.Channel])
@@ -316,7 +316,7 @@ func (f *fake) serve(node int, conn net.Conn) {
 			native.Decode(payload, &q)
 			delete(consumers, q.ConsumerTag)
 			out = native.AppendReply(out, &reply)
-		case t == native.TypeNack: // always requeues
+		case t == native.TypeNack: // the fake broker requeues on every nack
 			var a native.Nack
 			native.Decode(payload, &a)
 			for _, g := range slices.Backward(a.Ranges) {

@@ -32,8 +32,8 @@ func (c *Connection) handleFlow(l *link, f *native.Flow) {
 	c.admitWaiters()
 }
 
-// sendWaiting sends, oldest first, the calls and publishes that the link has not carried yet. The
-// caller holds mu.
+// sendWaiting sends, oldest first, the calls and publishes that have not been sent on the network
+// connection l yet. The caller holds mu.
 func (c *Connection) sendWaiting(l *link) {
 	c.pub.transactions = nil
 	for _, k := range sortedCalls(c.calls) {
@@ -49,8 +49,8 @@ func (c *Connection) sendWaiting(l *link) {
 
 // send sends a call after the publishes that precede it. While the broker blocks publishing, or
 // maxInFlightBytes is reached, publishes and publishing transactions are withheld, because they
-// would fill the broker's read buffer ahead of acknowledgements. A call then waits for those of its
-// own channel and overtakes those of other channels.
+// would fill the broker's read buffer ahead of acknowledgements. A call then waits only for the
+// withheld publishes and transactions of its own channel.
 func (c *Connection) send(l *link, k *call) {
 	w := &c.pub
 	if c.blocked == "" {

@@ -29,8 +29,9 @@ type HandleOptions struct {
 const (
 	// requeueDelay keeps a message that always fails from being retried in a busy loop.
 	requeueDelay = 100 * time.Millisecond
-	// releaseTimeout bounds the wait for the consumer's cancellation, which a resource alarm can
-	// hold behind the channel's publishes. It then completes in the background.
+	// releaseTimeout limits how long Handle waits for the broker to cancel the consumer. During a
+	// memory or disk alarm, the cancel request can be stuck behind the channel's blocked publishes.
+	// After the timeout, the cancellation completes in the background.
 	releaseTimeout = 5 * time.Second
 	// maxUnconfirmed is how many deliveries beyond the prefetch may wait for the broker to confirm
 	// their acknowledgement. The broker sends the next delivery before it confirms.
@@ -83,9 +84,9 @@ type handlerPool struct {
 	handler  Handler
 	log      *slog.Logger
 
-	running      chan struct{} // semaphore for handler calls
-	inFlight     chan struct{} // semaphore for goroutines
-	unsubscribed chan struct{} // closed once the consumer is released, or after releaseTimeout
+	running      chan struct{} // semaphore that limits concurrent handler calls
+	inFlight     chan struct{} // semaphore that limits the per-delivery goroutines
+	unsubscribed chan struct{} // closed once the consumer is cancelled, or after releaseTimeout
 }
 
 func (p *handlerPool) run(ctx context.Context) error {
@@ -108,8 +109,9 @@ func (p *handlerPool) run(ctx context.Context) error {
 	return err
 }
 
-// next acquires both semaphores and returns a delivery, or nil once ctx or the consumer has ended.
-// Until then deliveries stay in the consumer's buffer, where a reconnection discards stale ones.
+// next waits until another handler may run, and returns the next delivery, or nil once ctx or the
+// consumer has ended. During the wait, deliveries stay in the consumer's buffer, where a
+// reconnection discards stale ones.
 func (p *handlerPool) next(ctx context.Context) *Delivery {
 	for _, semaphore := range [...]chan struct{}{p.inFlight, p.running} {
 		select {
@@ -120,7 +122,7 @@ func (p *handlerPool) next(ctx context.Context) *Delivery {
 			return nil
 		}
 	}
-	if ctx.Err() != nil || p.consumer.Err() != nil { // select has no priorities
+	if ctx.Err() != nil || p.consumer.Err() != nil { // check again: select picks at random among ready cases
 		return nil
 	}
 	select {
@@ -162,11 +164,12 @@ func (p *handlerPool) settle(ctx context.Context, d *Delivery, how int) {
 		}
 	}
 	if ctx.Err() != nil {
-		// Settling earlier would fetch another message, whose requeue counts as a failed delivery.
+		// Wait until the consumer is cancelled. An earlier ack or requeue would make the broker
+		// send another message, and requeueing that one would count as a failed delivery.
 		<-p.unsubscribed
 	}
-	// ErrPreconditionFailed means that a transaction settled it, or that the consumer timed out,
-	// which Handle returns.
+	// Do not log ErrPreconditionFailed. It means that a transaction already settled the delivery,
+	// or that the consumer timed out, which Handle reports to its caller.
 	if err := d.settleOnce(how); err != nil && !errors.Is(err, ErrPreconditionFailed) {
 		p.log.Warn("could not settle a delivery; it may be redelivered", "queue", d.Queue, "message_id", d.MessageID, "error", err)
 	}

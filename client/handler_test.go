@@ -18,7 +18,8 @@ import (
 
 var errHandler = errors.New("cannot handle")
 
-// handle runs Handle in the background and gives it a second. stop cancels it and waits for nil.
+// handle starts Channel.Handle in the background and lets it run for a second. The returned
+// function stops it and checks that it returns nil.
 func (s *simulated) handle(queue string, concurrency int, h client.Handler) (stop func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	result := make(chan error, 1)
@@ -127,7 +128,7 @@ func TestHandleDeadLettersAndExplicitSettlement(t *testing.T) {
 			case "reject":
 				cancelled, cancel := context.WithCancel(ctx)
 				cancel()
-				_ = d.Reject(cancelled) // not sent yet: no ack may overtake it
+				_ = d.Reject(cancelled) // returns before the reject is sent; Handle must not send an ack ahead of it
 				return nil
 			case "tx":
 				tx := s.ch.Tx()
@@ -191,7 +192,7 @@ func TestHandleContinuesAfterFailover(t *testing.T) {
 }
 
 func TestHandleStopsWithoutABroker(t *testing.T) {
-	for _, outage := range []time.Duration{0, 5 * time.Second} { // before and after the client notices
+	for _, outage := range []time.Duration{0, 5 * time.Second} { // stop before and after the client notices the outage
 		simulate(t, func(s *simulated) {
 			s.send("q", "a", "b")
 			stop := s.handle("q", 1, func(ctx context.Context, _ *client.Delivery) error {

@@ -12,36 +12,37 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// link is one network connection to the leader. Its reader and writer goroutines exit when dead is
-// closed, and the supervisor (Connection.run) waits for them. out and nextSeq are guarded by the
-// Connection's mu.
+// link is one network connection to the leader. Its reader and writer goroutines exit when the
+// channel dead is closed, and Connection.run waits for them. The fields out and nextSeq are guarded
+// by the Connection's mu.
 type link struct {
 	conn     net.Conn
 	frames   *native.Reader
 	addr     string
-	epoch    uint64 // numbers the Connection's links, starting at 1
+	epoch    uint64 // ordinal number of this network connection within its Connection, from 1
 	hello    native.HelloOK
-	blocked  string // blocking reason received during the handshake
+	blocked  string // why the broker blocks publishes, if it said so during the handshake
 	began    time.Time
-	lastSent atomic.Int64 // the link's age at the last write
-	// silentSince is the link's age when the pending read began, or 0 if no read is pending.
+	lastSent atomic.Int64 // time of the last write, in nanoseconds since the network connection was opened
+	// silentSince is when the pending read began, in nanoseconds since the network connection was
+	// opened. It is 0 if no read is pending.
 	silentSince atomic.Int64
 
 	out         []byte        // frames to be written
-	nextSeq     uint64        // sequence of the first publish not yet fully appended to out
+	nextSeq     uint64        // sequence number of the first publish that is not yet fully queued for writing
 	wake        chan struct{} // capacity 1; tells the writer that there is work
 	uploads     map[uint64][]byte
-	uploadBytes int // total size of uploads; used by the reader only
+	uploadBytes int // total size of the partly received bodies; accessed only by the reader goroutine
 
 	abandoned []*abandonedConsumer // guarded by the Connection's mu
 
 	once  sync.Once
-	dead  chan struct{} // closed by fail
-	cause error         // set before dead is closed
+	dead  chan struct{} // closed when the network connection fails or is closed
+	cause error         // why the network connection ended; set before the dead channel is closed
 	wg    sync.WaitGroup
 }
 
-// Size limits for one message body, and for all partially received bodies on a link.
+// Size limits for one message body, and for all partially received bodies on a network connection.
 const (
 	maxBody        = 512 << 20
 	maxUploadBytes = 1 << 30
@@ -168,15 +169,15 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 	}
 }
 
-// hello returns the encoded frame that starts every link.
+// hello returns the encoded frame that is sent first on every network connection.
 func (o *options) hello() []byte {
 	return native.Append(nil, &native.Hello{Head: native.Head{RID: 2}, Version: native.ProtocolVersion, ClientName: o.name,
 		Vhost: o.vhost, Mechanism: o.mechanism, Response: o.response, FrameMax: native.DefaultFrameMax,
 		Heartbeat: uint32((o.heartbeat + time.Second - 1) / time.Second)})
 }
 
-// write is the link's writer goroutine. It sends all pending settlements and buffered frames in a
-// single write.
+// write is the writer goroutine of a network connection. It sends all pending acks, nacks and
+// buffered frames in a single write.
 func (c *Connection) write(l *link) {
 	defer l.wg.Done()
 	var spare []byte
@@ -213,7 +214,8 @@ func (c *Connection) write(l *link) {
 	}
 }
 
-// read is the link's reader goroutine. It dispatches incoming frames until the link fails.
+// read is the reader goroutine of a network connection. It dispatches incoming frames until an
+// error occurs.
 func (c *Connection) read(l *link) {
 	defer l.wg.Done()
 	for {

@@ -16,7 +16,7 @@ const maxInFlightBytes = 3 << 20
 type outbound struct {
 	frame []byte // all frames, concatenated
 	last  int    // offset of the final frame
-	next  int    // offset of the first frame not yet sent on the current link
+	next  int    // offset of the first frame not yet sent on the current network connection
 }
 
 // push queues as many of p's frames as maxInFlightBytes allows. It returns false if the rest must
@@ -38,8 +38,9 @@ func (w *window) push(l *link, p *outbound) bool {
 	return true
 }
 
-// creditBytes records a response to bytes that push has sent. Paused sending resumes once at most
-// half of maxInFlightBytes is in flight. The caller holds mu.
+// creditBytes subtracts bytes from the amount in flight, after the broker has answered a publish,
+// transaction or body part. Paused sending resumes once at most half of maxInFlightBytes is in
+// flight. The caller holds mu.
 func (c *Connection) creditBytes(bytes int) {
 	w := &c.pub
 	if w.inFlightBytes -= bytes; !w.paused || w.inFlightBytes > maxInFlightBytes/2 {

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// If the link is lost while body parts are sent, the publish or transaction restarts from its first
-// part. The transaction's outcome is not unknown, since its final frame was never sent.
+// If the network connection is lost while body parts are sent, the publish or transaction restarts
+// from its first part. The transaction is safe to resend, since its final frame was never sent.
 func TestLargeBodiesAreResentAfterReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)

@@ -56,7 +56,7 @@ type Peeked struct {
 	ID          [2]uint64
 	State       string    // StateReady, StateHeld, StateDying or StateDeferred
 	Reason      string    // cause of dead-lettering, if State is StateDying
-	Holder      *Holder   // nil if the message is not delivered, or is being settled
+	Holder      *Holder   // the client that has the message; nil if it is not delivered, or is being settled
 	Deliveries  uint32    // number of deliveries that ended without an acknowledgement
 	Redelivered bool      // the next delivery will be marked as redelivered
 	Deaths      uint32    // times dead-lettered, according to the x-death header
@@ -148,7 +148,7 @@ type Move struct {
 // Held or Kept left the queue before they could be moved.
 type Tally struct {
 	Matched uint64 // selected by the filter
-	Moved   uint64 // moved or deleted; in a dry run, those that would be
+	Moved   uint64 // messages moved or deleted; in a dry run, messages that would have been
 	Held    uint64 // not moved, because they are delivered and unacknowledged
 	Kept    uint64 // not moved, because they would have reached no queue
 	Reason  string // why the first of the Kept messages was not moved

@@ -93,7 +93,8 @@ func numbered(n int) (bodies [][]byte) {
 	return bodies
 }
 
-// Peek must report the holder of a message and leave order and delivery state unchanged.
+// Peek must report which consumer has an unacknowledged message, and leave order and delivery state
+// unchanged.
 func TestPeekChangesNothing(t *testing.T) {
 	o := newFixture(t)
 	o.publish("from", numbered(3000)...)
@@ -186,14 +187,14 @@ func TestLargeBodiesMove(t *testing.T) {
 	o := newFixture(t)
 	large := func(b byte) []byte { return bytes.Repeat([]byte{b}, 3<<20+1) }
 	o.publish("from", large('a'), []byte("small"), large('b'), large('c'))
-	d, err := o.ch.Get(o.ctx, "from", false) // leaves a unacknowledged
+	d, err := o.ch.Get(o.ctx, "from", false) // leaves message "a" unacknowledged
 	o.check(err)
 	o.move(client.Move{Queue: "from", Target: native.MoveToQueue, To: "to"}, client.Tally{Matched: 4, Moved: 3, Held: 1})
 	got := o.peek("to", client.Peek{Truncate: 1 << 30})
 	if len(got) != 3 || string(got[0].Body) != "small" || got[1].BodyBytes != 3<<20+1 || got[2].Body[0] != 'c' {
 		t.Fatalf("got %d messages, want small, b and c", len(got))
 	}
-	_, err = o.ch.Get(o.ctx, "to", true) // small
+	_, err = o.ch.Get(o.ctx, "to", true) // skip the small message
 	o.check(err)
 	if moved, err := o.ch.Get(o.ctx, "to", true); err != nil || !bytes.Equal(moved.Body, large('b')) || moved.Headers["n"] != int64(2) {
 		t.Fatalf("the body was changed: %v", err)

@@ -58,7 +58,7 @@ type Confirm struct {
 	channel       uint32
 	mandatory     bool
 	sent          bool
-	resent        bool // also sent on an earlier link, where it may have taken effect
+	resent        bool // the publish was also sent before a reconnection, and may have taken effect then
 	outbound
 }
 
@@ -78,25 +78,25 @@ func (f *Confirm) Wait(ctx context.Context) (Confirmation, error) {
 	}
 }
 
-// window holds the unconfirmed publishes in sequence order. It limits the span from the oldest
-// unconfirmed sequence to the newest, because the broker's deduplication window covers only such a
-// span. It is guarded by the Connection's mu.
+// window holds the unconfirmed publishes in sequence order. It limits the distance between the
+// oldest unconfirmed sequence number and the newest, because the broker detects duplicates only
+// within such a range. It is guarded by the Connection's mu.
 type window struct {
-	ring  []*Confirm // indexed by sequence-first; nil once confirmed
+	ring  []*Confirm // publishes, indexed by sequence number minus first; nil once confirmed
 	first uint64     // sequence of ring[0]; sequences start at 1
 	bytes int        // total size of the unconfirmed frames
 	count int        // number of unconfirmed publishes
 
 	waiting                 []*waiter // publishes waiting for capacity, oldest first
-	reserved, reservedBytes int       // capacity granted to waiters that have not used it yet
+	reserved, reservedBytes int       // capacity granted to waiting publishes but not yet used
 
-	inFlightBytes int  // sent to the broker but not answered
-	paused        bool // set until inFlightBytes falls to half of the limit
+	inFlightBytes int  // bytes sent to the broker but not yet answered
+	paused        bool // sending is paused until inFlightBytes falls to half of the limit
 
 	transactions []uint64 // request IDs of transactions that are not fully sent
 
 	progress   chan struct{}
-	hasWaiters bool // if set, wakeWaiters closes and replaces progress
+	hasWaiters bool // a goroutine waits for the progress channel to be closed
 }
 
 func (w *window) full(o *options, size int) bool {
@@ -121,8 +121,8 @@ func (w *window) wakeWaiters() {
 	}
 }
 
-// send queues the unsent publishes whose sequence is below before, as far as maxInFlightBytes
-// allows.
+// send queues for writing the unsent publishes with a sequence number less than the argument
+// before, as far as maxInFlightBytes allows.
 func (w *window) send(l *link, before uint64) {
 	for ; l.nextSeq < min(before, w.first+uint64(len(w.ring))); l.nextSeq++ {
 		if f := w.ring[l.nextSeq-w.first]; f != nil {
@@ -135,8 +135,8 @@ func (w *window) send(l *link, before uint64) {
 	}
 }
 
-// failSent fails the sent publishes that must not be resent: all of them without deduplication, and
-// otherwise direct replies, which the broker does not deduplicate.
+// failSent fails the sent publishes that must not be resent. Without deduplication, that is all of
+// them. With it, only direct replies fail, because the broker does not deduplicate those.
 func (w *window) failSent(err error, deduplicate bool) {
 	w.fail(err, func(f *Confirm) bool {
 		return f.sent && (!deduplicate || isReply(f.exchange, f.key))
@@ -269,8 +269,8 @@ func (c *Connection) appendParts(b []byte, channel uint32, body []byte, upload *
 	return b
 }
 
-// handleConfirm handles the response to a publish. A retryable code ends the link, so that all
-// unconfirmed publishes are resent in order on the next one.
+// handleConfirm handles the response to a publish. A retryable reply code forces a reconnection,
+// after which all unconfirmed publishes are resent in order.
 func (c *Connection) handleConfirm(ok *native.PublishOK) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -282,10 +282,11 @@ func (c *Connection) handleConfirm(ok *native.PublishOK) error {
 	f := w.ring[at]
 	switch {
 	case retryable(ok.Code) && (ok.Code != native.LeadershipLost || c.producer != nil):
-		f.sent = ok.Code == native.LeadershipLost // the other codes mean that it had no effect
+		f.sent = ok.Code == native.LeadershipLost // the other codes mean that the publish had no effect
 		return replyError(&ok.Reply)
 	case ok.Code == native.ChannelError && f.resent:
-		// The channel could not be restored, so the broker never checked for a duplicate.
+		// The channel could not be reopened after a reconnection, so the broker never checked
+		// whether the first attempt had taken effect.
 		f.err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, replyError(&ok.Reply))
 	case ok.Code != native.OK:
 		f.err = replyError(&ok.Reply)

@@ -162,8 +162,8 @@ func TestRestoreSkipsLockedQueue(t *testing.T) {
 	})
 }
 
-// Restoring an exclusive consumer must be retried, since the broker may notice the old link's loss
-// later than the client.
+// Restoring an exclusive consumer must be retried, since the broker may notice the loss of the old
+// network connection later than the client.
 func TestRestoreRetriesExclusiveConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)
@@ -185,8 +185,8 @@ func TestRestoreRetriesExclusiveConsumer(t *testing.T) {
 	})
 }
 
-// At the user's channel limit, reopening a channel must be retried until the broker notices the old
-// link's loss.
+// At the user's channel limit, reopening a channel must be retried until the broker notices that
+// the old network connection is gone.
 func TestRestoreRetriesAtChannelLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setup(t, 0)

@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// restore recreates the channels, topology, prefetch limits and consumers on a new link. The
-// returned channel receives one value: nil when restoring is complete, or an error if it should be
-// retried on another link.
+// restore recreates the channels, topology, prefetch limits and consumers on a new network
+// connection. The returned channel receives one value: nil when restoring is complete, or an error
+// if the client should reconnect and try again.
 func (c *Connection) restore(l *link) <-chan error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -88,13 +88,15 @@ type restoreStep struct {
 	consumer *Consumer
 }
 
-// lockRetryPeriod is the minimum time for which a conflict during restoring is attributed to this
-// client's previous link, and retried.
+// lockRetryPeriod is the minimum time for which the client retries restoring an object that the
+// broker reports as in use. During that time, the client assumes that its own previous network
+// connection still holds the object.
 const lockRetryPeriod = 5 * time.Second
 
-// isTransient reports whether a rejected step should be retried. The broker may not have noticed
-// yet that the previous link is gone, and that link may still own an exclusive queue or consumer,
-// or count towards the user's channel limit. A lasting conflict is attributed to another client.
+// isTransient reports whether a rejected request to restore an object should be retried. The broker
+// may not have noticed yet that the client's previous network connection is gone. That connection
+// may still own an exclusive queue or consumer, or count towards the user's channel limit. A
+// lasting conflict is attributed to another client.
 func (c *Connection) isTransient(l *link, s restoreStep) bool {
 	exclusive := s.consumer != nil && s.consumer.request.Exclusive
 	switch err := s.call.err; {
@@ -112,9 +114,10 @@ func (c *Connection) isTransient(l *link, s restoreStep) bool {
 	return time.Since(c.lockedSince) < max(lockRetryPeriod, 3*time.Duration(l.hello.Heartbeat)*time.Second)
 }
 
-// awaitSteps waits for the responses to steps. A permanent rejection skips only the affected
-// object. Consumers with a transient rejection are returned for a retry on the same link, because a
-// new link would redeliver the unacknowledged messages of all other consumers.
+// awaitSteps waits for the responses to the requests that restore objects after a reconnection. A
+// permanent rejection skips only the affected object. Consumers with a transient rejection are
+// returned for a retry on the same network connection, because reconnecting would redeliver the
+// unacknowledged messages of all other consumers.
 func (c *Connection) awaitSteps(l *link, steps []restoreStep) (retry []*Consumer, err error) {
 	for _, s := range steps {
 		select {

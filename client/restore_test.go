@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Deliveries that arrive before restoring is complete must be acknowledgeable, or they would occupy
-// the consumer's prefetch forever.
+// After a reconnection, deliveries can arrive while the client is still restoring its consumers.
+// Acknowledging them must work, or they would occupy the consumer's prefetch forever.
 func TestAckDuringRestore(t *testing.T) {
 	ctx, f, _, ch := setup(t, 3)
 	s, err := ch.Consume(ctx, "q", ConsumeOptions{})
@@ -41,11 +41,12 @@ func TestAckDuringRestore(t *testing.T) {
 	}
 }
 
-// A transaction that is committed during restoring must be sent once restoring is complete.
+// A transaction that is committed while the client restores its state after a reconnection must be
+// sent once that is complete.
 func TestTransactionWaitsForRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, _, committed, s := commitEarly(t)
-		if err := (<-s.Deliveries()).Ack(ctx); err != nil { // lets restoring complete
+		if err := (<-s.Deliveries()).Ack(ctx); err != nil { // this ack makes the fake broker confirm the consumer
 			t.Fatal(err)
 		}
 		if err := <-committed; err != nil {
@@ -54,7 +55,7 @@ func TestTransactionWaitsForRestore(t *testing.T) {
 	})
 }
 
-// A transaction with acknowledgements must not be sent on a later link, where its delivery tags
+// A transaction with acknowledgements must not be sent after a reconnection, when its delivery tags
 // would refer to other messages.
 func TestTransactionStaysOnItsLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -73,8 +74,9 @@ func TestTransactionStaysOnItsLink(t *testing.T) {
 	})
 }
 
-// commitEarly commits a transaction during restoring. The transaction acknowledges the first of two
-// deliveries, and restoring completes when the caller acknowledges the second.
+// commitEarly commits a transaction while the client restores its state after a reconnection. The
+// transaction acknowledges the first of two deliveries, and restoring completes when the caller
+// acknowledges the second.
 func commitEarly(t *testing.T) (context.Context, *fake, <-chan error, *Consumer) {
 	ctx, f, _, ch := setup(t, 0)
 	s, err := ch.Consume(ctx, "q", ConsumeOptions{})
@@ -99,8 +101,9 @@ func commitEarly(t *testing.T) (context.Context, *fake, <-chan error, *Consumer)
 	return ctx, f, committed, s
 }
 
-// A rejected consumer must be retried on the same link, because each new link would redeliver the
-// other consumers' unacknowledged messages.
+// If the broker refuses to restore a consumer, the client must retry on the same network
+// connection, because each reconnection would redeliver the other consumers' unacknowledged
+// messages.
 func TestRejectedConsumerIsRetriedOnSameLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, c, ch := setup(t, 0)

@@ -15,14 +15,14 @@ const (
 	settleReject
 )
 
-// settlement batches the deliveries that are settled in the same way while the writer is busy. They
-// share their frames and their outcome.
+// settlement is a batch of acks, of requeues or of rejects that accumulates while the writer
+// goroutine is busy. The deliveries in a batch are sent in the same frames and share one outcome.
 type settlement struct {
 	tags     []uint64
 	frames   int // frames awaiting a response
 	err      error
-	unknown  []native.Range // tags that the broker no longer knew; all others were settled
-	settled  chan struct{}  // closed by done
+	unknown  []native.Range // delivery tags that the broker no longer knew; all others were settled
+	settled  chan struct{}  // closed once the batch has been answered or has failed
 	finished bool
 }
 
@@ -82,8 +82,9 @@ func (d *Delivery) settle(ctx context.Context, how int) error {
 	return d.await(ctx, s)
 }
 
-// settleOnce settles a handled delivery unless that has been requested already. Either way it waits
-// for the broker's answer or the end of the link.
+// settleOnce acks or requeues a delivery on behalf of Channel.Handle, unless the handler has
+// already requested an ack or nack. Either way it waits until the broker answers or the network
+// connection ends.
 func (d *Delivery) settleOnce(how int) error {
 	d.ch.conn.mu.Lock()
 	s := d.settlement
@@ -127,14 +128,14 @@ func (d *Delivery) acknowledgeTaken() {
 	_, _ = d.enqueueLocked(settleAck)
 }
 
-// enqueueLocked adds the delivery to its channel's pending batch for how, and wakes the writer. The
-// caller holds the connection's mu.
+// enqueueLocked adds the delivery to its channel's pending batch of acks, requeues or rejects, as
+// selected by how, and wakes the writer goroutine. The caller holds the connection's mu.
 func (d *Delivery) enqueueLocked(how int) (*settlement, error) {
 	c := d.ch.conn
 	if c.closed {
 		return nil, ErrClosed
 	}
-	l := c.link // not c.ready: deliveries can arrive before restoring is complete
+	l := c.link // use c.link even if it is not ready: deliveries can arrive while state is being restored
 	if l == nil || l.epoch != d.epoch {
 		return nil, ErrStaleDelivery
 	}
@@ -155,7 +156,8 @@ func (d *Delivery) enqueueLocked(how int) (*settlement, error) {
 	return s, nil
 }
 
-// takeAcks appends the frames of all pending settlements to b. The writer calls it with mu held.
+// takeAcks appends the frames of all pending acks and nacks to b. The writer goroutine calls it
+// with mu held.
 func (c *Connection) takeAcks(l *link, b []byte) []byte {
 	if c.link != l {
 		return b
@@ -210,7 +212,7 @@ func (c *Connection) handleSettleReply(r *native.SettleOK) error {
 	if len(r.Unknown) > 0 && r.Code == native.PreconditionFailed { // the error applies only to the unknown tags
 		err = nil
 	}
-	if !s.finished { // once finished, waiters read s without the lock
+	if !s.finished { // once the batch has finished, other goroutines read it without the lock
 		s.unknown = append(s.unknown, r.Unknown...)
 	}
 	s.done(err)
@@ -220,8 +222,8 @@ func (c *Connection) handleSettleReply(r *native.SettleOK) error {
 	return nil
 }
 
-// dropSettlements fails the settlements that were unsent when the link ended. The caller holds the
-// connection's mu.
+// dropSettlements fails the acks and nacks that were unsent when the network connection ended. The
+// caller holds the connection's mu.
 func (ch *Channel) dropSettlements() {
 	ch.isDirty = false
 	for how, s := range ch.batches {

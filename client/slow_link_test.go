@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// slowConn delays each read and write by slowStep, and reads at most slowBytes at a time. The
-// fake's heartbeat interval is one second.
+// slowConn delays each read and write by slowStep, and reads at most slowBytes at a time. For
+// comparison, the fake broker's heartbeat interval is one second.
 type slowConn struct{ net.Conn }
 
 const (
@@ -56,7 +56,8 @@ func TestLargeMessageArrivesOverASlowLink(t *testing.T) {
 	})
 }
 
-// Deliveries that an AutoAck consumer has not received must not delay the responses behind them.
+// Deliveries that the application has not yet taken from an AutoAck consumer must not delay the
+// responses that arrive after them.
 func TestSlowConsumerDoesNotStallConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 3 * autoAckBuffer / 2
@@ -66,7 +67,7 @@ func TestSlowConsumerDoesNotStallConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute / 4) // must not cause a heartbeat timeout either
+		time.Sleep(time.Minute / 4) // this idle period must not cause a heartbeat timeout
 		for i := range count {
 			if i%1000 == 0 {
 				if _, err := ch.Publish(ctx, "", "elsewhere", Message{}); err != nil {
@@ -80,7 +81,8 @@ func TestSlowConsumerDoesNotStallConnection(t *testing.T) {
 	})
 }
 
-// Deliveries in flight to an abandoned consumer must not reach a new consumer with the same tag.
+// If Cancel returns before the broker has answered, deliveries still in flight to that consumer
+// must not reach a new consumer with the same tag.
 func TestTagIsReusableAfterAbandonedCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setupSlow(t)
@@ -119,7 +121,7 @@ func testAbandonedGet(t *testing.T, autoAck bool) {
 		if _, err := ch.Publish(ctx, "", "q", Message{}); err != nil {
 			t.Fatal(err)
 		}
-		// Expire after the request arrives, but before its response does.
+		// Let the context expire after the request arrives, but before its response does.
 		short, cancel := context.WithTimeout(ctx, slowStep*3/2)
 		defer cancel()
 		if _, err := ch.Get(short, "q", autoAck); !errors.Is(err, context.DeadlineExceeded) {
@@ -132,8 +134,8 @@ func testAbandonedGet(t *testing.T, autoAck bool) {
 	})
 }
 
-// Ack must return even if the link is lost before the acknowledgement and the channel's close are
-// sent.
+// Ack must return even if the network connection is lost before the acknowledgement and the
+// channel's close are sent.
 func TestAckReturnsAfterChannelCloseAndLinkLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, f, _, ch := setupSlow(t)
@@ -144,7 +146,7 @@ func TestAckReturnsAfterChannelCloseAndLinkLoss(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Keep the writer busy.
+		// Keep the client's writer goroutine busy, so that the ack stays unsent.
 		if _, err := ch.PublishAsync(ctx, "", "q", Message{}); err != nil {
 			t.Fatal(err)
 		}

@@ -9,8 +9,8 @@ import (
 )
 
 // topology records the exchanges, queues and bindings declared through the connection, durable or
-// not. As in RabbitMQ's clients, they are redeclared on each new link, which is a no-op for those
-// that still exist. It is guarded by the Connection's mu.
+// not. As in RabbitMQ's clients, they are redeclared after each reconnection, which is a no-op for
+// those that still exist. It is guarded by the Connection's mu.
 type topology struct {
 	exchanges map[string]native.ExchangeDeclare
 	queues    map[string]native.QueueDeclare

@@ -14,7 +14,7 @@ import (
 type Tx struct {
 	ch    *Channel
 	ops   []native.Operation
-	epoch uint64 // epoch of the link that carried its deliveries; 0 if it has none
+	epoch uint64 // number of the network connection that carried the deliveries to settle; 0 if there are none
 	err   error
 }
 
@@ -56,7 +56,7 @@ func (t *Tx) settle(d *Delivery, op native.Operation) {
 }
 
 // maxTxInline limits the total size of the bodies in a transaction's frame. Further bodies are sent
-// ahead as parts.
+// before it, in separate body part frames.
 const maxTxInline = 8 << 20
 
 // Commit sends the transaction and waits until the cluster has applied it. It returns the number of
@@ -85,7 +85,8 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 			k.err = ErrClosed
 			return nil
 		}
-		// Compare with c.link rather than c.ready, as enqueueLocked does.
+		// Compare with c.link rather than c.ready, because deliveries can arrive while state is
+		// still being restored after a reconnection.
 		if t.epoch != 0 && (c.link == nil || c.link.epoch != t.epoch) {
 			k.err = ErrStaleDelivery
 			return nil

@@ -6,18 +6,18 @@ import (
 	"slices"
 )
 
-// waiter is a publish that waits for capacity in the window. Waiters are admitted in FIFO order, so
-// that small publishes cannot starve a large one.
+// waiter is a publish that waits because too many others are unconfirmed or the broker blocks
+// publishing. Waiters proceed in FIFO order, so that small publishes cannot starve a large one.
 type waiter struct {
 	channel  *Channel
 	bytes    int
-	wake     chan struct{} // closed on admission, or when the channel or connection closes
-	admitted bool          // the window has reserved capacity for it
+	wake     chan struct{} // closed when the publish may proceed, or when its channel or connection closes
+	admitted bool          // capacity in the publish window is reserved for this publish
 }
 
-// waitForCapacity blocks until a publish is admitted to the window. The caller holds mu, which is
-// released during the wait, and must call admitWaiters once it has used the capacity or no longer
-// needs it.
+// waitForCapacity blocks until the publish window has capacity for a publish. The caller holds mu,
+// which is released during the wait, and must call admitWaiters once it has used the capacity or no
+// longer needs it.
 func (c *Connection) waitForCapacity(ctx context.Context, ch *Channel, bytes int) error {
 	w, t := &c.pub, &waiter{channel: ch, bytes: bytes, wake: make(chan struct{})}
 	w.waiting = append(w.waiting, t)
@@ -43,8 +43,8 @@ func (c *Connection) waitForCapacity(ctx context.Context, ch *Channel, bytes int
 	return err
 }
 
-// admitWaiters wakes the waiters at the head of the queue that now fit in the window. The caller
-// holds mu.
+// admitWaiters wakes the waiting publishes, oldest first, for as long as they fit in the publish
+// window. The caller holds mu.
 func (c *Connection) admitWaiters() {
 	w := &c.pub
 	for len(w.waiting) > 0 && (c.closing || c.blocked == "" && !w.full(&c.o, w.waiting[0].bytes)) {

@@ -8,7 +8,8 @@ import (
 	"testing/synctest"
 )
 
-// Publishes wait for the window in FIFO order, so that later small ones cannot starve a large one.
+// Publishes wait for capacity in the publish window in FIFO order, so that later small ones cannot
+// starve a large one.
 func TestPublishWindowIsFIFO(t *testing.T) {
 	for name, want := range map[string][]int{
 		"answered":       {1, 2000, 2},

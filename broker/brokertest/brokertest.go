@@ -40,8 +40,8 @@ func Start(t testing.TB) *Broker {
 	return b
 }
 
-// New is [Start] for code without a [testing.TB], such as TestMain or an example. The caller must
-// call [Broker.Close].
+// New is like [Start], but for code without a [testing.TB], such as TestMain or an example. The
+// caller must call [Broker.Close].
 func New() (*Broker, error) {
 	dir, err := os.MkdirTemp("", "warren-brokertest-")
 	if err != nil {
@@ -70,14 +70,15 @@ func New() (*Broker, error) {
 	return b, nil
 }
 
-// config sets no memory or disk watermark: the heap and the disk are shared with the test.
+// config returns the configuration of a test broker. It sets no memory or disk alarm thresholds,
+// because the heap and the disk are shared with the test.
 func config(dir string) server.Config {
 	return server.Config{
 		NativeAddr: freePort, AMQPAddr: freePort, HTTPAddr: freePort,
-		CloseWithin: time.Second, // for clients that the test left connected
+		CloseWithin: time.Second, // limits the wait for clients that the test left connected
 		Cluster: cluster.Config{
 			DataDir: dir, BootstrapExpect: 1, RaftAddr: freePort, GossipAddr: freePort,
-			SegmentBytes: 4 << 20,   // segments are preallocated
+			SegmentBytes: 4 << 20,   // small, because log segments are preallocated
 			DiskTimeout:  time.Hour, // a busy machine or a breakpoint must not stop the broker
 		},
 	}

@@ -38,7 +38,7 @@ func expectStatus(t *testing.T, url string, want int) {
 
 func setTempDir(t *testing.T, dir string) {
 	t.Setenv("TMPDIR", dir)
-	t.Setenv("TMP", dir) // Windows
+	t.Setenv("TMP", dir) // Windows uses TMP instead of TMPDIR
 }
 
 func TestBrokersAreReadyAndIndependent(t *testing.T) {
@@ -72,7 +72,7 @@ func TestCleanupDisconnectsClientsAndRemovesData(t *testing.T) {
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
-	check(t, b.Close()) // a second time
+	check(t, b.Close()) // closing a second time must succeed
 }
 
 func TestNewReportsAMissingTempDir(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 func Body(r *rand.Rand, id string) []byte {
 	size := r.IntN(200)
 	switch n := r.IntN(1000); {
-	case n < 1: // rare, because it is as costly to simulate as 1,000 small ones
+	case n < 1: // large bodies are rare, because one costs as much to simulate as 1,000 small ones
 		size = 1<<20 + r.IntN(300<<10)
 	case n < 50:
 		size = r.IntN(20 << 10)

@@ -22,13 +22,15 @@ func (h *History) Missing() map[string]int {
 	return missing
 }
 
-// lost reports whether a message is known to have entered a queue but is not accounted for.
+// lost reports whether a message is known to have entered a queue, and nothing recorded explains
+// how it could have left.
 func (h *History) lost(m *message, queue string) bool {
 	return (m.confirmed || m.inQueue(queue).deliveries > 0) && !h.accounted(m, queue)
 }
 
-// accounted reports whether a message may legitimately have left a queue: it was delivered and
-// settled, was accounted for in the dead-letter queue, or the queue is lossy.
+// accounted reports whether a message may legitimately have left a queue: it was delivered and then
+// acknowledged or rejected, or the queue is allowed to drop messages. A message that should have
+// been dead-lettered must meet the same condition in the dead-letter queue.
 func (h *History) accounted(m *message, queue string) bool {
 	r, c := h.rules[queue], m.inQueue(queue)
 	settled := c.deliveries > 0 && (c.settling || !c.removedAt.IsZero())

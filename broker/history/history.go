@@ -20,10 +20,10 @@ type History struct {
 	rules        map[string]Rules
 	messages     map[string]*message
 	clockSet     time.Time           // time of the last ClockSet call, or zero
-	order        map[orderKey]int    // publish number of the latest first delivery
+	order        map[orderKey]int    // publish number of the message most recently delivered for the first time
 	transactions map[string][]string // message IDs by transaction name
 	record       io.Writer           // event log; may be nil
-	onViolation  func(string)        // called with each kept violation; may be nil
+	onViolation  func(string)        // called for the first few violations of each kind; may be nil
 	violations   []string
 	perKind      map[string]int // violation count by format string
 	counts       Counts
@@ -38,10 +38,10 @@ type orderKey struct {
 // Rules describe how a queue's expected behaviour differs from that of a plain queue, which
 // delivers in order and keeps each message until it is acknowledged.
 type Rules struct {
-	Dead      string // name of the queue that receives its dead letters
+	Dead      string // name of this queue's dead-letter queue
 	Lossy     bool   // messages may expire or be dropped without being dead-lettered
 	Unordered bool   // first deliveries need not be in publish order
-	Once      bool   // the queue deduplicates, and is only drained at the end
+	Once      bool   // the queue deduplicates messages, and is consumed only at the end of the run
 	Refuses   bool   // the queue may reject publishes
 
 	// Life, if not zero, is the message TTL of a queue that dead-letters only on expiry. No message
@@ -59,7 +59,7 @@ type Counts struct {
 	Acked        int `json:"settled"` // acks and rejects known to be applied
 	Transactions int `json:"transactions"`
 	Emptied      int `json:"queues_emptied"`
-	Abandoned    int `json:"queues_abandoned"` // left for the broker to delete
+	Abandoned    int `json:"queues_abandoned"` // queues that clients left for the broker to delete
 }
 
 // message is the record of one published message.
@@ -67,7 +67,7 @@ type message struct {
 	id        string
 	publisher string
 	number    int
-	queues    []string // the queues that it is routed to
+	queues    []string // the queues that the message is routed to
 	confirmed bool
 	refused   bool
 	settles   [2]string // queue and ID of the message acknowledged in the same transaction
@@ -82,11 +82,11 @@ type queued struct {
 	queue        string
 	deliveries   int
 	firstSeen    time.Time // time of the first delivery
-	firsts       int       // deliveries that were not marked as redelivered
-	settling     bool      // a client sent a settlement that removes it without dead-lettering
-	removedAt    time.Time // when it was known to have left the queue, or zero
-	cause        string    // the event that removed it
-	deadLettered bool      // it was rejected or dead-lettered
+	firsts       int       // number of deliveries that were not marked as redelivered
+	settling     bool      // a client sent an ack or reject that removes the message without dead-lettering it
+	removedAt    time.Time // when the message was known to have left the queue, or zero
+	cause        string    // the event that removed the message from the queue
+	deadLettered bool      // the message was rejected or dead-lettered
 }
 
 // New returns an empty history. Event times are relative to this call.
@@ -152,7 +152,7 @@ func (h *History) Violated() bool {
 }
 
 // Publishing records a publish before it is sent, and returns the message's ID. publisher
-// identifies one channel, and its numbers must increase.
+// identifies one channel, and number must increase with each publish on that channel.
 func (h *History) Publishing(publisher string, number int, queues ...string) (id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -323,7 +323,8 @@ func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened
 		h.ack(m.settles)
 		h.recordDeadLetter(m, queue)
 	}
-	// A failover during the drain causes marked redeliveries, whereas a duplicate is unmarked.
+	// A failover can make even a deduplicating queue deliver a message again, but with the
+	// redelivered flag. A repeat without the flag is a duplicate.
 	if h.rules[queue].Once && c.deliveries > 1 && !redelivered {
 		h.violation("message %s was in queue %s more than once", id, queue)
 	}
@@ -331,8 +332,9 @@ func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened
 		h.counts.Redelivered++
 		return
 	}
-	// A client may read an old leader's first delivery after the new leader's redelivery, but not
-	// on a connection that was opened after that redelivery.
+	// A delivery without the redelivered flag must be the message's first. As an exception, a
+	// client may read an old leader's first delivery after the new leader's redelivery, but not on
+	// a connection that was opened after that redelivery.
 	if c.firsts++; c.firsts > 1 || c.deliveries > 1 && opened.After(c.firstSeen) {
 		h.violation("message %s of queue %s was delivered to %s without the redelivered flag, but that was delivery %d", id, queue, consumer, c.deliveries)
 	}

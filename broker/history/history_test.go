@@ -31,7 +31,7 @@ func TestHistoryDetectsViolations(t *testing.T) {
 			h.Delivered("c", "q", "p.1", false, opened)
 			h.Delivered("c", "q", "p.1", true, opened)
 			h.Acked("q", "p.1")
-			h.Delivered("d", "q", "p.1", true, opened) // in flight when it was acknowledged
+			h.Delivered("d", "q", "p.1", true, opened) // this redelivery was already in flight at the time of the ack
 			h.Delivered("c", "q", "p.2", false, opened)
 			acknowledge(h, "q", "p.2")
 		}},
@@ -200,7 +200,7 @@ func TestHistoryDetectsViolations(t *testing.T) {
 			publish(h, 1)
 			h.Queue("q", Rules{Once: true})
 			h.Delivered("c", "q", "p.1", false, opened)
-			h.Delivered("c", "q", "p.1", true, opened.Add(time.Second)) // after a failover
+			h.Delivered("c", "q", "p.1", true, opened.Add(time.Second)) // a redelivery after a failover is allowed
 			h.Delivered("c", "q", "p.1", false, opened)
 		}},
 	} {

@@ -20,7 +20,7 @@ const indexTimeout = time.Second
 type index struct {
 	Version string
 	Status  native.ClusterStatus
-	Problem string        // with advice for the operator; "" if healthy
+	Problem string        // the most important problem, with advice for the operator; "" if healthy
 	Machine *fsm.Totals   // nil if unavailable
 	Broker  *broker.Stats // nil if unavailable
 }
@@ -60,7 +60,8 @@ func (a *api) problem(ctx context.Context, status *native.ClusterStatus) string 
 		return err.Error()
 	}
 	degraded := len(status.Members) == 0 || slices.ContainsFunc(status.Members, func(m native.MemberStatus) bool { return m.State == native.StateUnreachable })
-	// If all members are reachable, a failed readiness check has a cause on this node.
+	// If all members are reachable, a failed readiness check points to a problem on this node, so
+	// report its error instead of advice about the cluster.
 	if a.Ready != nil && !degraded {
 		if err := a.Ready(ctx); err != nil {
 			return err.Error()

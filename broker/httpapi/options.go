@@ -11,8 +11,8 @@ import (
 // maxEmptyBody limits how much of a request body is read to check that it is empty.
 const maxEmptyBody = 1 << 10
 
-// withoutOptions guards a destructive handler that takes no options. A request with one is refused,
-// because the client may have meant it as a condition or a dry run.
+// withoutOptions guards a destructive handler that takes no options. It refuses a request that has
+// a query or a non-empty body, because the client may have meant that as a condition or a dry run.
 func withoutOptions(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEmptyBody))

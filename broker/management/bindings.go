@@ -129,7 +129,7 @@ func (c *call) lookupEnds() (e bindingEnds, err error) {
 	}
 	e.source, e.destination = exchangeName(c.args[1]), c.args[2]
 	_, found := c.inspection.Exchange(e.vhost, e.source)
-	segments := strings.Split(c.r.URL.EscapedPath(), "/") // "", api, bindings, vhost, e, source, kind, …
+	segments := strings.Split(c.r.URL.EscapedPath(), "/") // "", api, bindings, VHOST, e, SOURCE, q or e, …
 	if segments[6] == "e" {
 		e.kind, e.destination = fsm.ToExchange, exchangeName(e.destination)
 		_, ok := c.inspection.Exchange(e.vhost, e.destination)

@@ -12,7 +12,8 @@ func Local(escapedPath string) bool {
 	return path == "/api/health/checks/local-alarms" || path == "/api/health/checks/node-is-quorum-critical"
 }
 
-// lowMemory and lowDisk report which resources an alarm names, as in "low on memory & disk".
+// lowMemory and lowDisk report whether an alarm's text, such as "low on memory & disk", names
+// memory or disk space.
 func lowMemory(scarce string) bool { return strings.Contains(scarce, "memory") }
 func lowDisk(scarce string) bool   { return strings.Contains(scarce, "disk") }
 

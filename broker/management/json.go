@@ -11,8 +11,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// malformedJSON is the error for a request body that is not a JSON object. The reason is RabbitMQ's
-// fixed text, so the cause has a field of its own.
+// malformedJSON is the error for a request body that is not a JSON object. The response's "reason"
+// field must hold RabbitMQ's fixed text, so the actual cause goes in "detail".
 type malformedJSON struct {
 	errorBody
 	Detail string `json:"detail"`
@@ -32,8 +32,8 @@ func notJSONAt(text []byte, offset int, cause string) error {
 	return notJSON(fmt.Sprintf("line %d, column %d: %s, at %.30q", line, column, cause, text[offset:]))
 }
 
-// parseBody decodes one JSON object, in UTF-8 or the encoding that a byte order mark names.
-// Blank text is an empty object; null is a nil body.
+// parseBody decodes one JSON object, in UTF-8 or the encoding that a byte order mark names. It
+// returns an empty object for blank text, and nil for the JSON value null.
 func parseBody(text []byte) (body, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text)
 	if err != nil {
@@ -58,7 +58,8 @@ func newDecoder(text []byte) *json.Decoder {
 	return d
 }
 
-// checkSyntax also finds what a json.Decoder lets pass: invalid UTF-8 and text after the value.
+// checkSyntax returns an error unless text is valid JSON. Unlike a json.Decoder, it also rejects
+// invalid UTF-8 and text after the value.
 func checkSyntax(text []byte) error {
 	for offset := 0; offset < len(text); {
 		r, size := utf8.DecodeRune(text[offset:])

@@ -50,10 +50,10 @@ type call struct {
 	w          http.ResponseWriter
 	r          *http.Request
 	ctx        context.Context
-	args       []string // unescaped path segments that matched the pattern's {}
+	args       []string // unescaped path segments that matched the {} wildcards of the route
 	user       string
-	parsed     body               // cached by the body method
-	inspection *broker.Inspection // nil for health checks, which must work without a leader
+	parsed     body               // the parsed request body, cached on first use
+	inspection *broker.Inspection // view of the broker's state; nil for health checks, which need no leader
 }
 
 // ServeHTTP authenticates a request, routes it and runs its handler with a timeout.
@@ -111,7 +111,7 @@ func method(r *http.Request) string {
 func peer(address string) net.Addr {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
-		return nil // treated as a non-loopback address
+		return nil // Login treats a nil address as not being a loopback address
 	}
 	return net.TCPAddrFromAddrPort(at)
 }

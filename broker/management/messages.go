@@ -16,7 +16,7 @@ import (
 // Limits on a response that contains messages.
 const (
 	maxMessages      = 10_000
-	maxMessageBytes  = 4 << 20 // bodies and properties; approximate
+	maxMessageBytes  = 4 << 20 // approximate limit on the total size of bodies and properties
 	defaultPeekBytes = 4 << 10 // default bytes per body in a peek
 )
 
@@ -157,9 +157,9 @@ func checkDestructiveGet(rawQuery string, b body) error {
 	return getOptions.check(rawQuery, b)
 }
 
-// settle settles a range of delivery tags and waits until that is applied or the request times out.
-// It reports no error: the caller must return the messages in any case, since they may already be
-// gone from the queue.
+// settle acknowledges, rejects or requeues a range of delivery tags, and waits until that is
+// applied or the request times out. It reports no error: the HTTP response must include the
+// messages in any case, since they may already be gone from the queue.
 func (c *call) settle(ch *broker.Channel, kind fsm.SettleKind, from, to uint64) {
 	settled := make(chan struct{})
 	ch.Settle(kind, []broker.Range{{From: from, To: to}}, func(fsm.Result, []broker.Range) { close(settled) })
@@ -251,8 +251,8 @@ func filterOf(key string, headers []string) broker.Filter {
 	return f
 }
 
-// moveMessages moves one batch of messages. To continue, the client repeats the request with next,
-// upto and limit from the response. It is a Warren extension.
+// moveMessages moves one batch of messages. To continue, the client repeats the request with the
+// fields "next", "upto" and "limit" from the response. It is a Warren extension.
 func (c *call) moveMessages() error {
 	v, q, err := c.lookupQueue()
 	if err != nil {
@@ -273,7 +273,7 @@ func (c *call) moveMessages() error {
 		}
 		o := object{"matched": got.Matched, "moved": got.Moved, "held": got.Held, "kept": got.Kept, "next": got.Next, "upto": got.Upto}
 		if m.Limit > 0 {
-			o["limit"] = m.Limit - got.Moved // reaches 0 only together with next
+			o["limit"] = m.Limit - got.Moved // the remaining limit; if it is 0, "next" is 0 too
 		}
 		if got.Reason != "" {
 			o["reason"] = got.Reason

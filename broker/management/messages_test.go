@@ -96,8 +96,8 @@ func TestGetKeepsOversizedMessage(t *testing.T) {
 	}
 }
 
-// settleDropper fails every proposal that contains a settlement, with an unknown outcome. It passes
-// on all others, since the broker makes proposals of its own at any time.
+// settleDropper is a Raft node that fails every proposal containing an ack or nack, with an unknown
+// outcome. It passes on all other proposals, since the broker makes some of its own at any time.
 type settleDropper struct {
 	broker.Node
 	dropped atomic.Bool

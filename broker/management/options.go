@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// options lists everything that a destructive request may carry. Anything else is refused, because
-// the client may have meant it to restrict what is destroyed.
+// options lists the query parameters and body keys that a destructive request may carry. Anything
+// else is refused, because the client may have meant it to restrict what is destroyed.
 type options struct {
 	flags     []string // boolean query parameters
-	keys      []string // body keys, which must not be null
+	keys      []string // accepted body keys whose value must not be null
 	nullable  []string // body keys for which null selects the default
-	redundant []string // body keys that clients add and that have no effect, besides vhost and name
-	mode      string   // the value of the body key "mode" that RabbitMQ's web UI sends here
+	redundant []string // body keys that are accepted but ignored, as "vhost" and "name" always are
+	mode      string   // the value that RabbitMQ's web UI sends in the body key "mode" for this request
 }
 
 var (
@@ -39,11 +39,12 @@ var (
 	}
 	moveOptions = options{
 		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto"},
-		redundant: []string{"matched", "moved", "held", "kept", "reason"}, // copied from the previous response
+		redundant: []string{"matched", "moved", "held", "kept", "reason"}, // clients may echo these from the previous response
 	}
 )
 
-// guard returns a handler that runs next only if the request passes check.
+// guard returns a handler that runs next only if the request's query and body contain only the
+// allowed options.
 func (o options) guard(next func(*call) error) func(*call) error {
 	return func(c *call) error {
 		b, err := c.body()
@@ -132,7 +133,8 @@ func queryFlag(query url.Values, name string) bool {
 var separators = strings.NewReplacer("-", "", "_", "", " ", "")
 
 // declaration returns the body of a request that only creates something. Unknown keys are ignored,
-// as in RabbitMQ, unless they differ from a missing known key only in case or separators.
+// as in RabbitMQ. The exception is a likely misspelling, which is an error: a key that differs only
+// in case or separators from a known key that the body lacks.
 func (c *call) declaration(known ...string) (body, error) {
 	b, err := c.body()
 	if err != nil {

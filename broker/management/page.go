@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	defaultPageSize = 100 // items
+	defaultPageSize = 100 // items per page
 	maxPageSize     = 500
-	maxPattern      = 1024 // bytes in a name filter
+	maxPattern      = 1024 // maximum length of a name filter, in bytes
 )
 
 // list responds with items, after applying the query's filter, sort order, columns and pagination.

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// Under load every follower trails the leader, so the quorum check gives followers this long to
-// apply what was applied elsewhere when the check began.
+// Under load every follower trails the leader. The quorum health check therefore gives followers
+// catchUpTimeout to reach the highest index that any node had applied when the check began.
 const (
 	catchUpTimeout = time.Second
 	catchUpPoll    = 50 * time.Millisecond
@@ -23,7 +23,7 @@ func (c *call) quorumCritical() error {
 	if err != nil {
 		return err
 	}
-	var target uint64 // StateHashIndex is the last command applied, or 0 while messages are missing
+	var target uint64 // highest index that any member has applied; a member that lacks messages reports 0
 	for _, m := range status.Members {
 		target = max(target, m.StateHashIndex)
 	}
@@ -62,14 +62,15 @@ func (c *call) failQuorumCheck(problems []string) error {
 
 // quorum counts the voters of a cluster as seen by a node that is about to stop.
 type quorum struct {
-	voters    int // including that node
+	voters    int // number of voters, including the node that is about to stop
 	selfVotes bool
 	healthy   int      // other voters that could take over
 	behind    []string // one description per voter that only has to catch up
 	problems  []string // one description per voter that is unreachable or quarantined
 }
 
-// quorumWithout classifies the voters other than self. One that has applied target is caught up.
+// quorumWithout classifies the voters other than self. A voter counts as caught up if it has
+// applied the log entry at index target.
 func quorumWithout(self string, status native.ClusterStatus, target uint64) (q quorum) {
 	for _, m := range status.Members {
 		if m.State == native.StateNonvoter {

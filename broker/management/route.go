@@ -12,7 +12,7 @@ import (
 // endpoint maps a path pattern to its handlers. In a pattern, {} matches any single segment.
 type endpoint struct {
 	pattern string
-	health  bool // a health check: needs no leader, and times out after healthTimeout
+	health  bool // the endpoint is a health check: it needs no leader and uses healthTimeout
 	methods methods
 }
 

@@ -67,7 +67,7 @@ func (c *call) permission() error {
 }
 
 // putPermission accepts only a request that grants the full access that the user already has. Tools
-// often send one as a precaution.
+// often send such a request as a precaution.
 func (c *call) putPermission() error {
 	if _, err := c.lookupVhost(c.args[0]); err != nil || c.args[1] != c.user {
 		return &httpError{http.StatusBadRequest, errorBody{"bad_request", "vhost_or_user_not_found"}}

@@ -36,14 +36,14 @@ const reserveFile = "reserve"
 
 // disk tracks the free space in the data directory's file system.
 type disk struct {
-	minFree uint64 // Config.MinDiskFree
+	minFree uint64 // free bytes below which publishing is blocked; from Config.MinDiskFree
 	dir     string
 	space   vfs.Spacer   // nil if the file system cannot report free space
 	reserve *vfs.Reserve // nil if minFree is 0 or space is nil
 
 	mu        sync.Mutex // guards reclaimed and settled
-	reclaimed uint64     // applied index at the last snapshot taken by reclaim
-	settled   bool       // reclaim has taken a second snapshot at that index
+	reclaimed uint64     // applied index of the last snapshot that was taken to free disk space
+	settled   bool       // two snapshots have been taken at the index in reclaimed
 }
 
 // openDisk initializes s.disk, and wraps files with the disk reserve if one is configured.
@@ -60,8 +60,8 @@ func (s *Server) openDisk(files vfs.FS) (vfs.FS, error) {
 }
 
 // free returns the bytes available to this process in the data directory's file system. It also
-// refills a depleted reserve, provided that publishing is already blocked or that refilling will
-// not bring the disk close to the alarm threshold.
+// regrows the reserve file if some of its space was released, provided that publishing is already
+// blocked or that regrowing will not bring the disk close to the alarm threshold.
 func (d *disk) free() (uint64, error) {
 	if d.space == nil {
 		return 0, errors.ErrUnsupported
@@ -111,9 +111,10 @@ func (d *disk) limitInFlight(bytes int64) int64 {
 	return limit
 }
 
-// reclaim takes a snapshot to free the disk space of consumed messages. It takes two at each
-// applied index, because the previous snapshot is retained and still refers to the old files. It
-// takes more while compaction is incomplete for lack of space.
+// reclaim takes a snapshot to free the disk space of consumed messages. Repeated calls take two
+// snapshots at the same applied index, because the previous snapshot is retained and still refers
+// to the old files. Further calls at that index take one only while compaction is incomplete for
+// lack of space.
 func (s *Server) reclaim() error {
 	index, _ := s.machine.Hash()
 	d := s.disk

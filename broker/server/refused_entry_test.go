@@ -20,8 +20,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// lateRefusals is a real Raft node whose refusals reach the broker a second late, as if the
-// reporting goroutine had been descheduled.
+// lateRefusals wraps a real Raft node. When Raft refuses an entry, the broker learns of it a second
+// late, as if the reporting goroutine had been descheduled.
 type lateRefusals struct {
 	*cluster.Node
 	proposed, refused atomic.Int64
@@ -40,10 +40,12 @@ func (n *lateRefusals) ProposeTracked(entry []byte, accepted func(), done func(e
 	})
 }
 
-// fullEntryBytes is both the size of a full entry and that of a message body.
+// fullEntryBytes is both the size limit of a log entry and the size of each message body, so that
+// one publish fills an entry.
 const fullEntryBytes = 1000
 
-// overlapCluster is three nodes and a client whose every publish fills an entry.
+// overlapCluster is a three-node cluster and a client whose every publish fills a log entry, so
+// that several entries can be in flight at once.
 type overlapCluster struct {
 	t        *testing.T
 	network  *clustertest.Network
@@ -53,8 +55,8 @@ type overlapCluster struct {
 	confirms []*client.Confirm
 }
 
-// startOverlapCluster starts the cluster. Unless tracked is set, the brokers see only the methods
-// of broker.Node.
+// startOverlapCluster starts the cluster. Unless tracked is set, the Raft node's ProposeTracked
+// method is hidden from the brokers, which see only the methods of broker.Node.
 func startOverlapCluster(t *testing.T, tracked bool) *overlapCluster {
 	c := &overlapCluster{t: t, network: clustertest.NewNetwork()}
 	c.network.Delay(10 * time.Millisecond)
@@ -89,7 +91,7 @@ func startOverlapCluster(t *testing.T, tracked bool) *overlapCluster {
 	c.check(err)
 	_, err = c.channel.DeclareQueue(t.Context(), client.Queue{Name: "q", Durable: true})
 	c.check(err)
-	time.Sleep(2 * time.Second) // both followers catch up
+	time.Sleep(2 * time.Second) // let both followers catch up
 	c.leader = nodes[c.conn.Leader()]
 	return c
 }
@@ -133,8 +135,8 @@ func (c *overlapCluster) expectQueue(want ...string) {
 }
 
 // Raft refuses entries during a leadership transfer and accepts them again, in the same term, when
-// the transfer fails. The client resends the refused publish, which must not end up behind the
-// next.
+// the transfer fails. The client resends the refused publish, which must not end up behind later
+// publishes in the queue.
 func TestPublishOrderHoldsWhenRaftRefusesAnEntry(t *testing.T) {
 	for _, tracked := range []bool{true, false} {
 		t.Run(fmt.Sprint("tracked=", tracked), func(t *testing.T) {
@@ -148,10 +150,10 @@ func TestPublishOrderHoldsWhenRaftRefusesAnEntry(t *testing.T) {
 				if c.leader.TransferLeadership(ctx) == nil {
 					t.Fatal("the transfer ended before its request could arrive")
 				}
-				c.network.Isolate(self, followers...) // for much less than the lease
+				c.network.Isolate(self, followers...) // too briefly for the leader's lease to expire
 				c.publish(1)
 				for _, follower := range followers {
-					c.network.Break(self, follower) // fails the transfer
+					c.network.Break(self, follower) // makes the leadership transfer fail
 				}
 				c.network.Heal()
 				c.publish(2)

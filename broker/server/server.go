@@ -70,13 +70,13 @@ type Server struct {
 	broker     *broker.Broker
 	native     *native.Server
 	amqp       *amqp.Server
-	relay      *relay.Server // wraps amqp; on a follower, relays clients to the leader
+	relay      *relay.Server // wraps the AMQP server; on a follower, relays clients to the leader
 	web        *http.Server
 	management *relay.Web // forwards management requests to the leader
 
 	watch                                      *vfs.Watch // detects hung file operations
 	disk                                       *disk
-	lock                                       io.Closer // on the data directory; nil if unsupported
+	lock                                       io.Closer // lock on the data directory; nil if unsupported
 	nativeListener, amqpListener, httpListener net.Listener
 	fatal                                      chan error // capacity 1; receives a fatal state machine error
 }
@@ -209,7 +209,7 @@ func advertised(address string, l net.Listener) string {
 func (s *Server) report() cluster.Report {
 	index, hash := s.machine.Hash()
 	hashIndex := index
-	if _, missing := s.machine.Damaged(); missing { // an incomplete state has no comparable hash
+	if _, missing := s.machine.Damaged(); missing { // a node that lacks messages has no comparable hash
 		hashIndex, hash = 0, 0
 	}
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
@@ -276,7 +276,7 @@ func (s *Server) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case <-s.node.Failed():
-		if len(s.fatal) > 0 { // a state machine failure is reported first, and then fails the node
+		if len(s.fatal) > 0 { // a state machine error also fails the Raft node, so report that root cause
 			return s.stateFailure(<-s.fatal)
 		}
 		return &exitError{ExitDisk, s.explainFullDisk(s.node.Err())}

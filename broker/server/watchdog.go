@@ -15,18 +15,19 @@ import (
 // large and no confirm waits for them.
 const (
 	defaultDiskTimeout = 2 * time.Second
-	fileTimeoutFactor  = 15 // multiplies the disk timeout
+	fileTimeoutFactor  = 15 // timeout for snapshots and message files, as a multiple of the disk timeout
 )
 
 // Shutdown timeouts, which keep a hung operation from delaying the exit of the process.
 const (
 	exitGrace        = 5 * time.Second
-	nodeCloseTimeout = 4 * time.Second // minimum for closing the Raft node, however slow clients are
-	failureTimeout   = 2 * time.Second // for the whole shutdown after a failure
+	nodeCloseTimeout = 4 * time.Second // minimum time allowed for closing the Raft node, even if clients were slow
+	failureTimeout   = 2 * time.Second // time allowed for the whole shutdown after a failure
 )
 
-// openWatched runs open under the disk watchdog. If the disk hangs, it returns an error while open
-// continues in the background, and the caller is expected to exit.
+// openWatched opens the node's components while watching for hung disk operations. If the disk
+// hangs, it returns an error while opening continues in the background, and the caller is expected
+// to exit.
 func (s *Server) openWatched() error {
 	limit := s.config.Cluster.DiskTimeout
 	if limit == 0 {

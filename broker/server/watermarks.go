@@ -30,10 +30,10 @@ func (s *Server) unwritten() uint64 {
 	return n
 }
 
-// snapshotDue reports whether the unwritten bodies have reached one snapshot's share of
-// Memory.Unwritten. The log size alone is not a sufficient trigger, because small messages take
-// more memory than log. A snapshot is also due if the latest one is corrupt, or the state came from
-// another node.
+// snapshotDue reports whether the bodies not yet in a message file are large enough to call for a
+// snapshot. The log size alone is not a sufficient trigger, because small messages take more space
+// in memory than in the log. A snapshot is also due if the latest one is corrupt, or the state came
+// from another node.
 func (s *Server) snapshotDue() bool {
 	limit := s.config.Memory.Unwritten
 	return limit > 0 && s.unwritten() >= uint64(limit/snapshotsInUnwritten) || s.machine.Mended()

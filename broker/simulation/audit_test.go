@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Rule 15: a leader whose state differs from the majority's must step down. Its own audits always
-// match its state, so it has to ask the followers for their hashes.
+// Rule 15: a leader whose state differs from the majority's must step down. The state hashes that
+// it writes to the log always match its own state, so it has to ask the followers for their hashes.
 func TestRule15ALeaderInTheMinorityStepsDown(t *testing.T) {
 	withMessages(t, func(ctx context.Context, c *Cluster, _ *client.Connection, ch *client.Channel) {
 		wrong, index := c.Leader(), uint64(0)

@@ -109,7 +109,7 @@ func (w *Workload) abandonQueues(a *agent) (left int) {
 	return left + 1
 }
 
-// unplanned returns the names that do not belong to the run's planned queues.
+// unplanned returns those names that do not belong to a queue declared at the start of the run.
 func (w *Workload) unplanned(names []string) []string {
 	return slices.DeleteFunc(names, func(n string) bool {
 		return slices.ContainsFunc(w.plans, func(p plan) bool { return p.name == n })

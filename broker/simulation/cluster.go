@@ -32,8 +32,9 @@ const (
 	bodyMemory     = 16 << 10
 )
 
-// entryBytes lists the log entry size limits that a seed chooses from; 0 is the default. The
-// workload never fills an entry of the default size, and only full entries are pipelined.
+// entryBytes lists the log entry size limits that a seed chooses from; 0 is the default. The small
+// limits exercise pipelining: only full entries are pipelined, and the workload never fills an
+// entry of the default size.
 var entryBytes = [...]int{0, 256, 1024}
 
 // syncTimes are the nodes' fsync latencies. They differ so that the leader may have the slowest
@@ -165,7 +166,8 @@ func (c *Cluster) Crash(i int, trip int64) {
 	p.machine.disk.Crash(c.rand)
 }
 
-// detach cuts a process off from its disk, the network and gossip. Its goroutines exit later.
+// detach cuts a process off from its disk, the network and gossip. It does not wait for the
+// process's goroutines to exit.
 func (c *Cluster) detach(p *process) {
 	p.gate.close()
 	p.network.Kill()

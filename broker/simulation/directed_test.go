@@ -14,7 +14,8 @@ import (
 )
 
 // directed lists scenarios that random faults rarely produce. Each runs during the normal workload
-// and reports whether it reached the intended code path. The usual checks follow.
+// and reports whether it reached the intended code path. The run is then checked like one with
+// random faults.
 var directed = []struct {
 	name string
 	do   func(d *director, ctx context.Context) (reached bool)
@@ -55,7 +56,7 @@ func TestDirected(t *testing.T) {
 // director injects a fault at a specific file operation of a node.
 type director struct {
 	*Nemesis
-	traps map[string]*trap // by node name, for its latest process
+	traps map[string]*trap // file operation hooks of each node's latest process, by node name
 }
 
 // trap holds a hook that runs before each file operation of a process.
@@ -226,7 +227,7 @@ func (d *director) powerCutInSync(ctx context.Context) bool {
 		powerOff(t)
 	})
 	reached := awaitClosed(ctx, triggered)
-	pause(ctx, 200*time.Millisecond) // let more entries reach that follower
+	pause(ctx, 200*time.Millisecond) // let more entries reach the follower that is still connected
 	for i := range Nodes {
 		d.cluster.Crash(i, 0)
 	}
@@ -240,8 +241,9 @@ func (d *director) powerCutInSync(ctx context.Context) bool {
 	return reached
 }
 
-// restartAll restarts the nodes in quick succession, the leader last. That is not a cold start, so
-// the cluster must keep its own clock and not adopt the new leader's wall clock (rules 13 and 14).
+// restartAll restarts the nodes in quick succession, the leader last. The cluster is never down as
+// a whole, so it must keep its own clock and not adopt the new leader's wall clock (rules 13 and
+// 14).
 func (d *director) restartAll(ctx context.Context) bool {
 	const wrong = time.Hour
 	leader := d.cluster.Leader()

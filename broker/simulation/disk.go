@@ -18,14 +18,15 @@ import (
 type gate struct {
 	mu      sync.RWMutex  // read-locked during each file operation
 	shut    bool          // guarded by mu
-	off     chan struct{} // closed together with the gate
-	trip    atomic.Int64  // operations left until the gate closes itself; 0 for never
+	off     chan struct{} // closed when the process loses access to the disk
+	trip    atomic.Int64  // file operations left until disk access is cut off; 0 means never
 	failing atomic.Bool   // makes the next fsync of the log fail
 }
 
 func newGate() *gate { return &gate{off: make(chan struct{})} }
 
-// close waits for file operations in progress and makes all later ones fail.
+// close cuts off disk access: it waits for file operations in progress and makes all later ones
+// fail.
 func (g *gate) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -35,8 +36,8 @@ func (g *gate) close() {
 	}
 }
 
-// tripAfter makes the gate close just before the given number of further operations is reached,
-// which interrupts whatever the process is writing.
+// tripAfter schedules the loss of disk access, which interrupts whatever the process is writing.
+// Counting from now, file operation number calls is the first to fail.
 func (g *gate) tripAfter(calls int64) { g.trip.Store(calls) }
 
 func (g *gate) pass(call func() error) error {
@@ -56,7 +57,8 @@ func pass[T any](g *gate, call func() (T, error)) (v T, err error) {
 	return v, err
 }
 
-// files is one process's gated view of its machine's disk.
+// files is the file system of one simulated process. Its operations fail once the process has
+// crashed.
 type files struct {
 	vfs.FS
 	gate     *gate
@@ -109,8 +111,8 @@ func (f *files) SyncDir(name string) error {
 	})
 }
 
-// file is an open file of one process. Reads bypass the gate, since they modify nothing and already
-// fail after a crash.
+// file is an open file of one simulated process. Reads skip the check for a crash, since they
+// modify nothing and the simulated disk already fails them after one.
 type file struct {
 	vfs.File
 	files *files
@@ -147,8 +149,8 @@ func (f *file) Sync() error {
 	})
 }
 
-// stable is one process's gated stable store. Once the gate is closed, writes are silently dropped:
-// raft would panic on an error, and no peer can observe the crashed process.
+// stable is the Raft stable store of one simulated process. Once the process has crashed, writes
+// are silently dropped: raft would panic on an error, and no peer can observe the crashed process.
 type stable struct {
 	*stablestore.Store
 	gate *gate

@@ -34,7 +34,7 @@ func (n *Nemesis) failDisk(ctx context.Context, i int) {
 func (n *Nemesis) wipe(ctx context.Context, _ int) {
 	i := n.lossyNode
 	if n.cluster.machines[i].process == nil {
-		return // its failure to start is already a violation
+		return // the node failed to start, which is already recorded as a violation
 	}
 	before := n.cluster.Server(i).Node().Self().Server
 	n.cluster.Crash(i, 0)
@@ -88,7 +88,7 @@ func (n *Nemesis) restoreOldData(ctx context.Context, _ int) {
 	disk, stable := m.disk.Clone(), m.stable.Clone()
 	n.start(i)
 	n.hold(ctx, 4*time.Second)
-	if !n.awaitCaughtUp("before") { // otherwise the others might lack what this node loses
+	if !n.awaitCaughtUp("before") { // otherwise the other nodes might lack the data that this node loses
 		return
 	}
 	n.cluster.Crash(i, 0)

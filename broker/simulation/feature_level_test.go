@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// holdLevelUntilRestart makes the first process of n1 hold the cluster at feature level 0.
+// holdLevelUntilRestart limits node n1, and thereby the cluster, to feature level 0 until n1 is
+// restarted.
 func holdLevelUntilRestart(c *Cluster) {
 	started := false
 	c.Configure = func(config *server.Config) {

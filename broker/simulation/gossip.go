@@ -17,7 +17,7 @@ type gossip struct {
 	present map[*presence]cluster.Member
 }
 
-// presence is one process's cluster.Discovery.
+// presence implements cluster.Discovery for one simulated process.
 type presence struct {
 	gossip  *gossip
 	changed chan struct{} // capacity 1; closed by Close

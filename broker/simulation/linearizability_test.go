@@ -22,13 +22,13 @@ import (
 // operation is a client's request to the queue.
 type operation struct {
 	kind byte   // 'p' publish, 'g' get and ack, 'c' count, 'e' purge, 'x' delete, 'd' declare
-	body string // for a publish
+	body string // message body, for a publish
 }
 
 // outcome is the result of an operation. If it is unknown, the operation may take effect later or
 // never.
 type outcome struct {
-	body    string // for a get; "" if the queue was empty
+	body    string // message body, for a get; "" if the queue was empty
 	count   int    // messages in the queue or, for a publish, queues routed to
 	missing bool   // the queue does not exist
 	unknown bool
@@ -91,9 +91,9 @@ func withoutQueue(in operation, out outcome) []any {
 	return nil
 }
 
-// During random faults, several clients publish to a queue while one gets, counts, purges, deletes
-// and declares it. Their results must fit a single order in which each operation takes effect
-// between its call and its return.
+// During random faults, several clients publish to a queue. Another client gets and counts its
+// messages, and purges, deletes and declares it. Their results must fit a single order in which
+// each operation takes effect between its call and its return.
 func TestAQueueIsLinearizable(t *testing.T) {
 	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, scaled(1, 4))); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -110,7 +110,8 @@ func TestAQueueIsLinearizable(t *testing.T) {
 	}
 }
 
-// The model must accept a count that is still unanswered when the run ends.
+// The queue model must accept a request for the message count that is still unanswered when the run
+// ends.
 func TestModelAcceptsUnansweredCount(t *testing.T) {
 	if !porcupine.CheckOperations(fifo.ToModel(), []porcupine.Operation{
 		{Input: operation{kind: 'p', body: "a"}, Call: 0, Output: outcome{count: 1}, Return: 1},
@@ -201,7 +202,7 @@ func recordOperations(t *testing.T, seed uint64) (operations []porcupine.Operati
 				if strings.ContainsRune("exd", rune(in.kind)) && !out.unknown && a.openedAt() != opened {
 					o.Output = outcome{unknown: true}
 					operations = append(operations, o)
-					// In between, the reconnection redeclared the queue.
+					// Between the two attempts to delete the queue, the reconnection redeclared it.
 					if in.kind == 'x' {
 						o.Input = operation{kind: 'd'}
 						operations = append(operations, o)

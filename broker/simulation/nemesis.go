@@ -15,7 +15,7 @@ type Nemesis struct {
 	history   *history.History
 	rand      *rand.Rand
 	clients   []string       // hosts whose connections may be reset
-	lossyNode int            // the only node that loses data, since corruption can stay latent
+	lossyNode int            // only this node ever loses data, since earlier corruption can stay undetected
 	Did       map[string]int // number of injected faults, by name
 }
 
@@ -62,7 +62,7 @@ func (n *Nemesis) Run(ctx context.Context) {
 			if pick -= f.weight; pick < 0 {
 				i := n.victim()
 				if n.cluster.machines[i].process == nil {
-					break // its failure to start is already a violation
+					break // the node failed to start, which is already recorded as a violation
 				}
 				n.cluster.Log.Info("nemesis injects a fault", "does", f.name, "to", n.cluster.machines[i].name)
 				n.Did[f.name]++
@@ -162,9 +162,10 @@ func (n *Nemesis) vanish(ctx context.Context, i int) {
 	n.start(i)
 }
 
-// power crashes all nodes at once and restarts them. It also corrects their clocks, because after a
-// cold start the first leader adopts its own wall clock (rule 14). The cluster's clock then jumps
-// by the lag that it accumulated in leader changes.
+// power simulates a power failure: it crashes all nodes at once and restarts them. It also corrects
+// their clocks, because after the whole cluster was down, the first leader sets the cluster's clock
+// from its own wall clock (rule 14). The cluster's clock then jumps by the lag that it accumulated
+// in leader changes.
 func (n *Nemesis) power(ctx context.Context, i int) {
 	n.cluster.Crash(i, n.trip())
 	for _, j := range n.rand.Perm(Nodes) {
@@ -195,7 +196,7 @@ func (n *Nemesis) stop(i int) {
 }
 
 // rollingRestart restarts the nodes one at a time, waiting for each to catch up. Without that wait,
-// the cluster could go through a cold start.
+// the restarts could count as an outage of the whole cluster.
 func (n *Nemesis) rollingRestart(ctx context.Context, _ int) {
 	for _, i := range n.rand.Perm(Nodes) {
 		if !n.restartAndWait(i) {
@@ -209,7 +210,7 @@ func (n *Nemesis) rollingRestart(ctx context.Context, _ int) {
 func (n *Nemesis) restartAndWait(i int) bool {
 	n.stop(i)
 	n.start(i)
-	if n.cluster.machines[i].process == nil { // its failure to start is already a violation
+	if n.cluster.machines[i].process == nil { // the failure to start is already recorded as a violation
 		return false
 	}
 	if !await(recoveryTimeout, func() bool { return n.cluster.Server(i).Node().CaughtUp() }) {

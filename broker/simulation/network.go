@@ -306,13 +306,13 @@ type stream struct {
 	mu           sync.Mutex // guards the fields below
 	chunks       []chunk
 	bytes        int
-	ended        bool // the writer has closed; EOF follows the chunks, at endsAt or later
+	ended        bool // the writer has closed; the reader gets EOF after all data, but not before endsAt
 	endsAt       time.Time
 	readerClosed bool // the reader has closed
 	broken       bool
 	readUntil    time.Time
 	writeUntil   time.Time
-	changed      chan struct{} // created by a waiter, closed by wake; nil without waiters
+	changed      chan struct{} // closed on the next change to the stream; nil if no goroutine is waiting
 }
 
 type chunk struct {

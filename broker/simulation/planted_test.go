@@ -103,17 +103,17 @@ func (s *staleLeader) VerifyLeader(context.Context) error { return nil }
 // The simulation must detect a deposed leader that keeps delivering messages.
 func TestPlantedStaleLeader(t *testing.T) {
 	expectDetected(t, "was known", func(c *Cluster) {
-		c.Harm = scaled(deposeLeaders, nil) // random faults can take dozens of seeds to expose it
+		c.Harm = scaled(deposeLeaders, nil) // random faults can take dozens of seeds to expose this bug
 		c.Configure = func(s *server.Config) {
 			s.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node { return &staleLeader{Node: n} }
 		}
 	})
 }
 
-// deposeLeaders partitions one leader after the other. It keeps the leader's visitor away until a
-// backlog has built up and the next leader has delivered from it.
+// deposeLeaders partitions one leader after the other. It cuts the leader off from the client that
+// can reach only that node, until a backlog has built up and the next leader has delivered from it.
 func deposeLeaders(ctx context.Context, n *Nemesis) {
-	const maxVisits = 500 // each visit comes from a new host
+	const maxVisits = 500 // the client uses a new host name for each connection
 	names := n.cluster.Names()
 	for ctx.Err() == nil {
 		pause(ctx, 2*time.Second)

@@ -99,7 +99,7 @@ func TestChecksWaitForAFollowerThatNeedsASnapshot(t *testing.T) {
 				if tc.wipe {
 					c.Wipe(behind)
 				}
-				time.Sleep(time.Second) // an append with the present commit index now waits in the dial
+				time.Sleep(time.Second) // the leader starts dialling the crashed node to send the current commit index
 				synctest.Wait()
 				const count = 40
 				c.publishLarge(t, count)

@@ -91,7 +91,7 @@ func TestLeadershipTransferAfterFollowerCrash(t *testing.T) {
 			leader := c.Leader()
 			time.Sleep(time.Second) // let both followers catch up
 			c.Crash((leader+step)%Nodes, 0)
-			time.Sleep(100 * time.Millisecond) // one heartbeat has failed, but it still counts as live
+			time.Sleep(100 * time.Millisecond) // one heartbeat has failed, but the follower still counts as live
 			synctest.Wait()
 			began := time.Now()
 			_ = c.Server(leader).Node().TransferLeadership(ctx) // if this fails, the node remains the leader

@@ -121,8 +121,8 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	return r
 }
 
-// drain waits until the planned queues are empty and all other queues are deleted. It returns the
-// total number of messages that each plain queue accepted.
+// drain waits until the queues declared at the start of the run are empty and all other queues are
+// deleted. It returns the total number of messages that each queue in plainQueues accepted.
 func (n *Nemesis) drain(w *Workload) map[string]uint64 {
 	deadline := time.Now().Add(drainTimeout)
 	var state string

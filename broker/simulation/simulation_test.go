@@ -29,7 +29,7 @@ func simulate(t *testing.T, seed uint64, prepare func(*Cluster)) (r Report) {
 // TestSeeds runs the simulation for the seeds selected by -seed and -seeds. A seed fixes the random
 // choices but not goroutine scheduling, so reproducing a failure may take several runs.
 func TestSeeds(t *testing.T) {
-	count := scaled(1, 200) // about a second of CPU time each
+	count := scaled(1, 200) // each seed takes about a second of CPU time
 	if testing.Short() {
 		count = scaled(1, 4)
 	}
@@ -38,7 +38,7 @@ func TestSeeds(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
 			var prepare func(*Cluster)
-			if seed%4 == 2 { // the feature level rises during the faults
+			if seed%4 == 2 { // with these seeds, the feature level rises during the faults
 				prepare = holdLevelUntilRestart
 			}
 			r := simulate(t, seed, prepare)

@@ -21,8 +21,8 @@ type plan struct {
 	name      string
 	arguments map[string]any
 	history.Rules
-	consumed bool // consumed throughout; otherwise only in the final drain
-	polled   bool // also read with basic.get
+	consumed bool // the queue is consumed throughout the run, not only at the end
+	polled   bool // the queue is also read with basic.get
 	limit    int  // maximum number of ready messages; 0 means unlimited
 }
 
@@ -31,7 +31,7 @@ const (
 	deadQueue     = "dead"   // receives dead letters
 	delayedQueue  = "late"   // receives delayed messages
 	dedupQueue    = "once"   // deduplicates by the header "id"
-	fullQueue     = "full"   // rejects publishes; purged, since requeues could exceed its limit
+	fullQueue     = "full"   // rejects publishes when full; emptied by purging, as requeues could exceed its limit
 	priorityQueue = "ranked" // a priority queue
 )
 

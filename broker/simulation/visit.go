@@ -10,7 +10,8 @@ import (
 // visitedQueue is read with basic.get by clients that can each reach only one node.
 const visitedQueue = "visited"
 
-// Timeouts of a visit: for connecting, and for getting and acknowledging a message.
+// Timeouts of a client started by Workload.Visit: for connecting, and for getting and acknowledging
+// a message.
 const (
 	visitDialTimeout = 100 * time.Millisecond
 	visitGetTimeout  = 400 * time.Millisecond

@@ -30,7 +30,8 @@ type Workload struct {
 	consumers  sync.WaitGroup
 }
 
-// agent is one client's connection, with the dial times that the history needs.
+// agent is one simulated client's connection. It records when each server was dialled, so that
+// deliveries can be checked against the age of their network connection.
 type agent struct {
 	name string
 	conn *client.Connection
@@ -189,8 +190,8 @@ func (w *Workload) Consume(name, queue string, r *rand.Rand) {
 	})
 }
 
-// consumeOnce consumes on one connection for a random time, or until the end during the final
-// drain.
+// consumeOnce consumes on one connection. While faults are being injected it stops after a random
+// time; afterwards it continues until the run ends.
 func (w *Workload) consumeOnce(a *agent, queue string) {
 	ctx, cancel := context.WithCancel(w.consuming)
 	defer cancel()
@@ -244,8 +245,8 @@ func (w *Workload) ack(ctx context.Context, d *client.Delivery) {
 	}
 }
 
-// settle acknowledges, rejects, ignores, forwards in a transaction or requeues a delivery,
-// depending on how, which is between 0 and 99.
+// settle acknowledges, rejects, ignores or requeues a delivery, or forwards it in a transaction.
+// The parameter how, a random number from 0 to 99, selects the action.
 func (w *Workload) settle(ctx context.Context, a *agent, d *client.Delivery, id string, how, number int) {
 	if w.faultPhase.Err() != nil {
 		how = 0
