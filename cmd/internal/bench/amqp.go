@@ -77,7 +77,7 @@ func (a *AMQP) open(ctx context.Context, name string) (*link, error) {
 	}
 }
 
-// wrap returns the connection that the client library uses for a socket.
+// wrap returns the socket, with buffering added if CoalesceWrites is set.
 func (a *AMQP) wrap(socket net.Conn) net.Conn {
 	if a.CoalesceWrites {
 		return newCoalescingConn(socket)
@@ -132,7 +132,7 @@ func (l *link) call(ctx context.Context, calls func() error) error {
 // close closes the connection, waiting at most one second for the broker.
 func (l *link) close() { _ = l.conn.CloseDeadline(time.Now().Add(time.Second)) }
 
-// control runs call on a temporary connection.
+// control opens a temporary connection, passes it to call and then closes it.
 func (a *AMQP) control(ctx context.Context, call func(*link) error) error {
 	l, err := a.open(ctx, "warren bench control")
 	if err != nil {

@@ -72,7 +72,7 @@ func (c *amqpConsumer) Consume(ctx context.Context, handle func([]byte, bool)) e
 		var ok bool
 		select {
 		case d, ok = <-c.deliveries:
-		default: // the three-way select is slower, and rarely needed under load
+		default: // No delivery is ready. The slower, blocking select is rarely needed under load.
 			select {
 			case d, ok = <-c.deliveries:
 			case <-ackTimer.C:

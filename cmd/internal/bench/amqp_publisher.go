@@ -47,7 +47,8 @@ func (p *amqpPublisher) connect(ctx context.Context) error {
 		l.close()
 		return err
 	}
-	// The channel holds a full window, so that the client's reader never blocks on it.
+	// The Go channel has room for a confirm of every unconfirmed message, so that the client
+	// library's reader never blocks on it.
 	p.confirms = l.ch.NotifyPublish(make(chan amqp091.Confirmation, len(p.bodies)))
 	p.sendMu.Lock()
 	defer p.sendMu.Unlock()
@@ -58,8 +59,8 @@ func (p *amqpPublisher) connect(ctx context.Context) error {
 	return nil
 }
 
-// send writes message n. On error it closes the connection, which makes Confirmed reconnect. The
-// caller must hold sendMu.
+// send writes message n. On error it closes the connection, so that the Confirmed method
+// reconnects. The caller must hold sendMu.
 func (p *amqpPublisher) send(n uint64) {
 	body := p.bodies[n%uint64(len(p.bodies))]
 	err := p.link.ch.Publish(p.to.Exchange, p.to.Key, false, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: body})

@@ -31,8 +31,8 @@ var (
 	memory       = Metric{"total RSS, MiB", true, server(func(s *ServerUsage) float64 { return s.ResidentMiB })}
 )
 
-// releasedNames maps a metric's name to its released name where they differ. Scripts select rows of
-// the JSON report by the released name.
+// releasedNames maps a metric's display name to its name in the JSON report, where the two differ.
+// The JSON names must not change, because scripts select rows by them.
 var releasedNames = map[string]string{
 	endP50.Name:       "end to end p50, ms",
 	endP99.Name:       "end to end p99, ms",

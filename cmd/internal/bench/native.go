@@ -63,7 +63,7 @@ func (n Native) Delete(ctx context.Context, t Topology) error {
 	})
 }
 
-// control runs call on a temporary connection.
+// control passes call a channel on a temporary connection, and then closes the connection.
 func (n Native) control(ctx context.Context, call func(*client.Channel) error) error {
 	conn, ch, err := n.open(ctx, "warren bench control")
 	if err != nil {

@@ -56,7 +56,7 @@ func (n *NATS) open(ctx context.Context, name string, o ...jetstream.JetStreamOp
 	}
 }
 
-// control runs call on a temporary connection, retrying until JetStream is ready.
+// control runs call on a temporary connection, and retries it until JetStream is ready.
 func (n *NATS) control(ctx context.Context, call func(context.Context, jetstream.JetStream) error) error {
 	conn, js, err := n.open(ctx, "warren bench control")
 	if err != nil {

@@ -49,7 +49,7 @@ func (c *natsConsumer) Consume(ctx context.Context, handle func([]byte, bool)) e
 	if err != nil {
 		return err
 	}
-	ended := consuming.Closed() // Get the channel before calling Stop; otherwise it does not wait for the last message.
+	ended := consuming.Closed() // Call Closed before Stop, or the channel may close before the last message is handled.
 	select {
 	case <-ctx.Done():
 		consuming.Stop()

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// natsRetryAfter is how long a message must be unconfirmed before republish may consider it
-	// lost.
+	// natsRetryAfter is the minimum time that a message must be unconfirmed before it may be
+	// considered lost and sent again.
 	natsRetryAfter = time.Second
 	// natsPublishTimeout is the time after which an unconfirmed message always counts as lost. It
 	// is long because a slow broker with full windows takes seconds to confirm, and duplicates

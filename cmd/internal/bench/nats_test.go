@@ -43,8 +43,8 @@ func (f *fakeFuture) Ok() <-chan *jetstream.PubAck { return f.ok }
 func (f *fakeFuture) Err() <-chan error            { return f.err }
 func (f *fakeFuture) Msg() *nats.Msg               { return f.message }
 
-// Failed messages and messages overtaken by a later confirm are republished; confirmed ones are
-// not.
+// The publisher resends messages that failed, and unconfirmed messages that are older than a
+// confirmed one. It does not resend confirmed messages.
 func TestNATSPublisher(t *testing.T) {
 	js := &fakeJetStream{outcomes: []error{errNever, nats.ErrDisconnected, nil, nil, nil}}
 	p := &natsPublisher{js: js, inFlight: make(chan natsPublish, 3), retryTimer: time.NewTimer(0)}

@@ -14,7 +14,7 @@ const (
 	backlogTimeout = 5 * time.Minute
 )
 
-// traffic publishes and consumes at the same time.
+// traffic runs a benchmark in which publishers and consumers are active at the same time.
 func (r *run) traffic(ctx context.Context, result *Result) error {
 	kill, err := r.prepareKill(ctx)
 	if err != nil {

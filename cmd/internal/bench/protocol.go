@@ -37,8 +37,8 @@ func (t Topology) address(publisher int) Address {
 type Publisher interface {
 	// Publish sends a message. The caller may reuse body after Publish returns.
 	Publish(ctx context.Context, body []byte) error
-	// Confirmed waits for the outcome of the oldest unreported message. It must be called once per
-	// published message.
+	// Confirmed waits for the broker to confirm or reject the next message, in publish order. It
+	// must be called once per published message.
 	Confirmed(ctx context.Context) error
 	Close(ctx context.Context)
 }

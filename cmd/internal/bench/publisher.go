@@ -28,7 +28,7 @@ func (r *run) openPublisher(ctx context.Context, number int) (Publisher, error) 
 // runPublisher publishes until the phase ends and then waits for the remaining confirms.
 func (r *run) runPublisher(p Publisher, number int) {
 	defer r.close(p)
-	inFlight := make(chan pending, r.o.Window) // closed by publish
+	inFlight := make(chan pending, r.o.Window) // closed when the publisher stops sending
 	slots := make(chan struct{}, r.o.Window)   // one token per unconfirmed message
 	var confirms sync.WaitGroup
 	confirms.Go(func() { r.awaitConfirms(p, uint64(number), inFlight, slots) })

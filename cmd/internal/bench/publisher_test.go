@@ -25,8 +25,8 @@ func (p delayedConfirms) Confirmed(context.Context) error {
 }
 func (p delayedConfirms) Close(context.Context) {}
 
-// Time spent waiting for the window counts as latency only if a rate had scheduled the message
-// earlier.
+// The time that a publisher is blocked by its limit on unconfirmed messages counts as latency only
+// if the run has a fixed rate, which gives each message a scheduled send time.
 func TestLatencyOfAFullWindow(t *testing.T) {
 	for _, c := range []struct{ rate, p50, confirmed float64 }{{0, 10, 100}, {50, 10, 50}, {200, 250, 100}} {
 		synctest.Test(t, func(t *testing.T) {

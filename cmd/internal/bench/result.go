@@ -96,7 +96,8 @@ func (r *run) serverUsage(before, after usage.Usage, took time.Duration) *Server
 	}
 }
 
-// totals sums the ledgers. Every ledger records the same confirms, so they are counted once.
+// totals sums the message counts of all ledgers. Every ledger records the same confirms, so
+// confirms are counted only once.
 func (r *run) totals() ledger.Totals {
 	sum := r.ledgers[0].Totals()
 	for _, l := range r.ledgers[1:] {

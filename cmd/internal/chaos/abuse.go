@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/network"
 )
 
-// abuseHeartbeat is the heartbeat interval of the healthy clients in Abuse. It is long, so that a
-// busy machine does not disconnect them.
+// abuseHeartbeat is the heartbeat interval of the well-behaved clients during a bad-input run. It
+// is long, so that a busy machine does not disconnect them.
 const abuseHeartbeat = 20 * time.Second
 
 // maxAbuseGap is the longest that attacks may delay a healthy client.
@@ -59,7 +59,7 @@ func Abuse(ctx context.Context, o Options) (report AbuseReport, err error) {
 	if err := r.awaitProgress(ctx, meters); err != nil {
 		r.reportError("after the attacks: ", err)
 	}
-	if lost = r.native.Lost() - lost; lost > 0 { // native sessions reconnect, so the meters miss this
+	if lost = r.native.Lost() - lost; lost > 0 { // native sessions reconnect silently, so check them separately
 		r.history.Violation("%d healthy native clients lost their connection", lost)
 	}
 	r.checkHealthyClients(meters)

@@ -56,7 +56,7 @@ func (r *run) report(n *nemesis) Report {
 	return Report{Result: r.finish(), Faults: n.counts, FirstDelivery: r.firstDeliveries.summary()}
 }
 
-// runWorkload runs the clients while the nemesis injects faults, waits until the cluster is healthy
+// runWorkload runs the clients while n injects faults. It then waits until the cluster is healthy
 // and drains the queues. All clients have disconnected when it returns.
 func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(context.Context) error) error {
 	r.phases.begin(ctx)

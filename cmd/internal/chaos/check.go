@@ -15,7 +15,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
 
-// drainTimeout limits each wait after healing, such as for empty queues or for equal state hashes.
+// drainTimeout limits each wait in the final checks of a run, such as for empty queues or for equal
+// state hashes.
 const drainTimeout = 60 * time.Second
 
 // openSession opens a session for a check. It fails if no node accepts one within drainTimeout.
@@ -112,9 +113,9 @@ func (r *run) checkLogsForDivergence() error {
 // resources is a node's number of goroutines and open files, and its resident memory in bytes.
 type resources struct{ goroutines, files, memory float64 }
 
-// leakTolerance is how far a node's resource use may grow over a run, measured without clients at
-// both ends. Each queue that retains messages has up to 32 small files, because every restart of a
-// node starts new ones.
+// leakTolerance is how far a node's resource use may grow between the start and the end of a run,
+// both measured with no clients connected. It allows 32 small files for each queue that retains
+// messages, because every restart of a node creates new files.
 var leakTolerance = resources{goroutines: 40, files: 40 + 4*32, memory: memoryFactor * 300 << 20}
 
 func (c *cluster) resources(ctx context.Context, i int) (r resources, err error) {

@@ -151,8 +151,8 @@ func (a *agent) declareTemporaryQueues(s clients.Session, name string) (declared
 	return declared
 }
 
-// awaitTemporaryQueuesDeleted deletes the leftover queues and waits until only the fixed topology
-// remains.
+// awaitTemporaryQueuesDeleted deletes the temporary queues that clients may have left behind, and
+// waits until only the queues declared at the start of the run remain.
 func (r *run) awaitTemporaryQueuesDeleted(ctx context.Context) error {
 	s, err := r.openSession(ctx, "clear")
 	if err != nil {

@@ -20,8 +20,9 @@ func (inj *injector) jumpClock(_ context.Context, node int) error {
 }
 
 // resetClocks removes all clock offsets. It is called while all nodes are down, because the first
-// leader after a cold start takes the time from its wall clock (rule 14). If the cluster's clock
-// was behind, it then jumps forward and timers fire early, so the reset is recorded in the history.
+// leader after a restart of the whole cluster takes the time from its wall clock (rule 14). If the
+// cluster's clock was behind, it then jumps forward and timers fire early, so the reset is recorded
+// in the history.
 func (inj *injector) resetClocks() error {
 	for _, m := range inj.cluster.nodes {
 		m.clockOffset = 0
@@ -33,7 +34,8 @@ func (inj *injector) resetClocks() error {
 	return nil
 }
 
-// setConditions applies c to the node, together with its persistent disk delay and clock offset.
+// setConditions applies the faults in c to the node, and keeps the disk delay and clock offset that
+// earlier faults gave it.
 func (n *node) setConditions(c conditions.Conditions) error {
 	c.Slow, c.Clock = n.diskDelay, n.clockOffset
 	return n.conditions.Set(c)

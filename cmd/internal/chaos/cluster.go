@@ -139,7 +139,7 @@ func (c *cluster) kill(i int) error {
 func (c *cluster) stop(i int) error {
 	n := c.nodes[i]
 	if n.Ended() {
-		return c.kill(i) // returns the error for the unexpected exit
+		return c.kill(i) // reports that the node had already exited
 	}
 	if err := n.Signal(syscall.SIGTERM); err != nil {
 		return err
@@ -187,8 +187,8 @@ func (c *cluster) resume(i int) error {
 	return c.nodes[i].Signal(localcluster.ResumeSignal)
 }
 
-// close stops the remaining nodes and tears down the network. If keep is set, it first copies the
-// data on the small disk into that node's directory.
+// close stops the remaining nodes and tears down the network. One node may have its data on a
+// tmpfs. If keep is set, close first copies that data into the node's directory.
 func (c *cluster) close(keep bool) (err error) {
 	var all []*localcluster.Process
 	for _, n := range c.nodes {

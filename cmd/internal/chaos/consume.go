@@ -72,7 +72,7 @@ func (w *workload) settleAndRecord(s clients.Session, d *clients.Delivery, how c
 }
 
 // get polls queues for single messages, on a series of sessions, until the publishing phase ends.
-// Some of the messages are fetched in a transaction; see move.
+// It fetches some of the messages in a transaction that also publishes a message.
 func (a *agent) get() {
 	queues := queueNames(a.queues, func(p queueSpec) bool { return p.polled })
 	for generation := 1; a.publishing.Err() == nil; generation++ {
@@ -104,7 +104,7 @@ func (a *agent) get() {
 	}
 }
 
-// move acknowledges one message and publishes another to a plain queue in a single transaction. It
+// move fetches and acknowledges one message, and publishes another, in a single transaction. It
 // returns false if the session has ended.
 func (a *agent) move(s clients.Session, name string, number int, queue string) bool {
 	tx, ok := s.Begin(a.waiting)

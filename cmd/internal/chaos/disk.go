@@ -48,14 +48,15 @@ func (inj *injector) corruptFile(ctx context.Context, node int) error {
 	})
 }
 
-// smallDiskNode returns the index of the node that has the small disk, or -1.
+// smallDiskNode returns the index of the node whose data directory is on a size-limited tmpfs, or
+// -1 if there is none.
 func (c *cluster) smallDiskNode() int {
 	return slices.IndexFunc(c.nodes, func(n *node) bool { return n.disk != nil })
 }
 
-// fillDisk fills the small disk completely for a while. Publishers must block and then resume when
-// space is freed. A node that exhausts its reserve may exit with exitDisk, and must then recover
-// after a restart.
+// fillDisk fills a node's size-limited disk completely for a while. Publishers must block and then
+// resume when space is freed. A node that uses up its reserved disk space may exit with status
+// exitDisk, and must then recover after a restart.
 func (inj *injector) fillDisk(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
 	release, err := m.disk.fill()
@@ -96,8 +97,8 @@ func (inj *injector) failDisk(ctx context.Context, node int) error {
 	return m.setConditions(conditions.Conditions{})
 }
 
-// hangDisk blocks all of a node's file operations for a while. The node on the small disk has a
-// short disk timeout and must exit instead of waiting.
+// hangDisk blocks all of a node's file operations for a while. The node whose data is on a tmpfs
+// has a short --disk-timeout, so it must exit instead of waiting.
 func (inj *injector) hangDisk(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
 	if err := m.setConditions(conditions.Conditions{Hangs: true}); err != nil {

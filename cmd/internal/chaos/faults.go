@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// rejoinTimeout is how long rejoin waits for a restarted node to find a leader.
+// rejoinTimeout is how long to wait for a restarted node to find a leader.
 const rejoinTimeout = 10 * time.Second
 
 // catchUpTimeout is how long a node that lost data may take to become a healthy voter again.
@@ -25,7 +25,7 @@ type injector struct {
 	history  *history.History
 	workload *workload
 
-	stalls durations // the longest gap between confirms in each minority fault
+	stalls durations // the longest gap between confirms in each fault that left a majority connected
 }
 
 // faults returns all faults that this machine supports. Faults that destroy data are restricted to
@@ -67,9 +67,9 @@ func (inj *injector) faults() []fault {
 	return faults
 }
 
-// checkCrashes runs after each fault and takes the fault's error. A node that exited on its own is
-// a violation. In that case checkCrashes heals the network, restarts the nodes and drops the error,
-// which the crash may have caused.
+// checkCrashes runs after each fault; err is the error from injecting that fault. If a node has
+// exited on its own, checkCrashes records a violation, heals the network and restarts the nodes. It
+// then discards err, which the crash may have caused.
 func (inj *injector) checkCrashes(err error) error {
 	ended := errors.Is(err, localcluster.ErrEnded)
 	if ended {
@@ -101,8 +101,8 @@ func (inj *injector) kill(ctx context.Context, node int) error {
 }
 
 // rejoin starts a node and waits until it knows a leader. Until then the node counts as down: if
-// another node were killed meanwhile, the cluster could see a cold start and take its time from the
-// next leader's wall clock.
+// another node were killed meanwhile, the cluster could behave as if all nodes had restarted, and
+// take its time from the next leader's wall clock.
 func (inj *injector) rejoin(ctx context.Context, node int) error {
 	if err := inj.cluster.start(node); err != nil {
 		return err
@@ -281,9 +281,9 @@ func (inj *injector) alterData(ctx context.Context, node int, change func(data s
 	return nil
 }
 
-// reportUnhealthy records a violation if err shows that the cluster failed to recover with no fault
-// active, even if the fault phase has ended meanwhile. It ignores a wait that ctx cut short and a
-// run that was interrupted.
+// reportUnhealthy records a violation if err, the result of waiting for a healthy cluster, shows
+// that the cluster failed to recover with no fault active. It records nothing if the wait ended
+// only because ctx was done, or if the run was interrupted.
 func (inj *injector) reportUnhealthy(ctx context.Context, when string, err error) {
 	if err != nil && err != ctx.Err() && ctx.Err() != context.Canceled {
 		inj.history.Violation("%s: %v", when, err)

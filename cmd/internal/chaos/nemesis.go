@@ -20,7 +20,7 @@ type nemesis struct {
 	leader   func(ctx context.Context) int // returns -1 if no leader is known
 	faults   []fault
 	counts   map[string]int
-	err      error // a failure to inject a fault, which is not a violation
+	err      error // an error while injecting a fault; it is not the broker's failure
 }
 
 // fault is one kind of failure. Its inject function undoes the failure before it returns, except
@@ -59,7 +59,7 @@ func (n *nemesis) run(ctx context.Context) {
 	for _, f := range n.faults {
 		total += f.weight
 	}
-	if total == 0 { // a target without hooks: any faults come from outside
+	if total == 0 { // an external cluster with no commands to inject faults
 		<-ctx.Done()
 		return
 	}

@@ -10,7 +10,7 @@ import (
 type phases struct {
 	publishing context.Context // done when publishers must stop
 	consuming  context.Context // done when consumers must stop
-	disrupting context.Context // done when consumers must stay connected and acknowledge everything
+	disrupting context.Context // done when consumers must stop disconnecting and acknowledge everything
 	waiting    context.Context // done when clients must stop waiting for replies
 
 	stopPublishing, stopConsuming, stopDisrupting, stopWaiting context.CancelFunc

@@ -101,9 +101,9 @@ func (a *agent) measureFirstDelivery(s clients.Session, name string) {
 	}
 }
 
-// awaitDelivery waits for a delivery until it is overdue or the session ends. Under load, only time
-// in which other clients get confirms counts towards firstDeliveryTimeout, so that a stalled
-// machine is not mistaken for a starved consumer. Without confirms the limit is maxStall.
+// awaitDelivery waits for a delivery until it is overdue or the session ends. While other clients
+// publish, only the time in which they get confirms counts towards firstDeliveryTimeout, so that a
+// stalled machine is not mistaken for a starved consumer. The total wait never exceeds maxStall.
 func (a *agent) awaitDelivery(c clients.Consumer) (d *clients.Delivery, overdue bool) {
 	for waited, served := time.Duration(0), time.Duration(0); served < firstDeliveryTimeout && waited < maxStall; waited += pollInterval {
 		began, confirmed := time.Now(), a.confirmed.Load()

@@ -23,7 +23,8 @@ func (starvedSession) Next(ctx context.Context) (*clients.Delivery, error) {
 	return nil, nil
 }
 
-// A starved consumer is a violation unless a fault starts before its delivery is overdue.
+// A consumer that never receives a ready message is a violation, unless a fault starts before the
+// delivery is overdue.
 func TestStarvedConsumerIsAViolation(t *testing.T) {
 	for _, c := range []struct {
 		nextFault     time.Duration // time from subscribing to the next fault

@@ -36,7 +36,7 @@ type pendingPublish struct {
 }
 
 // publishOn publishes on one session until the session ends or ctx is done. It first retries the
-// previous session's publishes to dedupQueue whose outcome is unknown.
+// previous session's publishes to the deduplicating queue whose outcome is unknown.
 func (a *agent) publishOn(ctx context.Context, s clients.Session, publisher string) {
 	inFlight := make(chan pendingPublish, maxUnconfirmed)
 	var unresolved, unsent []clients.Publish
@@ -74,8 +74,8 @@ func (a *agent) publishOn(ctx context.Context, s clients.Session, publisher stri
 	}
 }
 
-// recordOutcomes records the outcome of each publish in the history. It returns the publishes to
-// dedupQueue whose outcome is unknown, which are safe to retry.
+// recordOutcomes records the outcome of each publish in the history. It returns the publishes that
+// are safe to retry: those to the deduplicating queue whose outcome is unknown.
 func (a *agent) recordOutcomes(inFlight <-chan pendingPublish) (unresolved []clients.Publish) {
 	for m := range inFlight {
 		switch outcome, err := m.pending.Wait(a.waiting); {

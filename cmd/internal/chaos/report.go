@@ -8,7 +8,7 @@ import (
 type Result struct {
 	Seed       uint64         `json:"seed"`
 	Seconds    float64        `json:"seconds"`
-	Network    string         `json:"network,omitempty"` // empty for a Target
+	Network    string         `json:"network,omitempty"` // empty when testing an existing cluster
 	Counts     history.Counts `json:"counts"`
 	Violations []string       `json:"violations"`
 	// Dir is the directory with the history and the nodes' data and logs. It is set only after a
@@ -42,8 +42,8 @@ type AbuseReport struct {
 }
 
 // Gap summarizes the longest time that the clients of one protocol waited between confirms or
-// between deliveries. Each client contributes one sample per leader kill, or one for a whole Abuse
-// run.
+// between deliveries. Each client contributes one sample per leader kill, or a single sample in a
+// bad-input run.
 type Gap struct {
 	Protocol string `json:"protocol"`
 	Event    string `json:"what"`

@@ -36,7 +36,7 @@ type run struct {
 	cluster     *cluster
 	injector    *injector
 	native      *clients.Native // also an element of protocols
-	temporary   bool            // close removes Dir unless the run failed
+	temporary   bool            // Dir is removed at the end, unless the run failed
 	historyFile *historyFile
 	begin       time.Time
 	logMu       sync.Mutex // serializes writes to Log
@@ -100,7 +100,8 @@ func (r *run) makeDir() (err error) {
 	if r.temporary {
 		r.Dir, err = os.MkdirTemp("", "warren-chaos-")
 	} else if err = os.MkdirAll(r.Dir, 0o755); err == nil {
-		// Old nodes would discard this run's messages as duplicates.
+		// Refuse the directory of an earlier run. Its nodes remember the message IDs, and would
+		// discard this run's messages as duplicates.
 		if _, old := os.Stat(filepath.Join(r.Dir, "history")); old == nil {
 			err = fmt.Errorf("%s contains an earlier run; choose another directory", r.Dir)
 		}

@@ -33,7 +33,8 @@ func TestInterruptedRunKeepsViolations(t *testing.T) {
 	}
 }
 
-// The nodes of an earlier run would remember its message IDs, which the next run uses again.
+// A directory that holds an earlier run is refused, because its nodes would remember the message
+// IDs that the next run uses again.
 func TestRunDirectoryCannotBeReused(t *testing.T) {
 	o := Options{Rate: 1, Loopback: true, Dir: t.TempDir() + "/new", Log: io.Discard}
 	r := newRun(o)

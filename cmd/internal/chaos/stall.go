@@ -9,16 +9,17 @@ import (
 // far above the normal failover time, so that a busy machine does not cause a violation.
 const maxStall = 15 * time.Second
 
-// longFaultDuration is the length of one in ten minority faults. Only a fault that outlasts
-// maxStall can expose a cluster that stalls for as long as the fault is active.
+// longFaultDuration is how long one in ten of the faults that leave a majority connected lasts.
+// Only a fault that outlasts maxStall can expose a cluster that stalls for as long as the fault is
+// active.
 const longFaultDuration = maxStall + 5*time.Second
 
 // healthCheckTimeout is how long canMeasureStall waits for the cluster to report that it is
 // healthy.
 const healthCheckTimeout = 200 * time.Millisecond
 
-// runMinorityFault calls begin, waits and calls end, for a fault that leaves a majority of the
-// nodes connected. If possible, it measures the longest gap between confirms meanwhile.
+// runMinorityFault injects a fault that leaves a majority of the nodes connected: it calls begin,
+// waits, and calls end. If possible, it measures the longest gap between confirms meanwhile.
 func (inj *injector) runMinorityFault(ctx context.Context, limit time.Duration, begin, end func() error) error {
 	measurable := inj.canMeasureStall(ctx)
 	if err := begin(); err != nil {

@@ -59,7 +59,8 @@ func (m *gapMeter) get() (count int, longest time.Duration) {
 	return m.count, m.longest
 }
 
-// declareSteady declares one queue per steady publisher instead of the usual topology.
+// declareSteady declares one queue for each constant-rate publisher, instead of the queues of a
+// normal chaos run.
 func (r *run) declareSteady(ctx context.Context) error {
 	r.queues = nil
 	for i := range steadyClients {
@@ -71,7 +72,8 @@ func (r *run) declareSteady(ctx context.Context) error {
 	return nil
 }
 
-// startSteady starts the steady publishers and consumers and returns a meter for each.
+// startSteady starts the constant-rate publishers and their consumers. It returns one meter per
+// client, which measures the gaps between its confirms or deliveries.
 func (r *run) startSteady() (meters []*gapMeter) {
 	for i, q := range r.queues {
 		protocol := r.protocols[i%len(r.protocols)].String()

@@ -35,15 +35,15 @@ type Hooks struct {
 	Heal   string `placeholder:"COMMAND" help:"Shell command that reconnects a node partitioned by --hook-cut."`
 }
 
-// hookTimeout limits one hook command. startTimeout limits the wait for a node to accept clients,
-// which takes long with some brokers. That wait is logged every progressInterval.
+// hookTimeout limits one user-supplied shell command. startTimeout limits the wait for a node to
+// accept clients, which takes long with some brokers. That wait is logged every progressInterval.
 const (
 	hookTimeout      = time.Minute
 	startTimeout     = 3 * time.Minute
 	progressInterval = 5 * time.Second
 )
 
-// hookInjector implements the faults for a Target by running its hooks.
+// hookInjector injects faults into an existing cluster by running user-supplied shell commands.
 type hookInjector struct {
 	*nemesis
 	Target
@@ -78,7 +78,7 @@ func (inj *hookInjector) run(ctx context.Context, command string, node int) erro
 	return nil
 }
 
-// faults returns the faults whose hooks are set.
+// faults returns the faults for which the user has supplied shell commands.
 func (inj *hookInjector) faults() (faults []fault) {
 	add := func(name string, weight int, begin, end string, limit time.Duration) {
 		if begin != "" && end != "" {
@@ -113,7 +113,8 @@ func (inj *hookInjector) faults() (faults []fault) {
 			if err := f.inject(ctx, node); err != nil {
 				return err
 			}
-			// Once the fault phase is over, runWorkload waits instead.
+			// Wait for the nodes to recover. If the fault phase ends first, ignore the error,
+			// because runWorkload then waits for them again.
 			if err := inj.awaitAllServing(ctx); ctx.Err() == nil {
 				return err
 			}
@@ -165,7 +166,7 @@ func newTargetRun(o Options) *run {
 	return r
 }
 
-// runTarget implements Run for a Target.
+// runTarget does the work of Run when the options name an existing cluster.
 func runTarget(ctx context.Context, o Options) (report Report, err error) {
 	r := newTargetRun(o)
 	var names []string

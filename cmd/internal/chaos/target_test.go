@@ -25,7 +25,7 @@ func TestHookExpandsPlaceholders(t *testing.T) {
 	}
 }
 
-// A fault is undone even if its hook failed.
+// The command that undoes a fault runs even if the command that injects it failed.
 func TestFailedHookIsUndone(t *testing.T) {
 	undone := filepath.Join(t.TempDir(), "undone")
 	inj := hookInjector{Target: Target{URLs: []string{"amqp://one/"}, Hooks: Hooks{Cut: "exit 3", Heal: "touch " + undone}}}

@@ -25,7 +25,7 @@ type queueSpec struct {
 
 // The exchange and queue names that the clients treat specially.
 const (
-	fanoutExchange = "fan"  // routes to all plain queues
+	fanoutExchange = "fan"  // routes to the three queues that get most of the traffic
 	delayedQueue   = "late" // receives delayed messages
 	dedupQueue     = "once" // deduplicates by the header "id"
 	// rejectingQueue rejects publishes when it is full. It is emptied by purging, because requeued
@@ -34,7 +34,7 @@ const (
 
 	ttlQueue      = "short"  // has a message TTL
 	priorityQueue = "ranked" // has priorities
-	probeQueue    = "probed" // is reserved for probe
+	probeQueue    = "probed" // is reserved for timing the first delivery to a new consumer
 )
 
 // The arguments of the queues that have a length limit, priorities or a message TTL.
@@ -50,7 +50,7 @@ func withDeadLetterQueue(queue string, arguments map[string]any) map[string]any 
 	return arguments
 }
 
-// queueSpecs lists all queues. The first three are the plain queues, which get most of the traffic
+// queueSpecs lists all queues. The first three, called the plain queues, get most of the traffic
 // and all transactions.
 var queueSpecs = []queueSpec{
 	{name: "q1", consumed: true, polled: true},
@@ -66,8 +66,8 @@ var queueSpecs = []queueSpec{
 	{name: priorityQueue, consumed: true, polled: true, arguments: map[string]any{"x-max-priority": maxPriority}},
 	{name: delayedQueue, consumed: true, warrenOnly: true, Rules: history.Rules{Unordered: true}},
 	{name: dedupQueue, warrenOnly: true, Rules: history.Rules{Once: true, Unordered: true}, arguments: map[string]any{"x-deduplication-header": "id"}},
-	// The probe queue is last, so that compose skips it: other publishes would wake a starved
-	// consumer.
+	// This queue must be last, so that it is never picked as a random destination. Other publishes
+	// to it would wake a starved consumer and hide the bug that it is meant to detect.
 	{name: probeQueue},
 }
 
@@ -113,7 +113,7 @@ func (w *workload) declare(ctx context.Context) error {
 }
 
 // compose creates a message for a random destination and records it in the history. Four in five
-// messages go to the plain queues.
+// messages go to the first three queues.
 func (a *agent) compose(publisher string, number int) clients.Publish {
 	n := a.rand.IntN(100)
 	if n < 15 {

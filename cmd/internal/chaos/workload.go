@@ -24,13 +24,13 @@ type workload struct {
 	phases
 	leftovers       leftoverQueues
 	activity        faultActivity
-	firstDeliveries durations     // waits of new consumers while no fault was active
-	confirmed       atomic.Uint64 // publishes and transactions of all clients
+	firstDeliveries durations     // how long new consumers waited for a message while no fault was active
+	confirmed       atomic.Uint64 // number of confirmed publishes and transactions of all clients
 	delivered       atomic.Uint64
-	streams         uint64 // random streams assigned to clients so far
+	streams         uint64 // number of random number generators given to clients so far
 }
 
-// agent is one client of the workload, with its own name, protocol and random stream.
+// agent is one client of the workload, with its own name, protocol and random number generator.
 type agent struct {
 	*workload
 	name     string
@@ -81,7 +81,8 @@ func (a *agent) reportUnexpected(what string, err error) {
 	}
 }
 
-// disconnect closes a session. Before the final drain, it breaks one in three connections first.
+// disconnect closes a session. Until the queues are drained at the end of the run, it drops one in
+// three connections without a closing handshake.
 func (a *agent) disconnect(s clients.Session) {
 	if a.disrupting.Err() == nil && a.rand.IntN(3) == 0 {
 		a.history.Note("%s breaks its connection", a.name)

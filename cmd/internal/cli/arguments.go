@@ -19,8 +19,8 @@ type arguments struct {
 	Argument map[string]string `placeholder:"KEY=VALUE" mapsep:"none" help:"AMQP argument (repeatable). Unquoted true, false and integers without a leading 0 or + are typed; other values are strings. Times are in milliseconds."`
 }
 
-// table returns the arguments of a binding. Values are typed by the same rule as published headers,
-// so that the two match.
+// table returns the arguments of a binding. It infers their types in the same way as for the
+// headers of a published message, so that a binding and a header with the same text match.
 func (a arguments) table() map[string]any {
 	if len(a.Argument) == 0 {
 		return nil
@@ -125,7 +125,8 @@ func parseMilliseconds(word string) (ms int64, ok bool) {
 }
 
 // definition holds the arguments of a queue or exchange, or the settings of a policy. Only the
-// broker decides whether they are valid; the hints help explain a rejection.
+// broker decides whether they are valid. The hints field describes likely mistakes, to help explain
+// a rejection.
 type definition struct {
 	table map[string]any
 	hints []string
@@ -159,7 +160,8 @@ func policyDefinition(settings map[string]string) (d definition) {
 	return d
 }
 
-// argumentName returns the argument for a policy key, which may already have the prefix x-.
+// argumentName returns the name of the queue or exchange argument that corresponds to a policy key.
+// The key may already have the prefix x-.
 func argumentName(key string) string {
 	if key = strings.TrimPrefix(key, "x-"); key == "alternate-exchange" {
 		return key
@@ -167,7 +169,8 @@ func argumentName(key string) string {
 	return "x-" + key
 }
 
-// explain appends the hints to the broker's error, or prints them as warnings if err is nil.
+// explain appends the hints about likely mistakes to the broker's error, or prints them as warnings
+// if err is nil.
 func (d *definition) explain(err error, warnings io.Writer) error {
 	for _, hint := range d.hints {
 		if err == nil {

@@ -129,7 +129,8 @@ func (s *clusterStatus) queryNodes(ctx context.Context) native.ClusterStatus {
 	return mergeStatuses(responses)
 }
 
-// mergeStatuses returns the most recent view, with each unreachable member's own report filled in.
+// mergeStatuses returns the most recent of the nodes' cluster statuses. If that status lists a
+// member as unreachable but the member responded, the member's own report is used for it.
 func mergeStatuses(responses []native.ClusterStatus) native.ClusterStatus {
 	all := slices.MaxFunc(responses, func(a, b native.ClusterStatus) int {
 		// Compare feature levels first: the cluster rejects a node with a lower level, whatever its

@@ -78,7 +78,7 @@ func TestCommandsOnSingleNode(t *testing.T) {
 	node = startNode(t, anyPorts(dir)...) // restart on different ports
 	t.Setenv("WARREN_SERVERS", node.native)
 	t.Setenv("WARREN_HTTP_ADDR", node.http) // as set in a container
-	// Run consume first, because it waits for a leader and health does not.
+	// Run "consume" before "health", because only "consume" waits for a leader to be elected.
 	if out := warren(t, "", "consume", "invoices", "--count", "2", "--no-ack"); out != "b\nc\n" {
 		t.Errorf("after the restart: %q", out)
 	}

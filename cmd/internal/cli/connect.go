@@ -156,7 +156,8 @@ func (t *target) explain(err error) error {
 	case errors.Is(err, client.ErrNoLeader) && errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastDialError(err))
 	case errors.Is(err, client.ErrNotAllowed) && strings.Contains(err.Error(), "vhost "+t.Vhost+" not found"):
-		// Even "declare vhost" must log in to a virtual host, so it cannot create the first one.
+		// Do not suggest "declare vhost": it must log in to an existing virtual host, so it cannot
+		// create the first one.
 		return fmt.Errorf("%w: select another with --vhost, or create it through the management API with PUT /api/vhosts/%s", err, url.PathEscape(t.Vhost))
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("no response within %v: %w", t.Timeout, err)

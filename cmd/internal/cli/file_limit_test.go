@@ -17,7 +17,8 @@ func TestConnectionsCannotExhaustFileDescriptors(t *testing.T) {
 		defer c.Close()
 	}
 	warren(t, "", "health", "--live", "--http", p.http)
-	// This succeeds because the node evicts idle pre-handshake connections.
+	// The command can connect because the node closes idle connections that have not completed
+	// their handshake.
 	warren(t, "", "declare", "queue", "q", "--servers", p.native)
 	if status := p.stop(); status != 0 {
 		t.Error("status", status)

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// Containers inherit their host's proxy settings and check health at their listen address, 0.0.0.0.
+// The health command must ignore proxy settings, because containers inherit them from their host
+// and check health at the listen address 0.0.0.0.
 func TestHealthIgnoresProxy(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer node.Close()

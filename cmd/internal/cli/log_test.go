@@ -16,7 +16,8 @@ type brokenPipe struct{}
 
 func (brokenPipe) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
-// The log reader may exit, for example when a log collector restarts.
+// A node keeps running when the process that reads its log exits, as happens when a log collector
+// restarts.
 func TestNodeSurvivesClosedLogPipe(t *testing.T) {
 	p := startNodeWithStderr(t, brokenPipe{}, append(anyPorts(t.TempDir()), "--log-level", "info")...)
 	warren(t, "", "declare", "queue", "q", "--servers", p.native)

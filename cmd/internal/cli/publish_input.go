@@ -64,8 +64,8 @@ func readBodyFile(path string) ([]byte, error) {
 	return readStream(f, maxBody)
 }
 
-// readStream reads input of unknown size. It joins the chunks last, so that refusing endless input
-// takes little more than limit bytes of memory.
+// readStream reads input of unknown size. It reads in chunks and joins them only at the end, so
+// that refusing endless input takes little more than limit bytes of memory.
 func readStream(in io.Reader, limit int) ([]byte, error) {
 	var chunks [][]byte
 	for total := 0; ; {
@@ -109,9 +109,9 @@ func decodeBOM(in io.Reader) io.Reader {
 	first, err := buffered.Peek(1)
 	switch {
 	case errors.Is(err, io.EOF):
-		return bytes.NewReader(nil) // a terminal reports EOF only once
+		return bytes.NewReader(nil) // do not read again, because a terminal reports EOF only once
 	case err != nil || first[0] < 0xef:
-		return buffered // BOMOverride would hold back a first line of fewer than three bytes
+		return buffered // no byte order mark; the decoder would delay a first line shorter than three bytes
 	}
 	return transform.NewReader(buffered, unicode.BOMOverride(transform.Nop))
 }

@@ -18,7 +18,8 @@ const referenceIntro = "# Command line\n\n" +
 	"Exit status: 0 for success, 1 for failure, 2 for a usage error. " +
 	"Values after `=` are defaults or placeholders.\n"
 
-// sharedFlags are documented once. A command's synopsis refers to them by label.
+// sharedFlags are the groups of flags that several commands accept. Each group is documented once,
+// and a command's synopsis refers to it by its label.
 var sharedFlags = []struct {
 	label, note string
 	flags       any

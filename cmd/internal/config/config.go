@@ -13,7 +13,7 @@ import (
 // Logger returns a logger with the configured level and format.
 func (s *Serve) Logger(w io.Writer) *slog.Logger {
 	var level slog.Level
-	_ = level.UnmarshalText([]byte(s.LogLevel)) // Problems reports an invalid level
+	_ = level.UnmarshalText([]byte(s.LogLevel)) // an invalid level is reported during validation
 	options := &slog.HandlerOptions{Level: level}
 	if s.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, options))
@@ -21,7 +21,8 @@ func (s *Serve) Logger(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, options))
 }
 
-// Config converts the settings to a server configuration. The caller must check Problems first.
+// Config converts the settings to a server configuration. The caller must first validate them with
+// the Problems method.
 func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	timing := cluster.Timing{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, Lease: 400 * time.Millisecond}
 	if s.Timing == "fast" {

@@ -19,7 +19,8 @@ import (
 const maxFileBytes = 1 << 20
 
 // BeforeResolve is Kong's hook after flags and environment variables are read. It loads the
-// settings file. Errors in the file are recorded, so that Problems reports them with all others.
+// settings file. Errors in the file are recorded, so that validation reports them together with all
+// other invalid settings.
 func (s *Serve) BeforeResolve(ctx *kong.Context) error {
 	s.problems, s.warnings = nil, nil
 	for _, v := range UnknownVariables(ctx, os.Environ()) {
@@ -85,7 +86,8 @@ func readFile(path string) (document, error) {
 	return d, nil
 }
 
-// asText returns a value as it would be written for the flag.
+// asText converts a value from the settings file to the text that the flag would take on the
+// command line.
 func asText(v fileValue, f *kong.Flag) (string, error) {
 	switch {
 	case v.kind == null:

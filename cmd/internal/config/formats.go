@@ -31,8 +31,8 @@ type valueKind int
 
 const (
 	unsupported valueKind = iota // a table, a TOML date, a custom YAML tag
-	scalar                       // text is exactly as in the file
-	reformatted                  // text is the file's number, spelled differently
+	scalar                       // a single value, spelled exactly as in the file
+	reformatted                  // a number whose original spelling in the file was lost
 	list
 	null
 )

@@ -12,7 +12,7 @@ type Level struct {
 	problem string
 }
 
-// UnmarshalText parses a level. An invalid value is reported later by Problems.
+// UnmarshalText parses a feature level. An invalid value is reported later, during validation.
 func (l *Level) UnmarshalText(text []byte) error {
 	*l = Level{}
 	word := strings.TrimSpace(string(text))

@@ -11,7 +11,8 @@ import (
 	"strings"
 )
 
-// memoryPercent is the default budget, as a percentage of the machine or cgroup memory limit.
+// memoryPercent is the node's default memory budget, as a percentage of the machine or cgroup
+// memory limit.
 const memoryPercent = 60
 
 // budget returns the node's total memory budget in bytes, or 0 if it is neither set nor detectable.

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/units"
 )
 
-// The value types below never fail to decode. They record the error instead, so that Problems can
+// The value types below never fail to decode. They record the error instead, so that validation can
 // report all invalid settings at once.
 
 // Size is a number of bytes, such as "4096", "64KiB", "1.5GiB" or "10MB", or the keyword "auto".
@@ -35,7 +35,7 @@ func (s *Size) Decode(ctx *kong.DecodeContext) error {
 
 func isAuto(text string) bool { return strings.EqualFold(strings.TrimSpace(text), "auto") }
 
-// UnmarshalText parses a size. An invalid value is reported later by Problems.
+// UnmarshalText parses a size. An invalid value is reported later, during validation.
 func (s *Size) UnmarshalText(text []byte) error {
 	if *s = (Size{Auto: isAuto(string(text))}); s.Auto {
 		return nil
@@ -53,7 +53,7 @@ type Duration struct {
 	problem  string
 }
 
-// UnmarshalText parses a duration. An invalid value is reported later by Problems.
+// UnmarshalText parses a duration. An invalid value is reported later, during validation.
 func (s *Duration) UnmarshalText(text []byte) error {
 	*s = Duration{}
 	d, err := units.Duration(string(text))
@@ -74,11 +74,11 @@ type Count struct {
 // thousands matches a number like 2.000, whose dot may or may not be a decimal point.
 var thousands = regexp.MustCompile(`\.\d{3}$`)
 
-// UnmarshalText parses a count. An invalid value is reported later by Problems.
+// UnmarshalText parses a count. An invalid value is reported later, during validation.
 func (c *Count) UnmarshalText(text []byte) error {
 	*c = Count{}
 	word := string(text)
-	// Templating tools write large integers in the form 1e+06.
+	// Accept floating-point notation, because templating tools write large integers as 1e+06.
 	if x, err := strconv.ParseFloat(word, 64); err == nil && !thousands.MatchString(word) {
 		word = strconv.FormatFloat(x, 'f', -1, 64)
 	}

@@ -26,8 +26,8 @@ type node struct {
 	native, amqp string
 }
 
-// diskTimeout replaces the default of 2 s. The nodes share one disk, so a stall would stop all of
-// them, and no service manager would restart them.
+// diskTimeout replaces the default --disk-timeout of 2 s. The nodes share one disk, so a stall
+// would make all of them exit, and no service manager would restart them.
 const diskTimeout = "30s"
 
 // New configures a cluster of size nodes in dir, on free loopback ports, without starting it. flags

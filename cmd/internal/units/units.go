@@ -38,7 +38,8 @@ func Uint(text string, bits int) (uint64, error) {
 	return n, nil
 }
 
-// sizeSyntax excludes commas, which humanize would drop: 1,5GB must not become 15GB.
+// sizeSyntax matches a number with an optional size unit. It excludes commas, because the humanize
+// package would drop them and read 1,5GB as 15GB.
 var sizeSyntax = regexp.MustCompile(`^\+?([\d._]+(?:e[+-]?\d+)?)\s*([kmgt]i?b?|b|)$`)
 
 // Size parses a number of bytes, in any letter case. KB, MB, GB and TB are powers of 1000; K, Ki,

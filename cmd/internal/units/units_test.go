@@ -40,7 +40,8 @@ func TestDuration(t *testing.T) {
 		"", "30", "1M", "1 month", "1 5s", "1,5h", "999999d")
 }
 
-// FuzzParsers checks that decimal integers and Go durations mean what they do to the standard library.
+// FuzzParsers checks that decimal integers and Go durations parse to the same values as with the
+// standard library.
 func FuzzParsers(f *testing.F) {
 	for _, seed := range []string{"010", "-5", "1h30m", "1.5µs", "1.5GiB"} {
 		f.Add(seed)

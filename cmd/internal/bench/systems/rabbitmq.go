@@ -114,7 +114,8 @@ func (r *rabbitMQ) configureNode(i int, amqp, distribution string) error {
 	return err
 }
 
-// form starts the nodes one at a time. Each joins the first node before it accepts clients.
+// form builds the cluster by starting the nodes one at a time. Each node joins the first one before
+// it accepts clients.
 func (r *rabbitMQ) form(ctx context.Context, clients []string) error {
 	for i, p := range r.nodes {
 		if err := p.Start(); err != nil {

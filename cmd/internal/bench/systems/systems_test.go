@@ -12,8 +12,8 @@ import (
 
 var long = flag.Bool("long", false, "also test the other brokers that are installed")
 
-// Each other broker starts, survives losing its leader, keeps a backlog across a restart, and
-// leaves no files or processes behind.
+// Each broker that Warren is compared with starts, survives losing its leader, keeps a backlog
+// across a restart, and leaves no files or processes behind.
 func TestPeers(t *testing.T) {
 	if !*long {
 		t.Skip("only with -long")

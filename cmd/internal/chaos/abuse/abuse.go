@@ -43,8 +43,8 @@ var Attacks = []Attack{
 	{"channels opened and closed", amqpOnly, churnChannels},
 }
 
-// prefixes are plausible first bytes of a connection. They get the random bytes that follow past
-// the first checks of a parser.
+// prefixes are plausible first bytes of a connection. Random bytes are sent after a prefix, so that
+// they reach the code behind a parser's first checks.
 var prefixes = [][]byte{
 	nil,
 	[]byte("GET / HTTP/1.1\r\nX: "),
@@ -52,8 +52,8 @@ var prefixes = [][]byte{
 	[]byte("AMQP\x00\x00\x09\x01"),
 	[]byte("AMQP\x00\x01\x00\x00"),
 	{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, // TLS
-	{0, 0, 0, 0x12},                         // native: hello
-	{0, 0, 0, 9, 0, 0xff, 0xff},             // native: a publish before hello
+	{0, 0, 0, 0x12},                         // the start of a native protocol hello frame
+	{0, 0, 0, 9, 0, 0xff, 0xff},             // a native protocol publish frame, sent before hello
 	{0, 0, 0, 0x12, 0xff, 0xff, 0xff, 0xff},
 	{0, 0, 0, 0x12, 0x7f, 0xff, 0xff, 0xff},
 	{0, 0, 0, 0x12, 0, 0, 0xff, 0xff, 0x9f, 0xdb, 0xff, 0xff, 0xff, 0xff}, // a 4 GiB string
@@ -68,7 +68,8 @@ var prefixes = [][]byte{
 
 func randomPrefix() []byte { return append([]byte(nil), prefixes[rand.IntN(len(prefixes))]...) }
 
-// sendGarbage writes a prefix followed by up to 64 KiB of random bytes, and discards the response.
+// sendGarbage writes the start of a protocol message followed by up to 64 KiB of random bytes, and
+// discards the response.
 func sendGarbage(ctx context.Context, dial Dial, address string) {
 	c, err := dial(ctx, "tcp", address)
 	if err != nil {
@@ -81,7 +82,8 @@ func sendGarbage(ctx context.Context, dial Dial, address string) {
 	_, _ = io.CopyN(io.Discard, c, 1<<20)
 }
 
-// holdIdle opens 20 connections, writes a prefix to each and leaves them idle for up to 3 s.
+// holdIdle opens 20 connections, writes the start of a protocol message to each and leaves them
+// idle for up to 3 s.
 func holdIdle(ctx context.Context, dial Dial, address string) {
 	for range 20 {
 		c, err := dial(ctx, "tcp", address)
@@ -94,7 +96,7 @@ func holdIdle(ctx context.Context, dial Dial, address string) {
 	sleep(ctx, time.Duration(rand.IntN(3000))*time.Millisecond)
 }
 
-// sendSlowly writes a prefix and some random bytes, one byte every 50 ms.
+// sendSlowly writes the start of a protocol message and some random bytes, one byte every 50 ms.
 func sendSlowly(ctx context.Context, dial Dial, address string) {
 	c, err := dial(ctx, "tcp", address)
 	if err != nil {

@@ -119,7 +119,7 @@ type amqp struct {
 
 	mu       sync.Mutex // guards the fields below
 	channels map[purpose]channel
-	sent     []settlement // settlements that are not yet known to be applied
+	sent     []settlement // acknowledgements and rejections that the broker may not have applied yet
 }
 
 // channel is an AMQP channel together with its close notification.
@@ -171,7 +171,8 @@ func (s *amqp) channel(p purpose, prepare func(*amqp091.Channel) error) (channel
 		if !last.IsClosed() {
 			return last, nil
 		}
-		// On other channels, the failed call has returned the error.
+		// Only the consuming channel's error is still unreported. On the other channels, the call
+		// that failed has already returned it.
 		if err := last.closeError(); err != nil && p == forConsuming {
 			return channel{}, err
 		}
@@ -187,8 +188,8 @@ func (s *amqp) channel(p purpose, prepare func(*amqp091.Channel) error) (channel
 	return s.channels[p], nil
 }
 
-// change runs one call on the topology channel. The client library takes no context, so the
-// connection is broken when ctx is done.
+// change runs call on the channel reserved for changing queues, exchanges and bindings. The client
+// library takes no context, so change interrupts it by closing the socket when ctx is done.
 func (s *amqp) change(ctx context.Context, call func(*amqp091.Channel) error) (bool, error) {
 	defer context.AfterFunc(ctx, s.Break)()
 	ch, err := s.channel(forTopology, nil)

@@ -33,8 +33,8 @@ type amqpPending struct {
 	*amqp091.DeferredConfirmation
 }
 
-// Wait implements Pending. The client library reports a publish on a closed channel as nacked, so
-// Wait treats that case as Unknown.
+// Wait implements Pending. The client library reports a publish on a closed channel as nacked even
+// though it may have taken effect, so Wait returns the outcome Unknown in that case.
 func (p amqpPending) Wait(ctx context.Context) (Outcome, error) {
 	confirmed, err := p.WaitContext(ctx)
 	switch {

@@ -39,8 +39,8 @@ type Session interface {
 
 	// Break closes the network connection without a closing handshake.
 	Break()
-	// Close closes the session gracefully. It waits until the session's settlements are known to be
-	// applied or ctx is done.
+	// Close closes the session gracefully. It waits until the broker is known to have applied the
+	// session's acknowledgements and rejections, or until ctx is done.
 	Close(ctx context.Context)
 }
 
@@ -108,7 +108,7 @@ type Consumer interface {
 	Next(ctx context.Context) (*Delivery, error)
 }
 
-// Disposition is the way in which a delivery is settled.
+// Disposition is a consumer's response to a delivery: acknowledge, reject or requeue.
 type Disposition int
 
 // The possible dispositions.

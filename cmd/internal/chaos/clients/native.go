@@ -277,7 +277,8 @@ func (s *native) Break() {
 	}
 }
 
-// Close implements Session. It also cancels settlements that are still waiting for the broker.
+// Close implements Session. It also cancels the acknowledgements and rejections that are still
+// waiting for the broker's response.
 func (s *native) Close(ctx context.Context) {
 	_ = s.conn.Close(ctx)
 	s.cancel()

@@ -15,9 +15,9 @@ import (
 // Conditions describes the faults of one node. The zero value is a healthy disk and a correct
 // clock.
 type Conditions struct {
-	Fails vfs.Op        `json:"fails,omitempty"` // operation that returns EIO; a write is half done
+	Fails vfs.Op        `json:"fails,omitempty"` // operation that returns EIO; a failed write stores half its data
 	Hangs bool          `json:"hangs,omitempty"` // file operations block
-	In    string        `json:"in,omitempty"`    // limits Fails and Hangs to paths containing this
+	In    string        `json:"in,omitempty"`    // if set, only paths that contain this text fail or hang
 	Slow  time.Duration `json:"slow,omitempty"`  // extra latency of each write and fsync
 	Clock time.Duration `json:"clock,omitempty"` // how far the wall clock is ahead
 }

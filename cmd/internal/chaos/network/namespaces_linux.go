@@ -78,7 +78,8 @@ func onThread(do func()) {
 	<-done
 }
 
-// inside runs do in a party's namespace. Sockets that do creates stay in that namespace.
+// inside runs do in the network namespace of a node or of the clients. Sockets that do creates stay
+// in that namespace.
 func (n *namespaces) inside(party int, do func() error) (err error) {
 	onThread(func() {
 		if err = unix.Setns(int(n.namespaceOf(party).Fd()), unix.CLONE_NEWNET); err == nil {
@@ -122,7 +123,7 @@ func (n *namespaces) build(nodes int) error {
 	return n.Heal()
 }
 
-// hostNumber returns the last byte of a party's IP and MAC addresses.
+// hostNumber returns the last byte of the IP and MAC addresses of a node or of the clients.
 func hostNumber(party int) int {
 	if party == Clients {
 		return 254
@@ -155,7 +156,7 @@ func (n *namespaces) namespaceOf(party int) *os.File {
 
 func path(f *os.File) string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()) }
 
-// configure runs a batch of ip commands in a party's namespace.
+// configure runs a batch of ip commands in the network namespace of a node or of the clients.
 func (n *namespaces) configure(party int, commands ...string) error {
 	return n.run(party, strings.Join(commands, "\n"), ipProgram, "-batch", "-")
 }

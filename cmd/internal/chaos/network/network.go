@@ -11,11 +11,12 @@ import (
 // MaxNodes is the largest number of nodes in a network.
 const MaxNodes = 9
 
-// Clients stands for all clients where a party is expected. Nodes are the parties 0, 1 and so on.
+// Clients is the number that stands for all clients as the sender or receiver of traffic. Nodes are
+// numbered 0, 1 and so on.
 const Clients = -1
 
-// Route is one direction of traffic between two parties. Cutting it does not cut the reverse
-// direction.
+// Route is one direction of traffic between two nodes, or between a node and the clients. Cutting
+// it does not cut the reverse direction.
 type Route struct{ From, To int }
 
 // Addresses holds the addresses of one node, by protocol.

@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// unknown is the party of a sender that cannot be identified. Its routes are never cut.
+// unknown is used in place of a node number for a sender that cannot be identified. Traffic from
+// such a sender is never blocked.
 const unknown = -2
 
 // identifyTimeout is how long a proxy waits for a dialer to identify itself. An unidentified
@@ -28,7 +29,7 @@ type proxy struct {
 	packets net.PacketConn // nil except for the gossip address
 
 	wg    sync.WaitGroup
-	ended chan struct{} // closed by close
+	ended chan struct{} // closed when the proxy is closed
 
 	mu     sync.Mutex // guards the fields below
 	conns  map[net.Conn]struct{}
@@ -67,8 +68,8 @@ func (p *proxy) close() {
 	p.wg.Wait()
 }
 
-// track registers a connection for close. If the proxy is already closed, track closes the
-// connection and returns false.
+// track registers a connection so that it is closed with the proxy. If the proxy is already closed,
+// track closes the connection and returns false.
 func (p *proxy) track(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -58,7 +58,7 @@ func checkAnonymous(t *testing.T, name string, content []byte) {
 	host, err := os.Hostname()
 	check(t, err)
 	for _, private := range []string{host, filepath.Clean(os.TempDir()) + string(filepath.Separator)} {
-		// Shorter strings occur by chance.
+		// Skip names of up to four bytes, which can occur in a file by chance.
 		if len(private) > 4 && bytes.Contains(content, []byte(private)) {
 			t.Fatalf("%s contains %q", name, private)
 		}

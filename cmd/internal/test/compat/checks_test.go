@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// These checks state what the scenario must leave behind, independently of a fixture's record.
-// They also exercise the state that clients cannot list.
+// The checks in this file describe the state that every fixture must contain, independently of the
+// expected values stored in the fixture. They also exercise the state that clients cannot list.
 
 // checkStateAtCrash checks the state that a node removes or resets when it starts to serve.
 func checkStateAtCrash(t *testing.T, m *fsm.Machine) {
@@ -150,7 +150,7 @@ func checkPendingDeadLetter(s *session) {
 	s.expectIDs("pending", "")
 }
 
-// checkTimersPending runs before the scenario's one-hour timers are due.
+// checkTimersPending checks the state before the fixture's one-hour timers are due.
 func checkTimersPending(s *session) {
 	s.expectIDs("delayed", "released")
 	expectState(s, "retry", client.StateDeferred)
@@ -158,7 +158,7 @@ func checkTimersPending(s *session) {
 	s.expectIDs("message-ttl", "a")
 }
 
-// checkTimersFired runs after they are due.
+// checkTimersFired checks the state after the fixture's one-hour timers are due.
 func checkTimersFired(s *session) {
 	s.awaitIDs("delayed", "released later")
 	expectDelivery(s, "delayed", "released")

@@ -61,7 +61,7 @@ func testFixture(t *testing.T, name string, v variant) {
 
 	n := openAt(time.Minute)
 	checkReplay(t, n, r)
-	level := n.Machine().FeatureLevel() // the fixture's level, which the hashes have verified
+	level := n.Machine().FeatureLevel() // the level at which the fixture was written, as the state hashes confirm
 	checkStateAtCrash(t, n.Machine())
 	n.serve()
 	await(t, "the newest feature level", func() bool { return n.Machine().FeatureLevel() == fsm.MaxFeatureLevel() })
@@ -134,7 +134,7 @@ func open(t *testing.T, dir string, v variant) *node {
 	})
 	n.stop = func() {
 		cancel()
-		n.serve() // only Run closes a server
+		n.serve() // a server can be closed only by running it
 		running.Wait()
 	}
 	t.Cleanup(n.stop)

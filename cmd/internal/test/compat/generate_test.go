@@ -31,7 +31,8 @@ func (v variant) path(fixture string) string {
 	return filepath.Join("testdata", fixture, v.name+".tar.gz")
 }
 
-// addFixture writes all variants with a Warren binary. It never replaces a fixture.
+// addFixture uses a Warren binary to write all data directories of a new fixture. It never replaces
+// an existing fixture.
 func addFixture(t *testing.T, binary, name string) {
 	if !filepath.IsAbs(binary) || name != filepath.Base(name) {
 		t.Fatal("adding a fixture needs -binary with an absolute path and -name with a directory name")
@@ -69,7 +70,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	}
 	w.kill()
 
-	check(t, w.nodes.StartAll()) // puts the commands of a cold start into the log
+	check(t, w.nodes.StartAll()) // logs the commands that follow a restart of the whole cluster
 	early = w.connect(earlyVhost)
 	early.consume("auto-delete")
 	amend(early, "f")
@@ -138,7 +139,7 @@ func startWriter(t *testing.T, binary string, v variant) *writer {
 	return &writer{t: t, nodes: n, dir: filepath.Join(dir, "n1", "data"), endpoint: endpoint{n.Servers()[0], n.AMQP()[0], dial}}
 }
 
-// connect creates a virtual host and returns a session that lasts until kill.
+// connect creates a virtual host and returns a session that stays open until the node is killed.
 func (w *writer) connect(vhost string) *session {
 	admin := w.endpoint.connect(w.t, "/")
 	defer admin.close()
@@ -163,7 +164,7 @@ func (w *writer) snapshot(s *session) uint64 {
 	index := takeCheckpoint(s, "").Index
 	await(w.t, "a snapshot", func() bool {
 		s.publish("", "unroutable", client.Message{Body: make([]byte, 128<<10)})
-		<-time.After(300 * time.Millisecond) // keeps the filler after the snapshot small
+		<-time.After(300 * time.Millisecond) // publish slowly, so that few filler messages follow the snapshot
 		return w.snapshotIndex() >= index
 	})
 	return w.snapshotIndex()

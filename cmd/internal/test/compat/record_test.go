@@ -18,7 +18,7 @@ const (
 	recordFile = "record.json"
 )
 
-// record is what the binary that wrote a fixture reported about it.
+// record holds the expected values for a fixture, as reported by the binary that wrote it.
 type record struct {
 	Written       time.Time
 	ClusterID     string

@@ -106,8 +106,8 @@ func writeMessages(s *session) {
 	s.queue("amended", nil, "a", "b", "c", "d")
 }
 
-// amend changes a queue whose messages may already be in a message file: it requeues the first,
-// acknowledges the second and appends one.
+// amend changes a queue whose messages may already be in a message file. It requeues the first
+// message, acknowledges the second and publishes a new one.
 func amend(s *session, id string) {
 	first, second := s.get("amended"), s.get("amended")
 	check(s.t, errors.Join(second.Ack(s.ctx), first.Nack(s.ctx, true)))
@@ -281,7 +281,8 @@ func writeDeletions(s *session) {
 	}
 }
 
-// writeTransactions uses AMQP, where a rollback drops an upload and publishes have no producer.
+// writeTransactions rolls back one transaction and commits another. It uses AMQP, where a rollback
+// discards a partly stored large message and publishes carry no producer ID.
 func writeTransactions(s *session) {
 	s.queue("transaction", nil, "acknowledged")
 	conn, err := amqp.Dial("amqp://guest:guest@" + s.node.amqp + "/" + s.vhost)

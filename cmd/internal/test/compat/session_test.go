@@ -57,7 +57,7 @@ func (e endpoint) connect(t *testing.T, vhost string) *session {
 	return s
 }
 
-// close ignores errors because the node may have been killed.
+// close closes the connection. It ignores errors, because the node may have been killed.
 func (s *session) close() { _ = s.conn.Close(s.ctx) }
 
 func list[Row any](s *session, rows func(context.Context, string) ([]Row, error)) []Row {
@@ -164,7 +164,7 @@ func (s *session) awaitIDs(queue, want string) {
 	await(s.t, "["+want+"] in "+s.vhost+"/"+queue, func() bool { return s.ids(queue) == want })
 }
 
-// rawHead is the head of a request for session.raw.
+// rawHead holds the request ID and channel for requests that bypass the Go client.
 var rawHead = native.Head{RID: 3, Channel: 1}
 
 // raw sends a request that the Go client cannot make and returns the response's payload. It uses a

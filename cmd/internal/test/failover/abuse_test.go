@@ -66,14 +66,14 @@ func repeat(ctx context.Context, f func()) {
 	}
 }
 
-// prefixes are plausible first bytes of a connection. They get the random bytes that follow past
-// the first checks of a parser.
+// prefixes are plausible first bytes of a connection. Random bytes are sent after a prefix, so that
+// they reach the code behind a parser's first checks.
 var prefixes = [][]byte{
 	nil,
 	[]byte("GET / HTTP/1.1\r\nX: "),
 	[]byte("AMQP\x00\x00\x09\x01"),
-	{0, 0, 0, 0x12},             // native: hello
-	{0, 0, 0, 9, 0, 0xff, 0xff}, // native: a publish before hello
+	{0, 0, 0, 0x12},             // the start of a native protocol hello frame
+	{0, 0, 0, 9, 0, 0xff, 0xff}, // a native protocol publish frame, sent before hello
 	{0, 0, 0, 0x12, 0xff, 0xff, 0xff, 0xff},
 	{0, 0, 0, 0x12, 0x7f, 0xff, 0xff, 0xff},
 	{0, 0, 0, 0x12, 0, 0, 0xff, 0xff, 0x9f, 0xdb, 0xff, 0xff, 0xff, 0xff}, // a 4 GiB string
@@ -85,7 +85,8 @@ var prefixes = [][]byte{
 	{0xdd, 0xff, 0xff, 0xff, 0xff}, {0xdf, 0xff, 0xff, 0xff, 0xff}, {0xc6, 0xff, 0xff, 0xff, 0xff},
 }
 
-// sendGarbage writes a prefix followed by up to 64 KiB of random bytes, and discards the response.
+// sendGarbage writes the start of a protocol message followed by up to 64 KiB of random bytes, and
+// discards the response.
 func sendGarbage(ctx context.Context, address string) {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
@@ -99,7 +100,8 @@ func sendGarbage(ctx context.Context, address string) {
 	_, _ = io.CopyN(io.Discard, conn, 1<<20)
 }
 
-// holdIdle opens 20 connections, writes a prefix to each and leaves them idle for a moment.
+// holdIdle opens 20 connections, writes the start of a protocol message to each and leaves them
+// idle for a moment.
 func holdIdle(ctx context.Context, address string) {
 	var held []net.Conn
 	for range 20 {

@@ -11,8 +11,9 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Killing the leader loses no confirmed message of RabbitMQ's Go client with a typical reconnect
-// loop. One publisher starts on each node, so two of them are relayed by a follower.
+// Killing the leader loses no confirmed message when publishers use RabbitMQ's Go client with a
+// typical reconnect loop. One publisher starts on each node, so two of them reach the leader
+// through a follower.
 func TestLeaderIsKilledUnderAMQP(t *testing.T) {
 	overlap(t)
 	kills := scaled(1, 2)
@@ -123,8 +124,8 @@ type amqpPublisher struct {
 	unconfirmed []message // in publish order
 }
 
-// run publishes until ctx is done, then waits for the outstanding confirms unless the load was
-// abandoned.
+// run publishes until ctx is done. It then waits for the outstanding confirms, unless Abandon was
+// called.
 func (p *amqpPublisher) run(ctx context.Context) {
 	within, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

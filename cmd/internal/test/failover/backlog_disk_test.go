@@ -60,7 +60,7 @@ func TestBacklogDisk(t *testing.T) {
 		t.Errorf("disk usage exceeded twice the live data by %d MiB", peak>>20)
 	}
 
-	backlog := max(messages/4, int(24*every/size)) // drained while nothing is published
+	backlog := max(messages/4, int(24*every/size)) // number of messages to consume while nothing is published
 	c.publishBacklog(ctx, "passing", backlog, size, 1)
 	full := n.diskBytes()
 	c.startDrain(ctx, "passing", backlog, 2).Wait()

@@ -40,7 +40,7 @@ func TestBacklogIdle(t *testing.T) {
 			}
 			n.snapshotNow(c)
 			n.snapshotNow(c)
-			again := n.snapshotNow(c) // incremental: earlier snapshots stored everything else
+			again := n.snapshotNow(c) // this snapshot has to store only the newest message
 			_, err := c.Channel().Publish(ctx, "", "other", client.Message{Body: []byte("after the snapshot")})
 			c.check(err)
 			state := [2]float64{n.Metric("warren_queues"), n.Metric("warren_queue_messages")}

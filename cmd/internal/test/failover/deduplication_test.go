@@ -194,8 +194,8 @@ func (p *nativePublisher) publish(ctx context.Context, conn net.Conn) (progresse
 	}
 }
 
-// readResponses reads n responses and reports whether all of them are OK. It adds the number of
-// queues that each publish reached to routed.
+// readResponses reads n responses and reports whether all of them are OK. For each publish, it
+// increases *routed by the number of queues that received the message.
 func (p *nativePublisher) readResponses(reader *native.Reader, n int, routed *int) bool {
 	for n > 0 {
 		kind, payload, err := reader.Next()

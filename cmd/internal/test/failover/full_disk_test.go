@@ -171,7 +171,7 @@ func testReserveExhausted(t *testing.T) {
 	filler := n.startDiskFiller()
 	ended := n.done
 	ch := c.Channel()
-	for i := 0; ; i++ { // the disk alarm does not block declarations
+	for i := 0; ; i++ { // declarations are accepted even while low disk space blocks publishers
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		_, err := ch.DeclareQueue(ctx, client.Queue{Name: fmt.Sprintf("%s-%d", strings.Repeat("q", 200), i), Durable: true})
 		cancel()
@@ -345,7 +345,7 @@ func (c *cluster) startAMQPPublisher(n *node, publisher uint32) *backgroundPubli
 				return
 			default:
 			}
-			if i >= 64 { // stay within what the broker reads from a blocked connection
+			if i >= 64 { // limit unconfirmed messages, as the broker reads little from a blocked connection
 				_, _ = confirms[i-64].WaitContext(c.t.Context())
 			}
 			confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{DeliveryMode: 2, Body: message{publisher, i}.body(fullBody)})

@@ -68,7 +68,8 @@ func TestAllKilledAndAllPortsChanged(t *testing.T) {
 	c.AwaitConverged()
 }
 
-// One node of three confirms nothing. Confirms resume when the other two return.
+// With only one of three nodes running, no publish is confirmed. Confirms resume when the other two
+// return.
 func TestMinorityConfirmsNothing(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)

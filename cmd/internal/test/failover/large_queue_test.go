@@ -68,7 +68,7 @@ type probe struct {
 
 	mu        sync.Mutex
 	published int           // guarded by mu
-	slowest   time.Duration // since the last Measure; guarded by mu
+	slowest   time.Duration // longest confirm latency in the current measurement; guarded by mu
 }
 
 func (c *cluster) startProbe(queue string) *probe {

@@ -58,7 +58,7 @@ func (c *cluster) startLoad(exchange, key string, publishers, perSecond int, rou
 		ch, err := conn.Channel(c.t.Context())
 		c.check(err)
 		l.clients = append(l.clients, conn)
-		sent := make(chan sentMessage, 65_536) // closed by publish
+		sent := make(chan sentMessage, 65_536) // closed when the publisher stops sending
 		l.wg.Go(func() { l.publish(ctx, ch, exchange, key, uint32(p), perSecond, sent) })
 		l.wg.Go(func() { l.confirm(sent, routed) })
 	}
@@ -330,8 +330,9 @@ func (c *cluster) ExpectKept(queue string, published map[message]bool) {
 		if err := d.AckAsync(); !errors.Is(err, client.ErrStaleDelivery) {
 			c.check(err)
 		}
-		// An election during the drain redelivers messages. A second copy in the queue is still
-		// detected, because the drain then never reaches the queue's depth.
+		// Skip messages that are redelivered because of an election. This does not hide a real
+		// duplicate in the queue, because the loop would then never collect the expected number of
+		// messages.
 		if d.Redelivered && drained[m] {
 			continue
 		}

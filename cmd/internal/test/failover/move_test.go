@@ -16,8 +16,8 @@ import (
 // moveCount is the number of messages that the test moves.
 const moveCount = 10_000
 
-// A move completes although leaders are killed, and leaves each message in exactly one queue, in
-// order. A move that the client cancels gives the same guarantee for both queues.
+// Moving messages between two queues completes although leaders are killed, and leaves each message
+// in exactly one queue, in order. The same holds for both queues if the client cancels the move.
 func TestLeaderIsKilledDuringMove(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
@@ -35,7 +35,7 @@ func TestLeaderIsKilledDuringMove(t *testing.T) {
 			killing.Wait()
 			leader := c.Leader()
 			later := time.Duration(kills) * 3 * time.Millisecond
-			killing.Go(func() { // kill during the move's next step
+			killing.Go(func() { // kill the leader while the next batch is being moved
 				sleep(c.t, later)
 				leader.Kill()
 				leader.Start()
@@ -58,10 +58,10 @@ func TestLeaderIsKilledDuringMove(t *testing.T) {
 	moving, stop := context.WithCancel(t.Context())
 	tally, err = conn.Move(moving, client.Move{Queue: "to", Target: native.MoveToQueue, To: "from"}, func(client.Tally) {
 		if steps++; steps == 1 {
-			time.AfterFunc(time.Millisecond, stop) // during the next step
+			time.AfterFunc(time.Millisecond, stop) // cancel while the next batch is being moved
 			return
 		}
-		<-moving.Done() // a late timer must not let the move finish
+		<-moving.Done() // wait for the cancellation, so that the move cannot finish first
 	})
 	if !errors.Is(err, context.Canceled) || tally.Moved == 0 || tally.Moved == moveCount {
 		t.Fatalf("the move returned after %d messages with %v, want a partial, cancelled move", tally.Moved, err)

@@ -11,8 +11,8 @@ import (
 
 // A follower that is killed while it receives a snapshot receives it again, no faster than
 // --snapshot-rate. Meanwhile the leader keeps confirming and there is no election. A busy machine
-// causes elections, so they are checked only with -long; package cluster checks them in virtual
-// time.
+// causes elections, so their absence is checked only with -long; package cluster checks it in
+// virtual time.
 func TestLeaderServesDuringSnapshotTransfer(t *testing.T) {
 	overlap(t)
 	const size = 8 << 10
@@ -78,8 +78,8 @@ func (n *node) incomingSnapshot() string {
 	return ""
 }
 
-// awaitIncomingSnapshot waits until the node has received the given number of bytes of a snapshot
-// other than before, and returns its path.
+// awaitIncomingSnapshot waits until the node has received the given number of bytes of a snapshot,
+// and returns the snapshot's path. It ignores the snapshot whose path is passed as before.
 func (n *node) awaitIncomingSnapshot(bytes int64, before string) (name string) {
 	n.t.Helper()
 	n.wait(time.Minute, "an incoming snapshot", func() error {

@@ -45,7 +45,7 @@ func startReleased(t *testing.T) *upgrade {
 	return &upgrade{c, c.nodes[0].args, c.startLoad("all", "", 2, 300, 2), c.startCounter("live")}
 }
 
-// stop stops a node once the quorum check allows it.
+// stop stops a node once its health check reports that the cluster keeps a quorum without it.
 func (u *upgrade) stop(n *node) {
 	u.t.Helper()
 	n.wait(minTimeout, "the quorum check", func() error {
@@ -61,7 +61,8 @@ func (u *upgrade) stop(n *node) {
 	n.Stop()
 }
 
-// restart runs a node on the given binary and waits until it is ready and the load has advanced.
+// restart runs a node on the given binary and waits until it is ready and the publishers have
+// received more confirms.
 func (u *upgrade) restart(n *node, binary string, flags ...string) {
 	u.t.Helper()
 	if n.Running() {

@@ -15,16 +15,17 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 )
 
-// Each file is corrupted at sampledOffsets offsets, or at allOffsets with -all, one per run.
-// Without -all only one in corruptionStride corruptions is tried, and a third of those without
-// TEST_FULL.
+// Each file is corrupted at sampledOffsets offsets, or at allOffsets offsets with -all. Each run
+// tries one corruption. Without -all, only one in corruptionStride corruptions is tried, and only a
+// third as many if TEST_FULL is not set.
 const (
 	sampledOffsets   = 3
 	allOffsets       = 400
 	corruptionStride = 5
 )
 
-// diskImage is the data that a run of the script leaves behind, and the state it represents.
+// diskImage holds the files that the scripted workload leaves on disk, and the state they
+// represent.
 type diskImage struct {
 	mem    *vfs.Mem
 	stable *stablestore.Store
@@ -131,8 +132,8 @@ func (l diskImage) startCorrupted(corruption vfstest.Rot) (outcome string, err e
 	return outcome, nil
 }
 
-// checkServed compares the state of a node that started on a corrupted directory with the model,
-// and describes the outcome.
+// checkServed compares the state of a node that started on a corrupted directory with the expected
+// state, and describes the outcome.
 func (p *runner) checkServed(u *session) (string, error) {
 	got, err := readState(u.server)
 	if err == nil && !got.equal(p.states[0]) {

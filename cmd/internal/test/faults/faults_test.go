@@ -143,7 +143,7 @@ func TestEveryFileCallHangsOnce(t *testing.T) {
 				p.machine.diskTimeout = hangLimit
 				p.machine.disk.Pick(f.Call, f.Kind)
 				err := p.run(false)
-				if err == nil && p.machine.disk.Hit() { // report checks the share of faults not triggered
+				if err == nil && p.machine.disk.Hit() { // faults that were never triggered are counted separately
 					err = p.checkHangDetected()
 				}
 				e.add(f, p, err)

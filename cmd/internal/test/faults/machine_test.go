@@ -39,8 +39,8 @@ type machine struct {
 	disk   *vfstest.Disk
 	stable *stablestore.Store
 	net    *simulation.Net
-	// snapshotBytes is the amount of log that triggers a snapshot, and that is kept before the
-	// second-newest snapshot.
+	// snapshotBytes is the number of log bytes that triggers a snapshot. The same amount of log is
+	// kept before the second-newest snapshot.
 	snapshotBytes int64
 	diskTimeout   time.Duration // 0 for the default
 	process       *process
@@ -98,8 +98,8 @@ func (g *fence) close() {
 	g.closed = true
 }
 
-// guard calls write unless the fence is closed. It then reports success, because the Raft library
-// panics on an error and the process is isolated anyway.
+// guard calls write unless the process has been killed. In that case it skips the write and reports
+// success, because the Raft library panics on an error and the process is isolated anyway.
 func (g *fence) guard(write func() error) error {
 	g.mu.RLock()
 	defer g.mu.RUnlock()

@@ -163,10 +163,12 @@ func (t *loadedCluster) corrupt(i int, corruption vfstest.Rot) (report string, e
 	return report, nil
 }
 
-// mustName matches the files that every start reads in full, so their corruption must be logged.
+// mustName matches the files whose corruption the node must always report by name, because it reads
+// them in full at every start.
 var mustName = regexp.MustCompile(`^data/(identity|snapshots/[0-9-]+/meta)$`)
 
-// verifyKept compares a node's copy of keptQueue with the confirmed messages.
+// verifyKept compares a node's copy of the queue that is never consumed with the confirmed
+// messages.
 func (t *loadedCluster) verifyKept(i int) error {
 	want := t.confirmed()
 	m := t.cluster.Server(i).Machine()

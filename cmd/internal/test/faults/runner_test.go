@@ -25,8 +25,9 @@ type runner struct {
 	session *session // the most recent client
 }
 
-// maxExits is the number of exits that one fault may cause: one of the process that hits the fault,
-// and one of its successor, whose disk may have lost the data of the failed fsync.
+// maxExits is the number of node exits that one fault may cause. The process that hits the fault
+// may exit, and so may the restarted process, whose disk may have lost the data of the failed
+// fsync.
 const maxExits = 2
 
 func newRunner() *runner {
@@ -91,9 +92,10 @@ func (p *runner) run(cutPower bool) (err error) {
 	}
 }
 
-// discountStalls keeps a busy machine from failing a run with a short disk timeout, in which the
-// watchdog cannot tell a descheduled call from a hung one. Before the fault, such a stop is one
-// more crash that the node must survive; after the fault, the short timeout is no longer needed.
+// discountStalls keeps a busy machine from failing a run that has a short disk timeout. The node's
+// disk watchdog cannot tell a descheduled call from a hung one, and stops the node for both. Before
+// the fault is triggered, such exits are not counted. Afterwards, the timeout is raised to a
+// minute.
 func (p *runner) discountStalls() {
 	switch m := p.machine; {
 	case m.diskTimeout == 0:
@@ -134,12 +136,12 @@ func (u *session) close() {
 	_ = u.conn.Close(ctx)
 }
 
-// exitReason waits for the process to exit after a client failed with the error why, and returns
-// the reason for the exit. It kills the process in any case.
+// exitReason waits for the process to exit after a client request failed, and returns the reason
+// for the exit. The argument why is the client's error. exitReason kills the process in any case.
 func (p *runner) exitReason(why error) error {
 	defer p.machine.kill()
 	wait := time.Second
-	if p.machine.diskTimeout != 0 { // real time
+	if p.machine.diskTimeout != 0 { // tests with a disk timeout run in real time, so wait longer
 		wait = time.Minute
 	}
 	select {
@@ -158,8 +160,8 @@ func (p *runner) exitReason(why error) error {
 // errPower is the exit reason of a process whose machine lost power.
 var errPower = errors.New("power failure")
 
-// compare checks the node's state against the model, and determines whether a step in doubt took
-// effect.
+// compare checks the node's state against the expected state. If the last step was not confirmed,
+// it also determines whether that step took effect.
 func (p *runner) compare() error {
 	got, err := p.state()
 	if errors.Is(err, syscall.EIO) { // this read triggered the fault

@@ -157,7 +157,8 @@ var snapshot = step{"snapshot", func(ctx context.Context, u *session) error {
 	}
 }, func(*model) {}}
 
-// restart has no do function; runner.runSteps handles it.
+// restart is the step that restarts the node. It has no function of its own, because
+// runner.runSteps performs the restart.
 var restart = step{"restart", nil, func(*model) {}}
 
 // script returns the workload: declarations, publishes of various sizes, every kind of settlement,

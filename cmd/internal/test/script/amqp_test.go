@@ -21,8 +21,9 @@ type amqp struct {
 	deliveries []*amqptest.Event // deliveries not yet consumed by a "next" step
 }
 
-// amqpSteps is the usage text of the amqp steps. K=V pairs are arguments or headers, with integers
-// and booleans typed. Pairs that start with @, such as @expiration=V, are properties.
+// amqpSteps is the usage text of the amqp steps. K=V pairs are arguments or headers; a value that
+// looks like an integer or a boolean is sent with that type. Pairs that start with @, such as
+// @expiration=V, are message properties.
 const amqpSteps = `
 amqp declare QUEUE [K=V…]           a durable queue
 amqp exchange NAME TYPE [K=V…]      a durable exchange
