@@ -25,7 +25,7 @@ func BenchmarkMillionMessages(b *testing.B) {
 		{"purge-all-but-one-held", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{1, count - 1}}} }, 1},
 		{"purge-every-other-held", func(q uint64) Command { return Purge{Queue: q, Held: half} }, count / 2},
 		{"delete", func(uint64) Command { return DeleteQueue{Vhost: 1, Name: "q"} }, count},
-		{"delete-if-empty-every-other-held", func(uint64) Command { return DeleteQueue{Vhost: 1, Name: "q", Held: half} }, count / 2},
+		{"delete-every-other-held", func(uint64) Command { return DeleteQueue{Vhost: 1, Name: "q", Held: half} }, count / 2},
 		{"acknowledge", func(q uint64) Command { return &Settle{Queue: q, Runs: all} }, count},
 		{"acknowledge-every-other", func(q uint64) Command { return &Settle{Queue: q, Runs: half} }, count / 2},
 		{"time-to-live-by-policy", func(uint64) Command {

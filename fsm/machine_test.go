@@ -146,7 +146,7 @@ func TestDeclareBindPublishSettle(t *testing.T) {
 		&Publish{Vhost: 1, Exchange: "orders", RoutingKey: "a.b", Body: []byte("one"), Producer: []byte("p"), Sequence: 1},
 		&Publish{Vhost: 1, Exchange: "orders", RoutingKey: "a.b", Body: []byte("one"), Producer: []byte("p"), Sequence: 1},
 		&Publish{Vhost: 1, RoutingKey: "q", Body: []byte("two")}, &Publish{Vhost: 1, Exchange: "none"})
-	if !r[3].Duplicate && r[3].Routed != 1 || !r[4].Duplicate || r[4].Routed != 1 || r[5].Routed != 1 {
+	if r[3].Duplicate || r[3].Routed != 1 || !r[4].Duplicate || r[4].Routed != 1 || r[5].Routed != 1 {
 		t.Fatalf("unexpected results %+v", r)
 	}
 	if r[6].Message != "NOT_FOUND - no exchange 'none' in vhost '/'" {
