@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// BenchmarkView measures reading a queue of 100,000 messages of 256 bytes: each message is taken,
+// BenchmarkDispatch measures reading a queue of 100,000 messages of 256 bytes: each message is taken,
 // tracked as unacknowledged and released.
-func BenchmarkView(b *testing.B) {
+func BenchmarkDispatch(b *testing.B) {
 	const messages = 100_000
 	f := newFixture(b)
 	f.publish(messages, make([]byte, 256))
