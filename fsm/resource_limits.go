@@ -89,7 +89,7 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 		return refuse(PreconditionFailed, "unknown limit '%s': a virtual host has max-connections, max-queues, max-bytes and "+
 			"max-publish-rate; a user has max-connections, max-channels and max-publish-rate", c.Name)
 	case c.Name == "max-publish-rate" && c.Value == 0:
-		return refuse(PreconditionFailed, "max-publish-rate must be at least 1 message per second; use a negative value to remove the limit")
+		return refuse(PreconditionFailed, "max-publish-rate must be at least 1 message per second; delete the limit to allow any rate")
 	case c.Vhost == 0 && c.User == "":
 		return refuse(PreconditionFailed, "a user limit needs a user name")
 	case c.Vhost == 0 && c.Value >= 0 && s.userLimits[c.User] == (resourceLimits{}) && len(s.userLimits) >= maxLimitedUsers:
