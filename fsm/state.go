@@ -181,7 +181,7 @@ type queue struct {
 	inAll            *list.Element        // element in state.byNumber
 	inTransient      *list.Element        // element in state.drop.queues
 	inExclusive      *list.Element
-	visited          uint64 // router.round at the last visit; avoids two copies of one message
+	visited          uint64 // last routing pass that reached the queue, so several bindings enqueue one copy
 	touched          bool   // the current entry modified the queue; listed in state.touched
 	timed            bool   // the queue has messages that may expire; listed in state.timed
 	grown            bool   // the current entry added messages; listed in applyContext.grown

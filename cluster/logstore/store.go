@@ -31,7 +31,7 @@ const (
 const (
 	fillAhead  = 128 << 10
 	fillStep   = 4 << 10  // zeros per write call; some kernels later flush each write as one unit
-	smallGroup = 32 << 10 // larger appends get no zeros: writing the region twice costs more than it saves
+	smallGroup = 32 << 10 // largest append that zero-fills the space after it; larger ones gain nothing
 )
 
 var zeros [fillStep]byte

@@ -204,9 +204,9 @@ func (w *Watchdog) Do(op string, write func() error) error {
 // Log wraps a log store so that its calls are monitored. The result reports IsMonotonic if s does.
 func (w *Watchdog) Log(s raft.LogStore) raft.LogStore { return &logStore{w, s, false} }
 
-// LogInParts is like Log for a store that wraps each disk operation in Part, so the time limit
-// applies per operation. Starting a segment takes five operations in sequence. On slow disks their
-// sum could exceed the limit on all nodes at the same log entry.
+// LogInParts is like Log, but times each disk operation separately; the store must wrap each one in
+// Part. A slow append of several steps is then not mistaken for a hang. Starting a segment takes
+// five steps, whose sum could otherwise stop all nodes at the same log entry.
 func (w *Watchdog) LogInParts(s raft.LogStore) raft.LogStore { return &logStore{w, s, true} }
 
 // Stable wraps a stable store so that its calls are monitored.

@@ -86,7 +86,8 @@ func (l *leaderLog) syncLoop(done <-chan struct{}) {
 	for {
 		select {
 		case <-l.written:
-			// The error may also come from a background write that the watchdog does not see.
+			// Report a failure here, because Sync also returns errors of background writes, which
+			// the watchdog does not see.
 			if err := l.segments.Sync(); err != nil && !errors.Is(err, logstore.ErrClosed) {
 				l.fail(err)
 			}
