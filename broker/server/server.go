@@ -36,6 +36,10 @@ type Config struct {
 	// other nodes. Each defaults to the address of its listener.
 	NativeAdvertise, AMQPAdvertise, HTTPAdvertise string
 
+	ClientTLS ClientTLS // TLS for clients
+	NodeTLS   NodeTLS   // TLS and gossip encryption between nodes
+	OAuth     OAuth     // logins with OAuth 2 tokens
+
 	Memory      Memory        // memory limits; see Divide
 	CloseWithin time.Duration // timeout for a graceful stop; 10 s by default
 
@@ -155,6 +159,12 @@ func (s *Server) open() (err error) {
 		c.Cluster.SnapshotBytes = n
 	}
 	c.Cluster.SnapshotBytes = s.disk.limitLogBytes(cmp.Or(c.Cluster.SnapshotBytes, cluster.DefaultSnapshotBytes))
+	if err = c.NodeTLS.configure(&c.Cluster); err != nil {
+		return err
+	}
+	if err = c.OAuth.configure(&c.Broker); err != nil {
+		return err
+	}
 	s.broker = broker.New(c.Broker)
 	s.machine = fsm.New(fsm.Options{Observer: s.broker, OnFatal: s.stateFailed, Files: c.Cluster.Files,
 		Dir: filepath.Join(c.Cluster.DataDir, "messages"), BodyMemory: c.Memory.Bodies, Memory: c.Memory.Stored, CollectRecords: c.CollectRecords, Room: s.disk.compactionBudget, Free: s.disk.free,
@@ -213,7 +223,8 @@ func (s *Server) report() cluster.Report {
 		hashIndex, hash = 0, 0
 	}
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
-		Bytes: s.machine.Totals().MessageBytes, SnapshotDue: s.snapshotDue(), Resources: s.resources()}
+		Bytes: s.machine.Totals().MessageBytes, SnapshotDue: s.snapshotDue(), Resources: s.resources(),
+		Warning: s.exposure()}
 }
 
 func (s *Server) stateFailed(err error) {
@@ -230,6 +241,7 @@ func (s *Server) Run(ctx context.Context) error {
 	serving, stop := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() { s.broker.Run(serving) })
+	work.Go(func() { s.watchExposure(serving) })
 	if s.nativeListener != nil {
 		work.Go(func() { _ = s.native.Serve(s.nativeListener) })
 	}

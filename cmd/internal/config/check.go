@@ -63,6 +63,10 @@ func (s *Serve) Problems() []string {
 	s.checkAddresses(c)
 	s.checkBootstrap(c)
 	s.checkClients(c)
+	s.checkAccess(c)
+	s.checkOAuth(c)
+	s.checkNodeTLS(c)
+	s.checkClientTLS(c)
 	if problem := s.MaxFeatureLevel.problem; problem != "" {
 		c.add("max-feature-level", "%s", problem)
 	}

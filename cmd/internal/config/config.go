@@ -48,5 +48,9 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	if slices.Equal(s.LoopbackUsers, []string{noUsers}) {
 		config.Broker.LoopbackUsers = []string{}
 	}
+	s.applyAccess(&config)
+	s.applyOAuth(&config)
+	s.applyNodeTLS(&config)
+	s.applyClientTLS(&config)
 	return config
 }

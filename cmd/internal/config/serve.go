@@ -32,6 +32,11 @@ type Serve struct {
 	LoopbackUsers   []string `env:"WARREN_LOOPBACK_USERS" sep:"," default:"guest" placeholder:"NAME" group:"Clients" help:"Comma-separated users who may log in only from this host. Use none to allow remote logins for all users."`
 	ConsumerTimeout Duration `env:"WARREN_CONSUMER_TIMEOUT" default:"0s" group:"Clients" help:"How long a delivery may stay unacknowledged before it is requeued and its consumer cancelled; 0s disables the timeout. x-consumer-timeout on a consumer or queue takes precedence."`
 
+	Access    `embed:""`
+	OAuth     `embed:""`
+	NodeTLS   `embed:""`
+	ClientTLS `embed:""`
+
 	LogStore            string   `env:"WARREN_LOG_STORE" default:"segments" group:"Storage" help:"Raft log storage: segments (append-only files) or bolt (raft-boltdb, slower). A data directory keeps the format it was created with."`
 	SegmentSize         Size     `env:"WARREN_SEGMENT_SIZE" default:"64MiB" group:"Storage" help:"Size of each Raft log segment file."`
 	SnapshotLogBytes    Size     `env:"WARREN_SNAPSHOT_LOG_BYTES" default:"64MiB" group:"Storage" help:"Take a snapshot after the Raft log grows by this many bytes."`

@@ -1,0 +1,4 @@
+package server
+
+// ClientTLS configures TLS for clients.
+type ClientTLS struct{}
