@@ -1,7 +1,7 @@
 package native
 
-// Hello is the first request on a connection. Mechanism is the SASL mechanism, PLAIN or ANONYMOUS,
-// and Response is its initial response.
+// Hello is the first request on a connection. Mechanism is the SASL mechanism, PLAIN, EXTERNAL or
+// ANONYMOUS, and Response is its initial response.
 type Hello struct {
 	Head
 	Version    uint32

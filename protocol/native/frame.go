@@ -46,6 +46,14 @@ const (
 	TypePolicyDelete    Type = 0x20
 	TypeLimitPut        Type = 0x21
 
+	TypeUserPut               Type = 0x22
+	TypeUserDelete            Type = 0x23
+	TypePermissionPut         Type = 0x24
+	TypePermissionDelete      Type = 0x25
+	TypeTopicPermissionPut    Type = 0x26
+	TypeTopicPermissionDelete Type = 0x27
+	TypeUpdateSecret          Type = 0x28
+
 	// ResponseBit is added to a request's type to form the type of its response.
 	ResponseBit Type = 0x8000_0000
 )
@@ -70,7 +78,10 @@ var typeNames = [...]string{
 	TypeClusterStatus: "cluster status", TypeVhostPut: "vhost put", TypeVhostDelete: "vhost delete",
 	TypeBodyPart: "body part", TypePeek: "peek", TypeMove: "move",
 	TypePolicyPut: "policy put", TypePolicyDelete: "policy delete",
-	TypeLimitPut: "limit put",
+	TypeLimitPut: "limit put", TypeUserPut: "user put", TypeUserDelete: "user delete",
+	TypePermissionPut: "permission put", TypePermissionDelete: "permission delete",
+	TypeTopicPermissionPut: "topic permission put", TypeTopicPermissionDelete: "topic permission delete",
+	TypeUpdateSecret: "update secret",
 }
 
 // String returns the name that docs/native-protocol.md uses for the type.

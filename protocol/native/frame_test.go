@@ -60,6 +60,13 @@ var golden = []struct {
 	{&PolicyPut{head, true, "n", "^", "all", -1, []byte{1}}, "98 07 01 c3 a16e a15e a3616c6c cfffffffffffffffff c40101"},
 	{&PolicyDelete{head, false, "n"}, "94 07 01 c2 a16e"},
 	{&LimitPut{head, "u", "n", -1}, "95 07 01 a175 a16e cfffffffffffffffff"},
+	{&UserPut{head, "u", []string{"t"}, false, true, "p", "a", "h"}, "99 07 01 a175 91a174 c2 c3 a170 a161 a168"},
+	{&UserDelete{head, "u"}, "93 07 01 a175"},
+	{&PermissionPut{head, "/", "u", "c", "w", "r"}, "97 07 01 a12f a175 a163 a177 a172"},
+	{&PermissionDelete{head, "/", "u"}, "94 07 01 a12f a175"},
+	{&TopicPermissionPut{head, "/", "u", "x", "w", "r"}, "97 07 01 a12f a175 a178 a177 a172"},
+	{&TopicPermissionDelete{head, "/", "u", "x"}, "95 07 01 a12f a175 a178"},
+	{&UpdateSecret{head, "s"}, "93 07 01 a173"},
 	{&Move{head, "q", MoveToExchange, "x", "k", true, Filter{Key: "a"}, 3, 4, 5, true}, "9d 07 01 a171 01 a178 a16b c3 a161 90 03 04 05 c3"},
 
 	{&Reply{Head: head, Code: 404, Message: "NF", Of: TypeBind}, "94 07 01 cd0194 a24e46"},
@@ -75,6 +82,12 @@ var golden = []struct {
 		"9f 07 01 00 a0 c3 a0 01 c2 a178 a16b a171 c400 ccc8 09 00"},
 	{&TxOK{Reply{Head: head}, []uint32{1, 0}}, "95 07 01 00 a0 920100"},
 	{&ListOK{Reply{Head: head}, 9, [][]byte{AppendRow(nil, &VhostRow{"v", 1, 2})}}, "96 07 01 00 a0 09 91 93a1760102"},
+	{&ListOK{Reply{Head: head}, 1, [][]byte{AppendRow(nil, &UserRow{"u", []string{"t"}, true, "a", false})}},
+		"96 07 01 00 a0 01 91 95 a175 91a174 c3 a161 c2"},
+	{&ListOK{Reply{Head: head}, 1, [][]byte{AppendRow(nil, &PermissionRow{"/", "u", "c", "w", "r"})}},
+		"96 07 01 00 a0 01 91 95 a12f a175 a163 a177 a172"},
+	{&ListOK{Reply{Head: head}, 1, [][]byte{AppendRow(nil, &TopicPermissionRow{"/", "u", "x", "w", "r"})}},
+		"96 07 01 00 a0 01 91 95 a12f a175 a178 a177 a172"},
 	{&PeekOK{Reply{Head: head}, 2, 9, [][]byte{AppendRow(nil, &PeekRow{Sequence: 1, ID: [2]uint64{2, 3}, State: MessageHeld, Reason: "r", Connection: "c",
 		Client: "n", Peer: "p", Channel: 4, Consumer: "t", Since: 5, Deliveries: 6, Redeliver: true, Deaths: 7, Expires: 8, Priority: 9,
 		Exchange: "x", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b"), BodyBytes: 10, Cut: true})}},
@@ -131,7 +144,7 @@ func TestEveryTypeHasAGoldenFrame(t *testing.T) {
 	for _, g := range golden {
 		seen[g.frame.FrameType()] = true
 	}
-	for typ := TypeChannelOpen; typ <= TypeLimitPut; typ++ {
+	for typ := TypeChannelOpen; int(typ) < len(typeNames); typ++ {
 		if !seen[typ] || strings.HasPrefix(typ.String(), "frame type") {
 			t.Errorf("no golden frame or name for 0x%x", uint32(typ))
 		}

@@ -11,10 +11,14 @@ const (
 	ListPolicies    = "policies"
 	ListOperator    = "operator policies"
 	ListLimits      = "limits"
+
+	ListUsers            = "users"
+	ListPermissions      = "permissions"
+	ListTopicPermissions = "topic permissions"
 )
 
-// List requests one page of the objects of a kind in the connection's vhost. Vhosts, connections
-// and limits are listed across all vhosts.
+// List requests one page of the objects of a kind in the connection's vhost. Vhosts, connections,
+// limits, users and permissions are listed across all vhosts.
 type List struct {
 	Head
 	Kind     string
