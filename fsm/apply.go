@@ -21,6 +21,7 @@ type applyContext struct {
 	limited          []uint64
 	overfull         bool
 	resourcesChanged bool
+	accessChanged    bool
 	suspect          *Audit
 }
 
@@ -181,6 +182,22 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyPutPolicy(c)
 	case *DeletePolicy:
 		return s.applyDeletePolicy(c)
+	case *PutUser:
+		return s.applyPutUser(c)
+	case *DeleteUser:
+		return s.applyDeleteUser(c)
+	case *PutPermission:
+		return s.applyPutPermission(c)
+	case *DeletePermission:
+		return s.applyDeletePermission(c)
+	case *PutTopicPermission:
+		return s.applyPutTopicPermission(c)
+	case *DeleteTopicPermission:
+		return s.applyDeleteTopicPermission(c)
+	case *AdoptDefaultUser:
+		return s.applyAdoptDefaultUser(c)
+	case *MarkNewCluster:
+		s.applyMarkNewCluster()
 	case *FoundCluster:
 		if s.cluster == "" {
 			s.cluster = string([]byte(c.ID))

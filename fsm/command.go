@@ -43,6 +43,15 @@ const (
 	OpPutLimit         Opcode = 66
 
 	OpRaiseFeatureLevel Opcode = 60
+
+	OpPutUser               Opcode = 67
+	OpDeleteUser            Opcode = 68
+	OpPutPermission         Opcode = 69
+	OpDeletePermission      Opcode = 70
+	OpPutTopicPermission    Opcode = 71
+	OpDeleteTopicPermission Opcode = 72
+	OpAdoptDefaultUser      Opcode = 73
+	OpMarkNewCluster        Opcode = 74
 )
 
 // Command is one state change, implemented by the command structs of this package. A Batch carries

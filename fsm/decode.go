@@ -219,6 +219,31 @@ func (d *decoder) command(op Opcode) (Command, error) {
 	case OpPutLimit:
 		d.ExpectArray(4)
 		c = &PutLimit{Vhost: d.Uint(), User: d.Str(), Name: d.Str(), Value: int64(d.Uint())}
+	case OpPutUser:
+		d.ExpectArray(6)
+		c = &PutUser{Name: d.Str(), Tags: d.tags(), Algorithm: d.Str(), Hash: d.Str(),
+			KeepTags: d.Bool(), KeepPassword: d.Bool()}
+	case OpDeleteUser:
+		d.ExpectArray(1)
+		c = &DeleteUser{Name: d.Str()}
+	case OpPutPermission:
+		d.ExpectArray(5)
+		c = &PutPermission{Vhost: d.Uint(), User: d.Str(), Configure: d.Str(), Write: d.Str(), Read: d.Str()}
+	case OpDeletePermission:
+		d.ExpectArray(2)
+		c = &DeletePermission{Vhost: d.Uint(), User: d.Str()}
+	case OpPutTopicPermission:
+		d.ExpectArray(5)
+		c = &PutTopicPermission{Vhost: d.Uint(), User: d.Str(), Exchange: d.Str(), Write: d.Str(), Read: d.Str()}
+	case OpDeleteTopicPermission:
+		d.ExpectArray(4)
+		c = &DeleteTopicPermission{Vhost: d.Uint(), User: d.Str(), Exchange: d.Str(), All: d.Bool()}
+	case OpAdoptDefaultUser:
+		d.ExpectArray(4)
+		c = &AdoptDefaultUser{Name: d.Str(), Algorithm: d.Str(), Hash: d.Str(), Previous: d.Str()}
+	case OpMarkNewCluster:
+		d.ExpectArray(0)
+		c = &MarkNewCluster{}
 	case OpRaiseFeatureLevel:
 		c = d.decodeRaiseFeatureLevel()
 	case OpFoundCluster:

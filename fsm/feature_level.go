@@ -26,6 +26,9 @@ type featureLevel struct {
 var featureLevels = []featureLevel{
 	0: {imageVersion: 2, hashVersion: HashVersion},
 	1: {imageVersion: 3, hashVersion: 4, migrate: (*state).migrateToTypedPolicies},
+	2: {imageVersion: 4, hashVersion: 5, opcodes: []Opcode{
+		OpPutUser, OpDeleteUser, OpPutPermission, OpDeletePermission,
+		OpPutTopicPermission, OpDeleteTopicPermission, OpAdoptDefaultUser, OpMarkNewCluster}},
 }
 
 // Changes to the meaning of existing commands, and the level at which each takes effect.
@@ -40,6 +43,10 @@ const (
 	// consumer, like a new one. From this level on, a transaction's messages that are reserved for
 	// waiting consumers also do not count towards x-max-length-bytes.
 	levelClaimsExempt = 1
+	// levelLookaround is the level from which a policy's pattern may contain look-around.
+	levelLookaround = 2
+	// levelUsers is the level from which the state, and therefore its hash, includes users.
+	levelUsers = 2
 )
 
 // requiredLevel returns the lowest feature level at which c may be proposed.

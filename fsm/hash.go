@@ -63,6 +63,9 @@ func (s *state) hash() uint64 {
 			h = digest.Mix(h, number)
 		}
 	}
+	if s.featureLevel >= levelUsers {
+		h = s.access.mix(h)
+	}
 	return h + s.sum
 }
 

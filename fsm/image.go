@@ -43,6 +43,7 @@ type image struct {
 	Users       []userImage // only users that have limits
 
 	v3 sectionV3 // fields added by image version 3, encoded as a separate array
+	v4 sectionV4 // likewise for version 4
 }
 
 type bootImage struct {
@@ -166,6 +167,7 @@ type stateView struct {
 	bindings  cowlist.View[binding]
 	producers cowlist.View[producerRecord]
 	windows   []windowView
+	access    accessView
 }
 
 // view captures the state, sharing immutable objects and copying mutable ones such as queues. The
@@ -176,6 +178,7 @@ func (s *state) view() *stateView {
 		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
 		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.lastStamp,
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
+	v.access = s.access.view()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
 	for _, n := range s.counters.all() {
@@ -226,6 +229,7 @@ func (s *state) view() *stateView {
 // encode returns the snapshot encoding of the view.
 func (v *stateView) encode() []byte {
 	i := v.image
+	i.v4 = v.access.section()
 	i.Exchanges = make([]exchangeImage, 0, v.exchanges.Len())
 	for e := range v.exchanges.All {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,

@@ -34,6 +34,9 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 			s.countDelayed(object, w.Exchange, int(w.Messages))
 		}
 	}
+	if err := s.restoreAccess(&i.v4); err != nil {
+		return nil, err
+	}
 	for _, p := range i.Policies {
 		v := s.vhosts[p.Vhost]
 		if v == nil || checkPattern(p.Pattern) != "" {

@@ -30,7 +30,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(i); err != nil || version < 3 {
 		return err
 	}
-	return code(&i.v3)
+	if err := code(&i.v3); err != nil || version < 4 {
+		return err
+	}
+	return code(&i.v4)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -204,9 +204,10 @@ func (m *Machine) QueueNumbers() []uint64 {
 	return slices.Sorted(maps.Keys(m.state.queues))
 }
 
-// Check returns the refusal that a PutExchange, PutQueue, DeleteExchange or PutPolicy would
-// currently get, without changing the state, so that the broker can fail fast before proposing it.
-// It returns OK for other commands.
+// Check returns the refusal that a PutExchange, PutQueue, DeleteExchange, PutPolicy, PutUser,
+// PutPermission, PutTopicPermission or AdoptDefaultUser would currently get, without changing the
+// state, so that the broker can fail fast before proposing it. It checks other commands only
+// against the feature level.
 func (m *Machine) Check(c Command) (r Result) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -227,6 +228,10 @@ func (m *Machine) Check(c Command) (r Result) {
 		_, _, r = m.state.checkPutPolicy(&c)
 	case *PutPolicy:
 		_, _, r = m.state.checkPutPolicy(c)
+	default:
+		if r = checkLevel(c, m.state.featureLevel); r.Code == OK {
+			r = m.state.checkAccessCommand(c)
+		}
 	}
 	return r
 }

@@ -24,6 +24,7 @@ type state struct {
 	featureLevel   uint16   // see feature_level.go
 	strategyExempt []uint64 // sorted numbers of the classic queues that still follow dead-letter-strategy
 
+	access    accessState
 	producers producers
 	windows   map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
 
@@ -115,7 +116,8 @@ type vhost struct {
 	policies, operatorPolicies policies
 	limits                     resourceLimits
 
-	bytes uint64 // derived: exact size of all bodies, including delayed and dying messages
+	grants map[string]*grant // derived: permissions by user name
+	bytes  uint64            // derived: exact size of all bodies, including delayed and dying messages
 }
 
 // exchange is an AMQP exchange. The default exchange has an empty name and no bindings, and routes
@@ -232,6 +234,7 @@ func newState() *state {
 		windows:    make(map[uint64]*dedupWindow),
 		userLimits: make(map[string]resourceLimits),
 		producers:  producers{byID: make(map[string]*producer)},
+		access:     accessState{users: make(map[string]*user), adoptions: make(map[string]Adoption)},
 
 		dedupLimit: maxDedupEntries,
 	}

@@ -20,7 +20,8 @@ func (s *state) createVhost(name string) *vhost {
 
 func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *vhost {
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
-		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64)}
+		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64),
+		grants: make(map[string]*grant)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash
@@ -66,6 +67,8 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
 		s.sum -= p.hash
 	}
+	s.removeVhostPermissions(v)
+	s.entry.accessChanged = true
 	delete(s.vhosts, v.number)
 	delete(s.vhostNames, v.name)
 	s.sum -= v.hash

@@ -20,6 +20,9 @@ const (
 	SeedPolicy     = 0x27bb2ee687b0b0fd
 	SeedUser       = 0x2127599bf4325c37
 	SeedArrival    = 0xe220a8397b1dcdaf
+	SeedStoredUser = 0x6a09e667f3bcc909
+	SeedPermission = 0xbb67ae8584caa73b
+	SeedAdoption   = 0x3c6ef372fe94f82b
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

@@ -1,0 +1,181 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// checkAccessCommand returns the refusal that a command which adds a user or a permission would
+// get. The result is OK for all other commands.
+func (s *state) checkAccessCommand(c Command) (r Result) {
+	switch c := c.(type) {
+	case PutUser:
+		r = s.checkPutUser(&c)
+	case *PutUser:
+		r = s.checkPutUser(c)
+	case PutPermission:
+		_, r = s.checkPutPermission(&c)
+	case *PutPermission:
+		_, r = s.checkPutPermission(c)
+	case PutTopicPermission:
+		_, r = s.checkPutTopicPermission(&c)
+	case *PutTopicPermission:
+		_, r = s.checkPutTopicPermission(c)
+	case AdoptDefaultUser:
+		r = s.checkAdoption(&c)
+	case *AdoptDefaultUser:
+		r = s.checkAdoption(c)
+	}
+	return r
+}
+
+func (s *state) checkPutUser(c *PutUser) Result {
+	if r := checkLabel("user name", c.Name); r.Code != OK {
+		return r
+	}
+	if r := checkTags(c.Tags); r.Code != OK && !c.KeepTags {
+		return r
+	}
+	if r := checkPassword(c.Algorithm, c.Hash); r.Code != OK && !c.KeepPassword {
+		return r
+	}
+	if s.access.users[c.Name] == nil && len(s.access.users) >= MaxUsers {
+		return refuse(PreconditionFailed, "cannot create user '%s': the cluster has reached the "+
+			"limit of %d users; delete one first", c.Name, MaxUsers)
+	}
+	return Result{}
+}
+
+func (s *state) checkAdoption(c *AdoptDefaultUser) Result {
+	if r := checkLabel("user name", c.Name); r.Code != OK {
+		return r
+	}
+	if r := checkPassword(c.Algorithm, c.Hash); r.Code != OK {
+		return r
+	}
+	if c.Hash == "" { // an empty record could not be told from no record
+		return refuse(PreconditionFailed,
+			"cannot store default user '%s' without a password: set --default-password", c.Name)
+	}
+	if _, ok := s.access.adoptions[c.Name]; !ok && len(s.access.adoptions) >= MaxAdoptions {
+		return refuse(PreconditionFailed, "cannot store default user '%s': the cluster has reached "+
+			"the limit of %d default user names; set --default-user to an earlier one", c.Name, MaxAdoptions)
+	}
+	return Result{}
+}
+
+func (s *state) checkPutPermission(c *PutPermission) (*permission, Result) {
+	return s.checkPermission(c.Vhost, permissionKey{user: c.User}, patterns{c.Configure, c.Write, c.Read})
+}
+
+func (s *state) checkPutTopicPermission(c *PutTopicPermission) (*permission, Result) {
+	key := permissionKey{user: c.User, topic: true, exchange: c.Exchange}
+	return s.checkPermission(c.Vhost, key, patterns{write: c.Write, read: c.Read})
+}
+
+// checkPermission returns the permission that a command would store, with the vhost added to its
+// key, or a refusal.
+func (s *state) checkPermission(vhost uint64, key permissionKey, p patterns) (*permission, Result) {
+	if r := checkNames(nil, key.exchange); r.Code != OK {
+		return nil, r
+	}
+	if r := p.check(); r.Code != OK {
+		return nil, r
+	}
+	var r Result
+	if key.vhost, r = s.vhostForUser(vhost, key.user); r.Code != OK {
+		return nil, r
+	}
+	kind, limit := "permissions", MaxPermissions
+	if key.topic {
+		kind, limit = "topic permissions", MaxTopicPermissions
+	}
+	if key.find() == nil && s.access.permissionRows(key.topic).Len() >= limit {
+		return nil, refuse(PreconditionFailed, "cannot set %s for user '%s': the cluster has reached "+
+			"the limit of %d %[1]s; delete some first", kind, key.user, limit)
+	}
+	return &permission{permissionKey: key, patterns: p}, Result{}
+}
+
+func (p patterns) check() Result {
+	for _, f := range [...]struct{ name, text string }{
+		{"configure", p.configure}, {"write", p.write}, {"read", p.read},
+	} {
+		if _, err := CompilePattern(f.text); err != nil {
+			return refuse(PreconditionFailed, "invalid %s pattern: %v", f.name, err)
+		}
+	}
+	return Result{}
+}
+
+// vhostForUser returns a vhost, or a refusal unless both the vhost and the user exist.
+func (s *state) vhostForUser(vhost uint64, user string) (*vhost, Result) {
+	v := s.vhosts[vhost]
+	if v == nil {
+		return nil, noVhost(vhost)
+	}
+	if s.access.users[user] == nil {
+		return nil, noUser(user)
+	}
+	return v, Result{}
+}
+
+// noUser repeats the name only if it is valid, and therefore short and printable.
+func noUser(name string) Result {
+	if problem := textProblem(name, MaxNameBytes); problem != "" {
+		return refuse(NotFound, "no such user: the name %s", problem)
+	}
+	return refuse(NotFound, "no user '%s'", name)
+}
+
+func checkTags(tags []string) Result {
+	if len(tags) > MaxUserTags {
+		return refuse(PreconditionFailed, "a user may have at most %d tags, not %d", MaxUserTags, len(tags))
+	}
+	for _, tag := range tags {
+		if r := checkLabel("tag", tag); r.Code != OK {
+			return r
+		}
+		if strings.Contains(tag, ",") {
+			return refuse(PreconditionFailed, "tag '%s' contains a comma: give each tag separately", tag)
+		}
+	}
+	return Result{}
+}
+
+func checkPassword(algorithm, hash string) Result {
+	if problem := textProblem(algorithm, MaxNameBytes); problem != "" {
+		return refuse(PreconditionFailed, "the hashing algorithm %s", problem)
+	}
+	if problem := textProblem(hash, MaxHashBytes); problem != "" {
+		return refuse(PreconditionFailed, "the password hash %s", problem)
+	}
+	return Result{}
+}
+
+// checkLabel validates a user name or a tag.
+func checkLabel(kind, text string) Result {
+	if text == "" {
+		return refuse(PreconditionFailed, "a %s must not be empty", kind)
+	}
+	if problem := textProblem(text, MaxNameBytes); problem != "" {
+		return refuse(PreconditionFailed, "a %s %s", kind, problem)
+	}
+	return Result{}
+}
+
+// textProblem returns the rule that text breaks, or "" if it is valid. It never quotes the text.
+// The set of control characters is the same in all Unicode versions.
+func textProblem(text string, limit int) string {
+	switch {
+	case len(text) > limit:
+		return fmt.Sprintf("must be at most %d bytes long, not %d", limit, len(text))
+	case !utf8.ValidString(text):
+		return "must be valid UTF-8"
+	case strings.ContainsFunc(text, unicode.IsControl):
+		return "must not contain control characters, such as a line break"
+	}
+	return ""
+}
