@@ -89,3 +89,23 @@ func (s *ClusterStatus) Advice() string {
 	}
 	return ""
 }
+
+// Warnings returns the members' warnings about open ports, each as "n1, n2: text". Members with the
+// same warning share a line.
+func (s *ClusterStatus) Warnings() []string {
+	var lines []string
+	members := map[string][]string{}
+	for _, m := range s.Members {
+		if m.Warning == "" {
+			continue
+		}
+		if members[m.Warning] == nil {
+			lines = append(lines, m.Warning)
+		}
+		members[m.Warning] = append(members[m.Warning], m.ID)
+	}
+	for i, text := range lines {
+		lines[i] = strings.Join(members[text], ", ") + ": " + text
+	}
+	return lines
+}

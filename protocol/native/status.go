@@ -47,10 +47,15 @@ type MemberStatus struct {
 	MaxFeatureLevel uint16 `json:"max_feature_level" msgpack:"max_feature_level"`
 	// Quarantine is the reason that the member cannot become leader, or empty if it can.
 	Quarantine string `json:"quarantine,omitempty" msgpack:"quarantine"`
+	// ClusterTLS is the member's --cluster-tls mode: "off", "accept", "prefer" or "require". It is
+	// empty if the member is unreachable.
+	ClusterTLS string `json:"cluster_tls,omitempty" msgpack:"cluster_tls"`
+	// Warning names the member's ports that are open to other hosts without a login, and the remedy.
+	Warning string `json:"warning,omitempty" msgpack:"warning"`
 }
 
 func (m *MemberStatus) fields(c *codec) {
-	outer, ok := c.beginNested(19)
+	outer, ok := c.beginNested(21)
 	if !ok {
 		return
 	}
@@ -73,6 +78,8 @@ func (m *MemberStatus) fields(c *codec) {
 	c.uint16(&m.SupportedFeatureLevel)
 	c.uint16(&m.MaxFeatureLevel)
 	c.string(&m.Quarantine)
+	c.string(&m.ClusterTLS)
+	c.string(&m.Warning)
 	c.endNested(outer)
 }
 
