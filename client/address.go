@@ -29,6 +29,24 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
+// connect opens a network connection to addr, with TLS if it is configured.
+func (o *options) connect(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := o.dial(ctx, addr)
+	switch {
+	case errors.Is(err, errNotNative):
+		return nil, err
+	case err != nil:
+		var failed *net.OpError // unwrapped because its text repeats the address
+		if errors.As(err, &failed) {
+			err = failed.Err
+		}
+		return nil, fmt.Errorf("dial %s: %w", addr, err)
+	case o.tls != nil:
+		return o.secure(ctx, conn, addr)
+	}
+	return conn, nil
+}
+
 // firstFrameError explains why the first frame from addr, of type t if known, could not be read.
 func firstFrameError(addr string, t native.Type, err error) error {
 	switch t {
@@ -36,6 +54,10 @@ func firstFrameError(addr string, t native.Type, err error) error {
 		return fmt.Errorf("%s is an AMQP port; %w", addr, errNotNative)
 	case httpGreeting:
 		return fmt.Errorf("%s is an HTTP port; %w", addr, errNotNative)
+	}
+	// With TLS 1.3, a node rejects a client certificate after the client's handshake has finished.
+	if mismatch := explainTLS(addr, err); mismatch != nil {
+		return mismatch
 	}
 	return fmt.Errorf("%s: waiting for hello: %w; if this port serves another protocol, give the native address", addr, err)
 }

@@ -32,6 +32,9 @@ type call struct {
 	// it was sent, onSuccess runs anyway, so that a reconnection does not redeclare an object that
 	// may be gone.
 	deletes bool
+	// recent marks a request that older servers do not know. They reject it and disconnect.
+	recent      bool
+	disconnects int // see keepsDisconnecting
 }
 
 func (k *call) finish(l *link, err error) {
@@ -99,7 +102,7 @@ func (c *Connection) doBytes(ctx context.Context, k *call, build func(b []byte, 
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
-		return ErrClosed
+		return c.Err()
 	}
 	k.rid, k.done, k.afterSeq = c.nextRID(), make(chan struct{}), c.pub.first+uint64(len(c.pub.ring))
 	if k.frame = build(nil, k.rid); k.frame == nil {
@@ -199,7 +202,7 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 			return err
 		}
 		c.mu.Lock()
-		c.rememberServers(f.Members)
+		c.recordMembers(f.Members)
 		c.mu.Unlock()
 		return nil
 	case native.TypeReturn: // not reported, because the publish response already shows that no queue was reached
@@ -275,6 +278,9 @@ func (c *Connection) handleReply(l *link, t native.Type, payload []byte) error {
 	}
 	k.reply = r
 	err := replyError(&r)
+	if k.recent && r.Code == native.CommandInvalid {
+		err = upgradeError(t.Request().String())
+	}
 	if err == nil && k.response != nil {
 		err = native.Decode(payload, k.response)
 		if get, ok := k.response.(*native.GetOK); ok {

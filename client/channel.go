@@ -42,7 +42,7 @@ func (c *Connection) Channel(ctx context.Context) (*Channel, error) {
 		closed := c.closed
 		c.mu.Unlock()
 		if closed {
-			return nil, ErrClosed
+			return nil, c.Err()
 		}
 		return nil, fmt.Errorf("%w: the connection has reached its limit of %d channels; close unused channels", ErrOverloaded, maxChannels)
 	}

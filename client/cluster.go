@@ -25,13 +25,17 @@ func StatusOf(ctx context.Context, server string, opts ...Option) (native.Cluste
 	for _, opt := range opts {
 		opt(&o)
 	}
-	conn, err := o.dial(ctx, server)
+	hello, err := o.hello(ctx, o.login)
+	if err != nil {
+		return native.ClusterStatus{}, err
+	}
+	conn, err := o.connect(ctx, server)
 	if err != nil {
 		return native.ClusterStatus{}, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	if _, err := conn.Write(native.Append(o.hello(), &native.ClusterStatusRequest{Head: native.Head{RID: 4, Channel: controlChannel}})); err != nil {
+	if _, err := conn.Write(native.Append(hello, &native.ClusterStatusRequest{Head: native.Head{RID: 4, Channel: controlChannel}})); err != nil {
 		return native.ClusterStatus{}, err
 	}
 	frames := native.NewReader(conn, native.DefaultFrameMax)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	mathrand "math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +16,8 @@ import (
 
 // controlChannel carries requests that do not belong to an application's Channel.
 const controlChannel = 1
+
+func controlHead(rid uint64) native.Head { return native.Head{RID: rid, Channel: controlChannel} }
 
 // Limits on a connection's highest channel number and on the server addresses it remembers.
 const (
@@ -39,6 +40,8 @@ type Connection struct {
 	mu            sync.Mutex // guards the fields below
 	closing       bool       // once set, new publishes are rejected
 	closed        bool       // once set, all new requests are rejected
+	endErr        error      // why the connection ended without Close; wraps ErrClosed
+	login         login      // starts as o.login; UpdateSecret changes it
 	link          *link      // the current network connection, ready or not; nil while reconnecting
 	ready         *link      // equals link once channels and consumers are restored on it; otherwise nil
 	epoch         uint64
@@ -52,6 +55,7 @@ type Connection struct {
 	cluster       string
 	servers       []string // node addresses: those passed to Dial, then discovered ones, oldest first
 	numConfigured int      // number of leading entries in servers that were passed to Dial
+	members       []string // the members' addresses as the leader last reported them
 	leaderHint    string   // leader address from the last redirect
 	lastErr       error
 	lockedSince   time.Time     // when the broker first refused to restore an object still in use; zero once ready
@@ -65,9 +69,10 @@ type Connection struct {
 // Dial retries until it reaches the leader or ctx ends, in which case the error matches both
 // [ErrNoLeader] and the context's error. It fails at once with an [*Error] if the broker rejects
 // the credentials or the virtual host. It also fails at once if every address is a URL, an AMQP
-// port or an HTTP port.
+// port or an HTTP port, or if a certificate or the use of TLS does not match.
 //
-// ctx only limits Dial itself. The connection reconnects on its own until [Connection.Close].
+// ctx only limits Dial itself. The connection reconnects on its own until [Connection.Close], or
+// until its user loses access; see [Connection.Err].
 func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("dial: no servers given")
@@ -77,13 +82,14 @@ func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, e
 	for _, opt := range opts {
 		opt(&c.o)
 	}
+	c.login = c.o.login
 	if c.o.deduplicate {
 		c.producer = make([]byte, 16)
 		rand.Read(c.producer)
 	}
 	c.pub.first, c.pub.progress = 1, make(chan struct{})
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	l, err := c.findLeader(ctx, true)
+	l, err := c.findLeader(ctx, "")
 	if err != nil {
 		c.cancel(ErrClosed)
 		return nil, err
@@ -103,13 +109,14 @@ func (c *Connection) waitReady(ctx context.Context) error {
 		ready, closed, changed := c.ready, c.closed, c.changed
 		c.mu.Unlock()
 		if closed {
-			return ErrClosed
+			return c.Err()
 		}
 		if ready != nil {
 			return nil
 		}
 		select {
 		case <-changed:
+		case <-c.ctx.Done():
 		case <-ctx.Done():
 			return c.noLeaderError(ctx)
 		}
@@ -148,7 +155,10 @@ func (c *Connection) run(l *link) {
 			}
 		}
 		var err error
-		if l, err = c.findLeader(c.ctx, false); err != nil {
+		if l, err = c.findLeader(c.ctx, l.addr); err != nil {
+			if c.ctx.Err() == nil {
+				c.end(err)
+			}
 			return
 		}
 		c.o.log.Info("connected to the leader", "server", l.addr, "node", l.hello.NodeID)
@@ -238,6 +248,9 @@ func (c *Connection) linkLost(l *link) {
 		case k.restoring || k.noRetry && k.sentEpoch != 0:
 			delete(c.calls, rid)
 			k.finish(nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, l.cause))
+		case k.keepsDisconnecting(l):
+			delete(c.calls, rid)
+			k.finish(nil, errDisconnects)
 		}
 	}
 	for rid, s := range c.settling {
@@ -301,18 +314,59 @@ func (c *Connection) shutdown(cause error) {
 	c.mu.Unlock()
 	c.cancel(cause)
 	c.wg.Wait()
+	c.failPending()
+}
+
+// end closes the connection because the cluster refuses it. The supervisor goroutine calls it while
+// there is no network connection.
+func (c *Connection) end(cause error) {
+	c.o.log.Error("connection ended: access was refused", "error", cause)
 	c.mu.Lock()
-	consumers := c.consumers()
+	c.closing, c.closed = true, true
+	c.endErr = fmt.Errorf("%w: %w", ErrClosed, cause)
+	c.mu.Unlock()
+	c.cancel(cause)
+	c.failPending()
+}
+
+// failPending fails the requests, publishes and consumers of a closed connection.
+func (c *Connection) failPending() {
+	c.mu.Lock()
+	err, consumers := c.closedError(), c.consumers()
 	c.channels = map[uint32]*Channel{}
 	for rid, k := range c.calls {
 		delete(c.calls, rid)
-		k.finish(nil, ErrClosed)
+		k.finish(nil, err)
 	}
-	c.pub.failAll(ErrClosed)
+	c.pub.failAll(err)
 	c.mu.Unlock()
 	for _, consumer := range consumers {
-		consumer.end(ErrClosed)
+		consumer.end(err)
 	}
+}
+
+// closedError returns the error for a request on a closed connection. The caller holds mu.
+func (c *Connection) closedError() error {
+	if c.endErr != nil {
+		return c.endErr
+	}
+	return ErrClosed
+}
+
+// Err returns nil while the connection is open or reconnecting, and [ErrClosed] after
+// [Connection.Close]. It does not block.
+//
+// A connection also ends if the cluster refuses it on reconnecting, because its user was deleted,
+// its password or token is no longer valid, or it has lost access to the virtual host. Err, and all
+// pending and later requests, then return an error that matches both ErrClosed and the broker's
+// [*Error].
+func (c *Connection) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		return nil
+	}
+	return c.closedError()
 }
 
 // Leader returns the address of the node that the connection currently uses, or "" while it is
@@ -324,171 +378,4 @@ func (c *Connection) Leader() string {
 		return ""
 	}
 	return c.ready.addr
-}
-
-// findLeader probes the known servers, with backoff, until it reaches the leader or ctx ends.
-// During Dial (first is true), a rejection by the broker is final.
-func (c *Connection) findLeader(ctx context.Context, first bool) (*link, error) {
-	start, wait := time.Now(), c.o.backoffMin
-	for {
-		l, err := c.probeServers(ctx, max(minProbeWait, time.Since(start)/probeWaitDivisor))
-		if l != nil {
-			return l, nil
-		}
-		var refused *Error
-		if first && (errors.As(err, &refused) || errors.Is(err, errNotNative)) {
-			return nil, err
-		}
-		c.mu.Lock()
-		c.lastErr = err
-		c.mu.Unlock()
-		pause, fastPeriod := wait, time.Second
-		if f := new(notLeaderError); errors.As(err, &f) {
-			fastPeriod = electionWindow
-		}
-		if time.Since(start) < fastPeriod {
-			pause = min(pause, fastRetry)
-		}
-		pause += time.Duration(float64(pause) * c.o.jitter * (2*mathrand.Float64() - 1))
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil, c.noLeaderError(ctx)
-		}
-		wait = min(2*wait, c.o.backoffMax)
-	}
-}
-
-// While nodes respond but none leads, retries are at most fastRetry apart for the first
-// electionWindow, so that a long backoff does not delay reconnecting after an election.
-const (
-	electionWindow = 10 * time.Second
-	fastRetry      = 100 * time.Millisecond
-)
-
-// After a node replies that it is not the leader, the search for the leader waits at least
-// minProbeWait for the other nodes. The wait is limited because a failed leader may never reply. It
-// grows to 1/probeWaitDivisor of the time spent searching, so that a distant leader is eventually
-// found.
-const (
-	minProbeWait     = 150 * time.Millisecond
-	probeWaitDivisor = 4
-)
-
-// probeServers dials all known servers concurrently, and any leader they redirect to, and returns a
-// network connection to the leader. It gives up when wait has passed since the first reply from a
-// non-leader.
-func (c *Connection) probeServers(ctx context.Context, wait time.Duration) (*link, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	type answer struct {
-		l   *link
-		err error
-	}
-	answers := make(chan answer)
-	asked := map[string]bool{}
-	ask := func(addr string) {
-		if addr == "" || asked[addr] || len(asked) >= maxServers {
-			return
-		}
-		asked[addr] = true
-		go func() {
-			l, err := open(ctx, &c.o, addr)
-			answers <- answer{l, err}
-		}()
-	}
-	c.mu.Lock()
-	known := append([]string{c.leaderHint}, c.servers...)
-	c.mu.Unlock()
-	for _, addr := range known {
-		ask(addr)
-	}
-	var found *link
-	var lastErr error
-	var notNative error // reported only if no address gave another error
-	var refused *Error  // reported before other errors, since only the leader checks vhosts and limits
-	var timeout <-chan time.Time
-	for got := 0; got < len(asked); {
-		select {
-		case <-timeout:
-			cancel()
-			timeout = nil
-		case a := <-answers:
-			got++
-			var f *notLeaderError
-			switch {
-			case a.l != nil && (found != nil || !c.accept(a.l)):
-				a.l.conn.Close()
-				if found == nil {
-					lastErr = fmt.Errorf("%s belongs to another cluster", a.l.addr)
-				}
-			case a.l != nil:
-				found = a.l
-				cancel()
-			case errors.As(a.err, &f):
-				lastErr = a.err
-				if found == nil {
-					c.recordRedirect(f)
-					ask(f.leader)
-					if timeout == nil {
-						timeout = time.After(wait)
-					}
-				}
-			case errors.As(a.err, &refused):
-			case errors.Is(a.err, errNotNative):
-				notNative = a.err
-			case lastErr == nil || ctx.Err() == nil && !errors.As(lastErr, &f):
-				// A node's reply is more informative than a failed dial.
-				lastErr = a.err
-			}
-		}
-	}
-	cancel()
-	if refused != nil {
-		lastErr = refused
-	}
-	if lastErr == nil {
-		lastErr = notNative
-	}
-	return found, lastErr
-}
-
-// accept records the cluster ID and members from a leader's hello response. It returns false if the
-// leader belongs to a different cluster than the one that the client first connected to.
-func (c *Connection) accept(l *link) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.cluster != "" && l.hello.ClusterID != "" && c.cluster != l.hello.ClusterID {
-		return false
-	}
-	if l.hello.ClusterID != "" {
-		c.cluster = l.hello.ClusterID
-	}
-	c.rememberServers(l.hello.Members)
-	c.leaderHint = ""
-	return true
-}
-
-func (c *Connection) recordRedirect(f *notLeaderError) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.leaderHint = f.leader
-	c.rememberServers(f.members)
-}
-
-// rememberServers records the members' current addresses. When the list is full, it evicts the
-// least recently reported address that was not passed to Dial.
-func (c *Connection) rememberServers(members []string) {
-	for _, m := range members {
-		at := slices.Index(c.servers, m)
-		if m == "" || at >= 0 && at < c.numConfigured || c.numConfigured >= maxServers {
-			continue
-		}
-		if at < 0 && len(c.servers) >= maxServers {
-			at = c.numConfigured
-		}
-		if at >= 0 {
-			c.servers = slices.Delete(c.servers, at, at+1)
-		}
-		c.servers = append(c.servers, m)
-	}
 }

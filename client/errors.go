@@ -10,7 +10,8 @@ import (
 // Errors returned by this package. They are usually wrapped, so test for them with [errors.Is]. A
 // rejection by the broker is an [*Error] that wraps the variable for its reply code.
 var (
-	// ErrClosed means that the application has closed the channel or the connection.
+	// ErrClosed means that the application has closed the channel or the connection, or that the
+	// connection has lost access; see [Connection.Err].
 	ErrClosed = errors.New("connection or channel closed")
 	// ErrNotFound means that a queue, exchange or other named object does not exist.
 	ErrNotFound = errors.New("not found")
@@ -19,11 +20,11 @@ var (
 	ErrPreconditionFailed = errors.New("precondition failed")
 	// ErrResourceLocked means that a queue is exclusive to another connection.
 	ErrResourceLocked = errors.New("resource locked")
-	// ErrAccessRefused means that the login failed, a name is reserved, or a consumer conflicts
-	// with an exclusive one.
+	// ErrAccessRefused means that the login failed, the user lacks a permission, a name is
+	// reserved, or a consumer conflicts with an exclusive one.
 	ErrAccessRefused = errors.New("access refused")
-	// ErrNotAllowed means that the virtual host does not exist, a connection or channel limit is
-	// reached, or a consumer tag is already in use.
+	// ErrNotAllowed means that the virtual host does not exist or the user has no access to it, a
+	// connection or channel limit is reached, or a consumer tag is already in use.
 	ErrNotAllowed = errors.New("not allowed")
 	// ErrNotImplemented means that the broker does not support the request.
 	ErrNotImplemented = errors.New("not implemented")
@@ -51,8 +52,8 @@ var (
 	ErrStaleDelivery = errors.New("stale delivery")
 	// ErrReturned means that a mandatory message was not routed to any queue. See [ReturnError].
 	ErrReturned = errors.New("message returned")
-	// ErrCancelled means that the broker ended a consumer, because its queue was deleted or its
-	// consumer timeout expired.
+	// ErrCancelled means that the broker ended a consumer, because its queue was deleted, its
+	// consumer timeout expired, or its user may no longer read the queue.
 	ErrCancelled = errors.New("consumer cancelled by the broker")
 	// ErrBlocked means that the context ended while a memory or disk alarm blocked publishing. The
 	// message was not sent.

@@ -39,9 +39,10 @@ const (
 )
 
 // Handle consumes a queue and calls handler for each delivery. It blocks until ctx ends, and then
-// returns nil, or until the consumer fails: with [ErrCancelled] if the queue is deleted or a
-// consumer timeout expires, and with [ErrClosed] if the channel or the connection is closed. If the
-// consumer cannot start, Handle returns the same error as [Channel.Consume].
+// returns nil, or until the consumer fails: with [ErrCancelled] if the queue is deleted, a consumer
+// timeout expires or the read permission is revoked, and with [ErrClosed] if the channel or the
+// connection is closed. If the consumer cannot start, Handle returns the same error as
+// [Channel.Consume].
 //
 // Before it returns, Handle cancels the handlers' context, requeues the deliveries that no handler
 // has seen, and waits for the running handlers and for the broker to confirm their results. Close

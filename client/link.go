@@ -2,9 +2,9 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -91,19 +91,12 @@ func (f *notLeaderError) Error() string {
 // open dials addr, performs the handshake and opens the control channel, which only the leader
 // allows. It returns a *notLeaderError for any other node, and an *Error if the broker rejects the
 // connection.
-func open(ctx context.Context, o *options, addr string) (made *link, err error) {
+func open(ctx context.Context, o *options, addr string, hello []byte) (made *link, err error) {
 	ctx, cancel := context.WithTimeout(ctx, o.connectTimeout)
 	defer cancel()
-	conn, err := o.dial(ctx, addr)
-	if errors.Is(err, errNotNative) {
-		return nil, err
-	}
+	conn, err := o.connect(ctx, addr)
 	if err != nil {
-		var failed *net.OpError // unwrapped because its text repeats the address
-		if errors.As(err, &failed) {
-			err = failed.Err
-		}
-		return nil, fmt.Errorf("dial %s: %w", addr, err)
+		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 	defer func() {
@@ -117,8 +110,7 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 	}()
 	l := &link{conn: conn, addr: addr, began: time.Now(), wake: make(chan struct{}, 1), dead: make(chan struct{}), uploads: map[uint64][]byte{}}
 	l.frames = native.NewReader(l, native.DefaultFrameMax)
-	hello := native.Append(o.hello(), &native.ChannelOpen{Head: native.Head{RID: 4, Channel: controlChannel}})
-	if _, err := conn.Write(hello); err != nil {
+	if _, err := conn.Write(native.Append(slices.Clip(hello), &native.ChannelOpen{Head: controlHead(4)})); err != nil {
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
 	for first := true; ; first = false {
@@ -161,19 +153,12 @@ func open(ctx context.Context, o *options, addr string) (made *link, err error) 
 				return nil, &notLeaderError{l.hello.Leader, l.hello.Members}
 			}
 			if err := replyError(&r); err != nil {
-				return nil, err
+				return nil, sessionRefusal{err}
 			}
 			l.lastSent.Store(l.age())
 			return l, nil
 		}
 	}
-}
-
-// hello returns the encoded frame that is sent first on every network connection.
-func (o *options) hello() []byte {
-	return native.Append(nil, &native.Hello{Head: native.Head{RID: 2}, Version: native.ProtocolVersion, ClientName: o.name,
-		Vhost: o.vhost, Mechanism: o.mechanism, Response: o.response, FrameMax: native.DefaultFrameMax,
-		Heartbeat: uint32((o.heartbeat + time.Second - 1) / time.Second)})
 }
 
 // write is the writer goroutine of a network connection. It sends all pending acks, nacks and

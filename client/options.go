@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"time"
@@ -9,8 +10,9 @@ import (
 
 type options struct {
 	vhost          string
-	mechanism      string
-	response       []byte
+	login          login
+	tls            *tls.Config // nil for plain text
+	sessions       tls.ClientSessionCache
 	name           string
 	heartbeat      time.Duration
 	dial           func(ctx context.Context, addr string) (net.Conn, error)
@@ -42,7 +44,7 @@ var noLogger = slog.New(slog.DiscardHandler)
 
 func defaults() options {
 	return options{
-		vhost: "/", mechanism: "ANONYMOUS", heartbeat: DefaultHeartbeat,
+		vhost: "/", login: login{mechanism: "ANONYMOUS"}, heartbeat: DefaultHeartbeat,
 		dial:        dialTCP,
 		log:         noLogger,
 		windowCount: DefaultWindowCount, windowBytes: DefaultWindowBytes,
@@ -57,22 +59,14 @@ type Option func(*options)
 // WithVhost selects the virtual host. The default is "/".
 func WithVhost(name string) Option { return func(o *options) { o.vhost = name } }
 
-// WithCredentials authenticates with a user name and password (SASL PLAIN). By default the client
-// logs in anonymously.
-func WithCredentials(user, password string) Option {
-	return func(o *options) {
-		o.mechanism, o.response = "PLAIN", []byte("\x00"+user+"\x00"+password)
-	}
-}
-
 // WithHeartbeat sets the heartbeat interval, rounded up to whole seconds. If no data arrives for
 // two intervals, the client drops the network connection and reconnects. Zero disables heartbeats.
 // The default is [DefaultHeartbeat].
 func WithHeartbeat(d time.Duration) Option { return func(o *options) { o.heartbeat = d } }
 
-// WithDialer sets the function that opens network connections, for example to use TLS, a proxy or
-// an in-memory network. It is called concurrently, and also with the addresses of discovered
-// members. The default dials TCP.
+// WithDialer sets the function that opens network connections, for example to use a proxy or an
+// in-memory network. It is called concurrently, and also with the addresses of discovered members.
+// The default dials TCP.
 func WithDialer(dial func(ctx context.Context, addr string) (net.Conn, error)) Option {
 	return func(o *options) { o.dial = dial }
 }

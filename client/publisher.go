@@ -22,7 +22,7 @@ type Message struct {
 	MessageID       string         // if empty, a Delivery has an ID assigned by the broker
 	Timestamp       time.Time      // truncated to whole seconds
 	Type            string         // application-defined message type
-	UserID          string         // if set, must be the user given to WithCredentials
+	UserID          string         // if set, must be the user that is logged in
 	AppID           string         // name of the publishing application
 	Body            []byte         // the payload
 	// Mandatory makes a publish fail with [ErrReturned] if the message is not routed to any queue.
@@ -164,19 +164,24 @@ func (w *window) fail(err error, which func(*Confirm) bool) {
 
 // drain waits until all publishes are confirmed and all settlements are answered, or ctx ends.
 func (w *window) drain(ctx context.Context, c *Connection) error {
-	for {
+	for unconfirmed := 0; ; {
 		c.mu.Lock()
+		if err := c.endErr; err != nil && unconfirmed > 0 {
+			c.mu.Unlock()
+			return fmt.Errorf("%d publishes unconfirmed: %w", unconfirmed, err)
+		}
 		if w.count == 0 && len(c.settling) == 0 && len(c.dirty) == 0 || c.closed {
 			c.mu.Unlock()
 			return nil
 		}
-		progress, n := w.progress, w.count
+		progress := w.progress
+		unconfirmed = w.count
 		w.hasWaiters = true
 		c.mu.Unlock()
 		select {
 		case <-progress:
 		case <-ctx.Done():
-			return fmt.Errorf("%d publishes unconfirmed: %w", n, ctx.Err())
+			return fmt.Errorf("%d publishes unconfirmed: %w", unconfirmed, ctx.Err())
 		}
 	}
 }
@@ -189,10 +194,11 @@ func (w *window) drain(ctx context.Context, c *Connection) error {
 // duplicate. If ctx ends after the message was accepted for sending, it may still be published.
 //
 // Besides the errors of [Channel.PublishAsync], Publish returns [ErrNotFound] if the exchange does
-// not exist, [ErrReturned] if a mandatory message was not routed, and [ErrQueueFull] if a length or
-// size limit rejected it. It returns [ErrOutcomeUnknown] if the network connection was lost and the
-// message cannot be resent safely. That applies with [WithoutDeduplication], and to a direct reply
-// to the ReplyTo address of an AMQP request.
+// not exist, [ErrAccessRefused] if the user may not publish to it, [ErrReturned] if a mandatory
+// message was not routed, and [ErrQueueFull] if a length or size limit rejected it. It returns
+// [ErrOutcomeUnknown] if the network connection was lost and the message cannot be resent safely.
+// That applies with [WithoutDeduplication], and to a direct reply to the ReplyTo address of an AMQP
+// request.
 func (ch *Channel) Publish(ctx context.Context, exchange, key string, m Message) (Confirmation, error) {
 	f, err := ch.PublishAsync(ctx, exchange, key, m)
 	if err != nil {
@@ -231,7 +237,7 @@ func (ch *Channel) PublishAsync(ctx context.Context, exchange, key string, m Mes
 		}
 	}
 	if c.closing || ch.closed {
-		return nil, ErrClosed
+		return nil, c.closedError()
 	}
 	sequence := w.first + uint64(len(w.ring))
 	p := native.Publish{Head: native.Head{RID: sequence<<1 | 1, Channel: ch.number}, Exchange: exchange, RoutingKey: key,
@@ -284,9 +290,9 @@ func (c *Connection) handleConfirm(ok *native.PublishOK) error {
 	case retryable(ok.Code) && (ok.Code != native.LeadershipLost || c.producer != nil):
 		f.sent = ok.Code == native.LeadershipLost // the other codes mean that the publish had no effect
 		return replyError(&ok.Reply)
-	case ok.Code == native.ChannelError && f.resent:
-		// The channel could not be reopened after a reconnection, so the broker never checked
-		// whether the first attempt had taken effect.
+	case (ok.Code == native.ChannelError || ok.Code == native.AccessRefused) && f.resent:
+		// The channel could not be reopened after a reconnection, or the permission is gone, so
+		// the broker never checked whether the first attempt had taken effect.
 		f.err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, replyError(&ok.Reply))
 	case ok.Code != native.OK:
 		f.err = replyError(&ok.Reply)

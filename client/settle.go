@@ -133,7 +133,7 @@ func (d *Delivery) acknowledgeTaken() {
 func (d *Delivery) enqueueLocked(how int) (*settlement, error) {
 	c := d.ch.conn
 	if c.closed {
-		return nil, ErrClosed
+		return nil, c.closedError()
 	}
 	l := c.link // use c.link even if it is not ready: deliveries can arrive while state is being restored
 	if l == nil || l.epoch != d.epoch {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -26,7 +27,7 @@ func (c *Connection) waitForCapacity(ctx context.Context, ch *Channel, bytes int
 	select {
 	case <-t.wake:
 	case <-c.ctx.Done():
-		err = ErrClosed
+		err = c.Err()
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -37,7 +38,7 @@ func (c *Connection) waitForCapacity(ctx context.Context, ch *Channel, bytes int
 		return nil
 	}
 	w.waiting = slices.DeleteFunc(w.waiting, func(other *waiter) bool { return other == t })
-	if err != nil && err != ErrClosed && c.blocked != "" {
+	if err != nil && !errors.Is(err, ErrClosed) && c.blocked != "" {
 		return fmt.Errorf("%w: %s: %w", ErrBlocked, c.blocked, err)
 	}
 	return err

@@ -1,0 +1,79 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// login is how a client authenticates. Each login option replaces the previous one.
+type login struct {
+	mechanism string // SASL mechanism
+	user      string
+	secret    string                                // password or token
+	token     func(context.Context) (string, error) // if set, it supplies the secret
+}
+
+// WithCredentials authenticates with a user name and password (SASL PLAIN). By default the client
+// logs in anonymously.
+func WithCredentials(user, password string) Option {
+	return func(o *options) { o.login = login{mechanism: "PLAIN", user: user, secret: password} }
+}
+
+// WithExternalAuth logs in as the user that the client certificate names (SASL EXTERNAL). Pass the
+// certificate to [WithTLS].
+func WithExternalAuth() Option {
+	return func(o *options) { o.login = login{mechanism: "EXTERNAL"} }
+}
+
+// WithToken logs in with an OAuth 2 access token. The client calls token before every attempt to
+// connect, which can be many times a second during a failover, so the function should cache its
+// result. It must return when its context ends. An error fails [Dial]; during a reconnection, the
+// client tries again.
+//
+// The broker disconnects a client whose token has expired, and the client reconnects with a new
+// one. To avoid that interruption, call [Connection.UpdateSecret] in time.
+func WithToken(token func(ctx context.Context) (string, error)) Option {
+	return func(o *options) { o.login = login{mechanism: "PLAIN", token: token} }
+}
+
+// tokenTimeout limits one call of the function given to WithToken.
+const tokenTimeout = 30 * time.Second
+
+// errNoToken marks a failure of the function given to WithToken.
+var errNoToken = errors.New("cannot get a token")
+
+// hello returns the encoded frame that is sent first on every network connection.
+func (o *options) hello(ctx context.Context, as login) ([]byte, error) {
+	if as.token != nil {
+		ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
+		defer cancel()
+		var err error
+		if as.secret, err = as.token(ctx); err != nil {
+			return nil, fmt.Errorf("%w: %w", errNoToken, err)
+		}
+		if as.secret == "" {
+			return nil, fmt.Errorf("%w: the token is empty", errNoToken)
+		}
+	}
+	hello := native.Hello{Head: native.Head{RID: 2}, Version: native.ProtocolVersion, ClientName: o.name,
+		Vhost: o.vhost, Mechanism: as.mechanism, FrameMax: native.DefaultFrameMax,
+		Heartbeat: uint32((o.heartbeat + time.Second - 1) / time.Second)}
+	if as.mechanism == "PLAIN" {
+		hello.Response = []byte("\x00" + as.user + "\x00" + as.secret)
+	}
+	return native.Append(nil, &hello), nil
+}
+
+// UpdateSecret replaces the token that the connection logged in with by a newer one for the same
+// user, whose expiry and scopes then apply. It returns [ErrAccessRefused] if the broker rejects the
+// token. If the first token was given to [WithCredentials], reconnections use the new one.
+func (c *Connection) UpdateSecret(ctx context.Context, secret string) error {
+	k := &call{recent: true, onSuccess: func(*call) { c.login.secret = secret }}
+	return c.do(ctx, k, func(rid uint64) native.Frame {
+		return &native.UpdateSecret{Head: controlHead(rid), Secret: secret}
+	})
+}
