@@ -82,7 +82,9 @@ func (h *Hasher) Hash(ctx context.Context, password string) (Hash, error) {
 //
 // admit, unless nil, is called after waiting and right before this call starts a slow hash. The
 // error is that of admit, that of ctx or ErrBusy; see also [ErrMismatch].
-func (h *Hasher) Verify(ctx context.Context, hash Hash, password string, admit func() error) (bool, error) {
+func (h *Hasher) Verify(
+	ctx context.Context, hash Hash, password string, admit func() error,
+) (bool, error) {
 	if password == "" {
 		return false, nil
 	}
@@ -165,7 +167,9 @@ func (c *check) result(ctx context.Context, compute func() (bool, error)) (bool,
 
 // matchesSlowly reports whether hash is an argon2id hash of password. It runs a slow hash for any
 // other kind of hash too.
-func (h *Hasher) matchesSlowly(ctx context.Context, hash Hash, password string, admit func() error) (bool, error) {
+func (h *Hasher) matchesSlowly(
+	ctx context.Context, hash Hash, password string, admit func() error,
+) (bool, error) {
 	a, err := parseArgon(hash.Text)
 	valid := err == nil && hash.Algorithm == Argon2id
 	if !valid {
@@ -179,7 +183,9 @@ func (h *Hasher) matchesSlowly(ctx context.Context, hash Hash, password string, 
 }
 
 // slowHash derives a key once fewer than maxRunning are being derived.
-func (h *Hasher) slowHash(ctx context.Context, a argon, password string, admit func() error) ([]byte, error) {
+func (h *Hasher) slowHash(
+	ctx context.Context, a argon, password string, admit func() error,
+) ([]byte, error) {
 	defer h.pending.Add(-1)
 	if h.pending.Add(1) > maxRunning+maxWaiting {
 		return nil, ErrBusy
