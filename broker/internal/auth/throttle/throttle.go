@@ -52,9 +52,9 @@ func New() *Throttle {
 	}
 }
 
-// Admit returns 0 if the attempt may be checked, and otherwise the time to wait. A throttled attempt
-// must be refused without checking its secret. Admit changes nothing, so it may be called again
-// right before an expensive check.
+// Admit returns 0 if the attempt may be checked, and otherwise the time to wait. A throttled
+// attempt must be refused without checking its secret. Admit changes nothing, so it may be called
+// again right before an expensive check.
 func (t *Throttle) Admit(a Attempt) (retryAfter time.Duration) {
 	k := t.keysOf(a)
 	t.mu.Lock()
@@ -79,7 +79,7 @@ func (t *Throttle) Failed(a Attempt) {
 	defer t.mu.Unlock()
 	now := time.Since(t.start)
 	full, seen := t.repeats[k.repeat]
-	// A repeat has no debt, so that clients recover within one interval if the secret becomes valid.
+	// A repeat adds no debt, so a secret that becomes valid is admitted within one interval.
 	t.repeats.charge(k.repeat, now, interval)
 	if seen && now-full < repeatWindow {
 		return
