@@ -1,0 +1,148 @@
+package auth
+
+import (
+	"maps"
+	"regexp"
+	"strings"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Permission is one of the three rights that a user can have on a queue or an exchange.
+type Permission uint8
+
+// The permissions.
+const (
+	Configure Permission = iota
+	Write
+	Read
+)
+
+// String returns the permission's name.
+func (p Permission) String() string { return [...]string{"configure", "write", "read"}[p] }
+
+// DefaultExchange is the name under which permissions refer to the exchange "".
+const DefaultExchange = "amq.default"
+
+// maxWritableCached bounds the exchanges that an Access remembers as writable.
+const maxWritableCached = 256
+
+// Access holds a principal's permissions in one vhost at one moment. Safe for concurrent use.
+type Access struct {
+	*Principal
+	// Connects reports whether the user has a permission entry for the vhost. Without one, no
+	// permission is granted.
+	Connects bool
+
+	vhost    string
+	patterns [3]matcher            // by Permission
+	topics   map[string][3]matcher // by exchange, then by Permission
+	// writable holds exchanges that passed the write check, so that a publish runs no pattern. The
+	// map is replaced, never modified.
+	writable atomic.Pointer[map[string]struct{}]
+}
+
+// Revoked returns the access of a user who has lost all rights.
+func Revoked(name string) *Access { return &Access{Principal: &Principal{Name: name}} }
+
+// Access returns the principal's permissions in a vhost. The zero VhostInfo grants none.
+func (p *Principal) Access(v fsm.VhostInfo) *Access {
+	a := &Access{Principal: p, vhost: v.Name}
+	switch d := p.directory; {
+	case d == nil || v.Number == 0:
+	case p.token != nil:
+		a.Connects = p.token.HasVhost(v.Name)
+	case p.unrestricted:
+		a.Connects, a.patterns = true, [3]matcher{matchAll, matchAll, matchAll}
+	default:
+		entry, ok := d.state.Permission(v.Number, p.Name)
+		if !ok {
+			break
+		}
+		a.Connects = true
+		a.patterns = [3]matcher{d.patterns.get(entry.Configure), d.patterns.get(entry.Write), d.patterns.get(entry.Read)}
+		a.loadTopics(d.state.UserTopicPermissions(v.Number, p.Name))
+	}
+	return a
+}
+
+// loadTopics compiles topic permissions. In their patterns, {username} and {vhost} stand for those
+// names, which match literally.
+func (a *Access) loadTopics(entries []fsm.TopicPermissionInfo) {
+	if len(entries) == 0 {
+		return
+	}
+	variables := strings.NewReplacer("{username}", regexp.QuoteMeta(a.Name), "{vhost}", regexp.QuoteMeta(a.vhost))
+	compile := func(text string) matcher { return a.directory.patterns.get(variables.Replace(text)) }
+	a.topics = make(map[string][3]matcher, len(entries))
+	for _, e := range entries {
+		a.topics[e.Exchange] = [3]matcher{Write: compile(e.Write), Read: compile(e.Read)}
+	}
+}
+
+// Allows reports whether the user has a permission on the named queue or exchange.
+func (a *Access) Allows(p Permission, name string) bool {
+	if a.token != nil {
+		return a.Connects && a.token.Allows(p.String(), a.vhost, name)
+	}
+	return a.patterns[p].matches(name)
+}
+
+// AllowsPublish is Allows for the write permission on an exchange, which may be "". It is cheap
+// enough to call for each message.
+func (a *Access) AllowsPublish(exchange string) bool {
+	if a.patterns[Write].all {
+		return true
+	}
+	var known map[string]struct{}
+	if m := a.writable.Load(); m != nil {
+		known = *m
+	}
+	if _, ok := known[exchange]; ok {
+		return true
+	}
+	if !a.Allows(Write, ExchangeName(exchange)) {
+		return false
+	}
+	if len(known) < maxWritableCached {
+		grown := map[string]struct{}{strings.Clone(exchange): {}}
+		maps.Copy(grown, known)
+		a.writable.Store(&grown)
+	}
+	return true
+}
+
+// ExchangeName returns the name under which an exchange is checked.
+func ExchangeName(exchange string) string {
+	if exchange == "" {
+		return DefaultExchange
+	}
+	return exchange
+}
+
+// LimitsTopics reports whether AllowsTopic can refuse a routing key on the exchange.
+func (a *Access) LimitsTopics(exchange string) bool {
+	if a.topics != nil {
+		_, limited := a.topics[exchange]
+		return limited
+	}
+	return a.token != nil && exchange != ""
+}
+
+// AllowsTopic reports whether the user may publish (Write) or bind (Read) with a key on a topic
+// exchange. Without a topic permission for the exchange, every key is allowed.
+func (a *Access) AllowsTopic(p Permission, exchange, key string) bool {
+	if a.token != nil {
+		return a.token.AllowsTopic(p.String(), a.vhost, exchange, key)
+	}
+	patterns, limited := a.topics[exchange]
+	return !limited || patterns[p].matches(key)
+}
+
+// Sees reports whether lists may show the named queue or exchange. A user without a management tag
+// sees only those on which it has a permission.
+func (a *Access) Sees(name string) bool {
+	return a.Is(Administrator) || a.Is(Management) && a.Connects ||
+		a.Allows(Read, name) || a.Allows(Write, name) || a.Allows(Configure, name)
+}

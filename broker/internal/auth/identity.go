@@ -1,0 +1,53 @@
+package auth
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+)
+
+// Identity is the result of a login. It is immutable.
+type Identity struct {
+	Name string // "" for an anonymous client
+
+	kind   identityKind
+	local  bool         // the client connected from a loopback address
+	number uint64       // of a stored user; a later user of the same name has another
+	hash   string       // the stored password hash that the login was checked against, if any
+	token  *oauth.Token // of a token user
+}
+
+type identityKind uint8
+
+const (
+	anonymousClient identityKind = iota
+	defaultUser
+	storedUser
+	tokenUser
+	embeddingProgram
+)
+
+// Embedded returns the identity of a program that embeds the broker and opens sessions without a
+// login. It has full access.
+func Embedded(name string) *Identity { return &Identity{Name: name, kind: embeddingProgram} }
+
+// IsEmbedded reports whether the identity comes from Embedded.
+func (id *Identity) IsEmbedded() bool { return id.kind == embeddingProgram }
+
+// IsAnonymous reports whether the client gave no credentials.
+func (id *Identity) IsAnonymous() bool { return id.kind == anonymousClient }
+
+// IsToken reports whether the client logged in with an OAuth 2 token.
+func (id *Identity) IsToken() bool { return id.kind == tokenUser }
+
+// Expired reports whether the identity comes from a token that has expired.
+func (id *Identity) Expired(now time.Time) bool {
+	return id.token != nil && !now.Before(id.token.Expires)
+}
+
+// isLoopback reports whether peer, as HOST:PORT, is a loopback address. Any other text is not.
+func isLoopback(peer string) bool {
+	at, err := netip.ParseAddrPort(peer)
+	return err == nil && at.Addr().Unmap().IsLoopback()
+}

@@ -1,0 +1,242 @@
+package auth
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+	"github.com/warrenmq/warren/broker/internal/auth/password"
+	"github.com/warrenmq/warren/broker/internal/auth/throttle"
+)
+
+// Method is the kind of credentials that a client presents.
+type Method uint8
+
+// The login methods.
+const (
+	ByPassword    Method = iota // Secret is the password of User, or an OAuth 2 token
+	ByToken                     // Secret is an OAuth 2 token
+	ByCertificate               // User comes from a verified client certificate; "" if there is none
+	Anonymously
+)
+
+// Login is one attempt to log in.
+type Login struct {
+	Method       Method
+	User, Secret string
+	Peer         string // the client's address, as HOST:PORT
+	Protocol     string // for the audit log
+}
+
+// Outcome classifies a failed login.
+type Outcome uint8
+
+// The outcomes of a failed login. The client may retry after all but Refused.
+const (
+	Refused     Outcome = iota // the credentials are wrong
+	Throttled                  // not checked, because the source has failed too often
+	Unavailable                // this node cannot check the credentials now
+)
+
+// LoginError describes a failed login.
+type LoginError struct {
+	Outcome Outcome
+	// Detail may be sent to the client. It is "" if any detail would help to guess credentials.
+	Detail     string
+	RetryAfter time.Duration // if Outcome is Throttled
+
+	reason string // for the log
+}
+
+func (e *LoginError) Error() string {
+	if e.Detail == "" {
+		return "login was refused"
+	}
+	return e.Detail
+}
+
+func refuse(reason string) *LoginError { return &LoginError{reason: reason} }
+
+func explain(outcome Outcome, detail string) *LoginError {
+	return &LoginError{Outcome: outcome, Detail: detail, reason: detail}
+}
+
+// TokenVerifier checks OAuth 2 tokens. *oauth.Verifier implements it.
+type TokenVerifier interface {
+	Verify(ctx context.Context, raw string) (*oauth.Token, error)
+}
+
+// Authenticator checks logins. Safe for concurrent use.
+type Authenticator struct {
+	directory *Directory
+	tokens    TokenVerifier
+	catchUp   func(context.Context) error
+	audit     *Audit
+	hasher    *password.Hasher
+	throttle  *throttle.Throttle
+}
+
+// NewAuthenticator returns an Authenticator. tokens is nil if OAuth 2 is not configured. catchUp
+// waits until the local state includes every confirmed change, and fails if there is no leader.
+func NewAuthenticator(d *Directory, tokens TokenVerifier, catchUp func(context.Context) error,
+	audit *Audit) *Authenticator {
+	return &Authenticator{directory: d, tokens: tokens, catchUp: catchUp, audit: audit,
+		hasher: password.NewHasher(), throttle: throttle.New()}
+}
+
+// HashPassword computes the slow hash of a new password.
+func (a *Authenticator) HashPassword(ctx context.Context, secret string) (password.Hash, error) {
+	return a.hasher.Hash(ctx, secret)
+}
+
+// Authenticate checks a login and logs a failure. It may block for a slow hash, the token issuer or
+// the leader.
+func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *LoginError) {
+	if l.Method == ByPassword && a.tokens != nil && oauth.LooksLikeToken(l.Secret) {
+		l.Method = ByToken
+	}
+	var id *Identity
+	var err *LoginError
+	if l.Method == Anonymously {
+		id = &Identity{kind: anonymousClient, local: isLoopback(l.Peer)}
+		if refusal := a.directory.admitAnonymous(id.local); refusal != nil {
+			err = explain(Refused, refusal.Error())
+		}
+	} else {
+		id, err = a.checkCredentials(ctx, l)
+	}
+	if err != nil {
+		a.audit.loginFailed(l, err)
+		return nil, err
+	}
+	return id, nil
+}
+
+// checkCredentials checks a login, unless its source is throttled.
+func (a *Authenticator) checkCredentials(ctx context.Context, l Login) (*Identity, *LoginError) {
+	attempt := throttle.Attempt{Source: l.Peer, User: l.User, Secret: l.Secret}
+	if l.Method == ByToken {
+		attempt.User = "" // the name that accompanies a token proves nothing
+	}
+	admit := func() error {
+		if wait := a.throttle.Admit(attempt); wait > 0 {
+			err := explain(Throttled, "too many failed logins from this address; try again later")
+			err.RetryAfter = wait
+			return err
+		}
+		return nil
+	}
+	if err := admit(); err != nil {
+		return nil, err.(*LoginError)
+	}
+	var id *Identity
+	var err *LoginError
+	if l.Method == ByToken {
+		id, err = a.checkToken(ctx, l.Secret)
+	} else {
+		id, err = a.checkUser(ctx, l, admit)
+	}
+	stale := false
+	if err != nil && err.Outcome == Refused && l.Method != ByToken {
+		id, stale, err = a.recheckUser(ctx, l, admit, err)
+	}
+	switch {
+	case err == nil:
+		a.throttle.Succeeded(attempt)
+	case err.Outcome == Refused:
+		a.throttle.Failed(attempt)
+		if stale {
+			err = explain(Unavailable, "this node cannot check the login because the cluster has no leader")
+		}
+	}
+	return id, err
+}
+
+// recheckUser repeats a refused login after this node has caught up with the leader, because the
+// user or its password may be new. stale reports that the node could not catch up, so that the
+// refusal may be wrong.
+func (a *Authenticator) recheckUser(ctx context.Context, l Login, admit func() error,
+	refusal *LoginError) (id *Identity, stale bool, err *LoginError) {
+	if a.catchUp(ctx) != nil {
+		return nil, l.User != "" && !a.directory.IsDefaultUser(l.User), refusal
+	}
+	id, err = a.checkUser(ctx, l, admit) // the hasher remembers its result for an unchanged hash
+	return id, false, err
+}
+
+func (a *Authenticator) checkToken(ctx context.Context, raw string) (*Identity, *LoginError) {
+	if a.tokens == nil {
+		return nil, explain(Refused, "this node does not accept tokens; set --oauth-issuer")
+	}
+	token, err := a.tokens.Verify(ctx, raw)
+	switch {
+	case errors.Is(err, oauth.ErrUnavailable), err != nil && ctx.Err() != nil:
+		return nil, &LoginError{Outcome: Unavailable, reason: err.Error(),
+			Detail: "this node cannot fetch the token issuer's keys"}
+	case err != nil:
+		return nil, explain(Refused, err.Error())
+	}
+	return &Identity{Name: token.User, kind: tokenUser, token: token}, nil
+}
+
+const wrongPassword = "wrong user name or password"
+
+// checkUser checks a login with a password or a certificate against the local state.
+func (a *Authenticator) checkUser(ctx context.Context, l Login, admit func() error) (*Identity, *LoginError) {
+	d := a.directory
+	id := &Identity{Name: l.User, kind: storedUser, local: isLoopback(l.Peer)}
+	user, stored := d.state.User(l.User)
+	id.number = user.Number
+	switch {
+	case l.Method == ByCertificate && l.User == "":
+		return nil, explain(Refused, "EXTERNAL needs a client certificate that contains a user name")
+	case d.IsDefaultUser(l.User):
+		id.kind = defaultUser
+		if l.Method == ByPassword && !d.IsDefaultPassword(l.Secret) {
+			return nil, refuse(wrongPassword)
+		}
+	case l.Method == ByCertificate && !stored:
+		return nil, refuse("the user named in the client certificate does not exist")
+	case l.Method == ByCertificate:
+	case !d.state.AccessDefaults().UsersCreated && !stored:
+		return nil, refuse(wrongPassword) // there are no user names to hide
+	default:
+		hash := password.Hash{Algorithm: user.Algorithm, Text: user.Hash}
+		if hash.Text == "" {
+			hash = password.Decoy() // take as long as for a user with a password
+		}
+		if err := a.checkPassword(ctx, hash, l.Secret, admit); err != nil {
+			return nil, err
+		}
+		id.hash = user.Hash
+	}
+	if !id.local && slices.Contains(d.settings.LoopbackUsers, l.User) {
+		return nil, refuse("this user may only connect from localhost; see --loopback-users")
+	}
+	return id, nil
+}
+
+func (a *Authenticator) checkPassword(ctx context.Context, hash password.Hash, secret string,
+	admit func() error) *LoginError {
+	matches, err := a.hasher.Verify(ctx, hash, secret, admit)
+	if throttled, ok := errors.AsType[*LoginError](err); ok {
+		return throttled
+	}
+	switch {
+	case err != nil:
+		return explain(Unavailable, "this node is checking too many passwords; try again later")
+	case !matches:
+		return refuse(wrongPassword)
+	}
+	return nil
+}
+
+// constantTimeEqual compares two strings. Its timing reveals nothing about the content of want.
+func constantTimeEqual(given, want string) bool {
+	a, b := sha256.Sum256([]byte(given)), sha256.Sum256([]byte(want))
+	return subtle.ConstantTimeCompare(a[:], b[:]) == 1
+}

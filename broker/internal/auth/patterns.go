@@ -1,0 +1,51 @@
+package auth
+
+import (
+	"cmp"
+	"sync"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// MatchAll is the pattern that grants a permission on everything.
+const MatchAll = ".*"
+
+// maxPatternsCached bounds a patternCache.
+const maxPatternsCached = 4096
+
+// matcher is a compiled permission pattern. The zero value matches nothing.
+type matcher struct {
+	all     bool
+	pattern *fsm.Pattern
+}
+
+var matchAll = matcher{all: true}
+
+func (m matcher) matches(name string) bool {
+	return m.all || m.pattern != nil && m.pattern.MatchString(name)
+}
+
+// patternCache shares compiled patterns between connections.
+type patternCache struct {
+	mu       sync.Mutex
+	compiled map[string]*fsm.Pattern // guarded by mu
+}
+
+// get returns the matcher for a pattern. The empty pattern matches only the empty string, which is
+// not the name of any queue or exchange. A pattern that does not compile matches nothing.
+func (c *patternCache) get(text string) matcher {
+	if text == MatchAll {
+		return matchAll
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pattern, ok := c.compiled[text]
+	if !ok {
+		if c.compiled == nil || len(c.compiled) >= maxPatternsCached {
+			c.compiled = map[string]*fsm.Pattern{}
+		}
+		pattern, _ = fsm.CompilePattern(cmp.Or(text, "^$"))
+		c.compiled[text] = pattern
+	}
+	return matcher{pattern: pattern}
+}
