@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
@@ -73,12 +74,20 @@ type Config struct {
 	// consumer is cancelled. The x-consumer-timeout of the consumer or queue takes precedence. Zero
 	// means no timeout.
 	ConsumerTimeout time.Duration
-	// DefaultUser and DefaultPassword are the only credentials that Login accepts. Both default to
-	// "guest".
+	// DefaultUser and DefaultPassword define an administrator with full access to every vhost, until
+	// that user is changed or deleted through the API. Both default to "guest".
 	DefaultUser, DefaultPassword string
 	// LoopbackUsers may only log in from a loopback address. Nil means "guest"; an empty list
 	// restricts no user.
 	LoopbackUsers []string
+	// Anonymous is where clients may connect from without a login: "any", "loopback" or "none". If
+	// it is "", a cluster that was formed with access control and has a DefaultPassword uses
+	// "loopback", and "none" once it has another user. Other clusters use "any".
+	Anonymous string
+	// StatusLogin restricts metrics and the cluster's state to users with the monitoring tag.
+	StatusLogin bool
+	// Tokens verifies OAuth 2 tokens. If it is nil, none is accepted.
+	Tokens auth.TokenVerifier
 	// ClockError returns an offset that is added to the wall clock, so that tests can simulate
 	// clock jumps. Nil means no offset.
 	ClockError func() time.Duration
@@ -98,7 +107,10 @@ type Broker struct {
 	sockets       atomic.Int64 // open client sockets
 	preHandshake  *connlimit.Set
 	socketWarning ratelog.Limiter // rate-limits warnings about rejected sockets
-	loginWarning  ratelog.Limiter // rate-limits warnings about refused logins
+
+	users  *auth.Directory
+	logins *auth.Authenticator
+	audit  *auth.Audit
 
 	waiting  *connio.Budget // memory budget for requests that wait to run
 	outgoing *connio.Budget // memory budget for data that waits to be written to clients
@@ -140,23 +152,26 @@ func New(c Config) *Broker {
 		c.MaxSockets = defaultSockets
 	}
 	if c.DefaultUser == "" && c.DefaultPassword == "" {
-		c.DefaultUser, c.DefaultPassword = "guest", "guest"
+		c.DefaultUser, c.DefaultPassword = auth.Guest, auth.Guest
 	}
 	if c.LoopbackUsers == nil {
-		c.LoopbackUsers = []string{"guest"}
+		c.LoopbackUsers = []string{auth.Guest}
 	}
 	b := &Broker{
 		config:       c,
 		log:          c.Logger,
 		clock:        proposer.Clock{Offset: c.ClockError},
 		preHandshake: connlimit.New(maxPreHandshake),
-		loginWarning: ratelog.Limiter{Burst: 10},
+		audit:        auth.NewAudit(c.Logger),
 		waiting:      connio.NewBudget(c.MaxInFlight),
 		outgoing:     connio.NewBudget(c.MaxInFlight),
 		replyBacklog: connio.NewBudget(c.ReplyMemory),
 		changed:      make(chan struct{}),
 		repairer:     repair.New(c.Logger),
 	}
+	b.users = auth.NewDirectory(auth.Settings{DefaultUser: c.DefaultUser, DefaultPassword: c.DefaultPassword,
+		LoopbackUsers: c.LoopbackUsers, Anonymous: c.Anonymous})
+	b.logins = auth.NewAuthenticator(b.users, c.Tokens, b.catchUp, b.audit)
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
 	return b
 }
@@ -165,6 +180,7 @@ func New(c Config) *Broker {
 // front end starts.
 func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	b.node, b.machine = node, machine
+	b.users.Attach(machine)
 	b.repairer.Attach(node, machine)
 	b.flow.Attach(node)
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -51,8 +52,9 @@ type Cause uint8
 
 // The causes of a Cancellation.
 const (
-	QueueGone  Cause = iota + 1 // the queue was deleted
-	AckTimeout                  // a delivery was not settled in time and has been requeued
+	QueueGone   Cause = iota + 1 // the queue was deleted
+	AckTimeout                   // a delivery was not settled in time and has been requeued
+	ReadRevoked                  // the user may no longer read the queue
 )
 
 // Channel is the protocol-independent part of a client channel: its delivery tags, prefetch counts
@@ -100,6 +102,9 @@ func (ch *Channel) Qos(count uint32, perChannel bool) {
 // requeued.
 func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 	answer func(*Delivery, uint64)) (found bool, err error) {
+	if err := ch.session.permitQueue(auth.Read, queue); err != nil {
+		return false, err
+	}
 	s := ch.session
 	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return false, err

@@ -52,8 +52,11 @@ func (s *Session) row() ConnectionRow {
 }
 
 // Connections lists the connections of all vhosts whose client name or address contains filter.
+// Without the monitoring tag, a user sees only its own.
 func (s *Session) Connections(filter string) []ConnectionRow {
-	return s.leadership.connections(func(c *Client) bool { return contains(c.Name, filter) || contains(c.Peer, filter) })
+	return s.leadership.connections(func(c *Client) bool {
+		return (contains(c.Name, filter) || contains(c.Peer, filter)) && s.access().SeesConnectionsOf(c.User)
+	})
 }
 
 // Connections lists all connections of the cluster. It fails with NotLeader or NoLeader if this
@@ -174,8 +177,9 @@ type ConsumerRow struct {
 // Consumers lists the consumers in the session's vhost whose tag or queue name contains filter,
 // sorted by queue and tag.
 func (s *Session) Consumers(filter string) []ConsumerRow {
+	viewer := s.access()
 	return s.leadership.consumers(func(other *Session, c *consumer) bool {
-		return other.Vhost.Number == s.Vhost.Number &&
+		return other.Vhost.Number == s.Vhost.Number && viewer.Sees(c.Dispatcher.Queue().Name) &&
 			(contains(c.tag, filter) || contains(c.Dispatcher.Queue().Name, filter))
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -59,6 +60,7 @@ type consumer struct {
 	channel   *Channel
 	timeout   time.Duration // acknowledgement timeout; 0 for none
 	arguments []byte
+	joined    bool // the dispatcher has accepted the consumer; guarded by the channel's mu
 }
 
 // Writable implements dispatch.Sink.
@@ -105,6 +107,9 @@ func (l *leadership) joinError(d *dispatch.Dispatcher, err error) error {
 // tag before the first delivery. A duplicate tag or too many consumers fail with NotAllowed, which
 // closes an AMQP connection.
 func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag string)) error {
+	if err := ch.session.permitQueue(auth.Read, want.Queue); err != nil {
+		return err
+	}
 	tag := want.Tag
 	if tag == "" {
 		tag = generateName("amq.ctag-")
@@ -152,9 +157,12 @@ func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag 
 	}
 	ch.mu.Lock()
 	gone := ch.closed
+	c.joined = true
 	ch.mu.Unlock()
 	if gone { // Close ran during Join and could not remove the consumer from the dispatcher.
 		ch.session.leave(c)
+	} else if !ch.session.access().Allows(auth.Read, want.Queue) { // revoked during Join
+		ch.revoke(c, true)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (l *leadership) raiseFeatureLevel(ctx context.Context) error {
 		}
 		b.log.Info("raised the cluster feature level", "feature_level", level)
 	}
-	return nil
+	return l.markNewCluster(ctx)
 }
 
 // commonFeatureLevel returns the highest level that all members allow, non-voters included. A

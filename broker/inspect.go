@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -11,11 +12,18 @@ import (
 // to any client before Inspect returned. Safe for concurrent use.
 type Inspection struct {
 	leadership *leadership
+	viewer     *auth.Principal
 }
 
 // Inspect verifies that this node is still the leader and returns an Inspection. It fails with
 // NotLeader or NoLeader if this node is not serving.
 func (b *Broker) Inspect(ctx context.Context) (*Inspection, error) {
+	return b.InspectAs(ctx, auth.Embedded(""))
+}
+
+// InspectAs is Inspect for a client that has logged in. It fails with AccessRefused unless the user
+// has a management tag.
+func (b *Broker) InspectAs(ctx context.Context, id *auth.Identity) (*Inspection, error) {
 	l := b.serving()
 	if l == nil {
 		return nil, b.refusal()
@@ -23,7 +31,14 @@ func (b *Broker) Inspect(ctx context.Context) (*Inspection, error) {
 	if err := l.verify(ctx); err != nil {
 		return nil, err
 	}
-	return &Inspection{l}, nil
+	viewer, err := b.Principal(id)
+	if err != nil {
+		return nil, err
+	}
+	if err := require(viewer, auth.Management); err != nil {
+		return nil, err
+	}
+	return &Inspection{l, viewer}, nil
 }
 
 // Vhosts lists the vhosts, sorted by name.
@@ -88,7 +103,12 @@ func (i *Inspection) Owner(q fsm.QueueInfo) string {
 // it is not listed, and CloseSession cannot end it. vhost may be "" for requests that need none.
 // The caller should close the session promptly.
 func (b *Broker) Operate(client Client, vhost string) (*Session, error) {
-	return b.open(client, vhost, discardReceiver{}, true)
+	return b.OperateAs(auth.Embedded(client.User), client, vhost)
+}
+
+// OperateAs is Operate for a client that has logged in. The session enforces the user's permissions.
+func (b *Broker) OperateAs(id *auth.Identity, client Client, vhost string) (*Session, error) {
+	return b.open(id, client, vhost, discardReceiver{}, operatorSession)
 }
 
 // discardReceiver is the Receiver of operator sessions. It accepts no deliveries.
@@ -100,7 +120,7 @@ func (discardReceiver) Full() bool             { return false }
 func (discardReceiver) Cancelled(Cancellation) {}
 
 // The Session methods that list objects return them sorted, restricted to names that contain the
-// filter. They first wait until the state reflects everything confirmed to any client.
+// filter and that the user may see. They first wait until the state reflects everything confirmed to any client.
 
 // Vhosts lists the vhosts whose name contains filter.
 func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, error) {
@@ -108,12 +128,19 @@ func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, e
 		return nil, err
 	}
 	list := s.leadership.broker.machine.Vhosts()
-	return slices.DeleteFunc(list, func(v fsm.VhostInfo) bool { return !contains(v.Name, filter) }), nil
+	return slices.DeleteFunc(list, func(v fsm.VhostInfo) bool {
+		return !contains(v.Name, filter) || !s.access().SeesVhost(v)
+	}), nil
 }
 
 // QueuesOf returns the queues of any vhost with their message counts, for computing totals.
 func (s *Session) QueuesOf(vhost fsm.VhostInfo) []fsm.QueueInfo {
-	return s.leadership.broker.machine.Queues(vhost.Number)
+	queues, viewer := s.leadership.broker.machine.Queues(vhost.Number), s.access().Principal
+	if viewer.Is(auth.Monitoring) {
+		return queues
+	}
+	there := viewer.Access(vhost)
+	return slices.DeleteFunc(queues, func(q fsm.QueueInfo) bool { return !there.Sees(q.Name) })
 }
 
 // Exchanges lists the exchanges in the session's vhost whose name contains filter.
@@ -122,7 +149,9 @@ func (s *Session) Exchanges(ctx context.Context, filter string) ([]fsm.ExchangeI
 		return nil, err
 	}
 	list := s.leadership.broker.machine.Exchanges(s.Vhost.Number)
-	return slices.DeleteFunc(list, func(e fsm.ExchangeInfo) bool { return !contains(e.Name, filter) }), nil
+	return slices.DeleteFunc(list, func(e fsm.ExchangeInfo) bool {
+		return !contains(e.Name, filter) || !s.access().Sees(auth.ExchangeName(e.Name))
+	}), nil
 }
 
 // QueueRow describes a queue, including the figures that only the leader knows. Held is the number
@@ -140,7 +169,7 @@ func (s *Session) Queues(ctx context.Context, filter string) ([]QueueRow, error)
 	}
 	var rows []QueueRow
 	for _, q := range s.leadership.broker.machine.Queues(s.Vhost.Number) {
-		if contains(q.Name, filter) {
+		if contains(q.Name, filter) && s.access().Sees(q.Name) {
 			rows = append(rows, s.leadership.queueRow(q))
 		}
 	}
@@ -164,7 +193,8 @@ func (s *Session) Bindings(ctx context.Context, filter string) ([]fsm.BindingInf
 	}
 	list := s.leadership.broker.machine.Bindings(s.Vhost.Number)
 	return slices.DeleteFunc(list, func(b fsm.BindingInfo) bool {
-		return !contains(b.Source, filter) && !contains(b.Destination, filter) && !contains(b.Key, filter)
+		return !contains(b.Source, filter) && !contains(b.Destination, filter) && !contains(b.Key, filter) ||
+			!s.access().Sees(auth.ExchangeName(b.Source)) || !s.access().Sees(b.Destination)
 	}), nil
 }
 

@@ -130,9 +130,14 @@ func (l *leadership) newSweeper() *sweep.Sweeper {
 	})
 }
 
-// beforeResults puts the rate and length limits that a log entry changed into effect, before the
-// client that set them is answered.
+// beforeResults puts the permissions, rate limits and length limits that a log entry changed into
+// effect, before the client that set them is answered.
 func (l *leadership) beforeResults(a *fsm.Applied) {
+	if a.Access {
+		for _, s := range l.listSessions() {
+			s.refreshAccess()
+		}
+	}
 	if a.Resources {
 		l.updateRateLimits()
 	}

@@ -9,7 +9,8 @@ import (
 
 // maintain runs the leader's periodic tasks until ctx ends. It records new boot IDs (rule 13),
 // starts audits (rule 15), deletes abandoned auto-delete queues (rule 12) and unused x-expires
-// queues, enforces acknowledgement timeouts, closes stalled connections and frees idle buffers.
+// queues, enforces acknowledgement timeouts and token expiry, closes stalled connections and frees
+// idle buffers.
 func (l *leadership) maintain(ctx context.Context) {
 	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
@@ -40,6 +41,7 @@ func (l *leadership) maintain(ctx context.Context) {
 		l.endStalled(sessions)
 		for _, s := range sessions {
 			s.submissions.Trim()
+			s.checkExpiry()
 		}
 		if time.Since(auditedAt) >= l.broker.config.AuditEvery {
 			auditedAt = time.Now()

@@ -65,6 +65,17 @@ type Moved struct {
 // would reach no queue stay where they are. Messages keep their order, but their delivery count and
 // TTL start afresh.
 func (s *Session) Move(ctx context.Context, m Move) (*Moved, error) {
+	moved, err := s.move(ctx, m)
+	if !m.DryRun && (err != nil || moved.Moved > 0) {
+		s.auditMove(&m, moved, err)
+	}
+	return moved, err
+}
+
+func (s *Session) move(ctx context.Context, m Move) (*Moved, error) {
+	if err := s.permitMove(&m); err != nil {
+		return nil, err
+	}
 	if err := m.check(); err != nil {
 		return nil, err
 	}
@@ -302,6 +313,11 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 			return moved, "NOT_FOUND - a message has no x-first-death-queue header, so its origin is unknown"
 		}
 		p.Exchange, p.RoutingKey, p.Properties = first.exchange, first.keyOr(k.RoutingKey), fsm.StripBCC(p.Properties)
+	}
+	if m.Target == TargetExchange || m.Target == TargetFirstExchange {
+		if err := m.session.permitRouting(p.Exchange, p.RoutingKey, p.Properties); err != nil {
+			return moved, err.Error()
+		}
 	}
 	return moved, ""
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -48,7 +49,7 @@ func (s MessageState) String() string {
 // Holder identifies the recipient of an unacknowledged message.
 type Holder struct {
 	Connection  string // Session.Name of the connection
-	Client      Client
+	Client      Client // zero if the caller may not see that user's connections
 	Channel     uint32
 	ConsumerTag string // "" for a get
 	Since       int64  // time of delivery, in Unix milliseconds
@@ -77,6 +78,9 @@ type Peeked struct {
 // may have left the queue since. Peek scans a bounded number of messages, so with a filter it may
 // return fewer than the limit, or none, while Next is not 0.
 func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
+	if err := s.permitQueue(auth.Read, p.Queue); err != nil {
+		return nil, err
+	}
 	if err := p.Filter.check(); err != nil {
 		return nil, err
 	}
@@ -120,6 +124,11 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 		}
 	}
 	s.leadership.findHolders(info.Number, r.out.Messages)
+	for _, m := range r.out.Messages {
+		if m.Holder != nil && !s.access().SeesConnectionsOf(m.Holder.Client.User) {
+			m.Holder.Client = Client{}
+		}
+	}
 	return r.out, ctx.Err()
 }
 

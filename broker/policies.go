@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
@@ -13,6 +14,10 @@ import (
 // PutPolicy creates or replaces a policy in the session's vhost (see fsm.PutPolicy) and reports
 // whether it was created. The policy applies to existing objects by the time PutPolicy returns.
 func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool, err error) {
+	defer s.auditPolicy("put", p.Operator, p.Name, &err)
+	if err := s.permitPolicy(p.Operator); err != nil {
+		return false, err
+	}
 	p.Vhost = s.Vhost.Number
 	if r := s.leadership.broker.machine.Check(&p); r.Code != fsm.OK {
 		return false, resultError(r)
@@ -23,8 +28,12 @@ func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool,
 
 // DeletePolicy removes a policy from the session's vhost. It fails with NotFound if there is none
 // of that name.
-func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) error {
-	_, err := s.changePolicies(ctx, fsm.DeletePolicy{Vhost: s.Vhost.Number, Operator: operator, Name: name})
+func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) (err error) {
+	defer s.auditPolicy("delete", operator, name, &err)
+	if err := s.permitPolicy(operator); err != nil {
+		return err
+	}
+	_, err = s.changePolicies(ctx, fsm.DeletePolicy{Vhost: s.Vhost.Number, Operator: operator, Name: name})
 	return err
 }
 
@@ -94,6 +103,9 @@ func (l *leadership) allDispatchers() []*dispatch.Dispatcher {
 // Policies lists the policies in the session's vhost whose name contains filter, in order of
 // precedence.
 func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([]fsm.PolicyInfo, error) {
+	if err := s.require(auth.Management); err != nil {
+		return nil, err
+	}
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}

@@ -43,6 +43,11 @@ func (s *Session) Publish(ctx context.Context, messages []Publication, done Comp
 // Submit is Publish for messages that LetIn has already admitted. It does not wait for alarms or
 // rate limits.
 func (s *Session) Submit(ctx context.Context, messages []Publication, done Completer) error {
+	for i := range messages {
+		if err := s.PermitPublish(&messages[i]); err != nil {
+			return err
+		}
+	}
 	scratch := submissionPool.Get().(*[]proposer.Submission)
 	subs := append((*scratch)[:0], make([]proposer.Submission, len(messages))...)
 	defer func() {

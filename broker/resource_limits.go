@@ -2,17 +2,24 @@ package broker
 
 import (
 	"context"
+	"log/slog"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
 )
 
 // PutLimit sets or clears a limit of the session's vhost or, if c.User is set, of a user (see
 // fsm.PutLimit). Existing objects and connections are not affected.
-func (s *Session) PutLimit(ctx context.Context, c fsm.PutLimit) error {
+func (s *Session) PutLimit(ctx context.Context, c fsm.PutLimit) (err error) {
+	defer s.audit("limit.put", &err, slog.String("vhost", s.Vhost.Name), slog.String("for_user", c.User),
+		slog.String("name", c.Name), slog.Int64("value", c.Value))
+	if err := s.require(auth.Administrator); err != nil {
+		return err
+	}
 	if c.User == "" {
 		c.Vhost = s.Vhost.Number
 	}
-	_, err := s.submissions.Call(ctx, c)
+	_, err = s.submissions.Call(ctx, c)
 	return err
 }
 
@@ -22,21 +29,23 @@ type LimitRow struct {
 	Value             int64
 }
 
-// Limits lists the limits of all vhosts and users whose name contains filter.
+// Limits lists the limits of the vhosts and users whose name contains filter. Only an administrator
+// sees those of other users and of their vhosts.
 func (s *Session) Limits(ctx context.Context, filter string) (rows []LimitRow, err error) {
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	machine := s.leadership.broker.machine
+	machine, viewer := s.leadership.broker.machine, s.access()
+	all := viewer.Is(auth.Administrator)
 	for _, v := range machine.Vhosts() {
-		if contains(v.Name, filter) {
+		if contains(v.Name, filter) && (all || viewer.HasVhost(v)) {
 			for name, n := range machine.VhostLimits(v.Number).All {
 				rows = append(rows, LimitRow{Vhost: v.Name, Name: name, Value: n})
 			}
 		}
 	}
 	for _, user := range machine.LimitedUsers() {
-		if contains(user, filter) {
+		if contains(user, filter) && (all || user == viewer.Name) {
 			for name, n := range machine.UserLimits(user).All {
 				rows = append(rows, LimitRow{User: user, Name: name, Value: n})
 			}

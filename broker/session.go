@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
@@ -18,12 +19,13 @@ import (
 
 // Client describes the client of a session.
 type Client struct {
-	Name      string // the name that the client supplied
-	Peer      string // the client's address, as HOST:PORT
-	Local     string // the address that the client connected to
-	User      string
-	Protocol  string
-	Mechanism string // the authentication mechanism
+	Name        string // the name that the client supplied
+	Peer        string // the client's address, as HOST:PORT
+	Local       string // the address that the client connected to
+	User        string
+	Protocol    string
+	Mechanism   string // the authentication mechanism
+	TLS, Cipher string // the TLS version and cipher suite; "" without TLS
 
 	Properties []byte // AMQP client properties: a field table without its length prefix
 	ChannelMax uint16 // negotiated, as are FrameMax and Heartbeat; 0 if the protocol has no such setting
@@ -48,6 +50,7 @@ type Session struct {
 	blocked     atomic.Int32  // publishes blocked by an alarm
 	rateLimited atomic.Int32  // publishes waiting for a rate limit
 	exchanges   exchangeCache
+	rights      rights
 
 	consumers   atomic.Int64  // consumers on all channels
 	moveUploads atomic.Uint64 // counter that numbers the large bodies uploaded by Move
@@ -66,13 +69,35 @@ type Session struct {
 	autoAcked uint64
 }
 
-// Open starts a session in a vhost. It fails with NotLeader or NoLeader if this node is not
+// Open starts a session in a vhost, with full access and without a login. It is for programs that
+// embed the broker; front ends call OpenAs. It fails with NotLeader or NoLeader if this node is not
 // serving.
 func (b *Broker) Open(client Client, vhost string, r Receiver) (*Session, error) {
-	return b.open(client, vhost, r, false)
+	return b.open(auth.Embedded(client.User), client, vhost, r, clientSession)
 }
 
-func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*Session, error) {
+// OpenAs is Open for a client that has logged in. The session enforces the user's permissions.
+func (b *Broker) OpenAs(id *auth.Identity, client Client, vhost string, r Receiver) (*Session, error) {
+	return b.open(id, client, vhost, r, clientSession)
+}
+
+// OpenWithoutVhost is OpenAs for requests that need no vhost. The user needs a management tag.
+func (b *Broker) OpenWithoutVhost(id *auth.Identity, client Client, r Receiver) (*Session, error) {
+	return b.open(id, client, "", r, managingSession)
+}
+
+// sessionKind is the purpose of a session.
+type sessionKind uint8
+
+const (
+	clientSession   sessionKind = iota
+	managingSession             // a client connection without a vhost
+	operatorSession             // see Operate
+)
+
+func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver, kind sessionKind) (*Session, error) {
+	operator := kind == operatorSession
+	client.User = id.Name
 	l := b.serving()
 	if l == nil {
 		return nil, b.refusal()
@@ -86,9 +111,12 @@ func (b *Broker) open(client Client, vhost string, r Receiver, operator bool) (*
 		return nil, b.refusal()
 	}
 	var ok bool
-	// Look up the vhost under mu, so that a concurrent DeleteVhost sees the session.
-	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && !(operator && vhost == "") {
+	// Look up the vhost and the permissions under mu, so that a concurrent change sees the session.
+	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && (kind == clientSession || vhost != "") {
 		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - vhost %s not found", vhost)
+	}
+	if err := s.grantAccess(id); err != nil {
+		return nil, err
 	}
 	if len(l.sessions) >= maxSessions {
 		return nil, errorf(Overloaded, "OVERLOADED - this node serves at most %d connections", maxSessions)

@@ -42,6 +42,10 @@ func (l *leadership) begin(ctx context.Context) error {
 		}
 	}
 	if id := b.node.ClusterID(); b.machine.ClusterID() == "" && id != "" {
+		b.users.SetFounder()
+		if err := l.markNewCluster(ctx); err != nil {
+			return fmt.Errorf("mark the cluster as new: %w", err)
+		}
 		if _, err := l.system.Call(ctx, fsm.FoundCluster{ID: id}); err != nil {
 			return fmt.Errorf("write the cluster id: %w", err)
 		}

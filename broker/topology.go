@@ -3,9 +3,11 @@ package broker
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -26,6 +28,9 @@ type Queue struct {
 
 // DeclareExchange creates an exchange. It also succeeds if an equivalent one exists.
 func (s *Session) DeclareExchange(ctx context.Context, e Exchange) error {
+	if err := s.permitExchangeDeclaration(&e); err != nil {
+		return err
+	}
 	c := fsm.PutExchange{Vhost: s.Vhost.Number, Name: e.Name, Type: e.Kind, Durable: e.Durable,
 		AutoDelete: e.AutoDelete, Internal: e.Internal, Arguments: e.Arguments}
 	_, err := s.submissions.Call(ctx, c)
@@ -83,8 +88,12 @@ func (s *Session) readBarrier(ctx context.Context) error {
 }
 
 // DeleteExchange removes an exchange.
-func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool) error {
-	_, err := s.submissions.Call(ctx, fsm.DeleteExchange{Vhost: s.Vhost.Number, Name: name, IfUnused: ifUnused})
+func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool) (err error) {
+	defer s.auditRemoval("exchange.delete", name, &err)
+	if err := s.permitExchange(auth.Configure, name); err != nil {
+		return err
+	}
+	_, err = s.submissions.Call(ctx, fsm.DeleteExchange{Vhost: s.Vhost.Number, Name: name, IfUnused: ifUnused})
 	return err
 }
 
@@ -106,6 +115,9 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	} else if strings.HasPrefix(q.Name, "amq.") {
 		return QueueState{}, errorf(fsm.AccessRefused,
 			"ACCESS_REFUSED - queue name '%s' contains reserved prefix 'amq.*'", q.Name)
+	}
+	if err := s.permitQueueDeclaration(&q); err != nil {
+		return QueueState{}, err
 	}
 	if q.Exclusive {
 		s.markOwner()
@@ -187,7 +199,11 @@ func (s *Session) renewLease(ctx context.Context, name string) error {
 
 // DeleteQueue deletes a queue and returns the number of ready messages that it had. Deleting a
 // queue that does not exist is not an error.
-func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (uint64, error) {
+func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (_ uint64, err error) {
+	defer s.auditRemoval("queue.delete", name, &err)
+	if err := s.permitQueue(auth.Configure, name); err != nil {
+		return 0, err
+	}
 	if err := s.Settled(ctx); err != nil {
 		return 0, err
 	}
@@ -211,7 +227,11 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 }
 
 // Purge removes the ready messages of a queue and returns their number.
-func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
+func (s *Session) Purge(ctx context.Context, name string) (_ uint64, err error) {
+	defer s.auditRemoval("queue.purge", name, &err)
+	if err := s.permitQueue(auth.Read, name); err != nil {
+		return 0, err
+	}
 	if err := s.Settled(ctx); err != nil {
 		return 0, err
 	}
@@ -252,6 +272,9 @@ type Binding struct {
 
 // Bind creates a binding.
 func (s *Session) Bind(ctx context.Context, b Binding) error {
+	if err := s.permitBinding(&b); err != nil {
+		return err
+	}
 	if err := b.check(); err != nil {
 		return err
 	}
@@ -274,6 +297,9 @@ func (b *Binding) check() error {
 
 // Unbind removes a binding.
 func (s *Session) Unbind(ctx context.Context, b Binding) error {
+	if err := s.permitBinding(&b); err != nil {
+		return err
+	}
 	if err := b.check(); err != nil {
 		return err
 	}
@@ -282,24 +308,45 @@ func (s *Session) Unbind(ctx context.Context, b Binding) error {
 	return err
 }
 
-// PutVhost creates a virtual host.
-func (s *Session) PutVhost(ctx context.Context, name string) error {
+// PutVhost creates a virtual host. A stored user who creates one gets full access to it.
+func (s *Session) PutVhost(ctx context.Context, name string) (err error) {
+	defer s.audit("vhost.put", &err, slog.String("vhost", name))
+	if err := s.require(auth.Administrator); err != nil {
+		return err
+	}
 	if name == "" || len(name) > fsm.MaxNameBytes {
 		return errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - a vhost name must have 1 to %d bytes, got %d", fsm.MaxNameBytes, len(name))
 	}
-	_, err := s.submissions.Call(ctx, fsm.PutVhost{Name: name})
+	machine := s.leadership.broker.machine
+	_, existed := machine.Vhost(name)
+	if _, err := s.submissions.Call(ctx, fsm.PutVhost{Name: name}); err != nil {
+		return err
+	}
+	v, _ := machine.Vhost(name)
+	if user := s.access(); !existed && user.IsStored() {
+		_, err = s.submissions.Call(ctx, fsm.PutPermission{Vhost: v.Number, User: user.Name,
+			Configure: auth.MatchAll, Write: auth.MatchAll, Read: auth.MatchAll})
+	}
 	return err
 }
 
 // DeleteVhost deletes a virtual host with its contents and ends its sessions, possibly including
 // this one. answer is called after the deletion and before the sessions end.
-func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) error {
-	info, found := s.leadership.broker.machine.Vhost(name)
-	if _, err := s.submissions.Call(ctx, fsm.DeleteVhost{Name: name}); err != nil {
+func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (err error) {
+	defer s.audit("vhost.delete", &err, slog.String("vhost", name))
+	if err := s.require(auth.Administrator); err != nil {
 		return err
 	}
-	answer()
+	info, found := s.leadership.broker.machine.Vhost(name)
+	s.Answering(func() {
+		if _, err = s.submissions.Call(ctx, fsm.DeleteVhost{Name: name}); err == nil {
+			answer()
+		}
+	})
+	if err != nil {
+		return err
+	}
 	if found {
 		s.leadership.endSessions(fmt.Sprintf("vhost '%s' is deleted", name),
 			func(other *Session) bool { return other.Vhost.Number == info.Number })

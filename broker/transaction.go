@@ -148,6 +148,11 @@ func (ch *Channel) collect(t *transaction, operations []Operation) error {
 	for i := range operations {
 		o := &operations[i]
 		t.first[i] = len(t.command.Operations)
+		if !o.Settle {
+			if err := s.PermitPublish(&o.Publication); err != nil {
+				return err
+			}
+		}
 		switch {
 		case o.Settle:
 			if err := ch.collectSettle(t, o); err != nil {

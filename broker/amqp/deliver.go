@@ -52,6 +52,9 @@ func (n *connection) Cancelled(cancelled broker.Cancellation) {
 		if !c.deferCancel(cancelled.ConsumerTag) {
 			c.send(&amqp091.BasicCancel{ConsumerTag: cancelled.ConsumerTag, NoWait: true})
 		}
+	case cancelled.Cause == broker.ReadRevoked:
+		c.failAsync(amqp091.Errorf(amqp091.AccessRefused, 0, "user '%s' may no longer read the queue of consumer '%s'",
+			n.peer.identity.Name, cancelled.ConsumerTag))
 	case cancelled.Cause == broker.AckTimeout:
 		c.failAsync(amqp091.Errorf(amqp091.PreconditionFailed, 0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
 			"This timeout value can be configured, see consumers doc guide to learn more", c.number, cancelled.Timeout.Milliseconds()))

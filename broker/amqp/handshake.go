@@ -1,11 +1,12 @@
 package amqp
 
 import (
-	"bytes"
 	"fmt"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -17,15 +18,9 @@ const (
 	compatibleVersion = "3.13.7"
 )
 
-// The supported SASL mechanisms.
-const (
-	mechanismPlain    = "PLAIN"
-	mechanismAMQPlain = "AMQPLAIN"
-)
-
 // clientInfo holds the identity and capabilities that a client announced in the handshake.
 type clientInfo struct {
-	user               string
+	identity           *auth.Identity
 	mechanism          string
 	name               string
 	properties         []byte // client properties, as an encoded field table
@@ -92,7 +87,7 @@ func (n *connection) startMethod(minor byte) *amqp091.ConnectionStart {
 	if err != nil { // for example, a cluster name that cannot be encoded
 		n.server.log.Error("failed to encode AMQP server properties; sending none", "error", err)
 	}
-	return &amqp091.ConnectionStart{VersionMinor: minor, ServerProperties: table, Mechanisms: mechanismPlain + " " + mechanismAMQPlain, Locales: "en_US"}
+	return &amqp091.ConnectionStart{VersionMinor: minor, ServerProperties: table, Mechanisms: n.mechanisms(), Locales: "en_US"}
 }
 
 // readHandshakeMethod reads the next frame other than a heartbeat. It returns ID 0 unless that
@@ -122,56 +117,6 @@ func (n *connection) rejectUnexpected(id amqp091.MethodID, state string) *closur
 	n.server.broker.Refused()
 	n.server.handshakeWarning.Warn(n.server.log, "rejected AMQP connection: unexpected frame during handshake", "peer", n.peerAddr(), "state", state, "method", id.String())
 	return &closure{delay: rejectDelay}
-}
-
-// login handles connection.start-ok: it authenticates the client and sends connection.tune.
-func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
-	var m amqp091.ConnectionStartOk
-	if id != m.ID() {
-		return n.rejectUnexpected(id, "starting")
-	}
-	if err := m.Decode(args); err != nil {
-		return n.closureFor(err)
-	}
-	n.peer.parseProperties(m.ClientProperties)
-	user, password, ok := parseCredentials(m.Mechanism, []byte(m.Response))
-	if !ok {
-		n.server.broker.Refused()
-		n.server.handshakeWarning.Warn(n.server.log, "rejected AMQP connection: unsupported SASL mechanism or malformed credentials", "peer", n.peerAddr(), "mechanism", amqp091.ShortText(m.Mechanism))
-		return &closure{delay: rejectDelay}
-	}
-	if err := n.server.broker.Login(user, password, n.conn.RemoteAddr()); err != nil {
-		return n.rejectLogin(m.Mechanism)
-	}
-	n.peer.user, n.peer.mechanism = user, m.Mechanism
-	c := &n.server.config
-	n.send(0, &amqp091.ConnectionTune{ChannelMax: c.ChannelMax, FrameMax: c.FrameMax, Heartbeat: c.Heartbeat})
-	return nil
-}
-
-// rejectLogin reports a failed login to a client that supports authentication_failure_close. The
-// socket is closed after a delay, to slow down password guessing.
-func (n *connection) rejectLogin(mechanism string) *closure {
-	n.server.broker.Refused()
-	if n.peer.loginFailureNotify {
-		n.send(0, &amqp091.ConnectionClose{ReplyCode: uint16(amqp091.AccessRefused),
-			ReplyText: "ACCESS_REFUSED - Login was refused using authentication mechanism " + mechanism + ". For details see the broker logfile."})
-	}
-	return &closure{delay: rejectDelay}
-}
-
-// parseCredentials extracts the user and password from a SASL response.
-func parseCredentials(mechanism string, response []byte) (user, password string, ok bool) {
-	switch mechanism {
-	case mechanismPlain:
-		parts := bytes.Split(response, []byte{0})
-		if len(parts) == 3 && len(parts[0]) == 0 {
-			return string(parts[1]), string(parts[2]), true
-		}
-	case mechanismAMQPlain:
-		return parseAMQPlain(response)
-	}
-	return "", "", false
 }
 
 // tune handles connection.tune-ok: it validates and applies the negotiated limits.
@@ -231,9 +176,12 @@ func (n *connection) open(id amqp091.MethodID, args []byte) *closure {
 	if err := m.Decode(args); err != nil {
 		return n.closureFor(err)
 	}
-	c := broker.Client{Name: n.peer.name, Peer: n.peerAddr(), Local: n.conn.LocalAddr().String(), User: n.peer.user, Protocol: "AMQP 0-9-1",
+	c := broker.Client{Name: n.peer.name, Peer: n.peerAddr(), Local: n.conn.LocalAddr().String(), Protocol: "AMQP 0-9-1",
 		Mechanism: n.peer.mechanism, Properties: n.peer.properties, ChannelMax: uint16(n.channelMax), FrameMax: n.frameMax, Heartbeat: n.heartbeat}
-	s, err := n.server.broker.Open(c, m.VirtualHost, n)
+	if secure := netio.TLSOf(n.conn); secure != nil {
+		c.TLS, c.Cipher = secure.Version, secure.Cipher
+	}
+	s, err := n.server.broker.OpenAs(n.peer.identity, c, m.VirtualHost, n)
 	if err != nil {
 		return &closure{exception: exceptionOf(err, id)}
 	}
@@ -259,23 +207,4 @@ func (c *clientInfo) parseProperties(properties amqp091.Table) {
 	}
 	c.cancelNotify, c.blockedNotify = supports("consumer_cancel_notify"), supports("connection.blocked")
 	c.loginFailureNotify = supports("authentication_failure_close")
-}
-
-// parseAMQPlain parses an AMQPLAIN response, which is a field table without its length prefix.
-func parseAMQPlain(response []byte) (user, password string, ok bool) {
-	t := amqp091.Table(response)
-	if t.Check() != nil {
-		return "", "", false
-	}
-	text := func(name string) (string, bool) {
-		v, _ := t.Lookup(name)
-		if v.Tag == 'x' {
-			v.Tag = 'S'
-		}
-		b, ok := v.Text()
-		return string(b), ok
-	}
-	user, ok = text("LOGIN")
-	password, has := text("PASSWORD")
-	return user, password, ok && has
 }

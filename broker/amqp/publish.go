@@ -128,10 +128,13 @@ func (n *connection) flush() {
 	}
 }
 
-// preparePublish checks a message's exchange and properties and fills in the direct reply-to
-// address. A returned exception closes the channel.
+// preparePublish checks a message's permissions, exchange and properties, and fills in the direct
+// reply-to address. A returned exception closes the channel.
 func (c *channel) preparePublish(p *broker.Publication) *amqp091.Error {
 	n := c.connection
+	if err := n.session.PermitPublish(p); err != nil {
+		return exceptionOf(err, amqp091.BasicPublishID)
+	}
 	e, ok := n.session.FindExchange(p.Exchange)
 	switch {
 	case !ok:
@@ -154,9 +157,6 @@ func (c *channel) preparePublish(p *broker.Publication) *amqp091.Error {
 	}
 	if r := fsm.CheckProperties(p.Properties); r.Code != fsm.OK {
 		return exceptionOfCode(r.Code, r.Message, amqp091.BasicPublishID)
-	}
-	if user, ok := properties.Value(amqp091.PropertyUserID); ok && string(user) != n.peer.user {
-		return refuse(amqp091.PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", user, n.peer.user)
 	}
 	return nil
 }

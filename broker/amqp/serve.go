@@ -52,7 +52,10 @@ func (n *connection) serveConnection(id amqp091.MethodID, args []byte) error {
 		if err := m.Decode(args); err != nil {
 			return err
 		}
-		n.send(0, &amqp091.ConnectionUpdateSecretOk{}) // a no-op: Warren's credentials do not expire
+		if err := n.session.UpdateSecret(n.context, m.NewSecret); err != nil {
+			return exceptionOf(err, id)
+		}
+		n.send(0, &amqp091.ConnectionUpdateSecretOk{})
 		return nil
 	}
 	if !id.Known() {

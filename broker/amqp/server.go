@@ -45,8 +45,8 @@ const (
 	maxWarnings = 10
 	minFrameMax = 4096
 	// handshakeFrameMax is the frame size limit in bytes until frame_max has been negotiated. It is
-	// large enough for a long login token.
-	handshakeFrameMax = 16 << 10
+	// large enough for a token of 32 KiB.
+	handshakeFrameMax = 36 << 10
 	// maxBody is the body size in bytes above which a message is a frame error, regardless of
 	// Config.MaxMessage.
 	maxBody = 512 << 20

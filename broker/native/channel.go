@@ -85,15 +85,19 @@ const maxPending = 256
 // A batch that has to wait takes only one slot in the channel's bounded request queue. An invalid
 // publish is rejected without affecting the rest of the batch.
 func (n *connection) publish(c *channel, p *native.Publish, bytes int) {
-	if err := checkPublish(n.user, p.Exchange, p.RoutingKey, p.Properties, p.Body, p.Upload); err != nil {
+	m := broker.Publication{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: p.Body, Upload: p.Upload,
+		Producer: p.Producer, Sequence: p.Sequence, Token: p.RID}
+	err := checkPublish(p.Exchange, p.RoutingKey, p.Properties, p.Body, p.Upload)
+	if err == nil {
+		err = n.session.PermitPublish(&m)
+	}
+	if err != nil {
 		if p.Upload != 0 {
 			c.requests.Do(0, func() { n.session.DropUpload(p.Upload) }) // queued so that it runs after the body's queued parts
 		}
 		n.fail(native.TypePublish, p.Head, err)
 		return
 	}
-	m := broker.Publication{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: p.Body, Upload: p.Upload,
-		Producer: p.Producer, Sequence: p.Sequence, Token: p.RID}
 	if p.Mandatory {
 		n.flush()
 		n.submit(c, bytes, []broker.Publication{m}, &mandatory{c, *p})

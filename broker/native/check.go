@@ -11,9 +11,8 @@ import (
 )
 
 // check validates a request without consulting the broker's state. It rejects names and keys that
-// AMQP 0-9-1 cannot represent, malformed argument tables, and bodies too large for one frame. user
-// is the authenticated user.
-func check(f native.Frame, user string) error {
+// AMQP 0-9-1 cannot represent, malformed argument tables, and bodies too large for one frame.
+func check(f native.Frame) error {
 	switch f := f.(type) {
 	case *native.ExchangeDeclare:
 		return firstError(checkNames(f.Name, f.Kind), checkArguments(f.Arguments))
@@ -54,7 +53,7 @@ func check(f native.Frame, user string) error {
 	case *native.Tx:
 		for i := range f.Operations {
 			if o := &f.Operations[i]; o.Kind == native.TypePublish {
-				if err := checkPublish(user, o.Exchange, o.RoutingKey, o.Properties, o.Body, o.Upload); err != nil {
+				if err := checkPublish(o.Exchange, o.RoutingKey, o.Properties, o.Body, o.Upload); err != nil {
 					return err
 				}
 			}
@@ -69,7 +68,7 @@ func checkBinding(b *native.Binding) error {
 
 // checkPublish validates a publish. It is on the hot path and does not allocate for a valid
 // message.
-func checkPublish(user, exchange, routingKey string, properties, body []byte, upload uint64) error {
+func checkPublish(exchange, routingKey string, properties, body []byte, upload uint64) error {
 	if err := checkNames(exchange); err != nil {
 		return err
 	}
@@ -81,10 +80,6 @@ func checkPublish(user, exchange, routingKey string, properties, body []byte, up
 	}
 	if err := native.CheckProperties(properties); err != nil {
 		return refusal(native.SyntaxError, "SYNTAX_ERROR - %v", err)
-	}
-	// Consumers trust user_id because the broker has verified it.
-	if id, ok := native.UserID(properties); ok && string(id) != user {
-		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - user_id property set to '%s' but authenticated user was '%s'", id, user)
 	}
 	if !fsm.ValidExpiration(properties) {
 		return refusal(native.PreconditionFailed, "PRECONDITION_FAILED - expiration must be a number of milliseconds in decimal digits, at most ten years")

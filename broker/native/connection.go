@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
@@ -39,7 +40,7 @@ type connection struct {
 
 	// Only the reader goroutine uses these fields.
 	hello         native.Hello
-	user          string // authenticated user; empty for an anonymous client
+	identity      *auth.Identity // set by the handshake, and constant afterwards
 	session       *broker.Session
 	channels      map[uint32]*channel // open channels
 	closing       map[uint32]*channel // channels whose close request may not have been answered yet
@@ -122,10 +123,11 @@ func (n *connection) handshake() bool {
 	switch {
 	case h.Version != native.ProtocolVersion:
 		return n.refuse(t, payload, native.NotImplemented, "NOT_IMPLEMENTED - unsupported protocol version; use a client that supports version 1")
-	case !n.authenticate(h):
-		return n.refuse(t, payload, native.AccessRefused, "ACCESS_REFUSED - login was refused using authentication mechanism "+clip(h.Mechanism))
 	case h.FrameMax != 0 && h.FrameMax < native.MinFrameMax:
 		return n.refuse(t, payload, native.NotAllowed, "NOT_ALLOWED - the maximum frame size must be at least 65536 bytes")
+	}
+	if code, text := n.authenticate(h); code != native.OK {
+		return n.refuse(t, payload, code, text)
 	}
 	frameMax := uint32(native.DefaultFrameMax)
 	if h.FrameMax != 0 {
@@ -146,24 +148,6 @@ func (n *connection) handshake() bool {
 		n.out.Beat(interval/2, func() { n.send(&native.Heartbeat{}) })
 	}
 	return true
-}
-
-// authenticate reports whether the login in h is accepted. Anonymous clients are accepted and have
-// full access, so the port must only be reachable from a trusted network.
-func (n *connection) authenticate(h *native.Hello) bool {
-	switch h.Mechanism {
-	case "ANONYMOUS", "":
-		return true
-	case "PLAIN":
-		empty, rest, _ := strings.Cut(string(h.Response), "\x00")
-		user, password, found := strings.Cut(rest, "\x00")
-		if empty != "" || !found || n.server.broker.Login(user, password, n.conn.RemoteAddr()) != nil {
-			return false
-		}
-		n.user = user
-		return true
-	}
-	return false
 }
 
 func addresses(w broker.Where) []string {
@@ -253,8 +237,8 @@ func (n *connection) redirect(w broker.Where) {
 // openSession starts the broker session when the client opens its first channel.
 func (n *connection) openSession() error {
 	client := broker.Client{Name: strings.ToValidUTF8(clipTo(n.hello.ClientName, fsm.MaxNameBytes), "?"), Peer: n.conn.RemoteAddr().String(),
-		Local: n.conn.LocalAddr().String(), User: n.user, Protocol: "native", Mechanism: n.hello.Mechanism}
-	s, err := n.server.broker.Open(client, n.hello.Vhost, n)
+		Local: n.conn.LocalAddr().String(), Protocol: "native", Mechanism: n.hello.Mechanism}
+	s, err := n.openAs(client)
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	if c == nil {
 		return n.serveWithoutChannel(t, head)
 	}
-	if err := check(f, n.user); err != nil {
+	if err := check(f); err != nil {
 		c.runOrEnqueue(len(payload), func() {
 			if tx, ok := f.(*native.Tx); ok {
 				n.abandonUploads(tx)

@@ -1,0 +1,176 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// rights holds a session's login and its current permissions.
+type rights struct {
+	identity atomic.Pointer[auth.Identity] // replaced by UpdateSecret
+	access   atomic.Pointer[auth.Access]   // written with mu held, once the session is open
+
+	mu        sync.Mutex
+	answering int    // calls of Answering in progress; guarded by mu
+	lost      string // why the session must end; "" while it may stay; guarded by mu
+}
+
+func (s *Session) access() *auth.Access { return s.rights.access.Load() }
+
+// grantAccess sets the permissions of a new session. It fails if the user may not open it.
+func (s *Session) grantAccess(id *auth.Identity) error {
+	users := s.leadership.broker.users
+	user, err := users.Resolve(id)
+	if err == nil {
+		err = users.CheckPassword(id)
+	}
+	if err != nil {
+		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - %v", err)
+	}
+	access := user.Access(s.Vhost)
+	if !s.mayStay(access) {
+		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - %s", s.vhostRefusal())
+		s.leadership.broker.audit.Refusal(s.actor(), err)
+		return err
+	}
+	s.rights.identity.Store(id)
+	s.rights.access.Store(access)
+	return nil
+}
+
+// mayStay reports whether a user with the given access may have this session. An administrator may
+// manage a vhost without having permissions in it.
+func (s *Session) mayStay(a *auth.Access) bool {
+	if s.Vhost.Number == 0 {
+		return a.Is(auth.Management)
+	}
+	return a.Connects || s.operator && a.Is(auth.Administrator)
+}
+
+func (s *Session) vhostRefusal() string {
+	return fmt.Sprintf("access to vhost '%s' refused for user '%s'", s.Vhost.Name, s.Client.User)
+}
+
+// refreshAccess applies the user's current permissions. It cancels the consumers of queues that the
+// user may no longer read, and ends the session if the user may no longer have it.
+func (s *Session) refreshAccess() {
+	b, r := s.leadership.broker, &s.rights
+	if r.identity.Load().IsEmbedded() {
+		return
+	}
+	r.mu.Lock()
+	access := auth.Revoked(s.Client.User)
+	if user, err := b.users.Resolve(r.identity.Load()); err != nil {
+		r.lost = cmp.Or(r.lost, err.Error())
+	} else if current := user.Access(s.Vhost); s.mayStay(current) && r.lost == "" {
+		access = current
+	} else if _, exists := b.machine.Vhost(s.Vhost.Name); !exists && s.Vhost.Number != 0 {
+		r.lost = cmp.Or(r.lost, fmt.Sprintf("vhost '%s' is deleted", s.Vhost.Name))
+	} else {
+		r.lost = cmp.Or(r.lost, s.vhostRefusal())
+	}
+	r.access.Store(access)
+	staying := r.lost == ""
+	r.mu.Unlock()
+	if s.consumers.Load() > 0 {
+		for _, ch := range s.listChannels() {
+			for _, c := range ch.unreadable(access) {
+				ch.revoke(c, staying)
+			}
+		}
+	}
+	s.endIfLost()
+}
+
+// unreadable returns the channel's consumers whose queue the access does not allow to read.
+func (ch *Channel) unreadable(a *auth.Access) (list []*consumer) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	for _, c := range ch.consumers {
+		if c.joined && !a.Allows(auth.Read, c.Dispatcher.Queue().Name) {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// revoke cancels a consumer that has lost its permission. Its deliveries can still be settled.
+func (ch *Channel) revoke(c *consumer, notify bool) {
+	if !ch.dropConsumer(c) {
+		return
+	}
+	ch.session.leave(c)
+	if notify {
+		ch.notifyCancelled(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: ReadRevoked})
+	}
+}
+
+// endIfLost ends a session whose user has lost access to it, unless a response is pending.
+func (s *Session) endIfLost() {
+	r := &s.rights
+	r.mu.Lock()
+	reason, pending := r.lost, r.answering > 0
+	r.mu.Unlock()
+	if reason == "" || pending || s.operator {
+		return
+	}
+	select {
+	case <-s.ended:
+	default:
+		s.leadership.broker.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
+		s.end(reason)
+	}
+}
+
+// Answering calls respond, which runs a request and sends its response. If the user loses access
+// meanwhile, as by deleting itself, further requests are refused at once, but the session ends only
+// after respond has returned.
+func (s *Session) Answering(respond func()) {
+	add := func(n int) {
+		s.rights.mu.Lock()
+		defer s.rights.mu.Unlock()
+		s.rights.answering += n
+	}
+	add(1)
+	respond()
+	add(-1)
+	s.endIfLost()
+}
+
+// checkExpiry ends the session if its token has expired.
+func (s *Session) checkExpiry() {
+	if id := s.rights.identity.Load(); id.IsToken() && id.Expired(time.Now()) {
+		s.refreshAccess()
+	}
+}
+
+// UpdateSecret replaces the session's token with another one for the same user, whose permissions
+// and expiry then apply. It fails with NotAllowed if that token is refused. It does nothing for a
+// session that did not log in with a token.
+func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
+	if !s.rights.identity.Load().IsToken() {
+		return nil
+	}
+	b := s.leadership.broker
+	id, failure := b.Authenticate(ctx, auth.Login{Method: auth.ByToken, User: s.Client.User, Secret: secret,
+		Peer: s.Client.Peer, Protocol: s.Client.Protocol})
+	if failure != nil {
+		return errorf(fsm.NotAllowed, "NOT_ALLOWED - New secret was refused: %v", failure)
+	}
+	if id.Name != s.Client.User {
+		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - New secret was refused: it is for user '%s', not '%s'",
+			id.Name, s.Client.User)
+		b.audit.Refusal(s.actor(), err)
+		return err
+	}
+	s.rights.identity.Store(id)
+	s.refreshAccess()
+	return nil
+}

@@ -1,0 +1,67 @@
+package native
+
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// authenticate checks the login in h. If it fails, the result is the refusal to send.
+func (n *connection) authenticate(h *native.Hello) (code native.Code, text string) {
+	refused := "ACCESS_REFUSED - login was refused using authentication mechanism " + clip(h.Mechanism)
+	login := auth.Login{Peer: n.conn.RemoteAddr().String(), Protocol: "native"}
+	switch h.Mechanism {
+	case "ANONYMOUS", "":
+		login.Method = auth.Anonymously
+	case "EXTERNAL":
+		login.Method = auth.ByCertificate
+		if secure := netio.TLSOf(n.conn); secure != nil {
+			login.User = secure.User
+		}
+	case "PLAIN":
+		empty, rest, _ := strings.Cut(string(h.Response), "\x00")
+		var found bool
+		if login.User, login.Secret, found = strings.Cut(rest, "\x00"); empty != "" || !found {
+			return native.AccessRefused, refused
+		}
+	default:
+		return native.AccessRefused, refused
+	}
+	var err *auth.LoginError
+	switch n.identity, err = n.server.broker.Authenticate(n.context, login); {
+	case err == nil:
+		return native.OK, ""
+	case err.Outcome == auth.Throttled:
+		return native.Overloaded, "OVERLOADED - " + err.Detail
+	case err.Outcome == auth.Unavailable:
+		return native.NoLeader, "NO_LEADER - " + err.Detail
+	case err.Detail != "":
+		return native.AccessRefused, refused + ": " + err.Detail
+	}
+	return native.AccessRefused, refused
+}
+
+// openAs opens the broker session for the client that has logged in.
+func (n *connection) openAs(client broker.Client) (*broker.Session, error) {
+	if secure := netio.TLSOf(n.conn); secure != nil {
+		client.TLS, client.Cipher = secure.Version, secure.Cipher
+	}
+	if n.hello.Vhost == "" {
+		return n.server.broker.OpenWithoutVhost(n.identity, client, n)
+	}
+	return n.server.broker.OpenAs(n.identity, client, n.hello.Vhost, n)
+}
+
+// permitStatus returns an error unless the client may read the cluster's status.
+func (n *connection) permitStatus() error {
+	n.mu.Lock()
+	s := n.current
+	n.mu.Unlock()
+	if s != nil {
+		return s.PermitStatus()
+	}
+	return n.server.broker.PermitStatus(n.identity)
+}

@@ -1,0 +1,116 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// The methods in this file need the administrator tag. They fail with NotFound if the user, the
+// vhost or the entry to delete does not exist.
+
+// PutPermission sets a user's permissions in a vhost, and reports whether it had none there.
+func (s *Session) PutPermission(ctx context.Context, p fsm.PermissionInfo) (created bool, err error) {
+	defer s.audit("permission.put", &err, slog.String("vhost", p.Vhost), slog.String("name", p.User),
+		slog.String("configure", p.Configure), slog.String("write", p.Write), slog.String("read", p.Read))
+	vhost, err := s.managedVhost(p.Vhost)
+	if err != nil || s.leadership.broker.users.IsDefaultUser(p.User) && p == fullAccess(p.Vhost, p.User) {
+		return false, err
+	}
+	return s.changeUser(ctx, p.User,
+		&fsm.PutPermission{Vhost: vhost, User: p.User, Configure: p.Configure, Write: p.Write, Read: p.Read})
+}
+
+func fullAccess(vhost, user string) fsm.PermissionInfo {
+	return fsm.PermissionInfo{Vhost: vhost, User: user, Configure: auth.MatchAll, Write: auth.MatchAll, Read: auth.MatchAll}
+}
+
+// managedVhost checks that the user is an administrator and returns the number of a vhost.
+func (s *Session) managedVhost(name string) (uint64, error) {
+	if err := s.require(auth.Administrator); err != nil {
+		return 0, err
+	}
+	v, ok := s.leadership.broker.machine.Vhost(name)
+	if !ok {
+		return 0, errorf(fsm.NotFound, "NOT_FOUND - vhost '%s' not found", name)
+	}
+	return v.Number, nil
+}
+
+// DeletePermission removes a user's access to a vhost, and ends the user's sessions there.
+func (s *Session) DeletePermission(ctx context.Context, vhost, user string) (err error) {
+	defer s.audit("permission.delete", &err, slog.String("vhost", vhost), slog.String("name", user))
+	number, err := s.managedVhost(vhost)
+	if err == nil {
+		_, err = s.changeUser(ctx, user, &fsm.DeletePermission{Vhost: number, User: user})
+	}
+	return err
+}
+
+// PutTopicPermission restricts the keys that a user may use on a topic exchange, and reports
+// whether they were unrestricted.
+func (s *Session) PutTopicPermission(ctx context.Context, p fsm.TopicPermissionInfo) (created bool, err error) {
+	defer s.audit("topic-permission.put", &err, slog.String("vhost", p.Vhost), slog.String("name", p.User),
+		slog.String("exchange", p.Exchange), slog.String("write", p.Write), slog.String("read", p.Read))
+	vhost, err := s.managedVhost(p.Vhost)
+	if err != nil {
+		return false, err
+	}
+	return s.changeUser(ctx, p.User,
+		&fsm.PutTopicPermission{Vhost: vhost, User: p.User, Exchange: p.Exchange, Write: p.Write, Read: p.Read})
+}
+
+// DeleteTopicPermission removes a user's topic permission for an exchange, or all of them in the
+// vhost if exchange is "".
+func (s *Session) DeleteTopicPermission(ctx context.Context, vhost, user, exchange string) (err error) {
+	defer s.audit("topic-permission.delete", &err, slog.String("vhost", vhost), slog.String("name", user),
+		slog.String("exchange", exchange))
+	number, err := s.managedVhost(vhost)
+	switch {
+	case err != nil:
+	case s.leadership.broker.users.IsDefaultUser(user):
+		err = errorf(fsm.NotFound, "NOT_FOUND - user '%s' has no topic permissions", user)
+	default:
+		_, err = s.changeUser(ctx, user,
+			&fsm.DeleteTopicPermission{Vhost: number, User: user, Exchange: exchange, All: exchange == ""})
+	}
+	return err
+}
+
+// Permissions lists the permissions of the users whose name contains filter, sorted by vhost and
+// user.
+func (s *Session) Permissions(ctx context.Context, filter string) ([]fsm.PermissionInfo, error) {
+	if err := s.beginListing(ctx); err != nil {
+		return nil, err
+	}
+	b := s.leadership.broker
+	name, active := b.users.DefaultUser()
+	rows := b.machine.Permissions()
+	if active {
+		rows = slices.DeleteFunc(rows, func(p fsm.PermissionInfo) bool { return p.User == name })
+		for _, v := range b.machine.Vhosts() {
+			rows = append(rows, fullAccess(v.Name, name))
+		}
+	}
+	rows = slices.DeleteFunc(rows, func(p fsm.PermissionInfo) bool { return !contains(p.User, filter) })
+	slices.SortFunc(rows, func(a, b fsm.PermissionInfo) int {
+		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.User, b.User))
+	})
+	return rows, nil
+}
+
+// TopicPermissions lists the topic permissions of the users whose name contains filter, sorted by
+// vhost, user and exchange.
+func (s *Session) TopicPermissions(ctx context.Context, filter string) ([]fsm.TopicPermissionInfo, error) {
+	if err := s.beginListing(ctx); err != nil {
+		return nil, err
+	}
+	b := s.leadership.broker
+	return slices.DeleteFunc(b.machine.TopicPermissions(), func(p fsm.TopicPermissionInfo) bool {
+		return !contains(p.User, filter) || b.users.IsDefaultUser(p.User)
+	}), nil
+}
