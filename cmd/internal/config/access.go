@@ -1,11 +1,45 @@
 package config
 
-import "github.com/warrenmq/warren/broker/server"
+import (
+	"strings"
 
-// Access holds the settings for who may connect without a login.
+	"github.com/warrenmq/warren/broker/server"
+)
+
+// guestPassword is the default value of --default-password.
+const guestPassword = "guest"
+
+// Access holds the settings for logins, and for access without one.
 type Access struct {
+	DefaultPasswordFile string `env:"WARREN_DEFAULT_PASSWORD_FILE" placeholder:"FILE" group:"Clients" help:"File that holds the default user's password, in place of --default-password. It is read at startup."`
+	Anonymous           string `env:"WARREN_ANONYMOUS" placeholder:"MODE" group:"Clients" help:"Where native clients and the /v1 routes that make changes are accepted from without a login, with full access: any, loopback or none. If unset, a new cluster with a default password uses loopback, and none once it has another user; a cluster without a password, or upgraded from a release without users, uses any."`
+	StatusAccess        string `env:"WARREN_STATUS_ACCESS" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone) or login (users with the monitoring tag). Health checks are always open."`
+
+	filePassword string // the content of DefaultPasswordFile, once checked
 }
 
-func (s *Serve) checkAccess(*check) {}
+func (s *Serve) checkAccess(c *check) {
+	for _, keyword := range []*string{&s.Anonymous, &s.StatusAccess} {
+		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
+	}
+	if s.Anonymous != "" {
+		c.oneOf("anonymous", s.Anonymous, "any", "loopback", "none")
+	}
+	c.oneOf("status-access", s.StatusAccess, "open", "login")
+	if s.DefaultPasswordFile == "" || s.filePassword != "" { // a pipe can be read only once
+		return
+	}
+	var err error
+	if s.DefaultPassword != guestPassword {
+		c.add("default-password-file", "cannot be combined with --default-password; remove one of them")
+	} else if s.filePassword, err = ReadSecret(s.DefaultPasswordFile); err != nil {
+		c.add("default-password-file", "%v", err)
+	}
+}
 
-func (s *Serve) applyAccess(*server.Config) {}
+func (s *Serve) applyAccess(config *server.Config) {
+	config.Broker.Anonymous, config.Broker.StatusLogin = s.Anonymous, s.StatusAccess == "login"
+	if s.filePassword != "" {
+		config.Broker.DefaultPassword = s.filePassword
+	}
+}

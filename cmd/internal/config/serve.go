@@ -27,8 +27,8 @@ type Serve struct {
 	AdvertiseRaft   string `env:"WARREN_ADVERTISE_RAFT" placeholder:"HOST:PORT" group:"Addresses" help:"Raft address that other nodes dial. Required if --raft-addr is a wildcard."`
 	AdvertiseGossip string `env:"WARREN_ADVERTISE_GOSSIP" placeholder:"HOST:PORT" group:"Addresses" help:"Gossip address that other nodes dial. Required if --gossip-addr is a wildcard."`
 
-	DefaultUser     string   `env:"WARREN_DEFAULT_USER" default:"guest" placeholder:"NAME" group:"Clients" help:"Name of the broker's only user. Use the same value on every node."`
-	DefaultPassword string   `env:"WARREN_DEFAULT_PASSWORD" binary:"" default:"guest" placeholder:"TEXT" group:"Clients" help:"Password of the default user. Prefer the environment or the settings file, since every process on the host can read flags."`
+	DefaultUser     string   `env:"WARREN_DEFAULT_USER" default:"guest" placeholder:"NAME" group:"Clients" help:"Name of the administrator that has full access without being created. Use the same value on every node."`
+	DefaultPassword string   `env:"WARREN_DEFAULT_PASSWORD" binary:"" default:"guest" placeholder:"TEXT" group:"Clients" help:"Password of the default user. Prefer --default-password-file or the environment, since every process on the host can read flags."`
 	LoopbackUsers   []string `env:"WARREN_LOOPBACK_USERS" sep:"," default:"guest" placeholder:"NAME" group:"Clients" help:"Comma-separated users who may log in only from this host. Use none to allow remote logins for all users."`
 	ConsumerTimeout Duration `env:"WARREN_CONSUMER_TIMEOUT" default:"0s" group:"Clients" help:"How long a delivery may stay unacknowledged before it is requeued and its consumer cancelled; 0s disables the timeout. x-consumer-timeout on a consumer or queue takes precedence."`
 
