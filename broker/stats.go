@@ -132,7 +132,7 @@ func memberStatus(m cluster.MemberStatus) native.MemberStatus {
 	row.AppliedIndex, row.CommitIndex, row.StateHashIndex = m.AppliedIndex, m.CommitIndex, m.HashIndex
 	row.StateHash = fmt.Sprintf("%016x", m.StateHash)
 	row.Alarm, row.Short, row.DiskFree, row.MinDiskFree = m.Alarm, m.Short, m.DiskFree, m.MinDiskFree
-	row.MaxFeatureLevel = m.MaxFeatureLevel
+	row.MaxFeatureLevel, row.ClusterTLS, row.Warning = m.MaxFeatureLevel, string(m.TLS), m.Warning
 	if row.Quarantine = m.Quarantined; m.Incomplete && m.Quarantined == "" {
 		row.Quarantine = "messages are missing from its state"
 	}

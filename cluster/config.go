@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type Config struct {
 	RaftAdvertise   string // address that peers dial; "" uses the listener's address
 	GossipAddr      string
 	GossipAdvertise string
+	TLS             TLS // authentication and encryption between nodes; off by default
 	// Clients holds the advertised client addresses. They are gossiped, so that any node can direct
 	// a client to any other node.
 	Clients Addresses
@@ -223,6 +225,8 @@ func (c Config) withDefaults() (Config, error) {
 		invalid("invalid snapshot rate %d: use 0 for no limit, or at least %d bytes per second",
 			c.SnapshotRate, MinSnapshotRate)
 	}
+	c.TLS.Mode = cmp.Or(c.TLS.Mode, TLSOff)
+	problems = append(problems, c.TLS.check(c.Discovery == nil))
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

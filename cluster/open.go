@@ -62,7 +62,7 @@ func (n *Node) open() error {
 	n.streams = transport.NewStreams(n.ctx, transport.StreamOptions{
 		Listener: listener, Network: c.Network, Identity: n.identity, Book: n.book, BootID: n.boot,
 		Membership: membershipHooks{n}, ProbeTimeout: c.Timing.Election, Logger: n.log,
-		Spawn: n.spawn,
+		TLS: c.TLS.transportOptions(), Spawn: n.spawn,
 	})
 	n.streams.Handle(transport.KindRequest, n.serveRequest)
 	n.static = peer.Member{
@@ -256,7 +256,7 @@ func (n *Node) startDiscovery() error {
 	}
 	g, err := gossip.Start(n.self(), gossip.Options{
 		Addr: n.config.GossipAddr, Advertise: n.config.GossipAdvertise, Join: n.config.Join,
-		Logger: n.log,
+		Encryption: n.config.TLS.gossipOptions(), Logger: n.log,
 	})
 	if err != nil {
 		return err
@@ -275,6 +275,7 @@ func (n *Node) run() {
 		}
 	}
 	n.spawn(n.streams.Serve)
+	n.spawn(n.streams.WatchTrust)
 	n.spawn(n.watchLeadership)
 	n.spawn(n.runMembership)
 	n.spawn(func() { n.snapshots.run(n.ctx, n.maintainSnapshots) })

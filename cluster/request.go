@@ -72,8 +72,10 @@ type reply struct {
 // replyExtension holds the fields added to a reply since the first release, which neither sends
 // nor reads it. It is a msgpack map, so fields can be added; a missing one is zero.
 type replyExtension struct {
-	MaxFeatureLevel uint16 `msgpack:"max_level,omitempty"`
-	Incomplete      bool   `msgpack:"incomplete,omitempty"` // messages are missing from the state
+	MaxFeatureLevel uint16  `msgpack:"max_level,omitempty"`
+	Incomplete      bool    `msgpack:"incomplete,omitempty"` // messages are missing from the state
+	TLS             TLSMode `msgpack:"tls,omitempty"`
+	Warning         string  `msgpack:"warning,omitempty"`
 }
 
 type wireResources struct {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -82,7 +83,12 @@ type MemberStatus struct {
 	// before the log is replayed. It is set only for the local node.
 	FeatureLevel uint16
 	Resources
+	TLS     TLSMode // TLSOff for a release without TLS
+	Warning string  // see Report.Warning
 }
+
+// maxWarning limits the bytes of Report.Warning in a status reply, which must fit maxRequest.
+const maxWarning = 1024
 
 // statusReply builds this node's reply to a status request.
 func (n *Node) statusReply() reply {
@@ -99,11 +105,13 @@ func (n *Node) statusReply() reply {
 		SawLeader:    n.transport.SawLeader() || l.Local,
 	}
 	r.LastTerm, r.LastIndex = n.raft.lastLog()
-	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.eligibility.Incomplete.Load()}
+	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.eligibility.Incomplete.Load(),
+		TLS: n.config.TLS.Mode}
 	if n.config.Report != nil {
 		s := n.config.Report()
 		r.AppliedIndex, r.StateHash, r.HashIndex = s.AppliedIndex, s.StateHash, s.HashIndex
 		r.AppliedIndex = n.skipNonCommands(r.AppliedIndex, r.CommitIndex)
+		r.extension.Warning = strings.ToValidUTF8(s.Warning[:min(len(s.Warning), maxWarning)], "")
 		r.Resources = wireResources{Alarm: s.Alarm, Short: s.Short, DiskFree: s.DiskFree, MinDiskFree: s.MinDiskFree}
 	}
 	return r
@@ -142,6 +150,7 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 			s.Reachable, s.Quarantined = true, r.Quarantined
 			s.AppliedIndex, s.CommitIndex, s.LastIndex, s.StateHash, s.HashIndex = r.AppliedIndex, r.CommitIndex, r.LastIndex, r.StateHash, r.HashIndex
 			s.MaxFeatureLevel, s.Incomplete = r.extension.MaxFeatureLevel, r.extension.Incomplete
+			s.TLS, s.Warning = cmp.Or(r.extension.TLS, TLSOff), r.extension.Warning
 			s.Version, s.Commands = r.Member.Version, r.Member.Commands
 			s.Resources = Resources{r.Resources.Alarm, r.Resources.Short, r.Resources.DiskFree, r.Resources.MinDiskFree}
 		})

@@ -19,8 +19,8 @@ type RefusedError struct{ Server, Reason string }
 func (e *RefusedError) Error() string { return (*transport.RefusedError)(e).Error() }
 
 // Caller reads the first handshake message of a connection to a Raft port and returns the ID of the
-// dialing node. It is meant for proxies between nodes. read holds all bytes consumed, even on
-// error, so that a proxy can forward them.
+// dialing node. It is meant for proxies between nodes, and also recognizes TLS. The ID is not
+// authenticated. read holds all bytes consumed, even on error, so that a proxy can forward them.
 func Caller(r io.Reader) (nodeID string, read []byte, err error) { return transport.ReadCaller(r) }
 
 // HandleStream sets the handler for inbound streams of the given kind. Only cluster members are

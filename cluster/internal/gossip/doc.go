@@ -3,7 +3,9 @@
 // Gossip is only a hint about which nodes are alive; Raft decides membership and leadership. The
 // metadata is a peer.WireMember, and must stay readable by earlier releases.
 //
-// Besides memberlist's own goroutines, one goroutine keeps contacting missing nodes until Close.
+// Besides memberlist's own goroutines, one goroutine keeps contacting missing nodes until Close,
+// and another reloads the encryption keys.
+//
 // memberlist invokes the callbacks with its own locks held, so Gossip never calls memberlist while
 // holding its mutex.
 package gossip

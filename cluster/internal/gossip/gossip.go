@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"fmt"
+	"log"
 	"log/slog"
 	"maps"
 	"net"
@@ -13,7 +14,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
@@ -33,6 +33,7 @@ const (
 type Gossip struct {
 	list     *memberlist.Memberlist
 	log      *slog.Logger
+	library  *libraryLog
 	join     []string
 	changed  chan struct{}
 	stop     chan struct{}
@@ -52,10 +53,11 @@ type Gossip struct {
 
 // Options configures Start.
 type Options struct {
-	Addr      string   // listen address
-	Advertise string   // address that peers use; "" derives it from Addr
-	Join      []string // addresses to join; may include this node's own
-	Logger    *slog.Logger
+	Addr       string      // listen address
+	Advertise  string      // address that peers use; "" derives it from Addr
+	Join       []string    // addresses to join; may include this node's own
+	Encryption *Encryption // nil for plain text only
+	Logger     *slog.Logger
 }
 
 // Start listens for gossip, advertises self, and starts joining the other nodes in the background.
@@ -71,7 +73,13 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 	mc.ProbeInterval, mc.ProbeTimeout, mc.SuspicionMult = 300*time.Millisecond, 150*time.Millisecond, 3
 	mc.TCPTimeout = 2 * time.Second
 	mc.Label = gossipLabel
-	mc.Logger = logadapter.Debug(g.log)
+	g.library = &libraryLog{log: g.log}
+	mc.Logger = log.New(g.library, "", 0)
+	if opt.Encryption != nil {
+		if err := opt.Encryption.configure(mc); err != nil {
+			return nil, err
+		}
+	}
 	mc.Delegate, mc.Events, mc.Conflict = delegate{g}, delegate{g}, delegate{g}
 	if mc.BindAddr, mc.BindPort, err = resolveHostPort(opt.Addr); err != nil {
 		return nil, fmt.Errorf("invalid gossip address %q: %w", opt.Addr, err)
@@ -88,8 +96,10 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 		return nil, fmt.Errorf("listen for gossip on %s: %w; choose another --gossip-addr or stop the process that uses it",
 			opt.Addr, err)
 	}
-	g.done.Add(1)
-	go g.rejoinLoop()
+	g.done.Go(g.rejoinLoop)
+	if opt.Encryption != nil {
+		g.done.Go(func() { g.reloadKeys(mc.Keyring, opt.Encryption.Keys) })
+	}
 	return g, nil
 }
 
@@ -148,7 +158,6 @@ func (g *Gossip) Address() string {
 // memberlist forgets dead nodes, so the two sides of a healed partition would not otherwise find
 // each other.
 func (g *Gossip) rejoinLoop() {
-	defer g.done.Done()
 	wait := time.Duration(0)
 	var unreachableLog ratelog.Limiter
 	for {
@@ -169,6 +178,9 @@ func (g *Gossip) rejoinLoop() {
 			}
 			if _, err := g.list.Join([]string{a}); err != nil {
 				g.log.Debug("failed to join gossip peer", "address", a, "error", err)
+				if g.library.warnOfMismatch(err.Error(), a) {
+					continue
+				}
 				failed = append(failed, strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "),
 					"1 error occurred: * "))
 			}
@@ -236,7 +248,7 @@ func (g *Gossip) Update(self peer.Member) error {
 // Leave announces a planned departure.
 func (g *Gossip) Leave(timeout time.Duration) error { return g.list.Leave(timeout) }
 
-// Close stops gossiping and waits for the rejoin goroutine.
+// Close stops gossiping and waits for its goroutines.
 func (g *Gossip) Close() error {
 	var err error
 	g.once.Do(func() {

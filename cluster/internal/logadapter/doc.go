@@ -1,3 +1,3 @@
-// Package logadapter forwards the logs of hashicorp/raft and memberlist to log/slog, and demotes
-// their routine messages to debug level. It starts no goroutines.
+// Package logadapter forwards the logs of hashicorp/raft to log/slog, and demotes its routine
+// messages to debug level. It starts no goroutines.
 package logadapter

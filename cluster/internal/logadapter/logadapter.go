@@ -3,7 +3,6 @@ package logadapter
 import (
 	"context"
 	"io"
-	"log"
 	"log/slog"
 	"strings"
 
@@ -38,15 +37,4 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		}
 	}
 	s.log.Log(context.Background(), to, msg, args...)
-}
-
-// Debug returns a standard library logger that forwards each line to logger at debug level.
-func Debug(logger *slog.Logger) *log.Logger { return log.New(debugWriter{logger}, "", 0) }
-
-// debugWriter logs each write at debug level.
-type debugWriter struct{ log *slog.Logger }
-
-func (w debugWriter) Write(p []byte) (int, error) {
-	w.log.Debug(strings.TrimSpace(string(p)))
-	return len(p), nil
 }

@@ -13,12 +13,10 @@ func TestOnlyUnexpectedRaftErrorsAreWarnings(t *testing.T) {
 	Raft(logger).Info("entering follower state")
 	Raft(logger).Error("failed to heartbeat to")
 	Raft(logger).Error("failed to commit logs")
-	Debug(logger).Print("memberlist line")
 	for _, want := range []string{
 		`level=DEBUG msg="entering follower state" from=raft`,
 		`level=DEBUG msg="failed to heartbeat to"`,
 		`level=WARN msg="failed to commit logs"`,
-		`level=DEBUG msg="memberlist line"`,
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("want %s in:\n%s", want, &out)

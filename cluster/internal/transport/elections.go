@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"net"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -86,14 +87,15 @@ func (t *Transport) retryDeadConns(call func() error) error {
 	}
 }
 
-// isDeadConnection reports whether a call failed because the peer had closed the connection.
+// isDeadConnection reports whether a call failed because the connection had been closed, by the
+// peer or after the removal of its CA.
 func isDeadConnection(err error) bool {
 	var codecError interface{ Cause() error } // go-msgpack's errors have no Unwrap
 	if errors.As(err, &codecError) {
 		return isDeadConnection(codecError.Cause())
 	}
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, io.ErrClosedPipe) || isConnReset(err)
+		errors.Is(err, io.ErrClosedPipe) || errors.Is(err, net.ErrClosed) || isConnReset(err)
 }
 
 // TimeoutNow asks a follower to take over leadership, unless either node is excluded from

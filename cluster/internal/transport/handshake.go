@@ -12,18 +12,18 @@ import (
 )
 
 // serveConn performs the handshake of an inbound connection and passes it to its handler.
-func (s *Streams) serveConn(c net.Conn) {
+func (s *Streams) serveConn(raw net.Conn) {
 	release := sync.OnceFunc(func() { <-s.handshakes })
 	defer release()
-	if !s.track(c) {
-		_ = c.Close()
+	if !s.track(raw) {
+		_ = raw.Close()
 		return
 	}
-	refuse := func() { s.untrack(c); _ = c.Close() }
-	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	var h hello
-	tag, err := readPreface(c, &h)
-	s.awaitingPreface.Remove(c)
+	c, tag, err := s.readHello(raw, &h)
+	s.awaitingPreface.Remove(raw)
+	refuse := func() { s.untrack(raw); _ = c.Close() }
 	if err != nil {
 		if errors.Is(err, errPreface) {
 			s.invalidLog.Warn(s.opt.Logger, "refused an invalid connection to the Raft port",
@@ -56,14 +56,14 @@ func (s *Streams) serveConn(c net.Conn) {
 	_ = c.SetDeadline(time.Time{})
 	release()
 	if kind != KindRaft {
-		defer s.untrack(c)
+		defer s.untrack(raw)
 		handler(from, c)
 		return
 	}
 	s.mu.Lock()
 	s.inbound[from.Server]++
 	s.mu.Unlock()
-	s.serveRaft(&progressConn{Conn: c, incoming: true, onClose: func() { s.untrack(c); s.inboundClosed(from.Server) }})
+	s.serveRaft(&progressConn{Conn: c, incoming: true, onClose: func() { s.untrack(raw); s.inboundClosed(from.Server) }})
 }
 
 // admit returns the handler for an inbound connection, or a nonempty reason to refuse it. The
@@ -131,13 +131,14 @@ func (s *Streams) Open(ctx context.Context, server string, kind Kind) (net.Conn,
 	if !ok || m.Raft == "" {
 		return nil, fmt.Errorf("no known address for server %s", server)
 	}
-	c, err := s.opt.Network.Dial(ctx, m.Raft)
+	raw, err := s.opt.Network.Dial(ctx, m.Raft)
 	if err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
+	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	self := s.opt.Membership.Self()
-	w, err := s.handshake(c, server, kind, self)
+	c, w, err := s.greet(raw, server, kind, self)
 	if err == nil && !stop() {
 		err = context.Cause(ctx)
 	}
@@ -161,14 +162,35 @@ func (s *Streams) Open(ctx context.Context, server string, kind Kind) (net.Conn,
 	return c, nil
 }
 
+// greet performs the handshakes of an outbound connection. It returns the connection to use from
+// then on, which the caller must close even on error.
+func (s *Streams) greet(raw net.Conn, server string, kind Kind, self peer.Member) (net.Conn, welcome, error) {
+	if s.tls == nil || !s.tls.Dial {
+		w, err := s.handshake(raw, server, kind, self)
+		return raw, w, err
+	}
+	c, err := s.tls.dial(raw)
+	if err != nil {
+		s.logTLSError(raw, peer.NodeID(server), err)
+		return raw, welcome{}, err
+	}
+	w, err := s.handshake(c, server, kind, self)
+	if err != nil {
+		s.logTLSError(raw, peer.NodeID(server), err)
+	}
+	return c, w, err
+}
+
 func (s *Streams) handshake(c net.Conn, server string, kind Kind, self peer.Member) (w welcome, err error) {
-	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := writePreface(c, byte(kind), &hello{From: peer.ToWire(self), To: server, Boot: s.opt.BootID}); err != nil {
 		return w, err
 	}
 	status, err := readPreface(c, &w)
 	if err != nil {
 		return w, err
+	}
+	if status != statusOK && w.Reason == reasonTLSRequired {
+		s.logTLSProblem(c, peer.NodeID(server), w.Reason)
 	}
 	if status != statusOK {
 		return w, &RefusedError{Server: server, Reason: w.Reason}

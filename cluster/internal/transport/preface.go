@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -62,15 +61,6 @@ type welcome struct {
 }
 
 var errPreface = errors.New("not a connection from a Warren node")
-
-// ReadCaller reads the first handshake message of a connection and returns the dialer's node ID. It
-// also returns all bytes that it consumed, even on error.
-func ReadCaller(r io.Reader) (nodeID string, read []byte, err error) {
-	var b bytes.Buffer
-	var h hello
-	_, err = readPreface(io.TeeReader(r, &b), &h)
-	return h.From.NodeID, b.Bytes(), err
-}
 
 // writePreface writes one handshake message. tag is the stream kind in the dialer's message and the
 // status in the reply.

@@ -21,7 +21,7 @@ const (
 	refusalRecheckDelay = 5 * time.Millisecond
 	// MaxHandshakes bounds the inbound connections that have not completed the handshake.
 	MaxHandshakes = 128
-	// handshakeTimeout bounds one handshake.
+	// handshakeTimeout bounds one handshake, including that of TLS.
 	handshakeTimeout = 2 * time.Second
 	// dialRetryWindow is how long Dial keeps retrying. After a dozen failed RPCs, Raft backs off
 	// for up to 10 s. Retrying inside Dial avoids that, so a restarted server is reached at once.
@@ -65,6 +65,7 @@ type Handler func(from peer.Member, c net.Conn)
 type StreamOptions struct {
 	Listener     net.Listener // closed by Shutdown
 	Network      Network
+	TLS          *TLS // nil for plain text only
 	Identity     *peer.Identity
 	Book         *peer.AddressBook
 	BootID       [16]byte // identifies this process
@@ -83,12 +84,14 @@ type Streams struct {
 	ctx       context.Context // ends when the node closes
 	server    string          // this node's Raft server ID
 	serveRaft func(net.Conn)  // set by New
+	tls       *tlsLayer       // nil if TLS is off
 
 	handshakes      chan struct{}  // semaphore for inbound handshakes
 	awaitingPreface *connlimit.Set // inbound connections that have not sent their handshake message
 	renewed         chan struct{}  // see BootIDsChanged
 	invalidLog      ratelog.Limiter
 	acceptLog       ratelog.Limiter
+	tlsLog          ratelog.Limiter
 
 	mu       sync.Mutex // guards the fields below
 	closed   bool
@@ -109,7 +112,7 @@ type Streams struct {
 
 // NewStreams returns the multiplexer for a listener. Its goroutines end with ctx and Shutdown.
 func NewStreams(ctx context.Context, opt StreamOptions) *Streams {
-	return &Streams{
+	s := &Streams{
 		opt:             opt,
 		ctx:             ctx,
 		server:          opt.Identity.ServerID(),
@@ -124,6 +127,10 @@ func NewStreams(ctx context.Context, opt StreamOptions) *Streams {
 		announced:       map[string]uint64{},
 		stale:           map[string]bool{},
 	}
+	if opt.TLS != nil {
+		s.tls = newTLSLayer(*opt.TLS, peer.NodeID(s.server))
+	}
+	return s
 }
 
 // Handle sets the handler for inbound streams of a kind other than KindRaft.

@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+
+	"github.com/warrenmq/warren/cluster/internal/gossip"
+	"github.com/warrenmq/warren/cluster/internal/transport"
+)
+
+// TLSMode selects how far traffic between nodes is encrypted. Nodes in the same or adjacent modes
+// interoperate, so a running cluster reaches TLSRequire with one rolling restart per mode.
+type TLSMode string
+
+// The modes, in the order of adoption.
+const (
+	TLSOff     TLSMode = "off"     // plain text only
+	TLSAccept  TLSMode = "accept"  // send plain text; accept both
+	TLSPrefer  TLSMode = "prefer"  // send encrypted; accept both
+	TLSRequire TLSMode = "require" // encrypted only, so that nodes without credentials are refused
+)
+
+// TLS configures mutual TLS on the Raft port and the encryption of gossip. A peer is authenticated
+// by its CA alone, not by name, because addresses change.
+//
+// The functions return the current credentials. They are called concurrently, for each connection
+// and once a second. All are required unless Mode is TLSOff.
+type TLS struct {
+	Mode TLSMode // "" means TLSOff
+	// Certificate returns this node's certificate, which must be valid for both server and client
+	// authentication. The pointer must change only when the certificate does.
+	Certificate func() *tls.Certificate
+	// Roots returns the CAs that sign the certificates of nodes. The pointer must change only when
+	// the CAs do. Open connections are closed when their peer's CA is removed.
+	Roots func() *x509.CertPool
+	// GossipKeys returns one or more AES keys of 16, 24 or 32 bytes. The first one encrypts, and all
+	// decrypt. It is not used with Config.Discovery.
+	GossipKeys func() [][]byte
+}
+
+func (t TLS) check(needsGossipKeys bool) error {
+	switch t.Mode {
+	case TLSOff:
+		return nil
+	case TLSAccept, TLSPrefer, TLSRequire:
+	default:
+		return fmt.Errorf("invalid TLS mode %q: use off, accept, prefer or require", t.Mode)
+	}
+	if t.Certificate == nil || t.Certificate() == nil || t.Roots == nil || t.Roots() == nil ||
+		needsGossipKeys && t.GossipKeys == nil {
+		return errors.New("TLS between nodes needs a certificate, CAs and gossip keys")
+	}
+	return nil
+}
+
+func (t TLS) transportOptions() *transport.TLS {
+	if t.Mode == TLSOff {
+		return nil
+	}
+	return &transport.TLS{Certificate: t.Certificate, Roots: t.Roots,
+		Dial: t.Mode != TLSAccept, Require: t.Mode == TLSRequire}
+}
+
+func (t TLS) gossipOptions() *gossip.Encryption {
+	if t.Mode == TLSOff {
+		return nil
+	}
+	return &gossip.Encryption{Keys: t.GossipKeys, Send: t.Mode != TLSAccept, Require: t.Mode == TLSRequire}
+}
