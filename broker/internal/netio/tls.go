@@ -5,6 +5,9 @@ import (
 	"net"
 )
 
+// MaxTLSUser is the maximum length of TLSInfo.User in bytes, which is that of a user name.
+const MaxTLSUser = 255
+
 // TLSInfo describes a client's TLS connection, which may end on another node.
 type TLSInfo struct {
 	Version string // such as "TLS 1.3"
