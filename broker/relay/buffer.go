@@ -13,6 +13,9 @@ const (
 	busyBuffer = 128 << 10
 )
 
+// tlsRecord is the most plain text in one TLS record, in bytes.
+const tlsRecord = 16 << 10
+
 var busyBuffers = sync.Pool{New: func() any { return new([busyBuffer]byte) }}
 
 // buffer holds the bytes read from a connection and not yet forwarded. A node may relay thousands
@@ -42,10 +45,10 @@ func (b *buffer) read() ([]byte, error) {
 }
 
 // plainReader returns a read function for connections that cannot signal readiness. It uses the
-// large buffer if the previous read filled the buffer, since more data is then likely to be
-// waiting.
+// large buffer if the previous read filled the buffer or ended with a full TLS record, since more
+// data is then likely to be waiting.
 func (b *buffer) plainReader(from net.Conn) func() (int, error) {
-	full := false
+	full, burst := false, 0 // burst counts the bytes since the last short read, modulo tlsRecord
 	return func() (int, error) {
 		if full {
 			b.grow()
@@ -54,7 +57,10 @@ func (b *buffer) plainReader(from net.Conn) func() (int, error) {
 		}
 		free := b.space()[b.buffered:]
 		n, err := from.Read(free)
-		full = n == len(free)
+		burst = (burst + n) % tlsRecord
+		if full = n == len(free) || n > 0 && burst == 0; !full {
+			burst = 0
+		}
 		return n, err
 	}
 }

@@ -10,9 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
+
+const headerSize = len(amqp091.ProtocolHeader)
 
 // maxLeaders is the maximum number of successive leaders to which the relay forwards one client.
 // The relay tries the next leader if the current one is lost before it responds.
@@ -54,7 +58,7 @@ func (r *connection) run() {
 	if _, err := io.ReadFull(r.client, header); err != nil {
 		return
 	}
-	if !isSupportedHeader(header) {
+	if !refusal.IsAMQPHeader(header) {
 		_, _ = r.client.Write(amqp091.ProtocolHeader[:])
 		return
 	}
@@ -65,21 +69,22 @@ func (r *connection) run() {
 	for range maxLeaders {
 		upstream, err := r.connectToLeader(s.context)
 		if err != nil {
-			rejectClient(s.context, r.client, err.Error())
+			refusal.AMQPAfterHeader(s.context, r.client, amqp091.ConnectionForced, err.Error())
 			return
 		}
 		if upstream == nil {
 			s.broker.Greeted(r.client)
 			s.broker.Leave(1)
 			r.sockets--
-			s.front.ServeConn(&clientConn{Conn: r.client, first: header, remote: r.client.RemoteAddr(), local: r.client.LocalAddr()})
+			s.front.ServeConn(&clientConn{Conn: r.client, first: header, tls: netio.TLSOf(r.client),
+				remote: r.client.RemoteAddr(), local: r.client.LocalAddr()})
 			return
 		}
 		if lost := r.forward(upstream, header); !lost {
 			return
 		}
 	}
-	rejectClient(s.context, r.client, "the leader keeps changing; connect again")
+	refusal.AMQPAfterHeader(s.context, r.client, amqp091.ConnectionForced, "the leader keeps changing; connect again")
 }
 
 // connectToLeader waits for a leader and connects to it. It returns nil, nil if this node has
@@ -121,13 +126,13 @@ func (r *connection) connectToLeader(ctx context.Context) (net.Conn, error) {
 
 // dial makes one attempt to connect to the leader and waits until the leader accepts the client.
 func (r *connection) dial(ctx context.Context, at cluster.Leadership) (net.Conn, error) {
-	c, err := r.server.openStream(ctx, at.Server)
+	c, withTLS, err := r.server.openStream(ctx, at.Server, netio.TLSOf(r.client) != nil)
 	if err != nil {
 		return nil, err
 	}
 	_ = c.SetDeadline(time.Now().Add(dialTimeout))
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
-	err = introduceClient(c, r.client)
+	err = introduceClient(c, r.client, withTLS)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -142,17 +147,22 @@ func (r *connection) dial(ctx context.Context, at cluster.Leadership) (net.Conn,
 	return c, nil
 }
 
-// openStream opens a stream to the leader. At most maxDials calls dial concurrently.
-func (s *Server) openStream(ctx context.Context, server string) (net.Conn, error) {
+// openStream opens a stream to the leader, and reports whether it carries TLS details. At most
+// maxDials calls dial concurrently.
+func (s *Server) openStream(ctx context.Context, server string, forTLS bool) (net.Conn, bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	select {
 	case s.dials <- struct{}{}:
 		defer func() { <-s.dials }()
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, false, ctx.Err()
 	}
-	return s.node.DialStream(ctx, server, streamAMQP)
+	if forTLS {
+		return s.tlsStreams.dial(ctx, server)
+	}
+	c, err := s.node.DialStream(ctx, server, streamAMQP)
+	return c, false, err
 }
 
 // observe checks whether the leader that serves this connection is still the current leader. After
@@ -239,11 +249,11 @@ func (r *connection) forward(upstream net.Conn, header []byte) (lost bool) {
 	r.server.broker.Greeted(r.client)
 	if reason != "" && f.atBoundary() {
 		_ = r.client.SetWriteDeadline(time.Now().Add(lingerTimeout))
-		_, _ = r.client.Write(forcedClose(reason))
+		_, _ = r.client.Write(refusal.AMQPClose(amqp091.ConnectionForced, reason))
 	}
 	// Give the client time to read. Closing immediately could reset the connection and destroy the
 	// last frames written.
-	_ = closeWrite(r.client)
+	_ = netio.CloseWrite(r.client)
 	_ = r.client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	<-up
 	return false
@@ -269,7 +279,7 @@ func (r *connection) copyToLeader(upstream net.Conn) (sent uint64) {
 				r.mu.Unlock()
 			}
 			_ = upstream.SetReadDeadline(time.Now().Add(lingerTimeout))
-			_ = closeWrite(upstream)
+			_ = netio.CloseWrite(upstream)
 			return sent
 		}
 	}
@@ -318,7 +328,7 @@ func (r *connection) closeReason(f frameTracker) string {
 	if at := r.server.node.Leadership(); at.Server != server || at.Term != term {
 		return leaderChanged
 	}
-	c, err := r.server.openStream(r.server.context, server)
+	c, _, err := r.server.openStream(r.server.context, server, false)
 	if err != nil {
 		return fmt.Sprintf("the connection to the leader, node '%s', was lost; connect again", node)
 	}

@@ -4,7 +4,8 @@
 //
 // # Guarantees
 //
-// The front end sees the original client's addresses. The relay does not interpret AMQP beyond
+// The front end sees the original client's addresses and TLS details; the client's TLS connection
+// ends on the follower. A client cannot supply either. The relay does not interpret AMQP beyond
 // frame boundaries and the opening and closing handshakes. If the leader is lost before it has
 // responded, the relay tries the next leader without involving the client. If it is lost later, the
 // relay sends connection.close with code 320 (CONNECTION_FORCED), unless that would interrupt a

@@ -6,13 +6,14 @@ import (
 	"net"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // FuzzBoundaries splits a stream at arbitrary points. The forwarded bytes must be unchanged, and
 // atBoundary must be true only at the end of a frame.
 func FuzzBoundaries(f *testing.F) {
-	stream := append(frame(3, []byte("body")), forcedClose("gone")...)
+	stream := append(frame(3, []byte("body")), refusal.AMQPClose(amqp091.ConnectionForced, "gone")...)
 	f.Add(stream, uint8(3), uint8(40))
 	f.Add(append(frame(3, make([]byte, 100)), frame(8, nil)...), uint8(7), uint8(60))
 	f.Add([]byte("AMQP\x00\x00\x09\x01"), uint8(2), uint8(30))
@@ -52,30 +53,19 @@ func endsAtBoundary(b []byte) bool {
 }
 
 func FuzzReadIntroduction(f *testing.F) {
-	f.Add([]byte("\x0e127.0.0.1:5672\x0a[::1]:5672"))
-	f.Add([]byte("\x41"))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	f.Add([]byte("\x0e127.0.0.1:5672\x0a[::1]:5672"), false)
+	f.Add([]byte("\x01a\x01b\x07TLS 1.3\x00\x05alice"), true)
+	f.Add([]byte("\x41"), false)
+	f.Fuzz(func(t *testing.T, b []byte, withTLS bool) {
 		near, far := net.Pipe()
 		defer near.Close()
 		go func() {
 			_, _ = far.Write(b)
 			_ = far.Close()
 		}()
-		if p, err := readIntroduction(near); err == nil && (len(p.RemoteAddr().String()) > 2*maxAddress || p.LocalAddr() == nil) {
+		if p, err := readIntroduction(near, withTLS); err == nil &&
+			((p.tls != nil) != withTLS || len(p.RemoteAddr().String()) > 2*maxAddress || p.LocalAddr() == nil) {
 			t.Fatalf("%v", p.RemoteAddr())
-		}
-	})
-}
-
-func FuzzRejection(f *testing.F) {
-	f.Add(new(amqp091.ConnectionOpen).AppendFrame(new(amqp091.ConnectionStartOk).AppendFrame(nil, 0), 0))
-	f.Add([]byte{1, 0, 0, 255, 255, 255, 255})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		r := amqp091.NewReader(bytes.NewReader(b), maxRejectionBytes)
-		for range maxRejectionFrames {
-			if _, last, err := nextRejectionReply(r, "x"); err != nil || last {
-				return
-			}
 		}
 	})
 }

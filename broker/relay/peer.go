@@ -8,11 +8,13 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/cluster"
 )
 
 // A relay stream starts with the client's address and the address that the client connected to,
-// each as a length byte followed by text. The leader replies with one status byte.
+// each as a length byte followed by text. On a stream of kind streamAMQPTLS, the client's TLS
+// details follow. The leader replies with one status byte.
 const maxAddress = 64 // maximum length in bytes of "[address%zone]:port"
 
 const (
@@ -22,12 +24,13 @@ const (
 
 var errNotServing = errors.New("the leader is not ready to serve clients")
 
-// clientConn is a connection that reports the original client's addresses and replays bytes that
-// were already read from it.
+// clientConn is a connection that reports the original client's addresses and TLS details, and
+// replays bytes that were already read from it.
 type clientConn struct {
 	net.Conn
 	first         []byte // bytes already read from the connection, which Read returns first
 	remote, local net.Addr
+	tls           *netio.TLSInfo // nil for a plain-text client
 }
 
 func (p *clientConn) Read(b []byte) (int, error) {
@@ -46,23 +49,19 @@ func (p *clientConn) RemoteAddr() net.Addr { return p.remote }
 func (p *clientConn) LocalAddr() net.Addr { return p.local }
 
 // CloseWrite shuts down the sending side of the connection.
-func (p *clientConn) CloseWrite() error { return closeWrite(p.Conn) }
+func (p *clientConn) CloseWrite() error { return netio.CloseWrite(p.Conn) }
 
-// closeWrite shuts down the sending side of c, or closes c if it does not support half-close.
-func closeWrite(c net.Conn) error {
-	if half, ok := c.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return c.Close()
-}
+// TLSInfo describes the client's own connection, never the stream between the nodes.
+func (p *clientConn) TLSInfo() *netio.TLSInfo { return p.tls }
 
 type textAddr string
 
 func (textAddr) Network() string  { return "relay" }
 func (a textAddr) String() string { return string(a) }
 
-// introduceClient sends the client's addresses to the leader and waits for the leader's status.
-func introduceClient(upstream, client net.Conn) error {
+// introduceClient sends the client's addresses to the leader, and its TLS details if withTLS is set.
+// It then waits for the leader's status.
+func introduceClient(upstream, client net.Conn, withTLS bool) error {
 	var b []byte
 	for _, a := range []net.Addr{client.RemoteAddr(), client.LocalAddr()} {
 		text := a.String()
@@ -71,6 +70,9 @@ func introduceClient(upstream, client net.Conn) error {
 		}
 		b = append(b, byte(len(text)))
 		b = append(b, text...)
+	}
+	if withTLS {
+		b = appendTLSInfo(b, netio.TLSOf(client))
 	}
 	if _, err := upstream.Write(b); err != nil {
 		return err
@@ -85,36 +87,45 @@ func introduceClient(upstream, client net.Conn) error {
 	return nil
 }
 
-// readIntroduction reads the addresses that introduceClient sent.
-func readIntroduction(c net.Conn) (*clientConn, error) {
-	p := &clientConn{Conn: c}
+// readIntroduction reads what introduceClient sent.
+func readIntroduction(c net.Conn, withTLS bool) (p *clientConn, err error) {
+	p = &clientConn{Conn: c}
 	for _, a := range []*net.Addr{&p.remote, &p.local} {
-		var b [maxAddress + 1]byte
-		if _, err := io.ReadFull(c, b[:1]); err != nil {
+		text, err := readText(c, maxAddress)
+		if err != nil {
 			return nil, err
 		}
-		n := int(b[0])
-		if n > maxAddress {
-			return nil, fmt.Errorf("address length %d exceeds %d bytes", n, maxAddress)
-		}
-		if _, err := io.ReadFull(c, b[1:1+n]); err != nil {
-			return nil, err
-		}
-		text := string(b[1 : 1+n])
 		if address, err := netip.ParseAddrPort(text); err == nil {
 			*a = net.TCPAddrFromAddrPort(address)
-		} else { // not an IP address, as on a simulated network
+		} else { // not an IP address, as behind a proxy or on a simulated network
 			*a = textAddr(text)
 		}
 	}
-	return p, nil
+	if withTLS {
+		p.tls, err = readTLSInfo(c)
+	}
+	return p, err
+}
+
+// readText reads a length byte followed by that many bytes, of which there may be at most limit.
+func readText(r io.Reader, limit int) (string, error) {
+	var length [1]byte
+	if _, err := io.ReadFull(r, length[:]); err != nil {
+		return "", err
+	}
+	if int(length[0]) > limit {
+		return "", fmt.Errorf("length %d exceeds %d bytes", length[0], limit)
+	}
+	text := make([]byte, length[0])
+	_, err := io.ReadFull(r, text)
+	return string(text), err
 }
 
 // serveRelayed serves a client connection that another node relays to this node.
-func (s *Server) serveRelayed(from cluster.Member, c net.Conn) {
+func (s *Server) serveRelayed(from cluster.Member, c net.Conn, withTLS bool) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(dialTimeout))
-	p, err := readIntroduction(c)
+	p, err := readIntroduction(c, withTLS)
 	if err != nil {
 		s.log.Debug("failed to read client addresses from relay stream", "error", err)
 		return

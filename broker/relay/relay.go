@@ -13,10 +13,13 @@ import (
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
-// Kinds of node-to-node streams that this package uses.
+// Kinds of node-to-node streams that this package uses. The TLS kinds are for clients that use TLS,
+// and also carry the details of their handshake.
 const (
-	streamAMQP cluster.StreamKind = 18
-	streamHTTP cluster.StreamKind = 19
+	streamAMQP    cluster.StreamKind = 18
+	streamHTTP    cluster.StreamKind = 19
+	streamAMQPTLS cluster.StreamKind = 21
+	streamHTTPTLS cluster.StreamKind = 22
 )
 
 // Limits and timeouts of a Server.
@@ -76,7 +79,8 @@ type Server struct {
 
 	context       context.Context // cancelled by Close
 	cancel        context.CancelFunc
-	dials         chan struct{}   // semaphore for dials in progress
+	dials         chan struct{} // semaphore for dials in progress
+	tlsStreams    *tlsDialer
 	work          sync.WaitGroup  // tracks the goroutines that serve connections and watch the leader and the followers
 	acceptWarning ratelog.Limiter // rate-limits warnings about failed accepts
 
@@ -97,7 +101,9 @@ func NewServer(b Broker, n Node, f Front, log *slog.Logger) *Server {
 	}
 	s := &Server{broker: b, node: n, front: f, log: log, dials: make(chan struct{}, maxDials), connections: map[net.Conn]*connection{}, followers: map[string]*follower{}}
 	s.context, s.cancel = context.WithCancel(context.Background())
-	n.HandleStream(streamAMQP, s.serveRelayed)
+	s.tlsStreams = &tlsDialer{node: n, kind: streamAMQPTLS, orPlain: streamAMQP}
+	n.HandleStream(streamAMQPTLS, func(from cluster.Member, c net.Conn) { s.serveRelayed(from, c, true) })
+	n.HandleStream(streamAMQP, func(from cluster.Member, c net.Conn) { s.serveRelayed(from, c, false) })
 	s.work.Go(s.watchLeader)
 	s.work.Go(s.watchFollowers)
 	return s

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -80,7 +81,7 @@ func TestLeaderCloseIsForwardedUnchanged(t *testing.T) {
 		_, _ = io.ReadFull(c, make([]byte, headerSize))
 		_, _ = c.Write(start(""))
 		if f, err := readFrame(c); err == nil && f[0] == 1 {
-			_, _ = c.Write(forcedClose("x"))
+			_, _ = c.Write(refusal.AMQPClose(amqp091.ConnectionForced, "x"))
 			n.lead("")
 		}
 	}))

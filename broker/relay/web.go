@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/cluster"
 )
 
@@ -24,23 +26,41 @@ const (
 	webIdleTimeout     = 30 * time.Second
 	webConnections     = 64 // maximum number of connections from one node to the leader
 	webHeaderTimeout   = 5 * time.Second
-	webMaxHeaderBytes  = 16 << 10
+	webMaxHeaderBytes  = 48 << 10 // the same as for a client
 )
 
 // peerHeader carries the client's address to the leader. It is trusted only in requests from other
 // nodes.
 const peerHeader = "Warren-Peer"
 
+// tlsHeader carries the client's TLS details to the leader, as appendTLSInfo encodes them, in base64.
+// It is trusted only on streams of kind streamHTTPTLS: an older node passes a client's own header of
+// this name along, but never opens that kind.
+const tlsHeader = "Warren-Tls"
+
+// tlsHostSuffix marks the host name of a request that needs a stream of kind streamHTTPTLS.
+const tlsHostSuffix = ".tls"
+
+// tlsStream is an inbound stream of kind streamHTTPTLS.
+type tlsStream struct{ net.Conn }
+
+// CloseWrite shuts down the sending side of the stream.
+func (s tlsStream) CloseWrite() error { return netio.CloseWrite(s.Conn) }
+
+// tlsStreamKey is the context key of a bool that tells whether a request arrived on a tlsStream.
+type tlsStreamKey struct{}
+
 // Web is an HTTP handler that serves requests locally on the leader and proxies them to the leader,
 // through the Raft port, on other nodes. It is safe for concurrent use.
 type Web struct {
-	broker Broker
-	node   Node
-	local  http.Handler
-	proxy  *httputil.ReverseProxy
-	server *http.Server // serves requests proxied by other nodes
-	queue  *streamListener
-	work   sync.WaitGroup
+	broker     Broker
+	node       Node
+	local      http.Handler
+	proxy      *httputil.ReverseProxy
+	server     *http.Server // serves requests proxied by other nodes
+	queue      *streamListener
+	tlsStreams *tlsDialer
+	work       sync.WaitGroup
 }
 
 // NewWeb returns an HTTP handler that passes requests to the local handler while this node is the
@@ -49,10 +69,16 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	if l == nil {
 		l = slog.New(slog.DiscardHandler)
 	}
-	w := &Web{broker: b, node: n, local: local, queue: newStreamListener()}
+	w := &Web{broker: b, node: n, local: local, queue: newStreamListener(),
+		tlsStreams: &tlsDialer{node: n, kind: streamHTTPTLS, orPlain: streamHTTP}}
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)
+			r.Out.Header.Del(tlsHeader)
+			if info := netio.TLSFrom(r.In.Context()); info != nil {
+				r.Out.Header.Set(tlsHeader, base64.StdEncoding.EncodeToString(appendTLSInfo(nil, info)))
+				r.Out.URL.Host += tlsHostSuffix
+			}
 			// Forward the raw query unchanged. ReverseProxy drops unparsable parameters, which
 			// would make a conditional delete unconditional.
 			r.Out.URL.RawQuery = r.In.URL.RawQuery
@@ -67,6 +93,11 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	}
 	w.server = &http.Server{Handler: http.HandlerFunc(w.serveProxied), ReadHeaderTimeout: webHeaderTimeout, IdleTimeout: 2 * webIdleTimeout,
 		MaxHeaderBytes: webMaxHeaderBytes + 1024, ErrorLog: log.New(io.Discard, "", 0)}
+	w.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		_, withTLS := c.(tlsStream)
+		return context.WithValue(ctx, tlsStreamKey{}, withTLS)
+	}
+	n.HandleStream(streamHTTPTLS, func(from cluster.Member, c net.Conn) { w.queue.put(from, tlsStream{c}) })
 	n.HandleStream(streamHTTP, w.queue.put)
 	w.work.Go(func() { _ = w.server.Serve(w.queue) })
 	return w
@@ -78,6 +109,7 @@ func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	switch {
 	case here:
 		r.Header.Del(peerHeader)
+		r.Header.Del(tlsHeader)
 		w.local.ServeHTTP(rw, r)
 	case server == "":
 		writeUnavailable(rw, "the cluster has no leader; a majority of the nodes must be up")
@@ -114,12 +146,17 @@ func (w *Web) findLeader(ctx context.Context) (server string, here bool) {
 
 func (w *Web) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	name, _, _ := strings.Cut(address, ":")
+	name, forTLS := strings.CutSuffix(name, tlsHostSuffix)
 	server, err := hex.DecodeString(name)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
+	if forTLS {
+		c, _, err := w.tlsStreams.dial(ctx, string(server))
+		return c, err
+	}
 	return w.node.DialStream(ctx, string(server), streamHTTP)
 }
 
@@ -137,7 +174,18 @@ func (w *Web) serveProxied(rw http.ResponseWriter, r *http.Request) {
 		r.RemoteAddr = peer
 		r.Header.Del(peerHeader)
 	}
+	r = r.WithContext(netio.WithTLS(r.Context(), forwardedTLS(r)))
+	r.Header.Del(tlsHeader)
 	w.local.ServeHTTP(rw, r)
+}
+
+// forwardedTLS returns the TLS details that another node added to a request, or nil.
+func forwardedTLS(r *http.Request) *netio.TLSInfo {
+	if trusted, _ := r.Context().Value(tlsStreamKey{}).(bool); !trusted {
+		return nil
+	}
+	info, _ := readTLSInfo(base64.NewDecoder(base64.StdEncoding, strings.NewReader(r.Header.Get(tlsHeader))))
+	return info
 }
 
 // Close waits for the requests that other nodes have proxied to this node. If ctx is cancelled

@@ -1,0 +1,78 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/cluster"
+)
+
+// olderLeaderRecheck is how long a leader that refused a stream kind is not offered it again.
+const olderLeaderRecheck = 30 * time.Second
+
+// appendTLSInfo appends the version, cipher and user, each as a length byte followed by text.
+func appendTLSInfo(b []byte, info *netio.TLSInfo) []byte {
+	for _, text := range []string{info.Version, info.Cipher, info.User} {
+		if len(text) > netio.MaxTLSUser { // a truncated name could be that of another user
+			text = ""
+		}
+		b = append(append(b, byte(len(text))), text...)
+	}
+	return b
+}
+
+// readTLSInfo reads what appendTLSInfo wrote.
+func readTLSInfo(r io.Reader) (*netio.TLSInfo, error) {
+	info := new(netio.TLSInfo)
+	for _, field := range []*string{&info.Version, &info.Cipher, &info.User} {
+		var err error
+		if *field, err = readText(r, netio.MaxTLSUser); err != nil {
+			return nil, err
+		}
+	}
+	return info, nil
+}
+
+// tlsDialer opens streams for clients that use TLS. A leader that predates these streams is sent
+// the plain kind instead, and serves the client without knowing its certificate. It is safe for
+// concurrent use.
+type tlsDialer struct {
+	node          Node
+	kind, orPlain cluster.StreamKind
+
+	mu      sync.Mutex // guards the fields below, which describe the last older leader
+	server  string
+	term    uint64
+	recheck time.Time
+}
+
+// dial opens a stream to the leader, and reports whether it is of the kind that carries TLS details.
+func (d *tlsDialer) dial(ctx context.Context, server string) (c net.Conn, withTLS bool, err error) {
+	term := d.node.Leadership().Term
+	d.mu.Lock()
+	older := d.server == server && d.term == term && time.Now().Before(d.recheck)
+	d.mu.Unlock()
+	if !older {
+		if c, err = d.node.DialStream(ctx, server, d.kind); !isUnsupportedKind(err) {
+			return c, true, err
+		}
+	}
+	// A node that is starting supports neither kind yet, so only a success marks it as older.
+	if c, err = d.node.DialStream(ctx, server, d.orPlain); err == nil && !older {
+		d.mu.Lock()
+		d.server, d.term, d.recheck = server, term, time.Now().Add(olderLeaderRecheck)
+		d.mu.Unlock()
+	}
+	return c, false, err
+}
+
+func isUnsupportedKind(err error) bool {
+	refused, ok := errors.AsType[*cluster.RefusedError](err)
+	return ok && strings.HasPrefix(refused.Reason, "unsupported stream kind")
+}
