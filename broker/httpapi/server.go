@@ -13,7 +13,7 @@ import (
 // Limits on the resources that HTTP clients can occupy.
 const (
 	maxConnections    = 256
-	maxHeaderBytes    = 16 << 10
+	maxHeaderBytes    = 48 << 10 // fits a 32 KiB token
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 10 * time.Second
 	writeTimeout      = 20 * time.Second // exceeds barrierTimeout + statusTimeout

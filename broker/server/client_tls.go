@@ -1,4 +1,129 @@
 package server
 
-// ClientTLS configures TLS for clients.
-type ClientTLS struct{}
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+
+	"github.com/warrenmq/warren/broker/internal/listener"
+	"github.com/warrenmq/warren/broker/internal/tlsconfig"
+)
+
+// ClientTLS configures TLS and the PROXY protocol for clients. The zero value disables both.
+type ClientTLS struct {
+	// CertFile and KeyFile hold the node's certificate chain and key, and ClientCAFile the CAs of
+	// client certificates. They are PEM files, which are reloaded when they change.
+	CertFile, KeyFile, ClientCAFile string
+
+	Mode        ClientTLSMode   // by default ClientTLSRequire with a CertFile, else ClientTLSOff
+	ClientCerts ClientCerts     // by default ClientCertsOptional with a ClientCAFile, else none
+	UserFrom    CertificateName // UserFromCommonName by default
+
+	// AMQPSAddr is the listen address for AMQP over TLS. An empty one disables that listener. The
+	// native and HTTP listeners detect TLS.
+	AMQPSAddr string
+
+	// ProxyFrom lists the sources whose PROXY protocol headers are honoured, on all client ports.
+	ProxyFrom []netip.Prefix
+}
+
+// ClientTLSMode tells whether clients use TLS.
+type ClientTLSMode string
+
+// The values of ClientTLSMode.
+const (
+	ClientTLSOff     ClientTLSMode = "off"     // only plain text
+	ClientTLSAllow   ClientTLSMode = "allow"   // TLS and plain text
+	ClientTLSRequire ClientTLSMode = "require" // only TLS, except for health checks
+)
+
+// ClientCerts tells whether TLS clients present a certificate.
+type ClientCerts string
+
+// The values of ClientCerts.
+const (
+	ClientCertsNone     ClientCerts = "none"     // clients are not asked for one
+	ClientCertsOptional ClientCerts = "optional" // one that a client presents must be valid
+	ClientCertsRequired ClientCerts = "required" // the handshake fails without a valid one
+)
+
+// CertificateName selects the part of a client certificate that is the user name.
+type CertificateName string
+
+// The values of CertificateName. Of several alternative names of one type, the first is used.
+const (
+	UserFromCommonName        CertificateName = "common-name"
+	UserFromDistinguishedName CertificateName = "distinguished-name"
+	UserFromDNS               CertificateName = "dns"
+	UserFromEmail             CertificateName = "email"
+	UserFromURI               CertificateName = "uri"
+)
+
+var certificateNames = map[CertificateName]listener.UserFunc{
+	UserFromCommonName: listener.CommonName, UserFromDistinguishedName: listener.DistinguishedName,
+	UserFromDNS: listener.DNSName, UserFromEmail: listener.Email, UserFromURI: listener.URI,
+}
+
+var fileFlags = map[tlsconfig.Role]string{
+	tlsconfig.CertFile: "tls-cert", tlsconfig.KeyFile: "tls-key", tlsconfig.CAFile: "tls-client-ca",
+}
+
+// Enabled reports whether clients can use TLS.
+func (c ClientTLS) Enabled() bool { return c.mode() != ClientTLSOff }
+
+func (c ClientTLS) mode() ClientTLSMode {
+	if c.CertFile == "" {
+		return cmp.Or(c.Mode, ClientTLSOff)
+	}
+	return cmp.Or(c.Mode, ClientTLSRequire)
+}
+
+// Check validates the configuration and reads its files. With an error, it returns the name of the
+// flag of warren serve that corresponds to the invalid field, without dashes.
+func (c ClientTLS) Check() (flag string, err error) {
+	_, flag, err = c.load(nil)
+	return flag, err
+}
+
+// load is like Check, and also returns the files' contents, or nil if TLS is off.
+func (c ClientTLS) load(log *slog.Logger) (store *tlsconfig.Store, flag string, err error) {
+	if flag, err := c.checkFields(); err != nil || !c.Enabled() {
+		return nil, flag, err
+	}
+	files := tlsconfig.Files{Cert: c.CertFile, Key: c.KeyFile, CA: c.ClientCAFile}
+	if c.ClientCerts == ClientCertsNone {
+		files.CA = ""
+	}
+	store, err = tlsconfig.Load(files, log)
+	if bad, ok := errors.AsType[*tlsconfig.FileError](err); ok {
+		flag = fileFlags[bad.Role]
+	}
+	return store, flag, err
+}
+
+func (c ClientTLS) checkFields() (flag string, err error) {
+	asksForCerts := c.ClientCerts == ClientCertsOptional || c.ClientCerts == ClientCertsRequired
+	switch mode := c.mode(); {
+	case mode != ClientTLSOff && mode != ClientTLSAllow && mode != ClientTLSRequire:
+		return "client-tls", fmt.Errorf("%q must be one of off, allow, require", mode)
+	case !asksForCerts && c.ClientCerts != ClientCertsNone && c.ClientCerts != "":
+		return "tls-client-certs", fmt.Errorf("%q must be one of none, optional, required", c.ClientCerts)
+	case c.userFunc() == nil:
+		return "tls-user-from", fmt.Errorf(
+			"%q must be one of common-name, distinguished-name, dns, email, uri", c.UserFrom)
+	case c.Mode == ClientTLSOff:
+	case c.CertFile == "" && (c.Mode != "" || c.KeyFile != "" || c.ClientCAFile != "" || asksForCerts):
+		return "tls-cert", errors.New("is required by the other TLS settings; set it or --tls-dir")
+	case c.CertFile != "" && c.KeyFile == "":
+		return "tls-key", errors.New("is required with --tls-cert; it may name the same file")
+	case asksForCerts && c.ClientCAFile == "":
+		return "tls-client-ca", fmt.Errorf("is required with --tls-client-certs %s", c.ClientCerts)
+	}
+	return "", nil
+}
+
+func (c ClientTLS) userFunc() listener.UserFunc {
+	return certificateNames[cmp.Or(c.UserFrom, UserFromCommonName)]
+}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"path/filepath"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
+	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/native"
 	"github.com/warrenmq/warren/broker/relay"
 	"github.com/warrenmq/warren/cluster"
@@ -36,7 +36,7 @@ type Config struct {
 	// other nodes. Each defaults to the address of its listener.
 	NativeAdvertise, AMQPAdvertise, HTTPAdvertise string
 
-	ClientTLS ClientTLS // TLS for clients
+	ClientTLS ClientTLS // TLS and the PROXY protocol for clients
 	NodeTLS   NodeTLS   // TLS and gossip encryption between nodes
 	OAuth     OAuth     // logins with OAuth 2 tokens
 
@@ -78,11 +78,11 @@ type Server struct {
 	web        *http.Server
 	management *relay.Web // forwards management requests to the leader
 
-	watch                                      *vfs.Watch // detects hung file operations
-	disk                                       *disk
-	lock                                       io.Closer // lock on the data directory; nil if unsupported
-	nativeListener, amqpListener, httpListener net.Listener
-	fatal                                      chan error // capacity 1; receives a fatal state machine error
+	watch *vfs.Watch // detects hung file operations
+	disk  *disk
+	lock  io.Closer // lock on the data directory; nil if unsupported
+	ports clientPorts
+	fatal chan error // capacity 1; receives a fatal state machine error
 }
 
 // New locks and opens the data directory, binds the listeners and starts the Raft node. The caller
@@ -115,7 +115,7 @@ func (s *Server) open() (err error) {
 	c := s.config
 	defer func() {
 		if err != nil {
-			s.closeListeners()
+			s.ports.close()
 			if s.machine != nil {
 				_ = s.machine.Close()
 			}
@@ -133,13 +133,7 @@ func (s *Server) open() (err error) {
 	if c.Cluster.Files, err = s.openDisk(s.watch); err != nil {
 		return fmt.Errorf("open the disk reserve: %w", err)
 	}
-	if s.nativeListener, err = s.listen("native", c.NativeAddr); err != nil {
-		return err
-	}
-	if s.amqpListener, err = s.listen("amqp", c.AMQPAddr); err != nil {
-		return err
-	}
-	if s.httpListener, err = s.listen("http", c.HTTPAddr); err != nil {
+	if err = s.openPorts(); err != nil {
 		return err
 	}
 	if c.Broker.Watermarks.MemoryUsed == nil {
@@ -175,8 +169,8 @@ func (s *Server) open() (err error) {
 	c.Cluster.DamagedFile = s.machine.FoundDamage
 	c.Cluster.Restoring = func() cluster.Progress { return cluster.Progress(s.machine.Restoring()) }
 	c.Cluster.Report, c.Cluster.ObserveApply = s.report, s.broker.ObserveApply
-	c.Cluster.Clients = cluster.Addresses{Native: advertised(c.NativeAdvertise, s.nativeListener),
-		AMQP: advertised(c.AMQPAdvertise, s.amqpListener), HTTP: advertised(c.HTTPAdvertise, s.httpListener)}
+	c.Cluster.Clients = cluster.Addresses{Native: advertised(c.NativeAdvertise, s.ports.native),
+		AMQP: advertised(c.AMQPAdvertise, s.ports.amqp), HTTP: advertised(c.HTTPAdvertise, s.ports.http)}
 	if s.node, err = cluster.Open(c.Cluster); err != nil {
 		return err
 	}
@@ -193,22 +187,7 @@ func (s *Server) open() (err error) {
 	return nil
 }
 
-func (s *Server) listen(what, address string) (net.Listener, error) {
-	if address == "" {
-		return nil, nil
-	}
-	listen := func(a string) (net.Listener, error) { return net.Listen("tcp", a) }
-	if n := s.config.Cluster.Network; n != nil {
-		listen = n.Listen
-	}
-	l, err := listen(address)
-	if err != nil {
-		return nil, fmt.Errorf("listen for %s clients on %s: %w; choose another --%s-addr or stop the process that uses the address", what, address, err, what)
-	}
-	return l, nil
-}
-
-func advertised(address string, l net.Listener) string {
+func advertised(address string, l *listener.Listener) string {
 	if address == "" && l != nil {
 		return l.Addr().String()
 	}
@@ -242,14 +221,19 @@ func (s *Server) Run(ctx context.Context) error {
 	var work sync.WaitGroup
 	work.Go(func() { s.broker.Run(serving) })
 	work.Go(func() { s.watchExposure(serving) })
-	if s.nativeListener != nil {
-		work.Go(func() { _ = s.native.Serve(s.nativeListener) })
+	work.Go(func() { s.ports.watchCertificates(serving) })
+	if s.ports.native != nil {
+		work.Go(func() { _ = s.native.Serve(s.ports.native) })
 	}
-	if s.amqpListener != nil {
-		work.Go(func() { _ = s.relay.Serve(s.amqpListener) })
+	if s.ports.amqp != nil {
+		work.Go(func() { _ = s.relay.Serve(s.ports.amqp) })
 	}
-	if s.httpListener != nil {
-		work.Go(func() { _ = s.web.Serve(s.httpListener) })
+	if s.ports.amqps != nil {
+		work.Go(func() { _ = s.relay.Serve(s.ports.amqps) })
+	}
+	if s.ports.http != nil {
+		s.ports.http.AdaptHTTP(s.web, isHealthCheck)
+		work.Go(func() { _ = s.web.Serve(s.ports.http) })
 	}
 	return s.stopWithTimeout(s.wait(ctx), func(err error) error { return s.shutdown(err, stop, &work) })
 }
@@ -264,7 +248,7 @@ func (s *Server) shutdown(err error, stop context.CancelFunc, work *sync.WaitGro
 	} else if transferErr := s.broker.HandOver(within); transferErr != nil && within.Err() == nil {
 		s.log.Info("leadership was not transferred before shutdown", "reason", transferErr)
 	}
-	s.closeListeners()
+	s.ports.close()
 	s.native.Close(within)
 	s.amqp.Close(within)
 	s.relay.Close(within)
@@ -307,22 +291,17 @@ func (s *Server) stateFailure(err error) error {
 	return &exitError{ExitState, err}
 }
 
-func (s *Server) closeListeners() {
-	for _, l := range []net.Listener{s.nativeListener, s.amqpListener, s.httpListener} {
-		if l != nil {
-			_ = l.Close()
-		}
-	}
-}
-
 // NativeAddr returns the address of the native listener, or "" if it is disabled.
-func (s *Server) NativeAddr() string { return advertised("", s.nativeListener) }
+func (s *Server) NativeAddr() string { return advertised("", s.ports.native) }
 
 // AMQPAddr returns the address of the AMQP listener, or "" if it is disabled.
-func (s *Server) AMQPAddr() string { return advertised("", s.amqpListener) }
+func (s *Server) AMQPAddr() string { return advertised("", s.ports.amqp) }
+
+// AMQPSAddr returns the address of the listener for AMQP over TLS, or "" if it is disabled.
+func (s *Server) AMQPSAddr() string { return advertised("", s.ports.amqps) }
 
 // HTTPAddr returns the address of the HTTP listener, or "" if it is disabled.
-func (s *Server) HTTPAddr() string { return advertised("", s.httpListener) }
+func (s *Server) HTTPAddr() string { return advertised("", s.ports.http) }
 
 // Node returns the Raft node.
 func (s *Server) Node() *cluster.Node { return s.node }

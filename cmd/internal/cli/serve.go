@@ -72,8 +72,12 @@ func (s *serve) open(std Streams, change func(*server.Config)) (*server.Server, 
 	if err != nil {
 		return nil, exitError{server.ExitCode(err), err}
 	}
-	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s\n", versionText(),
-		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir)
+	amqps := node.AMQPSAddr()
+	if amqps != "" {
+		amqps = "; amqps " + amqps
+	}
+	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s\n", versionText(),
+		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir, amqps)
 	return node, nil
 }
 

@@ -33,13 +33,14 @@ var nodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 // AfterApply is Kong's hook after all values are set. It lower-cases keywords, and trims the white
 // space around keywords and list items.
 func (s *Serve) AfterApply() error {
-	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.LogLevel, &s.LogFormat} {
+	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.LogLevel, &s.LogFormat,
+		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
 	if s.LogLevel == "warning" {
 		s.LogLevel = "warn"
 	}
-	for _, items := range [][]string{s.Join, s.LoopbackUsers} {
+	for _, items := range [][]string{s.Join, s.LoopbackUsers, s.ProxyProtocolFrom} {
 		for i := range items {
 			items[i] = strings.TrimSpace(items[i])
 		}
@@ -154,6 +155,7 @@ func (s *Serve) checkAddresses(c *check) {
 			c.add("advertise-"+l.name, "%q cannot be dialed; give a specific host and port", l.advertise)
 		}
 	}
+	s.checkAMQPSAddr(c, usedBy)
 }
 
 // splitAddress parses HOST:PORT. The port must be a number, not a service name.

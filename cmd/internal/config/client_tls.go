@@ -1,11 +1,121 @@
 package config
 
-import "github.com/warrenmq/warren/broker/server"
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"math"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/warrenmq/warren/broker/server"
+)
+
+// The standard AMQP ports. With any other AMQP port, the default port for TLS is amqpsOffset above
+// it, which is clear of the neighbouring ports and of the HTTP ports of other nodes on the host.
+const (
+	amqpPort    = 5672
+	amqpsPort   = 5671
+	amqpsOffset = 20_000
+)
 
 // ClientTLS holds the settings for TLS and the PROXY protocol for clients.
 type ClientTLS struct {
+	TLSCert        string `name:"tls-cert" env:"WARREN_TLS_CERT" placeholder:"FILE" group:"TLS" help:"PEM certificate that the node presents to clients, followed by any intermediate certificates. Reloaded when it changes. Defaults to cert.pem in --tls-dir."`
+	TLSKey         string `name:"tls-key" env:"WARREN_TLS_KEY" placeholder:"FILE" group:"TLS" help:"Unencrypted PEM private key of --tls-cert. Defaults to key.pem in --tls-dir."`
+	TLSClientCA    string `name:"tls-client-ca" env:"WARREN_TLS_CLIENT_CA" placeholder:"FILE" group:"TLS" help:"PEM certificates of the CAs that issue client certificates. Reloaded when it changes. Defaults to ca.pem in --tls-dir, if that exists."`
+	ClientTLSMode  string `name:"client-tls" env:"WARREN_CLIENT_TLS" placeholder:"MODE" group:"TLS" help:"Whether clients use TLS: off, allow (TLS and plain text) or require (plain text only for /healthz/*). Defaults to require if the node has a certificate."`
+	AMQPSAddr      string `name:"amqps-addr" env:"WARREN_AMQPS_ADDR" placeholder:"HOST:PORT" group:"TLS" help:"Listen address for AMQP over TLS; the native and HTTP ports detect TLS. Defaults to the host of --amqp-addr with port 5671, or with its port plus 20000 if that is not 5672."`
+	TLSClientCerts string `name:"tls-client-certs" env:"WARREN_TLS_CLIENT_CERTS" placeholder:"MODE" group:"TLS" help:"Whether TLS clients present a certificate: none, optional or required. Defaults to optional if the node has a client CA."`
+	TLSUserFrom    string `name:"tls-user-from" env:"WARREN_TLS_USER_FROM" default:"common-name" group:"TLS" help:"Part of a client certificate that is the user name for SASL EXTERNAL: common-name, distinguished-name, or the first alternative name of type dns, email or uri."`
+
+	ProxyProtocolFrom []string `name:"proxy-protocol-from" env:"WARREN_PROXY_PROTOCOL_FROM" sep:"," placeholder:"CIDR" group:"TLS" help:"Comma-separated IP addresses or CIDR ranges of load balancers that report clients' addresses with the PROXY protocol (v1 or v2), on all client ports. Their connections without a header are served, but never count as local."`
 }
 
-func (s *Serve) checkClientTLS(*check) {}
+func (s *Serve) checkClientTLS(c *check) {
+	for _, text := range s.ProxyProtocolFrom {
+		if _, ok := parseSource(text); !ok && text != "" {
+			c.add("proxy-protocol-from", "%q must be an IP address or a CIDR range, such as 10.0.0.0/8", text)
+		}
+	}
+	flag, err := s.clientTLS().Check()
+	if err == nil {
+		return
+	}
+	files := map[string]string{"tls-cert": s.TLSCert, "tls-key": s.TLSKey, "tls-client-ca": s.TLSClientCA}
+	if given, isFile := files[flag]; isFile && given == "" && s.TLSDir != "" {
+		flag = "tls-dir"
+	}
+	c.add(flag, "%v", err)
+}
 
-func (s *Serve) applyClientTLS(*server.Config) {}
+// checkAMQPSAddr validates the address for AMQP over TLS. usedBy names the other listeners by their
+// addresses.
+func (s *Serve) checkAMQPSAddr(c *check, usedBy map[string]string) {
+	config := s.clientTLS()
+	if _, _, err := splitAddress(s.AMQPAddr); s.AMQPSAddr == "" && (err != nil || !config.Enabled()) {
+		return
+	}
+	switch _, port, err := splitAddress(config.AMQPSAddr); {
+	case config.AMQPSAddr == "":
+		c.add("amqps-addr", "is required because the port of --amqp-addr is above %d",
+			math.MaxUint16-amqpsOffset)
+	case err != nil:
+		c.add("amqps-addr", "%q: %v", config.AMQPSAddr, err)
+	case port != 0 && usedBy[config.AMQPSAddr] != "":
+		c.add("amqps-addr", "%s is already used by --%s-addr", config.AMQPSAddr, usedBy[config.AMQPSAddr])
+	}
+}
+
+func (s *Serve) applyClientTLS(c *server.Config) { c.ClientTLS = s.clientTLS() }
+
+// clientTLS returns the settings with their defaults filled in.
+func (s *Serve) clientTLS() server.ClientTLS {
+	c := server.ClientTLS{CertFile: s.TLSCert, KeyFile: s.TLSKey, ClientCAFile: s.TLSClientCA,
+		Mode: server.ClientTLSMode(s.ClientTLSMode), ClientCerts: server.ClientCerts(s.TLSClientCerts),
+		UserFrom:  server.CertificateName(s.TLSUserFrom),
+		AMQPSAddr: cmp.Or(s.AMQPSAddr, defaultAMQPSAddr(s.AMQPAddr))}
+	if s.TLSDir != "" {
+		c.CertFile = cmp.Or(c.CertFile, filepath.Join(s.TLSDir, "cert.pem"))
+		c.KeyFile = cmp.Or(c.KeyFile, filepath.Join(s.TLSDir, "key.pem"))
+		ca := filepath.Join(s.TLSDir, "ca.pem")
+		if _, err := os.Lstat(ca); c.ClientCerts != "" || !errors.Is(err, fs.ErrNotExist) {
+			c.ClientCAFile = cmp.Or(c.ClientCAFile, ca)
+		}
+	}
+	for _, text := range s.ProxyProtocolFrom {
+		if source, ok := parseSource(text); ok {
+			c.ProxyFrom = append(c.ProxyFrom, source)
+		}
+	}
+	return c
+}
+
+// defaultAMQPSAddr returns the address for TLS that goes with an AMQP address, or "" if none does.
+func defaultAMQPSAddr(amqp string) string {
+	host, port, err := splitAddress(amqp)
+	switch {
+	case err != nil || port > math.MaxUint16-amqpsOffset:
+		return ""
+	case port == amqpPort:
+		port = amqpsPort
+	case port != 0:
+		port += amqpsOffset
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(port)))
+}
+
+// parseSource parses an IP address or a CIDR range. IPv4-mapped addresses become IPv4.
+func parseSource(text string) (netip.Prefix, bool) {
+	p, err := netip.ParsePrefix(text)
+	if ip, ipErr := netip.ParseAddr(text); ipErr == nil {
+		p, err = netip.PrefixFrom(ip, ip.BitLen()), nil
+	}
+	if p.Addr().Is4In6() {
+		p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
+	}
+	return p.Masked(), err == nil && p.IsValid()
+}
