@@ -1,7 +1,128 @@
 package server
 
-import "context"
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
 
-func (s *Server) exposure() string { return "" }
+	"github.com/warrenmq/warren/cluster"
+)
 
-func (s *Server) watchExposure(context.Context) {}
+// exposureInterval is how often the node checks whether its open ports have changed.
+const exposureInterval = time.Second
+
+// reachability describes how a node can be reached. An address is "" if its listener is disabled.
+type reachability struct {
+	native, amqp, amqps, http, raft, gossip string // listen addresses
+	anonymous                               bool   // clients on any host may act without a login
+	guest                                   bool   // the default user has the password "guest", also for other hosts
+	clusterTLS                              cluster.TLSMode
+}
+
+// exposure returns one line that names the ports that are open to other hosts without a login, and
+// the remedies. It returns "" if there are none, and before Run. The line holds no addresses, so
+// that nodes with the same settings report the same line.
+func (s *Server) exposure() string {
+	if !s.running.Load() { // Raft asks for reports before the broker is attached to the state
+		return ""
+	}
+	c := &s.config.Cluster
+	return reachability{
+		native: s.NativeAddr(), amqp: s.AMQPAddr(), amqps: advertised("", s.ports.amqps), http: s.HTTPAddr(),
+		raft: cmp.Or(c.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.GossipAddr, cluster.DefaultGossipAddr),
+		anonymous: s.broker.AnonymousAccess() == "any", guest: s.broker.GuestExposed(),
+		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode),
+	}.exposure()
+}
+
+func (p reachability) exposure() string {
+	var problems []string
+	open := remotePorts(port{"the native port", p.native}, port{"the HTTP port's /v1 routes", p.http})
+	if open != "" && p.anonymous {
+		problems = append(problems, "other hosts can make changes without a login through "+open+
+			" (set --anonymous loopback or none)")
+	}
+	if p.guest && slices.ContainsFunc([]string{p.native, p.amqp, p.amqps, p.http}, isRemote) {
+		problems = append(problems, "other hosts can log in with the password guest (set --default-password)")
+	}
+	open = remotePorts(port{"the Raft port", p.raft}, port{"the gossip port", p.gossip})
+	if open != "" && p.clusterTLS != cluster.TLSRequire {
+		problems = append(problems, "other hosts can join the cluster and read all messages through "+open+
+			" ("+nextTLSStep(p.clusterTLS)+")")
+	}
+	return strings.Join(problems, "; ")
+}
+
+func nextTLSStep(mode cluster.TLSMode) string {
+	switch mode {
+	case cluster.TLSAccept:
+		return "restart all nodes with --cluster-tls prefer, then require"
+	case cluster.TLSPrefer:
+		return "set --cluster-tls require once all nodes run with prefer"
+	}
+	return "run warren tls init, then restart all nodes with --tls-dir and --cluster-tls accept, then prefer, " +
+		"then require"
+}
+
+type port struct{ name, address string }
+
+// remotePorts joins the names of the ports that other hosts can reach.
+func remotePorts(all ...port) string {
+	var names []string
+	for _, p := range all {
+		if isRemote(p.address) {
+			names = append(names, p.name)
+		}
+	}
+	return strings.Join(names, " and ")
+}
+
+// isRemote reports whether other hosts may be able to reach a listen address. Names are not
+// resolved: all but localhost count as reachable.
+func isRemote(address string) bool {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return false
+	}
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return !ip.Unmap().IsLoopback()
+	}
+	return !strings.EqualFold(strings.TrimSuffix(host, "."), "localhost")
+}
+
+// watchExposure logs the node's exposure and each change of it, until ctx ends. It waits for the
+// replicated state, on which anonymous access depends.
+func (s *Server) watchExposure(ctx context.Context) {
+	known := func() bool { return s.machine.ClusterID() != "" && s.node.CaughtUp() }
+	logExposure(ctx, s.log, known, s.exposure)
+}
+
+func logExposure(ctx context.Context, log *slog.Logger, known func() bool, exposure func() string) {
+	tick := time.NewTicker(exposureInterval)
+	defer tick.Stop()
+	logged := ""
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if !known() {
+			continue
+		}
+		switch now := exposure(); now {
+		case logged:
+		case "":
+			log.Info("no port is open to other hosts without a login any more")
+			logged = now
+		default:
+			log.Warn("ports are open to other hosts without a login", "details", now)
+			logged = now
+		}
+	}
+}

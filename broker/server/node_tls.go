@@ -20,14 +20,20 @@ type NodeTLS struct {
 	Mode cluster.TLSMode
 }
 
+// mode returns the mode in effect, or "" if t is not set.
+func (t NodeTLS) mode() cluster.TLSMode {
+	if t.Mode == "" && t.Dir != "" {
+		return cluster.TLSRequire
+	}
+	return t.Mode
+}
+
 func (t NodeTLS) configure(c *cluster.Config) error {
-	switch {
-	case t.Mode == cluster.TLSOff, t.Mode == "" && t.Dir == "":
+	switch t.Mode = t.mode(); {
+	case t.Mode == cluster.TLSOff, t.Mode == "":
 		return nil
 	case t.Dir == "":
 		return fmt.Errorf("--cluster-tls %s needs --tls-dir; create it with warren tls init", t.Mode)
-	case t.Mode == "":
-		t.Mode = cluster.TLSRequire
 	}
 	files := tlsconfig.Files{Cert: filepath.Join(t.Dir, "cluster-cert.pem"),
 		Key: filepath.Join(t.Dir, "cluster-key.pem"), CA: filepath.Join(t.Dir, "cluster-ca.pem")}

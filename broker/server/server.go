@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -83,6 +84,8 @@ type Server struct {
 	lock  io.Closer // lock on the data directory; nil if unsupported
 	ports clientPorts
 	fatal chan error // capacity 1; receives a fatal state machine error
+
+	running atomic.Bool // Run has been called
 }
 
 // New locks and opens the data directory, binds the listeners and starts the Raft node. The caller
@@ -217,6 +220,7 @@ func (s *Server) stateFailed(err error) {
 // stops gracefully and returns nil if that succeeds. After a failure it stops immediately and
 // returns the cause; see [ExitCode]. Run must be called only once.
 func (s *Server) Run(ctx context.Context) error {
+	s.running.Store(true)
 	serving, stop := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() { s.broker.Run(serving) })
