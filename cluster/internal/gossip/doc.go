@@ -4,7 +4,7 @@
 // metadata is a peer.WireMember, and must stay readable by earlier releases.
 //
 // Besides memberlist's own goroutines, one goroutine keeps contacting missing nodes until Close,
-// and another reloads the encryption keys.
+// one reloads the encryption keys, and one limits inbound streams.
 //
 // memberlist invokes the callbacks with its own locks held, so Gossip never calls memberlist while
 // holding its mutex.

@@ -92,7 +92,7 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 		}
 		mc.AdvertiseAddr, mc.AdvertisePort = host, port
 	}
-	if g.list, err = memberlist.Create(mc); err != nil {
+	if g.list, err = create(mc); err != nil {
 		return nil, fmt.Errorf("listen for gossip on %s: %w; choose another --gossip-addr or stop the process that uses it",
 			opt.Addr, err)
 	}
@@ -101,6 +101,19 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 		g.done.Go(func() { g.reloadKeys(mc.Keyring, opt.Encryption.Keys) })
 	}
 	return g, nil
+}
+
+func create(mc *memberlist.Config) (*memberlist.Memberlist, error) {
+	l, err := listen(mc)
+	if err != nil {
+		return nil, err
+	}
+	mc.Transport = l
+	list, err := memberlist.Create(mc)
+	if err != nil {
+		_ = l.Shutdown()
+	}
+	return list, err
 }
 
 // encodeMeta encodes a member within memberlist's size limit. It omits a version that does not fit:

@@ -1,0 +1,95 @@
+package gossip
+
+import (
+	"io"
+	"net"
+	"sync"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/cluster/connlimit"
+)
+
+// memberlist can authenticate a stream only after reading all of it. It limits the time for that,
+// and these constants limit the memory.
+const (
+	maxStreams = 32
+	// maxStreamBytes is enough for the state of more than a thousand nodes.
+	maxStreamBytes = 1 << 20
+)
+
+// bindAttempts is how often a free port is sought, because the one that the kernel picks for TCP
+// may be in use for UDP.
+const bindAttempts = 10
+
+// listener is memberlist's network transport with limits on inbound streams.
+type listener struct {
+	*memberlist.NetTransport
+	open    *connlimit.Set
+	streams chan net.Conn
+	stop    chan struct{}
+	done    sync.WaitGroup
+	once    sync.Once
+}
+
+// listen binds the address in mc. If its port is 0, listen stores the chosen one.
+func listen(mc *memberlist.Config) (*listener, error) {
+	config := &memberlist.NetTransportConfig{BindAddrs: []string{mc.BindAddr}, BindPort: mc.BindPort, Logger: mc.Logger}
+	t, err := memberlist.NewNetTransport(config)
+	for try := 1; err != nil && mc.BindPort == 0 && try < bindAttempts; try++ {
+		t, err = memberlist.NewNetTransport(config)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if mc.BindPort == 0 {
+		mc.BindPort, mc.AdvertisePort = t.GetAutoBindPort(), t.GetAutoBindPort()
+	}
+	l := &listener{NetTransport: t, open: connlimit.New(maxStreams), streams: make(chan net.Conn),
+		stop: make(chan struct{})}
+	l.done.Go(l.forward)
+	return l, nil
+}
+
+func (l *listener) forward() {
+	for {
+		select {
+		case c := <-l.NetTransport.StreamCh():
+			l.open.Add(c)
+			select {
+			case l.streams <- &stream{Conn: c, limited: io.LimitReader(c, maxStreamBytes), open: l.open}:
+			case <-l.stop:
+				_ = c.Close()
+			}
+		case <-l.stop:
+			return
+		}
+	}
+}
+
+// StreamCh returns the inbound streams.
+func (l *listener) StreamCh() <-chan net.Conn { return l.streams }
+
+// Shutdown closes the sockets. It may be called more than once.
+func (l *listener) Shutdown() (err error) {
+	l.once.Do(func() {
+		err = l.NetTransport.Shutdown() // waits for its last stream to be received
+		close(l.stop)
+		l.done.Wait()
+	})
+	return err
+}
+
+// stream is an inbound connection that ends after maxStreamBytes.
+type stream struct {
+	net.Conn
+	limited io.Reader
+	open    *connlimit.Set
+}
+
+func (s *stream) Read(b []byte) (int, error) { return s.limited.Read(b) }
+
+func (s *stream) Close() error {
+	s.open.Remove(s.Conn)
+	return s.Conn.Close()
+}
