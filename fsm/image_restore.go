@@ -39,12 +39,13 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 	}
 	for _, p := range i.Policies {
 		v := s.vhosts[p.Vhost]
-		if v == nil || checkPattern(p.Pattern) != "" {
+		matches, reason := s.compilePolicyPattern(p.Pattern)
+		if v == nil || reason != "" {
 			return nil, fmt.Errorf("%w: policy '%s' refers to a missing vhost %d or has an invalid pattern",
 				store.ErrManifest, p.Name, p.Vhost)
 		}
 		s.insertPolicy(&policy{vhost: v, operator: p.Operator, name: p.Name, pattern: p.Pattern,
-			applyTo: p.ApplyTo, priority: p.Priority, definition: p.Definition})
+			applyTo: p.ApplyTo, priority: p.Priority, definition: p.Definition, matches: matches})
 	}
 	for _, e := range i.Exchanges {
 		v := s.vhosts[e.Vhost]

@@ -1,30 +1,37 @@
 package fsm
 
 import (
-	"regexp"
-
+	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // Pattern is a compiled pattern of a policy or a permission.
-type Pattern struct{ matcher *regexp.Regexp }
+type Pattern struct{ matcher *pattern.Pattern }
 
-// CompilePattern compiles a regular expression of up to 1,024 bytes.
+// CompilePattern compiles a regular expression in RE2 syntax, which may also contain look-ahead and
+// look-behind assertions. It refuses a pattern with more than MaxPatternBytes bytes, 1,000 compiled
+// instructions or 32 assertions.
 func CompilePattern(text string) (*Pattern, error) {
-	matcher, err := regexp.Compile(text)
+	matcher, err := pattern.Compile(text)
 	if err != nil {
 		return nil, err
 	}
 	return &Pattern{matcher}, nil
 }
 
-// MatchString reports whether s contains a match of the pattern. It is safe for concurrent use.
+// MatchString reports whether s contains a match of the pattern, in time proportional to the length
+// of s. It is safe for concurrent use.
 func (p *Pattern) MatchString(s string) bool { return p.matcher.MatchString(s) }
 
 // RoutingKeysInHeaders returns the routing keys in a message's CC and BCC headers, sorted and
 // without duplicates. It does not allocate if there are none.
 func RoutingKeysInHeaders(properties []byte) []string {
 	if !table.MayHaveCC(properties) {
+		return nil
+	}
+	_, _, cc := table.Header(properties, "CC")
+	_, _, bcc := table.Header(properties, "BCC")
+	if !cc && !bcc {
 		return nil
 	}
 	return table.AppendCC(nil, properties)

@@ -2,11 +2,11 @@ package fsm
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -23,7 +23,7 @@ type policy struct {
 	definition []byte // field table of argument names without the "x-" prefix
 
 	// Derived fields.
-	matches *regexp.Regexp
+	matches *pattern.Pattern
 	hash    uint64 // contribution to state.sum
 }
 
@@ -60,10 +60,8 @@ func (v *vhost) policyList(operator bool) *policies {
 	return &v.policies
 }
 
-// insertPolicy adds p to its vhost and computes its derived fields. It does not update queues or
-// exchanges.
+// insertPolicy adds p to its vhost and computes its hash. It does not update queues or exchanges.
 func (s *state) insertPolicy(p *policy) {
-	p.matches = regexp.MustCompile(p.pattern) // PutPolicy validated the pattern
 	list := p.vhost.policyList(p.operator)
 	at, _ := slices.BinarySearchFunc(*list, p, (*policy).compare)
 	*list = slices.Insert(*list, at, p)

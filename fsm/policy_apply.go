@@ -8,53 +8,55 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// checkPutPolicy validates a PutPolicy. It returns the vhost and the existing policy of that name,
-// if any, or a refusal.
-func (s *state) checkPutPolicy(c *PutPolicy) (*vhost, *policy, Result) {
+// checkPutPolicy validates a PutPolicy. It returns the existing policy of that name, if any, and
+// the policy that replaces it, or a refusal.
+func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
 		return nil, nil, noVhost(c.Vhost)
 	}
 	if r := checkNames(nil, c.Name); r.Code != OK {
-		return v, nil, r
+		return nil, nil, r
 	}
-	switch reason := checkPattern(c.Pattern); {
+	text := strings.Clone(c.Pattern) // the compiled pattern outlives the log entry
+	matches, reason := s.compilePolicyPattern(text)
+	switch {
 	case c.Name == "":
-		return v, nil, refuse(PreconditionFailed, "a policy needs a name")
+		return nil, nil, refuse(PreconditionFailed, "a policy needs a name")
 	case reason != "":
-		return v, nil, refuse(PreconditionFailed, "%s", reason)
+		return nil, nil, refuse(PreconditionFailed, "%s", reason)
 	case applyToKinds[c.ApplyTo] == 0:
-		return v, nil, refuse(PreconditionFailed,
+		return nil, nil, refuse(PreconditionFailed,
 			"Validation failed: apply-to '%s' unrecognised: expected all, queues, classic_queues, "+
 				"quorum_queues, streams or exchanges", c.ApplyTo)
 	case c.Priority < -maxPolicyPriority || c.Priority > maxPolicyPriority:
-		return v, nil, refuse(PreconditionFailed,
+		return nil, nil, refuse(PreconditionFailed,
 			"Validation failed: priority %d is out of range: its magnitude must not exceed %d", c.Priority, maxPolicyPriority)
 	}
 	if r := checkDefinition(c.Definition, c.Operator); r.Code != OK {
-		return v, nil, r
+		return nil, nil, r
 	}
-	p := v.policyList(c.Operator).named(c.Name)
-	if p == nil && len(*v.policyList(c.Operator)) >= MaxPolicies {
-		return v, nil, refuse(PreconditionFailed,
+	before = v.policyList(c.Operator).named(c.Name)
+	if before == nil && len(*v.policyList(c.Operator)) >= MaxPolicies {
+		return nil, nil, refuse(PreconditionFailed,
 			"cannot set policy '%s': vhost '%s' has reached the limit of %d policies", c.Name, v.name, MaxPolicies)
 	}
-	return v, p, Result{}
+	after = &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name),
+		pattern: text, applyTo: strings.Clone(c.ApplyTo),
+		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition)), matches: matches}
+	return before, after, Result{}
 }
 
 func (s *state) applyPutPolicy(c *PutPolicy) Result {
-	v, before, r := s.checkPutPolicy(c)
+	before, after, r := s.checkPutPolicy(c)
 	if r.Code != OK {
 		return r
 	}
-	after := &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name),
-		pattern: strings.Clone(c.Pattern), applyTo: strings.Clone(c.ApplyTo),
-		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition))}
 	if before != nil {
 		s.removePolicy(before)
 	}
 	s.insertPolicy(after)
-	s.policyChanged(v, c.Operator, before, after)
+	s.policyChanged(after.vhost, c.Operator, before, after)
 	return Result{Created: before == nil}
 }
 

@@ -1,22 +1,19 @@
 package fsm
 
 import (
-	"fmt"
-	"regexp"
-	"regexp/syntax"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // Limits on policies. They bound the cost of matching, which runs for each declared queue or
 // exchange, and for all of a vhost's objects when a policy changes.
 const (
-	MaxPolicies            = 256  // per vhost, for user and operator policies separately
-	MaxPatternBytes        = 1024 // length of the regular expression
-	maxPatternInstructions = 1000 // instructions in the compiled expression
-	maxDefinitionBytes     = 16 << 10
-	maxPolicyPriority      = 1 << 31
+	MaxPolicies        = 256              // per vhost, for user and operator policies separately
+	MaxPatternBytes    = pattern.MaxBytes // length of the regular expression
+	maxDefinitionBytes = 16 << 10
+	maxPolicyPriority  = 1 << 31
 )
 
 // policyKey describes a key that is allowed in a policy definition.
@@ -108,26 +105,4 @@ func checkDefinition(definition []byte, operator bool) Result {
 		}
 	}
 	return Result{}
-}
-
-// checkPattern returns the reason why a pattern is invalid, or "" if it is valid. The size limits
-// bound the time needed to match all names in a vhost.
-func checkPattern(pattern string) string {
-	if len(pattern) > MaxPatternBytes {
-		return fmt.Sprintf("a pattern of %d bytes is longer than %d", len(pattern), MaxPatternBytes)
-	}
-	tree, err := syntax.Parse(pattern, syntax.Perl)
-	if err == nil {
-		var program *syntax.Prog
-		if program, err = syntax.Compile(tree.Simplify()); err == nil && len(program.Inst) > maxPatternInstructions {
-			return fmt.Sprintf("pattern '%s' is too complex: it compiles to %d instructions, the limit is %d; use fewer repetitions", pattern, len(program.Inst), maxPatternInstructions)
-		}
-	}
-	if err == nil {
-		_, err = regexp.Compile(pattern)
-	}
-	if err != nil {
-		return fmt.Sprintf("Validation failed: '%s' is not a valid regular expression: %v", pattern, err)
-	}
-	return ""
 }

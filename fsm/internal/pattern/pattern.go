@@ -1,0 +1,97 @@
+package pattern
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+)
+
+// Limits on a pattern. They bound the cost of compiling and matching it.
+const (
+	MaxBytes        = 1024 // length of the text
+	MaxInstructions = 1000 // size of the compiled pattern, including all of its assertions
+	MaxAssertions   = 32   // look-ahead and look-behind assertions, and \Z
+)
+
+// Pattern is a compiled pattern. It is safe for concurrent use.
+type Pattern struct {
+	plain    *regexp.Regexp // nil if the pattern is extended
+	extended *matcher
+}
+
+// SyntaxError reports a pattern that is malformed or uses an unsupported construct.
+type SyntaxError struct {
+	Pattern string
+	Cause   error
+}
+
+func (e *SyntaxError) Error() string {
+	return fmt.Sprintf("'%s' is not a valid regular expression: %v", e.Pattern, e.Cause)
+}
+
+// Compile compiles text. It returns a *SyntaxError, or an error that names the limit exceeded.
+func Compile(text string) (*Pattern, error) {
+	if len(text) > MaxBytes {
+		return nil, fmt.Errorf("a pattern of %d bytes is longer than %d", len(text), MaxBytes)
+	}
+	tree, err := syntax.Parse(text, syntax.Perl)
+	if err != nil {
+		return compileExtended(text)
+	}
+	if _, err := newBudget(text).compile(tree); err != nil {
+		return nil, err
+	}
+	plain, err := regexp.Compile(text)
+	if err != nil {
+		return nil, &SyntaxError{text, err}
+	}
+	return &Pattern{plain: plain}, nil
+}
+
+func compileExtended(text string) (*Pattern, error) {
+	translated, groups, err := translate(text)
+	if err != nil {
+		return nil, &SyntaxError{text, err}
+	}
+	tree, err := syntax.Parse(translated, syntax.Perl)
+	if err != nil {
+		return nil, &SyntaxError{text, explain(err, text)}
+	}
+	if tree.MaxCap() > len(groups) { // a disagreement with the parser must not stop a replica
+		return nil, &SyntaxError{text, &syntax.Error{Code: syntax.ErrInternalError, Expr: text}}
+	}
+	c := compiler{groups: groups, budget: newBudget(text)}
+	m, err := c.compile(tree)
+	if err != nil {
+		return nil, err
+	}
+	return &Pattern{extended: m}, nil
+}
+
+// explain restates an error in the translated pattern in terms of the original text.
+func explain(err error, text string) error {
+	var e *syntax.Error
+	switch {
+	case !errors.As(err, &e):
+		return err
+	case e.Code == syntax.ErrInvalidRepeatOp && strings.HasSuffix(e.Expr, "+"):
+		return unsupported("possessive quantifier", e.Expr, "remove the last +")
+	case !strings.Contains(text, e.Expr):
+		return &syntax.Error{Code: e.Code, Expr: text}
+	}
+	return err
+}
+
+// Extended reports whether the pattern uses syntax that RE2 lacks.
+func (p *Pattern) Extended() bool { return p.plain == nil }
+
+// MatchString reports whether s contains a match of the pattern. As in package regexp, each byte of
+// invalid UTF-8 counts as U+FFFD.
+func (p *Pattern) MatchString(s string) bool {
+	if p.plain != nil {
+		return p.plain.MatchString(s)
+	}
+	return p.extended.match(s)
+}
