@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -36,12 +35,18 @@ const statusQueryTimeout = 4 * time.Second
 // reachable nodes report and returns an error that says how to recover.
 func (s *clusterStatus) Run(ctx context.Context, std Streams) error {
 	var status native.ClusterStatus
-	err := s.request(ctx, func(ctx context.Context, conn *client.Connection) (err error) {
+	err := s.administer(ctx, func(ctx context.Context, conn *client.Connection) (err error) {
 		status, err = conn.ClusterStatus(ctx)
 		return err
 	})
-	if errors.Is(err, client.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded) {
+	switch {
+	case errors.Is(err, client.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded):
 		status = s.queryNodes(ctx)
+	case errors.Is(err, client.ErrNotAllowed) || errors.Is(err, client.ErrAccessRefused) && s.login.anonymous():
+		// The status may be open to a client that cannot open a session.
+		if status = s.queryNodes(ctx); status.NodeID != "" {
+			err = nil
+		}
 	}
 	switch {
 	case status.NodeID == "": // no node responded
@@ -82,10 +87,21 @@ func printStatus(out io.Writer, status native.ClusterStatus) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
+	var notes []string
 	// Without a leader, the advice is returned as the error instead.
 	if advice := status.Advice(); advice != "" && status.Leader != "" {
+		notes = append(notes, advice)
+	}
+	for _, warning := range status.Warnings() {
+		notes = append(notes, "warning: "+warning)
+	}
+	if len(notes) > 0 {
 		fmt.Fprintln(out)
-		return printLine(out, "%s", advice)
+	}
+	for _, note := range notes {
+		if err := printLine(out, "%s", note); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -120,10 +136,11 @@ func (s *clusterStatus) queryNodes(ctx context.Context) native.ClusterStatus {
 	ctx, cancel := context.WithTimeout(ctx, statusQueryTimeout)
 	defer cancel()
 	servers, _ := s.servers() // already validated when dialing the leader
+	options, _ := s.options() // likewise
 	responses := make([]native.ClusterStatus, len(servers))
 	var wg sync.WaitGroup
 	for i, server := range servers {
-		wg.Go(func() { responses[i], _ = client.StatusOf(ctx, server, s.options()...) })
+		wg.Go(func() { responses[i], _ = client.StatusOf(ctx, server, options...) })
 	}
 	wg.Wait()
 	return mergeStatuses(responses)
@@ -160,7 +177,7 @@ type clusterRemove struct {
 
 // Run asks the leader over HTTP to remove a node.
 func (r *clusterRemove) Run(ctx context.Context, std Streams) error {
-	return r.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return r.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
 		status, err := conn.ClusterStatus(ctx)
 		if err != nil {
 			return err
@@ -172,23 +189,38 @@ func (r *clusterRemove) Run(ctx context.Context, std Streams) error {
 		if i < 0 || status.Members[i].HTTP == "" {
 			return errors.New("the leader's HTTP address is unknown: start the leader with --http-addr")
 		}
-		address := "http://" + status.Members[i].HTTP + "/v1/cluster/members/" + url.PathEscape(r.Node)
-		request, err := http.NewRequestWithContext(ctx, http.MethodDelete, address, nil)
-		if err != nil {
+		if err := r.remove(ctx, status.Members[i].HTTP); err != nil {
 			return err
-		}
-		response, err := doDirect(request)
-		if err != nil {
-			return err
-		}
-		defer response.Body.Close()
-		if response.StatusCode != http.StatusNoContent {
-			var refused struct{ Message string }
-			if err := json.NewDecoder(response.Body).Decode(&refused); err != nil || refused.Message == "" {
-				refused.Message = response.Status
-			}
-			return errors.New(refused.Message)
 		}
 		return printLine(std.Out, "removed node %s", r.Node)
 	})
+}
+
+// remove sends the request to the leader's HTTP address.
+func (r *clusterRemove) remove(ctx context.Context, leader string) error {
+	login, err := r.credentials()
+	if err != nil {
+		return err
+	}
+	path := "/v1/cluster/members/" + url.PathEscape(r.Node)
+	if r.Force {
+		path += "?force=true"
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodDelete, httpURL(login.tls, leader, path), nil)
+	if err != nil {
+		return err
+	}
+	login.authorize(request)
+	response, err := doDirect(request, login.tls)
+	if err != nil {
+		return fmt.Errorf("no response from the leader at %s: %w", leader, err)
+	}
+	defer response.Body.Close()
+	switch {
+	case response.StatusCode == http.StatusNoContent:
+		return nil
+	case response.StatusCode == http.StatusUnauthorized && request.Header.Get("Authorization") == "":
+		return fmt.Errorf("%s: log in as an administrator with --user or a token", refusalText(response))
+	}
+	return errors.New(refusalText(response))
 }

@@ -280,7 +280,7 @@ func TestStatusWithoutAMajority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := doDirect(request)
+	page, err := doDirect(request, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,27 +8,66 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/protocol/native"
 )
 
 // target holds the connection flags shared by all commands that connect to a cluster.
 type target struct {
-	Servers  []string      `env:"WARREN_SERVERS" sep:"," default:"127.0.0.1:5670" placeholder:"HOST:PORT" help:"Comma-separated native addresses of nodes, used to find the leader."`
-	Vhost    string        `env:"WARREN_VHOST" default:"/" overridable:"" help:"Virtual host to connect to."`
-	User     string        `env:"WARREN_USER" overridable:"" help:"User to log in as (default: anonymous)."`
-	Password string        `env:"WARREN_PASSWORD" binary:"" overridable:"" help:"Login password. Prefer the environment variable, since other users can see flags."`
-	Timeout  time.Duration `default:"10s" overridable:"" help:"How long to wait for a leader or for each response."`
+	Servers      []string      `env:"WARREN_SERVERS" sep:"," default:"127.0.0.1:5670" placeholder:"HOST:PORT" help:"Comma-separated native addresses of nodes, used to find the leader."`
+	Vhost        string        `env:"WARREN_VHOST" default:"/" overridable:"" help:"Virtual host to connect to."`
+	User         string        `env:"WARREN_USER" overridable:"" help:"User to log in as (default: anonymous)."`
+	Password     string        `env:"WARREN_PASSWORD" binary:"" overridable:"" help:"Login password. Prefer the environment variable, since other users can see flags."`
+	PasswordFile string        `env:"WARREN_PASSWORD_FILE" overridable:"" placeholder:"FILE" help:"File with the login password."`
+	Token        string        `env:"WARREN_TOKEN" overridable:"" help:"OAuth 2 access token to log in with. Prefer the environment variable, since other users can see flags."`
+	TokenFile    string        `env:"WARREN_TOKEN_FILE" overridable:"" placeholder:"FILE" help:"File with an OAuth 2 access token, which is read again for each reconnection."`
+	Timeout      time.Duration `default:"10s" overridable:"" help:"How long to wait for a leader or for each response."`
+	connectTLS
+
+	read    sync.Once // sets login and readErr; see credentials
+	login   credentials
+	readErr error
 }
 
+// requestFunc makes a command's requests on a connection.
+type requestFunc func(context.Context, *client.Connection) error
+
 // request connects, calls do with a context limited by --timeout, and closes the connection.
-func (t *target) request(ctx context.Context, do func(context.Context, *client.Connection) error) error {
-	return t.withConnection(ctx, func(conn *client.Connection) error {
-		ctx, cancel := context.WithTimeout(ctx, t.Timeout)
-		defer cancel()
-		return t.explain(do(ctx, conn))
-	})
+func (t *target) request(ctx context.Context, do requestFunc) error {
+	return t.withConnection(ctx, func(conn *client.Connection) error { return t.timed(ctx, conn, do) })
+}
+
+// administer is like request, for requests that need no access to --vhost.
+func (t *target) administer(ctx context.Context, do requestFunc) error {
+	return t.withAnyVhost(ctx, func(conn *client.Connection) error { return t.timed(ctx, conn, do) })
+}
+
+// timed calls do with a context limited by --timeout.
+func (t *target) timed(ctx context.Context, conn *client.Connection, do requestFunc) error {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	return t.explain(do(ctx, conn))
+}
+
+// withAnyVhost is like withConnection. If --vhost is refused, it logs in without a virtual host,
+// which users with a management tag may do.
+func (t *target) withAnyVhost(ctx context.Context, do func(*client.Connection) error) error {
+	connected := false
+	run := func(conn *client.Connection) error {
+		connected = true
+		return do(conn)
+	}
+	err := t.withConnection(ctx, run)
+	if connected || !errors.Is(err, client.ErrNotAllowed) {
+		return err
+	}
+	if again := t.withConnection(ctx, run, client.WithVhost("")); connected {
+		return again
+	}
+	return err
 }
 
 // withChannel is like request, but passes do an open channel.
@@ -52,7 +91,7 @@ func (t *target) withConnection(ctx context.Context, do func(*client.Connection)
 	defer cancel()
 	conn, err := t.dial(dialing, options...)
 	if err != nil {
-		return t.explain(err)
+		return t.explainDial(err)
 	}
 	err = do(conn)
 	closing, done := context.WithTimeout(context.WithoutCancel(ctx), t.Timeout)
@@ -75,15 +114,19 @@ func (t *target) dial(ctx context.Context, options ...client.Option) (*client.Co
 	if err != nil {
 		return nil, err
 	}
-	return client.Dial(ctx, servers, append(t.options(), options...)...)
+	common, err := t.options()
+	if err != nil {
+		return nil, err
+	}
+	return client.Dial(ctx, servers, append(common, options...)...)
 }
 
-func (t *target) options() []client.Option {
-	all := []client.Option{client.WithVhost(t.Vhost), client.WithName("warren tool")}
-	if t.User != "" {
-		all = append(all, client.WithCredentials(t.User, t.Password))
+func (t *target) options() ([]client.Option, error) {
+	login, err := t.credentials()
+	if err != nil {
+		return nil, err
 	}
-	return all
+	return append(login.options(), client.WithVhost(t.Vhost), client.WithName("warren tool")), nil
 }
 
 // servers returns the native addresses to dial.
@@ -148,7 +191,24 @@ func lastDialError(err error) string {
 	return ""
 }
 
-// explain rewrites timeouts, cancellation and a missing virtual host as actionable messages.
+// explainDial is like explain, but also names the flags that fix a refused login.
+func (t *target) explainDial(err error) error {
+	var refused *client.Error
+	switch {
+	case !errors.As(err, &refused):
+	case t.login.tls == nil && strings.Contains(refused.Message, "TLS"):
+		return fmt.Errorf("%w: connect with --tls or --tls-ca", err)
+	case refused.Code != native.AccessRefused:
+	case t.login.anonymous():
+		return fmt.Errorf("%w: log in with --user and WARREN_PASSWORD or --password-file", err)
+	case t.login.user != "" && t.login.password == "":
+		return fmt.Errorf("%w: give the password in WARREN_PASSWORD or with --password-file", err)
+	}
+	return t.explain(err)
+}
+
+// explain rewrites timeouts, cancellation, refusals and a missing virtual host as actionable
+// messages.
 func (t *target) explain(err error) error {
 	switch {
 	case err == nil:
@@ -156,9 +216,9 @@ func (t *target) explain(err error) error {
 	case errors.Is(err, client.ErrNoLeader) && errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastDialError(err))
 	case errors.Is(err, client.ErrNotAllowed) && strings.Contains(err.Error(), "vhost "+t.Vhost+" not found"):
-		// Do not suggest "declare vhost": it must log in to an existing virtual host, so it cannot
-		// create the first one.
-		return fmt.Errorf("%w: select another with --vhost, or create it through the management API with PUT /api/vhosts/%s", err, url.PathEscape(t.Vhost))
+		return fmt.Errorf("%w: select another with --vhost, or create it with warren declare vhost", err)
+	case tlsHint(err) != "":
+		return fmt.Errorf("%w%s", err, tlsHint(err))
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("no response within %v: %w", t.Timeout, err)
 	case errors.Is(err, context.Canceled):

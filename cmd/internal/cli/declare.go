@@ -62,7 +62,7 @@ type declareVhost struct {
 
 // Run creates the virtual host.
 func (d *declareVhost) Run(ctx context.Context, std Streams) error {
-	return d.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.PutVhost(ctx, d.Name); err != nil {
 			return err
 		}

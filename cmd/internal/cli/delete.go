@@ -13,6 +13,10 @@ type deleteCommand struct {
 	Messages deleteMessages `cmd:"" help:"Delete selected messages from a queue."`
 	Policy   deletePolicy   `cmd:"" help:"Delete a policy."`
 	Vhost    deleteVhost    `cmd:"" help:"Delete a virtual host and everything in it."`
+
+	User            deleteUser            `cmd:"" help:"Delete a user and its permissions, and close its connections."`
+	Permission      deletePermission      `cmd:"" help:"Remove a user's access to the virtual host."`
+	TopicPermission deleteTopicPermission `cmd:"" help:"Remove a user's restriction on the routing keys of a topic exchange."`
 }
 
 type deleteExchange struct {
@@ -56,7 +60,7 @@ type deleteVhost struct {
 
 // Run deletes the virtual host.
 func (d *deleteVhost) Run(ctx context.Context, std Streams) error {
-	return d.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.DeleteVhost(ctx, d.Name); err != nil {
 			return err
 		}

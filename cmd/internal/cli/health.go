@@ -3,13 +3,11 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"time"
 )
 
@@ -17,6 +15,7 @@ type health struct {
 	HTTP    string        `name:"http" env:"WARREN_HEALTH_HTTP,WARREN_HTTP_ADDR" default:"127.0.0.1:15672" placeholder:"HOST:PORT" help:"HTTP address of the node."`
 	Live    bool          `help:"Check only that the process is alive, not that it knows a leader and has caught up."`
 	Timeout time.Duration `default:"3s" help:"How long to wait for the response."`
+	connectTLS
 }
 
 // Run queries the node's health endpoint and fails on any status other than 200.
@@ -36,33 +35,48 @@ func (h *health) Run(ctx context.Context, std Streams) error {
 	if h.Live {
 		kind = "live"
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.HTTP+"/healthz/"+kind, nil)
+	response, err := h.query(ctx, "/healthz/"+kind, std.Err)
 	if err != nil {
 		return err
 	}
-	response, err := doDirect(request)
-	var failed *url.Error // unwrapped because its text repeats the address
-	if errors.As(err, &failed) {
-		err = failed.Err
-	}
-	if err != nil {
-		return fmt.Errorf("no response from the node at %s: %w", h.HTTP, err)
-	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		var errorBody struct{ Message string }
-		// If the body cannot be decoded, the HTTP status is shown instead.
-		_ = json.NewDecoder(io.LimitReader(response.Body, 4<<10)).Decode(&errorBody)
-		return fmt.Errorf("node at %s is not %s: %s", h.HTTP, kind, cmp.Or(errorBody.Message, response.Status))
+		return fmt.Errorf("node at %s is not %s: %s", h.HTTP, kind, refusalText(response))
 	}
 	_, err = fmt.Fprintln(std.Out, kind)
 	return err
 }
 
-// doDirect sends an HTTP request to a node, ignoring any proxy set in the environment. Docker
-// passes the host's proxy to every container, and a health check sent through the proxy would fail
-// and get a healthy node restarted.
-func doDirect(request *http.Request) (*http.Response, error) {
-	direct := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	return direct.Do(request)
+// query requests a health endpoint. If TLS is only the default and fails, it tries plain text, which
+// health endpoints always accept: a node that requires client certificates, for example, must not
+// be restarted as unhealthy.
+func (h *health) query(ctx context.Context, path string, warnings io.Writer) (*http.Response, error) {
+	config, err := h.tlsConfig()
+	if err == nil {
+		var response *http.Response
+		if response, err = h.get(ctx, path, config); err == nil {
+			return response, nil
+		}
+	}
+	if h.TLS != nil || h.tlsRequested() || nodeTLSDir() == "" {
+		return nil, err
+	}
+	response, plainErr := h.get(ctx, path, nil)
+	if plainErr != nil {
+		return nil, err
+	}
+	warn(warnings, "checked without TLS: "+err.Error())
+	return response, nil
+}
+
+func (h *health) get(ctx context.Context, path string, config *tls.Config) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, httpURL(config, h.HTTP, path), nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := doDirect(request, config)
+	if err != nil {
+		return nil, fmt.Errorf("no response from the node at %s: %w", h.HTTP, err)
+	}
+	return response, nil
 }

@@ -23,6 +23,10 @@ type list struct {
 	Connections listConnections `cmd:"" help:"List client connections."`
 	Policies    listPolicies    `cmd:"" help:"List policies."`
 	Limits      listLimits      `cmd:"" help:"List virtual host and user limits."`
+
+	Users            listUsers            `cmd:"" help:"List users."`
+	Permissions      listPermissions      `cmd:"" help:"List users' permissions on all virtual hosts."`
+	TopicPermissions listTopicPermissions `cmd:"" help:"List users' topic permissions on all virtual hosts."`
 }
 
 type listFlags struct {
@@ -34,7 +38,13 @@ type listFlags struct {
 // printRows fetches a list and prints it as a table or as JSON.
 func printRows[T any](ctx context.Context, l *listFlags, out io.Writer, fetch func(*client.Connection, context.Context, string) ([]T, error),
 	head []string, line func(T) []any) error {
-	return l.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return l.request(ctx, rowPrinter(l, out, fetch, head, line))
+}
+
+// rowPrinter returns the request that printRows makes.
+func rowPrinter[T any](l *listFlags, out io.Writer, fetch func(*client.Connection, context.Context, string) ([]T, error),
+	head []string, line func(T) []any) requestFunc {
+	return func(ctx context.Context, conn *client.Connection) error {
 		got, err := fetch(conn, ctx, l.Filter)
 		if err != nil {
 			return err
@@ -50,7 +60,7 @@ func printRows[T any](ctx context.Context, l *listFlags, out io.Writer, fetch fu
 			t.row(line(row)...)
 		}
 		return t.flush()
-	})
+	}
 }
 
 type listQueues struct{ listFlags }
@@ -93,8 +103,8 @@ type listVhosts struct{ listFlags }
 
 // Run lists virtual hosts.
 func (l *listVhosts) Run(ctx context.Context, std Streams) error {
-	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Vhosts,
-		[]string{"NAME", "QUEUES", "MESSAGES"}, func(r native.VhostRow) []any { return []any{r.Name, r.Queues, r.Messages} })
+	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, (*client.Connection).Vhosts,
+		[]string{"NAME", "QUEUES", "MESSAGES"}, func(r native.VhostRow) []any { return []any{r.Name, r.Queues, r.Messages} }))
 }
 
 type listConsumers struct{ listFlags }

@@ -10,6 +10,10 @@ import (
 type set struct {
 	Limit  setLimit  `cmd:"" help:"Set a resource limit on a virtual host or user."`
 	Policy setPolicy `cmd:"" help:"Create or replace a policy, which configures matching queues and exchanges."`
+
+	User            setUser            `cmd:"" help:"Create a user, or change its password or tags."`
+	Permission      setPermission      `cmd:"" help:"Replace a user's permissions on the virtual host with unanchored regular expressions."`
+	TopicPermission setTopicPermission `cmd:"" help:"Restrict the routing keys that a user may use with a topic exchange."`
 }
 
 type setPolicy struct {

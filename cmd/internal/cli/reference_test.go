@@ -24,7 +24,8 @@ var sharedFlags = []struct {
 	label, note string
 	flags       any
 }{
-	{"", "All commands except `serve`, `health`, `demo`, `chaos` and `version` accept:", new(target)},
+	{"", "All commands except `serve`, `tls`, `demo`, `chaos` and `version` accept these; " +
+		"`health` accepts only those for TLS:", new(target)},
 	{"ARGUMENTS", "", new(arguments)},
 	{"BINDING", "", new(binding)},
 	{"FILTER", "", new(filter)},
