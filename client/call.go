@@ -217,7 +217,7 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 		if err := native.Decode(payload, &r); err != nil {
 			return err
 		}
-		f := &notLeaderError{r.Leader, r.Members}
+		f := &notLeaderError{leader: r.Leader, members: r.Members}
 		c.recordRedirect(f)
 		return f
 	}

@@ -14,11 +14,14 @@ import (
 // the errors that failedProbes considers final.
 func (c *Connection) findLeader(ctx context.Context, last string) (*link, error) {
 	start, wait := time.Now(), c.o.backoffMin
+	var previous failedProbes
 	for logged := false; ; {
 		l, failed := c.probeServers(ctx, max(minProbeWait, time.Since(start)/probeWaitDivisor))
 		if l != nil {
 			return l, nil
 		}
+		failed.keepRefusals(previous)
+		previous = failed
 		if err := c.finalError(failed, last); err != nil {
 			return nil, err
 		}

@@ -79,10 +79,14 @@ func (l *link) signal() {
 type notLeaderError struct {
 	leader  string
 	members []string
+	reason  string // why the node cannot verify the login yet, if that is the cause
 }
 
 func (f *notLeaderError) Error() string {
-	if f.leader == "" {
+	switch {
+	case f.reason != "":
+		return f.reason
+	case f.leader == "":
 		return "no leader"
 	}
 	return "the leader is " + f.leader
@@ -126,8 +130,9 @@ func open(ctx context.Context, o *options, addr string, hello []byte) (made *lin
 			if err := native.Decode(payload, &l.hello); err != nil {
 				return nil, fmt.Errorf("%s: %w", addr, err)
 			}
-			if code := l.hello.Code; retryable(code) {
-				return nil, &notLeaderError{l.hello.Leader, l.hello.Members}
+			// Overloaded means that the login is throttled, which Dial reports like a refusal.
+			if code := l.hello.Code; retryable(code) && code != native.Overloaded {
+				return nil, &notLeaderError{l.hello.Leader, l.hello.Members, l.hello.Message}
 			}
 			if err := replyError(&l.hello.Reply); err != nil {
 				return nil, err
@@ -143,14 +148,14 @@ func open(ctx context.Context, o *options, addr string, hello []byte) (made *lin
 			if err := native.Decode(payload, &r); err != nil {
 				return nil, fmt.Errorf("%s: %w", addr, err)
 			}
-			return nil, &notLeaderError{r.Leader, append(r.Members, l.hello.Members...)}
+			return nil, &notLeaderError{leader: r.Leader, members: append(r.Members, l.hello.Members...)}
 		case native.TypeChannelOpen.Response():
 			var r native.Reply
 			if err := native.DecodeReply(t, payload, &r); err != nil {
 				return nil, fmt.Errorf("%s: %w", addr, err)
 			}
 			if retryable(r.Code) {
-				return nil, &notLeaderError{l.hello.Leader, l.hello.Members}
+				return nil, &notLeaderError{leader: l.hello.Leader, members: l.hello.Members}
 			}
 			if err := replyError(&r); err != nil {
 				return nil, sessionRefusal{err}

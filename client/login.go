@@ -69,8 +69,11 @@ func (o *options) hello(ctx context.Context, as login) ([]byte, error) {
 }
 
 // UpdateSecret replaces the token that the connection logged in with by a newer one for the same
-// user, whose expiry and scopes then apply. It returns [ErrAccessRefused] if the broker rejects the
-// token. If the first token was given to [WithCredentials], reconnections use the new one.
+// user, whose expiry and scopes then apply. It returns [ErrNotAllowed] if the broker rejects the
+// token.
+//
+// After [WithCredentials], reconnections use the new secret as the password. If the connection
+// logged in with a real password, that is the only effect, and the broker does not check it.
 func (c *Connection) UpdateSecret(ctx context.Context, secret string) error {
 	k := &call{recent: true, onSuccess: func(*call) { c.login.secret = secret }}
 	return c.do(ctx, k, func(rid uint64) native.Frame {

@@ -123,6 +123,21 @@ func (all failedProbes) endsConnection(members []string, last string) error {
 // deniesVhost reports whether the leader refused a session for lack of permission. A connection
 // limit and a missing vhost have the same code but may be temporary, so only the text differs.
 func deniesVhost(e *Error) bool {
-	return e.Code == native.AccessRefused ||
-		e.Code == native.NotAllowed && strings.HasPrefix(e.Message, "NOT_ALLOWED - access to vhost ")
+	return e.Code == native.AccessRefused || e.Code == native.NotAllowed &&
+		strings.HasPrefix(e.Message, "NOT_ALLOWED - access to vhost ") && strings.HasSuffix(e.Message, "'")
+}
+
+// keepRefusals replaces each throttled login with that node's refusal in the previous round, if
+// any. Nodes throttle independently, so a majority may never check a login in the same round.
+func (all failedProbes) keepRefusals(previous failedProbes) {
+	for i, p := range all {
+		if !errors.Is(p.err, ErrOverloaded) {
+			continue
+		}
+		for _, earlier := range previous {
+			if earlier.addr == p.addr && errors.Is(earlier.err, ErrAccessRefused) {
+				all[i].err = earlier.err
+			}
+		}
+	}
 }

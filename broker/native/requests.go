@@ -45,7 +45,7 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	if c == nil {
 		return n.serveWithoutChannel(t, head)
 	}
-	if err := check(f); err != nil {
+	if err := firstError(check(f), checkAccessRequest(f)); err != nil {
 		c.runOrEnqueue(len(payload), func() {
 			if tx, ok := f.(*native.Tx); ok {
 				n.abandonUploads(tx)
@@ -161,7 +161,7 @@ func newRequest(t native.Type) native.Frame {
 	case native.TypeLimitPut:
 		return &native.LimitPut{}
 	}
-	return nil
+	return newAccessRequest(t)
 }
 
 // openChannel opens a channel. The first channel also starts the session.
@@ -236,7 +236,7 @@ func (n *connection) trackClosing(c *channel) {
 // every request. The connection stays open.
 func (n *connection) serveWithoutChannel(t native.Type, head native.Head) bool {
 	if n.session == nil && t == native.TypeClusterStatus { // status must work without a leader
-		status, err := n.server.broker.Status(n.context)
+		status, err := n.status(n.context)
 		if err != nil {
 			n.fail(t, head, err)
 			return true
@@ -353,7 +353,7 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 	case *native.List:
 		return n.list(ctx, f, reply)
 	case *native.ClusterStatusRequest:
-		status, err := n.server.broker.Status(ctx)
+		status, err := n.status(ctx)
 		return &native.ClusterStatusOK{Reply: reply, ClusterStatus: status}, err
 	case *native.Consume:
 		consumer := broker.Consumer{Queue: f.Queue, Tag: f.ConsumerTag, AutoAck: f.AutoAck, Exclusive: f.Exclusive, Arguments: f.Arguments}
@@ -370,5 +370,6 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 	case *native.Move:
 		return n.move(ctx, f, reply)
 	}
-	return nil, &broker.Error{Code: fsm.NotImplemented, Message: "NOT_IMPLEMENTED - " + f.FrameType().String()}
+	n.respondToAccessRequest(ctx, head, f)
+	return alreadySent, nil
 }

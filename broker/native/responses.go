@@ -78,6 +78,14 @@ func (n *connection) abandonUploads(f *native.Tx) {
 	}
 }
 
+// status returns this node's view of the cluster, if the client may see it.
+func (n *connection) status(ctx context.Context) (native.ClusterStatus, error) {
+	if err := n.permitStatus(); err != nil {
+		return native.ClusterStatus{}, err
+	}
+	return n.server.broker.Status(ctx)
+}
+
 // list handles a list request and returns one page of rows.
 func (n *connection) list(ctx context.Context, f *native.List, reply native.Reply) (native.Frame, error) {
 	rows, err := n.rows(ctx, f)
@@ -155,6 +163,12 @@ func (n *connection) rows(ctx context.Context, f *native.List) (rows []native.Ro
 			rows = append(rows, (*native.LimitRow)(&l))
 		}
 		return rows, err
+	case native.ListUsers:
+		return userRows(ctx, s, f.Name)
+	case native.ListPermissions:
+		return permissionRows(ctx, s, f.Name)
+	case native.ListTopicPermissions:
+		return topicPermissionRows(ctx, s, f.Name)
 	case native.ListConnections:
 		for _, c := range s.Connections(f.Name) {
 			rows = append(rows, &native.ConnectionRow{ID: c.Name, ClientName: c.Client.Name, Peer: c.Client.Peer, Vhost: c.Vhost, User: c.Client.User,
@@ -164,5 +178,5 @@ func (n *connection) rows(ctx context.Context, f *native.List) (rows []native.Ro
 	}
 	return nil, &broker.Error{Code: fsm.PreconditionFailed, Message: "PRECONDITION_FAILED - unknown list kind '" + clip(f.Kind) +
 		"'; valid kinds are vhosts, exchanges, queues, bindings, consumers, connections, " +
-		"policies, operator policies and limits"}
+		"policies, operator policies, limits, users, permissions and topic permissions"}
 }

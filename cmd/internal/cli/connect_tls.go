@@ -133,7 +133,7 @@ func readPEM(flag, path string) (string, error) {
 	if len(b) > maxPEMBytes {
 		return "", usageErrorf("%s: %s exceeds the limit of %d MiB for a PEM file", flag, path, maxPEMBytes>>20)
 	}
-	return strings.ReplaceAll(string(b), byteOrderMark, ""), nil
+	return strings.ReplaceAll(string(b), "\ufeff", ""), nil
 }
 
 // tlsHint names the flags that can fix a failed TLS handshake, as a suffix for its error. It

@@ -5,44 +5,17 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
+
+	"github.com/warrenmq/warren/cmd/internal/config"
 
 	"golang.org/x/term"
 )
 
-const byteOrderMark = "\ufeff"
-
-// maxSecretBytes limits a secret on standard input.
-const maxSecretBytes = 64 << 10
-
 // readSecretFile returns the password or token in the file that flag names.
 func readSecretFile(flag, path string) (string, error) {
-	file, err := os.Open(path)
+	secret, err := config.ReadSecret(path)
 	if err != nil {
 		return "", usageErrorf("%s: %w", flag, err)
-	}
-	defer file.Close()
-	secret, err := readSecret(file)
-	if err != nil {
-		return "", usageErrorf("%s: %w", flag, err)
-	}
-	return secret, nil
-}
-
-// readSecret reads one line, and drops its byte order mark and line ending.
-func readSecret(r io.Reader) (string, error) {
-	b, err := io.ReadAll(io.LimitReader(r, maxSecretBytes+1))
-	secret := strings.TrimPrefix(string(b), byteOrderMark)
-	secret = strings.TrimSuffix(strings.TrimSuffix(secret, "\n"), "\r")
-	switch {
-	case err != nil:
-		return "", err
-	case len(b) > maxSecretBytes:
-		return "", fmt.Errorf("the input exceeds the limit of %d KiB", maxSecretBytes>>10)
-	case secret == "":
-		return "", errors.New("the input is empty")
-	case strings.ContainsAny(secret, "\r\n\x00"):
-		return "", errors.New("the input must be one line of UTF-8 text")
 	}
 	return secret, nil
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/cmd/internal/config"
+
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -72,11 +74,11 @@ func (s *setUser) readPassword(user *client.User, std Streams) (err error) {
 		return usageErrorf("--hash-algorithm requires --password-hash")
 	case s.NoPassword:
 	case s.PasswordHash != "":
-		user.PasswordHash, user.HashAlgorithm = s.PasswordHash, hashAlgorithm(s.HashAlgorithm)
+		user.PasswordHash, user.HashAlgorithm = s.PasswordHash, s.HashAlgorithm
 	case s.NewPasswordFile == "-" && keyboard(std.In) != nil:
 		user.Password, err = promptPassword(keyboard(std.In), std.Err, s.Name)
 	case s.NewPasswordFile == "-":
-		if user.Password, err = readSecret(std.In); err != nil {
+		if user.Password, err = config.ParseSecret(std.In); err != nil {
 			return usageErrorf("--new-password-file -: %w", err)
 		}
 	case s.NewPasswordFile != "":
@@ -118,15 +120,6 @@ func parseTags(text string) (tags []string) {
 		}
 	}
 	return tags
-}
-
-// hashAlgorithm expands the short name of one of RabbitMQ's algorithms.
-func hashAlgorithm(name string) string {
-	switch name = strings.ToLower(name); name {
-	case "sha256", "sha512", "md5":
-		return "rabbit_password_hashing_" + name
-	}
-	return name
 }
 
 type deleteUser struct {
