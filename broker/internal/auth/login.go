@@ -117,55 +117,42 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 }
 
 // checkCredentials checks a login, unless its source is throttled.
-func (a *Authenticator) checkCredentials(ctx context.Context, l Login) (*Identity, *LoginError) {
+func (a *Authenticator) checkCredentials(ctx context.Context, l Login) (id *Identity, err *LoginError) {
 	attempt := throttle.Attempt{Source: l.Peer, User: l.User, Secret: l.Secret}
 	if l.Method == ByToken {
 		attempt.User = "" // the name that accompanies a token proves nothing
 	}
-	admit := func() error {
-		if wait := a.throttle.Admit(attempt); wait > 0 {
-			err := explain(Throttled, "too many failed logins from this address; try again later")
-			err.RetryAfter = wait
-			return err
-		}
-		return nil
+	if err := a.awaitTurn(ctx, attempt); err != nil {
+		return nil, err
 	}
-	if err := admit(); err != nil {
-		return nil, err.(*LoginError)
-	}
-	var id *Identity
-	var err *LoginError
 	if l.Method == ByToken {
 		id, err = a.checkToken(ctx, l.Secret)
 	} else {
-		id, err = a.checkUser(ctx, l, admit)
+		id, err = a.checkUser(ctx, l, attempt)
 	}
-	stale := false
-	if err != nil && err.Outcome == Refused && l.Method != ByToken {
-		id, stale, err = a.recheckUser(ctx, l, admit, err)
-	}
-	switch {
-	case err == nil:
-		a.throttle.Succeeded(attempt)
-	case err.Outcome == Refused:
+	if err != nil && err.Outcome == Refused {
 		a.throttle.Failed(attempt)
-		if stale {
-			err = explain(Unavailable, "this node cannot check the login because the cluster has no leader")
+		if l.Method != ByToken && l.User != "" {
+			id, err = a.recheckUser(ctx, l, attempt, err)
 		}
+	}
+	if err == nil {
+		a.throttle.Succeeded(attempt)
 	}
 	return id, err
 }
 
 // recheckUser repeats a refused login after this node has caught up with the leader, because the
-// user or its password may be new. stale reports that the node could not catch up, so that the
-// refusal may be wrong.
-func (a *Authenticator) recheckUser(ctx context.Context, l Login, admit func() error,
-	refusal *LoginError) (id *Identity, stale bool, err *LoginError) {
-	if a.catchUp(ctx) != nil {
-		return nil, l.User != "" && !a.directory.IsDefaultUser(l.User), refusal
+// user or its password may be new. If it cannot catch up, only the default user's refusal is final.
+func (a *Authenticator) recheckUser(ctx context.Context, l Login, attempt throttle.Attempt,
+	refusal *LoginError) (*Identity, *LoginError) {
+	switch {
+	case a.catchUp(ctx) == nil:
+		return a.checkUser(ctx, l, attempt) // the hasher remembers its result for an unchanged hash
+	case a.directory.IsDefaultUser(l.User):
+		return nil, refusal
 	}
-	id, err = a.checkUser(ctx, l, admit) // the hasher remembers its result for an unchanged hash
-	return id, false, err
+	return nil, explain(Unavailable, "this node cannot check the login because it cannot reach a leader")
 }
 
 func (a *Authenticator) checkToken(ctx context.Context, raw string) (*Identity, *LoginError) {
@@ -186,7 +173,7 @@ func (a *Authenticator) checkToken(ctx context.Context, raw string) (*Identity, 
 const wrongPassword = "wrong user name or password"
 
 // checkUser checks a login with a password or a certificate against the local state.
-func (a *Authenticator) checkUser(ctx context.Context, l Login, admit func() error) (*Identity, *LoginError) {
+func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle.Attempt) (*Identity, *LoginError) {
 	d := a.directory
 	id := &Identity{Name: l.User, kind: storedUser, local: isLoopback(l.Peer)}
 	user, stored := d.state.User(l.User)
@@ -207,9 +194,9 @@ func (a *Authenticator) checkUser(ctx context.Context, l Login, admit func() err
 	default:
 		hash := password.Hash{Algorithm: user.Algorithm, Text: user.Hash}
 		if hash.Text == "" {
-			hash = password.Decoy() // take as long as for a user with a password
+			hash = password.DecoyFor(l.User) // take as long as for a user with a password
 		}
-		if err := a.checkPassword(ctx, hash, l.Secret, admit); err != nil {
+		if err := a.checkPassword(ctx, hash, attempt); err != nil {
 			return nil, err
 		}
 		id.hash = user.Hash
@@ -220,11 +207,18 @@ func (a *Authenticator) checkUser(ctx context.Context, l Login, admit func() err
 	return id, nil
 }
 
-func (a *Authenticator) checkPassword(ctx context.Context, hash password.Hash, secret string,
-	admit func() error) *LoginError {
-	matches, err := a.hasher.Verify(ctx, hash, secret, admit)
-	if throttled, ok := errors.AsType[*LoginError](err); ok {
-		return throttled
+func (a *Authenticator) checkPassword(ctx context.Context, hash password.Hash, attempt throttle.Attempt) *LoginError {
+	matches, err := a.hasher.Verify(ctx, hash, attempt.Secret, func() error {
+		if refusal := a.admit(attempt); refusal != nil {
+			return refusal
+		}
+		return nil
+	})
+	if errors.Is(err, password.ErrMismatch) {
+		a.throttle.Failed(attempt) // the right password would have passed at once
+	}
+	if refusal, ok := errors.AsType[*LoginError](err); ok {
+		return refusal
 	}
 	switch {
 	case err != nil:

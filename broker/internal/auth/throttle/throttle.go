@@ -52,9 +52,8 @@ func New() *Throttle {
 	}
 }
 
-// Admit returns 0 if the attempt may be checked, and otherwise the time to wait. A throttled
-// attempt must be refused without checking its secret. Admit changes nothing, so it may be called
-// again right before an expensive check.
+// Admit returns 0 if the attempt may be checked, and otherwise the time until its budget allows
+// another failure. Admit changes nothing, so it may be called again right before an expensive check.
 func (t *Throttle) Admit(a Attempt) (retryAfter time.Duration) {
 	k := t.keysOf(a)
 	t.mu.Lock()
