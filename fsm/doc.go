@@ -1,5 +1,6 @@
 // Package fsm is Warren's replicated state machine. It owns the vhosts, exchanges, queues,
-// bindings, policies and messages, and defines how each committed log entry changes them.
+// bindings, policies, users, permissions and messages, and defines how each committed log entry
+// changes them.
 //
 // The leader encodes commands into a log entry with a [Batch]. Once Raft has committed the entry,
 // every node passes it to [Machine.Apply], which gives each command a [Result] and notifies the
@@ -17,7 +18,8 @@
 //
 //   - Batch clock: the leader's time in Unix ms, carried by each entry. It is the only time that
 //     the state machine knows, and it never decreases.
-//   - Number: the identity of a vhost, exchange or queue. Numbers are never reused.
+//   - Number: the identity of a vhost, exchange or queue. Numbers are never reused. Users are
+//     numbered separately.
 //   - Sequence: the position of a message in its queue, starting at 1.
 //   - Live message: a message that has not been acknowledged, dropped or killed. The state machine
 //     does not know about consumers, so unacknowledged messages are live too.

@@ -37,6 +37,10 @@ func samples() []Command {
 		&Mark{9, 4096}, &Audit{77, 1, 1 << 63}, &FoundCluster{"id"},
 		&PutPolicy{1, true, "p", "^q", "queues", -7, []byte{4}}, &DeletePolicy{1, true, "p"}, &PutLimit{1, "", "max-queues", -1},
 		&RaiseFeatureLevel{1},
+		&PutUser{"u", []string{"administrator", "t"}, "a", "h", true, false}, &PutUser{Name: "u", KeepPassword: true},
+		&DeleteUser{"u"}, &PutPermission{1, "u", "^c", "^w", "^r"}, &DeletePermission{1, "u"},
+		&PutTopicPermission{1, "u", "e", "^w", "^r"}, &DeleteTopicPermission{1, "u", "e", true},
+		&AdoptDefaultUser{"u", "a", "h", "p"}, &MarkNewCluster{},
 	}
 }
 
@@ -129,6 +133,11 @@ func FuzzEntry(f *testing.F) {
 		var b Batch
 		b.Begin(1, 1, 5, 0)
 		b.Append(PutQueue{Vhost: 1, Name: "q"})
+		if level := requiredLevel(c); level > 0 {
+			for _, setup := range append(raiseTo(level), PutUser{Name: "u"}, PutPermission{Vhost: 1, User: "u"}) {
+				b.Append(setup)
+			}
+		}
 		b.Append(c)
 		f.Add(b.Finish())
 		all.Append(c)

@@ -125,6 +125,11 @@ func checkHash(t interface {
 			sum += w.digestAt(at)
 		}
 	}
+	access, err := accessSum(s)
+	if err != nil {
+		t.Fatalf("%v", err)
+	}
+	sum += access
 	for user, limits := range s.userLimits {
 		sum += userDigest(user, limits)
 	}

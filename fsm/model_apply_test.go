@@ -44,6 +44,7 @@ func (m *model) apply(c Command) Result {
 			}
 		}
 		m.policies = slices.DeleteFunc(m.policies, func(p *modelPolicy) bool { return p.vhost == v })
+		m.access.removeVhost(v.name)
 		m.vhosts = slices.DeleteFunc(m.vhosts, func(x *modelVhost) bool { return x == v })
 	case *PutExchange:
 		return m.putExchange(c)
@@ -141,6 +142,8 @@ func (m *model) apply(c Command) Result {
 			return Result{Code: NotFound}
 		case c.Name != "max-connections" && c.Name != "max-publish-rate" && (c.Name == "max-channels") != (c.Vhost == 0):
 			return Result{Code: PreconditionFailed}
+		case c.Vhost == 0:
+			m.access.putLimit(c)
 		case c.Name == "max-queues":
 			v.maxQueues = int(max(c.Value, -1))
 		case c.Name == "max-bytes":
@@ -151,6 +154,9 @@ func (m *model) apply(c Command) Result {
 		return m.putPolicy(c)
 	case *DeletePolicy:
 		return m.deletePolicy(c)
+	case *PutUser, *DeleteUser, *PutPermission, *DeletePermission, *PutTopicPermission,
+		*DeleteTopicPermission, *AdoptDefaultUser, *MarkNewCluster:
+		return m.applyAccess(c)
 	default:
 		return m.applyLifecycle(c)
 	}

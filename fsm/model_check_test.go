@@ -231,7 +231,7 @@ func TestMachineEqualsModel(t *testing.T) {
 		return slices.IndexFunc(reached.all(), func(n *uint64) bool { return *n == 0 })
 	}
 	for round := 0; round < minRounds || round < maxRounds && missing() >= 0; round++ {
-		rapid.Check(t, func(t *rapid.T) { playAgainstModel(t, &reached) })
+		rapid.Check(t, func(t *rapid.T) { playAgainstModel(t, &reached, drawer.command) })
 		advanceSeed(t)
 	}
 	if missing() >= 0 && !testing.Short() {
@@ -256,7 +256,7 @@ func advanceSeed(t *testing.T) {
 	set(seed + 1<<32)
 }
 
-func playAgainstModel(t *rapid.T, reached *counters) {
+func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) {
 	m := newModel()
 	m.term = 1
 	var observed Applied
@@ -296,7 +296,7 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 			if n < len(topology) {
 				c = topology[n]
 			} else {
-				c = d.command()
+				c = draw(d)
 			}
 			commands = append(commands, c)
 			b.Append(c)
@@ -318,6 +318,10 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 			!slices.Equal(slices.Sorted(slices.Values(observed.Deleted)), slices.Sorted(maps.Keys(m.deleted))) {
 			t.Fatalf("observer got grown %v and deleted %v, want %v and %v", observed.Grown, observed.Deleted, m.grown, m.deleted)
 		}
+		if observed.Access != m.access.changed {
+			t.Fatalf("Applied.Access = %t, want %t", observed.Access, m.access.changed)
+		}
+		m.checkAccess(t, first)
 		if _, err := second.Apply(m.index, m.term, bytes.Clone(entry)); err != nil {
 			t.Fatal(err)
 		}
@@ -336,6 +340,7 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 	checkDerived(t, second.state)
 	m.check(t, first)
 	m.check(t, second)
+	m.checkAccess(t, second)
 	if a, b := first.state.view().encode(), second.state.view().encode(); len(m.uploads) == 0 && !bytes.Equal(a, b) {
 		t.Fatalf("equal states are encoded as %x and %x", a, b)
 	}
@@ -348,7 +353,7 @@ func playAgainstModel(t *rapid.T, reached *counters) {
 // clock and drops idle producers.
 func (m *model) begin(clock int64, stale bool) {
 	m.index++
-	m.position = 0
+	m.position, m.access.changed = 0, false
 	m.grown, m.deleted = map[uint64]bool{}, map[uint64]bool{}
 	if stale {
 		return

@@ -300,9 +300,11 @@ func (d drawer) command() Command {
 		return &Mark{Queue: d.queue(), Upto: rapid.Uint64Range(0, 60).Draw(d.T, "upto")}
 	case 34:
 		if d.bool("raise") {
-			return &RaiseFeatureLevel{Level: 1}
+			return d.raise()
 		}
 		return &FoundCluster{ID: drawOf(d, "cluster", "c1", "c2")}
+	case 38:
+		return d.access()
 	case 35, 36, 37:
 		return d.settle()
 	}

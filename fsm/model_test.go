@@ -31,6 +31,7 @@ type model struct {
 	grown, deleted  map[uint64]bool
 	checked         bool // the current command already checked that its messages fit
 	policies        []*modelPolicy
+	access          modelAccess
 }
 
 type modelVhost struct {
@@ -114,6 +115,7 @@ type modelUpload struct {
 
 func newModel() *model {
 	m := &model{producers: map[string]*modelProducer{}, uploads: map[modelUpload][]byte{}, totals: map[modelUpload]uint64{}}
+	m.access = newModelAccess()
 	m.putVhost("/")
 	return m
 }
