@@ -8,7 +8,8 @@ import (
 )
 
 // checkAccessCommand returns the refusal that a command which adds a user or a permission would
-// get. The result is OK for all other commands.
+// get, unless that is NotFound: a default user exists only once the broker has adopted it, which it
+// does after this check. The result is OK for all other commands.
 func (s *state) checkAccessCommand(c Command) (r Result) {
 	switch c := c.(type) {
 	case PutUser:
@@ -27,6 +28,9 @@ func (s *state) checkAccessCommand(c Command) (r Result) {
 		r = s.checkAdoption(&c)
 	case *AdoptDefaultUser:
 		r = s.checkAdoption(c)
+	}
+	if r.Code == NotFound {
+		return Result{}
 	}
 	return r
 }

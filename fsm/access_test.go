@@ -81,6 +81,9 @@ func TestInvalidAccessCommandsAreRefused(t *testing.T) {
 		if r.Code != c.code || !strings.Contains(r.Message, c.message) || strings.Contains(r.Message, secret) {
 			t.Errorf("got %d %.200q, want %d %q", r.Code, r.Message, c.code, c.message)
 		}
+		if c.code == NotFound {
+			r = Result{}
+		}
 		w.is("Check for "+c.message, checked, r)
 		w.is("Applied.Access for "+c.message, w.observed.Access, false)
 	}

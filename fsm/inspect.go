@@ -207,7 +207,7 @@ func (m *Machine) QueueNumbers() []uint64 {
 // Check returns the refusal that a PutExchange, PutQueue, DeleteExchange, PutPolicy, PutUser,
 // PutPermission, PutTopicPermission or AdoptDefaultUser would currently get, without changing the
 // state, so that the broker can fail fast before proposing it. It checks other commands only
-// against the feature level.
+// against the feature level, and does not report a permission's missing user or vhost.
 func (m *Machine) Check(c Command) (r Result) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
