@@ -24,6 +24,8 @@ type Report struct {
 	Counts     history.Counts
 	Did        map[string]int // number of injected faults, by name
 	Virtual    time.Duration  // duration of the run in virtual time
+
+	UserChanges int // number of confirmed changes to users and permissions
 }
 
 // Run starts the cluster and runs a client workload while a nemesis injects faults for the given
@@ -59,6 +61,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	}
 	stream := uint64(10)
 	next := func() *rand.Rand { stream++; return rand.New(rand.NewPCG(seed, stream)) }
+	var admin *administrator
 	if duration > 0 {
 		for i := range 3 {
 			name := fmt.Sprintf("p%d", i+1)
@@ -76,6 +79,8 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		n.clients = append(n.clients, "x1")
 		w.Churn("x1", next())
 		w.Stay("y1", next())
+		n.clients = append(n.clients, "u1")
+		admin = w.administer("u1", next())
 		faultCtx, cancel := context.WithTimeout(context.Background(), duration)
 		if c.Harm == nil {
 			n.Run(faultCtx)
@@ -95,6 +100,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	case <-ended:
 	case <-within:
 		h.Violation("publishes were still unconfirmed %v after the faults ended", drainTimeout)
+		admin = nil // it may still be running
 	}
 	endFaultPhase()
 	if duration > 0 {
@@ -106,6 +112,10 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	stopConsuming()
 	if duration > 0 {
 		n.compareStates()
+	}
+	if admin != nil {
+		n.compareAccounts(admin.confirmed)
+		r.UserChanges = admin.changes
 	}
 	stopWaiting()
 	// Clients have stopped waiting, so stopping the nodes causes no false violations.
