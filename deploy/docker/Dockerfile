@@ -1,7 +1,8 @@
 # An image that contains only the static binary. Build it from the repository root:
 #   docker build -f deploy/docker/Dockerfile -t warren .
 # A node listens on loopback by default. To serve clients outside the container:
-#   docker run -p 5670:5670 -e WARREN_NATIVE_ADDR=0.0.0.0:5670 -e WARREN_ADVERTISE_NATIVE=127.0.0.1:5670 -v warren:/data warren
+#   docker run -p 5670:5670 -e WARREN_NATIVE_ADDR=0.0.0.0:5670 -e WARREN_ADVERTISE_NATIVE=127.0.0.1:5670 \
+#     -e WARREN_DEFAULT_USER=warren -e WARREN_DEFAULT_PASSWORD -v warren:/data warren
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -17,9 +18,9 @@ COPY --from=build /warren /warren
 # A new named volume inherits the owner of this directory.
 COPY --from=build --chown=65532:65532 /data /data
 USER 65532:65532
-ENV WARREN_DATA_DIR=/data
+ENV WARREN_DATA_DIR=/data WARREN_ANONYMOUS=none
 VOLUME /data
-EXPOSE 5670 5672 5680 5690 5690/udp 15672
+EXPOSE 5670 5671 5672 5680 5690 5690/udp 15672
 STOPSIGNAL SIGTERM
 # Check liveness, not readiness: an orchestrator must not restart a node that is waiting for its
 # peers or catching up. The long start period allows for restoring a large state.

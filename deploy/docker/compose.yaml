@@ -1,8 +1,8 @@
 # Three nodes on one host, to try a cluster. In production, use one host per node.
 #   docker compose -f deploy/docker/compose.yaml up --build
 #   docker compose -f deploy/docker/compose.yaml exec n1 /warren cluster status
-# AMQP clients log in as warren, because guest cannot connect through the container bridge. Set
-# WARREN_DEFAULT_PASSWORD to replace the default password.
+# Clients log in as warren. Set WARREN_DEFAULT_PASSWORD to replace its password, change-me.
+# The nodes trust their network; see docs/security.md to add TLS.
 # The nodes advertise the names n1, n2 and n3, so clients must be on the same container network.
 x-node: &node
   build:
@@ -25,6 +25,10 @@ x-environment: &environment
   WARREN_GOSSIP_ADDR: 0.0.0.0:5690
   WARREN_DEFAULT_USER: warren
   WARREN_DEFAULT_PASSWORD: ${WARREN_DEFAULT_PASSWORD:-change-me}
+  WARREN_ANONYMOUS: none
+  # The login of the command line inside the containers.
+  WARREN_USER: warren
+  WARREN_PASSWORD: ${WARREN_DEFAULT_PASSWORD:-change-me}
   WARREN_LOG_FORMAT: json
 
 services:
