@@ -1,0 +1,245 @@
+package server_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/clustertest"
+)
+
+// accessLog collects a node's log.
+type accessLog struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (l *accessLog) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *accessLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
+// accessNode is a single node that can restart with other settings.
+type accessNode struct {
+	*server.Server
+	t        *testing.T
+	dir      string
+	maxLevel *uint16
+	network  *clustertest.Network
+	log      accessLog
+	stop     func()
+}
+
+func newAccessNode(t *testing.T) *accessNode {
+	n := &accessNode{t: t, dir: t.TempDir(), network: clustertest.NewNetwork(), stop: func() {}}
+	t.Cleanup(func() { n.stop() })
+	return n
+}
+
+// restart starts the node, after stopping it if it runs, and waits until it serves clients.
+func (n *accessNode) restart(c broker.Config) *accessNode {
+	n.t.Helper()
+	n.stop()
+	s, err := server.New(server.Config{NativeAddr: "n1:5670", Broker: c, Logger: slog.New(slog.NewTextHandler(&n.log, nil)),
+		Cluster: cluster.Config{NodeID: "n1", DataDir: n.dir, RaftAddr: "n1:5680", GossipAddr: "n1:5690", BootstrapExpect: 1,
+			Network: n.network.Machine("n1"), Discovery: clustertest.NewDirectory().Join, SegmentBytes: 1 << 20,
+			MaxFeatureLevel: n.maxLevel}})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var work sync.WaitGroup
+	work.Go(func() { _ = s.Run(ctx) })
+	n.Server, n.stop = s, func() { cancel(); work.Wait() }
+	for {
+		changed := s.Broker().Changed()
+		if s.Broker().Where().Serving {
+			return n
+		}
+		<-changed
+	}
+}
+
+// dial connects from another host, anonymously if user is "".
+func (n *accessNode) dial(user, password string) (*client.Connection, error) {
+	options := []client.Option{client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		return n.network.Machine("client").Dial(ctx, address)
+	})}
+	if user != "" {
+		options = append(options, client.WithCredentials(user, password))
+	}
+	ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
+	defer cancel()
+	return client.Dial(ctx, []string{"n1:5670"}, options...)
+}
+
+// as runs requests as a user, and fails the test if one of them does.
+func (n *accessNode) as(user, password string, do func(context.Context, *client.Connection) error) {
+	n.t.Helper()
+	c, err := n.dial(user, password)
+	if err == nil {
+		err = do(n.t.Context(), c)
+		_ = c.Close(n.t.Context()) // the request may have ended the connection
+	}
+	if err != nil {
+		n.t.Fatalf("as %q: %v", user, err)
+	}
+}
+
+func (n *accessNode) expectLogin(user, password string, want bool) {
+	n.t.Helper()
+	_, err := n.Broker().Authenticate(n.t.Context(), auth.Login{User: user, Secret: password, Peer: "127.0.0.1:1"})
+	if (err == nil) != want {
+		n.t.Errorf("login of %s with %q: got error %v, want success = %v", user, password, err, want)
+	}
+}
+
+func (n *accessNode) expectAnonymous(mode string) {
+	n.t.Helper()
+	if got := n.Broker().AnonymousAccess(); got != mode {
+		n.t.Errorf("got anonymous access %q, want %q", got, mode)
+	}
+	_, local := n.Broker().Authenticate(n.t.Context(), auth.Login{Method: auth.Anonymously, Peer: "[::1]:1"})
+	c, remote := n.dial("", "")
+	if remote == nil {
+		_ = c.Close(n.t.Context())
+	} else if !errors.Is(remote, client.ErrAccessRefused) || !strings.Contains(remote.Error(), "log in") {
+		n.t.Errorf("got %v, want a refusal that says to log in", remote)
+	}
+	if (local == nil) != (mode != "none") || (remote == nil) != (mode == "any") {
+		n.t.Errorf("mode %s: got error %v from loopback and %v from another host", mode, local, remote)
+	}
+}
+
+func putAlice(ctx context.Context, c *client.Connection) error {
+	return c.PutUser(ctx, client.User{Name: "alice", Password: "alice-secret", Tags: []string{"administrator"}})
+}
+
+var withPassword = broker.Config{DefaultUser: "root", DefaultPassword: "root-secret"}
+
+func TestNewClusterWithPasswordRestrictsAnonymousAccess(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := newAccessNode(t).restart(withPassword)
+		n.expectAnonymous("loopback")
+		n.restart(withPassword).expectAnonymous("loopback")
+		n.as("root", "root-secret", putAlice)
+		n.expectAnonymous("none")
+		n.as("root", "root-secret", func(ctx context.Context, c *client.Connection) error { return c.DeleteUser(ctx, "alice") })
+		n.restart(withPassword).expectAnonymous("none")
+		for _, mode := range []string{"any", "loopback", "none"} {
+			c := withPassword
+			c.Anonymous = mode
+			n.restart(c).expectAnonymous(mode)
+		}
+	})
+}
+
+func TestClusterWithoutPasswordStaysOpen(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := newAccessNode(t).restart(broker.Config{})
+		n.as("", "", putAlice)
+		n.expectAnonymous("any")
+	})
+}
+
+func TestUpgradedClusterStaysOpen(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := newAccessNode(t)
+		n.maxLevel = new(uint16)
+		n.restart(withPassword).as("root", "root-secret", func(ctx context.Context, c *client.Connection) error {
+			if err := putAlice(ctx, c); err == nil || !strings.Contains(err.Error(), "upgrade every node") {
+				t.Errorf("got %v at feature level 0, want a refusal that says to upgrade", err)
+			}
+			return nil
+		})
+		n.maxLevel = nil
+		n.restart(withPassword).as("", "", putAlice)
+		n.expectAnonymous("any")
+	})
+}
+
+func TestDefaultUserFollowsTheSettings(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := newAccessNode(t).restart(withPassword)
+		n.as("root", "root-secret", func(ctx context.Context, c *client.Connection) error {
+			// Requests that change nothing must leave the user to the settings.
+			return errors.Join(
+				c.PutUser(ctx, client.User{Name: "root", Password: "root-secret", Tags: []string{"administrator"}}),
+				c.PutPermission(ctx, client.Permission{User: "root", Configure: ".*", Write: ".*", Read: ".*"}))
+		})
+		n.restart(broker.Config{DefaultUser: "other", DefaultPassword: "other-secret"})
+		n.expectLogin("other", "other-secret", true)
+		n.expectLogin("root", "root-secret", false)
+		n.expectLogin("guest", "guest", false)
+	})
+}
+
+func TestChangedDefaultUserSurvivesRestartsUntilTheSettingChanges(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := newAccessNode(t).restart(withPassword)
+		n.as("root", "root-secret", func(ctx context.Context, c *client.Connection) error {
+			if err := c.PutUser(ctx, client.User{Name: "root", Password: "forgotten", KeepTags: true}); err != nil {
+				return err
+			}
+			return c.PutVhost(ctx, "still-an-administrator")
+		})
+		n.restart(withPassword)
+		n.expectLogin("root", "root-secret", false)
+		n.expectLogin("root", "forgotten", true)
+
+		recovery := broker.Config{DefaultUser: "root", DefaultPassword: "recovered"}
+		n.restart(recovery)
+		n.expectLogin("root", "forgotten", false)
+		n.as("root", "recovered", func(ctx context.Context, c *client.Connection) error { return c.DeleteUser(ctx, "root") })
+		n.expectLogin("root", "recovered", false)
+		n.restart(recovery).expectLogin("root", "recovered", false)
+	})
+}
+
+func TestAuditLogNamesActionsButNoSecrets(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := newAccessNode(t).restart(withPassword)
+		n.as("root", "root-secret", func(ctx context.Context, c *client.Connection) error {
+			return errors.Join(
+				c.PutUser(ctx, client.User{Name: "bob", Password: "bob-secret"}),
+				c.PutPermission(ctx, client.Permission{User: "bob", Read: "^q\n"}),
+				c.PutVhost(ctx, "v"))
+		})
+		n.as("bob", "bob-secret", func(ctx context.Context, c *client.Connection) error {
+			if err := c.DeleteVhost(ctx, "v"); !errors.Is(err, client.ErrAccessRefused) {
+				t.Errorf("got %v for a user without tags, want ErrAccessRefused", err)
+			}
+			return nil
+		})
+		n.expectLogin("bob\nforged", "wrong-secret", false)
+		log := n.log.String()
+		for _, want := range []string{`audit=user.put user=root`, `name=bob password_changed=true`, `read="^q\n"`,
+			`audit=vhost.put`, `msg="administrative action failed" audit=vhost.delete user=bob`,
+			`msg="login refused" audit=login user="bob\nforged" peer=127.0.0.1:1`} {
+			if !strings.Contains(log, want) {
+				t.Errorf("the log lacks %s:\n%s", want, log)
+			}
+		}
+		if strings.Contains(log, "-secret") || strings.Contains(log, "argon2") {
+			t.Errorf("the log contains a secret:\n%s", log)
+		}
+	})
+}
