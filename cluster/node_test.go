@@ -112,7 +112,11 @@ func start(t *testing.T, c Config) *testNode {
 	if c.DiskTimeout == 0 {
 		c.DiskTimeout = testTimeout
 	}
-	c.FSM, c.Report = f, f.report
+	c.FSM = f
+	report := c.Report
+	if report == nil {
+		c.Report = f.report
+	}
 	if testing.Verbose() && c.Logger == nil {
 		level := slog.LevelInfo
 		if os.Getenv("DEBUG") != "" {
@@ -124,6 +128,7 @@ func start(t *testing.T, c Config) *testNode {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.Report = report // a restart with this configuration must not report on the old state machine
 	tn := &testNode{n, f, c}
 	t.Cleanup(func() { tn.stop(t) })
 	return tn

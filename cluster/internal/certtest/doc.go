@@ -1,0 +1,2 @@
+// Package certtest creates certificates for tests of TLS between nodes.
+package certtest
