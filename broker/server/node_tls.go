@@ -28,26 +28,37 @@ func (t NodeTLS) mode() cluster.TLSMode {
 	return t.Mode
 }
 
+// Check returns an error if the files in Dir are needed and cannot be used.
+func (t NodeTLS) Check() error { return t.load(&cluster.Config{}) }
+
 func (t NodeTLS) configure(c *cluster.Config) error {
+	if err := t.load(c); err != nil {
+		return fmt.Errorf("--tls-dir: %w", err)
+	}
+	return nil
+}
+
+// load reads the files and sets c.TLS.
+func (t NodeTLS) load(c *cluster.Config) error {
 	switch t.Mode = t.mode(); {
 	case t.Mode == cluster.TLSOff, t.Mode == "":
 		return nil
 	case t.Dir == "":
-		return fmt.Errorf("--cluster-tls %s needs --tls-dir; create it with warren tls init", t.Mode)
+		return fmt.Errorf("is required with --cluster-tls %s; create the directory with warren tls init", t.Mode)
 	}
 	files := tlsconfig.Files{Cert: filepath.Join(t.Dir, "cluster-cert.pem"),
 		Key: filepath.Join(t.Dir, "cluster-key.pem"), CA: filepath.Join(t.Dir, "cluster-ca.pem")}
 	store, err := tlsconfig.Load(files, c.Logger)
 	if err != nil {
-		return fmt.Errorf("--tls-dir: %w", err)
+		return err
 	}
 	if err := checkNodeCertificate(store); err != nil {
-		return fmt.Errorf("--tls-dir: other nodes would reject %q (%w); copy this node's whole directory from "+
+		return fmt.Errorf("other nodes would reject %q (%w); copy this node's whole directory from "+
 			"warren tls init", files.Cert, err)
 	}
 	keys, err := loadGossipKeys(filepath.Join(t.Dir, "gossip.keys"), c.Logger)
 	if err != nil {
-		return fmt.Errorf("--tls-dir: %w", err)
+		return err
 	}
 	c.TLS = cluster.TLS{Mode: t.Mode, Certificate: store.Certificate, Roots: store.Roots, GossipKeys: keys.current}
 	return nil

@@ -183,6 +183,11 @@ func (c *check) add(flag, format string, args ...any) {
 	c.problems = append(c.problems, "--"+flag+": "+fmt.Sprintf(format, args...))
 }
 
+// has reports whether a problem with the flag has been added.
+func (c *check) has(flag string) bool {
+	return slices.ContainsFunc(c.problems, func(p string) bool { return strings.HasPrefix(p, "--"+flag+": ") })
+}
+
 func (c *check) oneOf(flag, value string, allowed ...string) {
 	if !slices.Contains(allowed, value) {
 		c.add(flag, "%q must be one of %s", value, strings.Join(allowed, ", "))

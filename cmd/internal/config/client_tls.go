@@ -47,7 +47,9 @@ func (s *Serve) checkClientTLS(c *check) {
 	}
 	files := map[string]string{"tls-cert": s.TLSCert, "tls-key": s.TLSKey, "tls-client-ca": s.TLSClientCA}
 	if given, isFile := files[flag]; isFile && given == "" && s.TLSDir != "" {
-		flag = "tls-dir"
+		if flag = "tls-dir"; c.has(flag) { // one message is enough for a wrong directory
+			return
+		}
 	}
 	c.add(flag, "%v", err)
 }

@@ -21,25 +21,29 @@ func (s *Serve) clusterTLSMode() cluster.TLSMode {
 }
 
 func (s *Serve) checkNodeTLS(c *check) {
-	switch mode := s.clusterTLSMode(); mode {
-	case "", cluster.TLSOff:
-	case cluster.TLSAccept, cluster.TLSPrefer, cluster.TLSRequire:
-		if s.TLSDir == "" {
-			c.add("cluster-tls", "%s requires --tls-dir; create the directory with warren tls init", mode)
-		}
+	switch s.clusterTLSMode() {
+	case "", cluster.TLSOff, cluster.TLSAccept, cluster.TLSPrefer, cluster.TLSRequire:
 	default:
 		c.add("cluster-tls", "%q must be one of off, accept, prefer, require", s.ClusterTLS)
-	}
-	if s.TLSDir == "" {
 		return
 	}
-	if info, err := os.Stat(s.TLSDir); err != nil || !info.IsDir() {
+	switch err := s.nodeTLS().Check(); {
+	case s.TLSDir != "" && !isDir(s.TLSDir):
 		c.add("tls-dir", "%q is not a readable directory; give this node's directory from warren tls init", s.TLSDir)
-	} else if _, err := os.Stat(filepath.Join(s.TLSDir, "ca", "active")); err == nil {
+	case err != nil && s.TLSDir != "" && isDir(filepath.Join(s.TLSDir, "ca")):
 		c.add("tls-dir", "%q holds the files of the whole cluster; give this node's subdirectory", s.TLSDir)
+	case err != nil:
+		c.add("tls-dir", "%v", err)
 	}
 }
 
-func (s *Serve) applyNodeTLS(c *server.Config) {
-	c.NodeTLS = server.NodeTLS{Dir: s.TLSDir, Mode: s.clusterTLSMode()}
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
+
+func (s *Serve) nodeTLS() server.NodeTLS {
+	return server.NodeTLS{Dir: s.TLSDir, Mode: s.clusterTLSMode()}
+}
+
+func (s *Serve) applyNodeTLS(c *server.Config) { c.NodeTLS = s.nodeTLS() }
