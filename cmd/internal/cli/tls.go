@@ -80,7 +80,8 @@ func (c *tlsInit) Run(std Streams) error {
 	return printSteps(std.Out,
 		"Copy each node's directory to that node, owned by the user that runs Warren.",
 		"Start each node with --tls-dir set to its directory. A cluster that already runs needs three rolling "+
-			"restarts: with --cluster-tls accept --client-tls allow, then prefer, then require.",
+			"restarts, with --cluster-tls accept, then prefer, then require. Add --client-tls allow until its "+
+			"clients use TLS.",
 		fmt.Sprintf("Give %s to clients.", a.CAFile()),
 		fmt.Sprintf("Keep %s private and off the nodes. It is needed to add nodes and renew certificates.", a.SecretsDir()))
 }

@@ -1,0 +1,100 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/clustertest"
+)
+
+func TestExposureNamesOpenPortsAndRemedies(t *testing.T) {
+	const all = "0.0.0.0:1"
+	for _, test := range []struct {
+		reachability
+		want string
+	}{
+		{reachability{native: "127.0.0.1:1", amqp: "[::1]:1", http: "LocalHost:1", raft: "127.0.0.2:1",
+			gossip: "[::ffff:127.0.0.1]:1", anonymous: true, guest: true}, ""},
+		{reachability{native: all, amqp: all, http: all, raft: all, gossip: all, clusterTLS: cluster.TLSRequire}, ""},
+		{reachability{amqp: all, anonymous: true}, ""},
+		{reachability{native: ":1", anonymous: true}, "through the native port (set --anonymous"},
+		{reachability{native: all, http: "[::]:1", anonymous: true}, "the native port and the HTTP port's /v1 routes ("},
+		{reachability{amqps: "192.0.2.1:1", guest: true}, "password guest (set --default-password)"},
+		{reachability{raft: "n1:1"}, "through the Raft port (run warren tls init"},
+		{reachability{gossip: all, clusterTLS: cluster.TLSAccept}, "the gossip port (restart all nodes with --cluster-tls prefer"},
+		{reachability{raft: all, gossip: all, clusterTLS: cluster.TLSPrefer}, "Raft port and the gossip port (set --cluster-tls require"},
+	} {
+		if got := test.exposure(); !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
+			t.Errorf("%+v: got %q, want %q", test.reachability, got, test.want)
+		}
+	}
+}
+
+// logLines passes each log line to a channel.
+type logLines chan string
+
+func (l logLines) Write(p []byte) (int, error) {
+	l <- string(p)
+	return len(p), nil
+}
+
+func TestExposureIsLoggedOnceKnownAndOnChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var known atomic.Bool
+		var line atomic.Pointer[string]
+		logged := make(logLines, 100)
+		expect := func(exposure, want string) {
+			t.Helper()
+			line.Store(&exposure)
+			time.Sleep(time.Minute + exposureInterval/3)
+			got := ""
+			for len(logged) > 0 {
+				got += <-logged
+			}
+			if !strings.Contains(got, want) || strings.Count(got, "\n") != min(len(want), 1) {
+				t.Errorf("logged %q, want %q", got, want)
+			}
+		}
+		go logExposure(t.Context(), slog.New(slog.NewTextHandler(logged, nil)), known.Load,
+			func() string { return *line.Load() })
+		expect("first", "")
+		known.Store(true)
+		expect("first", "details=first")
+		expect("second", "level=WARN")
+		expect("", "level=INFO")
+	})
+}
+
+func TestExposureIsInEveryNodesStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, gossip := clustertest.NewNetwork(), clustertest.NewDirectory()
+		network.Delay(time.Millisecond)
+		ctx, stop := context.WithCancel(context.Background())
+		stopped := make(chan error)
+		var last *Server
+		for _, name := range []string{"n1", "n2", "n3"} {
+			s, err := New(Config{NativeAddr: name + ":5670", Cluster: cluster.Config{NodeID: name, DataDir: t.TempDir(),
+				RaftAddr: name + ":5680", BootstrapExpect: 3, Network: network.Machine(name), Discovery: gossip.Join,
+				SegmentBytes: 1 << 20}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			last = s
+			go func() { stopped <- s.Run(ctx) }()
+			defer func() { stop(); <-stopped }()
+		}
+		time.Sleep(5 * time.Second)
+		status, err := last.Broker().Status(ctx)
+		got := status.Warnings()
+		if err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "n1, n2, n3: other hosts can make changes") ||
+			!strings.Contains(got[0], "the Raft port (") || status.Members[0].ClusterTLS != "off" {
+			t.Errorf("got warnings %q in %+v, error %v", got, status, err)
+		}
+	})
+}
