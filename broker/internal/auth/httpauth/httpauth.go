@@ -1,0 +1,108 @@
+package httpauth
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+)
+
+// Protocol names HTTP in sessions and in the audit log.
+const Protocol = "HTTP"
+
+// loginFailed is RabbitMQ's reason for missing or wrong credentials.
+const loginFailed = "Login failed"
+
+// Authenticator checks logins. *broker.Broker implements it.
+type Authenticator interface {
+	Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError)
+}
+
+// Failure describes the response to a request whose client is not logged in.
+type Failure struct {
+	Status int    // 401, 429 or 503
+	Code   string // names the status in an error body
+	Reason string // safe to send to the client
+
+	retryAfter time.Duration
+	bearer     bool // the client sent a Bearer token
+}
+
+// Unauthorized returns a failure with status 401, which asks the client for other credentials.
+func Unauthorized(reason string) *Failure {
+	return &Failure{Status: http.StatusUnauthorized, Code: "not_authorized", Reason: reason}
+}
+
+// SetHeaders adds the headers that tell the client how or when to try again.
+func (f *Failure) SetHeaders(h http.Header) {
+	switch {
+	case f.Status != http.StatusUnauthorized:
+		seconds := max(1, (f.retryAfter+time.Second-1)/time.Second)
+		h.Set("Retry-After", strconv.FormatInt(int64(seconds), 10))
+	case f.bearer:
+		h.Set("WWW-Authenticate", `Bearer realm="Warren", error="invalid_token"`)
+	default:
+		h.Set("WWW-Authenticate", `Basic realm="Warren"`)
+	}
+}
+
+// Login checks a request's credentials. A request without any is refused, but is neither logged nor
+// counted as a failed login: many clients send credentials only after a 401.
+func Login(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
+	if !hasCredentials(r) {
+		return nil, Unauthorized(loginFailed)
+	}
+	l, ok := credentials(r)
+	if !ok {
+		return nil, Unauthorized(loginFailed +
+			": the Authorization header must hold Basic credentials or a Bearer token")
+	}
+	return authenticate(a, r, l)
+}
+
+// LoginOrAnonymous is like Login, but attempts an anonymous login for a request without
+// credentials. Wrong credentials never fall back to anonymous access.
+func LoginOrAnonymous(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
+	if hasCredentials(r) {
+		return Login(a, r)
+	}
+	return authenticate(a, r, auth.Login{Method: auth.Anonymously})
+}
+
+func hasCredentials(r *http.Request) bool { return r.Header.Get("Authorization") != "" }
+
+// credentials parses the Authorization header.
+func credentials(r *http.Request) (l auth.Login, ok bool) {
+	if user, secret, ok := r.BasicAuth(); ok {
+		return auth.Login{Method: auth.ByPassword, User: user, Secret: secret}, true
+	}
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if token = strings.TrimSpace(token); token == "" || !strings.EqualFold(scheme, "Bearer") {
+		return auth.Login{}, false
+	}
+	return auth.Login{Method: auth.ByToken, Secret: token}, true
+}
+
+func authenticate(a Authenticator, r *http.Request, l auth.Login) (*auth.Identity, *Failure) {
+	l.Peer, l.Protocol = r.RemoteAddr, Protocol
+	id, err := a.Authenticate(r.Context(), l)
+	switch {
+	case err == nil:
+		return id, nil
+	case err.Outcome == auth.Throttled:
+		return nil, &Failure{Status: http.StatusTooManyRequests, Code: "too_many_requests",
+			Reason: err.Error(), retryAfter: err.RetryAfter}
+	case err.Outcome == auth.Unavailable:
+		return nil, &Failure{Status: http.StatusServiceUnavailable, Code: "service_unavailable",
+			Reason: err.Error()}
+	}
+	f := Unauthorized(loginFailed)
+	if err.Detail != "" {
+		f.Reason += ": " + err.Detail
+	}
+	f.bearer = l.Method == auth.ByToken
+	return nil, f
+}
