@@ -3,9 +3,11 @@ package broker
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -87,10 +89,51 @@ func (b *Broker) CloseSession(name, reason string) error {
 	if l == nil {
 		return b.refusal()
 	}
-	if l.endSessions(reason, func(s *Session) bool { return s.Name() == name || s.Client.Label() == name }) == 0 {
-		return errorf(fsm.NotFound, "NOT_FOUND - no connection '%s'", name)
+	if l.endSessions(reason, func(s *Session) bool { return s.isNamed(name) }) == 0 {
+		return noConnection(name)
 	}
 	return nil
+}
+
+func (s *Session) isNamed(name string) bool { return s.Name() == name || s.Client.Label() == name }
+
+func noConnection(name string) error {
+	return errorf(fsm.NotFound, "NOT_FOUND - no connection '%s'", name)
+}
+
+// CloseConnection is Broker.CloseSession on behalf of the session's user. Closing another user's
+// connection needs the administrator tag.
+func (s *Session) CloseConnection(name, reason string) (err error) {
+	defer s.audit("connection.close", &err, slog.String("name", name), slog.String("reason", reason))
+	err = noConnection(name)
+	if s.leadership.endSessions(reason, func(other *Session) bool {
+		if !other.isNamed(name) {
+			return false
+		}
+		err = s.permitClosing(other.Client.User)
+		return err == nil
+	}) > 0 {
+		return nil
+	}
+	return err
+}
+
+// CloseConnectionsOf is CloseConnection for all connections of a user. It succeeds if there are
+// none.
+func (s *Session) CloseConnectionsOf(user, reason string) (err error) {
+	defer s.audit("connection.close", &err, slog.String("for_user", user), slog.String("reason", reason))
+	if err := s.permitClosing(user); err != nil {
+		return err
+	}
+	s.leadership.endSessions(reason, func(other *Session) bool { return other.Client.User == user })
+	return nil
+}
+
+func (s *Session) permitClosing(user string) error {
+	if user == s.Client.User {
+		return s.require(auth.Management)
+	}
+	return s.require(auth.Administrator)
 }
 
 // endSessions ends the client sessions that match and returns their number.
@@ -138,9 +181,13 @@ func (b *Broker) Channels() ([]ChannelRow, error) {
 	if l == nil {
 		return nil, b.refusal()
 	}
+	return l.channels(func(*Client) bool { return true }), nil
+}
+
+func (l *leadership) channels(wanted func(*Client) bool) []ChannelRow {
 	var rows []ChannelRow
 	for _, s := range l.listSessions() {
-		if s.operator {
+		if s.operator || !wanted(&s.Client) {
 			continue
 		}
 		from := len(rows)
@@ -157,7 +204,7 @@ func (b *Broker) Channels() ([]ChannelRow, error) {
 		}
 		slices.SortFunc(rows[from:], func(a, b ChannelRow) int { return cmp.Compare(a.Number, b.Number) })
 	}
-	return rows, nil
+	return rows
 }
 
 // ConsumerRow describes a consumer.
@@ -175,13 +222,19 @@ type ConsumerRow struct {
 }
 
 // Consumers lists the consumers in the session's vhost whose tag or queue name contains filter,
-// sorted by queue and tag.
+// sorted by queue and tag. A row's Client is zero if the user may not see that connection.
 func (s *Session) Consumers(filter string) []ConsumerRow {
 	viewer := s.access()
-	return s.leadership.consumers(func(other *Session, c *consumer) bool {
+	rows := s.leadership.consumers(func(other *Session, c *consumer) bool {
 		return other.Vhost.Number == s.Vhost.Number && viewer.Sees(c.Dispatcher.Queue().Name) &&
 			(contains(c.tag, filter) || contains(c.Dispatcher.Queue().Name, filter))
 	})
+	for i := range rows {
+		if !viewer.SeesConnectionsOf(rows[i].Client.User) {
+			rows[i].Client = Client{}
+		}
+	}
+	return rows
 }
 
 // Consumers lists all consumers of the cluster, sorted by vhost, queue and tag. It fails with

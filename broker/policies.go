@@ -117,13 +117,3 @@ func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([
 	}
 	return rows, nil
 }
-
-// Policies lists the policies of a vhost in order of precedence.
-func (i *Inspection) Policies(v fsm.VhostInfo, operator bool) []fsm.PolicyInfo {
-	return i.leadership.broker.machine.Policies(v.Number, operator)
-}
-
-// Policy looks up a policy by name.
-func (i *Inspection) Policy(v fsm.VhostInfo, operator bool, name string) (fsm.PolicyInfo, bool) {
-	return i.leadership.broker.machine.Policy(v.Number, operator, name)
-}

@@ -54,19 +54,6 @@ func (s *Session) Limits(ctx context.Context, filter string) (rows []LimitRow, e
 	return rows, nil
 }
 
-// VhostLimits returns the limits of a vhost.
-func (i *Inspection) VhostLimits(v fsm.VhostInfo) fsm.Limits {
-	return i.leadership.broker.machine.VhostLimits(v.Number)
-}
-
-// UserLimits returns the limits of a user.
-func (i *Inspection) UserLimits(user string) fsm.Limits {
-	return i.leadership.broker.machine.UserLimits(user)
-}
-
-// LimitedUsers lists the users that have limits.
-func (i *Inspection) LimitedUsers() []string { return i.leadership.broker.machine.LimitedUsers() }
-
 // admitConnection refuses a connection if its vhost or user has reached the connection limit. The
 // caller holds mu.
 func (l *leadership) admitConnection(s *Session) error {

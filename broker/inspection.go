@@ -1,0 +1,246 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Inspection gives an operator read access to the broker's state. It reflects everything that was
+// confirmed to any client before Inspect returned. Its methods leave out what the operator's user
+// may not see, as if it did not exist. Safe for concurrent use.
+type Inspection struct {
+	leadership *leadership
+	machine    *fsm.Machine
+	viewer     *auth.Principal
+}
+
+// Inspect verifies that this node is still the leader and returns an Inspection that sees
+// everything. It fails with NotLeader or NoLeader if this node is not serving.
+func (b *Broker) Inspect(ctx context.Context) (*Inspection, error) {
+	return b.InspectAs(ctx, auth.Embedded(""))
+}
+
+// InspectAs is Inspect for a client that has logged in. It fails with AccessRefused unless the user
+// has a management tag.
+func (b *Broker) InspectAs(ctx context.Context, id *auth.Identity) (*Inspection, error) {
+	l, viewer, err := b.permitOnLeader(ctx, id, auth.Management)
+	if err != nil {
+		return nil, err
+	}
+	return &Inspection{l, b.machine, viewer}, nil
+}
+
+// permitOnLeader checks a user's role against the state of a serving leader. Any other node may lag
+// and so grant access that has been revoked.
+func (b *Broker) permitOnLeader(ctx context.Context, id *auth.Identity,
+	role auth.Role) (*leadership, *auth.Principal, error) {
+	l := b.serving()
+	if l == nil {
+		return nil, nil, b.refusal()
+	}
+	if err := l.verify(ctx); err != nil {
+		return nil, nil, err
+	}
+	user, err := b.Principal(id)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := b.users.CheckPassword(id); err != nil {
+		return nil, nil, errorf(fsm.AccessRefused, "ACCESS_REFUSED - %v", err)
+	}
+	return l, user, require(user, role)
+}
+
+// Viewer returns the user whose view this is.
+func (i *Inspection) Viewer() *auth.Principal { return i.viewer }
+
+// IsDefaultUserName reports whether name is Config.DefaultUser, even if that user has been changed
+// or deleted. It is false for all viewers but administrators.
+func (i *Inspection) IsDefaultUserName(name string) bool {
+	return i.viewer.Is(auth.Administrator) && name == i.leadership.broker.config.DefaultUser
+}
+
+// Vhosts lists the vhosts, sorted by name. A viewer with the monitoring tag sees all of them, but
+// not necessarily their contents.
+func (i *Inspection) Vhosts() []fsm.VhostInfo {
+	return slices.DeleteFunc(i.machine.Vhosts(), func(v fsm.VhostInfo) bool { return !i.viewer.SeesVhost(v) })
+}
+
+// Vhost looks up a vhost by name.
+func (i *Inspection) Vhost(name string) (fsm.VhostInfo, bool) {
+	if v, ok := i.machine.Vhost(name); ok && i.viewer.SeesVhost(v) {
+		return v, true
+	}
+	return fsm.VhostInfo{}, false
+}
+
+// PermitVhost returns an AccessRefused error if the named vhost exists and is hidden.
+func (i *Inspection) PermitVhost(name string) error { return i.permit(name, i.viewer.SeesVhost) }
+
+// PermitContents returns an AccessRefused error if the named vhost exists and its queues,
+// exchanges, bindings and policies are hidden.
+func (i *Inspection) PermitContents(name string) error { return i.permit(name, i.viewer.SeesContents) }
+
+func (i *Inspection) permit(vhost string, sees func(fsm.VhostInfo) bool) error {
+	if v, ok := i.machine.Vhost(vhost); ok && !sees(v) {
+		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - User not authorised to access virtual host")
+	}
+	return nil
+}
+
+// contents returns the number under which to look up a vhost's objects. For hidden contents that is
+// 0, which no vhost has.
+func (i *Inspection) contents(v fsm.VhostInfo) uint64 {
+	if !i.viewer.SeesContents(v) {
+		return 0
+	}
+	return v.Number
+}
+
+// VhostTotals counts the objects and messages of a vhost. Messages includes Unacked but not
+// Delayed.
+type VhostTotals struct {
+	Queues, Exchanges          int
+	Messages, Unacked, Delayed uint64
+}
+
+// Totals counts what a vhost holds. The viewer need not see the vhost's contents.
+func (i *Inspection) Totals(v fsm.VhostInfo) (t VhostTotals) {
+	if !i.viewer.SeesVhost(v) {
+		return t
+	}
+	t.Exchanges = len(i.machine.Exchanges(v.Number))
+	for _, q := range i.machine.Queues(v.Number) {
+		t.Queues++
+		t.Messages += q.Messages
+		t.Unacked += min(i.leadership.queueRow(q).Held, q.Messages)
+	}
+	for _, n := range i.machine.Delayed(v.Number) {
+		t.Delayed += n
+	}
+	return t
+}
+
+// Stats returns the leader's metrics. They cover all vhosts and users, so without the monitoring
+// tag complete is false and only the viewer's own connections, channels and consumers are counted.
+func (i *Inspection) Stats() (s Stats, complete bool) {
+	if i.viewer.Is(auth.Monitoring) {
+		return i.leadership.broker.Stats(), true
+	}
+	s.Connections = int64(len(i.Connections()))
+	for _, ch := range i.Channels() {
+		s.Channels++
+		s.Consumers += int64(ch.Consumers)
+	}
+	return s, false
+}
+
+// Exchanges lists the exchanges of a vhost, sorted by name.
+func (i *Inspection) Exchanges(v fsm.VhostInfo) []fsm.ExchangeInfo {
+	return i.machine.Exchanges(i.contents(v))
+}
+
+// Exchange looks up an exchange by name.
+func (i *Inspection) Exchange(v fsm.VhostInfo, name string) (fsm.ExchangeInfo, bool) {
+	return i.machine.Exchange(i.contents(v), name)
+}
+
+// Delayed returns the number of delayed messages in a vhost, by the exchange they were published
+// to.
+func (i *Inspection) Delayed(v fsm.VhostInfo) map[string]uint64 {
+	return i.machine.Delayed(i.contents(v))
+}
+
+// Queues lists the queues of a vhost, sorted by name.
+func (i *Inspection) Queues(v fsm.VhostInfo) []QueueRow {
+	list := i.machine.Queues(i.contents(v))
+	rows := make([]QueueRow, len(list))
+	for n, q := range list {
+		rows[n] = i.leadership.queueRow(q)
+	}
+	return rows
+}
+
+// Queue looks up a queue by name.
+func (i *Inspection) Queue(v fsm.VhostInfo, name string) (QueueRow, bool) {
+	q, ok := i.machine.Queue(i.contents(v), name)
+	return i.leadership.queueRow(q), ok
+}
+
+// Bindings lists the bindings of a vhost, sorted by source, destination and key. It omits those of
+// the default exchange.
+func (i *Inspection) Bindings(v fsm.VhostInfo) []fsm.BindingInfo {
+	return i.machine.Bindings(i.contents(v))
+}
+
+// Policies lists the policies of a vhost in order of precedence.
+func (i *Inspection) Policies(v fsm.VhostInfo, operator bool) []fsm.PolicyInfo {
+	return i.machine.Policies(i.contents(v), operator)
+}
+
+// Policy looks up a policy by name.
+func (i *Inspection) Policy(v fsm.VhostInfo, operator bool, name string) (fsm.PolicyInfo, bool) {
+	return i.machine.Policy(i.contents(v), operator, name)
+}
+
+// VhostLimits returns the limits of a vhost.
+func (i *Inspection) VhostLimits(v fsm.VhostInfo) fsm.Limits {
+	if !i.viewer.SeesVhost(v) {
+		v.Number = 0
+	}
+	return i.machine.VhostLimits(v.Number)
+}
+
+// UserLimits returns the limits of a user. Only an administrator sees those of other users.
+func (i *Inspection) UserLimits(user string) fsm.Limits {
+	if i.hidesUser(user) {
+		user = "" // no user has this name
+	}
+	return i.machine.UserLimits(user)
+}
+
+// LimitedUsers lists the users that have limits.
+func (i *Inspection) LimitedUsers() []string {
+	return slices.DeleteFunc(i.machine.LimitedUsers(), i.hidesUser)
+}
+
+func (i *Inspection) hidesUser(name string) bool {
+	return name != i.viewer.Name && !i.viewer.Is(auth.Administrator)
+}
+
+// PermitConnectionsOf returns an AccessRefused error if a user's connections are hidden. Without
+// the monitoring tag, the viewer sees only its own connections, channels and consumers.
+func (i *Inspection) PermitConnectionsOf(user string) error {
+	if i.viewer.SeesConnectionsOf(user) {
+		return nil
+	}
+	return require(i.viewer, auth.Monitoring)
+}
+
+func (i *Inspection) seesClient(c *Client) bool { return i.viewer.SeesConnectionsOf(c.User) }
+
+// Connections lists the connections of all vhosts.
+func (i *Inspection) Connections() []ConnectionRow { return i.leadership.connections(i.seesClient) }
+
+// Channels lists the channels of all vhosts, sorted by connection and number.
+func (i *Inspection) Channels() []ChannelRow { return i.leadership.channels(i.seesClient) }
+
+// Consumers lists the consumers of all vhosts, sorted by vhost, queue and tag.
+func (i *Inspection) Consumers() []ConsumerRow {
+	return i.leadership.consumers(func(s *Session, _ *consumer) bool { return i.seesClient(&s.Client) })
+}
+
+// Owner returns the Client.Label of the connection that owns an exclusive queue, or "" if that
+// connection is gone or hidden.
+func (i *Inspection) Owner(q fsm.QueueInfo) string {
+	l := i.leadership
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.sessions[q.Owner.Number]; s != nil && s.ID == q.Owner && i.seesClient(&s.Client) {
+		return s.Client.Label()
+	}
+	return ""
+}
