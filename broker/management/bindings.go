@@ -121,6 +121,12 @@ func (e *bindingEnds) matches(b *fsm.BindingInfo) bool {
 	return b.Source == e.source && b.Destination == e.destination && b.Kind == e.kind
 }
 
+// bindsExchange reports whether the destination in the request path is an exchange.
+func (c *call) bindsExchange() bool {
+	segments := strings.Split(c.r.URL.EscapedPath(), "/") // "", api, bindings, VHOST, e, SOURCE, q or e, …
+	return segments[6] == "e"
+}
+
 // lookupEnds resolves the source and destination in the request path. It returns errNotFound if
 // either does not exist.
 func (c *call) lookupEnds() (e bindingEnds, err error) {
@@ -129,8 +135,7 @@ func (c *call) lookupEnds() (e bindingEnds, err error) {
 	}
 	e.source, e.destination = exchangeName(c.args[1]), c.args[2]
 	_, found := c.inspection.Exchange(e.vhost, e.source)
-	segments := strings.Split(c.r.URL.EscapedPath(), "/") // "", api, bindings, VHOST, e, SOURCE, q or e, …
-	if segments[6] == "e" {
+	if c.bindsExchange() {
 		e.kind, e.destination = fsm.ToExchange, exchangeName(e.destination)
 		_, ok := c.inspection.Exchange(e.vhost, e.destination)
 		found = found && ok

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -19,7 +19,9 @@ func connection(r *broker.ConnectionRow, node string) object {
 	peerHost, peerPort := splitHostPort(r.Client.Peer)
 	o := object{"name": r.Client.Label(), "user": r.Client.User, "vhost": r.Vhost, "node": node, "host": host, "port": port,
 		"peer_host": peerHost, "peer_port": peerPort, "state": r.State, "protocol": r.Client.Protocol,
-		"auth_mechanism": r.Client.Mechanism, "ssl": false, "peer_cert_subject": nil, "peer_cert_issuer": nil, "peer_cert_validity": nil,
+		"auth_mechanism": r.Client.Mechanism, "ssl": r.Client.TLS != "",
+		"ssl_protocol": orNull(tlsProtocol(r.Client.TLS)), "ssl_cipher": orNull(r.Client.Cipher),
+		"peer_cert_subject": nil, "peer_cert_issuer": nil, "peer_cert_validity": nil,
 		"channels": r.Channels, "channel_max": r.Client.ChannelMax, "frame_max": r.Client.FrameMax,
 		"timeout": int(r.Client.Heartbeat.Seconds()), "connected_at": r.Connected, "type": "network",
 		"client_properties": fromTable(r.Client.Properties)}
@@ -32,6 +34,9 @@ func connection(r *broker.ConnectionRow, node string) object {
 	return o
 }
 
+// tlsProtocol converts a version such as "TLS 1.3" to RabbitMQ's spelling, "tlsv1.3".
+func tlsProtocol(version string) string { return strings.Replace(version, "TLS ", "tlsv", 1) }
+
 func splitHostPort(address string) (host string, port int) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {
@@ -43,10 +48,7 @@ func splitHostPort(address string) (host string, port int) {
 
 // connectionsWhere responds with the connections that satisfy keep.
 func (c *call) connectionsWhere(keep func(*broker.ConnectionRow) bool) error {
-	rows, err := c.Broker.Connections()
-	if err != nil {
-		return err
-	}
+	rows := c.inspection.Connections()
 	items := []object{}
 	for i := range rows {
 		if keep(&rows[i]) {
@@ -72,10 +74,7 @@ func (c *call) vhostConnections() error {
 }
 
 func (c *call) connection() error {
-	rows, err := c.Broker.Connections()
-	if err != nil {
-		return err
-	}
+	rows := c.inspection.Connections()
 	for i := range rows {
 		if rows[i].Client.Label() == c.args[0] || rows[i].Name == c.args[0] {
 			return c.one(connection(&rows[i], c.nodeName()))
@@ -87,24 +86,11 @@ func (c *call) connection() error {
 func (c *call) reason() string { return cmp.Or(c.r.Header.Get("X-Reason"), closedByOperator) }
 
 func (c *call) closeConnection() error {
-	if err := c.Broker.CloseSession(c.args[0], c.reason()); err != nil {
-		return err
-	}
-	return c.done(http.StatusNoContent)
+	return c.change(func(s *broker.Session) error { return s.CloseConnection(c.args[0], c.reason()) })
 }
 
 func (c *call) closeUserConnections() error {
-	rows, err := c.Broker.Connections()
-	if err != nil {
-		return err
-	}
-	for i := range rows {
-		if rows[i].Client.User == c.args[0] {
-			// Ignore the error: the connection may have closed in the meantime.
-			_ = c.Broker.CloseSession(rows[i].Name, c.reason())
-		}
-	}
-	return c.done(http.StatusNoContent)
+	return c.change(func(s *broker.Session) error { return s.CloseConnectionsOf(c.args[0], c.reason()) })
 }
 
 func channelName(c *broker.Client, number uint32) string {
@@ -121,10 +107,7 @@ func channel(r *broker.ChannelRow, node string) object {
 
 // channelsWhere responds with the channels that satisfy keep.
 func (c *call) channelsWhere(keep func(*broker.ChannelRow) bool) error {
-	rows, err := c.Broker.Channels()
-	if err != nil {
-		return err
-	}
+	rows := c.inspection.Channels()
 	items := []object{}
 	for i := range rows {
 		if keep(&rows[i]) {
@@ -150,18 +133,13 @@ func (c *call) connectionChannels() error {
 }
 
 func (c *call) channel() error {
-	rows, err := c.Broker.Channels()
-	if err != nil {
-		return err
-	}
+	rows := c.inspection.Channels()
 	for i := range rows {
 		if channelName(&rows[i].Client, rows[i].Number) == c.args[0] {
 			o := channel(&rows[i], c.nodeName())
-			if o["consumer_details"], err = c.consumersWhere(func(r *broker.ConsumerRow) bool {
+			o["consumer_details"] = c.consumersWhere(func(r *broker.ConsumerRow) bool {
 				return r.Session == rows[i].Session && r.Channel == rows[i].Number
-			}); err != nil {
-				return err
-			}
+			})
 			return c.one(o)
 		}
 	}
@@ -181,35 +159,24 @@ func consumer(r *broker.ConsumerRow, node string) object {
 		"prefetch_count": r.Prefetch, "arguments": fromTable(r.Arguments)}
 }
 
-func (c *call) consumersWhere(keep func(*broker.ConsumerRow) bool) ([]object, error) {
-	rows, err := c.Broker.Consumers()
-	if err != nil {
-		return nil, err
-	}
+func (c *call) consumersWhere(keep func(*broker.ConsumerRow) bool) []object {
+	rows := c.inspection.Consumers()
 	items := []object{}
 	for i := range rows {
 		if keep(&rows[i]) {
 			items = append(items, consumer(&rows[i], c.nodeName()))
 		}
 	}
-	return items, nil
+	return items
 }
 
 func (c *call) consumers() error {
-	items, err := c.consumersWhere(func(*broker.ConsumerRow) bool { return true })
-	if err != nil {
-		return err
-	}
-	return c.list(items)
+	return c.list(c.consumersWhere(func(*broker.ConsumerRow) bool { return true }))
 }
 
 func (c *call) vhostConsumers() error {
 	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
-	items, err := c.consumersWhere(func(r *broker.ConsumerRow) bool { return r.Vhost == c.args[0] })
-	if err != nil {
-		return err
-	}
-	return c.list(items)
+	return c.list(c.consumersWhere(func(r *broker.ConsumerRow) bool { return r.Vhost == c.args[0] }))
 }

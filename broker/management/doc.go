@@ -1,9 +1,13 @@
 // Package management implements the commonly used subset of RabbitMQ's management HTTP API, plus
 // Warren's endpoints for peeking at and moving messages.
 //
-// Every request requires a login. The handler works on the local broker, so apart from health
-// checks it can only answer on the leader; package relay forwards requests from the other nodes. A
-// destructive request with an unknown option is rejected before it has any effect.
+// Every request requires a user with a management tag, and the routing table states what else each
+// route requires. Handlers read through a broker.Inspection and write through a broker.Session,
+// which decide what the user may see and do.
+//
+// The handler works on the local broker, so apart from health checks it can only answer on the
+// leader; package relay forwards requests from the other nodes. A destructive request with an
+// unknown option is rejected before it has any effect.
 //
 // The package has no goroutines or locks of its own.
 package management

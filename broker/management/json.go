@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
+	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
@@ -24,12 +26,25 @@ func notJSON(detail string) error {
 	return &malformedJSON{errorBody{"bad_request", "not_json"}, detail}
 }
 
-// notJSONAt reports a syntax error at a byte offset of text.
+// notJSONAt reports a syntax error at a byte offset of text. It quotes none of the text, which may
+// hold a password.
 func notJSONAt(text []byte, offset int, cause string) error {
 	before := text[:offset]
 	line := bytes.Count(before, []byte("\n")) + 1
 	column := utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]) + 1
-	return notJSON(fmt.Sprintf("line %d, column %d: %s, at %.30q", line, column, cause, text[offset:]))
+	return notJSON(fmt.Sprintf("line %d, column %d: %s", line, column, cause))
+}
+
+// syntaxContext matches the parts of encoding/json's error messages that do not depend on the text.
+var syntaxContext = regexp.MustCompile(
+	`(looking for beginning of|after) [a-z :-]+$|in string (literal|escape code)$|exceeded max depth$`)
+
+// describeSyntaxError returns the cause of an error without the offending character.
+func describeSyntaxError(err *json.SyntaxError) string {
+	if strings.HasPrefix(err.Error(), "unexpected end") {
+		return "unexpected end of JSON input"
+	}
+	return strings.TrimSpace("invalid character " + syntaxContext.FindString(err.Error()))
 }
 
 // parseBody decodes one JSON object, in UTF-8 or the encoding that a byte order mark names. It
@@ -69,7 +84,7 @@ func checkSyntax(text []byte) error {
 		offset += size
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
-		return notJSONAt(text, max(int(syntax.Offset)-1, 0), syntax.Error())
+		return notJSONAt(text, max(int(syntax.Offset)-1, 0), describeSyntaxError(syntax))
 	}
 	return nil
 }

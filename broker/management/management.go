@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
-	"net/netip"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -31,9 +31,9 @@ type Config struct {
 // api is the HTTP handler. It is immutable after New.
 type api struct {
 	Config
-	endpoints []endpoint
-	started   time.Time
-	origin    *http.CrossOriginProtection
+	routes  []route
+	started time.Time
+	origin  *http.CrossOriginProtection
 }
 
 // New returns the handler for all paths under /api. It is safe for concurrent use.
@@ -41,7 +41,7 @@ func New(c Config) http.Handler {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &api{Config: c, endpoints: endpoints(), started: time.Now(), origin: http.NewCrossOriginProtection()}
+	return &api{Config: c, routes: routes(), started: time.Now(), origin: http.NewCrossOriginProtection()}
 }
 
 // call is the state of one request.
@@ -51,74 +51,80 @@ type call struct {
 	r          *http.Request
 	ctx        context.Context
 	args       []string // unescaped path segments that matched the {} wildcards of the route
-	user       string
+	identity   *auth.Identity
+	user       *auth.Principal
 	parsed     body               // the parsed request body, cached on first use
-	inspection *broker.Inspection // view of the broker's state; nil for health checks, which need no leader
+	inspection *broker.Inspection // the user's view of the broker; nil for health checks, which need no leader
 }
 
-// ServeHTTP authenticates a request, routes it and runs its handler with a timeout.
+// ServeHTTP logs the client in and serves its request.
 func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	user, password, given := r.BasicAuth()
-	if !given || a.Broker.Login(user, password, peer(r.RemoteAddr)) != nil {
-		w.Header().Set("WWW-Authenticate", `Basic realm="Warren"`)
-		writeJSON(w, http.StatusUnauthorized, errorBody{"not_authorized", "Login failed"})
+	id, failure := httpauth.Login(a.Broker, r)
+	if failure != nil {
+		failure.SetHeaders(w.Header())
+		writeJSON(w, failure.Status, errorBody{failure.Code, failure.Reason})
 		return
 	}
-	e, args, err := a.route(r.URL.EscapedPath())
-	if err != nil {
+	c := &call{api: a, w: w, r: r, identity: id}
+	if err := c.serve(); err != nil {
+		c.auditRefusal(err)
 		a.writeError(w, err)
-		return
 	}
-	h := e.methods[method(r)]
-	if h == nil {
-		w.Header().Set("Allow", e.allow())
-		writeJSON(w, http.StatusMethodNotAllowed, errorBody{"method_not_allowed", fmt.Sprintf("method %.20s is not allowed here; use %s", r.Method, e.allow())})
-		return
+}
+
+// serve routes the request, checks what the route requires and runs its handler with a timeout.
+func (c *call) serve() (err error) {
+	if c.user, err = c.Broker.Principal(c.identity); err != nil {
+		return err
+	}
+	if !c.user.Is(auth.Management) {
+		httpauth.Unauthorized("").SetHeaders(c.w.Header()) // lets a browser ask for another user
+		return errNoTag
+	}
+	route, err := c.route()
+	if err != nil {
+		return err
 	}
 	// Prevent CSRF: browsers attach cached credentials to cross-origin requests.
-	if err := a.origin.Check(r); err != nil {
-		writeJSON(w, http.StatusForbidden, errorBody{"not_authorised", "cross-origin requests may not make changes"})
-		return
+	if c.origin.Check(c.r) != nil {
+		return errCrossOrigin
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+	c.r.Body = http.MaxBytesReader(c.w, c.r.Body, maxBody)
 	limit := requestTimeout
-	if e.health {
+	if route.needs.leaderless {
 		limit = healthTimeout
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), limit)
+	ctx, cancel := context.WithTimeout(c.r.Context(), limit)
 	defer cancel()
-	c := &call{api: a, w: w, r: r, ctx: ctx, args: args, user: user}
-	if !e.health {
-		if c.inspection, err = a.Broker.Inspect(ctx); err != nil {
-			a.writeError(w, err)
-			return
+	c.ctx = ctx
+	if !route.needs.leaderless {
+		if c.inspection, err = c.Broker.InspectAs(ctx, c.identity); err != nil {
+			return err
 		}
+		c.user = c.inspection.Viewer()
 	}
-	if err := h(c); err != nil {
-		a.writeError(w, err)
+	if err := route.needs.check(c); err != nil {
+		return err
+	}
+	return route.handle(c)
+}
+
+// auditRefusal logs err if it refuses a change, or a user who may not use the API at all.
+func (c *call) auditRefusal(err error) {
+	status := asHTTPError(err).status
+	refused := status == http.StatusUnauthorized || status == http.StatusForbidden
+	if refused && method(c.r) != get || errors.Is(err, errNoTag) {
+		c.Broker.AuditRefusal(c.identity, c.client(), c.r.Method+" "+c.r.URL.EscapedPath(), err)
 	}
 }
 
-// method returns the request's method, with HEAD mapped to GET. net/http omits the body for HEAD.
-func method(r *http.Request) string {
-	if r.Method == http.MethodHead {
-		return http.MethodGet
-	}
-	return r.Method
+func (c *call) client() broker.Client {
+	return broker.Client{Peer: c.r.RemoteAddr, Protocol: httpauth.Protocol}
 }
 
-// peer converts a request's remote address for Broker.Login.
-func peer(address string) net.Addr {
-	at, err := netip.ParseAddrPort(address)
-	if err != nil {
-		return nil // Login treats a nil address as not being a loopback address
-	}
-	return net.TCPAddrFromAddrPort(at)
-}
-
-// withSession runs f in a temporary broker session on a vhost.
+// withSession runs f in a temporary broker session of the user. vhost may be "".
 func (c *call) withSession(vhost string, f func(s *broker.Session) error) error {
-	s, err := c.Broker.Operate(broker.Client{User: c.user, Peer: c.r.RemoteAddr, Protocol: "HTTP"}, vhost)
+	s, err := c.Broker.OperateAs(c.identity, c.client(), vhost)
 	if err != nil {
 		return err
 	}
@@ -126,7 +132,19 @@ func (c *call) withSession(vhost string, f func(s *broker.Session) error) error 
 	return f(s)
 }
 
-var errNotFound = &httpError{http.StatusNotFound, errorBody{"Object Not Found", "Not Found"}}
+// change runs f in a session without a vhost, and responds with status 204 if it succeeds.
+func (c *call) change(f func(s *broker.Session) error) error {
+	if err := c.withSession("", f); err != nil {
+		return err
+	}
+	return c.done(http.StatusNoContent)
+}
+
+var (
+	errNotFound    = &httpError{http.StatusNotFound, errorBody{"Object Not Found", "Not Found"}}
+	errCrossOrigin = &httpError{http.StatusForbidden,
+		errorBody{"not_authorised", "cross-origin requests may not make changes"}}
+)
 
 // httpError is an error that carries its HTTP status and response body.
 type httpError struct {
@@ -140,18 +158,26 @@ func badRequest(format string, args ...any) error {
 	return &httpError{http.StatusBadRequest, errorBody{"bad_request", fmt.Sprintf(format, args...)}}
 }
 
+func notAuthorised(reason string) *httpError {
+	return &httpError{http.StatusUnauthorized, errorBody{"not_authorised", reason}}
+}
+
+func asHTTPError(err error) *httpError {
+	if f, ok := errors.AsType[*httpError](err); ok {
+		return f
+	}
+	return fromBroker(broker.AsError(err))
+}
+
 // writeError writes the response for a handler's error.
 func (a *api) writeError(w http.ResponseWriter, err error) {
 	if malformed, ok := errors.AsType[*malformedJSON](err); ok {
 		writeJSON(w, http.StatusBadRequest, malformed)
 		return
 	}
-	var f *httpError
-	if !errors.As(err, &f) {
-		f = fromBroker(broker.AsError(err))
-		if f.status >= http.StatusInternalServerError {
-			a.Logger.Debug("management request failed", "error", err)
-		}
+	f := asHTTPError(err)
+	if f.status >= http.StatusInternalServerError {
+		a.Logger.Debug("management request failed", "error", err)
 	}
 	if f.status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")

@@ -134,7 +134,7 @@ func (n *node) steps(steps []step) {
 func TestEveryRequestNeedsALogin(t *testing.T) {
 	n := start(t)
 	for _, path := range []string{"/api/overview", "/api/health/checks/alarms", "/api/nothing", "/api/"} {
-		for _, login := range []string{"", "Basic Z3Vlc3Q6d3Jvbmc=", "Bearer x"} {
+		for _, login := range []string{"", "Basic Z3Vlc3Q6d3Jvbmc="} {
 			a := n.request("GET", path, "", "Authorization", login)
 			if a.status != 401 || !strings.HasPrefix(a.header.Get("WWW-Authenticate"), "Basic realm=") ||
 				string(a.body) != `{"error":"not_authorized","reason":"Login failed"}` {
@@ -320,8 +320,6 @@ func TestVhosts(t *testing.T) {
 		{"GET", "/api/vhosts/none/connections", "", 404, ""},
 		{"PUT", "/api/permissions/one/guest", `{"configure":".*","write":".*","read":".*"}`, 204, ""},
 		{"PUT", "/api/permissions/one/guest", `{"configure":".*","write":".*"}`, 400, "read"},
-		{"PUT", "/api/permissions/one/guest", `{"configure":"","write":".*","read":".*"}`, 501, "later"},
-		{"PUT", "/api/users/new", `{"password":"x","tags":""}`, 501, "later"},
 		{"GET", "/api/users/guest", "", 200, `"administrator"`},
 		{"GET", "/api/vhosts/one/permissions", "", 200, `"user":"guest"`},
 		{"DELETE", "/api/vhosts/one", "", 204, ""},

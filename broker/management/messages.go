@@ -236,8 +236,11 @@ func peekedObject(m *broker.PeekedMessage) object {
 		o["expires"] = time.UnixMilli(max(m.Expires, -m.Expires)).UTC().Format(time.RFC3339Nano)
 	}
 	if h := m.Holder; h != nil {
-		o["holder"] = object{"connection": h.Client.Label(), "channel": h.Channel, "consumer_tag": h.ConsumerTag,
-			"since": time.UnixMilli(h.Since).UTC().Format(time.RFC3339Nano)}
+		holder := object{"since": time.UnixMilli(h.Since).UTC().Format(time.RFC3339Nano)}
+		if h.Client.Peer != "" { // the client is zero if its connection is hidden
+			holder["connection"], holder["channel"], holder["consumer_tag"] = h.Client.Label(), h.Channel, h.ConsumerTag
+		}
+		o["holder"] = holder
 	}
 	return o
 }

@@ -29,6 +29,22 @@ var (
 	// A policy is destructive: its length limit or TTL drops messages that are already queued.
 	putPolicyOptions = options{keys: []string{"pattern", "definition", "apply-to"}, nullable: []string{"priority"}}
 
+	// A misspelled key in these requests could clear a password or leave a user unrestricted.
+	putUserOptions = options{
+		keys:      []string{"tags"},
+		nullable:  []string{"password", "password_hash", "hashing_algorithm", "limits"},
+		redundant: []string{"username"},
+	}
+	putPermissionOptions      = options{keys: []string{"configure", "write", "read"}, redundant: []string{"user", "username"}}
+	putTopicPermissionOptions = options{keys: []string{"exchange", "write", "read"}, redundant: []string{"user", "username"}}
+
+	deleteUserOptions       = options{redundant: []string{"username"}}
+	deleteUsersOptions      = options{keys: []string{"users"}}
+	deletePermissionOptions = options{redundant: []string{"user", "username"}}
+	// The key "exchange" is accepted only where the path names an exchange: ignoring it elsewhere
+	// would delete the topic permissions of all exchanges.
+	deleteTopicPermissionOptions = options{redundant: []string{"user", "username", "exchange"}}
+
 	unbindOptions = options{
 		redundant: []string{"source", "destination", "destination_type", "properties_key", "routing_key", "arguments"},
 	}
@@ -45,7 +61,7 @@ var (
 
 // guard returns a handler that runs next only if the request's query and body contain only the
 // allowed options.
-func (o options) guard(next func(*call) error) func(*call) error {
+func (o options) guard(next handler) handler {
 	return func(c *call) error {
 		b, err := c.body()
 		if err != nil {

@@ -44,7 +44,7 @@ func TestDestructiveRequestsWithBadOptionsDoNothing(t *testing.T) {
 		{"DELETE", queuePath + "?if-empty=true;if-unused=true", "", "if-empty"},
 		{"DELETE", queuePath + "?if-empty=%zz", "", "if-empty"},
 		{"DELETE", queuePath, `{"if-empty":true}`, "if-empty"},
-		{"DELETE", queuePath, `if-empty=true`, "if-empty"},
+		{"DELETE", queuePath, `if-empty=true`, "not_json"},
 		{"DELETE", queuePath, `{"mode":"purge"}`, "mode"},
 		{"PUT", policy, `{"pattern":"","definition":{"max-length":0},"apply_to":"exchanges"}`, "apply_to"},
 		{"PUT", policy, `{"pattern":"","definition":{"max-length":9,"max-length":0}}`, "max-length"},
@@ -111,8 +111,8 @@ func TestDeclarationsRefuseMisspelledKeys(t *testing.T) {
 
 func TestMalformedJSONHasCauseAndPosition(t *testing.T) {
 	start(t).steps([]step{
-		{"PUT", queuePath, `{"durable":true,}`, 400, `"reason":"not_json","detail":"line 1, column 17: invalid character '}'`},
-		{"PUT", queuePath, "\n{\r\n\"é\": True}", 400, "line 3, column 6: invalid character 'T'"},
+		{"PUT", queuePath, `{"durable":true,}`, 400, `"reason":"not_json","detail":"line 1, column 17: invalid character looking for beginning of object key`},
+		{"PUT", queuePath, "\n{\r\n\"é\": True}", 400, "line 3, column 6: invalid character looking for beginning of value"},
 		{"PUT", queuePath, `{"durable":`, 400, "unexpected end"},
 		{"PUT", queuePath, "{\"a\":\"\xe9\"}", 400, "column 7: invalid UTF-8"},
 		{"PUT", queuePath, `[]`, 400, "must be a JSON object"},

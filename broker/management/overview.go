@@ -39,28 +39,35 @@ var exchangeTypes = []object{
 }
 
 func (c *call) overview() error {
-	var queues, exchanges int
-	var messages, unacked uint64
+	var sum broker.VhostTotals
 	for _, v := range c.inspection.Vhosts() {
-		exchanges += len(c.inspection.Exchanges(v))
-		for _, q := range c.inspection.Queues(v) {
-			queues++
-			messages += q.Messages
-			unacked += min(q.Held, q.Messages)
-		}
+		t := c.inspection.Totals(v)
+		sum.Queues += t.Queues
+		sum.Exchanges += t.Exchanges
+		sum.Messages += t.Messages
+		sum.Unacked += t.Unacked
 	}
-	s := c.Broker.Stats()
-	return c.one(object{
-		"management_version": compatibleVersion, "rabbitmq_version": compatibleVersion, "product_name": "Warren", "product_version": c.Version,
-		"erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(), "cluster_name": c.cluster(), "node": c.nodeName(),
-		"object_totals": object{"consumers": s.Consumers, "queues": queues, "exchanges": exchanges, "connections": s.Connections, "channels": s.Channels},
-		"queue_totals":  object{"messages": messages, "messages_ready": messages - unacked, "messages_unacknowledged": unacked},
-		"message_stats": object{"publish": s.Publishes, "confirm": s.Confirms, "return_unroutable": s.Returned, "deliver_get": s.Deliveries,
-			"redeliver": s.Redeliveries, "ack": s.Acks},
-		"churn_rates": object{"connection_created": s.ConnectionsOpened, "connection_closed": s.ConnectionsOpened - uint64(max(s.Connections, 0))},
-		"listeners":   c.listeners(), "contexts": []object{}, "exchange_types": exchangeTypes, "rates_mode": "none",
-		"disable_stats": false, "enable_queue_totals": false,
-	})
+	s, complete := c.inspection.Stats()
+	o := object{
+		"management_version": compatibleVersion, "rabbitmq_version": compatibleVersion,
+		"product_name": "Warren", "product_version": c.Version,
+		"erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(),
+		"cluster_name": c.cluster(), "node": c.nodeName(),
+		"object_totals": object{"consumers": s.Consumers, "queues": sum.Queues, "exchanges": sum.Exchanges,
+			"connections": s.Connections, "channels": s.Channels},
+		"queue_totals": object{"messages": sum.Messages, "messages_ready": sum.Messages - sum.Unacked,
+			"messages_unacknowledged": sum.Unacked},
+		"message_stats": object{}, "churn_rates": object{}, "listeners": []object{}, "contexts": []object{},
+		"exchange_types": exchangeTypes, "rates_mode": "none", "disable_stats": false, "enable_queue_totals": false,
+	}
+	if complete {
+		o["message_stats"] = object{"publish": s.Publishes, "confirm": s.Confirms, "return_unroutable": s.Returned,
+			"deliver_get": s.Deliveries, "redeliver": s.Redeliveries, "ack": s.Acks}
+		o["churn_rates"] = object{"connection_created": s.ConnectionsOpened,
+			"connection_closed": s.ConnectionsOpened - uint64(max(s.Connections, 0))}
+		o["listeners"] = c.listeners()
+	}
+	return c.one(o)
 }
 
 // listeners describes this node's listening addresses.

@@ -11,18 +11,13 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// policyEndpoints returns the endpoints under base, for either regular or operator policies.
-func policyEndpoints(base string, operator bool) []endpoint {
-	as := func(f func(*call, bool) error) func(*call) error {
-		return func(c *call) error { return f(c, operator) }
-	}
-	return []endpoint{
-		{pattern: base, methods: get(as((*call).policies))},
-		{pattern: base + "/{}", methods: get(as((*call).vhostPolicies))},
-		{pattern: base + "/{}/{}", methods: get(as((*call).policy)).
-			and(http.MethodPut, putPolicyOptions.guard(as((*call).putPolicy))).
-			and(http.MethodDelete, deletePolicyOptions.guard(as((*call).deletePolicy)))},
-	}
+// forPolicies and forOperatorPolicies bind a policy handler to one kind of policy.
+func forPolicies(f func(*call, bool) error) handler {
+	return func(c *call) error { return f(c, false) }
+}
+
+func forOperatorPolicies(f func(*call, bool) error) handler {
+	return func(c *call) error { return f(c, true) }
 }
 
 func policyObject(p *fsm.PolicyInfo) object {

@@ -78,11 +78,9 @@ func (c *call) queue() error {
 		return err
 	}
 	o := c.queueObject(&q)
-	if o["consumer_details"], err = c.consumersWhere(func(r *broker.ConsumerRow) bool {
+	o["consumer_details"] = c.consumersWhere(func(r *broker.ConsumerRow) bool {
 		return r.Vhost == q.Vhost && r.Queue == q.Name
-	}); err != nil {
-		return err
-	}
+	})
 	return c.one(o)
 }
 

@@ -7,25 +7,18 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// limitEndpoints returns the endpoints for vhost and user limits.
-func limitEndpoints() []endpoint {
-	const del, put = http.MethodDelete, http.MethodPut
-	return []endpoint{
-		{pattern: "vhost-limits", methods: get((*call).vhostLimits)},
-		{pattern: "vhost-limits/{}", methods: get((*call).oneVhostLimits)},
-		{pattern: "vhost-limits/{}/{}", methods: methods{put: putLimitOptions.guard((*call).putVhostLimit), del: deleteLimitOptions.guard((*call).deleteVhostLimit)}},
-		{pattern: "user-limits", methods: get((*call).userLimits)},
-		{pattern: "user-limits/{}", methods: get((*call).oneUserLimits)},
-		{pattern: "user-limits/{}/{}", methods: methods{put: putLimitOptions.guard((*call).putUserLimit), del: deleteLimitOptions.guard((*call).deleteUserLimit)}},
+// limitValues maps the name of each limit that is set to its value.
+func limitValues(l fsm.Limits) object {
+	values := object{}
+	for name, n := range l.All {
+		values[name] = n
 	}
+	return values
 }
 
 // limitsObject returns the limits that are set as a JSON object, or nil if there are none.
 func limitsObject(of, name string, l fsm.Limits) object {
-	value := object{}
-	for name, n := range l.All {
-		value[name] = n
-	}
+	value := limitValues(l)
 	if len(value) == 0 {
 		return nil
 	}

@@ -62,7 +62,7 @@ func fromBroker(e *broker.Error) *httpError {
 	case fsm.NotFound:
 		return errNotFound
 	case fsm.AccessRefused:
-		return &httpError{http.StatusUnauthorized, errorBody{"not_authorised", reason}}
+		return notAuthorised(reason)
 	case broker.NotLeader, broker.NoLeader, broker.LeadershipLost, broker.Overloaded:
 		return &httpError{http.StatusServiceUnavailable, errorBody{"service_unavailable", reason}}
 	case fsm.InternalError:

@@ -1,7 +1,7 @@
 package management
 
 import (
-	"maps"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -9,115 +9,184 @@ import (
 	"unicode/utf8"
 )
 
-// endpoint maps a path pattern to its handlers. In a pattern, {} matches any single segment.
-type endpoint struct {
-	pattern string
-	health  bool // the endpoint is a health check: it needs no leader and uses healthTimeout
-	methods methods
+const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
+
+type handler func(*call) error
+
+// route maps a method and a path pattern to a handler. In a pattern, {} matches any single segment.
+type route struct {
+	method, pattern string
+	needs           requirement
+	handle          handler
 }
 
-func (e *endpoint) allow() string {
-	list := slices.Collect(maps.Keys(e.methods))
-	if e.methods[http.MethodGet] != nil {
-		list = append(list, http.MethodHead)
+// routes returns the routing table. The first route that matches the method and the path wins.
+func routes() []route {
+	return []route{
+		{get, "overview", anyTag, (*call).overview},
+		{get, "whoami", anyTag, (*call).whoami},
+		{get, "cluster-name", anyTag, (*call).clusterName},
+		{get, "nodes", monitoring, (*call).nodes},
+		{get, "nodes/{}", monitoring, (*call).node},
+		{get, "aliveness-test/{}", useAlivenessQueue, (*call).aliveness},
+		{get, "health/checks/alarms", healthCheck, (*call).alarms},
+		{get, "health/checks/local-alarms", healthCheck, (*call).localAlarms},
+		{get, "health/checks/virtual-hosts", healthCheck, (*call).healthy},
+		{get, "health/checks/node-is-quorum-critical", healthCheck, (*call).quorumCritical},
+
+		{get, "connections", anyTag, (*call).connections},
+		{get, "connections/username/{}", seeUser, (*call).userConnections},
+		{del, "connections/username/{}", ownerOrAdministrator, closeOptions.guard((*call).closeUserConnections)},
+		{get, "connections/{}", anyTag, (*call).connection},
+		{del, "connections/{}", ownerOrAdministrator, closeOptions.guard((*call).closeConnection)},
+		{get, "connections/{}/channels", anyTag, (*call).connectionChannels},
+		{get, "vhosts/{}/connections", seeVhost, (*call).vhostConnections},
+		{get, "channels", anyTag, (*call).channels},
+		{get, "channels/{}", anyTag, (*call).channel},
+		{get, "vhosts/{}/channels", seeVhost, (*call).vhostChannels},
+		{get, "consumers", anyTag, (*call).consumers},
+		{get, "consumers/{}", seeVhost, (*call).vhostConsumers},
+
+		{get, "queues", anyTag, (*call).queues},
+		{get, "queues/{}", seeContents, (*call).vhostQueues},
+		{get, "queues/{}/{}", seeContents, (*call).queue},
+		{put, "queues/{}/{}", configureQueue, (*call).putQueue},
+		{del, "queues/{}/{}", configureQueue, deleteQueueOptions.guard((*call).deleteQueue)},
+		{del, "queues/{}/{}/contents", readQueue, purgeOptions.guard((*call).purge)},
+		{post, "queues/{}/{}/get", readQueue, (*call).getMessages},
+		{get, "queues/{}/{}/messages", readQueue, (*call).peekMessages},
+		{post, "queues/{}/{}/move", readQueue, moveOptions.guard((*call).moveMessages)},
+		{get, "queues/{}/{}/bindings", seeContents, (*call).queueBindings},
+
+		{get, "exchanges", anyTag, (*call).exchanges},
+		{get, "exchanges/{}", seeContents, (*call).vhostExchanges},
+		{get, "exchanges/{}/{}", seeContents, (*call).exchange},
+		{put, "exchanges/{}/{}", configureExchange, (*call).putExchange},
+		{del, "exchanges/{}/{}", configureExchange, deleteExchangeOptions.guard((*call).deleteExchange)},
+		{get, "exchanges/{}/{}/bindings/source", seeContents, (*call).bindingsFrom},
+		{get, "exchanges/{}/{}/bindings/destination", seeContents, (*call).bindingsTo},
+
+		{get, "bindings", anyTag, (*call).bindings},
+		{get, "bindings/{}", seeContents, (*call).vhostBindings},
+		{get, "bindings/{}/e/{}/q/{}", seeContents, (*call).bindingsBetween},
+		{get, "bindings/{}/e/{}/e/{}", seeContents, (*call).bindingsBetween},
+		{post, "bindings/{}/e/{}/q/{}", changeBinding, (*call).bind},
+		{post, "bindings/{}/e/{}/e/{}", changeBinding, (*call).bind},
+		{get, "bindings/{}/e/{}/q/{}/{}", seeContents, (*call).binding},
+		{get, "bindings/{}/e/{}/e/{}/{}", seeContents, (*call).binding},
+		{del, "bindings/{}/e/{}/q/{}/{}", changeBinding, unbindOptions.guard((*call).unbind)},
+		{del, "bindings/{}/e/{}/e/{}/{}", changeBinding, unbindOptions.guard((*call).unbind)},
+
+		{get, "policies", anyTag, forPolicies((*call).policies)},
+		{get, "policies/{}", seeContents, forPolicies((*call).vhostPolicies)},
+		{get, "policies/{}/{}", seeContents, forPolicies((*call).policy)},
+		{put, "policies/{}/{}", policymaker, putPolicyOptions.guard(forPolicies((*call).putPolicy))},
+		{del, "policies/{}/{}", policymaker, deletePolicyOptions.guard(forPolicies((*call).deletePolicy))},
+		{get, "operator-policies", anyTag, forOperatorPolicies((*call).policies)},
+		{get, "operator-policies/{}", seeContents, forOperatorPolicies((*call).vhostPolicies)},
+		{get, "operator-policies/{}/{}", seeContents, forOperatorPolicies((*call).policy)},
+		{put, "operator-policies/{}/{}", administrator,
+			putPolicyOptions.guard(forOperatorPolicies((*call).putPolicy))},
+		{del, "operator-policies/{}/{}", administrator,
+			deletePolicyOptions.guard(forOperatorPolicies((*call).deletePolicy))},
+
+		{get, "vhost-limits", anyTag, (*call).vhostLimits},
+		{get, "vhost-limits/{}", seeVhost, (*call).oneVhostLimits},
+		{put, "vhost-limits/{}/{}", administrator, putLimitOptions.guard((*call).putVhostLimit)},
+		{del, "vhost-limits/{}/{}", administrator, deleteLimitOptions.guard((*call).deleteVhostLimit)},
+		{get, "user-limits", anyTag, (*call).userLimits},
+		{get, "user-limits/{}", anyTag, (*call).oneUserLimits},
+		{put, "user-limits/{}/{}", administrator, putLimitOptions.guard((*call).putUserLimit)},
+		{del, "user-limits/{}/{}", administrator, deleteLimitOptions.guard((*call).deleteUserLimit)},
+
+		{get, "vhosts", anyTag, (*call).vhosts},
+		{get, "vhosts/{}", anyTag, (*call).vhost},
+		{put, "vhosts/{}", administrator, (*call).putVhost},
+		{del, "vhosts/{}", administrator, options{}.guard((*call).deleteVhost)},
+
+		{get, "users", administrator, (*call).users},
+		{get, "users/without-permissions", administrator, (*call).usersWithoutPermissions},
+		{post, "users/bulk-delete", administrator, deleteUsersOptions.guard((*call).deleteUsers)},
+		{get, "users/{}", administrator, (*call).getUser},
+		{put, "users/{}", administrator, putUserOptions.guard((*call).putUser)},
+		{del, "users/{}", administrator, deleteUserOptions.guard((*call).deleteUser)},
+
+		{get, "permissions", administrator, listAll((*call).permissions)},
+		{get, "users/{}/permissions", administrator, listOfUser((*call).permissions)},
+		{get, "vhosts/{}/permissions", administrator, listOfVhost((*call).permissions)},
+		{get, "permissions/{}/{}", administrator, (*call).permission},
+		{put, "permissions/{}/{}", administrator, putPermissionOptions.guard((*call).putPermission)},
+		{del, "permissions/{}/{}", administrator, deletePermissionOptions.guard((*call).deletePermission)},
+
+		{get, "topic-permissions", administrator, listAll((*call).topicPermissions)},
+		{get, "users/{}/topic-permissions", administrator, listOfUser((*call).topicPermissions)},
+		{get, "vhosts/{}/topic-permissions", administrator, listOfVhost((*call).topicPermissions)},
+		{get, "topic-permissions/{}/{}", administrator, (*call).topicPermission},
+		{get, "topic-permissions/{}/{}/{}", administrator, (*call).topicPermission},
+		{put, "topic-permissions/{}/{}", administrator, putTopicPermissionOptions.guard((*call).putTopicPermission)},
+		{del, "topic-permissions/{}/{}", administrator, deletePermissionOptions.guard((*call).deleteTopicPermissions)},
+		{del, "topic-permissions/{}/{}/{}", administrator,
+			deleteTopicPermissionOptions.guard((*call).deleteTopicPermission)},
 	}
-	slices.Sort(list)
-	return strings.Join(list, ", ")
 }
 
-type methods map[string]func(*call) error
-
-func get(f func(*call) error) methods { return methods{http.MethodGet: f} }
-
-// and adds a handler for another HTTP method.
-func (m methods) and(method string, f func(*call) error) methods {
-	m[method] = f
-	return m
+// method returns the request's method, with HEAD mapped to GET. net/http omits the body for HEAD.
+func method(r *http.Request) string {
+	if r.Method == http.MethodHead {
+		return get
+	}
+	return r.Method
 }
 
-// endpoints returns the routing table. The first matching pattern wins.
-func endpoints() []endpoint {
-	const del, put, post = http.MethodDelete, http.MethodPut, http.MethodPost
-	return slices.Concat(policyEndpoints("policies", false), policyEndpoints("operator-policies", true), limitEndpoints(), []endpoint{
-		{pattern: "overview", methods: get((*call).overview)},
-		{pattern: "whoami", methods: get((*call).whoami)},
-		{pattern: "nodes", methods: get((*call).nodes)},
-		{pattern: "nodes/{}", methods: get((*call).node)},
-		{pattern: "cluster-name", methods: get((*call).clusterName)},
-		{pattern: "aliveness-test/{}", methods: get((*call).aliveness)},
-		{pattern: "health/checks/alarms", health: true, methods: get((*call).alarms)},
-		{pattern: "health/checks/local-alarms", health: true, methods: get((*call).localAlarms)},
-		{pattern: "health/checks/virtual-hosts", health: true, methods: get((*call).healthy)},
-		{pattern: "health/checks/node-is-quorum-critical", health: true, methods: get((*call).quorumCritical)},
-
-		{pattern: "connections", methods: get((*call).connections)},
-		{pattern: "connections/{}", methods: get((*call).connection).and(del, closeOptions.guard((*call).closeConnection))},
-		{pattern: "connections/{}/channels", methods: get((*call).connectionChannels)},
-		{pattern: "connections/username/{}", methods: get((*call).userConnections).and(del, closeOptions.guard((*call).closeUserConnections))},
-		{pattern: "vhosts/{}/connections", methods: get((*call).vhostConnections)},
-		{pattern: "channels", methods: get((*call).channels)},
-		{pattern: "channels/{}", methods: get((*call).channel)},
-		{pattern: "vhosts/{}/channels", methods: get((*call).vhostChannels)},
-		{pattern: "consumers", methods: get((*call).consumers)},
-		{pattern: "consumers/{}", methods: get((*call).vhostConsumers)},
-
-		{pattern: "queues", methods: get((*call).queues)},
-		{pattern: "queues/{}", methods: get((*call).vhostQueues)},
-		{pattern: "queues/{}/{}", methods: get((*call).queue).and(put, (*call).putQueue).and(del, deleteQueueOptions.guard((*call).deleteQueue))},
-		{pattern: "queues/{}/{}/contents", methods: methods{del: purgeOptions.guard((*call).purge)}},
-		{pattern: "queues/{}/{}/get", methods: methods{post: (*call).getMessages}},
-		{pattern: "queues/{}/{}/messages", methods: get((*call).peekMessages)},
-		{pattern: "queues/{}/{}/move", methods: methods{post: moveOptions.guard((*call).moveMessages)}},
-		{pattern: "queues/{}/{}/bindings", methods: get((*call).queueBindings)},
-
-		{pattern: "exchanges", methods: get((*call).exchanges)},
-		{pattern: "exchanges/{}", methods: get((*call).vhostExchanges)},
-		{pattern: "exchanges/{}/{}", methods: get((*call).exchange).and(put, (*call).putExchange).and(del, deleteExchangeOptions.guard((*call).deleteExchange))},
-		{pattern: "exchanges/{}/{}/bindings/source", methods: get((*call).bindingsFrom)},
-		{pattern: "exchanges/{}/{}/bindings/destination", methods: get((*call).bindingsTo)},
-
-		{pattern: "bindings", methods: get((*call).bindings)},
-		{pattern: "bindings/{}", methods: get((*call).vhostBindings)},
-		{pattern: "bindings/{}/e/{}/q/{}", methods: get((*call).bindingsBetween).and(post, (*call).bind)},
-		{pattern: "bindings/{}/e/{}/e/{}", methods: get((*call).bindingsBetween).and(post, (*call).bind)},
-		{pattern: "bindings/{}/e/{}/q/{}/{}", methods: get((*call).binding).and(del, unbindOptions.guard((*call).unbind))},
-		{pattern: "bindings/{}/e/{}/e/{}/{}", methods: get((*call).binding).and(del, unbindOptions.guard((*call).unbind))},
-
-		{pattern: "vhosts", methods: get((*call).vhosts)},
-		{pattern: "vhosts/{}", methods: get((*call).vhost).and(put, (*call).putVhost).and(del, options{}.guard((*call).deleteVhost))},
-		{pattern: "vhosts/{}/permissions", methods: get((*call).vhostPermissions)},
-		{pattern: "users", methods: get((*call).users)},
-		{pattern: "users/{}", methods: get((*call).getUser).and(put, (*call).putUser)},
-		{pattern: "users/{}/permissions", methods: get((*call).userPermissions)},
-		{pattern: "permissions", methods: get((*call).permissions)},
-		{pattern: "permissions/{}/{}", methods: get((*call).permission).and(put, (*call).putPermission)},
-	})
-}
-
-// route returns the endpoint for a path and the segments that matched {}. It splits the path before
-// unescaping it, because names may contain slashes.
-func (a *api) route(escaped string) (*endpoint, []string, error) {
-	path, ok := strings.CutPrefix(escaped, "/api/")
+// route returns the request's route and sets args. It splits the path before unescaping it, because
+// names may contain slashes.
+func (c *call) route() (*route, error) {
+	path, ok := strings.CutPrefix(c.r.URL.EscapedPath(), "/api/")
 	if !ok {
-		return nil, nil, errNotFound
+		return nil, errNotFound
 	}
 	segments := strings.Split(strings.TrimSuffix(path, "/"), "/")
-	for i := range a.endpoints {
-		if args, ok := match(a.endpoints[i].pattern, segments); ok {
-			for n := range args {
-				var err error
-				if args[n], err = url.PathUnescape(args[n]); err != nil {
-					return nil, nil, badRequest("invalid escape sequence in the path: %v", err)
-				}
-				// Reject names that AMQP clients could not refer to.
-				if !utf8.ValidString(args[n]) || strings.ContainsAny(args[n], "\r\n") {
-					return nil, nil, badRequest("a name must be valid UTF-8 without line breaks, not %.60q", args[n])
-				}
-			}
-			return &a.endpoints[i], args, nil
+	var others []string // the methods that the path does have
+	for i := range c.routes {
+		r := &c.routes[i]
+		args, ok := match(r.pattern, segments)
+		if ok && r.method == method(c.r) {
+			c.args = args
+			return r, unescapeNames(args)
+		}
+		if ok {
+			others = append(others, r.method)
 		}
 	}
-	return nil, nil, errNotFound
+	if len(others) == 0 {
+		return nil, errNotFound
+	}
+	return nil, c.methodNotAllowed(others)
+}
+
+func (c *call) methodNotAllowed(methods []string) error {
+	if slices.Contains(methods, get) {
+		methods = append(methods, http.MethodHead)
+	}
+	slices.Sort(methods)
+	allow := strings.Join(slices.Compact(methods), ", ")
+	c.w.Header().Set("Allow", allow)
+	return &httpError{http.StatusMethodNotAllowed, errorBody{"method_not_allowed",
+		fmt.Sprintf("method %.20s is not allowed here; use %s", c.r.Method, allow)}}
+}
+
+// unescapeNames decodes path segments in place. It rejects names that AMQP clients could not refer
+// to.
+func unescapeNames(names []string) (err error) {
+	for i := range names {
+		if names[i], err = url.PathUnescape(names[i]); err != nil {
+			return badRequest("invalid escape sequence in the path: %v", err)
+		}
+		if !utf8.ValidString(names[i]) || strings.ContainsAny(names[i], "\r\n") {
+			return badRequest("a name must be valid UTF-8 without line breaks, not %.60q", names[i])
+		}
+	}
+	return nil
 }
 
 func match(pattern string, segments []string) (args []string, ok bool) {

@@ -1,88 +1,231 @@
 package management
 
 import (
-	"fmt"
-	"net/http"
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth/password"
+	"github.com/warrenmq/warren/fsm"
 )
 
-// matchAll is the permission pattern of the only user, who is configured at startup and has full
-// access.
-
-const matchAll = ".*"
-
-var errNoUsers = &httpError{http.StatusNotImplemented, errorBody{"not_implemented",
-	"this version supports only one user, set with --default-user and --default-password; " +
-		"other users and permissions are planned for a later version"}}
+// maxBulkDelete limits the users in one request. Each deletion is a log entry of its own.
+const maxBulkDelete = 1000
 
 func (c *call) whoami() error {
-	return c.ok(object{"name": c.user, "tags": []string{"administrator"}})
+	return c.ok(object{"name": c.user.Name, "tags": tagList(c.user.Tags)})
 }
 
-func (c *call) userObject() object {
-	return object{"name": c.user, "tags": []string{"administrator"}, "limits": object{}}
+// tagList returns tags as a list that is never encoded as null.
+func tagList(tags []string) []string { return append([]string{}, tags...) }
+
+// usersWhere returns the users whose name contains filter and satisfies keep.
+func (c *call) usersWhere(filter string, keep func(name string) bool) (items []object, err error) {
+	err = c.withSession("", func(s *broker.Session) error {
+		rows, err := s.Users(c.ctx, filter)
+		for _, u := range rows {
+			if keep(u.Name) {
+				items = append(items, object{"name": u.Name, "tags": tagList(u.Tags),
+					"password_hash": u.Hash, "hashing_algorithm": cmp.Or(u.Algorithm, password.SHA256),
+					"limits": limitValues(c.inspection.UserLimits(u.Name))})
+			}
+		}
+		return err
+	})
+	return items, err
 }
 
-func (c *call) users() error { return c.list([]object{c.userObject()}) }
-
-func (c *call) getUser() error {
-	if c.args[0] != c.user {
-		return errNotFound
-	}
-	return c.one(c.userObject())
-}
-
-func (c *call) putUser() error { return errNoUsers }
-
-func (c *call) permissionOn(vhost string) object {
-	return object{"user": c.user, "vhost": vhost, "configure": matchAll, "write": matchAll, "read": matchAll}
-}
-
-func (c *call) permissions() error {
-	items := []object{}
-	for _, v := range c.inspection.Vhosts() {
-		items = append(items, c.permissionOn(v.Name))
+func (c *call) users() error {
+	items, err := c.usersWhere("", func(string) bool { return true })
+	if err != nil {
+		return err
 	}
 	return c.list(items)
 }
 
-func (c *call) userPermissions() error {
-	if c.args[0] != c.user {
-		return errNotFound
-	}
-	return c.permissions()
-}
-
-func (c *call) vhostPermissions() error {
-	if _, err := c.lookupVhost(c.args[0]); err != nil {
+func (c *call) usersWithoutPermissions() error {
+	permissions, err := c.permissions("")
+	if err != nil {
 		return err
 	}
-	return c.list([]object{c.permissionOn(c.args[0])})
+	permitted := map[string]bool{}
+	for _, p := range permissions {
+		permitted[p.user] = true
+	}
+	items, err := c.usersWhere("", func(name string) bool { return !permitted[name] })
+	if err != nil {
+		return err
+	}
+	return c.list(items)
 }
 
-func (c *call) permission() error {
-	if _, err := c.lookupVhost(c.args[0]); err != nil || c.args[1] != c.user {
-		return errNotFound
+func (c *call) lookupUser(name string) (object, error) {
+	items, err := c.usersWhere(name, func(other string) bool { return other == name })
+	if len(items) == 0 {
+		return nil, cmp.Or[error](err, errNotFound)
 	}
-	return c.one(c.permissionOn(c.args[0]))
+	return items[0], nil
 }
 
-// putPermission accepts only a request that grants the full access that the user already has. Tools
-// often send such a request as a precaution.
-func (c *call) putPermission() error {
-	if _, err := c.lookupVhost(c.args[0]); err != nil || c.args[1] != c.user {
-		return &httpError{http.StatusBadRequest, errorBody{"bad_request", "vhost_or_user_not_found"}}
+func (c *call) getUser() error {
+	o, err := c.lookupUser(c.args[0])
+	if err != nil {
+		return err
 	}
+	return c.one(o)
+}
+
+// putUser creates or replaces a user. As in RabbitMQ, a request without a password clears it, and
+// limits that the request does not name stay.
+func (c *call) putUser() error {
 	b, err := c.body()
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{"configure", "write", "read"} {
-		if b[name] == nil {
-			return badRequest("key missing: %s", name)
+	u := broker.UserChange{Name: c.args[0]}
+	if u.Tags, err = b.tags(); err != nil {
+		return err
+	}
+	if err := b.credentials(&u); err != nil {
+		return err
+	}
+	// GET shows no hash for the default user, so sending that object back must not lock it out.
+	u.KeepPassword = b["password"] == nil && u.Hash == "" && c.inspection.IsDefaultUserName(u.Name)
+	limits, err := b.userLimits(u.Name)
+	if err != nil {
+		return err
+	}
+	current := maps.Collect(c.inspection.UserLimits(u.Name).All)
+	return c.withSession("", func(s *broker.Session) error {
+		created, err := s.PutUser(c.ctx, u)
+		if err != nil {
+			return err
 		}
-		if fmt.Sprint(b[name]) != matchAll {
-			return errNoUsers
+		for _, limit := range limits {
+			if value, set := current[limit.Name]; set && value == limit.Value {
+				continue
+			}
+			if err := s.PutLimit(c.ctx, limit); err != nil {
+				return err
+			}
+		}
+		return c.put(!created)
+	})
+}
+
+// tags returns the required field "tags", which is a list or a comma-separated string.
+func (b body) tags() (tags []string, err error) {
+	if b["tags"] == nil {
+		return nil, badRequest("tags_not_present")
+	}
+	given, ok := stringList(b["tags"])
+	if text, isText := b["tags"].(string); isText {
+		given = []string{text}
+	} else if !ok {
+		return nil, badRequest("tags must be a list of strings or a comma-separated string")
+	}
+	for tag := range strings.SplitSeq(strings.Join(given, ","), ",") {
+		if tag = strings.TrimSpace(tag); tag != "" {
+			tags = append(tags, tag)
 		}
 	}
-	return c.done(http.StatusNoContent)
+	return tags, nil
 }
+
+// stringList converts a JSON array of strings. ok is false for any other value.
+func stringList(value any) (list []string, ok bool) {
+	items, ok := value.([]any)
+	for _, item := range items {
+		text, ok := item.(string)
+		if !ok {
+			return nil, false
+		}
+		list = append(list, text)
+	}
+	return list, ok
+}
+
+// credentials copies the password or its hash to u. Its errors never quote a value.
+func (b body) credentials(u *broker.UserChange) error {
+	for _, field := range []struct {
+		name string
+		to   *string
+	}{{"password", &u.Password}, {"password_hash", &u.Hash}, {"hashing_algorithm", &u.Algorithm}} {
+		var ok bool
+		if *field.to, ok = b[field.name].(string); !ok && b[field.name] != nil {
+			return badRequest("%s must be a string", field.name)
+		}
+	}
+	if b["password"] != nil || b["password_hash"] != nil {
+		return nil
+	}
+	for _, name := range []string{"password", "password_hash"} {
+		if _, given := b[name]; given { // probably an unset variable, which would clear the password
+			return badRequest("%s is null: give it a value or leave it out", name)
+		}
+	}
+	return nil
+}
+
+var userLimitNames = []string{"max-connections", "max-channels", "max-publish-rate"}
+
+// userLimits returns the commands for the field "limits". It validates them, so that a request with
+// a bad limit does not change the user either.
+func (b body) userLimits(user string) (limits []fsm.PutLimit, err error) {
+	if list, ok := b["limits"].([]any); b["limits"] == nil || ok && len(list) == 0 {
+		return nil, nil // some languages encode an empty object as []
+	}
+	values, ok := b["limits"].(map[string]any)
+	if !ok {
+		return nil, badRequest("limits must be an object")
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if !slices.Contains(userLimitNames, name) {
+			return nil, badRequest("unknown limit %.60q; a user has %s", name, strings.Join(userLimitNames, ", "))
+		}
+		value, err := body(values).integer(name)
+		switch {
+		case err != nil || values[name] == nil:
+			return nil, badRequest("the limit %s must be an integer; -1 removes it", name)
+		case name == "max-publish-rate" && value == 0:
+			return nil, badRequest("max-publish-rate must be at least 1 message per second; -1 allows any rate")
+		}
+		limits = append(limits, fsm.PutLimit{User: user, Name: name, Value: value})
+	}
+	return limits, nil
+}
+
+func (c *call) deleteUser() error {
+	return c.change(func(s *broker.Session) error { return s.DeleteUser(c.ctx, c.args[0]) })
+}
+
+// deleteUsers deletes the listed users one by one, and skips those that do not exist.
+func (c *call) deleteUsers() error {
+	b, err := c.body()
+	if err != nil {
+		return err
+	}
+	names, ok := stringList(b["users"])
+	switch {
+	case !ok:
+		return badRequest("users must be a list of user names")
+	case len(names) > maxBulkDelete:
+		return badRequest("a request may delete at most %d users, not %d; split the list", maxBulkDelete, len(names))
+	}
+	// Delete the requesting user last, since it then loses the right to delete the others.
+	if self := c.user.Name; slices.Contains(names, self) {
+		names = append(slices.DeleteFunc(names, func(name string) bool { return name == self }), self)
+	}
+	return c.change(func(s *broker.Session) error {
+		for _, name := range names {
+			if err := s.DeleteUser(c.ctx, name); err != nil && !isNotFound(err) {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func isNotFound(err error) bool { return err != nil && broker.AsError(err).Code == fsm.NotFound }

@@ -16,17 +16,10 @@ func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
 }
 
 func (c *call) vhostObject(v fsm.VhostInfo) object {
-	var messages, unacked, delayed uint64
-	for _, n := range c.inspection.Delayed(v) {
-		delayed += n
-	}
-	for _, q := range c.inspection.Queues(v) {
-		messages += q.Messages
-		unacked += min(q.Held, q.Messages)
-	}
+	t := c.inspection.Totals(v)
 	return object{"name": v.Name, "description": "", "tags": []string{}, "default_queue_type": "classic", "tracing": false,
-		"metadata": object{"description": "", "tags": []string{}}, "messages": messages, "messages_ready": messages - unacked,
-		"messages_unacknowledged": unacked, "messages_delayed": delayed, "cluster_state": object{c.nodeName(): "running"}}
+		"metadata": object{"description": "", "tags": []string{}}, "messages": t.Messages, "messages_ready": t.Messages - t.Unacked,
+		"messages_unacknowledged": t.Unacked, "messages_delayed": t.Delayed, "cluster_state": object{c.nodeName(): "running"}}
 }
 
 func (c *call) vhosts() error {
@@ -52,10 +45,8 @@ func (c *call) putVhost() error {
 	}
 	_, existed := c.inspection.Vhost(c.args[0])
 	return c.withSession("", func(s *broker.Session) error {
-		if !existed {
-			if err := s.PutVhost(c.ctx, c.args[0]); err != nil {
-				return err
-			}
+		if err := s.PutVhost(c.ctx, c.args[0]); err != nil {
+			return err
 		}
 		return c.put(existed)
 	})

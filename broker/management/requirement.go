@@ -1,0 +1,89 @@
+package management
+
+import (
+	"cmp"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+)
+
+// requirement is what a route demands of the user. It is checked before the handler reads the body
+// or looks anything up. The broker session then checks what depends on the body, such as a
+// dead-letter exchange or a binding key. The zero value admits no user.
+type requirement struct {
+	role       auth.Role
+	onPath     func(*call) error // checks the objects that the path names; may be nil
+	leaderless bool              // the route is a health check: it needs no leader and uses healthTimeout
+}
+
+var (
+	// anyTag is for routes whose response holds only what the user's Inspection shows.
+	anyTag        = requirement{role: auth.Management}
+	healthCheck   = requirement{role: auth.Management, leaderless: true}
+	monitoring    = requirement{role: auth.Monitoring}
+	administrator = requirement{role: auth.Administrator}
+	policymaker   = requirement{role: auth.Policymaker, onPath: (*call).permitContents}
+	// ownerOrAdministrator leaves the check to the session, which knows who owns a connection.
+	ownerOrAdministrator = requirement{role: auth.Management}
+
+	seeContents = requirement{role: auth.Management, onPath: (*call).permitContents}
+	seeVhost    = requirement{role: auth.Management,
+		onPath: func(c *call) error { return c.inspection.PermitVhost(c.args[0]) }}
+	seeUser = requirement{role: auth.Management,
+		onPath: func(c *call) error { return c.inspection.PermitConnectionsOf(c.args[0]) }}
+
+	configureQueue = inVhost(func(c *call, s *broker.Session) error {
+		return s.PermitQueue(auth.Configure, c.args[1])
+	})
+	readQueue = inVhost(func(c *call, s *broker.Session) error {
+		return s.PermitQueue(auth.Read, c.args[1])
+	})
+	configureExchange = inVhost(func(c *call, s *broker.Session) error {
+		return s.PermitExchange(auth.Configure, c.args[1])
+	})
+	changeBinding = inVhost(func(c *call, s *broker.Session) error {
+		permitDestination := s.PermitQueue
+		if c.bindsExchange() {
+			permitDestination = s.PermitExchange
+		}
+		return cmp.Or(permitDestination(auth.Write, c.args[2]), s.PermitExchange(auth.Read, c.args[1]))
+	})
+	useAlivenessQueue = inVhost(func(_ *call, s *broker.Session) error {
+		return cmp.Or(s.PermitQueue(auth.Configure, alivenessQueue), s.PermitExchange(auth.Write, ""),
+			s.PermitQueue(auth.Read, alivenessQueue))
+	})
+)
+
+// inVhost requires permissions in the vhost that the path names first.
+func inVhost(permit func(*call, *broker.Session) error) requirement {
+	return requirement{role: auth.Management, onPath: func(c *call) error {
+		_, visible := c.inspection.Vhost(c.args[0])
+		if err := c.permitContents(); err != nil || !visible {
+			return err // the handler reports a missing vhost
+		}
+		return c.withSession(c.args[0], func(s *broker.Session) error { return permit(c, s) })
+	}}
+}
+
+func (c *call) permitContents() error { return c.inspection.PermitContents(c.args[0]) }
+
+// The reasons are RabbitMQ's, which has none for the policymaker tag.
+var (
+	errNoTag    = notAuthorised("Not management user")
+	missingRole = map[auth.Role]*httpError{
+		auth.Policymaker:   notAuthorised("Not policymaker user"),
+		auth.Monitoring:    notAuthorised("Not monitor user"),
+		auth.Administrator: notAuthorised("Not administrator user"),
+	}
+)
+
+// check returns an error unless the request's user meets the requirement.
+func (r *requirement) check(c *call) error {
+	if !c.user.Is(r.role) {
+		return cmp.Or(missingRole[r.role], errNoTag)
+	}
+	if r.onPath == nil {
+		return nil
+	}
+	return r.onPath(c)
+}
