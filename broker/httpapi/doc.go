@@ -1,6 +1,6 @@
 // Package httpapi serves a node's status page, health checks, cluster status and Prometheus metrics
-// over HTTP, and an endpoint that removes a cluster member. None of them requires a login, and the
-// read-only endpoints respond even if there is no leader.
+// over HTTP, and an endpoint that removes a cluster member. Health checks never need a login;
+// [Access] decides that for the others. The read-only endpoints respond even if there is no leader.
 //
 // The package gets all data through the functions in [Config], so it can be tested without a
 // broker. It has no goroutines or locks of its own.

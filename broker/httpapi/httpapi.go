@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -11,6 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
@@ -21,8 +24,10 @@ const (
 	readyTimeout = 2 * time.Second
 	// barrierTimeout limits how long a status request waits for this node to catch up.
 	barrierTimeout = 2 * time.Second
-	// statusTimeout limits collecting the members' reports, and removing a member.
+	// statusTimeout limits collecting the members' reports.
 	statusTimeout = 5 * time.Second
+	// removeTimeout limits checking whether a member is running, and removing it.
+	removeTimeout = 8 * time.Second
 	// maxScrapes limits concurrent requests for /metrics. Further requests get status 503.
 	maxScrapes = 4
 )
@@ -41,6 +46,9 @@ type Config struct {
 	Barrier func(ctx context.Context) error
 	// Remove removes a member from the cluster. It succeeds only on the leader.
 	Remove func(ctx context.Context, nodeID string) error
+	// Access checks logins, and removes members in place of Remove. If it is nil, no endpoint needs
+	// a login.
+	Access Access
 
 	// Broker, Node, Machine and Applied are the sources of the metrics.
 	Broker  func() broker.Stats
@@ -54,36 +62,72 @@ type Config struct {
 // api holds the handlers. It is immutable after New.
 type api struct {
 	Config
-	mux *http.ServeMux
+	metrics http.Handler
+	origin  *http.CrossOriginProtection
+}
+
+// handler serves a request. id is the client's login, or nil if the route needed none.
+type handler func(w http.ResponseWriter, r *http.Request, id *auth.Identity)
+
+// route maps a method and a ServeMux path pattern to a handler.
+type route struct {
+	method, pattern string
+	needs           requirement
+	handle          handler
+}
+
+// routes returns the routing table.
+func (a *api) routes() []route {
+	return []route{
+		{http.MethodGet, "/healthz/live", a.noLogin, forAnyone(a.live)},
+		{http.MethodGet, "/healthz/ready", a.noLogin, forAnyone(a.ready)},
+		{http.MethodGet, "/{$}", a.statusLogin, forAnyone(a.index)},
+		{http.MethodGet, "/v1/cluster", a.statusLogin, forAnyone(a.cluster)},
+		{http.MethodGet, "/metrics", a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
+		{http.MethodDelete, "/v1/cluster/members/{node}", a.changeLogin, a.remove},
+	}
+}
+
+// forAnyone adapts a handler whose response does not depend on the user.
+func forAnyone(serve http.HandlerFunc) handler {
+	return func(w http.ResponseWriter, r *http.Request, _ *auth.Identity) { serve(w, r) }
+}
+
+func newAPI(c Config) *api {
+	return &api{Config: c, origin: http.NewCrossOriginProtection(),
+		metrics: promhttp.HandlerFor(newRegistry(c), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})}
 }
 
 // New returns the handler for all endpoints. It is safe for concurrent use. Each handler has its
 // own metrics registry, so several nodes can run in one process.
 func New(c Config) http.Handler {
-	a := &api{Config: c, mux: http.NewServeMux()}
-	a.handleGet("/{$}", a.index)
-	a.handleGet("/healthz/live", a.live)
-	a.handleGet("/healthz/ready", a.ready)
-	a.handleGet("/v1/cluster", a.cluster)
-	a.mux.HandleFunc("DELETE /v1/cluster/members/{node}", withoutOptions(a.remove))
-	a.handleGet("/metrics", promhttp.HandlerFor(newRegistry(c), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}).ServeHTTP)
-	a.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+	a, mux := newAPI(c), http.NewServeMux()
+	for _, route := range a.routes() {
+		mux.HandleFunc(route.method+" "+route.pattern, func(w http.ResponseWriter, r *http.Request) {
+			// Prevent CSRF: a browser attaches cached credentials, and may have anonymous access.
+			if a.origin.Check(r) != nil {
+				writeError(w, http.StatusForbidden, "forbidden", "cross-origin requests may not make changes")
+			} else if id, failure := route.needs(r); failure != nil {
+				writeFailure(w, failure)
+			} else {
+				route.handle(w, r, id)
+			}
+		})
+		if route.method == http.MethodGet {
+			mux.HandleFunc(route.pattern, onlyGet)
+		}
+	}
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusNotFound, "not_found", fmt.Sprintf("no endpoint at %.200q; GET / lists the endpoints", r.URL.Path))
 	})
-	return a.mux
+	return mux
 }
 
-// handleGet registers a handler for GET and HEAD at a path, and rejects other methods.
-func (a *api) handleGet(path string, serve http.HandlerFunc) {
-	a.mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			w.Header().Set("Allow", "GET, HEAD")
-			writeError(w, http.StatusMethodNotAllowed, "method_not_allowed",
-				fmt.Sprintf("method %.20s is not allowed at %s; use GET", r.Method, r.URL.Path))
-			return
-		}
-		serve(w, r)
-	})
+// onlyGet rejects the other methods at a path that serves GET and HEAD.
+func onlyGet(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Allow", "GET, HEAD")
+	writeError(w, http.StatusMethodNotAllowed, "method_not_allowed",
+		fmt.Sprintf("method %.20s is not allowed at %s; use GET", r.Method, r.URL.Path))
 }
 
 func (a *api) live(w http.ResponseWriter, _ *http.Request) {
@@ -138,18 +182,33 @@ func (a *api) cluster(w http.ResponseWriter, r *http.Request) {
 
 // remove permanently removes a member from the cluster. It responds with 409 if that fails, as it
 // does on a node that is not the leader.
-func (a *api) remove(w http.ResponseWriter, r *http.Request) {
-	if a.Remove == nil {
+func (a *api) remove(w http.ResponseWriter, r *http.Request, id *auth.Identity) {
+	force, err := removalOptions(w, r)
+	if err != nil {
+		writeError(w, http.StatusBadRequest, "bad_request", err.Error())
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), removeTimeout)
+	defer cancel()
+	switch node := r.PathValue("node"); {
+	case a.Access != nil:
+		err = a.Access.RemoveAs(ctx, id, broker.Client{Peer: r.RemoteAddr, Protocol: httpauth.Protocol}, node, force)
+	case a.Remove != nil:
+		err = a.Remove(ctx, node)
+	default:
 		writeError(w, http.StatusServiceUnavailable, "unavailable", "this node is not part of a cluster")
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
-	defer cancel()
-	if err := a.Remove(ctx, r.PathValue("node")); err != nil {
+	switch {
+	case err == nil:
+		w.WriteHeader(http.StatusNoContent)
+	case errors.Is(err, broker.ErrMemberRunning):
+		writeError(w, http.StatusConflict, "not_removed", err.Error()+"; stop it first, or add ?force=true")
+	case broker.AsError(err).Code == fsm.AccessRefused:
+		writeFailure(w, refused(err))
+	default:
 		writeError(w, http.StatusConflict, "not_removed", err.Error())
-		return
 	}
-	w.WriteHeader(http.StatusNoContent)
 }
 
 func (a *api) barrier(ctx context.Context) error {

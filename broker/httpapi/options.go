@@ -6,25 +6,27 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 )
 
 // maxEmptyBody limits how much of a request body is read to check that it is empty.
 const maxEmptyBody = 1 << 10
 
-// withoutOptions guards a destructive handler that takes no options. It refuses a request that has
-// a query or a non-empty body, because the client may have meant that as a condition or a dry run.
-func withoutOptions(next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEmptyBody))
-		switch {
-		case r.URL.RawQuery != "":
-			writeError(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("this request takes no options, but has the query %.200q", r.URL.RawQuery))
-		case err != nil || !isEmpty(body):
-			writeError(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("this request takes no options, but has the body %.200q", body))
-		default:
-			next(w, r)
-		}
+// removalOptions reads the only option of a removal, the query parameter force. It refuses any
+// other and a non-empty body, because the client may have meant that as a condition or a dry run.
+func removalOptions(w http.ResponseWriter, r *http.Request) (force bool, err error) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEmptyBody))
+	if err != nil || !isEmpty(body) {
+		return false, fmt.Errorf("this request takes no body, but has %.200q", body)
 	}
+	switch strings.ToLower(r.URL.RawQuery) {
+	case "force=true", "force=1", "force=yes":
+		return true, nil
+	case "", "force=false", "force=0", "force=no":
+		return false, nil
+	}
+	return false, fmt.Errorf("this request takes only force=true or force=false, but has the query %.200q",
+		r.URL.RawQuery)
 }
 
 // isEmpty reports whether a body is blank, null or a JSON object without keys.

@@ -15,7 +15,7 @@ import (
 // Health, status and metrics are always served locally.
 func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	own := httpapi.New(httpapi.Config{
-		Live: s.node.Err, Ready: s.ready, Status: s.broker.Status, Barrier: s.node.Barrier, Remove: s.broker.Remove,
+		Live: s.node.Err, Ready: s.ready, Status: s.broker.Status, Barrier: s.node.Barrier, Access: s.broker,
 		Broker: s.broker.Stats, Node: s.node.Stats, Machine: s.machine.Totals, Applied: s.machine.Applied,
 		Version: s.config.Cluster.Version,
 	})

@@ -1,0 +1,63 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+)
+
+// Access decides which clients may use the endpoints. *broker.Broker implements it.
+type Access interface {
+	httpauth.Authenticator
+	StatusNeedsLogin() bool
+	PermitStatus(id *auth.Identity) error
+	RemoveAs(ctx context.Context, id *auth.Identity, client broker.Client, nodeID string, force bool) error
+}
+
+// requirement checks what a route requires of its client, and returns the login if it needs one.
+type requirement func(r *http.Request) (*auth.Identity, *httpauth.Failure)
+
+func (*api) noLogin(*http.Request) (*auth.Identity, *httpauth.Failure) { return nil, nil }
+
+// statusLogin requires the monitoring tag if the node's settings restrict its status. It uses this
+// node's state, so it needs no leader.
+func (a *api) statusLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
+	if a.Access == nil || !a.Access.StatusNeedsLogin() {
+		return nil, nil
+	}
+	id, failure := httpauth.Login(a.Access, r)
+	if failure != nil {
+		return nil, failure
+	}
+	err := a.Access.PermitStatus(id)
+	if err != nil && a.barrier(r.Context()) == nil { // a follower may not have applied a new tag yet
+		err = a.Access.PermitStatus(id)
+	}
+	if err != nil {
+		return nil, refused(err)
+	}
+	return id, nil
+}
+
+// changeLogin requires a user or anonymous access. The handler passes the login to the broker,
+// which checks on the leader's state that it may make the change.
+func (a *api) changeLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
+	if a.Access == nil {
+		return nil, nil
+	}
+	return httpauth.LoginOrAnonymous(a.Access, r)
+}
+
+// refused converts the broker's AccessRefused error.
+func refused(err error) *httpauth.Failure {
+	return httpauth.Unauthorized(strings.TrimPrefix(err.Error(), "ACCESS_REFUSED - "))
+}
+
+func writeFailure(w http.ResponseWriter, f *httpauth.Failure) {
+	f.SetHeaders(w.Header())
+	writeError(w, f.Status, f.Code, f.Reason)
+}
