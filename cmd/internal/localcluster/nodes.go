@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/client"
@@ -16,9 +18,15 @@ import (
 // formTimeout bounds the wait for all nodes to join and catch up.
 const formTimeout = 60 * time.Second
 
+// pollInterval is the pause between checks of a cluster's state.
+const pollInterval = 50 * time.Millisecond
+
 // Nodes is a local cluster. It is not safe for concurrent use.
 type Nodes struct {
-	all []*node
+	all        []*node
+	dir        string
+	access     Access
+	restricted bool // Form creates a user for clients
 }
 
 type node struct {
@@ -45,7 +53,7 @@ func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 	for i := range size {
 		join = append(join, address(i, 4))
 	}
-	n := &Nodes{}
+	n := &Nodes{dir: dir}
 	for i := range size {
 		id := fmt.Sprintf("n%d", i+1)
 		nodeDir := filepath.Join(dir, id)
@@ -61,6 +69,32 @@ func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 	return n, nil
 }
 
+// EnableTLS makes the nodes require TLS from clients and from each other. It must be called before
+// they start.
+func (n *Nodes) EnableTLS() error {
+	addresses, err := loopback.Addresses(len(n.all))
+	if err != nil {
+		return err
+	}
+	var nodes []SecureNode
+	for i, m := range n.all {
+		m.amqp = addresses[i]
+		nodes = append(nodes, SecureNode{&m.Process, m.Name, []string{m.native, m.amqp}, m.amqp})
+	}
+	n.access.TLS, err = EnableTLS(n.dir, nodes)
+	return err
+}
+
+// EnablePermissions makes the nodes refuse anonymous clients, and makes Form create a user with
+// restricted permissions. It must be called before Form.
+func (n *Nodes) EnablePermissions() {
+	RequireLogin(n.Processes()...)
+	n.access, n.restricted = n.access.AsDefaultUser(), true
+}
+
+// Access returns how clients connect to the cluster once it has formed.
+func (n *Nodes) Access() Access { return n.access }
+
 // Servers returns the nodes' native protocol addresses.
 func (n *Nodes) Servers() []string {
 	var servers []string
@@ -70,7 +104,7 @@ func (n *Nodes) Servers() []string {
 	return servers
 }
 
-// AMQP returns the nodes' AMQP 0-9-1 addresses.
+// AMQP returns the nodes' AMQP 0-9-1 addresses, which after EnableTLS are those for TLS.
 func (n *Nodes) AMQP() []string {
 	var servers []string
 	for _, m := range n.all {
@@ -125,7 +159,7 @@ func (n *Nodes) StopAll() {
 func (n *Nodes) AwaitHealthy(ctx context.Context, control *client.Connection) (native.ClusterStatus, error) {
 	limit, cancel := context.WithTimeout(ctx, formTimeout)
 	defer cancel()
-	ticker := time.NewTicker(50 * time.Millisecond)
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
 		status, err := control.ClusterStatus(limit)
@@ -160,19 +194,41 @@ func countHealthy(s native.ClusterStatus) (n int) {
 	return n
 }
 
-// Form starts every node and waits until the cluster is healthy.
+// Form starts every node and waits until the cluster is healthy. It fails as soon as a node exits.
 func (n *Nodes) Form(ctx context.Context) error {
 	if err := n.StartAll(); err != nil {
 		return err
 	}
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
 	limit, cancel := context.WithTimeout(ctx, formTimeout)
 	defer cancel()
-	control, err := client.Dial(limit, n.Servers())
+	for _, m := range n.all {
+		watchers.Go(func() {
+			select {
+			case <-m.ended:
+				cancel()
+			case <-limit.Done():
+			}
+		})
+	}
+	err := n.prepare(limit)
+	if i := slices.IndexFunc(n.all, (*node).Ended); err != nil && i >= 0 {
+		return n.all[i].ExitError()
+	}
+	return err
+}
+
+// prepare waits until the started cluster is healthy, and creates the user for its clients.
+func (n *Nodes) prepare(ctx context.Context) error {
+	control, err := client.Dial(ctx, n.Servers(), n.access.Options()...)
 	if err != nil {
 		return fmt.Errorf("the cluster did not form: %w", err)
 	}
-	defer control.Close(limit)
-	_, err = n.AwaitHealthy(limit, control)
+	defer control.Close(ctx)
+	if _, err = n.AwaitHealthy(ctx, control); err == nil && n.restricted {
+		n.access.User, n.access.Password, err = CreateUser(ctx, control)
+	}
 	return err
 }
 

@@ -3,6 +3,7 @@ package localcluster
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -30,5 +31,20 @@ func TestRelativeDirectory(t *testing.T) {
 	}
 	if _, err := os.Stat("out/n1/data"); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestFormQuotesANodeThatExits(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "node")
+	if err := os.WriteFile(script, []byte("#!/bin/sh\necho unknown flag\nexit 2\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	n, err := New(script, t.TempDir(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.StopAll()
+	if err := n.Form(t.Context()); err == nil || !strings.Contains(err.Error(), "n1 exited; end of its log: unknown flag") {
+		t.Errorf("got %v", err)
 	}
 }

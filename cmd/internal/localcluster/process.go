@@ -62,6 +62,15 @@ func (p *Process) PID() int {
 // Log returns the path of the file that receives the process's output.
 func (p *Process) Log() string { return filepath.Join(p.Dir, "log") }
 
+// logTailBytes is how much of a process's output ExitError quotes.
+const logTailBytes = 500
+
+// ExitError returns an error for a process that has exited, which quotes the end of its output.
+func (p *Process) ExitError() error {
+	output, _ := os.ReadFile(p.Log())
+	return fmt.Errorf("%s exited; end of its log: %s", p.Name, output[max(0, len(output)-logTailBytes):])
+}
+
 // ErrEnded is returned by Kill if the process had already exited.
 var ErrEnded = errors.New("had already exited")
 
