@@ -1,9 +1,13 @@
 package bench
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
+	"net/url"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -22,6 +26,10 @@ type AMQP struct {
 	// CoalesceWrites buffers socket reads and writes, which lowers the client's CPU use. An
 	// unmodified amqp091-go client makes a system call for every message.
 	CoalesceWrites bool
+	// TLS configures the connections to amqps URLs. If it is nil, each URL's parameters do.
+	TLS *tls.Config
+	// External logs in with the client certificate instead of the URL's user.
+	External bool
 
 	opened atomic.Int64 // number of connections opened, which selects the next URL
 }
@@ -49,7 +57,7 @@ type link struct {
 }
 
 // open tries the URLs in turn until a connection succeeds or the context is cancelled. Each call
-// starts at the next URL. A rejected user or virtual host is permanent and is not retried.
+// starts at the next URL. A refusal is permanent and is not retried.
 func (a *AMQP) open(ctx context.Context, name string) (*link, error) {
 	var last error
 	first := int(a.opened.Add(1) - 1)
@@ -61,8 +69,7 @@ func (a *AMQP) open(ctx context.Context, name string) (*link, error) {
 		if err == nil {
 			return l, nil
 		}
-		var refused *amqp091.Error
-		if errors.As(err, &refused) && (refused.Code == amqp091.AccessRefused || refused.Code == amqp091.NotAllowed) {
+		if isRefusal(err) {
 			return nil, err
 		}
 		if ctx.Err() == nil {
@@ -85,20 +92,71 @@ func (a *AMQP) wrap(socket net.Conn) net.Conn {
 	return socket
 }
 
+// Connect implements Connector.
+func (a *AMQP) Connect(ctx context.Context, name string, node int) (disconnect func(), err error) {
+	l, err := a.openOne(ctx, name, a.URLs[node%len(a.URLs)])
+	if isRefusal(err) {
+		return nil, fmt.Errorf("%w: %w", errRefused, err)
+	} else if err != nil {
+		return nil, err
+	}
+	return l.close, nil
+}
+
+// isRefusal reports whether the broker rejected the user or virtual host, or the client rejected
+// the broker's certificate.
+func isRefusal(err error) bool {
+	var e *amqp091.Error
+	return errors.As(err, &e) && (e.Code == amqp091.AccessRefused || e.Code == amqp091.NotAllowed) ||
+		errors.As(err, new(*tls.CertificateVerificationError))
+}
+
+// takeOverTLS returns the TLS configuration for a URL, and a URL with which amqp091-go adds no TLS
+// of its own. That puts write coalescing above TLS, where it also saves records. The configuration
+// is nil, and the URL unchanged, unless the URL is amqps and TLS is set.
+func (a *AMQP) takeOverTLS(given string) (*tls.Config, string) {
+	uri, err := amqp091.ParseURI(given)
+	if err != nil || uri.Scheme != "amqps" || a.TLS == nil {
+		return nil, given
+	}
+	plain, err := url.Parse(given)
+	if err != nil {
+		return nil, given
+	}
+	plain.Scheme, plain.Host = "amqp", net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port))
+	config := a.TLS.Clone()
+	config.ServerName = cmp.Or(config.ServerName, uri.Host)
+	return config, plain.String()
+}
+
 func (a *AMQP) openOne(ctx context.Context, name, url string) (*link, error) {
-	properties := amqp091.NewConnectionProperties()
-	properties.SetClientConnectionName(name)
+	config := amqp091.Config{Properties: amqp091.NewConnectionProperties()}
+	config.Properties.SetClientConnectionName(name)
+	if a.External {
+		config.SASL = []amqp091.Authentication{&amqp091.ExternalAuth{}}
+	}
+	secure, url := a.takeOverTLS(url)
 	var socket net.Conn
 	interrupt := func() bool { return true }
-	conn, err := amqp091.DialConfig(url, amqp091.Config{Properties: properties, Dial: func(network, address string) (net.Conn, error) {
+	config.Dial = func(network, address string) (net.Conn, error) {
 		var dialer net.Dialer
-		var err error
-		if socket, err = dialer.DialContext(ctx, network, address); err == nil {
-			socket = a.wrap(socket)
-			interrupt = context.AfterFunc(ctx, func() { _ = socket.Close() })
+		c, err := dialer.DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
 		}
-		return socket, err
-	}})
+		if secure != nil {
+			encrypted := tls.Client(c, secure)
+			if err := encrypted.HandshakeContext(ctx); err != nil {
+				_ = c.Close()
+				return nil, err
+			}
+			c = encrypted
+		}
+		socket = a.wrap(c)
+		interrupt = context.AfterFunc(ctx, func() { _ = socket.Close() })
+		return socket, nil
+	}
+	conn, err := amqp091.DialConfig(url, config)
 	if err != nil {
 		interrupt()
 		if socket != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/warrenmq/warren/client"
 )
@@ -25,6 +26,21 @@ func (n Native) open(ctx context.Context, name string, o ...client.Option) (*cli
 		return nil, nil, err
 	}
 	return conn, ch, nil
+}
+
+// Connect implements Connector. A native client always connects to the leader, so node is ignored.
+func (n Native) Connect(ctx context.Context, name string, _ int) (disconnect func(), err error) {
+	conn, _, err := n.open(ctx, name)
+	if errors.Is(err, client.ErrAccessRefused) || errors.Is(err, client.ErrNotAllowed) {
+		return nil, fmt.Errorf("%w: %w", errRefused, err)
+	} else if err != nil {
+		return nil, err
+	}
+	return func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = conn.Close(ctx)
+	}, nil
 }
 
 // Declare implements Protocol.

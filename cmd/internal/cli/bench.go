@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
-	"os"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
@@ -20,10 +17,10 @@ type bench struct {
 	target
 	Protocol   string        `enum:"native,amqp" default:"native" help:"Protocol spoken to --servers: native, or amqp for any AMQP 0-9-1 broker."`
 	URL        []string      `name:"url" sep:"none" placeholder:"amqp://USER:PASSWORD@HOST:PORT/VHOST" help:"AMQP URL of a node (repeatable). Replaces --servers with --protocol amqp."`
-	Local      int           `placeholder:"N" help:"Start a temporary local N-node cluster for each workload instead of using --servers."`
+	Local      int           `placeholder:"N" help:"Start a temporary local N-node cluster for each workload instead of using --servers. With --tls, it uses TLS for clients and between nodes."`
 	ServeFlag  []string      `sep:"none" placeholder:"--FLAG=VALUE" help:"Pass a serve flag to the Warren nodes that bench starts (repeatable)."`
 	Against    []string      `sep:"," placeholder:"rabbitmq,nats" help:"Compare Warren with these brokers on local three-node clusters."`
-	Repeat     int           `default:"1" help:"Number of rounds for --against, which reports medians."`
+	Repeat     int           `default:"1" help:"Number of rounds for --connect, or for --against, which reports medians."`
 	Workload   string        `placeholder:"NAME" help:"Comma-separated workloads, which other flags can adjust: ${workloads}."`
 	Publishers int           `placeholder:"4" help:"Number of publisher connections."`
 	Consumers  int           `placeholder:"0" help:"Number of consumer connections."`
@@ -36,6 +33,10 @@ type bench struct {
 	Queue      string        `placeholder:"NAME" help:"Use and keep this durable queue instead of a temporary one."`
 	Prefetch   int           `placeholder:"1000" help:"Prefetch count per consumer."`
 	JSON       bool          `name:"json" help:"Print JSON instead of a table."`
+
+	Connect     int    `placeholder:"N" help:"Instead of publishing, connect N clients at once and measure the time until all have an open channel. AMQP clients are spread over the nodes."`
+	Permissions bool   `help:"With --local, run the clients as a stored user whose permissions are look-ahead patterns."`
+	Executable  string `placeholder:"FILE" help:"Warren binary for the nodes that bench starts (default: this one)."`
 
 	CoalesceWrites bool `help:"Batch the AMQP client's socket reads and writes to save CPU. An unmodified amqp091-go client does not."`
 }
@@ -64,6 +65,9 @@ func (b *bench) Run(ctx context.Context, std Streams) error {
 	}
 	if err != nil {
 		return err
+	}
+	if b.Connect != 0 {
+		return b.connect(ctx, std)
 	}
 	if len(b.Against) > 0 {
 		return b.compare(ctx, std, workloads)
@@ -100,6 +104,9 @@ func (b *bench) check(workloads []loadgen.Workload) error {
 	}
 	if b.CoalesceWrites && b.Protocol != "amqp" && len(b.Against) == 0 {
 		return usageErrorf("--coalesce-writes requires --protocol amqp or --against")
+	}
+	if err := b.checkLocal(); err != nil {
+		return err
 	}
 	starts := b.Local != 0 || len(b.Against) > 0
 	if len(b.ServeFlag) > 0 {
@@ -207,52 +214,4 @@ func (b *bench) measure(ctx context.Context, std Streams, w loadgen.Workload, ti
 		fmt.Fprintln(std.Err)
 	}
 	return r, b.explain(err)
-}
-
-// maxLocal is the maximum number of nodes for --local.
-const maxLocal = 7
-
-// localSystem returns the Warren cluster that --local describes.
-func (b *bench) localSystem() (systems.System, error) {
-	if b.Local < 0 || b.Local > maxLocal {
-		return systems.System{}, usageErrorf("--local %d: must be between 1 and %d", b.Local, maxLocal)
-	}
-	if len(b.URL) > 0 || b.User != "" {
-		return systems.System{}, usageErrorf("--local cannot be combined with --url or --user")
-	}
-	executable, err := os.Executable()
-	return systems.Warren(executable, b.Local, b.Protocol == "amqp", b.ServeFlag), err
-}
-
-// protocol returns the driver and server addresses selected by --protocol, --url and --servers.
-func (b *bench) protocol() (loadgen.Protocol, []string, error) {
-	if b.Protocol == "native" {
-		if len(b.URL) > 0 {
-			return nil, nil, usageErrorf("--url %s: requires --protocol amqp", b.URL[0])
-		}
-		servers, err := b.servers() // report invalid addresses before dialing
-		return loadgen.Native{Dial: b.dial}, servers, err
-	}
-	a := &loadgen.AMQP{URLs: b.URL, Quorum: b.Workload != ""}
-	if len(a.URLs) == 0 {
-		if slices.Equal(b.Servers, []string{"127.0.0.1:5670"}) { // flag not given
-			b.Servers = []string{"127.0.0.1:5672"}
-		}
-		servers, err := b.addresses("AMQP", "5672")
-		if err != nil {
-			return nil, nil, err
-		}
-		user := url.UserPassword("guest", "guest")
-		if b.User != "" {
-			user = url.UserPassword(b.User, b.Password)
-		}
-		for _, s := range servers {
-			a.URLs = append(a.URLs, (&url.URL{Scheme: "amqp", User: user, Host: s, Path: "/" + b.Vhost, RawPath: "/" + url.PathEscape(b.Vhost)}).String())
-		}
-	}
-	addresses, err := a.Addresses()
-	if err != nil {
-		return nil, nil, usageErrorf("--url: %v", err)
-	}
-	return a, addresses, nil
 }

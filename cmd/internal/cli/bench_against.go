@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -75,11 +74,14 @@ func (b *bench) systems() ([]systems.System, error) {
 	if b.Repeat < 1 {
 		return nil, usageErrorf("--repeat %d: must be at least 1", b.Repeat)
 	}
-	executable, err := os.Executable()
+	executable, err := b.executable()
 	if err != nil {
 		return nil, err
 	}
-	all := []systems.System{systems.Warren(executable, systems.Size, true, b.ServeFlag), systems.Warren(executable, systems.Size, false, b.ServeFlag)}
+	var all []systems.System
+	for _, amqp := range []bool{true, false} {
+		all = append(all, systems.Warren(systems.WarrenOptions{Executable: executable, Size: systems.Size, AMQP: amqp, Flags: b.ServeFlag}))
+	}
 	for _, name := range b.Against {
 		peers := []func() (systems.System, error){systems.RabbitMQ}
 		switch name {

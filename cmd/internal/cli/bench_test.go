@@ -18,3 +18,38 @@ func TestBenchReportsWriteCoalescing(t *testing.T) {
 		t.Errorf("the report of a native run mentions coalescing: %s", out)
 	}
 }
+
+func TestBenchConnectsManyClients(t *testing.T) {
+	node := nodeWithQueue(t)
+	const connect = "bench --connect 20 --timeout 1m"
+	amqp := connect + " --protocol amqp --servers " + node.amqp
+	expectOutput(t, connect, 0, "ALL OPEN MS")
+	expectOutput(t, amqp+" --json", 0, `"clients": 20`)
+	expectOutput(t, amqp+" --user guest --password wrong", 1, "cannot log in")
+}
+
+func TestBenchStartsASecureCluster(t *testing.T) {
+	t.Setenv(asProgram, "1")
+	const load = "bench --local 1 --tls --permissions --timeout 1m --consumers 1 --duration 100ms --rate 200"
+	expectOutput(t, load, 0, "lost 0")
+	expectOutput(t, load+" --protocol amqp --coalesce-writes", 0, "lost 0")
+}
+
+func TestBenchRejectsConflictingFlags(t *testing.T) {
+	node := nodeWithQueue(t)
+	url := "amqp://user:secret@" + node.amqp
+	for flags, want := range map[string]string{
+		"--permissions":                      "--permissions requires --local",
+		"--executable warren":                "--executable requires --local",
+		"--local 1 --executable ./missing":   "--executable: ",
+		"--local 1 --tls-ca ca.pem":          "creates its own certificates",
+		"--against nats --tls":               "cannot be combined with TLS",
+		"--connect=-1":                       "must be between 1 and",
+		"--connect 1 --workload w2":          "cannot be combined with --workload",
+		"--connect 1 --repeat 0":             "must be at least 1",
+		"--protocol amqp --tls --url " + url: "amqps://",
+		"--url " + url:                       "user:xxxxx@",
+	} {
+		expectOutput(t, "bench "+flags, 2, want)
+	}
+}

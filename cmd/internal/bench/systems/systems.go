@@ -21,9 +21,6 @@ const Size = 3
 // startTimeout bounds the wait for a cluster to become ready.
 const startTimeout = 2 * time.Minute
 
-// logTailBytes is how much of a process's output is quoted when it fails to start.
-const logTailBytes = 500
-
 // System is a broker configuration that can be started as a cluster.
 type System struct {
 	Name  string
@@ -120,8 +117,7 @@ func awaitListening(ctx context.Context, p *localcluster.Process, address string
 			return conn.Close()
 		}
 		if p.Ended() {
-			output, _ := os.ReadFile(filepath.Join(p.Dir, "log"))
-			return fmt.Errorf("%s exited; end of its log: %s", p.Name, output[max(0, len(output)-logTailBytes):])
+			return p.ExitError()
 		}
 		select {
 		case <-ticker.C:

@@ -2,18 +2,26 @@ package systems
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// Warren returns a Warren cluster of size nodes, driven over the native protocol or AMQP. flags are
-// appended to each node's serve command.
-func Warren(executable string, size int, amqp bool, flags []string) System {
+// WarrenOptions describes a Warren cluster and its clients.
+type WarrenOptions struct {
+	Executable  string
+	Size        int      // number of nodes
+	AMQP        bool     // clients use AMQP instead of the native protocol
+	TLS         bool     // clients and nodes use TLS
+	Permissions bool     // clients log in as a stored user with restricted permissions
+	Flags       []string // appended to each node's serve command
+}
+
+// Warren returns a Warren cluster.
+func Warren(o WarrenOptions) System {
 	name := "warren"
-	if amqp {
+	if o.AMQP {
 		name = "warren-amqp"
 	}
 	return System{name, func(ctx context.Context) (*Cluster, error) {
@@ -23,7 +31,7 @@ func Warren(executable string, size int, amqp bool, flags []string) System {
 		}
 		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
-		if err := startWarren(ctx, c, executable, size, amqp, flags); err != nil {
+		if err := startWarren(ctx, c, o); err != nil {
 			c.Stop()
 			return nil, err
 		}
@@ -31,20 +39,32 @@ func Warren(executable string, size int, amqp bool, flags []string) System {
 	}}
 }
 
-func startWarren(ctx context.Context, c *Cluster, executable string, size int, amqp bool, flags []string) error {
-	all, err := localcluster.New(executable, c.dir, size, flags...)
+func startWarren(ctx context.Context, c *Cluster, o WarrenOptions) error {
+	all, err := localcluster.New(o.Executable, c.dir, o.Size, o.Flags...)
 	if err != nil {
 		return err
 	}
 	c.nodes = all.Processes()
+	if o.TLS {
+		if err := all.EnableTLS(); err != nil {
+			return err
+		}
+	}
+	if o.Permissions {
+		all.EnablePermissions()
+	}
+	if err := all.Form(ctx); err != nil {
+		return err
+	}
+	access := all.Access()
 	dial := func(ctx context.Context, o ...client.Option) (*client.Connection, error) {
-		return client.Dial(ctx, all.Servers(), o...)
+		return client.Dial(ctx, all.Servers(), append(access.Options(), o...)...)
 	}
 	c.Protocol = bench.Native{Dial: dial}
-	if amqp {
-		protocol := &bench.AMQP{Quorum: true}
+	if o.AMQP {
+		protocol := &bench.AMQP{Quorum: true, TLS: access.TLS}
 		for _, address := range all.AMQP() {
-			protocol.URLs = append(protocol.URLs, (&url.URL{Scheme: "amqp", User: url.UserPassword("guest", "guest"), Host: address, Path: "/"}).String())
+			protocol.URLs = append(protocol.URLs, access.AMQPURL(address))
 		}
 		c.Protocol = protocol
 	}
@@ -60,5 +80,5 @@ func startWarren(ctx context.Context, c *Cluster, executable string, size int, a
 		}
 		return c.find(status.Leader)
 	}
-	return all.Form(ctx)
+	return nil
 }
