@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/chaos/abuse"
-	"github.com/warrenmq/warren/cmd/internal/chaos/network"
 )
 
 // abuseHeartbeat is the heartbeat interval of the well-behaved clients during a bad-input run. It
@@ -90,14 +89,16 @@ func (r *run) checkHealthyClients(meters []*gapMeter) {
 func (r *run) attack(ctx context.Context) map[string]int64 {
 	ctx, cancel := context.WithTimeout(ctx, r.Duration)
 	defer cancel()
+	from := abuse.Client{Dial: r.cluster.net.Dial, TLS: r.cluster.access.TLS}
+	from.User, from.Password = r.cluster.access.Credentials()
 	var work sync.WaitGroup
 	counts := make([]atomic.Int64, len(abuse.Attacks))
 	for i, attack := range abuse.Attacks {
 		for node := range r.cluster.nodes {
-			for _, address := range attack.At(ports(r.cluster.net.Reach(node))) {
+			for _, address := range attack.At(r.cluster.ports(node)) {
 				work.Go(func() {
 					for sleep(ctx, attackInterval) {
-						attack.Do(ctx, r.cluster.net.Dial, address)
+						attack.Do(ctx, from, address)
 						counts[i].Add(1)
 					}
 				})
@@ -114,6 +115,12 @@ func (r *run) attack(ctx context.Context) map[string]int64 {
 	return made
 }
 
-func ports(a network.Addresses) abuse.Ports {
-	return abuse.Ports{Native: a.Native, AMQP: a.AMQP, HTTP: a.HTTP, Raft: a.Raft, Gossip: a.Gossip}
+// ports returns the addresses at which a node listens.
+func (c *cluster) ports(node int) abuse.Ports {
+	a := c.net.Reach(node)
+	p := abuse.Ports{Native: a.Native, AMQP: a.AMQP, HTTP: a.HTTP, Raft: a.Raft, Gossip: a.Gossip}
+	if c.access.TLS != nil {
+		p.AMQPS = a.AMQPS
+	}
+	return p
 }

@@ -107,6 +107,9 @@ func (r *run) drain(ctx context.Context) {
 	}
 	r.stopConsuming()
 	r.consumers.Wait()
+	if r.TLS {
+		r.reportError("", r.checkAccessIsRestricted(ctx))
+	}
 	if !r.external {
 		r.reportError("", r.compareStateHashes(ctx))
 	}

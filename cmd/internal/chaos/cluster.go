@@ -37,6 +37,7 @@ type cluster struct {
 	net        network.Network
 	nodes      []*node
 	httpClient *http.Client
+	access     localcluster.Access // how the workload connects
 }
 
 type node struct {
@@ -116,7 +117,11 @@ func (c *cluster) servers() (all []string) {
 // urls returns the nodes' AMQP URLs.
 func (c *cluster) urls() (all []string) {
 	for i := range c.nodes {
-		all = append(all, "amqp://guest:guest@"+c.net.Reach(i).AMQP+"/")
+		address := c.net.Reach(i).AMQP
+		if c.access.TLS != nil {
+			address = c.net.Reach(i).AMQPS
+		}
+		all = append(all, c.access.AMQPURL(address))
 	}
 	return all
 }
@@ -216,11 +221,15 @@ func (c *cluster) get(ctx context.Context, i int, path string) ([]byte, error) {
 }
 
 func (c *cluster) request(ctx context.Context, i int, method, path string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, method, "http://"+c.net.Reach(i).HTTP+path, nil)
+	scheme := "http://"
+	if c.access.TLS != nil {
+		scheme = "https://"
+	}
+	request, err := http.NewRequestWithContext(ctx, method, scheme+c.net.Reach(i).HTTP+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	request.SetBasicAuth("guest", "guest")
+	request.SetBasicAuth(c.access.AsDefaultUser().Credentials())
 	r, err := c.httpClient.Do(request)
 	if err != nil {
 		return nil, err

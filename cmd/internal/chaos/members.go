@@ -35,7 +35,8 @@ func (c *cluster) remove(ctx context.Context, node int) error {
 	if err != nil || !slices.ContainsFunc(s.Members, func(m native.MemberStatus) bool { return m.ID == id }) {
 		return err
 	}
-	if _, err = c.request(ctx, leader, http.MethodDelete, "/v1/cluster/members/"+id); err != nil {
+	// The leader regards a node that was just killed as live, so the removal needs force.
+	if _, err = c.request(ctx, leader, http.MethodDelete, "/v1/cluster/members/"+id+"?force=true"); err != nil {
 		return err
 	}
 	return fmt.Errorf("%s is still a member", id)

@@ -9,6 +9,7 @@ type Result struct {
 	Seed       uint64         `json:"seed"`
 	Seconds    float64        `json:"seconds"`
 	Network    string         `json:"network,omitempty"` // empty when testing an existing cluster
+	TLS        bool           `json:"tls,omitempty"`     // the cluster required TLS and a login
 	Counts     history.Counts `json:"counts"`
 	Violations []string       `json:"violations"`
 	// Dir is the directory with the history and the nodes' data and logs. It is set only after a

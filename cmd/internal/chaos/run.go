@@ -25,6 +25,7 @@ type Options struct {
 	Dir        string   // directory for the nodes and the history; temporary if empty
 	Faults     []string // names of the faults to inject; all if empty
 	Loopback   bool     // use loopback relays even if network namespaces are available
+	TLS        bool     // require TLS on all ports and a login, and run the clients as a stored user
 	Target     *Target  // an existing cluster to test; Dir then holds only the history
 	Log        io.Writer
 }
@@ -68,6 +69,10 @@ func open(ctx context.Context, o Options) (r *run, err error) {
 	if err == nil {
 		_, err = r.cluster.awaitHealthy(ctx, formTimeout)
 	}
+	if err == nil && r.TLS {
+		r.logf("TLS and a login are required; the clients use a stored user with restricted permissions")
+		err = r.cluster.createUser(ctx)
+	}
 	if err != nil {
 		dir, err := r.close(ctx, fmt.Errorf("the cluster did not form: %w", err))
 		return nil, fmt.Errorf("%w; see the logs in %s", err, dir)
@@ -85,7 +90,10 @@ func (r *run) prepare() (err error) {
 		n := r.newNemesis(r.cluster.names(), r.cluster.leader)
 		r.injector = &injector{nemesis: n, cluster: r.cluster, history: r.history, workload: r.workload}
 		n.faults = r.injector.faults()
-		if err = n.restrict(r.Faults); err != nil {
+		if err = n.restrict(r.Faults); err == nil && r.TLS {
+			err = r.cluster.secure(r.Dir)
+		}
+		if err != nil {
 			err = errors.Join(err, r.cluster.close(false))
 		}
 	}
@@ -121,9 +129,11 @@ func (r *run) makeDir() (err error) {
 
 // setUpClients configures both protocols for the cluster, with the given heartbeat interval.
 func (r *run) setUpClients(heartbeat time.Duration) {
-	dial := r.cluster.net.Dial
-	r.native = &clients.Native{Dial: dial, Servers: r.cluster.servers(), Options: []client.Option{client.WithPublishWindow(maxUnconfirmed, 32<<20), client.WithHeartbeat(heartbeat)}}
-	r.protocols = []clients.Protocol{r.native, &clients.AMQP{Dial: dial, URLs: r.cluster.urls(), Heartbeat: heartbeat}}
+	dial, access := r.cluster.net.Dial, r.cluster.access
+	r.native = &clients.Native{Dial: dial, Servers: r.cluster.servers(),
+		Options: append(access.Options(), client.WithPublishWindow(maxUnconfirmed, 32<<20), client.WithHeartbeat(heartbeat)),
+		Refused: func(name string, err error) { r.history.Violation("%s: a valid login was refused: %v", name, err) }}
+	r.protocols = []clients.Protocol{r.native, &clients.AMQP{Dial: dial, URLs: r.cluster.urls(), TLS: access.TLS, Heartbeat: heartbeat}}
 }
 
 // close stops the nodes. After a violation or an error it keeps the history and the nodes' data and
@@ -161,7 +171,7 @@ func (r *historyFile) close() error { return errors.Join(r.Flush(), r.file.Close
 
 // finish stops the nodes and runs the final checks on their logs and on the history.
 func (r *run) finish() Result {
-	result := Result{Seed: r.Seed, Seconds: time.Since(r.begin).Seconds()}
+	result := Result{Seed: r.Seed, TLS: r.TLS, Seconds: time.Since(r.begin).Seconds()}
 	if r.cluster != nil {
 		result.Network = r.cluster.net.Kind()
 		r.reportError("during the final shutdown: ", r.cluster.stopAll())

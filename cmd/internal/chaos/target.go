@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -18,7 +19,8 @@ import (
 
 // Target is an existing cluster of any AMQP 0-9-1 broker.
 type Target struct {
-	URLs []string // one per node
+	URLs []string    // one per node
+	TLS  *tls.Config // for amqps URLs; if nil, their parameters apply
 	Hooks
 }
 
@@ -130,7 +132,7 @@ func (inj *hookInjector) awaitAllServing(ctx context.Context) error {
 	for node := range inj.URLs {
 		lastLogged, permanent := time.Now(), error(nil)
 		err := await(ctx, startTimeout, inj.nodes[node]+" to accept clients", func(ctx context.Context) error {
-			p := clients.AMQP{Dial: new(net.Dialer).DialContext, URLs: inj.URLs[node : node+1], Heartbeat: time.Second}
+			p := clients.AMQP{Dial: new(net.Dialer).DialContext, URLs: inj.URLs[node : node+1], TLS: inj.TLS, Heartbeat: time.Second}
 			err := p.Try(ctx)
 			switch {
 			case !inj.reachedAll && clients.IsPermanent(err):
@@ -155,7 +157,8 @@ func (inj *hookInjector) awaitAllServing(ctx context.Context) error {
 func newTargetRun(o Options) *run {
 	r := newRun(o)
 	r.external = true
-	r.protocols = []clients.Protocol{&clients.AMQP{Dial: new(net.Dialer).DialContext, URLs: o.Target.URLs, Heartbeat: time.Second, External: true}}
+	r.protocols = []clients.Protocol{&clients.AMQP{Dial: new(net.Dialer).DialContext, URLs: o.Target.URLs, TLS: o.Target.TLS,
+		Heartbeat: time.Second, External: true}}
 	r.queues = nil
 	for _, p := range queueSpecs {
 		if p.arguments == nil && !p.warrenOnly && p.Dead == "" && p.name != "dead" {

@@ -21,7 +21,9 @@ type chaos struct {
 	Rate     float64       `default:"1000" help:"Messages to publish per second."`
 	Dir      string        `placeholder:"DIR" help:"Keep node data and logs here (default: a temporary directory, removed on success)."`
 	Loopback bool          `help:"Connect nodes through loopback relays instead of network namespaces, which require root."`
+	TLS      bool          `name:"tls" help:"Require TLS on all ports and a login, and run the clients as a stored user with restricted permissions."`
 	Target   []string      `sep:"none" placeholder:"amqp://USER:PASSWORD@HOST:PORT/VHOST" help:"AMQP URL of a node in an existing cluster to test (repeatable). The --hook-* commands inject the faults."`
+	TLSCA    string        `name:"tls-ca" placeholder:"FILE" help:"PEM file with the CAs that sign the certificates of amqps:// targets (default: the system's CAs)."`
 	Hook     runner.Hooks  `embed:"" prefix:"hook-"`
 	JSON     string        `name:"json" placeholder:"FILE" help:"Also write the report to this file as JSON."`
 }
@@ -38,6 +40,10 @@ func (c *chaos) check() error {
 		return usageErrorf("--faults cannot be combined with --failover or --abuse")
 	case len(c.Target) == 0 && c.Hook != runner.Hooks{}:
 		return usageErrorf("the --hook-* flags require --target")
+	case len(c.Target) > 0 && c.TLS:
+		return usageErrorf("--tls cannot be combined with --target; give amqps:// URLs instead")
+	case c.TLSCA != "" && (len(c.Target) == 0 || slices.ContainsFunc(c.Target, isPlainAMQP)):
+		return usageErrorf("--tls-ca requires --target with amqps:// URLs")
 	case c.JSON == "":
 		return nil
 	}
@@ -60,9 +66,15 @@ func (c *chaos) Run(ctx context.Context, std Streams) error {
 	if c.Seed == 0 {
 		c.Seed = uint64(rand.Uint32())
 	}
-	o := runner.Options{Executable: executable, Duration: c.Duration, Seed: c.Seed, Rate: c.Rate, Faults: c.Faults, Dir: c.Dir, Loopback: c.Loopback, Log: std.Err}
+	o := runner.Options{Executable: executable, Duration: c.Duration, Seed: c.Seed, Rate: c.Rate, Faults: c.Faults,
+		Dir: c.Dir, Loopback: c.Loopback, TLS: c.TLS, Log: std.Err}
 	if len(c.Target) > 0 {
 		o.Target = &runner.Target{URLs: c.Target, Hooks: c.Hook}
+	}
+	if c.TLSCA != "" {
+		if o.Target.TLS, err = (&connectTLS{TLSCA: c.TLSCA}).tlsConfig(); err != nil {
+			return err
+		}
 	}
 	if c.Failover != 0 {
 		r, err := runner.Failover(ctx, o, c.Failover)

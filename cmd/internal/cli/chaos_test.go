@@ -25,3 +25,15 @@ func TestChaosAcceptsHarmAsAliasOfFaults(t *testing.T) {
 		t.Errorf("the help should list --faults but not --harm:\n%s", help)
 	}
 }
+
+func TestChaosRejectsConflictingTLSFlags(t *testing.T) {
+	for want, c := range map[string]chaos{
+		"give amqps:// URLs instead":  {TLS: true, Target: []string{"amqp://node"}},
+		"--tls-ca requires --target":  {TLS: true, TLSCA: "ca.pem"},
+		"--target with amqps:// URLs": {TLSCA: "ca.pem", Target: []string{"amqp://node"}},
+	} {
+		if err := c.check(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+}

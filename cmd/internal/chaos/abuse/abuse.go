@@ -1,7 +1,9 @@
 package abuse
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"io"
 	"math/rand/v2"
@@ -12,23 +14,49 @@ import (
 // Ports holds the addresses of a node, by protocol.
 type Ports struct {
 	Native, AMQP, HTTP, Raft string
+	AMQPS                    string // empty if the node does not use TLS
 	Gossip                   string // TCP and UDP
 }
 
-func (p Ports) tcp() []string { return []string{p.Native, p.AMQP, p.HTTP, p.Raft, p.Gossip} }
+func (p Ports) tcp() []string {
+	all := []string{p.Native, p.AMQP, p.HTTP, p.Raft, p.Gossip}
+	if p.AMQPS != "" {
+		all = append(all, p.AMQPS)
+	}
+	return all
+}
 
 // Dial opens a network connection, as net.Dialer.DialContext does.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Client holds what an attack needs to reach a node and to log in.
+type Client struct {
+	Dial           Dial
+	TLS            *tls.Config // nil if the node does not use TLS
+	User, Password string
+}
+
+// open opens a TCP connection, with TLS if the node uses it. The handshake is part of the first read
+// or write.
+func (from Client) open(ctx context.Context, address string) (net.Conn, error) {
+	c, err := from.Dial(ctx, "tcp", address)
+	if err != nil || from.TLS == nil {
+		return c, err
+	}
+	config := from.TLS.Clone()
+	config.ServerName, _, _ = net.SplitHostPort(address)
+	return tls.Client(c, config), nil
+}
 
 // Attack is one kind of bad client behaviour. At selects the addresses it applies to. Do runs it
 // once, takes at most a few seconds and ignores errors. Name is a key in the JSON report.
 type Attack struct {
 	Name string
 	At   func(Ports) []string
-	Do   func(ctx context.Context, dial Dial, address string)
+	Do   func(ctx context.Context, from Client, address string)
 }
 
-func amqpOnly(p Ports) []string { return []string{p.AMQP} }
+func amqpOnly(p Ports) []string { return []string{cmp.Or(p.AMQPS, p.AMQP)} }
 
 // Attacks lists every attack.
 var Attacks = []Attack{
@@ -69,9 +97,12 @@ var prefixes = [][]byte{
 func randomPrefix() []byte { return append([]byte(nil), prefixes[rand.IntN(len(prefixes))]...) }
 
 // sendGarbage writes the start of a protocol message followed by up to 64 KiB of random bytes, and
-// discards the response.
-func sendGarbage(ctx context.Context, dial Dial, address string) {
-	c, err := dial(ctx, "tcp", address)
+// discards the response. If the node uses TLS, half of the garbage is sent inside TLS.
+func sendGarbage(ctx context.Context, from Client, address string) {
+	if rand.IntN(2) == 0 {
+		from.TLS = nil
+	}
+	c, err := from.open(ctx, address)
 	if err != nil {
 		return
 	}
@@ -84,9 +115,9 @@ func sendGarbage(ctx context.Context, dial Dial, address string) {
 
 // holdIdle opens 20 connections, writes the start of a protocol message to each and leaves them
 // idle for up to 3 s.
-func holdIdle(ctx context.Context, dial Dial, address string) {
+func holdIdle(ctx context.Context, from Client, address string) {
 	for range 20 {
-		c, err := dial(ctx, "tcp", address)
+		c, err := from.Dial(ctx, "tcp", address)
 		if err != nil {
 			break
 		}
@@ -97,8 +128,8 @@ func holdIdle(ctx context.Context, dial Dial, address string) {
 }
 
 // sendSlowly writes the start of a protocol message and some random bytes, one byte every 50 ms.
-func sendSlowly(ctx context.Context, dial Dial, address string) {
-	c, err := dial(ctx, "tcp", address)
+func sendSlowly(ctx context.Context, from Client, address string) {
+	c, err := from.Dial(ctx, "tcp", address)
 	if err != nil {
 		return
 	}
@@ -112,9 +143,9 @@ func sendSlowly(ctx context.Context, dial Dial, address string) {
 }
 
 // resetConnections opens 50 connections and resets each one immediately.
-func resetConnections(ctx context.Context, dial Dial, address string) {
+func resetConnections(ctx context.Context, from Client, address string) {
 	for range 50 {
-		c, err := dial(ctx, "tcp", address)
+		c, err := from.Dial(ctx, "tcp", address)
 		if err != nil {
 			return
 		}
@@ -125,8 +156,8 @@ func resetConnections(ctx context.Context, dial Dial, address string) {
 
 // sendPackets sends random UDP packets of every gossip message type. Half of them carry Warren's
 // gossip label.
-func sendPackets(ctx context.Context, dial Dial, address string) {
-	c, err := dial(ctx, "udp", address)
+func sendPackets(ctx context.Context, from Client, address string) {
+	c, err := from.Dial(ctx, "udp", address)
 	if err != nil {
 		return
 	}

@@ -14,15 +14,19 @@ import (
 )
 
 // wrongLogin tries to log in with a password that is wrong, empty, very long or made of NUL bytes.
-func wrongLogin(ctx context.Context, dial Dial, address string) {
-	c, err := dial(ctx, "tcp", address)
+// The passwords are a fixed set, like those of misconfigured applications: a node throttles a
+// repeated failure on its own, while new guesses would also delay the healthy clients, which have
+// the same address and user.
+func wrongLogin(ctx context.Context, from Client, address string) {
+	c, err := from.open(ctx, address)
 	if err != nil {
 		return
 	}
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(2 * time.Second))
 	passwords := []string{"wrong", "", "\x00\x00", string(bytes.Repeat([]byte{'x'}, 100<<10))}
-	m := &amqp091.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00guest\x00" + passwords[rand.IntN(len(passwords))], Locale: "en_US"}
+	password := passwords[rand.IntN(len(passwords))]
+	m := &amqp091.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00" + from.User + "\x00" + password, Locale: "en_US"}
 	_, _ = c.Write(m.AppendFrame(append([]byte(nil), amqp091.ProtocolHeader[:]...), 0))
 	_, _ = io.CopyN(io.Discard, c, 1<<20)
 }
@@ -80,8 +84,8 @@ var protocolViolations = []func() []byte{
 }
 
 // sendMalformed logs in and sends one of the protocolViolations.
-func sendMalformed(ctx context.Context, dial Dial, address string) {
-	c := login(ctx, dial, address)
+func sendMalformed(ctx context.Context, from Client, address string) {
+	c := login(ctx, from, address)
 	if c == nil {
 		return
 	}
@@ -93,8 +97,8 @@ func sendMalformed(ctx context.Context, dial Dial, address string) {
 
 // neverRead consumes from an exclusive queue and publishes 4 MiB to it, but never reads the
 // deliveries or confirms.
-func neverRead(ctx context.Context, dial Dial, address string) {
-	c := login(ctx, dial, address)
+func neverRead(ctx context.Context, from Client, address string) {
+	c := login(ctx, from, address)
 	if c == nil {
 		return
 	}
@@ -117,8 +121,8 @@ func neverRead(ctx context.Context, dial Dial, address string) {
 }
 
 // churnChannels opens and closes channels without waiting for the replies.
-func churnChannels(ctx context.Context, dial Dial, address string) {
-	c := login(ctx, dial, address)
+func churnChannels(ctx context.Context, from Client, address string) {
+	c := login(ctx, from, address)
 	if c == nil {
 		return
 	}
@@ -134,12 +138,12 @@ func churnChannels(ctx context.Context, dial Dial, address string) {
 	_, _ = io.CopyN(io.Discard, c, 20_000)
 }
 
-func login(ctx context.Context, dial Dial, address string) *clients.Raw {
-	socket, err := dial(ctx, "tcp", address)
+func login(ctx context.Context, from Client, address string) *clients.Raw {
+	socket, err := from.open(ctx, address)
 	if err != nil {
 		return nil
 	}
-	c, err := clients.Login(socket)
+	c, err := clients.LoginAs(socket, from.User, from.Password)
 	if err != nil {
 		return nil
 	}

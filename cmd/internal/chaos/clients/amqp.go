@@ -2,6 +2,7 @@ package clients
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -16,7 +17,8 @@ import (
 // AMQP opens AMQP 0-9-1 sessions with RabbitMQ's Go client.
 type AMQP struct {
 	Dial Dial
-	URLs []string // one per node; sessions use them in turn
+	URLs []string    // one per node; sessions use them in turn
+	TLS  *tls.Config // for amqps URLs; if nil, their parameters apply
 	// Heartbeat is the heartbeat interval. The client closes the connection after three missed
 	// heartbeats.
 	Heartbeat time.Duration
@@ -58,11 +60,12 @@ func (a *AMQP) Try(ctx context.Context) error {
 var errURL = errors.New("invalid URL")
 
 // IsPermanent reports whether an error from Try makes retrying pointless: the URL is invalid, the
-// host does not exist, or the broker denies access.
+// host does not exist, the broker's certificate is not trusted, or the broker denies access.
 func IsPermanent(err error) bool {
 	var host *net.DNSError
 	var e *amqp091.Error
 	return errors.Is(err, errURL) || errors.As(err, &host) && host.IsNotFound ||
+		errors.As(err, new(*tls.CertificateVerificationError)) ||
 		errors.As(err, &e) && (e.Code == amqp091.AccessRefused || e.Code == amqp091.NotAllowed)
 }
 
@@ -76,14 +79,17 @@ func (a *AMQP) login(ctx context.Context, name, url string) (*amqp, error) {
 	properties := amqp091.NewConnectionProperties()
 	properties.SetClientConnectionName(name)
 	interrupt := func() bool { return true }
-	conn, err := amqp091.DialConfig(url, amqp091.Config{Properties: properties, Heartbeat: a.Heartbeat, Dial: func(network, address string) (net.Conn, error) {
+	// The client library sets the server name in the TLS configuration, so it gets a copy.
+	config := amqp091.Config{Properties: properties, Heartbeat: a.Heartbeat, TLSClientConfig: a.TLS.Clone()}
+	config.Dial = func(network, address string) (net.Conn, error) {
 		c, err := a.Dial(ctx, network, address)
 		if err == nil {
 			s.socket, s.opened = c, time.Now()
 			interrupt = context.AfterFunc(ctx, func() { _ = c.Close() })
 		}
 		return c, err
-	}})
+	}
+	conn, err := amqp091.DialConfig(url, config)
 	if !interrupt() {
 		err = ctx.Err() // the client library reports an interrupted handshake as a wrong password
 	}

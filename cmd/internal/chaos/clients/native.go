@@ -17,6 +17,8 @@ type Native struct {
 	Dial    Dial
 	Servers []string
 	Options []client.Option
+	// Refused, if not nil, is called the first time that Open is denied access for a session.
+	Refused func(session string, err error)
 
 	lost atomic.Int64 // sessions that have had to reconnect
 }
@@ -47,7 +49,7 @@ func (n *Native) Open(ctx context.Context, name string, settled func(*Delivery, 
 		}
 		return c, err
 	}
-	for {
+	for refused := n.Refused; ; {
 		conn, err := client.Dial(ctx, n.Servers, append([]client.Option{client.WithDialer(dial), client.WithName(name)}, n.Options...)...)
 		if err == nil {
 			if s.ch, err = conn.Channel(ctx); err == nil {
@@ -58,6 +60,10 @@ func (n *Native) Open(ctx context.Context, name string, settled func(*Delivery, 
 				return s, nil
 			}
 			_ = conn.Close(ctx)
+		}
+		if refused != nil && (errors.Is(err, client.ErrAccessRefused) || errors.Is(err, client.ErrNotAllowed)) {
+			refused(name, err)
+			refused = nil
 		}
 		select {
 		case <-time.After(redialPause):

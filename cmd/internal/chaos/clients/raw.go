@@ -18,7 +18,10 @@ type Raw struct {
 const rawLoginTimeout = 20 * time.Second
 
 // Login logs in as guest on socket and opens channel 1. It closes the socket if that fails.
-func Login(socket net.Conn) (*Raw, error) {
+func Login(socket net.Conn) (*Raw, error) { return LoginAs(socket, "guest", "guest") }
+
+// LoginAs is like Login, for the given user.
+func LoginAs(socket net.Conn, user, password string) (*Raw, error) {
 	_ = socket.SetDeadline(time.Now().Add(rawLoginTimeout))
 	c := &Raw{socket, amqp091.NewReader(socket, 0)}
 	_, err := socket.Write(amqp091.ProtocolHeader[:])
@@ -30,7 +33,7 @@ func Login(socket net.Conn) (*Raw, error) {
 		method  amqp091.Method
 		answer  amqp091.MethodID
 	}{
-		{0, &amqp091.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00guest\x00guest", Locale: "en_US"}, amqp091.ConnectionTuneID},
+		{0, &amqp091.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00" + user + "\x00" + password, Locale: "en_US"}, amqp091.ConnectionTuneID},
 		{0, &amqp091.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 131_072}, 0},
 		{0, &amqp091.ConnectionOpen{VirtualHost: "/"}, amqp091.ConnectionOpenOkID},
 		{1, &amqp091.ChannelOpen{}, amqp091.ChannelOpenOkID},

@@ -8,21 +8,21 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/chaos"
 )
 
-// TestChaos does a short chaos run on each kind of network. With -long it does longer runs with
-// random seeds.
+// TestChaos does a short chaos run on each kind of network, and one with TLS and permissions. With
+// -long it does longer runs with random seeds.
 func TestChaos(t *testing.T) {
 	duration, runs := scaled(5*time.Second, 8*time.Second), 1
 	if *long {
 		duration, runs = 5*time.Minute, 5
 	}
-	for _, network := range []string{"namespaces", "loopback"} {
+	for _, kind := range []string{"namespaces", "loopback", "tls"} {
 		for seed := range uint64(runs) {
 			if *long {
 				seed = uint64(rand.Uint32())
 			}
-			t.Run(network, func(t *testing.T) {
+			t.Run(kind, func(t *testing.T) {
 				r, err := chaos.Run(t.Context(), chaos.Options{Executable: warren, Duration: duration, Seed: seed, Rate: 500, Dir: t.TempDir(),
-					Loopback: network == "loopback", Log: t.Output()})
+					Loopback: kind == "loopback", TLS: kind == "tls", Log: t.Output()})
 				if err != nil {
 					t.Fatal(err)
 				}
