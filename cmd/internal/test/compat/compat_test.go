@@ -67,6 +67,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	await(t, "the newest feature level", func() bool { return n.Machine().FeatureLevel() == fsm.MaxFeatureLevel() })
 	observe(t, n.endpoint).expect(t, "after opening", r.Objects)
 	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
+	checkAccess(t, n, level)
 	check(t, n.Node().Snapshot())
 	n.stop()
 
@@ -77,6 +78,8 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.serve()
 	observe(t, n.endpoint).expect(t, "after a new snapshot and a restart", r.Objects)
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
+	checkAccess(t, n, level)
+	n.inEachVhost(t, checkNewUser)
 	n.stop()
 
 	n = openAt(61 * time.Minute)

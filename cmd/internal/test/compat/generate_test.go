@@ -144,6 +144,9 @@ func (w *writer) connect(vhost string) *session {
 	admin := w.endpoint.connect(w.t, "/")
 	defer admin.close()
 	check(w.t, admin.conn.PutVhost(admin.ctx, vhost))
+	// Once the default user is stored, it needs a permission for each new virtual host.
+	check(w.t, admin.conn.PutPermission(admin.ctx,
+		client.Permission{Vhost: vhost, User: "guest", Configure: ".*", Write: ".*", Read: ".*"}))
 	s := w.endpoint.connect(w.t, vhost)
 	w.sessions = append(w.sessions, s)
 	return s

@@ -42,6 +42,9 @@ var scenario = []struct {
 	{"connection state", writeConnectionState},
 	{"delivery limit of a classic queue", writeClassicDeliveryLimit},
 	{"redeclared quorum queue", writeRedeclaredQuorumQueue},
+	{"policy with look-ahead", writeLookaheadPolicy},
+	{"users and permissions", writeUsers},
+	{"adoption of the default user", writeAdoption},
 }
 
 func writeRouting(s *session) {

@@ -45,10 +45,15 @@ type session struct {
 
 func (e endpoint) connect(t *testing.T, vhost string) *session {
 	t.Helper()
+	return e.connectAs(t, vhost, "guest", "guest")
+}
+
+func (e endpoint) connectAs(t *testing.T, vhost, user, password string) *session {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)
 	conn, err := client.Dial(ctx, []string{e.native}, client.WithDialer(e.dial), client.WithVhost(vhost),
-		client.WithCredentials("guest", "guest"), client.WithHeartbeat(0))
+		client.WithCredentials(user, password), client.WithHeartbeat(0))
 	check(t, err)
 	s := &session{t: t, ctx: ctx, node: e, vhost: vhost, conn: conn}
 	t.Cleanup(s.close)
