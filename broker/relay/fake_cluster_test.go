@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -157,6 +158,9 @@ func (r *fakeNode) DialStream(ctx context.Context, server string, kind cluster.S
 	handler := r.handlers[server][kind]
 	if handler == nil || r.dead[server] {
 		_, _ = near.Close(), far.Close()
+		if r.handlers[server] != nil && !r.dead[server] {
+			return nil, &cluster.RefusedError{Server: server, Reason: fmt.Sprint("unsupported stream kind ", kind)}
+		}
 		return nil, errors.New("connection refused")
 	}
 	r.streams[server] = append(r.streams[server], far)

@@ -32,16 +32,21 @@ type member struct {
 	stop   func()               // stops the node gracefully and waits for it
 }
 
-// startNodes starts a cluster on an in-memory network. files returns each node's file system.
-func startNodes(t *testing.T, size int, files func(dir string) vfs.FS) (nodes []*member) {
+// startNodes starts a cluster on an in-memory network. files returns each node's file system, and
+// changes edit each node's configuration.
+func startNodes(t *testing.T, size int, files func(dir string) vfs.FS, changes ...func(*server.Config)) (nodes []*member) {
 	t.Helper()
 	network, gossip := clustertest.NewNetwork(), clustertest.NewDirectory()
 	network.Delay(time.Millisecond) // lets virtual time advance during retry loops
 	for i := range size {
 		name, dir := fmt.Sprintf("n%d", i+1), t.TempDir()
-		s, err := server.New(server.Config{NativeAddr: name + ":5670", AMQPAddr: name + ":5672", HTTPAddr: name + ":15672", MinDiskFree: diskFree,
+		config := server.Config{NativeAddr: name + ":5670", AMQPAddr: name + ":5672", HTTPAddr: name + ":15672", MinDiskFree: diskFree,
 			Broker: broker.Config{LoopbackUsers: []string{}}, Cluster: cluster.Config{NodeID: name, DataDir: dir, RaftAddr: name + ":5680", GossipAddr: name + ":5690",
-				BootstrapExpect: size, Network: network.Machine(name), Discovery: gossip.Join, Files: files(dir), SegmentBytes: 1 << 20, SnapshotBytes: 1 << 20}})
+				BootstrapExpect: size, Network: network.Machine(name), Discovery: gossip.Join, Files: files(dir), SegmentBytes: 1 << 20, SnapshotBytes: 1 << 20}}
+		for _, change := range changes {
+			change(&config)
+		}
+		s, err := server.New(config)
 		if err != nil {
 			t.Fatal(err)
 		}
