@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -159,7 +158,7 @@ func (r *fakeNode) DialStream(ctx context.Context, server string, kind cluster.S
 	if handler == nil || r.dead[server] {
 		_, _ = near.Close(), far.Close()
 		if r.handlers[server] != nil && !r.dead[server] {
-			return nil, &cluster.RefusedError{Server: server, Reason: fmt.Sprint("unsupported stream kind ", kind)}
+			return nil, &cluster.RefusedError{Server: server, Reason: "no handler"}
 		}
 		return nil, errors.New("connection refused")
 	}

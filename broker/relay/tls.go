@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
@@ -59,20 +58,17 @@ func (d *tlsDialer) dial(ctx context.Context, server string) (c net.Conn, withTL
 	older := d.server == server && d.term == term && time.Now().Before(d.recheck)
 	d.mu.Unlock()
 	if !older {
-		if c, err = d.node.DialStream(ctx, server, d.kind); !isUnsupportedKind(err) {
+		c, err = d.node.DialStream(ctx, server, d.kind)
+		if _, refused := errors.AsType[*cluster.RefusedError](err); !refused {
 			return c, true, err
 		}
 	}
-	// A node that is starting supports neither kind yet, so only a success marks it as older.
+	// The text of a refusal differs between versions. Any cause other than the kind also applies to
+	// the plain kind, so only a success marks the leader as older.
 	if c, err = d.node.DialStream(ctx, server, d.orPlain); err == nil && !older {
 		d.mu.Lock()
 		d.server, d.term, d.recheck = server, term, time.Now().Add(olderLeaderRecheck)
 		d.mu.Unlock()
 	}
 	return c, false, err
-}
-
-func isUnsupportedKind(err error) bool {
-	refused, ok := errors.AsType[*cluster.RefusedError](err)
-	return ok && strings.HasPrefix(refused.Reason, "unsupported stream kind")
 }
