@@ -112,9 +112,10 @@ func TestVhostCommands(t *testing.T) {
 		t.Errorf("deleted vhost: status %d, %q", status, failure)
 	}
 	warren(t, "", "delete", "vhost", "/")
-	if _, failure, _ := try("", "declare", "vhost", "/"); !strings.Contains(failure, "PUT /api/vhosts/%2F") {
-		t.Errorf("without any vhost: got %q, want a hint to use the management API", failure)
+	if _, failure, _ := try("", "list", "queues"); !strings.Contains(failure, "warren declare vhost") {
+		t.Errorf("without any vhost: got %q, want a hint to declare one", failure)
 	}
+	warren(t, "", "declare", "vhost", "/")
 }
 
 // On error, a command prints one line on standard error and exits with a non-zero status.
