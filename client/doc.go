@@ -27,6 +27,9 @@
 //   - Other pending requests are resent, except for those that are unsafe to repeat, such as
 //     [Tx.Commit]. These fail with [ErrOutcomeUnknown].
 //
+// A connection ends for good if its user loses access; see [Connection.Err]. For TLS and logins,
+// see [WithTLS], [WithCredentials], [WithExternalAuth] and [WithToken].
+//
 // # Blocking and contexts
 //
 // Unless its documentation says otherwise, a method that takes a context blocks until the broker

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"maps"
 	"net"
 	"slices"
@@ -46,6 +47,28 @@ type fake struct {
 	blocked bool
 	// afterLoss runs with mu held when loseAfter triggers.
 	afterLoss func()
+	// reject runs with mu held for every frame. Unless it returns OK, the fake responds with that
+	// code and disconnects.
+	reject func(t native.Type, payload []byte) native.Code
+	tls    map[int]*tls.Config // by node; nil for plain text
+}
+
+// noResponse makes fake.reject disconnect without responding.
+const noResponse native.Code = 1
+
+func (f *fake) rejectWith(reject func(native.Type, []byte) native.Code) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.reject = reject
+}
+
+func (f *fake) serveTLS(node int, config *tls.Config) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.tls == nil {
+		f.tls = map[int]*tls.Config{}
+	}
+	f.tls[node] = config
 }
 
 func startFake(t *testing.T, n int) *fake {
@@ -75,6 +98,9 @@ func startFake(t *testing.T, n int) *fake {
 
 func (f *fake) accept(node int, conn net.Conn) {
 	f.mu.Lock()
+	if config := f.tls[node]; config != nil {
+		conn = tls.Server(conn, config)
+	}
 	f.conns[conn] = node
 	f.mu.Unlock()
 	f.wg.Add(1)
@@ -191,6 +217,15 @@ func (f *fake) serve(node int, conn net.Conn) {
 		head, _ := native.PeekHead(payload)
 		reply := native.Reply{Head: head, Of: t}
 		f.mu.Lock()
+		if f.reject != nil {
+			if reply.Code = f.reject(t, payload); reply.Code != native.OK {
+				f.mu.Unlock()
+				if reply.Code != noResponse {
+					_, _ = conn.Write(native.AppendReply(out, &reply))
+				}
+				return
+			}
+		}
 		leading := f.leader == node
 		if t == native.TypeTx {
 			f.txs++

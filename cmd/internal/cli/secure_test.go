@@ -76,7 +76,7 @@ func TestCommandsOverTLS(t *testing.T) {
 func TestNodeThatRequiresClientCertificates(t *testing.T) {
 	file := newAuthority(t)
 	node := startNode(t, append(anyPorts(t.TempDir()), "--amqps-addr=127.0.0.1:0", "--tls-dir", file("n1"),
-		"--tls-client-certs=require")...)
+		"--tls-client-certs=required")...)
 	t.Setenv("WARREN_TLS_DIR", file("n1"))
 	failsWith(t, "requires a client certificate", "list", "queues", "--servers", node.native, "--timeout", "1m")
 	failsWith(t, "certificate", "health", "--live", "--http", node.http, "--tls")
