@@ -48,6 +48,9 @@ func newCredentials(certificate *tls.Certificate, roots *x509.CertPool, nodeID s
 	common := &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		DynamicRecordSizingDisabled: true,
+		// Each relayed client costs a key exchange, even in a resumed session. With P-256, opening a
+		// stream takes a third less CPU time than with the default, X25519MLKEM768.
+		CurvePreferences: []tls.CurveID{tls.CurveP256},
 		// VerifyConnection also runs for resumed sessions.
 		VerifyConnection: func(state tls.ConnectionState) error {
 			_, err := c.verify(state.PeerCertificates)
