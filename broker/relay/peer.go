@@ -59,8 +59,8 @@ type textAddr string
 func (textAddr) Network() string  { return "relay" }
 func (a textAddr) String() string { return string(a) }
 
-// introduceClient sends the client's addresses to the leader, and its TLS details if withTLS is set.
-// It then waits for the leader's status.
+// introduceClient sends the client's addresses to the leader, and its TLS details if withTLS is
+// set. It then waits for the leader's status.
 func introduceClient(upstream, client net.Conn, withTLS bool) error {
 	var b []byte
 	for _, a := range []net.Addr{client.RemoteAddr(), client.LocalAddr()} {

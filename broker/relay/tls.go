@@ -51,7 +51,7 @@ type tlsDialer struct {
 	recheck time.Time
 }
 
-// dial opens a stream to the leader, and reports whether it is of the kind that carries TLS details.
+// dial opens a stream to the leader, and reports whether it carries TLS details.
 func (d *tlsDialer) dial(ctx context.Context, server string) (c net.Conn, withTLS bool, err error) {
 	term := d.node.Leadership().Term
 	d.mu.Lock()

@@ -33,9 +33,9 @@ const (
 // nodes.
 const peerHeader = "Warren-Peer"
 
-// tlsHeader carries the client's TLS details to the leader, as appendTLSInfo encodes them, in base64.
-// It is trusted only on streams of kind streamHTTPTLS: an older node passes a client's own header of
-// this name along, but never opens that kind.
+// tlsHeader carries the client's TLS details to the leader, as appendTLSInfo encodes them, in
+// base64. It is trusted only on streams of kind streamHTTPTLS: an older node passes a client's own
+// header of this name along, but never opens that kind.
 const tlsHeader = "Warren-Tls"
 
 // tlsHostSuffix marks the host name of a request that needs a stream of kind streamHTTPTLS.

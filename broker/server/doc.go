@@ -5,9 +5,9 @@
 // [New] opens a node and [Server.Run] serves it. The package also owns the node's process-level
 // resources: the data directory lock, the disk reserve, the memory budget and the disk watchdog.
 //
-// Run starts one goroutine for the broker and one for each listener. A graceful stop transfers
-// leadership, closes the front ends, the broker, the Raft node and the state machine in that order,
-// and then unlocks the data directory. Shutdown has a timeout, so Run returns even if the disk
-// hangs. If the state machine hits an unrecoverable read error, the package exits the process with
-// [ExitDisk].
+// Run starts one goroutine for the broker, one for each listener and one that checks the
+// certificates for clients. A graceful stop transfers leadership, closes the front ends, the
+// broker, the Raft node and the state machine in that order, and then unlocks the data directory.
+// Shutdown has a timeout, so Run returns even if the disk hangs. If the state machine hits an
+// unrecoverable read error, the package exits the process with [ExitDisk].
 package server
