@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"slices"
-
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -57,8 +55,12 @@ func (s *Session) permitTopic(p auth.Permission, exchange, key string) error {
 }
 
 func routesByTopic(e *fsm.ExchangeInfo) bool {
-	return e.Type == "topic" ||
-		e.Type == "x-delayed-message" && slices.Contains(textArguments(e.Arguments, "x-delayed-type"), "topic")
+	if e.Type != "x-delayed-message" {
+		return e.Type == "topic"
+	}
+	// The state machine routes by the first value, which may be a string or a byte array.
+	v, _ := amqp091.Table(e.Arguments).Lookup("x-delayed-type")
+	return string(v.Raw) == "topic"
 }
 
 // textArguments returns every text value of an argument, since a table may repeat a name.
