@@ -71,6 +71,9 @@ func (c *channel) publish(m incoming) error {
 func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retained []byte) error {
 	n := c.connection
 	n.flush()
+	if !c.is(stateOpen) { // the batch was refused, so no later message may be published
+		return nil
+	}
 	var done broker.Completer = c
 	body := p.Body
 	if isMandatory {
