@@ -74,7 +74,7 @@ func (t *transaction) commit(ctx context.Context) error {
 		}
 		if err != nil {
 			e := broker.AsError(err)
-			if e.Code < 600 || e.Code == fsm.QueueFull {
+			if e.Code < 600 && e.Code != fsm.AccessRefused || e.Code == fsm.QueueFull {
 				return amqp091.Errorf(amqp091.PreconditionFailed, amqp091.TxCommitID, "partial tx completion: nothing was published: %s", e.Message)
 			}
 			return exceptionOf(err, amqp091.TxCommitID)
