@@ -17,6 +17,9 @@ func (s *Session) PutLimit(ctx context.Context, c fsm.PutLimit) (err error) {
 		return err
 	}
 	if c.User == "" {
+		if s.Vhost.Number == 0 {
+			return errorf(fsm.NotFound, "NOT_FOUND - the connection has no vhost to limit; connect to one, or name a user")
+		}
 		c.Vhost = s.Vhost.Number
 	}
 	_, err = s.submissions.Call(ctx, c)
