@@ -10,7 +10,7 @@ import (
 type Policy struct {
 	Name       string
 	Operator   bool           // an operator policy, which caps other policies and arguments
-	Pattern    string         // RE2 regular expression; not anchored
+	Pattern    string         // regular expression, with look-around; not anchored
 	ApplyTo    string         // all (the default), queues, classic_queues, quorum_queues or exchanges
 	Priority   int64          // among matching policies, the highest priority wins
 	Definition map[string]any // the settings, such as message-ttl or max-length

@@ -6,7 +6,7 @@ type PolicyPut struct {
 	Head
 	Operator   bool
 	Name       string
-	Pattern    string // a regular expression (RE2)
+	Pattern    string // a regular expression, with look-around
 	ApplyTo    string // all, queues, classic_queues, quorum_queues, streams or exchanges
 	Priority   int64
 	Definition []byte
