@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"time"
@@ -31,7 +32,8 @@ func (n Native) open(ctx context.Context, name string, o ...client.Option) (*cli
 // Connect implements Connector. A native client always connects to the leader, so node is ignored.
 func (n Native) Connect(ctx context.Context, name string, _ int) (disconnect func(), err error) {
 	conn, _, err := n.open(ctx, name)
-	if errors.Is(err, client.ErrAccessRefused) || errors.Is(err, client.ErrNotAllowed) {
+	if errors.Is(err, client.ErrAccessRefused) || errors.Is(err, client.ErrNotAllowed) ||
+		errors.As(err, new(*tls.CertificateVerificationError)) {
 		return nil, fmt.Errorf("%w: %w", errRefused, err)
 	} else if err != nil {
 		return nil, err

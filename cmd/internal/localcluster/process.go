@@ -1,6 +1,7 @@
 package localcluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -68,6 +69,7 @@ const logTailBytes = 500
 // ExitError returns an error for a process that has exited, which quotes the end of its output.
 func (p *Process) ExitError() error {
 	output, _ := os.ReadFile(p.Log())
+	output = bytes.TrimSpace(output)
 	return fmt.Errorf("%s exited; end of its log: %s", p.Name, output[max(0, len(output)-logTailBytes):])
 }
 
