@@ -69,7 +69,8 @@ func TestOddArgumentTablesDoNotBypassPermissions(t *testing.T) {
 		probe                     []native.Frame
 	}{
 		{"x-dead-letter-exchange", "other.x", "sink", nil, declareQueue, rejected()},
-		{"x-dead-letter-routing-key", "private.1", "sent.1", field("x-dead-letter-exchange", "amq.topic"), declareQueue, rejected()},
+		{"x-dead-letter-routing-key", "private.1", "sent.1", field("x-dead-letter-exchange", "amq.topic"),
+			declareQueue, rejected()},
 		{"alternate-exchange", "other.x", "sink", nil, declareExchange, []native.Frame{&native.Publish{Exchange: "new"}}},
 	} {
 		t.Run(route.argument, func(t *testing.T) {
@@ -104,7 +105,8 @@ func TestOddArgumentTablesDoNotBypassPermissions(t *testing.T) {
 					}
 				}
 				for _, name := range []string{"plain", "repeated, first", "after type 'D' with 5 bytes"} {
-					if !leaks(c.openNative(defaultUser, home), tables[name]) || !leaks(c.openAMQP(c.leader, defaultUser), tables[name]) {
+					if !leaks(c.openNative(defaultUser, home), tables[name]) ||
+						!leaks(c.openAMQP(c.leader, defaultUser), tables[name]) {
 						t.Errorf("%s: the default user's message did not take the route", name)
 					}
 				}

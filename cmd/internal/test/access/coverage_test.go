@@ -94,8 +94,9 @@ var brokerFrames = []native.Type{native.TypeDeliver, native.TypeRedirect, native
 
 func TestClientsCannotSendBrokerFrames(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
-		frames := map[native.Type]native.Frame{native.TypeDeliver: &native.Deliver{}, native.TypeRedirect: &native.Redirect{},
-			native.TypeReturn: &native.Return{}, native.TypeFlow: &native.Flow{}}
+		frames := map[native.Type]native.Frame{native.TypeDeliver: &native.Deliver{},
+			native.TypeRedirect: &native.Redirect{},
+			native.TypeReturn:   &native.Return{}, native.TypeFlow: &native.Flow{}}
 		for _, kind := range brokerFrames {
 			conn := c.openNative(bystander, home)
 			conn.expect(native.CommandInvalid, frames[kind])

@@ -181,7 +181,8 @@ func (c *testCluster) state() (s state) {
 		add(&native.QueueDelete{Name: q.Name}, create...)
 	}
 	for _, b := range m.Bindings(v.Number) {
-		binding := native.Binding{DestinationKind: uint8(b.Kind), Destination: b.Destination, Exchange: b.Source, BindingKey: b.Key}
+		binding := native.Binding{DestinationKind: uint8(b.Kind), Destination: b.Destination,
+			Exchange: b.Source, BindingKey: b.Key}
 		add(&native.Unbind{Binding: binding}, &native.Bind{Binding: binding})
 	}
 	s.totals = m.Totals()

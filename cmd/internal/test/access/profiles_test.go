@@ -78,7 +78,8 @@ func profiles() (list []profile) {
 				p.patterns[i] = all
 			}
 		}
-		p.name = fmt.Sprintf("configure %q, write %q, read %q", p.patterns[configure].text, p.patterns[write].text, p.patterns[read].text)
+		p.name = fmt.Sprintf("configure %q, write %q, read %q",
+			p.patterns[configure].text, p.patterns[write].text, p.patterns[read].text)
 		add(p)
 	}
 	add(profile{name: "other names only", patterns: uniform(others)})
@@ -98,7 +99,8 @@ func profiles() (list []profile) {
 	// The empty pattern stands for ^$, so it allows the empty key.
 	add(profile{name: "no topics", patterns: uniform(all), topics: &[3]pattern{
 		write: {"", func(key string) bool { return key == "" }}, read: nothing}})
-	add(profile{name: "impersonator who may write", tags: []string{"impersonator"}, patterns: [3]pattern{nothing, all, nothing}})
+	add(profile{name: "impersonator who may write", tags: []string{"impersonator"},
+		patterns: [3]pattern{nothing, all, nothing}})
 	add(profile{name: "two tags", tags: []string{"monitoring", "policymaker"}, patterns: uniform(others)})
 	add(profile{name: "no entry", noEntry: true})
 	add(profile{name: "no vhost", noVhost: true, patterns: uniform(all)})
@@ -152,10 +154,10 @@ func (p *profile) connects() bool { return !p.noEntry && (!p.noVhost || p.is("ma
 
 // expects returns the code that a request must get.
 func (p *profile) expects(r *request) native.Code {
+	lacks := func(n need) bool { return p.noVhost || !p.patterns[n.permission].matches(n.name) }
+	lacksTopic := func(n need) bool { return p.topics != nil && !p.topics[n.permission].matches(n.name) }
 	switch {
-	case !p.is(r.tag),
-		slices.ContainsFunc(r.needs, func(n need) bool { return p.noVhost || !p.patterns[n.permission].matches(n.name) }),
-		slices.ContainsFunc(r.topics, func(n need) bool { return p.topics != nil && !p.topics[n.permission].matches(n.name) }):
+	case !p.is(r.tag), slices.ContainsFunc(r.needs, lacks), slices.ContainsFunc(r.topics, lacksTopic):
 		return native.AccessRefused
 	case r.userID != "" && r.userID != p.user && !p.is("impersonator"):
 		return native.PreconditionFailed

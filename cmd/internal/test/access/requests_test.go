@@ -199,7 +199,8 @@ func amqpMessage(exchange, key string, properties, body []byte) message {
 
 func publish(variant, exchange, key string, p amqp091.Properties) *request {
 	encoded, body := properties(p), []byte("body")
-	return both(fmt.Sprintf("publish to %q with key %q%s", exchange, key, variant), amqpMessage(exchange, key, encoded, body),
+	return both(fmt.Sprintf("publish to %q with key %q%s", exchange, key, variant),
+		amqpMessage(exchange, key, encoded, body),
 		&native.Publish{Exchange: exchange, RoutingKey: key, Properties: encoded, Body: body},
 		need{write, exchangeName(exchange)}).proposes("Publish").as(p.UserID)
 }
@@ -271,7 +272,8 @@ func consumeRequests() []*request {
 		&native.Tx{Operations: []native.Operation{{Kind: native.TypeAck, Ranges: first}}})
 	ackInTx.amqp = append(ackInTx.amqp, &amqp091.BasicAck{DeliveryTag: 1}, &amqp091.TxCommit{})
 	return []*request{
-		both("get", &amqp091.BasicGet{Queue: "jobs", NoAck: true}, &native.Get{Queue: "jobs", AutoAck: true}, jobs).proposes("Settle"),
+		both("get", &amqp091.BasicGet{Queue: "jobs", NoAck: true},
+			&native.Get{Queue: "jobs", AutoAck: true}, jobs).proposes("Settle"),
 		both("get from a missing queue", &amqp091.BasicGet{Queue: "new"}, &native.Get{Queue: "new"},
 			need{read, "new"}).always(native.NotFound),
 		both("consume", &amqp091.BasicConsume{Queue: "jobs"}, &native.Consume{Queue: "jobs"}, jobs).changingOrNot(),
@@ -309,7 +311,8 @@ func moveRequests() (list []*request) {
 	for _, dry := range []bool{false, true} {
 		move := func(where string, m native.Move, needs ...need) *request {
 			m.Queue, m.DryRun = "jobs", dry
-			r := onlyNative(fmt.Sprintf("move to %s (dry run: %t)", where, dry), &m).needing(need{read, "jobs"}).needing(needs...)
+			r := onlyNative(fmt.Sprintf("move to %s (dry run: %t)", where, dry), &m).
+				needing(need{read, "jobs"}).needing(needs...)
 			if !dry {
 				r.opcode = "Move"
 				if m.Target == native.MoveToNowhere {
@@ -322,12 +325,14 @@ func moveRequests() (list []*request) {
 		move("a queue", native.Move{Target: native.MoveToQueue, To: "done"}, need{write, "amq.default"})
 		move("the first queue", native.Move{Target: native.MoveToFirstQueue}, need{write, "amq.default"})
 		move("an exchange", native.Move{Target: native.MoveToExchange, To: "orders", RoutingKey: "k"}, need{write, "orders"})
-		move("the default exchange", native.Move{Target: native.MoveToExchange, RoutingKey: "done"}, need{write, "amq.default"})
+		move("the default exchange", native.Move{Target: native.MoveToExchange, RoutingKey: "done"},
+			need{write, "amq.default"})
 		for _, key := range []string{"sent.1", "private.1"} {
 			move("the topic "+key, native.Move{Target: native.MoveToExchange, To: "events", RoutingKey: key},
 				need{write, "events"}).keys(write, key)
 		}
-		move("the first exchange", native.Move{Target: native.MoveToFirstExchange}, need{write, "events"}).keys(write, "private.1")
+		move("the first exchange", native.Move{Target: native.MoveToFirstExchange},
+			need{write, "events"}).keys(write, "private.1")
 		move("nowhere", native.Move{Target: native.MoveToNowhere})
 	}
 	return list
