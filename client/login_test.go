@@ -113,3 +113,15 @@ func TestOldServerIsNamedAsTheCause(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownListKindIsRecognised(t *testing.T) {
+	for text, want := range map[string]bool{
+		"there is no list of 'users'; there are vhosts, exchanges, queues, bindings, consumers, " +
+			"connections, policies, operator policies and limits": true,
+		"the page does not fit in a frame of 65536 bytes": false,
+	} {
+		if isUnknownKind(&Error{native.PreconditionFailed, "PRECONDITION_FAILED - " + text}) != want {
+			t.Errorf("%s: want %v", text, want)
+		}
+	}
+}

@@ -43,8 +43,16 @@ func listRecent[T any, P interface {
 	native.Row
 }](ctx context.Context, c *Connection, kind, filter string) ([]T, error) {
 	rows, err := list[T, P](ctx, c, kind, filter)
-	if errors.Is(err, ErrPreconditionFailed) && strings.Contains(err.Error(), "unknown list kind") {
+	if isUnknownKind(err) {
 		return nil, upgradeError("list " + kind)
 	}
 	return rows, err
+}
+
+// isUnknownKind reports whether err is an older server's rejection of a list kind. The wording
+// differs between releases, but always ends with the kinds that the server knows.
+func isUnknownKind(err error) bool {
+	refused, ok := errors.AsType[*Error](err)
+	return ok && refused.Code == native.PreconditionFailed &&
+		strings.HasSuffix(refused.Message, "operator policies and limits")
 }
