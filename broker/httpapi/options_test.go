@@ -13,7 +13,9 @@ func TestRemovalWithAnOptionRemovesNoMember(t *testing.T) {
 		status      int
 	}{
 		{"?dry_run=true", "", 400}, {"?dry_run=%zz", "", 400}, {"", `{"dry_run":true}`, 400}, {"", "dry_run=true", 400},
+		{"?force=true&dry_run=1", "", 400},
 		{"", "", 204}, {"", "{ }\n", 204},
+		{"?force=true", "", 204},
 	} {
 		removed := false
 		handler := New(Config{Remove: func(context.Context, string) error { removed = true; return nil }})

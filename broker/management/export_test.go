@@ -1,6 +1,9 @@
 package management
 
-import "net/http"
+import (
+	"net/http"
+	"net/http/httptest"
+)
 
 // DeletePatterns returns the path patterns of all endpoints that serve DELETE.
 func DeletePatterns() (patterns []string) {
@@ -18,4 +21,14 @@ func Routes() (list []string) {
 		list = append(list, r.method+" "+r.pattern)
 	}
 	return list
+}
+
+// RouteOf returns the element of Routes that serves a request, or "" if there is none.
+func RouteOf(method, path string) string {
+	c := call{api: &api{routes: routes()}, w: httptest.NewRecorder(), r: httptest.NewRequest(method, path, nil)}
+	r, err := c.route()
+	if err != nil {
+		return ""
+	}
+	return r.method + " " + r.pattern
 }

@@ -35,8 +35,14 @@ var (
 		nullable:  []string{"password", "password_hash", "hashing_algorithm", "limits"},
 		redundant: []string{"username"},
 	}
-	putPermissionOptions      = options{keys: []string{"configure", "write", "read"}, redundant: []string{"user", "username"}}
-	putTopicPermissionOptions = options{keys: []string{"exchange", "write", "read"}, redundant: []string{"user", "username"}}
+	putPermissionOptions = options{
+		keys:      []string{"configure", "write", "read"},
+		redundant: []string{"user", "username"},
+	}
+	putTopicPermissionOptions = options{
+		keys:      []string{"exchange", "write", "read"},
+		redundant: []string{"user", "username"},
+	}
 
 	deleteUserOptions       = options{redundant: []string{"username"}}
 	deleteUsersOptions      = options{keys: []string{"users"}}

@@ -18,8 +18,9 @@ func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
 func (c *call) vhostObject(v fsm.VhostInfo) object {
 	t := c.inspection.Totals(v)
 	return object{"name": v.Name, "description": "", "tags": []string{}, "default_queue_type": "classic", "tracing": false,
-		"metadata": object{"description": "", "tags": []string{}}, "messages": t.Messages, "messages_ready": t.Messages - t.Unacked,
-		"messages_unacknowledged": t.Unacked, "messages_delayed": t.Delayed, "cluster_state": object{c.nodeName(): "running"}}
+		"metadata": object{"description": "", "tags": []string{}}, "messages": t.Messages,
+		"messages_ready": t.Messages - t.Unacked, "messages_unacknowledged": t.Unacked,
+		"messages_delayed": t.Delayed, "cluster_state": object{c.nodeName(): "running"}}
 }
 
 func (c *call) vhosts() error {
