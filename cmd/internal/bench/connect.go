@@ -106,6 +106,7 @@ type connectRun struct {
 	mu       sync.Mutex // guards the fields below
 	opened   *hdrhistogram.Histogram
 	retries  int
+	refusals int // retries whose error wraps errRefused
 	firstErr error
 }
 
@@ -136,15 +137,18 @@ func (s *connectRun) succeeded(took time.Duration) {
 	_ = s.opened.RecordValue(min(took.Microseconds(), s.opened.HighestTrackableValue()))
 }
 
-// failed records a failed attempt. A refusal ends the run only if no client has connected, because
-// amqp091-go also reports a connection that is dropped during the login as a wrong password.
+// failed records a failed attempt. Refusals end the run only after two for each client and no
+// success, because amqp091-go reports any failure during the login as a wrong password.
 func (s *connectRun) failed(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.retries++; s.firstErr == nil {
 		s.firstErr = err
 	}
-	if errors.Is(err, errRefused) && s.opened.TotalCount() == 0 {
+	if !errors.Is(err, errRefused) {
+		return
+	}
+	if s.refusals++; s.refusals >= 2*s.o.Clients && s.opened.TotalCount() == 0 {
 		s.abort(err)
 	}
 }

@@ -58,13 +58,13 @@ func TestConnectMeasuresTheSlowestClient(t *testing.T) {
 	})
 }
 
-func TestConnectRetriesOnTheNextNodeOnceALoginHasWorked(t *testing.T) {
+func TestConnectRetriesARefusalOnTheNextNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, err := connectTo(t, &fakeConnector{attempt: func(node int) error {
 			if node%3 != 0 {
+				time.Sleep(time.Second)
 				return nil
 			}
-			time.Sleep(time.Second)
 			return fmt.Errorf("%w: dropped", errRefused)
 		}})
 		if err != nil || r.Retries != testClients/3 || !strings.Contains(r.FirstError, "dropped") {
@@ -73,11 +73,11 @@ func TestConnectRetriesOnTheNextNodeOnceALoginHasWorked(t *testing.T) {
 	})
 }
 
-func TestConnectFailsAtOnceIfTheLoginIsWrong(t *testing.T) {
+func TestConnectFailsQuicklyIfTheLoginIsWrong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		_, err := connectTo(t, &fakeConnector{attempt: func(int) error { return errRefused }})
-		if !errors.Is(err, errRefused) || time.Since(began) > 0 {
+		if !errors.Is(err, errRefused) || time.Since(began) > retryPause {
 			t.Errorf("got %v after %v", err, time.Since(began))
 		}
 	})
