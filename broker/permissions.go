@@ -106,6 +106,15 @@ func (s *Session) PermitPublish(m *Publication) error {
 	return nil
 }
 
+// permitUpload checks a part of a large body, whose exchange is not known yet.
+func (s *Session) permitUpload() error {
+	if s.access().Writes {
+		return nil
+	}
+	return errorf(fsm.AccessRefused, "ACCESS_REFUSED - user '%s' has no write permission in vhost '%s'",
+		s.Client.User, s.Vhost.Name)
+}
+
 // permitQueueDeclaration also checks the dead-letter exchange, to which the queue will publish.
 func (s *Session) permitQueueDeclaration(q *Queue) error {
 	if err := s.permitQueue(auth.Configure, q.Name); err != nil {

@@ -87,6 +87,9 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 // BodyPart submits one part of a large body and passes the result to done.
 func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte,
 	token uint64, done Completer) error {
+	if err := s.permitUpload(); err != nil {
+		return err
+	}
 	if err := s.waitForFlow(ctx); err != nil {
 		return err
 	}

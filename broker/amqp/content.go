@@ -113,8 +113,16 @@ func (c *channel) sendPart() error {
 		}
 		m.retained = append(m.retained, part...)
 	}
+	target := broker.Publication{Exchange: m.exchange, RoutingKey: m.key}
 	send := func() error {
-		return n.session.BodyPart(c.publishing, upload, offset, total, part, 0, partCompleter{c})
+		err := n.session.PermitPublish(&target) // before the body reaches the log
+		if err == nil {
+			err = n.session.BodyPart(c.publishing, upload, offset, total, part, 0, partCompleter{c})
+		}
+		if err != nil && broker.AsError(err).Code == fsm.AccessRefused {
+			return exceptionOf(err, amqp091.BasicPublishID)
+		}
+		return err
 	}
 	n.flush()
 	if n.server.broker.Blocked() {

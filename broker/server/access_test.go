@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/clustertest"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // accessLog collects a node's log.
@@ -240,6 +241,31 @@ func TestAuditLogNamesActionsButNoSecrets(t *testing.T) {
 		}
 		if strings.Contains(log, "-secret") || strings.Contains(log, "argon2") {
 			t.Errorf("the log contains a secret:\n%s", log)
+		}
+	})
+}
+
+// Uploads share one budget over the whole cluster, and are written to the log.
+func TestUserWithoutWritePermissionCannotUpload(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := newAccessNode(t).restart(withPassword)
+		for write, want := range map[string]bool{"": false, "^$": false, "^x$": true} {
+			n.as("root", "root-secret", func(ctx context.Context, c *client.Connection) error {
+				return errors.Join(c.PutUser(ctx, client.User{Name: "bob"}),
+					c.PutPermission(ctx, client.Permission{User: "bob", Configure: ".*", Write: write, Read: ".*"}))
+			})
+			id, failure := n.Broker().Authenticate(t.Context(), auth.Login{Method: auth.ByCertificate, User: "bob"})
+			if failure != nil {
+				t.Fatal(failure)
+			}
+			s, err := n.Broker().OperateAs(id, broker.Client{}, "/")
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = s.BodyPart(t.Context(), 1, 0, 2, []byte("a"), 0, broker.CompleterFunc(func(fsm.Result) {}))
+			if s.Close(); (err == nil) != want {
+				t.Errorf("write pattern %q: got error %v, want success = %v", write, err, want)
+			}
 		}
 	})
 }

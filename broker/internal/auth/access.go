@@ -34,6 +34,8 @@ type Access struct {
 	// Connects reports whether the user has a permission entry for the vhost. Without one, no
 	// permission is granted.
 	Connects bool
+	// Writes is false if the user evidently has no write permission on anything in the vhost.
+	Writes bool
 
 	vhost    string
 	patterns [3]matcher            // by Permission
@@ -52,15 +54,15 @@ func (p *Principal) Access(v fsm.VhostInfo) *Access {
 	switch d := p.directory; {
 	case d == nil || v.Number == 0:
 	case p.token != nil:
-		a.Connects = p.token.HasVhost(v.Name)
+		a.Connects, a.Writes = p.token.HasVhost(v.Name), p.token.AllowsAny(Write.String(), v.Name)
 	case p.unrestricted:
-		a.Connects, a.patterns = true, [3]matcher{matchAll, matchAll, matchAll}
+		a.Connects, a.Writes, a.patterns = true, true, [3]matcher{matchAll, matchAll, matchAll}
 	default:
 		entry, ok := d.state.Permission(v.Number, p.Name)
 		if !ok {
 			break
 		}
-		a.Connects = true
+		a.Connects, a.Writes = true, entry.Write != "" && entry.Write != matchEmpty
 		a.patterns = [3]matcher{d.patterns.get(entry.Configure), d.patterns.get(entry.Write), d.patterns.get(entry.Read)}
 		a.loadTopics(d.state.UserTopicPermissions(v.Number, p.Name))
 	}

@@ -10,6 +10,9 @@ import (
 // MatchAll is the pattern that grants a permission on everything.
 const MatchAll = ".*"
 
+// matchEmpty is the pattern that the empty one stands for.
+const matchEmpty = "^$"
+
 // maxPatternsCached bounds a patternCache.
 const maxPatternsCached = 4096
 
@@ -44,7 +47,7 @@ func (c *patternCache) get(text string) matcher {
 		if c.compiled == nil || len(c.compiled) >= maxPatternsCached {
 			c.compiled = map[string]*fsm.Pattern{}
 		}
-		pattern, _ = fsm.CompilePattern(cmp.Or(text, "^$"))
+		pattern, _ = fsm.CompilePattern(cmp.Or(text, matchEmpty))
 		c.compiled[text] = pattern
 	}
 	return matcher{pattern: pattern}

@@ -29,6 +29,13 @@ func (t *Token) HasVhost(vhost string) bool {
 	return slices.ContainsFunc(t.grants, func(g grant) bool { return g.vhost.match(vhost, vhost) })
 }
 
+// AllowsAny reports whether the token has a permission on anything in a vhost.
+func (t *Token) AllowsAny(permission, vhost string) bool {
+	return slices.ContainsFunc(t.grants, func(g grant) bool {
+		return g.permission == permission && g.vhost.match(vhost, vhost)
+	})
+}
+
 // Allows reports whether the token has a permission (configure, write or read) on a queue or
 // exchange. The routing key of a scope is ignored.
 func (t *Token) Allows(permission, vhost, resource string) bool {
