@@ -70,12 +70,20 @@ func summarize(d []time.Duration) string {
 	return fmt.Sprintf("%d / %d / %d ms (min, median, max)", d[0].Milliseconds(), d[len(d)/2].Milliseconds(), d[len(d)-1].Milliseconds())
 }
 
+// openAMQP makes one attempt to connect to a node.
+func (c *cluster) openAMQP(n *node, config amqp.Config) (*amqp.Connection, error) {
+	address := n.addr.amqp
+	if c.access.TLS != nil {
+		address, config.TLSClientConfig = n.addr.amqps, c.access.TLS.Clone() // the library modifies it
+	}
+	return amqp.DialConfig(c.access.AMQPURL(address), config)
+}
+
 // dialAMQP tries the nodes in turn, starting at the given index, until one accepts the connection.
 // It returns nil if ctx is done first.
 func (c *cluster) dialAMQP(ctx context.Context, node int) (*amqp.Connection, *amqp.Channel) {
 	for try := 0; ctx.Err() == nil; try++ {
-		url := "amqp://guest:guest@" + c.nodes[(node+try)%len(c.nodes)].addr.amqp + "/"
-		conn, err := amqp.DialConfig(url, amqp.Config{Dial: amqp.DefaultDial(5 * time.Second)})
+		conn, err := c.openAMQP(c.nodes[(node+try)%len(c.nodes)], amqp.Config{Dial: amqp.DefaultDial(5 * time.Second)})
 		if err == nil {
 			ch, err := conn.Channel()
 			if err == nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -66,6 +67,15 @@ type cluster struct {
 	t     *testing.T
 	nodes []*node
 	log   *os.File // log of the clients
+
+	access localcluster.Access // how clients connect
+}
+
+// As returns the same cluster for clients that connect in another way.
+func (c *cluster) As(access localcluster.Access) *cluster {
+	other := *c
+	other.access = access
+	return &other
 }
 
 // newCluster prepares nodes n1, n2 and so on without starting them. Each node gets args as extra
@@ -223,7 +233,7 @@ func (c *cluster) Dial(options ...client.Option) *client.Connection {
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	log := slog.New(slog.NewTextHandler(c.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	conn, err := client.Dial(ctx, c.Servers(), append(options, client.WithLogger(log))...)
+	conn, err := client.Dial(ctx, c.Servers(), append(append(c.access.Options(), options...), client.WithLogger(log))...)
 	if err != nil {
 		c.t.Fatalf("dial: %v", err)
 	}

@@ -4,10 +4,12 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -40,7 +42,10 @@ type node struct {
 	addr addresses
 	join []string // gossip addresses
 
-	binary string // "" means the binary under test
+	binary string      // "" means the binary under test
+	listen *addresses  // if set, the node listens here and advertises addr
+	tlsDir string      // value of --tls-dir, if any
+	https  *tls.Config // if set, the test's HTTP requests use TLS
 
 	cmd  *exec.Cmd
 	done chan struct{} // closed when the process has exited
@@ -48,16 +53,16 @@ type node struct {
 	logs string        // path of the log file
 }
 
-// addresses holds a node's listen addresses.
-type addresses struct{ native, amqp, http, raft, gossip string }
+// addresses holds a node's addresses. The node uses amqps only if it has a certificate.
+type addresses struct{ native, amqp, amqps, http, raft, gossip string }
 
 func freshAddresses(t *testing.T) addresses {
 	t.Helper()
-	a, err := loopback.Addresses(5)
+	a, err := loopback.Addresses(6)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return addresses{a[0], a[1], a[2], a[3], a[4]}
+	return addresses{a[0], a[1], a[2], a[3], a[4], a[5]}
 }
 
 // Start starts the process without waiting for it; see Ready.
@@ -72,9 +77,16 @@ func (n *node) Start() {
 	}
 	defer log.Close()
 	fmt.Fprintf(log, "--- %s starts at %s\n", n.id, time.Now().Format("15:04:05.000"))
-	a := n.addr
+	a := *cmp.Or(n.listen, &n.addr)
 	args := append([]string{"serve", "--node-id", n.id, "--data-dir", n.dir, "--native-addr", a.native, "--amqp-addr", a.amqp,
 		"--http-addr", a.http, "--raft-addr", a.raft, "--gossip-addr", a.gossip}, n.args...)
+	if n.listen != nil {
+		args = append(args, "--advertise-native", n.addr.native, "--advertise-amqp", n.addr.amqp,
+			"--advertise-http", n.addr.http, "--advertise-raft", n.addr.raft, "--advertise-gossip", n.addr.gossip)
+	}
+	if n.tlsDir != "" {
+		args = append(args, "--tls-dir", n.tlsDir, "--amqps-addr", a.amqps)
+	}
 	if len(n.join) > 0 {
 		args = append(args, "--join", strings.Join(n.join, ","))
 	}
@@ -214,8 +226,16 @@ func (n *node) bytesUnder(subdir string) (total int64) {
 
 var httpClient = &http.Client{Timeout: minTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 
-func (n *node) get(path string) ([]byte, error) {
-	r, err := httpClient.Get("http://" + n.addr.http + path)
+func (n *node) get(path string) ([]byte, error) { return n.getAs(nil, path) }
+
+// getAs sends a GET request with a login, or without one if user is nil.
+func (n *node) getAs(user *url.Userinfo, path string) ([]byte, error) {
+	web, base := *httpClient, url.URL{Scheme: "http", User: user, Host: n.addr.http}
+	if n.https != nil {
+		base.Scheme = "https"
+		web.Transport = &http.Transport{DisableKeepAlives: true, TLSClientConfig: n.https}
+	}
+	r, err := web.Get(base.String() + path)
 	if err != nil {
 		return nil, err
 	}
@@ -292,4 +312,15 @@ lines:
 		return true
 	}
 	return false
+}
+
+// AwaitLog waits until Logged reports a line with all the words.
+func (n *node) AwaitLog(words ...string) {
+	n.t.Helper()
+	await(n.t, minTimeout, "a log line of "+n.id, func() error {
+		if !n.Logged(words...) {
+			return fmt.Errorf("no line has %q", words)
+		}
+		return nil
+	})
 }

@@ -30,11 +30,11 @@ type upgrade struct {
 	counter *counter
 }
 
-func startReleased(t *testing.T) *upgrade {
+func startReleased(t *testing.T, flags ...string) *upgrade {
 	if *released == "" {
 		t.Skip("needs -released; .ci/upgrade builds that binary from git and runs this test")
 	}
-	c := newCluster(t, 3, "--snapshot-log-bytes", "1MiB", "--segment-size", "1MiB")
+	c := newCluster(t, 3, append(flags, "--snapshot-log-bytes", "1MiB", "--segment-size", "1MiB")...)
 	for _, n := range c.nodes {
 		n.binary = *released
 	}
@@ -110,30 +110,7 @@ func (u *upgrade) restartFromSnapshot(n *node, binary string) {
 	u.t.Helper()
 	u.leaveBehind(n)
 	u.restart(n, binary, "--log-level", "debug")
-	u.awaitLog(n, "installed remote snapshot")
-}
-
-func (u *upgrade) awaitLog(n *node, words ...string) {
-	u.t.Helper()
-	await(u.t, minTimeout, "a log line of "+n.id, func() error {
-		if !n.Logged(words...) {
-			return fmt.Errorf("no line has %q", words)
-		}
-		return nil
-	})
-}
-
-func (u *upgrade) awaitLevel(want uint16) {
-	u.t.Helper()
-	for _, n := range u.running() {
-		n.wait(minTimeout, "the feature level", func() error {
-			s, err := n.Status()
-			if err == nil && s.FeatureLevel != want {
-				err = fmt.Errorf("got level %d, want %d", s.FeatureLevel, want)
-			}
-			return err
-		})
-	}
+	n.AwaitLog("installed remote snapshot")
 }
 
 // awaitStatus waits until `cluster status` of the given binary prints want.
@@ -217,7 +194,7 @@ func TestUpgradedClusterRefusesTheOldRelease(t *testing.T) {
 	before := n.checksums()
 	n.binary = *released
 	n.Start()
-	u.awaitLog(n, "its format is version 3, this release reads version 2")
+	n.AwaitLog("its format is version 3, this release reads version 2")
 	<-n.done
 	n.Kill()
 	if after := n.checksums(); len(before) == 0 || !maps.Equal(before, after) {
