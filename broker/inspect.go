@@ -9,7 +9,8 @@ import (
 )
 
 // The Session methods that list objects return them sorted, restricted to names that contain the
-// filter and that the user may see. They first wait until the state reflects everything confirmed to any client.
+// filter and that the user may see. They first wait until the state reflects everything
+// confirmed to any client.
 
 // Vhosts lists the vhosts whose name contains filter.
 func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, error) {

@@ -241,7 +241,6 @@ func TestCertificateLoginThroughEveryNode(t *testing.T) {
 		admin := route{t: t, dial: leader.client.Dial, tls: ca.Client()}
 		c, err := admin.native(leader.NativeAddr())
 		succeed(t, err)
-		time.Sleep(time.Minute) // for the feature level of users
 		succeed(t, c.PutUser(t.Context(), client.User{Name: "alice"}))
 		succeed(t, c.PutPermission(t.Context(),
 			client.Permission{Vhost: "/", User: "alice", Configure: ".*", Write: ".*", Read: ".*"}))

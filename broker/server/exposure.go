@@ -118,10 +118,10 @@ func logExposure(ctx context.Context, log *slog.Logger, known func() bool, expos
 		switch now := exposure(); now {
 		case logged:
 		case "":
-			log.Info("no port is open to other hosts without a login any more")
+			log.Info("no port is unprotected any more")
 			logged = now
 		default:
-			log.Warn("ports are open to other hosts without a login", "details", now)
+			log.Warn("ports are open to other hosts without protection", "details", now)
 			logged = now
 		}
 	}

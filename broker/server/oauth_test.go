@@ -73,7 +73,7 @@ func (c *tokenCluster) start(settings server.OAuth) {
 		nodes = append(nodes, s)
 	}
 	for c.follower == nil {
-		time.Sleep(time.Second)
+		<-time.After(time.Second) // in virtual time
 		for i, s := range nodes {
 			if s.Broker().Where().Serving {
 				c.follower = nodes[(i+1)%len(nodes)]
@@ -254,7 +254,7 @@ func TestUpdateSecretReplacesExpiryAndPermissions(t *testing.T) {
 		if tag := <-cancelled; tag != "reader" {
 			t.Errorf("got the cancellation of %q", tag)
 		}
-		time.Sleep(time.Until(first) + 5*time.Second)
+		<-time.After(time.Until(first) + 5*time.Second) // in virtual time
 		expectCode(t, declareWith(conn, "new"), 0)
 		expectCode(t, declareWith(conn, "old"), amqp.AccessRefused)
 		expectCode(t, publishWith(conn, "amq.direct", "", ""), amqp.AccessRefused)

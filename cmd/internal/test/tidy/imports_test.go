@@ -16,6 +16,9 @@ const (
 	sys     = "golang.org/x/sys/..."
 	text    = "golang.org/x/text/..."
 	vfs     = "fsm/store/vfs"
+	auth    = "broker/internal/auth"
+	netio   = "broker/internal/netio"
+	jose    = "github.com/go-jose/go-jose/v4"
 )
 
 // allowedImports lists what each package may import besides the standard library. Warren's paths
@@ -29,6 +32,7 @@ var allowedImports = map[string][]string{
 	"fsm/internal/cowlist":  {},
 	"fsm/internal/digest":   {xxhash},
 	"fsm/internal/msgstore": {"fsm/internal/digest", "fsm/store", vfs},
+	"fsm/internal/pattern":  {},
 	"fsm/internal/table":    {},
 	"fsm/internal/wire":     {},
 	"fsm/store":             {vfs},
@@ -38,10 +42,11 @@ var allowedImports = map[string][]string{
 	"cluster":                     {"cluster/internal/...", "cluster/ratelog", "cluster/watchdog", vfs, raft, msgpack},
 	"cluster/clustertest":         {"cluster"},
 	"cluster/connlimit":           {},
+	"cluster/internal/certtest":   {},
 	"cluster/internal/logadapter": {hclog},
 	"cluster/internal/peer":       {vfs, msgpack},
 	"cluster/internal/gossip": {
-		"cluster/internal/logadapter", "cluster/internal/peer", "cluster/ratelog",
+		"cluster/connlimit", "cluster/internal/peer", "cluster/ratelog",
 		"github.com/hashicorp/memberlist",
 	},
 	"cluster/internal/storage": {
@@ -70,18 +75,32 @@ var allowedImports = map[string][]string{
 	"broker/internal/repair":   {"cluster", "fsm"},
 	"broker/internal/sweep":    {"broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
 
-	"broker/amqp":       {"broker", "broker/internal/netio", "cluster/ratelog", "fsm", "protocol/amqp091"},
-	"broker/native":     {"broker", "broker/internal/netio", "cluster/ratelog", "fsm", "protocol/native"},
-	"broker/management": {"broker", "fsm", "protocol/...", text},
-	"broker/relay":      {"broker", "cluster", "cluster/ratelog", "protocol/amqp091"},
+	auth:                        {auth + "/oauth", auth + "/password", auth + "/throttle", "cluster/ratelog", "fsm"},
+	auth + "/httpauth":          {auth},
+	auth + "/oauth":             {"cluster/ratelog", "github.com/coreos/go-oidc/v3/oidc", jose},
+	auth + "/password":          {"golang.org/x/crypto/argon2"},
+	auth + "/throttle":          {},
+	"broker/internal/listener":  {netio, "broker/internal/tlsconfig", "cluster/ratelog", "github.com/pires/go-proxyproto"},
+	"broker/internal/refusal":   {netio, "protocol/..."},
+	"broker/internal/tlsconfig": {},
+
+	"broker/amqp":       {"broker", auth, netio, "cluster/ratelog", "fsm", "protocol/amqp091"},
+	"broker/native":     {"broker", auth, netio, "cluster/ratelog", "fsm", "protocol/native"},
+	"broker/management": {"broker", auth, auth + "/httpauth", auth + "/password", "fsm", "protocol/...", text},
+	"broker/relay":      {"broker", netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
-		"broker", "cluster", "cluster/connlimit", "fsm", "protocol/native",
+		"broker", auth, auth + "/httpauth", "cluster", "cluster/connlimit", "fsm", "protocol/native",
 		"github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
-		"cluster", "fsm", vfs,
+		auth + "/oauth", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
+		"cluster", "fsm", "protocol/...", vfs,
 	},
+
+	auth + "/oauth/oauthtest":           {jose},
+	"broker/internal/tlsconfig/tlstest": {"broker/internal/tlsconfig"},
+	"broker/internal/webtest":           {"broker", "broker/server", "cluster", "cluster/clustertest", vfs},
 
 	"broker/amqp/amqptest": {"protocol/amqp091"},
 	"broker/brokertest":    {"broker/server", "cluster"},
@@ -89,13 +108,13 @@ var allowedImports = map[string][]string{
 	"broker/history":       {},
 	"broker/simulation": {
 		"broker", "broker/history", "broker/server", "client", "cluster", "cluster/stablestore",
-		"fsm/store", vfs,
+		"fsm", "fsm/store", vfs,
 	},
 
 	"client": {"protocol/native"},
 
 	"cmd/warren":       {"cmd/internal/cli"},
-	"cmd/internal/cli": {"broker/server", "client", "cmd/internal/...", "protocol/native", kong, text},
+	"cmd/internal/cli": {"broker/server", "client", "cmd/internal/...", "protocol/native", kong, text, "golang.org/x/term"},
 	"cmd/internal/config": {
 		"broker/server", "cluster", "cmd/internal/units", kong, sys, text,
 		"github.com/BurntSushi/toml", "github.com/agnivade/levenshtein", "go.yaml.in/yaml/v3",
@@ -116,7 +135,8 @@ var allowedImports = map[string][]string{
 	"cmd/internal/chaos/network":    {"cluster", "cluster/loopback", sys},
 	"cmd/internal/demo":             {"client", "cmd/internal/bench", "cmd/internal/localcluster"},
 	"cmd/internal/ledger":           {},
-	"cmd/internal/localcluster":     {"client", "cluster/loopback", "protocol/native"},
+	"cmd/internal/localcluster":     {"client", "cluster/loopback", "cmd/internal/pki", "protocol/native"},
+	"cmd/internal/pki":              {},
 	"cmd/internal/units":            {"github.com/dustin/go-humanize", "github.com/xhit/go-str2duration/v2"},
 }
 
