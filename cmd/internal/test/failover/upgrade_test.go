@@ -194,7 +194,8 @@ func TestUpgradedClusterRefusesTheOldRelease(t *testing.T) {
 	before := n.checksums()
 	n.binary = *released
 	n.Start()
-	n.AwaitLog("its format is version 3, this release reads version 2")
+	// The version is that of the newest snapshot, which may precede the last rise of the level.
+	n.AwaitLog("its format is version", "this release reads version 2")
 	<-n.done
 	n.Kill()
 	if after := n.checksums(); len(before) == 0 || !maps.Equal(before, after) {
