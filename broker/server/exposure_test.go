@@ -76,6 +76,7 @@ func TestExposureIsInEveryNodesStatus(t *testing.T) {
 		network, gossip := clustertest.NewNetwork(), clustertest.NewDirectory()
 		network.Delay(time.Millisecond)
 		ctx, stop := context.WithCancel(context.Background())
+		defer stop()
 		stopped := make(chan error)
 		var last *Server
 		for _, name := range []string{"n1", "n2", "n3"} {

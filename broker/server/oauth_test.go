@@ -56,6 +56,7 @@ func (c *tokenCluster) start(settings server.OAuth) {
 	network.Delay(time.Millisecond)
 	c.host = network.Machine("client")
 	ctx, cancel := context.WithCancel(context.Background())
+	c.t.Cleanup(cancel)
 	var nodes []*server.Server
 	var work sync.WaitGroup
 	for _, name := range []string{"n1", "n2", "n3"} {

@@ -192,7 +192,7 @@ func TestCachedTokenExpires(t *testing.T) {
 		raw := s.TokenUntil(time.Now().Add(time.Minute), "bob")
 		time.Sleep(time.Until(expect(t, s.v, raw, nil).Expires) - 1)
 		expect(t, s.v, raw, nil)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		expect(t, s.v, raw, ErrExpired)
 	})
 }
