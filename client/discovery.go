@@ -15,6 +15,7 @@ import (
 func (c *Connection) findLeader(ctx context.Context, last string) (*link, error) {
 	start, wait := time.Now(), c.o.backoffMin
 	var previous failedProbes
+	var grace tokenGrace
 	for logged := false; ; {
 		l, failed := c.probeServers(ctx, max(minProbeWait, time.Since(start)/probeWaitDivisor))
 		if l != nil {
@@ -22,8 +23,13 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 		}
 		failed.keepRefusals(previous)
 		previous = failed
-		if err := c.finalError(failed, last); err != nil {
-			return nil, err
+		final := c.finalError(failed, last)
+		var minPause time.Duration
+		if c.o.login.token != nil && last != "" {
+			minPause, final = grace.review(failed, final)
+		}
+		if final != nil {
+			return nil, final
 		}
 		err := failed.cause()
 		if !logged && (has[*Error](err) || has[*mismatchError](err) || errors.Is(err, errNoToken)) {
@@ -44,7 +50,7 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 		}
 		pause += time.Duration(float64(pause) * c.o.jitter * (2*mathrand.Float64() - 1))
 		select {
-		case <-time.After(pause):
+		case <-time.After(max(pause, minPause)):
 		case <-ctx.Done():
 			return nil, c.noLeaderError(ctx)
 		}

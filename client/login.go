@@ -35,13 +35,49 @@ func WithExternalAuth() Option {
 // client tries again.
 //
 // The broker disconnects a client whose token has expired, and the client reconnects with a new
-// one. To avoid that interruption, call [Connection.UpdateSecret] in time.
+// one. If that is refused, the client keeps trying for a minute, at most once a second, before the
+// connection ends. To avoid the interruption, call [Connection.UpdateSecret] in time.
 func WithToken(token func(ctx context.Context) (string, error)) Option {
 	return func(o *options) { o.login = login{mechanism: "PLAIN", token: token} }
 }
 
 // tokenTimeout limits one call of the function given to WithToken.
 const tokenTimeout = 30 * time.Second
+
+const (
+	// tokenGracePeriod is how long a reconnection continues while its tokens are refused.
+	tokenGracePeriod = time.Minute
+
+	// refusedTokenPause is the shortest pause after a refused token. A node's budget for failed
+	// logins refills at this rate, so one client does not exhaust it.
+	refusedTokenPause = time.Second
+)
+
+// tokenGrace gives a token source time to replace a refused token during one reconnection.
+type tokenGrace struct {
+	since time.Time // start of the current series of refusals; zero if there is none
+}
+
+// review takes a round's failures and the error with which they would end the connection, if any.
+// It returns the shortest pause before the next round, or the error if it stands.
+func (g *tokenGrace) review(failed failedProbes, final error) (time.Duration, error) {
+	switch cause := failed.cause(); {
+	case errors.Is(final, ErrAccessRefused):
+		if g.since.IsZero() {
+			g.since = time.Now()
+		}
+		if time.Since(g.since) < tokenGracePeriod {
+			return refusedTokenPause, nil
+		}
+	case final == nil:
+		if _, accepted := failed.followers(); !accepted &&
+			(errors.Is(cause, ErrAccessRefused) || errors.Is(cause, ErrOverloaded)) {
+			return refusedTokenPause, nil
+		}
+		g.since = time.Time{}
+	}
+	return 0, final
+}
 
 // errNoToken marks a failure of the function given to WithToken.
 var errNoToken = errors.New("cannot get a token")
