@@ -85,11 +85,13 @@ func Main(args []string, std Streams) (status int) {
 	}
 	command, err := parser.Parse(args)
 	if err != nil {
-		fmt.Fprintf(std.Err, "warren: %s (see %s --help)\n", oneLine(err), parsedCommand(err))
+		status = 2
+		help := parsedCommand(err)
 		if args[0] == "serve" {
-			return exitConfig
+			status, err = exitConfig, config.WithoutPassword(err, args[1:])
 		}
-		return 2
+		fmt.Fprintf(std.Err, "warren: %s (see %s --help)\n", oneLine(err), help)
+		return status
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

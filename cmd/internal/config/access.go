@@ -1,6 +1,9 @@
 package config
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/server"
@@ -33,6 +36,10 @@ func (s *Serve) checkAccess(c *check) {
 	if s.DefaultPassword != guestPassword {
 		c.add("default-password-file", "cannot be combined with --default-password; remove one of them")
 	} else if s.filePassword, err = ReadSecret(s.DefaultPasswordFile); err != nil {
+		// The path is left out because it may be the password itself.
+		if failed, ok := errors.AsType[*fs.PathError](err); ok {
+			err = fmt.Errorf("cannot read the file: %w; give the path of a file that holds the password", failed.Err)
+		}
 		c.add("default-password-file", "%v", err)
 	}
 }

@@ -40,6 +40,9 @@ func UnknownVariables(ctx *kong.Context, environ []string) (unknown []UnknownVar
 		if !strings.HasPrefix(upper, "WARREN_") || slices.Contains(known, name) || serviceLink.MatchString(entry) {
 			continue
 		}
+		if plain := plainName.FindString(name); plain != name {
+			name, upper = plain+"...", strings.ToUpper(plain) // the rest may be a value
+		}
 		v, best := UnknownVariable{Name: name}, maxTypos+1
 		for _, f := range ctx.Flags() {
 			for _, candidate := range f.Envs {

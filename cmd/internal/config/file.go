@@ -28,6 +28,9 @@ func (s *Serve) BeforeResolve(ctx *kong.Context) error {
 	}
 	flags := map[string]*kong.Flag{}
 	for _, f := range ctx.Flags() {
+		if swallowsPassword(f, fmt.Sprint(ctx.FlagValue(f))) {
+			return fmt.Errorf("--%s %w", f.Name, errStrayPassword)
+		}
 		flags[f.Name] = f
 	}
 	path, _ := ctx.FlagValue(flags["config"]).(string)
@@ -90,6 +93,8 @@ func readFile(path string) (document, error) {
 // command line.
 func asText(v fileValue, f *kong.Flag) (string, error) {
 	switch {
+	case swallowsPassword(f, v.text+strings.Join(v.items, ",")):
+		return "", errStrayPassword
 	case v.kind == null:
 		return "", errors.New("has no value; if there is text after the colon, put it in quotes")
 	case v.kind == list && f.IsSlice():
@@ -114,6 +119,9 @@ type fileValues map[string]string
 // add records the value of a key, which may be in any letter case and have underscores for dashes.
 func (v fileValues) add(flags map[string]*kong.Flag, key string, value fileValue) error {
 	f := flags[strings.ReplaceAll(strings.ToLower(key), "_", "-")]
+	if f == nil && !isQuotable(key, value) {
+		return errorAt(value.line, "unknown setting (not shown, as it may hold a password); check its name, and put text in quotes")
+	}
 	if f == nil {
 		return fmt.Errorf("unknown setting %q", key)
 	}

@@ -25,6 +25,7 @@ type fileValue struct {
 	kind  valueKind
 	text  string   // for a scalar or a reformatted number
 	items []string // for a list
+	line  int      // 0 if unknown
 }
 
 type valueKind int
@@ -55,11 +56,13 @@ func parseYAML(source []byte) (document, error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(source))
 	var first map[string]yaml.Node
 	if err := decoder.Decode(&first); err != nil && !errors.Is(err, io.EOF) {
-		return document{}, err
+		return document{}, yamlError(err, source)
 	}
 	d := document{values: map[string]fileValue{}}
 	for key, node := range first {
-		d.values[key] = yamlValue(&node)
+		v := yamlValue(&node)
+		v.line = node.Line
+		d.values[key] = v
 	}
 	for number := 2; ; number++ {
 		var ignored map[string]yaml.Node
@@ -67,11 +70,16 @@ func parseYAML(source []byte) (document, error) {
 		case errors.Is(err, io.EOF):
 			return d, nil
 		case err != nil:
-			d.warnings = append(d.warnings, fmt.Sprintf("everything from YAML document %d on is ignored: %v", number, err))
+			d.warnings = append(d.warnings, fmt.Sprintf("everything from YAML document %d on is ignored: %v",
+				number, yamlError(err, source)))
 			return d, nil
 		case len(ignored) > 0:
+			keys := slices.DeleteFunc(slices.Sorted(maps.Keys(ignored)), func(key string) bool {
+				node := ignored[key]
+				return !isQuotable(key, yamlValue(&node))
+			})
 			d.warnings = append(d.warnings, fmt.Sprintf("YAML document %d is ignored; remove the --- before it to apply %v",
-				number, slices.Sorted(maps.Keys(ignored))))
+				number, keys))
 		}
 	}
 }
@@ -102,7 +110,7 @@ func yamlScalar(node *yaml.Node) fileValue {
 func parseTOML(source []byte) (document, error) {
 	var table map[string]any
 	if err := toml.Unmarshal(source, &table); err != nil {
-		return document{}, err
+		return document{}, tomlError(err)
 	}
 	// The decoder does not keep the spelling of numbers, so it is looked up in the source.
 	spelling := map[string]string{}

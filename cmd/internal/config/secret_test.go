@@ -47,7 +47,7 @@ func TestAccessSettings(t *testing.T) {
 	for flag, bad := range map[string]Serve{
 		"anonymous":       {Access: Access{Anonymous: "false", StatusAccess: "open"}},
 		"status-access":   {Access: Access{StatusAccess: "closed"}},
-		"missing":         {DefaultPassword: guestPassword, Access: Access{DefaultPasswordFile: file + "missing", StatusAccess: "open"}},
+		"cannot read":     {DefaultPassword: guestPassword, Access: Access{DefaultPasswordFile: file + "missing", StatusAccess: "open"}},
 		"cannot be combi": {DefaultPassword: "other", Access: Access{DefaultPasswordFile: file, StatusAccess: "open"}},
 	} {
 		var c check
