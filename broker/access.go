@@ -58,6 +58,28 @@ func (s *Session) vhostRefusal() string {
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s'", s.Vhost.Name, s.Client.User)
 }
 
+// accessChanged refreshes the sessions of the named users, and those of anonymous clients if their
+// mode has changed. It delays the results of all clients, so it leaves other sessions alone.
+func (l *leadership) accessChanged(users []string) {
+	changed := make(map[string]bool, len(users)+1)
+	for _, name := range users {
+		changed[name] = true
+	}
+	mode := l.broker.users.Anonymous()
+	changed[""], l.anonymous = mode != l.anonymous, mode
+	var affected []*Session
+	l.mu.Lock()
+	for _, s := range l.sessions {
+		if changed[s.Client.User] {
+			affected = append(affected, s)
+		}
+	}
+	l.mu.Unlock()
+	for _, s := range affected {
+		s.refreshAccess()
+	}
+}
+
 // refreshAccess applies the user's current permissions. It cancels the consumers of queues that the
 // user may no longer read, and ends the session if the user may no longer have it.
 func (s *Session) refreshAccess() {

@@ -40,6 +40,8 @@ type leadership struct {
 	sessions    map[uint64]*Session             // by number; guarded by mu
 	lastSession uint64                          // the last session number; guarded by mu
 
+	anonymous string // the mode of anonymous access that accessChanged last saw
+
 	replies     replies
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
@@ -134,9 +136,7 @@ func (l *leadership) newSweeper() *sweep.Sweeper {
 // effect, before the client that set them is answered.
 func (l *leadership) beforeResults(a *fsm.Applied) {
 	if a.Access {
-		for _, s := range l.listSessions() {
-			s.refreshAccess()
-		}
+		l.accessChanged(a.Users)
 	}
 	if a.Resources {
 		l.updateRateLimits()

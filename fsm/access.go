@@ -93,7 +93,7 @@ func (s *state) setUser(info UserInfo) {
 	}
 	a.users[u.Name] = u
 	s.sum += u.digest()
-	s.entry.accessChanged = true
+	s.entry.userChanged(u.Name)
 }
 
 // removeUser removes a user and its permissions, but not its limits.
@@ -104,7 +104,7 @@ func (s *state) removeUser(u *user) {
 	}
 	delete(s.access.users, u.Name)
 	s.sum -= u.digest()
-	s.entry.accessChanged = true
+	s.entry.userChanged(u.Name)
 }
 
 func (s *state) setAdoption(name string, a Adoption) {
@@ -113,7 +113,7 @@ func (s *state) setAdoption(name string, a Adoption) {
 	}
 	s.access.adoptions[name] = a
 	s.sum += adoptionDigest(name, a)
-	s.entry.accessChanged = true
+	s.entry.userChanged(name)
 }
 
 func (a *accessState) permissionRows(topic bool) *cowlist.List[permission] {
@@ -155,7 +155,7 @@ func (s *state) setPermission(p *permission) {
 	}
 	p.row = s.access.permissionRows(p.topic).Add(p)
 	s.sum += p.digest()
-	s.entry.accessChanged = true
+	s.entry.userChanged(p.user)
 }
 
 func (s *state) removePermission(p *permission) {
@@ -173,7 +173,7 @@ func (s *state) removePermission(p *permission) {
 		moved.row = p.row
 	}
 	s.sum -= p.digest()
-	s.entry.accessChanged = true
+	s.entry.userChanged(p.user)
 }
 
 // The functions below remove permissions in map order. That order affects only the rows, which are

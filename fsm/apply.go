@@ -22,7 +22,15 @@ type applyContext struct {
 	overfull         bool
 	resourcesChanged bool
 	accessChanged    bool
+	users            []string
 	suspect          *Audit
+}
+
+// userChanged records that the named user or its permissions changed.
+func (e *applyContext) userChanged(name string) {
+	if e.accessChanged = true; len(e.users) == 0 || e.users[len(e.users)-1] != name {
+		e.users = append(e.users, name)
+	}
 }
 
 // apply applies one log entry and returns a result for each command, reusing buf if it is large

@@ -29,6 +29,7 @@ type Applied struct {
 	// Access is set if a user, a permission, an adoption or the AccessDefaults changed, or if a
 	// vhost was deleted.
 	Access bool
+	Users  []string // the users that such a change concerns, in no order and possibly repeated
 	// Suspect is set if the entry contained an Audit whose state hash differs from this node's.
 	Suspect *Audit
 	// Replaced is set if a restore or a repair replaced the whole state. Only Index and Term are
@@ -209,7 +210,8 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	e := &s.entry
 	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results,
 		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
-		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Suspect: e.suspect}
+		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,
+		Suspect: e.suspect}
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)

@@ -41,14 +41,27 @@ func (c *patternCache) get(text string) matcher {
 		return matchAll
 	}
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	pattern, ok := c.compiled[text]
+	c.mu.Unlock()
 	if !ok {
-		if c.compiled == nil || len(c.compiled) >= maxPatternsCached {
-			c.compiled = map[string]*fsm.Pattern{}
-		}
 		pattern, _ = fsm.CompilePattern(cmp.Or(text, matchEmpty))
-		c.compiled[text] = pattern
+		c.add(text, pattern)
 	}
 	return matcher{pattern: pattern}
+}
+
+// add stores a pattern. If the cache is full, an arbitrary one is evicted.
+func (c *patternCache) add(text string, pattern *fsm.Pattern) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.compiled == nil {
+		c.compiled = map[string]*fsm.Pattern{}
+	}
+	for other := range c.compiled {
+		if len(c.compiled) < maxPatternsCached {
+			break
+		}
+		delete(c.compiled, other)
+	}
+	c.compiled[text] = pattern
 }
