@@ -222,16 +222,17 @@ type ConsumerRow struct {
 }
 
 // Consumers lists the consumers in the session's vhost whose tag or queue name contains filter,
-// sorted by queue and tag. A row's Client is zero if the user may not see that connection.
+// sorted by queue and tag. A row does not identify a connection that the user may not see.
 func (s *Session) Consumers(filter string) []ConsumerRow {
 	viewer := s.access()
 	rows := s.leadership.consumers(func(other *Session, c *consumer) bool {
 		return other.Vhost.Number == s.Vhost.Number && viewer.Sees(c.Dispatcher.Queue().Name) &&
-			(contains(c.tag, filter) || contains(c.Dispatcher.Queue().Name, filter))
+			(contains(c.tag, filter) && viewer.SeesConnectionsOf(other.Client.User) ||
+				contains(c.Dispatcher.Queue().Name, filter))
 	})
 	for i := range rows {
 		if !viewer.SeesConnectionsOf(rows[i].Client.User) {
-			rows[i].Client = Client{}
+			rows[i].Client, rows[i].Session, rows[i].Channel, rows[i].Tag = Client{}, "", 0, ""
 		}
 	}
 	return rows

@@ -46,10 +46,11 @@ func (s MessageState) String() string {
 	return [...]string{"ready", "held", "dying", "deferred"}[s]
 }
 
-// Holder identifies the recipient of an unacknowledged message.
+// Holder identifies the recipient of an unacknowledged message. Only Since is set if the caller may
+// not see that connection.
 type Holder struct {
 	Connection  string // Session.Name of the connection
-	Client      Client // zero if the caller may not see that user's connections
+	Client      Client
 	Channel     uint32
 	ConsumerTag string // "" for a get
 	Since       int64  // time of delivery, in Unix milliseconds
@@ -126,7 +127,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	s.leadership.findHolders(info.Number, r.out.Messages)
 	for _, m := range r.out.Messages {
 		if m.Holder != nil && !s.access().SeesConnectionsOf(m.Holder.Client.User) {
-			m.Holder.Client = Client{}
+			*m.Holder = Holder{Since: m.Holder.Since}
 		}
 	}
 	return r.out, ctx.Err()

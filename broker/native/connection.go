@@ -195,6 +195,9 @@ func (n *connection) watch() {
 		var ended <-chan struct{}
 		if s != nil {
 			ended, opened = s.Ended(), nil
+		} else if _, err := n.server.broker.Principal(n.identity); err != nil {
+			n.out.Close() // the broker ends only sessions when their user loses access
+			return
 		} else if !where.Serving && where.Leader.Native != lastLeader {
 			lastLeader = where.Leader.Native
 			n.redirect(where)

@@ -12,7 +12,7 @@ import (
 // authenticate checks the login in h. If it fails, the result is the refusal to send.
 func (n *connection) authenticate(h *native.Hello) (code native.Code, text string) {
 	refused := "ACCESS_REFUSED - login was refused using authentication mechanism " + clip(h.Mechanism)
-	login := auth.Login{Peer: n.conn.RemoteAddr().String(), Protocol: "native"}
+	login := auth.Login{Method: auth.Malformed, Peer: n.conn.RemoteAddr().String(), Protocol: "native"}
 	switch h.Mechanism {
 	case "ANONYMOUS", "":
 		login.Method = auth.Anonymously
@@ -23,12 +23,9 @@ func (n *connection) authenticate(h *native.Hello) (code native.Code, text strin
 		}
 	case "PLAIN":
 		empty, rest, _ := strings.Cut(string(h.Response), "\x00")
-		var found bool
-		if login.User, login.Secret, found = strings.Cut(rest, "\x00"); empty != "" || !found {
-			return native.AccessRefused, refused
+		if user, secret, found := strings.Cut(rest, "\x00"); empty == "" && found {
+			login.Method, login.User, login.Secret = auth.ByPassword, user, secret
 		}
-	default:
-		return native.AccessRefused, refused
 	}
 	var err *auth.LoginError
 	switch n.identity, err = n.server.broker.Authenticate(n.context, login); {

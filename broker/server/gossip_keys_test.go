@@ -61,7 +61,8 @@ func TestUnusableGossipKeysKeepThePreviousOnes(t *testing.T) {
 		t.Fatal(err)
 	}
 	write("")
-	if !bytes.Equal(keys.current()[0], keyA) || !bytes.Equal(keys.current()[0], keyA) ||
+	keys.current() // a second read must not warn again
+	if !bytes.Equal(keys.current()[0], keyA) ||
 		strings.Count(log.String(), "level=WARN") != 1 {
 		t.Errorf("want the previous key and one warning, logged:\n%s", &log)
 	}

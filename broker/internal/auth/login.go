@@ -22,6 +22,7 @@ const (
 	ByToken                     // Secret is an OAuth 2 token
 	ByCertificate               // User comes from a verified client certificate; "" if there is none
 	Anonymously
+	Malformed // the mechanism is unknown or the credentials cannot be parsed; always refused
 )
 
 // Login is one attempt to log in.
@@ -101,12 +102,15 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 	}
 	var id *Identity
 	var err *LoginError
-	if l.Method == Anonymously {
+	switch l.Method {
+	case Anonymously:
 		id = &Identity{kind: anonymousClient, local: isLoopback(l.Peer)}
 		if refusal := a.directory.admitAnonymous(id.local); refusal != nil {
 			err = explain(Refused, refusal.Error())
 		}
-	} else {
+	case Malformed:
+		err = refuse("unsupported mechanism or malformed credentials")
+	default:
 		id, err = a.checkCredentials(ctx, l)
 	}
 	if err != nil {

@@ -73,6 +73,7 @@ func TestLoginOutcomes(t *testing.T) {
 		{Login{Method: ByCertificate, User: "bob", Peer: remote}, false},
 		{Login{Method: ByCertificate, User: Guest, Peer: remote}, false},
 		{Login{Method: ByCertificate, Peer: remote}, false},
+		{Login{Method: Malformed, User: "alice", Secret: "test12", Peer: remote}, false},
 		{Login{Method: ByToken, Secret: "a.b.c", Peer: remote}, false},
 	} {
 		if _, err := a.Authenticate(t.Context(), c.login); (err == nil) != c.ok {
@@ -126,25 +127,24 @@ func TestIdentityDoesNotOutliveItsUserOrPassword(t *testing.T) {
 
 func TestGuessingIsThrottledPerSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		state := new(oneUser)
-		state.create(1)
-		a := newTestAuthenticator(state, upToDate)
+		// The default user needs no slow hash, and may log in from any loopback address.
+		const first, other = "127.0.0.1:1000", "127.0.0.2:1000"
+		a := newTestAuthenticator(new(oneUser), upToDate)
 		try := func(secret, peer string) *LoginError {
-			_, err := a.Authenticate(t.Context(), Login{User: "alice", Secret: secret, Peer: peer})
+			_, err := a.Authenticate(t.Context(), Login{User: Guest, Secret: secret, Peer: peer})
 			return err
 		}
 		began := time.Now()
 		for i := range 80 {
-			try(fmt.Sprint("sequential", i), remote)
+			try(fmt.Sprint("sequential", i), first)
 		}
 		if took := time.Since(began); took < 55*time.Second {
 			t.Errorf("80 guesses took %v, want about a second for each after the first 20", took)
 		}
-		if err := try("test12", remote); err != nil {
+		if err := try(Guest, first); err != nil {
 			t.Errorf("a sequential guesser locked the user out: %v", err)
 		}
 
-		const other = "192.0.2.2:1000"
 		var checked atomic.Int64
 		var guessers sync.WaitGroup
 		for i := range 2000 {
@@ -158,7 +158,7 @@ func TestGuessingIsThrottledPerSource(t *testing.T) {
 		if n := checked.Load(); n > 1000 {
 			t.Errorf("%d of 2000 concurrent guesses were checked, want about 120", n)
 		}
-		if err := try("test12", "192.0.2.3:1000"); err != nil {
+		if err := try(Guest, "127.0.0.3:1000"); err != nil {
 			t.Errorf("a third source was affected: %v", err)
 		}
 	})

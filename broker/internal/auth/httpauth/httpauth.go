@@ -57,6 +57,7 @@ func Login(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
 	}
 	l, ok := credentials(r)
 	if !ok {
+		_, _ = authenticate(a, r, auth.Login{Method: auth.Malformed}) // logs the refusal
 		return nil, Unauthorized(loginFailed +
 			": the Authorization header must hold Basic credentials or a Bearer token")
 	}

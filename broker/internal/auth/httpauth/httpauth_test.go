@@ -47,11 +47,12 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
-func TestUnusableHeadersAreNotLogins(t *testing.T) {
+func TestUnusableHeadersAreLoggedButNotChecked(t *testing.T) {
 	for _, header := range []string{"", "Basic", "Basic !", "Basic dQ==", "Bearer", "Bearer  ", "Digest secret"} {
 		a := &recorder{}
-		if _, f := Login(a, request(header)); f == nil || f.Status != 401 || len(a.logins) > 0 ||
-			strings.Contains(f.Reason, "secret") {
+		_, f := Login(a, request(header))
+		logged := len(a.logins) == 1 && a.logins[0].Method == auth.Malformed && a.logins[0].Secret == ""
+		if f == nil || f.Status != 401 || logged != (header != "") || strings.Contains(f.Reason, "secret") {
 			t.Errorf("%q: got %+v after the logins %+v", header, f, a.logins)
 		}
 	}
@@ -89,7 +90,8 @@ func FuzzAuthorization(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		a := &recorder{}
 		id, failure := LoginOrAnonymous(a, request(header))
-		if (id == nil) == (failure == nil) || (id != nil) != (len(a.logins) == 1) {
+		checked := len(a.logins) == 1 && a.logins[0].Method != auth.Malformed
+		if (id == nil) == (failure == nil) || (id != nil) != checked {
 			t.Fatalf("got %v and %v after the logins %+v", id, failure, a.logins)
 		}
 		if id != nil && (a.logins[0].Method == auth.Anonymously) != (header == "") {

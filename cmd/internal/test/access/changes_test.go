@@ -395,3 +395,17 @@ func TestNewUserLogsInOnALaggingFollower(t *testing.T) {
 		}
 	})
 }
+
+// A native connection has no session until it opens a channel, and no deadline without heartbeats.
+func TestDeletingAUserClosesConnectionsWithoutASession(t *testing.T) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+		c.administer(putUser(subject))
+		c.settle()
+		n, login := c.hello(via, subject, home)
+		if login.code != native.OK {
+			t.Fatalf("login: %+v", login)
+		}
+		c.administer(&native.UserDelete{Name: subject})
+		n.expectClosed()
+	})
+}
