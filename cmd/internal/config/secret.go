@@ -28,8 +28,8 @@ func ReadSecret(path string) (string, error) {
 	return secret, nil
 }
 
-// ParseSecret reads one line of text, without a byte order mark or trailing line breaks. Spaces are
-// part of the secret. Its errors never quote the input.
+// ParseSecret reads one line of text, without a byte order mark or trailing blank lines. Spaces in
+// the line are part of the secret. Its errors never quote the input.
 func ParseSecret(r io.Reader) (string, error) {
 	data, err := io.ReadAll(io.LimitReader(r, maxSecretBytes+1))
 	if err != nil {
@@ -41,7 +41,10 @@ func ParseSecret(r io.Reader) (string, error) {
 	if data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data); err != nil {
 		return "", fmt.Errorf("the secret is not valid text: %w", err)
 	}
-	switch data = bytes.TrimRight(data, "\r\n"); {
+	if end := bytes.IndexAny(data, "\r\n"); end >= 0 && len(bytes.TrimSpace(data[end:])) == 0 {
+		data = data[:end]
+	}
+	switch {
 	case len(data) == 0:
 		return "", errors.New("the secret is empty")
 	case bytes.ContainsAny(data, "\r\n\x00"):

@@ -12,6 +12,7 @@ import (
 func TestParseSecret(t *testing.T) {
 	for input, want := range map[string]string{
 		"s3 cret ": "s3 cret ", "s3\n": "s3", "\ufeffs3\r\n": "s3", "\xff\xfes\x003\x00\r\x00\n\x00": "s3", "s3\xe9\n": "s3\xe9",
+		"s3 \r\n  \n\t": "s3 ", "\ns3": "",
 		"": "", "\n": "", "s3\ns3\n": "", "s3\x00": "", strings.Repeat("s3", maxSecretBytes): "",
 	} {
 		got, err := ParseSecret(strings.NewReader(input))
