@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -22,11 +23,13 @@ const (
 // may be in use for UDP.
 const bindAttempts = 10
 
-// listener is memberlist's network transport with limits on inbound streams.
+// listener is memberlist's network transport with limits on inbound streams. It guards all that it
+// receives against encryption version 0.
 type listener struct {
 	*memberlist.NetTransport
 	open    *connlimit.Set
 	streams chan net.Conn
+	packets chan *memberlist.Packet
 	stop    chan struct{}
 	done    sync.WaitGroup
 	once    sync.Once
@@ -46,18 +49,20 @@ func listen(mc *memberlist.Config) (*listener, error) {
 		mc.BindPort, mc.AdvertisePort = t.GetAutoBindPort(), t.GetAutoBindPort()
 	}
 	l := &listener{NetTransport: t, open: connlimit.New(maxStreams), streams: make(chan net.Conn),
-		stop: make(chan struct{})}
-	l.done.Go(l.forward)
+		packets: make(chan *memberlist.Packet), stop: make(chan struct{})}
+	l.done.Go(l.forwardStreams)
+	l.done.Go(l.forwardPackets)
 	return l, nil
 }
 
-func (l *listener) forward() {
+func (l *listener) forwardStreams() {
 	for {
 		select {
 		case c := <-l.NetTransport.StreamCh():
 			l.open.Add(c)
+			guarded := &guardedStream{Conn: c, start: len(labelHeader)}
 			select {
-			case l.streams <- &stream{Conn: c, limited: io.LimitReader(c, maxStreamBytes), open: l.open}:
+			case l.streams <- &stream{Conn: c, limited: io.LimitReader(guarded, maxStreamBytes), open: l.open}:
 			case <-l.stop:
 				_ = c.Close()
 			}
@@ -65,6 +70,38 @@ func (l *listener) forward() {
 			return
 		}
 	}
+}
+
+func (l *listener) forwardPackets() {
+	for {
+		select {
+		case p := <-l.NetTransport.PacketCh():
+			p.Buf = guardPacket(p.Buf)
+			select {
+			case l.packets <- p:
+			case <-l.stop:
+			}
+		case <-l.stop:
+			return
+		}
+	}
+}
+
+// PacketCh returns the inbound packets.
+func (l *listener) PacketCh() <-chan *memberlist.Packet { return l.packets }
+
+// DialTimeout opens a stream to another node.
+func (l *listener) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
+	return l.DialAddressTimeout(memberlist.Address{Addr: address}, timeout)
+}
+
+// DialAddressTimeout opens a stream to another node.
+func (l *listener) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	c, err := l.NetTransport.DialAddressTimeout(a, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &guardedStream{Conn: c}, nil
 }
 
 // StreamCh returns the inbound streams.
