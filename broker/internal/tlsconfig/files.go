@@ -37,12 +37,26 @@ const (
 // FileError reports a file that cannot be used. It never contains the file's contents.
 type FileError struct {
 	Role Role
-	Path string
+	Path string // "" if contents were given in place of a path
 	Err  error
 }
 
-func (e *FileError) Error() string { return fmt.Sprintf("%s file %q %v", e.Role, e.Path, e.Err) }
+func (e *FileError) Error() string {
+	if errors.Is(e.Err, errContents) {
+		return fmt.Sprintf("%s file: %v", e.Role, e.Err)
+	}
+	return fmt.Sprintf("%s file %q %v", e.Role, e.Path, e.Err)
+}
+
 func (e *FileError) Unwrap() error { return e.Err }
+
+var errContents = errors.New("give the name of a file, not its contents")
+
+// isContents reports whether a path is PEM text, PEM text in base64, or several lines of any text.
+func isContents(path string) bool {
+	return strings.Contains(path, "-----BEGIN") || strings.Contains(path, "LS0tLS1CRUdJT") ||
+		strings.Contains(strings.TrimSpace(path), "\n")
+}
 
 // file is the contents of one of the Files.
 type file struct {
@@ -57,6 +71,9 @@ func (f file) errorf(format string, args ...any) error {
 
 // readFile reads a regular file and removes a byte order mark.
 func readFile(role Role, path string) (file, error) {
+	if isContents(path) {
+		return file{}, &FileError{Role: role, Err: errContents}
+	}
 	f := file{role: role, path: path}
 	info, err := os.Stat(path) // opening a named pipe would block
 	if err == nil && !info.Mode().IsRegular() {

@@ -28,6 +28,8 @@ func (s *Serve) checkNodeTLS(c *check) {
 		return
 	}
 	switch err := s.nodeTLS().Check(); {
+	case isFileContents(s.TLSDir):
+		c.add("tls-dir", "give the name of a directory, not the contents of a file")
 	case s.TLSDir != "" && !isDir(s.TLSDir):
 		c.add("tls-dir", "%q is not a readable directory; give this node's directory from warren tls init", s.TLSDir)
 	case err != nil && s.TLSDir != "" && isDir(filepath.Join(s.TLSDir, "ca")):
@@ -35,6 +37,13 @@ func (s *Serve) checkNodeTLS(c *check) {
 	case err != nil:
 		c.add("tls-dir", "%v", err)
 	}
+}
+
+// isFileContents reports whether a path is PEM text, PEM text in base64, or several lines of any
+// text. Such a value may be a private key, so no message may quote it.
+func isFileContents(path string) bool {
+	return strings.Contains(path, "-----BEGIN") || strings.Contains(path, "LS0tLS1CRUdJT") ||
+		strings.Contains(strings.TrimSpace(path), "\n")
 }
 
 func isDir(path string) bool {

@@ -32,3 +32,22 @@ func TestNodeTLSSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyInPlaceOfAPathIsNotQuoted(t *testing.T) {
+	a, err := pki.Init(t.TempDir(), []pki.Node{{Name: "n1"}}, pki.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const key = "-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----\n"
+	for _, flag := range []string{"--tls-dir", "--tls-cert", "--tls-key", "--tls-client-ca"} {
+		args := []string{flag + "=" + key}
+		if flag != "--tls-dir" {
+			args = append(args, "--tls-dir", a.NodeDir("n1"))
+		}
+		p := parse(t, args...).Problems()
+		if len(p) != 1 || !strings.HasPrefix(p[0], flag+": ") || !strings.Contains(p[0], "give the name of a") ||
+			strings.Contains(p[0], "c2VjcmV0") {
+			t.Errorf("%s: got %q, want one problem without the key", flag, p)
+		}
+	}
+}

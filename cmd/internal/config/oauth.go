@@ -61,6 +61,9 @@ func (s *Serve) checkOAuth(c *check) {
 	if o.Audience == "" {
 		c.add("oauth-audience", "is required with --oauth-issuer; give the name that the tokens' aud claim has for this cluster")
 	}
+	if isFileContents(o.CAFile) {
+		c.add("oauth-ca", "give the name of a file, not its contents")
+	}
 	if slices.Contains(o.UserClaims, "") {
 		c.add("oauth-user-claims", "must not contain an empty name")
 	}

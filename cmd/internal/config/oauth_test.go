@@ -37,6 +37,7 @@ func TestOAuthScopePrefixMayBeEmpty(t *testing.T) {
 func TestOAuthProblems(t *testing.T) {
 	const valid = "--oauth-audience=mq --oauth-issuer=https://id.example "
 	for args, want := range map[string]string{
+		valid + "--oauth-ca=-----BEGIN":                           "--oauth-ca: give the name of a file",
 		"--oauth-audience=mq":                                     "--oauth-issuer: is required",
 		"--oauth-jwks-url=https://id.example/keys":                "--oauth-issuer: is required",
 		"--oauth-issuer=https://id.example":                       "--oauth-audience: is required",
