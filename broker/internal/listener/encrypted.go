@@ -23,18 +23,26 @@ type encrypted struct {
 // read waits for one record, and adds the records that have been received with it. The front ends
 // submit one batch of work per read.
 func (e *encrypted) read(b []byte) (int, error) {
-	n, err := e.tls.Read(b)
+	n, err := e.readRecord(b)
 	if n == 0 {
 		return 0, err
 	}
 	e.records.dontWait = true
 	for err == nil && n < len(b) {
 		var more int
-		more, err = e.tls.Read(b[n:])
+		more, err = e.readRecord(b[n:])
 		n += more
 	}
 	e.records.dontWait = false
 	return n, nil // crypto/tls repeats a permanent error in the next call
+}
+
+func (e *encrypted) readRecord(b []byte) (int, error) {
+	n, err := e.tls.Read(b)
+	if n > 0 {
+		e.records.withoutData = 0
+	}
+	return n, err
 }
 
 func (e *encrypted) write(b []byte) (n int, err error) {

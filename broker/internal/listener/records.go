@@ -2,6 +2,7 @@ package listener
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"time"
@@ -17,7 +18,14 @@ const (
 // buffers lends buffers for the duration of a read or write, so that an idle connection has none.
 var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
-var errUnreadReplies = errors.New("the client requests too many TLS key updates")
+// maxWithoutData limits the bytes that crypto/tls may consume after the handshake without returning
+// data. A record has at most 18 KiB, but crypto/tls would buffer a control message of 256 KiB.
+const maxWithoutData = 48 << 10
+
+var (
+	errUnreadReplies = errors.New("the client requests too many TLS key updates")
+	errWithoutData   = fmt.Errorf("the client sent %d KiB of TLS records without data", maxWithoutData>>10)
+)
 
 // wouldBlock ends a read for which no data has been received. crypto/tls keeps its state after a
 // temporary error.
@@ -35,19 +43,30 @@ type records struct {
 	handshake *handshakeIO // nil after the handshake
 
 	// Only the reading goroutine uses these fields.
-	ahead    *lookahead
-	in       *[bufferSize]byte // holds ahead.data, if not nil
-	filled   bool              // the last read filled its buffer, so more data is probably waiting
-	dontWait bool              // Read returns only data that has been received already
+	ahead       *lookahead
+	in          *[bufferSize]byte // holds ahead.data, if not nil
+	filled      bool              // the last read filled its buffer, so more data is probably waiting
+	dontWait    bool              // Read returns only data that has been received already
+	withoutData int               // bytes returned by Read since crypto/tls last returned data
 
 	mu  sync.Mutex
 	out []byte // records to send, at the start of a pooled buffer; nil if none; guarded by mu
 }
 
-func (r *records) Read(b []byte) (n int, err error) {
+func (r *records) Read(b []byte) (int, error) {
 	switch {
 	case r.handshake != nil:
 		return r.handshake.read(r.ahead, b)
+	case r.withoutData == maxWithoutData:
+		return 0, errWithoutData
+	}
+	n, err := r.readBuffered(b[:min(len(b), maxWithoutData-r.withoutData)])
+	r.withoutData += n
+	return n, err
+}
+
+func (r *records) readBuffered(b []byte) (n int, err error) {
+	switch {
 	case len(r.ahead.data) > 0:
 	case r.dontWait:
 		return 0, wouldBlock{}
