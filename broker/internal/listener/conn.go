@@ -94,7 +94,12 @@ func (c *conn) handshake() (err error) {
 	if c.tls, err = l.port.TLS.handshake(c.Conn, &c.ahead, &c.closed); err == nil {
 		return nil
 	}
-	if !errors.Is(err, net.ErrClosed) { // otherwise this node closed the connection
+	switch {
+	case errors.Is(err, net.ErrClosed): // this node closed the connection
+	case tlsconfig.Abandoned(err):
+		l.port.Log.Debug("client closed the connection during the TLS handshake",
+			"protocol", l.port.Protocol, "peer", c.RemoteAddr().String())
+	default:
 		l.logRefusal(&l.tlsLog, "TLS handshake with a client failed", c.RemoteAddr(),
 			tlsconfig.Explain(err))
 		if !isTimeout(err) { // a TLS 1.3 client may be sending data instead of reading the alert

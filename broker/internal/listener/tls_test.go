@@ -182,3 +182,23 @@ func TestSessionIsNotResumedAfterItsCAIsRemoved(t *testing.T) {
 		f.expectLog("not a trusted CA")
 	}
 }
+
+// A client that dials several nodes abandons the other handshakes once the leader has answered.
+func TestAbandonedHandshakeIsNoRefusal(t *testing.T) {
+	ca := tlstest.NewCA(t, "ca")
+	secure, _ := newTLS(t, ca, false)
+	for _, linger := range []int{-1, 0} { // 0 resets the connection
+		refused := 0
+		f := listen(t, Port{TLS: secure, Refused: func() { refused++ }})
+		socket, server := f.connect()
+		config := ca.Client()
+		config.VerifyConnection = func(tls.ConnectionState) error {
+			return errors.Join(socket.SetLinger(linger), socket.Close())
+		}
+		_, err := greet(tls.Client(socket, config), server)
+		f.send(tlsSignature)
+		if got := f.log.Lines(""); len(got) > 0 || refused > 0 || err != io.EOF {
+			t.Errorf("logged %q and counted %d refusals; the read returned %v", got, refused, err)
+		}
+	}
+}

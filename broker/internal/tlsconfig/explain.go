@@ -82,14 +82,19 @@ func Explain(err error) string {
 		}
 	}
 	switch {
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
-		errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return "the peer closed the connection during the TLS handshake; " +
-			"check that it uses TLS and trusts this node's certificate"
+	case Abandoned(err):
+		return "the peer closed the connection during the TLS handshake without giving a reason"
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
 		return "the peer did not complete the TLS handshake in time"
 	}
 	return clip(err.Error())
+}
+
+// Abandoned reports whether a handshake failed because the peer closed the connection without an
+// alert. Correct clients do that when they cancel a dial, so it shows no cause.
+func Abandoned(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // explainCertificate explains why the peer's certificate was rejected, or returns "".
