@@ -25,6 +25,7 @@ const (
 	webResponseTimeout = 15 * time.Second       // longest wait for the leader's response headers
 	webIdleTimeout     = 30 * time.Second
 	webConnections     = 64 // maximum number of connections from one node to the leader
+	webDials           = 8  // maximum number of concurrent dials to the leader; see maxDials
 	webHeaderTimeout   = 5 * time.Second
 	webMaxHeaderBytes  = 48 << 10 // the same as for a client
 )
@@ -59,6 +60,7 @@ type Web struct {
 	proxy      *httputil.ReverseProxy
 	server     *http.Server // serves requests proxied by other nodes
 	queue      *streamListener
+	dials      chan struct{} // semaphore for dials in progress
 	tlsStreams *tlsDialer
 	work       sync.WaitGroup
 }
@@ -69,7 +71,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	if l == nil {
 		l = slog.New(slog.DiscardHandler)
 	}
-	w := &Web{broker: b, node: n, local: local, queue: newStreamListener(),
+	w := &Web{broker: b, node: n, local: local, queue: newStreamListener(), dials: make(chan struct{}, webDials),
 		tlsStreams: &tlsDialer{node: n, kind: streamHTTPTLS, orPlain: streamHTTP}}
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
@@ -153,6 +155,12 @@ func (w *Web) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
+	select {
+	case w.dials <- struct{}{}:
+		defer func() { <-w.dials }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	if forTLS {
 		c, _, err := w.tlsStreams.dial(ctx, string(server))
 		return c, err
