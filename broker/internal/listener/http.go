@@ -36,10 +36,12 @@ func (l *Listener) AdaptHTTP(s *http.Server, exempt func(*http.Request) bool) {
 	})
 }
 
-// refusePlainRequest sends an error in the management API's format.
+// refusePlainRequest sends an error with the fields of both the management API and the other routes.
 func refusePlainRequest(w http.ResponseWriter, reason string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Connection", "close")
 	w.WriteHeader(http.StatusBadRequest)
-	_ = json.NewEncoder(w).Encode(map[string]string{"error": "tls_required", "reason": reason})
+	const code = "tls_required"
+	_ = json.NewEncoder(w).Encode(map[string]string{"error": code, "reason": reason,
+		"code": code, "message": reason})
 }
