@@ -46,7 +46,17 @@ func (b *Broker) catchUp(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	return b.node.Barrier(ctx)
+	err := b.node.Barrier(ctx)
+	if err != nil && !b.replayed() {
+		return auth.ErrOutdated
+	}
+	return err
+}
+
+// replayed reports whether this node's users are at least those that it knew before it started.
+func (b *Broker) replayed() bool {
+	node, knows := b.node.(interface{ Replayed() bool })
+	return !knows || node.Replayed()
 }
 
 // Principal returns the user behind an identity according to this node's state, which may lag on a
@@ -64,12 +74,14 @@ func (b *Broker) Principal(id *auth.Identity) (*auth.Principal, error) {
 func (b *Broker) StatusNeedsLogin() bool { return b.config.StatusLogin }
 
 // PermitStatus returns an AccessRefused error unless a client that has logged in may read metrics
-// and the cluster's state.
+// and the cluster's state. It fails with NoLeader if that needs a tag and the users are outdated.
 func (b *Broker) PermitStatus(id *auth.Identity) error {
 	p, err := b.Principal(id)
 	switch {
 	case err != nil || !b.config.StatusLogin:
 		return err
+	case !id.IsToken() && !b.replayed():
+		return errorf(NoLeader, "NO_LEADER - this node cannot check the login until it has found a leader; see its log")
 	case id.IsAnonymous():
 		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - the cluster's status needs a login with the monitoring tag")
 	}

@@ -10,7 +10,8 @@ import (
 // localRaft is this node's Raft instance, with helpers that query its state without blocking.
 type localRaft struct {
 	*raft.Raft
-	self string // this node's server ID
+	self        string // this node's server ID
+	lastAtStart uint64 // index of the last log entry when the node started
 }
 
 // servers returns the servers in Raft's latest configuration, without blocking.

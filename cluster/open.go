@@ -224,7 +224,7 @@ func (n *Node) startRaft() (err error) {
 	r, err := raft.NewRaft(n.raftConfig(), n.machine, acceptanceLog{n.stores.Log, &n.accepting},
 		n.stores.Stable, n.stores.RaftSnapshots(), n.transport)
 	if err == nil {
-		n.raft = &localRaft{Raft: r, self: n.server}
+		n.raft = &localRaft{Raft: r, self: n.server, lastAtStart: r.LastIndex()}
 		n.running.Store(r)
 	}
 	n.stores.RaftStarted()

@@ -132,6 +132,12 @@ func (n *Node) CaughtUp() bool {
 	return l.Local || l.Server != "" && n.raft.hasApplied(n.committed.Load())
 }
 
+// Replayed reports whether this node has applied the log that it started with. Without a leader it
+// cannot, and its state is that of its last snapshot.
+func (n *Node) Replayed() bool {
+	return !n.restarted || n.raft.hasApplied(n.raft.lastAtStart) || !n.Leadership().Local && n.CaughtUp()
+}
+
 // incomplete returns what is missing from the state machine, or nil.
 func (n *Node) incomplete() error {
 	if n.config.Incomplete == nil {

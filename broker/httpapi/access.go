@@ -54,6 +54,9 @@ func (a *api) changeLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
 
 // refused converts the broker's AccessRefused error.
 func refused(err error) *httpauth.Failure {
+	if reason, retry := strings.CutPrefix(err.Error(), "NO_LEADER - "); retry {
+		return &httpauth.Failure{Status: http.StatusServiceUnavailable, Code: "unavailable", Reason: reason}
+	}
 	return httpauth.Unauthorized(strings.TrimPrefix(err.Error(), "ACCESS_REFUSED - "))
 }
 

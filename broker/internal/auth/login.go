@@ -71,6 +71,10 @@ type TokenVerifier interface {
 	Verify(ctx context.Context, raw string) (*oauth.Token, error)
 }
 
+// ErrOutdated means that a node could not catch up, and may not even know that the default user has
+// been changed.
+var ErrOutdated = errors.New("this node has not applied its log since it started")
+
 // Authenticator checks logins. Safe for concurrent use.
 type Authenticator struct {
 	directory *Directory
@@ -150,10 +154,10 @@ func (a *Authenticator) checkCredentials(ctx context.Context, l Login) (id *Iden
 // user or its password may be new. If it cannot catch up, only the default user's refusal is final.
 func (a *Authenticator) recheckUser(ctx context.Context, l Login, attempt throttle.Attempt,
 	refusal *LoginError) (*Identity, *LoginError) {
-	switch {
-	case a.catchUp(ctx) == nil:
+	switch err := a.catchUp(ctx); {
+	case err == nil:
 		return a.checkUser(ctx, l, attempt) // the hasher remembers its result for an unchanged hash
-	case a.directory.IsDefaultUser(l.User):
+	case a.directory.IsDefaultUser(l.User) && !errors.Is(err, ErrOutdated):
 		return nil, refusal
 	}
 	return nil, explain(Unavailable, "this node cannot check the login because it cannot reach a leader")

@@ -26,12 +26,13 @@ const (
 
 // testCluster is three nodes on an in-memory network.
 type testCluster struct {
-	t       *testing.T
-	network *clustertest.Network
-	gossip  *clustertest.Directory
-	nodes   [3]*node
-	leader  *node
-	admin   *nativeClient // the default user's connection to the leader
+	statusLogin bool // for nodes that start later
+	t           *testing.T
+	network     *clustertest.Network
+	gossip      *clustertest.Directory
+	nodes       [3]*node
+	leader      *node
+	admin       *nativeClient // the default user's connection to the leader
 }
 
 type node struct {
@@ -72,7 +73,8 @@ func (c *testCluster) start(n *node) {
 	})
 	s, err := server.New(server.Config{
 		NativeAddr: n.name + ":5670", AMQPAddr: n.name + ":5672",
-		Broker: broker.Config{DefaultUser: defaultUser, DefaultPassword: password, Anonymous: "any"},
+		Broker: broker.Config{DefaultUser: defaultUser, DefaultPassword: password, Anonymous: "any",
+			StatusLogin: c.statusLogin},
 		Cluster: cluster.Config{NodeID: n.name, DataDir: n.dir, Files: files, Stable: n.stable, SegmentBytes: 4 << 20,
 			RaftAddr: n.name + ":5680", GossipAddr: n.name + ":5690", BootstrapExpect: len(c.nodes),
 			Network: c.network.Machine(n.name), Discovery: c.gossip.Join},
