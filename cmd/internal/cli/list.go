@@ -122,11 +122,11 @@ type listConnections struct{ listFlags }
 
 // Run lists client connections.
 func (l *listConnections) Run(ctx context.Context, std Streams) error {
-	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Connections,
+	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, (*client.Connection).Connections,
 		[]string{"ID", "CLIENT", "PEER", "VHOST", "USER", "PROTOCOL", "CHANNELS", "SINCE"}, func(r native.ConnectionRow) []any {
 			return []any{r.ID, r.ClientName, r.Peer, r.Vhost, r.User, r.Protocol, r.Channels,
 				time.UnixMilli(int64(r.ConnectedAt)).UTC().Format(time.RFC3339)}
-		})
+		}))
 }
 
 // exchangeLabel returns an exchange's name, or a label for the unnamed default exchange.
