@@ -2,6 +2,7 @@ package management_test
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/webtest"
 )
@@ -72,7 +73,9 @@ func request(method, path, body string) func(*matrix) {
 func refill(m *matrix) { m.publish("vhome", "vhome-q") }
 
 // entries lists the matrix's requests. Every route needs at least one.
-var entries = []entry{
+var entries = slices.Concat(objectEntries)
+
+var objectEntries = []entry{
 	read("overview", "overview", tagged, "Warren"),
 	read("whoami", "whoami", tagged, "user."),
 	read("cluster-name", "cluster-name", tagged, "name"),

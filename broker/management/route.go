@@ -22,18 +22,12 @@ type route struct {
 
 // routes returns the routing table. The first route that matches the method and the path wins.
 func routes() []route {
-	return []route{
-		{get, "overview", anyTag, (*call).overview},
-		{get, "whoami", anyTag, (*call).whoami},
-		{get, "cluster-name", anyTag, (*call).clusterName},
-		{get, "nodes", monitoring, (*call).nodes},
-		{get, "nodes/{}", monitoring, (*call).node},
-		{get, "aliveness-test/{}", useAlivenessQueue, (*call).aliveness},
-		{get, "health/checks/alarms", healthCheck, (*call).alarms},
-		{get, "health/checks/local-alarms", healthCheck, (*call).localAlarms},
-		{get, "health/checks/virtual-hosts", healthCheck, (*call).healthy},
-		{get, "health/checks/node-is-quorum-critical", healthCheck, (*call).quorumCritical},
+	return slices.Concat(clusterRoutes(), objectRoutes(), vhostRoutes(), userRoutes())
+}
 
+// objectRoutes returns the routes for connections and for the contents of vhosts.
+func objectRoutes() []route {
+	return []route{
 		{get, "connections", anyTag, (*call).connections},
 		{get, "connections/username/{}", seeUser, (*call).userConnections},
 		{del, "connections/username/{}", ownerOrAdministrator, closeOptions.guard((*call).closeUserConnections)},
@@ -98,12 +92,12 @@ func routes() []route {
 		{get, "user-limits/{}", anyTag, (*call).oneUserLimits},
 		{put, "user-limits/{}/{}", administrator, putLimitOptions.guard((*call).putUserLimit)},
 		{del, "user-limits/{}/{}", administrator, deleteLimitOptions.guard((*call).deleteUserLimit)},
+	}
+}
 
-		{get, "vhosts", anyTag, (*call).vhosts},
-		{get, "vhosts/{}", anyTag, (*call).vhost},
-		{put, "vhosts/{}", administrator, (*call).putVhost},
-		{del, "vhosts/{}", administrator, options{}.guard((*call).deleteVhost)},
-
+// userRoutes returns the routes for users and permissions.
+func userRoutes() []route {
+	return []route{
 		{get, "users", administrator, (*call).users},
 		{get, "users/without-permissions", administrator, (*call).usersWithoutPermissions},
 		{post, "users/bulk-delete", administrator, deleteUsersOptions.guard((*call).deleteUsers)},

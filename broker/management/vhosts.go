@@ -62,3 +62,12 @@ func (c *call) deleteVhost() error {
 		return s.DeleteVhost(c.ctx, v.Name, func() { _ = c.done(http.StatusNoContent) })
 	})
 }
+
+func vhostRoutes() []route {
+	return []route{
+		{get, "vhosts", anyTag, (*call).vhosts},
+		{get, "vhosts/{}", anyTag, (*call).vhost},
+		{put, "vhosts/{}", administrator, (*call).putVhost},
+		{del, "vhosts/{}", administrator, options{}.guard((*call).deleteVhost)},
+	}
+}
