@@ -24,6 +24,8 @@ type applyContext struct {
 	accessChanged    bool
 	users            []string
 	suspect          *Audit
+
+	parametersChanged bool
 }
 
 // userChanged records that the named user or its permissions changed.
@@ -206,6 +208,16 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyAdoptDefaultUser(c)
 	case *MarkNewCluster:
 		s.applyMarkNewCluster()
+	case *PutVhostSettings:
+		return s.applyPutVhostSettings(c)
+	case *PutParameter:
+		return s.applyPutParameter(c)
+	case *DeleteParameter:
+		return s.applyDeleteParameter(c)
+	case *Enqueue:
+		return s.applyEnqueue(c)
+	case *PublishEvent:
+		return s.applyPublishEvent(c)
 	case *FoundCluster:
 		if s.cluster == "" {
 			s.cluster = string([]byte(c.ID))

@@ -52,6 +52,12 @@ const (
 	OpDeleteTopicPermission Opcode = 72
 	OpAdoptDefaultUser      Opcode = 73
 	OpMarkNewCluster        Opcode = 74
+
+	OpPutVhostSettings Opcode = 75
+	OpPutParameter     Opcode = 76
+	OpDeleteParameter  Opcode = 77
+	OpEnqueue          Opcode = 78
+	OpPublishEvent     Opcode = 79
 )
 
 // Command is one state change, implemented by the command structs of this package. A Batch carries

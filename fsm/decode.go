@@ -244,6 +244,18 @@ func (d *decoder) command(op Opcode) (Command, error) {
 	case OpMarkNewCluster:
 		d.ExpectArray(0)
 		c = &MarkNewCluster{}
+	case OpPutVhostSettings:
+		c = d.decodePutVhostSettings()
+	case OpPutParameter:
+		d.ExpectArray(4)
+		c = &PutParameter{Vhost: d.Uint(), Component: d.Str(), Name: d.Str(), Value: d.Str()}
+	case OpDeleteParameter:
+		d.ExpectArray(4)
+		c = &DeleteParameter{Vhost: d.Uint(), Component: d.Str(), Name: d.Str(), IfValue: d.Str()}
+	case OpEnqueue:
+		c = d.decodeEnqueue()
+	case OpPublishEvent:
+		c = d.decodePublishEvent()
 	case OpRaiseFeatureLevel:
 		c = d.decodeRaiseFeatureLevel()
 	case OpFoundCluster:

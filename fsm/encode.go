@@ -207,6 +207,10 @@ func Size(c Command) int {
 		return fixed + len(c.Exchange) + len(c.RoutingKey) + len(c.Properties) + len(c.Body) + len(c.Producer)
 	case Publish:
 		return Size(&c)
+	case *Enqueue:
+		return len(c.Queue) + Size(&c.Message)
+	case Enqueue:
+		return Size(&c)
 	case *Settle:
 		return fixed + 20*len(c.Runs)
 	case Settle:

@@ -29,6 +29,8 @@ var featureLevels = []featureLevel{
 	2: {imageVersion: 4, hashVersion: 5, opcodes: []Opcode{
 		OpPutUser, OpDeleteUser, OpPutPermission, OpDeletePermission,
 		OpPutTopicPermission, OpDeleteTopicPermission, OpAdoptDefaultUser, OpMarkNewCluster}},
+	3: {imageVersion: 5, hashVersion: 6, opcodes: []Opcode{
+		OpPutVhostSettings, OpPutParameter, OpDeleteParameter, OpEnqueue, OpPublishEvent}},
 }
 
 // Changes to the meaning of existing commands, and the level at which each takes effect.

@@ -44,6 +44,7 @@ type image struct {
 
 	v3 sectionV3 // fields added by image version 3, encoded as a separate array
 	v4 sectionV4 // likewise for version 4
+	v5 sectionV5 // and for version 5
 }
 
 type bootImage struct {
@@ -181,6 +182,7 @@ func (s *state) view() *stateView {
 	v.access = s.access.view()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
+	i.v5 = s.sectionV5()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}

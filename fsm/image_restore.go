@@ -37,6 +37,9 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 	if err := s.restoreAccess(&i.v4); err != nil {
 		return nil, err
 	}
+	if err := s.restoreSectionV5(&i.v5); err != nil {
+		return nil, err
+	}
 	for _, p := range i.Policies {
 		v := s.vhosts[p.Vhost]
 		matches, reason := s.compilePolicyPattern(p.Pattern)

@@ -33,7 +33,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v3); err != nil || version < 4 {
 		return err
 	}
-	return code(&i.v4)
+	if err := code(&i.v4); err != nil || version < 5 {
+		return err
+	}
+	return code(&i.v5)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -24,9 +24,10 @@ type state struct {
 	featureLevel   uint16   // see feature_level.go
 	strategyExempt []uint64 // sorted numbers of the classic queues that still follow dead-letter-strategy
 
-	access    accessState
-	producers producers
-	windows   map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
+	access     accessState
+	parameters map[parameterKey]string
+	producers  producers
+	windows    map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
 
 	// Derived indexes and totals.
 	vhosts          map[uint64]*vhost
@@ -111,10 +112,11 @@ type vhost struct {
 	bindings          map[bindingKey]*binding
 	delayed           *queue            // the delay queue; nil until the first delayed message
 	delayedByExchange map[string]uint64 // number of delayed messages per exchange name
-	hash              uint64            // contribution to state.sum, excluding delayedByExchange
+	hash              uint64            // contribution to state.sum, excluding delayedByExchange and settings
 
 	policies, operatorPolicies policies
 	limits                     resourceLimits
+	settings                   VhostSettings
 
 	grants map[string]*grant // derived: permissions by user name
 	bytes  uint64            // derived: exact size of all bodies, including delayed and dying messages
@@ -232,6 +234,7 @@ func newState() *state {
 		overfull:   make(map[uint64]*queue),
 		sessions:   make(map[Session]*session),
 		windows:    make(map[uint64]*dedupWindow),
+		parameters: make(map[parameterKey]string),
 		userLimits: make(map[string]resourceLimits),
 		producers:  producers{byID: make(map[string]*producer)},
 		access:     accessState{users: make(map[string]*user), adoptions: make(map[string]Adoption)},

@@ -47,6 +47,9 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	if v == nil {
 		return refuse(NotFound, "no virtual host '%s'", c.Name)
 	}
+	if v.settings.Protected {
+		return refuse(PreconditionFailed, "virtual host '%s' is protected from deletion", c.Name)
+	}
 	for _, q := range sortedQueues(v.queues) {
 		s.deleteQueue(q)
 	}
@@ -68,6 +71,8 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 		s.sum -= p.hash
 	}
 	s.removeVhostPermissions(v)
+	s.removeVhostParameters(v)
+	s.setVhostSettings(v, VhostSettings{})
 	s.entry.accessChanged = true
 	delete(s.vhosts, v.number)
 	delete(s.vhostNames, v.name)

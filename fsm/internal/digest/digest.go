@@ -23,6 +23,8 @@ const (
 	SeedStoredUser = 0x6a09e667f3bcc909
 	SeedPermission = 0xbb67ae8584caa73b
 	SeedAdoption   = 0x3c6ef372fe94f82b
+	SeedSettings   = 0xa54ff53a5f1d36f1
+	SeedParameter  = 0x510e527fade682d1
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

@@ -1,0 +1,153 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/wire"
+)
+
+// A parameter is a named value that configures something outside the state machine, such as a
+// shovel or the cluster's name. The state machine does not interpret values and never puts one into
+// a Result, because values may contain passwords. The commands need feature level 3.
+
+// Limits of parameters.
+const (
+	MaxParameters     = 4096 // in the whole cluster
+	MaxParameterBytes = 16 << 10
+)
+
+// PutParameter creates or replaces a parameter. Result.Created is true if it is new. A global
+// parameter has Vhost 0 and an empty Component; any other parameter needs both.
+type PutParameter struct {
+	Vhost                  uint64
+	Component, Name, Value string
+}
+
+// DeleteParameter removes a parameter. It fails with NotFound if the parameter does not exist, or
+// if IfValue is neither empty nor its value.
+type DeleteParameter struct {
+	Vhost                    uint64
+	Component, Name, IfValue string
+}
+
+func (PutParameter) opcode() Opcode    { return OpPutParameter }
+func (DeleteParameter) opcode() Opcode { return OpDeleteParameter }
+
+func (c PutParameter) appendTo(b []byte) []byte {
+	return appendStrings(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.Component, c.Name, c.Value)
+}
+
+func (c DeleteParameter) appendTo(b []byte) []byte {
+	return appendStrings(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.Component, c.Name, c.IfValue)
+}
+
+// parameterKey identifies a parameter. vhost is 0 for a global one.
+type parameterKey struct {
+	vhost           uint64
+	component, name string
+}
+
+func (k parameterKey) digest(value string) uint64 {
+	h := digest.String(digest.Mix(digest.SeedParameter, k.vhost), k.component)
+	return digest.String(digest.String(h, k.name), value)
+}
+
+func compareParameterKeys(a, b parameterKey) int {
+	return cmp.Or(cmp.Compare(a.vhost, b.vhost), cmp.Compare(a.component, b.component), cmp.Compare(a.name, b.name))
+}
+
+func (s *state) checkPutParameter(c *PutParameter) Result {
+	switch {
+	case c.Vhost != 0 && s.vhosts[c.Vhost] == nil:
+		return noVhost(c.Vhost)
+	case c.Vhost == 0 && c.Component != "":
+		return refuse(PreconditionFailed, "a global parameter has no component")
+	case len(c.Value) > MaxParameterBytes:
+		return refuse(PreconditionFailed, "a parameter's value must be at most %d bytes long, not %d",
+			MaxParameterBytes, len(c.Value))
+	}
+	if r := checkLabel("parameter's component", c.Component); r.Code != OK && c.Vhost != 0 {
+		return r
+	}
+	return checkLabel("parameter's name", c.Name)
+}
+
+func (s *state) applyPutParameter(c *PutParameter) Result {
+	if r := s.checkPutParameter(c); r.Code != OK {
+		return r
+	}
+	key := parameterKey{c.Vhost, strings.Clone(c.Component), strings.Clone(c.Name)}
+	_, exists := s.parameters[key]
+	if !exists && len(s.parameters) >= MaxParameters {
+		return refuse(PreconditionFailed, "cannot create parameter '%s': the cluster has reached the "+
+			"limit of %d parameters; delete one first", c.Name, MaxParameters)
+	}
+	s.setParameter(key, strings.Clone(c.Value))
+	return Result{Created: !exists}
+}
+
+func (s *state) applyDeleteParameter(c *DeleteParameter) Result {
+	key := parameterKey{c.Vhost, c.Component, c.Name}
+	if value, ok := s.parameters[key]; !ok || c.IfValue != "" && c.IfValue != value {
+		return refuse(NotFound, "no parameter '%.255s'", c.Name)
+	}
+	s.removeParameter(key)
+	return Result{}
+}
+
+func (s *state) setParameter(key parameterKey, value string) {
+	s.removeParameter(key)
+	s.parameters[key] = value
+	s.sum += key.digest(value)
+	s.entry.parametersChanged = true
+}
+
+func (s *state) removeParameter(key parameterKey) {
+	if value, ok := s.parameters[key]; ok {
+		delete(s.parameters, key)
+		s.sum -= key.digest(value)
+		s.entry.parametersChanged = true
+	}
+}
+
+// removeVhostParameters removes the parameters of a vhost. The order does not affect the result.
+func (s *state) removeVhostParameters(v *vhost) {
+	for key := range s.parameters {
+		if key.vhost == v.number {
+			s.removeParameter(key)
+		}
+	}
+}
+
+// ParameterInfo describes a parameter. A global one has a zero Vhost and an empty Component.
+type ParameterInfo struct {
+	Vhost                  VhostInfo
+	Component, Name, Value string
+}
+
+// Parameter returns the value of a parameter.
+func (m *Machine) Parameter(vhost uint64, component, name string) (value string, ok bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	value, ok = m.state.parameters[parameterKey{vhost, component, name}]
+	return value, ok
+}
+
+// Parameters lists the global parameters, then those of each vhost in the order of creation. Within
+// a vhost they are sorted by component and name.
+func (m *Machine) Parameters() (list []ParameterInfo) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, key := range slices.SortedFunc(maps.Keys(m.state.parameters), compareParameterKeys) {
+		p := ParameterInfo{Component: key.component, Name: key.name, Value: m.state.parameters[key]}
+		if v := m.state.vhosts[key.vhost]; v != nil {
+			p.Vhost = VhostInfo{Number: v.number, Name: v.name}
+		}
+		list = append(list, p)
+	}
+	return list
+}
