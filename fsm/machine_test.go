@@ -130,6 +130,12 @@ func checkHash(t interface {
 		t.Fatalf("%v", err)
 	}
 	sum += access
+	for _, v := range s.vhosts {
+		sum += v.settingsDigest()
+	}
+	for key, value := range s.parameters {
+		sum += key.digest(value)
+	}
 	for user, limits := range s.userLimits {
 		sum += userDigest(user, limits)
 	}
