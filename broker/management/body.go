@@ -3,30 +3,42 @@ package management
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
-	"math"
 	"net/http"
 	"strings"
-	"time"
 
-	"github.com/warrenmq/warren/protocol/amqp091"
+	"github.com/warrenmq/warren/broker/internal/jsontable"
 )
 
 // body is the JSON object in a request.
 type body map[string]any
+
+// rawBody reads the request body, up to the route's limit.
+func (c *call) rawBody() ([]byte, error) {
+	text, err := io.ReadAll(c.r.Body)
+	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return nil, bodyTooLarge(large.Limit)
+	}
+	if err != nil {
+		return nil, badRequest("cannot read the request body")
+	}
+	return text, nil
+}
+
+func bodyTooLarge(limit int64) error {
+	return &httpError{http.StatusRequestEntityTooLarge,
+		errorBody{"bad_request", fmt.Sprintf("the request body exceeds %d MiB", limit>>20)}}
+}
 
 // body reads and parses the request body. An empty body is treated as an empty object.
 func (c *call) body() (body, error) {
 	if c.parsed != nil {
 		return c.parsed, nil
 	}
-	text, err := io.ReadAll(c.r.Body)
+	text, err := c.rawBody()
 	if err != nil {
-		var large *http.MaxBytesError
-		if errors.As(err, &large) {
-			return nil, &httpError{http.StatusRequestEntityTooLarge, errorBody{"bad_request", "the request body exceeds 1 MiB"}}
-		}
-		return nil, badRequest("cannot read the request body")
+		return nil, err
 	}
 	b, err := parseBody(text)
 	if err != nil {
@@ -78,7 +90,7 @@ func (b body) arguments() ([]byte, error) {
 	case nil:
 		return nil, nil
 	case map[string]any:
-		table, err := amqp091.AppendMap(nil, toTable(v).(map[string]any))
+		table, err := jsontable.Encode(v)
 		if err != nil {
 			return nil, badRequest("arguments: %v", err)
 		}
@@ -90,6 +102,9 @@ func (b body) arguments() ([]byte, error) {
 	}
 	return nil, badRequest("arguments must be an object, not %.60v", b["arguments"])
 }
+
+// fromTable converts an encoded AMQP field table to a JSON object.
+func fromTable(table []byte) object { return jsontable.Decode(table) }
 
 // toTable converts JSON values to AMQP field values in place. Integers become int64, and other
 // numbers float64.
@@ -109,49 +124,6 @@ func toTable(v any) any {
 		for i := range v {
 			v[i] = toTable(v[i])
 		}
-	}
-	return v
-}
-
-// fromTable converts an encoded AMQP field table to a JSON object.
-func fromTable(table []byte) object {
-	m, err := amqp091.Table(table).Map()
-	if err != nil { // unreachable: tables are validated on arrival
-		return object{}
-	}
-	return toJSON(m).(object)
-}
-
-func toJSON(v any) any {
-	switch v := v.(type) {
-	case amqp091.Map:
-		o := make(object, len(v))
-		for k := range v {
-			o[k] = toJSON(v[k])
-		}
-		return o
-	case []any:
-		list := make([]any, len(v))
-		for i := range v {
-			list[i] = toJSON(v[i])
-		}
-		return list
-	case []byte:
-		return string(v)
-	case time.Time:
-		return v.Unix()
-	case float32:
-		return toJSON(float64(v))
-	case float64:
-		if math.IsNaN(v) || math.IsInf(v, 0) { // not representable in JSON
-			return nil
-		}
-	case amqp091.Decimal:
-		f := float64(v.Value)
-		for range min(v.Scale, 20) {
-			f /= 10
-		}
-		return f
 	}
 	return v
 }

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,9 +16,10 @@ import (
 )
 
 const (
-	maxBody        = 1 << 20 // bytes in a request body
-	requestTimeout = 10 * time.Second
-	healthTimeout  = 900 * time.Millisecond
+	maxBody         = 1 << 20 // bytes in a request body
+	requestTimeout  = 10 * time.Second
+	responseTimeout = 10 * time.Second // for the response, after a route's own timeout
+	healthTimeout   = 900 * time.Millisecond
 )
 
 // Config holds the dependencies of the management API. All fields but Logger are required.
@@ -89,7 +91,6 @@ func (c *call) serve() (err error) {
 	if c.origin.Check(c.r) != nil {
 		return errCrossOrigin
 	}
-	c.r.Body = http.MaxBytesReader(c.w, c.r.Body, maxBody)
 	limit := requestTimeout
 	if route.needs.leaderless {
 		limit = healthTimeout
@@ -105,6 +106,25 @@ func (c *call) serve() (err error) {
 	}
 	if err := route.needs.check(c); err != nil {
 		return err
+	}
+	return c.run(route)
+}
+
+// run calls the route's handler with the route's body limit and timeout.
+func (c *call) run(route *route) error {
+	limit := cmp.Or(route.needs.maxBody, maxBody)
+	if limit > maxBody && c.r.ContentLength > limit {
+		return bodyTooLarge(limit)
+	}
+	c.r.Body = http.MaxBytesReader(c.w, c.r.Body, limit)
+	if timeout := route.needs.timeout; timeout > 0 {
+		// These calls fail only if the client has disconnected or the server has no deadlines.
+		connection, deadline := http.NewResponseController(c.w), time.Now().Add(timeout+responseTimeout)
+		_ = connection.SetReadDeadline(deadline)
+		_ = connection.SetWriteDeadline(deadline)
+		ctx, cancel := context.WithTimeout(c.r.Context(), timeout)
+		defer cancel()
+		c.ctx = ctx
 	}
 	return route.handle(c)
 }

@@ -2,6 +2,7 @@ package management
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -14,6 +15,10 @@ type requirement struct {
 	role       auth.Role
 	onPath     func(*call) error // checks the objects that the path names; may be nil
 	leaderless bool              // the route is a health check: it needs no leader and uses healthTimeout
+
+	// These replace the defaults if they are not zero, once the user has met the requirement.
+	maxBody int64         // bytes in the request body, a whole number of MiB
+	timeout time.Duration // for reading the body and running the handler
 }
 
 var (

@@ -22,7 +22,8 @@ import (
 // Limits and timeouts for proxying HTTP requests to the leader.
 const (
 	webLeaderWait      = 900 * time.Millisecond // longest wait for a leader; health checks expect a response within 1 s
-	webResponseTimeout = 15 * time.Second       // longest wait for the leader's response headers
+	webResponseTimeout = 15 * time.Second       // longest wait for the leader's response headers; see extendHeader
+	webGrace           = 5 * time.Second        // time to tell the client that the leader did not respond
 	webIdleTimeout     = 30 * time.Second
 	webConnections     = 64 // maximum number of connections from one node to the leader
 	webDials           = 8  // maximum number of concurrent dials to the leader; see maxDials
@@ -42,13 +43,17 @@ const tlsHeader = "Warren-Tls"
 // tlsHostSuffix marks the host name of a request that needs a stream of kind streamHTTPTLS.
 const tlsHostSuffix = ".tls"
 
-// tlsStream is an inbound stream of kind streamHTTPTLS.
-type tlsStream struct{ net.Conn }
+// webStream is an inbound stream that carries HTTP requests.
+type webStream struct {
+	net.Conn
+	from    string // ID of the node that opened the stream
+	withTLS bool   // the stream's kind is streamHTTPTLS
+}
 
 // CloseWrite shuts down the sending side of the stream.
-func (s tlsStream) CloseWrite() error { return netio.CloseWrite(s.Conn) }
+func (s webStream) CloseWrite() error { return netio.CloseWrite(s.Conn) }
 
-// tlsStreamKey is the context key of a bool that tells whether a request arrived on a tlsStream.
+// tlsStreamKey is the context key of the webStream.withTLS of a request's stream.
 type tlsStreamKey struct{}
 
 // Web is an HTTP handler that serves requests locally on the leader and proxies them to the leader,
@@ -76,6 +81,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)
+			r.Out.Header.Set(extendHeader, "1")
 			r.Out.Header.Del(tlsHeader)
 			if info := netio.TLSFrom(r.In.Context()); info != nil {
 				r.Out.Header.Set(tlsHeader, base64.StdEncoding.EncodeToString(appendTLSInfo(nil, info)))
@@ -86,7 +92,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 			r.Out.URL.RawQuery = r.In.URL.RawQuery
 		},
 		Transport: &http.Transport{DialContext: w.dial, MaxConnsPerHost: webConnections, MaxIdleConnsPerHost: webConnections,
-			IdleConnTimeout: webIdleTimeout, ResponseHeaderTimeout: webResponseTimeout, DisableCompression: true},
+			IdleConnTimeout: webIdleTimeout, DisableCompression: true},
 		ErrorHandler: func(rw http.ResponseWriter, _ *http.Request, err error) {
 			l.Debug("failed to proxy HTTP request to the leader", "error", err)
 			writeUnavailable(rw, "the leader is unreachable from this node")
@@ -96,11 +102,11 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	w.server = &http.Server{Handler: http.HandlerFunc(w.serveProxied), ReadHeaderTimeout: webHeaderTimeout, IdleTimeout: 2 * webIdleTimeout,
 		MaxHeaderBytes: webMaxHeaderBytes + 1024, ErrorLog: log.New(io.Discard, "", 0)}
 	w.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		_, withTLS := c.(tlsStream)
-		return context.WithValue(ctx, tlsStreamKey{}, withTLS)
+		s := c.(webStream)
+		return context.WithValue(netio.WithRelay(ctx, s.from), tlsStreamKey{}, s.withTLS)
 	}
-	n.HandleStream(streamHTTPTLS, func(from cluster.Member, c net.Conn) { w.queue.put(from, tlsStream{c}) })
-	n.HandleStream(streamHTTP, w.queue.put)
+	n.HandleStream(streamHTTPTLS, func(from cluster.Member, c net.Conn) { w.queue.put(webStream{c, from.NodeID, true}) })
+	n.HandleStream(streamHTTP, func(from cluster.Member, c net.Conn) { w.queue.put(webStream{c, from.NodeID, false}) })
 	w.work.Go(func() { _ = w.server.Serve(w.queue) })
 	return w
 }
@@ -116,10 +122,14 @@ func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	case server == "":
 		writeUnavailable(rw, "the cluster has no leader; a majority of the nodes must be up")
 	default:
-		r = r.Clone(r.Context())
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		giveUp := time.AfterFunc(webResponseTimeout, cancel)
+		defer giveUp.Stop()
+		r = r.Clone(ctx)
 		// The transport pools connections by host, so the host name encodes the leader's server ID.
 		r.URL.Scheme, r.URL.Host = "http", hex.EncodeToString([]byte(server))
-		w.proxy.ServeHTTP(rw, r)
+		w.proxy.ServeHTTP(waitingWriter{rw, giveUp}, r)
 	}
 }
 
@@ -184,6 +194,9 @@ func (w *Web) serveProxied(rw http.ResponseWriter, r *http.Request) {
 	}
 	r = r.WithContext(netio.WithTLS(r.Context(), forwardedTLS(r)))
 	r.Header.Del(tlsHeader)
+	if r.Header.Get(extendHeader) != "" {
+		rw = grantingWriter{rw}
+	}
 	w.local.ServeHTTP(rw, r)
 }
 
@@ -226,7 +239,7 @@ func newStreamListener() *streamListener {
 	return &streamListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-func (l *streamListener) put(_ cluster.Member, c net.Conn) {
+func (l *streamListener) put(c net.Conn) {
 	select {
 	case l.conns <- c:
 	case <-l.closed:
