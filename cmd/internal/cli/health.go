@@ -1,12 +1,10 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"time"
 )
@@ -23,11 +21,8 @@ func (h *health) Run(ctx context.Context, std Streams) error {
 	if h.Timeout <= 0 {
 		return usageErrorf("--timeout %v: must be positive", h.Timeout)
 	}
-	if u, isURL := asURL(h.HTTP); isURL {
-		return usageErrorf("--http does not accept URLs: give HOST:PORT, for example %s", withPort(u.Hostname(), cmp.Or(u.Port(), "15672")))
-	}
-	if _, _, err := net.SplitHostPort(h.HTTP); err != nil {
-		return usageErrorf("--http %s: must be HOST:PORT, for example %s", h.HTTP, withPort(h.HTTP, "15672"))
+	if err := checkHTTPAddress(h.HTTP); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.Timeout)
 	defer cancel()

@@ -1,0 +1,198 @@
+package adminapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	defaultTimeout     = time.Minute
+	defaultMaxResponse = 256 << 20
+	retryPause         = 200 * time.Millisecond
+)
+
+// Config describes how to reach a cluster's management API. Only URLs is required.
+type Config struct {
+	// URLs are the base URLs of the nodes, such as http://host:15672. They may have a path prefix,
+	// but no credentials.
+	URLs []string
+
+	User, Password string                                // Basic credentials, if User is set
+	Token          func(context.Context) (string, error) // a Bearer token; overrides User
+	TLS            *tls.Config                           // for https; nil trusts the system's CAs
+
+	Timeout     time.Duration // limit for one attempt, including its response; default 1 minute
+	RetryFor    time.Duration // how long to try again after a temporary failure; 0 tries each URL once
+	MaxResponse int64         // bytes; default 256 MiB
+
+	// Explain may add advice to the error of a request. It must wrap the error.
+	Explain func(error) error
+}
+
+// Client sends requests to one cluster.
+type Client struct {
+	config Config
+	bases  []*url.URL
+	next   *atomic.Uint32 // selects the base to try first; advanced by each temporary failure
+}
+
+// New returns a client. It does not connect.
+func New(c Config) (*Client, error) {
+	if len(c.URLs) == 0 {
+		return nil, errors.New("no address of the management API is known")
+	}
+	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
+	c.MaxResponse = cmp.Or(c.MaxResponse, defaultMaxResponse)
+	client := &Client{config: c, next: new(atomic.Uint32)}
+	for _, text := range c.URLs {
+		// The errors do not quote the URL, which may hold a password.
+		base, err := url.Parse(strings.TrimSuffix(strings.TrimRight(text, "/"), "/api"))
+		switch {
+		case err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https":
+			return nil, errors.New("the URL of a management API must look like http://HOST:15672")
+		case base.User != nil || base.RawQuery != "" || base.Fragment != "":
+			return nil, errors.New("the URL of a management API must not have credentials, a query or a fragment")
+		}
+		client.bases = append(client.bases, base)
+	}
+	return client, nil
+}
+
+// WithTimeout returns a client for the same cluster with another limit for one attempt.
+func (c *Client) WithTimeout(limit time.Duration) *Client {
+	other := *c
+	other.config.Timeout = limit
+	return &other
+}
+
+// Path joins and escapes segments: Path("queues", "/", "a") is "/api/queues/%2F/a".
+func Path(segments ...string) string {
+	path := "/api"
+	for _, s := range segments {
+		path += "/" + url.PathEscape(s)
+	}
+	return path
+}
+
+// Get is Do with the method GET.
+func (c *Client) Get(ctx context.Context, path string, result any) error {
+	return c.Do(ctx, http.MethodGet, path, nil, result)
+}
+
+// Do sends a request to a path from Path, to which a query may be appended. body is nil, a []byte
+// that is sent as it is, or a value to encode as JSON. result is nil, a *[]byte that receives the
+// response as it is, or a pointer to decode JSON into; an empty response leaves it unchanged.
+//
+// If a node is unreachable or has no leader, Do sends the request to the next node, so the request
+// must be safe to repeat. A response with a status other than 2xx is returned as an *Error.
+func (c *Client) Do(ctx context.Context, method, path string, body, result any) (err error) {
+	content, isRaw := body.([]byte)
+	if !isRaw && body != nil {
+		if content, err = json.Marshal(body); err != nil {
+			return err
+		}
+	}
+	data, err := c.retry(ctx, method, path, content)
+	if err != nil {
+		if c.config.Explain != nil {
+			return c.config.Explain(err)
+		}
+		return err
+	}
+	if raw, ok := result.(*[]byte); ok {
+		*raw = data
+	} else if result != nil && len(data) > 0 {
+		if err := json.Unmarshal(data, result); err != nil {
+			return fmt.Errorf("the response to %s %s is not that of a management API: %w", method, path, err)
+		}
+	}
+	return nil
+}
+
+// retry tries every node at least once, and goes on until RetryFor after the first failure.
+func (c *Client) retry(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	var giveUp time.Time
+	var reported error
+	for attempts, at := 1, c.next.Load(); ; attempts, at = attempts+1, at+1 {
+		data, err := c.attempt(ctx, c.bases[int(at)%len(c.bases)], method, path, body)
+		switch {
+		case err == nil:
+			return data, nil
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case !Temporary(err):
+			return nil, err
+		case attempts == 1:
+			giveUp = time.Now().Add(c.config.RetryFor)
+		}
+		c.next.CompareAndSwap(at, at+1)
+		if Status(err) != 0 || Status(reported) == 0 { // a response says more than a failed dial
+			reported = err
+		}
+		if attempts%len(c.bases) != 0 {
+			continue
+		}
+		if !time.Now().Before(giveUp) {
+			return nil, reported
+		}
+		select {
+		case <-time.After(retryPause):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func (c *Client) attempt(ctx context.Context, base *url.URL, method, path string, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, method, base.String()+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	if body != nil {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	if err := c.authorize(request); err != nil {
+		return nil, err
+	}
+	response, err := Direct(request, c.config.TLS)
+	if err != nil {
+		return nil, &unreachable{base.Host, err}
+	}
+	defer response.Body.Close()
+	if response.StatusCode/100 != 2 {
+		return nil, readError(response)
+	}
+	data, err := io.ReadAll(io.LimitReader(response.Body, c.config.MaxResponse+1))
+	if err != nil {
+		return nil, &unreachable{base.Host, err}
+	}
+	if int64(len(data)) > c.config.MaxResponse {
+		return nil, fmt.Errorf("the response to %s %s exceeds %d bytes", method, path, c.config.MaxResponse)
+	}
+	return data, nil
+}
+
+func (c *Client) authorize(r *http.Request) error {
+	switch {
+	case c.config.Token != nil:
+		token, err := c.config.Token(r.Context())
+		r.Header.Set("Authorization", "Bearer "+token)
+		return err
+	case c.config.User != "":
+		r.SetBasicAuth(c.config.User, c.config.Password)
+	}
+	return nil
+}
