@@ -1,0 +1,110 @@
+package spec
+
+import (
+	"encoding/json"
+	"strings"
+)
+
+// hidden replaces a password.
+const hidden = "********"
+
+// Redact returns a definition with every password replaced. A value that is not a JSON object
+// becomes null.
+func Redact(value string) string {
+	f, err := readFields(value)
+	if err != nil {
+		return "null"
+	}
+	f.replaceURIs(func(_, uri string) string { return redactURI(uri) })
+	return f.encode()
+}
+
+// KeepPasswords returns value with the passwords that Redact hid restored from the stored
+// definition. A URI must be otherwise unchanged, so that a password is never sent to another host.
+func KeepPasswords(value, stored string) string {
+	f, err := readFields(value)
+	old, oldErr := readFields(stored)
+	if err != nil || oldErr != nil {
+		return value
+	}
+	type redacted struct{ key, uri string }
+	originals := map[redacted]string{}
+	old.replaceURIs(func(key, uri string) string {
+		originals[redacted{key, redactURI(uri)}] = uri
+		return uri
+	})
+	restored := f.replaceURIs(func(key, uri string) string {
+		if original, ok := originals[redacted{key, uri}]; ok {
+			return original
+		}
+		return uri
+	})
+	if !restored {
+		return value
+	}
+	return f.encode()
+}
+
+// replaceURIs replaces each URI and reports whether one differs.
+func (f *fields) replaceURIs(replace func(key, uri string) string) (changed bool) {
+	var visit func(key string, v any) any
+	visit = func(key string, v any) any {
+		switch v := v.(type) {
+		case string:
+			s := replace(key, v)
+			changed = changed || s != v
+			return s
+		case []any:
+			for i := range v {
+				v[i] = visit(key, v[i])
+			}
+		}
+		return v
+	}
+	for _, key := range []string{"src-uri", "dest-uri"} {
+		if v, ok := f.values[key]; ok {
+			f.values[key] = visit(key, v)
+		}
+	}
+	return changed
+}
+
+// encode returns the object as compact JSON with sorted keys.
+func (f *fields) encode() string {
+	var b strings.Builder
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(f.values) // decoded values always encode
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// splitPassword finds the password of a URI, which need not be valid.
+func splitPassword(uri string) (before, password, after string, found bool) {
+	start, end := 0, strings.LastIndexByte(uri, '@')
+	if i := strings.IndexByte(uri, ':'); i >= 0 && strings.HasPrefix(uri[i:], "://") {
+		start = i + len("://")
+	}
+	if end < start {
+		return uri, "", "", false
+	}
+	user, password, found := strings.Cut(uri[start:end], ":")
+	return uri[:start] + user + ":", password, uri[end:], found
+}
+
+// redactURI hides the password of the user and that of the key file.
+func redactURI(uri string) string {
+	if before, _, after, found := splitPassword(uri); found {
+		uri = before + hidden + after
+	}
+	base, query, found := strings.Cut(uri, "?")
+	if !found {
+		return uri
+	}
+	parameters := strings.Split(query, "&")
+	for i, p := range parameters {
+		if strings.HasPrefix(p, "password=") {
+			parameters[i] = "password=" + hidden
+		}
+	}
+	return base + "?" + strings.Join(parameters, "&")
+}
