@@ -42,6 +42,8 @@ type leadership struct {
 
 	anonymous string // the mode of anonymous access that accessChanged last saw
 
+	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
+
 	replies     replies
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held

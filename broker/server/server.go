@@ -183,7 +183,7 @@ func (s *Server) open() (err error) {
 	}
 	s.broker.Attach(node, s.machine)
 	s.native = native.NewServer(s.broker, c.Logger)
-	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.node.ClusterID, c.Cluster.Version, c.Logger
+	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger
 	s.amqp = amqp.NewServer(s.broker, c.AMQP)
 	s.relay = relay.NewServer(s.broker, s.node, s.amqp, c.Logger)
 	s.web, s.management = s.newWeb()

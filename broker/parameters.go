@@ -1,0 +1,86 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/parameter"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// PutParameter creates or replaces a parameter of the session's vhost, or a global one if component
+// is "". value is JSON. A shovel's redacted passwords are replaced by the stored ones.
+func (s *Session) PutParameter(ctx context.Context, component, name, value string) (created bool, err error) {
+	defer s.auditParameter("put", component, name, &err)
+	vhost, err := s.permitParameter(component)
+	if err != nil {
+		return false, err
+	}
+	stored, exists := s.leadership.broker.machine.Parameter(vhost, component, name)
+	if exists && component == spec.Component {
+		value = spec.KeepPasswords(value, stored)
+	}
+	if err := parameter.Check(component, name, value); err != nil {
+		return false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - Validation failed: %v", err)
+	}
+	r, err := s.submissions.Call(ctx, fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value})
+	return r.Created, err
+}
+
+// DeleteParameter removes a parameter. It fails with NotFound if the parameter does not exist, or
+// if ifValue is neither empty nor its value.
+func (s *Session) DeleteParameter(ctx context.Context, component, name, ifValue string) (err error) {
+	defer s.auditParameter("delete", component, name, &err)
+	vhost, err := s.permitParameter(component)
+	if err != nil {
+		return err
+	}
+	_, err = s.submissions.Call(ctx,
+		fsm.DeleteParameter{Vhost: vhost, Component: component, Name: name, IfValue: ifValue})
+	return err
+}
+
+// permitParameter checks that the user may change the parameters of a component, and returns the
+// number of their vhost: 0 for global ones.
+func (s *Session) permitParameter(component string) (vhost uint64, err error) {
+	if component == "" {
+		return 0, s.require(auth.Administrator)
+	}
+	if err := s.require(auth.Policymaker); err != nil {
+		return 0, err
+	}
+	if s.Vhost.Number == 0 {
+		return 0, errorf(fsm.NotFound, "NOT_FOUND - the connection has no vhost for the parameter; connect to one")
+	}
+	return s.Vhost.Number, nil
+}
+
+func (s *Session) auditParameter(verb, component, name string, err *error) {
+	if component == "" {
+		s.audit("global-parameter."+verb, err, slog.String("name", name))
+		return
+	}
+	s.audit("parameter."+verb, err, slog.String("vhost", s.Vhost.Name), slog.String("component", component),
+		slog.String("name", name))
+}
+
+// Parameters lists the global parameters and those of the vhosts whose contents the viewer sees. It
+// is empty without the policymaker tag. Values include their passwords.
+func (i *Inspection) Parameters() []fsm.ParameterInfo {
+	if !i.viewer.Is(auth.Policymaker) {
+		return nil
+	}
+	return slices.DeleteFunc(i.machine.Parameters(), func(p fsm.ParameterInfo) bool {
+		return p.Component != "" && !i.viewer.SeesContents(p.Vhost)
+	})
+}
+
+// ClusterName returns the global parameter cluster_name or, if that is not set, the cluster's ID.
+func (b *Broker) ClusterName() string {
+	value, _ := b.machine.Parameter(0, "", parameter.ClusterName)
+	return cmp.Or(parameter.Text(value), b.node.ClusterID())
+}
