@@ -46,7 +46,7 @@ func (t *topology) forgetQueue(name string) {
 // Exchange describes an exchange for [Channel.DeclareExchange].
 type Exchange struct {
 	Name       string
-	Kind       string         // direct, fanout, topic, headers, or x-delayed-message
+	Kind       string         // direct, fanout, topic, headers, or a plugin type such as x-consistent-hash
 	Durable    bool           // survives a restart of the whole cluster
 	AutoDelete bool           // deleted when its last binding is removed
 	Internal   bool           // receives messages only from other exchanges

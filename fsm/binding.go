@@ -12,7 +12,7 @@ import (
 const (
 	listFrom = iota // all bindings of the source exchange
 	listInto        // all bindings that lead to the destination queue or exchange
-	listSlot        // the source exchange's bindings with the same direct key or topic pattern
+	listSlot        // the source exchange's bindings with the same direct key or topic pattern, or by hash
 	listKinds
 )
 
@@ -77,6 +77,8 @@ func (s *state) insertBinding(b *binding) {
 		b.node.bindings.add(b, listSlot)
 	case headers:
 		b.criteria, _ = parseCriteria(b.arguments)
+	case consistentHash, modulusHash:
+		e.hashing.add(b)
 	}
 	b.row = s.bindings.Add(b)
 	b.hash = b.digest()
@@ -107,6 +109,8 @@ func (s *state) removeBinding(b *binding) {
 	case topic:
 		b.node.bindings.remove(b, listSlot)
 		b.node.prune()
+	case consistentHash, modulusHash:
+		e.hashing.remove(b)
 	}
 	if moved := s.bindings.Remove(b.row); moved != nil {
 		moved.row = b.row
@@ -157,6 +161,11 @@ func (s *state) applyPutBinding(c *PutBinding) Result {
 	}
 	if b.source.routes == headers {
 		if _, r := parseCriteria(c.Arguments); r.Code != OK {
+			return r
+		}
+	}
+	if b.source.routes == consistentHash {
+		if _, r := parseWeight(c.Key); r.Code != OK {
 			return r
 		}
 	}

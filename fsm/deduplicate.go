@@ -53,19 +53,25 @@ func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 	if !ok || tag == 'V' {
 		return k, false
 	}
-	f := table.Field{Tag: tag, Value: value}
-	class, bytes := tag, value
-	var wide [8]byte
-	if x, ok := f.Integer(); ok {
-		class, bytes = 'l', big.AppendUint64(wide[:0], uint64(x))
-	} else if x, ok := f.Float(); ok {
-		class, bytes = 'd', big.AppendUint64(wide[:0], math.Float64bits(x+0)) // adding 0 normalizes -0
-	} else if tag == 't' && value[0] != 0 {
-		bytes = append(wide[:0], 1)
-	}
 	var short [128]byte
-	sum := sha256.Sum256(append(append(short[:0], class), bytes...))
+	sum := sha256.Sum256(appendCanonical(short[:0], tag, value))
 	return valueKey{big.Uint64(sum[:]), big.Uint64(sum[8:])}, true
+}
+
+// appendCanonical appends an encoding of a header value that is the same for equal values, such as
+// integers of different widths.
+func appendCanonical(b []byte, tag byte, value []byte) []byte {
+	f := table.Field{Tag: tag, Value: value}
+	if x, ok := f.Integer(); ok {
+		return big.AppendUint64(append(b, 'l'), uint64(x))
+	}
+	if x, ok := f.Float(); ok {
+		return big.AppendUint64(append(b, 'd'), math.Float64bits(x+0)) // adding 0 normalizes -0
+	}
+	if tag == 't' && value[0] != 0 {
+		return append(b, tag, 1)
+	}
+	return append(append(b, tag), value...)
 }
 
 // checkDuplicate reports whether w has already seen a message with these properties, and counts the

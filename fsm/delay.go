@@ -68,7 +68,7 @@ func negateDelay(properties []byte) []byte {
 
 // checkDelayedType validates the x-delayed-type argument of an x-delayed-message exchange. The
 // error texts match those of RabbitMQ's plugin.
-func checkDelayedType(kind string, arguments []table.Field) Result {
+func (s *state) checkDelayedType(kind string, arguments []table.Field) Result {
 	if kind != delayedMessage {
 		return Result{}
 	}
@@ -76,14 +76,10 @@ func checkDelayedType(kind string, arguments []table.Field) Result {
 	if f == nil || f.Tag != 'S' && f.Tag != 'x' {
 		return refuse(PreconditionFailed, "Invalid argument, 'x-delayed-type' must be an existing exchange type")
 	}
-	switch inner := string(f.Value); inner {
-	case delayedMessage:
+	if string(f.Value) == delayedMessage {
 		return refuse(PreconditionFailed, "Invalid argument, 'x-delayed-message' can't be used for 'x-delayed-type'")
-	case direct, fanout, topic, headers:
-		return Result{}
-	default:
-		return refuse(CommandInvalid, "unknown exchange type '%s'", inner)
 	}
+	return s.checkExchangeType(string(f.Value))
 }
 
 // isDelayQueue reports whether q is a vhost's internal queue of delayed messages.

@@ -9,14 +9,11 @@ import (
 
 // insertExchange adds e to the state and computes its derived fields.
 func (s *state) insertExchange(e *exchange) {
-	e.routes = e.kind
+	fields, _ := table.Parse(e.arguments, nil)
+	e.routes = routingType(e.kind, fields)
+	e.hashing = newHashRouter(e.routes, fields)
 	e.policies = e.vhost.matchPolicies(e.policyTarget())
 	s.setExchangeRules(e)
-	if fields, _ := table.Parse(e.arguments, nil); len(fields) > 0 {
-		if f := table.Find(fields, "x-delayed-type"); f != nil && e.kind == delayedMessage {
-			e.routes = string(f.Value)
-		}
-	}
 	e.vhost.exchanges[e.name] = e
 	s.exchangesChanged = true
 	if !e.durable {
@@ -27,6 +24,41 @@ func (s *state) insertExchange(e *exchange) {
 	s.sum += e.hash
 }
 
+// routingType returns the type by which an exchange routes.
+func routingType(kind string, arguments []table.Field) string {
+	if f := table.Find(arguments, "x-delayed-type"); f != nil && kind == delayedMessage {
+		return string(f.Value)
+	}
+	return kind
+}
+
+// checkExchangeType refuses a type that is unknown or that the feature level does not allow.
+func (s *state) checkExchangeType(kind string) Result {
+	switch kind {
+	case direct, fanout, topic, headers, delayedMessage:
+		return Result{}
+	case consistentHash, modulusHash:
+		if s.featureLevel >= levelPluginExchanges {
+			return Result{}
+		}
+		return refuse(CommandInvalid, "exchange type '%s' needs feature level %d, but the cluster is at level %d: "+
+			"upgrade every node and unset --max-feature-level", kind, levelPluginExchanges, s.featureLevel)
+	}
+	return refuse(CommandInvalid, "unknown exchange type '%s'", kind)
+}
+
+// checkExchangeArguments validates the arguments of a new exchange that depend on its type.
+func (s *state) checkExchangeArguments(kind string, arguments []table.Field) Result {
+	if r := s.checkDelayedType(kind, arguments); r.Code != OK {
+		return r
+	}
+	switch routingType(kind, arguments) {
+	case consistentHash:
+		return checkHashArguments(arguments)
+	}
+	return Result{}
+}
+
 // checkPutExchange validates a declaration. It returns the vhost and the existing exchange, if any,
 // or a refusal.
 func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
@@ -34,12 +66,11 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 	if v == nil {
 		return nil, nil, noVhost(c.Vhost)
 	}
-	switch c.Type {
-	case direct, fanout, topic, headers, delayedMessage:
-	case "":
+	if c.Type == "" {
 		return v, nil, refuse(CommandInvalid, "invalid exchange type ''")
-	default:
-		return v, nil, refuse(CommandInvalid, "unknown exchange type '%s'", c.Type)
+	}
+	if r := s.checkExchangeType(c.Type); r.Code != OK {
+		return v, nil, r
 	}
 	if c.Name == "" {
 		return v, nil, onDefaultExchange()
@@ -58,7 +89,7 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 			return v, nil, refuse(PreconditionFailed,
 				"invalid type '%s' for arg 'alternate-exchange' in exchange '%s' in vhost '%s'", alternate.TypeName(), c.Name, v.name)
 		}
-		if r := checkDelayedType(c.Type, fields); r.Code != OK {
+		if r := s.checkExchangeArguments(c.Type, fields); r.Code != OK {
 			return v, nil, r
 		}
 		return v, nil, checkExchangeDeduplication(c, v, fields)

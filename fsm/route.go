@@ -9,7 +9,13 @@ const (
 	topic          = "topic"
 	headers        = "headers"
 	delayedMessage = "x-delayed-message" // routes like the type named by x-delayed-type
+	consistentHash = "x-consistent-hash" // routes to one destination; binding keys are weights
+	modulusHash    = "x-modulus-hash"    // routes to one destination; binding keys are ignored
 )
+
+// levelPluginExchanges is the level from which the exchange types of RabbitMQ's plugins, other than
+// x-delayed-message, can be declared.
+const levelPluginExchanges = 3
 
 // router holds the scratch space for routing one message. It is reused for the next message.
 type router struct {
@@ -111,6 +117,11 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 					found = r.take(n.bindings) || found
 				}
 			}
+		}
+	case e.hashing != nil:
+		if b := e.hashing.choose(r.key[0], properties); b != nil {
+			r.takeOne(b)
+			found = true
 		}
 	case e.routes == headers:
 		if !r.parsed {

@@ -110,8 +110,8 @@ type vhost struct {
 	exchanges         map[string]*exchange
 	queues            map[string]*queue
 	bindings          map[bindingKey]*binding
-	delayed           *queue            // the delay queue; nil until the first delayed message
-	delayedByExchange map[string]uint64 // number of delayed messages per exchange name
+	delayed           *queue            // the shared delay queue, filled below levelExchangeDelays; may be nil
+	delayedByExchange map[string]uint64 // number of messages in the shared delay queue per exchange name
 	hash              uint64            // contribution to state.sum, excluding delayedByExchange and settings
 
 	policies, operatorPolicies policies
@@ -120,6 +120,8 @@ type vhost struct {
 
 	grants map[string]*grant // derived: permissions by user name
 	bytes  uint64            // derived: exact size of all bodies, including delayed and dying messages
+
+	delayQueues map[*exchange]*queue // derived: the delay queue of each exchange that has one
 }
 
 // exchange is an AMQP exchange. The default exchange has an empty name and no bindings, and routes
@@ -128,7 +130,7 @@ type exchange struct {
 	number     uint64
 	vhost      *vhost
 	name       string
-	kind       string // direct, fanout, topic, headers, x-delayed-message
+	kind       string // one of the types in route.go
 	durable    bool
 	autoDelete bool
 	internal   bool
@@ -142,6 +144,7 @@ type exchange struct {
 	into      bindingList // bindings with this exchange as the destination
 	direct    map[string]*bindingList
 	topic     *topicNode    // root of the trie; nil until a topic exchange has a binding
+	hashing   *hashRouter   // nil unless the exchange routes by hash
 	visited   uint64        // router.round at the last visit; avoids two visits per message
 	transient *list.Element // element in state.drop; nil if durable
 	row       int           // index in state.exchanges

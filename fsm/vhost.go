@@ -21,7 +21,7 @@ func (s *state) createVhost(name string) *vhost {
 func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *vhost {
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
 		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64),
-		grants: make(map[string]*grant)}
+		grants: make(map[string]*grant), delayQueues: make(map[*exchange]*queue)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash

@@ -16,13 +16,15 @@ const (
 	correlationIDFlag   = 1 << 10
 	replyToFlag         = 1 << 9
 	expirationFlag      = 1 << 8
+	messageIDFlag       = 1 << 7
+	timestampFlag       = 1 << 6
 )
 
 // MaxExpiration is the longest valid expiration: ten years in ms.
 const MaxExpiration = 315_360_000_000
 
 // propertyAt returns the byte range of a property, including its length prefix. It supports the
-// properties up to expiration. For an absent property it returns the empty range where the property
+// properties up to timestamp. For an absent property it returns the empty range where the property
 // would be. ok is false if p is malformed up to that point.
 func propertyAt(p []byte, flag uint16) (from, to int, ok bool) {
 	if len(p) < 2 {
@@ -39,6 +41,8 @@ func propertyAt(p []byte, flag uint16) (from, to int, ok bool) {
 		switch f {
 		case deliveryModeFlag, priorityFlag:
 			size = 1
+		case timestampFlag:
+			size = 8
 		case headersFlag:
 			if len(p)-from < 4 || uint64(binary.BigEndian.Uint32(p[from:])) > uint64(len(p)) {
 				return 0, 0, false
@@ -55,6 +59,25 @@ func propertyAt(p []byte, flag uint16) (from, to int, ok bool) {
 		}
 	}
 	return from, to, true
+}
+
+// CorrelationID returns the correlation-id property, or nil if there is none.
+func CorrelationID(p []byte) []byte { return shortString(p, correlationIDFlag) }
+
+// MessageID returns the message-id property, or nil if there is none.
+func MessageID(p []byte) []byte { return shortString(p, messageIDFlag) }
+
+func shortString(p []byte, flag uint16) []byte {
+	if from, to, ok := propertyAt(p, flag); ok && from < to {
+		return p[from+1 : to]
+	}
+	return nil
+}
+
+// EncodedTimestamp returns the eight bytes of the timestamp property, or none if it is absent.
+func EncodedTimestamp(p []byte) []byte {
+	from, to, _ := propertyAt(p, timestampFlag)
+	return p[from:to]
 }
 
 // Priority returns the priority property. ok is false if there is none.

@@ -1,0 +1,184 @@
+package fsm
+
+import (
+	"errors"
+	"math"
+	"math/bits"
+	"strconv"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// hashRouter chooses one binding of an exchange by weighted rendezvous hashing. Each destination
+// derives an exponentially distributed distance from its name and the message's key, and the lowest
+// distance per weight wins. The choice is therefore proportional to the weights and independent of
+// binding order, and adding or removing a destination moves only the keys that it gains or loses.
+//
+// Memory and time are linear in the number of bindings and independent of the weights. The choice
+// is replicated behaviour, so the arithmetic is integer and may change only with a feature level.
+type hashRouter struct {
+	header     *string                        // the header to hash, or nil
+	property   func(properties []byte) []byte // reads the property to hash, or is nil
+	candidates []candidate                    // unordered; binding.at[listSlot] is the index
+}
+
+// candidate is one binding. Bindings to the same destination share a seed, so only the greatest of
+// their weights counts.
+type candidate struct {
+	seed, weight uint64
+	binding      *binding
+}
+
+// hashProperties maps the values of the hash-property argument to their readers.
+var hashProperties = map[string]func(properties []byte) []byte{
+	"correlation_id": table.CorrelationID,
+	"message_id":     table.MessageID,
+	"timestamp":      table.EncodedTimestamp,
+}
+
+// newHashRouter returns nil unless the routing type routes by hash.
+func newHashRouter(routes string, arguments []table.Field) *hashRouter {
+	if routes == modulusHash {
+		return new(hashRouter)
+	}
+	if routes != consistentHash {
+		return nil
+	}
+	h := new(hashRouter)
+	if f := table.Find(arguments, "hash-header"); f != nil {
+		name := string(f.Value)
+		h.header = &name
+	} else if f := table.Find(arguments, "hash-property"); f != nil {
+		h.property = hashProperties[string(f.Value)]
+	}
+	return h
+}
+
+// checkHashArguments validates the arguments of an x-consistent-hash exchange, with RabbitMQ's
+// error texts.
+func checkHashArguments(arguments []table.Field) Result {
+	header, property := table.Find(arguments, "hash-header"), table.Find(arguments, "hash-property")
+	for _, f := range []*table.Field{header, property} {
+		if f != nil && f.Tag != 'S' {
+			return refuse(PreconditionFailed, "%s must be a string, not of type '%s'", f.Name, f.TypeName())
+		}
+	}
+	switch {
+	case header != nil && property != nil:
+		return refuse(PreconditionFailed, "hash-header and hash-property are mutually exclusive")
+	case property != nil && hashProperties[string(property.Value)] == nil:
+		return refuse(PreconditionFailed, "Unsupported property: %.255s", property.Value)
+	}
+	return Result{}
+}
+
+// parseWeight reads the binding key of an x-consistent-hash exchange, with RabbitMQ's error texts.
+func parseWeight(key string) (uint64, Result) {
+	weight, err := strconv.ParseInt(key, 10, 64)
+	switch {
+	case key == "":
+		return 0, refuse(PreconditionFailed, "The binding key must be an integer: <<>>")
+	case errors.Is(err, strconv.ErrSyntax):
+		return 0, refuse(PreconditionFailed, "The binding key must be an integer: <<%q>>", key)
+	case weight < 1:
+		return 0, refuse(PreconditionFailed, "The binding key must be greater than 0")
+	case err != nil:
+		return 0, refuse(PreconditionFailed, "The binding key must be an integer of at most %d", int64(math.MaxInt64))
+	}
+	return uint64(weight), Result{}
+}
+
+func (h *hashRouter) add(b *binding) {
+	c := candidate{weight: 1, binding: b}
+	if b.source.routes == consistentHash {
+		c.weight, _ = parseWeight(b.key)
+	}
+	if b.queue != nil {
+		c.seed = digest.String(digest.SeedQueue, b.queue.name)
+	} else {
+		c.seed = digest.String(digest.SeedExchange, b.exchange.name)
+	}
+	b.at[listSlot] = len(h.candidates)
+	h.candidates = append(h.candidates, c)
+}
+
+func (h *hashRouter) remove(b *binding) {
+	at, last := b.at[listSlot], len(h.candidates)-1
+	h.candidates[at] = h.candidates[last]
+	h.candidates[at].binding.at[listSlot] = at
+	h.candidates[last] = candidate{}
+	h.candidates = h.candidates[:last]
+}
+
+// keyOf hashes the value that selects a message's destination. All messages that lack the header or
+// property have the same key. CC and BCC play no part.
+func (h *hashRouter) keyOf(routingKey string, properties []byte) uint64 {
+	switch {
+	case h.property != nil:
+		return digest.Bytes(0, h.property(properties))
+	case h.header == nil:
+		return digest.String(0, routingKey)
+	}
+	tag, value, ok := table.Header(properties, *h.header)
+	if !ok {
+		tag, value = 'V', nil
+	}
+	var short [128]byte
+	return digest.Bytes(0, appendCanonical(short[:0], tag, value))
+}
+
+// choose returns the binding that a message follows, or nil if there are no bindings.
+func (h *hashRouter) choose(routingKey string, properties []byte) *binding {
+	if len(h.candidates) == 0 {
+		return nil
+	}
+	key := h.keyOf(routingKey, properties)
+	best := &h.candidates[0]
+	nearest := distance(best.draw(key))
+	for i := 1; i < len(h.candidates); i++ {
+		c := &h.candidates[i]
+		x := c.draw(key)
+		// A distance is never below its draw, so most candidates lose without a logarithm.
+		if lessRatio(nearest, best.weight, uint64(x), c.weight) {
+			continue
+		}
+		d := distance(x)
+		if lessRatio(d, c.weight, nearest, best.weight) ||
+			!lessRatio(nearest, best.weight, d, c.weight) && c.precedes(best) {
+			best, nearest = c, d
+		}
+	}
+	return best.binding
+}
+
+// draw returns a uniformly distributed number for this destination and a message's key.
+func (c *candidate) draw(key uint64) uint32 { return uint32(digest.Mix(c.seed, key) >> 32) }
+
+// precedes breaks a tie. Object numbers decide only between names whose 64-bit hashes collide.
+func (c *candidate) precedes(other *candidate) bool {
+	if c.seed != other.seed {
+		return c.seed < other.seed
+	}
+	return c.binding.destination() < other.binding.destination()
+}
+
+// distance returns -log2(1 - x/2³²) with 32 fractional bits, rounded up. It is at least x.
+func distance(x uint32) uint64 {
+	n := 1<<32 - uint64(x)
+	log := uint64(bits.Len64(n) - 1)
+	mantissa := n << (63 - log) // in [1, 2), with 63 fractional bits
+	for range 32 {              // each squaring yields one bit of the logarithm
+		square, _ := bits.Mul64(mantissa, mantissa)
+		bit := square >> 63
+		log, mantissa = log<<1|bit, square<<(1-bit)
+	}
+	return 32<<32 - log
+}
+
+// lessRatio reports whether a/b < c/d.
+func lessRatio(a, b, c, d uint64) bool {
+	leftHigh, leftLow := bits.Mul64(a, d)
+	rightHigh, rightLow := bits.Mul64(c, b)
+	return leftHigh < rightHigh || leftHigh == rightHigh && leftLow < rightLow
+}
