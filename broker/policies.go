@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
@@ -23,6 +24,11 @@ func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool,
 		return false, resultError(r)
 	}
 	r, err := s.changePolicies(ctx, p)
+	if warnings := fsm.PolicyWarnings(p.Definition); err == nil && len(warnings) > 0 {
+		// Each change of a policy is audited anyway, so a rate limit would not bound the log.
+		s.leadership.broker.log.Warn("a policy has settings without effect", "vhost", s.Vhost.Name,
+			"policy", p.Name, "operator", p.Operator, "reason", strings.Join(warnings, ". "))
+	}
 	return r.Created, err
 }
 

@@ -33,7 +33,7 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 		return nil, nil, refuse(PreconditionFailed,
 			"Validation failed: priority %d is out of range: its magnitude must not exceed %d", c.Priority, maxPolicyPriority)
 	}
-	if r := checkDefinition(c.Definition, c.Operator); r.Code != OK {
+	if r := checkDefinition(c.Definition, c.Operator, s.featureLevel); r.Code != OK {
 		return nil, nil, r
 	}
 	before = v.policyList(c.Operator).named(c.Name)
@@ -130,6 +130,7 @@ func (s *state) setRules(q *queue) {
 	set := q.settings()
 	expires := q.rules.expires
 	q.rules = set.rules()
+	q.rules.ttl, q.rules.expires = min(q.rules.ttl, maxPeriod), min(q.rules.expires, maxPeriod)
 	if q.inAll != nil && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
 		s.renewLease(q)
 	}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/pattern"
@@ -16,49 +17,83 @@ const (
 	maxPolicyPriority  = 1 << 31
 )
 
+// levelPluginKeys is the level from which a policy may have every key of RabbitMQ and its bundled
+// plugins, and periods longer than maxPeriod, which act as maxPeriod.
+const levelPluginKeys = 3
+
 // policyKey describes a key that is allowed in a policy definition.
 type policyKey struct {
 	name        string
-	operator    bool // also allowed in operator policies
+	scope       keyScope
 	valid       func(f *table.Field) bool
 	description string // completes the error text "... is not a valid <description>"
+	ignored     string // why the key has no effect; "" if it has one
 }
 
-// policyKeys lists all supported policy keys.
+// keyScope holds the feature levels from which user and operator policies may have a key.
+type keyScope struct{ user, operator uint16 }
+
+const neverAllowed = math.MaxUint16
+
+var (
+	inAnyPolicy     = keyScope{0, 0}
+	inUserPolicy    = keyScope{0, neverAllowed}
+	inOperatorLater = keyScope{0, levelPluginKeys}
+	inUserLater     = keyScope{levelPluginKeys, neverAllowed}
+)
+
+// policyKeys lists all accepted policy keys.
 var policyKeys = []policyKey{
-	{"message-ttl", true, isIntegerIn(0, maxPeriod), "message TTL"},
-	{"expires", true, isIntegerIn(1, maxPeriod), "queue expiry"},
-	{"max-length", true, isIntegerIn(0, unlimited), "maximum length"},
-	{"max-length-bytes", true, isIntegerIn(0, unlimited), "maximum length in bytes"},
-	{"max-in-memory-length", true, isIntegerIn(0, unlimited), "maximum memory in messages"},
-	{"max-in-memory-bytes", true, isIntegerIn(0, unlimited), "maximum memory in bytes"},
-	{"delivery-limit", true, isIntegerIn(-unlimited, unlimited), "delivery limit"},
-	{"consumer-timeout", true, isIntegerIn(0, unlimited), "consumer timeout"},
-	{"consumer-disconnected-timeout", true, isIntegerIn(0, unlimited), "consumer disconnected timeout"},
-	{"delayed-retry-min", false, isIntegerIn(0, unlimited), "delayed retry minimum"},
-	{"delayed-retry-max", false, isIntegerIn(0, unlimited), "delayed retry maximum"},
-	{"delayed-retry-multiplier", false, isIntegerIn(1, maxRetryMultiplier), "delayed retry multiplier"},
-	{"delayed-retry-type", false, isOneOf("disabled", "all", "failed", "returned"), "delayed retry type"},
-	{"overflow", true, isOneOf("drop-head", "reject-publish", "reject-publish-dlx"), "overflow value"},
-	{"dead-letter-exchange", false, isText, "dead letter exchange name"},
-	{"dead-letter-routing-key", false, isText, "dead letter routing key"},
-	{"dead-letter-strategy", false, isOneOf("at-most-once", "at-least-once"), "dead letter strategy"},
-	{"alternate-exchange", false, isText, "alternate exchange name"},
-	{"deduplication-header", false, isHeader, "name of a header"},
-	{"deduplication-window", false, isIntegerIn(0, maxPeriod), "deduplication window"},
-	{"deduplication-size", false, isIntegerIn(1, maxDeduplicationSize), "deduplication size"},
-	// The remaining keys are accepted for compatibility with RabbitMQ and have no effect.
-	{"queue-leader-locator", false, isText, "queue leader locator"},
-	{"queue-master-locator", false, isText, "queue master locator"},
-	{"target-group-size", true, isIntegerIn(1, unlimited), "target quorum queue group size"},
-	{"queue-mode", false, isOneOf("default", "lazy"), "queue mode"},
-	{"queue-version", false, isIntegerIn(1, 2), "queue version"},
-	{"ha-mode", true, anyValue, "ha-mode"},
-	{"ha-params", true, anyValue, "ha-params"},
-	{"ha-sync-mode", true, anyValue, "ha-sync-mode"},
-	{"ha-sync-batch-size", true, anyValue, "ha-sync-batch-size"},
-	{"ha-promote-on-shutdown", true, anyValue, "ha-promote-on-shutdown"},
-	{"ha-promote-on-failure", true, anyValue, "ha-promote-on-failure"},
+	{"message-ttl", inAnyPolicy, isIntegerIn(0, unlimited), "message TTL", ""},
+	{"expires", inAnyPolicy, isIntegerIn(1, unlimited), "queue expiry", ""},
+	{"max-length", inAnyPolicy, isIntegerIn(0, unlimited), "maximum length", ""},
+	{"max-length-bytes", inAnyPolicy, isIntegerIn(0, unlimited), "maximum length in bytes", ""},
+	{"delivery-limit", inAnyPolicy, isIntegerIn(-unlimited, unlimited), "delivery limit", ""},
+	{"consumer-timeout", inAnyPolicy, isIntegerIn(0, unlimited), "consumer timeout", ""},
+	{"delayed-retry-min", inUserPolicy, isIntegerIn(0, unlimited), "delayed retry minimum", ""},
+	{"delayed-retry-max", inUserPolicy, isIntegerIn(0, unlimited), "delayed retry maximum", ""},
+	{"delayed-retry-multiplier", inUserPolicy, isIntegerIn(1, maxRetryMultiplier), "delayed retry multiplier", ""},
+	{"delayed-retry-type", inUserPolicy, isOneOf("disabled", "all", "failed", "returned"), "delayed retry type", ""},
+	{"overflow", inAnyPolicy, isOneOf("drop-head", "reject-publish", "reject-publish-dlx"), "overflow value", ""},
+	{"dead-letter-exchange", inUserPolicy, isText, "dead letter exchange name", ""},
+	{"dead-letter-routing-key", inUserPolicy, isText, "dead letter routing key", ""},
+	{"dead-letter-strategy", inUserPolicy, isOneOf("at-most-once", "at-least-once"), "dead letter strategy", ""},
+	{"alternate-exchange", inUserPolicy, isText, "alternate exchange name", ""},
+	{"deduplication-header", inUserPolicy, isHeader, "name of a header", ""},
+	{"deduplication-window", inUserPolicy, isIntegerIn(0, maxPeriod), "deduplication window", ""},
+	{"deduplication-size", inUserPolicy, isIntegerIn(1, maxDeduplicationSize), "deduplication size", ""},
+	{"x-message-deduplication", inUserLater, isBoolean, "boolean", ""},
+
+	{"consumer-disconnected-timeout", inAnyPolicy, isIntegerIn(0, unlimited), "consumer disconnected timeout", noDisconnect},
+	{"max-in-memory-length", inAnyPolicy, isIntegerIn(0, unlimited), "maximum memory in messages", noStorage},
+	{"max-in-memory-bytes", inAnyPolicy, isIntegerIn(0, unlimited), "maximum memory in bytes", noStorage},
+	{"queue-mode", inUserPolicy, isOneOf("default", "lazy"), "queue mode", noStorage},
+	{"queue-version", inOperatorLater, isIntegerIn(1, 2), "queue version", noStorage},
+	{"queue-leader-locator", inUserPolicy, isText, "queue leader locator", noPlacement},
+	{"queue-master-locator", inOperatorLater, isText, "queue master locator", noPlacement},
+	{"target-group-size", inAnyPolicy, isIntegerIn(1, unlimited), "target quorum queue group size", noPlacement},
+	{"ha-mode", inAnyPolicy, anyValue, "", noPlacement},
+	{"ha-params", inAnyPolicy, anyValue, "", noPlacement},
+	{"ha-sync-mode", inAnyPolicy, anyValue, "", noPlacement},
+	{"ha-sync-batch-size", inAnyPolicy, anyValue, "", noPlacement},
+	{"ha-promote-on-shutdown", inAnyPolicy, anyValue, "", noPlacement},
+	{"ha-promote-on-failure", inAnyPolicy, anyValue, "", noPlacement},
+	{"federation-upstream", inUserLater, anyValue, "", noFederation},
+	{"federation-upstream-set", inUserLater, anyValue, "", noFederation},
+	{"federation-upstream-pattern", inUserLater, anyValue, "", noFederation},
+	{"max-age", inUserLater, anyValue, "", noStreams},
+	{"stream-max-segment-size-bytes", inUserLater, anyValue, "", noStreams},
+	{"stream-filter-size-bytes", inUserLater, anyValue, "", noStreams},
+	{"initial-cluster-size", inUserLater, anyValue, "", noStreams},
+	{"shards-per-node", inUserLater, anyValue, "", noSharding},
+	{"routing-key", inUserLater, anyValue, "", noSharding},
+}
+
+func findPolicyKey(name string) *policyKey {
+	if at := slices.IndexFunc(policyKeys, func(k policyKey) bool { return k.name == name }); at >= 0 {
+		return &policyKeys[at]
+	}
+	return nil
 }
 
 func isIntegerIn(low, high int64) func(*table.Field) bool {
@@ -76,10 +111,12 @@ func isText(f *table.Field) bool { return f.Tag == 'S' && len(f.Value) <= MaxNam
 
 func isHeader(f *table.Field) bool { return isText(f) && len(f.Value) > 0 }
 
+func isBoolean(f *table.Field) bool { return f.Tag == 't' }
+
 func anyValue(*table.Field) bool { return true }
 
 // checkDefinition validates the settings of a policy.
-func checkDefinition(definition []byte, operator bool) Result {
+func checkDefinition(definition []byte, operator bool, level uint16) Result {
 	fields, ok := table.Parse(definition, nil)
 	switch {
 	case !ok:
@@ -91,18 +128,35 @@ func checkDefinition(definition []byte, operator bool) Result {
 	}
 	for i := range fields {
 		f := &fields[i]
-		at := slices.IndexFunc(policyKeys, func(k policyKey) bool { return k.name == f.Name })
-		switch {
-		case at < 0:
-			return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised policy setting", f.Name)
-		case operator && !policyKeys[at].operator:
-			return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised operator policy setting", f.Name)
-		case !policyKeys[at].valid(f):
-			return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s", f.Text(), policyKeys[at].description)
+		if r := checkPolicySetting(f, operator, level); r.Code != OK {
+			return r
 		}
 		if table.Find(fields[:i], f.Name) != nil {
 			return refuse(PreconditionFailed, "Validation failed: duplicate setting '%s'", f.Name)
 		}
+	}
+	return Result{}
+}
+
+func checkPolicySetting(f *table.Field, operator bool, level uint16) Result {
+	k := findPolicyKey(f.Name)
+	if k == nil {
+		return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised policy setting", f.Name)
+	}
+	required := k.scope.user
+	if operator {
+		required = k.scope.operator
+	}
+	ms, _ := f.Integer()
+	longPeriod := ms > maxPeriod && (f.Name == "message-ttl" || f.Name == "expires")
+	switch {
+	case required == neverAllowed:
+		return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised operator policy setting", f.Name)
+	case required > level:
+		return refuse(PreconditionFailed, "Validation failed: the setting '%s' needs feature level %d, but the "+
+			"cluster is at level %d: upgrade every node and unset --max-feature-level", f.Name, required, level)
+	case !k.valid(f) || longPeriod && level < levelPluginKeys:
+		return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s", f.Text(), k.description)
 	}
 	return Result{}
 }

@@ -21,8 +21,12 @@ func forOperatorPolicies(f func(*call, bool) error) handler {
 }
 
 func policyObject(p *fsm.PolicyInfo) object {
-	return object{"vhost": p.Vhost, "name": p.Name, "pattern": p.Pattern, "apply-to": p.ApplyTo, "priority": p.Priority,
+	o := object{"vhost": p.Vhost, "name": p.Name, "pattern": p.Pattern, "apply-to": p.ApplyTo, "priority": p.Priority,
 		"definition": fromTable(p.Definition)}
+	if warnings := fsm.PolicyWarnings(p.Definition); len(warnings) > 0 {
+		o["warnings"] = warnings
+	}
+	return o
 }
 
 func (c *call) policyList(operator bool, vhosts ...fsm.VhostInfo) error {

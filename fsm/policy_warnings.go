@@ -1,0 +1,29 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// Reasons why a policy key has no effect.
+const (
+	noFederation = "Warren has no federation, so nothing is federated; use a shovel"
+	noStreams    = "Warren has no streams"
+	noSharding   = "Warren does not shard queues; use an x-consistent-hash exchange"
+	noPlacement  = "Warren replicates every queue to all nodes"
+	noStorage    = "Warren decides by itself how messages are stored"
+	noDisconnect = "Warren requeues a consumer's messages when its connection ends"
+)
+
+// PolicyWarnings returns one sentence for each key of a policy's definition that is accepted but has
+// no effect. The definition is a field table without its length prefix.
+func PolicyWarnings(definition []byte) (warnings []string) {
+	fields, _ := table.Parse(definition, nil)
+	for i := range fields {
+		if k := findPolicyKey(fields[i].Name); k != nil && k.ignored != "" {
+			warnings = append(warnings, fmt.Sprintf("%s has no effect: %s", k.name, k.ignored))
+		}
+	}
+	return warnings
+}
