@@ -68,10 +68,14 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	if c.Name == "" {
 		return v, nil, refuse(PreconditionFailed, "a queue needs a name")
 	}
-	received, _ := table.Parse(c.Arguments, nil)
-	q := v.queues[c.Name]
+	q, lenient := v.queues[c.Name], s.featureLevel >= levelLenientDeclare
+	arguments, defaulted := s.resolveArguments(c, v, q)
+	received, _ := table.Parse(arguments, nil)
 	if q == nil {
-		if r := checkQueueArguments(c, v, received); r.Code != OK {
+		if r := checkQueueArguments(c, v, received, lenient); r.Code != OK {
+			if defaulted == "quorum" {
+				r.Message += " (quorum is the vhost's default queue type)"
+			}
 			return v, nil, r
 		}
 		return v, nil, checkQueueLimit(v, c.Name)
@@ -86,9 +90,8 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 		return v, q, inequivalent("auto_delete", "queue", c.Name, v, quoted(c.AutoDelete), quoted(q.autoDelete))
 	}
 	current, _ := table.Parse(q.arguments, nil)
-	if name := firstInequivalent(received, current); name != "" {
-		is, was := table.DescribeBoth(table.Find(received, name), table.Find(current, name))
-		return v, q, inequivalent(name, "queue", c.Name, v, is, was)
+	if name := firstInequivalent(received, current, lenient); name != "" {
+		return v, q, inequivalentArgument(name, c, v, received, current)
 	}
 	return v, q, Result{}
 }
@@ -104,8 +107,9 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 		}
 		return Result{Queue: q.number, Messages: q.messages.Len()}
 	}
+	arguments, _ := s.resolveArguments(c, v, nil)
 	q = &queue{number: s.nextNumber(), vhost: v, name: strings.Clone(c.Name), durable: c.Durable && !c.Exclusive,
-		exclusive: c.Exclusive, autoDelete: c.AutoDelete, arguments: bytes.Clone(c.Arguments), unusedSince: s.clock}
+		exclusive: c.Exclusive, autoDelete: c.AutoDelete, arguments: bytes.Clone(arguments), unusedSince: s.clock}
 	if c.Exclusive {
 		q.owner = c.Owner
 	}

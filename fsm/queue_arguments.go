@@ -62,6 +62,13 @@ var queueArguments = append([]queueArgument{
 	{"x-group-key", classic | quorum, checkGroupKey},
 }, deduplicationArguments...)
 
+func findQueueArgument(name string) *queueArgument {
+	if at := slices.IndexFunc(queueArguments, func(a queueArgument) bool { return a.name == name }); at >= 0 {
+		return &queueArguments[at]
+	}
+	return nil
+}
+
 // declaredTypes returns the queue types selected by the x-queue-type argument.
 func declaredTypes(fields []table.Field) queueTypes {
 	if f := table.Find(fields, "x-queue-type"); f != nil && f.Tag == 'S' {
@@ -75,12 +82,19 @@ func declaredTypes(fields []table.Field) queueTypes {
 	return classic | quorum
 }
 
-// checkQueueArguments validates the arguments and flags of a new queue.
-func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
-	invalid := func(kind, name, format string, more ...any) Result {
-		return refuse(PreconditionFailed, "invalid %s '%s' for queue '%s' in vhost '%s'"+format,
-			append([]any{kind, name, c.Name, v.name}, more...)...)
-	}
+func invalidForQueue(kind, name string, c *PutQueue, v *vhost, detail string) Result {
+	return refuse(PreconditionFailed, "invalid %s '%s' for queue '%s' in vhost '%s'%s", kind, name, c.Name, v.name, detail)
+}
+
+func inequivalentArgument(name string, c *PutQueue, v *vhost, received, current []table.Field) Result {
+	is, was := table.DescribeBoth(table.Find(received, name), table.Find(current, name))
+	return inequivalent(name, "queue", c.Name, v, is, was)
+}
+
+// checkQueueArguments validates the arguments and flags of a new queue. lenient selects the rules of
+// levelLenientDeclare.
+func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, lenient bool) Result {
+	invalid := func(kind, name, detail string) Result { return invalidForQueue(kind, name, c, v, detail) }
 	types, typeName := declaredTypes(fields), "classic"
 	if types == quorum {
 		typeName = "quorum"
@@ -94,19 +108,20 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
 	}
 	if f := table.Find(fields, "x-queue-type"); f != nil {
 		if reason := queueArguments[0].validate(f, fields); reason != "" {
-			return invalid("arg", f.Name, ": %s", reason)
-		}
-	}
-	for i := range queueArguments {
-		if a := &queueArguments[i]; a.types&types == 0 && table.Find(fields, a.name) != nil {
-			return invalid("arg", a.name, " of queue type rabbit_%s_queue", typeName)
+			return invalid("arg", f.Name, ": "+reason)
 		}
 	}
 	for i := range queueArguments {
 		a := &queueArguments[i]
-		if f := table.Find(fields, a.name); f != nil {
+		if a.types&types == 0 && table.Find(fields, a.name) != nil && !(lenient && a.isRecent()) {
+			return invalid("arg", a.name, " of queue type rabbit_"+typeName+"_queue")
+		}
+	}
+	for i := range queueArguments {
+		a := &queueArguments[i]
+		if f := table.Find(fields, a.name); f != nil && !(lenient && a.toleratesValue(f)) {
 			if reason := a.validate(f, fields); reason != "" {
-				return invalid("arg", a.name, ": %s", reason)
+				return invalid("arg", a.name, ": "+reason)
 			}
 		}
 	}
@@ -125,7 +140,7 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
 // firstInequivalent returns the name of the first argument in which a redeclaration differs from
 // the existing queue, or "". It ignores arguments that do not apply to the queue's type, and treats
 // a missing x-queue-type as classic.
-func firstInequivalent(received, current []table.Field) string {
+func firstInequivalent(received, current []table.Field, lenient bool) string {
 	types := declaredTypes(current)
 	for i := range queueArguments {
 		a := &queueArguments[i]
@@ -133,7 +148,7 @@ func firstInequivalent(received, current []table.Field) string {
 			continue
 		}
 		x, y := table.Find(received, a.name), table.Find(current, a.name)
-		if a.name == "x-queue-type" && isClassic(x) && isClassic(y) {
+		if a.name == "x-queue-type" && isClassic(x) && isClassic(y) || lenient && a.toleratesChange(types, y) {
 			continue
 		}
 		if !sameArgument(x, y) {
