@@ -238,7 +238,7 @@ type DeadLetter struct {
 	Message         Publish
 }
 
-// Release atomically removes a due message from the vhost's delay queue and routes it, with its
+// Release atomically removes a due message from one of the delay queues and routes it, with its
 // x-delay header negated. It has no effect if the message is missing or not yet due at the batch
 // clock.
 //

@@ -67,25 +67,14 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		return stays
 	}
 	s.touch(q)
-	if len(queues) == 0 {
+	routed := 0
+	if e != nil {
+		routed = s.storeDeadLetter(q, e, d, queues, body)
+	}
+	if routed == 0 {
 		s.counters.deadUnrouted++
 	} else {
-		letter := s.newContent(len(body))
-		properties := StripBCC(d.properties)
-		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
-			ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(properties)}
-		letter.Hash = letter.Digest()
-		s.entry.capacityChecked = q.rules.retainDeadLetters
-		refused, _ := s.enqueue(queues, letter)
-		s.entry.capacityChecked = false
-		routed := len(queues) - refused
-		if routed == 0 {
-			s.counters.deadUnrouted++
-		} else {
-			s.counters.deadLettered++
-		}
-		s.counters.routed += uint64(routed)
-		queues = queues[:routed]
+		s.counters.deadLettered++
 	}
 	s.entry.position++
 	q.messages.RemoveDying(c.Sequence)
@@ -95,7 +84,32 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 			s.removeQueue(q)
 		}
 	}
-	return Result{Routed: uint32(len(queues))}
+	return Result{Routed: uint32(routed)}
+}
+
+// storeDeadLetter stores a dead letter from q that was just routed through e. It returns the number
+// of queues that accepted it or dropped it as a duplicate, including delay queues.
+func (s *state) storeDeadLetter(q *queue, e *exchange, d *death, queues []*queue, body []byte) (routed int) {
+	routed = len(queues) + len(s.router.delays)
+	s.delayRouted(&Publish{Exchange: e.name, RoutingKey: d.key, Properties: d.properties}, body)
+	queues = slices.DeleteFunc(queues, func(to *queue) bool {
+		return to.window.tracksQueue() && s.checkDuplicate(to.window, d.properties)
+	})
+	refused := 0
+	if len(queues) > 0 {
+		letter := s.newContent(len(body))
+		properties := StripBCC(d.properties)
+		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
+			ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(properties)}
+		letter.Hash = letter.Digest()
+		s.entry.capacityChecked = q.rules.retainDeadLetters
+		refused, _ = s.enqueue(queues, letter)
+		s.entry.capacityChecked = false
+		s.counters.routed += uint64(len(queues) - refused)
+	}
+	s.recordRouted(d.properties, routed > 0 && refused == 0)
+	s.enforceDedupLimit()
+	return routed - refused
 }
 
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
@@ -105,7 +119,7 @@ func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, q
 		e = q.vhost.exchanges[q.rules.deadExchange]
 	}
 	if e != nil {
-		queues = slices.DeleteFunc(s.router.route(e, d.key, d.properties), d.wouldCycle)
+		queues = slices.DeleteFunc(s.route(e, d.key, d.properties, fromDeadLetter), d.wouldCycle)
 	}
 	if !q.rules.retainDeadLetters {
 		return e, queues, stays
@@ -114,7 +128,7 @@ func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, q
 		return e, nil, refuse(QueueFull, "queue '%s' in vhost '%s' is full and cannot accept dead letters from queue '%s'",
 			full.name, full.vhost.name, q.name)
 	}
-	if len(queues) == 0 {
+	if e == nil || len(queues)+len(s.router.delays)+len(s.router.duplicate) == 0 {
 		return e, nil, refuse(NotFound, "dead letters from queue '%s' in vhost '%s' are unroutable", q.name, q.vhost.name)
 	}
 	return e, queues, stays

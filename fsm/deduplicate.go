@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -27,6 +28,10 @@ type deduplication struct {
 	header string // empty if deduplication is off
 	window int64  // ms after which a value is forgotten; 0 means never
 	size   uint64 // number of later values after which a value is forgotten
+
+	// At most one of these selects a mode of RabbitMQ's plugin. See deduplicate_plugin.go.
+	cache bool            // each value has its own lifetime, by default window
+	queue *msgstore.Queue // a value is remembered while its message is in this queue
 }
 
 func (s *settings) deduplication() (d deduplication) {
@@ -77,35 +82,35 @@ func appendCanonical(b []byte, tag byte, value []byte) []byte {
 // checkDuplicate reports whether w has already seen a message with these properties, and counts the
 // duplicate if so. A nil window reports no duplicates.
 func (s *state) checkDuplicate(w *dedupWindow, properties []byte) bool {
-	if w == nil {
+	if !w.has(properties, s.clock) {
 		return false
 	}
-	k, ok := w.rules.keyOf(properties)
-	if !ok {
-		return false
-	}
-	at, ok := w.positions[k]
-	if !ok || w.isExpired(at, s.clock) {
-		return false
-	}
+	s.countDuplicate(w)
+	return true
+}
+
+func (s *state) countDuplicate(w *dedupWindow) {
 	s.counters.deduplicated++
 	s.sum -= w.digest()
 	w.duplicates++
 	s.sum += w.digest()
-	return true
 }
 
 // recordSeen adds the message's deduplication value to w. The caller must call enforceDedupLimit
-// afterwards.
+// afterwards. A window that tracks a queue is filled by recordQueued instead.
 func (s *state) recordSeen(w *dedupWindow, properties []byte) {
-	if w == nil {
+	if w == nil || w.tracksQueue() {
 		return
 	}
 	k, ok := w.rules.keyOf(properties)
 	if !ok {
 		return
 	}
-	s.addDedupEntry(w, dedupEntry{k, s.clock})
+	entry := dedupEntry{k, s.clock}
+	if w.rules.cache {
+		entry.at += w.rules.cacheLifetime(properties)
+	}
+	s.addDedupEntry(w, entry)
 	for range 2 { // evict more than was added, so that an oversized window shrinks
 		if w.first == w.next || !w.isExpired(w.first, s.clock) {
 			break
@@ -124,18 +129,6 @@ func (s *state) enforceDedupLimit() {
 			s.dropOldestDedupEntry(largest)
 		}
 	}
-}
-
-// deduplicate returns the queues that have not seen the message, and records it in those that have
-// capacity for its body. The exchange records the message too if it is routable and no queue will
-// refuse it.
-func (s *state) deduplicate(e *exchange, queues []*queue, properties []byte, body uint64) []*queue {
-	reached := len(queues) > 0
-	fresh, refused := s.filterDuplicates(queues, properties, body)
-	if reached && !refused {
-		s.recordSeen(e.window, properties)
-	}
-	return fresh
 }
 
 // filterDuplicates returns the queues that have not seen the message, and records it in those that

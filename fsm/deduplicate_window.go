@@ -27,7 +27,9 @@ type dedupWindow struct {
 	heapIndex int                           // index in state.expiringWindows, if present
 }
 
-// dedupEntry is the hash of a header value and the time at which it was seen, in Unix ms.
+// dedupEntry is the hash of a header value and the time at which it was seen, in Unix ms. In a
+// cache, at is the time at which the value expires. In a window that tracks a queue, it is the
+// sequence of the value's message.
 type dedupEntry struct {
 	key valueKey
 	at  int64
@@ -50,12 +52,27 @@ func (w *dedupWindow) at(position uint64) *dedupEntry {
 // isExpired reports whether the value at position is outside the window's size or time limit.
 // Expired values are evicted lazily.
 func (w *dedupWindow) isExpired(position uint64, clock int64) bool {
-	return position < w.first || position+w.rules.size < w.next || w.rules.window > 0 && w.at(position).at+w.rules.window <= clock
+	switch {
+	case position < w.first:
+		return true
+	case w.tracksQueue():
+		expired, live := w.rules.queue.IsExpired(uint64(w.at(position).at), clock)
+		return expired || !live
+	}
+	return position+w.rules.size < w.next || w.hasExpiry() && w.expiry(position) <= clock
+}
+
+// expiry returns the time, in Unix ms, at which the value at position expires.
+func (w *dedupWindow) expiry(position uint64) int64 {
+	if w.rules.cache {
+		return w.at(position).at
+	}
+	return w.at(position).at + w.rules.window
 }
 
 // nextExpiry returns the time, in Unix ms, at which the oldest value expires. The window must not
 // be empty.
-func (w *dedupWindow) nextExpiry() int64 { return w.at(w.first).at + w.rules.window }
+func (w *dedupWindow) nextExpiry() int64 { return w.expiry(w.first) }
 
 // digest hashes the window's counters, but not its values. It is 0 until the first value is added.
 func (w *dedupWindow) digest() uint64 {
@@ -82,11 +99,10 @@ func (s *state) insertWindow(number uint64, rules deduplication) *dedupWindow {
 	return w
 }
 
-// changeWindow applies new rules and returns the resulting window. A different header starts an
-// empty window. With the same header, the recorded values are kept and the new limits apply to
-// them.
+// changeWindow applies new rules and returns the resulting window. A different header or mode starts
+// an empty window. Otherwise the recorded values are kept and the new limits apply to them.
 func (s *state) changeWindow(number uint64, w *dedupWindow, rules deduplication) *dedupWindow {
-	if w == nil || w.rules.header != rules.header {
+	if w == nil || w.rules.header != rules.header || w.rules.queue != rules.queue {
 		s.removeWindow(w)
 		return s.insertWindow(number, rules)
 	}
@@ -163,6 +179,14 @@ func (s *state) dropOldestDedupEntry(w *dedupWindow) {
 	if w.count() == 0 {
 		w.positions = map[valueKey]uint64{} // Go maps do not release memory when emptied
 	}
+}
+
+// clearWindow evicts all values of w in constant time. The values must not have expiry times.
+func (s *state) clearWindow(w *dedupWindow) {
+	s.dedupEntries -= w.count()
+	s.sum -= w.sum
+	w.blocks = slices.Delete(w.blocks, 0, int(w.next/dedupBlockSize-w.first/dedupBlockSize))
+	w.first, w.sum, w.positions = w.next, 0, map[valueKey]uint64{}
 }
 
 // windowHeap is a min-heap of deduplication windows, ordered by when their oldest value expires.
@@ -257,9 +281,10 @@ func (w *dedupWindow) has(properties []byte, now int64) bool {
 		return false
 	}
 	k, ok := w.rules.keyOf(properties)
-	if !ok {
-		return false
-	}
+	return ok && w.hasKey(k, now)
+}
+
+func (w *dedupWindow) hasKey(k valueKey, now int64) bool {
 	at, ok := w.positions[k]
 	return ok && !w.isExpired(at, now)
 }

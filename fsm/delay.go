@@ -5,14 +5,16 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// A delayed message waits in its vhost's delay queue and is routed when it is due, using the
-// bindings that exist at that time. The delay queue has no name, so clients cannot refer to it. It
-// is created for the first delayed message and deleted with the vhost.
+// A delayed message waits in a delay queue and is routed when it is due, using the bindings that
+// exist at that time. See delay_queue.go.
+
+// levelDelayType is the level from which a negated x-delay header is a 32-bit integer if it fits, as
+// with RabbitMQ's plugin. Below it, the header always has 64 bits.
+const levelDelayType = 3
 
 // delayHeader is the name x-delay as encoded in a field table, with its length prefix.
 var delayHeader = []byte("\x07x-delay")
@@ -49,16 +51,20 @@ func parseDelay(fields []table.Field) (ms int64, ok bool) {
 
 // negateDelay returns the properties with the x-delay header negated, which shows that the
 // message's delay is over.
-func negateDelay(properties []byte) []byte {
+func negateDelay(properties []byte, level uint16) []byte {
 	fields := table.Headers(properties, nil)
 	ms, ok := parseDelay(fields)
 	if !ok {
 		return properties
 	}
+	negated := table.Field{Name: "x-delay", Tag: 'l', Value: big.AppendUint64(nil, uint64(-ms))}
+	if level >= levelDelayType && int64(int32(-ms)) == -ms {
+		negated.Tag, negated.Value = 'I', negated.Value[4:]
+	}
 	var encoded []byte
 	for i := range fields {
 		if f := &fields[i]; f.Name == "x-delay" {
-			encoded = table.AppendLong(encoded, f.Name, -ms)
+			encoded = negated.Append(encoded)
 		} else {
 			encoded = f.Append(encoded)
 		}
@@ -82,50 +88,25 @@ func (s *state) checkDelayedType(kind string, arguments []table.Field) Result {
 	return s.checkExchangeType(string(f.Value))
 }
 
-// isDelayQueue reports whether q is a vhost's internal queue of delayed messages.
-func (q *queue) isDelayQueue() bool { return q.name == "" }
-
-// countDelayQueues returns the number of vhosts that have a delay queue.
-func (s *state) countDelayQueues() (n int) {
-	for _, v := range s.vhosts {
-		if v.delayed != nil {
-			n++
+// delayRouted stores the message that was just routed in the delay queue of each exchange that
+// delays it, and returns the last of those queues or nil.
+func (s *state) delayRouted(p *Publish, body []byte) (q *queue) {
+	for _, e := range s.router.delays {
+		q = s.delayQueueOf(e)
+		s.appendDelayed(q, p, body, s.router.delay)
+		if q == e.vhost.delayed {
+			s.countDelayed(e.vhost, e.name, 1)
 		}
+		s.counters.delayed++
+		s.touch(q)
 	}
-	return n
-}
-
-// initDelayQueue makes q the delay queue of its vhost.
-func (s *state) initDelayQueue(q *queue) {
-	q.vhost.delayed = q
-	q.alwaysPersistent = true // delayed messages survive a whole-cluster restart regardless of delivery mode
-	q.messages.EnableSchedule()
-}
-
-// delay stores a published message in the vhost's delay queue for ms milliseconds and returns that
-// queue.
-func (s *state) delay(e *exchange, p *Publish, ms int64) *queue {
-	q := e.vhost.delayed
-	if q == nil {
-		q = &queue{number: s.nextNumber(), vhost: e.vhost, durable: true, unusedSince: s.clock}
-		s.insertQueue(q)
-	}
-	body := p.Body
-	if p.Upload != 0 {
-		body = s.upload(p.Session, p.Upload).body()
-	}
-	s.appendDelayed(q, e.name, p, body, ms)
-	s.countDelayed(e.vhost, e.name, 1)
-	s.recordSeen(e.window, p.Properties)
-	s.counters.delayed++
-	s.touch(q)
 	return q
 }
 
 // appendDelayed appends a message that is due in ms milliseconds to the delay queue q.
-func (s *state) appendDelayed(q *queue, exchange string, p *Publish, body []byte, ms int64) {
+func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64) {
 	c := s.newContent(len(body))
-	*c = msgstore.Content{Exchange: exchange, RoutingKey: p.RoutingKey, Properties: p.Properties,
+	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties,
 		Body: body, ID: [2]uint64{s.index, s.entry.position}}
 	s.entry.position++
 	c.Hash = c.Digest()
@@ -145,25 +126,9 @@ const retryBytesPerMS = 8 << 10
 
 // retryDelay returns the additional delay in ms for a message whose destination is full. Each retry
 // passes through the log, so the delay grows with the backlog to keep retries below 1,000 messages
-// and 8 MiB per second.
+// and 8 MiB per second for each delay queue.
 func (q *queue) retryDelay() int64 {
 	return int64(max(1000, q.messages.Len(), q.messages.Bytes()/retryBytesPerMS))
-}
-
-// countDelayed adds n to the number of delayed messages published to an exchange. Each message adds
-// the same amount to the state hash.
-func (s *state) countDelayed(v *vhost, exchange string, n int) {
-	now := v.delayedByExchange[exchange] + uint64(n)
-	if now == 0 {
-		delete(v.delayedByExchange, exchange)
-	} else {
-		v.delayedByExchange[exchange] = now
-	}
-	s.sum += uint64(n) * v.delayedDigest(exchange)
-}
-
-func (v *vhost) delayedDigest(exchange string) uint64 {
-	return digest.String(digest.Mix(digest.SeedDelayed, v.number), exchange)
 }
 
 func (s *state) applyRelease(c *Release) Result {
@@ -186,30 +151,35 @@ func (s *state) applyRelease(c *Release) Result {
 		}
 		body = u.body()
 	}
+	if s.outlivedExchange(q, p.Exchange) {
+		s.removeDelayed(q, c.Sequence)
+		s.counters.delayedDiscarded++
+		return Result{Messages: 1}
+	}
 	var queues []*queue
-	e := q.vhost.exchanges[p.Exchange]
+	e := q.delayingExchange(p.Exchange)
 	if e != nil {
-		queues = s.router.route(e, p.RoutingKey, p.Properties)
+		queues = s.route(e, p.RoutingKey, p.Properties, fromDelay)
 	}
 	if slices.ContainsFunc(queues, func(q *queue) bool { return q.wouldDrop(p.Properties, uint64(len(body)), s.clock) }) {
-		s.appendDelayed(q, p.Exchange, p, body, q.retryDelay())
-		q.messages.Remove(c.Sequence)
-		q.messages.PruneSchedule()
-		s.touch(q)
+		s.appendDelayed(q, p, body, q.retryDelay())
+		s.removeDelayed(q, c.Sequence)
 		return Result{Messages: 1}
 	}
 	routed := uint32(len(queues))
 	if routed == 0 {
 		s.counters.releasedUnrouted++
 	}
-	if len(s.windows) > 0 {
-		queues, _ = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
+	if len(s.windows) > 0 && e != nil {
+		var full bool
+		queues, full = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
+		s.recordRouted(p.Properties, routed > 0 && !full)
 		s.enforceDedupLimit()
 	}
 	if len(queues) > 0 {
 		m := s.newContent(len(body))
-		properties := negateDelay(p.Properties)
-		*m = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
+		properties := negateDelay(p.Properties, s.featureLevel)
+		*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
 			ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(properties)}
 		m.Hash = m.Digest()
 		refused, _ := s.enqueue(queues, m) // a queue that refuses here dead-letters the message
@@ -218,57 +188,15 @@ func (s *state) applyRelease(c *Release) Result {
 	}
 	s.entry.position++
 	s.counters.released++
-	q.messages.Remove(c.Sequence)
-	q.messages.PruneSchedule()
-	if q.vhost.delayedByExchange[p.Exchange] > 0 {
+	s.removeDelayed(q, c.Sequence)
+	if q == q.vhost.delayed && q.vhost.delayedByExchange[p.Exchange] > 0 {
 		s.countDelayed(q.vhost, p.Exchange, -1)
 	}
-	s.touch(q)
 	return Result{Messages: 1, Routed: routed}
 }
 
-// Delaying returns, in ascending order, the numbers of the internal queues that hold delayed
-// messages due at time now, in Unix ms.
-func (m *Machine) Delaying(now int64) (numbers []uint64) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if m.state.delayedMessages == 0 {
-		return nil
-	}
-	for _, v := range m.state.vhosts {
-		if q := v.delayed; q != nil && q.messages.HasDue(now) {
-			numbers = append(numbers, q.number)
-		}
-	}
-	slices.Sort(numbers)
-	return numbers
-}
-
-// ReadDelayed returns the messages of a delay queue that are due at batch clock now, earliest
-// first. It stops at count messages or the given bytes of bodies, but returns at least one message
-// if there is one. Properties are as published, including BCC, and Expires holds the due time.
-// Errors are the same as for Read.
-func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out []Message, err error) {
-	var listed []msgstore.Message
-	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
-		listed, loads = q.messages.ListDue(now, count, bytes)
-		return loads
-	})
-	return fromStoreMessages(listed), err
-}
-
-// Delayed returns the number of delayed messages in a vhost, keyed by the exchange they were
-// published to.
-func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	v := m.state.vhosts[vhost]
-	if v == nil || len(v.delayedByExchange) == 0 {
-		return nil
-	}
-	counts := make(map[string]uint64, len(v.delayedByExchange))
-	for exchange, n := range v.delayedByExchange {
-		counts[exchange] = n
-	}
-	return counts
+func (s *state) removeDelayed(q *queue, sequence uint64) {
+	q.messages.Remove(sequence)
+	q.messages.PruneSchedule()
+	s.touch(q)
 }

@@ -51,8 +51,8 @@ func TestDelayHeader(t *testing.T) {
 		if c.ms == 0 {
 			continue
 		}
-		if want := properties(encodeTable("a", "b", "x-delay", -c.ms, "c", "d"), 2); !bytes.Equal(negateDelay(p), want) {
-			t.Errorf("x-delay %v: released properties = %q, want %q", c.value, negateDelay(p), want)
+		if want := properties(encodeTable("a", "b", "x-delay", -c.ms, "c", "d"), 2); !bytes.Equal(negateDelay(p, 2), want) {
+			t.Errorf("x-delay %v: released properties = %q, want %q", c.value, negateDelay(p, 2), want)
 		}
 	}
 	for _, p := range [][]byte{nil, {0, 0}, properties(nil, 2), properties(encodeTable("y-delay", int32(5)), 0), properties(encodeTable("a", "\x07x-delayI\x00\x00\x00\x05"), 0)} {

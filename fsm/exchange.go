@@ -37,7 +37,7 @@ func (s *state) checkExchangeType(kind string) Result {
 	switch kind {
 	case direct, fanout, topic, headers, delayedMessage:
 		return Result{}
-	case consistentHash, modulusHash:
+	case consistentHash, modulusHash, deduplicating:
 		if s.featureLevel >= levelPluginExchanges {
 			return Result{}
 		}
@@ -55,6 +55,8 @@ func (s *state) checkExchangeArguments(kind string, arguments []table.Field) Res
 	switch routingType(kind, arguments) {
 	case consistentHash:
 		return checkHashArguments(arguments)
+	case deduplicating:
+		return checkCacheArguments(arguments)
 	}
 	return Result{}
 }
@@ -164,9 +166,9 @@ func (s *state) applyDeleteExchange(c *DeleteExchange) Result {
 	return r
 }
 
-// deleteExchange removes an exchange, its bindings, and any auto-delete exchanges that thereby lose
-// their last binding. It avoids recursion because a client could build a chain of exchanges long
-// enough to overflow the stack.
+// deleteExchange removes an exchange, its bindings and delayed messages, and any auto-delete
+// exchanges that thereby lose their last binding. It avoids recursion because a client could build
+// a chain of exchanges long enough to overflow the stack.
 func (s *state) deleteExchange(e *exchange) {
 	for pending := []*exchange{e}; len(pending) > 0; {
 		e, pending = pending[len(pending)-1], pending[:len(pending)-1]
@@ -200,5 +202,6 @@ func (s *state) removeExchange(e *exchange) {
 		moved.row = e.row
 	}
 	s.removeWindow(e.window)
+	s.discardDelayed(e)
 	s.sum -= e.hash
 }

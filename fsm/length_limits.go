@@ -175,7 +175,7 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 		return nil
 	}
 	type need struct{ messages, bytes uint64 }
-	needs := make(map[*queue]need)
+	needs, settles := make(map[*queue]need), c.settles()
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
 		if !ok || s.hasTakenEffect(p) {
@@ -183,12 +183,12 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 		}
 		body := s.bodyBytes(p)
 		e := s.vhosts[p.Vhost].exchanges[p.Exchange]
-		if delayOf(p.Properties) > 0 || e.window.has(p.Properties, s.clock) { // the message would not be enqueued now
+		if e.publishWindow().has(p.Properties, s.clock) {
 			continue
 		}
 		var full *queue
-		for _, q := range s.router.route(e, p.RoutingKey, p.Properties) {
-			if !q.rules.refuses() || q.window.has(p.Properties, s.clock) {
+		for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
+			if !q.rules.refuses() || q.wouldDeduplicate(p.Properties, s.clock, settles) {
 				continue
 			}
 			n := needs[q]

@@ -85,7 +85,7 @@ func checkHash(t interface {
 		for exchange, n := range v.delayedByExchange {
 			sum += n * v.delayedDigest(exchange)
 		}
-		if q := v.delayed; q != nil {
+		for q := range v.allDelayQueues {
 			sum += q.digest()
 			waiting += q.messages.Len()
 			if err := q.messages.VerifySchedule(); err != nil {
@@ -99,7 +99,7 @@ func checkHash(t interface {
 			bytes += q.messages.Bytes()
 			bodies += q.messages.Bytes() + q.messages.DyingBytes()
 		}
-		if q := v.delayed; q != nil {
+		for q := range v.allDelayQueues {
 			bodies += q.messages.Bytes()
 		}
 		for _, q := range s.dying {

@@ -86,7 +86,7 @@ func (m *model) release(c *Release) Result {
 		}
 	}
 	fresh := uint32(len(reached))
-	m.enqueue(reached, x.Exchange, x.RoutingKey, negateDelay(x.Properties), x.Body, nil, 0)
+	m.enqueue(reached, x.Exchange, x.RoutingKey, negateDelay(x.Properties, m.featureLevel), x.Body, nil, 0)
 	m.counters.routed += uint64(len(reached))
 	routed -= fresh - uint32(len(reached))
 	return Result{Messages: 1, Routed: routed}

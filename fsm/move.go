@@ -122,6 +122,11 @@ func (s *state) move(q *queue, m *Moved) Result {
 		return refuse(QueueFull, "queue '%s' in vhost '%s' is full", full.name, full.vhost.name)
 	}
 	q.messages.Remove(m.Sequence)
+	routed := len(queues)
+	if m.To == 0 {
+		routed += len(s.router.delays)
+		s.delayRouted(p, body)
+	}
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(p.Properties)}
@@ -132,10 +137,11 @@ func (s *state) move(q *queue, m *Moved) Result {
 	s.entry.capacityChecked = false
 	s.counters.moved++
 	s.counters.routed += uint64(len(queues))
-	return Result{Routed: uint32(len(queues))}
+	return Result{Routed: uint32(routed)}
 }
 
-// moveDestinations returns the non-empty set of queues that a moved message goes to, or a refusal.
+// moveDestinations returns the queues that a moved message goes to, or a refusal. There are none
+// only if an exchange delays the message.
 func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 	if m.To != 0 {
 		to := s.queues[m.To]
@@ -154,8 +160,8 @@ func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 	case e.internal:
 		return nil, refuse(AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", e.name, q.vhost.name)
 	}
-	queues := s.router.route(e, m.Message.RoutingKey, m.Message.Properties)
-	if len(queues) == 0 {
+	queues := s.route(e, m.Message.RoutingKey, m.Message.Properties, fromMove)
+	if len(queues)+len(s.router.delays) == 0 {
 		return nil, refuse(NotFound, "no queue for key '%s' of exchange '%s' in vhost '%s'",
 			m.Message.RoutingKey, e.name, q.vhost.name)
 	}

@@ -134,7 +134,7 @@ func (s *state) setRules(q *queue) {
 	if q.inAll != nil && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
 		s.renewLease(q)
 	}
-	q.window = s.changeWindow(q.number, q.window, set.deduplication())
+	q.window = s.changeWindow(q.number, q.window, q.deduplication(set))
 	if q.messages.SetTTL(q.rules.ttl) {
 		if s.ttlChanged = true; q.inAll != nil {
 			s.touch(q)
@@ -170,7 +170,7 @@ func (s *state) setExchangeRules(e *exchange) {
 	arguments, _ := table.Parse(e.arguments, nil)
 	set := &settings{arguments: arguments, policy: e.policies.fields()}
 	e.alternate, _ = set.text("alternate-exchange")
-	e.window = s.changeWindow(e.number, e.window, set.deduplication())
+	e.window = s.changeWindow(e.number, e.window, e.deduplication(set))
 }
 
 // PolicyInfo describes a policy.

@@ -85,7 +85,7 @@ func (s *state) applyPublish(p *Publish) Result {
 	if r.Code != OK {
 		return r
 	}
-	if s.checkDuplicate(e.window, p.Properties) {
+	if s.checkDuplicate(e.publishWindow(), p.Properties) {
 		if len(p.Producer) > 0 {
 			s.recordPublish(known, p.Producer, p.Sequence, 1)
 		}
@@ -116,25 +116,33 @@ func (s *state) applyPublish(p *Publish) Result {
 }
 
 // routeAndEnqueue appends the message to its destination queues, except those that are full or drop
-// it as a duplicate. routed still counts the queues that dropped it as a duplicate. longest is the
-// accepting queue with the most bytes. A delayed message goes to the vhost's delay queue instead.
+// it as a duplicate, and to the delay queues of the exchanges that delay it. routed counts the delay
+// queues and the queues that dropped it as a duplicate too. longest is the accepting queue with the
+// most bytes.
 func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused int, longest *queue) {
-	if ms := delayOf(p.Properties); ms > 0 {
-		return 1, 0, s.delay(e, p, ms)
-	}
-	position := s.entry.position
-	s.entry.position++
 	body := p.Body
 	if p.Upload != 0 {
 		body = s.upload(p.Session, p.Upload).body()
 	}
-	queues := s.router.route(e, p.RoutingKey, p.Properties)
-	routed = uint32(len(queues))
+	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
+	routed = uint32(len(queues) + len(s.router.delays))
+	if len(s.router.delays) > 0 {
+		longest = s.delayRouted(p, body)
+	}
+	position := s.entry.position
+	if len(queues) > 0 || routed == 0 { // each delayed copy has a position of its own
+		s.entry.position++
+	}
 	if len(s.windows) > 0 {
-		queues = s.deduplicate(e, queues, p.Properties, uint64(len(body)))
+		var full bool
+		queues, full = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
+		accepted := routed > 0 && !full
+		if s.recordRouted(p.Properties, accepted); accepted {
+			s.recordSeen(e.publishWindow(), p.Properties)
+		}
 	}
 	if len(queues) == 0 {
-		return routed, 0, nil
+		return routed, 0, longest
 	}
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
@@ -178,6 +186,9 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 		}
 		s.enqueuedBytes += c.MemorySize()
 		s.touch(q)
+		if q.window.tracksQueue() {
+			s.recordQueued(q, c.Properties)
+		}
 		if limited {
 			q.claimNext(q.messages.Last())
 			s.entry.dropped += int(s.trim(q, minDropped))
@@ -195,6 +206,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 	if len(s.overfull) > 0 {
 		s.trimOverfull(queues)
 	}
+	s.enforceDedupLimit()
 	return refused, longest
 }
 

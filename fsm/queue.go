@@ -78,6 +78,9 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 			}
 			return v, nil, r
 		}
+		if r := s.checkQueueDeduplication(c.Name, v, received); r.Code != OK {
+			return v, nil, r
+		}
 		return v, nil, checkQueueLimit(v, c.Name)
 	}
 	if q.exclusive != c.Exclusive || q.exclusive && q.owner != c.Owner {
@@ -122,7 +125,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 // invisible to other commands, until the last of them is routed.
 func (s *state) deleteQueue(q *queue) {
 	if q.isDelayQueue() {
-		q.vhost.delayed = nil
+		q.vhost.forgetDelayQueue(q)
 		s.counters.delayedDiscarded += q.messages.Len()
 	} else {
 		delete(q.vhost.queues, q.name)

@@ -1,6 +1,11 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/table"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
 
 // The exchange types.
 const (
@@ -8,9 +13,10 @@ const (
 	fanout         = "fanout"
 	topic          = "topic"
 	headers        = "headers"
-	delayedMessage = "x-delayed-message" // routes like the type named by x-delayed-type
-	consistentHash = "x-consistent-hash" // routes to one destination; binding keys are weights
-	modulusHash    = "x-modulus-hash"    // routes to one destination; binding keys are ignored
+	delayedMessage = "x-delayed-message"       // routes like the type named by x-delayed-type
+	consistentHash = "x-consistent-hash"       // routes to one destination; binding keys are weights
+	modulusHash    = "x-modulus-hash"          // routes to one destination; binding keys are ignored
+	deduplicating  = "x-message-deduplication" // routes like fanout, except duplicates
 )
 
 // levelPluginExchanges is the level from which the exchange types of RabbitMQ's plugins, other than
@@ -28,14 +34,66 @@ type router struct {
 	nodes, next []*topicNode
 	headers     []table.Field
 	parsed      bool
+
+	// What the last message met besides queues. See state.route.
+	delay     int64       // the message's delay in ms; 0 if no exchange may delay it
+	delays    []*exchange // exchanges that delay it, in order of number
+	passed    []*exchange // x-message-deduplication exchanges that have not seen it
+	duplicate []*exchange // x-message-deduplication exchanges that have
 }
 
-// route returns the queues that a message reaches, without duplicates. Each exchange on the path is
-// matched against the routing key and the keys in the CC and BCC headers.
+// origin is the reason why a message is routed.
+type origin uint8
+
+const (
+	fromPublisher origin = iota
+	fromDeadLetter
+	fromMove  // exchanges do not deduplicate the message
+	fromDelay // the message is not delayed again
+)
+
+// route returns the queues that a message reaches now, without duplicates. Each exchange on the path
+// is matched against the routing key and the keys in the CC and BCC headers.
+//
+// Routing changes no replicated state. A caller that goes on to store the message must also call
+// delayRouted and recordRouted, before it routes another one.
 //
 // The order of the result differs between nodes, because it depends on the history of the bindings,
 // which snapshots do not preserve. No effect or result of a command may depend on it.
-func (r *router) route(e *exchange, key string, properties []byte) []*queue {
+func (s *state) route(e *exchange, key string, properties []byte, from origin) []*queue {
+	r := &s.router
+	r.reset(key, properties)
+	byExchange := e.vhost.settings.DelayByExchange
+	if from == fromPublisher || byExchange && from != fromDelay {
+		r.delay = delayOf(properties)
+	}
+	r.visit(e)
+	for i := 0; i < len(r.exchanges); i++ {
+		e, found := r.exchanges[i], false
+		switch {
+		case r.delay > 0 && (!byExchange || e.kind == delayedMessage):
+			r.delays = append(r.delays, e)
+			continue
+		case e.routes != deduplicating || from == fromMove:
+			found = r.follow(e, properties)
+		case e.window.has(properties, s.clock):
+			r.duplicate = append(r.duplicate, e)
+		default:
+			r.passed = append(r.passed, e)
+			found = r.follow(e, properties)
+		}
+		if !found && e.alternate != "" {
+			r.visit(e.vhost.exchanges[e.alternate])
+		}
+	}
+	if len(r.delays) > 1 {
+		slices.SortFunc(r.delays, func(a, b *exchange) int { return cmp.Compare(a.number, b.number) })
+	}
+	return r.queues
+}
+
+// reset prepares the router for a new message.
+func (r *router) reset(key string, properties []byte) {
 	r.round++
 	r.key[0] = key
 	r.keys = r.key[:]
@@ -43,14 +101,7 @@ func (r *router) route(e *exchange, key string, properties []byte) []*queue {
 		r.keys = table.AppendCC([]string{key}, properties)
 	}
 	r.queues, r.exchanges, r.parsed = r.queues[:0], r.exchanges[:0], false
-	r.visit(e)
-	for i := 0; i < len(r.exchanges); i++ {
-		e := r.exchanges[i]
-		if !r.follow(e, properties) && e.alternate != "" {
-			r.visit(e.vhost.exchanges[e.alternate])
-		}
-	}
-	return r.queues
+	r.delay, r.delays, r.passed, r.duplicate = 0, r.delays[:0], r.passed[:0], r.duplicate[:0]
 }
 
 // older returns the queue that was created first. Callers use it to choose between queues in the
@@ -107,7 +158,7 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 				found = r.take(*list) || found
 			}
 		}
-	case e.routes == fanout:
+	case e.routes == fanout || e.routes == deduplicating:
 		found = r.take(e.from)
 	case e.routes == topic && e.topic != nil:
 		for _, key := range r.keys {

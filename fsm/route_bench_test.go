@@ -26,7 +26,7 @@ func BenchmarkRoute(b *testing.B) {
 			e, plain := m.state.vhosts[1].exchanges[kind], properties(nil, 2)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				if found := m.state.router.route(e, keys[i%len(keys)], plain); len(found) != 1 {
+				if found := m.state.route(e, keys[i%len(keys)], plain, fromPublisher); len(found) != 1 {
 					b.Fatal(len(found))
 				}
 			}

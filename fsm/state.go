@@ -289,6 +289,7 @@ func (s *state) flushDirty() {
 	for _, q := range s.touched {
 		q.touched = false
 		if !q.gone {
+			s.pruneQueued(q, dedupEvictBatch)
 			s.updateTotals(q)
 		}
 	}

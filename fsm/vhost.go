@@ -62,7 +62,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 		s.deleteQueue(v.delayed)
 	}
 	for exchange, n := range v.delayedByExchange {
-		s.sum -= n * v.delayedDigest(exchange)
+		s.countDelayed(v, exchange, -int(n))
 	}
 	for _, e := range v.exchanges {
 		s.deleteExchange(e)
@@ -85,14 +85,14 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 // Messages already in the vhost can still be dead-lettered, released after a delay, or moved.
 
 // checkVhostBytes refuses a publish that would exceed its vhost's max-bytes limit. It skips routing
-// in the common case that a copy for every queue would fit.
+// in the common case that a copy for every queue and delaying exchange would fit.
 func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 	v := e.vhost
 	if v.limits.bytes == 0 || s.entry.capacityChecked {
 		return Result{}
 	}
 	body := s.bodyBytes(p)
-	if v.hasCapacity(body*uint64(len(v.queues)+1)) || v.hasCapacity(s.growth(e, p, body)) {
+	if v.hasCapacity(body*uint64(len(v.queues)+len(v.exchanges))) || v.hasCapacity(s.growth(e, p, body, false)) {
 		return Result{}
 	}
 	s.counters.refusedMaxBytes++
@@ -112,18 +112,15 @@ func (s *state) bodyBytes(p *Publish) uint64 {
 	return uint64(len(p.Body))
 }
 
-// growth returns the bytes that a publish would add to its vhost: one body for each destination
-// queue that has not seen the message.
-func (s *state) growth(e *exchange, p *Publish, body uint64) (bytes uint64) {
-	if delayOf(p.Properties) > 0 {
-		return body
-	}
-	for _, q := range s.router.route(e, p.RoutingKey, p.Properties) {
-		if !q.window.has(p.Properties, s.clock) {
+// growth returns the bytes that a publish would add to its vhost: one body for each exchange that
+// delays it and each destination queue that has not seen it. See queue.wouldDeduplicate for settles.
+func (s *state) growth(e *exchange, p *Publish, body uint64, settles bool) (bytes uint64) {
+	for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
+		if !q.wouldDeduplicate(p.Properties, s.clock, settles) {
 			bytes += body
 		}
 	}
-	return bytes
+	return bytes + body*uint64(len(s.router.delays))
 }
 
 // findFullVhostForTx returns a vhost whose max-bytes limit the transaction's publishes would
@@ -131,6 +128,7 @@ func (s *state) growth(e *exchange, p *Publish, body uint64) (bytes uint64) {
 // account.
 func (s *state) findFullVhostForTx(c *Transaction) *vhost {
 	var grown map[*vhost]uint64
+	settles := c.settles()
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
 		if !ok || s.vhosts[p.Vhost].limits.bytes == 0 || s.hasTakenEffect(p) {
@@ -141,10 +139,10 @@ func (s *state) findFullVhostForTx(c *Transaction) *vhost {
 		}
 		v := s.vhosts[p.Vhost]
 		e := v.exchanges[p.Exchange]
-		if e.window.has(p.Properties, s.clock) {
+		if e.publishWindow().has(p.Properties, s.clock) {
 			continue
 		}
-		if grown[v] += s.growth(e, p, s.bodyBytes(p)); !v.hasCapacity(grown[v]) {
+		if grown[v] += s.growth(e, p, s.bodyBytes(p), settles); !v.hasCapacity(grown[v]) {
 			return v
 		}
 	}

@@ -66,17 +66,18 @@ const (
 func typeOfArgument(name string) argumentType {
 	switch name {
 	case "alternate-exchange", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-dead-letter-strategy",
-		"x-deduplication-header", "x-group-key", "x-overflow", "x-queue-type", "x-delayed-retry-type":
+		"x-deduplication-header", "x-group-key", "x-overflow", "x-queue-type", "x-delayed-retry-type",
+		"hash-header", "hash-property", "x-cache-persistence":
 		return textArgument
-	case "x-single-active-consumer":
+	case "x-single-active-consumer", "x-message-deduplication":
 		return booleanArgument
 	case "x-max-length", "x-max-in-memory-length", "x-max-priority", "x-delivery-limit", "x-delayed-retry-multiplier",
-		"x-deduplication-size", "x-queue-version", "x-quorum-initial-group-size", "x-target-group-size":
+		"x-deduplication-size", "x-queue-version", "x-quorum-initial-group-size", "x-target-group-size", "x-cache-size":
 		return countArgument
 	case "x-max-length-bytes", "x-max-in-memory-bytes":
 		return sizeArgument
 	case "x-message-ttl", "x-expires", "x-consumer-timeout", "x-consumer-disconnected-timeout",
-		"x-delayed-retry-min", "x-delayed-retry-max", "x-deduplication-window":
+		"x-delayed-retry-min", "x-delayed-retry-max", "x-deduplication-window", "x-cache-ttl":
 		return durationArgument
 	}
 	return ""

@@ -157,6 +157,24 @@ func (q *Queue) IsDue(sequence uint64, now int64) bool {
 	return ok && q.chunks[where].expiresAt(position) <= now
 }
 
+// Due is the due time, in Unix ms, and the body size of a delayed message.
+type Due struct {
+	At    int64
+	Bytes int
+}
+
+// PeekDue describes the messages that ListDue would list without a byte limit. EnableSchedule must
+// have been called.
+func (q *Queue) PeekDue(now int64, count int) (due []Due) {
+	var cache SlotCache
+	for _, a := range q.schedule.first(now, count) {
+		if where, position, ok := q.at(a.sequence); ok {
+			due = append(due, Due{a.at, int(cache.slots(q.chunks[where])[position].body)})
+		}
+	}
+	return due
+}
+
 // ListDue is like List, but lists the delayed messages that are due at time now, earliest first. It
 // lists nothing unless EnableSchedule has been called.
 func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []PendingRead) {

@@ -1,0 +1,128 @@
+package fsm
+
+import (
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// A delay queue has no name, so clients cannot refer to it. It is created for an exchange's first
+// delayed message and deleted with that exchange, in constant time. Its only argument names the
+// exchange, which puts the relation into snapshots and the state hash.
+//
+// Below levelExchangeDelays, all exchanges of a vhost share one delay queue without arguments, and a
+// message goes to whichever exchange has the right name when it is due.
+
+// levelExchangeDelays is the level from which delayed messages belong to their exchange.
+const levelExchangeDelays = 3
+
+// delayOwnerArgument is the argument of a delay queue that names its exchange.
+const delayOwnerArgument = "exchange"
+
+// isDelayQueue reports whether q is an internal queue of delayed messages.
+func (q *queue) isDelayQueue() bool { return q.name == "" }
+
+// allDelayQueues yields the vhost's delay queues in no particular order.
+func (v *vhost) allDelayQueues(yield func(*queue) bool) {
+	if v.delayed != nil && !yield(v.delayed) {
+		return
+	}
+	for _, q := range v.delayQueues {
+		if !yield(q) {
+			return
+		}
+	}
+}
+
+func (s *state) countDelayQueues() (n int) {
+	for _, v := range s.vhosts {
+		if n += len(v.delayQueues); v.delayed != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// delayQueueOf returns the queue for the messages that e delays, creating it if necessary.
+func (s *state) delayQueueOf(e *exchange) *queue {
+	own := s.featureLevel >= levelExchangeDelays
+	q := e.vhost.delayed
+	if own {
+		q = e.vhost.delayQueues[e]
+	}
+	if q == nil {
+		q = &queue{number: s.nextNumber(), vhost: e.vhost, durable: true, unusedSince: s.clock}
+		if own {
+			q.arguments = table.AppendText(nil, delayOwnerArgument, e.name)
+		}
+		s.insertQueue(q)
+	}
+	return q
+}
+
+// delayingExchange returns the exchange that routes a message of the delay queue q, or nil if it is
+// gone. published names the exchange that the message was published to.
+func (q *queue) delayingExchange(published string) *exchange {
+	var one [1]table.Field
+	if fields, _ := table.Parse(q.arguments, one[:0]); len(fields) > 0 {
+		return q.vhost.exchanges[string(fields[0].Value)]
+	}
+	return q.vhost.exchanges[published]
+}
+
+// initDelayQueue makes q the delay queue of its exchange or vhost.
+func (s *state) initDelayQueue(q *queue) {
+	if len(q.arguments) == 0 {
+		q.vhost.delayed = q
+	} else if e := q.delayingExchange(""); e != nil {
+		q.vhost.delayQueues[e] = q
+	}
+	q.alwaysPersistent = true // delayed messages survive a whole-cluster restart regardless of delivery mode
+	q.messages.EnableSchedule()
+}
+
+// forgetDelayQueue is called when the delay queue q is deleted. The queue of an exchange has already
+// been forgotten by discardDelayed.
+func (v *vhost) forgetDelayQueue(q *queue) {
+	if v.delayed == q {
+		v.delayed = nil
+	}
+}
+
+// discardDelayed discards the delayed messages of an exchange that is being deleted.
+func (s *state) discardDelayed(e *exchange) {
+	v := e.vhost
+	if q := v.delayQueues[e]; q != nil {
+		delete(v.delayQueues, e)
+		s.deleteQueue(q)
+	}
+	// Apply cannot tell which messages of the shared queue belong to e without reading files. They
+	// stop being counted, and are discarded when they are due or when no others are left.
+	if n := v.delayedByExchange[e.name]; n > 0 && s.featureLevel >= levelExchangeDelays {
+		s.countDelayed(v, e.name, -int(n))
+		if len(v.delayedByExchange) == 0 && v.delayed != nil {
+			s.deleteQueue(v.delayed)
+		}
+	}
+}
+
+// outlivedExchange reports whether a message of the delay queue q that was published to the named
+// exchange was left behind by discardDelayed.
+func (s *state) outlivedExchange(q *queue, exchange string) bool {
+	return s.featureLevel >= levelExchangeDelays && q == q.vhost.delayed && q.vhost.delayedByExchange[exchange] == 0
+}
+
+// countDelayed adds n to the number of an exchange's messages in the shared delay queue. Each
+// message adds the same amount to the state hash.
+func (s *state) countDelayed(v *vhost, exchange string, n int) {
+	now := v.delayedByExchange[exchange] + uint64(n)
+	if now == 0 {
+		delete(v.delayedByExchange, exchange)
+	} else {
+		v.delayedByExchange[exchange] = now
+	}
+	s.sum += uint64(n) * v.delayedDigest(exchange)
+}
+
+func (v *vhost) delayedDigest(exchange string) uint64 {
+	return digest.String(digest.Mix(digest.SeedDelayed, v.number), exchange)
+}

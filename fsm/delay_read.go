@@ -1,0 +1,133 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+)
+
+// Delaying returns, in ascending order, the numbers of the internal queues that hold delayed
+// messages due at time now, in Unix ms.
+func (m *Machine) Delaying(now int64) []uint64 {
+	return m.delaying(now, func(q *queue) uint64 { return q.number })
+}
+
+// DelayingVhosts returns, in ascending order, the numbers of the vhosts that have delayed messages
+// due at time now, in Unix ms.
+func (m *Machine) DelayingVhosts(now int64) []uint64 {
+	return m.delaying(now, func(q *queue) uint64 { return q.vhost.number })
+}
+
+func (m *Machine) delaying(now int64, number func(*queue) uint64) (numbers []uint64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.state.delayedMessages == 0 {
+		return nil
+	}
+	for _, v := range m.state.vhosts {
+		for q := range v.allDelayQueues {
+			if q.messages.HasDue(now) {
+				numbers = append(numbers, number(q))
+			}
+		}
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
+
+// ReadDelayed returns the messages of a delay queue that are due at batch clock now, earliest
+// first. It stops at count messages or the given bytes of bodies, but returns at least one message
+// if there is one. Properties are as published, including BCC, and Expires holds the due time.
+// Errors are the same as for Read.
+func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out []Message, err error) {
+	var listed []msgstore.Message
+	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
+		listed, loads = q.messages.ListDue(now, count, bytes)
+		return loads
+	})
+	return fromStoreMessages(listed), err
+}
+
+// DueMessage is a delayed message and the number of the delay queue that holds it.
+type DueMessage struct {
+	Message
+	Queue uint64
+}
+
+// ReadDue is like ReadDelayed, but merges all delay queues of a vhost, so that messages are released
+// in order of due time whichever exchange delayed them.
+func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueMessage, err error) {
+	for number, n := range m.countDue(vhost, now, count, bytes) {
+		messages, err := m.ReadDelayed(number, now, n, math.MaxInt)
+		if err != nil {
+			return nil, err
+		}
+		for i := range messages {
+			out = append(out, DueMessage{messages[i], number})
+		}
+	}
+	slices.SortFunc(out, func(a, b DueMessage) int {
+		return cmp.Or(cmp.Compare(a.Expires, b.Expires), slices.Compare(a.ID[:], b.ID[:]))
+	})
+	return out, nil
+}
+
+// countDue returns how many of the messages that ReadDue returns are in each delay queue.
+func (m *Machine) countDue(vhost uint64, now int64, count, bytes int) map[uint64]int {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	v := m.state.vhosts[vhost]
+	if v == nil || count <= 0 {
+		return nil
+	}
+	type due struct {
+		msgstore.Due
+		queue uint64
+	}
+	var earliest []due
+	truncate := func() {
+		slices.SortStableFunc(earliest, func(a, b due) int { return cmp.Compare(a.At, b.At) })
+		earliest = earliest[:min(len(earliest), count)]
+	}
+	for q := range v.allDelayQueues {
+		for _, d := range q.messages.PeekDue(now, count) {
+			earliest = append(earliest, due{d, q.number})
+		}
+		if len(earliest)/2 >= count { // only earlier messages of the remaining queues can still qualify
+			truncate()
+			now = earliest[count-1].At - 1
+		}
+	}
+	truncate()
+	counts := make(map[uint64]int)
+	for i, d := range earliest {
+		if bytes -= d.Bytes; bytes < 0 && i > 0 {
+			break
+		}
+		counts[d.queue]++
+	}
+	return counts
+}
+
+// Delayed returns the number of delayed messages in a vhost, keyed by the exchange that delays them.
+func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	v := m.state.vhosts[vhost]
+	if v == nil {
+		return nil
+	}
+	counts := maps.Clone(v.delayedByExchange)
+	for e, q := range v.delayQueues {
+		if n := q.messages.Len(); n > 0 {
+			counts[e.name] += n
+		}
+	}
+	if len(counts) == 0 {
+		return nil
+	}
+	return counts
+}
