@@ -8,6 +8,26 @@ const (
 	EventExchange = "amq.rabbitmq.event"
 )
 
+// levelEvents is the feature level from which EventVhost has the event exchange.
+const levelEvents = 3
+
+// eventExchange returns the event exchange, or nil if it does not exist.
+func (s *state) eventExchange() *exchange {
+	if v := s.vhostNames[EventVhost]; v != nil {
+		return v.exchanges[EventExchange]
+	}
+	return nil
+}
+
+// addEventExchange creates the event exchange if EventVhost lacks it and the feature level allows
+// it. Its name is reserved, so no client's exchange can be in the way.
+func (s *state) addEventExchange() {
+	if v := s.vhostNames[EventVhost]; v != nil && s.featureLevel >= levelEvents && s.eventExchange() == nil {
+		s.insertExchange(&exchange{number: s.nextNumber(), vhost: v, name: EventExchange, kind: topic,
+			durable: true, internal: true})
+	}
+}
+
 // PublishEvent publishes a message without a body to the event exchange. It fails with NotFound if
 // that exchange does not exist. It needs feature level 3.
 type PublishEvent struct {
@@ -27,11 +47,11 @@ func (d *decoder) decodePublishEvent() *PublishEvent {
 }
 
 func (s *state) applyPublishEvent(c *PublishEvent) Result {
-	v := s.vhostNames[EventVhost]
-	if v == nil || v.exchanges[EventExchange] == nil {
+	e := s.eventExchange()
+	if e == nil {
 		return refuse(NotFound, "no exchange '%s' in vhost '%s'", EventExchange, EventVhost)
 	}
-	p := &Publish{Vhost: v.number, Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}
-	routed, _, _ := s.routeAndEnqueue(v.exchanges[EventExchange], p)
+	p := &Publish{Vhost: e.vhost.number, Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}
+	routed, _, _ := s.routeAndEnqueue(e, p)
 	return Result{Routed: routed}
 }

@@ -29,7 +29,7 @@ var featureLevels = []featureLevel{
 	2: {imageVersion: 4, hashVersion: 5, opcodes: []Opcode{
 		OpPutUser, OpDeleteUser, OpPutPermission, OpDeletePermission,
 		OpPutTopicPermission, OpDeleteTopicPermission, OpAdoptDefaultUser, OpMarkNewCluster}},
-	3: {imageVersion: 5, hashVersion: 6, opcodes: []Opcode{
+	3: {imageVersion: 5, hashVersion: 6, migrate: (*state).addEventExchange, opcodes: []Opcode{
 		OpPutVhostSettings, OpPutParameter, OpDeleteParameter, OpEnqueue, OpPublishEvent}},
 }
 

@@ -39,6 +39,7 @@ func (s *state) applyPutVhost(c *PutVhost) Result {
 		return refuse(PreconditionFailed, "a virtual host needs a name")
 	}
 	s.createVhost(strings.Clone(c.Name))
+	s.addEventExchange()
 	return Result{Created: true}
 }
 

@@ -250,7 +250,7 @@ func TestExchanges(t *testing.T) {
 		{"DELETE", x, "", 204, ""},
 		{"DELETE", x, "", 404, ""},
 	})
-	if got := n.names("/api/exchanges/%2F", "name"); got != " amq.direct amq.fanout amq.headers amq.match amq.rabbitmq.trace amq.topic plain" {
+	if got := n.names("/api/exchanges/%2F", "name"); got != " amq.direct amq.fanout amq.headers amq.match amq.rabbitmq.event amq.rabbitmq.trace amq.topic plain" {
 		t.Error(got)
 	}
 }
@@ -417,7 +417,7 @@ func TestOverviewAndHealth(t *testing.T) {
 	n := start(t)
 	o := n.object("/api/overview")
 	totals, _ := o["object_totals"].(map[string]any)
-	if o["product_name"] != "Warren" || o["node"] != "warren@n1" || totals["exchanges"] != 7.0 || totals["connections"] != 0.0 {
+	if o["product_name"] != "Warren" || o["node"] != "warren@n1" || totals["exchanges"] != 8.0 || totals["connections"] != 0.0 {
 		t.Errorf("%v", o)
 	}
 	if o := n.object("/api/nodes/warren@n1"); o["running"] != true || o["os_pid"] == "" {

@@ -258,7 +258,7 @@ func TestListsShowWhatTheUserMaySee(t *testing.T) {
 			{"connections", "strangerhost:1", monitors},
 			{"channels", "strangerhost:1", monitors},
 			{"consumers", "tag-strangerhost", monitors},
-			{"overview", `{"channels":3,"connections":3,"consumers":3,"exchanges":34,"queues":12}`, monitors},
+			{"overview", `{"channels":3,"connections":3,"consumers":3,"exchanges":35,"queues":12}`, monitors},
 			{"overview", `{"channels":0,"connections":0,"consumers":0,"exchanges":9,"queues":4}`,
 				func(p persona) bool { return tagged(p) && !monitors(p) && p.vhost != "" }},
 			{"overview", `"publish":`, monitors},
