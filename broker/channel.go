@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -63,6 +64,11 @@ type Channel struct {
 	ID      uint32
 	session *Session
 
+	serial    uint64 // unique within the leadership
+	opened    time.Time
+	meter     traffic.Meter
+	publishes publishCounts
+
 	// mu guards the following fields, including window. A dispatcher's lock must not be taken while
 	// it is held.
 	mu         sync.Mutex
@@ -81,6 +87,7 @@ type Channel struct {
 func newChannel(id uint32, s *Session) *Channel {
 	ch := &Channel{ID: id, session: s, consumers: map[string]*consumer{}}
 	ch.window = dispatch.NewWindow(&ch.mu)
+	s.leadership.statistics.openChannel(ch)
 	return ch
 }
 
@@ -131,6 +138,10 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 	for repaired := false; ; repaired = true {
 		r, err := ch.getOnce(ctx, d, autoAck, answer)
 		switch {
+		case err == nil && r.ReadErr == nil && !r.Found:
+			ch.meter.Add(traffic.GetEmpty, 1)
+			d.Meter().Add(traffic.GetEmpty, 1)
+			return false, nil
 		case err != nil || r.ReadErr == nil:
 			return r.Found, err
 		case repaired:
@@ -164,6 +175,8 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 			ready = q.Messages - min(q.Messages, l.reportedUnacked(q, delivered))
 		}
 		l.broker.stats.deliveries.Add(1)
+		ch.meter.CountGet(autoAck, m.Redelivered)
+		d.Meter().CountGet(autoAck, m.Redelivered)
 		answer(&Delivery{Channel: ch.ID, Tag: ch.lastTag, Queue: d.Queue().Name, Quorum: d.Quorum(),
 			Redelivered: m.Redelivered, Message: m}, ready)
 	})
@@ -215,4 +228,5 @@ func (ch *Channel) Close() {
 		ch.session.leave(c)
 	}
 	ch.session.removeChannel(ch)
+	ch.session.leadership.statistics.closeChannel(ch)
 }

@@ -33,6 +33,8 @@ type ConnectionRow struct {
 	State       string
 	Channels    int
 	Connected   int64 // Unix milliseconds
+
+	session *Session
 }
 
 func (s *Session) row() ConnectionRow {
@@ -50,7 +52,7 @@ func (s *Session) row() ConnectionRow {
 		state = StateFlow
 	}
 	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state,
-		Channels: len(s.channels), Connected: s.Connected.UnixMilli()}
+		Channels: len(s.channels), Connected: s.Connected.UnixMilli(), session: s}
 }
 
 // Connections lists the connections of all vhosts whose client name or address contains filter.
@@ -172,6 +174,12 @@ type ChannelRow struct {
 	Unacked   int
 	Held      int // deliveries settled in an uncommitted transaction
 	Mode
+
+	State       string // StateRunning, or StateFlow or StateClosing if the connection is in that state
+	Unconfirmed int    // publishes that await their confirm
+	Uncommitted int    // publishes in an uncommitted transaction
+
+	channel *Channel
 }
 
 // Channels lists all channels of the cluster, sorted by connection and number. It fails with
@@ -190,7 +198,10 @@ func (l *leadership) channels(wanted func(*Client) bool) []ChannelRow {
 		if s.operator || !wanted(&s.Client) {
 			continue
 		}
-		from := len(rows)
+		from, state := len(rows), s.row().State
+		if state == StateBlocking || state == StateBlocked {
+			state = StateRunning
+		}
 		for _, ch := range s.listChannels() {
 			ch.mu.Lock()
 			held := 0
@@ -199,7 +210,9 @@ func (l *leadership) channels(wanted func(*Client) bool) []ChannelRow {
 			}
 			rows = append(rows, ChannelRow{Session: s.Name(), Client: s.Client, Vhost: s.Vhost.Name,
 				Number: ch.ID, Consumers: len(ch.consumers),
-				Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.n, Held: held, Mode: ch.mode})
+				Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.n, Held: held, Mode: ch.mode,
+				State: state, Unconfirmed: ch.publishes.unconfirmed(),
+				Uncommitted: int(ch.publishes.uncommitted.Load()), channel: ch})
 			ch.mu.Unlock()
 		}
 		slices.SortFunc(rows[from:], func(a, b ChannelRow) int { return cmp.Compare(a.Number, b.Number) })
@@ -215,6 +228,7 @@ type ConsumerRow struct {
 	Channel             uint32
 	AutoAck, Exclusive  bool
 	Active              bool // false while another consumer is the queue's single active consumer
+	SingleActive        bool // the queue delivers to one consumer at a time
 	Priority            int64
 	Prefetch, Unacked   uint32
 	Timeout             time.Duration
@@ -260,7 +274,7 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 						Session: s.Name(), Vhost: s.Vhost.Name, Client: s.Client,
 						Channel: ch.ID, AutoAck: c.AutoAck, Exclusive: c.Exclusive,
 						Priority: c.Priority, Prefetch: c.Prefetch, Unacked: c.Unacked(),
-						Timeout: c.timeout, Arguments: c.arguments})
+						Timeout: c.timeout, Arguments: c.arguments, SingleActive: c.Dispatcher.SingleActive()})
 					listed = append(listed, c)
 				}
 			}

@@ -77,6 +77,7 @@ func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
 		}
 		ch.unacked.add(ch.lastTag, unacked{dispatcher: d, consumer: c, sequence: m.Sequence, since: age})
 	}
+	ch.meter.CountDelivery(c.AutoAck, m.Redelivered)
 	l.broker.stats.deliveries.Add(1)
 	if m.Redelivered {
 		l.broker.stats.redeliveries.Add(1)

@@ -236,11 +236,19 @@ func (i *Inspection) Consumers() []ConsumerRow {
 // Owner returns the Client.Label of the connection that owns an exclusive queue, or "" if that
 // connection is gone or hidden.
 func (i *Inspection) Owner(q fsm.QueueInfo) string {
+	if c, ok := i.OwnerClient(q); ok {
+		return c.Label()
+	}
+	return ""
+}
+
+// OwnerClient is like Owner, but returns the whole Client.
+func (i *Inspection) OwnerClient(q fsm.QueueInfo) (c Client, ok bool) {
 	l := i.leadership
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s := l.sessions[q.Owner.Number]; s != nil && s.ID == q.Owner && i.seesClient(&s.Client) {
-		return s.Client.Label()
+		return s.Client, true
 	}
-	return ""
+	return c, false
 }

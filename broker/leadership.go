@@ -44,6 +44,7 @@ type leadership struct {
 
 	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
 
+	statistics  statistics
 	replies     replies
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
@@ -168,6 +169,7 @@ func (l *leadership) run() {
 		return
 	}
 	l.updateRateLimits()
+	l.start(func() { l.sampleTraffic(l.context) })
 	l.ready.Store(true)
 	l.broker.log.Info("serving clients", "term", l.term)
 	l.broker.announce()

@@ -69,7 +69,7 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 		sub.Size = fsm.Size(&sub.Publish)
 		sub.Done, sub.Token = completer, m.Token
 	}
-	s.leadership.broker.stats.publishes.Add(uint64(len(messages)))
+	s.countPublishes(len(messages))
 	if err := s.submissions.Submit(ctx, true, subs[:n]...); err != nil {
 		return err
 	}

@@ -168,6 +168,7 @@ func (ch *Channel) flushReplies() {
 // deliverReply writes a reply to the connection. The caller holds mu.
 func (ch *Channel) deliverReply(m *fsm.Message) {
 	ch.lastTag++
+	ch.meter.CountDelivery(true, false)
 	ch.session.leadership.broker.stats.deliveries.Add(1)
 	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: ch.replies.tag, Tag: ch.lastTag,
 		Queue: ReplyQueue, Message: m})

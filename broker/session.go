@@ -26,6 +26,8 @@ type Client struct {
 	Protocol    string
 	Mechanism   string // the authentication mechanism
 	TLS, Cipher string // the TLS version and cipher suite; "" without TLS
+	// CertSubject, CertIssuer and CertValidity describe the client's verified certificate, if any.
+	CertSubject, CertIssuer, CertValidity string
 
 	Properties []byte // AMQP client properties: a field table without its length prefix
 	ChannelMax uint16 // negotiated, as are FrameMax and Heartbeat; 0 if the protocol has no such setting
@@ -55,6 +57,7 @@ type Session struct {
 	consumers   atomic.Int64  // consumers on all channels
 	moveUploads atomic.Uint64 // counter that numbers the large bodies uploaded by Move
 
+	meters      sessionMeters
 	incomplete  incompleteUsage
 	replyBudget *connio.ReplyBudget
 
@@ -126,6 +129,7 @@ func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver
 	}
 	l.lastSession++
 	s.ID = fsm.Session{Term: l.term, Number: l.lastSession}
+	l.statistics.openSession(s)
 	l.sessions[s.ID.Number] = s
 	if !operator {
 		b.stats.connections.Add(1)
@@ -172,6 +176,7 @@ func (s *Session) Close() {
 	}
 	s.end("")
 	l := s.leadership
+	l.statistics.closeSession(s)
 	l.mu.Lock()
 	if l.sessions[s.ID.Number] == s {
 		delete(l.sessions, s.ID.Number)

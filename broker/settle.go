@@ -216,7 +216,7 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 		later = []*dispatch.Consumer{&c.Consumer}
 	}
 	ch.window.UnlockAndClaim()
-	ch.session.leadership.broker.stats.countSettled(kind, 1)
+	ch.countSettled(kind, found.dispatcher, 1)
 	found.dispatcher.Settle(ch.session.submissions, kind, later, found.sequence)
 	return nil
 }
@@ -224,9 +224,9 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 // settle submits the settlement of deliveries that were removed from the channel. The caller must
 // already have released their prefetch credit, unless they are being requeued.
 func (ch *Channel) settle(kind fsm.SettleKind, t *deliverySet) {
-	ch.session.leadership.broker.stats.countSettled(kind, t.n)
 	for i := range t.list {
 		p := &t.list[i]
+		ch.countSettled(kind, p.dispatcher, len(p.entries))
 		var later []*dispatch.Consumer
 		if !releasesCreditEarly(kind) {
 			later = p.consumers()
@@ -263,7 +263,6 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 		done(outcome, unknown)
 		return
 	}
-	ch.session.leadership.broker.stats.countSettled(kind, t.n)
 	var mu sync.Mutex
 	left := len(t.list)
 	finished := func(r fsm.Result) {
@@ -280,6 +279,7 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 	}
 	for i := range t.list {
 		p := &t.list[i]
+		ch.countSettled(kind, p.dispatcher, len(p.entries))
 		var later []*dispatch.Consumer
 		if !releasesCreditEarly(kind) {
 			later = p.consumers()

@@ -6,8 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/latency"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
@@ -59,13 +61,16 @@ type counters struct {
 	log                                            proposer.Stats
 }
 
-// countSettled counts deliveries that a client settled.
-func (c *counters) countSettled(kind fsm.SettleKind, n int) {
-	if kind == fsm.Acknowledge {
-		c.acks.Add(uint64(n))
-	} else {
+// countSettled counts n deliveries from one queue that the client settled.
+func (ch *Channel) countSettled(kind fsm.SettleKind, d *dispatch.Dispatcher, n int) {
+	c := &ch.session.leadership.broker.stats
+	if kind != fsm.Acknowledge {
 		c.nacks.Add(uint64(n))
+		return
 	}
+	c.acks.Add(uint64(n))
+	ch.meter.Add(traffic.Ack, n)
+	d.Meter().Add(traffic.Ack, n)
 }
 
 // Stats returns the broker's current metrics.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -88,7 +89,8 @@ type transaction struct {
 // the outcome is unknown if ctx ended or leadership was lost.
 func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Result, error) {
 	s := ch.session
-	if publishes := countPublishes(operations); publishes > 0 {
+	publishes := countPublishes(operations)
+	if publishes > 0 {
 		if err := s.waitForFlow(ctx); err != nil {
 			return fsm.Result{}, err
 		}
@@ -120,6 +122,8 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 		return r, err
 	}
 	ch.finishCommit(t)
+	ch.CountPublishes(publishes, false)
+	s.meters.publishes.Add(traffic.Publish, publishes)
 	parts := make([]fsm.Result, len(operations))
 	for i, first := range t.first {
 		switch o := &operations[i]; {
@@ -195,8 +199,8 @@ func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
 // their credit.
 func (ch *Channel) finishCommit(t *transaction) {
 	for i := range t.settled {
-		ch.session.leadership.broker.stats.countSettled(t.kinds[i], t.settled[i].n)
 		for _, p := range t.settled[i].list {
+			ch.countSettled(t.kinds[i], p.dispatcher, len(p.entries))
 			p.dispatcher.Settled(t.kinds[i], p.sequences(), p.consumers())
 			if p.dispatcher.IsLimited() {
 				// Claim messages for the credit that Settled released. Settled may run

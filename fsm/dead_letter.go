@@ -66,6 +66,9 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if stays.Code != OK {
 		return stays
 	}
+	if e != nil {
+		s.countPassage(len(queues))
+	}
 	s.touch(q)
 	routed := 0
 	if e != nil {

@@ -166,6 +166,9 @@ func (s *state) applyRelease(c *Release) Result {
 		s.removeDelayed(q, c.Sequence)
 		return Result{Messages: 1}
 	}
+	if e != nil {
+		s.countRoute(len(queues))
+	}
 	routed := uint32(len(queues))
 	if routed == 0 {
 		s.counters.releasedUnrouted++

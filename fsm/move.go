@@ -121,6 +121,9 @@ func (s *state) move(q *queue, m *Moved) Result {
 	if full := findFullQueue(queues, uint64(len(body)), q); full != nil {
 		return refuse(QueueFull, "queue '%s' in vhost '%s' is full", full.name, full.vhost.name)
 	}
+	if m.To == 0 {
+		s.countPassage(len(queues))
+	}
 	q.messages.Remove(m.Sequence)
 	routed := len(queues)
 	if m.To == 0 {

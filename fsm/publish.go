@@ -85,6 +85,7 @@ func (s *state) applyPublish(p *Publish) Result {
 	if r.Code != OK {
 		return r
 	}
+	e.traffic.countIn(s.clock)
 	if s.checkDuplicate(e.publishWindow(), p.Properties) {
 		if len(p.Producer) > 0 {
 			s.recordPublish(known, p.Producer, p.Sequence, 1)
@@ -125,6 +126,7 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 		body = s.upload(p.Session, p.Upload).body()
 	}
 	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
+	s.countRoute(len(queues))
 	routed = uint32(len(queues) + len(s.router.delays))
 	if len(s.router.delays) > 0 {
 		longest = s.delayRouted(p, body)

@@ -104,6 +104,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	if r.Code != OK {
 		return r
 	}
+	s.churn.Declared++
 	if q != nil {
 		if q.rules.expires > 0 && (!q.alwaysPersistent || s.featureLevel >= levelDeclareRenews) {
 			s.renewLease(q)
@@ -116,6 +117,8 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	if c.Exclusive {
 		q.owner = c.Owner
 	}
+	s.churn.Created++
+	q.created = s.clock
 	s.insertQueue(q)
 	return Result{Queue: q.number, Created: true}
 }
@@ -129,6 +132,7 @@ func (s *state) deleteQueue(q *queue) {
 		s.counters.delayedDiscarded += q.messages.Len()
 	} else {
 		delete(q.vhost.queues, q.name)
+		s.churn.Deleted++
 		s.counters.discarded += q.messages.Len()
 	}
 	delete(s.queues, q.number)

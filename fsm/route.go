@@ -70,6 +70,7 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 	r.visit(e)
 	for i := 0; i < len(r.exchanges); i++ {
 		e, found := r.exchanges[i], false
+		e.traffic.reached = r.reached()
 		switch {
 		case r.delay > 0 && (!byExchange || e.kind == delayedMessage):
 			r.delays = append(r.delays, e)

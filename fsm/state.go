@@ -54,6 +54,7 @@ type state struct {
 	delayedMessages uint64               // delayed messages, as of the last entry
 	delayedBytes    uint64               // total body size of the delayed messages
 	memory          msgstore.MemoryUsage // memory used by all queues
+	churn           QueueChurn           // since this state was loaded
 	enqueuedBytes   uint64               // content bytes enqueued since this state was loaded
 
 	sum uint64 // sum of the hashes of all objects
@@ -148,7 +149,8 @@ type exchange struct {
 	visited   uint64        // router.round at the last visit; avoids two visits per message
 	transient *list.Element // element in state.drop; nil if durable
 	row       int           // index in state.exchanges
-	window    *dedupWindow  // nil unless deduplication is on
+	traffic   exchangeTraffic
+	window    *dedupWindow // nil unless deduplication is on
 	gone      bool
 	hash      uint64 // contribution to state.sum
 }
@@ -180,6 +182,7 @@ type queue struct {
 	window           *dedupWindow // nil unless deduplication is on
 	alwaysPersistent bool         // the delivery mode is ignored, as on a quorum queue (rule 9)
 	into             bindingList
+	created          int64  // creation time in Unix ms; 0 if the queue was loaded from a snapshot
 	fixed            uint64 // cached hash of the queue's immutable fields
 	hash             uint64 // contribution to state.sum
 	counted          uint64 // contribution to state.messages

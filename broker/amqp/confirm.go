@@ -16,9 +16,10 @@ type confirms struct {
 	contiguous uint64 // every publish up to this number has a confirm that is sent or queued; guarded by mu
 	// outOfOrder holds the numbers of publishes whose result arrived while an earlier publish still
 	// had none. The session's limit on publishes in flight bounds its size. Guarded by mu.
-	outOfOrder map[uint64]struct{}
-	due        []confirm // frames not yet written; guarded by mu
-	pending    bool      // the writer goroutine has been asked to collect the unsent confirms; guarded by mu
+	outOfOrder  map[uint64]struct{}
+	due         []confirm // frames not yet written; guarded by mu
+	acks, nacks int       // number of publishes that due covers; guarded by mu
+	pending     bool      // the writer goroutine has been asked to collect the unsent confirms; guarded by mu
 }
 
 // confirm is a basic.ack or basic.nack frame to be sent.
@@ -31,6 +32,11 @@ type confirm struct {
 // settle records the result of a publish and schedules its confirm.
 func (c *confirms) settle(number uint64, nack bool) {
 	c.mu.Lock()
+	if nack {
+		c.nacks++
+	} else {
+		c.acks++
+	}
 	last := len(c.due) - 1
 	switch {
 	case number != c.contiguous+1: // an earlier publish has no result yet
@@ -66,8 +72,10 @@ func (c *confirms) AppendPending(b []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.channel.closeSent {
-		c.due = nil
+		c.due, c.acks = nil, 0
 	}
+	c.channel.CountConfirms(c.acks, c.nacks)
+	c.acks, c.nacks = 0, 0
 	for _, d := range c.due {
 		if d.nack {
 			b = (&amqp091.BasicNack{DeliveryTag: d.number, Requeue: true}).AppendFrame(b, c.channel.number)

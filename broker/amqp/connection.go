@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -20,6 +21,7 @@ import (
 type connection struct {
 	server  *Server
 	conn    net.Conn
+	socket  *traffic.Socket // conn, counting what is read and written
 	reads   *netio.DeadlineReader
 	reader  *amqp091.Reader
 	out     *broker.Outgoing
@@ -66,9 +68,10 @@ type connection struct {
 func newConnection(s *Server, c net.Conn) *connection {
 	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), channels: map[uint16]*channel{}}
 	n.allocateFunc = n.allocate
-	n.reads = netio.NewDeadlineReader(c, func() { n.releaseArena(); n.reportUnfinished(); n.waitForCapacity() })
+	n.socket = &traffic.Socket{Conn: c}
+	n.reads = netio.NewDeadlineReader(n.socket, func() { n.releaseArena(); n.reportUnfinished(); n.waitForCapacity() })
 	n.reader = amqp091.NewReader(n.reads, handshakeFrameMax)
-	n.out = s.broker.NewOutgoing(c, n.drained)
+	n.out = s.broker.NewOutgoing(n.socket, n.drained)
 	n.context, n.cancel = context.WithCancel(context.Background())
 	n.deliverable, n.stopDeliveries = context.WithCancel(n.context)
 	return n

@@ -186,6 +186,7 @@ func (n *connection) open(id amqp091.MethodID, args []byte) *closure {
 		return &closure{exception: exceptionOf(err, id)}
 	}
 	n.session = s
+	s.MeterSocket(n.socket, n.out)
 	n.send(0, &amqp091.ConnectionOpenOk{})
 	return nil
 }

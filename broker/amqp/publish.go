@@ -83,6 +83,9 @@ func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retaine
 		done = &mandatory{channel: c, publication: p, body: body}
 	}
 	tx := c.tx
+	if tx == nil {
+		c.CountPublishes(1, c.confirming)
+	}
 	if isMandatory && tx == nil {
 		c.pendingMandatory.Add(1)
 	}
@@ -116,6 +119,7 @@ func (n *connection) flush() {
 		return
 	}
 	c := n.batch.channel
+	c.CountPublishes(len(n.batch.list), c.confirming)
 	var done broker.Completer = c
 	if r := n.arena; r != nil {
 		r.refs.Add(int64(len(n.batch.list)))
@@ -191,6 +195,14 @@ func checkExpiration(s string) string {
 // Complete implements broker.Completer for publishes. number is the publish's confirm sequence
 // number, or 0 if confirms are disabled.
 func (c *channel) Complete(number uint64, r fsm.Result) {
+	if r.Code == fsm.OK && r.Routed == 0 {
+		c.CountUnroutable(false)
+	}
+	c.answer(number, r)
+}
+
+// answer sends the confirm or the exception that the result of a publish calls for.
+func (c *channel) answer(number uint64, r fsm.Result) {
 	switch {
 	case r.Code == fsm.OK:
 		if number != 0 {
@@ -220,7 +232,7 @@ func (m *mandatory) Complete(number uint64, r fsm.Result) {
 	if r.Code == fsm.OK && r.Routed == 0 {
 		m.sendReturn()
 	}
-	m.channel.Complete(number, r)
+	m.channel.answer(number, r)
 	m.channel.pendingMandatory.Add(-1)
 }
 
@@ -228,7 +240,7 @@ func (m *mandatory) Complete(number uint64, r fsm.Result) {
 func (m *mandatory) sendReturn() {
 	c, p := m.channel, &m.publication
 	n := c.connection
-	n.server.broker.Returned()
+	c.CountUnroutable(true)
 	c.append(func(b []byte) []byte {
 		b = (&amqp091.BasicReturn{ReplyCode: uint16(amqp091.NoRoute), ReplyText: "NO_ROUTE", Exchange: p.Exchange, RoutingKey: p.RoutingKey}).AppendFrame(b, c.number)
 		return amqp091.AppendContent(b, c.number, fsm.StripBCC(p.Properties), m.body, n.frameMax)

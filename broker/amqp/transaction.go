@@ -16,6 +16,7 @@ type transaction struct {
 	channel    *channel
 	operations []broker.Operation
 	mandatory  map[int]*mandatory // keyed by index in operations
+	publishes  int                // number of publishes in operations
 }
 
 // publish adds a message to the transaction.
@@ -36,6 +37,8 @@ func (t *transaction) publish(p broker.Publication, isMandatory bool, done broke
 		t.mandatory[len(t.operations)] = done.(*mandatory)
 	}
 	t.operations = append(t.operations, broker.Operation{Publication: p})
+	t.publishes++
+	t.channel.SetUncommitted(t.publishes)
 	return nil
 }
 
@@ -65,8 +68,7 @@ func (t *transaction) tooLarge(id amqp091.MethodID) error {
 // takes effect.
 func (t *transaction) commit(ctx context.Context) error {
 	c, operations, mandatories := t.channel, t.operations, t.mandatory
-	t.operations, t.mandatory = nil, nil
-	defer c.releaseTransactionBytes()
+	defer t.reset()
 	if len(operations) > 0 {
 		r, err := c.Commit(ctx, operations)
 		if errors.Is(err, context.Canceled) { // the client has disconnected or closed the channel
@@ -83,11 +85,17 @@ func (t *transaction) commit(ctx context.Context) error {
 			if upload := operations[i].Upload; upload != 0 {
 				c.uploads.remove(upload)
 			}
-			if m := mandatories[i]; m != nil && r.Parts[i].Routed == 0 {
+			if operations[i].Settle || r.Parts[i].Routed > 0 {
+				continue
+			}
+			if m := mandatories[i]; m != nil {
 				m.sendReturn()
+			} else if r.Parts[i].Code == fsm.OK {
+				c.CountUnroutable(false)
 			}
 		}
 	}
+	c.SetUncommitted(0)
 	c.send(&amqp091.TxCommitOk{})
 	return nil
 }
@@ -106,7 +114,8 @@ func (t *transaction) rollback() {
 }
 
 func (t *transaction) reset() {
-	t.operations, t.mandatory = nil, nil
+	t.operations, t.mandatory, t.publishes = nil, nil, 0
+	t.channel.SetUncommitted(0)
 	t.channel.releaseTransactionBytes()
 }
 

@@ -2,6 +2,7 @@ package native
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
@@ -14,6 +15,8 @@ type channel struct {
 	// The embedded Channel is replaced when the client closes and reopens the channel number. While
 	// requests are queued or running, only the goroutine that runs them may access this field.
 	*broker.Channel
+	// counted is the same value as Channel, for the goroutines that count publishes and results.
+	counted    atomic.Pointer[broker.Channel]
 	number     uint32
 	connection *connection
 	requests   *broker.Requests
@@ -21,11 +24,27 @@ type channel struct {
 }
 
 func newChannel(b *broker.Channel, n *connection) *channel {
-	return &channel{Channel: b, number: b.ID, connection: n, requests: broker.NewRequests(&n.work, n.waiting, func() { n.out.WaitForRoom(n.context.Done()) })}
+	c := &channel{Channel: b, number: b.ID, connection: n,
+		requests: broker.NewRequests(&n.work, n.waiting, func() { n.out.WaitForRoom(n.context.Done()) })}
+	c.counted.Store(b)
+	return c
 }
 
 // Complete implements broker.Completer by responding to the publish with request ID rid.
 func (c *channel) Complete(rid uint64, r fsm.Result) {
+	if r.Code == fsm.OK && r.Routed == 0 {
+		c.counted.Load().CountUnroutable(false)
+	}
+	c.answer(rid, r)
+}
+
+// answer sends the response to a publish, which is its confirm.
+func (c *channel) answer(rid uint64, r fsm.Result) {
+	if r.Code == fsm.OK {
+		c.counted.Load().CountConfirms(1, 0)
+	} else {
+		c.counted.Load().CountConfirms(0, 1)
+	}
 	ok := native.PublishOK{Reply: native.Reply{Head: native.Head{RID: rid, Channel: c.number}, Code: native.Code(r.Code), Message: r.Message, Of: native.TypePublish},
 		Routed: r.Routed, Duplicate: r.Duplicate}
 	c.connection.out.Append(func(b []byte) []byte { return native.AppendPublishOK(b, &ok) })
@@ -40,11 +59,11 @@ type mandatory struct {
 
 func (m *mandatory) Complete(rid uint64, r fsm.Result) {
 	if r.Code == fsm.OK && r.Routed == 0 {
-		m.channel.connection.server.broker.Returned()
+		m.channel.counted.Load().CountUnroutable(true)
 		m.channel.connection.sendReturn(&native.Return{Head: native.Head{RID: rid, Channel: m.channel.number}, Exchange: m.publish.Exchange,
 			RoutingKey: m.publish.RoutingKey, Properties: m.publish.Properties, Body: m.publish.Body, Upload: m.publish.Upload})
 	}
-	m.channel.Complete(rid, r)
+	m.channel.answer(rid, r)
 }
 
 // plainCompleter responds to a request whose response carries only a result code and text.
@@ -131,9 +150,13 @@ func (n *connection) flush() {
 func (n *connection) submit(c *channel, bytes int, list []broker.Publication, done broker.Completer) {
 	if c.requests.Busy() || !n.session.LetIn(len(list)) {
 		list = slices.Clone(list)
-		c.requests.Do(bytes, func() { failAll(n.session.Publish(n.context, list, done), list, done) })
+		c.requests.Do(bytes, func() {
+			c.CountPublishes(len(list), true)
+			failAll(n.session.Publish(n.context, list, done), list, done)
+		})
 		return
 	}
+	c.CountPublishes(len(list), true)
 	failAll(n.session.Submit(n.context, list, done), list, done)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -24,6 +25,7 @@ import (
 type connection struct {
 	server  *Server
 	conn    net.Conn
+	socket  *traffic.Socket // conn, counting what is read and written
 	reader  *native.Reader
 	reads   *netio.DeadlineReader
 	out     *broker.Outgoing
@@ -54,9 +56,10 @@ type connection struct {
 
 func newConnection(s *Server, c net.Conn) *connection {
 	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), quit: make(chan struct{}), channels: map[uint32]*channel{}, closing: map[uint32]*channel{}, opened: make(chan struct{})}
-	n.reads = netio.NewDeadlineReader(c, n.reportUnfinished)
+	n.socket = &traffic.Socket{Conn: c}
+	n.reads = netio.NewDeadlineReader(n.socket, n.reportUnfinished)
 	n.reader = native.NewReader(n.reads, helloFrameMax)
-	n.out = s.broker.NewOutgoing(c, n.drained)
+	n.out = s.broker.NewOutgoing(n.socket, n.drained)
 	n.context, n.cancel = context.WithCancel(context.Background())
 	return n
 }
@@ -246,6 +249,7 @@ func (n *connection) openSession() error {
 		return err
 	}
 	n.session = s
+	s.MeterSocket(n.socket, n.out)
 	n.mu.Lock()
 	n.current = s
 	close(n.opened)

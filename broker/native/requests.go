@@ -204,6 +204,7 @@ func (n *connection) reopen(c *channel, head native.Head) {
 		return
 	}
 	c.Channel = b
+	c.counted.Store(b)
 	n.ok(native.TypeChannelOpen, head)
 }
 

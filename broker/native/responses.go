@@ -58,8 +58,10 @@ func (n *connection) commit(ctx context.Context, c *channel, f *native.Tx, reply
 		}
 		routed := r.Parts[i].Routed
 		response.Routed = append(response.Routed, routed)
+		if routed == 0 {
+			c.CountUnroutable(o.Mandatory)
+		}
 		if o.Mandatory && routed == 0 {
-			n.server.broker.Returned()
 			n.sendReturn(&native.Return{Head: reply.Head, Exchange: o.Exchange, RoutingKey: o.RoutingKey, Properties: o.Properties,
 				Body: o.Body, Upload: o.Upload})
 		}

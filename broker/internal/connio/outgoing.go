@@ -146,6 +146,13 @@ func (o *Outgoing) Full() bool {
 	return o.closed || len(o.buf)+o.writing >= MaxBuffered
 }
 
+// Buffered returns the number of bytes that have not been written yet.
+func (o *Outgoing) Buffered() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.buf) + o.writing
+}
+
 // WaitForRoom blocks while the buffer is at its hard limit, so that a client must read before it
 // can request more. It returns early when done is closed.
 func (o *Outgoing) WaitForRoom(done <-chan struct{}) {

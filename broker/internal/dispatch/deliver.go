@@ -40,6 +40,7 @@ func (d *Dispatcher) deliverAll() bool {
 		d.mu.Lock()
 		if d.closed || d.consumers.n == 0 {
 			d.running = false
+			d.stalls.set(false, time.Since(d.env.Began))
 			d.mu.Unlock()
 			return false
 		}
@@ -54,6 +55,7 @@ func (d *Dispatcher) deliverAll() bool {
 func (d *Dispatcher) deliverBatch() (more bool) {
 	age := time.Since(d.env.Began) // read once for the whole batch
 	d.overBudget = false
+	d.stalls.set(false, age)
 	var autoAcked []uint64
 	var m fsm.Message // declared once, because it escapes to the heap
 	outgoing := d.env.Outgoing
@@ -66,6 +68,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 	for range ReadAheadCount {
 		c := d.pick()
 		if c == nil {
+			d.stalls.set(true, age)
 			more = false
 			break
 		}
@@ -99,6 +102,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			d.untrack(m.Sequence, fsm.Return)
 			continue
 		}
+		d.meter.CountDelivery(c.AutoAck, m.Redelivered)
 		if c.AutoAck {
 			autoAcked = append(autoAcked, m.Sequence)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -77,6 +78,9 @@ type Dispatcher struct {
 	lastDelivered uint64 // value of delivered at the last call of ReleaseIfIdle
 	lastSize      int    // body size of the last message delivered
 	overBudget    bool   // the next message is waiting for the output budget
+
+	meter  traffic.Meter // needs no lock
+	stalls stallClock
 
 	readErr error     // the last read error; nil if the queue is readable
 	retryAt time.Time // when to read again after readErr

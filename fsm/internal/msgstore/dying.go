@@ -33,6 +33,7 @@ func (q *Queue) MarkDying(sequence uint64, reason uint8) bool {
 	if c.slots[position].state&slotClaimed != 0 {
 		q.claims.remove(c, position, c.slots[position].body)
 	}
+	q.census.add(&c.slots[position], ^uint64(0))
 	q.setState(c, position, c.slots[position].state&^slotClaimed|slotDying|uint32(reason)<<slotReason)
 	if c.leveled.has(position) {
 		var one slotSet

@@ -63,7 +63,9 @@ func (q *Queue) evictContent(c *chunk, s *slot) {
 	if s.content != nil {
 		c.cached--
 		q.memory -= s.size()
+		q.census.add(s, ^uint64(0))
 		s.content = nil
+		q.census.add(s, 1)
 	}
 }
 

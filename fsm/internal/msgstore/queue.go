@@ -24,6 +24,7 @@ type Queue struct {
 	totalBytes *uint64       // body bytes of all queues that share this counter, or nil; see TrackBytes
 	dying      dying         // messages awaiting dead-lettering
 	levels     []*level      // non-default priority levels that have messages, ascending by code
+	census     Census        // the live messages by how they are stored
 	claims     claims        // messages reserved for or delivered to consumers
 	expiring   expiryHeap    // chunks, ordered by their earliest per-message expiry
 	ttl        queueTTL      // the queue's message TTL
@@ -212,6 +213,7 @@ func (q *Queue) place(c *chunk, sequence uint64, s slot, arrived, expires int64)
 		q.addToLevel(c, position, s.state)
 		q.count++
 		q.bytes += uint64(s.body)
+		q.census.add(&s, 1)
 		if s.state&slotClaimed != 0 {
 			q.claims.add(c, position, s.body)
 		}

@@ -103,7 +103,7 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 	if recompute {
 		q.trackBytes(-q.bytes - q.dying.bytes)
 		q.count, q.bytes, q.memory, q.unwritten, q.sum = 0, 0, 0, 0, 0
-		q.claims = claims{}
+		q.claims, q.census = claims{}, Census{}
 	}
 	kept := q.chunks[:0]
 	var cache SlotCache
@@ -172,6 +172,7 @@ func (q *Queue) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 		q.trackBytes(sign * uint64(s.body))
 		q.sum += sign * contribution(s.hash, c.first()+uint64(i), s.state, c.times(i))
 		q.memory += sign * s.size()
+		q.census.add(s, sign)
 		switch {
 		case s.state&slotClaimed == 0:
 		case sign == 1:

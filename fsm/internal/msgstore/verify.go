@@ -33,7 +33,7 @@ func (q *Queue) IndexLayout() (heap, paged, pages int) {
 	return heap, paged, len(seen)
 }
 
-// VerifyMemory returns an error if MemoryUsage differs from the memory that the queue uses.
+// VerifyMemory returns an error if MemoryUsage or Census differs from what the queue holds.
 func (q *Queue) VerifyMemory() error {
 	var actual MemoryUsage
 	for _, c := range q.chunks {
@@ -53,6 +53,11 @@ func (q *Queue) VerifyMemory() error {
 		if cached != c.cached {
 			return fmt.Errorf("chunk %d tracks %d cached contents, but has %d", c.index, c.cached, cached)
 		}
+	}
+	var live Amount
+	var census Census
+	if q.Measure([]Run{{From: 1, To: q.last}}, &live, &census); census != q.census {
+		return fmt.Errorf("queue tracks the census %+v, but has %+v", q.census, census)
 	}
 	if tracked := q.MemoryUsage(); tracked != actual {
 		return fmt.Errorf("queue tracks memory usage %+v, but uses %+v", tracked, actual)

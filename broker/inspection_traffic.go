@@ -1,0 +1,147 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// The methods in this file that take a row expect one that the same Inspection returned.
+
+func (i *Inspection) report(kind traffic.Kind, number uint64, born time.Time, v traffic.Values) *traffic.Report {
+	return i.leadership.statistics.recorder.Report(time.Now(), born, v, traffic.Key{Kind: kind, Number: number})
+}
+
+// localTime converts a replicated time in Unix ms to this node's clock. 0 becomes the zero Time.
+func (i *Inspection) localTime(ms int64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(time.Duration(ms-i.leadership.broker.clock.Now()) * time.Millisecond)
+}
+
+// TotalTraffic reports the traffic and queue lengths of the cluster. Without the monitoring tag,
+// complete is false: the report covers only the viewer's vhosts, and has no churn.
+func (i *Inspection) TotalTraffic() (r *traffic.Report, complete bool) {
+	var sum traffic.Values
+	var keys []traffic.Key
+	for _, vhost := range i.Vhosts() {
+		v, _ := i.vhostValues(vhost)
+		sum.Add(&v)
+		keys = append(keys, traffic.Key{Kind: traffic.Vhost, Number: vhost.Number})
+	}
+	if !i.viewer.Is(auth.Monitoring) {
+		return i.leadership.statistics.recorder.Report(time.Now(), time.Time{}, sum, keys...), false
+	}
+	v := i.leadership.totalTraffic()
+	v[traffic.Ready], v[traffic.Unacked] = sum[traffic.Ready], sum[traffic.Unacked]
+	return i.report(traffic.Total, 0, time.Time{}, v), true
+}
+
+// VhostTraffic reports the traffic and queue lengths of a vhost. The viewer need not see the vhost's
+// contents.
+func (i *Inspection) VhostTraffic(vhost fsm.VhostInfo) *traffic.Report {
+	if !i.viewer.SeesVhost(vhost) {
+		return new(traffic.Report)
+	}
+	v, since := i.vhostValues(vhost)
+	return i.report(traffic.Vhost, vhost.Number, since, v)
+}
+
+func (i *Inspection) vhostValues(vhost fsm.VhostInfo) (v traffic.Values, since time.Time) {
+	l := i.leadership
+	v, since = l.statistics.vhost(vhost.Number)
+	i.machine.ScanQueues(vhost.Number, func(q fsm.QueueTraffic) {
+		if q.Messages > 0 {
+			lengths := l.queueValues(q, l.existingDispatcher(q.Number))
+			v[traffic.Ready] += lengths[traffic.Ready]
+			v[traffic.Unacked] += lengths[traffic.Unacked]
+		}
+	})
+	return v, since
+}
+
+// ExchangeTraffic reports the messages that entered and left an exchange.
+func (i *Inspection) ExchangeTraffic(vhost fsm.VhostInfo, name string) *traffic.Report {
+	x := i.machine.ExchangeTraffic(i.contents(vhost), name)
+	return i.report(traffic.Exchange, x.Number, i.localTime(x.Since), exchangeValues(x))
+}
+
+// ConnectionTraffic reports the reads and writes of a connection's socket. pending is the number of
+// bytes that wait to be written.
+func (i *Inspection) ConnectionTraffic(row *ConnectionRow) (r *traffic.Report, pending int) {
+	s := row.session
+	var v traffic.Values
+	if socket := s.meters.socket.Load(); socket != nil {
+		v, pending = socket.meter.Values(), socket.out.impl().Buffered()
+	}
+	return i.report(traffic.Connection, s.ID.Number, s.Connected, v), pending
+}
+
+// ChannelTraffic reports the messages that passed a channel.
+func (i *Inspection) ChannelTraffic(row *ChannelRow) *traffic.Report {
+	ch := row.channel
+	return i.report(traffic.Channel, ch.serial, ch.opened, ch.values())
+}
+
+// QueueStatistics holds the figures of a queue that take longer to gather than a QueueRow.
+type QueueStatistics struct {
+	Traffic *traffic.Report
+	Usage   fsm.QueueUsage // Held and HeldInMemory describe the unacknowledged messages
+	// Capacity is the share of the recent time in which the queue could deliver a message at once.
+	Capacity float64
+	// ExclusiveTag and ActiveTag are the tags of the exclusive and of the single active consumer.
+	// They are "" if there is none, or if the viewer may not see its connection.
+	ExclusiveTag, ActiveTag string
+}
+
+// QueueStatistics measures a queue. Its cost is proportional to the unacknowledged messages.
+func (i *Inspection) QueueStatistics(q *QueueRow) QueueStatistics {
+	var state dispatch.Holders
+	var v traffic.Values
+	if d := i.leadership.existingDispatcher(q.Number); d != nil {
+		state, v = d.Holders(), d.Traffic()
+	}
+	unacked := min(q.Held, q.Messages)
+	v[traffic.Publish] = int64(q.Next - 1)
+	v[traffic.Ready], v[traffic.Unacked] = int64(q.Messages-unacked), int64(unacked)
+	s := QueueStatistics{Usage: i.machine.QueueUsage(q.Number, state.Unacked),
+		ExclusiveTag: i.consumerTag(state.Exclusive), ActiveTag: i.consumerTag(state.Active)}
+	s.Traffic = i.report(traffic.Queue, q.Number, i.localTime(s.Usage.Created), v)
+	switch {
+	case q.Consumers == 0:
+	case v[traffic.Ready] == 0 && s.Traffic.Previous()[traffic.Ready] == 0: // no message had to wait
+		s.Capacity = 1
+	default:
+		s.Capacity = max(1-s.Traffic.Rate(traffic.Stalled)/1000, 0)
+	}
+	return s
+}
+
+func (i *Inspection) consumerTag(sink dispatch.Sink) string {
+	if c, ok := sink.(*consumer); ok && i.seesClient(&c.channel.session.Client) {
+		return c.tag
+	}
+	return ""
+}
+
+// HeadTimestamp returns the earlier of the timestamp properties of a queue's oldest message and its
+// oldest ready message. ok is false if neither has one. It may read from disk, unless ctx has ended.
+func (i *Inspection) HeadTimestamp(ctx context.Context, q *QueueRow, u *fsm.QueueUsage) (timestamp uint64, ok bool) {
+	if q.Messages == 0 || ctx.Err() != nil {
+		return 0, false
+	}
+	heads := &i.leadership.statistics.heads
+	timestamp, ok = heads.lookup(i.machine, headKey{queue: q.Number}, q.FirstLive)
+	if u.FirstUnheld > q.FirstLive {
+		ready, found := heads.lookup(i.machine, headKey{q.Number, true}, u.FirstUnheld)
+		if found && (!ok || ready < timestamp) {
+			return ready, true
+		}
+	}
+	return timestamp, ok
+}

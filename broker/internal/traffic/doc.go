@@ -1,0 +1,8 @@
+// Package traffic counts what clients do, and derives rates and short histories from the counts.
+//
+// A Meter holds the counts of one channel, connection or queue, and costs one atomic addition per
+// update. An Account sums the meters of a vhost, including the closed ones. A Recorder stores the
+// changes between periodic samples of any object's Values, and a Report reads them.
+//
+// The package starts no goroutine, and calls nothing outside itself while it holds a lock.
+package traffic

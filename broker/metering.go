@@ -1,0 +1,204 @@
+package broker
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/traffic"
+)
+
+// ledger holds the traffic counts of one leadership. The zero value is empty.
+type ledger struct {
+	recorder traffic.Recorder
+
+	// These counters leave out operator sessions.
+	connectionsOpened, connectionsClosed atomic.Int64
+	channelsOpened, channelsClosed       atomic.Int64
+
+	lastChannel atomic.Uint64 // the last value assigned to Channel.serial
+
+	mu       sync.Mutex
+	accounts map[uint64]*vhostAccount // by vhost number, which is 0 for sessions without a vhost
+	deleted  traffic.Values           // the counts of deleted vhosts
+}
+
+// vhostAccount sums the traffic of a vhost's sessions and channels.
+type vhostAccount struct {
+	traffic.Account
+	opened   time.Time // when the first session opened
+	sessions int       // open sessions; guarded by the ledger's mu
+}
+
+// sessionMeters holds the counts of a session.
+type sessionMeters struct {
+	account *vhostAccount
+	// publishes counts the messages that the session submits, with or without a channel.
+	publishes traffic.Meter
+	socket    atomic.Pointer[clientSocket] // nil unless the front end has called MeterSocket
+	closed    bool                         // guarded by the ledger's mu
+}
+
+// clientSocket is the network connection of a session.
+type clientSocket struct {
+	meter *traffic.Meter
+	out   *Outgoing
+}
+
+// openSession starts to count a new session's traffic.
+func (g *ledger) openSession(s *Session) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	a := g.accounts[s.Vhost.Number]
+	if a == nil {
+		if g.accounts == nil {
+			g.accounts = map[uint64]*vhostAccount{}
+		}
+		a = &vhostAccount{opened: s.Connected}
+		g.accounts[s.Vhost.Number] = a
+	}
+	a.sessions++
+	a.Open(&s.meters.publishes)
+	if s.meters.account = a; !s.operator {
+		g.connectionsOpened.Add(1)
+	}
+}
+
+// closeSession passes a session's counts on to its vhost. It may be called more than once.
+func (g *ledger) closeSession(s *Session) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	m := &s.meters
+	if m.closed {
+		return
+	}
+	m.closed = true
+	m.account.sessions--
+	m.account.Close(&m.publishes)
+	if socket := m.socket.Load(); socket != nil {
+		m.account.Close(socket.meter)
+	}
+	if !s.operator {
+		g.connectionsClosed.Add(1)
+	}
+}
+
+// openChannel starts to count a new channel's traffic.
+func (g *ledger) openChannel(ch *Channel) {
+	ch.serial, ch.opened = g.lastChannel.Add(1), time.Now()
+	if ch.session.meters.account.Open(&ch.meter); !ch.session.operator {
+		g.channelsOpened.Add(1)
+	}
+}
+
+// closeChannel passes a channel's counts on to its vhost.
+func (g *ledger) closeChannel(ch *Channel) {
+	if ch.session.meters.account.Close(&ch.meter); !ch.session.operator {
+		g.channelsClosed.Add(1)
+	}
+}
+
+// vhost returns the counts of a vhost, and when they started. Both are zero if it had no session.
+func (g *ledger) vhost(number uint64) (v traffic.Values, since time.Time) {
+	g.mu.Lock()
+	a := g.accounts[number]
+	g.mu.Unlock()
+	if a == nil {
+		return v, since
+	}
+	return a.Values(), a.opened
+}
+
+// total returns the counts of all vhosts, including deleted ones.
+func (g *ledger) total() traffic.Values {
+	g.mu.Lock()
+	sum, accounts := g.deleted, make([]*vhostAccount, 0, len(g.accounts))
+	for _, a := range g.accounts {
+		accounts = append(accounts, a)
+	}
+	g.mu.Unlock()
+	for _, a := range accounts {
+		v := a.Values()
+		sum.Add(&v)
+	}
+	// Reading the closed counts first keeps them from exceeding the opened ones.
+	sum[traffic.ConnectionsClosed], sum[traffic.ChannelsClosed] = g.connectionsClosed.Load(), g.channelsClosed.Load()
+	sum[traffic.ConnectionsOpened], sum[traffic.ChannelsOpened] = g.connectionsOpened.Load(), g.channelsOpened.Load()
+	return sum
+}
+
+// dropDeleted frees the accounts that have no session and whose vhost was deleted. exists holds the
+// numbers of the vhosts at some time after listed.
+func (g *ledger) dropDeleted(exists map[uint64]bool, listed time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for number, a := range g.accounts {
+		if a.sessions == 0 && !exists[number] && a.opened.Before(listed) {
+			v := a.Values()
+			g.deleted.Add(&v)
+			delete(g.accounts, number)
+		}
+	}
+}
+
+// MeterSocket adds the counts of the session's network connection to the statistics. out is the
+// connection's output buffer. A front end calls it once, before it can call Close.
+func (s *Session) MeterSocket(socket *traffic.Socket, out *Outgoing) {
+	s.meters.account.Open(&socket.Meter)
+	s.meters.socket.Store(&clientSocket{&socket.Meter, out})
+}
+
+// countPublishes counts messages that the session submits.
+func (s *Session) countPublishes(n int) {
+	s.leadership.broker.stats.publishes.Add(uint64(n))
+	s.meters.publishes.Add(traffic.Publish, n)
+}
+
+// publishCounts holds what only a channel's front end knows about its publishes. They are not part
+// of the channel's meter, because the vhost receives the session's count of publishes.
+type publishCounts struct {
+	published   atomic.Int64
+	awaited     atomic.Int64 // publishes that need a confirm
+	answered    atomic.Int64 // the part of awaited that was confirmed or refused
+	uncommitted atomic.Int64
+}
+
+// CountPublishes counts n messages that the client has published outside a transaction.
+// needConfirms is whether CountConfirms will report their outcome.
+func (ch *Channel) CountPublishes(n int, needConfirms bool) {
+	if ch.publishes.published.Add(int64(n)); needConfirms {
+		ch.publishes.awaited.Add(int64(n))
+	}
+}
+
+// CountConfirms counts the publishes whose outcome the client is told.
+func (ch *Channel) CountConfirms(confirmed, refused int) {
+	ch.meter.Add(traffic.Confirm, confirmed)
+	ch.publishes.answered.Add(int64(confirmed + refused))
+}
+
+// CountUnroutable counts a message that reached no queue, and was either returned or dropped.
+func (ch *Channel) CountUnroutable(returned bool) {
+	if returned {
+		ch.session.leadership.broker.Returned()
+		ch.meter.Add(traffic.ReturnUnroutable, 1)
+	} else {
+		ch.meter.Add(traffic.DropUnroutable, 1)
+	}
+}
+
+// SetUncommitted records the number of publishes in the channel's open transaction.
+func (ch *Channel) SetUncommitted(publishes int) { ch.publishes.uncommitted.Store(int64(publishes)) }
+
+// values returns the channel's counts.
+func (ch *Channel) values() traffic.Values {
+	v := ch.meter.Values()
+	v[traffic.Publish] = ch.publishes.published.Load()
+	return v
+}
+
+// unconfirmed returns the number of publishes that await their confirm.
+func (p *publishCounts) unconfirmed() int {
+	answered := p.answered.Load()
+	return int(max(p.awaited.Load()-answered, 0))
+}

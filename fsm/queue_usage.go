@@ -1,0 +1,70 @@
+package fsm
+
+import "github.com/warrenmq/warren/fsm/internal/msgstore"
+
+// Amount is a number of messages and the total size of their bodies in bytes.
+type Amount struct{ Messages, Bytes uint64 }
+
+// QueueUsage describes how this node stores the messages of a queue.
+type QueueUsage struct {
+	Created int64  // creation time in Unix ms; 0 if this node loaded the queue from a snapshot
+	Memory  uint64 // bytes of message contents and index on the heap
+
+	Persistent   Amount // survives a restart of the whole cluster
+	InMemory     Amount
+	Held         Amount // within the runs that were passed to Machine.QueueUsage
+	HeldInMemory Amount
+
+	FirstUnheld uint64 // sequence of the oldest message outside those runs; 0 if there is none
+}
+
+// measureStep is the number of messages that QueueUsage measures each time it holds the lock.
+const measureStep = 4096
+
+// QueueUsage measures a queue, and separately its messages within held, which must be ascending and
+// disjoint. Its cost is proportional to the width of held. The result is zero for a missing queue.
+func (m *Machine) QueueUsage(number uint64, held []Run) (u QueueUsage) {
+	var all msgstore.Amount
+	var census msgstore.Census
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q, measured := m.state.queues[number], uint64(0)
+	for _, r := range held {
+		for ; q != nil && r.From <= r.To; r.From += measureStep {
+			step := msgstore.Run{From: r.From, To: min(r.To, r.From+measureStep-1)}
+			q.messages.Measure([]msgstore.Run{step}, &all, &census)
+			if measured += step.To - step.From + 1; measured >= measureStep {
+				m.mu.RUnlock() // lets a waiting Apply run
+				m.mu.RLock()
+				q, measured = m.state.queues[number], 0
+			}
+		}
+	}
+	if q == nil {
+		return u
+	}
+	memory, stored := q.messages.MemoryUsage(), q.messages.Census()
+	u = QueueUsage{Created: q.created, Memory: memory.Contents + memory.Index, InMemory: Amount(stored.Cached),
+		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(held)}
+	if q.durable {
+		u.Persistent = Amount{q.messages.Len() - stored.Transient.Messages, q.messages.Bytes() - stored.Transient.Bytes}
+	}
+	return u
+}
+
+// firstOutside returns the sequence of the oldest live message outside runs, or 0 if there is none.
+func (q *queue) firstOutside(runs []Run) uint64 {
+	at, ok := q.messages.First()
+	for _, r := range runs {
+		if !ok || at < r.From {
+			break
+		}
+		if at <= r.To {
+			at, ok = q.messages.Next(r.To + 1)
+		}
+	}
+	if !ok {
+		return 0
+	}
+	return at
+}
