@@ -61,3 +61,73 @@ func TestDelayHeader(t *testing.T) {
 		}
 	}
 }
+
+func TestNegatedDelayHas32BitsWhileItFits(t *testing.T) {
+	for ms, want := range map[int64]any{1: int32(-1), 1 << 31: int32(-1 << 31), 1<<31 + 1: int64(-1<<31 - 1)} {
+		got := negateDelay(properties(encodeTable("x-delay", ms), 2), levelDelayType)
+		if !bytes.Equal(got, properties(encodeTable("x-delay", want), 2)) {
+			t.Errorf("x-delay %d: released properties = %q, want %v of type %T", ms, got, want, want)
+		}
+	}
+}
+
+// Messages that were delayed below levelExchangeDelays also end with their exchange from that level
+// on (field report 20).
+func TestSharedDelayQueueForgetsDeletedExchanges(t *testing.T) {
+	w := newHarnessAt(t, levelExchangeDelays-1)
+	q := w.queue("q")
+	declare := func(name string) {
+		w.do(PutExchange{Vhost: 1, Name: name, Type: fanout, Durable: true}, PutBinding{Vhost: 1, Source: name, Destination: "q"})
+	}
+	delay := func(exchange, body string, ms int32) {
+		w.do(&Publish{Vhost: 1, Exchange: exchange, Properties: properties(encodeTable("x-delay", ms), 2), Body: []byte(body)})
+	}
+	for _, name := range []string{"deleted", "kept", "last"} {
+		declare(name)
+		delay(name, name, map[bool]int32{false: 10, true: 1000}[name == "last"])
+	}
+	w.do(RaiseFeatureLevel{Level: levelExchangeDelays}, DeleteExchange{Vhost: 1, Name: "deleted"})
+	declare("deleted")
+	delay("deleted", "new", 20)
+	w.reload()
+	w.is("counts", w.Delayed(1), map[string]uint64{"deleted": 1, "kept": 1, "last": 1})
+	w.now += 20
+	due, err := w.ReadDue(1, w.now, 10, 100)
+	w.is("error", err, nil)
+	for _, m := range due {
+		w.do(&Release{Queue: m.Queue, Sequence: m.Sequence, Message: Publish{Exchange: m.Exchange, Properties: m.Properties, Body: m.Body}})
+	}
+	w.is("released", w.bodies(q), "kept new")
+	w.do(DeleteExchange{Vhost: 1, Name: "last"})
+	totals := w.Totals()
+	w.is("waiting, their bytes, discarded", []uint64{totals.Waiting, totals.WaitingBytes, totals.DelayedDiscarded}, []uint64{0, 0, 2})
+}
+
+// Each delaying exchange that a message reaches keeps a copy, which counts towards max-bytes. The
+// state does not depend on the order of the bindings.
+func TestSeveralExchangesDelayOneMessage(t *testing.T) {
+	var hashes []uint64
+	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
+		w := newHarnessAt(t, levelExchangeDelays)
+		q := w.queue("q")
+		for _, name := range []string{"a", "b"} {
+			w.do(PutExchange{Vhost: 1, Name: name, Type: delayedMessage, Arguments: encodeTable("x-delayed-type", fanout)})
+		}
+		for _, name := range order {
+			w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Kind: ToExchange, Destination: name})
+		}
+		w.do(PutVhostSettings{Vhost: 1, Settings: VhostSettings{DelayByExchange: true}}, PutLimit{Vhost: 1, Name: "max-bytes", Value: 5})
+		p := Publish{Vhost: 1, Exchange: "amq.fanout", Properties: properties(drawnDelay, 2), Body: []byte("m")}
+		w.is("published", w.one(&p), Result{Routed: 2})
+		w.publish("q", "m")
+		w.is("moved", w.one(&Move{Queue: q, Messages: []Moved{{Sequence: 1, Message: p}}}).Parts[0], Result{Routed: 2})
+		w.is("two more copies", w.one(&p).Code, QueueFull)
+		w.reload()
+		w.is("counts", w.Delayed(1), map[string]uint64{"a": 2, "b": 2})
+		_, hash := w.Hash()
+		hashes = append(hashes, hash)
+	}
+	if hashes[0] != hashes[1] {
+		t.Errorf("the state hashes %x depend on the order of the bindings", hashes)
+	}
+}

@@ -34,10 +34,7 @@ func (m *model) apply(c Command) Result {
 			}
 		}
 		m.draining = slices.DeleteFunc(m.draining, func(q *modelQueue) bool { return q.vhost == v })
-		if v.delayed != nil {
-			m.deleted[v.delayed.number] = true
-			m.counters.delayedDiscarded += uint64(len(v.delayed.live))
-		}
+		m.deleteDelayQueue(&v.delayed)
 		for _, e := range slices.Clone(m.exchanges) {
 			if e.vhost == v {
 				m.removeExchange(e)
@@ -100,7 +97,8 @@ func (m *model) apply(c Command) Result {
 		if b.queue != nil && b.queue.exclusive && b.queue.owner != c.Session {
 			return Result{Code: ResourceLocked}
 		}
-		if b.source.routes == headers && bytes.Contains(c.Arguments, []byte("neither")) {
+		if b.source.routes == headers && bytes.Contains(c.Arguments, []byte("neither")) ||
+			b.source.routes == consistentHash && !slices.Contains(drawnWeights, c.Key) {
 			return Result{Code: PreconditionFailed}
 		}
 		if m.binding(b) != nil {
@@ -150,6 +148,8 @@ func (m *model) apply(c Command) Result {
 			v.maxBytes = int(max(c.Value, -1))
 		}
 		return Result{}
+	case *PutVhostSettings:
+		m.vhost(c.Vhost).delayByExchange = c.Settings.DelayByExchange
 	case *PutPolicy:
 		return m.putPolicy(c)
 	case *DeletePolicy:
@@ -168,7 +168,7 @@ func (m *model) putExchange(c *PutExchange) Result {
 	switch {
 	case v == nil:
 		return Result{Code: NotFound}
-	case !slices.Contains([]string{direct, fanout, topic, headers, delayedMessage}, c.Type):
+	case !m.knowsType(c.Type):
 		return Result{Code: CommandInvalid}
 	case c.Name == "":
 		return Result{Code: AccessRefused}
@@ -199,12 +199,12 @@ func (m *model) putExchange(c *PutExchange) Result {
 		switch routes = inner; {
 		case inner == "" || inner == delayedMessage:
 			return Result{Code: PreconditionFailed}
-		case !slices.Contains([]string{direct, fanout, topic, headers}, inner):
+		case !m.knowsType(inner):
 			return Result{Code: CommandInvalid}
 		}
 	}
 	e := &modelExchange{number: m.next(), vhost: v, name: c.Name, kind: c.Type, routes: routes, declaredAlternate: alternate, durable: c.Durable,
-		autoDelete: c.AutoDelete, internal: c.Internal, arguments: c.Arguments, window: window}
+		autoDelete: c.AutoDelete, internal: c.Internal, arguments: c.Arguments, window: window, cache: newModelCache(routes)}
 	m.exchanges = append(m.exchanges, e)
 	m.configureExchange(e)
 	return Result{Created: true}
@@ -212,6 +212,7 @@ func (m *model) putExchange(c *PutExchange) Result {
 
 // normalizeArguments removes arguments that are equivalent to having none.
 func normalizeArguments(arguments []byte) []byte {
+	arguments = bytes.TrimSuffix(arguments, drawnQueued)
 	if bytes.Equal(arguments, encodeTable("x-queue-type", "classic")) {
 		return nil
 	}
@@ -383,6 +384,10 @@ func (m *model) applyLifecycle(c Command) Result {
 		return m.release(c)
 	case *RaiseFeatureLevel:
 		m.featureLevel = c.Level
+		if v := m.vhost(1); c.Level >= 3 && m.exchange(v, EventExchange) == nil {
+			m.exchanges = append(m.exchanges, &modelExchange{number: m.next(), vhost: v, name: EventExchange,
+				kind: topic, routes: topic, durable: true, internal: true})
+		}
 		m.applyPolicies()
 	case *UseQueue:
 		if q := m.queueByNumber(c.Queue); q != nil && !q.inUse {

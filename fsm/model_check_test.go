@@ -96,7 +96,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		var want []string
 		for _, e := range m.exchanges {
 			if e.vhost == v {
-				want = append(want, fmt.Sprint(e.number, e.name, e.kind, e.durable, e.autoDelete, e.internal, e.window.refused, e.policy, e.operator))
+				want = append(want, fmt.Sprint(e.number, e.name, e.kind, e.durable, e.autoDelete, e.internal, e.window.refused+e.cache.refused, e.policy, e.operator))
 			}
 		}
 		slices.Sort(exchanges)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -59,10 +60,12 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	}
 	history := slices.DeleteFunc(slices.Clone(x.history), func(d modelDeath) bool { return d == modelDeath{q.name, x.reason} })
 	history = slices.Insert(history, 0, modelDeath{q.name, x.reason})
-	reached := map[*modelQueue]bool{}
-	if e := m.exchange(q.vhost, "amq.fanout"); e != nil && q.dead {
-		m.route(e, &c.Message, map[*modelExchange]bool{}, reached)
+	var e *modelExchange
+	if q.dead {
+		e = m.exchange(q.vhost, "amq.fanout")
 	}
+	routing := m.routeFrom(e, &c.Message, fromDeadLetter)
+	reached := routing.reached
 	for to := range reached {
 		for _, d := range history {
 			if d.reason == Rejected {
@@ -78,26 +81,26 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 			return Result{Code: QueueFull}
 		}
 	}
-	if len(reached) == 0 && q.keep {
+	routed := len(reached) + len(routing.delays)
+	if routed+len(routing.duplicate) == 0 && q.keep {
 		return Result{Code: NotFound}
 	}
-	if len(reached) == 0 {
-		m.counters.deadUnrouted++
-		m.position++
+	// Reuse the real encoder, which other tests cover.
+	d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.reason, c, m.clock)
+	m.delay(routing, &Publish{Exchange: "amq.fanout", RoutingKey: d.key, Properties: d.properties}, body)
+	maps.DeleteFunc(reached, func(to *modelQueue, _ bool) bool { return m.checkQueued(to, &c.Message) })
+	fresh := len(reached)
+	m.checked = q.keep
+	m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.properties), body, history, uint8(len(history)))
+	m.checked = false
+	m.recordRouted(routing, &c.Message, routed > 0 && fresh == len(reached))
+	if routed -= fresh - len(reached); routed > 0 {
+		m.counters.deadLettered++
 	} else {
-		// Reuse the real encoder, which other tests cover.
-		d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.reason, c, m.clock)
-		m.checked = q.keep
-		m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.properties), body, history, uint8(len(history)))
-		m.checked = false
-		if len(reached) > 0 {
-			m.counters.deadLettered++
-		} else {
-			m.counters.deadUnrouted++
-		}
-		m.counters.routed += uint64(len(reached))
+		m.counters.deadUnrouted++
 	}
+	m.counters.routed += uint64(len(reached))
 	q.dying = slices.Delete(q.dying, at, at+1)
 	m.draining = slices.DeleteFunc(m.draining, func(q *modelQueue) bool { return len(q.dying) == 0 })
-	return Result{Routed: uint32(len(reached))}
+	return Result{Routed: uint32(routed)}
 }

@@ -13,6 +13,7 @@ import (
 // modelWindow is the model's deduplication window.
 type modelWindow struct {
 	on      bool // deduplicates by the header "h"
+	cache   bool // deduplicates by the plugin's header instead
 	size    int
 	time    int64 // 0 means unlimited
 	entries []modelDedupEntry
@@ -62,7 +63,7 @@ func (w *modelWindow) value(p *Publish) (string, bool) {
 		return "", false
 	}
 	for _, f := range table.Headers(p.Properties, nil) {
-		if f.Name == "h" && f.Tag != 'V' {
+		if f.Name == map[bool]string{false: "h", true: pluginHeader}[w.cache] && f.Tag != 'V' {
 			return string(f.Tag) + string(f.Value), true
 		}
 	}
@@ -108,7 +109,11 @@ func checkWindows(t *rapid.T, s *state) {
 
 func (m *model) recordSeen(w *modelWindow, p *Publish) {
 	if value, ok := w.value(p); ok {
-		w.entries = append(w.entries, modelDedupEntry{value, m.clock})
+		e := modelDedupEntry{value, m.clock}
+		if w.cache && bytes.Contains(p.Properties, drawnLifetime) {
+			e.at += 500 - w.time
+		}
+		w.entries = append(w.entries, e)
 		w.entries = w.entries[max(0, len(w.entries)-w.size):]
 	}
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 
@@ -31,16 +32,71 @@ func withoutDelayedType(arguments []byte) (rest []byte) {
 	return rest
 }
 
-func (m *model) delay(v *modelVhost, p *Publish, body []byte, ms int64) {
-	if v.delayed == nil {
-		v.delayed = &modelQueue{number: m.next(), vhost: v}
+// delayQueues returns the delay queues of a vhost.
+func (m *model) delayQueues(v *modelVhost) (queues []*modelQueue) {
+	if v.delayed != nil {
+		queues = append(queues, v.delayed)
 	}
-	m.wait(v, p, body, ms)
-	m.counters.delayed++
+	for _, e := range m.exchanges {
+		if e.vhost == v && e.delayed != nil {
+			queues = append(queues, e.delayed)
+		}
+	}
+	return queues
 }
 
-func (m *model) wait(v *modelVhost, p *Publish, body []byte, ms int64) {
-	q := v.delayed
+// delayingExchange returns the exchange that will route the delayed message x of q, or nil.
+func (m *model) delayingExchange(q *modelQueue, x *modelMessage) *modelExchange {
+	if q == q.vhost.delayed {
+		return m.exchange(q.vhost, x.Exchange)
+	}
+	return findFirst(m.exchanges, func(e *modelExchange) bool { return e.delayed == q })
+}
+
+// delay stores a copy of a message for each exchange that delays it.
+func (m *model) delay(r *modelRouting, p *Publish, body []byte) {
+	for _, e := range r.delays {
+		q := &e.delayed
+		if m.featureLevel < 3 {
+			q = &e.vhost.delayed
+		}
+		if *q == nil {
+			*q = &modelQueue{number: m.next(), vhost: e.vhost}
+		}
+		m.wait(*q, p, body, modelDelay(p.Properties))
+		m.counters.delayed++
+	}
+}
+
+// discardDelayed discards the delayed messages of a deleted exchange.
+func (m *model) discardDelayed(e *modelExchange) {
+	m.deleteDelayQueue(&e.delayed)
+	shared := e.vhost.delayed
+	if shared == nil || m.featureLevel < 3 {
+		return
+	}
+	found, others := false, false
+	for i := range shared.live {
+		if x := &shared.live[i]; x.Exchange == e.name && !x.orphaned {
+			x.orphaned, found = true, true
+		} else if !x.orphaned {
+			others = true
+		}
+	}
+	if found && !others {
+		m.deleteDelayQueue(&e.vhost.delayed)
+	}
+}
+
+func (m *model) deleteDelayQueue(q **modelQueue) {
+	if *q != nil {
+		m.deleted[(*q).number] = true
+		m.counters.delayedDiscarded += uint64(len((*q).live))
+		*q = nil
+	}
+}
+
+func (m *model) wait(q *modelQueue, p *Publish, body []byte, ms int64) {
 	q.last++
 	q.live = append(q.live, modelMessage{Message: Message{Sequence: q.last, Exchange: p.Exchange, RoutingKey: p.RoutingKey,
 		Properties: bytes.Clone(p.Properties), Body: bytes.Clone(body), ID: [2]uint64{m.index, m.position}, Expires: max(m.clock, 1) + ms}})
@@ -52,24 +108,31 @@ func (m *model) release(c *Release) Result {
 	if c.Message.Upload != 0 {
 		defer m.dropUpload(key)
 	}
-	v := findFirst(m.vhosts, func(v *modelVhost) bool { return v.delayed != nil && v.delayed.number == c.Queue })
-	if v == nil {
+	var held *modelQueue
+	for _, v := range m.vhosts {
+		held = cmp.Or(held, findFirst(m.delayQueues(v), func(q *modelQueue) bool { return q.number == c.Queue }))
+	}
+	if held == nil {
 		return Result{}
 	}
-	at := slices.IndexFunc(v.delayed.live, func(x modelMessage) bool { return x.Sequence == c.Sequence })
-	if at < 0 || v.delayed.live[at].Expires > m.clock {
+	at := slices.IndexFunc(held.live, func(x modelMessage) bool { return x.Sequence == c.Sequence })
+	if at < 0 || held.live[at].Expires > m.clock {
 		return Result{}
 	}
 	if c.Message.Upload != 0 && m.totals[key] != uint64(len(m.uploads[key])) {
 		return Result{Code: PreconditionFailed}
 	}
-	x := v.delayed.live[at]
-	v.delayed.live = slices.Delete(v.delayed.live, at, at+1)
-	reached := map[*modelQueue]bool{}
-	m.route(m.exchange(v, x.Exchange), &c.Message, map[*modelExchange]bool{}, reached)
+	x := held.live[at]
+	held.live = slices.Delete(held.live, at, at+1)
+	if x.orphaned {
+		m.counters.delayedDiscarded++
+		return Result{Messages: 1}
+	}
+	routing := m.routeFrom(m.delayingExchange(held, &x), &c.Message, fromDelay)
+	reached := routing.reached
 	for q := range reached {
-		if !q.hasCapacity(1, len(x.Body)) && !(q.overflow == "reject-publish-dlx" && q.dead) && !q.window.has(&c.Message, m.clock) {
-			m.wait(v, &c.Message, x.Body, int64(max(1000, len(v.delayed.live)+1)))
+		if !q.hasCapacity(1, len(x.Body)) && !(q.overflow == "reject-publish-dlx" && q.dead) && !m.hasSeen(q, &c.Message) {
+			m.wait(held, &c.Message, x.Body, int64(max(1000, len(held.live)+1)))
 			return Result{Messages: 1}
 		}
 	}
@@ -78,16 +141,11 @@ func (m *model) release(c *Release) Result {
 	if routed == 0 {
 		m.counters.releasedUnrouted++
 	}
-	for q := range reached {
-		if m.checkDuplicate(&q.window, &c.Message) {
-			delete(reached, q)
-		} else if m.checked || q.hasCapacity(1, len(x.Body)) {
-			m.recordSeen(&q.window, &c.Message)
-		}
-	}
+	m.deduplicate(reached, &c.Message, len(x.Body))
 	fresh := uint32(len(reached))
 	m.enqueue(reached, x.Exchange, x.RoutingKey, negateDelay(x.Properties, m.featureLevel), x.Body, nil, 0)
 	m.counters.routed += uint64(len(reached))
+	m.recordRouted(routing, &c.Message, routed > 0 && int(fresh) == len(reached))
 	routed -= fresh - uint32(len(reached))
 	return Result{Messages: 1, Routed: routed}
 }
@@ -95,10 +153,12 @@ func (m *model) release(c *Release) Result {
 // release draws a Release, usually of a delayed message that may or may not be due.
 func (d drawer) release() Command {
 	for _, v := range d.m.vhosts {
-		if v.delayed != nil && len(v.delayed.live) > 0 && d.bool("this") {
-			x := rapid.SampledFrom(v.delayed.live).Draw(d.T, "delayed")
-			return &Release{Queue: v.delayed.number, Sequence: x.Sequence,
-				Message: Publish{Exchange: x.Exchange, RoutingKey: x.RoutingKey, Properties: x.Properties, Body: x.Body}}
+		for _, q := range d.m.delayQueues(v) {
+			if len(q.live) > 0 && d.bool("this") {
+				x := rapid.SampledFrom(q.live).Draw(d.T, "delayed")
+				return &Release{Queue: q.number, Sequence: x.Sequence,
+					Message: Publish{Exchange: x.Exchange, RoutingKey: x.RoutingKey, Properties: x.Properties, Body: x.Body}}
+			}
 		}
 	}
 	return &Release{Queue: d.queue(), Sequence: rapid.Uint64Range(0, 9).Draw(d.T, "sequence"), Message: *d.publish()}
@@ -107,37 +167,48 @@ func (d drawer) release() Command {
 // checkDelayed compares the machine's delayed messages with the model's.
 func (m *model) checkDelayed(t *rapid.T, machine *Machine) (waiting, size uint64) {
 	for _, v := range m.vhosts {
-		if v.delayed == nil {
-			continue
-		}
 		want := map[string]uint64{}
-		for _, x := range v.delayed.live {
-			want[x.Exchange]++
-			size += uint64(len(x.Body))
+		var all []DueMessage
+		for _, q := range m.delayQueues(v) {
+			for _, x := range q.live {
+				switch {
+				case q != v.delayed:
+					want[m.delayingExchange(q, &x).name]++
+				case !x.orphaned:
+					want[x.Exchange]++
+				}
+				waiting, size = waiting+1, size+uint64(len(x.Body))
+				all = append(all, DueMessage{x.Message, q.number})
+			}
 		}
-		waiting += uint64(len(v.delayed.live))
 		if got := machine.Delayed(v.number); !maps.Equal(got, want) {
 			t.Fatalf("vhost %s has delayed messages %v, want %v", v.name, got, want)
 		}
+		slices.SortFunc(all, func(a, b DueMessage) int {
+			return cmp.Or(cmp.Compare(a.Expires, b.Expires), slices.Compare(a.ID[:], b.ID[:]))
+		})
 		for _, now := range []int64{0, m.clock, m.clock + 7, 1 << 60} {
-			var due []modelMessage
-			for _, x := range v.delayed.live {
-				if x.Expires <= now {
-					due = append(due, x)
-				}
-			}
-			slices.SortStableFunc(due, func(a, b modelMessage) int { return int(a.Expires - b.Expires) })
-			got, err := machine.ReadDelayed(v.delayed.number, now, 1<<20, 1<<30)
-			if err != nil || len(got) != len(due) || slices.Contains(machine.Delaying(now), v.delayed.number) != (len(due) > 0) {
-				t.Fatalf("at %d, got %d due messages, error %v; want %d", now, len(got), err, len(due))
-			}
-			for i, x := range due {
-				if g := got[i]; g.Sequence != x.Sequence || g.Expires != x.Expires || g.Exchange != x.Exchange || g.RoutingKey != x.RoutingKey || g.ID != x.ID ||
-					!bytes.Equal(g.Properties, x.Properties) || !bytes.Equal(g.Body, x.Body) {
-					t.Fatalf("at %d, got due message %+v, want %+v", now, g, x)
-				}
-			}
+			checkDue(t, machine, v.number, now, slices.DeleteFunc(slices.Clone(all), func(x DueMessage) bool { return x.Expires > now }))
 		}
 	}
 	return waiting, size
+}
+
+// checkDue compares the messages of a vhost that are due at now with the expected ones.
+func checkDue(t *rapid.T, machine *Machine, vhost uint64, now int64, due []DueMessage) {
+	got, err := machine.ReadDue(vhost, now, 1<<20, 1<<30)
+	if err != nil || len(got) != len(due) || slices.Contains(machine.DelayingVhosts(now), vhost) != (len(due) > 0) {
+		t.Fatalf("at %d, got %d due messages, error %v; want %d", now, len(got), err, len(due))
+	}
+	for i, x := range due {
+		if g := got[i]; g.Queue != x.Queue || g.Sequence != x.Sequence || g.Expires != x.Expires || g.Exchange != x.Exchange ||
+			g.RoutingKey != x.RoutingKey || g.ID != x.ID || !bytes.Equal(g.Properties, x.Properties) || !bytes.Equal(g.Body, x.Body) ||
+			!slices.Contains(machine.Delaying(now), x.Queue) {
+			t.Fatalf("at %d, got due message %+v, want %+v", now, g, x)
+		}
+	}
+	got, err = machine.ReadDue(vhost, now, 2, 1<<30)
+	if err != nil || !slices.EqualFunc(got, due[:min(2, len(due))], func(a, b DueMessage) bool { return a.Expires == b.Expires }) {
+		t.Fatalf("at %d, got the earliest messages %+v, error %v; want those of %+v", now, got, err, due)
+	}
 }

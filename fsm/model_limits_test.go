@@ -100,13 +100,12 @@ func (m *model) queuesAccept(c *Transaction) bool {
 		if p.Upload != 0 {
 			body = len(m.uploads[modelUpload{p.Session, p.Upload}])
 		}
-		reached, e := map[*modelQueue]bool{}, m.exchange(m.vhost(p.Vhost), p.Exchange)
-		if modelDelay(p.Properties) > 0 || e.window.has(p, m.clock) {
+		e := m.exchange(m.vhost(p.Vhost), p.Exchange)
+		if e.window.has(p, m.clock) {
 			continue
 		}
-		m.route(e, p, map[*modelExchange]bool{}, reached)
-		for q := range reached {
-			if q.window.has(p, m.clock) {
+		for q := range m.routeFrom(e, p, fromPublisher).reached {
+			if m.staysDuplicate(q, p, c.settles()) {
 				continue
 			}
 			messages[q], size[q] = messages[q]+1, size[q]+body

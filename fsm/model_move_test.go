@@ -47,7 +47,7 @@ func (m *model) moveOne(q *modelQueue, c *Moved) Result {
 		}
 		body = have
 	}
-	reached := map[*modelQueue]bool{}
+	routing := m.routeFrom(nil, p, fromMove)
 	if c.To != 0 {
 		to := m.queueByNumber(c.To)
 		switch {
@@ -56,7 +56,7 @@ func (m *model) moveOne(q *modelQueue, c *Moved) Result {
 		case to == q:
 			return Result{Code: PreconditionFailed}
 		}
-		reached[to] = true
+		routing.reached[to] = true
 	} else {
 		e := m.exchange(q.vhost, p.Exchange)
 		if e == nil {
@@ -65,22 +65,24 @@ func (m *model) moveOne(q *modelQueue, c *Moved) Result {
 		if e.internal {
 			return Result{Code: AccessRefused}
 		}
-		if m.route(e, p, map[*modelExchange]bool{}, reached); len(reached) == 0 {
+		if routing = m.routeFrom(e, p, fromMove); len(routing.reached)+len(routing.delays) == 0 {
 			return Result{Code: NotFound}
 		}
 	}
+	reached := routing.reached
 	for to := range reached {
 		if to != q && !to.hasCapacity(1, len(body)) {
 			return Result{Code: QueueFull}
 		}
 	}
 	q.live = slices.Delete(q.live, at, at+1)
+	m.delay(routing, p, body)
 	m.checked = true
 	defer func() { m.checked = false }()
 	m.enqueue(reached, p.Exchange, p.RoutingKey, p.Properties, body, nil, 0)
 	m.counters.moved++
 	m.counters.routed += uint64(len(reached))
-	return Result{Routed: uint32(len(reached))}
+	return Result{Routed: uint32(len(reached) + len(routing.delays))}
 }
 
 func (m *model) deleteMessages(c *DeleteMessages) Result {

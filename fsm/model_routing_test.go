@@ -3,9 +3,12 @@ package fsm
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/digest"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -95,16 +98,62 @@ func (m *model) matches(b *modelBinding, p *Publish) bool {
 		return slices.ContainsFunc(modelKeys(p), func(key string) bool { return modelTopic(modelWords(b.key), modelWords(key)) })
 	case headers:
 		return modelHeaders(b.arguments, p.Properties)
+	case consistentHash:
+		return !slices.ContainsFunc(m.bindings, func(o *modelBinding) bool {
+			return o.source == b.source && o.distance(p.RoutingKey) < b.distance(p.RoutingKey)
+		})
 	}
 	return true
 }
 
-// route adds all queues reachable from an exchange to reached.
-func (m *model) route(e *modelExchange, p *Publish, seen map[*modelExchange]bool, reached map[*modelQueue]bool) {
-	if e == nil || seen[e] {
+// distance is the reference definition of weighted rendezvous hashing: the lowest distance wins.
+func (b *modelBinding) distance(key string) float64 {
+	var c candidate
+	if b.queue != nil {
+		c.seed = digest.String(digest.SeedQueue, b.queue.name)
+	} else {
+		c.seed = digest.String(digest.SeedExchange, b.exchange.name)
+	}
+	weight, _ := strconv.ParseFloat(b.key, 64)
+	return -math.Log1p(-float64(c.draw(digest.String(0, key)))/(1<<32)) / weight
+}
+
+// modelRouting is what a message reaches.
+type modelRouting struct {
+	from                      origin
+	seen                      map[*modelExchange]bool
+	reached                   map[*modelQueue]bool
+	delays, passed, duplicate []*modelExchange
+}
+
+// routeFrom routes a message from e, which may be nil.
+func (m *model) routeFrom(e *modelExchange, p *Publish, from origin) *modelRouting {
+	r := &modelRouting{from: from, seen: map[*modelExchange]bool{}, reached: map[*modelQueue]bool{}}
+	m.route(e, p, r)
+	slices.SortFunc(r.delays, func(a, b *modelExchange) int { return int(a.number) - int(b.number) })
+	return r
+}
+
+func (m *model) route(e *modelExchange, p *Publish, r *modelRouting) {
+	if e == nil || r.seen[e] {
 		return
 	}
-	seen[e] = true
+	r.seen[e] = true
+	delays := r.from == fromPublisher
+	if e.vhost.delayByExchange {
+		delays = e.kind == delayedMessage && r.from != fromDelay
+	}
+	if delays && modelDelay(p.Properties) > 0 {
+		r.delays = append(r.delays, e)
+		return
+	}
+	duplicate := r.from != fromMove && e.cache.has(p, m.clock)
+	if duplicate {
+		r.duplicate = append(r.duplicate, e)
+	} else {
+		r.passed = append(r.passed, e)
+	}
+	reached := r.reached
 	found := false
 	if e.name == "" {
 		for _, key := range modelKeys(p) {
@@ -114,16 +163,16 @@ func (m *model) route(e *modelExchange, p *Publish, seen map[*modelExchange]bool
 		}
 	}
 	for _, b := range m.bindings {
-		if b.source == e && m.matches(b, p) {
+		if b.source == e && !duplicate && m.matches(b, p) {
 			found = true
 			if b.queue != nil {
 				reached[b.queue] = true
 			} else {
-				m.route(b.exchange, p, seen, reached)
+				m.route(b.exchange, p, r)
 			}
 		}
 	}
 	if !found && e.alternate != "" {
-		m.route(m.exchange(e.vhost, e.alternate), p, seen, reached)
+		m.route(m.exchange(e.vhost, e.alternate), p, r)
 	}
 }

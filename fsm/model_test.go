@@ -35,10 +35,11 @@ type model struct {
 }
 
 type modelVhost struct {
-	number    uint64
-	name      string
-	delayed   *modelQueue // nil before the first delayed message
-	maxQueues int         // -1 means unlimited
+	number          uint64
+	name            string
+	delayed         *modelQueue // shared by all exchanges below feature level 3; may be nil
+	delayByExchange bool
+	maxQueues       int // -1 means unlimited
 
 	maxBytes int // -1 means unlimited
 }
@@ -51,7 +52,8 @@ type modelExchange struct {
 	policy, operator              string
 	durable, autoDelete, internal bool
 	arguments                     []byte
-	window                        modelWindow
+	window, cache                 modelWindow
+	delayed                       *modelQueue // nil before the first delayed message
 }
 
 type modelQueue struct {
@@ -83,6 +85,8 @@ type modelMessage struct {
 	transient bool
 	reason    Reason
 	claimed   bool
+	identity  string       // the value by which the queue detects duplicates of this message, if any
+	orphaned  bool         // the message is delayed, and its exchange was deleted
 	history   []modelDeath // newest first
 	arrived   int64        // arrival time; negated if the queue's TTL was 0 on arrival
 	step      int          // number of the modelStep in which the message arrived; 0 if the queue had a TTL
@@ -172,6 +176,7 @@ func (m *model) removeExchange(e *modelExchange) {
 		return
 	}
 	m.exchanges = slices.Delete(m.exchanges, i, i+1)
+	m.discardDelayed(e)
 	for _, b := range slices.Clone(m.bindings) {
 		if b.source == e || b.exchange == e {
 			m.removeBinding(b)
@@ -253,37 +258,28 @@ func (m *model) publish(p *Publish) Result {
 		m.record(known, p, 1)
 		return Result{Duplicate: true, Routed: 1}
 	}
-	if !m.checked && !m.hasCapacity(e.vhost, m.growth(p)) {
+	if !m.checked && !m.hasCapacity(e.vhost, m.growth(p, false)) {
 		m.counters.refusedMaxBytes++
 		return Result{Code: QueueFull}
 	}
-	reached := map[*modelQueue]bool{}
 	body := p.Body
 	if p.Upload != 0 {
 		body = upload
 	}
-	if delay := modelDelay(p.Properties); delay > 0 {
-		m.delay(m.vhost(p.Vhost), p, body, delay)
-		m.recordSeen(&e.window, p)
-		m.counters.published++
-		m.record(known, p, 1)
-		return Result{Routed: 1}
-	}
-	m.route(e, p, map[*modelExchange]bool{}, reached)
-	r := Result{Routed: uint32(len(reached))}
-	for q := range reached {
-		if m.checkDuplicate(&q.window, p) {
-			delete(reached, q)
-		} else if m.checked || q.hasCapacity(1, len(body)) {
-			m.recordSeen(&q.window, p)
-		}
-	}
+	routing := m.routeFrom(e, p, fromPublisher)
+	reached := routing.reached
+	r := Result{Routed: uint32(len(reached) + len(routing.delays))}
+	m.delay(routing, p, body)
+	m.deduplicate(reached, p, len(body))
 	fresh, died := uint32(len(reached)), false
 	for q := range reached {
 		died = died || !m.checked && q.dead && q.overflow == "reject-publish-dlx" && !q.hasCapacity(1, len(body))
 	}
-	m.enqueue(reached, p.Exchange, p.RoutingKey, p.Properties, body, nil, 0)
+	if int(r.Routed) > len(routing.delays) || r.Routed == 0 {
+		m.enqueue(reached, p.Exchange, p.RoutingKey, p.Properties, body, nil, 0)
+	}
 	m.counters.routed += uint64(len(reached))
+	m.recordRouted(routing, p, r.Routed > 0 && int(fresh) == len(reached))
 	if refused := fresh - uint32(len(reached)); refused > 0 {
 		if (r.Routed > refused || died) && len(p.Producer) > 0 {
 			m.record(known, p, r.Routed-refused)
@@ -345,6 +341,9 @@ func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, prop
 			x.reason = MaxLength
 			q.dying = append(q.dying, x)
 			continue
+		}
+		if !m.isQueued(q, properties) {
+			x.identity = m.identity(q, properties)
 		}
 		q.arrive(&x, max(m.clock, 1))
 		if limited := q.length >= 0 || q.bytes >= 0; limited && q.pendingClaims > 0 {

@@ -21,8 +21,8 @@ func (m *model) size(v *modelVhost) (bytes int) {
 			count(q)
 		}
 	}
-	if v.delayed != nil {
-		count(v.delayed)
+	for _, q := range m.delayQueues(v) {
+		count(q)
 	}
 	return bytes
 }
@@ -33,22 +33,18 @@ func (m *model) hasCapacity(v *modelVhost, bytes int) bool {
 }
 
 // growth returns the bytes that a publish would add to its vhost.
-func (m *model) growth(p *Publish) (bytes int) {
+func (m *model) growth(p *Publish, settles bool) (bytes int) {
 	body := len(p.Body)
 	if p.Upload != 0 {
 		body = len(m.uploads[modelUpload{p.Session, p.Upload}])
 	}
-	if modelDelay(p.Properties) > 0 {
-		return body
-	}
-	reached := map[*modelQueue]bool{}
-	m.route(m.exchange(m.vhost(p.Vhost), p.Exchange), p, map[*modelExchange]bool{}, reached)
-	for q := range reached {
-		if !q.window.has(p, m.clock) {
+	r := m.routeFrom(m.exchange(m.vhost(p.Vhost), p.Exchange), p, fromPublisher)
+	for q := range r.reached {
+		if !m.staysDuplicate(q, p, settles) {
 			bytes += body
 		}
 	}
-	return bytes
+	return bytes + body*len(r.delays)
 }
 
 // has reports whether the window has already seen the message. Unlike checkDuplicate, it does not
@@ -75,7 +71,7 @@ func (m *model) vhostsAccept(c *Transaction) bool {
 		if m.exchange(v, p.Exchange).window.has(p, m.clock) {
 			continue
 		}
-		if grown[v] += m.growth(p); !m.hasCapacity(v, grown[v]) {
+		if grown[v] += m.growth(p, c.settles()); !m.hasCapacity(v, grown[v]) {
 			return false
 		}
 	}

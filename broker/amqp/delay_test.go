@@ -53,14 +53,11 @@ func expectDelayed(t *testing.T, ch *amqptest.Channel, inner string) {
 	for _, want := range []struct {
 		text  string
 		after time.Duration
-		delay int64
+		delay int32
 	}{{"now", 0, -900}, {"soon", 300, -300}, {"middle", 600, -600}, {"late", 900, -900}} {
 		d := ch.Deliver()
 		at := time.Since(began)
-		delay, _ := headers(ch, d)["x-delay"].(int64)
-		if small, ok := headers(ch, d)["x-delay"].(int32); ok {
-			delay = int64(small)
-		}
+		delay := headers(ch, d)["x-delay"]
 		if d.Text() != want.text || delay != want.delay || headers(ch, d)["order"] != int32(7) || d.Exchange != x || d.Key != "key" {
 			t.Fatalf("got %q from exchange %q with key %q and headers %v, want %q with x-delay %d", d.Text(), d.Exchange, d.Key, headers(ch, d), want.text, want.delay)
 		}
@@ -130,7 +127,7 @@ func TestDeadLetterIsNotDelayedAgain(t *testing.T) {
 	ch.PutWith("", q, "m", withDelay("100"))
 	ch.ExpectDepth(q, 1)
 	reject(ch, q)
-	if d := await(ch, dead); d.Text() != "m" || headers(ch, d)["x-delay"] != int64(-100) {
+	if d := await(ch, dead); d.Text() != "m" || headers(ch, d)["x-delay"] != int32(-100) {
 		t.Fatalf("got %q with headers %v, want m with x-delay -100", d.Text(), headers(ch, d))
 	}
 }

@@ -66,9 +66,9 @@ func (h schedule) heapify() {
 	}
 }
 
-// first returns, in order, up to limit elements that are due at now, without removing them. Its
-// cost depends on the number returned, not on the size of the heap.
-func (h schedule) first(now int64, limit int) (due []dueTime) {
+// first returns, in order, up to limit live elements that are due at now, without removing them.
+// Its cost depends on the number returned or skipped, not on the size of the heap.
+func (h schedule) first(now int64, limit int, live func(sequence uint64) bool) (due []dueTime) {
 	var frontier schedulePositions
 	if len(h) > 0 {
 		frontier.add(h, 0)
@@ -78,7 +78,9 @@ func (h schedule) first(now int64, limit int) (due []dueTime) {
 		if h[i].at > now {
 			break
 		}
-		due = append(due, h[i])
+		if live(h[i].sequence) {
+			due = append(due, h[i])
+		}
 		for child := 2*i + 1; child <= 2*i+2 && child < len(h); child++ {
 			frontier.add(h, child)
 		}
@@ -139,12 +141,14 @@ func (q *Queue) EnableSchedule() {
 
 // PruneSchedule drops removed messages from the front of the schedule.
 func (q *Queue) PruneSchedule() {
-	for len(*q.schedule) > 0 {
-		if _, _, ok := q.at((*q.schedule)[0].sequence); ok {
-			return
-		}
+	for len(*q.schedule) > 0 && !q.isLive((*q.schedule)[0].sequence) {
 		q.schedule.pop()
 	}
+}
+
+func (q *Queue) isLive(sequence uint64) bool {
+	_, _, ok := q.at(sequence)
+	return ok
 }
 
 // HasDue reports whether any delayed message is due at time now. EnableSchedule must have been
@@ -167,10 +171,9 @@ type Due struct {
 // have been called.
 func (q *Queue) PeekDue(now int64, count int) (due []Due) {
 	var cache SlotCache
-	for _, a := range q.schedule.first(now, count) {
-		if where, position, ok := q.at(a.sequence); ok {
-			due = append(due, Due{a.at, int(cache.slots(q.chunks[where])[position].body)})
-		}
+	for _, a := range q.schedule.first(now, count, q.isLive) {
+		where, position, _ := q.at(a.sequence)
+		due = append(due, Due{a.at, int(cache.slots(q.chunks[where])[position].body)})
 	}
 	return due
 }
@@ -182,11 +185,8 @@ func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []Pen
 		return nil, nil
 	}
 	var cache SlotCache
-	for _, a := range q.schedule.first(now, count) {
-		where, position, ok := q.at(a.sequence)
-		if !ok {
-			continue
-		}
+	for _, a := range q.schedule.first(now, count, q.isLive) {
+		where, position, _ := q.at(a.sequence)
 		c := q.chunks[where]
 		s := &cache.slots(c)[position]
 		if bytes -= int(s.body); bytes < 0 && len(out) > 0 {

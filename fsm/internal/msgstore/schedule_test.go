@@ -43,7 +43,7 @@ func TestScheduleEqualsSortedSlice(t *testing.T) {
 					want = append(want, a)
 				}
 			}
-			if got := h.first(now, limit); !slices.Equal(got, want) || len(h) != len(list) {
+			if got := h.first(now, limit, func(uint64) bool { return true }); !slices.Equal(got, want) || len(h) != len(list) {
 				t.Fatalf("first %d due by %d = %v, want %v", limit, now, got, want)
 			}
 		}

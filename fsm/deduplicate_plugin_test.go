@@ -1,0 +1,46 @@
+package fsm
+
+import "testing"
+
+func publishIdentified(queue string, value int32) *Publish {
+	return &Publish{Vhost: 1, RoutingKey: queue, Properties: properties(encodeTable(pluginHeader, value), 2), Body: []byte("m")}
+}
+
+// Queues that were declared with the plugin's argument below its feature level stay redeclarable,
+// and deduplicate from that level on.
+func TestQueueDeduplicationStartsAtItsFeatureLevel(t *testing.T) {
+	w := newHarnessAt(t, levelQueueDeduplication-1)
+	valid, invalid := durableQueue("q", pluginArgument, true), durableQueue("odd", pluginArgument, "maybe")
+	q := w.do(valid, invalid, publishIdentified("q", 1), publishIdentified("q", 1))[0].Queue
+	w.is("below the level", w.bodies(q), "m m")
+	w.do(Purge{Queue: q}, RaiseFeatureLevel{Level: levelQueueDeduplication}, publishIdentified("q", 1))
+	w.expect(outcomeCase{valid, ""}, outcomeCase{invalid, ""})
+	w.reload()
+	w.do(publishIdentified("q", 1))
+	w.is("at the level", w.bodies(q), "m")
+}
+
+// A message that stays at the head keeps its own value, and no others, in memory.
+func TestQueueDeduplicationMemoryFollowsTheQueue(t *testing.T) {
+	w := newHarnessAt(t, levelQueueDeduplication)
+	q := w.do(durableQueue("q", pluginArgument, true), publishIdentified("q", 0))[0].Queue
+	for n := uint64(1); n <= 3*dedupBlockSize; n++ {
+		w.do(publishIdentified("q", int32(n)), &Settle{Queue: q, Runs: []Run{{n + 1, n + 1}}})
+		if got := w.Totals().Remembered; got > 2 {
+			t.Fatalf("%d values are remembered for one message", got)
+		}
+	}
+	w.reload()
+	w.do(publishIdentified("q", 0))
+	w.is("messages", w.bodies(q), "m")
+	var backlog []Command
+	for n := range int32(3 * dedupBlockSize) {
+		backlog = append(backlog, publishIdentified("q", n))
+	}
+	w.do(backlog...)
+	w.do(Purge{Queue: q})
+	w.is("values after a purge", w.Totals().Remembered, uint64(0))
+	w.do(publishIdentified("q", 0), publishIdentified("q", 0))
+	w.reload()
+	w.is("messages after a purge", w.bodies(q), "m")
+}

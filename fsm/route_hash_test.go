@@ -1,0 +1,116 @@
+package fsm
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// hashExchange returns the commands that bind one queue per weight, named by its index, to the
+// consistent-hash exchange "x". The first command declares the exchange.
+func hashExchange(weights ...int64) []Command {
+	commands := []Command{PutExchange{Vhost: 1, Name: "x", Type: consistentHash, Durable: true}}
+	for i := range weights {
+		commands = append(commands, durableQueue(strconv.Itoa(i)))
+	}
+	for i, weight := range weights {
+		commands = append(commands, PutBinding{Vhost: 1, Source: "x", Destination: strconv.Itoa(i), Key: fmt.Sprint(weight)})
+	}
+	return commands
+}
+
+// shards returns the queue that the exchange "x" chooses for each of n keys.
+func (w *harness) shards(n int) (queues []string) {
+	for key := range n {
+		queues = append(queues, w.state.route(w.state.vhosts[1].exchanges["x"], strconv.Itoa(key), nil, fromPublisher)[0].name)
+	}
+	return queues
+}
+
+func newHarnessAt(t *testing.T, level uint16) *harness {
+	w := newHarness(t)
+	w.do(raiseTo(level)...)
+	return w
+}
+
+func TestHashSharesFollowTheWeights(t *testing.T) {
+	const keys = 40_000
+	for _, weights := range [][]int64{{1, 1, 1}, {1, 2, 7, 30}, {math.MaxInt64, math.MaxInt64 / 3, 1}, slices.Repeat([]int64{10}, 200)} {
+		w := newHarnessAt(t, levelPluginExchanges)
+		w.do(hashExchange(weights...)...)
+		counts, total := map[string]float64{}, 0.0
+		for _, q := range w.shards(keys) {
+			counts[q]++
+		}
+		for _, weight := range weights {
+			total += float64(weight)
+		}
+		for i, weight := range weights {
+			if got, want := counts[strconv.Itoa(i)], keys*float64(weight)/total; math.Abs(got-want) > 4.5*math.Sqrt(want) {
+				t.Errorf("queue %d of %d has %.0f keys, want about %.0f", i, len(weights), got, want)
+			}
+		}
+	}
+}
+
+func TestHashChoiceIsStable(t *testing.T) {
+	w, reversed := newHarnessAt(t, levelPluginExchanges), newHarnessAt(t, levelPluginExchanges)
+	commands := hashExchange(3, 1, 4, 1, 5)
+	w.do(commands...)
+	before := w.shards(2000)
+	// The choice is replicated behaviour: this list must never change.
+	w.is("first keys", fmt.Sprint(before[:16]), "[0 3 2 3 2 4 2 3 4 0 3 4 2 4 0 4]")
+	slices.Reverse(commands[1:6])
+	slices.Reverse(commands[6:])
+	reversed.do(commands...)
+	reversed.reload()
+	w.is("equal after another order and a restore", slices.Equal(reversed.shards(2000), before), true)
+
+	binding := PutBinding{Vhost: 1, Source: "x", Destination: "2", Key: "4"}
+	w.do(DeleteBinding(binding))
+	for key, q := range w.shards(2000) {
+		if q == "2" || q != before[key] && before[key] != "2" {
+			t.Fatalf("key %d moved from queue %s to %s when queue 2 was unbound", key, before[key], q)
+		}
+	}
+	w.do(binding, PutBinding{Vhost: 1, Source: "x", Destination: "2", Key: "1"})
+	w.is("equal after binding again", slices.Equal(w.shards(2000), before), true)
+}
+
+func TestDistanceIsALogarithm(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		x := rapid.Uint32().Draw(t, "x")
+		want := -math.Log2(1-float64(x)/(1<<32)) * (1 << 32)
+		if got := distance(x); got < uint64(x) || math.Abs(float64(got)-want) > 2 {
+			t.Fatalf("distance(%d) = %d, want %.1f", x, got, want)
+		}
+	})
+}
+
+func TestPluginExchangesNeedTheFeatureLevel(t *testing.T) {
+	w := newHarnessAt(t, levelPluginExchanges-1)
+	for _, kind := range []string{consistentHash, modulusHash, deduplicating} {
+		refusal := "503 COMMAND_INVALID - exchange type '" + kind + "' needs feature level 3, but the cluster is at " +
+			"level 2: upgrade every node and unset --max-feature-level"
+		w.expect(outcomeCase{PutExchange{Vhost: 1, Name: "x", Type: kind}, refusal},
+			outcomeCase{PutExchange{Vhost: 1, Name: "x", Type: delayedMessage, Arguments: encodeTable("x-delayed-type", kind)}, refusal})
+	}
+}
+
+func BenchmarkRouteHash(b *testing.B) {
+	for _, n := range []int{4, 100, 5000} {
+		b.Run(strconv.Itoa(n), func(b *testing.B) {
+			h, e := new(hashRouter), &exchange{routes: consistentHash}
+			for i := range n {
+				h.add(&binding{source: e, queue: &queue{name: strconv.Itoa(i)}, key: "1000000"})
+			}
+			for i := 0; b.Loop(); i++ {
+				h.choose(strconv.Itoa(i), nil)
+			}
+		})
+	}
+}
