@@ -88,6 +88,10 @@ type Config struct {
 	StatusLogin bool
 	// Tokens verifies OAuth 2 tokens. If it is nil, none is accepted.
 	Tokens auth.TokenVerifier
+	// Prepare, if not nil, runs at the start of each leadership, before any client is served. cold
+	// tells whether the whole cluster was down. It must not close the Importer. After an error, the
+	// leadership starts again.
+	Prepare func(ctx context.Context, i *Importer, cold bool) error
 	// ClockError returns an offset that is added to the wall clock, so that tests can simulate
 	// clock jumps. Nil means no offset.
 	ClockError func() time.Duration
@@ -123,6 +127,7 @@ type Broker struct {
 
 	current     atomic.Pointer[leadership] // the leadership that is starting or serving; nil on a follower
 	lastNumbers lastNumbers
+	importing   chan struct{} // semaphore for the one open Importer
 
 	mu      sync.Mutex
 	changed chan struct{} // closed when the leader or the serving state changes; guarded by mu
@@ -167,6 +172,7 @@ func New(c Config) *Broker {
 		outgoing:     connio.NewBudget(c.MaxInFlight),
 		replyBacklog: connio.NewBudget(c.ReplyMemory),
 		changed:      make(chan struct{}),
+		importing:    make(chan struct{}, 1),
 		repairer:     repair.New(c.Logger),
 	}
 	b.users = auth.NewDirectory(auth.Settings{DefaultUser: c.DefaultUser, DefaultPassword: c.DefaultPassword,

@@ -66,7 +66,7 @@ func (l *leadership) begin(ctx context.Context) error {
 		}
 	}
 	l.renewUnused()
-	return nil
+	return l.prepare(ctx, cold)
 }
 
 // renewUnused restarts the x-expires period of each queue whose remaining time is shorter than the

@@ -40,10 +40,8 @@ func parseSalted(algorithm, text string) (salted, error) {
 		return salted{algorithm, raw}, nil
 	}
 	remedy := "copy it unchanged from an export"
-	for other, digest := range saltedDigests {
-		if len(raw) == rabbitSaltLength+digest.Size() {
-			remedy = "set the hashing algorithm to " + other
-		}
+	if other := AlgorithmOf(text); other != "" {
+		remedy = "set the hashing algorithm to " + other
 	}
 	return salted{}, fmt.Errorf("the password hash decodes to %d bytes, but %s needs %d; %s",
 		len(raw), algorithm, want, remedy)
@@ -56,11 +54,33 @@ func decodeBase64(text string) ([]byte, error) {
 
 func (s salted) hash() Hash { return Hash{s.algorithm, base64.StdEncoding.EncodeToString(s.raw)} }
 
-func (s salted) matches(password string) bool {
-	digest := saltedDigests[s.algorithm].New()
-	digest.Write(s.raw[:rabbitSaltLength])
+func newSalted(algorithm string, salt [rabbitSaltLength]byte, password string) salted {
+	digest := saltedDigests[algorithm].New()
+	digest.Write(salt[:])
 	digest.Write([]byte(password))
-	return subtle.ConstantTimeCompare(digest.Sum(nil), s.raw[rabbitSaltLength:]) == 1
+	return salted{algorithm, digest.Sum(salt[:])}
+}
+
+func (s salted) matches(password string) bool {
+	other := newSalted(s.algorithm, [rabbitSaltLength]byte(s.raw), password)
+	return subtle.ConstantTimeCompare(other.raw, s.raw) == 1
+}
+
+// ForRabbitMQ returns the SHA-256 hash of a password in RabbitMQ's format. It is for exports only,
+// because it is fast to guess.
+func ForRabbitMQ(salt [rabbitSaltLength]byte, password string) Hash {
+	return newSalted(SHA256, salt, password).hash()
+}
+
+// AlgorithmOf returns the RabbitMQ algorithm whose hashes have the length of text, or "".
+func AlgorithmOf(text string) string {
+	raw, _ := decodeBase64(trim(text))
+	for algorithm, digest := range saltedDigests {
+		if len(raw) == rabbitSaltLength+digest.Size() {
+			return algorithm
+		}
+	}
+	return ""
 }
 
 // matchesSalted reports whether h is a valid RabbitMQ hash of password.

@@ -1,0 +1,207 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// importWindow is the number of an import's commands in flight. It bounds the time for which one
+// log entry of an import delays other clients.
+const importWindow = 512
+
+// Importer reads and changes definitions in bulk, for an administrator. The tag is checked once, so
+// an import that changes its own user still completes. An Importer ends with its leadership, and is
+// not safe for concurrent use.
+type Importer struct {
+	leadership  *leadership
+	submissions *proposer.Queue
+	user        *auth.Principal // nil for the node itself
+	actor       auth.Actor
+}
+
+// ImportAs waits until no other Importer is open and returns one, which the caller must close. It
+// fails with AccessRefused unless the user is an administrator.
+func (b *Broker) ImportAs(ctx context.Context, id *auth.Identity, client Client) (*Importer, error) {
+	select {
+	case b.importing <- struct{}{}:
+	case <-ctx.Done():
+		return nil, errorf(Overloaded, "OVERLOADED - another import of definitions is running; try again")
+	}
+	l, user, err := b.permitOnLeader(ctx, id, auth.Administrator)
+	if err != nil {
+		<-b.importing
+		return nil, err
+	}
+	i := &Importer{leadership: l, submissions: l.proposer.NewQueue(), actor: actorOf(id, client)}
+	if !id.IsEmbedded() {
+		i.user = user
+	}
+	return i, nil
+}
+
+// Close lets the next Importer open.
+func (i *Importer) Close() { <-i.leadership.broker.importing }
+
+// Draft returns a copy of the current definitions.
+func (i *Importer) Draft() (fsm.Draft, error) { return i.leadership.broker.machine.Draft() }
+
+// User returns the name of the importing user, or "" if that is neither a stored user nor the
+// default user.
+func (i *Importer) User() string {
+	if i.user == nil || !i.user.IsStored() && !i.leadership.broker.users.IsDefaultUser(i.user.Name) {
+		return ""
+	}
+	return i.user.Name
+}
+
+// DefaultLogin is the default user as the node's settings define it.
+type DefaultLogin struct {
+	Name, Password string
+	Active         bool // the user has not been adopted, so it takes the place of a stored one
+}
+
+// DefaultLogin returns the default user's settings.
+func (i *Importer) DefaultLogin() DefaultLogin {
+	b := i.leadership.broker
+	name, active := b.users.DefaultUser()
+	return DefaultLogin{Name: name, Password: b.config.DefaultPassword, Active: active}
+}
+
+// Adoption returns the command that turns the default user into a stored user, or nil if it is one.
+func (i *Importer) Adoption(ctx context.Context) (*fsm.AdoptDefaultUser, error) {
+	b := i.leadership.broker
+	return b.users.Adopt(ctx, b.config.DefaultUser)
+}
+
+// Check returns the error that PutUser gives for an invalid password.
+func (u UserChange) Check() error { return u.check() }
+
+// Change is one command of an import. It names its vhost because a new vhost has no number yet.
+type Change struct {
+	Vhost   string // "" if the command concerns no vhost
+	Command func(vhost uint64) fsm.Command
+}
+
+// Apply applies changes in order, and stops soon after one fails. Earlier changes stay in effect.
+func (i *Importer) Apply(ctx context.Context, changes []Change) error {
+	var window []pendingChange
+	flush := func() error {
+		defer func() { window = nil }()
+		return i.applyTogether(ctx, window)
+	}
+	for _, change := range changes {
+		v, found := i.leadership.broker.machine.Vhost(change.Vhost)
+		if change.Vhost != "" && !found || len(window) == importWindow { // the window may create the vhost
+			if err := flush(); err != nil {
+				return err
+			}
+			if v, found = i.leadership.broker.machine.Vhost(change.Vhost); change.Vhost != "" && !found {
+				return errorf(fsm.NotFound, "NOT_FOUND - vhost '%s' was deleted", change.Vhost)
+			}
+		}
+		c := change.Command(v.Number)
+		if err := i.submissions.Check(c); err != nil {
+			return err
+		}
+		switch c.(type) {
+		case fsm.PutPolicy, fsm.PutVhostSettings:
+			if err := flush(); err != nil {
+				return err
+			}
+			if err := i.applyAlone(ctx, v, c); err != nil {
+				return err
+			}
+		default:
+			window = append(window, pendingChange{v.Name, c})
+		}
+	}
+	return flush()
+}
+
+// pendingChange is a command and the name of its vhost.
+type pendingChange struct {
+	vhost   string
+	command fsm.Command
+}
+
+// applyTogether submits commands at once, and returns the first failure when all have finished.
+func (i *Importer) applyTogether(ctx context.Context, window []pendingChange) (first error) {
+	if len(window) == 0 {
+		return nil
+	}
+	results := make(chan fsm.Result, len(window)) // results arrive in the order of submission
+	done := CompleterFunc(func(r fsm.Result) { results <- r })
+	all := make([]proposer.Submission, len(window))
+	for n, p := range window {
+		all[n] = proposer.NewSubmission(p.command, done)
+	}
+	if err := i.submissions.Submit(ctx, true, all...); err != nil {
+		return err
+	}
+	i.submissions.Flush()
+	for _, p := range window {
+		select {
+		case r := <-results:
+			err := resultError(r)
+			i.auditChange(p, err)
+			first = firstError(first, err)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return first
+}
+
+// applyAlone applies a command that needs more than a place in the log.
+func (i *Importer) applyAlone(ctx context.Context, v fsm.VhostInfo, c fsm.Command) (err error) {
+	if _, isPolicy := c.(fsm.PutPolicy); isPolicy {
+		in := Session{Vhost: v, leadership: i.leadership, submissions: i.submissions}
+		_, err = in.changePolicies(ctx, c)
+		return err
+	}
+	i.leadership.vhostSettings.Lock()
+	defer i.leadership.vhostSettings.Unlock()
+	_, err = i.submissions.Call(ctx, c)
+	return err
+}
+
+// auditChange logs a change of a user or its permissions, as the Session methods do.
+func (i *Importer) auditChange(p pendingChange, err error) {
+	vhost := slog.String("vhost", p.vhost)
+	switch c := p.command.(type) {
+	case fsm.PutUser:
+		i.Audit("user.put", err, slog.String("name", c.Name), slog.Bool("password_changed", !c.KeepPassword),
+			slog.String("tags", strings.Join(c.Tags, ",")))
+	case fsm.PutPermission:
+		i.Audit("permission.put", err, vhost, slog.String("name", c.User),
+			slog.String("configure", c.Configure), slog.String("write", c.Write), slog.String("read", c.Read))
+	case fsm.PutTopicPermission:
+		i.Audit("topic-permission.put", err, vhost, slog.String("name", c.User),
+			slog.String("exchange", c.Exchange), slog.String("write", c.Write), slog.String("read", c.Read))
+	}
+}
+
+// Audit logs an action of the importing user. details must not contain secrets.
+func (i *Importer) Audit(action string, err error, details ...slog.Attr) {
+	if i.user != nil {
+		i.leadership.broker.audit.Action(action, i.actor, err, details...)
+	}
+}
+
+// RaiseFeatureLevel polls the members once and raises the feature level as far as they allow.
+func (i *Importer) RaiseFeatureLevel(ctx context.Context) error {
+	return i.leadership.raiseFeatureLevel(ctx)
+}
+
+// prepare runs Config.Prepare, if there is one.
+func (l *leadership) prepare(ctx context.Context, cold bool) error {
+	if l.broker.config.Prepare == nil {
+		return nil
+	}
+	return l.broker.config.Prepare(ctx, &Importer{leadership: l, submissions: l.system}, cold)
+}

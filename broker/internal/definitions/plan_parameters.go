@@ -1,0 +1,112 @@
+package definitions
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/parameter"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// localParameters are the global parameters that describe one cluster, and are never copied.
+var localParameters = []string{"internal_cluster_id", "imported_definition_hash_value", loadRecordName}
+
+func (p *planner) planGlobalParameter(e *entry) {
+	if e.name = e.label("name"); slices.Contains(localParameters, e.name) {
+		e.outcome = passedOver
+		return
+	}
+	e.require("value")
+	p.storeParameter(e, "")
+}
+
+// planParameter plans the parameters that Warren stores as limits or policies. It leaves the others
+// to planStoredParameter.
+func (p *planner) planParameter(e *entry) (done bool) {
+	e.name = e.label("name")
+	vhost := p.locate(e)
+	e.require("component", "value")
+	switch component := e.text("component", ""); {
+	case !e.ok():
+	case component == "":
+		e.fail("component must not be empty")
+	case component == parameter.VhostLimits:
+		unlimited := len(maps.Collect(p.draft.VhostLimits(vhost).All)) == 0
+		if p.limitVhost(e, e.vhost, e.limits(e.child("value"))); e.outcome == updated && unlimited {
+			e.outcome = created
+		}
+	case component == parameter.OperatorPolicy, component == "policy":
+		value := e.child("value")
+		p.putPolicy(e, &value, component == parameter.OperatorPolicy)
+		value.warnOfUnknownKeys()
+	default:
+		return false
+	}
+	return true
+}
+
+func (p *planner) planStoredParameter(e *entry) { p.storeParameter(e, e.text("component", "")) }
+
+func (p *planner) storeParameter(e *entry, component string) {
+	if !e.ok() {
+		return
+	}
+	var compact bytes.Buffer
+	_ = json.Compact(&compact, e.get("value").raw()) // the syntax is valid
+	name, value := e.name, compact.String()
+	v, _ := p.draft.Vhost(e.vhost)
+	stored, exists := p.draft.Parameter(v.Number, component, name)
+	if exists && component == spec.Component {
+		value = spec.KeepPasswords(value, stored)
+	}
+	if exists && reflect.DeepEqual(decodeJSON[any]([]byte(value)), decodeJSON[any]([]byte(stored))) {
+		return // another spelling of the same value must not restart a shovel
+	}
+	switch err := parameter.Check(component, name, value); {
+	case errors.Is(err, parameter.ErrUnsupported):
+		e.skip("%v", err)
+	case err != nil:
+		e.failAt(e.get("value"), "%v", err)
+	case component == spec.Component:
+		p.skipIfQueueIsUnserved(e, value)
+	}
+	p.change(e, e.vhost, func(vhost uint64) fsm.Command {
+		return fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value}
+	})
+}
+
+// skipIfQueueIsUnserved skips a shovel that uses a skipped queue of this cluster. The shovel would
+// declare an ordinary queue in its place.
+func (p *planner) skipIfQueueIsUnserved(e *entry, value string) {
+	s, _ := spec.Parse(value) // already checked
+	for _, end := range []spec.End{s.Source.End, s.Destination.End} {
+		for _, uri := range end.URIs {
+			if e.ok() && uri.Local && p.unserved[reference{queues, uri.Vhost, end.Queue}] {
+				e.skip("the shovel uses queue %q, which was skipped", end.Queue)
+			}
+		}
+	}
+}
+
+func (p *planner) planPolicy(e *entry) {
+	e.name = e.label("name")
+	p.locate(e)
+	p.putPolicy(e, &e.object, false)
+}
+
+func (p *planner) putPolicy(e *entry, o *object, operator bool) {
+	o.require("pattern", "definition")
+	c := fsm.PutPolicy{Operator: operator, Name: e.name, Pattern: o.text("pattern", ""),
+		ApplyTo: o.keyword("apply-to", "all"), Priority: o.integer("priority")}
+	c.Definition = o.table("definition", o.fields("definition"))
+	if p.change(e, e.vhost, func(vhost uint64) fsm.Command { c.Vhost = vhost; return c }); e.ok() {
+		for _, warning := range fsm.PolicyWarnings(c.Definition) {
+			e.warn("%s", warning)
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package definitions
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Keys for what RabbitMQ would refuse under its own keys. RabbitMQ ignores them.
+const (
+	ownHash   = "warren_password_hash"
+	ownLimits = "warren_limits"
+)
+
+// The values of delay_header.
+const (
+	delayAnyExchange = "any-exchange"
+	delayByExchange  = "delayed-exchanges"
+)
+
+// vhostKeys are the keys that hold the settings and limits of a vhost.
+var vhostKeys = []string{"description", "tags", "default_queue_type", "tracing", "protected_from_deletion",
+	"delay_header", "metadata", "limits", ownLimits}
+
+// createVhosts plans the creation of vhosts, and returns their entries for the remaining steps.
+func (p *planner) createVhosts() (entries []*entry) {
+	granted := map[string]bool{}
+	for _, it := range p.document.entries[permissions] {
+		granted[p.identify(it.value, []string{"vhost", "user"})] = true
+	}
+	p.eachOrLater(vhosts, &entries, func(e *entry) (done bool) {
+		e.name = e.label("name")
+		p.change(e, "", always(fsm.PutVhost{Name: e.name}))
+		// As in RabbitMQ, a user who creates a vhost gets full access to it.
+		if user := p.importer; e.outcome == created && user != "" && !p.isDefault(user) &&
+			!granted[e.name+"\x00"+user] {
+			p.change(e, e.name, func(vhost uint64) fsm.Command {
+				return fsm.PutPermission{Vhost: vhost, User: user,
+					Configure: auth.MatchAll, Write: auth.MatchAll, Read: auth.MatchAll}
+			})
+		}
+		return !e.ok()
+	}, "name")
+	return entries
+}
+
+// planVhostSettings changes the settings that an entry names, at its top or under "metadata".
+func (p *planner) planVhostSettings(e *entry) {
+	v, _ := p.draft.Vhost(e.name)
+	current := p.draft.VhostSettings(v.Number)
+	s, metadata := current, e.child("metadata")
+	for _, o := range []*object{&metadata, &e.object} {
+		s.Description, s.Tags = o.text("description", s.Description), o.tags("tags", s.Tags)
+		s.Tracing, s.Protected = o.flag("tracing", s.Tracing), o.flag("protected_from_deletion", s.Protected)
+		switch kind := o.keyword("default_queue_type", ""); kind {
+		case "", "undefined": // RabbitMQ exports "undefined" for a vhost without a default
+		case "stream":
+			p.streamDefault[e.name] = true
+		default:
+			s.DefaultQueueType = kind
+		}
+		switch mode := o.keyword("delay_header", ""); mode {
+		case "":
+		case delayAnyExchange, delayByExchange:
+			s.DelayByExchange = mode == delayByExchange
+		default:
+			e.failAt(o.get("delay_header"), "delay_header must be %s or %s", delayAnyExchange, delayByExchange)
+		}
+	}
+	metadata.warnOfUnknownKeys()
+	if p.streamDefault[e.name] {
+		e.warn("the default queue type stream is ignored, because Warren has no streams")
+	}
+	if !s.Equal(current) {
+		p.change(e, e.name, func(vhost uint64) fsm.Command { return fsm.PutVhostSettings{Vhost: vhost, Settings: s} })
+	}
+}
+
+type limit struct {
+	name  string
+	value int64
+}
+
+// limits reads an object of limits. A null limit is absent.
+func (e *entry) limits(o object) (list []limit) {
+	for _, m := range o.members {
+		if o.has(m.key) {
+			list = append(list, limit{m.key, o.integer(m.key)})
+		}
+	}
+	return list
+}
+
+func (p *planner) planVhostLimits(e *entry) {
+	p.limitVhost(e, e.name, slices.Concat(e.limits(e.child("limits")), e.limits(e.child(ownLimits))))
+}
+
+// limitVhost sets the limits of a vhost that no earlier entry has set.
+func (p *planner) limitVhost(e *entry, name string, limits []limit) {
+	for _, l := range limits {
+		if key := (reference{vhosts, name, l.name}); !p.limited[key] {
+			p.limited[key] = true
+			p.change(e, name, func(vhost uint64) fsm.Command {
+				return fsm.PutLimit{Vhost: vhost, Name: l.name, Value: l.value}
+			})
+		}
+	}
+}
