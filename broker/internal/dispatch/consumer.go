@@ -46,7 +46,12 @@ func (c *Consumer) Unacked() uint32 { return c.unacked }
 // deliver passes a message to the sink. It returns false if the consumer was cancelled, or another
 // queue has used the window's credit since the consumer was picked. The caller holds the
 // dispatcher's lock.
-func (c *Consumer) deliver(m *fsm.Message, age time.Duration) bool {
+//
+// With ackFirst, the acknowledgement for an auto-ack consumer is submitted before the delivery, so
+// it precedes in the log anything that the client publishes in response. A queue that deduplicates
+// against its contents would otherwise drop a message that the client has just consumed and sent
+// again.
+func (c *Consumer) deliver(m *fsm.Message, age time.Duration, ackFirst bool) bool {
 	c.window.mu.Lock()
 	defer c.window.mu.Unlock()
 	if c.cancelled || !c.hasCredit() {
@@ -54,6 +59,9 @@ func (c *Consumer) deliver(m *fsm.Message, age time.Duration) bool {
 	}
 	if !c.AutoAck {
 		c.useCredit()
+	} else if d := c.Dispatcher; ackFirst {
+		d.Settle(d.env.System, fsm.Acknowledge, nil, m.Sequence)
+		d.autoAcked = d.env.System.Position()
 	}
 	c.Sink.Deliver(m, age)
 	return true

@@ -57,6 +57,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 	d.overBudget = false
 	d.stalls.set(false, age)
 	var autoAcked []uint64
+	var ackFirst, asked bool // see Consumer.deliver; looked up for the first auto-ack delivery
 	var m fsm.Message // declared once, because it escapes to the heap
 	outgoing := d.env.Outgoing
 	// Release messages whose retry delay has ended even if no consumer is ready, or the retry timer
@@ -93,7 +94,10 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 		}
 		d.unacked.add(m.Sequence)
 		d.delivered++
-		delivered := c.deliver(&m, age)
+		if c.AutoAck && !asked {
+			ackFirst, asked = d.env.Machine.DeduplicatesQueued(d.queue.Number), true
+		}
+		delivered := c.deliver(&m, age, ackFirst)
 		outgoing.Release(size)
 		if !delivered { // the consumer was cancelled or lost its credit after pick
 			if d.claims != nil {
@@ -103,7 +107,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			continue
 		}
 		d.meter.CountDelivery(c.AutoAck, m.Redelivered)
-		if c.AutoAck {
+		if c.AutoAck && !ackFirst {
 			autoAcked = append(autoAcked, m.Sequence)
 		}
 	}
