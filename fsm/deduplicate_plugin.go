@@ -11,8 +11,8 @@ import (
 // RabbitMQ's deduplication plugin has two modes, both of which use a dedupWindow:
 //
 //   - A queue with x-message-deduplication drops a message while another with the same value is in
-//     the queue. Its window *tracks the queue*: each value refers to a message by sequence, so every
-//     way of removing that message ends the value at once. Ended values are evicted lazily.
+//     the queue. Its window *tracks the queue*: each value refers to a message by sequence, so
+//     every way of removing that message ends the value at once. Ended values are evicted lazily.
 //   - An exchange of type x-message-deduplication has a *cache* of the values that it routed.
 
 const (
@@ -72,7 +72,8 @@ func (s *state) checkQueueDeduplication(name string, v *vhost, arguments []table
 	return refuse(PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", f.Name, name, v.name, reason)
 }
 
-// tracksQueue reports whether w remembers values only while their messages are queued. w may be nil.
+// tracksQueue reports whether w remembers values only while their messages are queued. w may be
+// nil.
 func (w *dedupWindow) tracksQueue() bool { return w != nil && w.rules.queue != nil }
 
 // recordQueued adds the value of q's newest message to its window, which must track the queue. A
@@ -89,8 +90,8 @@ func (s *state) recordQueued(q *queue, properties []byte) {
 }
 
 // pruneQueued examines up to limit of the oldest values of a window that tracks q, and evicts those
-// whose messages are gone. While more than half of the values have ended, it moves the others to the
-// back, so that one old message does not keep all later values in memory.
+// whose messages are gone. While more than half of the values have ended, it moves the others to
+// the back, so that one old message does not keep all later values in memory.
 func (s *state) pruneQueued(q *queue, limit int) {
 	w := q.window
 	if !w.tracksQueue() || w.count() == 0 {

@@ -99,8 +99,8 @@ func (s *state) insertWindow(number uint64, rules deduplication) *dedupWindow {
 	return w
 }
 
-// changeWindow applies new rules and returns the resulting window. A different header or mode starts
-// an empty window. Otherwise the recorded values are kept and the new limits apply to them.
+// changeWindow applies new rules and returns the resulting window. A different header or mode
+// starts an empty window. Otherwise the recorded values are kept and the new limits apply to them.
 func (s *state) changeWindow(number uint64, w *dedupWindow, rules deduplication) *dedupWindow {
 	if w == nil || w.rules.header != rules.header || w.rules.queue != rules.queue {
 		s.removeWindow(w)

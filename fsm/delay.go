@@ -12,8 +12,8 @@ import (
 // A delayed message waits in a delay queue and is routed when it is due, using the bindings that
 // exist at that time. See delay_queue.go.
 
-// levelDelayType is the level from which a negated x-delay header is a 32-bit integer if it fits, as
-// with RabbitMQ's plugin. Below it, the header always has 64 bits.
+// levelDelayType is the level from which a negated x-delay header is a 32-bit integer if it fits,
+// as with RabbitMQ's plugin. Below it, the header always has 64 bits.
 const levelDelayType = 3
 
 // delayHeader is the name x-delay as encoded in a field table, with its length prefix.

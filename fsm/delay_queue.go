@@ -9,8 +9,8 @@ import (
 // delayed message and deleted with that exchange, in constant time. Its only argument names the
 // exchange, which puts the relation into snapshots and the state hash.
 //
-// Below levelExchangeDelays, all exchanges of a vhost share one delay queue without arguments, and a
-// message goes to whichever exchange has the right name when it is due.
+// Below levelExchangeDelays, all exchanges of a vhost share one delay queue without arguments, and
+// a message goes to whichever exchange has the right name when it is due.
 
 // levelExchangeDelays is the level from which delayed messages belong to their exchange.
 const levelExchangeDelays = 3
@@ -80,8 +80,8 @@ func (s *state) initDelayQueue(q *queue) {
 	q.messages.EnableSchedule()
 }
 
-// forgetDelayQueue is called when the delay queue q is deleted. The queue of an exchange has already
-// been forgotten by discardDelayed.
+// forgetDelayQueue is called when the delay queue q is deleted. The queue of an exchange has
+// already been forgotten by discardDelayed.
 func (v *vhost) forgetDelayQueue(q *queue) {
 	if v.delayed == q {
 		v.delayed = nil

@@ -57,8 +57,8 @@ type DueMessage struct {
 	Queue uint64
 }
 
-// ReadDue is like ReadDelayed, but merges all delay queues of a vhost, so that messages are released
-// in order of due time whichever exchange delayed them.
+// ReadDue is like ReadDelayed, but merges all delay queues of a vhost, so that messages are
+// released in order of due time whichever exchange delayed them.
 func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueMessage, err error) {
 	for number, n := range m.countDue(vhost, now, count, bytes) {
 		messages, err := m.ReadDelayed(number, now, n, math.MaxInt)
@@ -112,7 +112,8 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int) map[uint64
 	return counts
 }
 
-// Delayed returns the number of delayed messages in a vhost, keyed by the exchange that delays them.
+// Delayed returns the number of delayed messages in a vhost, keyed by the exchange that delays
+// them.
 func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -117,9 +117,9 @@ func (s *state) applyPublish(p *Publish) Result {
 }
 
 // routeAndEnqueue appends the message to its destination queues, except those that are full or drop
-// it as a duplicate, and to the delay queues of the exchanges that delay it. routed counts the delay
-// queues and the queues that dropped it as a duplicate too. longest is the accepting queue with the
-// most bytes.
+// it as a duplicate, and to the delay queues of the exchanges that delay it. routed counts the
+// delay queues and the queues that dropped it as a duplicate too. longest is the accepting queue
+// with the most bytes.
 func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused int, longest *queue) {
 	body := p.Body
 	if p.Upload != 0 {

@@ -52,8 +52,8 @@ const (
 	fromDelay // the message is not delayed again
 )
 
-// route returns the queues that a message reaches now, without duplicates. Each exchange on the path
-// is matched against the routing key and the keys in the CC and BCC headers.
+// route returns the queues that a message reaches now, without duplicates. Each exchange on the
+// path is matched against the routing key and the keys in the CC and BCC headers.
 //
 // Routing changes no replicated state. A caller that goes on to store the message must also call
 // delayRouted and recordRouted, before it routes another one.

@@ -114,3 +114,25 @@ func BenchmarkRouteHash(b *testing.B) {
 		})
 	}
 }
+
+// FuzzHashKey checks that any properties and weight lead to the only binding.
+func FuzzHashKey(f *testing.F) {
+	f.Add(properties(encodeTable("h", int32(5)), 2), "10")
+	f.Add([]byte{0x04, 0xc0, 1, 'c', 1, 'm', 0, 0, 0, 0, 0, 0, 0}, "-0")
+	f.Fuzz(func(t *testing.T, message []byte, key string) {
+		if weight, r := parseWeight(key); (weight > 0) != (r.Code == OK) {
+			t.Fatalf("key %q has weight %d and result %+v", key, weight, r)
+		}
+		header := "h"
+		routers := []*hashRouter{{header: &header}}
+		for _, property := range hashProperties {
+			routers = append(routers, &hashRouter{property: property})
+		}
+		b := &binding{source: &exchange{}, queue: &queue{}}
+		for _, h := range routers {
+			if h.add(b); h.choose(key, message) != b {
+				t.Fatalf("properties %q reach no binding", message)
+			}
+		}
+	})
+}

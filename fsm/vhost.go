@@ -114,7 +114,8 @@ func (s *state) bodyBytes(p *Publish) uint64 {
 }
 
 // growth returns the bytes that a publish would add to its vhost: one body for each exchange that
-// delays it and each destination queue that has not seen it. See queue.wouldDeduplicate for settles.
+// delays it and each destination queue that has not seen it. See queue.wouldDeduplicate for
+// settles.
 func (s *state) growth(e *exchange, p *Publish, body uint64, settles bool) (bytes uint64) {
 	for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
 		if !q.wouldDeduplicate(p.Properties, s.clock, settles) {
