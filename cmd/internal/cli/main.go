@@ -22,27 +22,28 @@ type Streams struct {
 }
 
 type commands struct {
-	Serve   serve         `cmd:"" help:"Run a broker node."`
-	Cluster cluster       `cmd:"" destructive:"" help:"Show the cluster's status or remove a node."`
-	Declare declare       `cmd:"" help:"Create an exchange, queue or virtual host unless an identical one exists."`
-	Set     set           `cmd:"" destructive:"" help:"Set a policy, limit, user or permission."`
-	Delete  deleteCommand `cmd:"" destructive:"" help:"Delete an exchange, queue, policy, limit, user, permission, virtual host or selected messages."`
-	Bind    bind          `cmd:"" help:"Bind a queue or exchange to an exchange."`
-	Unbind  unbind        `cmd:"" destructive:"" help:"Remove a binding."`
-	Publish publish       `cmd:"" help:"Publish messages, and fail unless all are confirmed."`
-	Consume consume       `cmd:"" destructive:"" help:"Print and acknowledge a queue's messages as they arrive."`
-	Get     get           `cmd:"" destructive:"" help:"Print and acknowledge one message from a queue."`
-	Purge   purge         `cmd:"" destructive:"" help:"Delete all ready messages from a queue."`
-	Peek    peek          `cmd:"" help:"Show a queue's messages without consuming them."`
-	Move    move          `cmd:"" destructive:"" help:"Move messages to another queue or an exchange."`
-	Redrive redrive       `cmd:"" destructive:"" help:"Move dead letters back to the queues that first dead-lettered them."`
-	List    list          `cmd:"" help:"List queues, exchanges and other objects."`
-	Health  health        `cmd:"" help:"Check over HTTP whether a node is ready."`
-	TLS     tlsCommand    `cmd:"" name:"tls" help:"Create and rotate a cluster's certificates and gossip key."`
-	Demo    demoCommand   `cmd:"" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`
-	Bench   bench         `cmd:"" help:"Measure a cluster's throughput and latency."`
-	Chaos   chaos         `cmd:"" help:"Start three nodes, inject faults under load, and check the delivery guarantees."`
-	Show    version       `cmd:"" name:"version" help:"Print the version."`
+	Serve   serve          `cmd:"" help:"Run a broker node."`
+	Cluster cluster        `cmd:"" destructive:"" help:"Show the cluster's status or remove a node."`
+	Declare declare        `cmd:"" help:"Create an exchange, queue or virtual host unless an identical one exists."`
+	Set     set            `cmd:"" destructive:"" help:"Set a policy, limit, user or permission."`
+	Delete  deleteCommand  `cmd:"" destructive:"" help:"Delete an exchange, queue, policy, limit, user, permission, virtual host or selected messages."`
+	Bind    bind           `cmd:"" help:"Bind a queue or exchange to an exchange."`
+	Unbind  unbind         `cmd:"" destructive:"" help:"Remove a binding."`
+	Publish publish        `cmd:"" help:"Publish messages, and fail unless all are confirmed."`
+	Consume consume        `cmd:"" destructive:"" help:"Print and acknowledge a queue's messages as they arrive."`
+	Get     get            `cmd:"" destructive:"" help:"Print and acknowledge one message from a queue."`
+	Purge   purge          `cmd:"" destructive:"" help:"Delete all ready messages from a queue."`
+	Peek    peek           `cmd:"" help:"Show a queue's messages without consuming them."`
+	Move    move           `cmd:"" destructive:"" help:"Move messages to another queue or an exchange."`
+	Redrive redrive        `cmd:"" destructive:"" help:"Move dead letters back to the queues that first dead-lettered them."`
+	List    list           `cmd:"" help:"List queues, exchanges and other objects."`
+	Migrate migrateCommand `cmd:"" destructive:"" help:"Copy the definitions of RabbitMQ or another cluster, and move its messages here."`
+	Health  health         `cmd:"" help:"Check over HTTP whether a node is ready."`
+	TLS     tlsCommand     `cmd:"" name:"tls" help:"Create and rotate a cluster's certificates and gossip key."`
+	Demo    demoCommand    `cmd:"" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`
+	Bench   bench          `cmd:"" help:"Measure a cluster's throughput and latency."`
+	Chaos   chaos          `cmd:"" help:"Start three nodes, inject faults under load, and check the delivery guarantees."`
+	Show    version        `cmd:"" name:"version" help:"Print the version."`
 
 	FaultyServe faultyServe `cmd:"" name:"serve-badly" hidden:""`
 }

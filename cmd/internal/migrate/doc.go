@@ -1,0 +1,14 @@
+// Package migrate copies a broker's definitions to Warren and moves its messages. The source is
+// RabbitMQ or another Warren cluster.
+//
+// Prepare reads both sides and returns a Plan without changing either. Run imports the definitions
+// that Warren lacks, then creates a shovel on Warren for each queue that has messages. Messages
+// never pass through this package, and it stores nothing: a later run finds its state in the two
+// brokers, and adopts the shovels of a run that was killed.
+//
+// RabbitMQ's statistics lag by seconds and can be turned off, so queues are counted with passive
+// declares over AMQP. Statistics only add the unacknowledged messages, which AMQP does not show.
+//
+// A Migration is not safe for concurrent use. Its only goroutines count queues, and end before the
+// call that started them returns.
+package migrate

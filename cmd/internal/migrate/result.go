@@ -1,0 +1,95 @@
+package migrate
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/cmd/internal/adminapi"
+)
+
+// Result is the outcome of a migration.
+type Result struct {
+	Definitions map[string]adminapi.Counts `json:"definitions"` // by section
+	// Queues lists the source's queues that had or have messages, or could not be counted.
+	Queues      []QueueResult `json:"queues"`
+	Delayed     []Delayed     `json:"delayed,omitempty"`
+	Moved       int64         `json:"moved"`
+	Left        int64         `json:"left"`     // at the source, including delayed, excluding Excluded
+	Excluded    int64         `json:"excluded"` // messages in queues that are not migrated
+	Warnings    []Finding     `json:"warnings,omitempty"`
+	Interrupted bool          `json:"interrupted"`
+	// Complete is true if both sides were counted and nothing that should have moved is left.
+	Complete bool `json:"complete"`
+}
+
+// QueueResult counts the messages of one queue on both sides.
+type QueueResult struct {
+	Vhost    string `json:"vhost"`
+	Name     string `json:"name"`
+	Before   int64  `json:"source_before"` // ready at the start
+	Moved    int64  `json:"moved"`
+	Left     int64  `json:"source_after"`
+	InWarren int64  `json:"warren_after"`
+	Excluded bool   `json:"excluded,omitempty"` // the queue is not migrated
+	Reason   string `json:"reason,omitempty"`   // why messages are left
+}
+
+// result sums up the last scan. counted is false if that scan is out of date.
+func (t *transfer) result(delayed []Delayed, counted bool) *Result {
+	r := &Result{Queues: []QueueResult{}, Delayed: delayed, Complete: counted && len(delayed) == 0}
+	var warnings findings
+	for _, k := range t.tasks {
+		q := k.result()
+		r.Moved += q.Moved
+		r.Left += q.Left
+		r.Complete = r.Complete && q.Reason == ""
+		if q.Before+q.Moved > 0 || q.Reason != "" {
+			r.Queues = append(r.Queues, q)
+		}
+		if k.depth.consumers > 0 {
+			warnings.add("These queues still have consumers at the source.", k.from.String())
+		}
+		if k.listed && k.from.Messages == nil {
+			warnings.add("The source has no statistics for some queues, so their unacknowledged messages " +
+				"are not counted. Run the command again once all its clients have disconnected.")
+		}
+	}
+	for _, q := range t.excluded {
+		if n := q.messages(); n > 0 {
+			r.Excluded += n
+			r.Queues = append(r.Queues, QueueResult{Vhost: q.Vhost, Name: q.Name, Before: n, Left: n,
+				Excluded: true, Reason: q.excluded()})
+		}
+	}
+	for _, x := range delayed {
+		r.Left += x.Messages
+	}
+	slices.SortFunc(r.Queues, func(a, b QueueResult) int {
+		return queueID{a.Vhost, a.Name}.compare(queueID{b.Vhost, b.Name})
+	})
+	for _, w := range warnings.list {
+		slices.Sort(w.Objects)
+	}
+	r.Warnings = warnings.list
+	return r
+}
+
+func (k *task) result() QueueResult {
+	q := QueueResult{Vhost: k.from.Vhost, Name: k.from.Name, Before: k.before, Moved: k.moved,
+		Left: k.depth.ready + k.unaccounted()}
+	if k.to != nil {
+		q.InWarren = k.to.messages()
+	}
+	if k.turns > 0 { // a shovel's last count is lost with its leader, and when it is removed
+		q.Moved = max(q.Moved, min(k.before-k.depth.ready, q.InWarren-k.warrenBefore))
+	}
+	switch {
+	case k.depth.refusal != "":
+		q.Reason = k.depth.refusal
+	case k.depth.ready > 0:
+		q.Reason = cmp.Or(k.problem, "not moved yet; run the command again")
+	case q.Left > 0:
+		q.Reason = "unacknowledged, by the source's statistics; stop its consumers and run the command again"
+	}
+	return q
+}

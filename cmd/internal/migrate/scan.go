@@ -1,0 +1,167 @@
+package migrate
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/adminapi"
+)
+
+const (
+	// scanInterval is the least pause between scans. A slow scan lengthens it.
+	scanInterval = 500 * time.Millisecond
+	// updateInterval is the time between imports of new definitions, unless a new queue needs one.
+	updateInterval = 15 * time.Second
+	// statisticsLag is how old RabbitMQ's statistics are at most, with its default settings.
+	statisticsLag = 7 * time.Second
+	// settleTime is how long the source's statistics get to agree with the counts over AMQP.
+	settleTime = 3 * statisticsLag
+)
+
+// scan lists the queues of both sides, imports new definitions and counts the source's queues.
+func (t *transfer) scan(ctx context.Context) error {
+	began := time.Now()
+	queues, err := t.from.selectedQueues(ctx)
+	if err != nil {
+		return atSource(err)
+	}
+	var movable, excluded []*queue
+	for _, q := range queues {
+		if q.excluded() == "" {
+			movable = append(movable, q)
+		} else {
+			excluded = append(excluded, q)
+		}
+	}
+	if t.nextUpdate.IsZero() {
+		t.nextUpdate = began.Add(updateInterval)
+	}
+	if t.options.Follow && began.After(t.nextUpdate) || slices.ContainsFunc(movable, t.copier.isNew) {
+		var r remarks
+		if err := t.copier.update(ctx, queues, &r); err != nil {
+			return err
+		}
+		t.notices.report(&r)
+		t.nextUpdate = time.Now().Add(updateInterval)
+	}
+	depths, err := t.counter.count(ctx, idsOf(movable))
+	if err != nil {
+		return atSource(err)
+	}
+	inWarrenNow, err := t.to.queues(ctx)
+	if err != nil {
+		return inWarren(err)
+	}
+	t.excluded = excluded
+	t.record(movable, depths, inWarrenNow)
+	t.nextScan = time.Now().Add(max(scanInterval, 2*time.Since(began)))
+	return nil
+}
+
+// isNew reports whether a source queue has appeared since the last import.
+func (c *copier) isNew(q *queue) bool {
+	return c.seen[identify("queues", objectOf(map[string]string{"vhost": q.Vhost, "name": q.Name}))] == nil
+}
+
+// record updates the tasks with the result of a scan.
+func (t *transfer) record(source []*queue, depths map[queueID]depth, warren []*queue) {
+	counterparts := make(map[queueID]*queue, len(warren))
+	for _, q := range warren {
+		counterparts[q.queueID] = q
+	}
+	for _, q := range source {
+		k := t.tasks[q.queueID]
+		if k == nil {
+			k = &task{before: depths[q.queueID].ready}
+			if to := counterparts[q.queueID]; to != nil {
+				k.warrenBefore = to.messages()
+			}
+			t.tasks[q.queueID] = k
+		}
+		k.from = q
+	}
+	t.progress.Left, t.expiring = 0, nil
+	for id, k := range t.tasks {
+		k.to = counterparts[id]
+		if k.depth, k.listed = depths[id]; !k.listed && k.turns == 0 && k.before == 0 {
+			delete(t.tasks, id)
+			continue
+		}
+		t.progress.Left += k.left()
+		if k.to != nil && !k.to.Exclusive && k.to.has("expires") {
+			t.expiring = append(t.expiring, k)
+		}
+	}
+}
+
+// unaccounted returns the messages that the source's statistics show beyond the ready ones. They
+// are unacknowledged, or the statistics are out of date. If no message is ready, the total is used,
+// because an overloaded quorum queue answers a passive declare with 0.
+func (k *task) unaccounted() int64 {
+	switch {
+	case !k.listed:
+		return 0
+	case k.depth.ready == 0:
+		return k.from.messages()
+	}
+	return k.from.Unacked
+}
+
+// settled reports whether the last scan is final: the source's statistics are recent and show
+// nothing but ready messages, or they have had enough time to.
+func (t *transfer) settled() bool {
+	limit := quietTime
+	if !t.from.isWarren() {
+		if limit = settleTime; time.Since(t.started) < statisticsLag {
+			return false
+		}
+	}
+	if time.Since(t.drained) >= limit && time.Since(t.started) >= limit {
+		return true
+	}
+	for _, k := range t.tasks {
+		if k.unaccounted() > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// recount scans both sides after the shovels were stopped early. If final is set, it also imports
+// the latest definitions and waits for the source's statistics.
+func (t *transfer) recount(ctx context.Context, final bool) error {
+	if final {
+		t.nextUpdate = t.started
+	}
+	t.nextScan = t.drained.Add(scanInterval) // lets the source requeue what the shovels held
+	return t.repeat(ctx, func(ctx context.Context) (bool, error) {
+		if time.Now().Before(t.nextScan) {
+			return false, nil
+		}
+		if err := t.scan(ctx); err != nil {
+			return false, err
+		}
+		return !final || t.settled(), t.renew(ctx, true)
+	})
+}
+
+// renew declares the queues in Warren that have x-expires before a third of their period has
+// passed, or with all set at once, so that they are not deleted for being unused.
+func (t *transfer) renew(ctx context.Context, all bool) error {
+	for _, k := range t.expiring {
+		if expiry, _ := k.to.duration("expires"); !all && time.Since(k.renewed) < expiry/3 {
+			continue
+		}
+		path := adminapi.Path("queues", k.to.Vhost, k.to.Name)
+		if err := t.to.api.Do(ctx, http.MethodPut, path, k.to.definition(), nil); adminapi.Status(err) == 0 && err != nil ||
+			adminapi.Temporary(err) {
+			return inWarren(err)
+		} else if err != nil {
+			t.notices.once(k.to.String() + " may expire, because Warren refused to renew it: " + err.Error())
+		}
+		k.renewed = time.Now()
+	}
+	return nil
+}

@@ -1,0 +1,347 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/adminapi"
+)
+
+const (
+	stepInterval = 100 * time.Millisecond // between checks of the running shovels
+	// maxTurns bounds the shovels per queue without Follow, since publishers may never stop.
+	maxTurns = 3
+	// maxStalls bounds the stalled shovels per queue. Removing one requeues its messages, which
+	// counts towards the source's delivery limit.
+	maxStalls = 3
+)
+
+// Progress is the state of a running transfer.
+type Progress struct {
+	Moved   int64 // messages, in this run
+	Left    int64 // messages ready at the source or in flight
+	Active  int   // queues that have a shovel
+	Waiting int   // queues that wait for one
+}
+
+// task is the transfer of one source queue.
+type task struct {
+	from, to *queue // as last listed; to is nil if Warren lacks the queue
+	listed   bool   // the source still lists the queue
+	depth    depth  // as last counted
+
+	before, warrenBefore int64 // messages on each side when the queue was first seen
+	moved                int64
+	turn                 *turn // nil unless the queue has a shovel
+	turns, stalls        int
+	ended                time.Time // when the last shovel was removed
+	problem              string    // why messages are not being moved
+	renewed              time.Time // when the queue in Warren was last declared
+}
+
+// transfer moves messages with a bounded number of shovels.
+type transfer struct {
+	options  Options
+	from     *source
+	to       *broker
+	copier   *copier
+	counter  *counter
+	shovels  *shovels
+	notices  *notifier
+	observer Observer
+	started  time.Time // when the source was first read
+
+	tasks    map[queueID]*task
+	excluded []*queue // as last listed
+	expiring []*task  // whose queue in Warren has x-expires
+	waiting  []*task
+	active   []*task
+	progress Progress
+	adopted  bool // the shovels of an earlier run have been taken over
+	attached bool // some shovel has reached the source
+
+	nextScan, nextUpdate time.Time
+	drained              time.Time // when the last shovel was removed
+}
+
+// run moves messages until there are none left, or with Follow until ctx is cancelled. It always
+// tries to remove its shovels and returns a result.
+func (t *transfer) run(ctx context.Context) (*Result, error) {
+	err := t.repeat(ctx, t.step)
+	interrupted := ctx.Err() != nil
+	if interrupted {
+		err = nil
+	}
+	ctx = context.WithoutCancel(ctx)
+	if stopErr := t.stopAll(ctx); stopErr != nil {
+		return t.result(nil, false), errors.Join(err, fmt.Errorf("shovels named %s* are still moving messages; "+
+			"run the command again to remove them: %w", shovelPrefix, stopErr))
+	}
+	if interrupted || err != nil {
+		err = errors.Join(err, t.recount(ctx, err == nil && t.options.Follow))
+	}
+	var delayed []Delayed
+	if err == nil {
+		if delayed, err = t.from.delayed(ctx); err != nil {
+			err = atSource(err)
+		}
+	}
+	result := t.result(delayed, err == nil)
+	result.Interrupted = interrupted
+	return result, err
+}
+
+// repeat calls step until it is done. It outlasts a broker's outage for Stall, and with Follow
+// until ctx is cancelled.
+func (t *transfer) repeat(ctx context.Context, step func(context.Context) (done bool, err error)) error {
+	ticker := time.NewTicker(stepInterval)
+	defer ticker.Stop()
+	var failingSince time.Time
+	for {
+		done, err := step(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err == nil && done:
+			return nil
+		case err == nil:
+			failingSince = time.Time{}
+		case !adminapi.Temporary(err) && !errors.Is(err, errAMQP):
+			return err
+		case failingSince.IsZero():
+			failingSince = time.Now()
+			t.observer.Notice(err.Error() + "; retrying")
+		case time.Since(failingSince) >= t.options.Stall && (!t.options.Follow || ctx.Done() == nil):
+			return err
+		}
+		if err != nil {
+			for _, k := range t.active { // an outage is not the shovel's stall
+				k.turn.progressed = time.Now()
+			}
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// step advances the transfer. It can be repeated after an error.
+func (t *transfer) step(ctx context.Context) (done bool, err error) {
+	if err := t.watch(ctx); err != nil {
+		return false, err
+	}
+	idle := len(t.active)+len(t.waiting) == 0
+	if (idle || t.options.Follow || !t.adopted) && !time.Now().Before(t.nextScan) {
+		if err := t.scan(ctx); err != nil {
+			return false, err
+		}
+		if err := t.adopt(ctx); err != nil {
+			return false, err
+		}
+		t.enqueue()
+		done = !t.options.Follow && len(t.active)+len(t.waiting) == 0 && t.settled()
+	}
+	if err := t.renew(ctx, done); err != nil {
+		return false, err
+	}
+	if err := t.startWaiting(ctx); err != nil {
+		return false, err
+	}
+	t.progress.Active, t.progress.Waiting = len(t.active), len(t.waiting)
+	t.observer.Progress(t.progress)
+	return done, nil
+}
+
+// watch observes the running shovels, and removes those that have finished or stalled.
+func (t *transfer) watch(ctx context.Context) error {
+	if err := t.observe(ctx); err != nil {
+		return err
+	}
+	now := time.Now()
+	for _, k := range slices.Clone(t.active) {
+		k.problem = k.turn.stalled(now, t.options.Stall, k.to != nil && k.to.Consumers > 0)
+		switch {
+		case k.problem != "" && !t.attached && t.options.Parallel < len(t.active)+len(t.waiting):
+			return fmt.Errorf("no shovel has reached the source: %s", k.problem) // the rest would fail too
+		case k.problem != "":
+			t.notices.once(k.from.String() + ": " + k.problem)
+		case !k.turn.finished(now):
+			continue
+		}
+		if t.options.Follow && len(t.waiting) == 0 && !k.depth.missing && (k.problem != "" || t.obstacle(k, 0) == "") {
+			continue // no other queue needs the place
+		}
+		if err := t.stop(ctx, k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// observe reads the state of the running shovels and of their source queues.
+func (t *transfer) observe(ctx context.Context) error {
+	if len(t.active) == 0 {
+		return nil
+	}
+	var ids []queueID
+	for _, k := range t.active {
+		ids = append(ids, k.from.queueID)
+	}
+	// In this order, a message that leaves the source in between is still seen in the shovel.
+	depths, err := t.counter.count(ctx, ids)
+	if err != nil {
+		return atSource(err)
+	}
+	statuses, err := t.shovels.statuses(ctx)
+	if err != nil {
+		return inWarren(err)
+	}
+	for _, k := range t.active {
+		id := k.from.queueID
+		t.progress.Left -= k.left()
+		k.depth = depths[id]
+		moved := k.turn.observe(time.Now(), statuses[shovelFor(id)], k.depth)
+		k.moved += moved
+		t.progress.Moved += moved
+		t.progress.Left += k.left()
+		t.attached = t.attached || k.turn.attached
+	}
+	return nil
+}
+
+// left returns the messages that are ready at the source or in the queue's shovel.
+func (k *task) left() int64 {
+	if k.turn == nil {
+		return k.depth.ready
+	}
+	return k.depth.ready + k.turn.status.Pending
+}
+
+// obstacle returns why a queue with the given number of other consumers must not be moved, or "".
+func (t *transfer) obstacle(k *task, consumers int) string {
+	if reason, ok := t.copier.refused[k.from.queueID]; ok && k.to == nil {
+		return reason
+	}
+	return obstacle(k.from, consumers, k.to)
+}
+
+// enqueue adds the queues that need a shovel to the waiting list, those that waited longest first.
+func (t *transfer) enqueue() {
+	t.waiting = t.waiting[:0]
+	for _, k := range t.tasks {
+		switch {
+		case k.turn != nil:
+		case k.depth.refusal != "":
+			k.problem = k.depth.refusal
+		case k.depth.ready == 0:
+			k.problem = ""
+		case k.stalls >= maxStalls || k.stalls > 0 && !t.options.Follow:
+		case k.turns >= maxTurns && !t.options.Follow:
+			k.problem = "messages keep arriving; stop the publishers, or use --follow"
+		default:
+			if k.problem = t.obstacle(k, k.depth.consumers); k.problem == "" {
+				t.waiting = append(t.waiting, k)
+			}
+		}
+		if k.problem != "" && t.options.Follow {
+			t.notices.once(k.from.String() + ": " + k.problem)
+		}
+	}
+	slices.SortFunc(t.waiting, func(a, b *task) int {
+		return cmp.Or(a.ended.Compare(b.ended), a.from.compare(b.from.queueID))
+	})
+}
+
+// adopt takes over the shovels of an earlier run. Replacing them would requeue their messages.
+func (t *transfer) adopt(ctx context.Context) error {
+	if t.adopted {
+		return nil
+	}
+	leftovers, err := t.shovels.statuses(ctx)
+	if err != nil {
+		return inWarren(err)
+	}
+	for id, k := range t.tasks {
+		if status, ok := leftovers[shovelFor(id)]; ok && t.obstacle(k, 0) == "" {
+			delete(leftovers, status.shovelID)
+			if err := t.start(ctx, k, status); err != nil {
+				return err
+			}
+		}
+	}
+	for id := range leftovers {
+		if !t.from.selects(id.Vhost) {
+			continue
+		}
+		if err := t.shovels.remove(ctx, id); err != nil {
+			return inWarren(err)
+		}
+	}
+	t.adopted = true
+	return nil
+}
+
+func (t *transfer) startWaiting(ctx context.Context) error {
+	// The messages that a removed shovel held must be back in their queue before the next one starts.
+	for len(t.waiting) > 0 && len(t.active) < t.options.Parallel && time.Since(t.waiting[0].ended) >= quietTime {
+		if err := t.start(ctx, t.waiting[0], shovelStatus{}); err != nil {
+			return err
+		}
+		t.waiting = t.waiting[1:]
+	}
+	return nil
+}
+
+// start begins a turn. status is that of an adopted shovel, or zero.
+func (t *transfer) start(ctx context.Context, k *task, status shovelStatus) error {
+	if k.turn == nil { // recorded first, because a failed request may have created the shovel
+		k.turn = &turn{quota: k.depth.ready + status.Pending, polls: k.from.AutoDelete, status: status,
+			quiet: quietTime << min(k.turns, maxTurns), progressed: time.Now()}
+		k.turns++
+		t.progress.Left += status.Pending
+		t.active = append(t.active, k)
+	}
+	// An interrupted request could create the shovel after its removal.
+	err := t.shovels.start(context.WithoutCancel(ctx), k.from)
+	switch {
+	case err == nil:
+		return nil
+	case adminapi.Temporary(err):
+		return inWarren(err)
+	}
+	k.problem = "Warren refused the shovel: " + err.Error()
+	return t.stop(ctx, k)
+}
+
+// stop ends a turn.
+func (t *transfer) stop(ctx context.Context, k *task) error {
+	if err := t.shovels.remove(ctx, shovelFor(k.from.queueID)); err != nil {
+		return inWarren(err)
+	}
+	if k.turn.moved > 0 {
+		k.stalls = 0
+	}
+	if k.problem != "" {
+		k.stalls++
+	}
+	k.depth.ready, k.turn = k.left(), nil
+	k.ended, t.drained = time.Now(), time.Now()
+	t.active = slices.DeleteFunc(t.active, func(other *task) bool { return other == k })
+	return nil
+}
+
+func (t *transfer) stopAll(ctx context.Context) error {
+	return t.repeat(ctx, func(ctx context.Context) (bool, error) {
+		for len(t.active) > 0 {
+			if err := t.stop(ctx, t.active[0]); err != nil {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+}

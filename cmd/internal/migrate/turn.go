@@ -1,0 +1,85 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+)
+
+const (
+	// quietTime is how long a shovel must be idle before its queue counts as empty, if it has moved
+	// fewer messages than were counted. A delivery on the wire is visible on neither side.
+	quietTime = time.Second
+	// overtime is how long a shovel that has moved its quota may go on while messages keep arriving.
+	overtime = 2 * time.Second
+	// fullTime is how long a shovel waits for a full queue that has no consumers.
+	fullTime = 2 * time.Second
+)
+
+// turn follows one shovel from its start to its removal, and decides when it has finished.
+type turn struct {
+	quota int64         // messages at the source when the turn began
+	polls bool          // the shovel is not a consumer
+	quiet time.Duration // see quietTime
+
+	status     shovelStatus // as last seen
+	depth      depth        // as last seen
+	moved      int64
+	attached   bool      // the shovel has been seen running, and consuming from the source
+	progressed time.Time // when the turn began, was last idle, or last moved a message
+	idleSince  time.Time // zero unless both the source queue and the shovel are empty
+	quotaMet   time.Time
+}
+
+// observe records the state of the shovel and of its source queue, and returns the number of
+// messages moved since the last call.
+func (t *turn) observe(now time.Time, status shovelStatus, d depth) (moved int64) {
+	if status.Name == "" { // a new leader has not listed the shovel yet
+		status.Forwarded = t.status.Forwarded
+	}
+	if moved = status.Forwarded - t.status.Forwarded; moved < 0 { // a new leader counts from 0
+		moved = status.Forwarded
+	}
+	t.attached = t.attached || status.running() && (t.polls || d.consumers > 0)
+	t.status, t.depth, t.moved = status, d, t.moved+moved
+	idle := d.missing || status.running() && d.refusal == "" && d.ready == 0 && status.Pending == 0
+	if !idle || moved > 0 {
+		t.idleSince = time.Time{}
+	}
+	if idle && t.idleSince.IsZero() {
+		t.idleSince = now
+	}
+	if idle || moved > 0 && t.attached {
+		t.progressed = now
+	}
+	if t.attached && t.moved >= t.quota && t.quotaMet.IsZero() {
+		t.quotaMet = now
+	}
+	return moved
+}
+
+// finished reports whether the shovel has moved what there was to move.
+func (t *turn) finished(now time.Time) bool {
+	if !t.idleSince.IsZero() {
+		return !t.quotaMet.IsZero() || now.Sub(t.idleSince) >= t.quiet
+	}
+	return !t.quotaMet.IsZero() && now.Sub(t.quotaMet) >= overtime
+}
+
+// stalled returns why the shovel makes no progress, or "" if it does or may yet. consumed tells
+// whether the queue in Warren has consumers.
+func (t *turn) stalled(now time.Time, limit time.Duration, consumed bool) string {
+	waited := now.Sub(t.progressed)
+	switch full := t.status.Pending > 0 && strings.Contains(t.status.Reason, "full"); {
+	case full && (waited >= limit || waited >= fullTime && !consumed):
+		return queueFull
+	case waited < limit:
+		return ""
+	case t.status.running() && !t.attached:
+		return "the shovel is not connected to the source: for Warren's nodes, the AMQP address leads " +
+			"to another broker (see --from-amqp)"
+	}
+	return fmt.Sprintf("the shovel made no progress for %v: %s", limit,
+		cmp.Or(t.status.Reason, t.depth.refusal, "check both brokers for alarms"))
+}
