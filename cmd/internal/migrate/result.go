@@ -80,7 +80,7 @@ func (k *task) result() QueueResult {
 	if k.to != nil {
 		q.InWarren = k.to.messages()
 	}
-	if k.turns > 0 { // a shovel's last count is lost with its leader, and when it is removed
+	if k.turns > 0 { // a shovel's last count is lost with its leader
 		q.Moved = max(q.Moved, min(k.before-k.depth.ready, q.InWarren-k.warrenBefore))
 	}
 	switch {

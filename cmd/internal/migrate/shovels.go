@@ -7,12 +7,16 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
 )
 
 // shovelPrefix starts the name of every shovel of a migration.
 const shovelPrefix = "warren-migrate-"
+
+// stopTimeout bounds the wait for a removed shovel to finish.
+const stopTimeout = time.Minute
 
 // shovelID identifies a shovel in Warren.
 type shovelID struct {
@@ -84,6 +88,29 @@ func (s *shovels) remove(ctx context.Context, id shovelID) error {
 		return nil
 	}
 	return err
+}
+
+// await waits until a removed shovel has acknowledged its last message. It returns the final status,
+// which is zero if the shovel ran under another leader.
+func (s *shovels) await(ctx context.Context, id shovelID) (shovelStatus, error) {
+	ticker := time.NewTicker(stepInterval / 10)
+	defer ticker.Stop()
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	for {
+		var status shovelStatus
+		err := s.api.Get(ctx, adminapi.Path("shovels", "vhost", id.Vhost, id.Name)+"?finished=true", &status)
+		switch {
+		case adminapi.Status(err) == http.StatusNotFound:
+			return shovelStatus{}, nil
+		case err != nil || status.State == "deleted":
+			return status, err
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // statuses returns the state of every shovel that belongs to a migration.

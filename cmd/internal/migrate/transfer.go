@@ -323,13 +323,22 @@ func (t *transfer) stop(ctx context.Context, k *task) error {
 	if err := t.shovels.remove(ctx, shovelFor(k.from.queueID)); err != nil {
 		return inWarren(err)
 	}
+	final, err := t.shovels.await(ctx, shovelFor(k.from.queueID))
+	if err != nil {
+		return inWarren(err)
+	}
+	left := k.left()
+	moved := k.turn.count(final)
+	k.moved += moved
+	t.progress.Moved += moved
+	t.progress.Left -= min(moved, left)
 	if k.turn.moved > 0 {
 		k.stalls = 0
 	}
 	if k.problem != "" {
 		k.stalls++
 	}
-	k.depth.ready, k.turn = k.left(), nil
+	k.depth.ready, k.turn = max(0, left-moved), nil
 	k.ended, t.drained = time.Now(), time.Now()
 	t.active = slices.DeleteFunc(t.active, func(other *task) bool { return other == k })
 	return nil
@@ -337,6 +346,11 @@ func (t *transfer) stop(ctx context.Context, k *task) error {
 
 func (t *transfer) stopAll(ctx context.Context) error {
 	return t.repeat(ctx, func(ctx context.Context) (bool, error) {
+		for _, k := range t.active { // so that they stop at the same time
+			if err := t.shovels.remove(ctx, shovelFor(k.from.queueID)); err != nil {
+				return false, inWarren(err)
+			}
+		}
 		for len(t.active) > 0 {
 			if err := t.stop(ctx, t.active[0]); err != nil {
 				return false, err

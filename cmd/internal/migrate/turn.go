@@ -35,14 +35,9 @@ type turn struct {
 // observe records the state of the shovel and of its source queue, and returns the number of
 // messages moved since the last call.
 func (t *turn) observe(now time.Time, status shovelStatus, d depth) (moved int64) {
-	if status.Name == "" { // a new leader has not listed the shovel yet
-		status.Forwarded = t.status.Forwarded
-	}
-	if moved = status.Forwarded - t.status.Forwarded; moved < 0 { // a new leader counts from 0
-		moved = status.Forwarded
-	}
+	moved = t.count(status)
 	t.attached = t.attached || status.running() && (t.polls || d.consumers > 0)
-	t.status, t.depth, t.moved = status, d, t.moved+moved
+	t.depth = d
 	idle := d.missing || status.running() && d.refusal == "" && d.ready == 0 && status.Pending == 0
 	if !idle || moved > 0 {
 		t.idleSince = time.Time{}
@@ -56,6 +51,18 @@ func (t *turn) observe(now time.Time, status shovelStatus, d depth) (moved int64
 	if t.attached && t.moved >= t.quota && t.quotaMet.IsZero() {
 		t.quotaMet = now
 	}
+	return moved
+}
+
+// count records the shovel's status, and returns the messages moved since the last one.
+func (t *turn) count(status shovelStatus) (moved int64) {
+	if status.Name == "" { // the leader does not list the shovel
+		status.Forwarded = t.status.Forwarded
+	}
+	if moved = status.Forwarded - t.status.Forwarded; moved < 0 { // a new leader counts from 0
+		moved = status.Forwarded
+	}
+	t.status, t.moved = status, t.moved+moved
 	return moved
 }
 
