@@ -1,6 +1,7 @@
 package systems
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,41 +24,93 @@ const debianScripts = "/usr/lib/rabbitmq/bin/"
 // RabbitMQ returns a RabbitMQ cluster with default settings and no plugins, driven with quorum
 // queues.
 func RabbitMQ() (System, error) {
-	server, found := findProgram(debianScripts+"rabbitmq-server", "rabbitmq-server")
-	control, ok := findProgram(debianScripts+"rabbitmqctl", "rabbitmqctl")
-	epmd, hasEPMD := findProgram("epmd")
-	if !found || !ok || !hasEPMD {
-		return System{}, errors.New("RabbitMQ is not installed: rabbitmq-server, rabbitmqctl and epmd must be in PATH (on " +
-			"Debian: apt-get install rabbitmq-server)")
+	installed, err := findRabbitMQ(debianScripts)
+	if err != nil {
+		return System{}, err
 	}
 	return System{"rabbitmq", func(ctx context.Context) (*Cluster, error) {
-		c, err := newCluster("rabbitmq")
-		if err != nil {
-			return nil, err
-		}
-		r := &rabbitMQ{Cluster: c, server: server, control: control, epmd: epmd}
-		ctx, cancel := context.WithTimeout(ctx, startTimeout)
-		defer cancel()
-		if err := r.start(ctx); err != nil {
-			c.Stop()
-			return nil, fmt.Errorf("start RabbitMQ: %w", err)
-		}
-		return c, nil
+		return installed.launch(ctx, (*rabbitMQ).startCluster)
 	}}, nil
+}
+
+// ManagedRabbitMQ is a single RabbitMQ node with the management plugin. Its user is guest.
+type ManagedRabbitMQ struct {
+	AMQP, HTTP string // addresses
+	Stop       func() // kills the node and removes its data
+}
+
+// StartManagedRabbitMQ starts a node from the scripts in a directory, or if that is "", from the
+// installation that RabbitMQ uses.
+func StartManagedRabbitMQ(ctx context.Context, scripts string) (ManagedRabbitMQ, error) {
+	installed, err := findRabbitMQ(cmp.Or(scripts, debianScripts))
+	if err != nil {
+		return ManagedRabbitMQ{}, err
+	}
+	addresses, err := loopback.Addresses(3)
+	if err != nil {
+		return ManagedRabbitMQ{}, err
+	}
+	node := ManagedRabbitMQ{AMQP: addresses[0], HTTP: addresses[1]}
+	host, port, _ := net.SplitHostPort(node.HTTP)
+	installed.plugins = "rabbitmq_management"
+	installed.config = "management.tcp.ip = " + host + "\nmanagement.tcp.port = " + port + "\n"
+	c, err := installed.launch(ctx, func(r *rabbitMQ, ctx context.Context) error {
+		if err := r.configureNode(0, node.AMQP, addresses[2]); err != nil {
+			return err
+		}
+		if err := r.nodes[0].Start(); err != nil {
+			return err
+		}
+		return cmp.Or(awaitListening(ctx, r.nodes[0], node.AMQP), awaitListening(ctx, r.nodes[0], node.HTTP))
+	})
+	if err == nil {
+		node.Stop = c.Stop
+	}
+	return node, err
 }
 
 type rabbitMQ struct {
 	*Cluster
 	server, control, epmd string // paths of the executables
+	plugins, config       string // a comma-separated list, and lines to add to rabbitmq.conf
 	env                   []string
 }
 
-func (r *rabbitMQ) start(ctx context.Context) error {
-	addresses, err := loopback.Addresses(2*Size + 1)
+// findRabbitMQ returns an installation, preferring the scripts in a directory to those in PATH.
+func findRabbitMQ(scripts string) (rabbitMQ, error) {
+	server, found := findProgram(filepath.Join(scripts, "rabbitmq-server"), "rabbitmq-server")
+	control, ok := findProgram(filepath.Join(scripts, "rabbitmqctl"), "rabbitmqctl")
+	epmd, hasEPMD := findProgram("epmd")
+	if !found || !ok || !hasEPMD {
+		return rabbitMQ{}, errors.New("RabbitMQ is not installed: rabbitmq-server, rabbitmqctl and epmd must be in PATH (on " +
+			"Debian: apt-get install rabbitmq-server)")
+	}
+	return rabbitMQ{server: server, control: control, epmd: epmd}, nil
+}
+
+// launch creates a cluster from a copy of the installation, and calls startNodes for it.
+func (r rabbitMQ) launch(ctx context.Context, startNodes func(*rabbitMQ, context.Context) error) (_ *Cluster, err error) {
+	if r.Cluster, err = newCluster("rabbitmq"); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err = r.startEPMD(ctx); err == nil {
+		err = startNodes(&r, ctx)
+	}
+	if err != nil {
+		r.Stop()
+		return nil, fmt.Errorf("start RabbitMQ: %w", err)
+	}
+	return r.Cluster, nil
+}
+
+func (r *rabbitMQ) startEPMD(ctx context.Context) error {
+	addresses, err := loopback.Addresses(1)
 	if err != nil {
 		return err
 	}
-	_, epmdPort, _ := net.SplitHostPort(addresses[2*Size])
+	_, epmdPort, _ := net.SplitHostPort(addresses[0])
 	// Erlang reads its cluster cookie from HOME. It would also start a name daemon (epmd) that
 	// outlives the run, so a private one is started first.
 	if err := os.WriteFile(filepath.Join(r.dir, ".erlang.cookie"), []byte("warren-bench"), 0o400); err != nil {
@@ -75,7 +128,12 @@ func (r *rabbitMQ) start(ctx context.Context) error {
 	if err := epmdProcess.Start(); err != nil {
 		return err
 	}
-	if err := awaitListening(ctx, epmdProcess, addresses[2*Size]); err != nil {
+	return awaitListening(ctx, epmdProcess, addresses[0])
+}
+
+func (r *rabbitMQ) startCluster(ctx context.Context) error {
+	addresses, err := loopback.Addresses(2 * Size)
+	if err != nil {
 		return err
 	}
 	protocol := &bench.AMQP{Quorum: true}
@@ -95,7 +153,7 @@ func (r *rabbitMQ) start(ctx context.Context) error {
 func (r *rabbitMQ) configureNode(i int, amqp, distribution string) error {
 	name := fmt.Sprintf("rabbit%d", i+1)
 	_, port, _ := net.SplitHostPort(distribution)
-	config := "listeners.tcp.1 = " + amqp + "\n"
+	config := "listeners.tcp.1 = " + amqp + "\n" + r.config
 	// RabbitMQ 4 delays startup while listed peers are unreachable, so the first node lists none,
 	// and each other node lists only the first node and itself.
 	if i > 0 {
@@ -109,7 +167,7 @@ func (r *rabbitMQ) configureNode(i int, amqp, distribution string) error {
 		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_DIST_PORT=" + port, "RABBITMQ_MNESIA_BASE=" + dir, "RABBITMQ_LOG_BASE=" + dir,
 		"RABBITMQ_CONFIG_FILE=" + filepath.Join(dir, "rabbitmq.conf"), "RABBITMQ_GENERATED_CONFIG_DIR=" + dir,
 		"RABBITMQ_ENABLED_PLUGINS_FILE=" + filepath.Join(dir, "plugins"), "RABBITMQ_PID_FILE=" + filepath.Join(dir, "pid")}, r.env...),
-		map[string]string{"rabbitmq.conf": config, "plugins": "[]."})
+		map[string]string{"rabbitmq.conf": config, "plugins": "[" + r.plugins + "]."})
 	r.nodes = append(r.nodes, p)
 	return err
 }
