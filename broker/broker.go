@@ -112,6 +112,8 @@ type Broker struct {
 	preHandshake  *connlimit.Set
 	socketWarning ratelog.Limiter // rate-limits warnings about rejected sockets
 
+	ignoredArguments ratelog.Limiter // rate-limits warnings about queue arguments without effect
+
 	users  *auth.Directory
 	logins *auth.Authenticator
 	audit  *auth.Audit

@@ -119,14 +119,25 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	if err := s.permitQueueDeclaration(&q); err != nil {
 		return QueueState{}, err
 	}
+	c := fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
+		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: s.ID}
+	b := s.leadership.broker
+	var ignored error
+	if len(q.Arguments) > 0 {
+		ignored = resultError(b.machine.CheckIgnoredArguments(&c))
+	}
+	if ignored != nil && s.Client.Protocol == "native" { // no native client was written for RabbitMQ
+		return QueueState{}, ignored
+	}
 	if q.Exclusive {
 		s.markOwner()
 	}
-	r, err := s.submissions.Call(ctx, fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name,
-		Durable: q.Durable, Exclusive: q.Exclusive,
-		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: s.ID})
+	r, err := s.submissions.Call(ctx, c)
 	if err != nil {
 		return QueueState{}, err
+	}
+	if ignored != nil {
+		b.ignoredArguments.Warn(b.log, "ignored a queue argument, as RabbitMQ does", "reason", ignored)
 	}
 	return s.queueState(q.Name, r.Queue, r.Messages), nil
 }

@@ -8,6 +8,38 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
+// DeclareVhost creates a vhost if it is missing, and lets change edit its settings. It creates nothing
+// if they are invalid. change may be called more than once.
+//
+// Below the feature level that stores settings, those that earlier releases accepted and ignored are
+// dropped with a warning, and the others are refused.
+func (s *Session) DeclareVhost(ctx context.Context, name string, change func(*fsm.VhostSettings)) error {
+	b := s.leadership.broker
+	var wanted fsm.VhostSettings
+	change(&wanted)
+	tooEarly := resultError(b.machine.CheckFeatureLevel(fsm.PutVhostSettings{}))
+	refusal := resultError(wanted.Check())
+	if tooEarly != nil {
+		if refusal = nil; wanted.Protected || wanted.DelayByExchange {
+			refusal = tooEarly
+		}
+	}
+	if err := firstError(s.require(auth.Administrator), refusal); err != nil {
+		s.audit("vhost.put", &err, slog.String("vhost", name))
+		return err
+	}
+	if err := s.PutVhost(ctx, name); err != nil {
+		return err
+	}
+	if tooEarly == nil {
+		return s.UpdateVhostSettings(ctx, name, change)
+	}
+	if !wanted.Equal(fsm.VhostSettings{}) {
+		b.log.Warn("the settings of a vhost were not stored", "vhost", name, "error", tooEarly)
+	}
+	return nil
+}
+
 // PutVhostSettings replaces all settings of a vhost. If they are unchanged it writes nothing, and so
 // succeeds at any feature level.
 func (s *Session) PutVhostSettings(ctx context.Context, vhost string, settings fsm.VhostSettings) error {
@@ -35,15 +67,20 @@ func (s *Session) UpdateVhostSettings(ctx context.Context, vhost string, change 
 	if !found {
 		return errorf(fsm.NotFound, "NOT_FOUND - no vhost '%s'", vhost)
 	}
-	settings = machine.VhostSettings(v.Number)
+	before := machine.VhostSettings(v.Number)
+	settings = machine.VhostSettings(v.Number) // a second copy, since change may edit the tags in place
 	change(&settings)
-	if unchanged = settings.Equal(machine.VhostSettings(v.Number)); unchanged {
+	if unchanged = settings.Equal(before); unchanged {
 		return nil
 	}
 	if err := resultError(settings.Check()); err != nil {
 		return err
 	}
 	_, err = s.submissions.Call(ctx, fsm.PutVhostSettings{Vhost: v.Number, Settings: settings})
+	if err == nil && settings.Tracing && !before.Tracing {
+		s.leadership.broker.log.Warn("a vhost's tracing setting has no effect: Warren does not trace messages",
+			"vhost", vhost)
+	}
 	return err
 }
 

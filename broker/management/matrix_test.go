@@ -241,7 +241,7 @@ func TestListsShowWhatTheUserMaySee(t *testing.T) {
 		}{
 			{"vhosts", `"name":"vhome"`, seesVhost},
 			{"vhosts", `"messages":1,"messages_delayed":0,"messages_ready":0,"messages_unacknowledged":1,` +
-				`"metadata":{"description":"","tags":[]},"name":"vsecret"`, monitors},
+				`"metadata":{"default_queue_type":"classic","description":"","tags":[]},"name":"vsecret"`, monitors},
 			{"vhost-limits", "vhome", seesVhost},
 			{"user-limits", "bystander", administers},
 			{"user-limits/bystander", "max-channels", administers},

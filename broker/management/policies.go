@@ -20,9 +20,15 @@ func forOperatorPolicies(f func(*call, bool) error) handler {
 	return func(c *call) error { return f(c, true) }
 }
 
-func policyObject(p *fsm.PolicyInfo) object {
-	o := object{"vhost": p.Vhost, "name": p.Name, "pattern": p.Pattern, "apply-to": p.ApplyTo, "priority": p.Priority,
+// policyValue returns the keys of a policy's JSON that a client sets.
+func policyValue(p *fsm.PolicyInfo) object {
+	return object{"pattern": p.Pattern, "apply-to": p.ApplyTo, "priority": p.Priority,
 		"definition": fromTable(p.Definition)}
+}
+
+func policyObject(p *fsm.PolicyInfo) object {
+	o := policyValue(p)
+	o["vhost"], o["name"] = p.Vhost, p.Name
 	if warnings := fsm.PolicyWarnings(p.Definition); len(warnings) > 0 {
 		o["warnings"] = warnings
 	}
@@ -80,12 +86,17 @@ func (c *call) putPolicy(operator bool) error {
 	if err != nil {
 		return err
 	}
+	return c.storePolicy(v, operator, c.args[1], b)
+}
+
+// storePolicy sets the policy that b describes, and responds.
+func (c *call) storePolicy(v fsm.VhostInfo, operator bool, name string, b body) (err error) {
 	for _, key := range []string{"pattern", "definition"} {
 		if b[key] == nil {
 			return badRequest("key_missing: %s", key)
 		}
 	}
-	p := fsm.PutPolicy{Operator: operator, Name: c.args[1]}
+	p := fsm.PutPolicy{Operator: operator, Name: name}
 	if p.Pattern, err = b.text("pattern", ""); err != nil {
 		return err
 	}

@@ -1,7 +1,10 @@
 package management
 
 import (
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
@@ -99,6 +102,40 @@ func (c *call) deleteVhostLimit() error {
 		return err
 	}
 	return c.setLimit(v.Name, fsm.PutLimit{Name: c.args[1], Value: -1})
+}
+
+// replaceVhostLimits sets the limits in values and removes the vhost's others. It changes nothing if
+// one is invalid.
+func (c *call) replaceVhostLimits(v fsm.VhostInfo, values body) error {
+	wanted := map[string]int64{}
+	for name := range (fsm.Limits{Channels: -1}).All { // all limits but max-channels, which is for users
+		wanted[name] = -1
+	}
+	names := slices.Sorted(maps.Keys(wanted))
+	for name, value := range values {
+		n, err := values.integer(name)
+		switch {
+		case !slices.Contains(names, name):
+			return badRequest("unknown limit %.60q: a virtual host has %s", name, strings.Join(names, ", "))
+		case err != nil:
+			return err
+		case value == nil, n == 0 && name == "max-publish-rate":
+			return badRequest("%s needs a positive value, or -1 for no limit", name)
+		}
+		wanted[name] = max(n, -1)
+	}
+	current := maps.Collect(c.inspection.VhostLimits(v).All)
+	return c.withSession(v.Name, func(s *broker.Session) error {
+		for _, name := range names {
+			if _, isSet := current[name]; !isSet && wanted[name] < 0 {
+				continue
+			}
+			if err := s.PutLimit(c.ctx, fsm.PutLimit{Name: name, Value: wanted[name]}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 func (c *call) putUserLimit() error {

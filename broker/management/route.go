@@ -22,7 +22,8 @@ type route struct {
 
 // routes returns the routing table. The first route that matches the method and the path wins.
 func routes() []route {
-	return slices.Concat(clusterRoutes(), objectRoutes(), vhostRoutes(), userRoutes(), definitionsRoutes())
+	return slices.Concat(clusterRoutes(), objectRoutes(), vhostRoutes(), parameterRoutes(), userRoutes(),
+		definitionsRoutes())
 }
 
 // objectRoutes returns the routes for connections and for the contents of vhosts.

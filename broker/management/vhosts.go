@@ -1,6 +1,7 @@
 package management
 
 import (
+	"maps"
 	"net/http"
 
 	"github.com/warrenmq/warren/broker"
@@ -15,18 +16,24 @@ func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
 	return v, nil
 }
 
-func (c *call) vhostObject(v fsm.VhostInfo) object {
-	t := c.inspection.Totals(v)
-	return object{"name": v.Name, "description": "", "tags": []string{}, "default_queue_type": "classic", "tracing": false,
-		"metadata": object{"description": "", "tags": []string{}}, "messages": t.Messages,
-		"messages_ready": t.Messages - t.Unacked, "messages_unacknowledged": t.Unacked,
-		"messages_delayed": t.Delayed, "cluster_state": object{c.nodeName(): "running"}}
+func (c *call) vhostObject(v fsm.VhostInfo) (object, error) {
+	o, err := c.vhostStatistics(v)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(o, settingsObject(c.inspection.VhostSettings(v)))
+	o["name"], o["cluster_state"] = v.Name, object{c.nodeName(): "running"}
+	return o, nil
 }
 
 func (c *call) vhosts() error {
 	items := []object{}
 	for _, v := range c.inspection.Vhosts() {
-		items = append(items, c.vhostObject(v))
+		o, err := c.vhostObject(v)
+		if err != nil {
+			return err
+		}
+		items = append(items, o)
 	}
 	return c.list(items)
 }
@@ -36,17 +43,26 @@ func (c *call) vhost() error {
 	if err != nil {
 		return err
 	}
-	return c.one(c.vhostObject(v))
-}
-
-// putVhost creates a vhost. It ignores the description, tags and default queue type.
-func (c *call) putVhost() error {
-	if _, err := c.body(); err != nil {
+	o, err := c.vhostObject(v)
+	if err != nil {
 		return err
 	}
+	return c.one(o)
+}
+
+// putVhost creates a vhost if it is missing, and changes its settings.
+func (c *call) putVhost() error {
+	b, err := c.vhostBody()
+	if err != nil {
+		return err
+	}
+	if err := b.applyTo(&fsm.VhostSettings{}); err != nil {
+		return err
+	}
+	change := func(s *fsm.VhostSettings) { _ = b.applyTo(s) } // an error depends only on the body
 	_, existed := c.inspection.Vhost(c.args[0])
 	return c.withSession("", func(s *broker.Session) error {
-		if err := s.PutVhost(c.ctx, c.args[0]); err != nil {
+		if err := s.DeclareVhost(c.ctx, c.args[0], change); err != nil {
 			return err
 		}
 		return c.put(existed)
@@ -59,7 +75,7 @@ func (c *call) deleteVhost() error {
 		return err
 	}
 	return c.withSession("", func(s *broker.Session) error {
-		return s.DeleteVhost(c.ctx, v.Name, func() { _ = c.done(http.StatusNoContent) })
+		return c.explainProtection(v, s.DeleteVhost(c.ctx, v.Name, func() { _ = c.done(http.StatusNoContent) }))
 	})
 }
 
@@ -69,5 +85,7 @@ func vhostRoutes() []route {
 		{get, "vhosts/{}", anyTag, (*call).vhost},
 		{put, "vhosts/{}", administrator, (*call).putVhost},
 		{del, "vhosts/{}", administrator, options{}.guard((*call).deleteVhost)},
+		{post, "vhosts/{}/deletion/protection", administrator, protectVhost(true)},
+		{del, "vhosts/{}/deletion/protection", administrator, protectVhost(false)},
 	}
 }
