@@ -1,0 +1,63 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// Old log entries must replay with the results that they had.
+func TestLeniencyStartsAtLevel3(t *testing.T) {
+	declare := func(name string, arguments ...any) Command {
+		return PutQueue{Vhost: 1, Name: name, Durable: true, Arguments: encodeTable(arguments...)}
+	}
+	operator := catchAll(encodeTable("queue-version", int32(2)))
+	operator.Operator = true
+	for _, level := range []uint16{2, 3} {
+		for i, c := range []Command{
+			declare("new", "x-queue-type", "classic", "x-consumer-timeout", int32(1)),
+			declare("new", "x-consumer-timeout", "1"),
+			declare("new", "x-queue-type", "undefined"),
+			declare("new", "x-queue-master-locator", int32(1)),
+			declare("old", "x-consumer-timeout", int32(1)),
+			declare("old", "x-delivery-limit", int32(1)),
+			catchAll(encodeTable("federation-upstream", "u")),
+			catchAll(encodeTable("message-ttl", int64(maxPeriod+1))),
+			operator,
+		} {
+			w := newHarness(t)
+			w.do(append(raiseTo(level), declare("old"))...)
+			w.is(fmt.Sprintf("command %d is accepted at level %d", i, level), w.one(c).Code == OK, level == 3)
+		}
+	}
+}
+
+func TestLongPolicyPeriodsActAsTheLongestOne(t *testing.T) {
+	w := newHarness(t)
+	w.do(append(raiseTo(3), catchAll(encodeTable("message-ttl", int64(unlimited), "expires", int64(unlimited))))...)
+	rules := w.state.queues[w.typedQueue("q", "")].rules
+	w.is("periods", []int64{rules.ttl, rules.expires}, []int64{maxPeriod, maxPeriod})
+}
+
+func TestIgnoredArgumentsAreNamed(t *testing.T) {
+	w := newHarness(t)
+	w.do(raiseTo(3)...)
+	w.one(PutQueue{Vhost: 1, Name: "old", Arguments: encodeTable("x-consumer-timeout", int32(5))})
+	for _, c := range []struct {
+		queue     string
+		arguments []byte
+		want      string
+	}{
+		{"new", encodeTable("x-consumer-timeout", "5"), ""},
+		{"new", encodeTable("x-consumer-timeout", "5s"), "invalid arg 'x-consumer-timeout'"},
+		{"old", encodeTable("x-consumer-timeout", "5"), ""},
+		{"old", nil, ""},
+		{"old", encodeTable("x-consumer-timeout", int32(6)), "received '6' but current is '5'"},
+		{"old", encodeTable("x-delivery-limit", int32(6)), "inequivalent arg 'x-delivery-limit'"},
+	} {
+		r := w.CheckIgnoredArguments(&PutQueue{Vhost: 1, Name: c.queue, Arguments: c.arguments})
+		if (r.Code == OK) != (c.want == "") || !strings.Contains(r.Message, c.want) {
+			t.Errorf("%s with %q: got %q, want %q", c.queue, c.arguments, r.Message, c.want)
+		}
+	}
+}
