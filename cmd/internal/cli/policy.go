@@ -4,12 +4,14 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
 type set struct {
 	Limit  setLimit  `cmd:"" help:"Set a resource limit on a virtual host or user."`
 	Policy setPolicy `cmd:"" help:"Create or replace a policy, which configures matching queues and exchanges."`
+	Vhost  setVhost  `cmd:"" help:"Create a virtual host, or change the settings that the flags give."`
 
 	User            setUser            `cmd:"" help:"Create a user, or change its password or tags."`
 	Permission      setPermission      `cmd:"" help:"Replace a user's permissions on the virtual host with unanchored regular expressions."`
@@ -34,6 +36,13 @@ func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 			Definition: settings.table})
 		if err := settings.explain(err, std.Err); err != nil {
 			return err
+		}
+		encoded, err := native.EncodeTable(nil, settings.table)
+		if err != nil {
+			return err
+		}
+		for _, warning := range fsm.PolicyWarnings(encoded) {
+			warn(std.Err, warning)
 		}
 		return printLine(std.Out, "set policy %s", s.Name)
 	})

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/internal/adminapi"
+)
+
+type setVhost struct {
+	adminTarget
+	Name             string  `arg:"" help:"Virtual host name."`
+	Description      *string `placeholder:"TEXT" help:"Description of the virtual host."`
+	Tags             *string `placeholder:"TAG,..." help:"Comma-separated tags, which replace the current ones."`
+	DefaultQueueType *string `enum:"classic,quorum,none" placeholder:"TYPE" help:"Type of new queues that are declared without x-queue-type: classic, quorum or none."`
+	DelayHeader      *string `enum:"any-exchange,delayed-exchanges" placeholder:"WHERE" help:"Where the x-delay header acts: any-exchange, or delayed-exchanges for x-delayed-message exchanges only."`
+	Protected        *bool   `negatable:"" help:"Refuse to delete the virtual host; --no-protected allows it again."`
+}
+
+// vhostSettings holds the settings in a vhost's JSON. A PUT keeps those that are omitted.
+type vhostSettings struct {
+	Description      string   `json:"description"`
+	Tags             []string `json:"tags"`
+	DefaultQueueType string   `json:"default_queue_type,omitempty"`
+	DelayHeader      *string  `json:"delay_header,omitempty"`
+	Protected        *bool    `json:"protected_from_deletion,omitempty"`
+}
+
+// Run creates the virtual host if it is missing, and changes the settings that the flags give.
+func (s *setVhost) Run(ctx context.Context, std Streams) error {
+	api, err := s.admin(ctx)
+	if err != nil {
+		return err
+	}
+	path := adminapi.Path("vhosts", s.Name)
+	var before, after vhostSettings
+	if err := api.Get(ctx, path, &before); err != nil && adminapi.Status(err) != http.StatusNotFound {
+		return err
+	}
+	wanted := s.merge(before)
+	if err := api.Do(ctx, http.MethodPut, path, wanted, nil); err != nil {
+		return err
+	}
+	if err := api.Get(ctx, path, &after); err != nil {
+		return err
+	}
+	// Below feature level 3 the PUT succeeds without storing these settings.
+	if after.Description != wanted.Description || len(after.Tags) < len(wanted.Tags) ||
+		wanted.DefaultQueueType == "quorum" && after.DefaultQueueType != "quorum" {
+		return fmt.Errorf("the settings of virtual host %s were not stored: they need feature level 3; "+
+			"upgrade every node and unset --max-feature-level", s.Name)
+	}
+	return printLine(std.Out, "set virtual host %s", s.Name)
+}
+
+// merge returns the request that changes only what the flags give.
+func (s *setVhost) merge(current vhostSettings) vhostSettings {
+	v := vhostSettings{Description: current.Description, Tags: current.Tags,
+		DelayHeader: s.DelayHeader, Protected: s.Protected}
+	if s.Description != nil {
+		v.Description = *s.Description
+	}
+	if s.Tags != nil {
+		v.Tags = nil
+		for tag := range strings.SplitSeq(*s.Tags, ",") {
+			if tag = strings.TrimSpace(tag); tag != "" {
+				v.Tags = append(v.Tags, tag)
+			}
+		}
+	}
+	switch {
+	case s.DefaultQueueType != nil && *s.DefaultQueueType == "none":
+		v.DefaultQueueType = "undefined"
+	case s.DefaultQueueType != nil:
+		v.DefaultQueueType = *s.DefaultQueueType
+	case current.DefaultQueueType == "quorum": // classic also stands for none, so it is not sent back
+		v.DefaultQueueType = "quorum"
+	}
+	return v
+}

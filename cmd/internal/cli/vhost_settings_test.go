@@ -1,0 +1,27 @@
+package cli
+
+import "testing"
+
+func TestSetVhostChangesOnlyWhatIsGiven(t *testing.T) {
+	nodeWithQueue(t)
+	expectOutput(t, "set vhost v --default-queue-type stream", 2, "must be one of")
+	expectOutput(t, "set vhost v --default-queue-type quorum --tags a,b --protected", 0, "set virtual host v")
+	expectOutput(t, "set vhost v --description orders --delay-header delayed-exchanges", 0, "set virtual host v")
+	expectOutput(t, "declare queue typed --durable --vhost v", 0, "declared")
+	expectOutput(t, "list queues typed --vhost v", 0, `{"x-queue-type":"quorum"}`)
+	expectOutput(t, "delete vhost v", 1, "protected from deletion")
+
+	expectOutput(t, "set vhost v --default-queue-type none", 0, "set virtual host v")
+	expectOutput(t, "set vhost v --no-protected", 0, "set virtual host v")
+	expectOutput(t, "declare queue plain --durable --vhost v --argument x-max-length=1", 0, "declared")
+	expectOutput(t, "list queues plain --vhost v", 0, `{"x-max-length":1}`)
+	expectOutput(t, "delete vhost v", 0, "deleted")
+}
+
+func TestSettingsWithoutEffectAreReported(t *testing.T) {
+	nodeWithQueue(t)
+	expectOutput(t, "set policy p ^z federation-upstream-set=all message-ttl=60000", 0,
+		"warning: federation-upstream-set has no effect: Warren has no federation")
+	expectOutput(t, "declare queue r --argument x-delayed-retry-min=5s", 1, "write x-delayed-retry-min=5000")
+	expectOutput(t, "declare queue q --argument x-consumer-timeout=1000", 1, "inequivalent arg 'x-consumer-timeout'")
+}
