@@ -137,8 +137,8 @@ func (m *merge) reduce(d definitions) (unchanged map[string]int) {
 	return unchanged
 }
 
-// protectLogin keeps the import from locking the command out of Warren, and gives its user the
-// access to new vhosts that the shovels need.
+// protectLogin keeps the import from locking the command out of Warren, or from taking away the
+// access that the shovels need. The import gives its user full access to the vhosts that it creates.
 func (m *merge) protectLogin(d definitions) {
 	for _, section := range []string{"users", "permissions", "topic_permissions"} {
 		d.remove(section, func(e object) bool {
@@ -150,15 +150,6 @@ func (m *merge) protectLogin(d definitions) {
 				"applications use it: " + label("user", "", m.user) + ".")
 			return true
 		})
-	}
-	if m.existing[identify("users", objectOf(map[string]string{"name": m.user}))] == nil {
-		return // a token carries its own permissions
-	}
-	for _, v := range d["vhosts"] {
-		if m.existing[identify("vhosts", v)] == nil {
-			d["permissions"] = append(d["permissions"], objectOf(map[string]string{"vhost": v.text("name"),
-				"user": m.user, "configure": ".*", "write": ".*", "read": ".*"}))
-		}
 	}
 }
 
