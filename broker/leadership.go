@@ -44,7 +44,9 @@ type leadership struct {
 
 	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
 
-	statistics  statistics
+	statistics        statistics
+	parametersChanged chan struct{} // capacity 1; see ParameterWatch
+
 	replies     replies
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
@@ -82,6 +84,8 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		dispatchers: map[uint64]*dispatch.Dispatcher{},
 		sessions:    map[uint64]*Session{},
 		lastSession: session,
+
+		parametersChanged: make(chan struct{}, 1),
 	}
 	l.context, l.cancel = context.WithCancel(context.Background())
 	l.proposer = proposer.New(proposer.Options{
@@ -154,6 +158,9 @@ func (l *leadership) afterResults(a *fsm.Applied) {
 	l.wakeDispatchers(a.Grown)
 	l.closeDeleted(a.Deleted)
 	l.sweeper.Applied(a)
+	if a.Parameters {
+		l.notifyParameters()
+	}
 }
 
 // run starts the leadership and performs maintenance until it is closed.

@@ -27,6 +27,11 @@ func (s *Session) PutParameter(ctx context.Context, component, name, value strin
 	if err := parameter.Check(component, name, value); err != nil {
 		return false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - Validation failed: %v", err)
 	}
+	if component == spec.Component {
+		if err := s.permitShovel(value); err != nil {
+			return false, err
+		}
+	}
 	r, err := s.submissions.Call(ctx, fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value})
 	return r.Created, err
 }

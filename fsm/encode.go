@@ -208,7 +208,7 @@ func Size(c Command) int {
 	case Publish:
 		return Size(&c)
 	case *Enqueue:
-		return len(c.Queue) + Size(&c.Message)
+		return fixed + c.size()
 	case Enqueue:
 		return Size(&c)
 	case *Settle:

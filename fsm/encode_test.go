@@ -43,7 +43,7 @@ func samples() []Command {
 		&AdoptDefaultUser{"u", "a", "h", "p"}, &MarkNewCluster{},
 		&PutVhostSettings{1, VhostSettings{"d", []string{"a", "b"}, "quorum", true, false, true}},
 		&PutParameter{1, "shovel", "p", "{}"}, &DeleteParameter{1, "shovel", "p", "{}"},
-		&Enqueue{"q", Publish{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}},
+		&Enqueue{"q", []Publish{{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}},
 		&PublishEvent{"queue.created", []byte{0, 0}},
 	}
 }

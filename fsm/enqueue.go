@@ -6,43 +6,68 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
-// Enqueue appends a message that another broker has already routed to the named queue of
-// Message.Vhost. The message keeps its exchange and routing key, which need not match any binding.
-// It is neither delayed nor deduplicated, and its CC and BCC headers have no effect. Enqueue fails
-// with NotFound, ResourceLocked for an exclusive queue, or QueueFull. It needs feature level 3.
+// MaxEnqueued is the maximum number of messages in an Enqueue.
+const MaxEnqueued = 1024
+
+// Enqueue appends messages that another broker has already routed to the named queue of their
+// Vhost. A message keeps its exchange and routing key, which need not match any binding. It is
+// neither delayed nor deduplicated, and its CC and BCC headers have no effect.
+//
+// Enqueue stops at the first message that it refuses, so that none overtakes another, and then fails
+// with NotFound, ResourceLocked for an exclusive queue, ContentTooLarge or QueueFull. In any case,
+// Result.Messages counts the messages appended. It needs feature level 3.
 type Enqueue struct {
-	Queue   string
-	Message Publish // Producer and Sequence are ignored
+	Queue    string
+	Messages []Publish // Producer and Sequence are ignored
 }
 
 func (Enqueue) opcode() Opcode { return OpEnqueue }
 
 func (c Enqueue) appendTo(b []byte) []byte {
-	return c.Message.encode(wire.AppendString(wire.AppendArray(b, 2), c.Queue))
+	b = wire.AppendUint(wire.AppendString(wire.AppendArray(b, 2), c.Queue), uint64(len(c.Messages)))
+	for i := range c.Messages {
+		b = c.Messages[i].encode(b)
+	}
+	return b
+}
+
+func (c *Enqueue) size() int {
+	n := len(c.Queue)
+	for i := range c.Messages {
+		n += Size(&c.Messages[i])
+	}
+	return n
 }
 
 func (d *decoder) decodeEnqueue() *Enqueue {
 	d.ExpectArray(2)
 	c := &Enqueue{Queue: d.Str()}
-	d.decodePublish(&c.Message)
+	n := d.Uint()
+	if n > MaxEnqueued || n > uint64(d.Len()) {
+		d.Fail()
+		return c
+	}
+	c.Messages = make([]Publish, n)
+	for i := range c.Messages {
+		d.decodePublish(&c.Messages[i])
+	}
 	return c
 }
 
-func (s *state) checkEnqueue(c *Enqueue) (*queue, Result) {
-	p := &c.Message
+func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 	v := s.vhosts[p.Vhost]
 	if v == nil {
 		return nil, noVhost(p.Vhost)
 	}
-	if r := checkNames(nil, c.Queue, p.Exchange, p.RoutingKey); r.Code != OK {
+	if r := checkNames(nil, name, p.Exchange, p.RoutingKey); r.Code != OK {
 		return nil, r
 	}
-	q := v.queues[c.Queue]
+	q := v.queues[name]
 	switch {
 	case q == nil:
-		return nil, refuse(NotFound, "no queue '%s' in vhost '%s'", c.Queue, v.name)
+		return nil, refuse(NotFound, "no queue '%s' in vhost '%s'", name, v.name)
 	case q.exclusive:
-		return nil, refuse(ResourceLocked, "queue '%s' in vhost '%s' is exclusive", c.Queue, v.name)
+		return nil, refuse(ResourceLocked, "queue '%s' in vhost '%s' is exclusive", name, v.name)
 	case len(p.Properties) > maxPropertyBytes:
 		return nil, refuse(ContentTooLarge, "properties of %d bytes are longer than %d",
 			len(p.Properties), maxPropertyBytes)
@@ -52,22 +77,42 @@ func (s *state) checkEnqueue(c *Enqueue) (*queue, Result) {
 			return nil, refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
 		}
 	}
-	// The sender retries, so a full queue must not dead-letter the message as well as refuse it.
-	if size := s.bodyBytes(p); !v.hasCapacity(size) || q.rules.limited() && !q.hasCapacity(1, size) {
+	// The sender retries, so a full queue neither dead-letters the message nor drops an older one.
+	if size := s.bodyBytes(p); !v.hasCapacity(size) || !q.fitsWithoutDropping(size) {
 		return nil, queueFull(0)
 	}
 	return q, Result{}
 }
 
-func (s *state) applyEnqueue(c *Enqueue) Result {
-	p := &c.Message
-	if p.Upload != 0 {
-		defer s.dropUpload(p.Session, p.Upload)
+// fitsWithoutDropping reports whether one more message leaves the queue within its length limits,
+// whatever its overflow mode.
+func (q *queue) fitsWithoutDropping(bytes uint64) bool {
+	if !q.rules.limited() || q.pendingClaims > 0 {
+		return true
 	}
-	q, r := s.checkEnqueue(c)
-	if r.Code != OK {
-		return r
+	count, size := q.ready()
+	return !q.rules.exceeded(count+1, size+bytes)
+}
+
+func (s *state) applyEnqueue(c *Enqueue) (r Result) {
+	for i := range c.Messages {
+		p := &c.Messages[i]
+		if r.Code == OK {
+			q, refusal := s.checkEnqueue(c.Queue, p)
+			if r.Code, r.Message = refusal.Code, refusal.Message; r.Code == OK {
+				s.enqueueRouted(q, p)
+				r.Messages++
+				r.Routed, r.Longest = 1, Backlog{q.number, q.messages.Bytes()}
+			}
+		}
+		if p.Upload != 0 {
+			s.dropUpload(p.Session, p.Upload)
+		}
 	}
+	return r
+}
+
+func (s *state) enqueueRouted(q *queue, p *Publish) {
 	body := p.Body
 	if p.Upload != 0 {
 		body = s.upload(p.Session, p.Upload).body()
@@ -80,5 +125,4 @@ func (s *state) applyEnqueue(c *Enqueue) Result {
 	s.enqueue([]*queue{q}, m)
 	s.counters.published++
 	s.counters.routed++
-	return Result{Routed: 1, Longest: Backlog{q.number, q.messages.Bytes()}}
 }

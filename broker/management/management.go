@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/shovel"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -22,12 +23,13 @@ const (
 	healthTimeout   = 900 * time.Millisecond
 )
 
-// Config holds the dependencies of the management API. All fields but Logger are required.
+// Config holds the dependencies of the management API. All fields but Logger and Shovels are required.
 type Config struct {
 	Broker  *broker.Broker
 	Status  func(ctx context.Context) (native.ClusterStatus, error)
 	Version string
 	Logger  *slog.Logger
+	Shovels *shovel.Runner
 }
 
 // api is the HTTP handler. It is immutable after New.

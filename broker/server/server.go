@@ -76,6 +76,7 @@ type Server struct {
 	native     *native.Server
 	amqp       *amqp.Server
 	relay      *relay.Server // wraps the AMQP server; on a follower, relays clients to the leader
+	shovels    *shovels
 	web        *http.Server
 	management *relay.Web // forwards management requests to the leader
 
@@ -186,6 +187,7 @@ func (s *Server) open() (err error) {
 	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger
 	s.amqp = amqp.NewServer(s.broker, c.AMQP)
 	s.relay = relay.NewServer(s.broker, s.node, s.amqp, c.Logger)
+	s.shovels = newShovels(s.broker, &c)
 	s.web, s.management = s.newWeb()
 	return nil
 }
@@ -224,6 +226,7 @@ func (s *Server) Run(ctx context.Context) error {
 	serving, stop := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() { s.broker.Run(serving) })
+	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
 	work.Go(func() { s.ports.watchCertificates(serving) })
 	if s.ports.native != nil {
@@ -246,6 +249,7 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) shutdown(err error, stop context.CancelFunc, work *sync.WaitGroup) error {
 	within, cancel := context.WithTimeout(context.Background(), s.config.CloseWithin)
 	defer cancel()
+	s.shovels.stop(within, err == nil) // before the handover, which would interrupt their last confirms
 	if err != nil {
 		s.log.Error("node failed; shutting down", "error", err)
 		cancel()
@@ -268,6 +272,7 @@ func (s *Server) shutdown(err error, stop context.CancelFunc, work *sync.WaitGro
 	}
 	closed := s.node.Close(within)
 	work.Wait()
+	s.shovels.wait()
 	return errors.Join(closed, s.machine.Close(), s.unlock())
 }
 

@@ -19,7 +19,8 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		Broker: s.broker.Stats, Node: s.node.Stats, Machine: s.machine.Totals, Applied: s.machine.Applied,
 		Version: s.config.Cluster.Version,
 	})
-	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log})
+	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log,
+		Shovels: s.shovels.runner})
 	leader := relay.NewWeb(s.broker, s.node, here, s.log)
 	return httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {

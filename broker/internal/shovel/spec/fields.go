@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/jsontable"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -175,34 +176,11 @@ func (f *fields) object(key string) map[string]any {
 }
 
 func (f *fields) table(key string) amqp091.Table {
-	m := f.object(key)
-	resolveNumbers(m)
-	t, err := amqp091.AppendMap(nil, m)
+	t, err := jsontable.Encode(f.object(key))
 	if err != nil {
 		f.fail("%s: %.200v", key, err)
 	}
 	return t
-}
-
-// resolveNumbers replaces each json.Number in v with an int64 or a float64.
-func resolveNumbers(v any) any {
-	switch v := v.(type) {
-	case json.Number:
-		if n, err := v.Int64(); err == nil {
-			return n
-		}
-		x, _ := v.Float64() // infinite if out of range
-		return x
-	case map[string]any:
-		for key := range v {
-			v[key] = resolveNumbers(v[key])
-		}
-	case []any:
-		for i := range v {
-			v[i] = resolveNumbers(v[i])
-		}
-	}
-	return v
 }
 
 func (f *fields) uris(key string, local bool) (uris []URI) {

@@ -64,11 +64,11 @@ func TestArgumentsAndProperties(t *testing.T) {
 }
 
 func TestURIs(t *testing.T) {
-	u, err := parseURI("amqps://a%40b:p%2Fq@[::1]/%2f?heartbeat=3&connection_timeout=250&cacertfile=/c+a"+
+	u, err := parseURI("amqps://a%40b:p%2Fq@[::1]:42600/%2f?heartbeat=3&connection_timeout=250&cacertfile=/c+a"+
 		"&verify=verify_none&auth_mechanism=external&frame_max=1", false)
-	want := URI{Address: "[::1]:5671", Vhost: "/", User: "a@b", Password: "p/q", HasPassword: true,
+	want := URI{Address: "[::1]:42600", Vhost: "/", User: "a@b", Password: "p/q", HasPassword: true,
 		Mechanisms: []string{"EXTERNAL"}, Heartbeat: 3 * time.Second, Timeout: 250 * time.Millisecond,
-		FrameMax: 4096, TLS: &TLS{CAFile: "/c+a", SkipVerify: true, Depth: -1}, shown: "amqps://[::1]/%2f"}
+		FrameMax: 4096, TLS: &TLS{CAFile: "/c+a", SkipVerify: true, Depth: -1}, shown: "amqps://[::1]:42600/%2f"}
 	if err != nil || !reflect.DeepEqual(u, want) || !u.NamesFiles() {
 		t.Errorf("got %#v, %v", u, err)
 	}
@@ -77,7 +77,7 @@ func TestURIs(t *testing.T) {
 			t.Errorf("%s: %#v, %v", text, u, err)
 		}
 	}
-	if s := mustParse(t, with(`"src-protocol":"local","src-uri":"amqp://localhost/v"`)); !s.Source.URIs[0].Local {
+	if s := mustParse(t, with(`"src-protocol":"local","src-uri":"amqp://127.0.0.1:42600/v"`)); !s.Source.URIs[0].Local {
 		t.Error("the protocol local uses the network")
 	}
 }
@@ -92,14 +92,14 @@ var refusals = []struct {
 	{`"dest-exchange":"x","dest-queue":"d"`, "not both", false},
 	{`"dest-uri":[]`, "dest-uri is missing", false},
 	{`"dest-uri":[1]`, "list of URIs", false},
-	{`"src-uri":"http://u:secret@h"`, "must start with", false},
-	{`"src-uri":"u:secret@h"`, "must start with", false},
-	{`"src-uri":"amqp://u:secret%@h"`, "percent-encode", false},
-	{`"src-uri":"amqp://u:1?secret@h"`, "percent-encode", false},
-	{`"src-uri":"amqp://u:secret@h:0"`, "port", false},
-	{`"src-uri":"amqp://u:********@h"`, "placeholder", false},
-	{`"src-uri":"amqp://h?heartbeat=x"`, `"heartbeat" must be`, false},
-	{`"src-uri":"amqps://h?password=secret"`, "decrypt", true},
+	{`"src-uri":"http://u:secret@127.0.0.1:42600"`, "must start with", false},
+	{`"src-uri":"u:secret@127.0.0.1:42600"`, "must start with", false},
+	{`"src-uri":"amqp://u:secret%@127.0.0.1:42600"`, "percent-encode", false},
+	{`"src-uri":"amqp://u:1?secret@127.0.0.1:42600"`, "percent-encode", false},
+	{`"src-uri":"amqp://u:secret@127.0.0.1:4260000"`, "port", false},
+	{`"src-uri":"amqp://u:********@127.0.0.1:42600"`, "placeholder", false},
+	{`"src-uri":"amqp://127.0.0.1:42600?heartbeat=x"`, `"heartbeat" must be`, false},
+	{`"src-uri":"amqps://127.0.0.1:42600?password=secret"`, "decrypt", true},
 	{`"src-protocol":"amqp10","src-address":"a"`, "amqp10", true},
 	{`"dest-address":"a"`, "only for AMQP 1.0", false},
 	{`"ack-mode":"later"`, "on-confirm, on-publish, no-ack", false},
@@ -111,7 +111,7 @@ var refusals = []struct {
 	{`"dest-publish-properties":{"prio":1}`, `dest-publish-properties: unknown key "prio"`, false},
 	{`"dest-publish-properties":{"expiration":"soon"}`, "milliseconds", false},
 	{`"dest-keep-route":true`, "needs dest-queue", false},
-	{`"dest-keep-route":true,"dest-queue":"d","dest-uri":"amqp://h"`, "without a host", false},
+	{`"dest-keep-route":true,"dest-queue":"d","dest-uri":"amqp://127.0.0.1:42600"`, "without a host", false},
 }
 
 func TestRefusals(t *testing.T) {
@@ -128,7 +128,8 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestKeepPasswords(t *testing.T) {
-	stored := `{"dest-uri":["amqp://u:one@a","amqp://u:two@b?heartbeat=1&depth=2"],"src-queue":"q","src-uri":"amqp://"}`
+	stored := `{"dest-uri":["amqp://u:one@127.0.0.1:42600","amqp://u:two@127.0.0.1:42601?heartbeat=1&depth=2"],` +
+		`"src-queue":"q","src-uri":"amqp://"}`
 	shown := Redact(stored)
 	if strings.Contains(shown, "one") || strings.Contains(shown, "two") {
 		t.Fatalf("Redact gives %s", shown)
@@ -136,7 +137,7 @@ func TestKeepPasswords(t *testing.T) {
 	if got := KeepPasswords(shown, stored); got != stored {
 		t.Errorf("restored %s", got)
 	}
-	moved := KeepPasswords(strings.Replace(shown, "@a", "@elsewhere", 1), stored)
+	moved := KeepPasswords(strings.Replace(shown, ":42600", ":42602", 1), stored)
 	if _, err := Parse(moved); strings.Contains(moved, "one") || err == nil {
 		t.Errorf("a password follows a changed host: %s, %v", moved, err)
 	}
@@ -146,7 +147,7 @@ func FuzzParse(f *testing.F) {
 	for _, c := range refusals {
 		f.Add(with(c.members))
 	}
-	f.Add(with(`"dest-uri":["amqps://u:p@h:1/v?depth=1"],"src-queue-args":{"a":[1,{"b":null}]}`))
+	f.Add(with(`"dest-uri":["amqps://u:p@127.0.0.1:42600/v?depth=1"],"src-queue-args":{"a":[1,{"b":null}]}`))
 	f.Fuzz(func(t *testing.T, value string) {
 		shown := Redact(value)
 		s, err := Parse(value)

@@ -1,0 +1,14 @@
+// Package shovel runs the cluster's dynamic shovels on the leader. A shovel moves messages from a
+// source to a destination, each of which is a vhost of this cluster or another AMQP 0-9-1 broker.
+//
+// A source puts its deliveries into an inbox. A transfer takes them out in batches, sends each batch
+// through an outlet, and acknowledges what the destination has confirmed. One batch is in flight at
+// a time. If the destination refuses messages or fails, the outlet retries while the source stays
+// connected, because each requeue counts against the delivery limit of a quorum queue.
+//
+// # Concurrency
+//
+// Each shovel has one goroutine, which Runner.Run waits for. Its source and destination start their
+// own, and wait for them when they are closed. Runner.mu is taken before a shovel's lock. The lock of
+// the inboxes is a leaf.
+package shovel

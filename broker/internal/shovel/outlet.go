@@ -1,0 +1,104 @@
+package shovel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	maxBatch       = 1024 // messages; at most fsm.MaxEnqueued
+	minRetry       = 10 * time.Millisecond
+	maxRetry       = time.Second
+	retryPerMiB    = 100 * time.Millisecond // added to the pause before a large message is sent again
+	blockedRecheck = 100 * time.Millisecond
+)
+
+// outlet sends messages to a destination. It retries those that are refused, and reconnects when
+// the destination fails.
+type outlet struct {
+	open           func() (destination, error)
+	reconnectDelay time.Duration
+	status         *tracker
+
+	current destination // nil if disconnected
+	failure error       // why it is disconnected; nil to reconnect at once
+	limit   int         // messages in the next send
+	// suspects is the number of messages that were in flight at a failure. They are sent singly,
+	// so that one that causes the failure does not get the others duplicated again and again.
+	suspects int
+}
+
+// connect returns when the destination is connected, or the shovel has to stop.
+func (o *outlet) connect(l lifetime) error {
+	if o.current != nil && o.current.life().Err() != nil {
+		o.disconnect(l, context.Cause(o.current.life()))
+	}
+	for o.current == nil {
+		if o.failure != nil {
+			err := fmt.Errorf("destination: %w", o.failure)
+			if o.reconnectDelay == 0 || l.running.Err() != nil {
+				return err
+			}
+			o.status.failed(err)
+			if err := sleep(l.running, o.reconnectDelay); err != nil {
+				return err
+			}
+		}
+		o.current, o.failure = o.open()
+	}
+	return nil
+}
+
+func (o *outlet) disconnect(l lifetime, failure error) {
+	if o.current != nil {
+		ctx, cancel := context.WithTimeout(l.draining, drainTimeout)
+		defer cancel()
+		_ = o.current.close(ctx) // nothing that is unconfirmed has been acknowledged
+	}
+	o.current, o.failure = nil, failure
+}
+
+// send returns nil once it has marked at least one message of the batch as confirmed.
+func (o *outlet) send(l lifetime, batch []*message) error {
+	for pause := minRetry; l.running.Err() == nil; {
+		if err := o.connect(l); err != nil {
+			return err
+		}
+		if o.current.blocked() {
+			_ = sleep(l.running, blockedRecheck)
+			continue
+		}
+		if o.suspects > 0 {
+			o.limit = 1
+		}
+		part := batch[:min(len(batch), o.limit)]
+		err := o.current.send(l.draining, part)
+		refused := errors.Is(err, errRefused)
+		o.status.refusing(refused)
+		switch {
+		case err == nil:
+			o.limit, o.suspects = min(2*o.limit, maxBatch), max(o.suspects-1, 0)
+		case refused:
+			o.limit = max(len(part)/4, 1)
+		case isFatal(err) && len(part) == 1:
+			return fmt.Errorf("destination: %w", err)
+		case isFatal(err):
+			o.suspects = len(part)
+			o.disconnect(l, nil)
+		default:
+			o.suspects = max(o.suspects, len(part))
+			o.disconnect(l, err)
+		}
+		if slices.ContainsFunc(part, func(m *message) bool { return m.confirmed }) {
+			return nil
+		}
+		if refused && len(part) == 1 {
+			_ = sleep(l.running, pause+time.Duration(part[0].size>>20)*retryPerMiB)
+			pause = min(2*pause, maxRetry)
+		}
+	}
+	return l.running.Err()
+}

@@ -1,0 +1,257 @@
+package shovel
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/cluster/ratelog"
+	"github.com/warrenmq/warren/fsm"
+)
+
+const (
+	maxRunning        = 1024
+	maxHistory        = 4096 // statuses of finished and deleted shovels
+	keepHistory       = time.Hour
+	logBurst          = 20
+	defaultMemory     = 256 << 20
+	defaultMaxMessage = 128 << 20
+)
+
+// Config configures a Runner. MaxMessage and Memory may be 0 for their defaults.
+type Config struct {
+	Broker     *broker.Broker
+	Dial       func(ctx context.Context, address string) (net.Conn, error)
+	Logger     *slog.Logger
+	Version    string
+	MaxMessage uint64 // largest body that is taken from a remote source, in bytes
+	Memory     int    // bytes for the messages that all shovels hold
+}
+
+// Runner keeps one shovel running for each shovel parameter while its node is the leader. Safe for
+// concurrent use.
+type Runner struct {
+	config          Config
+	memory          memory
+	slots           chan struct{} // holds a value for each running shovel
+	failures, stops ratelog.Limiter
+	work            sync.WaitGroup
+
+	mu      sync.Mutex
+	closed  bool         // guarded by mu, as are the following fields
+	jobs    map[key]*job // the latest job of each name
+	history []Status     // oldest first
+}
+
+type key struct {
+	vhost uint64
+	name  string
+}
+
+// job is the goroutine of one shovel.
+type job struct {
+	parameter fsm.ParameterInfo
+	watch     broker.ParameterWatch // identifies the leadership
+	status    *tracker
+	stop      context.CancelFunc
+	done      chan struct{}
+	stopped   bool // guarded by Runner.mu
+}
+
+// New returns a Runner.
+func New(c Config) *Runner {
+	c.MaxMessage = min(cmp.Or(c.MaxMessage, defaultMaxMessage), fsm.MaxBody)
+	return &Runner{config: c, memory: memory{limit: cmp.Or(c.Memory, defaultMemory)},
+		slots: make(chan struct{}, maxRunning), jobs: map[key]*job{},
+		failures: ratelog.Limiter{Burst: logBurst}, stops: ratelog.Limiter{Burst: logBurst}}
+}
+
+// Run starts and stops shovels until ctx ends. It then stops all of them and waits for them.
+func (r *Runner) Run(ctx context.Context) {
+	defer r.work.Wait()
+	for {
+		leadershipChanged := r.config.Broker.Changed()
+		r.mu.Lock()
+		closed := ctx.Err() != nil
+		r.closed = closed
+		watch := r.reconcile()
+		r.mu.Unlock()
+		if closed {
+			return
+		}
+		select {
+		case <-leadershipChanged:
+		case <-watch.Changed():
+		case <-ctx.Done():
+		}
+	}
+}
+
+// reconcile makes the jobs match the parameters. The caller holds mu.
+func (r *Runner) reconcile() (watch broker.ParameterWatch) {
+	if !r.closed {
+		watch = r.config.Broker.WatchParameters()
+	}
+	defined := map[key]bool{}
+	for _, p := range watch.List() {
+		if p.Component != spec.Component {
+			continue
+		}
+		k := key{p.Vhost.Number, p.Name}
+		defined[k] = true
+		if j := r.jobs[k]; j == nil || j.stopped || j.watch != watch || j.parameter.Value != p.Value {
+			r.start(p, watch, new(progress))
+		}
+	}
+	for k, j := range r.jobs {
+		if !defined[k] {
+			j.stopped = true
+			j.stop()
+		}
+	}
+	return watch
+}
+
+// start replaces the job of a parameter. The new one waits for its predecessor, so that messages
+// stay in order. The caller holds mu.
+func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, counts *progress) {
+	k := key{p.Vhost.Number, p.Name}
+	definition, invalid := spec.Parse(p.Value)
+	status := Status{Vhost: p.Vhost, Name: p.Name, Spec: definition, State: Starting, Since: time.Now()}
+	if invalid == nil {
+		status.SourceURI = definition.Source.URIs[0].String()
+		status.DestinationURI = definition.Destination.URIs[0].String()
+	}
+	running, stop := context.WithCancel(context.Background())
+	j := &job{parameter: p, watch: watch, stop: stop, done: make(chan struct{}), status: &tracker{status: status,
+		log: r.config.Logger.With("vhost", p.Vhost.Name, "shovel", p.Name), failures: &r.failures, progress: counts}}
+	previous := r.jobs[k]
+	if previous != nil {
+		previous.stop()
+	}
+	r.jobs[k] = j
+	r.work.Go(func() {
+		defer close(j.done)
+		defer stop()
+		if previous != nil {
+			<-previous.done
+		}
+		if invalid != nil {
+			j.status.failed(invalid)
+		}
+		finished := invalid == nil && r.runShovel(running, j, definition)
+		if !finished {
+			<-running.Done() // a shovel that has failed stays listed
+		}
+		r.retire(k, j, finished)
+	})
+}
+
+// runShovel runs a job once a slot is free, and reports whether it reached its limit.
+func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spec) (finished bool) {
+	if len(r.slots) == cap(r.slots) {
+		j.status.set(Starting, fmt.Sprintf("at most %d shovels run at a time; delete another one", maxRunning))
+	}
+	select {
+	case r.slots <- struct{}{}:
+		defer func() { <-r.slots }()
+	case <-running.Done():
+	}
+	if running.Err() != nil {
+		return false
+	}
+	j.status.set(Starting, "")
+	draining, abort := context.WithCancel(context.Background())
+	defer abort()
+	r.work.Go(func() {
+		select {
+		case <-running.Done():
+			_ = sleep(draining, drainTimeout)
+			abort()
+		case <-draining.Done():
+		}
+	})
+	s := &shovel{lifetime: lifetime{running, draining}, config: &r.config, memory: &r.memory,
+		parameter: j.parameter, spec: definition, status: j.status}
+	if finished = s.run(); finished {
+		s.deleteParameter()
+	}
+	return finished
+}
+
+// retire removes a job that has ended, and keeps its status if its definition is gone.
+func (r *Runner) retire(k key, j *job, finished bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.jobs[k] != j {
+		return
+	}
+	delete(r.jobs, k)
+	if r.closed || r.config.Broker.WatchParameters() != j.watch {
+		return
+	}
+	state := Deleted
+	if finished {
+		state = Finished
+		r.reconcile() // the same definition may have been set again
+	}
+	j.status.set(state, "")
+	status := j.status.snapshot()
+	r.stops.Info(j.status.log, "shovel stopped", "state", state, "forwarded", status.Forwarded)
+	r.history = slices.DeleteFunc(r.history, func(s Status) bool { return s.key() == k })
+	r.history = append(slices.Delete(r.history, 0, max(len(r.history)+1-maxHistory, 0)), status)
+}
+
+func (s *Status) key() key { return key{s.Vhost.Number, s.Name} }
+
+// Statuses lists the defined shovels, sorted by vhost and name. With ended, it adds those that
+// have finished or were deleted on this node within the last hour. It fails unless this node is
+// serving.
+func (r *Runner) Statuses(ended bool) ([]Status, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	watch := r.reconcile()
+	if watch == (broker.ParameterWatch{}) {
+		return nil, r.config.Broker.Refusal()
+	}
+	var list []Status
+	for _, j := range r.jobs {
+		s := j.status.snapshot()
+		if j.stopped {
+			s.State = Stopping
+		}
+		if ended || !j.stopped {
+			list = append(list, s)
+		}
+	}
+	r.history = slices.DeleteFunc(r.history, func(s Status) bool { return time.Since(s.Since) > keepHistory })
+	for _, s := range r.history {
+		if ended && r.jobs[s.key()] == nil {
+			list = append(list, s)
+		}
+	}
+	slices.SortFunc(list, func(a, b Status) int {
+		return cmp.Or(cmp.Compare(a.Vhost.Name, b.Vhost.Name), cmp.Compare(a.Name, b.Name))
+	})
+	return list, nil
+}
+
+// Restart reconnects a shovel, keeping its counts. It reports whether the shovel is defined.
+func (r *Runner) Restart(vhost fsm.VhostInfo, name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reconcile()
+	j := r.jobs[key{vhost.Number, name}]
+	if j == nil || j.stopped {
+		return false
+	}
+	r.start(j.parameter, j.watch, j.status.progress)
+	return true
+}

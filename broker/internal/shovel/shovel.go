@@ -1,0 +1,153 @@
+package shovel
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/shovel/amqpclient"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+const (
+	// drainTimeout is how long a shovel that is told to stop may wait for its last confirms.
+	drainTimeout = 3 * time.Second
+	// minReconnectDelay keeps a failing shovel from occupying a processor.
+	minReconnectDelay = 100 * time.Millisecond
+)
+
+// lifetime holds the two stages in which a shovel stops.
+type lifetime struct {
+	running  context.Context // once it ends, nothing more is published
+	draining context.Context // ends drainTimeout later; for confirms, acknowledgements and closing
+}
+
+// shovel runs one definition.
+type shovel struct {
+	lifetime
+	config    *Config
+	memory    *memory
+	parameter fsm.ParameterInfo
+	spec      *spec.Spec
+	status    *tracker
+}
+
+// run forwards messages, reconnecting after failures, and reports whether it reached its limit.
+func (s *shovel) run() (finished bool) {
+	if from := &s.spec.Source; from.DeleteAfter == spec.AfterCount {
+		s.status.progress.setLimit(from.Count)
+	}
+	for {
+		err := s.attempt()
+		if err == nil || s.running.Err() != nil {
+			return err == nil
+		}
+		s.status.failed(err)
+		if isFatal(err) || s.reconnectDelay() == 0 || sleep(s.running, s.reconnectDelay()) != nil {
+			return false
+		}
+	}
+}
+
+func (s *shovel) reconnectDelay() time.Duration {
+	if s.spec.ReconnectDelay == 0 {
+		return 0
+	}
+	return max(s.spec.ReconnectDelay, minReconnectDelay)
+}
+
+// attempt connects both ends and forwards messages until the source fails. The destination is
+// connected first, so that no message is taken while it is unreachable.
+func (s *shovel) attempt() error {
+	out := &outlet{open: s.openDestination, reconnectDelay: s.reconnectDelay(), status: s.status, limit: maxBatch}
+	defer out.disconnect(s.lifetime, nil)
+	if err := out.connect(s.lifetime); err != nil {
+		return err
+	}
+	progress := s.status.progress
+	defer progress.pending.Store(0)
+	in := newInbox(s.memory, &progress.pending)
+	from, err := s.openSource(in)
+	if err != nil {
+		return sourceError(err)
+	}
+	hop := func() amqp091.Map { return describeHop(s.status.snapshot(), s.config.Broker.ClusterName()) }
+	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
+		rewriter: &rewriter{to: &s.spec.Destination, hop: hop}}
+	if err = t.prepare(); err == nil {
+		err = t.run(func() { s.status.setConsuming(true) })
+	}
+	s.status.setConsuming(false)
+	in.close()
+	return cmp.Or(err, sourceError(from.close(s.draining)))
+}
+
+// connectionName names an end in lists of connections.
+func (s *shovel) connectionName(end string) string {
+	return fmt.Sprintf("Shovel %s (%s, vhost %s)", s.parameter.Name, end, s.parameter.Vhost.Name)
+}
+
+func (s *shovel) dialer(name string) amqpclient.Dialer {
+	return amqpclient.Dialer{Dial: s.config.Dial, Name: name, Version: s.config.Version}
+}
+
+func (s *shovel) openSource(in *inbox) (source, error) {
+	from, name := &s.spec.Source, s.connectionName("source")
+	opened, u, err := openFirst(from.URIs, func(u spec.URI) (source, error) {
+		if u.Local {
+			return openLocalSource(s.running, s.config.Broker, u, name, from, in)
+		}
+		return openRemoteSource(s.running, s.dialer(name), u, from, in, int(s.config.MaxMessage))
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.status.sourceOpened(u)
+	if from.Poll {
+		return newPoller(opened, in), nil
+	}
+	return opened, nil
+}
+
+func (s *shovel) openDestination() (destination, error) {
+	to, name := &s.spec.Destination, s.connectionName("destination")
+	opened, u, err := openFirst(to.URIs, func(u spec.URI) (destination, error) {
+		if u.Local {
+			return openLocalDestination(s.running, s.config.Broker, u, name, to)
+		}
+		return openRemoteDestination(s.running, s.dialer(name), u, to)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if to.Queue != "" {
+		if _, err := ensureQueue(s.running, opened, &to.End); err != nil {
+			_ = opened.close(s.draining)
+			return nil, err
+		}
+	}
+	s.status.destinationOpened(u, opened.blocked)
+	return opened, nil
+}
+
+// deleteParameter removes the definition of a finished shovel, unless it has been replaced. It
+// retries until the shovel is stopped.
+func (s *shovel) deleteParameter() {
+	p := &s.parameter
+	for {
+		session, err := s.config.Broker.Operate(broker.Client{User: systemUser, Protocol: localProtocol}, p.Vhost.Name)
+		if err == nil {
+			if session.Vhost.Number == p.Vhost.Number {
+				err = session.DeleteParameter(s.draining, spec.Component, p.Name, p.Value)
+			}
+			session.Close()
+		}
+		if err == nil || hasCode(err, fsm.NotFound) || sleep(s.running, maxRetry) != nil {
+			return
+		}
+	}
+}

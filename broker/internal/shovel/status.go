@@ -1,0 +1,125 @@
+package shovel
+
+import (
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/cluster/ratelog"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// The values of Status.State. A shovel in one of the last three is no longer defined.
+const (
+	Starting   = "starting"
+	Running    = "running"
+	Terminated = "terminated" // it has failed, and may be waiting to reconnect
+	Stopping   = "stopping"   // it is acknowledging its last messages
+	Finished   = "finished"   // it has reached src-delete-after
+	Deleted    = "deleted"
+)
+
+// Status describes a shovel. Only Spec holds passwords.
+type Status struct {
+	Vhost  fsm.VhostInfo
+	Name   string
+	Spec   *spec.Spec // nil if the definition is invalid
+	State  string
+	Since  time.Time // when State last changed
+	Reason string    // why no messages move, if that is known
+	// Flow is "blocked" during an alarm of the destination, "flow" while the destination refuses
+	// messages, and otherwise "running".
+	Flow                      string
+	SourceURI, DestinationURI string // those last connected to, or else the first ones
+	Forwarded, Pending        uint64
+	Limited                   bool   // Remaining is known
+	Remaining                 uint64 // messages until the shovel finishes, including Pending
+}
+
+// tracker records and logs the state of one shovel. Safe for concurrent use.
+type tracker struct {
+	log      *slog.Logger
+	failures *ratelog.Limiter // shared by all shovels
+	progress *progress
+
+	mu        sync.Mutex
+	status    Status      // guarded by mu, as are the following fields
+	blocked   func() bool // of the destination; nil before the first connection
+	refused   bool
+	consuming bool
+	logged    string // the last failure that was logged
+}
+
+func (t *tracker) snapshot() Status {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s, p := t.status, t.progress
+	s.Flow = "running"
+	switch {
+	case s.State != Running:
+	case t.blocked():
+		s.Flow, s.Reason = "blocked", "the destination has a memory or disk alarm"
+	case t.refused:
+		s.Flow, s.Reason = "flow", errRefused.Error()
+	}
+	s.Forwarded, s.Pending = p.forwarded.Load(), uint64(max(p.pending.Load(), 0))
+	if limit := p.limit.Load(); limit != nil {
+		s.Limited, s.Remaining = true, *limit-s.Forwarded
+	}
+	return s
+}
+
+// enter changes the state. The caller holds mu.
+func (t *tracker) enter(state, reason string) {
+	if t.status.State != state {
+		t.status.Since = time.Now()
+	}
+	t.status.State, t.status.Reason = state, reason
+}
+
+func (t *tracker) set(state, reason string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.enter(state, reason)
+}
+
+// failed records a failure. It is logged only if it differs from the previous one.
+func (t *tracker) failed(err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.enter(Terminated, err.Error())
+	if t.logged != t.status.Reason {
+		t.logged = t.status.Reason
+		t.failures.Warn(t.log, "shovel failed", "error", t.logged)
+	}
+}
+
+func (t *tracker) refusing(refused bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.refused = refused
+}
+
+func (t *tracker) destinationOpened(u spec.URI, blocked func() bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.status.DestinationURI, t.blocked, t.refused = u.String(), blocked, false
+	if t.consuming {
+		t.enter(Running, "")
+	}
+}
+
+func (t *tracker) sourceOpened(u spec.URI) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.status.SourceURI = u.String()
+}
+
+func (t *tracker) setConsuming(consuming bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.consuming = consuming; consuming {
+		t.enter(Running, "")
+	}
+}

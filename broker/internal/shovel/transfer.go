@@ -1,0 +1,193 @@
+package shovel
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+)
+
+// idleAfter is how long a shovel with a limit waits for a message before it checks its progress.
+const idleAfter = 300 * time.Millisecond
+
+// transfer moves messages over one connection to the source.
+//
+// A shovel with a limit must not receive more messages than it will move, because requeuing them
+// marks them as redelivered. It therefore works in rounds. Each has a consumer whose prefetch count
+// is at most the remaining number, and withholds the acknowledgements that would let that consumer
+// exceed the number until it is cancelled.
+type transfer struct {
+	lifetime
+	spec     *spec.Spec
+	source   source
+	inbox    *inbox
+	outlet   *outlet
+	rewriter *rewriter
+	progress *progress
+
+	queue    string
+	ackable  uint64   // acknowledgements that this round may still send
+	withheld []uint64 // tags of messages that are forwarded but not acknowledged
+}
+
+// prepare declares the source's queue and fixes the number of messages to move.
+func (t *transfer) prepare() (err error) {
+	from, ready := &t.spec.Source, uint64(0)
+	if t.queue = from.Queue; t.queue != "" {
+		ready, err = ensureQueue(t.running, t.source, &from.End)
+	} else if t.queue, err = t.source.declare(t.running, "", nil); err == nil {
+		err = t.source.bind(t.running, t.queue, from.Exchange, from.Key)
+	}
+	if err == nil && from.DeleteAfter == spec.AfterQueueLength {
+		t.progress.setLimit(ready)
+	}
+	return sourceError(err)
+}
+
+func sourceError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("source: %w", err)
+}
+
+// run returns nil when the shovel has reached its limit. It calls started when it consumes.
+func (t *transfer) run(started func()) error {
+	for t.progress.remaining() > 0 {
+		err := t.round(started)
+		if err = cmp.Or(err, t.ack(len(t.withheld))); err != nil {
+			return err
+		}
+		if t.spec.Source.DeleteAfter != spec.AfterQueueLength || t.progress.remaining() == 0 {
+			continue
+		}
+		// Counted messages may have expired or gone to other consumers.
+		ready, err := t.source.count(t.running, t.queue)
+		if err != nil && !errors.Is(err, errNoQueue) {
+			return sourceError(err)
+		}
+		if ready == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// round starts a consumer and forwards messages until it has been cancelled.
+func (t *transfer) round(started func()) error {
+	prefetch := int(min(uint64(t.spec.Source.Prefetch), t.progress.remaining()))
+	t.ackable = t.progress.remaining() - uint64(prefetch)
+	if err := t.source.consume(t.running, t.queue, prefetch); err != nil {
+		return sourceError(err)
+	}
+	started()
+	for cancelled := false; ; {
+		if err := t.outlet.connect(t.lifetime); err != nil {
+			return err
+		}
+		// With half of the window in a batch, the source refills while the destination works.
+		batch, err := t.inbox.take(t.running, min((prefetch+1)/2, maxBatch), t.idleTimeout(cancelled),
+			t.outlet.current.life().Done())
+		switch {
+		case errors.Is(err, errPaused) && cancelled:
+			return nil
+		case errors.Is(err, errIdle) && cancelled:
+			return sourceError(errors.New("the broker did not confirm the end of the consumer"))
+		case err != nil && !errors.Is(err, errIdle):
+			return sourceError(err)
+		}
+		if err := t.forward(batch); err != nil {
+			return err
+		}
+		if !cancelled && (errors.Is(err, errIdle) || t.wanted() == 0) {
+			if err := t.source.cancel(t.draining); err != nil {
+				return sourceError(err)
+			}
+			cancelled = true
+		}
+	}
+}
+
+// idleTimeout returns how long to wait for the next message, or 0 for no limit.
+func (t *transfer) idleTimeout(cancelled bool) time.Duration {
+	switch {
+	case cancelled:
+		return confirmTimeout
+	case len(t.withheld) > 0 || t.spec.Source.DeleteAfter == spec.AfterQueueLength:
+		return idleAfter
+	}
+	return 0
+}
+
+// wanted returns the number of messages that are still to be forwarded.
+func (t *transfer) wanted() uint64 { return t.progress.remaining() - uint64(len(t.withheld)) }
+
+// forward sends a batch, and acknowledges its messages as they are confirmed.
+func (t *transfer) forward(batch []*message) error {
+	for ; uint64(len(batch)) > t.wanted(); batch = batch[:len(batch)-1] { // closing the source requeues it
+		t.inbox.release(batch[len(batch)-1].size)
+	}
+	early := t.spec.AckMode == spec.NoAck
+	for _, m := range batch {
+		t.rewriter.apply(m)
+		if early {
+			t.withheld = append(t.withheld, m.tag)
+		}
+	}
+	for {
+		if err := t.ack(int(min(t.ackable, uint64(len(t.withheld))))); err != nil || len(batch) == 0 {
+			return err
+		}
+		if err := t.outlet.send(t.lifetime, batch); err != nil {
+			return err
+		}
+		bytes := 0
+		batch = slices.DeleteFunc(batch, func(m *message) bool {
+			if m.confirmed {
+				if bytes += m.size; !early {
+					t.withheld = append(t.withheld, m.tag)
+				}
+			}
+			return m.confirmed
+		})
+		t.inbox.release(bytes)
+	}
+}
+
+// ack acknowledges the first n withheld messages.
+func (t *transfer) ack(n int) error {
+	if n == 0 {
+		return nil
+	}
+	if err := t.source.ack(t.draining, t.withheld[:n]); err != nil {
+		t.withheld = nil
+		return sourceError(err)
+	}
+	t.withheld = slices.Delete(t.withheld, 0, n)
+	t.ackable -= min(t.ackable, uint64(n))
+	t.progress.forwarded.Add(uint64(n))
+	t.progress.pending.Add(-int64(n))
+	return nil
+}
+
+// progress counts a shovel's messages. It survives reconnections and restarts.
+type progress struct {
+	forwarded atomic.Uint64          // acknowledged at the source
+	pending   atomic.Int64           // received over the current connection and not acknowledged
+	limit     atomic.Pointer[uint64] // messages to move in total; nil if unlimited or not known yet
+}
+
+// setLimit has no effect if there is a limit already.
+func (p *progress) setLimit(n uint64) { p.limit.CompareAndSwap(nil, &n) }
+
+func (p *progress) remaining() uint64 {
+	if limit := p.limit.Load(); limit != nil {
+		return *limit - p.forwarded.Load()
+	}
+	return math.MaxUint64
+}

@@ -1,0 +1,128 @@
+package management
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/shovel"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+)
+
+// shovelRoutes returns the routes for the state of shovels. Their definitions are parameters.
+func shovelRoutes() []route {
+	guard := options{redundant: []string{"component"}}.guard
+	return []route{
+		{get, "shovels", anyTag, (*call).shovels},
+		{get, "shovels/{}", seeContents, (*call).shovels},
+		{get, "shovels/vhost/{}/{}", anyTag, (*call).shovel},
+		{del, "shovels/vhost/{}/{}", policymaker, guard((*call).deleteShovel)},
+		{del, "shovels/vhost/{}/{}/restart", policymaker, guard((*call).restartShovel)},
+	}
+}
+
+// visibleShovels returns the shovels of the vhost that the path names, if any. The user needs the
+// monitoring or the policymaker tag, and must see the contents of a shovel's vhost.
+func (c *call) visibleShovels() ([]shovel.Status, error) {
+	if len(c.args) > 0 {
+		if _, err := c.lookupVhost(c.args[0]); err != nil {
+			return nil, err
+		}
+	}
+	if c.Shovels == nil {
+		return nil, nil
+	}
+	all, err := c.Shovels.Statuses(queryFlag(c.r.URL.Query(), "finished"))
+	return slices.DeleteFunc(all, func(s shovel.Status) bool {
+		v, _ := c.inspection.Vhost(s.Vhost.Name)
+		return v.Number != s.Vhost.Number || len(c.args) > 0 && v.Name != c.args[0] ||
+			!c.user.SeesContents(v) || !c.user.Is(auth.Monitoring) && !c.user.Is(auth.Policymaker)
+	}), err
+}
+
+func (c *call) shovels() error {
+	list, err := c.visibleShovels()
+	if err != nil {
+		return err
+	}
+	items := make([]object, len(list))
+	for i := range list {
+		items[i] = c.shovelObject(&list[i])
+	}
+	return c.list(items)
+}
+
+// shovel responds with a shovel's status and, for a user who may see parameters, its definition.
+func (c *call) shovel() error {
+	list, err := c.visibleShovels()
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(list, func(s shovel.Status) bool { return s.Name == c.args[1] })
+	if i < 0 {
+		return errNotFound
+	}
+	o := c.shovelObject(&list[i])
+	for _, p := range c.inspection.Parameters() {
+		if p.Component == spec.Component && p.Vhost.Name == c.args[0] && p.Name == c.args[1] {
+			o["component"], o["value"] = p.Component, json.RawMessage(spec.Redact(p.Value))
+		}
+	}
+	return c.one(o)
+}
+
+func (c *call) shovelObject(s *shovel.Status) object {
+	o := object{"node": c.nodeName(), "name": s.Name, "vhost": s.Vhost.Name, "type": "dynamic",
+		"state": s.State, "timestamp": s.Since.UTC().Format(time.DateTime), "blocked_status": s.Flow,
+		"forwarded": s.Forwarded, "pending": s.Pending, "remaining": "unlimited", "remaining_unacked": "unlimited"}
+	if s.Limited {
+		o["remaining"], o["remaining_unacked"] = s.Remaining-min(s.Remaining, s.Pending), s.Remaining
+	}
+	text := map[string]string{"reason": s.Reason, "src_uri": s.SourceURI, "dest_uri": s.DestinationURI}
+	if s.Spec != nil {
+		from, to := &s.Spec.Source, &s.Spec.Destination
+		text["src_protocol"], text["dest_protocol"] = from.Protocol, to.Protocol
+		text["src_queue"], text["dest_queue"] = from.Queue, to.Queue
+		if from.Exchange != "" {
+			o["src_exchange"], o["src_exchange_key"] = from.Exchange, from.Key
+		}
+		if to.Exchange != nil {
+			o["dest_exchange"] = *to.Exchange
+		}
+		if to.Key != nil {
+			o["dest_exchange_key"] = *to.Key
+		}
+	}
+	for key, value := range text {
+		if value != "" {
+			o[key] = value
+		}
+	}
+	return o
+}
+
+func (c *call) deleteShovel() error {
+	return c.changeShovel(func(s *broker.Session, name string) error {
+		return s.DeleteParameter(c.ctx, spec.Component, name, "")
+	})
+}
+
+func (c *call) restartShovel() error {
+	return c.changeShovel(func(s *broker.Session, name string) error {
+		return s.RestartShovel(name, func() bool { return c.Shovels != nil && c.Shovels.Restart(s.Vhost, name) })
+	})
+}
+
+func (c *call) changeShovel(change func(s *broker.Session, name string) error) error {
+	v, err := c.lookupVhost(c.args[0])
+	if err != nil {
+		return err
+	}
+	if err := c.withSession(v.Name, func(s *broker.Session) error { return change(s, c.args[1]) }); err != nil {
+		return err
+	}
+	return c.done(http.StatusNoContent)
+}

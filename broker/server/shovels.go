@@ -1,0 +1,49 @@
+package server
+
+import (
+	"context"
+	"net"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/shovel"
+)
+
+// shovels runs the node's shovel runner, which stops before the other components.
+type shovels struct {
+	runner *shovel.Runner
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+func newShovels(b *broker.Broker, c *Config) *shovels {
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	if c.Cluster.Network != nil {
+		dial = c.Cluster.Network.Dial
+	}
+	return &shovels{done: make(chan struct{}), runner: shovel.New(shovel.Config{Broker: b, Dial: dial,
+		Logger: c.Logger, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Memory: int(c.Memory.InFlight)})}
+}
+
+func (s *shovels) start() {
+	var ctx context.Context
+	ctx, s.cancel = context.WithCancel(context.Background())
+	go func() {
+		defer close(s.done)
+		s.runner.Run(ctx)
+	}()
+}
+
+// stop tells the shovels to stop. If graceful is set, it waits for them until ctx ends.
+func (s *shovels) stop(ctx context.Context, graceful bool) {
+	s.cancel()
+	if graceful {
+		select {
+		case <-s.done:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (s *shovels) wait() { <-s.done }

@@ -1,0 +1,124 @@
+package broker
+
+import (
+	"log/slog"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// A local end of a shovel whose URI names no user runs with full access. The user who sets the
+// shovel must therefore be permitted to do everything that such an end may do.
+
+// permitShovel checks a shovel's definition. An administrator, who can obtain any permission, may
+// set any shovel.
+func (s *Session) permitShovel(value string) error {
+	if s.access().Is(auth.Administrator) {
+		return nil
+	}
+	d, err := spec.Parse(value)
+	if err != nil {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - %v", err)
+	}
+	return firstError(
+		s.permitShovelEnd(&d.Source.End, func(in *Session) error { return in.permitSource(&d.Source) }),
+		s.permitShovelEnd(&d.Destination.End, func(in *Session) error { return in.permitDestination(&d.Destination) }))
+}
+
+func (s *Session) permitShovelEnd(e *spec.End, permit func(in *Session) error) error {
+	for _, u := range e.URIs {
+		switch {
+		case u.NamesFiles():
+			return s.refuseShovel("only an administrator may name cacertfile, certfile or keyfile")
+		case !u.Local || u.HasPassword: // the shovel logs in
+			continue
+		case u.User != "" && (u.User != s.Client.User || s.rights.identity.Load().IsToken()):
+			return s.refuseShovel("a URI that names another user needs that user's password")
+		}
+		in, err := s.permissionsIn(u.Vhost)
+		if err != nil {
+			return err
+		}
+		if u.User != "" { // the user's own permissions apply to each operation
+			continue
+		}
+		if e.Queue != "" && !e.Predeclared {
+			err = in.permitQueueDeclaration(&Queue{Name: e.Queue, Arguments: e.QueueArguments})
+		}
+		if err := firstError(permit(in), err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// permissionsIn returns the user's permissions in any vhost, as a Session that is not open and
+// serves only for permission checks.
+func (s *Session) permissionsIn(vhost string) (*Session, error) {
+	v, _ := s.leadership.broker.machine.Vhost(vhost)
+	access := s.access().Principal.Access(v)
+	if !access.Connects {
+		return nil, errorf(fsm.AccessRefused, "ACCESS_REFUSED - access to vhost '%s' refused for user '%s'",
+			vhost, s.Client.User)
+	}
+	in := &Session{Client: s.Client, Vhost: v, leadership: s.leadership}
+	in.rights.access.Store(access)
+	return in, nil
+}
+
+func (s *Session) permitSource(from *spec.Source) error {
+	if from.Queue != "" {
+		return s.permitQueue(auth.Read, from.Queue)
+	}
+	private := generateName("amq.gen-")
+	return firstError(s.permitBinding(&Binding{Destination: private, Source: from.Exchange, Key: from.Key}),
+		s.permitQueue(auth.Configure, private), s.permitQueue(auth.Read, private))
+}
+
+func (s *Session) permitDestination(to *spec.Destination) error {
+	const remedy = "; put your user name into dest-uri, as in amqp://USER@/VHOST"
+	var sample Publication
+	for _, o := range to.Properties {
+		sample.Properties = amqp091.PropertyBytes(sample.Properties).AppendWith(nil, o.Property, o.Value)
+	}
+	switch {
+	case to.KeepRoute:
+		return firstError(s.permitQueue(auth.Write, to.Queue), s.PermitPublish(&sample))
+	case to.Queue != "":
+	case to.Exchange == nil && !s.publishesAnywhere():
+		return s.refuseShovel("without dest-queue or dest-exchange it can publish to any exchange" + remedy)
+	case to.Exchange == nil:
+	case s.access().LimitsTopics(*to.Exchange): // the messages supply routing keys, also in CC headers
+		return s.refuseShovel("topic permissions restrict the routing keys of dest-exchange" + remedy)
+	default:
+		sample.Exchange = *to.Exchange
+	}
+	return s.PermitPublish(&sample)
+}
+
+// publishesAnywhere reports whether the user's stored permissions allow every publish in the vhost.
+func (s *Session) publishesAnywhere() bool {
+	machine := s.leadership.broker.machine
+	p, _ := machine.Permission(s.Vhost.Number, s.Client.User)
+	return s.access().IsStored() && p.Write == auth.MatchAll &&
+		len(machine.UserTopicPermissions(s.Vhost.Number, s.Client.User)) == 0
+}
+
+func (s *Session) refuseShovel(reason string) error {
+	return errorf(fsm.AccessRefused, "ACCESS_REFUSED - user '%s' may not set this shovel: %s", s.Client.User, reason)
+}
+
+// RestartShovel calls restart if the user may change the shovels of the session's vhost. It fails
+// with NotFound if restart returns false.
+func (s *Session) RestartShovel(name string, restart func() bool) (err error) {
+	defer s.audit("shovel.restart", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", name))
+	if _, err := s.permitParameter(spec.Component); err != nil {
+		return err
+	}
+	if !restart() {
+		return errorf(fsm.NotFound, "NOT_FOUND - no shovel '%s' in vhost '%s'", name, s.Vhost.Name)
+	}
+	return nil
+}
