@@ -36,7 +36,7 @@ func (s *Session) Enqueue(ctx context.Context, queue string, messages []Publicat
 		return 0, err
 	}
 	r, err := s.submissions.CallSubmission(ctx, proposer.Submission{Command: c, Size: fsm.Size(c)})
-	s.leadership.broker.stats.publishes.Add(r.Messages)
+	s.countPublishes(int(r.Messages))
 	return int(r.Messages), err
 }
 
