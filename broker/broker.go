@@ -86,6 +86,8 @@ type Config struct {
 	Anonymous string
 	// StatusLogin restricts metrics and the cluster's state to users with the monitoring tag.
 	StatusLogin bool
+	// EventsWithoutTag lets users without the monitoring tag bind to the event exchange.
+	EventsWithoutTag bool
 	// Tokens verifies OAuth 2 tokens. If it is nil, none is accepted.
 	Tokens auth.TokenVerifier
 	// Prepare, if not nil, runs at the start of each leadership, before any client is served. cold

@@ -136,7 +136,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 		return false, err
 	}
 	for repaired := false; ; repaired = true {
-		r, err := ch.getOnce(ctx, d, autoAck, answer)
+		r, err := ch.getAccepted(ctx, d, autoAck, answer)
 		switch {
 		case err == nil && r.ReadErr == nil && !r.Found:
 			ch.meter.Add(traffic.GetEmpty, 1)
@@ -202,6 +202,7 @@ func (ch *Channel) Close() {
 	consumers := ch.consumers
 	for _, c := range consumers {
 		ch.window.Remove(&c.Consumer)
+		c.report(fsm.EventConsumerDeleted)
 	}
 	ch.session.consumers.Add(-int64(len(consumers)))
 	// A concurrent Consume sees that the channel is closed and removes its own consumer.

@@ -159,6 +159,7 @@ func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag 
 	ch.mu.Lock()
 	gone := ch.closed
 	c.joined = true
+	c.reportJoined()
 	ch.mu.Unlock()
 	if gone { // Close ran during Join and could not remove the consumer from the dispatcher.
 		ch.session.leave(c)
@@ -195,6 +196,7 @@ func (ch *Channel) removeConsumer(c *consumer) {
 	ch.window.Remove(&c.Consumer)
 	if ch.consumers[c.tag] == c {
 		delete(ch.consumers, c.tag)
+		c.report(fsm.EventConsumerDeleted)
 		ch.session.consumers.Add(-1)
 	}
 }

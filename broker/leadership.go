@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/events"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/sweep"
@@ -27,6 +28,7 @@ type leadership struct {
 	system      *proposer.Queue // submission queue for the broker's own commands
 	dispatchEnv *dispatch.Env
 	sweeper     *sweep.Sweeper
+	events      *events.Publisher
 	ready       atomic.Bool
 	context     context.Context // ends with the leadership
 	cancel      context.CancelFunc
@@ -104,6 +106,7 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		NewError:      func(code fsm.Code, text string) error { return &Error{Code: code, Message: text} },
 		BeforeResults: l.beforeResults,
 		AfterResults:  l.afterResults,
+		Events:        func(e fsm.Events, user func(int) string) { l.events.Applied(e, user) },
 	})
 	l.system = l.proposer.NewSystemQueue()
 	l.dispatchEnv = &dispatch.Env{
@@ -122,6 +125,7 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		ReportCorruption: b.repairer.ReportCorruption,
 	}
 	l.sweeper = l.newSweeper()
+	l.events = l.newEventPublisher()
 	return l
 }
 
@@ -181,6 +185,7 @@ func (l *leadership) run() {
 	l.broker.log.Info("serving clients", "term", l.term)
 	l.broker.announce()
 	l.sweeper.Start(l.context, l.start)
+	l.start(func() { l.events.Run(l.context) })
 	l.start(func() { l.watchFeatureLevel(l.context) })
 	l.maintain(l.context)
 }

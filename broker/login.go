@@ -19,7 +19,9 @@ const (
 func (b *Broker) Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError) {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
-	return b.logins.Authenticate(ctx, l)
+	id, failure := b.logins.Authenticate(ctx, l)
+	b.reportLogin(&l, id, failure)
+	return id, failure
 }
 
 // Login checks a user's name, password and address. peer may be an address forwarded by a relay.

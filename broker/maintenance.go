@@ -8,9 +8,8 @@ import (
 )
 
 // maintain runs the leader's periodic tasks until ctx ends. It records new boot IDs (rule 13),
-// starts audits (rule 15), deletes abandoned auto-delete queues (rule 12) and unused x-expires
-// queues, enforces acknowledgement timeouts and token expiry, closes stalled connections and frees
-// idle buffers.
+// starts audits (rule 15), deletes abandoned auto-delete queues (rule 12), enforces
+// acknowledgement timeouts and token expiry, closes stalled connections and frees idle buffers.
 func (l *leadership) maintain(ctx context.Context) {
 	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
@@ -29,7 +28,6 @@ func (l *leadership) maintain(ctx context.Context) {
 		}
 		l.recordBoots()
 		l.dropAbandoned()
-		l.dropUnused()
 		l.expireDeliveries()
 		if time.Since(releasedAt) >= idleInterval {
 			releasedAt = time.Now()
@@ -74,14 +72,6 @@ func (l *leadership) recordBoots() {
 	}
 	if len(fresh) > 0 {
 		l.system.Post(fsm.MemberBoots{Boots: fresh})
-	}
-}
-
-// dropUnused deletes the queues whose x-expires period has passed. A queue survives if a use of it
-// reaches the log before the delete command does.
-func (l *leadership) dropUnused() {
-	for _, q := range l.broker.machine.UnusedQueues(l.broker.clock.Now(), dropStep) {
-		l.system.Post(fsm.DeleteUnused{Queue: q.Number, Since: q.Since})
 	}
 }
 

@@ -152,7 +152,7 @@ func (s *Session) permitBinding(b *Binding) error {
 		permitDestination = s.permitExchange
 	}
 	return firstError(permitDestination(auth.Write, b.Destination), s.permitExchange(auth.Read, b.Source),
-		s.permitTopic(auth.Read, b.Source, b.Key))
+		s.permitTopic(auth.Read, b.Source, b.Key), s.permitEvents(b.Source))
 }
 
 // permitMove requires what consuming the messages and publishing them again would. The exchanges

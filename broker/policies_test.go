@@ -54,11 +54,17 @@ func TestPolicyRevivesSkippedMessage(t *testing.T) {
 				held := w.next("t", "held")
 				time.Sleep(200 * time.Millisecond)
 				w.publish("q", "saved")
-				// The message expires but stays queued. The sweeper's last check found only an
-				// unacknowledged expired message, so it ignores the queue for a second.
+				// The message expires but stays queued, because the sweeper removes nothing while
+				// deliveries are suspended, and checks an unchanged queue only once a second.
+				info, err := w.session.queue("q")
+				check(t, err)
+				disp := w.session.leadership.dispatcher(info.Number)
+				disp.Freeze()
 				time.Sleep(400 * time.Millisecond)
 				check(t, ch.SettleTag(fsm.Acknowledge, held.Tag, false))
 				check(t, w.session.Settled(testContext(t)))
+				time.Sleep(50 * time.Millisecond)
+				disp.Thaw()
 				time.Sleep(50 * time.Millisecond) // let the dispatcher skip the expired message
 				if name == "limited" {            // a length-limited queue removes the expired message immediately
 					if q, _ := a.machine.Queue(1, "q"); q.Messages != 0 {

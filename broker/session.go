@@ -131,6 +131,8 @@ func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver
 	s.ID = fsm.Session{Term: l.term, Number: l.lastSession}
 	l.statistics.openSession(s)
 	l.sessions[s.ID.Number] = s
+	s.submissions.SetOwner(proposer.Owner{User: client.User, Vhost: s.Vhost.Number})
+	s.reportConnection(fsm.EventConnectionCreated)
 	if !operator {
 		b.stats.connections.Add(1)
 		b.stats.connectionsOpened.Add(1)
@@ -180,6 +182,7 @@ func (s *Session) Close() {
 	l.mu.Lock()
 	if l.sessions[s.ID.Number] == s {
 		delete(l.sessions, s.ID.Number)
+		s.reportConnection(fsm.EventConnectionClosed)
 	}
 	l.mu.Unlock()
 	if !s.operator {
@@ -204,6 +207,7 @@ func (s *Session) Channel(id uint32) (*Channel, error) {
 	}
 	ch := newChannel(id, s)
 	s.channels[id] = ch
+	s.reportChannel(fsm.EventChannelCreated, id)
 	s.leadership.broker.stats.channels.Add(1)
 	return ch, nil
 }
@@ -213,6 +217,7 @@ func (s *Session) removeChannel(ch *Channel) {
 	defer s.mu.Unlock()
 	if s.channels[ch.ID] == ch {
 		delete(s.channels, ch.ID)
+		s.reportChannel(fsm.EventChannelClosed, ch.ID)
 		s.leadership.broker.stats.channels.Add(-1)
 	}
 }

@@ -31,6 +31,7 @@ type Stats struct {
 	// RepliesDropped counts the direct replies that were addressed to a live requester and not
 	// delivered.
 	RepliesDropped                        uint64
+	EventsDropped                         uint64 // events that did not fit in the leader's buffer
 	ConnectionsOpened, ConnectionsRefused uint64
 
 	Commit Histogram // from proposing an entry to applying it
@@ -55,6 +56,7 @@ func snapshot(h *latency.Histogram) Histogram {
 type counters struct {
 	connections, channels, consumers               atomic.Int64
 	publishes, returned, repliesDropped            atomic.Uint64
+	eventsDropped                                  atomic.Uint64
 	deliveries, redeliveries, acks, nacks          atomic.Uint64
 	refused, connectionsOpened, connectionsRefused atomic.Uint64
 	apply                                          latency.Histogram
@@ -85,6 +87,7 @@ func (b *Broker) Stats() Stats {
 		EntryBytes: c.log.EntryBytes.Load(), Refused: c.refused.Load(),
 		ConnectionsOpened: c.connectionsOpened.Load(), ConnectionsRefused: c.connectionsRefused.Load(),
 		RepliesDropped: c.repliesDropped.Load(),
+		EventsDropped:  c.eventsDropped.Load(),
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
 	s.Blocked = b.flow.Blocked()

@@ -178,6 +178,9 @@ func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, err
 	if err := s.renewLease(ctx, name); err != nil {
 		return QueueState{}, err
 	}
+	if err := s.submissions.AwaitOthers(ctx); err != nil {
+		return QueueState{}, err
+	}
 	s.leadership.sweeper.AwaitDeadLetters(ctx, s.submissions)
 	if err := s.readBarrier(ctx); err != nil {
 		return QueueState{}, err

@@ -84,6 +84,7 @@ func (a *accessState) nextUserNumber() uint64 {
 // setUser adds a user, or replaces the one with that name and keeps its permissions.
 func (s *state) setUser(info UserInfo) {
 	a, u := &s.access, &user{UserInfo: info}
+	s.recordUser(a.users[u.Name], u)
 	if before := a.users[u.Name]; before != nil {
 		u.grants, u.row = before.grants, before.row
 		a.userRows.Set(u.row, u)
@@ -103,6 +104,7 @@ func (s *state) removeUser(u *user) {
 		moved.row = u.row
 	}
 	delete(s.access.users, u.Name)
+	s.record(EventUserDeleted, "", u.Name)
 	s.sum -= u.digest()
 	s.entry.userChanged(u.Name)
 }
@@ -138,7 +140,7 @@ func (k permissionKey) find() *permission {
 // setPermission adds p or replaces the permission with the same key. The user must exist.
 func (s *state) setPermission(p *permission) {
 	if before := p.find(); before != nil {
-		s.removePermission(before)
+		s.unlinkPermission(before)
 	}
 	g := p.vhost.grants[p.user]
 	if g == nil {
@@ -155,10 +157,17 @@ func (s *state) setPermission(p *permission) {
 	}
 	p.row = s.access.permissionRows(p.topic).Add(p)
 	s.sum += p.digest()
+	s.recordPermission(EventPermissionCreated, EventTopicPermissionCreated, p)
 	s.entry.userChanged(p.user)
 }
 
 func (s *state) removePermission(p *permission) {
+	s.unlinkPermission(p)
+	s.recordPermission(EventPermissionDeleted, EventTopicPermissionDeleted, p)
+}
+
+// unlinkPermission is removePermission without an event.
+func (s *state) unlinkPermission(p *permission) {
 	g := p.vhost.grants[p.user]
 	if p.topic {
 		delete(g.topics, p.exchange)

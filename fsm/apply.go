@@ -26,6 +26,8 @@ type applyContext struct {
 	suspect          *Audit
 
 	parametersChanged bool
+	events            Events
+	deadlines         []Deadlines
 }
 
 // userChanged records that the named user or its permissions changed.

@@ -83,6 +83,7 @@ func (s *state) insertBinding(b *binding) {
 	b.row = s.bindings.Add(b)
 	b.hash = b.digest()
 	s.sum += b.hash
+	s.recordBinding(EventBindingCreated, b)
 }
 
 // deleteBinding removes a binding. If it was the last binding of an auto-delete source exchange,
@@ -116,6 +117,7 @@ func (s *state) removeBinding(b *binding) {
 		moved.row = b.row
 	}
 	s.sum -= b.hash
+	s.recordBinding(EventBindingDeleted, b)
 }
 
 // replyToPrefix starts the names of direct reply-to pseudo-queues, which the front end implements.

@@ -19,6 +19,10 @@ func (s *state) eventExchange() *exchange {
 	return nil
 }
 
+func (e *exchange) isEventExchange() bool {
+	return e.name == EventExchange && e.vhost.name == EventVhost
+}
+
 // addEventExchange creates the event exchange if EventVhost lacks it and the feature level allows
 // it. Its name is reserved, so no client's exchange can be in the way.
 func (s *state) addEventExchange() {

@@ -22,6 +22,7 @@ func (s *state) insertExchange(e *exchange) {
 	e.row = s.exchanges.Add(e)
 	e.hash = e.digest()
 	s.sum += e.hash
+	s.recordExchange(EventExchangeCreated, e)
 }
 
 // routingType returns the type by which an exchange routes.
@@ -204,4 +205,5 @@ func (s *state) removeExchange(e *exchange) {
 	s.removeWindow(e.window)
 	s.discardDelayed(e)
 	s.sum -= e.hash
+	s.recordExchange(EventExchangeDeleted, e)
 }

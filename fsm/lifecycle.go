@@ -92,9 +92,10 @@ func (s *state) applyUseQueue(c *UseQueue) {
 	}
 }
 
-// renewLease restarts the x-expires period of a queue that has no consumers.
+// renewLease restarts the x-expires period of a queue that has no consumers. It touches the queue
+// even if the time is unchanged, so that a new length of the period is reported in its Deadlines.
 func (s *state) renewLease(q *queue) {
-	if !q.inUse && q.unusedSince != s.clock {
+	if !q.inUse {
 		q.unusedSince = s.clock
 		s.touch(q)
 	}

@@ -32,6 +32,9 @@ type Applied struct {
 	Users  []string // the users that such a change concerns, in no order and possibly repeated
 	// Parameters is set if a parameter was created, replaced or deleted.
 	Parameters bool
+	// Deadlines lists the modified queues that have any deadline.
+	Deadlines []Deadlines
+	Events    Events
 	// Suspect is set if the entry contained an Audit whose state hash differs from this node's.
 	Suspect *Audit
 	// Replaced is set if a restore or a repair replaced the whole state. Only Index and Term are
@@ -213,7 +216,7 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results,
 		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
 		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,
-		Parameters: e.parametersChanged, Suspect: e.suspect}
+		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events()}
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)

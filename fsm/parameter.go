@@ -81,12 +81,15 @@ func (s *state) applyPutParameter(c *PutParameter) Result {
 		return r
 	}
 	key := parameterKey{c.Vhost, strings.Clone(c.Component), strings.Clone(c.Name)}
-	_, exists := s.parameters[key]
+	before, exists := s.parameters[key]
 	if !exists && len(s.parameters) >= MaxParameters {
 		return refuse(PreconditionFailed, "cannot create parameter '%s': the cluster has reached the "+
 			"limit of %d parameters; delete one first", c.Name, MaxParameters)
 	}
 	s.setParameter(key, strings.Clone(c.Value))
+	if !exists || before != c.Value {
+		s.recordParameter(EventParameterSet, key)
+	}
 	return Result{Created: !exists}
 }
 
@@ -96,6 +99,7 @@ func (s *state) applyDeleteParameter(c *DeleteParameter) Result {
 		return refuse(NotFound, "no parameter '%.255s'", c.Name)
 	}
 	s.removeParameter(key)
+	s.recordParameter(EventParameterCleared, key)
 	return Result{}
 }
 
@@ -119,6 +123,7 @@ func (s *state) removeVhostParameters(v *vhost) {
 	for key := range s.parameters {
 		if key.vhost == v.number {
 			s.removeParameter(key)
+			s.recordParameter(EventParameterCleared, key)
 		}
 	}
 }

@@ -56,6 +56,7 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 		s.removePolicy(before)
 	}
 	s.insertPolicy(after)
+	s.recordPolicy(before, after)
 	s.policyChanged(after.vhost, c.Operator, before, after)
 	return Result{Created: before == nil}
 }
@@ -70,6 +71,7 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 		return refuse(NotFound, "no policy '%s' in vhost '%s'", c.Name, v.name)
 	}
 	s.removePolicy(p)
+	s.recordPolicy(p, nil)
 	s.policyChanged(v, c.Operator, p, nil)
 	return Result{}
 }
@@ -111,9 +113,10 @@ func (q *queue) policyTarget() policyTarget {
 }
 
 // policyTarget returns the name and kind by which policies select the exchange. No policy applies
-// to the default exchange, which routes only by queue name.
+// to the default exchange, which routes only by queue name, or to the event exchange, whose events
+// an alternate exchange would reveal without a binding.
 func (e *exchange) policyTarget() policyTarget {
-	if e.name == "" {
+	if e.name == "" || e.isEventExchange() {
 		return policyTarget{}
 	}
 	return policyTarget{e.name, toExchanges}

@@ -120,6 +120,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	s.churn.Created++
 	q.created = s.clock
 	s.insertQueue(q)
+	s.recordQueue(EventQueueCreated, q)
 	return Result{Queue: q.number, Created: true}
 }
 
@@ -144,6 +145,7 @@ func (s *state) deleteQueue(q *queue) {
 	for len(q.into) > 0 {
 		s.deleteBinding(q.into[len(q.into)-1])
 	}
+	s.recordQueue(EventQueueDeleted, q)
 	s.entry.deleted = append(s.entry.deleted, q.number)
 	if q.messages.DyingLen() == 0 {
 		s.removeQueue(q)

@@ -100,6 +100,7 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 		*field = uint64(c.Value) + 1
 	}
 	if v != nil {
+		s.recordVhostLimits(v, limits)
 		s.sum -= v.hash
 		v.limits = limits
 		v.hash = v.digest()

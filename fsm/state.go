@@ -44,6 +44,7 @@ type state struct {
 	sessions        map[Session]*session
 	uploads         int    // number of unfinished uploads
 	uploadBytes     uint64 // bytes received by unfinished uploads
+	interest        eventInterest
 	expiringWindows windowHeap
 	dedupEntries    uint64 // values in all deduplication windows
 	dedupLimit      uint64 // maxDedupEntries, unless a test lowers it
@@ -333,6 +334,7 @@ func (s *state) updateTotals(q *queue) {
 		}
 	}
 	s.updateMemoryUsage(q)
+	s.reportDeadlines(q)
 }
 
 // updateMemoryUsage refreshes q's share of the state's total memory usage.

@@ -38,7 +38,7 @@ func (s *state) applyPutVhost(c *PutVhost) Result {
 	if c.Name == "" {
 		return refuse(PreconditionFailed, "a virtual host needs a name")
 	}
-	s.createVhost(strings.Clone(c.Name))
+	s.recordVhost(EventVhostCreated, s.createVhost(strings.Clone(c.Name)))
 	s.addEventExchange()
 	return Result{Created: true}
 }
@@ -75,6 +75,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	s.removeVhostParameters(v)
 	s.setVhostSettings(v, VhostSettings{})
 	s.entry.accessChanged = true
+	s.recordVhostDeleted(v)
 	delete(s.vhosts, v.number)
 	delete(s.vhostNames, v.name)
 	s.sum -= v.hash

@@ -85,6 +85,9 @@ func (s *state) applyPutVhostSettings(c *PutVhostSettings) Result {
 	if r := c.Settings.Check(); r.Code != OK {
 		return r
 	}
+	if !v.settings.Equal(c.Settings) {
+		defer s.recordVhost(EventVhostUpdated, v)
+	}
 	s.setVhostSettings(v, c.Settings)
 	return Result{}
 }

@@ -34,7 +34,8 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 		return n.closureFor(err)
 	}
 	n.peer.parseProperties(m.ClientProperties)
-	login, ok := auth.Login{Peer: n.peerAddr(), Protocol: "AMQP 0-9-1"}, true
+	login, ok := auth.Login{Peer: n.peerAddr(), Protocol: "AMQP 0-9-1", Mechanism: m.Mechanism,
+		Local: n.conn.LocalAddr().String(), TLS: netio.TLSOf(n.conn) != nil}, true
 	if secure := netio.TLSOf(n.conn); secure != nil && m.Mechanism == mechanismExternal {
 		login.Method, login.User = auth.ByCertificate, secure.User
 	} else {

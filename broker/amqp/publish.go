@@ -106,7 +106,8 @@ func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retaine
 	}
 	if c.requests.Busy() || tx != nil && n.session.HeldUp() || tx == nil && !n.session.LetIn(1) {
 		n.queued.Add(1)
-		c.enqueueThen(len(body)+len(p.Properties), publish, func() { n.queued.Add(-1) })
+		release := n.session.HoldPublish()
+		c.enqueueThen(len(body)+len(p.Properties), publish, func() { n.queued.Add(-1); release() })
 		return nil
 	}
 	send = n.session.Submit

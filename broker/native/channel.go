@@ -150,7 +150,9 @@ func (n *connection) flush() {
 func (n *connection) submit(c *channel, bytes int, list []broker.Publication, done broker.Completer) {
 	if c.requests.Busy() || !n.session.LetIn(len(list)) {
 		list = slices.Clone(list)
+		release := n.session.HoldPublish()
 		c.requests.Do(bytes, func() {
+			defer release()
 			c.CountPublishes(len(list), true)
 			failAll(n.session.Publish(n.context, list, done), list, done)
 		})

@@ -12,7 +12,8 @@ import (
 // authenticate checks the login in h. If it fails, the result is the refusal to send.
 func (n *connection) authenticate(h *native.Hello) (code native.Code, text string) {
 	refused := "ACCESS_REFUSED - login was refused using authentication mechanism " + clip(h.Mechanism)
-	login := auth.Login{Method: auth.Malformed, Peer: n.conn.RemoteAddr().String(), Protocol: "native"}
+	login := auth.Login{Method: auth.Malformed, Peer: n.conn.RemoteAddr().String(), Protocol: "native",
+		Mechanism: clip(h.Mechanism), Local: n.conn.LocalAddr().String(), TLS: netio.TLSOf(n.conn) != nil}
 	switch h.Mechanism {
 	case "ANONYMOUS", "":
 		login.Method = auth.Anonymously

@@ -3,7 +3,6 @@ package auth
 import (
 	"log/slog"
 
-	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -51,14 +50,11 @@ func (a *Audit) Action(action string, by Actor, err error, details ...slog.Attr)
 }
 
 func (a *Audit) loginFailed(l Login, err *LoginError) {
-	limiter, user := &a.logins, l.User
+	limiter := &a.logins
 	if err.Outcome != Refused {
 		limiter = &a.unchecked
 	}
-	if oauth.LooksLikeToken(user) {
-		user = "(token)" // a client sent its token in place of the name
-	}
-	limiter.Warn(a.log, "login refused", "audit", "login", "user", user[:min(len(user), 64)], "peer", l.Peer,
+	limiter.Warn(a.log, "login refused", "audit", "login", "user", l.ClaimedUser(), "peer", l.Peer,
 		"protocol", l.Protocol, "reason", err.reason)
 }
 

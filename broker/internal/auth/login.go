@@ -31,6 +31,19 @@ type Login struct {
 	User, Secret string
 	Peer         string // the client's address, as HOST:PORT
 	Protocol     string // for the audit log
+
+	// These fields only describe the login in events. They may be zero.
+	Local, Mechanism string
+	TLS              bool
+}
+
+// ClaimedUser returns User in a form that is safe to log: shortened, and never a token that a client
+// sent in place of the name.
+func (l *Login) ClaimedUser() string {
+	if oauth.LooksLikeToken(l.User) {
+		return "(token)"
+	}
+	return l.User[:min(len(l.User), 64)]
 }
 
 // Outcome classifies a failed login.

@@ -37,8 +37,8 @@ const (
 	leadershipLostText = "LEADERSHIP_LOST - the leader changed before the outcome was known"
 )
 
-// Options holds the dependencies and settings of a Proposer. All pointers and functions are
-// required.
+// Options holds the dependencies and settings of a Proposer. Pointers and functions are required
+// unless stated otherwise.
 type Options struct {
 	Node    Node
 	Machine *fsm.Machine
@@ -61,6 +61,10 @@ type Options struct {
 	// BeforeResults and AfterResults are called for each applied entry, before and after its
 	// Completers. They must not block or retain the argument.
 	BeforeResults, AfterResults func(*fsm.Applied)
+	// Events, which may be nil, is called for each applied entry before its Completers. user returns
+	// the Owner.User of the queue that submitted a command, and is valid only during the call. Events
+	// must not block.
+	Events func(events fsm.Events, user func(command int) string)
 }
 
 // Stats holds a Proposer's metrics. Successive proposers may share one.

@@ -42,18 +42,19 @@ type Proposer struct {
 	options Options
 
 	mu           sync.Mutex
-	ready        sync.Cond     // signalled when an entry may be due; waits on mu
-	active       []*Queue      // queues with submissions, in round-robin order; guarded by mu
-	inFlight     []*proposal   // in log order, at most maxProposals; guarded by mu
-	closed       bool          // guarded by mu
-	paused       bool          // no new entries are proposed until Resume is called; guarded by mu
-	ended        chan struct{} // closed and replaced when a proposal ends; guarded by mu
-	number       uint64        // number of the last batch; guarded by mu
-	indexed      uint64        // number of the last batch that Raft accepted; guarded by mu
-	spare        []*proposal   // finished proposals for reuse; guarded by mu
-	bytes        int           // size of all unfinished commands; guarded by mu
-	uncut        int           // size of the commands that are not in a log entry yet; guarded by mu
-	commandLimit int           // command limit of the next entry; guarded by mu
+	ready        sync.Cond           // signalled when an entry may be due; waits on mu
+	active       []*Queue            // queues with submissions, in round-robin order; guarded by mu
+	inFlight     []*proposal         // in log order, at most maxProposals; guarded by mu
+	closed       bool                // guarded by mu
+	paused       bool                // no new entries are proposed until Resume is called; guarded by mu
+	ended        chan struct{}       // closed and replaced when a proposal ends; guarded by mu
+	number       uint64              // number of the last batch; guarded by mu
+	indexed      uint64              // number of the last batch that Raft accepted; guarded by mu
+	spare        []*proposal         // finished proposals for reuse; guarded by mu
+	bytes        int                 // size of all unfinished commands; guarded by mu
+	uncut        int                 // size of the commands that are not in a log entry yet; guarded by mu
+	commandLimit int                 // command limit of the next entry; guarded by mu
+	holding      map[*Queue]struct{} // queues with publishes announced by Hold; guarded by mu
 	linger
 
 	results chan *proposal // applied proposals for DeliverResults; never full; closed by Close
@@ -61,7 +62,7 @@ type Proposer struct {
 
 // New returns a Proposer. The caller must run Run and DeliverResults on a goroutine each.
 func New(o Options) *Proposer {
-	p := &Proposer{options: o, number: o.LastBatch, commandLimit: maxEntryCommands,
+	p := &Proposer{options: o, number: o.LastBatch, commandLimit: maxEntryCommands, holding: map[*Queue]struct{}{},
 		ended: make(chan struct{}), results: make(chan *proposal, maxProposals)}
 	p.ready.L = &p.mu
 	return p

@@ -32,6 +32,8 @@ type Queue struct {
 	open       Mergeable     // the last settle command, while later settlements can merge into it
 	watched    int           // number of callers waiting on the channel changed
 	changed    chan struct{} // closed and replaced to wake the waiting callers
+	owner      Owner         // constant once the queue is in use
+	held       heldPublishes
 	pipeline
 }
 
@@ -67,6 +69,22 @@ func (q *Queue) wake() {
 	q.changed = make(chan struct{})
 }
 
+// awaitChange stops delaying queued commands and waits until wake is called or ctx ends. The caller
+// holds mu, which is released meanwhile.
+func (q *Queue) awaitChange(ctx context.Context) {
+	p := q.proposer
+	q.watched++
+	p.flush()
+	changed := q.changed
+	p.mu.Unlock()
+	select {
+	case <-changed:
+	case <-ctx.Done():
+	}
+	p.mu.Lock()
+	q.watched--
+}
+
 // Submit appends commands to the queue in order and takes ownership of them. If wait is set, it
 // first blocks until the queue has capacity, and fails if ctx ends or Seal was called. It also
 // fails if the feature level is too low for a command or the proposer is closed. After an error,
@@ -78,16 +96,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 	}
 	p.mu.Lock()
 	for wait && !p.closed && !q.sealed && !q.hasCapacity() {
-		q.watched++
-		p.flush()
-		changed := q.changed
-		p.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-		p.mu.Lock()
-		q.watched--
+		q.awaitChange(ctx)
 		if ctx.Err() != nil {
 			p.mu.Unlock()
 			return ctx.Err()
@@ -240,16 +249,7 @@ func (q *Queue) WaitFor(ctx context.Context, target uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for q.finished < target && ctx.Err() == nil {
-		q.watched++
-		p.flush()
-		changed := q.changed
-		p.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-		p.mu.Lock()
-		q.watched--
+		q.awaitChange(ctx)
 	}
 	if target > q.sent-q.lost {
 		return p.options.NewError(LeadershipLost, leadershipLostText)

@@ -27,9 +27,14 @@ func (p *Proposer) Applied(a fsm.Applied) bool {
 
 // DeliverResults passes results to their Completers in log order until the proposer is closed.
 func (p *Proposer) DeliverResults() {
-	for pr := range p.results {
+	var pr *proposal
+	user := func(command int) string { return pr.waiters[command].queue.owner.User }
+	for pr = range p.results {
 		p.options.Stats.Commit.Observe(time.Since(pr.proposed))
 		p.options.BeforeResults(&pr.applied)
+		if p.options.Events != nil {
+			p.options.Events(pr.applied.Events, user)
+		}
 		p.countConfirmed(pr)
 		confirmed, copies := uint64(0), 0
 		for i := range pr.waiters {

@@ -2,73 +2,66 @@ package sweep
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// releaseDelayed routes delayed messages as they become due, until ctx ends. An fsm.Release command
-// carries each message to the queues that it is routed to at that time. Only due messages are read,
-// in bounded steps, so that a busy vhost does not delay the others.
-func (s *Sweeper) releaseDelayed(ctx context.Context) {
-	tick := time.NewTicker(releaseInterval)
-	defer tick.Stop()
-	unreadable := map[uint64]time.Time{} // retry times of queues that could not be read
-	for {
-		due := s.env.Machine.Delaying(s.env.Clock.Now())
-		maps.DeleteFunc(unreadable, func(number uint64, retryAt time.Time) bool {
-			return !time.Now().Before(retryAt) || !slices.Contains(due, number)
-		})
-		more := false
-		for _, number := range due {
-			if !unreadable[number].IsZero() {
-				continue
-			}
-			released, err := s.releaseBatch(ctx, number)
-			if err != nil {
+// releaseDelayed routes the delayed messages that are due. An fsm.Release command carries each
+// message to the queues that it is routed to at that time. Only due messages are read, in bounded
+// steps, so that a busy vhost does not delay the others.
+func (s *Sweeper) releaseDelayed(ctx context.Context, now int64, due []uint64) (r round) {
+	rests := map[uint64]time.Duration{} // by vhost: how long its queues rest if they are still due
+	for _, number := range due {
+		d := s.env.Machine.Deadlines(number)
+		if _, done := rests[d.Vhost]; !done && d.Release != 0 && d.Release <= now {
+			released, err := s.releaseBatch(ctx, d.Vhost, now)
+			r.handled += int(released)
+			switch {
+			case err != nil:
 				s.env.Logger.Error("failed to read delayed messages; they stay delayed until the read succeeds or another node repairs them",
-					"queue", number, "error", err)
-				unreadable[number] = time.Now().Add(corruptionRetry)
+					"vhost", d.Vhost, "error", err)
+				rests[d.Vhost] = corruptionRetry
+			case released == 0:
+				rests[d.Vhost] = overdueInterval
+			default:
+				rests[d.Vhost] = 0
 			}
-			more = more || released
+			d.Release = s.env.Machine.Deadlines(number).Release
 		}
-		if more {
-			continue
+		notBefore := int64(0)
+		if d.Release != 0 && d.Release <= now {
+			notBefore = now + rests[d.Vhost].Milliseconds()
+			r.backlog = r.backlog || notBefore == now
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+		s.release.finish(number, d.Release, notBefore)
 	}
+	return r
 }
 
-// releaseBatch routes one batch of a queue's due messages in order of due time, and waits until
-// that is applied. It reports whether there may be more, and returns any read error.
-func (s *Sweeper) releaseBatch(ctx context.Context, number uint64) (more bool, err error) {
-	due, err := s.env.Machine.ReadDelayed(number, s.env.Clock.Now(), releaseStep, dispatch.ReadAheadBytes)
+// releaseBatch routes one batch of a vhost's due messages in order of due time, and waits until
+// that is applied. It returns their number and any read error.
+func (s *Sweeper) releaseBatch(ctx context.Context, vhost uint64, now int64) (released uint64, err error) {
+	due, err := s.env.Machine.ReadDue(vhost, now, releaseStep, dispatch.ReadAheadBytes)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
 	results := make(chan fsm.Result, len(due))
 	for i := range due {
-		if err := s.submitMessage(ctx, &due[i], func(p fsm.Publish) fsm.Command {
-			return &fsm.Release{Queue: number, Sequence: due[i].Sequence, Message: p}
+		if err := s.submitMessage(ctx, &due[i].Message, func(p fsm.Publish) fsm.Command {
+			return &fsm.Release{Queue: due[i].Queue, Sequence: due[i].Sequence, Message: p}
 		}, func(r fsm.Result) { results <- r }); err != nil {
-			return false, nil // the leadership has ended
+			return 0, nil // the leadership has ended
 		}
 	}
-	released := uint64(0)
 	for range due {
 		select {
 		case r := <-results:
 			released += r.Messages
 		case <-ctx.Done():
-			return false, nil
+			return 0, nil
 		}
 	}
-	return released > 0, nil
+	return released, nil
 }

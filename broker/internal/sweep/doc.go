@@ -1,11 +1,12 @@
 // Package sweep runs the leader's background tasks that move or remove messages: it expires
-// messages, routes dead letters, releases delayed messages, and trims queues whose length limit was
-// lowered.
+// messages and unused queues, routes dead letters, releases delayed messages, and trims queues whose
+// length limit was lowered.
 //
 // The replicated state records all pending work, so a new leader continues where the old one
 // stopped. Each command moves a message atomically, and each task works in bounded steps, so that
-// one large queue does not delay the others.
+// one large queue does not delay the others. A task that depends on time sleeps until the earliest
+// deadline in its schedule, which applied entries update.
 //
-// Each of the four tasks has a goroutine, and dead-letter routing briefly starts more. No lock of
+// Each of the five tasks has a goroutine, and dead-letter routing briefly starts more. No lock of
 // this package is held while a dispatcher's is taken.
 package sweep

@@ -2,90 +2,101 @@ package sweep
 
 import (
 	"context"
-	"maps"
-	"math"
-	"slices"
-	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// expireMessages removes expired messages from their queues until ctx ends. Dispatchers check TTLs
-// themselves, so no expired message is delivered in the meantime.
-func (s *Sweeper) expireMessages(ctx context.Context) {
-	tick := time.NewTicker(expiryInterval)
-	defer tick.Stop()
-	for {
-		for s.ExpireOnce(ctx) { // repeat while more expired messages may remain
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
+// ExpireOnce removes the expired messages of all queues and waits until that is applied. It is for
+// a Sweeper that was not started.
+func (s *Sweeper) ExpireOnce(ctx context.Context) {
+	s.addDeadlines(s.env.Machine.AllDeadlines())
+	now := s.env.Clock.Now()
+	s.expireMessages(ctx, now, s.expiry.take(now))
 }
 
-// ExpireOnce submits one command for each queue that has expired messages, waits until they are
-// applied, and reports whether there may be more. Queues without a due message cost nothing.
-func (s *Sweeper) ExpireOnce(ctx context.Context) (more bool) {
-	due := s.env.Machine.Due(s.env.Clock.Now(), math.MaxInt)
-	s.pruneIdle(due)
-	for _, number := range due {
-		if s.isIdle(number) {
-			continue
+// expiryCheck is the check of one queue for expired messages.
+type expiryCheck struct {
+	queue    uint64
+	selected bool        // there were expired messages that no consumer holds
+	unacked  uint64      // deliveries that the selection had to pass over
+	removed  chan uint64 // receives the number of removed messages; nil if no command was submitted
+}
+
+// expireMessages submits one command for each queue that has expired messages and waits until they
+// are applied. Dispatchers check TTLs themselves, so no expired message is delivered meanwhile.
+func (s *Sweeper) expireMessages(ctx context.Context, now int64, due []uint64) (r round) {
+	checks := make([]expiryCheck, len(due))
+	for i, number := range due {
+		checks[i].queue = number
+		if err := s.beginExpiry(ctx, now, &checks[i]); err != nil {
+			return r // the leadership has ended
 		}
-		last, thaws := s.env.Machine.LastSequence(number), 0
-		if d := s.env.Dispatcher(number); d != nil { // waiting consumers are served first
-			thaws = d.Thaws()
-			if err := d.Flush(ctx); err != nil {
-				return false
+	}
+	for _, c := range checks {
+		removed := uint64(0)
+		if c.removed != nil {
+			select {
+			case removed = <-c.removed:
+			case <-ctx.Done():
+				return r
 			}
 		}
-		_ = s.env.System.Submit(ctx, true,
-			proposer.Submission{Size: expireBytes, Prepare: s.prepareExpiry(number, last, thaws),
-				Done: proposer.CompleterFunc(func(r fsm.Result) {
-					s.mu.Lock()
-					defer s.mu.Unlock()
-					switch {
-					case r.Code != fsm.OK:
-					case r.Messages == 0:
-						s.idle[number] = time.Now().Add(expiryIdle)
-					default:
-						more = more || r.Messages >= dispatch.ExpireStep
-					}
-				})})
+		r.handled += int(removed)
+		r.backlog = r.backlog || removed >= dispatch.ExpireStep
+		s.rescheduleExpiry(now, c, removed)
 	}
-	if err := s.env.System.Wait(ctx); err != nil {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return more
+	return r
 }
 
-// pruneIdle removes the queues without expired messages from s.idle, since they may have been
-// deleted.
-func (s *Sweeper) pruneIdle(due []uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.idle, func(number uint64, _ time.Time) bool {
-		_, found := slices.BinarySearch(due, number)
-		return !found
-	})
+// beginExpiry selects the expired messages of a queue and submits their command.
+//
+// A queue can be overdue without such messages, because they are unacknowledged or were consumed.
+// It then gets an empty command every overdueInterval, which refreshes its index of expiry times.
+func (s *Sweeper) beginExpiry(ctx context.Context, now int64, c *expiryCheck) error {
+	if at := s.env.Machine.Deadlines(c.queue).Expiry; at == 0 || at > now {
+		return nil
+	}
+	last, thaws := s.env.Machine.LastSequence(c.queue), 0
+	if d := s.env.Dispatcher(c.queue); d != nil { // waiting consumers are served first
+		thaws = d.Thaws()
+		if err := d.Flush(ctx); err != nil {
+			return err
+		}
+		c.unacked, _ = d.Counts()
+	}
+	prepare := s.prepareExpiry(c.queue, last, thaws)
+	c.selected = len(prepare().(*fsm.Expire).Runs) > 0
+	if refreshAt, ok := s.overdue[c.queue]; !c.selected && (!ok || now < refreshAt) {
+		return nil
+	}
+	delete(s.overdue, c.queue)
+	c.removed = make(chan uint64, 1)
+	return s.env.System.Submit(ctx, true, proposer.Submission{Size: expireBytes, Prepare: prepare,
+		Done: proposer.CompleterFunc(func(r fsm.Result) { c.removed <- r.Messages })})
 }
 
-func (s *Sweeper) isIdle(number uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	until, ok := s.idle[number]
-	if ok && !time.Now().Before(until) {
-		delete(s.idle, number)
-		return false
+// rescheduleExpiry sets the time of a queue's next check.
+func (s *Sweeper) rescheduleExpiry(now int64, c expiryCheck, removed uint64) {
+	next := s.env.Machine.Deadlines(c.queue).Expiry
+	if next == 0 || next > now || removed > 0 {
+		delete(s.overdue, c.queue)
+		s.expiry.finish(c.queue, next, 0)
+		return
 	}
-	return ok
+	if _, ok := s.overdue[c.queue]; !ok {
+		s.overdue[c.queue] = now + overdueInterval.Milliseconds()
+	}
+	// Every change of an overdue queue asks for another check. Limit the cost of those checks.
+	rest := min(int64(c.unacked/unackedPerMilli), overdueInterval.Milliseconds())
+	if c.selected {
+		rest = max(rest, maxPause.Milliseconds())
+	}
+	if next = s.env.Machine.ExpiryAfter(c.queue, now); next == 0 || next > s.overdue[c.queue] {
+		next = s.overdue[c.queue]
+	}
+	s.expiry.finish(c.queue, next, now+rest)
 }
 
 // prepareExpiry returns the function that builds a queue's Expire command when the log entry is

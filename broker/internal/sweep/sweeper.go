@@ -3,7 +3,6 @@ package sweep
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,12 +25,16 @@ const (
 	throttledRate       = 1 << 20 // bytes per second that are moved while publishes are blocked
 	trimStep            = 4096    // messages that one Trim command drops
 	releaseStep         = 1024    // delayed messages in flight at once
+	deleteStep          = 1000    // deletions of unused queues in flight at once
+	unackedPerMilli     = 100     // unacknowledged messages that delay the next check of an overdue queue by 1 ms
 	expireBytes         = 4096    // estimated size of an Expire command
 
-	expiryInterval  = 100 * time.Millisecond // interval between checks for expired messages
-	expiryIdle      = time.Second            // the same for a queue whose expired messages are all unacknowledged
-	releaseInterval = 50 * time.Millisecond  // interval between checks for due delayed messages
-	corruptionRetry = 5 * time.Second        // interval between reads of a corrupt queue
+	minPause        = 5 * time.Millisecond  // pause after a round of a task, per message handled
+	maxPause        = 20 * time.Millisecond // the longest such pause
+	maxSleep        = time.Hour             // longest wait for a deadline; keeps durations in range
+	overdueInterval = time.Second           // interval between commands for a queue that stays overdue
+	corruptionRetry = 5 * time.Second       // interval between reads of a corrupt queue
+	reconnectTime   = time.Second           // see reconnectGrace
 )
 
 // Env holds the dependencies of a Sweeper.
@@ -57,10 +60,11 @@ type Sweeper struct {
 	overfull chan struct{}      // capacity 1; signals that a queue exceeds its length limit
 	waiters  chan chan struct{} // carries channels to close after the next step of dead-letter routing
 
-	mu sync.Mutex
-	// idle holds the queues whose expired messages are all unacknowledged, with the time to check
-	// them again. Guarded by mu.
-	idle map[uint64]time.Time
+	expiry, unused, release *schedule
+	grace                   reconnectGrace // set by Start
+	// overdue holds the queues that have an expired deadline but no message to remove, with the time
+	// of their next command. Only expireMessages uses it.
+	overdue map[uint64]int64
 }
 
 // New returns a Sweeper that does nothing until Start is called.
@@ -70,15 +74,25 @@ func New(env Env) *Sweeper {
 		died:     make(chan struct{}, 1),
 		overfull: make(chan struct{}, 1),
 		waiters:  make(chan chan struct{}, 64),
-		idle:     map[uint64]time.Time{},
+		expiry:   newSchedule(),
+		unused:   newSchedule(),
+		release:  newSchedule(),
+		overdue:  map[uint64]int64{},
 	}
 }
 
 // Start starts the tasks, each on a goroutine created by spawn. They run until ctx ends.
 func (s *Sweeper) Start(ctx context.Context, spawn func(func())) {
-	spawn(func() { s.expireMessages(ctx) })
+	deadlines := s.env.Machine.AllDeadlines()
+	s.addDeadlines(deadlines)
+	s.grace.until = s.env.Clock.Now() + reconnectTime.Milliseconds()
+	for _, d := range deadlines {
+		s.grace.lastQueue = max(s.grace.lastQueue, d.Queue)
+	}
+	spawn(func() { s.expiry.run(ctx, s.env.Clock, s.expireMessages) })
+	spawn(func() { s.unused.run(ctx, s.env.Clock, s.deleteUnused) })
+	spawn(func() { s.release.run(ctx, s.env.Clock, s.releaseDelayed) })
 	spawn(func() { s.routeDeadLetters(ctx) })
-	spawn(func() { s.releaseDelayed(ctx) })
 	spawn(func() { s.trimQueues(ctx) })
 }
 
@@ -89,6 +103,20 @@ func (s *Sweeper) Applied(a *fsm.Applied) {
 	}
 	if len(a.Dying) > 0 {
 		signal(s.died)
+	}
+	s.addDeadlines(a.Deadlines)
+	for _, number := range a.Deleted {
+		s.expiry.expedite(number)
+		s.unused.expedite(number)
+		s.release.expedite(number)
+	}
+}
+
+func (s *Sweeper) addDeadlines(deadlines []fsm.Deadlines) {
+	for _, d := range deadlines {
+		s.expiry.add(d.Queue, d.Expiry)
+		s.unused.add(d.Queue, d.Unused)
+		s.release.add(d.Queue, d.Release)
 	}
 }
 

@@ -102,7 +102,7 @@ func TestExpiredMessageIsDeadLettered(t *testing.T) {
 			"x-message-ttl": int64(1000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})})
 		f.call(fsm.Publish{Vhost: 1, RoutingKey: "q"})
 		f.wantAfter(900*time.Millisecond, "q", 1)
-		f.wantAfter(3*expiryInterval, "q", 0)
+		f.wantAfter(100*time.Millisecond, "q", 0)
 		f.wantAfter(0, "dead", 1)
 	})
 }
@@ -118,7 +118,7 @@ func TestDelayedMessageIsReleasedWhenDue(t *testing.T) {
 		}
 		f.call(fsm.Publish{Vhost: 1, RoutingKey: "q", Properties: properties})
 		f.wantAfter(900*time.Millisecond, "q", 0)
-		f.wantAfter(100*time.Millisecond+2*releaseInterval, "q", 1)
+		f.wantAfter(100*time.Millisecond, "q", 1)
 	})
 }
 

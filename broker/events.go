@@ -1,0 +1,88 @@
+package broker
+
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/events"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// This file reports the events about clients. The state machine reports all changes of replicated
+// state.
+
+func (l *leadership) newEventPublisher() *events.Publisher {
+	b := l.broker
+	return events.New(events.Env{Logger: b.log, Flow: b.flow, Queue: l.proposer.NewSystemQueue(),
+		NodeID: b.node.Self().NodeID, Dropped: &b.stats.eventsDropped})
+}
+
+func (s *Session) eventConnection() events.Connection {
+	c := &s.Client
+	return events.Connection{
+		Endpoints: events.Endpoints{Peer: c.Peer, Local: c.Local, Protocol: c.Protocol,
+			Mechanism: c.Mechanism, TLS: c.TLS != ""},
+		ID: s.ID, User: c.User, Vhost: s.Vhost.Name, ProvidedName: c.Name, TLSVersion: c.TLS,
+		Cipher: c.Cipher, Properties: c.Properties, ChannelMax: c.ChannelMax, FrameMax: c.FrameMax,
+		Heartbeat: c.Heartbeat, Connected: s.Connected}
+}
+
+// reportConnection reports an event about the session, if it counts as a connection.
+func (s *Session) reportConnection(kind fsm.EventKind) {
+	if p := s.leadership.events; p.Wants(kind) && !s.operator {
+		p.Connection(kind, s.eventConnection())
+	}
+}
+
+// reportChannel reports an event about a channel of a connection.
+func (s *Session) reportChannel(kind fsm.EventKind, number uint32) {
+	if p := s.leadership.events; p.Wants(kind) && !s.operator {
+		p.Channel(kind, s.eventConnection(), number)
+	}
+}
+
+// report reports an event about a consumer that has joined its queue. The caller holds the
+// channel's mu.
+func (c *consumer) report(kind fsm.EventKind) {
+	s := c.channel.session
+	if p := s.leadership.events; p.Wants(kind) && c.joined {
+		p.Consumer(kind, s.eventConnection(), events.Consumer{Channel: c.channel.ID, Tag: c.tag,
+			Queue: c.Dispatcher.Queue().Name, AutoAck: c.AutoAck, Exclusive: c.Exclusive,
+			Prefetch: c.Prefetch, Arguments: c.arguments})
+	}
+}
+
+// reportJoined reports a consumer that has just joined its queue, and its end if it was removed
+// during the join. The caller holds the channel's mu.
+func (c *consumer) reportJoined() {
+	if c.report(fsm.EventConsumerCreated); c.channel.consumers[c.tag] != c {
+		c.report(fsm.EventConsumerDeleted)
+	}
+}
+
+// reportLogin reports a login that the leader has checked. Every HTTP request is a login, so only
+// those with wrong credentials are reported.
+func (b *Broker) reportLogin(login *auth.Login, id *auth.Identity, failure *auth.LoginError) {
+	l, overHTTP := b.serving(), login.Protocol == httpauth.Protocol
+	switch {
+	case l == nil:
+	case failure == nil:
+		if !overHTTP && l.events.Wants(fsm.EventLoginSucceeded) {
+			l.events.Login(fsm.EventLoginSucceeded, login, id.Name)
+		}
+	case failure.Outcome == auth.Refused && !(overHTTP && login.Method == auth.Anonymously):
+		// The name is cloned because it may share its memory with the password.
+		l.events.Login(fsm.EventLoginFailed, login, strings.Clone(login.ClaimedUser()))
+	}
+}
+
+// permitEvents checks a binding from the event exchange, whose events concern every vhost.
+func (s *Session) permitEvents(source string) error {
+	if source != fsm.EventExchange || s.Vhost.Name != fsm.EventVhost ||
+		s.leadership.broker.config.EventsWithoutTag || s.access().Is(auth.Monitoring) {
+		return nil
+	}
+	return errorf(fsm.AccessRefused, "ACCESS_REFUSED - exchange '%s' reveals all vhosts: give user '%s' "+
+		"the monitoring tag, or start the nodes with --event-access permitted", source, s.Client.User)
+}

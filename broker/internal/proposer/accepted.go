@@ -1,0 +1,106 @@
+package proposer
+
+import (
+	"context"
+	"time"
+)
+
+// Limits on the time that AwaitOthers waits.
+const (
+	maxHeldWait      = 100 * time.Millisecond // for publishes that front ends hold
+	maxSubmittedWait = time.Second            // for submitted commands
+)
+
+// Owner identifies the client of a submission queue. It is zero for the broker's own queues.
+type Owner struct {
+	User  string
+	Vhost uint64
+}
+
+// SetOwner records the queue's client. Call it before the queue is used.
+func (q *Queue) SetOwner(o Owner) { q.owner = o }
+
+// heldPublishes counts the publishes that a front end has accepted but not submitted yet. Guarded
+// by the proposer's mu.
+type heldPublishes struct {
+	begun, ended uint64
+	progress     time.Time // when the first began or the last ended
+}
+
+// Hold announces a publish that will be submitted shortly, so that AwaitOthers waits for it. The
+// caller must call release once, after it has submitted or abandoned the publish.
+func (q *Queue) Hold() (release func()) {
+	p := q.proposer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if q.held.begun == q.held.ended {
+		q.held.progress = time.Now()
+		p.holding[q] = struct{}{}
+	}
+	q.held.begun++
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		q.held.progress = time.Now()
+		if q.held.ended++; q.held.ended == q.held.begun {
+			delete(p.holding, q)
+		}
+		if q.watched > 0 {
+			q.wake()
+		}
+	}
+}
+
+// AwaitOthers waits until the messages that other clients of the vhost have published or requeued
+// so far have taken effect. It does not wait for later commands, nor for publishes that
+// backpressure keeps out of their submission queue. When a time limit passes, it returns nil too.
+func (q *Queue) AwaitOthers(ctx context.Context) error {
+	p := q.proposer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	targets := map[*Queue]uint64{}
+	for other := range p.holding {
+		if q.isPeer(other) && time.Since(other.held.progress) < maxHeldWait {
+			targets[other] = other.held.begun
+		}
+	}
+	awaitAll(ctx, maxHeldWait, targets, func(other *Queue) uint64 { return other.held.ended })
+	clear(targets)
+	note := func(other *Queue) {
+		if q.isPeer(other) && other.visible > other.finished {
+			targets[other] = other.visible
+		}
+	}
+	for _, other := range p.active {
+		note(other)
+	}
+	for _, pr := range p.inFlight {
+		for i := range pr.waiters {
+			if other := pr.waiters[i].queue; i == 0 || other != pr.waiters[i-1].queue {
+				note(other)
+			}
+		}
+	}
+	awaitAll(ctx, maxSubmittedWait, targets, func(other *Queue) uint64 { return other.finished })
+	return ctx.Err()
+}
+
+// isPeer reports whether other belongs to another client of the same vhost.
+func (q *Queue) isPeer(other *Queue) bool {
+	return other != q && other.account != nil && other.owner.Vhost == q.owner.Vhost
+}
+
+// awaitAll waits until a counter of each queue has reached its target, for at most limit. The
+// caller holds the proposer's mu, which is released meanwhile.
+func awaitAll(ctx context.Context, limit time.Duration, targets map[*Queue]uint64, counter func(*Queue) uint64) {
+	if len(targets) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for q, target := range targets {
+		for counter(q) < target && ctx.Err() == nil {
+			q.awaitChange(ctx)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package fsm
+
+// Deadlines holds the times, in Unix ms, at which a queue next needs a command from the leader. A
+// time is 0 if there is none. It may be in the past, and earlier than necessary, but never later.
+type Deadlines struct {
+	Queue   uint64 // queue number
+	Vhost   uint64 // vhost number
+	Expiry  int64  // a message expires
+	Unused  int64  // the x-expires period ends
+	Release int64  // a delayed message is due; only for a delay queue
+	// UnusedSince is the start of the x-expires period, for DeleteUnused.
+	UnusedSince int64
+}
+
+// deadlines returns the deadlines of q and whether it has any.
+func (q *queue) deadlines() (d Deadlines, ok bool) {
+	d.Queue, d.Vhost = q.number, q.vhost.number
+	if q.isDelayQueue() {
+		d.Release = q.messages.NextDue()
+		return d, d.Release != 0
+	}
+	if q.timed {
+		d.Expiry = q.messages.NextExpiry()
+	}
+	if q.rules.expires > 0 && !q.inUse {
+		d.Unused, d.UnusedSince = q.unusedSince+q.rules.expires, q.unusedSince
+	}
+	return d, d.Expiry != 0 || d.Unused != 0
+}
+
+// reportDeadlines adds the deadlines of a modified queue to the entry's effects.
+func (s *state) reportDeadlines(q *queue) {
+	if d, ok := q.deadlines(); ok {
+		s.entry.deadlines = append(s.entry.deadlines, d)
+	}
+}
+
+// Deadlines returns the deadlines of a queue. All are 0 if the queue does not exist.
+func (m *Machine) Deadlines(queue uint64) (d Deadlines) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.state.queues[queue]; q != nil {
+		d, _ = q.deadlines()
+	}
+	return d
+}
+
+// AllDeadlines lists the queues that have a deadline, in no order. It visits every queue;
+// Applied.Deadlines reports later changes.
+func (m *Machine) AllDeadlines() (list []Deadlines) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, q := range m.state.queues {
+		if d, ok := q.deadlines(); ok {
+			list = append(list, d)
+		}
+	}
+	return list
+}
+
+// ExpiryAfter is like Deadlines.Expiry, but ignores the messages that have expired at time now.
+// Those stay in the queue while they are unacknowledged, and its cost is linear in their number.
+func (m *Machine) ExpiryAfter(queue uint64, now int64) int64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.state.queues[queue]; q != nil {
+		return q.messages.NextExpiryAfter(now)
+	}
+	return 0
+}
