@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
+	"github.com/warrenmq/warren/broker/internal/definitions"
 	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/native"
 	"github.com/warrenmq/warren/broker/relay"
@@ -40,6 +41,8 @@ type Config struct {
 	ClientTLS ClientTLS // TLS and the PROXY protocol for clients
 	NodeTLS   NodeTLS   // TLS and gossip encryption between nodes
 	OAuth     OAuth     // logins with OAuth 2 tokens
+
+	Definitions Definitions // what to import at startup
 
 	Memory      Memory        // memory limits; see Divide
 	CloseWithin time.Duration // timeout for a graceful stop; 10 s by default
@@ -80,6 +83,8 @@ type Server struct {
 	web        *http.Server
 	management *relay.Web // forwards management requests to the leader
 
+	loader *definitions.Loader // nil without Config.Definitions
+
 	watch *vfs.Watch // detects hung file operations
 	disk  *disk
 	lock  io.Closer // lock on the data directory; nil if unsupported
@@ -108,6 +113,9 @@ func New(c Config) (*Server, error) {
 		c.Broker.Logger = c.Logger
 	}
 	s := &Server{config: c, log: c.Logger, fatal: make(chan error, 1)}
+	if err := s.openDefinitions(); err != nil {
+		return nil, err
+	}
 	if err := s.openWatched(); err != nil {
 		return nil, err
 	}
@@ -228,6 +236,7 @@ func (s *Server) Run(ctx context.Context) error {
 	work.Go(func() { s.broker.Run(serving) })
 	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
+	work.Go(func() { s.watchDefinitions(serving) })
 	work.Go(func() { s.ports.watchCertificates(serving) })
 	if s.ports.native != nil {
 		work.Go(func() { _ = s.native.Serve(s.ports.native) })
@@ -287,6 +296,8 @@ func (s *Server) wait(ctx context.Context) error {
 		return &exitError{ExitDisk, s.explainFullDisk(s.node.Err())}
 	case <-s.watch.Hung():
 		return &exitError{ExitDisk, s.watch.Err()}
+	case err := <-s.definitionsFailed():
+		return definitionsFailure(err)
 	case err := <-s.fatal:
 		return s.stateFailure(err)
 	}

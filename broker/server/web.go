@@ -43,5 +43,5 @@ func (s *Server) ready(ctx context.Context) error {
 	if s.node.Leadership().Local && !s.broker.Where().Serving {
 		return errors.New("this node is the new leader and is not serving clients yet")
 	}
-	return nil
+	return s.definitionsReady()
 }

@@ -44,8 +44,10 @@ type Note struct {
 // String names the entry and gives the reason, without the position.
 func (n Note) String() string {
 	switch {
-	case n.Kind == "":
+	case n.Name == "" && n.Path == "":
 		return n.Reason
+	case n.Name == "":
+		return n.Path + ": " + n.Reason
 	case n.Vhost == "":
 		return fmt.Sprintf("%s %q: %s", n.Kind, n.Name, n.Reason)
 	}

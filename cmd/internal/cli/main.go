@@ -45,6 +45,8 @@ type commands struct {
 	Chaos   chaos          `cmd:"" help:"Start three nodes, inject faults under load, and check the delivery guarantees."`
 	Show    version        `cmd:"" name:"version" help:"Print the version."`
 
+	Definitions definitionsCommand `cmd:"" destructive:"" help:"Export or import users, virtual hosts, policies, queues and other definitions as JSON."`
+
 	FaultyServe faultyServe `cmd:"" name:"serve-badly" hidden:""`
 }
 

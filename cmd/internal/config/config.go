@@ -49,6 +49,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 		config.Broker.LoopbackUsers = []string{}
 	}
 	s.applyAccess(&config)
+	s.applyDefinitions(&config)
 	s.applyOAuth(&config)
 	s.applyNodeTLS(&config)
 	s.applyClientTLS(&config)

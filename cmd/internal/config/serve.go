@@ -37,6 +37,8 @@ type Serve struct {
 	NodeTLS   `embed:""`
 	ClientTLS `embed:""`
 
+	Definitions `embed:""`
+
 	LogStore            string   `env:"WARREN_LOG_STORE" default:"segments" group:"Storage" help:"Raft log storage: segments (append-only files) or bolt (raft-boltdb, slower). A data directory keeps the format it was created with."`
 	SegmentSize         Size     `env:"WARREN_SEGMENT_SIZE" default:"64MiB" group:"Storage" help:"Size of each Raft log segment file."`
 	SnapshotLogBytes    Size     `env:"WARREN_SNAPSHOT_LOG_BYTES" default:"64MiB" group:"Storage" help:"Take a snapshot after the Raft log grows by this many bytes."`

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
 // Authority issues certificates into a directory that Init has created.
@@ -74,7 +76,7 @@ func (a *Authority) populate(nodes []Node) error {
 	}
 	if err := errors.Join(
 		first.write(a.SecretsDir()),
-		replaceFile(filepath.Join(a.SecretsDir(), sharedFile), []byte(strings.Join(a.shared, "\n")+"\n"), publicFile),
+		atomicfile.Replace(filepath.Join(a.SecretsDir(), sharedFile), []byte(strings.Join(a.shared, "\n")+"\n"), publicFile),
 		a.activate(first),
 	); err != nil {
 		return err
@@ -233,7 +235,7 @@ func Describe(dir string) (hosts []string, expires time.Time, err error) {
 func (a *Authority) lifetime() time.Duration { return cmp.Or(a.Lifetime, DefaultLifetime) }
 
 func (a *Authority) activate(g *generation) error {
-	err := replaceFile(filepath.Join(a.SecretsDir(), activeFile), fmt.Appendln(nil, g.number), publicFile)
+	err := atomicfile.Replace(filepath.Join(a.SecretsDir(), activeFile), fmt.Appendln(nil, g.number), publicFile)
 	if err == nil {
 		a.active, a.other = g, a.active
 	}
@@ -245,7 +247,7 @@ func (a *Authority) writeClientTrust(dir string) error {
 	if a.ReplacesClientCA() {
 		cas = append(cas, a.other.clientCA.certificatePEM()...)
 	}
-	return replaceFile(filepath.Join(dir, caFile), cas, publicFile)
+	return atomicfile.Replace(filepath.Join(dir, caFile), cas, publicFile)
 }
 
 // writeNodeTrust writes the CAs and gossip keys that a node accepts. The first key encrypts.
@@ -256,7 +258,7 @@ func (a *Authority) writeNodeTrust(dir string) error {
 	}
 	return errors.Join(
 		a.writeClientTrust(dir),
-		replaceFile(filepath.Join(dir, clusterCAFile), cas, publicFile),
-		replaceFile(filepath.Join(dir, gossipFile), []byte(keys), secretFile),
+		atomicfile.Replace(filepath.Join(dir, clusterCAFile), cas, publicFile),
+		atomicfile.Replace(filepath.Join(dir, gossipFile), []byte(keys), secretFile),
 	)
 }

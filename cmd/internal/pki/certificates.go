@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
 const (
@@ -92,10 +94,10 @@ func (p *keyPair) write(dir, certName, keyName string) error {
 		return err
 	}
 	key := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
-	if err := replaceFile(filepath.Join(dir, keyName), key, secretFile); err != nil {
+	if err := atomicfile.Replace(filepath.Join(dir, keyName), key, secretFile); err != nil {
 		return err
 	}
-	return replaceFile(filepath.Join(dir, certName), p.certificatePEM(), publicFile)
+	return atomicfile.Replace(filepath.Join(dir, certName), p.certificatePEM(), publicFile)
 }
 
 func readCA(dir, certName, keyName string) (*keyPair, error) {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+
+	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
 const gossipKeyBytes = 32 // selects AES-256
@@ -48,7 +50,7 @@ func (g *generation) write(parent string) error {
 	if err := errors.Join(
 		g.clientCA.write(staging, caFile, caKeyFile),
 		g.clusterCA.write(staging, clusterCAFile, clusterCAKeyFile),
-		replaceFile(filepath.Join(staging, gossipFile), []byte(g.gossipKey+"\n"), secretFile),
+		atomicfile.Replace(filepath.Join(staging, gossipFile), []byte(g.gossipKey+"\n"), secretFile),
 	); err != nil {
 		return err
 	}

@@ -1,0 +1,2 @@
+// Package atomicfile writes files so that a reader never sees a partial one.
+package atomicfile

@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/cmd/internal/atomicfile"
+)
+
+type exportDefinitions struct {
+	definitionsTarget
+	File string `arg:"" optional:"" help:"File to create or replace, readable only by its owner (default: standard output)."`
+}
+
+// Run writes the definitions, and warns of those that RabbitMQ could not use.
+func (c *exportDefinitions) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	vhost, err := c.scope(command)
+	if err != nil {
+		return err
+	}
+	api, err := c.admin(ctx)
+	if err != nil {
+		return err
+	}
+	compact, err := api.Export(ctx, vhost)
+	if err != nil {
+		return c.explainScope(err)
+	}
+	var content portability
+	var indented bytes.Buffer
+	if json.Unmarshal(compact, &content) != nil || content.Version == "" || json.Indent(&indented, compact, "", "  ") != nil {
+		return errors.New("the response is not a definitions file: check --http")
+	}
+	file := append(escapeJSON(bytes.TrimSpace(indented.Bytes())), '\n')
+	if c.File == "" || c.File == standardStream {
+		_, err = std.Out.Write(file)
+	} else if err = writePrivateFile(c.File, file); err == nil {
+		err = printLine(std.Err, "exported definitions to %s", c.File)
+	}
+	if err != nil {
+		return err
+	}
+	for _, warning := range content.warnings() {
+		warn(std.Err, warning)
+	}
+	return nil
+}
+
+// writePrivateFile gives a file new contents and mode 0600, or leaves it as it was. It follows a symbolic
+// link, and writes to a device or a pipe directly.
+func writePrivateFile(path string, data []byte) error {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return os.WriteFile(path, data, 0o600)
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	err := atomicfile.Replace(path, data, 0o600)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok { // it names the temporary file
+		return fmt.Errorf("cannot write %s: %w", path, failed.Err)
+	}
+	return err
+}
