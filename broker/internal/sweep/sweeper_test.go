@@ -26,6 +26,7 @@ type fixture struct {
 	machine  *fsm.Machine
 	proposer *proposer.Proposer
 	client   *proposer.Queue
+	sweeper  *Sweeper
 	index    uint64
 }
 
@@ -49,6 +50,7 @@ func newFixture(t *testing.T) *fixture {
 		System: f.proposer.NewSystemQueue(), Term: 1, Ended: t.Context().Done(),
 		Dispatcher: func(uint64) *dispatch.Dispatcher { return nil },
 	})
+	f.sweeper = s
 	var work sync.WaitGroup
 	work.Go(f.proposer.Run)
 	work.Go(f.proposer.DeliverResults)
