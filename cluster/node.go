@@ -108,6 +108,8 @@ type Node struct {
 	failOnce sync.Once
 	failed   chan struct{} // closed by fail
 	err      error         // written before failed is closed
+
+	description atomic.Pointer[func() []byte] // see SetDescription
 }
 
 // raftState returns Raft, or nil while it is being created.

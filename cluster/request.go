@@ -30,6 +30,8 @@ const (
 	// opLeaderGone asks a voter to confirm that the leader's process has exited and that the sender
 	// may replace it (rule 21).
 	opLeaderGone requestOp = 3
+	// opDescribe asks for the node's description; see Node.Describe.
+	opDescribe requestOp = 4
 )
 
 const (
@@ -76,6 +78,7 @@ type replyExtension struct {
 	Incomplete      bool    `msgpack:"incomplete,omitempty"` // messages are missing from the state
 	TLS             TLSMode `msgpack:"tls,omitempty"`
 	Warning         string  `msgpack:"warning,omitempty"`
+	Description     []byte  `msgpack:"description,omitempty"` // the answer to opDescribe
 }
 
 type wireResources struct {
@@ -170,6 +173,8 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 		}
 	case opLeaderGone:
 		r.Gone = n.crashes.confirmCrash(ctx, from.Server, q)
+	case opDescribe:
+		r = n.describeReply()
 	default:
 		r.Error = fmt.Sprintf("unsupported request type %d", q.Op)
 	}
