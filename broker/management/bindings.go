@@ -1,8 +1,6 @@
 package management
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"net/http"
 	"net/url"
 	"strings"
@@ -10,35 +8,6 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
 )
-
-// propertiesKey identifies a binding among those with the same source and destination. It consists
-// of the routing key and, if there are arguments, their hash.
-func propertiesKey(key string, arguments []byte) string {
-	name := escapeKey(key)
-	if len(arguments) > 0 {
-		sum := sha256.Sum256(arguments)
-		return name + "~" + hex.EncodeToString(sum[:5])
-	}
-	if name == "" {
-		return "~"
-	}
-	return name
-}
-
-// escapeKey percent-encodes everything but letters, digits, dots and hyphens, so that the result
-// contains neither "~" nor "/".
-func escapeKey(key string) string {
-	const digits = "0123456789ABCDEF"
-	var b strings.Builder
-	for _, c := range []byte(key) {
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '-' {
-			b.WriteByte(c)
-		} else {
-			b.Write([]byte{'%', digits[c>>4], digits[c&15]})
-		}
-	}
-	return b.String()
-}
 
 func binding(b *fsm.BindingInfo) object {
 	kind := "queue"
@@ -163,7 +132,7 @@ func (c *call) lookupBinding() (e bindingEnds, _ fsm.BindingInfo, err error) {
 		return e, fsm.BindingInfo{}, err
 	}
 	for _, b := range c.bindingsOf(e.vhost) {
-		if e.matches(&b) && propertiesKey(b.Key, b.Arguments) == c.args[3] {
+		if e.matches(&b) && hasPropertiesKey(&b, c.args[3]) {
 			return e, b, nil
 		}
 	}

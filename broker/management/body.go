@@ -85,22 +85,34 @@ func (b body) keyword(name, fallback string) (string, error) {
 }
 
 // arguments returns the "arguments" field as an encoded AMQP field table.
-func (b body) arguments() ([]byte, error) {
-	switch v := b["arguments"].(type) {
+func (b body) arguments() ([]byte, error) { return b.table("arguments") }
+
+// table returns an object field as an encoded AMQP field table, or nil if it is absent.
+func (b body) table(name string) ([]byte, error) {
+	fields, err := b.nested(name)
+	if err != nil {
+		return nil, err
+	}
+	table, err := jsontable.Encode(fields)
+	if err != nil {
+		return nil, badRequest("%s: %v", name, err)
+	}
+	return table, nil
+}
+
+// nested returns an object field, or nil if it is absent.
+func (b body) nested(name string) (body, error) {
+	switch v := b[name].(type) {
 	case nil:
 		return nil, nil
 	case map[string]any:
-		table, err := jsontable.Encode(v)
-		if err != nil {
-			return nil, badRequest("arguments: %v", err)
-		}
-		return table, nil
+		return v, nil
 	case []any:
 		if len(v) == 0 { // some languages encode an empty object as []
 			return nil, nil
 		}
 	}
-	return nil, badRequest("arguments must be an object, not %.60v", b["arguments"])
+	return nil, badRequest("%s must be an object, not %.60v", name, b[name])
 }
 
 // fromTable converts an encoded AMQP field table to a JSON object.

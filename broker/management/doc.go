@@ -9,5 +9,5 @@
 // leader; package relay forwards requests from the other nodes. A destructive request with an
 // unknown option is rejected before it has any effect.
 //
-// The package has no goroutines or locks of its own.
+// The package has no goroutine that outlives a request.
 package management

@@ -1,15 +1,26 @@
 package management
 
 import (
+	"errors"
 	"net/http"
 	"strings"
+
+	"github.com/warrenmq/warren/broker"
 )
 
 // Local reports whether a path must be served by the node that received the request, instead of
 // being forwarded to the leader.
 func Local(escapedPath string) bool {
-	path := strings.TrimSuffix(escapedPath, "/")
-	return path == "/api/health/checks/local-alarms" || path == "/api/health/checks/node-is-quorum-critical"
+	return strings.HasPrefix(escapedPath, "/api/health/checks/") ||
+		strings.HasPrefix(escapedPath, "/api/healthchecks/") || escapedPath == adminScriptPath
+}
+
+// leaderKnown returns an error unless this node knows of a leader.
+func leaderKnown(b *broker.Broker) error {
+	if b.Where().NodeID == "" {
+		return errors.New("the cluster has no leader; a majority of the nodes must be up")
+	}
+	return nil
 }
 
 // lowMemory and lowDisk report whether an alarm's text, such as "low on memory & disk", names
@@ -28,6 +39,9 @@ func (c *call) unhealthy(reason string, more object) error {
 
 // alarms checks all nodes for alarms, since an alarm on any voter blocks publishers.
 func (c *call) alarms() error {
+	if err := c.hasLeader(); err != nil {
+		return c.unhealthy(err.Error(), object{"alarms": []object{}})
+	}
 	status, err := c.Status(c.ctx)
 	if err != nil {
 		return err

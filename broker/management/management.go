@@ -23,29 +23,34 @@ const (
 	healthTimeout   = 900 * time.Millisecond
 )
 
-// Config holds the dependencies of the management API. All fields but Logger and Shovels are required.
+// Config holds the dependencies of the management API. Logger, Shovels and Node are optional.
 type Config struct {
 	Broker  *broker.Broker
 	Status  func(ctx context.Context) (native.ClusterStatus, error)
 	Version string
 	Logger  *slog.Logger
 	Shovels *shovel.Runner
+	Node    Node
 }
 
 // api is the HTTP handler. It is immutable after New.
 type api struct {
 	Config
-	routes  []route
-	started time.Time
-	origin  *http.CrossOriginProtection
+	routes         []route
+	origin         *http.CrossOriginProtection
+	largePublishes chan struct{} // semaphore; see maxLargePublishes
 }
 
-// New returns the handler for all paths under /api. It is safe for concurrent use.
+// New returns the handler for all paths under /api, and for those that Local names. It is safe for concurrent use.
 func New(c Config) http.Handler {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &api{Config: c, routes: routes(), started: time.Now(), origin: http.NewCrossOriginProtection()}
+	if c.Node.Report == nil {
+		c.Node = bareNode(c.Broker)
+	}
+	return &api{Config: c, routes: routes(), origin: http.NewCrossOriginProtection(),
+		largePublishes: make(chan struct{}, maxLargePublishes)}
 }
 
 // call is the state of one request.
@@ -63,6 +68,10 @@ type call struct {
 
 // ServeHTTP logs the client in and serves its request.
 func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == adminScriptPath && method(r) == get {
+		serveAdminScript(w)
+		return
+	}
 	id, failure := httpauth.Login(a.Broker, r)
 	if failure != nil {
 		failure.SetHeaders(w.Header())
@@ -178,6 +187,10 @@ func (f *httpError) Error() string { return f.Reason }
 
 func badRequest(format string, args ...any) error {
 	return &httpError{http.StatusBadRequest, errorBody{"bad_request", fmt.Sprintf(format, args...)}}
+}
+
+func unavailable(reason string) *httpError {
+	return &httpError{http.StatusServiceUnavailable, errorBody{"service_unavailable", reason}}
 }
 
 func notAuthorised(reason string) *httpError {

@@ -162,15 +162,20 @@ func (c *call) declaration(known ...string) (body, error) {
 	if err != nil {
 		return nil, err
 	}
+	return b, b.checkSpelling(known)
+}
+
+// checkSpelling refuses a key that is a likely misspelling of a known one.
+func (b body) checkSpelling(known []string) error {
 	for _, want := range known {
 		if _, given := b[want]; given {
 			continue
 		}
 		for key := range b {
 			if strings.EqualFold(separators.Replace(key), separators.Replace(want)) {
-				return nil, badRequest("unknown key %.60q in the body; write %s", key, want)
+				return badRequest("unknown key %.60q in the body; write %s", key, want)
 			}
 		}
 	}
-	return b, nil
+	return nil
 }

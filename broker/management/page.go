@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm"
 )
 
 const (
@@ -16,7 +18,11 @@ const (
 )
 
 // list responds with items, after applying the query's filter, sort order, columns and pagination.
-func (c *call) list(items []object) error {
+func (c *call) list(items []object) error { return c.listLazily(items, nil) }
+
+// listLazily is like list, for items that lack their costly fields. complete adds those in place.
+// It is called only where the response or its order depends on them.
+func (c *call) listLazily(items []object, complete func(object) error) error {
 	q := c.r.URL.Query()
 	page, err := parsePaging(q)
 	if err != nil {
@@ -30,19 +36,53 @@ func (c *call) list(items []object) error {
 		})
 	}
 	if field := q.Get("sort"); field != "" {
+		if !haveFields(items, field) {
+			if err := completeAll(items, complete); err != nil {
+				return err
+			}
+			complete = nil
+		}
 		slices.SortStableFunc(items, func(a, b object) int { return compare(fieldAt(a, field), fieldAt(b, field)) })
 		if queryFlag(q, "sort_reverse") {
 			slices.Reverse(items)
 		}
 	}
-	if page.number == 0 {
-		return c.ok(columns(items, q.Get("columns")))
-	}
 	filtered := len(items)
-	from := min((page.number-1)*page.size, filtered)
-	items = columns(items[from:min(from+page.size, filtered)], q.Get("columns"))
+	if page.number > 0 {
+		from := min((page.number-1)*page.size, filtered)
+		items = items[from:min(from+page.size, filtered)]
+	}
+	names := q.Get("columns")
+	if names == "" || !haveFields(items, names) {
+		if err := completeAll(items, complete); err != nil {
+			return err
+		}
+	}
+	if items = columns(items, names); page.number == 0 {
+		return c.ok(items)
+	}
 	return c.ok(object{"total_count": total, "filtered_count": filtered, "item_count": len(items), "page": page.number,
 		"page_size": page.size, "page_count": max(1, (filtered+page.size-1)/page.size), "items": items})
+}
+
+// haveFields reports whether all items have the top-level fields of the comma-separated names.
+func haveFields(items []object, names string) bool {
+	for name := range strings.SplitSeq(names, ",") {
+		first, _, _ := strings.Cut(name, ".")
+		if slices.ContainsFunc(items, func(o object) bool { _, ok := o[first]; return !ok }) {
+			return false
+		}
+	}
+	return true
+}
+
+func completeAll(items []object, complete func(object) error) error {
+	for i := 0; complete != nil && i < len(items); i++ {
+		if err := complete(items[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // one responds with a single object, reduced to the requested columns.
@@ -74,16 +114,25 @@ func parsePaging(q url.Values) (p paging, err error) {
 		return p, badRequest("name must not exceed %d bytes", maxPattern)
 	}
 	if name != "" && queryFlag(q, "use_regex") {
-		re, err := regexp.Compile("(?i)" + name)
-		if err != nil {
-			return p, badRequest("name is not a valid regular expression: %v", err)
-		}
-		p.filter = re.MatchString
+		p.filter, err = nameMatcher(name)
 	} else if name != "" {
 		name = strings.ToLower(name)
 		p.filter = func(n string) bool { return strings.Contains(strings.ToLower(n), name) }
 	}
-	return p, nil
+	return p, err
+}
+
+// nameMatcher compiles a case-insensitive regular expression. Only one that RE2 refuses, such as
+// one with look-around, is subject to the stricter size limits of fsm.CompilePattern.
+func nameMatcher(expression string) (func(string) bool, error) {
+	if re, err := regexp.Compile("(?i)" + expression); err == nil {
+		return re.MatchString, nil
+	}
+	pattern, err := fsm.CompilePattern("(?i)" + expression)
+	if err != nil {
+		return nil, badRequest("name is not a valid regular expression: %v", err)
+	}
+	return pattern.MatchString, nil
 }
 
 // columns reduces each object to the comma-separated fields in names, where dots select nested

@@ -11,7 +11,7 @@ import (
 // Under load every follower trails the leader. The quorum health check therefore gives followers
 // catchUpTimeout to reach the highest index that any node had applied when the check began.
 const (
-	catchUpTimeout = time.Second
+	catchUpTimeout = healthTimeout - 2*catchUpPoll
 	catchUpPoll    = 50 * time.Millisecond
 )
 
@@ -44,7 +44,7 @@ func (c *call) quorumCritical() error {
 		select {
 		case <-time.After(catchUpPoll):
 		case <-c.ctx.Done():
-			return c.ctx.Err()
+			return c.failQuorumCheck(append(q.problems, q.behind...))
 		}
 		if status, err = c.Status(c.ctx); err != nil {
 			return err

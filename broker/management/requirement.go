@@ -53,11 +53,20 @@ var (
 		}
 		return cmp.Or(permitDestination(auth.Write, c.args[2]), s.PermitExchange(auth.Read, c.args[1]))
 	})
+	publishToExchange = inVhost(func(c *call, s *broker.Session) error {
+		return s.PermitExchange(auth.Write, c.args[1])
+	}).allowing(maxPublishRequest, publishTimeout)
 	useAlivenessQueue = inVhost(func(_ *call, s *broker.Session) error {
 		return cmp.Or(s.PermitQueue(auth.Configure, alivenessQueue), s.PermitExchange(auth.Write, ""),
 			s.PermitQueue(auth.Read, alivenessQueue))
 	})
 )
+
+// allowing returns r with its own body limit and timeout.
+func (r requirement) allowing(maxBody int64, timeout time.Duration) requirement {
+	r.maxBody, r.timeout = maxBody, timeout
+	return r
+}
 
 // inVhost requires permissions in the vhost that the path names first.
 func inVhost(permit func(*call, *broker.Session) error) requirement {

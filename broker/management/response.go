@@ -64,7 +64,7 @@ func fromBroker(e *broker.Error) *httpError {
 	case fsm.AccessRefused:
 		return notAuthorised(reason)
 	case broker.NotLeader, broker.NoLeader, broker.LeadershipLost, broker.Overloaded:
-		return &httpError{http.StatusServiceUnavailable, errorBody{"service_unavailable", reason}}
+		return unavailable(reason)
 	case fsm.InternalError:
 		return &httpError{http.StatusInternalServerError, errorBody{"internal", reason}}
 	}

@@ -20,7 +20,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		Version: s.config.Cluster.Version,
 	})
 	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log,
-		Shovels: s.shovels.runner})
+		Shovels: s.shovels.runner, Node: s.managedNode()})
 	leader := relay.NewWeb(s.broker, s.node, here, s.log)
 	return httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {

@@ -1,0 +1,106 @@
+package nodeinfo
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/cluster"
+)
+
+// Report describes a running node. Nodes exchange it as JSON, so its keys must keep their meaning.
+type Report struct {
+	PID       int           `json:"pid"`
+	Uptime    time.Duration `json:"uptime"`
+	Listeners []Listener    `json:"listeners"`
+	Figures   Figures       `json:"figures"`
+	// Rates holds the change per second of each figure that varies, over the last few seconds or
+	// since the previous report.
+	Rates  map[string]float32 `json:"rates"`
+	Memory Figures            `json:"memory"` // bytes by use; their sum is the figure mem_used
+}
+
+// Figures holds numbers under their names in RabbitMQ's management API. A number that the platform
+// cannot measure is absent.
+type Figures map[string]uint64
+
+// Listener is a protocol that a node serves on a port.
+type Listener struct {
+	Protocol string `json:"protocol"`
+	Address  string `json:"address"`         // as advertised
+	Bound    string `json:"bound,omitempty"` // the socket's own address, if it is known
+	TLS      bool   `json:"tls,omitempty"`
+}
+
+// The values of Listener.Protocol. All but Native are RabbitMQ's.
+const (
+	AMQP       = "amqp"
+	AMQPS      = "amqp/ssl"
+	Native     = "warren"
+	HTTP       = "http"
+	HTTPS      = "https"
+	Metrics    = "http/prometheus"
+	MetricsTLS = "https/prometheus"
+	Clustering = "clustering"
+)
+
+// Certificate is a TLS certificate that a node depends on.
+type Certificate struct {
+	Use     string // what the node uses it for
+	Subject string
+	Expires time.Time
+}
+
+// Advertised returns the listeners that are known from a member's gossip.
+func Advertised(m cluster.Member) (list []Listener) {
+	for _, l := range []Listener{{Protocol: AMQP, Address: m.Clients.AMQP}, {Protocol: Native, Address: m.Clients.Native},
+		{Protocol: HTTP, Address: m.Clients.HTTP}, {Protocol: Clustering, Address: m.Raft}} {
+		if l.Address != "" {
+			list = append(list, l)
+		}
+	}
+	return list
+}
+
+// Encode returns the report in the form that Collect reads.
+func (r Report) Encode() []byte {
+	data, _ := json.Marshal(r) // cannot fail: the rates are finite
+	return data
+}
+
+// Cluster reaches the other nodes. *cluster.Node implements it.
+type Cluster interface {
+	Self() cluster.Member
+	Members() []cluster.Member
+	Describe(ctx context.Context, server string) ([]byte, error)
+}
+
+// Collect returns the reports of the other members that answer before ctx ends, by node ID. The
+// report of an older release has only the advertised listeners.
+func Collect(ctx context.Context, c Cluster) map[string]Report {
+	var mu sync.Mutex
+	var work sync.WaitGroup
+	reports := map[string]Report{}
+	for _, m := range c.Members() {
+		if m.Server == c.Self().Server {
+			continue
+		}
+		work.Go(func() {
+			data, err := c.Describe(ctx, m.Server)
+			if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+				return
+			}
+			var r Report
+			if json.Unmarshal(data, &r) != nil {
+				r = Report{Listeners: Advertised(m)}
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			reports[m.NodeID] = r
+		})
+	}
+	work.Wait()
+	return reports
+}

@@ -1,0 +1,112 @@
+package management
+
+import (
+	"io"
+	"net/http"
+	"slices"
+)
+
+// This file answers the requests with which tools probe or drive features of RabbitMQ that Warren
+// has no setting for.
+
+// featureFlag is a feature flag of RabbitMQ compatibleVersion. All are permanently enabled.
+type featureFlag struct{ name, description string }
+
+var featureFlags = []featureFlag{
+	{"classic_mirrored_queue_version", "Queues accept a version, which has no effect"},
+	{"classic_queue_type_delivery_support", "All queue types deliver messages in the same way"},
+	{"direct_exchange_routing_v2", "Direct exchanges route with an index"},
+	{"drop_unroutable_metric", "Statistics count unroutable messages that were dropped"},
+	{"empty_basic_get_metric", "Statistics count gets from an empty queue"},
+	{"feature_flags_v2", "All nodes agree on the enabled features"},
+	{"implicit_default_bindings", "Every queue is bound to the default exchange"},
+	{"quorum_queue", "Queues of type quorum; every queue is replicated with Raft"},
+	{"stream_queue", "Queues of type stream can be declared by frameworks that probe for them, but not used"},
+	{"user_limits", "Limits on the connections and channels of a user"},
+	{"virtual_host_metadata", "Descriptions, tags and default queue types of virtual hosts"},
+}
+
+func (c *call) featureFlags() error {
+	items := make([]object, len(featureFlags))
+	for i, f := range featureFlags {
+		items[i] = object{"name": f.name, "desc": f.description, "doc_url": "", "state": "enabled",
+			"stability": "required", "provided_by": "warren"}
+	}
+	return c.list(items)
+}
+
+func (c *call) enableFeatureFlag() error {
+	if !slices.ContainsFunc(featureFlags, func(f featureFlag) bool { return f.name == c.args[0] }) {
+		return badRequest("unsupported feature flag %.60q; GET /api/feature-flags lists Warren's", c.args[0])
+	}
+	return c.done(http.StatusNoContent)
+}
+
+// none lists objects of a kind that Warren does not have.
+func (c *call) none() error { return c.list(nil) }
+
+// noneInVhost is like none, for a vhost that must exist.
+func (c *call) noneInVhost() error {
+	if _, err := c.lookupVhost(c.args[0]); err != nil {
+		return err
+	}
+	return c.none()
+}
+
+// loginSettings tells a web UI that there is no interactive OAuth 2 login.
+func (c *call) loginSettings() error { return c.ok(object{"oauth_enabled": false}) }
+
+func (c *call) version() error { return c.ok(compatibleVersion) }
+
+// rebalance has nothing to move, since one node leads all queues.
+func (c *call) rebalance() error { return c.done(http.StatusNoContent) }
+
+// startVhost has nothing to start, since a vhost runs wherever a node does.
+func (c *call) startVhost() error {
+	if _, err := c.lookupVhost(c.args[0]); err != nil {
+		return err
+	}
+	m, err := c.lookupMember(c.args[1])
+	if err != nil {
+		return err
+	}
+	if !m.running() {
+		return badRequest("node %s is not running; start it", c.args[1])
+	}
+	return c.done(http.StatusNoContent)
+}
+
+// queueAction accepts the actions that control the mirrors of a queue. Raft keeps all replicas
+// synchronized without them.
+func (c *call) queueAction() error {
+	if _, _, err := c.lookupQueue(); err != nil {
+		return err
+	}
+	b, err := c.body()
+	if err != nil {
+		return err
+	}
+	action, err := b.keyword("action", "")
+	if err != nil {
+		return err
+	}
+	if action != "sync" && action != "cancel_sync" {
+		return badRequest("action must be sync or cancel_sync, not %.40q", action)
+	}
+	return c.done(http.StatusNoContent)
+}
+
+// adminScriptPath is where RabbitMQ serves rabbitmqadmin, without a login.
+const adminScriptPath = "/cli/rabbitmqadmin"
+
+// adminScript is a Python program, because installers run what they download from adminScriptPath.
+const adminScript = `#!/usr/bin/env python3
+raise SystemExit("""\
+Warren does not include rabbitmqadmin, but works with it. Install it from the RabbitMQ project or
+from your distribution, or use the warren command.""")
+`
+
+func serveAdminScript(w http.ResponseWriter) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	_, _ = io.WriteString(w, adminScript) // fails only if the client has disconnected
+}

@@ -1,0 +1,92 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"net"
+
+	"github.com/warrenmq/warren/broker/internal/listener"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/tlsconfig"
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+// managedNode returns this node as the management API sees it, and lets other nodes ask for its
+// report.
+func (s *Server) managedNode() management.Node {
+	meter, listeners := nodeinfo.NewMeter(), s.listeners()
+	report := func() nodeinfo.Report { return meter.Report(listeners, s.figures()) }
+	s.node.SetDescription(func() []byte { return report().Encode() })
+	return management.Node{Listeners: listeners, Report: report, Ready: s.ready, Certificates: s.certificates,
+		Others:     func(ctx context.Context) map[string]nodeinfo.Report { return nodeinfo.Collect(ctx, s.node) },
+		MaxMessage: s.config.AMQP.MaxMessage}
+}
+
+// figures returns the numbers that the process cannot measure by itself.
+func (s *Server) figures() nodeinfo.Figures {
+	stats := s.broker.Stats()
+	sockets, maxSockets := s.broker.Sockets()
+	f := nodeinfo.Figures{"sockets_used": uint64(sockets), "sockets_total": uint64(maxSockets),
+		"disk_free": s.resources().DiskFree, "io_sync_count": s.node.Stats().Syncs,
+		"connection_created": stats.ConnectionsOpened,
+		"connection_closed":  stats.ConnectionsOpened - min(uint64(max(stats.Connections, 0)), stats.ConnectionsOpened)}
+	if limit := vfs.OpenFiles(); limit > 0 {
+		f["fd_total"] = min(limit, 1<<53) // "unlimited" must fit the integers of JSON clients
+	}
+	if live := s.config.Memory.Live; live > 0 {
+		f["mem_limit"] = live / 3 * 4 // the budget that Divide was given
+	}
+	return f
+}
+
+// listeners returns the protocols that this node serves. A port that only refuses clients without
+// TLS is left out.
+func (s *Server) listeners() (list []nodeinfo.Listener) {
+	self, p, mode := s.node.Self(), &s.ports, s.config.ClientTLS.mode()
+	add := func(protocol, address string, l *listener.Listener, withTLS bool) {
+		if l != nil {
+			list = append(list, nodeinfo.Listener{Protocol: protocol, Address: address, Bound: advertised("", l), TLS: withTLS})
+		}
+	}
+	if mode != ClientTLSRequire {
+		add(nodeinfo.AMQP, self.Clients.AMQP, p.amqp, false)
+		add(nodeinfo.HTTP, self.Clients.HTTP, p.http, false)
+		add(nodeinfo.Metrics, self.Clients.HTTP, p.http, false)
+	}
+	if mode != ClientTLSOff {
+		add(nodeinfo.AMQPS, onHostOf(cmp.Or(self.Clients.AMQP, self.Raft), s.AMQPSAddr()), p.amqps, true)
+		add(nodeinfo.HTTPS, self.Clients.HTTP, p.http, true)
+		add(nodeinfo.MetricsTLS, self.Clients.HTTP, p.http, true)
+	}
+	add(nodeinfo.Native, self.Clients.Native, p.native, mode != ClientTLSOff)
+	return append(list, nodeinfo.Listener{Protocol: nodeinfo.Clustering, Address: self.Raft,
+		Bound: s.config.Cluster.RaftAddr, TLS: s.node.Certificate() != nil})
+}
+
+// onHostOf returns bound, with a wildcard host replaced by the host of another address.
+func onHostOf(other, bound string) string {
+	host, port, _ := net.SplitHostPort(bound)
+	if otherHost, _, err := net.SplitHostPort(other); err == nil && net.ParseIP(host).IsUnspecified() {
+		return net.JoinHostPort(otherHost, port)
+	}
+	return bound
+}
+
+// certificates returns the certificates whose expiry would stop clients or nodes from connecting.
+func (s *Server) certificates() (list []nodeinfo.Certificate) {
+	add := func(use string, chain ...*x509.Certificate) {
+		for _, c := range chain {
+			if c != nil {
+				list = append(list, nodeinfo.Certificate{Use: use, Subject: c.Subject.String(), Expires: c.NotAfter})
+			}
+		}
+	}
+	if store := s.ports.certificates; store != nil {
+		add("clients", tlsconfig.Chain(store.Certificate())...)
+		add("client CA", store.LastRoot())
+	}
+	add("clustering", tlsconfig.Chain(s.node.Certificate())...)
+	return list
+}
