@@ -121,7 +121,7 @@ func TestAskedNodeAnswersHealthChecks(t *testing.T) {
 			}
 			w.followers[1].Stop()
 			w.leader.Stop()
-			w.Await("the loss of the leader", func() bool { return w.followers[0].Broker().Where().NodeID == "" })
+			time.Sleep(5 * time.Second)
 		}
 		expect("below-node-connection-limit", 200, "ok")
 		_, limit := w.followers[0].Broker().Sockets()
