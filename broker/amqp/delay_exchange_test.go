@@ -116,3 +116,17 @@ func TestDelayedMessagesAreDeletedWithTheirExchange(t *testing.T) {
 		expectDrained(ch, q, "old kept", "new")
 	})
 }
+
+// Messages that fall due together arrive in order of due time, whichever exchange delayed them.
+func TestDelaysOfSeveralExchangesKeepTheirOrder(t *testing.T) {
+	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		q := ch.Queue("q")
+		ch.Bind(q, "amq.direct", q, nil)
+		bodies := []string{"1", "2", "3", "4"}
+		for i, body := range bodies {
+			ch.PutWith([]string{"", "amq.direct"}[i%2], q, body, withDelay(int32(1000)))
+		}
+		time.Sleep(2 * time.Second)
+		expectDrained(ch, q, bodies...)
+	})
+}
