@@ -64,6 +64,7 @@ func (s *Session) permissionsIn(vhost string) (*Session, error) {
 			vhost, s.Client.User)
 	}
 	in := &Session{Client: s.Client, Vhost: v, leadership: s.leadership}
+	in.rights.identity.Store(s.rights.identity.Load())
 	in.rights.access.Store(access)
 	return in, nil
 }
