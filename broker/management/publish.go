@@ -48,6 +48,10 @@ func (c *call) publish() error {
 		return err
 	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
+		ch, err := s.Channel(1) // counts the outcome
+		if err != nil {
+			return err
+		}
 		r, err := c.publishConfirmed(s, m)
 		switch {
 		case err != nil:
@@ -57,8 +61,9 @@ func (c *call) publish() error {
 		case r.Code != fsm.OK:
 			return &broker.Error{Code: r.Code, Message: r.Message}
 		case r.Routed == 0:
-			c.Broker.Returned()
+			ch.CountUnroutable(true)
 		}
+		ch.CountConfirms(1, 0)
 		return c.ok(object{"routed": r.Routed > 0})
 	})
 }

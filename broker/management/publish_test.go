@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"strings"
 	"sync/atomic"
@@ -127,4 +128,34 @@ func TestAlarmRefusesPublishAndFailsChecks(t *testing.T) {
 		c.Expect("POST", takePath, takeAll, 200, "[]")
 		c.Expect("POST", publishPath, message("q", "{}"), 200, "true")
 	}, func(c *server.Config) { c.Broker.Watermarks = broker.Watermarks{MemoryUsed: used.Load, MaxMemory: 100} })
+}
+
+// slowReader yields its text after a delay.
+type slowReader struct {
+	io.Reader
+	delay time.Duration
+}
+
+func (r *slowReader) Read(b []byte) (int, error) {
+	time.Sleep(r.delay)
+	r.delay = 0
+	return r.Reader.Read(b)
+}
+
+func TestOnlyRoutesWithOwnTimeoutWaitForSlowBody(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		slow := func(body string) io.Reader {
+			return io.MultiReader(strings.NewReader(" "), &slowReader{strings.NewReader(body), 25 * time.Second})
+		}
+		w.root.Must("PUT", "/api/queues/%2F/q", "")
+		for _, c := range []webtest.Client{w.root, w.relayed.As(webtest.Root)} {
+			if got := c.Stream("POST", publishPath, slow(message("q", "{}"))); got.Body != `{"routed":true}` {
+				t.Errorf("slow publish: %d %s", got.Status, got.Body)
+			}
+		}
+		if got := w.root.Stream("PUT", "/api/queues/%2F/slow", slow("{}")); got.Status != 400 {
+			t.Errorf("slow declaration: %d %s", got.Status, got.Body)
+		}
+		time.Sleep(25 * time.Second) // until the client has stopped sending
+	})
 }

@@ -63,7 +63,13 @@ type Response struct {
 // Do sends a request.
 func (c Client) Do(method, path, body string) Response {
 	c.t.Helper()
-	r, err := http.NewRequest(method, "http://"+c.address+path, strings.NewReader(body))
+	return c.Stream(method, path, strings.NewReader(body))
+}
+
+// Stream is like Do, but sends the body as it is read.
+func (c Client) Stream(method, path string, body io.Reader) Response {
+	c.t.Helper()
+	r, err := http.NewRequest(method, "http://"+c.address+path, body)
 	if err != nil {
 		c.t.Fatal(err)
 	}
