@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -16,6 +17,13 @@ func (s *Session) Name() string { return fmt.Sprintf("%d-%d", s.ID.Term, s.ID.Nu
 
 // Label returns the connection's name for operators, in the form "peer -> local".
 func (c *Client) Label() string { return c.Peer + " -> " + c.Local }
+
+// SetTLS sets the fields that describe the client's TLS connection.
+func (c *Client) SetTLS(info *netio.TLSInfo) {
+	cert := &info.Certificate
+	c.TLS, c.Cipher = info.Version, info.Cipher
+	c.CertSubject, c.CertIssuer, c.CertValidity = cert.Subject, cert.Issuer, cert.Validity
+}
 
 // The values of ConnectionRow.State.
 const (

@@ -118,10 +118,18 @@ func (i *Inspection) Totals(v fsm.VhostInfo) (t VhostTotals) {
 		t.Messages += q.Messages
 		t.Unacked += min(i.leadership.queueRow(q).Held, q.Messages)
 	}
-	for _, n := range i.machine.Delayed(v.Number) {
-		t.Delayed += n
-	}
+	t.Delayed = i.DelayedTotal(v)
 	return t
+}
+
+// DelayedTotal returns VhostTotals.Delayed alone.
+func (i *Inspection) DelayedTotal(v fsm.VhostInfo) (sum uint64) {
+	if i.viewer.SeesVhost(v) {
+		for _, n := range i.machine.Delayed(v.Number) {
+			sum += n
+		}
+	}
+	return sum
 }
 
 // Stats returns the leader's metrics. They cover all vhosts and users, so without the monitoring

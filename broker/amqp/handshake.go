@@ -179,7 +179,7 @@ func (n *connection) open(id amqp091.MethodID, args []byte) *closure {
 	c := broker.Client{Name: n.peer.name, Peer: n.peerAddr(), Local: n.conn.LocalAddr().String(), Protocol: "AMQP 0-9-1",
 		Mechanism: n.peer.mechanism, Properties: n.peer.properties, ChannelMax: uint16(n.channelMax), FrameMax: n.frameMax, Heartbeat: n.heartbeat}
 	if secure := netio.TLSOf(n.conn); secure != nil {
-		c.TLS, c.Cipher = secure.Version, secure.Cipher
+		c.SetTLS(secure)
 	}
 	s, err := n.server.broker.OpenAs(n.peer.identity, c, m.VirtualHost, n)
 	if err != nil {

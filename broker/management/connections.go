@@ -21,8 +21,9 @@ func connection(r *broker.ConnectionRow, node string) object {
 		"peer_host": peerHost, "peer_port": peerPort, "state": r.State, "protocol": r.Client.Protocol,
 		"auth_mechanism": r.Client.Mechanism, "ssl": r.Client.TLS != "",
 		"ssl_protocol": orNull(tlsProtocol(r.Client.TLS)), "ssl_cipher": orNull(r.Client.Cipher),
-		"peer_cert_subject": nil, "peer_cert_issuer": nil, "peer_cert_validity": nil,
-		"channels": r.Channels, "channel_max": r.Client.ChannelMax, "frame_max": r.Client.FrameMax,
+		"peer_cert_subject": orNull(r.Client.CertSubject), "peer_cert_issuer": orNull(r.Client.CertIssuer),
+		"peer_cert_validity": orNull(r.Client.CertValidity),
+		"channels":           r.Channels, "channel_max": r.Client.ChannelMax, "frame_max": r.Client.FrameMax,
 		"timeout": int(r.Client.Heartbeat.Seconds()), "connected_at": r.Connected, "type": "network",
 		"client_properties": fromTable(r.Client.Properties)}
 	name, _ := amqp091.Table(r.Client.Properties).Lookup("connection_name")
@@ -52,7 +53,11 @@ func (c *call) connectionsWhere(keep func(*broker.ConnectionRow) bool) error {
 	items := []object{}
 	for i := range rows {
 		if keep(&rows[i]) {
-			items = append(items, connection(&rows[i], c.nodeName()))
+			o := connection(&rows[i], c.nodeName())
+			if err := c.addConnectionStatistics(o, &rows[i]); err != nil {
+				return err
+			}
+			items = append(items, o)
 		}
 	}
 	return c.list(items)
@@ -77,7 +82,11 @@ func (c *call) connection() error {
 	rows := c.inspection.Connections()
 	for i := range rows {
 		if rows[i].Client.Label() == c.args[0] || rows[i].Name == c.args[0] {
-			return c.one(connection(&rows[i], c.nodeName()))
+			o := connection(&rows[i], c.nodeName())
+			if err := c.addConnectionStatistics(o, &rows[i]); err != nil {
+				return err
+			}
+			return c.one(o)
 		}
 	}
 	return errNotFound
@@ -97,10 +106,16 @@ func channelName(c *broker.Client, number uint32) string {
 	return fmt.Sprintf("%s (%d)", c.Label(), number)
 }
 
+// peerDetails identifies a connection in the object of something that it owns.
+func peerDetails(c *broker.Client) object {
+	host, port := splitHostPort(c.Peer)
+	return object{"name": c.Label(), "peer_host": host, "peer_port": port}
+}
+
 func channel(r *broker.ChannelRow, node string) object {
-	host, port := splitHostPort(r.Client.Peer)
 	return object{"name": channelName(&r.Client, r.Number), "number": r.Number, "node": node, "vhost": r.Vhost, "user": r.Client.User,
-		"state": "running", "connection_details": object{"name": r.Client.Label(), "peer_host": host, "peer_port": port},
+		"state": r.State, "connection_details": peerDetails(&r.Client),
+		"messages_unconfirmed": r.Unconfirmed, "messages_uncommitted": r.Uncommitted,
 		"consumer_count": r.Consumers, "prefetch_count": r.Prefetch, "global_prefetch_count": r.Limit,
 		"messages_unacknowledged": r.Unacked, "acks_uncommitted": r.Held, "confirm": r.Confirm, "transactional": r.Transactional}
 }
@@ -111,7 +126,11 @@ func (c *call) channelsWhere(keep func(*broker.ChannelRow) bool) error {
 	items := []object{}
 	for i := range rows {
 		if keep(&rows[i]) {
-			items = append(items, channel(&rows[i], c.nodeName()))
+			o := channel(&rows[i], c.nodeName())
+			if err := c.addChannelStatistics(o, &rows[i]); err != nil {
+				return err
+			}
+			items = append(items, o)
 		}
 	}
 	return c.list(items)
@@ -137,6 +156,10 @@ func (c *call) channel() error {
 	for i := range rows {
 		if channelName(&rows[i].Client, rows[i].Number) == c.args[0] {
 			o := channel(&rows[i], c.nodeName())
+			if err := c.addChannelStatistics(o, &rows[i]); err != nil {
+				return err
+			}
+			o["publishes"], o["deliveries"] = []object{}, []object{} // filled only in RabbitMQ's detailed rates mode
 			o["consumer_details"] = c.consumersWhere(func(r *broker.ConsumerRow) bool {
 				return r.Session == rows[i].Session && r.Channel == rows[i].Number
 			})
@@ -151,12 +174,18 @@ func consumer(r *broker.ConsumerRow, node string) object {
 	status := "up"
 	if !r.Active {
 		status = "waiting"
+	} else if r.SingleActive {
+		status = "single_active"
 	}
-	return object{"consumer_tag": r.Tag, "queue": object{"name": r.Queue, "vhost": r.Vhost},
+	o := object{"consumer_tag": r.Tag, "queue": object{"name": r.Queue, "vhost": r.Vhost},
 		"channel_details": object{"name": channelName(&r.Client, r.Channel), "number": r.Channel, "connection_name": r.Client.Label(),
-			"node": node, "peer_host": host, "peer_port": port, "user": r.Client.User},
+			"node": node, "peer_host": host, "peer_port": port, "user": r.Client.User, "vhost": r.Vhost},
 		"ack_required": !r.AutoAck, "exclusive": r.Exclusive, "active": r.Active, "activity_status": status,
 		"prefetch_count": r.Prefetch, "arguments": fromTable(r.Arguments)}
+	if r.Timeout > 0 {
+		o["consumer_timeout"] = r.Timeout.Milliseconds()
+	}
+	return o
 }
 
 func (c *call) consumersWhere(keep func(*broker.ConsumerRow) bool) []object {

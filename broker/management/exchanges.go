@@ -28,7 +28,11 @@ func (c *call) exchangeList(vhosts []fsm.VhostInfo) error {
 	for _, v := range vhosts {
 		rows, delayed := c.inspection.Exchanges(v), c.inspection.Delayed(v)
 		for i := range rows {
-			items = append(items, exchange(&rows[i], delayed[rows[i].Name]))
+			o := exchange(&rows[i], delayed[rows[i].Name])
+			if err := c.addExchangeStatistics(o, v, rows[i].Name); err != nil {
+				return err
+			}
+			items = append(items, o)
 		}
 	}
 	return c.list(items)
@@ -62,7 +66,12 @@ func (c *call) exchange() error {
 	if err != nil {
 		return err
 	}
-	return c.one(exchange(&x, c.inspection.Delayed(v)[x.Name]))
+	o := exchange(&x, c.inspection.Delayed(v)[x.Name])
+	if err := c.addExchangeStatistics(o, v, x.Name); err != nil {
+		return err
+	}
+	o["incoming"], o["outgoing"] = []object{}, []object{} // filled only in RabbitMQ's detailed rates mode
+	return c.one(o)
 }
 
 func (c *call) putExchange() error {

@@ -64,6 +64,8 @@ type call struct {
 	user       *auth.Principal
 	parsed     body               // the parsed request body, cached on first use
 	inspection *broker.Inspection // the user's view of the broker; nil for health checks, which need no leader
+
+	figureWriter *figureWriter // see figures; cached on first use
 }
 
 // ServeHTTP logs the client in and serves its request.

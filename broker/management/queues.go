@@ -2,51 +2,56 @@ package management
 
 import (
 	"net/http"
+	"sync"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-func (c *call) queueObject(q *broker.QueueRow) object {
+// queueObject returns the fields of a queue that need no statistics.
+func queueObject(q *broker.QueueRow, node string, w *figureWriter) object {
 	kind := "classic"
 	if v, ok := amqp091.Table(q.Arguments).Lookup("x-queue-type"); ok {
 		if text, ok := v.Text(); ok {
 			kind = string(text)
 		}
 	}
-	o := object{"name": q.Name, "vhost": q.Vhost, "node": c.nodeName(), "type": kind, "state": "running",
+	o := object{"name": q.Name, "vhost": q.Vhost, "node": node, "type": kind, "state": "running",
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive, "arguments": fromTable(q.Arguments),
-		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition),
-		"exclusive_consumer_tag": nil, "single_active_consumer_tag": nil}
-	query := c.r.URL.Query()
-	noStats := queryFlag(query, "disable_stats")
-	if !noStats || queryFlag(query, "enable_queue_totals") {
-		unacked := min(q.Held, q.Messages)
-		o["messages"], o["messages_ready"], o["messages_unacknowledged"] = q.Messages, q.Messages-unacked, unacked
+		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition)}
+	if w.disabled {
+		o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = nil, nil
 	}
-	if noStats {
-		return o
-	}
-	o["message_bytes"], o["consumers"] = q.MessageBytes, q.Consumers
-	o["leader"] = c.nodeName()
-	if q.Exclusive {
-		if owner := c.inspection.Owner(q.QueueInfo); owner != "" {
-			o["owner_pid_details"] = object{"name": owner}
-		}
+	if !w.disabled || w.queueTotals {
+		addLengths(o, q.Messages, q.Held)
 	}
 	return o
 }
 
 func (c *call) queueList(vhosts []fsm.VhostInfo) error {
-	items := []object{}
+	w, err := c.figures()
+	if err != nil {
+		return err
+	}
+	type queueName struct{ vhost, name string }
+	items, byName, node := []object{}, map[queueName]*broker.QueueRow{}, c.nodeName()
 	for _, v := range vhosts {
 		rows := c.inspection.Queues(v)
 		for i := range rows {
-			items = append(items, c.queueObject(&rows[i]))
+			if items = append(items, queueObject(&rows[i], node, w)); !w.disabled {
+				byName[queueName{v.Name, rows[i].Name}] = &rows[i]
+			}
 		}
 	}
-	return c.list(items)
+	if w.disabled {
+		return c.list(items)
+	}
+	nodes := sync.OnceValue(c.replicas)
+	return c.listLazily(items, func(o object) error {
+		q := byName[queueName{o["vhost"].(string), o["name"].(string)}]
+		return c.addQueueStatistics(o, q, w, nodes())
+	})
 }
 
 func (c *call) queues() error { return c.queueList(c.inspection.Vhosts()) }
@@ -77,7 +82,17 @@ func (c *call) queue() error {
 	if err != nil {
 		return err
 	}
-	o := c.queueObject(&q)
+	w, err := c.figures()
+	if err != nil {
+		return err
+	}
+	o := queueObject(&q, c.nodeName(), w)
+	if !w.disabled {
+		if err := c.addQueueStatistics(o, &q, w, c.replicas()); err != nil {
+			return err
+		}
+	}
+	o["incoming"], o["deliveries"] = []object{}, []object{} // filled only in RabbitMQ's detailed rates mode
 	o["consumer_details"] = c.consumersWhere(func(r *broker.ConsumerRow) bool {
 		return r.Vhost == q.Vhost && r.Queue == q.Name
 	})

@@ -2,36 +2,133 @@ package management
 
 import (
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// overviewStatistics returns the overview's fields queue_totals, message_stats and churn_rates.
+// overviewStatistics returns the overview's counters, queue lengths and rates.
 func (c *call) overviewStatistics() (object, error) {
-	var sum broker.VhostTotals
-	for _, v := range c.inspection.Vhosts() {
-		t := c.inspection.Totals(v)
-		sum.Messages += t.Messages
-		sum.Unacked += t.Unacked
+	w, err := c.figures()
+	if err != nil {
+		return nil, err
 	}
-	o := object{"queue_totals": lengths(sum), "message_stats": object{}, "churn_rates": object{}}
-	if s, complete := c.inspection.Stats(); complete {
-		o["message_stats"] = object{"publish": s.Publishes, "confirm": s.Confirms, "return_unroutable": s.Returned,
-			"deliver_get": s.Deliveries, "redeliver": s.Redeliveries, "ack": s.Acks}
-		o["churn_rates"] = object{"connection_created": s.ConnectionsOpened,
-			"connection_closed": s.ConnectionsOpened - uint64(max(s.Connections, 0))}
+	retention := []int{int(traffic.Retention.Seconds())}
+	lengths, messages, churn := object{}, object{}, object{}
+	o := object{"queue_totals": lengths, "message_stats": messages, "churn_rates": churn, "rates_mode": "basic",
+		"sample_retention_policies": object{"global": retention, "basic": retention, "detailed": retention}}
+	r, complete := c.inspection.TotalTraffic()
+	w.add(lengths, r, w.lengths, lengthFigures)
+	w.add(messages, r, w.messageRates, publishFigures)
+	w.add(messages, r, w.messageRates, deliveryFigures)
+	if complete {
+		w.add(churn, r, w.churnRates, churnFigures)
 	}
-	return o, nil
+	return o, w.err()
 }
 
 // vhostStatistics returns the message counts and traffic of a vhost.
 func (c *call) vhostStatistics(v fsm.VhostInfo) (object, error) {
-	t := c.inspection.Totals(v)
-	o := lengths(t)
-	o["messages_delayed"] = t.Delayed
-	return o, nil
+	w, err := c.figures()
+	if err != nil {
+		return nil, err
+	}
+	o, r := object{"messages_delayed": c.inspection.DelayedTotal(v)}, c.inspection.VhostTraffic(v)
+	if w.disabled {
+		addLengths(o, uint64(r.Current.Sum(traffic.Ready, traffic.Unacked)), uint64(r.Current[traffic.Unacked]))
+		return o, nil
+	}
+	w.add(o, r, w.lengths, lengthFigures)
+	w.add(o, r, w.dataRates, dataFigures)
+	w.addMessageStats(o, r, publishFigures, deliveryFigures)
+	return o, w.err()
 }
 
-func lengths(t broker.VhostTotals) object {
-	return object{"messages": t.Messages, "messages_ready": t.Messages - t.Unacked,
-		"messages_unacknowledged": t.Unacked}
+// addLengths sets the message counts in o, without details.
+func addLengths(o object, messages, unacked uint64) {
+	unacked = min(unacked, messages)
+	o["messages"], o["messages_ready"], o["messages_unacknowledged"] = messages, messages-unacked, unacked
+}
+
+// replicas holds the names of the nodes that store every queue, and of those that are reachable.
+type replicas struct{ members, online []string }
+
+func (c *call) replicas() (r replicas) {
+	r.members, r.online = c.inspection.Members(c.ctx)
+	for _, names := range [][]string{r.members, r.online} {
+		for i := range names {
+			names[i] = nodePrefix + names[i]
+		}
+	}
+	return r
+}
+
+// addQueueStatistics adds to a queue's object the fields that disable_stats leaves out.
+func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter, nodes replicas) error {
+	s := c.inspection.QueueStatistics(q)
+	w.add(o, s.Traffic, w.lengths, lengthFigures)
+	w.addMessageStats(o, s.Traffic, enqueueFigures, deliveryFigures)
+	addIdleSince(o, s.Traffic)
+	addQueueUsage(o, q, &s.Usage)
+	o["consumers"], o["consumer_capacity"], o["consumer_utilisation"] = q.Consumers, s.Capacity, s.Capacity
+	o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = orNull(s.ExclusiveTag), orNull(s.ActiveTag)
+	o["leader"], o["members"], o["online"] = o["node"], nodes.members, nodes.online
+	if timestamp, ok := c.inspection.HeadTimestamp(c.ctx, q, &s.Usage); ok {
+		o["head_message_timestamp"] = timestamp
+	}
+	if q.Exclusive {
+		if owner, ok := c.inspection.OwnerClient(q.QueueInfo); ok {
+			o["owner_pid_details"] = peerDetails(&owner)
+		}
+	}
+	return w.err()
+}
+
+// addQueueUsage adds the figures on how a queue's messages are stored. u was measured after q was
+// read, so each of its figures is limited to the total that it is a part of.
+func addQueueUsage(o object, q *broker.QueueRow, u *fsm.QueueUsage) {
+	unackedBytes := min(u.Held.Bytes, q.MessageBytes)
+	inMemory, bytesInMemory := min(u.InMemory.Messages, q.Messages), min(u.InMemory.Bytes, q.MessageBytes)
+	unackedInMemory := min(u.HeldInMemory.Messages, q.Held, inMemory)
+	o["memory"] = u.Memory
+	o["message_bytes"] = q.MessageBytes
+	o["message_bytes_ready"], o["message_bytes_unacknowledged"] = q.MessageBytes-unackedBytes, unackedBytes
+	o["messages_persistent"] = min(u.Persistent.Messages, q.Messages)
+	o["message_bytes_persistent"] = min(u.Persistent.Bytes, q.MessageBytes)
+	o["messages_ram"], o["message_bytes_ram"] = inMemory, bytesInMemory
+	o["messages_ready_ram"], o["messages_unacknowledged_ram"] = inMemory-unackedInMemory, unackedInMemory
+	o["messages_paged_out"], o["message_bytes_paged_out"] = q.Messages-inMemory, q.MessageBytes-bytesInMemory
+}
+
+// addExchangeStatistics adds an exchange's traffic to its object.
+func (c *call) addExchangeStatistics(o object, v fsm.VhostInfo, name string) error {
+	w, err := c.figures()
+	if err != nil || w.disabled {
+		return err
+	}
+	w.addMessageStats(o, c.inspection.ExchangeTraffic(v, name), exchangeFigures)
+	return w.err()
+}
+
+// addConnectionStatistics adds a connection's traffic to its object.
+func (c *call) addConnectionStatistics(o object, row *broker.ConnectionRow) error {
+	w, err := c.figures()
+	if err != nil || w.disabled {
+		return err
+	}
+	r, pending := c.inspection.ConnectionTraffic(row)
+	w.add(o, r, w.dataRates, dataFigures)
+	o["recv_cnt"], o["send_cnt"], o["send_pend"] = r.Current[traffic.Reads], r.Current[traffic.Writes], pending
+	return w.err()
+}
+
+// addChannelStatistics adds a channel's traffic to its object.
+func (c *call) addChannelStatistics(o object, row *broker.ChannelRow) error {
+	w, err := c.figures()
+	if err != nil || w.disabled {
+		return err
+	}
+	r := c.inspection.ChannelTraffic(row)
+	w.addMessageStats(o, r, publishFigures, deliveryFigures)
+	addIdleSince(o, r)
+	return w.err()
 }

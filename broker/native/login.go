@@ -45,7 +45,7 @@ func (n *connection) authenticate(h *native.Hello) (code native.Code, text strin
 // openAs opens the broker session for the client that has logged in.
 func (n *connection) openAs(client broker.Client) (*broker.Session, error) {
 	if secure := netio.TLSOf(n.conn); secure != nil {
-		client.TLS, client.Cipher = secure.Version, secure.Cipher
+		client.SetTLS(secure)
 	}
 	if n.hello.Vhost == "" {
 		return n.server.broker.OpenWithoutVhost(n.identity, client, n)

@@ -126,13 +126,13 @@ func (r *connection) connectToLeader(ctx context.Context) (net.Conn, error) {
 
 // dial makes one attempt to connect to the leader and waits until the leader accepts the client.
 func (r *connection) dial(ctx context.Context, at cluster.Leadership) (net.Conn, error) {
-	c, withTLS, err := r.server.openStream(ctx, at.Server, netio.TLSOf(r.client) != nil)
+	c, kind, err := r.server.openStream(ctx, at.Server, netio.TLSOf(r.client))
 	if err != nil {
 		return nil, err
 	}
 	_ = c.SetDeadline(time.Now().Add(dialTimeout))
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
-	err = introduceClient(c, r.client, withTLS)
+	err = introduceClient(c, r.client, kind)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -147,22 +147,29 @@ func (r *connection) dial(ctx context.Context, at cluster.Leadership) (net.Conn,
 	return c, nil
 }
 
-// openStream opens a stream to the leader, and reports whether it carries TLS details. At most
-// maxDials calls dial concurrently.
-func (s *Server) openStream(ctx context.Context, server string, forTLS bool) (net.Conn, bool, error) {
+// openStream opens a stream to the leader, of the kind that carries the most of a client's TLS
+// details. secure is nil for a plain-text client. At most maxDials calls dial concurrently.
+func (s *Server) openStream(ctx context.Context, server string,
+	secure *netio.TLSInfo) (net.Conn, cluster.StreamKind, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	select {
 	case s.dials <- struct{}{}:
 		defer func() { <-s.dials }()
 	case <-ctx.Done():
-		return nil, false, ctx.Err()
+		return nil, 0, ctx.Err()
 	}
-	if forTLS {
-		return s.tlsStreams.dial(ctx, server)
+	if secure == nil {
+		c, err := s.node.DialStream(ctx, server, streamAMQP)
+		return c, streamAMQP, err
 	}
-	c, err := s.node.DialStream(ctx, server, streamAMQP)
-	return c, false, err
+	if secure.Certificate != (netio.CertificateInfo{}) {
+		c, kind, err := s.certStreams.dial(ctx, server)
+		if _, refused := errors.AsType[*cluster.RefusedError](err); !refused {
+			return c, kind, err
+		}
+	}
+	return s.tlsStreams.dial(ctx, server)
 }
 
 // observe checks whether the leader that serves this connection is still the current leader. After
@@ -328,7 +335,7 @@ func (r *connection) closeReason(f frameTracker) string {
 	if at := r.server.node.Leadership(); at.Server != server || at.Term != term {
 		return leaderChanged
 	}
-	c, _, err := r.server.openStream(r.server.context, server, false)
+	c, _, err := r.server.openStream(r.server.context, server, nil)
 	if err != nil {
 		return fmt.Sprintf("the connection to the leader, node '%s', was lost; connect again", node)
 	}

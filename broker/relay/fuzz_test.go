@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -53,18 +54,20 @@ func endsAtBoundary(b []byte) bool {
 }
 
 func FuzzReadIntroduction(f *testing.F) {
-	f.Add([]byte("\x0e127.0.0.1:5672\x0a[::1]:5672"), false)
-	f.Add([]byte("\x01a\x01b\x07TLS 1.3\x00\x05alice"), true)
-	f.Add([]byte("\x41"), false)
-	f.Fuzz(func(t *testing.T, b []byte, withTLS bool) {
+	f.Add([]byte("\x0e127.0.0.1:5672\x0a[::1]:5672"), uint8(0))
+	f.Add([]byte("\x01a\x01b\x07TLS 1.3\x00\x05alice"), uint8(1))
+	f.Add([]byte("\x01a\x01b\x07TLS 1.3\x00\x01a\x04CN=a\x05CN=ca\x00"), uint8(2))
+	f.Add([]byte("\x41"), uint8(0))
+	f.Fuzz(func(t *testing.T, b []byte, details uint8) {
+		kind := []cluster.StreamKind{streamAMQP, streamAMQPTLS, streamAMQPCertificate}[details%3]
 		near, far := net.Pipe()
 		defer near.Close()
 		go func() {
 			_, _ = far.Write(b)
 			_ = far.Close()
 		}()
-		if p, err := readIntroduction(near, withTLS); err == nil &&
-			((p.tls != nil) != withTLS || len(p.RemoteAddr().String()) > 2*maxAddress || p.LocalAddr() == nil) {
+		if p, err := readIntroduction(near, kind); err == nil &&
+			((p.tls != nil) != (kind != streamAMQP) || len(p.RemoteAddr().String()) > 2*maxAddress || p.LocalAddr() == nil) {
 			t.Fatalf("%v", p.RemoteAddr())
 		}
 	})

@@ -14,7 +14,8 @@ import (
 
 // A relay stream starts with the client's address and the address that the client connected to,
 // each as a length byte followed by text. On a stream of kind streamAMQPTLS, the client's TLS
-// details follow. The leader replies with one status byte.
+// details follow, and on one of kind streamAMQPCertificate also those of its certificate. The
+// leader replies with one status byte.
 const maxAddress = 64 // maximum length in bytes of "[address%zone]:port"
 
 const (
@@ -59,9 +60,9 @@ type textAddr string
 func (textAddr) Network() string  { return "relay" }
 func (a textAddr) String() string { return string(a) }
 
-// introduceClient sends the client's addresses to the leader, and its TLS details if withTLS is
-// set. It then waits for the leader's status.
-func introduceClient(upstream, client net.Conn, withTLS bool) error {
+// introduceClient sends the client's addresses to the leader, and the details that the kind of
+// stream carries. It then waits for the leader's status.
+func introduceClient(upstream, client net.Conn, kind cluster.StreamKind) error {
 	var b []byte
 	for _, a := range []net.Addr{client.RemoteAddr(), client.LocalAddr()} {
 		text := a.String()
@@ -71,8 +72,12 @@ func introduceClient(upstream, client net.Conn, withTLS bool) error {
 		b = append(b, byte(len(text)))
 		b = append(b, text...)
 	}
-	if withTLS {
+	if kind != streamAMQP {
 		b = appendTLSInfo(b, netio.TLSOf(client))
+	}
+	if kind == streamAMQPCertificate {
+		cert := &netio.TLSOf(client).Certificate
+		b = appendTexts(b, cert.Subject, cert.Issuer, cert.Validity)
 	}
 	if _, err := upstream.Write(b); err != nil {
 		return err
@@ -88,7 +93,7 @@ func introduceClient(upstream, client net.Conn, withTLS bool) error {
 }
 
 // readIntroduction reads what introduceClient sent.
-func readIntroduction(c net.Conn, withTLS bool) (p *clientConn, err error) {
+func readIntroduction(c net.Conn, kind cluster.StreamKind) (p *clientConn, err error) {
 	p = &clientConn{Conn: c}
 	for _, a := range []*net.Addr{&p.remote, &p.local} {
 		text, err := readText(c, maxAddress)
@@ -101,8 +106,12 @@ func readIntroduction(c net.Conn, withTLS bool) (p *clientConn, err error) {
 			*a = textAddr(text)
 		}
 	}
-	if withTLS {
+	if kind != streamAMQP {
 		p.tls, err = readTLSInfo(c)
+	}
+	if kind == streamAMQPCertificate && err == nil {
+		cert := &p.tls.Certificate
+		err = readTexts(c, &cert.Subject, &cert.Issuer, &cert.Validity)
 	}
 	return p, err
 }
@@ -122,10 +131,10 @@ func readText(r io.Reader, limit int) (string, error) {
 }
 
 // serveRelayed serves a client connection that another node relays to this node.
-func (s *Server) serveRelayed(from cluster.Member, c net.Conn, withTLS bool) {
+func (s *Server) serveRelayed(from cluster.Member, c net.Conn, kind cluster.StreamKind) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(dialTimeout))
-	p, err := readIntroduction(c, withTLS)
+	p, err := readIntroduction(c, kind)
 	if err != nil {
 		s.log.Debug("failed to read client addresses from relay stream", "error", err)
 		return

@@ -20,6 +20,8 @@ const (
 	streamHTTP    cluster.StreamKind = 19
 	streamAMQPTLS cluster.StreamKind = 21
 	streamHTTPTLS cluster.StreamKind = 22
+	// streamAMQPCertificate is like streamAMQPTLS, and also describes the client's certificate.
+	streamAMQPCertificate cluster.StreamKind = 23
 )
 
 // Limits and timeouts of a Server.
@@ -81,6 +83,7 @@ type Server struct {
 	cancel        context.CancelFunc
 	dials         chan struct{} // semaphore for dials in progress
 	tlsStreams    *tlsDialer
+	certStreams   *tlsDialer      // falls back to streamAMQPTLS
 	work          sync.WaitGroup  // tracks the goroutines that serve connections and watch the leader and the followers
 	acceptWarning ratelog.Limiter // rate-limits warnings about failed accepts
 
@@ -102,8 +105,10 @@ func NewServer(b Broker, n Node, f Front, log *slog.Logger) *Server {
 	s := &Server{broker: b, node: n, front: f, log: log, dials: make(chan struct{}, maxDials), connections: map[net.Conn]*connection{}, followers: map[string]*follower{}}
 	s.context, s.cancel = context.WithCancel(context.Background())
 	s.tlsStreams = &tlsDialer{node: n, kind: streamAMQPTLS, orPlain: streamAMQP}
-	n.HandleStream(streamAMQPTLS, func(from cluster.Member, c net.Conn) { s.serveRelayed(from, c, true) })
-	n.HandleStream(streamAMQP, func(from cluster.Member, c net.Conn) { s.serveRelayed(from, c, false) })
+	s.certStreams = &tlsDialer{node: n, kind: streamAMQPCertificate, orPlain: streamAMQPTLS}
+	for _, kind := range []cluster.StreamKind{streamAMQPCertificate, streamAMQPTLS, streamAMQP} {
+		n.HandleStream(kind, func(from cluster.Member, c net.Conn) { s.serveRelayed(from, c, kind) })
+	}
 	s.work.Go(s.watchLeader)
 	s.work.Go(s.watchFollowers)
 	return s

@@ -17,7 +17,11 @@ const olderLeaderRecheck = 30 * time.Second
 
 // appendTLSInfo appends the version, cipher and user, each as a length byte followed by text.
 func appendTLSInfo(b []byte, info *netio.TLSInfo) []byte {
-	for _, text := range []string{info.Version, info.Cipher, info.User} {
+	return appendTexts(b, info.Version, info.Cipher, info.User)
+}
+
+func appendTexts(b []byte, texts ...string) []byte {
+	for _, text := range texts {
 		if len(text) > netio.MaxTLSUser { // a truncated name could be that of another user
 			text = ""
 		}
@@ -29,17 +33,24 @@ func appendTLSInfo(b []byte, info *netio.TLSInfo) []byte {
 // readTLSInfo reads what appendTLSInfo wrote.
 func readTLSInfo(r io.Reader) (*netio.TLSInfo, error) {
 	info := new(netio.TLSInfo)
-	for _, field := range []*string{&info.Version, &info.Cipher, &info.User} {
-		var err error
-		if *field, err = readText(r, netio.MaxTLSUser); err != nil {
-			return nil, err
-		}
+	if err := readTexts(r, &info.Version, &info.Cipher, &info.User); err != nil {
+		return nil, err
 	}
 	return info, nil
 }
 
-// tlsDialer opens streams for clients that use TLS. A leader that predates these streams is sent
-// the plain kind instead, and serves the client without knowing its certificate. It is safe for
+// readTexts reads what appendTexts wrote.
+func readTexts(r io.Reader, texts ...*string) (err error) {
+	for _, text := range texts {
+		if *text, err = readText(r, netio.MaxTLSUser); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tlsDialer opens streams for clients that use TLS. A leader that predates their kind is sent
+// the plainer one instead, and serves the client without the details that it lacks. It is safe for
 // concurrent use.
 type tlsDialer struct {
 	node          Node
@@ -51,8 +62,8 @@ type tlsDialer struct {
 	recheck time.Time
 }
 
-// dial opens a stream to the leader, and reports whether it carries TLS details.
-func (d *tlsDialer) dial(ctx context.Context, server string) (c net.Conn, withTLS bool, err error) {
+// dial opens a stream to the leader, and returns its kind.
+func (d *tlsDialer) dial(ctx context.Context, server string) (c net.Conn, kind cluster.StreamKind, err error) {
 	term := d.node.Leadership().Term
 	d.mu.Lock()
 	older := d.server == server && d.term == term && time.Now().Before(d.recheck)
@@ -60,7 +71,7 @@ func (d *tlsDialer) dial(ctx context.Context, server string) (c net.Conn, withTL
 	if !older {
 		c, err = d.node.DialStream(ctx, server, d.kind)
 		if _, refused := errors.AsType[*cluster.RefusedError](err); !refused {
-			return c, true, err
+			return c, d.kind, err
 		}
 	}
 	// The text of a refusal differs between versions. Any cause other than the kind also applies to
@@ -70,5 +81,5 @@ func (d *tlsDialer) dial(ctx context.Context, server string) (c net.Conn, withTL
 		d.server, d.term, d.recheck = server, term, time.Now().Add(olderLeaderRecheck)
 		d.mu.Unlock()
 	}
-	return c, false, err
+	return c, d.orPlain, err
 }

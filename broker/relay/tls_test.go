@@ -53,11 +53,19 @@ func TestLeaderSeesTheClientsTLS(t *testing.T) {
 	expect(alice, alice, 1)
 	expect(nil, nil, 1)
 
+	certified := *alice
+	certified.Certificate = netio.CertificateInfo{Subject: "CN=alice", Issuer: "CN=ca", Validity: "then - later"}
+	expect(&certified, &certified, 1)
+	a.HandleStream(streamAMQPCertificate, nil) // a leader that knows only the login name
+	expect(&certified, alice, 2)
+	expect(&certified, alice, 1)
+
 	current := n.handlers["a"][streamAMQPTLS]
 	a.HandleStream(streamAMQPTLS, nil) // an older leader
 	expect(nil, nil, 1)
 	expect(alice, nil, 2)
 	expect(alice, nil, 1)
+	expect(&certified, nil, 2)
 
 	a.HandleStream(streamAMQPTLS, current) // upgraded and elected again
 	n.lead("a")

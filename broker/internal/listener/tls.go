@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,9 +33,11 @@ type UserFunc func(*x509.Certificate) string
 func CommonName(c *x509.Certificate) string { return c.Subject.CommonName }
 
 // DistinguishedName returns the certificate's subject in the format of RFC 2253.
-func DistinguishedName(c *x509.Certificate) string {
-	var name pkix.RDNSequence // c.Subject reorders attributes and drops repeated common names
-	if _, err := asn1.Unmarshal(c.RawSubject, &name); err != nil {
+func DistinguishedName(c *x509.Certificate) string { return formatName(c.RawSubject) }
+
+func formatName(raw []byte) string {
+	var name pkix.RDNSequence // pkix.Name reorders attributes and drops repeated common names
+	if _, err := asn1.Unmarshal(raw, &name); err != nil {
 		return ""
 	}
 	return name.String()
@@ -127,8 +130,15 @@ func (t *TLS) describe(state tls.ConnectionState) netio.TLSInfo {
 		if user := t.user(state.VerifiedChains[0][0]); len(user) <= netio.MaxTLSUser {
 			info.User = user
 		}
+		info.Certificate = describeCertificate(state.VerifiedChains[0][0])
 	}
 	return info
+}
+
+func describeCertificate(c *x509.Certificate) netio.CertificateInfo {
+	clip := func(text string) string { return strings.ToValidUTF8(text[:min(len(text), netio.MaxTLSUser)], "") }
+	return netio.CertificateInfo{Subject: clip(formatName(c.RawSubject)), Issuer: clip(formatName(c.RawIssuer)),
+		Validity: c.NotBefore.UTC().Format(time.RFC3339) + " - " + c.NotAfter.UTC().Format(time.RFC3339)}
 }
 
 // handshakeIO limits one handshake. Its methods release the handshake's place in the semaphore

@@ -33,7 +33,15 @@ func TestPortDetectsTLS(t *testing.T) {
 	} {
 		client, server := f.connectTLS(config)
 		want.Cipher = tls.CipherSuiteName(client.ConnectionState().CipherSuite)
-		if got := netio.TLSOf(server); *got != want {
+		got := netio.TLSOf(server)
+		if c := got.Certificate; config != old {
+			if !strings.HasPrefix(c.Subject, "CN=a") || len(c.Subject) > netio.MaxTLSUser || c.Issuer != "CN=ca" ||
+				!strings.Contains(c.Validity, "Z - ") {
+				t.Errorf("the certificate is described as %+v", c)
+			}
+			want.Certificate = c
+		}
+		if *got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 		if _, err := server.SyscallConn(); err == nil {

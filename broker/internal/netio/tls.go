@@ -15,7 +15,13 @@ type TLSInfo struct {
 	// User is the login name in the client's certificate. It is "" unless the client presented a
 	// certificate and the node verified it.
 	User string
+	// Certificate is zero unless the node verified a certificate.
+	Certificate CertificateInfo
 }
+
+// CertificateInfo describes a client's certificate in listings. Each text has at most MaxTLSUser
+// bytes, and must not be used for authentication.
+type CertificateInfo struct{ Subject, Issuer, Validity string }
 
 // TLSOf returns the TLS details of a client connection, or nil if it is not encrypted. Call it only
 // after data has been read from c, which completes the TLS handshake.
