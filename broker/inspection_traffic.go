@@ -94,23 +94,19 @@ type QueueStatistics struct {
 	Usage   fsm.QueueUsage // Held and HeldInMemory describe the unacknowledged messages
 	// Capacity is the share of the recent time in which the queue could deliver a message at once.
 	Capacity float64
-	// ExclusiveTag and ActiveTag are the tags of the exclusive and of the single active consumer.
-	// They are "" if there is none, or if the viewer may not see its connection.
-	ExclusiveTag, ActiveTag string
 }
 
 // QueueStatistics measures a queue. Its cost is proportional to the unacknowledged messages.
 func (i *Inspection) QueueStatistics(q *QueueRow) QueueStatistics {
-	var state dispatch.Holders
+	var held []fsm.Run
 	var v traffic.Values
 	if d := i.leadership.existingDispatcher(q.Number); d != nil {
-		state, v = d.Holders(), d.Traffic()
+		held, v = d.HeldRuns(), d.Traffic()
 	}
 	unacked := min(q.Held, q.Messages)
 	v[traffic.Publish] = int64(q.Next - 1)
 	v[traffic.Ready], v[traffic.Unacked] = int64(q.Messages-unacked), int64(unacked)
-	s := QueueStatistics{Usage: i.machine.QueueUsage(q.Number, state.Unacked),
-		ExclusiveTag: i.consumerTag(state.Exclusive), ActiveTag: i.consumerTag(state.Active)}
+	s := QueueStatistics{Usage: i.machine.QueueUsage(q.Number, held)}
 	s.Traffic = i.report(traffic.Queue, q.Number, i.localTime(s.Usage.Created), v)
 	switch {
 	case q.Consumers == 0:
@@ -120,6 +116,20 @@ func (i *Inspection) QueueStatistics(q *QueueRow) QueueStatistics {
 		s.Capacity = max(1-s.Traffic.Rate(traffic.Stalled)/1000, 0)
 	}
 	return s
+}
+
+// SoleConsumers returns the tags of a queue's exclusive and single active consumer. Each is "" if
+// there is none, or if the viewer may not see its connection.
+func (i *Inspection) SoleConsumers(q *QueueRow) (exclusive, active string) {
+	if q.Consumers == 0 {
+		return "", ""
+	}
+	d := i.leadership.existingDispatcher(q.Number)
+	if d == nil {
+		return "", ""
+	}
+	exclusiveSink, activeSink := d.SoleConsumers()
+	return i.consumerTag(exclusiveSink), i.consumerTag(activeSink)
 }
 
 func (i *Inspection) consumerTag(sink dispatch.Sink) string {

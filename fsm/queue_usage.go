@@ -14,15 +14,17 @@ type QueueUsage struct {
 	InMemory     Amount
 	Held         Amount // within the runs that were passed to Machine.QueueUsage
 	HeldInMemory Amount
+	Dying        Amount // awaits dead-lettering, and is not among the queue's messages
 
-	FirstUnheld uint64 // sequence of the oldest message outside those runs; 0 if there is none
+	DeliveryLimit int64  // from the arguments, a policy or the queue type; negative for none
+	FirstUnheld   uint64 // sequence of the oldest message outside those runs; 0 if there is none
 }
 
 // measureStep is the number of messages that QueueUsage measures each time it holds the lock.
 const measureStep = 4096
 
 // QueueUsage measures a queue, and separately its messages within held, which must be ascending and
-// disjoint. Its cost is proportional to the width of held. The result is zero for a missing queue.
+// disjoint. Its cost is proportional to the width of held. A missing queue appears empty.
 func (m *Machine) QueueUsage(number uint64, held []Run) (u QueueUsage) {
 	var all msgstore.Amount
 	var census msgstore.Census
@@ -41,11 +43,12 @@ func (m *Machine) QueueUsage(number uint64, held []Run) (u QueueUsage) {
 		}
 	}
 	if q == nil {
-		return u
+		return QueueUsage{DeliveryLimit: -1}
 	}
 	memory, stored := q.messages.MemoryUsage(), q.messages.Census()
 	u = QueueUsage{Created: q.created, Memory: memory.Contents + memory.Index, InMemory: Amount(stored.Cached),
-		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(held)}
+		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(held),
+		Dying: Amount{q.messages.DyingLen(), q.messages.DyingBytes()}, DeliveryLimit: q.rules.deliveryLimit}
 	if q.durable {
 		u.Persistent = Amount{q.messages.Len() - stored.Transient.Messages, q.messages.Bytes() - stored.Transient.Bytes}
 	}

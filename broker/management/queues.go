@@ -10,7 +10,7 @@ import (
 )
 
 // queueObject returns the fields of a queue that need no statistics.
-func queueObject(q *broker.QueueRow, node string, w *figureWriter) object {
+func (c *call) queueObject(q *broker.QueueRow, node string, w *figureWriter) object {
 	kind := "classic"
 	if v, ok := amqp091.Table(q.Arguments).Lookup("x-queue-type"); ok {
 		if text, ok := v.Text(); ok {
@@ -20,9 +20,8 @@ func queueObject(q *broker.QueueRow, node string, w *figureWriter) object {
 	o := object{"name": q.Name, "vhost": q.Vhost, "node": node, "type": kind, "state": "running",
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive, "arguments": fromTable(q.Arguments),
 		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition)}
-	if w.disabled {
-		o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = nil, nil
-	}
+	exclusive, active := c.inspection.SoleConsumers(q)
+	o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = orNull(exclusive), orNull(active)
 	if !w.disabled || w.queueTotals {
 		addLengths(o, q.Messages, q.Held)
 	}
@@ -39,7 +38,7 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 	for _, v := range vhosts {
 		rows := c.inspection.Queues(v)
 		for i := range rows {
-			if items = append(items, queueObject(&rows[i], node, w)); !w.disabled {
+			if items = append(items, c.queueObject(&rows[i], node, w)); !w.disabled {
 				byName[queueName{v.Name, rows[i].Name}] = &rows[i]
 			}
 		}
@@ -86,7 +85,7 @@ func (c *call) queue() error {
 	if err != nil {
 		return err
 	}
-	o := queueObject(&q, c.nodeName(), w)
+	o := c.queueObject(&q, c.nodeName(), w)
 	if !w.disabled {
 		if err := c.addQueueStatistics(o, &q, w, c.replicas()); err != nil {
 			return err

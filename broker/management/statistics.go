@@ -70,7 +70,9 @@ func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter,
 	addIdleSince(o, s.Traffic)
 	addQueueUsage(o, q, &s.Usage)
 	o["consumers"], o["consumer_capacity"], o["consumer_utilisation"] = q.Consumers, s.Capacity, s.Capacity
-	o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = orNull(s.ExclusiveTag), orNull(s.ActiveTag)
+	if s.Usage.DeliveryLimit >= 0 {
+		o["delivery_limit"] = s.Usage.DeliveryLimit
+	}
 	o["leader"], o["members"], o["online"] = o["node"], nodes.members, nodes.online
 	if timestamp, ok := c.inspection.HeadTimestamp(c.ctx, q, &s.Usage); ok {
 		o["head_message_timestamp"] = timestamp
@@ -89,7 +91,7 @@ func addQueueUsage(o object, q *broker.QueueRow, u *fsm.QueueUsage) {
 	unackedBytes := min(u.Held.Bytes, q.MessageBytes)
 	inMemory, bytesInMemory := min(u.InMemory.Messages, q.Messages), min(u.InMemory.Bytes, q.MessageBytes)
 	unackedInMemory := min(u.HeldInMemory.Messages, q.Held, inMemory)
-	o["memory"] = u.Memory
+	o["memory"], o["messages_dlx"], o["message_bytes_dlx"] = u.Memory, u.Dying.Messages, u.Dying.Bytes
 	o["message_bytes"] = q.MessageBytes
 	o["message_bytes_ready"], o["message_bytes_unacknowledged"] = q.MessageBytes-unackedBytes, unackedBytes
 	o["messages_persistent"] = min(u.Persistent.Messages, q.Messages)

@@ -134,11 +134,9 @@ func TestBacklogIsDescribed(t *testing.T) {
 	})
 }
 
-// outcomes is what both TestAMQPOutcomesAreCounted and TestNativeOutcomesAreCounted cause.
-const outcomes = `$.get=2 $.get_no_ack=1 $.get_empty=1 $.redeliver=1 $.ack=1 $.deliver=0 $.deliver_no_ack=1
-	$.deliver_get=4 `
-
 func TestAMQPOutcomesAreCounted(t *testing.T) {
+	const outcomes = `$.get=2 $.get_no_ack=1 $.get_empty=1 $.redeliver=1 $.ack=1 $.deliver=0 $.deliver_no_ack=1
+		$.deliver_get=4 `
 	observe(t, func(t *testing.T, o observed) {
 		conn := o.amqp("/")
 		ch, tx := conn.Channel(1), conn.Channel(2)
@@ -185,6 +183,8 @@ func TestAMQPOutcomesAreCounted(t *testing.T) {
 }
 
 func TestNativeOutcomesAreCounted(t *testing.T) {
+	// The Go client sends the acknowledgements of AutoAck itself.
+	const outcomes = "$.get=3 $.get_empty=1 $.redeliver=1 $.ack=3 $.deliver=1 $.deliver_get=4 "
 	observe(t, func(t *testing.T, o observed) {
 		ctx := t.Context()
 		conn, err := client.Dial(ctx, []string{o.followers[0].NativeAddr()}, client.WithDialer(o.Dialer("192.0.2.4")),
@@ -221,8 +221,25 @@ func TestNativeOutcomesAreCounted(t *testing.T) {
 		o.get("queues/%2F/q").expect(outcomes + "$.publish=3")
 		const all = outcomes + "$.publish=5 $.confirm=4 $.return_unroutable=1 $.drop_unroutable=1 "
 		o.get("overview").expect(all)
-		o.get(o.channelPath(int(o.get("channels").number("0.number")))).expect(all + "messages_unconfirmed=0")
+		o.get(o.channelPath(int(o.get("channels").number("1.number")))).expect(all + "messages_unconfirmed=0")
 		o.get("connections").expect("0.recv_oct>100 0.send_oct>100")
+	})
+}
+
+func TestUnconfirmedPublishesAreCounted(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		ch := o.amqp("/").Channel(1)
+		ch.Queue("q")
+		o.api.Must(http.MethodPut, "/api/vhost-limits/%2F/max-publish-rate", `{"value":1}`)
+		ch.Confirm()
+		for range 10 {
+			ch.Put("", "q", "body")
+		}
+		path := o.channelPath(1)
+		f := o.get(path).expect(`$.publish=10 messages_unconfirmed>4 state="flow"`)
+		f.expect(fmt.Sprint("$.confirm=", 10-f.number("messages_unconfirmed")))
+		time.Sleep(15 * time.Second)
+		o.get(path).expect(`$.confirm=10 messages_unconfirmed=0 state="running"`)
 	})
 }
 

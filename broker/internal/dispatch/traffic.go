@@ -43,23 +43,22 @@ func (d *Dispatcher) Traffic() traffic.Values {
 	return v
 }
 
-// Holders describes the messages that consumers hold, and the consumers that have the queue to
-// themselves.
-type Holders struct {
-	Unacked           []fsm.Run
-	Exclusive, Active Sink // the exclusive and the single active consumer; nil if there is none
-}
-
-// Holders returns the current holders. Its cost is proportional to the unacknowledged messages.
-func (d *Dispatcher) Holders() (h Holders) {
+// HeldRuns returns all unacknowledged messages, including those that are being requeued.
+func (d *Dispatcher) HeldRuns() []fsm.Run {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	h.Unacked = d.unacked.runs(&runSet{})
+	return d.unacked.runs(&runSet{})
+}
+
+// SoleConsumers returns the exclusive and the single active consumer. Each is nil if there is none.
+func (d *Dispatcher) SoleConsumers() (exclusive, active Sink) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if d.exclusive != nil {
-		h.Exclusive = d.exclusive.Sink
+		exclusive = d.exclusive.Sink
 	}
-	if active := cmp.Or(d.active, d.consumers.first()); d.single && active != nil {
-		h.Active = active.Sink
+	if c := cmp.Or(d.active, d.consumers.first()); d.single && c != nil {
+		active = c.Sink
 	}
-	return h
+	return exclusive, active
 }
