@@ -18,9 +18,9 @@ func (c *call) overviewStatistics() (object, error) {
 		"sample_retention_policies": object{"global": retention, "basic": retention, "detailed": retention}}
 	r, complete := c.inspection.TotalTraffic()
 	w.add(lengths, r, w.lengths, lengthFigures)
-	w.add(messages, r, w.messageRates, publishFigures)
-	w.add(messages, r, w.messageRates, deliveryFigures)
 	if complete {
+		w.add(messages, r, w.messageRates, publishFigures)
+		w.add(messages, r, w.messageRates, deliveryFigures)
 		w.add(churn, r, w.churnRates, churnFigures)
 	}
 	return o, w.err()

@@ -284,8 +284,9 @@ func TestUsersSeeOnlyTheTrafficOfTheirVhosts(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		viewer := observed{o.world, o.relayed.As("viewer")}
-		viewer.get("overview?msg_rates_age=5&msg_rates_incr=5").
-			expect("$.publish=1 $.publish_details.samples.0.sample=1 queue_totals.messages=1 churn_rates={}")
+		viewer.get("overview?lengths_age=5&lengths_incr=5").expect("message_stats={} churn_rates={} " +
+			"queue_totals.messages=1 queue_totals.messages_details.samples.0.sample=1")
+		viewer.get("vhosts").expect("length=1 0.$.publish=1")
 		viewer.get("queues/%2F/empty").expect("consumers=1 exclusive_consumer_tag=null")
 
 		o.api.Must(http.MethodDelete, "/api/vhosts/other", "")
