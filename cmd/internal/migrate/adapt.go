@@ -62,7 +62,7 @@ func adapt(d definitions, from overview, queues []*queue, r *remarks) {
 	for _, v := range d["vhosts"] {
 		if v.text("delay_header") == "any-exchange" {
 			r.differences.add("In the vhosts that are created, x-delay acts only on x-delayed-message "+
-				"exchanges. To keep the source's behaviour, set delay_header to any-exchange.", describe("vhosts", v))
+				"exchanges. To keep the source's behaviour, use warren set vhost --delay-header any-exchange.", describe("vhosts", v))
 		}
 		v.setText("delay_header", delayedExchanges)
 		if from.isWarren() {
@@ -193,7 +193,7 @@ func (m *merge) needsVhost(e, current object) bool {
 		}
 	} else if !delaySet {
 		m.remarks.differences.add("These vhosts are in use, so x-delay still delays messages on every exchange. "+
-			"For RabbitMQ's behaviour, set delay_header to "+delayedExchanges+".", describe("vhosts", e))
+			"For RabbitMQ's behaviour, use warren set vhost --delay-header "+delayedExchanges+".", describe("vhosts", e))
 	}
 	if kind != wanted {
 		m.remarks.differences.add("These vhosts keep a default queue type that is not the source's, which affects "+

@@ -61,7 +61,7 @@ func (c *counter) verify(ctx context.Context, from, to overview, vhosts []string
 	for _, vhost := range vhosts {
 		name, err := c.clusterName(ctx, vhost)
 		switch {
-		case errors.Is(err, amqp.ErrVhost): // reported with the vhost's queues
+		case deniesVhost(err): // reported with the vhost's queues
 			continue
 		case errors.Is(err, amqp.ErrCredentials):
 			return fmt.Errorf("the login of user %q was refused", c.address.User.Username())

@@ -92,6 +92,13 @@ func (c *counter) clusterName(ctx context.Context, vhost string) (string, error)
 	return name, nil
 }
 
+// deniesVhost reports whether a connection failed because the user may not use the vhost. The
+// library returns ErrVhost instead of the broker's reply if the socket closes first.
+func deniesVhost(err error) bool {
+	refused, ok := errors.AsType[*amqp.Error](err)
+	return ok && (refused == amqp.ErrVhost || refused.Code == amqp.NotAllowed && strings.Contains(refused.Reason, "refused for user"))
+}
+
 // count returns the depths of queues.
 func (c *counter) count(ctx context.Context, queues []queueID) (map[queueID]depth, error) {
 	byVhost := map[string][]string{}
@@ -105,7 +112,7 @@ func (c *counter) count(ctx context.Context, queues []queueID) (map[queueID]dept
 		if err == nil {
 			err = conn.count(ctx, names, depths, c.timeout)
 		}
-		if err != nil && !errors.Is(err, amqp.ErrVhost) {
+		if err != nil && !deniesVhost(err) {
 			return nil, fmt.Errorf("%w at %s: %w", errAMQP, c.address.Host, err)
 		}
 		for i, name := range names {

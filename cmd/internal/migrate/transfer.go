@@ -13,6 +13,8 @@ import (
 
 const (
 	stepInterval = 100 * time.Millisecond // between checks of the running shovels
+	// connectTime is how long shovels may fail to connect while none has ever reached the source.
+	connectTime = 10 * time.Second
 	// maxTurns bounds the shovels per queue without Follow, since publishers may never stop.
 	maxTurns = 3
 	// maxStalls bounds the stalled shovels per queue. Removing one requeues its messages, which
@@ -164,7 +166,11 @@ func (t *transfer) watch(ctx context.Context) error {
 	}
 	now := time.Now()
 	for _, k := range slices.Clone(t.active) {
-		k.problem = k.turn.stalled(now, t.options.Stall, k.to != nil && k.to.Consumers > 0)
+		limit := t.options.Stall
+		if !t.attached && k.turn.status.State == "terminated" {
+			limit = min(limit, connectTime)
+		}
+		k.problem = k.turn.stalled(now, limit, k.to != nil && k.to.Consumers > 0)
 		switch {
 		case k.problem != "" && !t.attached && t.options.Parallel < len(t.active)+len(t.waiting):
 			return fmt.Errorf("no shovel has reached the source: %s", k.problem) // the rest would fail too

@@ -1,0 +1,160 @@
+package migrate
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// Field report 18: x-delay acts only on delaying exchanges in the vhosts that a migration creates.
+func TestDelayHeaderOfVhosts(t *testing.T) {
+	from, to, o := startPair(t)
+	o.DefinitionsOnly = true
+	from.put(`{}`, "vhosts", "new")
+	from.put(`{}`, "vhosts", "used")
+	to.put(`{}`, "vhosts", "used")
+	to.put(`{"durable": true}`, "queues", "used", "q")
+	to.put(`{"description": "ours"}`, "vhosts", "/")
+	plan, _ := migrate(t, o)
+	wantFinding(t, plan.Differences, "still delays", `"used"`)
+	for vhost, want := range map[string]string{"new": delayedExchanges, "/": delayedExchanges, "used": "any-exchange"} {
+		if got := to.get("vhosts", vhost).text("delay_header"); got != want {
+			t.Errorf("vhost %s has delay_header %q, want %q", vhost, got, want)
+		}
+	}
+	if got := to.get("vhosts", "/").text("description"); got != "ours" {
+		t.Errorf("the description of / is now %q", got)
+	}
+	ch := to.channel("new")
+	_, err := ch.QueueDeclare("q", true, false, false, false, nil)
+	must(t, err)
+	publish(t, ch, "", "q", 1, amqp.Table{"x-delay": int32(3_600_000)})
+	if _, ok, err := ch.Get("q", true); !ok {
+		t.Errorf("the message was delayed: %v", err)
+	}
+}
+
+func TestChangesInWarrenSurviveARerun(t *testing.T) {
+	from, to, o := startPair(t)
+	o.DefinitionsOnly = true
+	from.put(`{"pattern": "^a", "definition": {"max-length": 1}}`, "policies", "/", "cap")
+	from.put(`{"value": {"src-uri": "amqp://", "src-queue": "a", "dest-uri": "amqp://", "dest-queue": "b"}}`,
+		"parameters", "shovel", "/", "theirs")
+	from.put(`{"password": "other", "tags": "administrator"}`, "users", "guest")
+	o.From.User = url.UserPassword("guest", "other")
+	plan, _ := migrate(t, o) // every later request shows that guest kept its password
+	wantFinding(t, plan.Differences, "keeps its password", "")
+	wantFinding(t, plan.Skipped, "--with-shovels", `shovel "theirs"`)
+
+	to.put(`{"pattern": "^b", "definition": {"max-length": 1}}`, "policies", "/", "cap")
+	plan, _ = migrate(t, o)
+	wantFinding(t, plan.Differences, "keeps its own version", `policy "cap"`)
+	if to.get("policies", "/", "cap").text("pattern") != "^b" || len(to.shovels()) > 0 {
+		t.Error("the policy was overwritten, or the shovel copied")
+	}
+
+	o.Overwrite, o.WithShovels = true, true
+	plan, _ = migrate(t, o)
+	wantFinding(t, plan.Differences, "overwritten", `policy "cap"`)
+	if to.get("policies", "/", "cap").text("pattern") != "^a" || len(to.shovels()) != 1 {
+		t.Error("the policy was not overwritten, or the shovel not copied")
+	}
+}
+
+func TestSelectedVhostsBringTheirUsers(t *testing.T) {
+	from, to, o := startPair(t)
+	for _, name := range []string{"wanted", "other"} {
+		from.put(`{}`, "vhosts", name)
+		from.put(`{"password": "p", "tags": ""}`, "users", name)
+		from.put(`{"configure": "", "write": "", "read": ".*"}`, "permissions", name, name)
+	}
+	from.fill("jobs", 1, nil)
+	o.Vhosts = []string{"wanted"}
+	_, result := migrate(t, o)
+	if to.get("permissions", "wanted", "wanted") == nil || to.get("users", "other") != nil ||
+		to.get("vhosts", "other") != nil || from.messages("jobs") != 1 || !result.Complete {
+		t.Errorf("more or less than one vhost was migrated: %+v", result)
+	}
+}
+
+// rabbitResponses have the shapes of RabbitMQ's, with an export that omits transient objects and
+// the settings of vhosts.
+var rabbitResponses = map[string]string{
+	"/api/whoami":      `{"name": "admin", "tags": "administrator"}`,
+	"/api/overview":    `{"rabbitmq_version": "4.1.0", "cluster_name": "rabbit@host"}`,
+	"/api/nodes":       `[{"enabled_plugins": ["rabbitmq_management", "rabbitmq_mqtt", "rabbitmq_prometheus"]}]`,
+	"/api/connections": `[{"vhost": "v", "protocol": "AMQP 0-9-1"}, {"vhost": "v", "protocol": "MQTT 3.1.1"}]`,
+	"/api/vhosts":      `[{"name": "v", "description": "listed", "default_queue_type": "undefined"}]`,
+	"/api/exchanges": `[{"vhost": "v", "name": "", "type": "direct"}, {"vhost": "v", "name": "amq.topic", "type": "topic"},
+		{"vhost": "v", "name": "brief", "type": "fanout", "durable": false, "arguments": {}}]`,
+	"/api/bindings": `[{"vhost": "v", "source": "", "destination": "transient", "destination_type": "queue"},
+		{"vhost": "v", "source": "brief", "destination": "transient", "destination_type": "queue", "routing_key": "", "arguments": {}},
+		{"vhost": "v", "source": "brief", "destination": "amq.gen-1", "destination_type": "queue", "routing_key": "", "arguments": {}}]`,
+	"/api/queues": `[{"vhost": "v", "name": "transient", "type": "classic", "arguments": []},
+		{"vhost": "v", "name": "replicated", "type": "quorum", "durable": true, "exclusive": null},
+		{"vhost": "v", "name": "log", "type": "stream", "durable": true, "messages": 9},
+		{"vhost": "v", "name": "amq.gen-1", "type": "classic"},
+		{"vhost": "v", "name": "mqtt-subscription-aqos1", "type": "classic"},
+		{"vhost": "v", "name": "federation: x -> y", "type": "classic", "arguments": {"x-internal-purpose": "federation"}},
+		{"vhost": "v", "name": "invalid", "type": "classic", "arguments": {"x-message-ttl": "soon"}}]`,
+	"/api/definitions": `{"vhosts": [{"name": "v"}], "global_parameters": [{"name": "cluster_name", "value": "prod"}],
+		"policies": [{"vhost": "v", "name": "ha", "pattern": ".*", "definition": {"ha-mode": "all"}}],
+		"queues": [{"vhost": "v", "name": "replicated", "durable": true, "arguments": {}},
+			{"vhost": "v", "name": "log", "durable": true, "arguments": {"x-queue-type": "stream"}}]}`,
+}
+
+func TestDefinitionsOfRabbitMQ(t *testing.T) {
+	_, to, o := startPair(t)
+	rabbit := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = w.Write([]byte(rabbitResponses[r.URL.Path]))
+	}))
+	defer rabbit.Close()
+	o.From, _ = ParseManagementURL(rabbit.URL)
+	o.DefinitionsOnly = true
+	plan, _ := migrate(t, o)
+	for text, object := range map[string]string{"no streams": `"log" in vhost "v" (messages: 9)`, "amq.": "amq.gen-1",
+		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_mqtt",
+		"protocols": "MQTT 3.1.1", "cluster name": "prod", "x-message-ttl": `"invalid"`} {
+		wantFinding(t, plan.Skipped, text, object)
+	}
+	for text, object := range map[string]string{"20 deliveries": "replicated", "counts as 4": "replicated",
+		"ha-mode": `"ha"`, "settings of its own": "rabbitmq_prometheus"} {
+		wantFinding(t, plan.Differences, text, object)
+	}
+	if v := to.get("vhosts", "v"); v.text("description") != "listed" || v.text("default_queue_type") != "classic" {
+		t.Errorf("the vhost is %s", v)
+	}
+	ch := to.channel("v")
+	for name, arguments := range map[string]amqp.Table{"transient": nil, "replicated": {"x-queue-type": "quorum"}} {
+		_, err := ch.QueueDeclare(name, arguments != nil, false, false, false, arguments) // as at the source
+		must(t, err)
+	}
+	publish(t, ch, "brief", "", 1, nil)
+	if _, ok, err := ch.Get("transient", true); !ok {
+		t.Errorf("the transient exchange or its binding is missing: %v", err)
+	}
+	if n := plan.Definitions["queues"]; n.Created != 2 || n.Skipped != 1 || plan.Definitions["bindings"].Skipped != 0 {
+		t.Errorf("got the counts %+v", plan.Definitions)
+	}
+}
+
+func FuzzDefinitions(f *testing.F) {
+	f.Add([]byte(rabbitResponses["/api/definitions"]))
+	f.Add([]byte(`{"queues": [null, [], {"arguments": 7}], "vhosts": [{"metadata": []}]}`))
+	f.Fuzz(func(t *testing.T, file []byte) {
+		d, err := parseDefinitions(file)
+		if err != nil {
+			return
+		}
+		var r remarks
+		exclude(d, nil, false, &r)
+		adapt(d, overview{}, nil, &r)
+		newMerge(definitions{"vhosts": {objectOf(map[string]string{"name": "v"})}}, "guest", false, &r).reduce(d)
+		if _, err := d.encode(); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

@@ -1,0 +1,178 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+func TestMessagesKeepTheirRouteAndOrder(t *testing.T) {
+	from, to, o := startPair(t)
+	const vhost, count = "a/b ü+%", 50
+	names := []string{"plain", "a/b?c#d%2F e", "..", "\x1b[2J", strings.Repeat("é", 127)}
+	from.put(`{}`, "vhosts", vhost)
+	ch := from.channel(vhost)
+	must(t, ch.ExchangeDeclare("all", "fanout", true, false, false, false, nil))
+	for i, name := range names {
+		_, err := ch.QueueDeclare(name, true, i == 0, false, false, nil) // the first is auto-delete
+		must(t, err)
+		must(t, ch.QueueBind(name, "", "all", false, nil))
+	}
+	publish(t, ch, "all", "key", count, amqp.Table{"small": int16(7)})
+
+	m, observer := prepare(t, o), new(recorder)
+	if m.Plan.Messages != int64(count*len(names)) || to.get("vhosts", vhost) != nil {
+		t.Fatalf("the plan is wrong, or has changed Warren: %+v", m.Plan)
+	}
+	result, err := m.Run(t.Context(), observer)
+	must(t, err)
+	if !result.Complete || result.Moved != m.Plan.Messages || observer.maxActive != o.Parallel || len(to.shovels()) > 0 {
+		t.Fatalf("got %+v with %d shovels at a time, and %d left", result, observer.maxActive, len(to.shovels()))
+	}
+	moved := to.channel(vhost)
+	for _, name := range names {
+		if q, err := ch.QueueDeclarePassive(name, false, false, false, false, nil); err != nil || q.Messages != 0 {
+			t.Fatalf("at the source: %+v, %v", q, err)
+		}
+		if q, err := moved.QueueDeclarePassive(name, false, false, false, false, nil); err != nil || q.Messages != count {
+			t.Fatalf("in Warren: %+v, %v", q, err)
+		}
+		for i := range count {
+			d, _, err := moved.Get(name, true)
+			if err != nil || d.MessageId != strconv.Itoa(i) || d.Exchange != "all" || d.RoutingKey != "key" ||
+				len(d.Headers) != 1 || d.Headers["small"] != int16(7) {
+				t.Fatalf("message %d of %q: %+v, %v", i, name, d, err)
+			}
+		}
+	}
+}
+
+func TestMessagesThatCannotMoveStayAndAreExplained(t *testing.T) {
+	from, to, o := startPair(t)
+	for _, overflow := range []string{"drop-head", "reject-publish"} {
+		from.fill(overflow, 5, nil)
+		to.fill(overflow, 1, amqp.Table{"x-max-length": int32(3), "x-overflow": overflow})
+	}
+	from.fill("ttl", 2, nil)
+	to.fill("ttl", 0, amqp.Table{"x-message-ttl": int32(1)})
+	from.fill("expiring", 2, amqp.Table{"x-expires": int32(300_000)})
+	from.fill("held", 3, nil)
+	from.fill("single", 3, amqp.Table{"x-single-active-consumer": true})
+	ch := from.channel("/")
+	_, _, err := ch.Get("held", false)
+	must(t, err)
+	must(t, ch.Qos(1, 0, false))
+	deliveries, err := ch.Consume("single", "", false, false, false, false, nil)
+	must(t, err)
+	<-deliveries
+	_, err = ch.QueueDeclare("private", false, false, true, false, nil)
+	must(t, err)
+	publish(t, ch, "", "private", 4, nil)
+	must(t, ch.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "fanout"}))
+	publish(t, ch, "later", "", 1, amqp.Table{"x-delay": int32(3_600_000)})
+
+	plan, result := migrate(t, o)
+	wantFinding(t, plan.Skipped, "Exclusive", `"private"`)
+	wantFinding(t, plan.Skipped, "Delayed", `"later"`)
+	wantFinding(t, plan.Differences, "other properties", `"ttl"`)
+	wantFinding(t, plan.Differences, "single active consumer", `"single"`)
+	for _, overflow := range []string{"drop-head", "reject-publish"} {
+		wantLeft(t, result, overflow, 3, "is full")
+		if got := to.messages(overflow); got != 3 {
+			t.Errorf("%s has %d messages in Warren, want 3", overflow, got)
+		}
+	}
+	wantLeft(t, result, "ttl", 2, "shorter TTL")
+	wantLeft(t, result, "expiring", 2, "would delete")
+	wantLeft(t, result, "held", 1, "unacknowledged")
+	wantLeft(t, result, "single", 3, "single active consumer")
+	if result.Complete || result.Left != 15 || result.Excluded != 4 || len(to.shovels()) > 0 {
+		t.Errorf("got %+v", result)
+	}
+}
+
+func TestFollowUntilInterrupted(t *testing.T) {
+	from, to, o := startPair(t)
+	o.Follow, o.Parallel = true, 1
+	from.fill("old", 3, nil)
+	from.fill("expiring", 1, amqp.Table{"x-expires": int32(300_000)})
+	from.put(`{"password": "p", "tags": ""}`, "users", "unwanted")
+	m, observer := prepare(t, o), new(recorder)
+	ctx, interrupt := context.WithCancel(t.Context())
+	var result *Result
+	var err error
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		result, err = m.Run(ctx, observer)
+	}()
+	defer func() { interrupt(); <-ended }()
+
+	await(t, "the backlog", func() bool { return to.messages("old") == 3 && observer.noticed("would delete") })
+	must(t, to.api.Do(ctx, "DELETE", "/api/users/unwanted", nil, nil))
+	deliveries, consumeErr := to.channel("/").Consume("expiring", "", true, false, false, false, nil)
+	must(t, consumeErr)
+	<-deliveries
+	from.fill("new", 2, nil)
+	from.fill("old", 4, nil)
+	await(t, "new messages", func() bool { return to.messages("old") == 7 && to.messages("new") == 2 })
+	interrupt()
+	<-ended
+	if err != nil || !result.Complete || !result.Interrupted || result.Moved != 10 || len(to.shovels()) > 0 {
+		t.Errorf("got %+v, %v", result, err)
+	}
+	if to.get("users", "unwanted") != nil {
+		t.Error("a user that was deleted in Warren has been copied again")
+	}
+}
+
+func TestShovelsOfAKilledRunAreTakenOver(t *testing.T) {
+	from, to, o := startPair(t)
+	from.fill("jobs", 100, nil)
+	to.fill("jobs", 0, nil)
+	killed := shovels{api: to.api, from: prepare(t, o).route.shovels, window: o.Window}
+	for _, name := range []string{"jobs", "deleted since"} {
+		must(t, killed.start(t.Context(), &queue{queueID: queueID{"/", name}}))
+	}
+	plan, result := migrate(t, o)
+	wantFinding(t, plan.Differences, "earlier run", shovelPrefix+"jobs-")
+	if !result.Complete || to.messages("jobs") != 100 || len(to.shovels()) > 0 {
+		t.Errorf("got %+v, %d messages and the shovels %v", result, to.messages("jobs"), to.shovels())
+	}
+}
+
+func TestRefusalsChangeNothing(t *testing.T) {
+	from, to, o := startPair(t)
+	from.fill("jobs", 1, nil)
+	from.put(`{"password": "hunter2", "tags": "administrator"}`, "users", "outsider")
+	from.put(`{"password": "hunter2", "tags": "administrator"}`, "users", "writer")
+	from.put(`{"configure": ".*", "write": ".*", "read": "^other"}`, "permissions", "/", "writer")
+	from.put(`{"password": "hunter2", "tags": "monitoring"}`, "users", "watcher")
+	as := func(login string, n *node) string { return strings.Replace(n.HTTPURL(), "//", "//"+login+"@", 1) }
+	for _, c := range []struct{ from, amqp, vhost, want string }{
+		{from: as("guest:guest", to), want: "same cluster"},
+		{from: as("guest:guest", from), amqp: to.AMQPURL(), want: "not the source"},
+		{from: as("guest:guest", from), vhost: "missing", want: `no vhost "missing"`},
+		{from: as("guest:guest", from) + "/prefix", want: "not a management API"},
+		{from: as("outsider:hunter2", from), want: `may not read all queues of the vhosts ["/"]`},
+		{from: as("writer:hunter2", from), want: "may not read"},
+		{from: as("watcher:hunter2", from), want: "tag administrator"},
+		{from: as("guest:hunter2", from), want: "WARREN_FROM_PASSWORD"},
+	} {
+		o := o
+		o.From, _ = ParseManagementURL(c.from)
+		o.AMQP, _ = ParseAMQPURL(c.amqp)
+		o.Vhosts = strings.Fields(c.vhost)
+		_, err := Prepare(t.Context(), o)
+		if wantError(t, err, c.want); strings.Contains(fmt.Sprint(err), "hunter2") {
+			t.Errorf("the password is in %v", err)
+		}
+	}
+	if from.messages("jobs") != 1 || to.messages("jobs") != -1 {
+		t.Error("a refused migration changed a broker")
+	}
+}
