@@ -39,6 +39,7 @@ func clusterRoutes() []route {
 		{get, "federation-links/{}", monitoring, (*call).noneInVhost},
 		{post, "rebalance/queues", administrator, (*call).rebalance},
 		{post, "vhosts/{}/start/{}", administrator, (*call).startVhost},
+		{get, "queues/detailed", anyTag, (*call).detailedQueues},
 		{post, "queues/{}/{}/actions", configureQueue, (*call).queueAction},
 	}
 }

@@ -15,6 +15,7 @@ type featureFlag struct{ name, description string }
 var featureFlags = []featureFlag{
 	{"classic_mirrored_queue_version", "Queues accept a version, which has no effect"},
 	{"classic_queue_type_delivery_support", "All queue types deliver messages in the same way"},
+	{"detailed_queues_endpoint", "GET /api/queues/detailed lists queues with all their fields"},
 	{"direct_exchange_routing_v2", "Direct exchanges route with an index"},
 	{"drop_unroutable_metric", "Statistics count unroutable messages that were dropped"},
 	{"empty_basic_get_metric", "Statistics count gets from an empty queue"},
@@ -74,6 +75,18 @@ func (c *call) startVhost() error {
 		return badRequest("node %s is not running; start it", c.args[1])
 	}
 	return c.done(http.StatusNoContent)
+}
+
+// detailedQueues lists all queues, unless the user can see a vhost with the name "detailed".
+func (c *call) detailedQueues() error {
+	c.args = []string{"detailed"}
+	if _, visible := c.inspection.Vhost(c.args[0]); !visible {
+		return c.queues()
+	}
+	if err := c.permitContents(); err != nil {
+		return err
+	}
+	return c.vhostQueues()
 }
 
 // queueAction accepts the actions that control the mirrors of a queue. Raft keeps all replicas

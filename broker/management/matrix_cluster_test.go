@@ -31,6 +31,7 @@ var clusterEntries = []entry{
 	read("federation-links/{}", "federation-links/vhome", monitors, "[]"),
 	{route: "POST rebalance/queues", path: "rebalance/queues", allowed: administers, status: 204},
 	{route: "POST vhosts/{}/start/{}", path: "vhosts/vhome/start/warren@n1", allowed: administers, status: 204},
+	read("queues/detailed", "queues/detailed", tagged, ""),
 	{route: "POST queues/{}/{}/actions", path: "queues/vhome/vhome-q/actions", body: `{"action":"sync"}`,
 		allowed: may("c"), status: 204},
 }

@@ -177,7 +177,7 @@ func (m *member) memory() any {
 		return "not_available"
 	}
 	used := m.report.Figures["mem_used"]
-	o := object{"strategy": "allocated", "total": object{"allocated": used, "rss": used,
+	o := object{"strategy": "allocated", "total": object{"allocated": used,
 		"erlang": used - m.report.Memory["allocated_unused"]}}
 	for name, bytes := range m.report.Memory {
 		o[name] = bytes

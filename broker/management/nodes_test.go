@@ -143,6 +143,10 @@ func TestProbesOfFrameworksSucceed(t *testing.T) {
 			c.Expect("PUT", "/api/feature-flags/"+name+"/enable", "", 204, "")
 		}
 		c.Expect("PUT", "/api/feature-flags/khepri_db/enable", "", 400, "unsupported")
+		c.Must("PUT", "/api/queues/%2F/q", "")
+		c.Expect("GET", "/api/queues/detailed?columns=name", "", 200, `[{"name":"q"}]`)
+		c.Must("PUT", "/api/vhosts/detailed", "")
+		c.Expect("GET", "/api/queues/detailed", "", 200, "[]")
 		w.relayed.Expect("GET", "/cli/rabbitmqadmin", "", 200, "Warren does not include")
 	})
 }
