@@ -1,7 +1,6 @@
 package management
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -117,25 +116,3 @@ func (b body) nested(name string) (body, error) {
 
 // fromTable converts an encoded AMQP field table to a JSON object.
 func fromTable(table []byte) object { return jsontable.Decode(table) }
-
-// toTable converts JSON values to AMQP field values in place. Integers become int64, and other
-// numbers float64.
-func toTable(v any) any {
-	switch v := v.(type) {
-	case json.Number:
-		if n, err := v.Int64(); err == nil {
-			return n
-		}
-		f, _ := v.Float64()
-		return f
-	case map[string]any:
-		for k := range v {
-			v[k] = toTable(v[k])
-		}
-	case []any:
-		for i := range v {
-			v[i] = toTable(v[i])
-		}
-	}
-	return v
-}

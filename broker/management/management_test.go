@@ -268,7 +268,7 @@ func TestBindings(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"routing_key":"a.#"}`: "q%2F1/a.%2523",
 		``:                      "q%2F1/~",
-		`{"routing_key":"k_~/","arguments":{"x":1}}`: "q%2F1/k%255F%257E%252F~",
+		`{"routing_key":"k_~/","arguments":{"x":1}}`: "q%2F1/k_%257E%252F~9nmLZQ",
 	} {
 		for range 2 { // the second POST finds the existing binding
 			a := n.request("POST", between, body)

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/jsontable"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // forPolicies and forOperatorPolicies bind a policy handler to one kind of policy.
@@ -110,7 +110,7 @@ func (c *call) storePolicy(v fsm.VhostInfo, operator bool, name string, b body) 
 	if !ok {
 		return badRequest("definition must be an object, not %.60v", b["definition"])
 	}
-	if p.Definition, err = amqp091.AppendMap(nil, toTable(definition).(map[string]any)); err != nil {
+	if p.Definition, err = jsontable.Encode(definition); err != nil {
 		return badRequest("definition: %v", err)
 	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
