@@ -58,7 +58,7 @@ func (w *harness) manifest() *store.Manifest {
 func TestFormatsFollowTheFeatureLevel(t *testing.T) {
 	w := newHarness(t)
 	var hashes []uint64
-	for level, want := range [][2]uint16{{2, 3}, {3, 4}, {4, 5}} {
+	for level, want := range [][2]uint16{{2, 3}, {3, 4}, {4, 5}, {5, 6}} {
 		w.do(RaiseFeatureLevel{Level: uint16(level)})
 		w.reload()
 		w.is("level after a restore", w.FeatureLevel(), uint16(level))
@@ -69,7 +69,7 @@ func TestFormatsFollowTheFeatureLevel(t *testing.T) {
 		w.is("image and hash versions", [2]uint16{image.Version, image.HashVersion}, want)
 		hashes = append(hashes, image.Hash)
 	}
-	w.is("the hash covers the level", hashes[0] != hashes[1] && hashes[1] != hashes[2], true)
+	w.is("the hash covers the level", len(slices.Compact(hashes)), len(featureLevels))
 	w.do(RaiseFeatureLevel{Level: 0})
 	w.is("level after an attempt to lower it", w.FeatureLevel(), MaxFeatureLevel())
 }
