@@ -1,0 +1,67 @@
+package definitions_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/definitions"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/clustertest"
+)
+
+// largeFile defines queues in the vhost "large", each with the given number of bindings.
+func largeFile(queues, bindingsEach int) []byte {
+	var q, b []string
+	for i := range queues {
+		q = append(q, fmt.Sprintf(`{"name":"queue-%d","vhost":"large","durable":true,"auto_delete":false,"arguments":{}}`, i))
+		for k := range bindingsEach {
+			b = append(b, fmt.Sprintf(`{"source":"amq.topic","vhost":"large","destination":"queue-%d",`+
+				`"destination_type":"queue","routing_key":"key.%[1]d.%d","arguments":{}}`, i, k))
+		}
+	}
+	return fmt.Appendf(nil, `{"vhosts":[{"name":"large"}],"queues":[%s],"bindings":[%s]}`,
+		strings.Join(q, ","), strings.Join(b, ","))
+}
+
+// BenchmarkImport imports 10,000 queues and 50,000 bindings into one node, with fsync.
+func BenchmarkImport(b *testing.B) {
+	s, err := server.New(server.Config{Cluster: cluster.Config{NodeID: "n", DataDir: b.TempDir(), RaftAddr: "n:5680",
+		GossipAddr: "n:5690", BootstrapExpect: 1, Network: clustertest.NewNetwork().Machine("n"),
+		Discovery: clustertest.NewDirectory().Join}})
+	check := func(err error) {
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	check(err)
+	ctx, stop := context.WithCancel(b.Context())
+	var work sync.WaitGroup
+	work.Go(func() { _ = s.Run(ctx) })
+	defer work.Wait()
+	defer stop()
+	for changed := s.Broker().Changed(); !s.Broker().Where().Serving; changed = s.Broker().Changed() {
+		<-changed
+	}
+	importer, err := s.Broker().ImportAs(ctx, auth.Embedded(""), broker.Client{})
+	check(err)
+	defer importer.Close()
+	session, err := s.Broker().Operate(broker.Client{}, "")
+	check(err)
+	defer session.Close()
+	file := definitions.File{Data: largeFile(10_000, 5)}
+	for b.Loop() {
+		d, err := definitions.Parse(file)
+		check(err)
+		_, err = definitions.Import(ctx, importer, d, definitions.Options{})
+		check(err)
+		b.StopTimer()
+		check(session.DeleteVhost(ctx, "large", func() {}))
+		b.StartTimer()
+	}
+}
