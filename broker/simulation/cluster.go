@@ -114,8 +114,10 @@ func (c *Cluster) Start(i int) error {
 				p.presence, err = c.gossip.join(self)
 				return p.presence, err
 			}},
-		NativeAddr: m.name + ":5670", Memory: server.Memory{Bodies: bodyMemory}, CollectRecords: collectRecords, Logger: log,
-		Broker: broker.Config{EntryBytes: c.entry, Overlap: true, ClockError: func() time.Duration { return time.Duration(m.clock.Load()) }},
+		NativeAddr: m.name + ":5670", HTTPAddr: m.name + ":15672",
+		Memory: server.Memory{Bodies: bodyMemory}, CollectRecords: collectRecords, Logger: log,
+		Broker: broker.Config{EntryBytes: c.entry, Overlap: true, LoopbackUsers: []string{},
+			ClockError: func() time.Duration { return time.Duration(m.clock.Load()) }},
 	}
 	if c.Configure != nil {
 		c.Configure(&config)

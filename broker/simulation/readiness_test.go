@@ -20,10 +20,8 @@ const (
 	quorumPath = "/api/health/checks/node-is-quorum-critical"
 )
 
-func serveHTTP(c *Cluster) {
+func limitSnapshotRate(c *Cluster) {
 	c.Configure = func(config *server.Config) {
-		config.HTTPAddr = config.Cluster.NodeID + ":15672"
-		config.Broker.LoopbackUsers = []string{}
 		config.Cluster.SnapshotRate = 1 << 20
 	}
 }
@@ -56,7 +54,7 @@ func (c *Cluster) awaitOK(t *testing.T, i int, path string) {
 }
 
 func TestQuarantinedNodeDoesNotCountAsReady(t *testing.T) {
-	withCluster(t, serveHTTP, func(t *testing.T, c *Cluster) {
+	withCluster(t, limitSnapshotRate, func(t *testing.T, c *Cluster) {
 		leader := c.Leader()
 		corrupt := (leader + 1) % Nodes
 		c.awaitOK(t, corrupt, readyPath)
@@ -91,7 +89,7 @@ func TestChecksWaitForAFollowerThatNeedsASnapshot(t *testing.T) {
 		wipe       bool
 	}{{"ready", readyPath, false}, {"quorum", quorumPath, false}, {"ready after replacement", readyPath, true}} {
 		t.Run(tc.name, func(t *testing.T) {
-			withCluster(t, serveHTTP, func(t *testing.T, c *Cluster) {
+			withCluster(t, limitSnapshotRate, func(t *testing.T, c *Cluster) {
 				leader := c.Leader()
 				behind := (leader + 1) % Nodes
 				c.awaitOK(t, behind, readyPath)

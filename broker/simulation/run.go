@@ -26,6 +26,8 @@ type Report struct {
 	Virtual    time.Duration  // duration of the run in virtual time
 
 	UserChanges int // number of confirmed changes to users and permissions
+	Imports     int // number of confirmed imports of definitions
+	Shovelled   int // number of confirmed messages that shovels had to move
 }
 
 // Run starts the cluster and runs a client workload while a nemesis injects faults for the given
@@ -62,6 +64,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	stream := uint64(10)
 	next := func() *rand.Rand { stream++; return rand.New(rand.NewPCG(seed, stream)) }
 	var admin *administrator
+	var imports *importer
 	if duration > 0 {
 		for i := range 3 {
 			name := fmt.Sprintf("p%d", i+1)
@@ -81,6 +84,8 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		w.Stay("y1", next())
 		n.clients = append(n.clients, "u1")
 		admin = w.administer("u1", next())
+		n.clients = append(n.clients, "i1")
+		imports = w.importDefinitions("i1", next())
 		faultCtx, cancel := context.WithTimeout(context.Background(), duration)
 		if c.Harm == nil {
 			n.Run(faultCtx)
@@ -100,7 +105,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	case <-ended:
 	case <-within:
 		h.Violation("publishes were still unconfirmed %v after the faults ended", drainTimeout)
-		admin = nil // it may still be running
+		admin, imports = nil, nil // they may still be running
 	}
 	endFaultPhase()
 	if duration > 0 {
@@ -110,6 +115,10 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	}
 	enqueued := n.drain(w)
 	stopConsuming()
+	if imports != nil {
+		n.compareImports(imports)
+		r.Imports, r.Shovelled = len(imports.imports), len(imports.messages)
+	}
 	if duration > 0 {
 		n.compareStates()
 	}

@@ -42,8 +42,9 @@ func TestSeeds(t *testing.T) {
 				prepare = holdLevelUntilRestart
 			}
 			r := simulate(t, seed, prepare)
-			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %v", seed, r.Virtual.Round(time.Millisecond),
-				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Did)
+			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %v",
+				seed, r.Virtual.Round(time.Millisecond),
+				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.Did)
 			if len(r.Violations) > 0 {
 				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run TestSeeds -seeds 1 -seed %d -count 10",
 					seed, strings.Join(r.Violations, "\n"), seed)

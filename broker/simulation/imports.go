@@ -1,0 +1,131 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// importedVhost is the virtual host that definitionsTemplate describes.
+const importedVhost = "imported"
+
+// definitionsTemplate takes the number of the import. A message published to the exchange "later"
+// is delayed and hashed to one of two queues, from which shovels move it to the queue "out".
+const definitionsTemplate = `{
+"global_parameters": [{"name": "import-%[1]d", "value": %[1]d}],
+"vhosts": [{"name": "imported", "description": "import %[1]d", "default_queue_type": "quorum",
+	"delay_header": "delayed-exchanges"}],
+"exchanges": [{"vhost": "imported", "name": "later", "type": "x-delayed-message", "durable": true,
+	"arguments": {"x-delayed-type": "x-consistent-hash"}}],
+"queues": [
+	{"vhost": "imported", "name": "a", "durable": true},
+	{"vhost": "imported", "name": "b", "durable": true, "arguments": {"x-message-deduplication": true}},
+	{"vhost": "imported", "name": "out", "durable": true}],
+"bindings": [
+	{"vhost": "imported", "source": "later", "destination": "a", "destination_type": "queue", "routing_key": "1"},
+	{"vhost": "imported", "source": "later", "destination": "b", "destination_type": "queue", "routing_key": "2"}],
+"parameters": [
+	{"vhost": "imported", "component": "shovel", "name": "a", "value": {"src-uri": "amqp:///imported",
+		"src-queue": "a", "dest-uri": "amqp:///imported", "dest-queue": "out"}},
+	{"vhost": "imported", "component": "shovel", "name": "b", "value": {"src-uri": "amqp:///imported",
+		"src-queue": "b", "dest-uri": "amqp:///imported", "dest-queue": "out", "dest-keep-route": true}}]
+}`
+
+// messageTemplate takes the number of the message and its delay in ms.
+const messageTemplate = `{"routing_key": "%[1]d", "payload": "%[1]d", "payload_encoding": "string",
+"properties": {"delivery_mode": 2, "headers": {"x-delay": %[2]d, "x-deduplication-header": "%[1]d"}}}`
+
+// importer imports definitions and publishes over HTTP. It never resends a request, and uses a new
+// number for each, so a request that takes effect late cannot undo a confirmed one.
+type importer struct {
+	workload *Workload
+	name     string
+	rand     *rand.Rand
+	web      http.Client
+
+	imports, messages []int // the numbers of the confirmed requests
+}
+
+// importDefinitions starts an importer that runs until the publishing phase ends. Its fields may be
+// read once Workload.publishers is done.
+func (w *Workload) importDefinitions(name string, r *rand.Rand) *importer {
+	attachment := w.cluster.Net.Attach(name)
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return attachment.Dial(ctx, address) }
+	im := &importer{workload: w, name: name, rand: r, web: http.Client{Timeout: 5 * time.Second,
+		Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}}
+	w.publishers.Go(func() {
+		for n := 0; w.producing.Err() == nil; n++ {
+			if len(im.imports) == 0 || r.IntN(4) == 0 {
+				if im.post("definitions", fmt.Sprintf(definitionsTemplate, n)) {
+					im.imports = append(im.imports, n)
+				}
+			} else if im.post("exchanges/imported/later/publish", fmt.Sprintf(messageTemplate, n, r.IntN(500))) {
+				im.messages = append(im.messages, n)
+			}
+			pause(w.producing, time.Duration(r.IntN(800))*time.Millisecond)
+		}
+	})
+	return im
+}
+
+// post sends a request to a random node and reports whether it was confirmed.
+func (im *importer) post(path, body string) bool {
+	node := im.workload.cluster.Names()[im.rand.IntN(Nodes)]
+	response, err := im.web.Post("http://guest:guest@"+node+":15672/api/"+path, "", strings.NewReader(body))
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	answer, _ := io.ReadAll(response.Body)
+	early := len(im.imports) == 0 && strings.Contains(string(answer), "feature level")
+	if response.StatusCode/100 == 4 && !early {
+		im.workload.history.Violation("%s: POST %s: %s %s", im.name, path, response.Status, answer)
+	}
+	return response.StatusCode/100 == 2
+}
+
+// missing describes the first confirmed change that a node lacks, or returns "".
+func (im *importer) missing(m *fsm.Machine) string {
+	for _, n := range im.imports {
+		if value, _ := m.Parameter(0, "", fmt.Sprint("import-", n)); value != fmt.Sprint(n) {
+			return fmt.Sprintf("the parameter of import %d", n)
+		}
+	}
+	v, _ := m.Vhost(importedVhost)
+	if s := m.VhostSettings(v.Number); len(im.imports) > 0 && (s.DefaultQueueType != "quorum" || !s.DelayByExchange) {
+		return "the settings of the imported vhost"
+	}
+	out, _ := m.Queue(v.Number, "out")
+	moved, _, _ := m.Read(out.Number, 0, int(out.Messages), 1<<20, nil) // the next poll repeats a failed read
+	for _, n := range im.messages {
+		if !slices.ContainsFunc(moved, func(m fsm.Message) bool { return string(m.Body) == fmt.Sprint(n) }) {
+			return fmt.Sprintf("message %d at the shovels' destination", n)
+		}
+	}
+	return ""
+}
+
+// compareImports waits until every node has the confirmed imports, and the shovels have moved the
+// confirmed messages.
+func (n *Nemesis) compareImports(im *importer) {
+	for deadline := time.Now().Add(drainTimeout); ; time.Sleep(poll) {
+		n.checkNodes()
+		missing := func(i int) string { return im.missing(n.cluster.Server(i).Machine()) }
+		lacking := slices.DeleteFunc(n.cluster.Up(), func(i int) bool { return missing(i) == "" })
+		if len(lacking) == 0 {
+			return
+		}
+		if i := lacking[0]; time.Now().After(deadline) {
+			n.history.Violation("%s lacks %s", n.cluster.machines[i].name, missing(i))
+			return
+		}
+	}
+}
