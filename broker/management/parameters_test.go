@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	shovelBody = `{"value":{"src-uri":"amqp://u:s3cret@source.invalid","src-queue":"a",` +
-		`"dest-uri":"amqp://u:s3cret@target.invalid","dest-queue":"b"}}`
+	shovelBody = `{"value":{"src-uri":"amqp://u:s3cret@/source","src-queue":"a",` +
+		`"dest-uri":"amqp://u:s3cret@/target","dest-queue":"b"}}`
 	limitsBody         = `{"value":{"max-queues":1000}}`
 	operatorPolicyBody = `{"value":` + policyBody + `}`
 )
@@ -115,7 +115,7 @@ func TestShovelParametersHidePasswords(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const path = "/api/parameters/shovel/%2f/s"
 		w.root.Expect("PUT", path, shovelBody, 201, "")
-		listed := w.root.Expect("GET", path, "", 200, "source.invalid").Body
+		listed := w.root.Expect("GET", path, "", 200, "@/source").Body
 		w.root.Expect("PUT", path, listed, 204, "")
 		refused := w.root.Expect("PUT", path, strings.Replace(shovelBody, "amqp:", "odd:", 1), 400, "src-uri").Body
 		if all := listed + refused + w.root.Must("GET", "/api/parameters", "").Body; strings.Contains(all, "s3cret") {
