@@ -142,7 +142,7 @@ func TestDeletedDestinationLosesNothing(t *testing.T) {
 }
 
 func TestDeletedSourceIsDeclaredAgain(t *testing.T) {
-	onRoutes(t, []string{local, pull, migration}, func(t *testing.T, r *route) {
+	onRoutes(t, []string{migration, local, pull}, func(t *testing.T, r *route) {
 		r.start(`"reconnect-delay":1`)
 		r.home.awaitStatus(status{State: "running"})
 		r.from.Call(&amqp091.QueueDelete{Queue: "in"})

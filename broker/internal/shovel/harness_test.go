@@ -175,8 +175,11 @@ const (
 
 var everyRoute = []string{local, localPoll, pull, migration, push}
 
-// onRoutes runs a test for each kind of route, in virtual time.
+// onRoutes runs a test for each kind of route, in virtual time. With -short, it uses the last two.
 func onRoutes(t *testing.T, kinds []string, test func(*testing.T, *route), atHome ...func(*server.Config)) {
+	if testing.Short() {
+		kinds = kinds[max(len(kinds)-2, 0):]
+	}
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
