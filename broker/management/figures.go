@@ -1,6 +1,7 @@
 package management
 
 import (
+	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -105,7 +106,7 @@ func (w *figureWriter) err() error {
 // add sets the figures in o, each with its details, and returns o.
 func (w *figureWriter) add(o object, r *traffic.Report, span traffic.Span, figures []figure) object {
 	for _, f := range figures {
-		details := object{"rate": r.Rate(f.of...)}
+		details := object{"rate": rounded(r.Rate(f.of...))}
 		if span.Step > 0 {
 			if w.samples += span.Points(); w.samples <= maxSamples {
 				addHistory(details, r.History(span, f.of...))
@@ -115,6 +116,9 @@ func (w *figureWriter) add(o object, r *traffic.Report, span traffic.Span, figur
 	}
 	return o
 }
+
+// rounded rounds a rate or share to two decimals. Further ones reflect only timer jitter.
+func rounded(x float64) float64 { return math.Round(x*100) / 100 }
 
 // addMessageStats sets message_stats in o to the groups that have counted something, if any.
 func (w *figureWriter) addMessageStats(o object, r *traffic.Report, groups ...[]figure) {
