@@ -240,8 +240,8 @@ func TestListsShowWhatTheUserMaySee(t *testing.T) {
 			sees       rule
 		}{
 			{"vhosts", `"name":"vhome"`, seesVhost},
-			{"vhosts", `"messages":1,"messages_delayed":0,"messages_ready":0,"messages_unacknowledged":1,` +
-				`"metadata":{"default_queue_type":"classic","description":"","tags":[]},"name":"vsecret"`, monitors},
+			{"vhosts?columns=name,messages,messages_unacknowledged",
+				`"messages":1,"messages_unacknowledged":1,"name":"vsecret"`, monitors},
 			{"vhost-limits", "vhome", seesVhost},
 			{"user-limits", "bystander", administers},
 			{"user-limits/bystander", "max-channels", administers},
