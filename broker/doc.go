@@ -16,12 +16,13 @@
 //   - flow throttles and blocks publishers when memory or disk space is short.
 //   - repair replaces a diverged or corrupt state with another node's.
 //   - connio bounds the memory of client connections.
+//   - traffic counts messages and bytes, and derives rates and histories.
 //
 // # Concurrency
 //
 // Broker.Run starts goroutines for repair and flow control. Each leadership adds those of its
-// proposer, sweeper and dispatchers, and one for maintenance, and waits for them when it ends.
-// Requests run on the goroutines of the front ends.
+// proposer, sweeper and dispatchers, one for maintenance and one that samples traffic, and waits
+// for them when it ends. Requests run on the goroutines of the front ends.
 //
 // Locks are taken in this order: a dispatcher's, a channel's, and then the proposer's or a
 // Receiver's own. The leadership's lock may be taken under a dispatcher's, never the reverse.
