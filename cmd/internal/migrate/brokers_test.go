@@ -112,15 +112,19 @@ func (n *node) messages(queue string) int {
 
 // recorder is an Observer that other goroutines may read.
 type recorder struct {
-	mu        sync.Mutex
-	notices   string
-	maxActive int
+	mu         sync.Mutex
+	notices    string
+	maxActive  int
+	onProgress func(Progress)
 }
 
 func (r *recorder) Progress(p Progress) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.maxActive = max(r.maxActive, p.Active)
+	if r.onProgress != nil {
+		r.onProgress(p)
+	}
 }
 
 func (r *recorder) Notice(text string) {

@@ -36,10 +36,11 @@ type QueueResult struct {
 
 // result sums up the last scan. counted is false if that scan is out of date.
 func (t *transfer) result(delayed []Delayed, counted bool) *Result {
-	r := &Result{Queues: []QueueResult{}, Delayed: delayed, Complete: counted && len(delayed) == 0}
+	settled := t.settled()
+	r := &Result{Queues: []QueueResult{}, Delayed: delayed, Complete: counted && settled && len(delayed) == 0}
 	var warnings findings
 	for _, k := range t.tasks {
-		q := k.result()
+		q := k.result(settled)
 		r.Moved += q.Moved
 		r.Left += q.Left
 		r.Complete = r.Complete && q.Reason == ""
@@ -74,9 +75,13 @@ func (t *transfer) result(delayed []Delayed, counted bool) *Result {
 	return r
 }
 
-func (k *task) result() QueueResult {
+// result counts a queue. The source's statistics are used only if they have settled.
+func (k *task) result(settled bool) QueueResult {
 	q := QueueResult{Vhost: k.from.Vhost, Name: k.from.Name, Before: k.before, Moved: k.moved,
-		Left: k.depth.ready + k.unaccounted()}
+		Left: k.depth.ready}
+	if settled {
+		q.Left += k.unaccounted()
+	}
 	if k.to != nil {
 		q.InWarren = k.to.messages()
 	}

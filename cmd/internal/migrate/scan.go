@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -10,7 +11,7 @@ import (
 )
 
 const (
-	// scanInterval is the least pause between scans. A slow scan lengthens it.
+	// scanInterval is the least pause between scans.
 	scanInterval = 500 * time.Millisecond
 	// updateInterval is the time between imports of new definitions, unless a new queue needs one.
 	updateInterval = 15 * time.Second
@@ -56,7 +57,11 @@ func (t *transfer) scan(ctx context.Context) error {
 	}
 	t.excluded = excluded
 	t.record(movable, depths, inWarrenNow)
-	t.nextScan = time.Now().Add(max(scanInterval, 2*time.Since(began)))
+	pause := scanInterval
+	if t.options.Follow { // limits the load on a source that is still in production
+		pause = max(2*scanInterval, 4*time.Since(began))
+	}
+	t.nextScan = time.Now().Add(pause)
 	return nil
 }
 
@@ -129,12 +134,10 @@ func (t *transfer) settled() bool {
 	return true
 }
 
-// recount scans both sides after the shovels were stopped early. If final is set, it also imports
-// the latest definitions and waits for the source's statistics.
-func (t *transfer) recount(ctx context.Context, final bool) error {
-	if final {
-		t.nextUpdate = t.started
-	}
+// recount scans both sides after the shovels were stopped early. With Follow, it also imports the
+// latest definitions. It waits for the source's statistics only if no message is ready.
+func (t *transfer) recount(ctx context.Context) error {
+	t.nextUpdate = t.started
 	t.nextScan = t.drained.Add(scanInterval) // lets the source requeue what the shovels held
 	return t.repeat(ctx, func(ctx context.Context) (bool, error) {
 		if time.Now().Before(t.nextScan) {
@@ -143,7 +146,7 @@ func (t *transfer) recount(ctx context.Context, final bool) error {
 		if err := t.scan(ctx); err != nil {
 			return false, err
 		}
-		return !final || t.settled(), t.renew(ctx, true)
+		return t.progress.Left > 0 || t.settled(), t.renew(ctx, true)
 	})
 }
 
@@ -155,10 +158,11 @@ func (t *transfer) renew(ctx context.Context, all bool) error {
 			continue
 		}
 		path := adminapi.Path("queues", k.to.Vhost, k.to.Name)
-		if err := t.to.api.Do(ctx, http.MethodPut, path, k.to.definition(), nil); adminapi.Status(err) == 0 && err != nil ||
-			adminapi.Temporary(err) {
-			return inWarren(err)
-		} else if err != nil {
+		err := t.to.api.Do(ctx, http.MethodPut, path, k.to.definition(), nil)
+		switch {
+		case adminapi.Temporary(err) || ctx.Err() != nil:
+			return inWarren(cmp.Or(err, ctx.Err()))
+		case err != nil:
 			t.notices.once(k.to.String() + " may expire, because Warren refused to renew it: " + err.Error())
 		}
 		k.renewed = time.Now()

@@ -84,7 +84,8 @@ func (t *transfer) run(ctx context.Context) (*Result, error) {
 			"run the command again to remove them: %w", shovelPrefix, stopErr))
 	}
 	if interrupted || err != nil {
-		err = errors.Join(err, t.recount(ctx, err == nil && t.options.Follow))
+		failure := t.recount(ctx) // for the result, even after an error
+		err = cmp.Or(err, failure)
 	}
 	var delayed []Delayed
 	if err == nil {
@@ -275,11 +276,14 @@ func (t *transfer) adopt(ctx context.Context) error {
 	for id, k := range t.tasks {
 		if status, ok := leftovers[shovelFor(id)]; ok && t.obstacle(k, 0) == "" {
 			delete(leftovers, status.shovelID)
-			if err := t.start(ctx, k, status); err != nil {
-				return err
-			}
+			t.begin(k, status)
 		}
 	}
+	return t.removeLeftovers(ctx, leftovers)
+}
+
+// removeLeftovers removes the shovels of an earlier run that are not taken over.
+func (t *transfer) removeLeftovers(ctx context.Context, leftovers map[shovelID]shovelStatus) error {
 	for id := range leftovers {
 		if !t.from.selects(id.Vhost) {
 			continue
@@ -292,36 +296,42 @@ func (t *transfer) adopt(ctx context.Context) error {
 	return nil
 }
 
+// startWaiting begins turns while there is room, and creates their shovels.
 func (t *transfer) startWaiting(ctx context.Context) error {
 	// The messages that a removed shovel held must be back in their queue before the next one starts.
 	for len(t.waiting) > 0 && len(t.active) < t.options.Parallel && time.Since(t.waiting[0].ended) >= quietTime {
-		if err := t.start(ctx, t.waiting[0], shovelStatus{}); err != nil {
-			return err
-		}
+		t.begin(t.waiting[0], shovelStatus{})
 		t.waiting = t.waiting[1:]
+	}
+	for _, k := range slices.Clone(t.active) {
+		if k.turn.created {
+			continue
+		}
+		// An interrupted request could create the shovel after its removal.
+		err := t.shovels.start(context.WithoutCancel(ctx), k.from)
+		if adminapi.Temporary(err) {
+			return inWarren(err)
+		}
+		if k.turn.created = err == nil; err != nil {
+			k.problem = "Warren refused the shovel: " + err.Error()
+			if err := t.stop(ctx, k); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
 
-// start begins a turn. status is that of an adopted shovel, or zero.
-func (t *transfer) start(ctx context.Context, k *task, status shovelStatus) error {
-	if k.turn == nil { // recorded first, because a failed request may have created the shovel
-		k.turn = &turn{quota: k.depth.ready + status.Pending, polls: k.from.AutoDelete, status: status,
-			quiet: quietTime << min(k.turns, maxTurns), progressed: time.Now()}
-		k.turns++
-		t.progress.Left += status.Pending
-		t.active = append(t.active, k)
+// begin starts a turn, unless the queue has one. status is that of an adopted shovel, or zero.
+func (t *transfer) begin(k *task, status shovelStatus) {
+	if k.turn != nil {
+		return
 	}
-	// An interrupted request could create the shovel after its removal.
-	err := t.shovels.start(context.WithoutCancel(ctx), k.from)
-	switch {
-	case err == nil:
-		return nil
-	case adminapi.Temporary(err):
-		return inWarren(err)
-	}
-	k.problem = "Warren refused the shovel: " + err.Error()
-	return t.stop(ctx, k)
+	k.turn = &turn{quota: k.depth.ready + status.Pending, polls: k.from.AutoDelete, status: status,
+		quiet: quietTime << min(k.turns, maxTurns), progressed: time.Now()}
+	k.turns++
+	t.progress.Left += status.Pending
+	t.active = append(t.active, k)
 }
 
 // stop ends a turn.
@@ -346,6 +356,9 @@ func (t *transfer) stop(ctx context.Context, k *task) error {
 	}
 	k.depth.ready, k.turn = max(0, left-moved), nil
 	k.ended, t.drained = time.Now(), time.Now()
+	if k.depth.ready > 0 && !t.options.Follow { // lets the source requeue what the shovel held
+		t.nextScan = k.ended.Add(scanInterval)
+	}
 	t.active = slices.DeleteFunc(t.active, func(other *task) bool { return other == k })
 	return nil
 }
@@ -362,6 +375,13 @@ func (t *transfer) stopAll(ctx context.Context) error {
 				return false, err
 			}
 		}
-		return true, nil
+		if t.adopted {
+			return true, nil
+		}
+		leftovers, err := t.shovels.statuses(ctx)
+		if err != nil {
+			return false, inWarren(err)
+		}
+		return true, t.removeLeftovers(ctx, leftovers)
 	})
 }

@@ -130,6 +130,29 @@ func TestFollowUntilInterrupted(t *testing.T) {
 	}
 }
 
+func TestInterruptRemovesTheShovels(t *testing.T) {
+	from, to, o := startPair(t)
+	from.fill("jobs", 20, nil)
+	// The shovel waits for this queue, whose consumer never acknowledges.
+	to.fill("jobs", 0, amqp.Table{"x-max-length": int32(4)})
+	ch := to.channel("/")
+	must(t, ch.Qos(1, 0, false))
+	_, err := ch.Consume("jobs", "", false, false, false, false, nil)
+	must(t, err)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	result, err := prepare(t, o).Run(ctx, &recorder{onProgress: func(p Progress) {
+		if p.Moved >= 4 {
+			interrupt()
+		}
+	}})
+	must(t, err)
+	if left := from.messages("jobs"); result.Complete || !result.Interrupted || len(to.shovels()) > 0 ||
+		left == 0 || left+to.messages("jobs") != 20 {
+		t.Errorf("got %+v, with %d messages at the source and %d in Warren", result, left, to.messages("jobs"))
+	}
+}
+
 func TestShovelsOfAKilledRunAreTakenOver(t *testing.T) {
 	from, to, o := startPair(t)
 	from.fill("jobs", 100, nil)

@@ -23,6 +23,7 @@ type turn struct {
 	polls bool          // the shovel is not a consumer
 	quiet time.Duration // see quietTime
 
+	created    bool         // Warren has accepted the shovel
 	status     shovelStatus // as last seen
 	depth      depth        // as last seen
 	moved      int64
