@@ -1,0 +1,169 @@
+//go:build rabbitmq
+
+package rabbitmq
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/bench/systems"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+const patience = 5 * time.Minute
+
+// TestWithRabbitMQ shares one RabbitMQ server, because it takes long to start.
+func TestWithRabbitMQ(t *testing.T) {
+	node, err := systems.StartManagedRabbitMQ(t.Context(), os.Getenv("RABBITMQ_SCRIPTS"))
+	must(t, err)
+	defer node.Stop()
+	rabbit := newBroker(t, node.AMQP, node.HTTP)
+	var overview struct {
+		Version string `json:"rabbitmq_version"`
+	}
+	await(t, "RabbitMQ's management API", func() bool {
+		return rabbit.api.Get(t.Context(), adminapi.Path("overview"), &overview) == nil
+	})
+	t.Log("RabbitMQ", overview.Version)
+	t.Run("migration with failures", func(t *testing.T) { testMigration(t, rabbit) })
+	t.Run("queues that need care", func(t *testing.T) { testSpecialQueues(t, rabbit) })
+	t.Run("import of Warren's export", func(t *testing.T) { testExport(t, rabbit) })
+}
+
+// broker is RabbitMQ or a Warren cluster, used as guest.
+type broker struct {
+	amqp, http string // addresses of one node
+	api        *adminapi.Client
+}
+
+func newBroker(t *testing.T, amqp string, http ...string) *broker {
+	config := adminapi.Config{User: "guest", Password: "guest", RetryFor: time.Minute}
+	for _, address := range http {
+		config.URLs = append(config.URLs, "http://"+address)
+	}
+	api, err := adminapi.New(config)
+	must(t, err)
+	return &broker{amqp: amqp, http: http[0], api: api}
+}
+
+// put creates an object from JSON.
+func (b *broker) put(t *testing.T, body string, path ...string) {
+	t.Helper()
+	must(t, b.api.Do(t.Context(), http.MethodPut, adminapi.Path(path...), []byte(body), nil))
+}
+
+// channel returns a channel on a new connection, which is closed at the end of the test.
+func (b *broker) channel(t *testing.T, user, password, vhost string) *amqp.Channel {
+	t.Helper()
+	address := url.URL{Scheme: "amqp", User: url.UserPassword(user, password), Host: b.amqp}
+	conn, err := amqp.DialConfig(address.String(), amqp.Config{Vhost: vhost})
+	must(t, err)
+	t.Cleanup(func() { conn.Close() })
+	ch, err := conn.Channel()
+	must(t, err)
+	return ch
+}
+
+// warren is a cluster of warren processes.
+type warren struct {
+	*broker
+	nodes *localcluster.Nodes
+}
+
+func binary(t *testing.T) string {
+	path := os.Getenv("WARREN_BINARY")
+	if path == "" {
+		t.Fatal("WARREN_BINARY is not set: run .ci/rabbitmq")
+	}
+	return path
+}
+
+func startWarren(t *testing.T, size int) *warren {
+	nodes, err := localcluster.New(binary(t), t.TempDir(), size)
+	must(t, err)
+	t.Cleanup(nodes.StopAll)
+	must(t, nodes.Form(t.Context()))
+	w := &warren{nodes: nodes}
+	var addresses []string
+	for _, m := range w.status(t).Members {
+		addresses = append(addresses, m.HTTP)
+	}
+	w.broker = newBroker(t, nodes.AMQP()[0], addresses...)
+	await(t, "the feature level that parameters need", func() bool {
+		return w.api.Do(t.Context(), http.MethodPut, adminapi.Path("cluster-name"), []byte(`{"name":"warren"}`), nil) == nil
+	})
+	return w
+}
+
+// command returns a warren command for the cluster, not yet started.
+func (w *warren) command(t *testing.T, args ...string) *localcluster.Process {
+	p := &localcluster.Process{Name: "warren " + args[0], Path: binary(t), Dir: t.TempDir(),
+		Args: append(args, "--servers", strings.Join(w.nodes.Servers(), ","), "--timeout", "1m")}
+	t.Cleanup(func() { _ = p.Kill() })
+	return p
+}
+
+// finish waits for a command, checks its exit status and returns its output.
+func finish(t *testing.T, p *localcluster.Process, want int) string {
+	t.Helper()
+	status, err := p.Await(patience)
+	output, _ := os.ReadFile(p.Log())
+	if err != nil || status != want {
+		t.Fatalf("%s: status %d, want %d (%v):\n%s", p.Name, status, want, err, output)
+	}
+	return string(output)
+}
+
+func (w *warren) run(t *testing.T, want int, args ...string) string {
+	t.Helper()
+	p := w.command(t, args...)
+	must(t, p.Start())
+	return finish(t, p, want)
+}
+
+func (w *warren) status(t *testing.T) (status native.ClusterStatus) {
+	t.Helper()
+	must(t, json.Unmarshal([]byte(w.run(t, 0, "cluster", "status", "--json")), &status))
+	return status
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func await(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	for !condition() {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+func wantText(t *testing.T, output string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(output, part) {
+			t.Errorf("%q is missing from:\n%s", part, output)
+		}
+	}
+}
