@@ -113,8 +113,8 @@ func TestEveryListKindHasAnEntry(t *testing.T) {
 	}
 }
 
-// brokerOpcodes are the commands that no request names. The broker proposes them on its own, or as
-// a consequence of a request that was already permitted.
+// brokerOpcodes are the commands that no AMQP or native request names. The broker proposes most of
+// them on its own, or as a consequence of a request that was already permitted.
 var brokerOpcodes = map[string]string{
 	"Expire":            "a TTL ends",
 	"DeadLetter":        "the exchange was checked when the queue was declared",
@@ -135,6 +135,11 @@ var brokerOpcodes = map[string]string{
 	"FoundCluster":      "a cluster is formed",
 	"MarkNewCluster":    "a cluster is formed",
 	"RaiseFeatureLevel": "all nodes support a higher level",
+	"PublishEvent":      "a change matches a binding of the event exchange, which needed a permission",
+	"Enqueue":           "a shovel moves a message; its ends were checked when it was set",
+	"PutVhostSettings":  "only over HTTP; see the matrix in broker/management",
+	"PutParameter":      "only over HTTP; see the matrix in broker/management",
+	"DeleteParameter":   "only over HTTP, or when a shovel has finished",
 	"AdoptDefaultUser":  "precedes an administrator's change of the default user",
 }
 
