@@ -31,7 +31,7 @@ type Nodes struct {
 
 type node struct {
 	Process
-	native, amqp string
+	native, amqp, http string
 }
 
 // diskTimeout replaces the default --disk-timeout of 2 s. The nodes share one disk, so a stall
@@ -60,11 +60,12 @@ func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 		if err := os.MkdirAll(nodeDir, 0o755); err != nil {
 			return nil, err
 		}
-		n.all = append(n.all, &node{native: address(i, 0), amqp: address(i, 1), Process: Process{Name: id, Path: executable,
-			Dir: nodeDir, Args: append([]string{"serve", "--node-id", id,
-				"--data-dir", filepath.Join(nodeDir, "data"), "--bootstrap-expect", fmt.Sprint(size), "--join", strings.Join(join, ","),
-				"--native-addr", address(i, 0), "--amqp-addr", address(i, 1), "--http-addr", address(i, 2), "--raft-addr", address(i, 3),
-				"--gossip-addr", address(i, 4), "--disk-timeout", diskTimeout}, flags...)}})
+		n.all = append(n.all, &node{native: address(i, 0), amqp: address(i, 1), http: address(i, 2),
+			Process: Process{Name: id, Path: executable,
+				Dir: nodeDir, Args: append([]string{"serve", "--node-id", id,
+					"--data-dir", filepath.Join(nodeDir, "data"), "--bootstrap-expect", fmt.Sprint(size), "--join", strings.Join(join, ","),
+					"--native-addr", address(i, 0), "--amqp-addr", address(i, 1), "--http-addr", address(i, 2), "--raft-addr", address(i, 3),
+					"--gossip-addr", address(i, 4), "--disk-timeout", diskTimeout}, flags...)}})
 	}
 	return n, nil
 }
@@ -109,6 +110,15 @@ func (n *Nodes) AMQP() []string {
 	var servers []string
 	for _, m := range n.all {
 		servers = append(servers, m.amqp)
+	}
+	return servers
+}
+
+// HTTP returns the nodes' HTTP addresses.
+func (n *Nodes) HTTP() []string {
+	var servers []string
+	for _, m := range n.all {
+		servers = append(servers, m.http)
 	}
 	return servers
 }

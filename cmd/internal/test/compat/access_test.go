@@ -69,7 +69,7 @@ func checkAccess(t *testing.T, n *node, level uint16) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if hasUsers {
-		checkStoredAccess(t, m)
+		checkStoredAccess(t, m, level)
 		checkLookaheadPolicy(t, m)
 		n.inEachVhost(t, checkLogins)
 	} else if users := m.Users(); len(users) > 0 {
@@ -77,7 +77,7 @@ func checkAccess(t *testing.T, n *node, level uint16) {
 	}
 }
 
-func checkStoredAccess(t *testing.T, m *fsm.Machine) {
+func checkStoredAccess(t *testing.T, m *fsm.Machine, level uint16) {
 	tags := map[string][]string{"guest": {"administrator", lateVhost}}
 	permissions := []fsm.PermissionInfo{{Vhost: "/", User: "guest", Configure: ".*", Write: ".*", Read: ".*"}}
 	var topics []fsm.TopicPermissionInfo
@@ -85,6 +85,10 @@ func checkStoredAccess(t *testing.T, m *fsm.Machine) {
 		hashed, imported := vhost+"-hashed", vhost+"-imported"
 		tags[hashed], tags[imported], tags[vhost+"-no-password"] = []string{"monitoring", "größe"}, []string{"management"}, nil
 		permissions = append(permissions, fsm.PermissionInfo{Vhost: vhost, User: "guest", Configure: ".*", Write: ".*", Read: ".*"})
+		if level >= importsLevel {
+			permissions = append(permissions,
+				fsm.PermissionInfo{Vhost: importedVhost(vhost), User: "guest", Configure: ".*", Write: ".*", Read: ".*"})
+		}
 		for _, user := range []string{hashed, imported} {
 			permissions = append(permissions, fsm.PermissionInfo{Vhost: vhost, User: user, Configure: notPrivate, Write: ".*"})
 			topics = append(topics, fsm.TopicPermissionInfo{Vhost: vhost, User: user, Exchange: "amq.topic",

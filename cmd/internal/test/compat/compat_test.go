@@ -80,11 +80,13 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
 	checkAccess(t, n, level)
 	n.inEachVhost(t, checkNewUser)
+	n.inEachImported(t, level, func(s *session) { checkImported(n.Machine(), s) })
 	n.stop()
 
 	n = openAt(61 * time.Minute)
 	n.serve()
 	n.inEachVhost(t, checkTimersFired)
+	n.inEachImported(t, level, checkImportedDelays)
 }
 
 // checkReplay compares the state hashes with those that the fixture's binary reported.

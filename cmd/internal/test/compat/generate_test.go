@@ -136,7 +136,7 @@ func startWriter(t *testing.T, binary string, v variant) *writer {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
-	return &writer{t: t, nodes: n, dir: filepath.Join(dir, "n1", "data"), endpoint: endpoint{n.Servers()[0], n.AMQP()[0], dial}}
+	return &writer{t: t, nodes: n, dir: filepath.Join(dir, "n1", "data"), endpoint: endpoint{n.Servers()[0], n.AMQP()[0], n.HTTP()[0], dial}}
 }
 
 // connect creates a virtual host and returns a session that stays open until the node is killed.

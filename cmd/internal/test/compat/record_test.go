@@ -48,6 +48,9 @@ func (o objects) add(name string, values table) {
 	}
 }
 
+// eventExchange is the only object that raising the feature level creates.
+const eventExchange = "exchange //amq.rabbitmq.event"
+
 // expect reports each difference from the recorded objects.
 func (o objects) expect(t *testing.T, when string, recorded objects) {
 	t.Helper()
@@ -63,7 +66,7 @@ func (o objects) expect(t *testing.T, when string, recorded objects) {
 		}
 	}
 	for name := range o {
-		if recorded[name] == nil {
+		if recorded[name] == nil && name != eventExchange {
 			t.Errorf("%s: unexpected %s", when, name)
 		}
 	}

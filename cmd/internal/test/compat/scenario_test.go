@@ -45,6 +45,7 @@ var scenario = []struct {
 	{"policy with look-ahead", writeLookaheadPolicy},
 	{"users and permissions", writeUsers},
 	{"adoption of the default user", writeAdoption},
+	{"imported definitions", writeImported},
 }
 
 func writeRouting(s *session) {
