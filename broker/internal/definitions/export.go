@@ -30,7 +30,11 @@ func Export(i *broker.Importer, vhost string, origin Origin) (_ *Exported, err e
 	if err != nil {
 		return nil, err
 	}
-	x := &Exported{RabbitVersion: origin.RabbitVersion, RabbitMQVersion: origin.RabbitVersion,
+	blank, err := blankDraft()
+	if err != nil {
+		return nil, err
+	}
+	x := &Exported{blank: blank, RabbitVersion: origin.RabbitVersion, RabbitMQVersion: origin.RabbitVersion,
 		ProductName: "Warren", ProductVersion: origin.Version, Parameters: []parameterRow{},
 		Policies: []policyRow{}, Queues: []queueRow{}, Exchanges: []exchangeRow{}, Bindings: []bindingRow{}}
 	stored := map[uint64][]fsm.ParameterInfo{}
@@ -157,16 +161,13 @@ func (x *Exported) addContents(state fsm.Draft, vhost uint64, name string, store
 		x.Policies = append(x.Policies, policyRow{name, p.Name, ruleOf(p)})
 	}
 	exclusive := map[string]bool{}
+	types := queueTyper{x.blank, state.VhostSettings(vhost).DefaultQueueType}
 	for _, q := range state.Queues(vhost) {
 		if q.Exclusive {
 			exclusive[q.Name] = true
 			continue
 		}
-		kind := "classic"
-		if q.Quorum() {
-			kind = "quorum"
-		}
-		x.Queues = append(x.Queues, queueRow{q.Name, name, kind, q.Durable, q.AutoDelete, jsontable.Decode(q.Arguments)})
+		x.Queues = append(x.Queues, types.row(q, name))
 	}
 	for _, e := range state.Exchanges(vhost) {
 		if !isBuiltIn(e.Name) {

@@ -1,6 +1,10 @@
 package definitions
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/warrenmq/warren/fsm"
+)
 
 // Exported is the JSON form of an export.
 type Exported struct {
@@ -17,6 +21,8 @@ type Exported struct {
 	Queues     []queueRow     `json:"queues"`
 	Exchanges  []exchangeRow  `json:"exchanges"`
 	Bindings   []bindingRow   `json:"bindings"`
+
+	blank fsm.Draft // see queueTyper
 }
 
 type clusterRows struct {
@@ -102,6 +108,7 @@ type queueRow struct {
 	Durable    bool           `json:"durable"`
 	AutoDelete bool           `json:"auto_delete"`
 	Arguments  map[string]any `json:"arguments"`
+	Untyped    bool           `json:"warren_untyped,omitempty"` // x-queue-type was added for RabbitMQ
 }
 
 type exchangeRow struct {

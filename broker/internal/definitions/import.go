@@ -77,14 +77,20 @@ func audit(i *broker.Importer, vhost string, report *Report, err error) {
 // Check returns an *Invalid for the problems that a document would have in any cluster. It assumes
 // that the users and vhosts that the document refers to exist.
 func (d *Document) Check(ctx context.Context) error {
-	draft, err := fsm.New(fsm.Options{}).Draft()
+	draft, err := blankDraft()
 	if err != nil {
 		return err
-	}
-	for level := range fsm.MaxFeatureLevel() {
-		draft.Try(fsm.RaiseFeatureLevel{Level: level + 1})
 	}
 	p := newPlanner(ctx, d, draft, "")
 	p.assume = true
 	return p.plan()
+}
+
+// blankDraft returns the state of a new cluster at the highest feature level.
+func blankDraft() (fsm.Draft, error) {
+	draft, err := fsm.New(fsm.Options{}).Draft()
+	for level := uint16(1); err == nil && level <= fsm.MaxFeatureLevel(); level++ {
+		draft.Try(fsm.RaiseFeatureLevel{Level: level})
+	}
+	return draft, err
 }

@@ -53,7 +53,8 @@ func TestImportCreatesEverythingOnce(t *testing.T) {
 func TestExportRestoresAnotherCluster(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.load(shop(t))
-		w.load(`{"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-queue":"from",
+		w.load(`{"vhosts":[{"name":"v","default_queue_type":"quorum"}],"queues":[{"vhost":"v","name":"q","type":"classic"}],
+			"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-queue":"from",
 			"src-predeclared":true,"src-uri":"amqp://sha:secret@/","dest-uri":"amqp://","dest-exchange":"amq.topic"}}]}`)
 		s, err := w.leader.Broker().Operate(broker.Client{}, "/")
 		if err != nil {
@@ -68,7 +69,9 @@ func TestExportRestoresAnotherCluster(t *testing.T) {
 		}
 		exported := w.export()
 		if strings.Contains(exported, "private") || !strings.Contains(exported, "sha:secret@") ||
-			strings.Contains(exported, `"password_hash":"$argon2`) {
+			strings.Contains(exported, `"password_hash":"$argon2`) ||
+			!strings.Contains(exported, `{"x-delivery-limit":3,"x-queue-type":"quorum"},"warren_untyped":true`) ||
+			!strings.Contains(exported, `{"x-queue-type":"classic"},"warren_untyped":true`) {
 			t.Errorf("wrong export: %s", exported)
 		}
 		w.root.Expect("POST", "/api/definitions?dry_run=true", strings.Replace(exported, "secret", "********", 1),

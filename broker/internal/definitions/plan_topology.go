@@ -108,6 +108,10 @@ func (p *planner) resolveQueueType(e *entry, v fsm.VhostInfo, arguments map[stri
 		delete(arguments, queueTypeArgument)
 	}
 	kind := e.keyword("type", "")
+	if e.flag(ownUntyped, false) {
+		delete(arguments, queueTypeArgument)
+		kind = "classic"
+	}
 	if declared, given := arguments[queueTypeArgument]; given {
 		kind, _ = declared.(string)
 		return kind

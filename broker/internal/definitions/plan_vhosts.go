@@ -9,8 +9,9 @@ import (
 
 // Keys for what RabbitMQ would refuse under its own keys. RabbitMQ ignores them.
 const (
-	ownHash   = "warren_password_hash"
-	ownLimits = "warren_limits"
+	ownHash    = "warren_password_hash"
+	ownLimits  = "warren_limits"
+	ownUntyped = "warren_untyped"
 )
 
 // The values of delay_header.

@@ -23,8 +23,9 @@ type portableEntry struct {
 	Definition, Arguments        map[string]json.RawMessage
 	Value                        json.RawMessage
 
-	Hash   string           `json:"warren_password_hash"`
-	Limits map[string]int64 `json:"warren_limits"`
+	Hash    string           `json:"warren_password_hash"`
+	Limits  map[string]int64 `json:"warren_limits"`
+	Untyped bool             `json:"warren_untyped"`
 }
 
 // Prefixes of the keys that RabbitMQ lacks, in all versions or in some.
@@ -89,6 +90,7 @@ func (p *portability) warnings() (lines []string) {
 		u.addIf(strings.HasPrefix(e.Type, "x-"), "RabbitMQ needs a plugin for the exchanges of type "+e.Type, &e)
 	}
 	for _, e := range slices.Concat(p.Queues, p.Exchanges) {
+		u.addIf(e.Untyped && e.Type == "quorum", "RabbitMQ makes quorum queues of these, because of their arguments", &e)
 		u.addIf(hasKey(e.Arguments, ownArguments...), "RabbitMQ ignores arguments that only Warren has in", &e)
 	}
 	for _, effect := range slices.Sorted(maps.Keys(u)) {
