@@ -42,11 +42,14 @@ func TestSteadyDeadlinesShareEntries(t *testing.T) {
 			f.call(fsm.Publish{Vhost: 1, RoutingKey: "released",
 				Properties: f.properties(amqp091.Properties{Headers: amqp091.Map{"x-delay": ms + 1001}})})
 		}
-		if n := f.entriesDuring(time.Second + maxPause); n > 55 {
+		// A round's first command may get an entry of its own; the others arrive during its commit.
+		const limit = 120 // two entries for each of about 50 rounds
+		f.latency.Store(int64(time.Microsecond))
+		if n := f.entriesDuring(time.Second + 2*maxPause); n > limit {
 			t.Errorf("1000 messages expired in %d entries", n)
 		}
 		f.wantAfter(0, "expiring", 0)
-		if n := f.entriesDuring(time.Second); n > 55 {
+		if n := f.entriesDuring(time.Second); n > limit {
 			t.Errorf("1000 messages were released in %d entries", n)
 		}
 		f.wantAfter(maxPause, "released", 1000)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +29,7 @@ type fixture struct {
 	client   *proposer.Queue
 	sweeper  *Sweeper
 	index    uint64
+	latency  atomic.Int64 // of a commit, in nanoseconds
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -63,6 +65,7 @@ func newFixture(t *testing.T) *fixture {
 }
 
 func (f *fixture) Propose(entry []byte, done func(error)) {
+	<-time.After(time.Duration(f.latency.Load()))
 	f.index++
 	_, err := f.machine.Apply(f.index, 1, entry)
 	done(err)
