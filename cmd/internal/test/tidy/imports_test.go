@@ -7,18 +7,21 @@ import (
 )
 
 const (
-	raft    = "github.com/hashicorp/raft"
-	hclog   = "github.com/hashicorp/go-hclog"
-	msgpack = "github.com/vmihailenco/msgpack/v5"
-	xxhash  = "github.com/cespare/xxhash/v2"
-	kong    = "github.com/alecthomas/kong"
-	amqp091 = "github.com/rabbitmq/amqp091-go"
-	sys     = "golang.org/x/sys/..."
-	text    = "golang.org/x/text/..."
-	vfs     = "fsm/store/vfs"
-	auth    = "broker/internal/auth"
-	netio   = "broker/internal/netio"
-	jose    = "github.com/go-jose/go-jose/v4"
+	raft      = "github.com/hashicorp/raft"
+	hclog     = "github.com/hashicorp/go-hclog"
+	msgpack   = "github.com/vmihailenco/msgpack/v5"
+	xxhash    = "github.com/cespare/xxhash/v2"
+	kong      = "github.com/alecthomas/kong"
+	amqp091   = "github.com/rabbitmq/amqp091-go"
+	sys       = "golang.org/x/sys/..."
+	text      = "golang.org/x/text/..."
+	vfs       = "fsm/store/vfs"
+	auth      = "broker/internal/auth"
+	netio     = "broker/internal/netio"
+	traffic   = "broker/internal/traffic"
+	shovel    = "broker/internal/shovel"
+	jsontable = "broker/internal/jsontable"
+	jose      = "github.com/go-jose/go-jose/v4"
 )
 
 // allowedImports lists what each package may import besides the standard library. Warren's paths
@@ -67,7 +70,7 @@ var allowedImports = map[string][]string{
 
 	"broker":                   {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
 	"broker/internal/connio":   {},
-	"broker/internal/dispatch": {"broker/internal/connio", "broker/internal/proposer", "fsm"},
+	"broker/internal/dispatch": {"broker/internal/connio", "broker/internal/proposer", traffic, "fsm"},
 	"broker/internal/flow":     {"cluster", "fsm"},
 	"broker/internal/latency":  {},
 	"broker/internal/netio":    {},
@@ -84,10 +87,31 @@ var allowedImports = map[string][]string{
 	"broker/internal/refusal":   {netio, "protocol/..."},
 	"broker/internal/tlsconfig": {},
 
-	"broker/amqp":       {"broker", auth, netio, "cluster/ratelog", "fsm", "protocol/amqp091"},
-	"broker/native":     {"broker", auth, netio, "cluster/ratelog", "fsm", "protocol/native"},
-	"broker/management": {"broker", auth, auth + "/httpauth", auth + "/password", "fsm", "protocol/...", text},
-	"broker/relay":      {"broker", netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
+	"broker/internal/events": {
+		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
+	},
+	"broker/internal/nodeinfo":  {"cluster"},
+	"broker/internal/parameter": {shovel + "/spec", "fsm"},
+	"broker/internal/termhash":  {"protocol/amqp091"},
+	jsontable:                   {"protocol/amqp091"},
+	traffic:                     {},
+	shovel + "/amqpclient":      {netio, shovel + "/spec", "protocol/amqp091"},
+	shovel + "/spec":            {jsontable, "protocol/amqp091"},
+
+	// These two use broker as the front ends do.
+	shovel: {"broker", auth, shovel + "/...", "cluster/ratelog", "fsm", "protocol/amqp091"},
+	"broker/internal/definitions": {
+		"broker", auth, auth + "/password", jsontable, "broker/internal/parameter", shovel + "/spec", "fsm", text,
+	},
+
+	"broker/amqp":   {"broker", auth, netio, traffic, "cluster/ratelog", "fsm", "protocol/amqp091"},
+	"broker/native": {"broker", auth, netio, traffic, "cluster/ratelog", "fsm", "protocol/native"},
+	"broker/management": {
+		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
+		"broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
+		"broker/internal/termhash", traffic, "fsm", "protocol/...", text,
+	},
+	"broker/relay": {"broker", netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
 		"broker", auth, auth + "/httpauth", "cluster", "cluster/connlimit", "fsm", "protocol/native",
 		"github.com/prometheus/client_golang/...",
@@ -95,7 +119,7 @@ var allowedImports = map[string][]string{
 	"broker/server": {
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
 		auth + "/oauth", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
-		"cluster", "fsm", "protocol/...", vfs,
+		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, "cluster", "fsm", "protocol/...", vfs,
 	},
 
 	auth + "/oauth/oauthtest":           {jose},
@@ -113,8 +137,13 @@ var allowedImports = map[string][]string{
 
 	"client": {"protocol/native"},
 
-	"cmd/warren":       {"cmd/internal/cli"},
-	"cmd/internal/cli": {"broker/server", "client", "cmd/internal/...", "protocol/native", kong, text, "golang.org/x/term"},
+	"cmd/warren": {"cmd/internal/cli"},
+	"cmd/internal/cli": {
+		"broker/server", "client", "cmd/internal/...", "fsm", "protocol/native", kong, text, "golang.org/x/term",
+	},
+	"cmd/internal/adminapi":   {},
+	"cmd/internal/atomicfile": {},
+	"cmd/internal/migrate":    {"cmd/internal/adminapi", amqp091},
 	"cmd/internal/config": {
 		"broker/server", "cluster", "cmd/internal/units", kong, sys, text,
 		"github.com/BurntSushi/toml", "github.com/agnivade/levenshtein", "go.yaml.in/yaml/v3",
@@ -136,7 +165,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/demo":             {"client", "cmd/internal/bench", "cmd/internal/localcluster"},
 	"cmd/internal/ledger":           {},
 	"cmd/internal/localcluster":     {"client", "cluster/loopback", "cmd/internal/pki", "protocol/native"},
-	"cmd/internal/pki":              {},
+	"cmd/internal/pki":              {"cmd/internal/atomicfile"},
 	"cmd/internal/units":            {"github.com/dustin/go-humanize", "github.com/xhit/go-str2duration/v2"},
 }
 
