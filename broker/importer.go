@@ -40,6 +40,7 @@ func (b *Broker) ImportAs(ctx context.Context, id *auth.Identity, client Client)
 	i := &Importer{leadership: l, submissions: l.proposer.NewQueue(), actor: actorOf(id, client)}
 	if !id.IsEmbedded() {
 		i.user = user
+		i.submissions.SetOwner(proposer.Owner{User: id.Name})
 	}
 	return i, nil
 }

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -244,6 +245,18 @@ func (o *object) fields(key string) map[string]any {
 		return decodeJSON[map[string]any](table.at.raw())
 	}
 	return map[string]any{}
+}
+
+// settings is like fields, but reads a number such as 60000.0 as the integer that settings need.
+func (o *object) settings(key string) map[string]any {
+	fields := o.fields(key)
+	for name, v := range fields {
+		n, _ := v.(json.Number)
+		if whole, fraction, found := strings.Cut(string(n), "."); found && strings.Trim(fraction, "0") == "" {
+			fields[name] = json.Number(whole)
+		}
+	}
+	return fields
 }
 
 // table encodes fields that came from the named member.

@@ -32,7 +32,7 @@ func (p *planner) planExchange(e *entry) {
 	e.require("type")
 	c := fsm.PutExchange{Name: e.name, Type: e.keyword("type", ""), Durable: e.flag("durable", true),
 		AutoDelete: e.flag("auto_delete", false), Internal: e.flag("internal", false),
-		Arguments: e.table("arguments", e.fields("arguments"))}
+		Arguments: e.table("arguments", e.settings("arguments"))}
 	if !e.ok() {
 		return
 	}
@@ -70,7 +70,7 @@ func (p *planner) planTypedQueue(e *entry) (done bool) {
 func (p *planner) planQueue(e *entry) {
 	v, _ := p.draft.Vhost(e.vhost)
 	_, exists := p.draft.Queue(v.Number, e.name)
-	arguments := e.fields("arguments")
+	arguments := e.settings("arguments")
 	kind := p.resolveQueueType(e, v, arguments)
 	c := fsm.PutQueue{Name: e.name, Durable: e.flag("durable", true), AutoDelete: e.flag("auto_delete", false),
 		Arguments: e.table("arguments", arguments)}
