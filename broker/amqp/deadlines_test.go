@@ -53,11 +53,11 @@ func TestExpiryIsOnTimeBehindAnUnacknowledgedMessage(t *testing.T) {
 				other, p := c.Channel(2), amqp091.Properties{Expiration: expiration}
 				other.PutWith("", "q", "held", p)
 				held := other.Get("q", false)
-				time.Sleep(250 * time.Millisecond)
+				advance(250 * time.Millisecond)
 				start := time.Now()
 				other.PutWith("", "q", "next", p)
 				expectAfter(ch, "next", start, 100*time.Millisecond)
-				time.Sleep(50 * time.Millisecond)
+				advance(50 * time.Millisecond)
 				start = time.Now()
 				other.Nack(held.Tag, false, true)
 				expectAfter(ch, "held", start, 0)
@@ -74,7 +74,7 @@ func TestDelayedMessagesAreReleasedOnTime(t *testing.T) {
 		ch.PutWith("", "q", "late", amqp091.Properties{Headers: amqp091.Map{"x-delay": int32(60_007)}})
 		ch.PutWith("", "q", "soon", amqp091.Properties{Headers: amqp091.Map{"x-delay": int32(13)}})
 		expectAfter(ch, "soon", start, 13*time.Millisecond)
-		time.Sleep(59 * time.Second)
+		advance(59 * time.Second)
 		expectAfter(ch, "late", start, 60_007*time.Millisecond)
 	})
 }
@@ -84,10 +84,10 @@ func TestUnusedQueueIsDeletedOnTime(t *testing.T) {
 	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		ch.Declare(&amqp091.QueueDeclare{Queue: "q", Arguments: amqptest.Table(t, amqp091.Map{"x-expires": int32(100)})})
 		for range 3 { // each passive declaration starts a new period
-			time.Sleep(100*time.Millisecond - deadlineSlack)
+			advance(100*time.Millisecond - deadlineSlack)
 			ch.Look("q")
 		}
-		time.Sleep(100*time.Millisecond + networkDelay)
+		advance(100*time.Millisecond + networkDelay)
 		if ch.Exists("q") {
 			t.Error("the queue outlived its period")
 		}

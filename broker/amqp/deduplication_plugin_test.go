@@ -48,7 +48,7 @@ func TestQueueDeduplicatesAgainstItsContents(t *testing.T) {
 			expiring.Expiration = "100"
 			ch.PutWith("", q, "after purge", expiring)
 			ch.ExpectDepth(q, 1)
-			time.Sleep(time.Second)
+			advance(time.Second)
 			put("after expiry")
 			consumer := e.channel()
 			consumer.ConsumeWith(&amqp091.BasicConsume{Queue: q, NoAck: true})
@@ -80,7 +80,7 @@ func TestDeduplicationExchange(t *testing.T) {
 		put("x", "a", "a")
 		put("amq.fanout", "a", "long")
 		expectDrained(ch, "q", "long", "a")
-		time.Sleep(15 * time.Second)
+		advance(15 * time.Second)
 		put("amq.fanout", "long", "a", "a")
 		expectDrained(ch, "q", "a")
 		put("x", "b", "c", "long", "c")

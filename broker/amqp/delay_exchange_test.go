@@ -52,7 +52,7 @@ func TestDelayByExchange(t *testing.T) {
 		ch.PutWith("unbound", "", "alternate", delay)
 		ch.PutWith("", "dying", "dead", delay)
 		reject(ch, "dying")
-		time.Sleep(time.Second)
+		advance(time.Second)
 		tx.PutWith("front", "", "transaction", delay)
 		tx.Call(&amqp091.TxCommit{})
 		for _, want := range []string{"plain", "bound", "transaction"} {
@@ -60,9 +60,9 @@ func TestDelayByExchange(t *testing.T) {
 				t.Errorf("got %q with headers %v, want %q with x-delay unchanged", d.Text(), headers(ch, d), want)
 			}
 		}
-		time.Sleep(3 * time.Second)
+		advance(3 * time.Second)
 		expectDrained(ch, late)
-		time.Sleep(3 * time.Second)
+		advance(3 * time.Second)
 		for _, want := range [][2]string{{"direct", "delaying"}, {"bound", "front"}, {"alternate", "unbound"},
 			{"dead", "delaying"}, {"transaction", "front"}} {
 			if d := ch.MustGet(late); d.Text() != want[0] || d.Exchange != want[1] || headers(ch, d)["x-delay"] != int32(-5000) {
@@ -83,7 +83,7 @@ func TestNegatedDelayHasThePluginsType(t *testing.T) {
 		for _, value := range values {
 			ch.PutWith("x", "", "", withDelay(value))
 		}
-		time.Sleep(time.Second)
+		advance(time.Second)
 		for _, value := range values {
 			if got := headers(ch, ch.MustGet("q"))["x-delay"]; got != int32(-100) {
 				t.Errorf("x-delay of type %T became %v of type %T, want int32(-100)", value, got, got)
@@ -112,7 +112,7 @@ func TestDelayedMessagesAreDeletedWithTheirExchange(t *testing.T) {
 		declare("deleted")
 		declare("unbound")
 		ch.PutWith("deleted", "", "new", withDelay(int32(3000)))
-		time.Sleep(5 * time.Second)
+		advance(5 * time.Second)
 		expectDrained(ch, q, "old kept", "new")
 	})
 }
@@ -126,7 +126,7 @@ func TestDelaysOfSeveralExchangesKeepTheirOrder(t *testing.T) {
 		for i, body := range bodies {
 			ch.PutWith([]string{"", "amq.direct"}[i%2], q, body, withDelay(int32(1000)))
 		}
-		time.Sleep(2 * time.Second)
+		advance(2 * time.Second)
 		expectDrained(ch, q, bodies...)
 	})
 }

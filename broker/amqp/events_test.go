@@ -137,11 +137,11 @@ func TestUnwantedEventsWriteNoLogEntry(t *testing.T) {
 		_, ch := c.dial(c.leader())
 		watchEvents(ch, "queue.*", "#")
 		ch.Conn.Channel(2).Call(&amqp091.QueueUnbind{Queue: "events", Exchange: fsm.EventExchange, RoutingKey: "#"})
-		time.Sleep(5 * time.Second)
+		advance(5 * time.Second)
 		before, _ := c.leader().process.Machine().Hash()
 		conn, _ := c.dial(c.leader())
 		conn.Close()
-		time.Sleep(time.Second)
+		advance(time.Second)
 		if after, _ := c.leader().process.Machine().Hash(); after != before {
 			t.Errorf("a connection caused %d log entries, want none", after-before)
 		}

@@ -27,7 +27,7 @@ func TestGetSeesPublishesOfOtherConnections(t *testing.T) {
 					}
 				}
 				publisher.Put("", q, body)
-				time.Sleep(networkDelay / 2)
+				advance(networkDelay / 2)
 				if i%4 < 2 {
 					if ready := getter.Look(q).MessageCount; ready != 1 {
 						t.Fatalf("try %d through %s: the queue has %d messages, want 1", i, m.name, ready)
@@ -52,7 +52,7 @@ func TestGetDoesNotWaitForBlockedPublishers(t *testing.T) {
 		publisher, getter := a.Channel(1), b.Channel(1)
 		q := getter.Queue("q")
 		used.Store(2000)
-		time.Sleep(2 * time.Second)
+		advance(2 * time.Second)
 		publisher.Put("", q, "blocked")
 		expectBlocked(a)
 		start := time.Now()

@@ -74,3 +74,6 @@ func beginInVirtualTime(t *testing.T, test func(t *testing.T, c *amqptest.Conn, 
 		test(t, c, c.Channel(1))
 	})
 }
+
+// advance lets virtual time pass. It must be called inside a synctest bubble.
+func advance(d time.Duration) { time.Sleep(d) }

@@ -41,7 +41,8 @@ type api struct {
 	largePublishes chan struct{} // semaphore; see maxLargePublishes
 }
 
-// New returns the handler for all paths under /api, and for those that Local names. It is safe for concurrent use.
+// New returns the handler for all paths under /api, and for those that Local names. It is safe for
+// concurrent use.
 func New(c Config) http.Handler {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

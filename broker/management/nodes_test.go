@@ -51,7 +51,7 @@ func TestEveryRunningNodeHasItsFigures(t *testing.T) {
 			t.Errorf("got %d nodes", len(nodes))
 		}
 		w.followers[0].Broker().Leave(5)
-		time.Sleep(5 * time.Second)
+		advance(5 * time.Second)
 		c.Expect("GET", "/api/nodes/warren@"+w.followers[0].ID, "", 200, `"sockets_used_details":{"rate":-0.9`)
 
 		stopped.Stop()
@@ -121,7 +121,7 @@ func TestAskedNodeAnswersHealthChecks(t *testing.T) {
 			}
 			w.followers[1].Stop()
 			w.leader.Stop()
-			time.Sleep(5 * time.Second)
+			advance(5 * time.Second)
 		}
 		expect("below-node-connection-limit", 200, "ok")
 		_, limit := w.followers[0].Broker().Sockets()

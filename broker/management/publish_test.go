@@ -118,13 +118,13 @@ func TestAlarmRefusesPublishAndFailsChecks(t *testing.T) {
 		c := w.relayed.As(webtest.Root)
 		c.Must("PUT", "/api/queues/%2F/q", "")
 		used.Store(200)
-		time.Sleep(3 * time.Second)
+		advance(3 * time.Second)
 		c.Expect("POST", publishPath, message("q", "{}"), 503, "low on memory")
 		c.Expect("GET", "/api/health/checks/alarms", "", 503, `"resource":"memory"`)
 		c.Expect("GET", "/api/healthchecks/node", "", 200, `"failed"`)
 		c.Expect("GET", "/api/nodes/warren@n2", "", 200, `"mem_alarm":true`)
 		used.Store(0)
-		time.Sleep(3 * time.Second)
+		advance(3 * time.Second)
 		c.Expect("POST", takePath, takeAll, 200, "[]")
 		c.Expect("POST", publishPath, message("q", "{}"), 200, "true")
 	}, func(c *server.Config) { c.Broker.Watermarks = broker.Watermarks{MemoryUsed: used.Load, MaxMemory: 100} })
@@ -137,7 +137,7 @@ type slowReader struct {
 }
 
 func (r *slowReader) Read(b []byte) (int, error) {
-	time.Sleep(r.delay)
+	advance(r.delay)
 	r.delay = 0
 	return r.Reader.Read(b)
 }
@@ -156,6 +156,6 @@ func TestOnlyRoutesWithOwnTimeoutWaitForSlowBody(t *testing.T) {
 		if got := w.root.Stream("PUT", "/api/queues/%2F/slow", slow("{}")); got.Status != 400 {
 			t.Errorf("slow declaration: %d %s", got.Status, got.Body)
 		}
-		time.Sleep(25 * time.Second) // until the client has stopped sending
+		advance(25 * time.Second) // until the client has stopped sending
 	})
 }

@@ -46,7 +46,7 @@ func TestRatesFollowTheTraffic(t *testing.T) {
 			expect(`items=[{"message_stats":{"publish":400},"name":"q"}]`)
 
 		stopped := time.Now()
-		time.Sleep(10 * time.Second)
+		advance(10 * time.Second)
 		const none = "$.publish=400 $.publish_details.rate=0 $.deliver_get_details.rate=0"
 		o.get("overview").expect(none)
 		for _, path := range []string{"queues/%2F/q", o.channelPath(1)} {
@@ -111,7 +111,7 @@ func TestBacklogIsDescribed(t *testing.T) {
 		ch.Consume("q", "first")
 		held := ch.ExpectBodies("x", "xx")
 		ch.Consume("q", "second")
-		time.Sleep(10 * time.Second)
+		advance(10 * time.Second)
 		o.get(path).expect(`head_message_timestamp=1700000000 message_bytes_unacknowledged=3 message_bytes_ready=4
 			messages_unacknowledged_ram=2 messages_ready_ram=2 consumer_utilisation=0 exclusive_consumer_tag=null
 			single_active_consumer_tag="first" consumer_details.0.activity_status="single_active"
@@ -126,9 +126,9 @@ func TestBacklogIsDescribed(t *testing.T) {
 		ch.Declare(&amqp091.QueueDeclare{Queue: "mine", Exclusive: true})
 		ch.ConsumeWith(&amqp091.BasicConsume{Queue: "mine", ConsumerTag: "only", Exclusive: true})
 		o.followers[1].Stop()
-		time.Sleep(10 * time.Second)
+		advance(10 * time.Second)
 		o.get("queues")
-		time.Sleep(3 * time.Second)
+		advance(3 * time.Second)
 		o.get("queues/%2F/mine").expect(`exclusive_consumer_tag="only" owner_pid_details.peer_host="192.0.2.3"
 			members.length=3 online.length=2`)
 	})
@@ -238,7 +238,7 @@ func TestUnconfirmedPublishesAreCounted(t *testing.T) {
 		path := o.channelPath(1)
 		f := o.get(path).expect(`$.publish=10 messages_unconfirmed>4 state="flow"`)
 		f.expect(fmt.Sprint("$.confirm=", 10-f.number("messages_unconfirmed")))
-		time.Sleep(15 * time.Second)
+		advance(15 * time.Second)
 		o.get(path).expect(`$.confirm=10 messages_unconfirmed=0 state="running"`)
 	})
 }
@@ -259,7 +259,7 @@ func TestExchangesCountEveryRoute(t *testing.T) {
 		o.get("exchanges/%2F/outer").expect("$.publish_in=3 $.publish_out=2")
 		o.get("exchanges/%2F/dlx").expect("!message_stats")
 		ch.Nack(ch.MustGet("q").Tag, false, false)
-		time.Sleep(2 * time.Second)
+		advance(2 * time.Second)
 		o.get("exchanges/%2F/outer").expect("$.publish_in=3 $.publish_out=4")
 		o.get("exchanges/%2F/inner").expect("$.publish_in=2 $.publish_out=2")
 		o.get("exchanges/%2F/dlx").expect("$.publish_in=1 $.publish_out=1")
@@ -282,7 +282,7 @@ func TestUsersSeeOnlyTheTrafficOfTheirVhosts(t *testing.T) {
 			conn.Fill(ch.Queue("q"), bodies...)
 			ch.ConsumeWith(&amqp091.BasicConsume{Queue: ch.Queue("empty"), ConsumerTag: "secret", Exclusive: true})
 		}
-		time.Sleep(10 * time.Second)
+		advance(10 * time.Second)
 		viewer := observed{o.world, o.relayed.As("viewer")}
 		viewer.get("overview?lengths_age=5&lengths_incr=5").expect("message_stats={} churn_rates={} " +
 			"queue_totals.messages=1 queue_totals.messages_details.samples.0.sample=1")
@@ -290,7 +290,7 @@ func TestUsersSeeOnlyTheTrafficOfTheirVhosts(t *testing.T) {
 		viewer.get("queues/%2F/empty").expect("consumers=1 exclusive_consumer_tag=null")
 
 		o.api.Must(http.MethodDelete, "/api/vhosts/other", "")
-		time.Sleep(15 * time.Second)
+		advance(15 * time.Second)
 		o.get("overview").expect("$.publish=3 $.confirm=3 queue_totals.messages=1")
 		o.api.Must(http.MethodPut, "/api/vhosts/other", "")
 		o.get("vhosts/other").expect("!message_stats recv_oct=0")
@@ -307,7 +307,7 @@ func TestNoRateSpikesUnderANewLeader(t *testing.T) {
 			o.get("queues/%2F/q").expect("messages=100 messages_details.rate=0 $.publish=100 $.publish_details.rate=0")
 			o.get("exchanges/%2F/amq.default").expect("$.publish_in_details.rate=0")
 			o.get("overview").expect("queue_totals.messages_details.rate=0 churn_rates.queue_created_details.rate=0")
-			time.Sleep(2 * time.Second)
+			advance(2 * time.Second)
 		}
 	})
 }

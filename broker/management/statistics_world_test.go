@@ -47,7 +47,7 @@ type fields struct {
 // get reads a resource, once the frames in flight have arrived.
 func (o observed) get(path string) fields {
 	o.t.Helper()
-	time.Sleep(10 * time.Millisecond)
+	advance(10 * time.Millisecond)
 	var body any
 	o.check(json.Unmarshal([]byte(o.api.Must(http.MethodGet, "/api/"+path, "").Body), &body))
 	f := fields{o.t, path, map[string]any{}}

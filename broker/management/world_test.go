@@ -98,3 +98,6 @@ func (sink) Deliver(broker.Delivery)       {}
 func (sink) Writable() bool                { return true }
 func (sink) Full() bool                    { return false }
 func (sink) Cancelled(broker.Cancellation) {}
+
+// advance lets virtual time pass. It must be called inside a synctest bubble.
+func advance(d time.Duration) { time.Sleep(d) }

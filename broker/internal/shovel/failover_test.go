@@ -23,7 +23,7 @@ func startLoad(r *route) {
 	r.from.Fill("in", numbers(0, backlog)...)
 	r.start(`"src-prefetch-count":10,"reconnect-delay":0.1`)
 	for r.to.Look("out").MessageCount < backlog/6 {
-		time.Sleep(100 * time.Microsecond)
+		advance(100 * time.Microsecond)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestAlarmHoldsMessagesAtTheSource(t *testing.T) {
 		used.Store(2 << 30)
 		r.home.awaitStatus(status{State: "running", Flow: "blocked", Reason: "alarm"})
 		r.from.Fill("in", "0", "1")
-		time.Sleep(time.Second)
+		advance(time.Second)
 		if got := r.home.awaitStatus(status{State: "running"}); got.Forwarded != 0 || got.Pending != 2 {
 			t.Errorf("status %+v", got)
 		}

@@ -103,7 +103,7 @@ func TestFullDestinationKeepsOrderWithoutRequeues(t *testing.T) {
 		r.from.Fill("limited", numbers(0, 30)...)
 		r.define(`"src-queue":"limited","dest-queue":"out","reconnect-delay":0.1`)
 		r.home.awaitStatus(status{State: "running", Flow: "flow", Reason: "full", Forwarded: 5})
-		time.Sleep(3 * time.Second)
+		advance(3 * time.Second)
 		r.to.Qos(1, false)
 		r.to.Consume("out", "")
 		for _, body := range numbers(0, 30) {
@@ -134,7 +134,7 @@ func TestDeletedDestinationLosesNothing(t *testing.T) {
 		if got := r.home.awaitStatus(status{State: "terminated", Reason: "queue"}); got.Forwarded != 0 {
 			t.Errorf("status %+v", got)
 		}
-		time.Sleep(3 * time.Second)
+		advance(3 * time.Second)
 		r.to.Queue("out")
 		r.home.awaitStatus(status{State: "running", Forwarded: 20})
 		expectQueue(t, r.to, "out", numbers(0, 20))
@@ -159,7 +159,7 @@ func TestMessageThatIsTooLargeStaysInTheSource(t *testing.T) {
 		r.from.Fill("in", "0", "1", large, "3")
 		r.start(`"reconnect-delay":0.1`)
 		r.home.awaitStatus(status{State: "terminated", Reason: "200000 bytes exceeds", Forwarded: 2})
-		time.Sleep(time.Second)
+		advance(time.Second)
 		if n := len(r.home.conns); n != 1 {
 			t.Errorf("the shovel connected %d times", n)
 		}
@@ -185,7 +185,7 @@ func TestMemoryBoundsTheWindow(t *testing.T) {
 		r.from.Fill("in", slices.Repeat([]string{strings.Repeat("x", 100_000)}, 30)...)
 		r.start(`"src-delete-after":"queue-length","reconnect-delay":0.1`)
 		r.home.awaitStatus(status{State: "running", Flow: "flow"})
-		time.Sleep(time.Second)
+		advance(time.Second)
 		if got := r.home.awaitStatus(status{State: "running"}); got.Pending == 0 || got.Pending > 11 {
 			t.Errorf("status %+v, want at most 1 MiB pending", got)
 		}

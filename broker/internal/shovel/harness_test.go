@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
@@ -223,3 +224,6 @@ func expectQueue(t *testing.T, ch *amqptest.Channel, queue string, want []string
 func declare(t *testing.T, ch *amqptest.Channel, queue string, arguments amqp091.Map) {
 	ch.Declare(&amqp091.QueueDeclare{Queue: queue, Durable: true, Arguments: amqptest.Table(t, arguments)})
 }
+
+// advance lets virtual time pass. It must be called inside a synctest bubble.
+func advance(d time.Duration) { time.Sleep(d) }
