@@ -9,6 +9,6 @@
 // RabbitMQ's statistics lag by seconds and can be turned off, so queues are counted with passive
 // declares over AMQP. Statistics only add the unacknowledged messages, which AMQP does not show.
 //
-// A Migration is not safe for concurrent use. Its only goroutines count queues, and end before the
-// call that started them returns.
+// A Migration is not safe for concurrent use. Its goroutines only send requests in parallel, and
+// end before the call that started them returns.
 package migrate

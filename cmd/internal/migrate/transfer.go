@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
@@ -166,7 +167,8 @@ func (t *transfer) watch(ctx context.Context) error {
 		return err
 	}
 	now := time.Now()
-	for _, k := range slices.Clone(t.active) {
+	var over []*task
+	for _, k := range t.active {
 		limit := t.options.Stall
 		if !t.attached && k.turn.status.State == "terminated" {
 			limit = min(limit, connectTime)
@@ -183,11 +185,9 @@ func (t *transfer) watch(ctx context.Context) error {
 		if t.options.Follow && len(t.waiting) == 0 && !k.depth.missing && (k.problem != "" || t.obstacle(k, 0) == "") {
 			continue // no other queue needs the place
 		}
-		if err := t.stop(ctx, k); err != nil {
-			return err
-		}
+		over = append(over, k)
 	}
-	return nil
+	return t.stop(ctx, over)
 }
 
 // observe reads the state of the running shovels and of their source queues.
@@ -303,23 +303,35 @@ func (t *transfer) startWaiting(ctx context.Context) error {
 		t.begin(t.waiting[0], shovelStatus{})
 		t.waiting = t.waiting[1:]
 	}
-	for _, k := range slices.Clone(t.active) {
-		if k.turn.created {
-			continue
-		}
+	fresh := slices.DeleteFunc(slices.Clone(t.active), func(k *task) bool { return k.turn.created })
+	errs := concurrently(len(fresh), func(i int) error {
 		// An interrupted request could create the shovel after its removal.
-		err := t.shovels.start(context.WithoutCancel(ctx), k.from)
-		if adminapi.Temporary(err) {
-			return inWarren(err)
-		}
-		if k.turn.created = err == nil; err != nil {
-			k.problem = "Warren refused the shovel: " + err.Error()
-			if err := t.stop(ctx, k); err != nil {
-				return err
-			}
+		return t.shovels.start(context.WithoutCancel(ctx), fresh[i].from)
+	})
+	var refused []*task
+	var outage error
+	for i, k := range fresh {
+		switch err := errs[i]; {
+		case err == nil:
+			k.turn.created = true
+		case adminapi.Temporary(err):
+			outage = inWarren(err)
+		default:
+			k.problem, refused = "Warren refused the shovel: "+err.Error(), append(refused, k)
 		}
 	}
-	return nil
+	return cmp.Or(t.stop(ctx, refused), outage)
+}
+
+// concurrently calls do with the numbers below n at the same time, and returns the results.
+func concurrently(n int, do func(i int) error) []error {
+	errs := make([]error, n)
+	var calls sync.WaitGroup
+	for i := range n {
+		calls.Go(func() { errs[i] = do(i) })
+	}
+	calls.Wait()
+	return errs
 }
 
 // begin starts a turn, unless the queue has one. status is that of an adopted shovel, or zero.
@@ -334,15 +346,29 @@ func (t *transfer) begin(k *task, status shovelStatus) {
 	t.active = append(t.active, k)
 }
 
-// stop ends a turn.
-func (t *transfer) stop(ctx context.Context, k *task) error {
-	if err := t.shovels.remove(ctx, shovelFor(k.from.queueID)); err != nil {
-		return inWarren(err)
+// stop removes the shovels of some tasks. A task whose shovel could not be removed stays active.
+func (t *transfer) stop(ctx context.Context, tasks []*task) (err error) {
+	final := make([]shovelStatus, len(tasks))
+	errs := concurrently(len(tasks), func(i int) (err error) {
+		id := shovelFor(tasks[i].from.queueID)
+		if err = t.shovels.remove(ctx, id); err == nil {
+			final[i], err = t.shovels.await(ctx, id)
+		}
+		return err
+	})
+	for i, k := range tasks {
+		if errs[i] == nil {
+			t.end(k, final[i])
+			continue
+		}
+		k.turn.created = false // it may be gone, and is created again unless it is stopped first
+		err = inWarren(errs[i])
 	}
-	final, err := t.shovels.await(ctx, shovelFor(k.from.queueID))
-	if err != nil {
-		return inWarren(err)
-	}
+	return err
+}
+
+// end closes the turn of a shovel that has been removed.
+func (t *transfer) end(k *task, final shovelStatus) {
 	left := k.left()
 	moved := k.turn.count(final)
 	k.moved += moved
@@ -360,20 +386,12 @@ func (t *transfer) stop(ctx context.Context, k *task) error {
 		t.nextScan = k.ended.Add(scanInterval)
 	}
 	t.active = slices.DeleteFunc(t.active, func(other *task) bool { return other == k })
-	return nil
 }
 
 func (t *transfer) stopAll(ctx context.Context) error {
 	return t.repeat(ctx, func(ctx context.Context) (bool, error) {
-		for _, k := range t.active { // so that they stop at the same time
-			if err := t.shovels.remove(ctx, shovelFor(k.from.queueID)); err != nil {
-				return false, inWarren(err)
-			}
-		}
-		for len(t.active) > 0 {
-			if err := t.stop(ctx, t.active[0]); err != nil {
-				return false, err
-			}
+		if err := t.stop(ctx, slices.Clone(t.active)); err != nil {
+			return false, err
 		}
 		if t.adopted {
 			return true, nil
