@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strings"
@@ -37,21 +38,25 @@ func TestAccessSettings(t *testing.T) {
 	if err := os.WriteFile(file, []byte("from-file\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := Serve{DefaultPassword: guestPassword, Access: Access{DefaultPasswordFile: file, Anonymous: " None", StatusAccess: "LOGIN"}}
+	s := Serve{DefaultPassword: guestPassword, Access: Access{DefaultPasswordFile: file, Anonymous: " None", StatusAccess: "LOGIN",
+		EventAccess: "Permitted"}}
 	var c check
 	var config server.Config
 	s.checkAccess(&c)
 	s.applyAccess(&config)
-	if b := config.Broker; len(c.problems) > 0 || b.DefaultPassword != "from-file" || b.Anonymous != "none" || !b.StatusLogin {
+	if b := config.Broker; len(c.problems) > 0 || b.DefaultPassword != "from-file" || b.Anonymous != "none" ||
+		!b.StatusLogin || !b.EventsWithoutTag {
 		t.Errorf("got %+v and problems %q", b, c.problems)
 	}
 	for flag, bad := range map[string]Serve{
 		"anonymous":       {Access: Access{Anonymous: "false", StatusAccess: "open"}},
 		"status-access":   {Access: Access{StatusAccess: "closed"}},
+		"event-access":    {Access: Access{StatusAccess: "open", EventAccess: "all"}},
 		"cannot read":     {DefaultPassword: guestPassword, Access: Access{DefaultPasswordFile: file + "missing", StatusAccess: "open"}},
 		"cannot be combi": {DefaultPassword: "other", Access: Access{DefaultPasswordFile: file, StatusAccess: "open"}},
 	} {
 		var c check
+		bad.EventAccess = cmp.Or(bad.EventAccess, "monitoring")
 		if bad.checkAccess(&c); len(c.problems) != 1 || !strings.Contains(c.problems[0], flag) {
 			t.Errorf("got problems %q, want one that contains %q", c.problems, flag)
 		}
