@@ -58,7 +58,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 	d.stalls.set(false, age)
 	var autoAcked []uint64
 	var ackFirst, asked bool // see Consumer.deliver; looked up for the first auto-ack delivery
-	var m fsm.Message // declared once, because it escapes to the heap
+	var m fsm.Message        // declared once, because it escapes to the heap
 	outgoing := d.env.Outgoing
 	// Release messages whose retry delay has ended even if no consumer is ready, or the retry timer
 	// would keep firing.
