@@ -20,15 +20,17 @@ func (s *Session) PutParameter(ctx context.Context, component, name, value strin
 	if err != nil {
 		return false, err
 	}
-	stored, exists := s.leadership.broker.machine.Parameter(vhost, component, name)
-	if exists && component == spec.Component {
-		value = spec.KeepPasswords(value, stored)
+	var passwordsFrom string
+	if stored, ok := s.leadership.broker.machine.Parameter(vhost, component, name); ok && component == spec.Component {
+		if restored := spec.KeepPasswords(value, stored); restored != value {
+			value, passwordsFrom = restored, stored
+		}
 	}
 	if err := parameter.Check(component, name, value); err != nil {
 		return false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - Validation failed: %v", err)
 	}
 	if component == spec.Component {
-		if err := s.permitShovel(value); err != nil {
+		if err := s.permitShovel(value, passwordsFrom); err != nil {
 			return false, err
 		}
 	}

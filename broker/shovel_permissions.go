@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
@@ -12,15 +14,22 @@ import (
 // A local end of a shovel whose URI names no user runs with full access. The user who sets the
 // shovel must therefore be permitted to do everything that such an end may do.
 
-// permitShovel checks a shovel's definition. An administrator, who can obtain any permission, may
+// permitShovel checks a shovel's definition. passwordsFrom is the stored definition if value has
+// taken passwords from it, and otherwise "". An administrator, who can obtain any permission, may
 // set any shovel.
-func (s *Session) permitShovel(value string) error {
+func (s *Session) permitShovel(value, passwordsFrom string) error {
 	if s.access().Is(auth.Administrator) {
 		return nil
 	}
 	d, err := spec.Parse(value)
 	if err != nil {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - %v", err)
+	}
+	if passwordsFrom != "" {
+		if stored, err := spec.Parse(passwordsFrom); err != nil || !d.SameEnds(stored) {
+			return s.refuseShovel("a stored password is kept only for the same source and destination; " +
+				"give the password again")
+		}
 	}
 	return firstError(
 		s.permitShovelEnd(&d.Source.End, func(in *Session) error { return in.permitSource(&d.Source) }),
@@ -33,8 +42,13 @@ func (s *Session) permitShovelEnd(e *spec.End, permit func(in *Session) error) e
 		case u.NamesFiles():
 			return s.refuseShovel("only an administrator may name cacertfile, certfile or keyfile")
 		case !u.Local || u.HasPassword: // the shovel logs in
+			// Any host name may lead to the leader's loopback address.
+			if user, _ := u.Login(); !s.isUser(user) && slices.Contains(s.leadership.broker.config.LoopbackUsers, user) {
+				return s.refuseShovel(fmt.Sprintf("only an administrator may use the login '%s', which is "+
+					"restricted to loopback addresses; put another user into the URI", user))
+			}
 			continue
-		case u.User != "" && (u.User != s.Client.User || s.rights.identity.Load().IsToken()):
+		case u.User != "" && !s.isUser(u.User):
 			return s.refuseShovel("a URI that names another user needs that user's password")
 		}
 		in, err := s.permissionsIn(u.Vhost)
@@ -52,6 +66,11 @@ func (s *Session) permitShovelEnd(e *spec.End, permit func(in *Session) error) e
 		}
 	}
 	return nil
+}
+
+// isUser reports whether the session belongs to the named user, and not to a token with that name.
+func (s *Session) isUser(name string) bool {
+	return name == s.Client.User && !s.rights.identity.Load().IsToken()
 }
 
 // permissionsIn returns the user's permissions in any vhost, as a Session that is not open and

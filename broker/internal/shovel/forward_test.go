@@ -246,3 +246,14 @@ func TestPollingLeavesAnAutoDeleteQueue(t *testing.T) {
 		expectQueue(t, r.from, "auto", []string{"1"})
 	})
 }
+
+func TestShovelIntoItsOwnSourceLosesNothing(t *testing.T) {
+	onRoutes(t, []string{local, localPoll}, func(t *testing.T, r *route) {
+		r.from.Fill("in", numbers(0, 20)...)
+		r.define(`"src-queue":"in","dest-queue":"in","src-prefetch-count":7,"src-delete-after":"queue-length"`)
+		if got := r.home.awaitStatus(status{State: "finished"}); got.Forwarded != 20 {
+			t.Errorf("status %+v", got)
+		}
+		expectQueue(t, r.from, "in", numbers(0, 20))
+	})
+}

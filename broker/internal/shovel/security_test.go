@@ -37,12 +37,43 @@ func TestSettingAShovelNeedsThePermissionsOfItsLocalEnds(t *testing.T) {
 			{"bob", `"src-queue":"own-in"`, ""},
 			{"ann", `"src-queue":"own-in","dest-uri":"amqp://ann@"`, ""},
 			{"ann", own + `,"src-uri":"amqp://root@"`, "needs that user's password"},
+			{"ann", own + `,"src-uri":"amqp://guest:guest@"`, "loopback"},
+			{"ann", own + `,"src-uri":"amqp://127.0.0.1:42600"`, "loopback"},
+			{"ann", own + `,"dest-uri":["amqp://","amqp://:guest@127.0.0.1:42600"]`, "loopback"},
+			{"ann", own + `,"src-uri":"amqp://other:secret@127.0.0.1:42600"`, ""},
+			{webtest.Root, own + `,"src-uri":"amqp://127.0.0.1:42600"`, ""},
 			{"ann", own + `,"src-uri":"amqps://127.0.0.1:42600?cacertfile=ca.pem"`, "only an administrator"},
 			{webtest.Root, own + `,"src-uri":"amqps://127.0.0.1:42600?cacertfile=ca.pem"`, ""},
 		} {
 			r := s.api.As(c.user).Do("PUT", parameterPath, definition("amqp://", "amqp://", c.members))
 			if (r.Status < 300) != (c.refusal == "") || !strings.Contains(r.Body, c.refusal) {
 				t.Errorf("%s sets %s: %d %s, want %q", c.user, c.members, r.Status, r.Body, c.refusal)
+			}
+		}
+	})
+}
+
+func TestPolicymakerCannotReuseAStoredPasswordForOtherMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.api.PutUser("ann", "policymaker")
+		s.api.Permit("%2F", "ann", "^own", `^own|^amq\.default$`, "^own")
+		const queues = `"src-queue":"in","dest-queue":"own-out",`
+		s.api.Must("PUT", parameterPath,
+			definition("amqp://root:"+webtest.Password+"@", "amqp://", queues+`"ack-mode":"on-confirm"`))
+		for _, c := range []struct {
+			user, members string
+			refused       bool
+		}{
+			{"ann", `"src-queue":"private"`, true},
+			{"ann", `"dest-queue":"own-other"`, true},
+			{"ann", `"dest-uri":"amqp://other:secret@127.0.0.1:42600"`, true},
+			{"ann", `"src-prefetch-count":5,"reconnect-delay":1`, false},
+			{webtest.Root, `"src-queue":"private"`, false},
+		} {
+			r := s.api.As(c.user).Do("PUT", parameterPath, definition("amqp://root:********@", "amqp://", queues+c.members))
+			if (r.Status >= 300) != c.refused || strings.Contains(r.Body, "give the password") != c.refused {
+				t.Errorf("%s sets %s: %d %s", c.user, c.members, r.Status, r.Body)
 			}
 		}
 	})

@@ -21,7 +21,6 @@ const (
 	// maxFrame limits received frames. It exceeds frame_max because servers do not split a content
 	// header that a publisher with a larger frame_max sent.
 	maxFrame = 1 << 20
-	guest    = "guest" // the user and password of a URI that has none
 )
 
 // Dialer opens connections.
@@ -129,10 +128,7 @@ func (d Dialer) login(start *amqp091.ConnectionStart, u spec.URI) (*amqp091.Conn
 		return nil, err
 	}
 	m := &amqp091.ConnectionStartOk{ClientProperties: properties, Mechanism: u.Mechanisms[i], Locale: "en_US"}
-	user, password := cmp.Or(u.User, guest), u.Password
-	if !u.HasPassword {
-		password = guest
-	}
+	user, password := u.Login()
 	switch m.Mechanism {
 	case "PLAIN":
 		m.Response = "\x00" + user + "\x00" + password

@@ -20,21 +20,25 @@ func Redact(value string) string {
 }
 
 // KeepPasswords returns value with the passwords that Redact hid restored from the stored
-// definition. A URI must be otherwise unchanged, so that a password is never sent to another host.
+// definition. A URI and its protocol must be otherwise unchanged, so that a password is never sent
+// to another host.
 func KeepPasswords(value, stored string) string {
 	f, err := readFields(value)
 	old, oldErr := readFields(stored)
 	if err != nil || oldErr != nil {
 		return value
 	}
-	type redacted struct{ key, uri string }
+	type redacted struct {
+		side, uri string
+		local     bool
+	}
 	originals := map[redacted]string{}
-	old.replaceURIs(func(key, uri string) string {
-		originals[redacted{key, redactURI(uri)}] = uri
+	old.replaceURIs(func(side, uri string) string {
+		originals[redacted{side, redactURI(uri), old.isLocal(side)}] = uri
 		return uri
 	})
-	restored := f.replaceURIs(func(key, uri string) string {
-		if original, ok := originals[redacted{key, uri}]; ok {
+	restored := f.replaceURIs(func(side, uri string) string {
+		if original, ok := originals[redacted{side, uri, f.isLocal(side)}]; ok {
 			return original
 		}
 		return uri
@@ -45,25 +49,31 @@ func KeepPasswords(value, stored string) string {
 	return f.encode()
 }
 
-// replaceURIs replaces each URI and reports whether one differs.
-func (f *fields) replaceURIs(replace func(key, uri string) string) (changed bool) {
-	var visit func(key string, v any) any
-	visit = func(key string, v any) any {
+// isLocal reports whether the side "src" or "dest" has the protocol that ignores the URIs' hosts.
+func (f *fields) isLocal(side string) bool {
+	protocol, _ := f.values[side+"-protocol"].(string)
+	return strings.EqualFold(protocol, "local")
+}
+
+// replaceURIs replaces each URI of the sides "src" and "dest", and reports whether one differs.
+func (f *fields) replaceURIs(replace func(side, uri string) string) (changed bool) {
+	var visit func(side string, v any) any
+	visit = func(side string, v any) any {
 		switch v := v.(type) {
 		case string:
-			s := replace(key, v)
+			s := replace(side, v)
 			changed = changed || s != v
 			return s
 		case []any:
 			for i := range v {
-				v[i] = visit(key, v[i])
+				v[i] = visit(side, v[i])
 			}
 		}
 		return v
 	}
-	for _, key := range []string{"src-uri", "dest-uri"} {
-		if v, ok := f.values[key]; ok {
-			f.values[key] = visit(key, v)
+	for _, side := range []string{"src", "dest"} {
+		if v, ok := f.values[side+"-uri"]; ok {
+			f.values[side+"-uri"] = visit(side, v)
 		}
 	}
 	return changed

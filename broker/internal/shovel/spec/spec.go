@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -111,6 +112,14 @@ func Parse(value string) (*Spec, error) {
 		return nil, f.err
 	}
 	return s, nil
+}
+
+// SameEnds reports whether two shovels differ at most in their pace and lifetime: the prefetch
+// count, ack-mode, reconnect-delay and src-delete-after.
+func (s *Spec) SameEnds(other *Spec) bool {
+	from := other.Source
+	from.Prefetch, from.DeleteAfter, from.Count = s.Source.Prefetch, s.Source.DeleteAfter, s.Source.Count
+	return reflect.DeepEqual(s.Source, from) && reflect.DeepEqual(s.Destination, other.Destination)
 }
 
 func (f *fields) end(side string) End {

@@ -96,6 +96,8 @@ var refusals = []struct {
 	{`"src-uri":"u:secret@127.0.0.1:42600"`, "must start with", false},
 	{`"src-uri":"amqp://u:secret%@127.0.0.1:42600"`, "percent-encode", false},
 	{`"src-uri":"amqp://u:1?secret@127.0.0.1:42600"`, "percent-encode", false},
+	{`"src-uri":"amqp:///u:secret@127.0.0.1:42600"`, "percent-encode", false},
+	{`"src-uri":"amqp://u%00p:secret@127.0.0.1:42600"`, "NUL", false},
 	{`"src-uri":"amqp://u:secret@127.0.0.1:4260000"`, "port", false},
 	{`"src-uri":"amqp://u:********@127.0.0.1:42600"`, "placeholder", false},
 	{`"src-uri":"amqp://127.0.0.1:42600?heartbeat=x"`, `"heartbeat" must be`, false},
@@ -140,6 +142,11 @@ func TestKeepPasswords(t *testing.T) {
 	moved := KeepPasswords(strings.Replace(shown, ":42600", ":42602", 1), stored)
 	if _, err := Parse(moved); strings.Contains(moved, "one") || err == nil {
 		t.Errorf("a password follows a changed host: %s, %v", moved, err)
+	}
+	const uri = `"src-uri":"amqp://u:secret@127.0.0.1:42600"`
+	remote, local := with(uri), with(uri+`,"src-protocol":"Local"`)
+	if got := KeepPasswords(Redact(remote), local) + KeepPasswords(Redact(local), remote); strings.Contains(got, "secret") {
+		t.Errorf("a password follows a changed protocol: %s", got)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 const (
 	defaultHeartbeat = 10 * time.Second
 	defaultTimeout   = 30 * time.Second
+	guest            = "guest"
 )
 
 // URI is the address of one end of a shovel.
@@ -48,6 +49,14 @@ type TLS struct {
 // String returns the URI without its credentials and parameters.
 func (u URI) String() string { return u.shown }
 
+// Login returns the credentials for a remote broker. Each defaults to "guest".
+func (u URI) Login() (user, password string) {
+	if !u.HasPassword {
+		return cmp.Or(u.User, guest), guest
+	}
+	return cmp.Or(u.User, guest), u.Password
+}
+
 // NamesFiles reports whether connecting reads files of the node that the URI chooses.
 func (u URI) NamesFiles() bool {
 	return u.TLS != nil && cmp.Or(u.TLS.CAFile, u.TLS.CertFile, u.TLS.KeyFile) != ""
@@ -57,13 +66,14 @@ func (u URI) NamesFiles() bool {
 func parseURI(text string, local bool) (URI, error) {
 	text = strings.TrimSpace(text)
 	p, err := url.Parse(text) // its error quotes the text
+	if err == nil && (p.Scheme != "amqp" && p.Scheme != "amqps" || !strings.HasPrefix(text[len(p.Scheme):], "://")) {
+		return URI{}, errors.New("a URI must start with amqp:// or amqps://")
+	}
 	// An unescaped delimiter would make part of the password pass for a port, a vhost or a parameter.
-	if _, password, _, _ := splitPassword(text); err != nil || strings.ContainsAny(password, "/?#") {
+	_, password, _, found := splitPassword(text)
+	if err != nil || strings.ContainsAny(password, "/?#") || found && p.User == nil {
 		return URI{}, errors.New("not a valid URI; percent-encode special characters in the " +
 			"user name, the password and the vhost")
-	}
-	if p.Scheme != "amqp" && p.Scheme != "amqps" || !strings.HasPrefix(text[len(p.Scheme):], "://") {
-		return URI{}, errors.New("a URI must start with amqp:// or amqps://")
 	}
 	u := URI{Local: local || p.Host == "", Vhost: cmp.Or(strings.TrimPrefix(p.Path, "/"), "/"),
 		User: p.User.Username(), Heartbeat: defaultHeartbeat, Timeout: defaultTimeout,
@@ -82,6 +92,8 @@ func parseURI(text string, local bool) (URI, error) {
 		return URI{}, fmt.Errorf("the vhost must have at most %d bytes", maxName)
 	case p.Fragment != "":
 		return URI{}, errors.New("write # in a URI as %23")
+	case strings.ContainsRune(u.User+u.Password, 0): // it separates the fields of a PLAIN login
+		return URI{}, errors.New("the user name and the password must not contain NUL")
 	case u.Password == hidden:
 		return URI{}, errors.New("the password is the placeholder that listings show; give the real one")
 	}
