@@ -35,9 +35,9 @@ type QueueResult struct {
 }
 
 // result sums up the last scan. counted is false if that scan is out of date.
-func (t *transfer) result(delayed []Delayed, counted bool) *Result {
+func (t *transfer) result(counted bool) *Result {
 	settled := t.settled()
-	r := &Result{Queues: []QueueResult{}, Delayed: delayed, Complete: counted && settled && len(delayed) == 0}
+	r := &Result{Queues: []QueueResult{}, Delayed: t.delayed, Complete: counted && settled && len(t.delayed) == 0}
 	var warnings findings
 	for _, k := range t.tasks {
 		q := k.result(settled)
@@ -62,7 +62,7 @@ func (t *transfer) result(delayed []Delayed, counted bool) *Result {
 				Excluded: true, Reason: q.excluded()})
 		}
 	}
-	for _, x := range delayed {
+	for _, x := range t.delayed {
 		r.Left += x.Messages
 	}
 	slices.SortFunc(r.Queues, func(a, b QueueResult) int {

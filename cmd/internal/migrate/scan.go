@@ -21,9 +21,17 @@ const (
 	settleTime = 3 * statisticsLag
 )
 
-// scan lists the queues of both sides, imports new definitions and counts the source's queues.
-func (t *transfer) scan(ctx context.Context) error {
+// scan lists the queues of both sides, imports new definitions and counts the source's queues. A
+// scan that may be the final one also counts the delayed messages.
+func (t *transfer) scan(ctx context.Context, mayBeFinal bool) error {
 	began := time.Now()
+	if mayBeFinal { // first, so that a message that becomes due meanwhile is seen in its queue
+		delayed, err := t.from.delayed(ctx)
+		if err != nil {
+			return atSource(err)
+		}
+		t.delayed = delayed
+	}
 	queues, err := t.from.selectedQueues(ctx)
 	if err != nil {
 		return atSource(err)
@@ -143,7 +151,7 @@ func (t *transfer) recount(ctx context.Context) error {
 		if time.Now().Before(t.nextScan) {
 			return false, nil
 		}
-		if err := t.scan(ctx); err != nil {
+		if err := t.scan(ctx, true); err != nil {
 			return false, err
 		}
 		return t.progress.Left > 0 || t.settled(), t.renew(ctx, true)

@@ -45,11 +45,15 @@ type shovelStatus struct {
 	shovelID
 	State     string `json:"state"`
 	Reason    string `json:"reason"`
+	Flow      string `json:"blocked_status"`
 	Forwarded int64  `json:"forwarded"` // since the current leader started the shovel
 	Pending   int64  `json:"pending"`
 }
 
 func (s shovelStatus) running() bool { return s.State == "running" }
+
+// refused reports whether the queue in Warren refuses the shovel's messages.
+func (s shovelStatus) refused() bool { return s.Flow == "flow" }
 
 // shovels manages a migration's shovels in Warren.
 type shovels struct {
@@ -81,18 +85,13 @@ func (s *shovels) start(ctx context.Context, q *queue) error {
 	}}, nil)
 }
 
-// remove deletes a shovel if it exists.
-func (s *shovels) remove(ctx context.Context, id shovelID) error {
+// remove deletes a shovel if it exists, and waits until it has acknowledged its last message. It
+// returns the final status, which is zero if the shovel ran under another leader.
+func (s *shovels) remove(ctx context.Context, id shovelID) (shovelStatus, error) {
 	err := s.api.Do(ctx, http.MethodDelete, id.path(), nil, nil)
-	if adminapi.Status(err) == http.StatusNotFound {
-		return nil
+	if err != nil && adminapi.Status(err) != http.StatusNotFound {
+		return shovelStatus{}, err
 	}
-	return err
-}
-
-// await waits until a removed shovel has acknowledged its last message. It returns the final status,
-// which is zero if the shovel ran under another leader.
-func (s *shovels) await(ctx context.Context, id shovelID) (shovelStatus, error) {
 	ticker := time.NewTicker(stepInterval / 10)
 	defer ticker.Stop()
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)

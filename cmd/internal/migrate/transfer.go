@@ -59,8 +59,9 @@ type transfer struct {
 	started  time.Time // when the source was first read
 
 	tasks    map[queueID]*task
-	excluded []*queue // as last listed
-	expiring []*task  // whose queue in Warren has x-expires
+	excluded []*queue  // as last listed
+	delayed  []Delayed // as last listed
+	expiring []*task   // whose queue in Warren has x-expires
 	waiting  []*task
 	active   []*task
 	progress Progress
@@ -81,20 +82,14 @@ func (t *transfer) run(ctx context.Context) (*Result, error) {
 	}
 	ctx = context.WithoutCancel(ctx)
 	if stopErr := t.stopAll(ctx); stopErr != nil {
-		return t.result(nil, false), errors.Join(err, fmt.Errorf("shovels named %s* are still moving messages; "+
+		return t.result(false), errors.Join(err, fmt.Errorf("shovels named %s* are still moving messages; "+
 			"run the command again to remove them: %w", shovelPrefix, stopErr))
 	}
 	if interrupted || err != nil {
 		failure := t.recount(ctx) // for the result, even after an error
 		err = cmp.Or(err, failure)
 	}
-	var delayed []Delayed
-	if err == nil {
-		if delayed, err = t.from.delayed(ctx); err != nil {
-			err = atSource(err)
-		}
-	}
-	result := t.result(delayed, err == nil)
+	result := t.result(err == nil)
 	result.Interrupted = interrupted
 	return result, err
 }
@@ -141,14 +136,17 @@ func (t *transfer) step(ctx context.Context) (done bool, err error) {
 	}
 	idle := len(t.active)+len(t.waiting) == 0
 	if (idle || t.options.Follow || !t.adopted) && !time.Now().Before(t.nextScan) {
-		if err := t.scan(ctx); err != nil {
+		scanned := time.Now()
+		if err := t.scan(ctx, !t.options.Follow); err != nil {
 			return false, err
 		}
 		if err := t.adopt(ctx); err != nil {
 			return false, err
 		}
 		t.enqueue()
-		done = !t.options.Follow && len(t.active)+len(t.waiting) == 0 && t.settled()
+		// The scan has missed the messages of a shovel that adopt removed.
+		current := !t.drained.After(scanned)
+		done = !t.options.Follow && len(t.active)+len(t.waiting) == 0 && current && t.settled()
 	}
 	if err := t.renew(ctx, done); err != nil {
 		return false, err
@@ -288,9 +286,11 @@ func (t *transfer) removeLeftovers(ctx context.Context, leftovers map[shovelID]s
 		if !t.from.selects(id.Vhost) {
 			continue
 		}
-		if err := t.shovels.remove(ctx, id); err != nil {
+		if _, err := t.shovels.remove(ctx, id); err != nil {
 			return inWarren(err)
 		}
+		t.drained = time.Now()
+		t.nextScan = t.drained.Add(scanInterval) // lets the source requeue what the shovel held
 	}
 	t.adopted = true
 	return nil
@@ -350,10 +350,7 @@ func (t *transfer) begin(k *task, status shovelStatus) {
 func (t *transfer) stop(ctx context.Context, tasks []*task) (err error) {
 	final := make([]shovelStatus, len(tasks))
 	errs := concurrently(len(tasks), func(i int) (err error) {
-		id := shovelFor(tasks[i].from.queueID)
-		if err = t.shovels.remove(ctx, id); err == nil {
-			final[i], err = t.shovels.await(ctx, id)
-		}
+		final[i], err = t.shovels.remove(ctx, shovelFor(tasks[i].from.queueID))
 		return err
 	})
 	for i, k := range tasks {

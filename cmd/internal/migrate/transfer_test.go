@@ -3,8 +3,13 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -166,6 +171,62 @@ func TestShovelsOfAKilledRunAreTakenOver(t *testing.T) {
 	if !result.Complete || to.messages("jobs") != 100 || len(to.shovels()) > 0 {
 		t.Errorf("got %+v, %d messages and the shovels %v", result, to.messages("jobs"), to.shovels())
 	}
+}
+
+func TestMessagesOfARemovedShovelAreCounted(t *testing.T) {
+	from, to, o := startPair(t)
+	from.fill("jobs", 3, nil)
+	to.fill("jobs", 1, amqp.Table{"x-max-length": int32(1)})
+	o.From = intercept(t, o.From, func(r *http.Request) { // the source has no statistics
+		if strings.HasSuffix(r.URL.Path, "/queues") {
+			r.URL.RawQuery = "columns=vhost,name,type,durable,auto_delete,exclusive,arguments"
+		}
+	})
+	m := prepare(t, o)
+	killed := shovels{api: to.api, from: m.route.shovels, window: o.Window}
+	id := queueID{"/", "jobs"}
+	must(t, killed.start(t.Context(), &queue{queueID: id}))
+	await(t, "the shovel to hold every message", func() bool {
+		statuses, err := killed.statuses(t.Context())
+		return err == nil && statuses[shovelFor(id)].Pending == 3
+	})
+	result, err := m.Run(t.Context(), new(recorder))
+	must(t, err)
+	if wantLeft(t, result, "jobs", 3, "is full"); result.Complete {
+		t.Errorf("got %+v", result)
+	}
+}
+
+func TestMessageThatBecomesDueAtTheEndIsNotMissed(t *testing.T) {
+	from, to, o := startPair(t)
+	from.fill("jobs", 0, nil)
+	var due atomic.Bool
+	o.From = intercept(t, o.From, func(r *http.Request) {
+		if strings.Contains(r.URL.RawQuery, "messages_delayed") && due.Swap(false) {
+			if err := from.api.Do(r.Context(), http.MethodPost, "/api/exchanges/%2F/amq.default/publish",
+				[]byte(`{"routing_key":"jobs","properties":{},"payload":"","payload_encoding":"string"}`), nil); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	m := prepare(t, o)
+	due.Store(true)
+	result, err := m.Run(t.Context(), new(recorder))
+	must(t, err)
+	if !result.Complete || from.messages("jobs") != 0 || to.messages("jobs") != 1 {
+		t.Errorf("got %+v, with %d messages at the source", result, from.messages("jobs"))
+	}
+}
+
+// intercept returns the URL of a proxy that passes each request to before, and then to target.
+func intercept(t *testing.T, target *url.URL, before func(*http.Request)) *url.URL {
+	transport := new(http.Transport)
+	proxy := httptest.NewServer(&httputil.ReverseProxy{Transport: transport, Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(target)
+		before(r.Out)
+	}})
+	t.Cleanup(func() { proxy.Close(); transport.CloseIdleConnections() })
+	return &url.URL{Scheme: "http", User: target.User, Host: proxy.Listener.Addr().String()}
 }
 
 func TestRefusalsChangeNothing(t *testing.T) {

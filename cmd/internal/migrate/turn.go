@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -79,7 +78,7 @@ func (t *turn) finished(now time.Time) bool {
 // whether the queue in Warren has consumers.
 func (t *turn) stalled(now time.Time, limit time.Duration, consumed bool) string {
 	waited := now.Sub(t.progressed)
-	switch full := t.status.Pending > 0 && strings.Contains(t.status.Reason, "full"); {
+	switch full := t.status.Pending > 0 && t.status.refused(); {
 	case full && (waited >= limit || waited >= fullTime && !consumed):
 		return queueFull
 	case waited < limit:

@@ -11,6 +11,8 @@ func TestTurn(t *testing.T) {
 		return shovelStatus{shovelID: shovelID{Name: "s"}, State: "running", Forwarded: forwarded, Pending: pending}
 	}
 	refused := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated", Reason: "connection refused"}
+	missing := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated", Pending: 1,
+		Reason: `queue "full": the queue does not exist`}
 	type sight struct {
 		second int
 		status shovelStatus
@@ -31,6 +33,7 @@ func TestTurn(t *testing.T) {
 		{"publishers go on", []sight{{0, running(10, 1), filled}, {2, running(20, 1), filled}}, 20, true, ""},
 		{"new leader", []sight{{0, running(6, 4), empty}, {5, shovelStatus{}, empty}, {6, running(4, 0), empty}}, 10, true, ""},
 		{"unreachable", []sight{{60, refused, depth{ready: 10}}}, 0, false, "connection refused"},
+		{"a queue named full", []sight{{60, missing, filled}}, 0, false, "does not exist"},
 		{"another broker", []sight{{0, running(50, 1), depth{ready: 10}}, {60, running(90, 1), depth{ready: 10}}}, 90, false, "another broker"},
 	} {
 		start := time.Now()
