@@ -150,6 +150,20 @@ func (s *state) resolveBinding(c *PutBinding) (b *binding, refused Result) {
 	return b, Result{}
 }
 
+// levelWideBindings is the level from which a binding whose numbers have 64 bits, as after an import
+// from JSON, is also found by a client that sends them in fewer bits.
+const levelWideBindings = 3
+
+// findBinding returns the existing binding that b describes, or nil.
+func (s *state) findBinding(b *binding) *binding {
+	bindings, key := b.source.vhost.bindings, b.identity()
+	if found := bindings[key]; found != nil || s.featureLevel < levelWideBindings || len(b.arguments) == 0 {
+		return found
+	}
+	key.arguments = string(table.Widened(b.arguments))
+	return bindings[key]
+}
+
 func (s *state) applyPutBinding(c *PutBinding) Result {
 	b, r := s.resolveBinding(c)
 	if r.Code != OK {
@@ -171,7 +185,7 @@ func (s *state) applyPutBinding(c *PutBinding) Result {
 			return r
 		}
 	}
-	if b.source.vhost.bindings[b.identity()] != nil {
+	if s.findBinding(b) != nil {
 		return Result{}
 	}
 	b.key, b.arguments = strings.Clone(c.Key), bytes.Clone(b.arguments)
@@ -185,7 +199,7 @@ func (s *state) applyDeleteBinding(c *DeleteBinding) Result {
 		return Result{}
 	}
 	if r.Code == OK {
-		existing := b.source.vhost.bindings[b.identity()]
+		existing := s.findBinding(b)
 		if existing == nil {
 			return Result{}
 		}
