@@ -30,6 +30,9 @@ type vhostSettings struct {
 
 // Run creates the virtual host if it is missing, and changes the settings that the flags give.
 func (s *setVhost) Run(ctx context.Context, std Streams) error {
+	if s.Name == "" {
+		return usageErrorf("the name of the virtual host is empty")
+	}
 	api, err := s.admin(ctx)
 	if err != nil {
 		return err
