@@ -41,7 +41,7 @@ func TestMalformedFiles(t *testing.T) {
 		"{\"é\": \"secret\xe9\"}":     "line 1, column 14: the text is not UTF-8",
 		"\ufeff{\"a\": \"\xe9\"}":     "line 1, column 8: the text is not UTF-8",
 		`{"a":[1,,]}`:                 "not JSON",
-		strings.Repeat("[", 1e5):      "not JSON",
+		strings.Repeat("[", 1e5):      "nested too deeply",
 		`{"queues":[],"queues":[{}]}`: `"queues" is given more than once`,
 		`{"queues":[` + strings.Repeat("0,", maxEntries+1) + `]}`:    "more than 1000000 entries",
 		`{"queues":[` + strings.Repeat("0,", maxProblems+5) + `]}`:   "and more",

@@ -182,7 +182,8 @@ func (x *Exported) addContents(state fsm.Draft, vhost uint64, name string, store
 		} else if exclusive[b.Destination] {
 			continue
 		}
-		x.Bindings = append(x.Bindings, bindingRow{b.Source, name, b.Destination, kind, b.Key, jsontable.Decode(b.Arguments)})
+		x.Bindings = append(x.Bindings,
+			bindingRow{b.Source, name, b.Destination, kind, b.Key, exportBindingArguments(b.Arguments)})
 	}
 }
 
@@ -196,7 +197,7 @@ func ruleOf(p fsm.PolicyInfo) policyRule {
 	return policyRule{p.Pattern, p.ApplyTo, jsontable.Decode(p.Definition), p.Priority}
 }
 
-func encode[T policyRule | map[string]int64 | loadRecord](v T) json.RawMessage {
+func encode[T policyRule | map[string]int64 | map[string]any | loadRecord](v T) json.RawMessage {
 	text, _ := json.Marshal(v) // these types always encode
 	return text
 }

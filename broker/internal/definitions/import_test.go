@@ -56,10 +56,7 @@ func TestExportRestoresAnotherCluster(t *testing.T) {
 		w.load(`{"vhosts":[{"name":"v","default_queue_type":"quorum"}],"queues":[{"vhost":"v","name":"q","type":"classic"}],
 			"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-queue":"from",
 			"src-predeclared":true,"src-uri":"amqp://sha:secret@/","dest-uri":"amqp://","dest-exchange":"amq.topic"}}]}`)
-		s, err := w.leader.Broker().Operate(broker.Client{}, "/")
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := w.session()
 		defer s.Close()
 		if _, err := s.DeclareQueue(t.Context(), broker.Queue{Name: "private", Exclusive: true}); err != nil {
 			t.Fatal(err)

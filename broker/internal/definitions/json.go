@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
+	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
@@ -49,6 +50,9 @@ func (s *source) decode(data []byte) (at value, cause string) {
 		return value{source: s, start: len(s.text)}, "not JSON: the text ends early; the file may be truncated"
 	}
 	at.start = int(syntax.Offset) - 1
+	if strings.HasSuffix(syntax.Error(), "exceeded max depth") {
+		return at, "lists and objects are nested too deeply; it is not a definitions file"
+	}
 	if c := s.text[at.start]; c == '/' || c == '#' {
 		return at, "not JSON: comments are not allowed"
 	}

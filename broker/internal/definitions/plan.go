@@ -32,6 +32,8 @@ type planner struct {
 	limited       map[reference]bool // vhost limits that an entry has set
 	streamDefault map[string]bool    // vhosts whose default queue type is stream
 	origins       map[string]bool    // vhosts that the entries name in an import for one vhost
+
+	exported map[uint64]map[bindingIdentity]bool // by vhost; see isExported
 }
 
 // reference identifies an entry.
@@ -43,7 +45,8 @@ type reference struct {
 func newPlanner(ctx context.Context, d *Document, draft fsm.Draft, vhost string) *planner {
 	p := &planner{ctx: ctx, document: d, draft: draft, vhost: vhost, counts: map[string]*Counts{},
 		broken: map[reference]bool{}, unserved: map[reference]bool{}, limited: map[reference]bool{},
-		streamDefault: map[string]bool{}, origins: map[string]bool{}}
+		streamDefault: map[string]bool{}, origins: map[string]bool{},
+		exported: map[uint64]map[bindingIdentity]bool{}}
 	p.hasher = password.NewHasher()
 	p.problems.limit, p.skipped.limit, p.warnings.limit = maxProblems, maxNotes, maxNotes
 	for _, s := range sections {

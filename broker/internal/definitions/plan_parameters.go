@@ -73,21 +73,25 @@ func (p *planner) storeParameter(e *entry, component string) {
 	case err != nil:
 		e.failAt(e.get("value"), "%v", err)
 	case component == spec.Component:
-		p.skipIfQueueIsUnserved(e, value)
+		p.checkShovelEnds(e, value)
 	}
 	p.change(e, e.vhost, func(vhost uint64) fsm.Command {
 		return fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value}
 	})
 }
 
-// skipIfQueueIsUnserved skips a shovel that uses a skipped queue of this cluster. The shovel would
-// declare an ordinary queue in its place.
-func (p *planner) skipIfQueueIsUnserved(e *entry, value string) {
+// checkShovelEnds skips a shovel that uses a skipped queue of this cluster, because it would declare
+// an ordinary queue in its place. In an import for one vhost, it warns of an end in another vhost.
+func (p *planner) checkShovelEnds(e *entry, value string) {
 	s, _ := spec.Parse(value) // already checked
 	for _, end := range []spec.End{s.Source.End, s.Destination.End} {
 		for _, uri := range end.URIs {
-			if e.ok() && uri.Local && p.unserved[reference{queues, uri.Vhost, end.Queue}] {
+			switch {
+			case !e.ok() || !uri.Local:
+			case p.unserved[reference{queues, uri.Vhost, end.Queue}]:
 				e.skip("the shovel uses queue %q, which was skipped", end.Queue)
+			case p.vhost != "" && uri.Vhost != p.vhost:
+				e.warn("the shovel uses vhost %q, because an import does not change its URIs", uri.Vhost)
 			}
 		}
 	}

@@ -136,7 +136,7 @@ func (p *planner) planBinding(e *entry) {
 	c := fsm.PutBinding{Source: e.text("source", ""), Destination: e.text("destination", ""),
 		Key: e.text("routing_key", "")}
 	e.name = c.Source + " -> " + c.Destination
-	p.locate(e)
+	vhost := p.locate(e)
 	e.ignore("properties_key")
 	c.Arguments = e.table("arguments", e.fields("arguments"))
 	destination := reference{queues, e.vhost, c.Destination}
@@ -147,7 +147,7 @@ func (p *planner) planBinding(e *entry) {
 	default:
 		e.failAt(e.get("destination_type"), "destination_type must be queue or exchange")
 	}
-	if !e.ok() {
+	if !e.ok() || p.isExported(vhost, c) {
 		return
 	}
 	if c.Source == "" && c.Kind == fsm.ToQueue && c.Key == c.Destination {
