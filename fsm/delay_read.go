@@ -11,17 +11,7 @@ import (
 
 // Delaying returns, in ascending order, the numbers of the internal queues that hold delayed
 // messages due at time now, in Unix ms.
-func (m *Machine) Delaying(now int64) []uint64 {
-	return m.delaying(now, func(q *queue) uint64 { return q.number })
-}
-
-// DelayingVhosts returns, in ascending order, the numbers of the vhosts that have delayed messages
-// due at time now, in Unix ms.
-func (m *Machine) DelayingVhosts(now int64) []uint64 {
-	return m.delaying(now, func(q *queue) uint64 { return q.vhost.number })
-}
-
-func (m *Machine) delaying(now int64, number func(*queue) uint64) (numbers []uint64) {
+func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.state.delayedMessages == 0 {
@@ -30,12 +20,12 @@ func (m *Machine) delaying(now int64, number func(*queue) uint64) (numbers []uin
 	for _, v := range m.state.vhosts {
 		for q := range v.allDelayQueues {
 			if q.messages.HasDue(now) {
-				numbers = append(numbers, number(q))
+				numbers = append(numbers, q.number)
 			}
 		}
 	}
 	slices.Sort(numbers)
-	return slices.Compact(numbers)
+	return numbers
 }
 
 // ReadDelayed returns the messages of a delay queue that are due at batch clock now, earliest

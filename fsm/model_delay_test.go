@@ -197,7 +197,7 @@ func (m *model) checkDelayed(t *rapid.T, machine *Machine) (waiting, size uint64
 // checkDue compares the messages of a vhost that are due at now with the expected ones.
 func checkDue(t *rapid.T, machine *Machine, vhost uint64, now int64, due []DueMessage) {
 	got, err := machine.ReadDue(vhost, now, 1<<20, 1<<30)
-	if err != nil || len(got) != len(due) || slices.Contains(machine.DelayingVhosts(now), vhost) != (len(due) > 0) {
+	if err != nil || len(got) != len(due) {
 		t.Fatalf("at %d, got %d due messages, error %v; want %d", now, len(got), err, len(due))
 	}
 	for i, x := range due {

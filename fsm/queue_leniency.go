@@ -12,7 +12,7 @@ import (
 const levelLenientDeclare = 3
 
 // recentArguments are not checked by RabbitMQ before 4.3, so applications send them with any queue
-// type and value, and add, change or drop them in a redeclaration.
+// type, and add, change or drop them in a redeclaration.
 var recentArguments = []string{
 	"x-consumer-timeout", "x-consumer-disconnected-timeout", "x-delayed-retry-type", "x-delayed-retry-min",
 	"x-delayed-retry-max", "x-delayed-retry-multiplier", "x-stream-filter-size-bytes",
@@ -20,17 +20,17 @@ var recentArguments = []string{
 
 func (a *queueArgument) isRecent() bool { return slices.Contains(recentArguments, a.name) }
 
-// toleratesValue reports whether a value that fails validation is stored without effect.
+// toleratesValue reports whether a value that fails validation is stored without effect. An
+// invalid retry setting is refused, because ignoring it would redeliver messages without a delay.
 func (a *queueArgument) toleratesValue(f *table.Field) bool {
 	switch a.name {
-	case "x-delayed-retry-multiplier": // Warren's own
-		return false
-	case "x-queue-master-locator":
+	case "x-consumer-timeout", "x-consumer-disconnected-timeout", "x-stream-filter-size-bytes",
+		"x-queue-master-locator":
 		return true
 	case "x-queue-leader-locator":
 		return f.Tag == 'S' && string(f.Value) == "min-masters"
 	}
-	return a.isRecent()
+	return false
 }
 
 // toleratesChange reports whether a redeclaration may differ in the argument from a queue of the

@@ -32,6 +32,14 @@ func TestLeniencyStartsAtLevel3(t *testing.T) {
 	}
 }
 
+func TestInvalidRetryArgumentsAreRefused(t *testing.T) {
+	w := newHarnessAt(t, levelLenientDeclare)
+	for argument, value := range map[string]any{"x-delayed-retry-type": "sometimes", "x-delayed-retry-min": int32(-1),
+		"x-delayed-retry-max": "5s", "x-delayed-retry-multiplier": int32(0)} {
+		w.is(argument, w.one(durableQueue("q", argument, value)).Code, PreconditionFailed)
+	}
+}
+
 func TestLongPolicyPeriodsActAsTheLongestOne(t *testing.T) {
 	w := newHarness(t)
 	w.do(append(raiseTo(3), catchAll(encodeTable("message-ttl", int64(unlimited), "expires", int64(unlimited))))...)

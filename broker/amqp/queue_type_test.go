@@ -116,8 +116,8 @@ func TestRecentArgumentsAreAcceptedAnywhere(t *testing.T) {
 	arguments := map[string][]any{
 		"x-consumer-timeout":              {int32(3_600_000), int32(60_000), "soon", int32(-1), nil},
 		"x-consumer-disconnected-timeout": {int32(5), true},
-		"x-delayed-retry-type":            {"all", "odd"},
-		"x-delayed-retry-min":             {int32(5), 1.5},
+		"x-delayed-retry-type":            {"all", "failed"},
+		"x-delayed-retry-min":             {int32(5), 15.0},
 		"x-delayed-retry-max":             {int32(5), "5"},
 		"x-stream-filter-size-bytes":      {int32(16), int32(32)},
 	}
