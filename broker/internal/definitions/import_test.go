@@ -247,3 +247,25 @@ func TestLeaderChangeInterruptsImportRetryably(t *testing.T) {
 		}
 	})
 }
+
+func TestImportKeepsThePasswordOfItsUserIfItGivesNone(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.root.PutUser("other", "administrator")
+		report := w.load(`{"users":[{"name":"root"},{"name":"other"}]}`)
+		expectNotes(t, report.Warnings, "keeps the current one", "password is removed")
+		w.root.Expect("GET", "/api/whoami", "", 200, "administrator")
+		w.anyone.As("other").Expect("GET", "/api/whoami", "", 401, "Login failed")
+	})
+}
+
+func TestUntypedQueueIsRestoredUnderQuorumDefault(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.load(`{"queues":[{"vhost":"/","name":"q","arguments":{"x-delivery-limit":3}},{"vhost":"/","name":"plain"}]}`)
+		w.root.Must("PUT", "/api/vhosts/%2F", `{"default_queue_type":"quorum"}`)
+		exported := w.export()
+		w.withoutCommands(func() { w.root.Expect("POST", "/api/definitions", exported, 204, "") })
+		w.root.Must("DELETE", "/api/queues/%2F/q", "")
+		w.root.Expect("POST", "/api/definitions", exported, 204, "")
+		w.root.Expect("GET", "/api/queues/%2F/q", "", 200, `"x-delivery-limit":3`)
+	})
+}

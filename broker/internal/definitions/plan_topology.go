@@ -108,9 +108,11 @@ func (p *planner) resolveQueueType(e *entry, v fsm.VhostInfo, arguments map[stri
 		delete(arguments, queueTypeArgument)
 	}
 	kind := e.keyword("type", "")
-	if e.flag(ownUntyped, false) {
+	defaultKind := cmp.Or(p.draft.VhostSettings(v.Number).DefaultQueueType, "classic")
+	// Under a quorum default, a new queue cannot be without a type, so it takes the exported one.
+	if _, exists := p.draft.Queue(v.Number, e.name); e.flag(ownUntyped, false) && (exists || defaultKind == "classic") {
 		delete(arguments, queueTypeArgument)
-		kind = "classic"
+		return ""
 	}
 	if declared, given := arguments[queueTypeArgument]; given {
 		kind, _ = declared.(string)
@@ -125,7 +127,7 @@ func (p *planner) resolveQueueType(e *entry, v fsm.VhostInfo, arguments map[stri
 	case "rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue":
 		kind = strings.Split(kind, "_")[1]
 	}
-	if kind != cmp.Or(p.draft.VhostSettings(v.Number).DefaultQueueType, "classic") {
+	if kind != defaultKind {
 		arguments[queueTypeArgument] = kind
 	}
 	return kind

@@ -154,6 +154,9 @@ func (p *planner) setPassword(e *entry, c *fsm.PutUser, given credentials) {
 		}
 	case given.hash.Text == stored.Text, hasDefaultPassword(p.draft, p.defaultUser, current) && p.isDefaultPassword(given):
 		c.KeepPassword = true
+	case given.hash.Text == "" && e.name == p.importer:
+		c.KeepPassword = true
+		e.warn("the entry has no password; the importing user keeps the current one")
 	case given.hash.Text == "":
 		e.warn("the entry has no password, so the user's current password is removed")
 	default:
