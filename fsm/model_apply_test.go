@@ -149,7 +149,8 @@ func (m *model) apply(c Command) Result {
 		}
 		return Result{}
 	case *PutVhostSettings:
-		m.vhost(c.Vhost).delayByExchange = c.Settings.DelayByExchange
+		v := m.vhost(c.Vhost)
+		v.delayByExchange, v.defaultType = c.Settings.DelayByExchange, c.Settings.DefaultQueueType
 	case *PutPolicy:
 		return m.putPolicy(c)
 	case *DeletePolicy:
@@ -210,26 +211,18 @@ func (m *model) putExchange(c *PutExchange) Result {
 	return Result{Created: true}
 }
 
-// normalizeArguments removes arguments that are equivalent to having none.
-func normalizeArguments(arguments []byte) []byte {
-	arguments = bytes.TrimSuffix(arguments, drawnQueued)
-	if bytes.Equal(arguments, encodeTable("x-queue-type", "classic")) {
-		return nil
-	}
-	return arguments
-}
-
 func (m *model) putQueue(c *PutQueue) Result {
 	v := m.vhost(c.Vhost)
 	if v == nil {
 		return Result{Code: NotFound}
 	}
-	quorum := bytes.Contains(c.Arguments, []byte("quorum"))
+	c = m.withDefaultType(v, *c)
+	quorum := modelType(c.Arguments) == "quorum"
 	if q := m.queue(v, c.Name); q != nil {
 		switch {
 		case q.exclusive != c.Exclusive || q.exclusive && q.owner != c.Owner:
 			return Result{Code: ResourceLocked}
-		case !q.exclusive && q.durable != c.Durable || q.autoDelete != c.AutoDelete || !bytes.Equal(normalizeArguments(q.arguments), normalizeArguments(c.Arguments)):
+		case !q.exclusive && q.durable != c.Durable || q.autoDelete != c.AutoDelete || !m.isEquivalent(q, c.Arguments):
 			return Result{Code: PreconditionFailed}
 		}
 		if q.expires > 0 && (!q.keepAll || m.featureLevel > 0) && !q.inUse {
@@ -237,7 +230,7 @@ func (m *model) putQueue(c *PutQueue) Result {
 		}
 		return Result{Queue: q.number, Messages: uint64(len(q.live))}
 	}
-	if quorum && (!c.Durable || c.Exclusive || c.AutoDelete) {
+	if quorum && (!c.Durable || c.Exclusive || c.AutoDelete || bytes.HasPrefix(c.Arguments, drawnLevels)) {
 		return Result{Code: PreconditionFailed}
 	}
 	if v.maxQueues >= 0 {
@@ -254,7 +247,9 @@ func (m *model) putQueue(c *PutQueue) Result {
 	q := &modelQueue{number: m.next(), vhost: v, name: c.Name, durable: c.Durable && !c.Exclusive, exclusive: c.Exclusive, autoDelete: c.AutoDelete,
 		keepAll: quorum, retry: bytes.Contains(c.Arguments, []byte("retry")),
 		arguments: c.Arguments, since: m.clock, window: newModelWindow(c.Arguments)}
-	q.limits(c.Arguments)
+	if q.limits(c.Arguments); quorum && q.overflow == "reject-publish-dlx" {
+		q.overflow = "drop-head"
+	}
 	m.configureQueue(q)
 	if c.Exclusive {
 		q.owner = c.Owner

@@ -34,7 +34,7 @@ var (
 )
 
 func newModelWindow(arguments []byte) (w modelWindow) {
-	switch {
+	switch arguments = withoutDefaultType(arguments); {
 	case bytes.Equal(arguments, drawnOnce):
 		w = modelWindow{on: true, size: 2, time: 15}
 	case bytes.Equal(arguments, drawnEver):

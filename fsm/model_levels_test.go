@@ -12,7 +12,7 @@ import (
 func (q *modelQueue) level(x *modelMessage) int {
 	highest, missing := 0, 0
 	switch {
-	case bytes.Equal(q.arguments, drawnLevels):
+	case bytes.HasPrefix(q.arguments, drawnLevels):
 		highest = 4
 	case q.keepAll:
 		highest, missing = 31, 4

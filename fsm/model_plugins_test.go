@@ -142,7 +142,7 @@ func (d drawer) pluginCommand() Command {
 		return b
 	case "setting":
 		if d.m.featureLevel >= 3 {
-			return &PutVhostSettings{Vhost: 1, Settings: VhostSettings{DelayByExchange: drawOf(d, "on", true, true, false)}}
+			return d.vhostSettings()
 		}
 	case "release":
 		return d.release()

@@ -157,7 +157,7 @@ func (m *model) configureQueue(q *modelQueue) {
 
 func (m *model) configureExchange(e *modelExchange) {
 	e.alternate, e.policy, e.operator = e.declaredAlternate, "", ""
-	if e.name == "" {
+	if e.name == "" || e.name == EventExchange {
 		return
 	}
 	if p := m.matchPolicy(e.vhost, true, e.name, "all", "exchanges"); p != nil {

@@ -39,6 +39,7 @@ type modelVhost struct {
 	name            string
 	delayed         *modelQueue // shared by all exchanges below feature level 3; may be nil
 	delayByExchange bool
+	defaultType     string
 	maxQueues       int // -1 means unlimited
 
 	maxBytes int // -1 means unlimited
