@@ -2,6 +2,7 @@ package management_test
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -94,4 +95,46 @@ func TestBindingToEventsNeedsTheMonitoringTag(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestImportCausesEventsOnlyForChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := webtest.Start(t)
+		_, followers := cluster.Roles()
+		root := cluster.Client("admin", followers[0]).As(webtest.Root)
+		root.Must("PUT", "/api/queues/%2F/events", `{"durable":true}`)
+		for _, key := range []string{"queue.*", "exchange.*", "binding.*", "policy.*"} {
+			root.Must("POST", eventBindingPath, `{"routing_key":"`+key+`"}`)
+		}
+		events := func() (keys string) {
+			time.Sleep(100 * time.Millisecond)
+			body := root.Must("POST", "/api/queues/%2F/events/get", `{"count":99,"ackmode":"ack_requeue_false","encoding":"auto"}`).Body
+			var list []struct {
+				Key        string `json:"routing_key"`
+				Properties struct{ Headers map[string]any }
+			}
+			if err := json.Unmarshal([]byte(body), &list); err != nil {
+				t.Fatal(err)
+			}
+			var byRoot []string
+			for _, e := range list {
+				if e.Properties.Headers["user_who_performed_action"] == webtest.Root {
+					byRoot = append(byRoot, e.Key)
+				}
+			}
+			slices.Sort(byRoot)
+			return strings.Join(byRoot, " ")
+		}
+		events() // those of the bindings above
+		for _, want := range []string{"binding.created exchange.created policy.set queue.created", ""} {
+			root.Must("POST", "/api/definitions", `{
+				"queues":[{"vhost":"/","name":"q","durable":true}],
+				"exchanges":[{"vhost":"/","name":"x","type":"direct","durable":true}],
+				"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"k"}],
+				"policies":[{"vhost":"/","name":"p","pattern":"^q$","definition":{"max-length":3}}]}`)
+			if got := events(); got != want {
+				t.Errorf("got the events %q, want %q", got, want)
+			}
+		}
+	})
 }
