@@ -160,32 +160,28 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 	answer func(*Delivery, uint64)) (dispatch.GetResult, error) {
 	s, l := ch.session, ch.session.leadership
 	closed := false
-	r, err := d.Get(ctx, ch.window, s.receiver.Full, func(m *fsm.Message, delivered uint64) {
+	r, err := d.Get(ctx, ch.window, s.receiver.Full, func(m *fsm.Message, q fsm.QueueInfo, delivered uint64) {
 		ch.mu.Lock()
 		defer ch.mu.Unlock()
 		if closed = ch.closed; closed {
 			return
 		}
 		ch.lastTag++
-		if !autoAck {
+		if autoAck { // before the answer, so that it precedes what the client publishes in response
+			d.Settle(s.submissions, fsm.Acknowledge, nil, m.Sequence)
+		} else {
 			ch.unacked.add(ch.lastTag, unacked{dispatcher: d, sequence: m.Sequence, since: l.age()})
 		}
-		ready := uint64(0)
-		if q, ok := l.broker.machine.QueueByNumber(d.Queue().Number); ok {
-			ready = q.Messages - min(q.Messages, l.reportedUnacked(q, delivered))
-		}
+		ready := q.Messages - min(q.Messages, l.reportedUnacked(q, delivered))
 		l.broker.stats.deliveries.Add(1)
 		ch.meter.CountGet(autoAck, m.Redelivered)
 		d.Meter().CountGet(autoAck, m.Redelivered)
 		answer(&Delivery{Channel: ch.ID, Tag: ch.lastTag, Queue: d.Queue().Name, Quorum: d.Quorum(),
 			Redelivered: m.Redelivered, Message: m}, ready)
 	})
-	switch {
-	case closed:
+	if closed {
 		d.Settle(s.submissions, fsm.Return, nil, r.Sequence)
 		r.Found = false
-	case r.Found && autoAck:
-		d.Settle(s.submissions, fsm.Acknowledge, nil, r.Sequence)
 	}
 	return r, err
 }

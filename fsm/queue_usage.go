@@ -55,6 +55,23 @@ func (m *Machine) QueueUsage(number uint64, held []Run) (u QueueUsage) {
 	return u
 }
 
+// QueueWithHeld is like QueueByNumber, but also counts the queue's messages within held at the same
+// moment. The runs must be disjoint. Its cost is proportional to that count.
+func (m *Machine) QueueWithHeld(number uint64, held []Run) (info QueueInfo, count uint64, ok bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q := m.state.queues[number]
+	if q == nil {
+		return info, 0, false
+	}
+	for _, r := range held {
+		for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
+			count++
+		}
+	}
+	return q.info(), count, true
+}
+
 // firstOutside returns the sequence of the oldest live message outside runs, or 0 if there is none.
 func (q *queue) firstOutside(runs []Run) uint64 {
 	at, ok := q.messages.First()

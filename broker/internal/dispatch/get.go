@@ -31,10 +31,10 @@ func (d *Dispatcher) BeginGet(ctx context.Context) error {
 // must settle it eventually. Until then, other messages of its group go only to gets with the same
 // Window w. Get waits while the function full returns true or the output budget is exhausted.
 //
-// The function deliver is called with the message and the queue's number of unacknowledged
-// messages. The dispatcher's lock is held, and the window's is not.
+// The function deliver is called with the message, the queue's state and its number of
+// unacknowledged messages. The dispatcher's lock is held, and the window's is not.
 func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
-	deliver func(m *fsm.Message, unacked uint64)) (GetResult, error) {
+	deliver func(m *fsm.Message, q fsm.QueueInfo, unacked uint64)) (GetResult, error) {
 	for {
 		reserved, err := d.lockWithBudget(ctx, full)
 		if err != nil {
@@ -45,7 +45,8 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 			d.unacked.add(m.Sequence)
 			d.delivered++
 			d.lastSize = len(m.Body)
-			deliver(&m, uint64(d.unacked.n))
+			q, unacked := d.lengths()
+			deliver(&m, q, unacked)
 			d.mu.Unlock()
 			d.env.Outgoing.Release(reserved)
 			return GetResult{Found: true, Sequence: m.Sequence}, nil
@@ -63,6 +64,21 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 			return GetResult{}, err
 		}
 	}
+}
+
+// maxRecounted is the number of unacknowledged messages up to which a get looks each of them up.
+const maxRecounted = 1024
+
+// lengths returns the queue's state, which is zero if it was deleted, and how many of its messages
+// are unacknowledged. The dispatcher learns of a settlement only after the state has applied it, so
+// its own count may briefly be too high. That is corrected up to maxRecounted. The caller holds mu.
+func (d *Dispatcher) lengths() (q fsm.QueueInfo, unacked uint64) {
+	if d.unacked.n > maxRecounted {
+		q, _ = d.env.Machine.QueueByNumber(d.queue.Number)
+		return q, uint64(d.unacked.n)
+	}
+	q, unacked, _ = d.env.Machine.QueueWithHeld(d.queue.Number, d.unacked.runs(&runSet{}))
+	return q, unacked
 }
 
 // RetryRead ends the backoff after a read error, because the queue may have been repaired.
