@@ -1,6 +1,7 @@
 package definitions_test
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -71,13 +72,20 @@ func TestClientsRecognizeImportedBindings(t *testing.T) {
 	})
 }
 
-func TestImportOfOneVhostWarnsOfShovelThatUsesAnother(t *testing.T) {
-	const file = `{"parameters":[{"component":"shovel","name":"s","value":{"src-uri":"amqp:///shop","src-queue":"a",
-		"dest-uri":"amqp:///staging","dest-queue":"b"}}]}`
+// A copy of a vhost must not consume the messages of the original.
+func TestImportOfOneVhostSkipsShovelThatDrainsAnother(t *testing.T) {
+	const file = `{"parameters":[{"component":"shovel","name":"s","value":{"src-uri":"amqp:///%s","src-queue":"a",
+		"dest-uri":"amqp:///%s","dest-queue":"b"}}]}`
 	inWorld(t, func(t *testing.T, w *world) {
 		w.root.Must("PUT", "/api/vhosts/staging", "")
-		w.root.Expect("POST", "/api/definitions/staging?dry_run=true", file, 200, `uses vhost \"shop\"`)
-		w.root.Expect("POST", "/api/definitions/staging?dry_run=true", strings.Replace(file, "shop", "staging", 1),
-			200, `"warnings":[]`)
+		for _, c := range []struct{ source, destination, want string }{
+			{"shop", "staging", `would consume from vhost \"shop\"`},
+			{"shop", "shop", `"created":0,"updated":0,"unchanged":0,"skipped":1`},
+			{"staging", "shop", `publishes to vhost \"shop\"`},
+			{"staging", "staging", `"skipped":[],"warnings":[]`},
+		} {
+			w.root.Expect("POST", "/api/definitions/staging?dry_run=true",
+				fmt.Sprintf(file, c.source, c.destination), 200, c.want)
+		}
 	})
 }

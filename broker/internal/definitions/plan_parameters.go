@@ -81,17 +81,21 @@ func (p *planner) storeParameter(e *entry, component string) {
 }
 
 // checkShovelEnds skips a shovel that uses a skipped queue of this cluster, because it would declare
-// an ordinary queue in its place. In an import for one vhost, it warns of an end in another vhost.
+// an ordinary queue in its place. An import for one vhost may be a copy of another, and does not
+// change URIs, so it also skips a shovel that would consume from another vhost.
 func (p *planner) checkShovelEnds(e *entry, value string) {
 	s, _ := spec.Parse(value) // already checked
-	for _, end := range []spec.End{s.Source.End, s.Destination.End} {
+	for n, end := range []spec.End{s.Source.End, s.Destination.End} {
 		for _, uri := range end.URIs {
+			foreign, isSource := p.vhost != "" && uri.Vhost != p.vhost, n == 0
 			switch {
 			case !e.ok() || !uri.Local:
 			case p.unserved[reference{queues, uri.Vhost, end.Queue}]:
 				e.skip("the shovel uses queue %q, which was skipped", end.Queue)
-			case p.vhost != "" && uri.Vhost != p.vhost:
-				e.warn("the shovel uses vhost %q, because an import does not change its URIs", uri.Vhost)
+			case foreign && isSource:
+				e.skip("the shovel would consume from vhost %q; correct its src-uri, or set it separately", uri.Vhost)
+			case foreign:
+				e.warn("the shovel publishes to vhost %q, because an import does not change its URIs", uri.Vhost)
 			}
 		}
 	}
