@@ -46,8 +46,8 @@ type migrateCommand struct {
 	StallTimeout    time.Duration `default:"1m" help:"Give up on a queue that makes no progress, or a broker that is down, for this long."`
 	JSON            bool          `name:"json" help:"Print the plan and the result as one JSON object."`
 
-	// Stray catches a URL without its flag, which the parser's own error would quote.
-	Stray []string `arg:"" optional:"" hidden:""`
+	// URL is a list so that a second one is refused here: the parser's error would quote its password.
+	URL []string `arg:"" optional:"" help:"Instead of --from."`
 }
 
 // Run reports the plan, asks for confirmation, migrates and prints the counts.
@@ -57,7 +57,7 @@ func (c *migrateCommand) Run(ctx context.Context, std Streams, command *kong.Con
 		return err
 	}
 	if options.Warren, err = c.admin(ctx); err != nil {
-		return err
+		return fmt.Errorf("destination: %w", err)
 	}
 	m, err := migrate.Prepare(ctx, options)
 	if err != nil {
@@ -113,9 +113,14 @@ func (c *migrateCommand) migrateOptions(command *kong.Context) (o migrate.Option
 	o = migrate.Options{Vhosts: c.OnlyVhost, DefinitionsOnly: c.DefinitionsOnly, WithShovels: c.WithShovels,
 		Overwrite: c.Overwrite, Follow: c.Follow, Window: c.Window, Parallel: c.Parallel,
 		Timeout: c.Timeout, Stall: c.StallTimeout}
+	if len(c.URL) == 1 && c.From == "" {
+		c.From, c.URL = c.URL[0], nil
+	}
 	switch {
-	case len(c.Stray) > 0 || c.From == "":
-		return o, usageErrorf("migrate takes no arguments, and needs the source's management URL in " +
+	case len(c.URL) > 0:
+		return o, usageErrorf("migrate takes one source: give its URL in --from, and no other arguments")
+	case c.From == "":
+		return o, usageErrorf("migrate needs the source's management URL in " +
 			"--from, for example --from http://admin@rabbit:15672")
 	case c.Window < 1 || c.Window > math.MaxUint16:
 		return o, usageErrorf("--window %d: must be from 1 to %d", c.Window, math.MaxUint16)

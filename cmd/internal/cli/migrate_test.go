@@ -58,7 +58,8 @@ func TestMigrateUsage(t *testing.T) {
 	const from = "--from=http://u:secret@127.0.0.1:1"
 	for want, args := range map[string][]string{
 		"needs the source's":  {},
-		"takes no arguments":  {"http://u:secret@127.0.0.1:1"},
+		"one source":          {from, "http://u:secret@127.0.0.1:1"},
+		"--parallel 0":        {"http://u:secret@127.0.0.1:1", "--parallel=0"},
 		"--from-amqp":         {"--from=amqp://u:secret@127.0.0.1:1"},
 		"given twice":         {from, "--from-password=secret"},
 		"needs the user":      {"--from=127.0.0.1:1", "--from-password=secret"},

@@ -39,7 +39,10 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 	}
 	path := adminapi.Path("vhosts", s.Name)
 	var before, after vhostSettings
-	if err := api.Get(ctx, path, &before); err != nil && adminapi.Status(err) != http.StatusNotFound {
+	done := "set"
+	if err := api.Get(ctx, path, &before); adminapi.Status(err) == http.StatusNotFound {
+		done = "created"
+	} else if err != nil {
 		return err
 	}
 	wanted := s.merge(before)
@@ -55,7 +58,7 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 		return fmt.Errorf("the settings of virtual host %s were not stored: they need feature level 3; "+
 			"upgrade every node and unset --max-feature-level", s.Name)
 	}
-	return printLine(std.Out, "set virtual host %s", s.Name)
+	return printLine(std.Out, "%s virtual host %s", done, s.Name)
 }
 
 // merge returns the request that changes only what the flags give.

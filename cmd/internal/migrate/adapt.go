@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
@@ -162,6 +163,9 @@ func (m *merge) needs(section string, e object) bool {
 		if m.inUse[e.text("vhost")] || section == "users" && len(m.inUse) > 0 {
 			note("Warren is already in use. These are added to it, even if they were deleted there after an earlier run.")
 		}
+		if section == "users" && isAdministrator(e) {
+			note("These users become administrators of Warren, with the passwords that they have at the source.")
+		}
 		return true
 	case section == "vhosts":
 		return m.needsVhost(e, current)
@@ -212,4 +216,10 @@ func withoutClassic(e object) object {
 	e = maps.Clone(e)
 	e.setChild("arguments", arguments)
 	return e
+}
+
+// isAdministrator reports whether a user's entry has that tag, in a list or a comma-separated string.
+func isAdministrator(user object) bool {
+	tags := strings.FieldsFunc(string(user["tags"]), func(r rune) bool { return strings.ContainsRune("[]\", \t\r\n", r) })
+	return slices.Contains(tags, "administrator")
 }

@@ -1,9 +1,11 @@
 package migrate
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strings"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -87,7 +89,8 @@ var rabbitResponses = map[string]string{
 	"/api/overview":    `{"rabbitmq_version": "4.1.0", "cluster_name": "rabbit@host"}`,
 	"/api/nodes":       `[{"enabled_plugins": ["rabbitmq_management", "rabbitmq_mqtt", "rabbitmq_prometheus"]}]`,
 	"/api/connections": `[{"vhost": "v", "protocol": "AMQP 0-9-1"}, {"vhost": "v", "protocol": "MQTT 3.1.1"}]`,
-	"/api/vhosts":      `[{"name": "v", "description": "listed", "default_queue_type": "undefined"}]`,
+	"/api/vhosts": `[{"name": "v", "description": "listed", "default_queue_type": "undefined",
+		"messages": 9, "cluster_state": {"rabbit@host": "running"}}]`,
 	"/api/exchanges": `[{"vhost": "v", "name": "", "type": "direct"}, {"vhost": "v", "name": "amq.topic", "type": "topic"},
 		{"vhost": "v", "name": "brief", "type": "fanout", "durable": false, "arguments": {}}]`,
 	"/api/bindings": `[{"vhost": "v", "source": "", "destination": "transient", "destination_type": "queue"},
@@ -124,6 +127,9 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 		"ha-mode": `"ha"`, "settings of its own": "rabbitmq_prometheus"} {
 		wantFinding(t, plan.Differences, text, object)
 	}
+	if report := fmt.Sprint(plan.Differences); strings.Contains(report, "cluster_state") {
+		t.Errorf("statistics were taken for settings: %s", report)
+	}
 	if v := to.get("vhosts", "v"); v.text("description") != "listed" || v.text("default_queue_type") != "classic" {
 		t.Errorf("the vhost is %s", v)
 	}
@@ -157,4 +163,23 @@ func FuzzDefinitions(f *testing.F) {
 			t.Fatal(err)
 		}
 	})
+}
+
+func TestPlanNamesTheAdministratorsThatItCreates(t *testing.T) {
+	from, _, o := startPair(t)
+	from.put(`{"password_hash": "", "tags": "monitoring,administrator"}`, "users", "root")
+	from.put(`{"password_hash": "", "tags": "monitoring"}`, "users", "watcher")
+	plan := prepare(t, o).Plan
+	wantFinding(t, plan.Differences, "become administrators", `"root"`)
+	if report := fmt.Sprint(plan.Differences); strings.Contains(report, "watcher") {
+		t.Errorf("another user is named: %s", report)
+	}
+}
+
+func TestPlanNamesAnAMQPAddressThatWasNotChecked(t *testing.T) {
+	_, _, o := startPair(t)
+	closed := httptest.NewServer(nil)
+	closed.Close()
+	o.AMQP, _ = ParseAMQPURL(closed.Listener.Addr().String())
+	wantFinding(t, prepare(t, o).Plan.Differences, "cannot reach "+o.AMQP.Host, "")
 }

@@ -243,6 +243,9 @@ func (m *Migration) noteRoute() {
 	if host := address.Hostname(); m.options.AMQP == nil && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
 		note("Warren's nodes connect to " + address.Host + ". Unless they run on this host, give --from-amqp.")
 	}
+	if address.Host != m.route.counter.address.Host {
+		note("This command cannot reach " + address.Host + ". No message moves unless Warren's nodes can; check --from-amqp.")
+	}
 	if m.options.From.Scheme == "https" && address.Scheme == "amqp" {
 		note("Messages and the source's password travel without TLS. Give an amqps:// URL with --from-amqp.")
 	}

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -130,12 +131,14 @@ func (s *source) export(ctx context.Context, queues []*queue) (definitions, erro
 	return d, s.restrict(d)
 }
 
+var vhostKeys = []string{"name", "description", "tags", "default_queue_type", "protected_from_deletion"}
+
 // complete adds what some versions of RabbitMQ leave out of an export: the settings of vhosts, and
 // transient queues and exchanges with their bindings.
 func (s *source) complete(ctx context.Context, d definitions, queues []*queue) error {
 	listed := definitions{}
 	for section, query := range map[string]string{
-		"vhosts":    "?columns=name,description,tags,default_queue_type,protected_from_deletion",
+		"vhosts":    "?columns=" + strings.Join(vhostKeys, ","),
 		"exchanges": "?disable_stats=true&columns=vhost,name,type,durable,auto_delete,internal,arguments",
 		"bindings":  "?columns=vhost,source,destination,destination_type,routing_key,arguments",
 	} {
@@ -144,6 +147,9 @@ func (s *source) complete(ctx context.Context, d definitions, queues []*queue) e
 			return err
 		}
 		listed[section] = rows
+	}
+	for _, v := range listed["vhosts"] { // RabbitMQ 4 ignores columns here, and adds statistics
+		maps.DeleteFunc(v, func(key string, _ json.RawMessage) bool { return !slices.Contains(vhostKeys, key) })
 	}
 	listed.remove("exchanges", func(e object) bool {
 		return e.text("name") == "" || strings.HasPrefix(e.text("name"), "amq.")
