@@ -76,6 +76,10 @@ func (o *outlet) send(l lifetime, batch []*message) error {
 		}
 		part := batch[:min(len(batch), o.limit)]
 		err := o.current.send(l.draining, part)
+		progressed := slices.ContainsFunc(part, func(m *message) bool { return m.confirmed })
+		if err == nil && !progressed { // sending again at once could fill the destination with copies
+			err = errors.New("the broker confirmed none of the messages")
+		}
 		refused := errors.Is(err, errRefused)
 		o.status.refusing(refused)
 		switch {
@@ -92,7 +96,7 @@ func (o *outlet) send(l lifetime, batch []*message) error {
 			o.suspects = max(o.suspects, len(part))
 			o.disconnect(l, err)
 		}
-		if slices.ContainsFunc(part, func(m *message) bool { return m.confirmed }) {
+		if progressed {
 			return nil
 		}
 		if refused && len(part) == 1 {
