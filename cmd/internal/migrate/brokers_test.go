@@ -2,6 +2,9 @@ package migrate
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -201,4 +204,13 @@ func await(t *testing.T, what string, condition func() bool) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
+}
+
+// userBody describes a user with a SHA-256 hash. A clear password would get a slow hash, which can
+// exceed the request's time limit on a busy machine.
+func userBody(password, tags string) string {
+	const salt = "salt"
+	sum := sha256.Sum256([]byte(salt + password))
+	hash := base64.StdEncoding.EncodeToString(append([]byte(salt), sum[:]...))
+	return fmt.Sprintf(`{"password_hash": %q, "tags": %q}`, hash, tags)
 }

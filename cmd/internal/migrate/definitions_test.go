@@ -45,7 +45,7 @@ func TestChangesInWarrenSurviveARerun(t *testing.T) {
 	from.put(`{"pattern": "^a", "definition": {"max-length": 1}}`, "policies", "/", "cap")
 	from.put(`{"value": {"src-uri": "amqp://", "src-queue": "a", "dest-uri": "amqp://", "dest-queue": "b"}}`,
 		"parameters", "shovel", "/", "theirs")
-	from.put(`{"password": "other", "tags": "administrator"}`, "users", "guest")
+	from.put(userBody("other", "administrator"), "users", "guest")
 	o.From.User = url.UserPassword("guest", "other")
 	plan, _ := migrate(t, o) // every later request shows that guest kept its password
 	wantFinding(t, plan.Differences, "keeps its password", "")
@@ -70,7 +70,7 @@ func TestSelectedVhostsBringTheirUsers(t *testing.T) {
 	from, to, o := startPair(t)
 	for _, name := range []string{"wanted", "other"} {
 		from.put(`{}`, "vhosts", name)
-		from.put(`{"password": "p", "tags": ""}`, "users", name)
+		from.put(userBody("p", ""), "users", name)
 		from.put(`{"configure": "", "write": "", "read": ".*"}`, "permissions", name, name)
 	}
 	from.fill("jobs", 1, nil)

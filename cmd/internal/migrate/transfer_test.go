@@ -105,7 +105,7 @@ func TestFollowUntilInterrupted(t *testing.T) {
 	o.Follow, o.Parallel = true, 1
 	from.fill("old", 3, nil)
 	from.fill("expiring", 1, amqp.Table{"x-expires": int32(300_000)})
-	from.put(`{"password": "p", "tags": ""}`, "users", "unwanted")
+	from.put(userBody("p", ""), "users", "unwanted")
 	m, observer := prepare(t, o), new(recorder)
 	ctx, interrupt := context.WithCancel(t.Context())
 	var result *Result
@@ -232,10 +232,10 @@ func intercept(t *testing.T, target *url.URL, before func(*http.Request)) *url.U
 func TestRefusalsChangeNothing(t *testing.T) {
 	from, to, o := startPair(t)
 	from.fill("jobs", 1, nil)
-	from.put(`{"password": "hunter2", "tags": "administrator"}`, "users", "outsider")
-	from.put(`{"password": "hunter2", "tags": "administrator"}`, "users", "writer")
+	from.put(userBody("hunter2", "administrator"), "users", "outsider")
+	from.put(userBody("hunter2", "administrator"), "users", "writer")
 	from.put(`{"configure": ".*", "write": ".*", "read": "^other"}`, "permissions", "/", "writer")
-	from.put(`{"password": "hunter2", "tags": "monitoring"}`, "users", "watcher")
+	from.put(userBody("hunter2", "monitoring"), "users", "watcher")
 	as := func(login string, n *node) string { return strings.Replace(n.HTTPURL(), "//", "//"+login+"@", 1) }
 	for _, c := range []struct{ from, amqp, vhost, want string }{
 		{from: as("guest:guest", to), want: "same cluster"},
