@@ -1,4 +1,4 @@
-// Package management implements the commonly used subset of RabbitMQ's management HTTP API, plus
+// Package management implements RabbitMQ's management HTTP API, except federation, plus
 // Warren's endpoints for peeking at and moving messages.
 //
 // Every request requires a user with a management tag, and the routing table states what else each

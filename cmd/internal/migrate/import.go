@@ -11,7 +11,7 @@ import (
 )
 
 // maxImportAttempts bounds how often an import is repeated without the entries that Warren refused.
-// Removing an entry can invalidate those that refer to it, and a response lists only so many.
+// Removing an entry can invalidate those that refer to it, and the list of problems is bounded.
 const maxImportAttempts = 20
 
 // copier copies definitions from the source to Warren.
