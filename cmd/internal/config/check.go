@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/warrenmq/warren/cluster"
 )
 
@@ -31,8 +33,12 @@ const noUsers = "none"
 var nodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 // AfterApply is Kong's hook after all values are set. It lower-cases keywords, and trims the white
-// space around keywords and list items.
-func (s *Serve) AfterApply() error {
+// space around keywords and list items. It then derives the addresses that were not given.
+func (s *Serve) AfterApply(ctx *kong.Context) error {
+	if s.applied {
+		return nil
+	}
+	s.applied = true
 	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.LogLevel, &s.LogFormat,
 		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
@@ -45,6 +51,7 @@ func (s *Serve) AfterApply() error {
 			items[i] = strings.TrimSpace(items[i])
 		}
 	}
+	s.applyHosts(func(flag string) bool { return isGiven(ctx, flag) })
 	return nil
 }
 
@@ -53,7 +60,7 @@ func (s *Serve) Warnings() []string { return s.warnings }
 
 // Problems returns one message for each invalid setting, or none if the settings are usable.
 func (s *Serve) Problems() []string {
-	c := &check{problems: slices.Clone(s.problems)}
+	c := &check{problems: slices.Concat(s.problems, s.hostProblems)}
 	if s.NodeID != "" && !nodeID.MatchString(s.NodeID) {
 		c.add("node-id", "%q must be 1 to 63 letters, digits, dots, dashes or underscores, beginning with a letter or digit", s.NodeID)
 	}
@@ -112,7 +119,7 @@ func (s *Serve) checkBootstrap(c *check) {
 	others := 0
 	for _, address := range s.Join {
 		if host, port, err := splitAddress(address); err != nil || host == "" || port == 0 {
-			c.add("join", "%q must be HOST:PORT", address)
+			c.add("join", "%q must be HOST or HOST:PORT", address)
 		}
 		if address != s.GossipAddr && address != s.AdvertiseGossip {
 			others++
@@ -127,32 +134,30 @@ func (s *Serve) checkBootstrap(c *check) {
 }
 
 func (s *Serve) checkAddresses(c *check) {
-	listeners := []struct{ name, address, advertise string }{
-		{"native", s.NativeAddr, s.AdvertiseNative}, {"amqp", s.AMQPAddr, s.AdvertiseAMQP}, {"http", s.HTTPAddr, s.AdvertiseHTTP},
-		{"raft", s.RaftAddr, s.AdvertiseRaft}, {"gossip", s.GossipAddr, s.AdvertiseGossip},
-	}
 	usedBy := map[string]string{}
-	for _, l := range listeners {
-		host, port, err := splitAddress(l.address)
+	for _, l := range s.endpoints() {
+		address, advertise := *l.listen, *l.advertise
+		host, port, err := splitAddress(address)
 		switch {
 		case err != nil:
-			c.add(l.name+"-addr", "%q: %v", l.address, err)
-		case isWildcard(host) && l.advertise == "":
-			c.add("advertise-"+l.name, "is required because %s is a wildcard address, which cannot be dialed", l.address)
+			c.add(l.name+"-addr", "%q: %v", address, err)
+		case isWildcard(host) && advertise == "" && len(s.hostProblems) == 0:
+			c.add("advertise-"+l.name, "is required because %s is a wildcard address, which cannot be dialed; "+
+				"--advertise HOST sets it for all ports", address)
 		}
-		if other := usedBy[l.address]; other != "" && err == nil && port != 0 {
-			c.add(l.name+"-addr", "%s is already used by --%s-addr", l.address, other)
+		if other := usedBy[address]; other != "" && err == nil && port != 0 {
+			c.add(l.name+"-addr", "%s is already used by --%s-addr", address, other)
 		}
-		usedBy[l.address] = l.name
-		if l.advertise == "" {
+		usedBy[address] = l.name
+		if advertise == "" {
 			continue
 		}
-		host, port, err = splitAddress(l.advertise)
+		host, port, err = splitAddress(advertise)
 		switch {
 		case err != nil:
-			c.add("advertise-"+l.name, "%q: %v", l.advertise, err)
+			c.add("advertise-"+l.name, "%q: %v", advertise, err)
 		case isWildcard(host) || port == 0:
-			c.add("advertise-"+l.name, "%q cannot be dialed; give a specific host and port", l.advertise)
+			c.add("advertise-"+l.name, "%q cannot be dialed; give a specific host and port", advertise)
 		}
 	}
 	s.checkAMQPSAddr(c, usedBy)

@@ -22,7 +22,7 @@ const maxFileBytes = 1 << 20
 // settings file. Errors in the file are recorded, so that validation reports them together with all
 // other invalid settings.
 func (s *Serve) BeforeResolve(ctx *kong.Context) error {
-	s.problems, s.warnings = nil, nil
+	s.problems, s.warnings, s.applied = nil, nil, false
 	for _, v := range UnknownVariables(ctx, os.Environ()) {
 		s.warnings = append(s.warnings, v.String())
 	}
@@ -53,6 +53,7 @@ func (s *Serve) BeforeResolve(ctx *kong.Context) error {
 			s.problems = append(s.problems, fmt.Sprintf("%s: %v", path, err))
 		}
 	}
+	s.warnings = append(s.warnings, values.overridden(ctx, flags, path)...)
 	ctx.AddResolver(values)
 	return nil
 }
@@ -139,10 +140,8 @@ func (v fileValues) add(flags map[string]*kong.Flag, key string, value fileValue
 func (fileValues) Validate(*kong.Application) error { return nil }
 
 func (v fileValues) Resolve(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
-	for _, name := range f.Envs {
-		if _, set := os.LookupEnv(name); set {
-			return nil, nil
-		}
+	if _, _, set := variable(f); set {
+		return nil, nil
 	}
 	if text, ok := v[f.Name]; ok {
 		return text, nil

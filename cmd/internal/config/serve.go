@@ -11,9 +11,12 @@ type Serve struct {
 	DataDir string `env:"WARREN_DATA_DIR" default:"./warren-data" group:"Node" help:"Directory for the node's persistent data. Created if missing."`
 
 	BootstrapExpect Count    `env:"WARREN_BOOTSTRAP_EXPECT" default:"1" group:"Cluster" help:"Number of nodes that form the initial cluster; 1 runs a single node. The cluster forms only once; keep the same value on restarts."`
-	Join            []string `env:"WARREN_JOIN" sep:"," placeholder:"HOST:PORT" group:"Cluster" help:"Comma-separated gossip addresses of the cluster's nodes. The list may include this node, so all nodes can share it."`
+	Join            []string `env:"WARREN_JOIN" sep:"," placeholder:"HOST[:PORT]" group:"Cluster" help:"Comma-separated gossip addresses of the cluster's nodes; the port defaults to 5690. The list may include this node, so all nodes can share it."`
 	Timing          string   `env:"WARREN_TIMING" default:"default" group:"Cluster" help:"How quickly an unresponsive leader is replaced: default (about 1 s) or fast (about 0.5 s, for hosts that are never overloaded). A crashed leader is replaced in milliseconds either way."`
 	MaxFeatureLevel Level    `env:"WARREN_MAX_FEATURE_LEVEL" default:"auto" group:"Cluster" help:"Keep the cluster's feature level from rising above this number, so that an upgrade can be rolled back. Setting it on one node is enough; it never lowers the level. With auto, the level rises once every node supports it."`
+
+	Bind      string `env:"WARREN_BIND" placeholder:"HOST" group:"Addresses" help:"Host name or IP address on which all ports listen, in place of 127.0.0.1. A wildcard (0.0.0.0 or ::) needs --advertise. A flag for one port, such as --amqp-addr, takes precedence."`
+	Advertise string `env:"WARREN_ADVERTISE" placeholder:"HOST" group:"Addresses" help:"Host name or IP address that clients and other nodes dial, with the port of each listener. Defaults to --bind. A flag for one port, such as --advertise-amqp, takes precedence."`
 
 	NativeAddr string `env:"WARREN_NATIVE_ADDR" default:"127.0.0.1:5670" group:"Addresses" help:"Listen address for the native protocol, used by the Go client and the command line."`
 	AMQPAddr   string `name:"amqp-addr" env:"WARREN_AMQP_ADDR" default:"127.0.0.1:5672" group:"Addresses" help:"Listen address for AMQP 0-9-1. Followers relay their clients to the leader."`
@@ -21,11 +24,11 @@ type Serve struct {
 	RaftAddr   string `env:"WARREN_RAFT_ADDR" default:"127.0.0.1:5680" group:"Addresses" help:"Listen address for Raft connections from other nodes."`
 	GossipAddr string `env:"WARREN_GOSSIP_ADDR" default:"127.0.0.1:5690" group:"Addresses" help:"Listen address (TCP and UDP) for gossip between nodes."`
 
-	AdvertiseNative string `env:"WARREN_ADVERTISE_NATIVE" placeholder:"HOST:PORT" group:"Addresses" help:"Native address that clients and other nodes dial. Required if --native-addr is a wildcard (0.0.0.0 or [::])."`
-	AdvertiseAMQP   string `name:"advertise-amqp" env:"WARREN_ADVERTISE_AMQP" placeholder:"HOST:PORT" group:"Addresses" help:"AMQP address that clients and other nodes dial. Required if --amqp-addr is a wildcard."`
-	AdvertiseHTTP   string `name:"advertise-http" env:"WARREN_ADVERTISE_HTTP" placeholder:"HOST:PORT" group:"Addresses" help:"HTTP address that clients and other nodes dial. Required if --http-addr is a wildcard."`
-	AdvertiseRaft   string `env:"WARREN_ADVERTISE_RAFT" placeholder:"HOST:PORT" group:"Addresses" help:"Raft address that other nodes dial. Required if --raft-addr is a wildcard."`
-	AdvertiseGossip string `env:"WARREN_ADVERTISE_GOSSIP" placeholder:"HOST:PORT" group:"Addresses" help:"Gossip address that other nodes dial. Required if --gossip-addr is a wildcard."`
+	AdvertiseNative string `env:"WARREN_ADVERTISE_NATIVE" placeholder:"HOST:PORT" group:"Addresses" help:"Native address that clients and other nodes dial. A wildcard --native-addr (0.0.0.0 or [::]) needs this or --advertise."`
+	AdvertiseAMQP   string `name:"advertise-amqp" env:"WARREN_ADVERTISE_AMQP" placeholder:"HOST:PORT" group:"Addresses" help:"AMQP address that clients and other nodes dial. A wildcard --amqp-addr needs this or --advertise."`
+	AdvertiseHTTP   string `name:"advertise-http" env:"WARREN_ADVERTISE_HTTP" placeholder:"HOST:PORT" group:"Addresses" help:"HTTP address that clients and other nodes dial. A wildcard --http-addr needs this or --advertise."`
+	AdvertiseRaft   string `env:"WARREN_ADVERTISE_RAFT" placeholder:"HOST:PORT" group:"Addresses" help:"Raft address that other nodes dial. A wildcard --raft-addr needs this or --advertise."`
+	AdvertiseGossip string `env:"WARREN_ADVERTISE_GOSSIP" placeholder:"HOST:PORT" group:"Addresses" help:"Gossip address that other nodes dial. A wildcard --gossip-addr needs this or --advertise."`
 
 	DefaultUser     string   `env:"WARREN_DEFAULT_USER" default:"guest" placeholder:"NAME" group:"Clients" help:"Name of the administrator that has full access without being created. Use the same value on every node."`
 	DefaultPassword string   `env:"WARREN_DEFAULT_PASSWORD" binary:"" default:"guest" placeholder:"TEXT" group:"Clients" help:"Password of the default user. Prefer --default-password-file or the environment, since every process on the host can read flags."`
@@ -57,4 +60,7 @@ type Serve struct {
 
 	problems []string // errors found while reading the settings file
 	warnings []string // messages about ignored input
+
+	hostProblems []string // errors in --bind and --advertise
+	applied      bool     // AfterApply has run; Kong calls it once more for each struct that embeds Serve
 }
