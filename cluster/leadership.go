@@ -112,7 +112,7 @@ func (n *Node) yieldLeadership() {
 		defer n.yielding.Store(false)
 		ctx, cancel := context.WithTimeout(n.ctx, configChangeTimeout)
 		defer cancel()
-		if err := n.TransferLeadership(ctx); err != nil {
+		if err := n.TransferLeadership(WithTransferReason(ctx, "messages are missing")); err != nil {
 			n.log.Debug("leader with missing messages failed to transfer leadership", "error", err)
 			select {
 			// Wait before retrying: no follower has responded in this term yet, or none may lead.
@@ -141,7 +141,8 @@ func (n *Node) publishLeadership(now Leadership) {
 	case now.Local:
 		n.log.Info("became leader", "term", now.Term)
 	case before.Local:
-		n.log.Warn("lost leadership", "term", now.Term)
+		n.log.Warn("lost leadership", "term", now.Term,
+			"reason", cmp.Or(n.reasons.leftBecause(before.Term), "lost contact with a majority"))
 	case now.Server != "" && (now.Server != before.Server || now.Term != before.Term):
 		n.log.Info("following a leader", "leader", peer.NodeID(now.Server), "term", now.Term)
 	case now.Server == "" && before.Server != "":
@@ -302,6 +303,7 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	for _, id := range reachable {
 		transfers = append(transfers, func() raft.Future { return n.raft.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
 	}
+	withdraw := n.reasons.stepDown(term, transferReason(ctx))
 	var err error
 	// A follower with missing messages refuses the transfer, so try each follower in turn.
 	for _, transfer := range transfers {
@@ -311,6 +313,9 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 		if ctx.Err() != nil || !n.isLeader() {
 			break
 		}
+	}
+	if n.isLeader() {
+		withdraw()
 	}
 	return fmt.Errorf("transfer leadership: %w", err)
 }

@@ -71,6 +71,7 @@ type Node struct {
 	leaderMu      sync.Mutex    // guards leader and leaderChanged
 	leader        Leadership    // the cached leadership, without the leader's addresses
 	leaderChanged chan struct{}
+	reasons       changeReasons
 
 	// Membership.
 	membershipChanged chan struct{}           // wakes runMembership; capacity 1
@@ -200,7 +201,7 @@ func (n *Node) close(ctx context.Context) error {
 	var errs []error
 	if n.Err() == nil {
 		if n.raft.State() == raft.Leader && len(n.Voters()) > 1 {
-			transferCtx, cancel := context.WithTimeout(ctx, 2*n.config.Timing.Election)
+			transferCtx, cancel := context.WithTimeout(WithTransferReason(ctx, "shutdown"), 2*n.config.Timing.Election)
 			if err := n.TransferLeadership(transferCtx); err != nil && !errors.Is(err, errNoReachableVoter) {
 				n.log.Warn("failed to transfer leadership before stopping", "error", err)
 			}

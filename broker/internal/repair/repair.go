@@ -197,7 +197,7 @@ func (r *Repairer) stepDown(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	if err := r.node.TransferLeadership(ctx); err != nil {
+	if err := r.node.TransferLeadership(cluster.WithTransferReason(ctx, "repair")); err != nil {
 		r.log.Error("failed to transfer leadership before repair", "error", err)
 	}
 }
