@@ -1,10 +1,12 @@
 package fsm
 
 import (
+	"path"
 	"sync"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/spool"
 )
 
 // Deadly identifies a command that left messages of a queue awaiting dead-lettering.
@@ -178,6 +180,7 @@ type Machine struct {
 func New(o Options) *Machine {
 	m := &Machine{options: o, root: msgstore.NewRoot(o.storeOptions()), state: genesis()}
 	if m.root != nil {
+		spool.RemoveFiles(o.Files, path.Join(o.Dir, spoolDir))
 		m.files, m.failed = m.root.NewFiles()
 	}
 	return m
@@ -189,14 +192,14 @@ func New(o Options) *Machine {
 func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
+	if m.buffer != nil { // may write a file during a repair, which has no effect on the state
+		m.buffer.entries.Add(spool.Entry{Index: index, Term: term, Data: entry})
+	}
 	m.mu.Lock()
 	s := m.state
 	if m.failed != nil || index <= s.index {
 		defer m.mu.Unlock()
 		return nil, m.failed
-	}
-	if m.buffer != nil {
-		m.buffer.add(index, term, entry)
 	}
 	h, results, err := s.apply(index, term, entry, &m.hashes, m.resultBuffer())
 	m.failed = err

@@ -59,12 +59,19 @@ func buildState(r *msgstore.Restored) (*state, error) {
 
 // swap replaces the current state and message files with restored ones, and notifies the observer.
 func (m *Machine) swap(next *state, restored *msgstore.Restored, repair bool) error {
+	replay := newReplayer(m.options, m.root, next, restored.Files)
+	if repair {
+		if err := replay.approach(m.currentBuffer()); err != nil {
+			return err
+		}
+	}
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	if repair {
-		if err := m.catchUp(next); err != nil {
+		if err := replay.finish(m.buffer, m.state.index); err != nil {
 			return err
 		}
+		next = replay.machine.state
 	}
 	m.buffer = nil // the entries buffered so far belong to the replaced state
 	m.mu.Lock()

@@ -4,11 +4,22 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
+	"path"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/spool"
 )
 
-// maxBufferedBytes limits the log entries buffered while a state is transferred from another node.
-const maxBufferedBytes = 256 << 20
+// Limits on the log entries that are buffered while a state is transferred from another node.
+const (
+	maxBufferedBytes = 256 << 20 // for a machine without files
+	spoolMemoryBytes = 8 << 20   // for a machine with files; the rest goes to spoolDir
+	// replayFlushBytes is the amount of replayed log after which its messages are written to files.
+	replayFlushBytes = 32 << 20
+)
+
+// spoolDir is the subdirectory of Options.Dir for buffered entries.
+const spoolDir = "transfer"
 
 // Export writes the whole state at one index as a stream that Replace can read. Apply continues
 // while the stream is written.
@@ -25,98 +36,158 @@ func (m *Machine) Export(w io.Writer) (index uint64, err error) {
 // state's index. Replace fails if the export is older than the current state and the entries
 // buffered since the call to Keep do not close the gap. On any failure the current state is kept.
 func (m *Machine) Replace(r io.Reader) error {
-	err := m.restore(m.abortOnOverflow(r), true)
-	if errors.Is(err, ErrOutrun) {
-		return ErrOutrun // return it unwrapped, because the wrapping error reports the aborted stream as corrupt
+	buffer := m.currentBuffer()
+	if buffer == nil {
+		return m.restore(r, true)
 	}
-	return err
+	err := m.restore(&abortingReader{r, buffer.entries}, true)
+	// A failed buffer aborts the stream, which restore reports as corrupt. Return the cause instead.
+	switch cause := buffer.entries.Err(); {
+	case err == nil || cause == nil:
+		return err
+	case errors.Is(cause, spool.ErrFull):
+		return ErrOutrun
+	default:
+		return cause
+	}
 }
 
-// ErrOutrun is returned by Replace when more entries were applied during the state transfer than
-// the machine can buffer (see Keep). A transfer from a different node would fail in the same way.
+// ErrOutrun is returned by Replace when a machine without files applied more entries during the
+// state transfer than it can buffer in memory (see Keep).
 var ErrOutrun = errors.New("too many entries were applied during the state transfer to catch up")
 
-// entryBuffer holds, in order, the entries applied since Keep was called, up to maxBufferedBytes.
+// entryBuffer holds the entries applied since Keep was called.
 type entryBuffer struct {
-	from       uint64 // index of the last entry applied before buffering began
-	entries    []bufferedEntry
-	bytes      int
-	overflowed atomic.Bool // the limit was exceeded and the entries were discarded
-}
-
-type bufferedEntry struct {
-	index, term uint64
-	entry       []byte
-}
-
-func (k *entryBuffer) add(index, term uint64, entry []byte) {
-	if k.bytes += len(entry); k.bytes > maxBufferedBytes {
-		k.entries = nil
-		k.overflowed.Store(true)
-		return
-	}
-	k.entries = append(k.entries, bufferedEntry{index, term, entry})
+	from    uint64 // index of the last entry applied before buffering began
+	entries *spool.Spool
 }
 
 // Keep makes the machine buffer the entries it applies until release is called. A state requested
 // from another node after this call may be stale when it arrives, and Replace uses the buffered
-// entries to bring it up to date. Only one caller may use Keep at a time.
+// entries to bring it up to date. Only disk space limits the buffer, or 256 MiB if the machine has
+// no files. Only one caller may use Keep at a time.
 func (m *Machine) Keep() (release func()) {
+	opt := spool.Options{MemoryBytes: maxBufferedBytes}
+	if m.root != nil {
+		opt = spool.Options{Files: m.options.Files, Dir: path.Join(m.options.Dir, spoolDir),
+			MemoryBytes: spoolMemoryBytes, Free: m.options.Free}
+	}
+	entries := spool.New(opt)
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	m.buffer = &entryBuffer{from: m.state.index}
+	m.buffer = &entryBuffer{from: m.state.index, entries: entries}
 	return func() {
 		m.applying.Lock()
-		defer m.applying.Unlock()
 		m.buffer = nil
+		m.applying.Unlock()
+		entries.Close()
 	}
 }
 
-// abortOnOverflow wraps the stream of a transferred state so that reads fail as soon as the entry
-// buffer overflows, because the rest of the transfer would be useless.
-func (m *Machine) abortOnOverflow(r io.Reader) io.Reader {
+func (m *Machine) currentBuffer() *entryBuffer {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	if m.buffer == nil {
-		return r
-	}
-	return &overflowReader{r, m.buffer}
+	return m.buffer
 }
 
-type overflowReader struct {
+// abortingReader fails as soon as buffered entries are lost, because the rest of the transferred
+// state would be useless.
+type abortingReader struct {
 	io.Reader
-	buffer *entryBuffer
+	entries *spool.Spool
 }
 
-func (r *overflowReader) Read(b []byte) (int, error) {
-	if r.buffer.overflowed.Load() {
-		return 0, ErrOutrun
+func (r *abortingReader) Read(b []byte) (int, error) {
+	if err := r.entries.Err(); err != nil {
+		return 0, err
 	}
 	return r.Reader.Read(b)
 }
 
-// catchUp brings next, a state received from another node, up to date by replaying the later
-// entries that this node has already applied. The caller must hold m.applying.
-func (m *Machine) catchUp(next *state) error {
-	now := m.state.index
-	if next.index >= now {
+// replayer applies buffered entries to a state that was received from another node and is not in
+// use yet.
+type replayer struct {
+	machine   *Machine // holds the received state
+	unwritten int      // bytes of log replayed since the messages were last written to files
+}
+
+func newReplayer(o Options, root *msgstore.Root, s *state, files *msgstore.Files) *replayer {
+	o.Observer, o.BodyMemory = nil, 1 // the state in use still occupies the body cache
+	return &replayer{machine: &Machine{options: o, root: root, state: s, files: files}}
+}
+
+// approach replays entries while the node keeps applying new ones, until few remain or the replay
+// stops gaining. This shortens the time for which finish blocks Apply.
+func (r *replayer) approach(b *entryBuffer) error {
+	if b == nil || r.machine.state.index < b.from {
 		return nil
 	}
-	k := m.buffer
-	if k != nil && k.overflowed.Load() {
-		return ErrOutrun
-	}
-	if k == nil || next.index < k.from {
-		return fmt.Errorf("received state is at index %d, behind the local state at index %d", next.index, now)
-	}
-	for _, e := range k.entries {
-		if e.index <= next.index {
-			continue
-		}
-		if _, _, err := next.apply(e.index, e.term, e.entry, new(hashRing), nil); err != nil {
+	for left := b.entries.Bytes(); left > spoolMemoryBytes; {
+		before := left
+		if err := r.replay(b.entries, left); err != nil {
 			return err
 		}
+		if left = b.entries.Bytes(); left >= before {
+			break
+		}
 	}
-	next.exchangesChanged, next.ttlChanged = false, false
 	return nil
 }
+
+// finish brings the state up to index, the last one that the node has applied. The caller must
+// block Apply.
+func (r *replayer) finish(b *entryBuffer, index uint64) error {
+	at := r.machine.state.index
+	if at >= index {
+		return nil
+	}
+	if b == nil || at < b.from {
+		return fmt.Errorf("received state is at index %d, behind the local state at index %d", at, index)
+	}
+	if err := r.replay(b.entries, b.entries.Bytes()); err != nil {
+		return err
+	}
+	return b.entries.Err()
+}
+
+// replay applies entries until it has taken at least the given number of bytes, or all of them.
+func (r *replayer) replay(entries *spool.Spool, bytes int64) error {
+	for bytes > 0 {
+		batch, err := entries.Next()
+		if err != nil || len(batch) == 0 {
+			return err
+		}
+		for _, e := range batch {
+			results, err := r.machine.Apply(e.Index, e.Term, e.Data)
+			if err != nil {
+				return err
+			}
+			r.machine.Recycle(results)
+			r.unwritten += len(e.Data)
+			bytes -= int64(len(e.Data))
+		}
+		if r.unwritten >= replayFlushBytes && r.machine.files != nil {
+			if err := r.flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// flush writes the messages in memory to their files, as a snapshot does.
+func (r *replayer) flush() error {
+	s, err := r.machine.takeSnapshot()
+	if err != nil {
+		return err
+	}
+	defer s.release()
+	r.unwritten = 0
+	return s.Persist(discardSink{})
+}
+
+// discardSink is a FileSink that keeps nothing.
+type discardSink struct{}
+
+func (discardSink) Write(b []byte) (int, error)    { return len(b), nil }
+func (discardSink) Refer(string, [][2]int64) error { return nil }

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"os"
+	"path"
 	"syscall"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/spool"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -40,14 +43,14 @@ func exported(t *testing.T, machines ...*Machine) *bytes.Buffer {
 	return b
 }
 
-// Replace stops reading a transferred state as soon as the buffer of entries applied during the
-// transfer overflows.
+// Replace stops reading a transferred state as soon as a machine without files cannot buffer the
+// entries applied during the transfer.
 func TestReplaceAbortsWhenOutrun(t *testing.T) {
 	m := New(Options{})
 	stream := exported(t, m)
 	defer m.Keep()()
 	err := m.Replace(&hookedReader{stream, func() {
-		m.buffer.bytes = maxBufferedBytes
+		m.buffer.entries.Add(spool.Entry{Index: 1, Data: make([]byte, maxBufferedBytes)})
 		applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, m)
 	}})
 	if !errors.Is(err, ErrOutrun) {
@@ -73,5 +76,71 @@ func TestReplaceChecksDiskSpaceFirst(t *testing.T) {
 	free = 2 << 20
 	if err := m.Replace(bytes.NewReader(stream)); err != nil {
 		t.Errorf("Replace with enough space: %v", err)
+	}
+}
+
+// A state transfer finishes however much log is applied meanwhile, with bounded memory.
+func TestReplaceCatchesUpFromDisk(t *testing.T) {
+	logBytes := maxBufferedBytes + 16<<20
+	if testing.Short() {
+		logBytes = 3 * replayFlushBytes
+	}
+	dir := t.TempDir()
+	m := New(Options{Files: vfs.OS{}, Dir: dir})
+	defer m.Close()
+	stream := exported(t, m)
+	release := m.Keep()
+	index, body := uint64(1), make([]byte, 1<<20)
+	err := m.Replace(&hookedReader{stream, func() {
+		for range logBytes / len(body) {
+			index++
+			body[0]++
+			applyTo(t, index, []Command{Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0}, Body: body}}, m)
+		}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	release()
+	if at, _ := m.Hash(); at != index || m.Totals().Messages != 16+index-1 {
+		t.Errorf("got %d messages at index %d, want %d at %d", m.Totals().Messages, at, 16+index-1, index)
+	}
+	if used := m.state.memory.Contents; used > 2*replayFlushBytes {
+		t.Errorf("the replayed messages use %d bytes of memory", used)
+	}
+	if _, err := os.Stat(path.Join(dir, spoolDir)); err == nil {
+		t.Error("the buffered entries remain on disk")
+	}
+	var again bytes.Buffer
+	if _, err := m.Export(&again); err != nil {
+		t.Fatal(err)
+	}
+	if err := New(Options{}).Replace(&again); err != nil { // verifies every record and the hash
+		t.Errorf("the repaired state is not intact: %v", err)
+	}
+}
+
+// Entries that arrive while the buffered ones are replayed are not lost.
+func TestReplaceWhileEntriesKeepArriving(t *testing.T) {
+	m, straight := New(Options{Files: vfs.NewMem(), Dir: "/messages"}), New(Options{})
+	defer m.Close()
+	stream := exported(t, m, straight)
+	defer m.Keep()()
+	index := uint64(1)
+	publish := func(size int) {
+		index++
+		applyTo(t, index, []Command{Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0},
+			Body: make([]byte, size)}}, m, straight)
+	}
+	for range 2 * spoolMemoryBytes >> 20 {
+		publish(1 << 20)
+	}
+	done := make(chan error, 1)
+	go func() { done <- m.Replace(stream) }()
+	for len(done) == 0 && index < 100_000 {
+		publish(10)
+	}
+	if err := errors.Join(<-done, sameMachines(straight, m)); err != nil {
+		t.Error(err)
 	}
 }

@@ -23,8 +23,8 @@ const (
 	hashTimeout      = 5 * time.Second
 	checkInterval    = 5 * time.Second  // interval between checks for corrupt message files
 	transferInterval = 10 * time.Minute // interval between leadership transfers while repairs keep failing
-	repairTimeout    = 30 * time.Minute
-	minBackoff       = time.Minute // first delay after a repair fails for a local reason; doubles each time
+	idleTimeout      = 5 * time.Minute  // how long a state transfer may make no progress
+	minBackoff       = time.Minute      // first delay after a repair fails for a local reason; doubles each time
 	maxBackoff       = 8 * time.Minute
 	awaitTimeout     = 30 * time.Second // how long a request waits for a repair
 	transferTimeout  = 5 * time.Second

@@ -12,17 +12,25 @@ import (
 )
 
 func (r *Repairer) fetchState(ctx context.Context, server string) error {
-	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
-	defer cancel()
 	defer r.machine.Keep()()
-	c, err := r.node.DialStream(ctx, server, streamExport)
+	dial, cancel := context.WithTimeout(ctx, idleTimeout)
+	defer cancel()
+	c, err := r.node.DialStream(dial, server, streamExport)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
-	return r.machine.Replace(c)
+	return r.machine.Replace(idleReader{c})
+}
+
+// idleReader fails a read after idleTimeout. A transfer that makes progress may take any time.
+type idleReader struct{ c net.Conn }
+
+func (r idleReader) Read(b []byte) (int, error) {
+	_ = r.c.SetReadDeadline(time.Now().Add(idleTimeout))
+	return r.c.Read(b)
 }
 
 // serveExport sends this node's whole state to a peer.

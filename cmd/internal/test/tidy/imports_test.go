@@ -36,6 +36,7 @@ var allowedImports = map[string][]string{
 	"fsm/internal/digest":   {xxhash},
 	"fsm/internal/msgstore": {"fsm/internal/digest", "fsm/store", vfs},
 	"fsm/internal/pattern":  {},
+	"fsm/internal/spool":    {vfs},
 	"fsm/internal/table":    {},
 	"fsm/internal/wire":     {},
 	"fsm/store":             {vfs},
