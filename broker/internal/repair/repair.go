@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"syscall"
 	"time"
 
@@ -168,9 +169,9 @@ func (r *Repairer) checkAudit(ctx context.Context, a fsm.Audit) {
 			votes[hash] = append(votes[hash], server)
 		}
 	}
-	voters := len(r.node.Voters())
+	voters := r.node.Voters()
 	for hash, servers := range votes {
-		if len(servers) <= voters/2 {
+		if !isMajority(servers, voters) {
 			continue
 		}
 		if hash == own {
@@ -187,6 +188,18 @@ func (r *Repairer) checkAudit(ctx context.Context, a fsm.Audit) {
 	}
 	r.log.Error("node states differ and no majority agrees; not repairing; stop the cluster and compare the nodes",
 		"index", a.Index, "hashes", votes)
+}
+
+// isMajority reports whether servers includes more than half of voters. Non-voters do not count:
+// they may have copied the state of a diverged leader.
+func isMajority(servers, voters []string) bool {
+	count := 0
+	for _, s := range servers {
+		if slices.Contains(voters, s) {
+			count++
+		}
+	}
+	return count > len(voters)/2
 }
 
 // stepDown transfers leadership if this node is the leader, so that another node serves clients

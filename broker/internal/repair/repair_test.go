@@ -84,3 +84,10 @@ func TestAwaitReturnsAfterCheckOrTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestNonVotersDoNotMakeAMajority(t *testing.T) {
+	voters := []string{"a", "b", "c"}
+	if isMajority([]string{"a", "joining"}, voters) || !isMajority([]string{"a", "c"}, voters) {
+		t.Error("a majority must consist of two of the three voters")
+	}
+}
