@@ -11,7 +11,7 @@ import (
 
 // ExitDefinitions is the exit status for definitions that cannot be read or are invalid. It is that
 // of other invalid settings.
-const ExitDefinitions = 78
+const ExitDefinitions = exitSettings
 
 // Definitions configures the import of definitions at startup. The zero value imports nothing.
 type Definitions struct {

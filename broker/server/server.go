@@ -142,6 +142,9 @@ func (s *Server) open() (err error) {
 	if err = cluster.CheckDataDir(s.watch, c.Cluster.DataDir, c.Cluster.Commands); err != nil {
 		return err
 	}
+	if err = checkHardLinks(s.watch, c.Cluster.DataDir); err != nil {
+		return err
+	}
 	if c.Cluster.Files, err = s.openDisk(s.watch); err != nil {
 		return fmt.Errorf("open the disk reserve: %w", err)
 	}

@@ -2,6 +2,8 @@ package server_test
 
 import (
 	"errors"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -21,5 +23,20 @@ func TestDiskErrorAtStartupExitsWithExitDisk(t *testing.T) {
 				t.Errorf("status %d, %v", code, err)
 			}
 		})
+	}
+}
+
+func TestFileSystemWithoutHardLinksIsRefused(t *testing.T) {
+	for _, refusal := range []error{syscall.EPERM, syscall.ENOTSUP, syscall.ENOSYS, syscall.EXDEV} {
+		disk, dir := vfs.Faulty(vfs.OS{}), t.TempDir()
+		disk.Add(vfs.Rule{Op: vfs.OpLink, Count: -1, Err: refusal})
+		_, err := server.New(server.Config{Cluster: cluster.Config{Files: disk, DataDir: dir,
+			RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
+		if server.ExitCode(err) != 78 || !strings.Contains(err.Error(), "does not support hard links") {
+			t.Fatalf("%v: got status %d and error %v, want 78 and the cause", refusal, server.ExitCode(err), err)
+		}
+		if left, _ := filepath.Glob(filepath.Join(dir, "l[io][ng]*")); len(left) > 0 {
+			t.Errorf("%v: the refused start left %v", refusal, left)
+		}
 	}
 }
