@@ -69,6 +69,10 @@ type Config struct {
 	// peers falls back to an older snapshot, or Open fails.
 	Incomplete func() error
 
+	// DiskFree, if set, returns the free bytes for DataDir. The node then refuses a snapshot from the
+	// leader until it fits.
+	DiskFree func() (uint64, error)
+
 	// DamagedFile, if set, is called when a file that FSM.Persist referenced turns out to be
 	// corrupt, because the next snapshot would reference the same file. It must not block.
 	DamagedFile func(name string, offset int64, what string)

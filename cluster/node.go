@@ -39,6 +39,7 @@ type Node struct {
 	boot      [16]byte    // random ID of this process
 	static    peer.Member // the parts of this node's metadata that never change in this process
 	restarted bool        // the data directory held Raft state at Open
+	opened    time.Time
 
 	identity  *peer.Identity
 	book      *peer.AddressBook
@@ -51,6 +52,7 @@ type Node struct {
 	crashes   *crashDetector
 	bootstrap *bootstrapper
 	snapshots *snapshotter
+	installs  *installSpace
 
 	// running holds the same Raft instance as the raft field, or nil until NewRaft has returned.
 	// Callbacks that Raft can make before then must use this field.

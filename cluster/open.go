@@ -27,6 +27,7 @@ func Open(c Config) (*Node, error) {
 	n := &Node{
 		config:            c,
 		log:               c.Logger,
+		opened:            time.Now(),
 		proposals:         make(chan proposal),
 		pending:           make(chan pendingProposal, maxProposals),
 		outcomesDone:      make(chan struct{}),
@@ -78,8 +79,10 @@ func (n *Node) open() error {
 		return err
 	}
 	n.snapshots = n.newSnapshotter()
+	n.installs = &installSpace{log: n.log, free: c.DiskFree, applied: n.machine.applied.Load, ask: n.sendRequest}
 	n.transport = transport.New(n.streams, transport.Options{
 		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
+		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower,
 	})
 	if reason := n.identity.Get().Quarantined; reason != "" {
 		n.eligibility.Quarantined.Store(true)

@@ -32,6 +32,8 @@ func (n *Node) readyLocally() error {
 		return errors.New("no leader is known: wait for an election, or check that a majority of the nodes is running and reachable")
 	case quarantine != "" && len(n.Voters()) != 1: // the only voter keeps serving
 		return fmt.Errorf("this node is quarantined until it has recovered from the others: %s", quarantine)
+	case n.installs.needed() > 0:
+		return cmp.Or(n.installs.err(), errors.New("this node is waiting for the leader's snapshot"))
 	case !n.CaughtUp():
 		return errors.New("this node is still catching up with the leader's log")
 	case !n.raft.isVoter(n.server):

@@ -28,6 +28,8 @@ type recordingFSM struct {
 	mu      sync.Mutex
 	entries []string
 	index   uint64
+
+	snapshotErr error // returned by Snapshot
 }
 
 func (t *recordingFSM) Apply(l *raft.Log) any {
@@ -52,7 +54,7 @@ func (t *recordingFSM) all() []string {
 func (t *recordingFSM) Snapshot() (raft.FSMSnapshot, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return &recordingSnapshot{Index: t.index, Entries: slices.Clone(t.entries)}, nil
+	return &recordingSnapshot{Index: t.index, Entries: slices.Clone(t.entries)}, t.snapshotErr
 }
 
 func (t *recordingFSM) Restore(r io.ReadCloser) error {
@@ -87,6 +89,7 @@ type machine struct {
 	syncGate  atomic.Pointer[chan struct{}] // if set, log fsyncs block until it is closed
 	syncDelay atomic.Int64                  // duration of each log fsync, in nanoseconds
 	voteDelay atomic.Int64                  // duration of each term or vote write, in nanoseconds
+	diskFree  atomic.Uint64                 // the free bytes that the node sees; 0 for unknown
 }
 
 // files returns the machine's disk with the configured delays.
@@ -100,6 +103,13 @@ func (m *machine) files() vfs.FS {
 		}
 		return call(size)
 	})
+}
+
+func (m *machine) free() (uint64, error) {
+	if free := m.diskFree.Load(); free > 0 {
+		return free, nil
+	}
+	return 0, errors.ErrUnsupported
 }
 
 type simulation struct {
@@ -132,7 +142,8 @@ func (s *simulation) start(m *machine) {
 	m.stable = m.stable.Reopen()
 	var err error
 	m.node, err = cluster.Open(cluster.Config{NodeID: m.name, DataDir: "/data", RaftAddr: m.name + ":0", BootstrapExpect: s.size, Files: m.files(), Stable: slowStable{m.stable, &m.voteDelay},
-		Network: s.net.Machine(m.name), Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshotBytes, SnapshotRate: simulatedRate})
+		Network: s.net.Machine(m.name), Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshotBytes, SnapshotRate: simulatedRate,
+		DiskFree: m.free})
 	if err != nil {
 		s.t.Fatal(err)
 	}

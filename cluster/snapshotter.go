@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"runtime"
 	"sync"
@@ -36,11 +37,13 @@ type snapshotter struct {
 
 	outdated atomic.Bool // a snapshot is due because the feature level rose
 
-	mu    sync.Mutex    // guards the fields below
-	index uint64        // last index of the last snapshot
-	at    time.Time     // when the last snapshot finished, or when the node started
-	took  time.Duration // how long the last snapshot took
-	taken uint64        // snapshots taken by this process
+	mu       sync.Mutex    // guards the fields below
+	index    uint64        // last index of the last snapshot
+	at       time.Time     // when the last snapshot finished, or when the node started
+	took     time.Duration // how long the last snapshot took
+	taken    uint64        // snapshots taken by this process
+	failures uint64        // snapshots that failed in this process
+	failure  error         // why the last snapshot failed; nil if it succeeded
 	// The state's size at the last snapshot and at the one before, which are both retained.
 	stateBytes, prevStateBytes uint64
 }
@@ -106,11 +109,16 @@ func (s *snapshotter) take(ctx context.Context) (err error) {
 		return nil
 	}
 	if err != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.failure = err
+		s.failures++
 		return err
 	}
 	index, err := s.newest()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.failure = nil
 	s.index, s.at, s.took = index, time.Now(), time.Since(began)
 	s.taken++
 	s.stateBytes, s.prevStateBytes = stateBytes, s.stateBytes
@@ -124,12 +132,22 @@ func (s *snapshotter) lastIndex() uint64 {
 	return s.index
 }
 
+// err returns why the last snapshot failed, or nil.
+func (s *snapshotter) err() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failure == nil {
+		return nil
+	}
+	return fmt.Errorf("the last snapshot failed, and the log grows until one succeeds: %w", s.failure)
+}
+
 // fillStats sets the snapshot fields of stats.
 func (s *snapshotter) fillStats(stats *Stats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stats.SnapshotIndex, stats.SnapshotTook, stats.Snapshots = s.index, s.took, s.taken
-	stats.SnapshotAge = time.Since(s.at)
+	stats.SnapshotAge, stats.SnapshotFailures = time.Since(s.at), s.failures
 }
 
 // Snapshot takes a snapshot now.

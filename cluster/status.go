@@ -107,13 +107,19 @@ func (n *Node) statusReply() reply {
 	r.LastTerm, r.LastIndex = n.raft.lastLog()
 	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.eligibility.Incomplete.Load(),
 		TLS: n.config.TLS.Mode}
+	r.extension.FreeAfterRefusal = n.installs.freeAfterRefusal()
+	var warning string
 	if n.config.Report != nil {
 		s := n.config.Report()
 		r.AppliedIndex, r.StateHash, r.HashIndex = s.AppliedIndex, s.StateHash, s.HashIndex
 		r.AppliedIndex = n.skipNonCommands(r.AppliedIndex, r.CommitIndex)
-		r.extension.Warning = strings.ToValidUTF8(s.Warning[:min(len(s.Warning), maxWarning)], "")
+		warning = s.Warning
 		r.Resources = wireResources{Alarm: s.Alarm, Short: s.Short, DiskFree: s.DiskFree, MinDiskFree: s.MinDiskFree}
 	}
+	if err := cmp.Or(n.installs.err(), n.snapshots.err()); err != nil {
+		warning = strings.TrimSuffix(err.Error()+"; "+warning, "; ")
+	}
+	r.extension.Warning = strings.ToValidUTF8(warning[:min(len(warning), maxWarning)], "")
 	return r
 }
 
@@ -167,7 +173,9 @@ type Stats struct {
 	SnapshotIndex                uint64
 	SnapshotAge, SnapshotTook    time.Duration
 	Snapshots                    uint64 // snapshots taken by this process
-	LastContact                  time.Duration
+	SnapshotFailures             uint64
+	LastContact                  time.Duration // since the last RPC from a leader, or since startup if there was none
+	Quarantined                  bool          // the node cannot lead, because its log or its messages may be incomplete
 	Elections, Syncs             uint64
 	SyncSeconds                  float64
 }
@@ -178,7 +186,12 @@ func (n *Node) Stats() Stats {
 		CommitIndex: n.raft.CommitIndex(), LastIndex: n.raft.LastIndex(),
 		LogBytes: n.stores.LogBytes(), Elections: n.elections.Load(), Syncs: n.syncs.Load(), SyncSeconds: time.Duration(n.syncTime.Load()).Seconds()}
 	n.snapshots.fillStats(&s)
-	if at := n.raft.LastContact(); s.State != "leader" && !at.IsZero() {
+	s.Quarantined = n.quarantineReason() != ""
+	if s.State != "leader" {
+		at := n.raft.LastContact()
+		if at.IsZero() {
+			at = n.opened
+		}
 		s.LastContact = time.Since(at)
 	}
 	return s

@@ -180,7 +180,7 @@ func (s *Server) open() (err error) {
 		IndexMemoryMessages: c.IndexMemoryMessages, End: s.exitNow})
 	c.Cluster.FSM, c.Cluster.Unreadable = s.machine.FSM(), fsm.Unreadable
 	c.Cluster.FeatureLevel = s.machine.FeatureLevel
-	c.Cluster.Incomplete = s.machine.Incomplete
+	c.Cluster.Incomplete, c.Cluster.DiskFree = s.machine.Incomplete, s.disk.free
 	c.Cluster.DamagedFile = s.machine.FoundDamage
 	c.Cluster.Restoring = func() cluster.Progress { return cluster.Progress(s.machine.Restoring()) }
 	c.Cluster.Report, c.Cluster.ObserveApply = s.report, s.broker.ObserveApply

@@ -90,8 +90,8 @@ func (s *ClusterStatus) Advice() string {
 	return ""
 }
 
-// Warnings returns the members' warnings about open ports, each as "n1, n2: text". Members with the
-// same warning share a line.
+// Warnings returns the members' warnings, such as open ports, each as "n1, n2: text". Members with
+// the same warning share a line.
 func (s *ClusterStatus) Warnings() []string {
 	var lines []string
 	members := map[string][]string{}

@@ -2,6 +2,7 @@ package logadapter
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"strings"
@@ -18,6 +19,10 @@ func Raft(logger *slog.Logger) hclog.Logger {
 	return l
 }
 
+// ErrLogged marks an error whose cause the node logs itself. Raft's reports of such an error, one
+// for each retry, are logged at debug level.
+var ErrLogged = errors.New("already logged")
+
 type raftSink struct{ log *slog.Logger }
 
 // routineErrors holds the prefixes of the errors that Raft logs during a normal election or while a
@@ -32,6 +37,11 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		to = slog.LevelWarn
 		for _, e := range routineErrors {
 			if strings.HasPrefix(msg, e) {
+				to = slog.LevelDebug
+			}
+		}
+		for _, arg := range args {
+			if err, ok := arg.(error); ok && errors.Is(err, ErrLogged) {
 				to = slog.LevelDebug
 			}
 		}

@@ -83,14 +83,19 @@ func (t *Transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPC
 	if err := decoder.Decode(rpc.Command); err != nil {
 		return raft.RPCResponse{}, err
 	}
+	var snapshot *io.LimitedReader
 	if install, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
-		rpc.Reader = io.LimitReader(in, install.Size)
+		snapshot = &io.LimitedReader{R: in, N: install.Size}
+		rpc.Reader = snapshot
 	}
 	if err := t.Deliver(rpc); err != nil {
 		return raft.RPCResponse{}, err
 	}
 	select {
 	case r := <-answer:
+		if snapshot != nil && snapshot.N > 0 { // closing the connection stops the sender
+			return r, errors.Join(errors.New("the snapshot was not read"), r.Error)
+		}
 		return r, nil
 	case <-t.streams.ctx.Done():
 		return raft.RPCResponse{}, raft.ErrTransportShutdown

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -42,6 +43,10 @@ type Options struct {
 	Log          Log
 	Eligibility  *Eligibility
 	SnapshotRate int64 // bytes per second for all snapshot transfers together; 0 for no limit
+	// AcceptSnapshot and CheckFollower, if set, may refuse to receive and to send a snapshot of the
+	// given size in bytes.
+	AcceptSnapshot func(index uint64, size int64) error
+	CheckFollower  func(ctx context.Context, server string, size int64) error
 }
 
 // Transport wraps Raft's network transport. It keeps a quarantined node out of elections (rule 18),
@@ -163,6 +168,12 @@ func (t *Transport) filter(rpc *raft.RPC) bool {
 		if t.skipInstall(rpc, r) {
 			return false
 		}
+		if t.opt.AcceptSnapshot != nil {
+			if err := t.opt.AcceptSnapshot(r.LastLogIndex, r.Size); err != nil {
+				rpc.Respond(&raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
+				return false
+			}
+		}
 	case *raft.RequestVoteRequest:
 		if err := t.checkVote(string(r.ID)); err != nil {
 			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
@@ -234,6 +245,11 @@ func (t *Transport) prepareAppend(args *raft.AppendEntriesRequest) error {
 func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.checkReplicate(); err != nil {
 		return err
+	}
+	if t.opt.CheckFollower != nil {
+		if err := t.opt.CheckFollower(t.streams.ctx, string(id), args.Size); err != nil {
+			return err
+		}
 	}
 	began := time.Now()
 	err := t.NetworkTransport.InstallSnapshot(id, to, args, resp, t.rate.reader(t.streams.ctx, data))
