@@ -1,6 +1,10 @@
 package httpapi
 
 import (
+	"context"
+	"sync/atomic"
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
@@ -12,13 +16,41 @@ import (
 // newRegistry returns a registry with the metrics of the node, the Go runtime and the process.
 func newRegistry(c Config) *prometheus.Registry {
 	r := prometheus.NewRegistry()
-	r.MustRegister(&collector{c}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	r.MustRegister(&collector{Config: c}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
 }
 
 // collector exports the node's metrics. It calls each Config function once per scrape, so that the
 // metrics from one source are consistent with each other.
-type collector struct{ Config }
+type collector struct {
+	Config
+	caughtUp atomic.Bool
+}
+
+// catchUpTimeout limits how long a scrape waits for a restarted node to catch up.
+const catchUpTimeout = time.Second
+
+// hasCaughtUp reports whether this process has caught up with a leader at least once. Until then
+// the replicated counters may be below what the node reported before its restart, and Prometheus
+// would count the replayed log as new traffic.
+func (f *collector) hasCaughtUp() bool {
+	if f.Barrier == nil || f.caughtUp.Load() {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
+	defer cancel()
+	if f.Barrier(ctx) == nil {
+		f.caughtUp.Store(true)
+	}
+	return f.caughtUp.Load()
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
+}
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("warren_"+name, help, labels, nil)
@@ -76,16 +108,18 @@ var (
 		gauge("raft_commit_index", "Index of the last log entry that this node knows to be committed.", func(s *cluster.Stats) float64 { return float64(s.CommitIndex) }),
 		gauge("raft_last_index", "Index of the last entry in this node's Raft log.", func(s *cluster.Stats) float64 { return float64(s.LastIndex) }),
 		gauge("raft_log_bytes", "Size of this node's Raft log on disk.", func(s *cluster.Stats) float64 { return float64(s.LogBytes) }),
-		gauge("raft_last_contact_seconds", "Time since this node last heard from the leader; 0 on the leader.", func(s *cluster.Stats) float64 { return s.LastContact.Seconds() }),
+		gauge("raft_last_contact_seconds", "Time since this node last heard from a leader, or since it started; 0 on the leader.", func(s *cluster.Stats) float64 { return s.LastContact.Seconds() }),
+		gauge("raft_quarantined", "1 while this node cannot lead because its log or its messages may be incomplete, otherwise 0.", func(s *cluster.Stats) float64 { return oneIf(s.Quarantined) }),
 		gauge("snapshot_index", "Log index of this node's latest snapshot.", func(s *cluster.Stats) float64 { return float64(s.SnapshotIndex) }),
 		gauge("snapshot_age_seconds", "Time since this node's latest snapshot was taken.", func(s *cluster.Stats) float64 { return s.SnapshotAge.Seconds() }),
 		gauge("snapshot_duration_seconds", "Time taken to write this node's latest snapshot.", func(s *cluster.Stats) float64 { return s.SnapshotTook.Seconds() }),
 		counter("snapshots_total", "Snapshots taken since this process started.", func(s *cluster.Stats) float64 { return float64(s.Snapshots) }),
+		counter("snapshot_failures_total", "Snapshots that failed since this process started.", func(s *cluster.Stats) float64 { return float64(s.SnapshotFailures) }),
 		counter("raft_elections_total", "Raft term changes observed since this process started.", func(s *cluster.Stats) float64 { return float64(s.Elections) }),
 		counter("raft_log_syncs_total", "Number of fsyncs of this node's Raft log.", func(s *cluster.Stats) float64 { return float64(s.Syncs) }),
 		counter("raft_log_sync_seconds_total", "Time spent in fsyncs of this node's Raft log.", func(s *cluster.Stats) float64 { return s.SyncSeconds }),
 	}
-	machineMetrics = []metric[fsm.Totals]{
+	machineGauges = []metric[fsm.Totals]{
 		gauge("vhosts", "Virtual hosts in the cluster.", func(t *fsm.Totals) float64 { return float64(t.Vhosts) }),
 		gauge("exchanges", "Exchanges in the cluster.", func(t *fsm.Totals) float64 { return float64(t.Exchanges) }),
 		gauge("queues", "Queues in the cluster.", func(t *fsm.Totals) float64 { return float64(t.Queues) }),
@@ -95,6 +129,12 @@ var (
 		gauge("queue_message_bytes", "Total size of the messages in all queues.", func(t *fsm.Totals) float64 { return float64(t.MessageBytes) }),
 		gauge("index_bytes", "Memory used by the message index on this node.", func(t *fsm.Totals) float64 { return float64(t.IndexBytes) }),
 		gauge("index_paged_bytes", "Size of the message index pages that this node has moved to temporary files on disk.", func(t *fsm.Totals) float64 { return float64(t.IndexPagedBytes) }),
+		gauge("deduplication_values", "Header values stored for message deduplication.", func(t *fsm.Totals) float64 { return float64(t.Remembered) }),
+		gauge("upload_bytes", "Size of the parts of large message bodies whose publish has not completed yet.", func(t *fsm.Totals) float64 { return float64(t.UploadBytes) }),
+		gauge("delayed_messages", "Delayed messages that are not due yet and are therefore in no queue.", func(t *fsm.Totals) float64 { return float64(t.Waiting) }),
+		gauge("delayed_message_bytes", "Total size of the delayed messages that are not due yet.", func(t *fsm.Totals) float64 { return float64(t.WaitingBytes) }),
+	}
+	machineCounters = []metric[fsm.Totals]{
 		counter("cluster_published_total", "Messages published (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Published) }),
 		counter("cluster_routed_total", "Messages enqueued, counted once per destination queue (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Routed) }),
 		counter("cluster_duplicates_total", "Resent publishes that were discarded as duplicates (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Duplicates) }),
@@ -106,14 +146,10 @@ var (
 		counter("cluster_over_delivery_limit_total", "Messages that exceeded their queue's delivery limit (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.OverDeliveryLimit) }),
 		counter("cluster_discarded_total", "Messages removed by purging or deleting their queue (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Discarded) }),
 		counter("cluster_moved_total", "Messages moved by operators (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Moved) }),
-		gauge("deduplication_values", "Header values stored for message deduplication.", func(t *fsm.Totals) float64 { return float64(t.Remembered) }),
 		counter("cluster_dropped_max_length_total", "Messages dropped or dead-lettered because their queue reached its length limit (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.DroppedMaxLength) }),
 		counter("cluster_refused_max_length_total", "Messages rejected by a queue's length limit, counted once per queue (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.RefusedMaxLength) }),
 		counter("cluster_refused_max_bytes_total", "Messages rejected by a virtual host's max-bytes limit (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.RefusedMaxBytes) }),
-		gauge("upload_bytes", "Size of the parts of large message bodies whose publish has not completed yet.", func(t *fsm.Totals) float64 { return float64(t.UploadBytes) }),
 		counter("cluster_deduplicated_total", "Messages that an exchange or queue dropped because of their deduplication header (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Deduplicated) }),
-		gauge("delayed_messages", "Delayed messages that are not due yet and are therefore in no queue.", func(t *fsm.Totals) float64 { return float64(t.Waiting) }),
-		gauge("delayed_message_bytes", "Total size of the delayed messages that are not due yet.", func(t *fsm.Totals) float64 { return float64(t.WaitingBytes) }),
 		counter("cluster_delayed_total", "Messages published with a delay (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Delayed) }),
 		counter("cluster_delayed_released_total", "Delayed messages that became due (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Released) }),
 		counter("cluster_delayed_unrouted_total", "Delayed messages that were routed to no queue when they became due (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.ReleasedUnrouted) }),
@@ -124,12 +160,7 @@ var (
 		gauge("channels", "Open channels on this node.", func(s *broker.Stats) float64 { return float64(s.Channels) }),
 		gauge("consumers", "Consumers on this node.", func(s *broker.Stats) float64 { return float64(s.Consumers) }),
 		gauge("queue_views", "Queues for which this node, as the leader, runs a dispatcher.", func(s *broker.Stats) float64 { return float64(s.Views) }),
-		gauge("publishers_blocked", "1 while a memory or disk alarm blocks publishing, otherwise 0.", func(s *broker.Stats) float64 {
-			if s.Blocked {
-				return 1
-			}
-			return 0
-		}),
+		gauge("publishers_blocked", "1 while a memory or disk alarm blocks publishing, otherwise 0.", func(s *broker.Stats) float64 { return oneIf(s.Blocked) }),
 		counter("connections_opened_total", "Client connections accepted by this node.", func(s *broker.Stats) float64 { return float64(s.ConnectionsOpened) }),
 		counter("connections_refused_total", "Client connections refused by this node.", func(s *broker.Stats) float64 { return float64(s.ConnectionsRefused) }),
 		counter("requests_refused_total", "Client requests that this node answered with an error.", func(s *broker.Stats) float64 { return float64(s.Refused) }),
@@ -155,7 +186,8 @@ func (f *collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 	describe(ch, appliedMetrics)
 	describe(ch, nodeMetrics)
-	describe(ch, machineMetrics)
+	describe(ch, machineGauges)
+	describe(ch, machineCounters)
 	describe(ch, brokerMetrics)
 }
 
@@ -171,15 +203,17 @@ func (f *collector) Collect(ch chan<- prometheus.Metric) {
 	if f.Node != nil {
 		s := f.Node()
 		for _, state := range raftStates {
-			is := 0.0
-			if state == s.State {
-				is = 1
-			}
-			ch <- prometheus.MustNewConstMetric(raftState, prometheus.GaugeValue, is, state)
+			ch <- prometheus.MustNewConstMetric(raftState, prometheus.GaugeValue, oneIf(state == s.State), state)
 		}
 		send(ch, nodeMetrics, func() cluster.Stats { return s })
 	}
-	send(ch, machineMetrics, f.Machine)
+	if f.Machine != nil {
+		caughtUp, totals := f.hasCaughtUp(), f.Machine()
+		send(ch, machineGauges, func() fsm.Totals { return totals })
+		if caughtUp {
+			send(ch, machineCounters, func() fsm.Totals { return totals })
+		}
+	}
 	if f.Broker != nil {
 		s := f.Broker()
 		send(ch, brokerMetrics, func() broker.Stats { return s })
