@@ -13,7 +13,7 @@ const (
 	NotLeader      fsm.Code = proposer.NotLeader      // the request was not written; send it to the leader
 	NoLeader       fsm.Code = 601                     // no leader is known or ready; retry later
 	LeadershipLost fsm.Code = proposer.LeadershipLost // the request's outcome is unknown
-	Overloaded     fsm.Code = 603                     // the node has reached its connection limit
+	Overloaded     fsm.Code = 603                     // the node is at its connection limit, or is restoring
 )
 
 // Error is a refused request, with the reply code and text that the client receives.

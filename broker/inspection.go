@@ -33,9 +33,19 @@ func (b *Broker) InspectAs(ctx context.Context, id *auth.Identity) (*Inspection,
 	return &Inspection{l, b.machine, viewer}, nil
 }
 
-// permitOnLeader checks a user's role against the state of a serving leader. Any other node may lag
-// and so grant access that has been revoked.
+// permitOnLeader is authorizeOnLeader for a request that is refused during a restore.
 func (b *Broker) permitOnLeader(ctx context.Context, id *auth.Identity,
+	role auth.Role) (*leadership, *auth.Principal, error) {
+	l, user, err := b.authorizeOnLeader(ctx, id, role)
+	if err == nil && l.restoring.Load() {
+		return nil, nil, errRestoring()
+	}
+	return l, user, err
+}
+
+// authorizeOnLeader checks a user's role against the state of a serving leader. Any other node may
+// lag and so grant access that has been revoked.
+func (b *Broker) authorizeOnLeader(ctx context.Context, id *auth.Identity,
 	role auth.Role) (*leadership, *auth.Principal, error) {
 	l := b.serving()
 	if l == nil {

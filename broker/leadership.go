@@ -30,9 +30,10 @@ type leadership struct {
 	sweeper     *sweep.Sweeper
 	events      *events.Publisher
 	ready       atomic.Bool
+	restoring   atomic.Bool     // a restore has begun, so no client is served until the leadership restarts
 	context     context.Context // ends with the leadership
 	cancel      context.CancelFunc
-	failed      chan struct{} // closed when the outcome of a log entry becomes unknown
+	failed      chan struct{} // closed by fail or restart
 	failOnce    sync.Once
 	work        sync.WaitGroup // all goroutines of the leadership
 
@@ -198,6 +199,9 @@ func (l *leadership) fail(err error) {
 		close(l.failed)
 	})
 }
+
+// restart has the broker close the leadership and start a new one.
+func (l *leadership) restart() { l.failOnce.Do(func() { close(l.failed) }) }
 
 // close ends the leadership. It ends every session and fails every pending command.
 func (l *leadership) close() {

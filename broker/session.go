@@ -113,6 +113,9 @@ func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver
 	if l.closed {
 		return nil, b.refusal()
 	}
+	if l.restoring.Load() { // under mu, so that a restore that begins later sees the session
+		return nil, errRestoring()
+	}
 	var ok bool
 	// Look up the vhost and the permissions under mu, so that a concurrent change sees the session.
 	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && (kind == clientSession || vhost != "") {

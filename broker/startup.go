@@ -11,6 +11,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
+const clockAheadText = "stored clock is ahead of the wall clock; TTLs and delays use the stored clock until the wall clock catches up"
+
 // begin prepares the replicated state for this term (rules 11 to 14). No client is served before it
 // returns.
 func (l *leadership) begin(ctx context.Context) error {
@@ -27,8 +29,7 @@ func (l *leadership) begin(ctx context.Context) error {
 	}
 	if cold {
 		if ahead := b.clock.StartCold(b.machine.Clock()); ahead > time.Minute {
-			b.log.Error("stored clock is ahead of the wall clock; TTLs and delays use the stored clock until the wall clock catches up",
-				"ahead", ahead)
+			b.log.Error(clockAheadText, "ahead", ahead)
 		}
 	} else {
 		b.clock.CatchUp(b.machine.Clock())

@@ -88,13 +88,13 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 // applyNext decodes and applies one command. Publish and Settle are decoded into reused structs to
 // avoid allocations.
 func (s *state) applyNext(d *decoder, ring *hashRing) (Result, error) {
-	switch op := Opcode(d.Byte()); op {
-	case OpPublish:
+	switch op := Opcode(d.Byte()); {
+	case op == OpPublish && s.pending == nil:
 		if d.decodePublish(&s.publish); d.Failed() {
 			return Result{}, fmt.Errorf("%w: cannot decode publish command", ErrEntry)
 		}
 		return s.applyPublish(&s.publish), nil
-	case OpSettle:
+	case op == OpSettle && s.pending == nil:
 		if d.decodeSettle(&s.settle); d.Failed() {
 			return Result{}, fmt.Errorf("%w: cannot decode settle command", ErrEntry)
 		}
@@ -113,6 +113,9 @@ func (s *state) applyNext(d *decoder, ring *hashRing) (Result, error) {
 			return Result{}, nil
 		case *RaiseFeatureLevel:
 			return Result{}, s.applyRaiseFeatureLevel(c)
+		}
+		if s.pending != nil {
+			return s.dispatchRestoring(c), nil
 		}
 		return s.dispatch(c), nil
 	}
@@ -220,6 +223,10 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyEnqueue(c)
 	case *PublishEvent:
 		return s.applyPublishEvent(c)
+	case *BeginRestore:
+		return s.applyBeginRestore()
+	case *RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:
+		return refuse(PreconditionFailed, "the restore was aborted")
 	case *FoundCluster:
 		if s.cluster == "" {
 			s.cluster = string([]byte(c.ID))

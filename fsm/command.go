@@ -58,6 +58,12 @@ const (
 	OpDeleteParameter  Opcode = 77
 	OpEnqueue          Opcode = 78
 	OpPublishEvent     Opcode = 79
+
+	OpBeginRestore    Opcode = 80
+	OpRestorePart     Opcode = 81
+	OpRestoreImage    Opcode = 82
+	OpRestoreMessages Opcode = 83
+	OpFinishRestore   Opcode = 84
 )
 
 // Command is one state change, implemented by the command structs of this package. A Batch carries
@@ -262,7 +268,7 @@ type ClientGone struct{ Session Session }
 
 // LeaderStarted is the first command of each new leader. It flags the messages that earlier leaders
 // may have delivered as redelivered (rule 11), drops all uploads and records the boot IDs. Queues
-// that had consumers count as unused from now on.
+// that had consumers count as unused from now on. It aborts a restore in progress.
 //
 // Cold means that the whole cluster was down (rule 13). In that case all queues count as unused
 // from now on, the entry's timestamp is the wall clock, and DropTransient follows.

@@ -34,7 +34,7 @@ func sameFrameHead(a, b []byte) bool {
 func (m *Machine) sequenceOf(queue, hash uint64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.anyQueue(queue)
+	q := m.state.storedQueue(queue)
 	if q == nil {
 		return 0
 	}
@@ -44,7 +44,7 @@ func (m *Machine) sequenceOf(queue, hash uint64) uint64 {
 // frame returns the encoded record and the hash of a stored message, or nil if it is unavailable.
 func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 	m.mu.RLock()
-	q, files := m.state.anyQueue(queue), m.files
+	q, files := m.state.storedQueue(queue), m.files
 	if q == nil {
 		m.mu.RUnlock()
 		return nil, 0

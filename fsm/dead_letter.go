@@ -103,7 +103,7 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death, queues []*queue
 		letter := s.newContent(len(body))
 		properties := StripBCC(d.properties)
 		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
-			ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(properties)}
+			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
 		letter.Hash = letter.Digest()
 		s.entry.capacityChecked = q.rules.retainDeadLetters
 		refused, _ = s.enqueue(queues, letter)

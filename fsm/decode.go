@@ -256,6 +256,8 @@ func (d *decoder) command(op Opcode) (Command, error) {
 		c = d.decodeEnqueue()
 	case OpPublishEvent:
 		c = d.decodePublishEvent()
+	case OpBeginRestore, OpRestorePart, OpRestoreImage, OpRestoreMessages, OpFinishRestore:
+		c = d.decodeRestore(op)
 	case OpRaiseFeatureLevel:
 		c = d.decodeRaiseFeatureLevel()
 	case OpFoundCluster:

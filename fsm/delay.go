@@ -107,7 +107,7 @@ func (s *state) delayRouted(p *Publish, body []byte) (q *queue) {
 func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64) {
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties,
-		Body: body, ID: [2]uint64{s.index, s.entry.position}}
+		Body: body, ID: s.messageID(s.entry.position)}
 	s.entry.position++
 	c.Hash = c.Digest()
 	q.messages.Append(c, max(s.clock, 1)+ms)
@@ -183,7 +183,7 @@ func (s *state) applyRelease(c *Release) Result {
 		m := s.newContent(len(body))
 		properties := negateDelay(p.Properties, s.featureLevel)
 		*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
-			ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(properties)}
+			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
 		m.Hash = m.Digest()
 		refused, _ := s.enqueue(queues, m) // a queue that refuses here dead-letters the message
 		s.counters.routed += uint64(len(queues) - refused)

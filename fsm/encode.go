@@ -211,6 +211,10 @@ func Size(c Command) int {
 		return fixed + c.size()
 	case Enqueue:
 		return Size(&c)
+	case RestorePart:
+		return fixed + len(c.Bytes)
+	case RestoreMessages:
+		return fixed + len(c.Bytes)
 	case *Settle:
 		return fixed + 20*len(c.Runs)
 	case Settle:

@@ -45,6 +45,8 @@ func samples() []Command {
 		&PutParameter{1, "shovel", "p", "{}"}, &DeleteParameter{1, "shovel", "p", "{}"},
 		&Enqueue{"q", []Publish{{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}},
 		&PublishEvent{"queue.created", []byte{0, 0}},
+		&BeginRestore{}, &RestorePart{[]byte("part")}, &RestoreImage{[]byte("image")},
+		&RestoreMessages{9, []byte("messages")}, &FinishRestore{"guest"},
 	}
 }
 

@@ -119,7 +119,7 @@ func (s *state) enqueueRouted(q *queue, p *Publish) {
 	}
 	m := s.newContent(len(body))
 	*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
-		ID: [2]uint64{s.index, s.entry.position}, Transient: table.IsTransient(p.Properties)}
+		ID: s.messageID(s.entry.position), Transient: table.IsTransient(p.Properties)}
 	m.Hash = m.Digest()
 	s.entry.position++
 	s.enqueue([]*queue{q}, m)

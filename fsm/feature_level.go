@@ -31,6 +31,8 @@ var featureLevels = []featureLevel{
 		OpPutTopicPermission, OpDeleteTopicPermission, OpAdoptDefaultUser, OpMarkNewCluster}},
 	3: {imageVersion: 5, hashVersion: 6, migrate: (*state).addEventExchange, opcodes: []Opcode{
 		OpPutVhostSettings, OpPutParameter, OpDeleteParameter, OpEnqueue, OpPublishEvent}},
+	4: {imageVersion: 6, hashVersion: 7, opcodes: []Opcode{
+		OpBeginRestore, OpRestorePart, OpRestoreImage, OpRestoreMessages, OpFinishRestore}},
 }
 
 // Changes to the meaning of existing commands, and the level at which each takes effect.
@@ -49,6 +51,8 @@ const (
 	levelLookaround = 2
 	// levelUsers is the level from which the state, and therefore its hash, includes users.
 	levelUsers = 2
+	// levelRestore is the level from which the state hash covers restores.
+	levelRestore = 4
 )
 
 // requiredLevel returns the lowest feature level at which c may be proposed.
@@ -117,12 +121,16 @@ func (s *state) applyRaiseFeatureLevel(c *RaiseFeatureLevel) error {
 		return fmt.Errorf("%w: %w", ErrEntry, unsupportedLevel(c.Level))
 	}
 	if c.Level > s.featureLevel {
-		s.featureLevel = c.Level
-		if migrate := featureLevels[c.Level].migrate; migrate != nil {
-			migrate(s)
-		}
+		s.raiseFeatureLevel(c.Level)
 	}
 	return nil
+}
+
+func (s *state) raiseFeatureLevel(level uint16) {
+	s.featureLevel = level
+	if migrate := featureLevels[level].migrate; migrate != nil {
+		migrate(s)
+	}
 }
 
 func unsupportedLevel(level uint16) error {

@@ -37,13 +37,15 @@ func (q *queue) fixedDigest() uint64 {
 }
 
 // digest hashes a queue and its messages in constant time.
-func (q *queue) digest() uint64 {
+func (q *queue) digest() uint64 { return q.messages.Digest(q.digestWithoutMessages()) }
+
+func (q *queue) digestWithoutMessages() uint64 {
 	h := digest.Bools(q.fixed, q.hadConsumer, q.inUse, q.draining)
 	h = digest.Mix(digest.Mix(digest.Mix(h, q.mark), q.redeliveryMark), uint64(q.unusedSince))
 	if q.pendingClaims != 0 {
 		h = digest.Mix(h, q.pendingClaims)
 	}
-	return q.messages.Digest(h)
+	return h
 }
 
 // hash returns the state hash: a hash of the global fields plus the sum of all objects' hashes.
@@ -65,6 +67,11 @@ func (s *state) hash() uint64 {
 	}
 	if s.featureLevel >= levelUsers {
 		h = s.access.mix(h)
+	}
+	if s.featureLevel >= levelRestore {
+		if h = digest.Mix(h, s.idOffset); s.pending != nil {
+			h = s.pending.mix(h)
+		}
 	}
 	return h + s.sum
 }

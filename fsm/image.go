@@ -45,6 +45,7 @@ type image struct {
 	v3 sectionV3 // fields added by image version 3, encoded as a separate array
 	v4 sectionV4 // likewise for version 4
 	v5 sectionV5 // and for version 5
+	v6 sectionV6 // and for version 6
 }
 
 type bootImage struct {
@@ -182,7 +183,7 @@ func (s *state) view() *stateView {
 	v.access = s.access.view()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
-	i.v5 = s.sectionV5()
+	i.v5, i.v6 = s.sectionV5(), s.sectionV6()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}
@@ -284,6 +285,9 @@ func (i *image) encode() []byte {
 		for _, part := range u.Parts {
 			bodies += len(part) + bytes.MinRead
 		}
+	}
+	for _, part := range append(slices.Clip(i.v6.Parts), i.v6.Image) {
+		bodies += len(part) + bytes.MinRead
 	}
 	b := bytes.NewBuffer(make([]byte, 0, bodies)) // preallocate: growing could double the memory for uploads
 	e := msgpack.NewEncoder(b)

@@ -11,6 +11,14 @@ import (
 // because the image may come from another node.
 func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 	s := newState()
+	if err := i.fill(s, queues); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// fill adds the image and the restored messages to the empty state s.
+func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	s.index, s.term, s.clock, s.cluster, s.leader = i.Index, i.Term, i.Clock, i.Cluster, i.Leader
 	s.featureLevel, s.strategyExempt = i.v3.FeatureLevel, i.v3.StrategyExempt
 	s.lastNumber, s.lastStamp = i.LastNumber, i.LastStamp
@@ -35,16 +43,16 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 		}
 	}
 	if err := s.restoreAccess(&i.v4); err != nil {
-		return nil, err
+		return err
 	}
 	if err := s.restoreSectionV5(&i.v5); err != nil {
-		return nil, err
+		return err
 	}
 	for _, p := range i.Policies {
 		v := s.vhosts[p.Vhost]
 		matches, reason := s.compilePolicyPattern(p.Pattern)
 		if v == nil || reason != "" {
-			return nil, fmt.Errorf("%w: policy '%s' refers to a missing vhost %d or has an invalid pattern",
+			return fmt.Errorf("%w: policy '%s' refers to a missing vhost %d or has an invalid pattern",
 				store.ErrManifest, p.Name, p.Vhost)
 		}
 		s.insertPolicy(&policy{vhost: v, operator: p.Operator, name: p.Name, pattern: p.Pattern,
@@ -53,7 +61,7 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 	for _, e := range i.Exchanges {
 		v := s.vhosts[e.Vhost]
 		if v == nil {
-			return nil, missingReference("exchange", e.Number, "vhost", e.Vhost)
+			return missingReference("exchange", e.Number, "vhost", e.Vhost)
 		}
 		exchanges[e.Number] = &exchange{number: e.Number, vhost: v, name: e.Name, kind: e.Kind, durable: e.Durable,
 			autoDelete: e.AutoDelete, internal: e.Internal, arguments: e.Arguments}
@@ -62,13 +70,13 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]
 		if v == nil {
-			return nil, missingReference("queue", q.Number, "vhost", q.Vhost)
+			return missingReference("queue", q.Number, "vhost", q.Vhost)
 		}
 		if m == nil {
-			return nil, missingReference("queue", q.Number, "list of messages", q.Number)
+			return missingReference("queue", q.Number, "list of messages", q.Number)
 		}
 		if !m.RestoreArrivals(q.Arrivals) {
-			return nil, fmt.Errorf("%w: queue %d has invalid arrival times", store.ErrManifest, q.Number)
+			return fmt.Errorf("%w: queue %d has invalid arrival times", store.ErrManifest, q.Number)
 		}
 		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable,
 			exclusive: q.Exclusive, autoDelete: q.AutoDelete,
@@ -80,7 +88,7 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 		object := &binding{source: exchanges[b.Source], queue: s.queues[b.Destination],
 			exchange: exchanges[b.Destination], key: b.Key, arguments: b.Arguments}
 		if object.source == nil || object.queue == nil && object.exchange == nil {
-			return nil, missingReference("binding from exchange", b.Source, "destination", b.Destination)
+			return missingReference("binding from exchange", b.Source, "destination", b.Destination)
 		}
 		s.insertBinding(object)
 	}
@@ -93,13 +101,13 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 	}
 	for n := range i.Windows {
 		if w := &i.Windows[n]; !s.restoreWindow(w) {
-			return nil, missingReference("deduplication window", w.Number, "exchange, queue or list of values", w.Number)
+			return missingReference("deduplication window", w.Number, "exchange, queue or list of values", w.Number)
 		}
 	}
 	for _, u := range i.Uploads {
 		s.insertUpload(Session{u.Term, u.Session}, u.Number, u.Total, u.Parts...)
 	}
-	return s, nil
+	return s.restoreSectionV6(&i.v6, queues)
 }
 
 func missingReference(kind string, number uint64, of string, other uint64) error {

@@ -36,7 +36,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v4); err != nil || version < 5 {
 		return err
 	}
-	return code(&i.v5)
+	if err := code(&i.v5); err != nil || version < 6 {
+		return err
+	}
+	return code(&i.v6)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

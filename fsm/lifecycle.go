@@ -34,11 +34,18 @@ func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	for id, session := range s.sessions {
 		s.dropUploads(id, session)
 	}
+	s.resetQueues(c.Cold)
+	s.recordBoots(c.Boots)
+	return Result{}
+}
+
+// resetQueues ends the deliveries, claims and consumers of all queues.
+func (s *state) resetQueues(cold bool) {
 	var unclaimed []*queue
 	for _, q := range s.queues {
 		q.redeliveryMark = min(q.mark, q.messages.Last())
 		q.mark = q.redeliveryMark
-		if q.inUse || c.Cold { // time during which the cluster was down does not count towards x-expires
+		if q.inUse || cold { // time during which the cluster was down does not count towards x-expires
 			q.inUse, q.unusedSince = false, s.clock
 		}
 		q.pendingClaims = 0
@@ -52,8 +59,6 @@ func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	for _, q := range unclaimed {
 		s.enforceLimits(q)
 	}
-	s.recordBoots(c.Boots)
-	return Result{}
 }
 
 func (s *state) recordBoots(boots []MemberBoot) {

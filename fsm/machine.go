@@ -119,7 +119,7 @@ type Message struct {
 	Body          []byte
 	DeliveryCount uint32
 	Redelivered   bool      // DeliveryCount > 0, or possibly delivered in an earlier term
-	ID            [2]uint64 // log index and position in the entry; unique in the cluster
+	ID            [2]uint64 // log index (offset after a restore) and position in the entry; unique in the cluster
 	// Expires is the time at which the message expires, in Unix ms, or 0 for never. A negative
 	// value stands for a TTL of 0: the message expires at -Expires unless it is delivered
 	// immediately.

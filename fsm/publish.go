@@ -148,7 +148,7 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 	}
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
-		ID: [2]uint64{s.index, position}, Transient: table.IsTransient(p.Properties)}
+		ID: s.messageID(position), Transient: table.IsTransient(p.Properties)}
 	c.Hash = c.Digest()
 	refused, longest = s.enqueue(queues, c)
 	s.counters.routed += uint64(len(queues) - refused)

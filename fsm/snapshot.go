@@ -106,12 +106,17 @@ func (m *Machine) capture() *snapshot {
 	s := &snapshot{index: view.Index}
 	s.State, s.Files = view.encode, files
 	s.Views = make([]msgstore.QueueView, 0, len(m.state.queues))
-	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
-		q := e.Value.(*queue)
+	add := func(q *queue) {
 		s.Views = append(s.Views, q.messages.View(q.number))
 		if q.messages.MemoryUsage().Index != q.memoryUsage.Index { // taking the view freed the queue's empty index
 			m.state.updateMemoryUsage(q)
 		}
+	}
+	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
+		add(e.Value.(*queue))
+	}
+	for _, q := range m.state.pendingQueues() {
+		add(q)
 	}
 	s.KeepContents = m.state.memory.Contents <= m.bodyMemory()
 	s.WithQueue = func(number uint64, f func(*msgstore.Queue)) {
@@ -121,7 +126,7 @@ func (m *Machine) capture() *snapshot {
 		if m.files != files {
 			return // the state was replaced after the capture
 		}
-		if q := m.state.anyQueue(number); q != nil {
+		if q := m.state.storedQueue(number); q != nil {
 			f(&q.messages)
 			m.state.updateMemoryUsage(q)
 		}

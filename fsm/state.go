@@ -24,6 +24,9 @@ type state struct {
 	featureLevel   uint16   // see feature_level.go
 	strategyExempt []uint64 // sorted numbers of the classic queues that still follow dead-letter-strategy
 
+	pending  *pendingRestore // nil unless a restore is in progress
+	idOffset uint64          // added to the index in message IDs, which keeps them above restored ones
+
 	access     accessState
 	parameters map[parameterKey]string
 	producers  producers

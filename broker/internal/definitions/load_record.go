@@ -10,7 +10,7 @@ import (
 )
 
 // loadRecordName is the global parameter that holds the loadRecord.
-const loadRecordName = "warren_loaded_definitions"
+const loadRecordName = fsm.LoadRecordParameter
 
 // maxLoadDigests is the number of documents that a loadRecord remembers.
 const maxLoadDigests = 16

@@ -38,6 +38,15 @@ const (
 	slotFixed = slotTransient | 0xff<<slotPriority // immutable bits, stored in the file record
 )
 
+// fixedState returns the immutable bits of a slot's state.
+func fixedState(level uint8, transient bool) uint32 {
+	state := uint32(level) << slotPriority
+	if transient {
+		state |= slotTransient
+	}
+	return state
+}
+
 func (s *slot) deliveries() uint32 { return s.state & maxDeliveryCount }
 
 func (s *slot) status() Status {
@@ -134,12 +143,16 @@ func (c *chunk) notBefore(i int) int64 {
 // times combines the expiry, arrival and retry times of the message at position i into one value,
 // which goes into the queue's hash.
 func (c *chunk) times(i int) int64 {
-	times := c.expiresAt(i)
-	if arrived := c.arrivedAt(i); arrived != 0 {
+	return combineTimes(c.expiresAt(i), c.arrivedAt(i), c.notBefore(i))
+}
+
+func combineTimes(expires, arrived, notBefore int64) int64 {
+	times := expires
+	if arrived != 0 {
 		times = int64(digest.Mix(uint64(arrived), uint64(times)))
 	}
-	if at := c.notBefore(i); at != 0 {
-		times = int64(digest.Mix(uint64(at), uint64(times)))
+	if notBefore != 0 {
+		times = int64(digest.Mix(uint64(notBefore), uint64(times)))
 	}
 	return times
 }

@@ -38,10 +38,7 @@ func (b *queueBuilder) add(e *store.Entry, file uint32, c *Content) error {
 		s.state = b.queue.Changes[i].State &^ slotFixed
 		notBefore = b.queue.Changes[i].Time
 	}
-	s.state |= uint32(e.Priority) << slotPriority
-	if e.Transient {
-		s.state |= slotTransient
-	}
+	s.state |= fixedState(e.Priority, e.Transient)
 	if b.at > 0 && (b.at-1)/chunkSlots != (e.Sequence-1)/chunkSlots {
 		b.messages.packAt(b.at)
 		b.paging.maybePageOut(b.messages)

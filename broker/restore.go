@@ -1,0 +1,265 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+const (
+	// restoreStallLimit is how long a restore waits for the next bytes of the backup, or for a memory
+	// or disk alarm to clear, before it is aborted.
+	restoreStallLimit = time.Minute
+	// restoreResumeWait is how long Restore waits for the leader to serve clients again.
+	restoreResumeWait = 30 * time.Second
+)
+
+const restoringText = "a restore is in progress"
+
+// errRestoring refuses a client during a restore. Clients retry after its code.
+func errRestoring() error {
+	return errorf(Overloaded, "OVERLOADED - %s; try again when it has finished", restoringText)
+}
+
+// CheckRestore returns the error that Restore would give before it reads anything.
+func (b *Broker) CheckRestore(id *auth.Identity, client Client) error {
+	_, err := b.permitRestore(context.Background(), id)
+	if err != nil {
+		b.audit.Action("cluster.restore", actorOf(id, client), err)
+	}
+	return err
+}
+
+func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity) (*leadership, error) {
+	l, _, err := b.authorizeOnLeader(ctx, id, auth.Administrator)
+	if err != nil {
+		return nil, err
+	}
+	if b.machine.CheckFeatureLevel(fsm.BeginRestore{}).Code != fsm.OK { // a new cluster may not have raised it yet
+		if err := l.raiseFeatureLevel(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return l, resultError(b.machine.CheckRestore())
+}
+
+// Restore loads the output of another cluster's fsm.Machine.Export into this cluster, which must be
+// empty (see fsm.Machine.CheckRestore), for an administrator. It closes all client connections and
+// refuses new ones until it returns. Nothing takes effect before export has returned io.EOF.
+//
+// After an error the cluster is unchanged, unless the code is LeadershipLost. An error from export
+// is returned wrapped. If ctx ends or export blocks for a minute, the restore is aborted at once,
+// but Restore returns only when the pending Read does.
+func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, export io.Reader) (s fsm.ExportSummary, err error) {
+	defer func() {
+		b.audit.Action("cluster.restore", actorOf(id, client), err,
+			slog.String("from_cluster", s.Cluster), slog.Uint64("index", s.Index))
+	}()
+	l, err := b.permitRestore(ctx, id)
+	if err != nil {
+		return s, err
+	}
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	x, err := fsm.OpenExport(stallReader{export, abort})
+	if err != nil {
+		return s, exportError(err)
+	}
+	if err := b.checkRestoreSpace(x.FileBytes); err != nil {
+		return x.Summary, err
+	}
+	if ctx.Err() != nil {
+		return x.Summary, context.Cause(ctx)
+	}
+	r := restore{leadership: l, flow: b.flow, submissions: l.proposer.NewQueue(), abort: abort}
+	if _, err := r.submissions.Call(context.Background(), fsm.BeginRestore{}); err != nil {
+		return x.Summary, r.explain(ctx, err)
+	}
+	l.restoring.Store(true)
+	l.endSessions(restoringText, func(*Session) bool { return true })
+	b.log.Info("restore started; clients are refused until it ends", "from_cluster", x.Summary.Cluster,
+		"index", x.Summary.Index, "messages", x.Summary.Messages, "bytes", x.Summary.MessageBytes)
+
+	// A new leadership aborts an unfinished restore, and rebuilds the leader's view of the state
+	// after a finished one.
+	defer b.awaitSuccessor(ctx, l)
+	defer l.restart()
+	stop := context.AfterFunc(ctx, l.restart)
+	err = r.send(ctx, x)
+	if running := stop(); err != nil || !running {
+		err = r.explain(ctx, err)
+	} else {
+		err = r.finish(b.defaultUserOf(id))
+	}
+	b.logRestore(x.Summary, err)
+	return x.Summary, err
+}
+
+// defaultUserOf returns the identity's name if the node's settings define that user, or else "".
+func (b *Broker) defaultUserOf(id *auth.Identity) string {
+	if id.IsToken() || !b.users.IsDefaultUser(id.Name) {
+		return ""
+	}
+	return id.Name
+}
+
+func (b *Broker) logRestore(s fsm.ExportSummary, err error) {
+	if err != nil {
+		b.log.Warn("restore failed", "error", err)
+		return
+	}
+	b.log.Info("restore finished", "queues", s.Queues, "messages", s.Messages, "users", s.Users)
+	if ahead := time.Duration(s.Clock-b.clock.Now()) * time.Millisecond; ahead > time.Minute {
+		b.log.Error(clockAheadText, "ahead", ahead)
+	}
+}
+
+// checkRestoreSpace refuses messages that would raise this node's disk alarm.
+func (b *Broker) checkRestoreSpace(need uint64) error {
+	w := &b.config.Watermarks
+	if w.DiskFree == nil {
+		return nil
+	}
+	var usable uint64
+	fits := func() bool {
+		free, err := w.DiskFree()
+		usable = free - min(free, w.MinDiskFree)
+		return err != nil || need <= usable
+	}
+	// An aborted restore may still occupy the space.
+	if fits() || w.Reclaim != nil && w.Reclaim() == nil && fits() {
+		return nil
+	}
+	return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the backup needs %d MiB of disk space on each node, but "+
+		"node '%s' has %d MiB above its disk watermark: enlarge the disks", need>>20+1, b.node.Self().NodeID, usable>>20)
+}
+
+// awaitSuccessor waits until the leadership l has been replaced by one that serves clients, or
+// this node has stopped leading.
+func (b *Broker) awaitSuccessor(ctx context.Context, l *leadership) {
+	limit := time.NewTimer(restoreResumeWait)
+	defer limit.Stop()
+	for {
+		changed := b.Changed()
+		if next := b.serving(); next != nil && next != l || !b.node.Leadership().Local {
+			return
+		}
+		select {
+		case <-changed:
+		case <-limit.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// stallReader aborts a restore when one Read takes restoreStallLimit.
+type stallReader struct {
+	io.Reader
+	abort context.CancelCauseFunc
+}
+
+func (r stallReader) Read(b []byte) (int, error) {
+	defer time.AfterFunc(restoreStallLimit, func() {
+		r.abort(errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the restore was aborted because no data "+
+			"arrived for %v; repeat it", restoreStallLimit))
+	}).Stop()
+	return r.Reader.Read(b)
+}
+
+// exportError converts an error of an fsm.ExportReader.
+func exportError(err error) error {
+	switch {
+	case errors.Is(err, fsm.ErrNewerExport):
+		return errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - the backup was written by a newer release of Warren: upgrade every node first")
+	case errors.Is(err, fsm.ErrInvalidExport):
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - %v", err)
+	}
+	return fmt.Errorf("read the backup: %w", err)
+}
+
+// restore proposes the commands of one restore.
+type restore struct {
+	leadership  *leadership
+	flow        *flow.Controller
+	submissions *proposer.Queue
+	abort       context.CancelCauseFunc // ends the restore's context with the error to report
+}
+
+// Complete aborts the restore if apply has refused a command.
+func (r *restore) Complete(_ uint64, result fsm.Result) {
+	if err := resultError(result); err != nil {
+		r.abort(err)
+	}
+}
+
+// send returns nil when all commands of the export are applied.
+func (r *restore) send(ctx context.Context, x *fsm.ExportReader) error {
+	for ctx.Err() == nil {
+		c, err := x.Next()
+		if err == io.EOF {
+			return r.submissions.Wait(ctx)
+		} else if err != nil {
+			return exportError(err)
+		}
+		if err := r.waitForFlow(ctx); err != nil {
+			return err
+		}
+		if err := r.submissions.Submit(ctx, true, proposer.NewSubmission(c, r)); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// waitForFlow applies the backpressure that publishers get. No consumer can clear an alarm during a
+// restore, so one that lasts is an error.
+func (r *restore) waitForFlow(ctx context.Context) error {
+	ended := r.leadership.context.Done()
+	if err := r.flow.Pacer().Wait(ctx, r.submissions.Account(), ended); err != nil || !r.flow.Blocked() {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, restoreStallLimit)
+	defer cancel()
+	_ = r.flow.Wait(limited, ended) // the alarm or ctx tells the outcome
+	if reason, _ := r.flow.State(); reason != "" && limited.Err() != nil {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the restore was aborted because an alarm "+
+			"lasted %v: %s", restoreStallLimit, reason)
+	}
+	return nil
+}
+
+// explain returns the error to report for a restore that ended before its last command.
+func (r *restore) explain(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	if lostLeadership(err) {
+		return errorf(NoLeader, "NO_LEADER - the restore was aborted because the leader changed; repeat it")
+	}
+	return err
+}
+
+func (r *restore) finish(defaultUser string) error {
+	_, err := r.submissions.Call(context.Background(), fsm.FinishRestore{DefaultUser: defaultUser})
+	if lostLeadership(err) {
+		return errorf(LeadershipLost, "LEADERSHIP_LOST - the leader changed while the restore was being committed, so "+
+			"its outcome is unknown: the cluster is either empty or completely restored; repeat the restore if it is empty")
+	}
+	return err
+}
+
+func lostLeadership(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && (e.Code == NotLeader || e.Code == LeadershipLost || e.Code == fsm.StaleTerm)
+}

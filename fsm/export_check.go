@@ -1,0 +1,256 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// A snapshot comes from a member, but an export to restore comes from a user. Its hash shows only
+// that it is intact, so this file also checks the invariants that apply and snapshots rely on.
+// FinishRestore runs these checks, so they may change only with a feature level.
+
+// Bounds on an export's numbers, which keep them from overflowing later.
+const (
+	maxExportNumber = 1 << 48 // object and user numbers, the index, and the clock in ms
+	maxCounter      = 1 << 62
+)
+
+// verifyImage decodes an export's state and verifies it, given the totals of each queue's messages
+// and the highest feature level to accept.
+func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*image, error) {
+	i, err := decodeExportImage(b, level)
+	if err != nil {
+		return nil, err
+	}
+	if i.v6.Restoring {
+		return nil, errors.New("it was taken while a restore was in progress")
+	}
+	c := imageCheck{image: i, vhostOf: map[uint64]uint64{}, names: map[objectName]bool{}}
+	c.checkGlobals()
+	c.checkTopology(totals)
+	c.checkProducers()
+	c.checkUsers()
+	if c.err != nil {
+		return nil, c.err
+	}
+	empty := make(map[uint64]*msgstore.Queue, len(totals))
+	for number := range totals {
+		empty[number] = new(msgstore.Queue)
+	}
+	s, err := i.state(empty)
+	if err != nil {
+		return nil, err
+	}
+	if c.checkDerived(s); c.err != nil {
+		return nil, c.err
+	}
+	for e := s.byNumber.Front(); e != nil; e = e.Next() {
+		q := e.Value.(*queue)
+		s.sum += q.messages.DigestWith(q.digestWithoutMessages(), totals[q.number]) - q.hash
+	}
+	if got := s.hash(); got != i.Hash {
+		return nil, fmt.Errorf("its contents have the state hash %x, but it recorded %x", got, i.Hash)
+	}
+	return i, nil
+}
+
+// decodeExportImage is decodeImage for untrusted bytes. It refuses formats above a feature level.
+func decodeExportImage(b []byte, level uint16) (*image, error) {
+	version, err := readImageVersion(b)
+	if newest := featureLevels[level].imageVersion; err == nil && version > uint64(newest) {
+		return nil, fmt.Errorf("its state has version %d, but feature level %d reads up to %d: %w",
+			version, level, newest, store.ErrNewerFormat)
+	}
+	r := bytes.NewReader(b)
+	d := msgpack.NewDecoder(r)
+	shape := func(section any) error { return checkShape(d, reflect.TypeOf(section).Elem()) }
+	if err != nil || new(image).eachSection(uint16(version), shape) != nil || r.Len() > 0 {
+		return nil, errors.New("its state is malformed")
+	}
+	i, err := decodeImage(b)
+	switch {
+	case errors.Is(err, store.ErrNewerFormat) || err == nil && i.v3.FeatureLevel > level:
+		return nil, fmt.Errorf("its feature level is above %d: %w", level, store.ErrNewerFormat)
+	case err != nil:
+		return nil, errors.New("its state is malformed")
+	}
+	if l := featureLevels[i.v3.FeatureLevel]; i.Version != l.imageVersion || i.HashVersion != l.hashVersion {
+		return nil, fmt.Errorf("its versions do not match its feature level %d", i.v3.FeatureLevel)
+	}
+	return i, nil
+}
+
+var errShape = errors.New("the encoding does not match the type")
+
+// checkShape skips a value of type t, and fails unless every array has the elements that it
+// announces. The decoder allocates an array before it reads the elements.
+func checkShape(d *msgpack.Decoder, t reflect.Type) error {
+	isList := (t.Kind() == reflect.Slice || t.Kind() == reflect.Array) && t.Elem().Kind() != reflect.Uint8
+	if t.Kind() != reflect.Struct && !isList {
+		code, err := d.PeekCode()
+		if err != nil || code >= 0x80 && code <= 0x9f || code >= 0xdc && code <= 0xdf { // a map or an array
+			return errShape
+		}
+		return d.Skip()
+	}
+	n, err := d.DecodeArrayLen()
+	if isList {
+		for ; n > 0 && err == nil; n-- {
+			err = checkShape(d, t.Elem())
+		}
+		return err
+	}
+	for at := 0; at < t.NumField() && err == nil; at++ {
+		if f := t.Field(at); f.IsExported() {
+			n, err = n-1, checkShape(d, f.Type)
+		}
+	}
+	if n != 0 {
+		return errShape
+	}
+	return err
+}
+
+// imageCheck holds the progress of checking an image.
+type imageCheck struct {
+	*image
+	vhostOf map[uint64]uint64 // by object number
+	names   map[objectName]bool
+	err     error // the first violation
+}
+
+// objectName is a name that must be unique.
+type objectName struct {
+	kind  string
+	vhost uint64
+	name  string
+}
+
+func (c *imageCheck) require(ok bool, kind, name, problem string) {
+	if !ok && c.err == nil {
+		c.err = fmt.Errorf("%s %.255q %s", kind, name, problem)
+	}
+}
+
+func (c *imageCheck) unique(kind string, vhost uint64, name string) {
+	key := objectName{kind, vhost, name}
+	c.require(!c.names[key], kind, name, "appears twice")
+	c.names[key] = true
+}
+
+// object checks what vhosts, exchanges and queues have in common.
+func (c *imageCheck) object(kind string, number, vhost uint64, name string, arguments []byte) {
+	_, taken := c.vhostOf[number]
+	c.require(!taken && number > 0 && number <= c.LastNumber, kind, name, "has an invalid number")
+	c.require(checkNames(arguments, name).Code == OK, kind, name, "has an invalid name or invalid arguments")
+	c.vhostOf[number] = vhost
+}
+
+func (c *imageCheck) checkGlobals() {
+	c.require(max(c.LastNumber, c.v4.LastUser, c.Index, c.v6.IDOffset, uint64(c.Clock)) <= maxExportNumber &&
+		c.LastStamp <= maxCounter, "cluster", c.Cluster, "has a counter or a clock that is out of range")
+	for _, p := range c.Policies {
+		_, parses := table.Parse(p.Definition, nil)
+		c.unique(fmt.Sprintf("policy (operator: %t)", p.Operator), p.Vhost, p.Name)
+		c.require(checkNames(nil, p.Name).Code == OK && applyToKinds[p.ApplyTo] != 0 && parses,
+			"policy", p.Name, "is invalid")
+	}
+	for _, w := range c.Windows {
+		name := fmt.Sprint(w.Number)
+		c.unique("deduplication window", 0, name)
+		c.require(w.First <= maxCounter, "deduplication window", name, "is out of range")
+	}
+}
+
+func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
+	for _, v := range c.Vhosts {
+		c.object("vhost", v.Number, v.Number, v.Name, nil)
+		c.unique("vhost", 0, v.Name)
+	}
+	for _, e := range c.Exchanges {
+		c.object("exchange", e.Number, e.Vhost, e.Name, e.Arguments)
+		c.unique("exchange", e.Vhost, e.Name)
+	}
+	c.require(len(totals) == len(c.Queues), "cluster", c.Cluster, "has messages without a queue")
+	for n, q := range c.Queues {
+		c.object("queue", q.Number, q.Vhost, q.Name, q.Arguments)
+		t, valid := totals[q.Number]
+		switch {
+		case q.Name == "":
+			valid = valid && q.Durable && !q.AutoDelete && !q.Lingers && t.Dying == 0
+		case q.Lingers:
+			valid = valid && t.Live == 0 && t.Dying > 0
+		default:
+			c.unique("queue", q.Vhost, q.Name)
+		}
+		c.require(valid && !(q.Durable && q.Exclusive) && t.Last <= maxCounter && (n == 0 || c.Queues[n-1].Number < q.Number) &&
+			msgstore.ValidArrivals(q.Arrivals, c.Clock), "queue", q.Name, "is inconsistent")
+	}
+	seen := make(map[bindingKey]bool, len(c.Bindings))
+	for _, b := range c.Bindings {
+		key := bindingKey{b.Source, b.Destination, b.Key, string(b.Arguments)}
+		c.require(!seen[key] && c.vhostOf[b.Source] == c.vhostOf[b.Destination] && checkNames(b.Arguments, b.Key).Code == OK,
+			"binding", b.Key, "is invalid")
+		seen[key] = true
+	}
+}
+
+func (c *imageCheck) checkProducers() {
+	for n, p := range c.Producers {
+		c.unique("producer", 0, p.ID)
+		valid := p.Stamp <= c.LastStamp && (n == 0 || c.Producers[n-1].Stamp < p.Stamp) && len(p.Outcomes)%3 == 0
+		for at := 0; valid && at < len(p.Outcomes); at += 3 {
+			from, to := p.Outcomes[at], p.Outcomes[at+1]
+			valid = from <= to && to <= p.Highest && (at == 0 || p.Outcomes[at-2] < from)
+		}
+		c.require(valid, "producer", p.ID, "is inconsistent")
+	}
+}
+
+func (c *imageCheck) checkUsers() {
+	for _, u := range c.v4.Users {
+		c.unique("user", 0, u.Name)
+		c.require(u.Number <= c.v4.LastUser && checkLabel("user name", u.Name).Code == OK && checkTags(u.Tags).Code == OK &&
+			checkPassword(u.Algorithm, u.Hash).Code == OK, "user", u.Name, "is invalid")
+	}
+	valid := map[patterns]bool{} // most permissions have the same patterns
+	for _, p := range c.v4.Permissions {
+		x := patterns{p.Configure, p.Write, p.Read}
+		valid[x] = valid[x] || x.check().Code == OK
+		c.require(valid[x], "user", p.User, "has an invalid permission")
+	}
+}
+
+// checkDerived checks what only the state built from the image shows.
+func (c *imageCheck) checkDerived(s *state) {
+	for e := range s.exchanges.View().All {
+		c.require(s.checkExchangeType(e.kind).Code == OK && s.checkExchangeType(e.routes).Code == OK,
+			"exchange", e.name, "has an unknown type")
+	}
+	for b := range s.bindings.View().All {
+		valid := b.source.name != "" && (b.queue == nil || !b.queue.isDelayQueue())
+		switch b.source.routes {
+		case headers:
+			valid = valid && b.criteria != nil
+		case consistentHash:
+			_, r := parseWeight(b.key)
+			valid = valid && r.Code == OK
+		}
+		c.require(valid, "binding", b.key, "is invalid")
+	}
+	delayQueues := 0
+	for _, q := range c.Queues {
+		if q.Name == "" {
+			delayQueues++
+		}
+	}
+	c.require(delayQueues == s.countDelayQueues(), "cluster", c.Cluster, "has delayed messages without an exchange")
+}

@@ -1,0 +1,228 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// maxRestoreBuffer limits the bytes of consecutive RestorePart commands, and so an export's state
+// without its messages.
+const maxRestoreBuffer uint64 = 2 << 30
+
+// LoadRecordParameter is the global parameter in which the leader records the definitions that it
+// has loaded at startup. It does not keep a state from being empty, and a restore keeps it.
+const LoadRecordParameter = "warren_loaded_definitions"
+
+// pendingRestore is a restore in progress. Only snapshots and the state hash see it.
+//
+// Every object of the export gets its number plus base, so that no number is reused (rule 2) and
+// the message files of an aborted restore are never taken for those of the next one.
+type pendingRestore struct {
+	base     uint64
+	received uint64   // bytes of all commands so far
+	buffer   upload   // the bytes of RestorePart commands that no command has consumed yet
+	image    []byte   // the export's encoded state; empty before RestoreImage
+	queues   []*queue // ascending by number; only their number, messages and memory usage are set
+
+	// Derived fields.
+	sum uint64 // hash of image and queues
+}
+
+func newPendingRestore(base uint64) *pendingRestore {
+	p := &pendingRestore{base: base}
+	p.buffer.digest.Reset()
+	return p
+}
+
+func (p *pendingRestore) mix(h uint64) uint64 {
+	return digest.Mix(digest.Mix(digest.Mix(digest.Mix(h, p.base), p.received), p.buffer.sum()), p.sum)
+}
+
+func pendingDigest(q *queue) uint64 { return q.messages.Digest(digest.Mix(digest.SeedQueue, q.number)) }
+
+// pendingQueues returns the queues of the restore in progress, if there is one.
+func (s *state) pendingQueues() []*queue {
+	if s.pending == nil {
+		return nil
+	}
+	return s.pending.queues
+}
+
+// storedQueue is like anyQueue, but also finds the queues of a restore in progress.
+func (s *state) storedQueue(number uint64) *queue {
+	list := s.pendingQueues()
+	if at, ok := slices.BinarySearchFunc(list, number, func(q *queue, n uint64) int { return cmp.Compare(q.number, n) }); ok {
+		return list[at]
+	}
+	return s.anyQueue(number)
+}
+
+// CheckRestore returns the refusal that BeginRestore would get now. A state is empty if it has no
+// queues, bindings, policies or parameters, and only the built-in vhost and exchanges. It may have
+// users and permissions.
+func (m *Machine) CheckRestore() Result {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if r := checkLevel(BeginRestore{}, m.state.featureLevel); r.Code != OK {
+		return r
+	}
+	return m.state.checkEmpty()
+}
+
+func (s *state) checkEmpty() Result {
+	if s.pending != nil {
+		return restoreInProgress()
+	}
+	var vhosts, exchanges, policies int
+	for _, v := range s.vhosts {
+		if policies += len(v.policies) + len(v.operatorPolicies); v.name != "/" {
+			vhosts++
+		}
+		for name := range v.exchanges {
+			if name != "" && !strings.HasPrefix(name, "amq.") {
+				exchanges++
+			}
+		}
+	}
+	parameters := len(s.parameters)
+	if _, ok := s.parameters[parameterKey{name: LoadRecordParameter}]; ok {
+		parameters--
+	}
+	var found []string
+	for _, c := range []struct {
+		kind  string
+		count int
+	}{{"vhosts besides '/'", vhosts}, {"queues", s.byNumber.Len()}, {"exchanges", exchanges},
+		{"bindings", s.bindings.Len()}, {"policies", policies}, {"parameters", parameters}} {
+		if c.count > 0 {
+			found = append(found, fmt.Sprintf("%s: %d", c.kind, c.count))
+		}
+	}
+	if len(found) == 0 {
+		return Result{}
+	}
+	return refuse(PreconditionFailed, "the cluster is not empty (%s): restore into a new cluster, before clients "+
+		"or --load-definitions declare anything", strings.Join(found, ", "))
+}
+
+func restoreInProgress() Result { return refuse(PreconditionFailed, "a restore is in progress") }
+
+func (s *state) applyBeginRestore() Result {
+	r := s.checkEmpty()
+	if r.Code == OK {
+		s.pending = newPendingRestore(s.lastNumber)
+	}
+	return r
+}
+
+// dispatchRestoring takes the place of dispatch while a restore is in progress.
+func (s *state) dispatchRestoring(c Command) Result {
+	var err error
+	p := s.pending
+	switch c := c.(type) {
+	case *LeaderStarted:
+		s.abortRestore()
+		return s.dispatch(c)
+	case *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone:
+		return s.dispatch(c)
+	case *RestorePart:
+		p.received += uint64(len(c.Bytes))
+		if p.buffer.add(c.Bytes); p.buffer.received > maxRestoreBuffer {
+			err = fmt.Errorf("its state without messages exceeds %d bytes", maxRestoreBuffer)
+		}
+	case *RestoreImage:
+		err = s.applyRestoreImage(p.take(c.Bytes))
+	case *RestoreMessages:
+		err = s.applyRestoreMessages(c.Queue, p.take(c.Bytes))
+	case *FinishRestore:
+		err = s.applyFinishRestore(c)
+	default:
+		return restoreInProgress()
+	}
+	if err != nil {
+		s.abortRestore()
+		return refuse(PreconditionFailed, "the backup cannot be restored: %v", err)
+	}
+	// The leader throttles a restore like a publisher to one growing queue.
+	return Result{Longest: Backlog{Queue: p.base + 1, Bytes: p.received}}
+}
+
+// take empties the buffer, and returns its bytes followed by tail.
+func (p *pendingRestore) take(tail []byte) []byte {
+	p.received += uint64(len(tail))
+	if p.buffer.received == 0 {
+		return tail
+	}
+	p.buffer.add(tail)
+	whole := p.buffer.body()
+	p.buffer = upload{}
+	p.buffer.digest.Reset()
+	return whole
+}
+
+// applyRestoreImage stores the export's state, which FinishRestore decodes, and creates its queues.
+func (s *state) applyRestoreImage(b []byte) error {
+	p := s.pending
+	m, err := store.ReadManifest(bytes.NewReader(b))
+	if err != nil || len(m.State) == 0 || len(p.image) > 0 {
+		return errors.New("its manifest is malformed or repeated") // err depends on the release
+	}
+	p.setImage(m.State)
+	for _, q := range m.Queues {
+		messages, err := msgstore.NewQueue(q.Last)
+		if err != nil {
+			return err
+		}
+		if q.Number == 0 || q.Number > maxExportNumber || p.base > maxCounter {
+			return fmt.Errorf("queue number %d is out of range", q.Number)
+		}
+		s.lastNumber = p.base + q.Number
+		s.addPendingQueue(s.lastNumber, messages)
+	}
+	return nil
+}
+
+func (p *pendingRestore) setImage(image []byte) {
+	p.image = image
+	p.sum += digest.Bytes(digest.SeedState, image)
+}
+
+func (s *state) addPendingQueue(number uint64, messages *msgstore.Queue) {
+	q := &queue{number: number, messages: *messages}
+	s.pending.queues = append(s.pending.queues, q)
+	s.pending.sum += pendingDigest(q)
+	s.updateMemoryUsage(q)
+}
+
+// exportLimits bounds the messages of an export. Dead-lettering adds headers to properties that may
+// already have their maximum size.
+var exportLimits = msgstore.Limits{Name: MaxNameBytes, Properties: 16 * maxPropertyBytes, Body: MaxBody, Deaths: maxDeaths}
+
+func (s *state) applyRestoreMessages(number uint64, b []byte) error {
+	q := s.storedQueue(s.pending.base + number) // the state itself has no queues
+	if q == nil {
+		return fmt.Errorf("it has messages for the unknown queue %d", number)
+	}
+	s.pending.sum -= pendingDigest(q)
+	memory, err := q.messages.Import(b, exportLimits)
+	s.pending.sum += pendingDigest(q)
+	s.enqueuedBytes += memory
+	s.updateMemoryUsage(q)
+	return err
+}
+
+// abortRestore discards the restore in progress. Only the numbers that it reserved remain used.
+func (s *state) abortRestore() {
+	for _, q := range s.pending.queues {
+		s.memory.Sub(q.memoryUsage)
+	}
+	s.pending = nil
+}

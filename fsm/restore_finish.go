@@ -1,0 +1,143 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+)
+
+// applyFinishRestore replaces the state with the restored one. After an error nothing has changed.
+func (s *state) applyFinishRestore(c *FinishRestore) error {
+	p := s.pending
+	if len(p.image) == 0 || p.buffer.received > 0 || p.base > maxCounter {
+		return errors.New("it is incomplete")
+	}
+	totals := make(map[uint64]msgstore.Totals, len(p.queues))
+	queues := make(map[uint64]*msgstore.Queue, len(p.queues))
+	for _, q := range p.queues {
+		totals[q.number-p.base], queues[q.number] = q.messages.Totals(), &q.messages
+	}
+	i, err := verifyImage(p.image, totals, s.featureLevel)
+	if err != nil {
+		return err
+	}
+	i.renumber(p.base, s.access.lastUser)
+	target := s.view()
+	target.v4 = target.access.section()
+	i.keepCluster(&target.image)
+	i.keepUsers(&target.image, c.DefaultUser)
+
+	entry, churn, enqueued, dedupLimit := s.entry, s.churn, s.enqueuedBytes, s.dedupLimit
+	*s = *newState()
+	if err := i.fill(s, queues); err != nil {
+		panic(fmt.Sprintf("load a verified state: %v", err))
+	}
+	for s.featureLevel < target.v3.FeatureLevel {
+		s.raiseFeatureLevel(s.featureLevel + 1)
+	}
+	s.resetQueues(true)
+	for _, q := range sortedQueues(s.queues) {
+		if q.exclusive {
+			s.deleteQueue(q)
+		}
+	}
+	for _, q := range s.queues {
+		q.grown, q.died = false, false
+	}
+	s.flushDirty()
+	// The observer learns nothing about the new objects: the leader restarts its leadership.
+	s.entry, s.churn, s.enqueuedBytes, s.dedupLimit = entry, churn, enqueued, dedupLimit
+	s.exchangesChanged, s.ttlChanged = true, true
+	return nil
+}
+
+// messageID returns the ID of the message at a position in the current entry.
+func (s *state) messageID(position uint64) [2]uint64 {
+	return [2]uint64{s.index + s.idOffset, position}
+}
+
+// renumber adds base to the number of every object, and userBase to that of every user.
+func (i *image) renumber(base, userBase uint64) {
+	i.LastNumber += base
+	for n := range i.Vhosts {
+		i.Vhosts[n].Number += base
+	}
+	for n := range i.Exchanges {
+		i.Exchanges[n].Number += base
+		i.Exchanges[n].Vhost += base
+	}
+	for n := range i.Queues {
+		i.Queues[n].Number += base
+		i.Queues[n].Vhost += base
+	}
+	for n := range i.Bindings {
+		i.Bindings[n].Source += base
+		i.Bindings[n].Destination += base
+	}
+	for n := range i.Windows {
+		i.Windows[n].Number += base
+	}
+	for n := range i.Policies {
+		i.Policies[n].Vhost += base
+	}
+	for n := range i.v3.StrategyExempt {
+		i.v3.StrategyExempt[n] += base
+	}
+	for n := range i.v4.Permissions {
+		i.v4.Permissions[n].Vhost += base
+	}
+	for n := range i.v5.Settings {
+		i.v5.Settings[n].Vhost += base
+	}
+	for n, p := range i.v5.Parameters {
+		if p.Vhost != 0 {
+			i.v5.Parameters[n].Vhost += base
+		}
+	}
+	i.v4.LastUser += userBase
+	for n := range i.v4.Users {
+		i.v4.Users[n].Number += userBase
+	}
+	for n := range i.v4.Adoptions {
+		i.v4.Adoptions[n].Number += userBase
+	}
+}
+
+// keepCluster replaces what belongs to the exporting cluster or its connections with the target's.
+func (i *image) keepCluster(target *image) {
+	// Later messages get higher IDs than any message of either cluster.
+	lastID := max(i.Index+i.v6.IDOffset, target.Index+target.v6.IDOffset)
+	i.v6.IDOffset = lastID + 1 - target.Index
+	i.Index, i.Term, i.Clock = target.Index, target.Term, max(i.Clock, target.Clock)
+	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
+	i.Cursor, i.Uploads = [2]uint64{}, nil
+	i.v5.Parameters = append(i.v5.Parameters, target.v5.Parameters...) // at most the load record
+}
+
+// keepUsers adds the target's users, permissions and user limits. Where both have one, the export's
+// wins, except that the target's administrators and adoptions stay as they are. Anonymous access
+// stays restricted if either cluster restricted it. See FinishRestore for defaultUser.
+//
+// It relies on fill, in which a later item replaces an earlier one with the same key.
+func (i *image) keepUsers(target *image, defaultUser string) {
+	a, own := &i.v4, &target.v4
+	a.NewCluster, a.UsersCreated = a.NewCluster || own.NewCluster, a.UsersCreated || own.UsersCreated
+	a.Users = slices.Concat(own.Users, a.Users)
+	for _, u := range own.Users {
+		if slices.Contains(u.Tags, "administrator") {
+			a.Users = append(a.Users, u)
+		}
+	}
+	a.Adoptions = slices.DeleteFunc(a.Adoptions, func(x adoptionImage) bool { return x.Name == defaultUser })
+	a.Adoptions = append(a.Adoptions, own.Adoptions...)
+	i.Users = slices.Concat(target.Users, i.Users)
+	// An empty target has no other vhost than "/".
+	if at := slices.IndexFunc(i.Vhosts, func(v vhostImage) bool { return v.Name == "/" }); at >= 0 {
+		for n := range own.Permissions {
+			own.Permissions[n].Vhost = i.Vhosts[at].Number
+		}
+		a.Permissions = slices.Concat(own.Permissions, a.Permissions)
+	}
+}
