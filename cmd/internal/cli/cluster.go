@@ -20,6 +20,8 @@ import (
 type cluster struct {
 	Status clusterStatus `cmd:"" help:"Show the members, the leader and replication progress."`
 	Remove clusterRemove `cmd:"" help:"Permanently remove a failed node from the cluster and its quorum."`
+
+	Local clusterLocal `cmd:"" help:"Run a three-node cluster on this host until Ctrl-C. Its data is kept for the next run."`
 }
 
 type clusterStatus struct {

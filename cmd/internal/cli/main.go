@@ -47,7 +47,10 @@ type commands struct {
 
 	Definitions definitionsCommand `cmd:"" destructive:"" help:"Export or import users, virtual hosts, policies, queues and other definitions as JSON."`
 
-	FaultyServe faultyServe `cmd:"" name:"serve-badly" hidden:""`
+	Completion completionCommand `cmd:"" help:"Print the completion script for bash, zsh or fish."`
+
+	Complete    completeWords `cmd:"" name:"__complete" hidden:""`
+	FaultyServe faultyServe   `cmd:"" name:"serve-badly" hidden:""`
 }
 
 // exit is a panic value that carries an exit status out of Kong, which would otherwise call

@@ -15,9 +15,9 @@ const guestPassword = "guest"
 // Access holds the settings for logins, and for access without one.
 type Access struct {
 	DefaultPasswordFile string `env:"WARREN_DEFAULT_PASSWORD_FILE" placeholder:"FILE" group:"Clients" help:"File that holds the default user's password, in place of --default-password. It is read at startup."`
-	Anonymous           string `env:"WARREN_ANONYMOUS" placeholder:"MODE" group:"Clients" help:"Where native clients and the /v1 routes that make changes are accepted from without a login, with full access: any, loopback or none. If unset, a new cluster with a default password uses loopback, and none once it has another user; a cluster without a password, or upgraded from a release without users, uses any."`
-	StatusAccess        string `env:"WARREN_STATUS_ACCESS" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone) or login (users with the monitoring tag). Health checks are always open."`
-	EventAccess         string `env:"WARREN_EVENT_ACCESS" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
+	Anonymous           string `env:"WARREN_ANONYMOUS" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Where native clients and the /v1 routes that make changes are accepted from without a login, with full access: any, loopback or none. If unset, a new cluster with a default password uses loopback, and none once it has another user; a cluster without a password, or upgraded from a release without users, uses any."`
+	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone) or login (users with the monitoring tag). Health checks are always open."`
+	EventAccess         string `env:"WARREN_EVENT_ACCESS" values:"monitoring,permitted" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
 
 	filePassword string // the content of DefaultPasswordFile, once checked
 }

@@ -12,7 +12,7 @@ type Serve struct {
 
 	BootstrapExpect Count    `env:"WARREN_BOOTSTRAP_EXPECT" default:"1" group:"Cluster" help:"Number of nodes that form the initial cluster; 1 runs a single node. The cluster forms only once; keep the same value on restarts."`
 	Join            []string `env:"WARREN_JOIN" sep:"," placeholder:"HOST[:PORT]" group:"Cluster" help:"Comma-separated gossip addresses of the cluster's nodes; the port defaults to 5690. The list may include this node, so all nodes can share it."`
-	Timing          string   `env:"WARREN_TIMING" default:"default" group:"Cluster" help:"How quickly an unresponsive leader is replaced: default (about 1 s) or fast (about 0.5 s, for hosts that are never overloaded). A crashed leader is replaced in milliseconds either way."`
+	Timing          string   `env:"WARREN_TIMING" values:"default,fast" default:"default" group:"Cluster" help:"How quickly an unresponsive leader is replaced: default (about 1 s) or fast (about 0.5 s, for hosts that are never overloaded). A crashed leader is replaced in milliseconds either way."`
 	MaxFeatureLevel Level    `env:"WARREN_MAX_FEATURE_LEVEL" default:"auto" group:"Cluster" help:"Keep the cluster's feature level from rising above this number, so that an upgrade can be rolled back. Setting it on one node is enough; it never lowers the level. With auto, the level rises once every node supports it."`
 
 	Bind      string `env:"WARREN_BIND" placeholder:"HOST" group:"Addresses" help:"Host name or IP address on which all ports listen, in place of 127.0.0.1. A wildcard (0.0.0.0 or ::) needs --advertise. A flag for one port, such as --amqp-addr, takes precedence."`
@@ -42,7 +42,7 @@ type Serve struct {
 
 	Definitions `embed:""`
 
-	LogStore            string   `env:"WARREN_LOG_STORE" default:"segments" group:"Storage" help:"Raft log storage: segments (append-only files) or bolt (raft-boltdb, slower). A data directory keeps the format it was created with."`
+	LogStore            string   `env:"WARREN_LOG_STORE" values:"segments,bolt" default:"segments" group:"Storage" help:"Raft log storage: segments (append-only files) or bolt (raft-boltdb, slower). A data directory keeps the format it was created with."`
 	SegmentSize         Size     `env:"WARREN_SEGMENT_SIZE" default:"64MiB" group:"Storage" help:"Size of each Raft log segment file."`
 	SnapshotLogBytes    Size     `env:"WARREN_SNAPSHOT_LOG_BYTES" default:"64MiB" group:"Storage" help:"Take a snapshot after the Raft log grows by this many bytes."`
 	SnapshotAge         Duration `env:"WARREN_SNAPSHOT_AGE" default:"1h" group:"Storage" help:"Maximum time between snapshots while the state is changing."`
@@ -54,8 +54,8 @@ type Serve struct {
 	HugePages           Size     `env:"WARREN_HUGE_PAGES" default:"auto" group:"Storage" help:"Heap size to back with transparent huge pages, if the kernel's mode is madvise or always. Saves CPU, especially with large messages or in virtual machines, but increases resident memory. auto is a quarter of --memory, up to 1GiB, or none if --memory is below 256MiB; 0 disables huge pages."`
 	MinDiskFree         Size     `env:"WARREN_MIN_DISK_FREE" default:"200MiB" group:"Storage" help:"Block publishers while any voter has less free disk space than this; consumers continue. An additional quarter of this size is preallocated in the file named reserve, for use if the disk fills up."`
 
-	LogLevel    string   `env:"WARREN_LOG_LEVEL" default:"info" group:"Operation" help:"Minimum severity to log on standard error: debug, info, warn or error."`
-	LogFormat   string   `env:"WARREN_LOG_FORMAT" default:"text" group:"Operation" help:"Log format: text or json."`
+	LogLevel    string   `env:"WARREN_LOG_LEVEL" values:"debug,info,warn,error" default:"info" group:"Operation" help:"Minimum severity to log on standard error: debug, info, warn or error."`
+	LogFormat   string   `env:"WARREN_LOG_FORMAT" values:"text,json" default:"text" group:"Operation" help:"Log format: text or json."`
 	CloseWithin Duration `env:"WARREN_CLOSE_WITHIN" default:"10s" group:"Operation" help:"Time limit for a graceful shutdown on SIGTERM or SIGINT, which transfers leadership and notifies clients. A second signal exits immediately."`
 
 	problems []string // errors found while reading the settings file

@@ -168,3 +168,18 @@ func TestReferenceIsCurrent(t *testing.T) {
 		t.Errorf("%s is out of date (%v); run go generate ./cmd/internal/config", path, err)
 	}
 }
+
+// Shell completion offers the keywords in the values tags.
+func TestKeywordsInTagsAreAccepted(t *testing.T) {
+	for _, f := range kong.Must(new(Serve)).Model.Flags {
+		if !f.Tag.Has("values") {
+			continue
+		}
+		for keyword := range strings.SplitSeq(f.Tag.Get("values")+",unknown", ",") {
+			problems := strings.Join(parse(t, "--"+f.Name, keyword).Problems(), "\n")
+			if refused := strings.Contains(problems, "must be one of"); refused != (keyword == "unknown") {
+				t.Errorf("--%s %s: problems %q", f.Name, keyword, problems)
+			}
+		}
+	}
+}

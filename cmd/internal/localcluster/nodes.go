@@ -41,14 +41,24 @@ const diskTimeout = "30s"
 // New configures a cluster of size nodes in dir, on free loopback ports, without starting it. flags
 // are appended to each node's serve command.
 func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
-	addresses, err := loopback.Addresses(5 * size)
+	addresses, err := loopback.Addresses(portsPerNode * size)
 	if err != nil {
 		return nil, err
 	}
-	if dir, err = filepath.Abs(dir); err != nil { // each node has its own working directory
+	return newNodes(executable, dir, addresses, append([]string{"--disk-timeout", diskTimeout}, flags...))
+}
+
+// portsPerNode counts a node's addresses: native, AMQP, HTTP, Raft and gossip, in this order.
+const portsPerNode = 5
+
+// newNodes configures one node for each portsPerNode addresses.
+func newNodes(executable, dir string, addresses, flags []string) (*Nodes, error) {
+	dir, err := filepath.Abs(dir) // each node has its own working directory
+	if err != nil {
 		return nil, err
 	}
-	address := func(i, kind int) string { return addresses[5*i+kind] }
+	size := len(addresses) / portsPerNode
+	address := func(i, kind int) string { return addresses[portsPerNode*i+kind] }
 	var join []string
 	for i := range size {
 		join = append(join, address(i, 4))
@@ -65,7 +75,7 @@ func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 				Dir: nodeDir, Args: append([]string{"serve", "--node-id", id,
 					"--data-dir", filepath.Join(nodeDir, "data"), "--bootstrap-expect", fmt.Sprint(size), "--join", strings.Join(join, ","),
 					"--native-addr", address(i, 0), "--amqp-addr", address(i, 1), "--http-addr", address(i, 2), "--raft-addr", address(i, 3),
-					"--gossip-addr", address(i, 4), "--disk-timeout", diskTimeout}, flags...)}})
+					"--gossip-addr", address(i, 4)}, flags...)}})
 	}
 	return n, nil
 }

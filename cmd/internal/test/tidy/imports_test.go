@@ -165,7 +165,9 @@ var allowedImports = map[string][]string{
 	"cmd/internal/chaos/network":    {"cluster", "cluster/loopback", sys},
 	"cmd/internal/demo":             {"client", "cmd/internal/bench", "cmd/internal/localcluster"},
 	"cmd/internal/ledger":           {},
-	"cmd/internal/localcluster":     {"client", "cluster/loopback", "cmd/internal/pki", "protocol/native"},
+	"cmd/internal/completion":       {kong},
+	"cmd/internal/doctor":           {"broker/httpapi", "broker/server", "protocol/native", vfs, sys},
+	"cmd/internal/localcluster":     {"client", "cluster/loopback", "cmd/internal/pki", "protocol/native", vfs},
 	"cmd/internal/pki":              {"cmd/internal/atomicfile"},
 	"cmd/internal/units":            {"github.com/dustin/go-humanize", "github.com/xhit/go-str2duration/v2"},
 }

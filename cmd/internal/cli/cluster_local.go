@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
+)
+
+type clusterLocal struct {
+	DataDir      string        `nonempty:"" default:"./warren-cluster" help:"Directory for the nodes' data and logs. Created if missing."`
+	PortOffset   int           `placeholder:"N" help:"Add this number to every port. Without it, n1 has the default ports, and those of n2 and n3 are 100 and 200 higher."`
+	RestartDelay time.Duration `default:"3s" help:"How long a node that has exited stays down before it is restarted."`
+}
+
+// Run runs the cluster until a signal arrives.
+func (l *clusterLocal) Run(ctx context.Context, std Streams) error {
+	if l.PortOffset < 0 || l.PortOffset > localcluster.MaxPortOffset {
+		return usageErrorf("--port-offset %d: must be from 0 to %d", l.PortOffset, localcluster.MaxPortOffset)
+	}
+	if l.RestartDelay <= 0 {
+		return usageErrorf("--restart-delay %v: must be positive", l.RestartDelay)
+	}
+	executable, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	if !signal.Ignored(syscall.SIGHUP) { // closing the terminal stops the cluster, except under nohup
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
+	signal.Ignore(syscall.SIGPIPE) // Ctrl-C also ends a reader of the output, such as tee
+	return localcluster.Persistent{Executable: executable, Dir: l.DataDir, PortOffset: l.PortOffset,
+		RestartDelay: l.RestartDelay,
+		Print:        func(line string) { _ = printLine(std.Out, "%s", line) }}.Run(ctx)
+}

@@ -1,0 +1,120 @@
+//go:build unix
+
+package cli
+
+import (
+	"bufio"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// localRun is a process of warren cluster local.
+type localRun struct {
+	process
+	lines *bufio.Scanner
+	pids  map[string]int
+}
+
+// startLocal starts a cluster in dir on free ports, and waits until it is ready.
+func startLocal(t *testing.T, dir string) *localRun {
+	t.Helper()
+	exe, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for {
+		r := &localRun{process: process{t: t}, pids: map[string]int{}}
+		// The ports stay below the ephemeral range.
+		r.cmd = exec.Command(exe, "cluster", "local", "--data-dir", dir, "--restart-delay", "100ms",
+			"--port-offset", strconv.Itoa(500+rand.IntN(3500)))
+		r.cmd.Env = append(os.Environ(), asProgram+"=1", "WARREN_BIND=invalid:1", "WARREN_CONFIG=missing.toml")
+		out, err := r.cmd.StdoutPipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.cmd.Stderr, r.lines = r.cmd.Stdout, bufio.NewScanner(out)
+		if err := r.cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = r.cmd.Process.Signal(syscall.SIGTERM); _ = r.cmd.Wait() })
+		if r.await(`Starting|--port-offset`)[0] != "Starting" {
+			continue // another test has one of the ports
+		}
+		for range 3 {
+			row := r.await(`^(n\d) +(\d+) +(\S+) +\S+ +(\S+)`)
+			r.pids[row[1]], _ = strconv.Atoi(row[2])
+			r.http = row[4]
+		}
+		r.native = r.await(`WARREN_SERVERS=(\S+)`)[1]
+		return r
+	}
+}
+
+// await reads output until a line matches, and returns the submatches.
+func (r *localRun) await(pattern string) []string {
+	r.t.Helper()
+	var skipped []string
+	for r.lines.Scan() {
+		if found := regexp.MustCompile(pattern).FindStringSubmatch(r.lines.Text()); found != nil {
+			return found
+		}
+		skipped = append(skipped, r.lines.Text())
+	}
+	r.t.Fatalf("the output ended without %q:\n%s", pattern, strings.Join(skipped, "\n"))
+	return nil
+}
+
+func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts two clusters")
+	}
+	dir := t.TempDir()
+	r := startLocal(t, dir)
+	warren(t, "", "declare", "queue", "q", "--servers", r.native, "--timeout", "1m")
+	warren(t, "", "publish", "", "q", "--body", "kept", "--servers", r.native, "--timeout", "1m")
+	if _, failure, status := try("", "cluster", "local", "--data-dir", dir); status != 1 ||
+		!strings.Contains(failure, "another process uses the directory") {
+		t.Errorf("a second cluster in the directory: status %d: %s", status, failure)
+	}
+
+	leader := r.await(`(n\d) is the leader`)[1]
+	if err := syscall.Kill(r.pids[leader], syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	r.await(leader + ` exited \(signal: killed\)`)
+	r.pids[leader], _ = strconv.Atoi(r.await(leader + ` restarted with PID (\d+)`)[1])
+	if status := r.stop(); status != 0 {
+		t.Errorf("exit status %d", status)
+	}
+	for name, pid := range r.pids {
+		if syscall.Kill(pid, 0) == nil {
+			t.Errorf("%s is still running", name)
+		}
+	}
+
+	r = startLocal(t, dir)
+	if got := warren(t, "", "get", "q", "--servers", r.native, "--timeout", "1m"); got != "kept\n" {
+		t.Errorf("after a second start, the queue holds %q", got)
+	}
+}
+
+func TestLocalClusterNamesBusyPorts(t *testing.T) {
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	offset := fmt.Sprint(busy.Addr().(*net.TCPAddr).Port - 15872) // the HTTP port of n3
+	_, failure, status := try("", "cluster", "local", "--data-dir", t.TempDir(), "--port-offset", offset)
+	if status != 1 || !strings.Contains(failure, busy.Addr().String()) || !strings.Contains(failure, "--port-offset") {
+		t.Errorf("status %d: %s", status, failure)
+	}
+}
