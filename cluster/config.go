@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/resolve"
 	"github.com/warrenmq/warren/cluster/internal/transport"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -91,6 +92,8 @@ type Config struct {
 	Discovery func(self Member) (Discovery, error)
 	// Stable, if set, replaces the bolt file that stores the term and vote.
 	Stable raft.StableStore
+
+	lookup resolve.LookupFunc // replaces DNS in tests
 }
 
 // Timing holds Raft's timeouts. The defaults are 500 ms for Heartbeat and Election and 400 ms for

@@ -25,7 +25,8 @@ const testTimeout = time.Minute
 func TestMain(m *testing.M) {
 	// These tests mostly wait, so run more of them in parallel. The command line overrides this.
 	_ = flag.Set("test.parallel", "6")
-	goleak.VerifyTestMain(m)
+	// memberlist's Shutdown does not wait for a probe in flight, which ends within seconds.
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
 // linesFSM is a state machine that records its entries.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/internal/gossip"
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/resolve"
 	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/cluster/internal/transport"
 )
@@ -60,8 +60,9 @@ func (n *Node) open() error {
 		return fmt.Errorf("listen for other nodes on %s: %w; choose another --raft-addr or stop "+
 			"the process that uses it", c.RaftAddr, err)
 	}
+	names := resolve.New(n.ctx, resolve.Options{Lookup: c.lookup, Logger: n.log, Spawn: n.spawn})
 	n.streams = transport.NewStreams(n.ctx, transport.StreamOptions{
-		Listener: listener, Network: c.Network, Identity: n.identity, Book: n.book, BootID: n.boot,
+		Listener: listener, Network: c.peerNetwork(names), Identity: n.identity, Book: n.book, BootID: n.boot,
 		Membership: membershipHooks{n}, ProbeTimeout: c.Timing.Election, Logger: n.log,
 		TLS: c.TLS.transportOptions(), Spawn: n.spawn,
 	})
@@ -75,7 +76,7 @@ func (n *Node) open() error {
 		Version:  c.Version,
 		Commands: c.Commands,
 	}
-	if err := n.startDiscovery(); err != nil {
+	if err := n.startDiscovery(names); err != nil {
 		return err
 	}
 	n.snapshots = n.newSnapshotter()
@@ -108,7 +109,7 @@ func (n *Node) open() error {
 	}
 	n.bootstrap = &bootstrapper{
 		log: n.log, duplicateIDLog: &n.duplicateIDLog, server: n.server,
-		expect: c.BootstrapExpect, join: c.Join, joinPeers: len(c.joinPeers(n.static.Gossip)),
+		expect: c.BootstrapExpect, join: c.Join, joinPeers: c.maxJoinPeers(n.gossipAddress()),
 		identity: n.identity, book: n.book, raft: n.raft.Raft, empty: &n.empty,
 		onBootstrap: n.notifyRaftChanged,
 	}
@@ -247,26 +248,6 @@ func (n *Node) raftConfig() *raft.Config {
 	// Disable Raft's entry-count thresholds: snapshots and log compaction are driven by bytes.
 	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = math.MaxUint64, 24*time.Hour, 1
 	return c
-}
-
-func (n *Node) startDiscovery() error {
-	if n.config.Discovery != nil {
-		d, err := n.config.Discovery(n.Self())
-		if d != nil {
-			n.discovery = customDiscovery{d}
-		}
-		return err
-	}
-	g, err := gossip.Start(n.self(), gossip.Options{
-		Addr: n.config.GossipAddr, Advertise: n.config.GossipAdvertise, Join: n.config.Join,
-		Encryption: n.config.TLS.gossipOptions(), Logger: n.log,
-	})
-	if err != nil {
-		return err
-	}
-	n.static.Gossip = g.Address()
-	n.discovery = g
-	return nil
 }
 
 // run starts the background goroutines, all of which end when the node closes.

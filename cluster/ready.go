@@ -22,6 +22,9 @@ func (n *Node) Ready(ctx context.Context) error {
 }
 
 func (n *Node) readyLocally() error {
+	if err := n.advertiseErr(); err != nil {
+		return err
+	}
 	switch quarantine := n.quarantineReason(); {
 	case n.Err() != nil:
 		return n.Err()

@@ -50,6 +50,7 @@ func (n *Node) Self() Member { return exportMember(n.self()) }
 func (n *Node) self() peer.Member {
 	v := n.identity.Get()
 	m := n.static
+	m.Gossip = n.gossipAddress()
 	m.ClusterID, m.Boots, m.Empty = v.ClusterID, v.Boots, n.isEmpty()
 	return m
 }

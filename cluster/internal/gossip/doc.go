@@ -3,9 +3,10 @@
 // Gossip is only a hint about which nodes are alive; Raft decides membership and leadership. The
 // metadata is a peer.WireMember, and must stay readable by earlier releases.
 //
-// Besides memberlist's own goroutines, one goroutine keeps contacting missing nodes until Close,
-// one reloads the encryption keys, and one limits inbound streams.
+// Besides memberlist's own goroutines, one goroutine follows the node's advertised name and keeps
+// contacting missing nodes until Close, one reloads the encryption keys, and two guard inbound
+// streams and packets.
 //
 // memberlist invokes the callbacks with its own locks held, so Gossip never calls memberlist while
-// holding its mutex.
+// holding mu.
 package gossip

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -56,15 +57,15 @@ func setKeys(ring *memberlist.Keyring, keys [][]byte) error {
 	return err
 }
 
-// reloadKeys keeps ring up to date until Close.
-func (g *Gossip) reloadKeys(ring *memberlist.Keyring, keys func() [][]byte) {
+// reloadKeys keeps ring up to date until ctx ends.
+func (g *Gossip) reloadKeys(ctx context.Context, ring *memberlist.Keyring, keys func() [][]byte) {
 	tick := time.NewTicker(keyCheckInterval)
 	defer tick.Stop()
 	var failedLog ratelog.Limiter
 	for {
 		select {
 		case <-tick.C:
-		case <-g.stop:
+		case <-ctx.Done():
 			return
 		}
 		if err := setKeys(ring, keys()); err != nil {

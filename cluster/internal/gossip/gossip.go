@@ -1,11 +1,10 @@
 package gossip
 
 import (
-	"fmt"
+	"context"
 	"log"
 	"log/slog"
 	"maps"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,59 +14,59 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/resolve"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
-const (
-	gossipLabel    = "warren" // memberlist rejects packets without this label, such as other programs'
-	rejoinInterval = time.Second
-	maxMeta        = memberlist.MetaMaxSize // bytes
-	clusterIDBytes = 16
-	// maxSeen limits how many absent nodes this node keeps trying to contact, because each
-	// unresponsive address takes seconds to time out.
-	maxSeen = 64
-)
+const gossipLabel = "warren" // memberlist rejects packets without this label, such as other programs'
 
 // Gossip discovers peers with memberlist. A node's memberlist name is its server ID plus its boot
 // counter, so a node that restarts at another address never conflicts with its own old entry.
 type Gossip struct {
-	list     *memberlist.Memberlist
-	log      *slog.Logger
-	library  *libraryLog
-	join     []string
-	changed  chan struct{}
-	stop     chan struct{}
-	done     sync.WaitGroup
-	once     sync.Once
-	cloneLog ratelog.Limiter // warns about nodes that run on copies of one data directory
+	config    *memberlist.Config // copied for each memberlist instance
+	advertise endpoint           // its host is "" if the listen address is advertised
+	names     *resolve.Cache
+	log       *slog.Logger
+	library   *libraryLog
+	changed   chan struct{}
+	stop      context.CancelFunc
+	done      sync.WaitGroup
+	cloneLog  ratelog.Limiter // warns about nodes that run on copies of one data directory
 
-	mu   sync.Mutex // guards the fields below
-	meta []byte
+	listMu sync.Mutex             // guards list and left; acquired before mu
+	list   *memberlist.Memberlist // nil while the node has no address to advertise, and after Close
+	left   bool                   // Leave or Close has been called
+
+	mu         sync.Mutex // guards the fields below
+	meta       []byte
+	address    string // see Address
+	addressErr error  // see Err
+	generation int    // counts the memberlist instances that were replaced
+	departures uint64 // counts the changes that removed members from alive
 	// alive holds the live members by memberlist name. It is a copy, because memberlist mutates the
 	// nodes it returns while callers read them.
 	alive map[string]peer.Member
-	// seen holds the last known address of each node seen so far, most recent last. rejoinLoop
-	// contacts those that are missing.
-	seen []peer.Member
 }
 
 // Options configures Start.
 type Options struct {
-	Addr       string      // listen address
-	Advertise  string      // address that peers use; "" derives it from Addr
-	Join       []string    // addresses to join; may include this node's own
-	Encryption *Encryption // nil for plain text only
+	Addr       string         // listen address
+	Advertise  string         // address that peers use; "" derives it from Addr
+	Join       []string       // addresses to join; may include this node's own
+	Encryption *Encryption    // nil for plain text only
+	Names      *resolve.Cache // may be nil if all hosts are IP addresses
 	Logger     *slog.Logger
 }
 
 // Start listens for gossip, advertises self, and starts joining the other nodes in the background.
+// If the advertised name does not resolve, gossip begins when it does; see Err.
 func Start(self peer.Member, opt Options) (*Gossip, error) {
 	meta, err := encodeMeta(self)
 	if err != nil {
 		return nil, err
 	}
-	g := &Gossip{log: opt.Logger.With("from", "gossip"), join: opt.Join, meta: meta, changed: make(chan struct{}, 1),
-		stop: make(chan struct{}), alive: map[string]peer.Member{}}
+	g := &Gossip{log: opt.Logger.With("from", "gossip"), names: opt.Names, meta: meta, address: opt.Advertise,
+		changed: make(chan struct{}, 1), alive: map[string]peer.Member{}}
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = self.Server + "#" + strconv.FormatUint(self.Boots, 10)
 	mc.ProbeInterval, mc.ProbeTimeout, mc.SuspicionMult = 300*time.Millisecond, 150*time.Millisecond, 3
@@ -80,27 +79,41 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 			return nil, err
 		}
 	}
-	mc.Delegate, mc.Events, mc.Conflict = delegate{g}, delegate{g}, delegate{g}
-	if mc.BindAddr, mc.BindPort, err = resolveHostPort(opt.Addr); err != nil {
-		return nil, fmt.Errorf("invalid gossip address %q: %w", opt.Addr, err)
+	g.config = mc
+	ctx, stop := context.WithCancel(context.Background())
+	if err := g.open(ctx, opt); err != nil {
+		stop()
+		return nil, err
 	}
-	mc.AdvertisePort = mc.BindPort
-	if opt.Advertise != "" {
-		host, port, err := resolveHostPort(opt.Advertise)
-		if err != nil {
-			return nil, fmt.Errorf("invalid advertised gossip address %q: %w", opt.Advertise, err)
-		}
-		mc.AdvertiseAddr, mc.AdvertisePort = host, port
-	}
-	if g.list, err = create(mc); err != nil {
-		return nil, fmt.Errorf("listen for gossip on %s: %w; choose another --gossip-addr or stop the process that uses it",
-			opt.Addr, err)
-	}
-	g.done.Go(g.rejoinLoop)
+	g.stop = stop
+	g.done.Go(func() { g.maintain(ctx, opt.Join) })
 	if opt.Encryption != nil {
-		g.done.Go(func() { g.reloadKeys(mc.Keyring, opt.Encryption.Keys) })
+		g.done.Go(func() { g.reloadKeys(ctx, mc.Keyring, opt.Encryption.Keys) })
 	}
 	return g, nil
+}
+
+// maintain follows this node's advertised name and contacts missing nodes, until ctx ends.
+func (g *Gossip) maintain(ctx context.Context, join []string) {
+	own, others := addressWatcher{gossip: g, checked: time.Now()}, newJoiner(g, join)
+	for {
+		if list := g.current(); list != nil {
+			others.round(ctx, list)
+		}
+		select {
+		case <-time.After(rejoinInterval):
+		case <-ctx.Done():
+			return
+		}
+		own.check(ctx)
+	}
+}
+
+// current returns the running memberlist instance, or nil.
+func (g *Gossip) current() *memberlist.Memberlist {
+	g.listMu.Lock()
+	defer g.listMu.Unlock()
+	return g.list
 }
 
 func create(mc *memberlist.Config) (*memberlist.Memberlist, error) {
@@ -114,114 +127,6 @@ func create(mc *memberlist.Config) (*memberlist.Memberlist, error) {
 		_ = l.Shutdown()
 	}
 	return list, err
-}
-
-// encodeMeta encodes a member within memberlist's size limit. It omits a version that does not fit:
-// the version is only displayed, and handshakes and status reports carry it too.
-func encodeMeta(self peer.Member) ([]byte, error) {
-	meta, err := peer.EncodeMember(self)
-	if err != nil {
-		return nil, err
-	}
-	size := len(meta)
-	if self.ClusterID == "" {
-		size += clusterIDBytes // reserve space for the cluster ID, which is added on joining
-	}
-	switch {
-	case size <= maxMeta:
-		return meta, nil
-	case self.Version != "":
-		self.Version = ""
-		return encodeMeta(self)
-	}
-	return nil, fmt.Errorf("gossip metadata is %d bytes, but the limit is %d: use shorter IDs and addresses",
-		size, maxMeta)
-}
-
-// resolveHostPort splits an address and resolves its host, because memberlist accepts only IP
-// addresses.
-func resolveHostPort(address string) (host string, port int, err error) {
-	host, p, err := net.SplitHostPort(address)
-	if err != nil {
-		return "", 0, err
-	}
-	if port, err = strconv.Atoi(p); err != nil {
-		return "", 0, err
-	}
-	if host == "" {
-		return "0.0.0.0", port, nil
-	}
-	if net.ParseIP(host) == nil {
-		ips, err := net.LookupIP(host)
-		if err != nil {
-			return "", 0, err
-		}
-		host = ips[0].String()
-	}
-	return host, port, nil
-}
-
-// Address returns the gossip address that this node advertises.
-func (g *Gossip) Address() string {
-	n := g.list.LocalNode()
-	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
-}
-
-// rejoinLoop periodically contacts every missing node from the join list or seen earlier.
-// memberlist forgets dead nodes, so the two sides of a healed partition would not otherwise find
-// each other.
-func (g *Gossip) rejoinLoop() {
-	wait := time.Duration(0)
-	var unreachableLog ratelog.Limiter
-	for {
-		select {
-		case <-time.After(wait):
-		case <-g.stop:
-			return
-		}
-		first := wait == 0 // do not warn yet: the other nodes may still be starting
-		wait = rejoinInterval
-		missing, alone := g.missing()
-		var failed []string
-		for _, a := range missing {
-			select {
-			case <-g.stop:
-				return
-			default:
-			}
-			if _, err := g.list.Join([]string{a}); err != nil {
-				g.log.Debug("failed to join gossip peer", "address", a, "error", err)
-				if g.library.warnOfMismatch(err.Error(), a) {
-					continue
-				}
-				failed = append(failed, strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "),
-					"1 error occurred: * "))
-			}
-		}
-		if len(failed) > 0 && alone && !first {
-			unreachableLog.Warn(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct",
-				"tried", strings.Join(failed, "; "))
-		}
-	}
-}
-
-// missing returns the addresses of the absent nodes, and whether this node is alone.
-func (g *Gossip) missing() (addresses []string, alone bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	present := map[string]bool{}
-	for _, m := range g.alive {
-		present[m.Gossip] = true
-		g.seen = append(slices.DeleteFunc(g.seen, func(s peer.Member) bool { return s.NodeID == m.NodeID || s.Gossip == m.Gossip }), m)
-	}
-	g.seen = g.seen[max(0, len(g.seen)-maxSeen):]
-	addresses = slices.Clone(g.join)
-	for _, m := range g.seen {
-		addresses = append(addresses, m.Gossip)
-	}
-	addresses = slices.DeleteFunc(addresses, func(a string) bool { return a == "" || present[a] })
-	slices.Sort(addresses)
-	return slices.Compact(addresses), len(present) <= 1
 }
 
 // Members returns the live nodes, including this one. If a server is listed twice because it has
@@ -252,23 +157,35 @@ func (g *Gossip) Update(self peer.Member) error {
 	g.meta = meta
 	g.mu.Unlock()
 	g.signal()
-	if err := g.list.UpdateNode(time.Second); err != nil && !strings.Contains(err.Error(), "timeout") {
+	list := g.current()
+	if list == nil {
+		return nil // the next instance starts with this metadata
+	}
+	if err := list.UpdateNode(time.Second); err != nil && !strings.Contains(err.Error(), "timeout") {
 		return err
 	}
 	return nil
 }
 
 // Leave announces a planned departure.
-func (g *Gossip) Leave(timeout time.Duration) error { return g.list.Leave(timeout) }
+func (g *Gossip) Leave(timeout time.Duration) error {
+	g.listMu.Lock()
+	defer g.listMu.Unlock()
+	if g.left = true; g.list == nil {
+		return nil
+	}
+	return g.list.Leave(timeout)
+}
 
 // Close stops gossiping and waits for its goroutines.
-func (g *Gossip) Close() error {
-	var err error
-	g.once.Do(func() {
-		close(g.stop)
-		err = g.list.Shutdown()
-		g.done.Wait()
-	})
+func (g *Gossip) Close() (err error) {
+	g.stop()
+	g.listMu.Lock()
+	if g.left = true; g.list != nil {
+		err, g.list = g.list.Shutdown(), nil
+	}
+	g.listMu.Unlock()
+	g.done.Wait()
 	return err
 }
 
@@ -279,8 +196,12 @@ func (g *Gossip) signal() {
 	}
 }
 
-// delegate implements memberlist's callbacks, which run on memberlist's goroutines.
-type delegate struct{ *Gossip }
+// delegate implements memberlist's callbacks, which run on memberlist's goroutines. It ignores
+// events once its instance has been replaced.
+type delegate struct {
+	*Gossip
+	instance int // the value of generation when the instance started
+}
 
 func (g delegate) NodeMeta(int) []byte {
 	g.mu.Lock()
@@ -305,13 +226,16 @@ func (g delegate) NotifyConflict(existing, other *memberlist.Node) {
 
 func (g delegate) NotifyLeave(n *memberlist.Node) {
 	g.mu.Lock()
-	delete(g.alive, n.Name)
+	if g.instance == g.generation {
+		delete(g.alive, n.Name)
+		g.departures++
+	}
 	g.mu.Unlock()
 	g.signal()
 }
 
 // record stores a copy of a node's metadata.
-func (g *Gossip) record(n *memberlist.Node) {
+func (g delegate) record(n *memberlist.Node) {
 	m, err := peer.DecodeMember(n.Meta)
 	if err != nil {
 		g.log.Debug("failed to decode a member's gossip metadata", "member", n.Name, "error", err)
@@ -319,7 +243,7 @@ func (g *Gossip) record(n *memberlist.Node) {
 	}
 	m.Gossip = n.Address()
 	g.mu.Lock()
-	if len(g.alive) < peer.MaxServers {
+	if g.instance == g.generation && len(g.alive) < peer.MaxServers {
 		g.alive[n.Name] = m
 	}
 	g.mu.Unlock()

@@ -43,28 +43,34 @@ func TestMetadataReservesSpaceForClusterID(t *testing.T) {
 // A container gets a new address at every start. Retrying every former address would delay the
 // healing of a partition by seconds each.
 func TestMissingNodeIsRetriedAtLastAddress(t *testing.T) {
-	g := &Gossip{log: slog.New(slog.DiscardHandler), join: []string{"n1:1"}, changed: make(chan struct{}, 1), alive: map[string]peer.Member{}}
+	g := &Gossip{log: slog.New(slog.DiscardHandler), changed: make(chan struct{}, 1), alive: map[string]peer.Member{}}
+	j := newJoiner(g, []string{"10.1.0.1:1"})
+	missing := func() ([]string, bool) {
+		v := g.view()
+		addresses, _ := j.missing(t.Context(), v)
+		return addresses, v.alone()
+	}
 	visit := func(id, address string) {
 		meta, err := peer.EncodeMember(peer.Member{NodeID: id, Server: id + "@" + address})
 		if err != nil {
 			t.Fatal(err)
 		}
 		n := &memberlist.Node{Name: id + address, Addr: net.ParseIP(address), Port: 1, Meta: meta}
-		delegate{g}.NotifyJoin(n)
-		g.missing()
-		delegate{g}.NotifyLeave(n)
+		delegate{Gossip: g}.NotifyJoin(n)
+		missing()
+		delegate{Gossip: g}.NotifyLeave(n)
 	}
 	for i := range 9 {
 		visit("n2", fmt.Sprintf("10.0.0.%d", i))
 	}
-	if got, alone := g.missing(); !slices.Equal(got, []string{"10.0.0.8:1", "n1:1"}) || !alone {
+	if got, alone := missing(); !slices.Equal(got, []string{"10.0.0.8:1", "10.1.0.1:1"}) || !alone {
 		t.Errorf("got %v, alone %t; want the last address and the join address, alone", got, alone)
 	}
 	// A node without a configured ID also gets a new ID at every start.
 	for i := range 2 * maxSeen {
 		visit(fmt.Sprint("node-", i), fmt.Sprintf("10.0.1.%d", i))
 	}
-	if got, _ := g.missing(); len(got) != maxSeen+1 || !slices.Contains(got, fmt.Sprintf("10.0.1.%d:1", 2*maxSeen-1)) {
+	if got, _ := missing(); len(got) != maxSeen+1 || !slices.Contains(got, fmt.Sprintf("10.0.1.%d:1", 2*maxSeen-1)) {
 		t.Errorf("got %d addresses, want maxSeen+1 including the newest: %v", len(got), got)
 	}
 }
@@ -134,7 +140,7 @@ func TestLongVersionDoesNotPreventGossip(t *testing.T) {
 		}
 		want := joined
 		want.Version = gossiped
-		if got, err := peer.DecodeMember((delegate{g}).NodeMeta(maxMeta)); err != nil || got != want {
+		if got, err := peer.DecodeMember((delegate{Gossip: g}).NodeMeta(maxMeta)); err != nil || got != want {
 			t.Errorf("gossiped %+v (%v), want %+v", got, err, want)
 		}
 	}

@@ -70,8 +70,12 @@ func (b *AddressBook) SetAlive(members []Member) {
 	}
 	b.alive = alive
 	for _, m := range members {
-		if old, known := b.members[m.Server]; known && m.Boots < old.Boots {
+		old, known := b.members[m.Server]
+		if known && m.Boots < old.Boots {
 			delete(b.members, m.Server)
+		}
+		if m.Clients == (Addresses{}) { // gossip omits long addresses, which a handshake then supplies
+			m.Clients = old.Clients
 		}
 		b.learnLocked(m)
 	}

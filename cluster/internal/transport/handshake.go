@@ -192,6 +192,11 @@ func (s *Streams) handshake(c net.Conn, server string, kind Kind, self peer.Memb
 	if status != statusOK && w.Reason == reasonTLSRequired {
 		s.logTLSProblem(c, peer.NodeID(server), w.Reason)
 	}
+	// After a change of addresses, another node may answer. That is no refusal by the server, so
+	// Dial keeps retrying.
+	if other := w.From.NodeID; status != statusOK && other != "" && other != peer.NodeID(server) {
+		return w, fmt.Errorf("the address belongs to node %.63q", other)
+	}
 	if status != statusOK {
 		return w, &RefusedError{Server: server, Reason: w.Reason}
 	}

@@ -49,8 +49,9 @@ var allowedImports = map[string][]string{
 	"cluster/internal/certtest":   {},
 	"cluster/internal/logadapter": {hclog},
 	"cluster/internal/peer":       {vfs, msgpack},
+	"cluster/internal/resolve":    {},
 	"cluster/internal/gossip": {
-		"cluster/connlimit", "cluster/internal/peer", "cluster/ratelog",
+		"cluster/connlimit", "cluster/internal/peer", "cluster/internal/resolve", "cluster/ratelog",
 		"github.com/hashicorp/memberlist",
 	},
 	"cluster/internal/storage": {

@@ -1,0 +1,181 @@
+package gossip
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/ratelog"
+)
+
+const (
+	rejoinInterval = time.Second
+	// recheckInterval is how often a join entry is looked at again while its nodes are members.
+	recheckInterval = 30 * time.Second
+	// maxSeen limits how many absent nodes this node keeps trying to contact.
+	maxSeen = 64
+	// maxJoins limits the concurrent joins. An unresponsive address takes seconds to time out.
+	maxJoins = 16
+)
+
+// view is the set of live members at one moment.
+type view struct {
+	members    map[string]peer.Member // by gossip address
+	departures uint64
+}
+
+func (v view) alone() bool { return len(v.members) <= 1 }
+
+func (g *Gossip) view() view {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	v := view{members: map[string]peer.Member{}, departures: g.departures}
+	for _, m := range g.alive {
+		v.members[m.Gossip] = m
+	}
+	return v
+}
+
+// joinEntry is one address of the join list. Its host may be a name with several addresses.
+type joinEntry struct {
+	text      string
+	addresses []string // from the last lookup
+	err       error    // of the last lookup
+	resolved  time.Time
+}
+
+// joiner contacts every missing node from the join list or seen earlier. memberlist forgets dead
+// nodes, so the two sides of a healed partition would not otherwise find each other. One goroutine
+// owns it.
+type joiner struct {
+	gossip  *Gossip
+	entries []*joinEntry
+	seen    []peer.Member // the last known address of each node seen so far, most recent last
+	// joined holds when each address last answered, since the last departure. A node that answered
+	// is a member, even if it advertises another of its addresses.
+	joined         map[string]time.Time
+	departures     uint64
+	started        bool // the first round has ended
+	unreachableLog ratelog.Limiter
+}
+
+func newJoiner(g *Gossip, join []string) *joiner {
+	j := &joiner{gossip: g, joined: map[string]time.Time{}}
+	for _, text := range join {
+		if text != "" {
+			j.entries = append(j.entries, &joinEntry{text: text})
+		}
+	}
+	return j
+}
+
+// round contacts the missing nodes once, concurrently.
+func (j *joiner) round(ctx context.Context, list *memberlist.Memberlist) {
+	g := j.gossip
+	addresses, failed := j.missing(ctx, g.view())
+	errs, slots := make([]error, len(addresses)), make(chan struct{}, maxJoins)
+	var work sync.WaitGroup
+	for i, a := range addresses {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
+			break
+		}
+		work.Go(func() {
+			_, errs[i] = list.Join([]string{a})
+			<-slots
+		})
+	}
+	work.Wait()
+	for i, err := range errs {
+		if err == nil {
+			j.joined[addresses[i]] = time.Now()
+			continue
+		}
+		g.log.Debug("failed to join gossip peer", "address", addresses[i], "error", err)
+		if !g.library.warnOfMismatch(err.Error(), addresses[i]) {
+			failed = append(failed, strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "),
+				"1 error occurred: * "))
+		}
+	}
+	// Do not warn in the first round, when the other nodes may still be starting.
+	if len(failed) > 0 && j.started && g.view().alone() && ctx.Err() == nil {
+		j.unreachableLog.Warn(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct",
+			"tried", strings.Join(failed, "; "))
+	}
+	j.started = true
+}
+
+// missing returns the addresses to contact, and the errors of the entries that do not resolve.
+func (j *joiner) missing(ctx context.Context, v view) (addresses, failed []string) {
+	j.observe(v)
+	absent := func(address string) bool {
+		_, member := v.members[address]
+		return !member && j.joined[address].IsZero()
+	}
+	var work sync.WaitGroup
+	for _, e := range j.entries {
+		if e.err != nil || v.alone() || time.Since(e.resolved) >= recheckInterval ||
+			slices.ContainsFunc(e.addresses, absent) {
+			work.Go(func() {
+				e.addresses, e.err = j.resolve(ctx, e.text)
+				e.resolved = time.Now()
+			})
+		}
+	}
+	work.Wait()
+	for _, e := range j.entries {
+		if addresses = append(addresses, e.addresses...); e.err != nil {
+			failed = append(failed, "failed to resolve "+e.text+": "+e.err.Error())
+		}
+	}
+	addresses = slices.DeleteFunc(addresses, func(a string) bool { return !absent(a) })
+	for _, m := range j.seen {
+		if _, member := v.members[m.Gossip]; !member {
+			addresses = append(addresses, m.Gossip)
+		}
+	}
+	slices.Sort(addresses)
+	return slices.Compact(addresses), failed
+}
+
+// observe remembers the live members, and forgets the answers that no longer show a membership.
+func (j *joiner) observe(v view) {
+	for _, m := range v.members {
+		j.seen = append(slices.DeleteFunc(j.seen, func(s peer.Member) bool { return s.NodeID == m.NodeID || s.Gossip == m.Gossip }), m)
+	}
+	j.seen = j.seen[max(0, len(j.seen)-maxSeen):]
+	if v.alone() || v.departures != j.departures {
+		j.departures = v.departures
+		clear(j.joined)
+		for _, e := range j.entries {
+			e.resolved = time.Time{}
+		}
+	}
+	maps.DeleteFunc(j.joined, func(_ string, at time.Time) bool { return time.Since(at) >= recheckInterval })
+}
+
+// resolve returns the addresses of a join entry. If a name has both IPv4 and IPv6 addresses, it
+// returns those of the family that this node advertises.
+func (j *joiner) resolve(ctx context.Context, text string) (addresses []string, err error) {
+	e, err := parseEndpoint(text)
+	if err != nil { // like memberlist, accept a host alone
+		e = endpoint{strings.Trim(text, "[]"), uint16(j.gossip.config.BindPort)}
+	}
+	ips, err := j.gossip.lookup(ctx, e.host, lookupWait)
+	own := j.gossip.advertisedIP()
+	sameFamily := func(ip netip.Addr) bool { return ip.Is4() == own.Is4() }
+	hasSame := slices.ContainsFunc(ips, sameFamily)
+	for _, ip := range ips {
+		if !hasSame || sameFamily(ip) {
+			addresses = append(addresses, netip.AddrPortFrom(ip, e.port).String())
+		}
+	}
+	return addresses, err
+}
