@@ -1,8 +1,6 @@
-# An image that contains only the static binary. Build it from the repository root:
+# An image that contains only the static binary and the public CAs. Build it from the repository root:
 #   docker build -f deploy/docker/Dockerfile -t warren .
-# A node listens on loopback by default. To serve clients outside the container:
-#   docker run -p 5670:5670 -e WARREN_NATIVE_ADDR=0.0.0.0:5670 -e WARREN_ADVERTISE_NATIVE=127.0.0.1:5670 \
-#     -e WARREN_DEFAULT_USER=warren -e WARREN_DEFAULT_PASSWORD -v warren:/data warren
+# See docs/containers.md for how to run it.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -15,6 +13,8 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/warrenmq/warr
 
 FROM scratch
 COPY --from=build /warren /warren
+# To verify OAuth issuers and the remote brokers of shovels.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # A new named volume inherits the owner of this directory.
 COPY --from=build --chown=65532:65532 /data /data
 USER 65532:65532
