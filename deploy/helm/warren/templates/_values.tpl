@@ -1,0 +1,94 @@
+{{/* Prints a value as text. Helm would print the number 1000000 from a file as 1e+06. */}}
+{{- define "warren.text" -}}
+{{- if kindIs "string" . }}
+{{- . }}
+{{- else if kindIs "slice" . }}
+{{- range $i, $item := . }}{{ if $i }},{{ end }}{{ include "warren.text" $item }}{{ end }}
+{{- else }}
+{{- toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* Prints labels or annotations, whose values must be strings. */}}
+{{- define "warren.textMap" -}}
+{{- $text := dict }}
+{{- range $key, $value := . }}{{ $_ := set $text $key (include "warren.text" $value) }}{{ end }}
+{{- toYaml $text }}
+{{- end }}
+
+{{/*
+Prints a value whose spelling matters. Takes its name and the value. An integer from --set is exact,
+but a number in a file may have been written as 012 or 1.10.
+*/}}
+{{- define "warren.exact" -}}
+{{- $value := last . }}
+{{- if has (typeOf $value) (list "string" "int64") }}
+{{- $value }}
+{{- else if not (kindIs "invalid" $value) }}
+{{- fail (printf "%s was read as a number, which may change its spelling; put it in quotes" (first .)) }}
+{{- end }}
+{{- end }}
+
+{{- define "warren.username" -}}
+{{ include "warren.exact" (list "auth.username" .Values.auth.username) | default "warren" }}
+{{- end }}
+
+{{- define "warren.password" -}}
+{{ include "warren.exact" (list "auth.password" .Values.auth.password) }}
+{{- end }}
+
+{{- define "warren.definitions" -}}
+{{- with .Values.definitions.inline }}{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toPrettyJson . }}{{ end }}{{ end }}
+{{- end }}
+
+{{/* The value of --memory. */}}
+{{- define "warren.memory" -}}
+{{- $resources := .Values.resources | default dict }}
+{{- with ($resources.limits).memory | default ($resources.requests).memory }}
+{{- $quantity := include "warren.text" . }}
+{{- $number := regexFind "^[0-9]*\\.?[0-9]+([eE]\\+?[0-9]+)?" $quantity }}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := get $units (trimPrefix $number $quantity) }}
+{{- if not (and $number $unit) }}
+{{- fail (printf "resources: the memory %q is not a quantity such as 512Mi or 2Gi" $quantity) }}
+{{- end }}
+{{- $mebibytes := divf (mulf $number $unit $.Values.memoryPercent) 100 1048576 | floor | int64 }}
+{{- if lt $mebibytes 64 }}
+{{- fail (printf "resources: %v%% of the memory %s is less than the 64Mi that a node needs" $.Values.memoryPercent $quantity) }}
+{{- end }}
+{{- $mebibytes }}MiB
+{{- else -}}
+auto
+{{- end }}
+{{- end }}
+
+{{/* Fails on combinations of values that the schema cannot explain. */}}
+{{- define "warren.validate" -}}
+{{- $password := include "warren.password" . }}
+{{- if and $password .Values.auth.existingSecret }}
+{{- fail "set only one of auth.password and auth.existingSecret" }}
+{{- end }}
+{{- if and $password (not (regexMatch "^[^\\r\\n\\x00]+[\\r\\n]*$" $password)) }}
+{{- fail "auth.password must be one line of text" }}
+{{- end }}
+{{- if and .Values.definitions.inline .Values.definitions.existingSecret }}
+{{- fail "set only one of definitions.inline and definitions.existingSecret" }}
+{{- end }}
+{{- if and (not .Values.tls.enabled) (or .Values.tls.required .Values.tls.existingSecret) }}
+{{- fail "tls.required and tls.existingSecret need tls.enabled" }}
+{{- end }}
+{{- if and .Values.recover.claim (not (and .Values.stopped .Values.persistence.enabled)) }}
+{{- fail "recover.claim needs stopped=true and a persistent volume; unset it to start the cluster" }}
+{{- end }}
+{{- range $label, $_ := include "warren.selector" . | fromYaml }}
+{{- if hasKey $.Values.podLabels $label }}
+{{- fail (printf "podLabels must not set %s, which selects the pods" $label) }}
+{{- end }}
+{{- end }}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-members" (include "warren.fullname" .)) }}
+{{- $before := dig "data" "WARREN_BOOTSTRAP_EXPECT" "0" $installed | int }}
+{{- $after := int .Values.replicaCount }}
+{{- if and (le (mul $after 2) $before) (not .Values.allowMajorityLoss) }}
+{{- fail (printf "going from %d to %d replicas leaves no majority; remove the other members first with \"warren cluster remove --force\", then set allowMajorityLoss=true" $before $after) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,29 @@
+{{- if .Values.serviceMonitor.enabled -}}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  {{- include "warren.metadata" (list . (include "warren.fullname" .)) | nindent 2 }}
+    {{- with .Values.serviceMonitor.labels }}{{ include "warren.textMap" . | nindent 4 }}{{ end }}
+spec:
+  # The headless service also lists nodes that are not ready.
+  selector:
+    matchLabels:
+      {{- include "warren.releaseLabels" . | nindent 6 }}
+      app.kubernetes.io/component: headless
+  endpoints:
+    - port: http
+      path: /metrics
+      interval: {{ quote .Values.serviceMonitor.interval }}
+      {{- if .Values.tls.required }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ .Values.tls.serverName | default (printf "%s-0.%s" (include "warren.fullname" .) (include "warren.podDomain" .)) | quote }}
+        {{- with .Values.tls.caKey }}
+        ca:
+          secret: {name: {{ include "warren.tlsSecret" $ | quote }}, key: {{ quote . }}}
+        {{- end }}
+      {{- end }}
+      {{- with .Values.serviceMonitor.basicAuth }}
+      basicAuth: {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end }}

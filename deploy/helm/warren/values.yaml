@@ -1,0 +1,154 @@
+# See docs/kubernetes.md.
+
+# Number of nodes. Three survive one failure, five survive two. Changing it restarts no pod.
+replicaCount: 3
+# Permits a change of replicaCount that stops half of the pods or more. Remove those members first.
+allowMajorityLoss: false
+
+# No image is published. Build deploy/docker/Dockerfile and push it to your registry.
+image:
+  repository: warren
+  tag: latest
+  digest: ""  # sha256:…; replaces the tag
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+nameOverride: ""
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+# The administrator. Without a password or a Secret, the chart generates a password.
+auth:
+  username: warren
+  password: ""
+  existingSecret: ""
+  existingSecretKey: password
+
+# TLS for clients. Without a Secret, the chart generates a certificate for the services' names.
+tls:
+  enabled: true
+  # Refuse clients that do not use TLS.
+  required: false
+  # A Secret with tls.crt and tls.key, which is mounted at /etc/warren/tls.
+  existingSecret: ""
+  # For the command line in the pods and the ServiceMonitor: the key of the Secret that holds the
+  # CA ("" for a public CA), and a name in the certificate if it does not cover the pods' names.
+  caKey: ca.crt
+  serverName: ""
+
+# Mutual TLS and encrypted gossip between nodes. The chart generates what is not given.
+clusterTLS:
+  # A Secret with tls.crt, tls.key and ca.crt. Its CA must issue certificates to nobody else.
+  existingSecret: ""
+  # A Secret with gossip.keys.
+  existingGossipSecret: ""
+
+# Users, queues, policies and other definitions to load at startup, in RabbitMQ's format.
+definitions:
+  # YAML, or JSON text: --set-file definitions.inline=definitions.json
+  inline:
+  existingSecret: ""
+  existingSecretKey: definitions.json
+
+# Settings of warren serve by flag name, such as "log-level: debug". See docs/configuration.md.
+settings: {}
+
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+  limits:
+    memory: 1Gi
+# --memory as a percentage of the memory limit, or of the request if there is no limit. The rest is
+# left for the page cache.
+memoryPercent: 60
+
+# Kubernetes does not let an upgrade change these.
+persistence:
+  # If false, a node's data is deleted with its pod.
+  enabled: true
+  size: 10Gi
+  storageClass: ""  # "" is the default class; "-" is no class
+  accessMode: ReadWriteOnce
+
+# The service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+  loadBalancerSourceRanges: []
+  # Also send new connections to nodes that are not ready.
+  publishNotReadyAddresses: false
+
+# Only this release's pods may reach the Raft and gossip ports.
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may reach the client ports, including metrics. Empty allows everyone.
+  clientsFrom: []
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  # The login of a user with the monitoring tag, if the setting status-access is login.
+  basicAuth: {}
+  labels: {}
+
+# Whether pods run on different hosts: preferred, required or none. Use required in production.
+antiAffinity: preferred
+# A podAntiAffinity here replaces antiAffinity.
+affinity: {}
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+# Allows an hour for loading a large state.
+startupProbe:
+  periodSeconds: 2
+  timeoutSeconds: 2
+  failureThreshold: 1800
+livenessProbe:
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+# An election or a disk stall of less than 15 s leaves a pod in the service.
+readinessProbe:
+  periodSeconds: 5
+  timeoutSeconds: 4
+  failureThreshold: 4
+# Must exceed the setting close-within.
+terminationGracePeriodSeconds: 30
+
+# These meet the restricted Pod Security Standard. fsGroup gives access to the volume and Secrets.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+serviceAccountName: ""
+podAnnotations: {}
+podLabels: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Stops all pods and keeps their volumes.
+stopped: false
+# Runs warren recover on one volume of a stopped cluster.
+recover:
+  claim: ""  # such as data-warren-0
+  # If false, the job only reports what may be lost.
+  confirm: false
