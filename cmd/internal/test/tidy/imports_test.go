@@ -29,6 +29,7 @@ const (
 var allowedImports = map[string][]string{
 	"protocol/amqp091":          {},
 	"protocol/amqp091/generate": {},
+	"protocol/backupfile":       {},
 	"protocol/native":           {"protocol/amqp091", msgpack},
 
 	"fsm":                   {"fsm/internal/...", "fsm/store", vfs, msgpack, xxhash, raft},
@@ -141,6 +142,7 @@ var allowedImports = map[string][]string{
 
 	"cmd/warren": {"cmd/internal/cli"},
 	"cmd/internal/cli": {
+		"fsm/store", "protocol/backupfile",
 		"broker/server", "client", "cmd/internal/...", "fsm", "protocol/native", kong, text, "golang.org/x/term",
 	},
 	"cmd/internal/adminapi":   {},

@@ -1,0 +1,6 @@
+// Package backupfile reads and writes the file that warren backup creates: a header and an export
+// of the state machine, in checksummed frames. It does not interpret the export. docs/backup.md
+// specifies the format.
+//
+// Both directions stream, hold one frame in memory and start no goroutine.
+package backupfile
