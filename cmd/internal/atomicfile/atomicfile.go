@@ -8,19 +8,64 @@ import (
 	"path/filepath"
 )
 
+// syncBytes is the most data that a File leaves unsynced. One large fsync would stall the log of a
+// node on the same disk.
+const syncBytes = 4 << 20
+
 // Replace writes a file atomically: a reader sees either the old or the new content.
 func Replace(path string, data []byte, mode fs.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
+	f, err := Create(path, mode)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
+	defer f.Discard()
+	if _, err := f.Write(data); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return f.Commit()
+}
+
+// File is the new content of a file. It has a temporary name until Commit.
+type File struct {
+	temporary *os.File
+	path      string
+	mode      fs.FileMode
+	unsynced  int
+}
+
+// Create begins to replace or create the file at path. The caller must call Discard.
+func Create(path string, mode fs.FileMode) (*File, error) {
+	temporary, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
+	if err != nil {
+		return nil, err
+	}
+	return &File{temporary: temporary, path: path, mode: mode}, nil
+}
+
+// Write appends to the new content.
+func (f *File) Write(b []byte) (int, error) {
+	n, err := f.temporary.Write(b)
+	if f.unsynced += n; err == nil && f.unsynced >= syncBytes {
+		f.unsynced, err = 0, f.temporary.Sync()
+	}
+	return n, err
+}
+
+// Commit fsyncs the content and gives it its name.
+func (f *File) Commit() error {
+	err := errors.Join(f.temporary.Chmod(f.mode), f.temporary.Sync(), f.temporary.Close())
+	if err == nil {
+		err = os.Rename(f.temporary.Name(), f.path)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name())
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("write %s: %w", f.path, err)
+	}
+	// Windows and some network file systems cannot fsync a directory.
+	if dir, err := os.Open(filepath.Dir(f.path)); err == nil {
+		_, _ = dir.Sync(), dir.Close()
 	}
 	return nil
 }
+
+// Discard removes the new content unless it has been committed.
+func (f *File) Discard() { _, _ = f.temporary.Close(), os.Remove(f.temporary.Name()) }
