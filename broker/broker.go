@@ -132,6 +132,7 @@ type Broker struct {
 	current     atomic.Pointer[leadership] // the leadership that is starting or serving; nil on a follower
 	lastNumbers lastNumbers
 	importing   chan struct{} // semaphore for the one open Importer
+	backups     atomic.Int32  // backups in progress; see maxBackups
 
 	mu      sync.Mutex
 	changed chan struct{} // closed when the leader or the serving state changes; guarded by mu

@@ -12,7 +12,8 @@ import (
 // being forwarded to the leader.
 func Local(escapedPath string) bool {
 	return strings.HasPrefix(escapedPath, "/api/health/checks/") ||
-		strings.HasPrefix(escapedPath, "/api/healthchecks/") || escapedPath == adminScriptPath
+		strings.HasPrefix(escapedPath, "/api/healthchecks/") || escapedPath == adminScriptPath ||
+		strings.TrimSuffix(escapedPath, "/") == "/api/backup"
 }
 
 // leaderKnown returns an error unless this node knows of a leader.

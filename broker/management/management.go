@@ -23,7 +23,8 @@ const (
 	healthTimeout   = 900 * time.Millisecond
 )
 
-// Config holds the dependencies of the management API. Logger, Shovels and Node are optional.
+// Config holds the dependencies of the management API. Logger, Shovels, Node and Stopping are
+// optional.
 type Config struct {
 	Broker  *broker.Broker
 	Status  func(ctx context.Context) (native.ClusterStatus, error)
@@ -31,6 +32,8 @@ type Config struct {
 	Logger  *slog.Logger
 	Shovels *shovel.Runner
 	Node    Node
+	// Stopping is closed when the node begins to shut down, which ends the backups in progress.
+	Stopping <-chan struct{}
 }
 
 // api is the HTTP handler. It is immutable after New.

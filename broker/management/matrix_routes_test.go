@@ -73,7 +73,8 @@ func request(method, path, body string) func(*matrix) {
 func refill(m *matrix) { m.publish("vhome", "vhome-q") }
 
 // entries lists the matrix's requests. Every route needs at least one.
-var entries = slices.Concat(objectEntries, clusterEntries, definitionsEntries, settingsEntries, shovelEntries)
+var entries = slices.Concat(objectEntries, clusterEntries, definitionsEntries, settingsEntries, shovelEntries,
+	backupEntries)
 
 var objectEntries = []entry{
 	read("overview", "overview", tagged, "Warren"),

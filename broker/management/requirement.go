@@ -14,7 +14,7 @@ import (
 type requirement struct {
 	role       auth.Role
 	onPath     func(*call) error // checks the objects that the path names; may be nil
-	leaderless bool              // the route is a health check: it needs no leader and uses healthTimeout
+	leaderless bool              // any node serves the route; its default timeout is healthTimeout
 
 	// These replace the defaults if they are not zero, once the user has met the requirement.
 	maxBody int64         // bytes in the request body, a whole number of MiB

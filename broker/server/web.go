@@ -19,10 +19,11 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		Broker: s.broker.Stats, Node: s.node.Stats, Machine: s.machine.Totals, Applied: s.machine.Applied,
 		Version: s.config.Cluster.Version,
 	})
+	stopping, stop := context.WithCancel(context.Background())
 	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log,
-		Shovels: s.shovels.runner, Node: s.managedNode()})
+		Shovels: s.shovels.runner, Node: s.managedNode(), Stopping: stopping.Done()})
 	leader := relay.NewWeb(s.broker, s.node, here, s.log)
-	return httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	web := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
 		case management.Local(path):
 			here.ServeHTTP(w, r)
@@ -32,7 +33,9 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		default:
 			own.ServeHTTP(w, r)
 		}
-	})), leader
+	}))
+	web.RegisterOnShutdown(stop)
+	return web, leader
 }
 
 // ready returns nil when this node can serve clients and counts towards the majority.

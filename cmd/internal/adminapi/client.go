@@ -103,12 +103,13 @@ func (c *Client) Do(ctx context.Context, method, path string, body, result any) 
 			return err
 		}
 	}
-	data, err := c.retry(ctx, method, path, content)
-	if err != nil {
-		if c.config.Explain != nil {
-			return c.config.Explain(err)
-		}
+	var data []byte
+	err = c.retry(ctx, func(base *url.URL) (err error) {
+		data, err = c.attempt(ctx, base, method, path, content)
 		return err
+	})
+	if err != nil {
+		return c.explain(err)
 	}
 	if raw, ok := result.(*[]byte); ok {
 		*raw = data
@@ -120,19 +121,26 @@ func (c *Client) Do(ctx context.Context, method, path string, body, result any) 
 	return nil
 }
 
+func (c *Client) explain(err error) error {
+	if c.config.Explain == nil {
+		return err
+	}
+	return c.config.Explain(err)
+}
+
 // retry tries every node at least once, and goes on until RetryFor after the first failure.
-func (c *Client) retry(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+func (c *Client) retry(ctx context.Context, attempt func(base *url.URL) error) error {
 	var giveUp time.Time
 	var reported error
 	for attempts, at := 1, c.next.Load(); ; attempts, at = attempts+1, at+1 {
-		data, err := c.attempt(ctx, c.bases[int(at)%len(c.bases)], method, path, body)
+		err := attempt(c.bases[int(at)%len(c.bases)])
 		switch {
 		case err == nil:
-			return data, nil
+			return nil
 		case ctx.Err() != nil:
-			return nil, ctx.Err()
+			return ctx.Err()
 		case !Temporary(err):
-			return nil, err
+			return err
 		case attempts == 1:
 			giveUp = time.Now().Add(c.config.RetryFor)
 		}
@@ -144,12 +152,12 @@ func (c *Client) retry(ctx context.Context, method, path string, body []byte) ([
 			continue
 		}
 		if !time.Now().Before(giveUp) {
-			return nil, reported
+			return reported
 		}
 		select {
 		case <-time.After(retryPause):
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 	}
 }
@@ -164,17 +172,11 @@ func (c *Client) attempt(ctx context.Context, base *url.URL, method, path string
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	if err := c.authorize(request); err != nil {
+	response, err := c.send(request)
+	if err != nil {
 		return nil, err
 	}
-	response, err := Direct(request, c.config.TLS)
-	if err != nil {
-		return nil, &unreachable{base.Host, err}
-	}
 	defer response.Body.Close()
-	if response.StatusCode/100 != 2 {
-		return nil, readError(response)
-	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, c.config.MaxResponse+1))
 	if err != nil {
 		return nil, &unreachable{base.Host, err}
@@ -183,6 +185,22 @@ func (c *Client) attempt(ctx context.Context, base *url.URL, method, path string
 		return nil, fmt.Errorf("the response to %s %s exceeds %d bytes", method, path, c.config.MaxResponse)
 	}
 	return data, nil
+}
+
+// send adds the credentials to a request, and returns the response if its status is 2xx.
+func (c *Client) send(request *http.Request) (*http.Response, error) {
+	if err := c.authorize(request); err != nil {
+		return nil, err
+	}
+	response, err := Direct(request, c.config.TLS)
+	if err != nil {
+		return nil, &unreachable{request.URL.Host, err}
+	}
+	if response.StatusCode/100 != 2 {
+		defer response.Body.Close()
+		return nil, readError(response)
+	}
+	return response, nil
 }
 
 func (c *Client) authorize(r *http.Request) error {

@@ -27,6 +27,19 @@ type adminTarget struct {
 // admin returns a client of the cluster's management API. Its requests move to another node, for up
 // to --timeout, while one is down or has no leader.
 func (t *adminTarget) admin(ctx context.Context) (*adminapi.Client, error) {
+	return t.adminPreferring(ctx, leaderFirst)
+}
+
+// nodeOrder selects which of the advertised nodes receives a request first.
+type nodeOrder int
+
+const (
+	leaderFirst nodeOrder = iota
+	followersFirst
+)
+
+// adminPreferring is like admin. The order does not apply to the addresses in --http.
+func (t *adminTarget) adminPreferring(ctx context.Context, order nodeOrder) (*adminapi.Client, error) {
 	if err := t.checkTimeout(); err != nil {
 		return nil, err
 	}
@@ -36,7 +49,7 @@ func (t *adminTarget) admin(ctx context.Context) (*adminapi.Client, error) {
 	}
 	addresses, err := t.givenHTTP()
 	if err == nil && len(addresses) == 0 {
-		addresses, err = t.advertisedHTTP(ctx)
+		addresses, err = t.advertisedHTTP(ctx, order)
 	}
 	if err != nil {
 		return nil, err
@@ -81,8 +94,8 @@ func checkHTTPAddress(address string) error {
 	return nil
 }
 
-// advertisedHTTP asks the cluster for its members' HTTP addresses, and returns the leader's first.
-func (t *adminTarget) advertisedHTTP(ctx context.Context) (list []string, err error) {
+// advertisedHTTP asks the cluster for its members' HTTP addresses. Unreachable members come last.
+func (t *adminTarget) advertisedHTTP(ctx context.Context, order nodeOrder) (list []string, err error) {
 	var status native.ClusterStatus
 	err = t.administer(ctx, func(ctx context.Context, conn *client.Connection) (err error) {
 		status, err = conn.ClusterStatus(ctx)
@@ -91,16 +104,19 @@ func (t *adminTarget) advertisedHTTP(ctx context.Context) (list []string, err er
 	if err != nil {
 		return nil, err
 	}
+	var preferred, others, unreachable []string
 	for _, m := range status.Members {
 		switch {
 		case m.HTTP == "":
-		case m.ID == status.Leader:
-			list = slices.Insert(list, 0, m.HTTP)
+		case m.State == native.StateUnreachable:
+			unreachable = append(unreachable, m.HTTP)
+		case (m.ID == status.Leader) == (order == leaderFirst):
+			preferred = append(preferred, m.HTTP)
 		default:
-			list = append(list, m.HTTP)
+			others = append(others, m.HTTP)
 		}
 	}
-	if len(list) == 0 {
+	if list = slices.Concat(preferred, others, unreachable); len(list) == 0 {
 		return nil, errors.New("no node advertises an HTTP address: give one with --http")
 	}
 	return list, nil

@@ -32,13 +32,18 @@ type definitionsTarget struct{ adminTarget }
 // scope returns the value of the flag --vhost, or "" for the whole cluster. WARREN_VHOST does not
 // count, because it would make a backup incomplete without notice.
 func (t *definitionsTarget) scope(command *kong.Context) (string, error) {
-	if !slices.ContainsFunc(command.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "vhost" }) {
+	if !hasVhostFlag(command) {
 		return "", nil
 	}
 	if t.Vhost == "" {
 		return "", usageErrorf("--vhost is empty: name a virtual host, or omit the flag for the whole cluster")
 	}
 	return t.Vhost, nil
+}
+
+// hasVhostFlag reports whether the command line has --vhost.
+func hasVhostFlag(command *kong.Context) bool {
+	return slices.ContainsFunc(command.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "vhost" })
 }
 
 // explainScope rewrites the API's errors for a missing vhost and a missing route.
@@ -86,12 +91,7 @@ func (c *importDefinitions) Run(ctx context.Context, command *kong.Context, std 
 	return c.printReport(std.Out, report)
 }
 
-func (c *importDefinitions) name() string {
-	if c.File == standardStream {
-		return "standard input"
-	}
-	return c.File
-}
+func (c *importDefinitions) name() string { return streamName(c.File, "standard input") }
 
 func (c *importDefinitions) readFile(in io.Reader) ([]byte, error) {
 	if c.File != standardStream {

@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -63,9 +61,5 @@ func writePrivateFile(path string, data []byte) error {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
 	}
-	err := atomicfile.Replace(path, data, 0o600)
-	if failed, ok := errors.AsType[*fs.PathError](err); ok { // it names the temporary file
-		return fmt.Errorf("cannot write %s: %w", path, failed.Err)
-	}
-	return err
+	return withoutTemporaryName(path, atomicfile.Replace(path, data, 0o600))
 }

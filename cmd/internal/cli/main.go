@@ -38,6 +38,8 @@ type commands struct {
 	Redrive redrive        `cmd:"" destructive:"" help:"Move dead letters back to the queues that first dead-lettered them."`
 	List    list           `cmd:"" help:"List queues, exchanges and other objects."`
 	Migrate migrateCommand `cmd:"" destructive:"" help:"Copy the definitions of RabbitMQ or another cluster, and move its messages here."`
+	Backup  backupCommand  `cmd:"" destructive:"" help:"Back up a running cluster with --to FILE, or verify a backup."`
+	Restore restoreCommand `cmd:"" destructive:"" help:"Load a backup into an empty running cluster."`
 	Health  health         `cmd:"" help:"Check over HTTP whether a node is ready."`
 	TLS     tlsCommand     `cmd:"" name:"tls" help:"Create and rotate a cluster's certificates and gossip key."`
 	Demo    demoCommand    `cmd:"" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`

@@ -73,6 +73,9 @@ func Size(text string) (int64, error) {
 	return int64(n), nil
 }
 
+// FormatSize returns a number of bytes as Size reads it, rounded to a few digits: "1.5 GiB".
+func FormatSize(bytes uint64) string { return humanize.IBytes(bytes) }
+
 var (
 	unitWord    = regexp.MustCompile(`\s*[A-Za-z]+\s*`)
 	unitSymbols = map[string]string{

@@ -80,12 +80,26 @@ func (s *Snapshot) Persist(w io.Writer) error {
 	return nil
 }
 
-// Stream writes the manifest followed by the records of all messages.
-func (s *Snapshot) Stream(w io.Writer) error {
-	manifest := store.Manifest{State: s.State(), Queues: make([]store.Queue, len(s.Views))}
+// Stream writes the manifest followed by the records of all messages. Corrupt records are reported
+// and written as they are, since the receiver may have a good copy.
+func (s *Snapshot) Stream(w io.Writer) error { return s.stream(w, s.StreamManifest(), false) }
+
+// StreamIntact is like Stream, but fails at the first corrupt file. manifest must come from
+// StreamManifest.
+func (s *Snapshot) StreamIntact(w io.Writer, manifest *store.Manifest) error {
+	return s.stream(w, manifest, true)
+}
+
+// StreamManifest returns the manifest with which the snapshot's stream begins.
+func (s *Snapshot) StreamManifest() *store.Manifest {
+	manifest := &store.Manifest{State: s.State(), Queues: make([]store.Queue, len(s.Views))}
 	for i := range s.Views {
 		manifest.Queues[i] = streamEntry(&s.Views[i])
 	}
+	return manifest
+}
+
+func (s *Snapshot) stream(w io.Writer, manifest *store.Manifest, intact bool) error {
 	if err := manifest.Write(w); err != nil {
 		return fmt.Errorf("write snapshot manifest: %w", err)
 	}
@@ -105,6 +119,9 @@ func (s *Snapshot) Stream(w io.Writer) error {
 			}
 			if damage != nil || errors.As(err, &damage) {
 				s.Files.ReportCorruption(damage)
+				if intact {
+					err = damage
+				}
 			}
 			if err != nil {
 				return fmt.Errorf("write messages of queue %d: %w", number, err)

@@ -142,7 +142,7 @@ var allowedImports = map[string][]string{
 
 	"cmd/warren": {"cmd/internal/cli"},
 	"cmd/internal/cli": {
-		"fsm/store", "protocol/backupfile",
+		"protocol/backupfile",
 		"broker/server", "client", "cmd/internal/...", "fsm", "protocol/native", kong, text, "golang.org/x/term",
 	},
 	"cmd/internal/adminapi":   {},

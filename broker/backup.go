@@ -1,0 +1,91 @@
+package broker
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/backupfile"
+)
+
+const (
+	// maxBackups limits the concurrent backups of one node. Each keeps the messages of its state in
+	// memory and on disk, even after they have been consumed.
+	maxBackups = 2
+	// backupCatchUpTimeout limits the wait until this node has applied everything confirmed so far.
+	backupCatchUpTimeout = 5 * time.Second
+)
+
+// Backup writes a backup file for an administrator, and is audited. The file holds everything that
+// was confirmed before the call. Any node that has caught up can write it, and a leader change does
+// not interrupt it.
+//
+// If Backup fails before it has written anything, the codes NoLeader and Overloaded mean that
+// another node may succeed. A later failure is also recorded at the end of the file.
+func (b *Broker) Backup(ctx context.Context, id *auth.Identity, client Client, w io.Writer) (err error) {
+	var header backupfile.Header
+	defer func() {
+		b.audit.Action("backup", actorOf(id, client), err, slog.Uint64("index", header.Index),
+			slog.Uint64("messages", header.Messages), slog.Uint64("bytes", header.ExportBytes))
+	}()
+	if err := b.permitBackup(ctx, id); err != nil {
+		return err
+	}
+	defer b.backups.Add(-1)
+	if b.backups.Add(1) > maxBackups {
+		return errorf(Overloaded, "OVERLOADED - this node is already writing %d backups; try again later", maxBackups)
+	}
+	var file *backupfile.Writer
+	err = b.machine.ExportIntact(func(h fsm.ExportHead) (_ io.Writer, err error) {
+		self := b.node.Self()
+		header = backupfile.Header{Created: time.Now().UTC().Truncate(time.Second), Release: self.Version,
+			Cluster: b.node.ClusterID(), Node: self.NodeID, Index: h.Index, FeatureLevel: h.FeatureLevel,
+			Messages: h.Messages, ExportBytes: h.Bytes}
+		file, err = backupfile.NewWriter(w, header)
+		return contextWriter{ctx, file}, err
+	})
+	if file == nil {
+		return errorf(Overloaded, "OVERLOADED - this node cannot write a backup now: %v", err)
+	}
+	if err == nil {
+		err = file.Close()
+	}
+	if err != nil {
+		file.Abort(err)
+	}
+	return err
+}
+
+// permitBackup waits until this node's state is current, and checks the user against that state.
+func (b *Broker) permitBackup(ctx context.Context, id *auth.Identity) error {
+	ctx, cancel := context.WithTimeout(ctx, backupCatchUpTimeout)
+	defer cancel()
+	if b.node.Barrier(ctx) != nil {
+		return errorf(NoLeader, "NO_LEADER - this node has no leader or has not caught up with it; "+
+			"a backup needs a majority of the nodes")
+	}
+	user, err := b.Principal(id)
+	if err != nil {
+		return err
+	}
+	if err := b.users.CheckPassword(id); err != nil {
+		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - %v", err)
+	}
+	return require(user, auth.Administrator)
+}
+
+// contextWriter fails with the context's cause once the context has ended.
+type contextWriter struct {
+	ctx context.Context
+	to  io.Writer
+}
+
+func (w contextWriter) Write(b []byte) (int, error) {
+	if w.ctx.Err() != nil {
+		return 0, context.Cause(w.ctx)
+	}
+	return w.to.Write(b)
+}

@@ -1,0 +1,153 @@
+package management
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/backupfile"
+)
+
+const (
+	transferTimeout = 24 * time.Hour // for a whole backup or restore
+	// transferStallTimeout is how long a client may fail to read a backup or to send one.
+	transferStallTimeout = time.Minute
+)
+
+var (
+	// takeBackup leaves the administrator tag to the broker, which checks it on a current state.
+	takeBackup    = requirement{role: auth.Management, leaderless: true, timeout: transferTimeout}
+	restoreBackup = administrator.allowing(math.MaxInt64, transferTimeout)
+
+	errStopping = errors.New("the node is shutting down")
+)
+
+func backupRoutes() []route {
+	return []route{
+		{get, "backup", takeBackup, (*call).backup},
+		{get, "restore", administrator, (*call).checkRestore},
+		{post, "restore", restoreBackup, (*call).restore},
+	}
+}
+
+// backup streams a backup of this node's state.
+func (c *call) backup() error {
+	if c.r.Method == http.MethodHead {
+		c.w.Header().Set("Allow", get) // net/http would discard a whole backup
+		return &httpError{http.StatusMethodNotAllowed, errorBody{"method_not_allowed", "use GET"}}
+	}
+	if err := (options{}).checkQuery(c.r.URL.RawQuery); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(c.ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel(nil)
+	watcher.Go(func() {
+		select {
+		case <-c.Stopping:
+			cancel(errStopping)
+		case <-ctx.Done():
+		}
+	})
+	response := &backupResponse{w: c.w}
+	err := c.Broker.Backup(ctx, c.identity, c.client(), response)
+	if err != nil && response.begun {
+		panic(http.ErrAbortHandler) // an incomplete response makes any HTTP client report the failure
+	}
+	return err
+}
+
+// backupResponse begins a successful response at its first write.
+type backupResponse struct {
+	w     http.ResponseWriter
+	begun bool
+}
+
+func (r *backupResponse) Write(b []byte) (int, error) {
+	connection := http.NewResponseController(r.w)
+	_ = connection.SetWriteDeadline(time.Now().Add(transferStallTimeout)) // if it fails, so does Write
+	if !r.begun {
+		r.begun = true
+		r.w.Header().Set("Content-Type", "application/octet-stream")
+		r.w.Header().Set("Content-Disposition", `attachment; filename="warren.backup"`)
+		r.w.Header().Set("Cache-Control", "no-store")
+	}
+	n, err := r.w.Write(b)
+	if err == nil {
+		err = connection.Flush()
+	}
+	return n, err
+}
+
+// checkRestore responds with status 204 if the cluster would accept a restore.
+func (c *call) checkRestore() error {
+	if err := c.Broker.CheckRestore(c.identity, c.client()); err != nil {
+		return restoreError(err)
+	}
+	return c.done(http.StatusNoContent)
+}
+
+// restored is the body of the response to a restore.
+type restored struct {
+	Index    uint64 `json:"index"`
+	Queues   int    `json:"queues"`
+	Messages uint64 `json:"messages"`
+}
+
+// restore loads the backup file in the request body.
+func (c *call) restore() error {
+	c.w.Header().Set("Connection", "close") // a refusal then does not wait for the rest of the body
+	if err := (options{}).checkQuery(c.r.URL.RawQuery); err != nil {
+		return err
+	}
+	if err := c.Broker.CheckRestore(c.identity, c.client()); err != nil {
+		return restoreError(err)
+	}
+	file, err := backupfile.NewReader(&uploadReader{body: c.r.Body, connection: http.NewResponseController(c.w)})
+	if err != nil {
+		return badRequest("%v", err)
+	}
+	summary, err := c.Broker.Restore(c.ctx, c.identity, c.client(), file)
+	switch {
+	case err == nil:
+		return c.ok(restored{summary.Index, summary.Queues, summary.Messages})
+	case file.Err() != nil:
+		return badRequest("%v", file.Err())
+	}
+	return restoreError(err)
+}
+
+// restoreError gives status 409 to a restore that the cluster's state does not allow.
+func restoreError(err error) error {
+	if e := broker.AsError(err); e.Code == fsm.PreconditionFailed {
+		return &httpError{http.StatusConflict, errorBody{"conflict", fromBroker(e).Reason}}
+	}
+	return err
+}
+
+// uploadReader reads a request body that may take any time as long as it keeps arriving.
+type uploadReader struct {
+	body       io.Reader
+	connection *http.ResponseController
+	err        error
+}
+
+func (u *uploadReader) Read(b []byte) (n int, _ error) {
+	if u.err == nil { // after the body, an expired deadline would cancel the request
+		_ = u.connection.SetReadDeadline(time.Now().Add(transferStallTimeout)) // if it fails, so does Read
+		if n, u.err = u.body.Read(b); errors.Is(u.err, os.ErrDeadlineExceeded) {
+			u.err = fmt.Errorf("no data arrived for %v", transferStallTimeout)
+		}
+	}
+	return n, u.err
+}

@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"golang.org/x/term"
+
+	"github.com/warrenmq/warren/cmd/internal/units"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/backupfile"
+)
+
+type verifyBackup struct {
+	File string `arg:"" help:"Backup file, or - for standard input."`
+	JSON bool   `name:"json" help:"Print what the backup holds as JSON."`
+}
+
+// Run checks the backup and prints what it holds.
+func (c *verifyBackup) Run(ctx context.Context, std Streams) error {
+	in, err := openBackup(c.File, std.In)
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	messages := io.Discard // so that a scheduled check prints nothing but its result
+	if isInteractive(std.Err) {
+		messages = std.Err
+	}
+	held, err := in.check(ctx, messages)
+	switch {
+	case err != nil:
+		return err
+	case c.JSON:
+		return printJSON(std.Out, held)
+	}
+	t := newTable(std.Out, "created", held.Created.Format(time.RFC3339))
+	t.row("release", held.Release)
+	t.row("cluster", held.Cluster)
+	t.row("node", held.Node)
+	t.row("index", held.Index)
+	t.row("feature level", held.FeatureLevel)
+	t.row("size", units.FormatSize(held.Bytes))
+	t.row("virtual hosts", held.Vhosts)
+	t.row("users", held.Users)
+	t.row("policies", held.Policies)
+	t.row("parameters", held.Parameters)
+	t.row("exchanges", held.Exchanges)
+	t.row("bindings", held.Bindings)
+	t.row("queues", held.Queues)
+	t.row("messages", fmt.Sprintf("%d (%s)", held.Messages, units.FormatSize(held.MessageBytes)))
+	if err := t.flush(); err != nil {
+		return err
+	}
+	return printLine(std.Out, "%s is a valid backup", in.name)
+}
+
+// backupContents describes a verified backup, as printed by --json.
+type backupContents struct {
+	Created      time.Time `json:"created"`
+	Release      string    `json:"release"`
+	Cluster      string    `json:"cluster"`
+	Node         string    `json:"node"`
+	Index        uint64    `json:"index"`
+	StateHash    string    `json:"state_hash"`
+	FeatureLevel uint16    `json:"feature_level"`
+	Bytes        uint64    `json:"bytes"`
+	Vhosts       int       `json:"vhosts"`
+	Users        int       `json:"users"`
+	Policies     int       `json:"policies"`
+	Parameters   int       `json:"parameters"`
+	Exchanges    int       `json:"exchanges"`
+	Bindings     int       `json:"bindings"`
+	Queues       int       `json:"queues"`
+	Messages     uint64    `json:"messages"`
+	MessageBytes uint64    `json:"message_bytes"`
+}
+
+func (c *backupContents) String() string {
+	return fmt.Sprintf("%s, index %d, queues %d, messages %d", units.FormatSize(c.Bytes), c.Index, c.Queues, c.Messages)
+}
+
+// checkBackup reads a backup to its end, and verifies both the file and the state in it.
+func checkBackup(in io.Reader, shown *progress) (*backupContents, error) {
+	defer shown.end()
+	file, err := backupfile.NewReader(in)
+	if err != nil {
+		return nil, err
+	}
+	h := file.Header
+	s, err := fsm.VerifyExport(shown.track(file, h.ExportBytes))
+	if errors.Is(err, fsm.ErrNewerExport) {
+		err = fmt.Errorf("%w: release %s wrote it at feature level %d", backupfile.ErrNewer, h.Release, h.FeatureLevel)
+	}
+	if err := cmp.Or(file.Err(), err); err != nil {
+		return nil, err
+	}
+	return &backupContents{Created: h.Created, Release: h.Release, Cluster: h.Cluster, Node: h.Node, Index: s.Index,
+		StateHash: fmt.Sprintf("%016x", s.Hash), FeatureLevel: s.FeatureLevel, Bytes: file.Offset(), Vhosts: s.Vhosts,
+		Users: s.Users, Policies: s.Policies, Parameters: s.Parameters, Exchanges: s.Exchanges, Bindings: s.Bindings,
+		Queues: s.Queues, Messages: s.Messages, MessageBytes: s.MessageBytes}, nil
+}
+
+// backupInput is a backup that the user has named.
+type backupInput struct {
+	io.Reader
+	name  string
+	close func()
+}
+
+func openBackup(file string, stdin io.Reader) (*backupInput, error) {
+	in := &backupInput{stdin, streamName(file, "standard input"), func() {}}
+	if file != standardStream {
+		f, err := os.Open(file)
+		if err != nil {
+			return nil, err
+		}
+		in.Reader, in.close = f, func() { _ = f.Close() }
+	}
+	if f, ok := in.Reader.(*os.File); ok && isInteractive(f) {
+		in.close()
+		return nil, usageErrorf("%s is a terminal: name a backup file, or redirect the input", in.name)
+	}
+	return in, nil
+}
+
+// check is checkBackup with progress on messages, and with an error that names the input.
+func (in *backupInput) check(ctx context.Context, messages io.Writer) (*backupContents, error) {
+	r := interruptible(ctx, in)
+	defer r.Close()
+	held, err := checkBackup(r, newProgress(messages, "verifying"))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", in.name, explainTransfer(ctx, err))
+	}
+	return held, nil
+}
+
+// isInteractive is stricter than isTerminal, which includes character devices such as tape drives.
+func isInteractive(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && isTerminal(f) && term.IsTerminal(int(f.Fd()))
+}
+
+// interruptible returns a reader whose reads end with ctx, even if from blocks. A blocked read of
+// standard input cannot be cancelled, so the goroutine ends only when that read does.
+func interruptible(ctx context.Context, from io.Reader) io.ReadCloser {
+	r, w := io.Pipe()
+	stop := context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	go func() {
+		defer stop()
+		_, err := io.CopyBuffer(w, struct{ io.Reader }{from}, make([]byte, 256<<10))
+		w.CloseWithError(err)
+	}()
+	return r
+}
