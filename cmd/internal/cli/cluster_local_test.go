@@ -78,7 +78,7 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 	}
 	dir := t.TempDir()
 	r := startLocal(t, dir)
-	warren(t, "", "declare", "queue", "q", "--servers", r.native, "--timeout", "1m")
+	warren(t, "", "declare", "queue", "q", "--durable", "--servers", r.native, "--timeout", "1m")
 	warren(t, "", "publish", "", "q", "--body", "kept", "--servers", r.native, "--timeout", "1m")
 	if _, failure, status := try("", "cluster", "local", "--data-dir", dir); status != 1 ||
 		!strings.Contains(failure, "another process uses the directory") {

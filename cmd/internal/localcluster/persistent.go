@@ -63,7 +63,7 @@ func (p Persistent) Run(ctx context.Context) error {
 	if !interrupted {
 		return err
 	}
-	p.Print("Stopped. The data stays in " + nodes.dir)
+	p.Print("Stopped. Durable queues and their persistent messages stay in " + nodes.dir)
 	return nil
 }
 
