@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -283,9 +284,18 @@ func (s *Session) deliverPublished(ctx context.Context, d *dispatch.Dispatcher) 
 // verify confirms that this node is still the leader in this term, so that its state reflects
 // everything confirmed to any client (rule 10).
 func (l *leadership) verify(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
-	defer cancel()
-	if err := l.broker.node.VerifyLeader(ctx); err != nil {
+	attempt := func() error {
+		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+		defer cancel()
+		return l.broker.node.VerifyLeader(ctx)
+	}
+	err := attempt()
+	// Raft does not answer while it waits for the disk, and a stall must not fail the request.
+	for errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && !l.isClosed() &&
+		l.broker.node.Stats().DiskStalled {
+		err = attempt()
+	}
+	if err != nil {
 		return errorf(NoLeader, "NO_LEADER - this node could not confirm its leadership: %v", err)
 	}
 	if l.isClosed() {

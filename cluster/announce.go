@@ -30,6 +30,9 @@ func (n *Node) announceBoots() {
 			bumped, last = time.Now(), now
 			n.bumpBootCounter()
 		}
+		if err := n.identity.StoreBoots(); err != nil {
+			n.log.Debug("failed to store the boot counters of other nodes", "error", err)
+		}
 		if n.ClusterID() != "" {
 			n.announceOnce()
 		}

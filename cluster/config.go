@@ -55,7 +55,7 @@ type Config struct {
 	// SnapshotRate limits the combined rate of snapshot transfers to followers, in bytes per
 	// second. It is 0 for no limit, or at least MinSnapshotRate.
 	SnapshotRate int64
-	DiskTimeout  time.Duration // time after which a disk operation fails the node; default 2 s
+	DiskTimeout  time.Duration // time after which a disk operation fails the node; default 1 min
 
 	// FSM is the replicated state machine. If it has a method Reset() error, Open calls it when
 	// every snapshot failed to restore, so that the log can be applied from its first entry.
@@ -170,6 +170,7 @@ const (
 	DefaultSegmentBytes  = 64 << 20
 	DefaultSnapshotBytes = 64 << 20
 	DefaultSnapshotAge   = time.Hour
+	DefaultDiskTimeout   = time.Minute
 )
 
 // FastTiming replaces an unresponsive leader in about half a second. Use it only on machines that
@@ -215,6 +216,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.SnapshotAge <= 0 {
 		c.SnapshotAge = DefaultSnapshotAge
 	}
+	c.DiskTimeout = cmp.Or(c.DiskTimeout, DefaultDiskTimeout)
 	if c.Timing.Heartbeat == 0 {
 		c.Timing.Heartbeat = 500 * time.Millisecond
 	}

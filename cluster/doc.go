@@ -9,7 +9,10 @@
 //   - Raft identifies servers by ID only, so a node's address may change between starts (rule 4).
 //   - A node that has lost log entries or its vote is quarantined, and takes no part in elections
 //     until it has caught up (rule 18).
-//   - A node whose disk fails or hangs disconnects from its peers and closes Failed (rule 19).
+//   - A node whose disk stalls is not ready until the disk responds. A stalled leader gives way if
+//     another node can lead (rule 19).
+//   - A node whose disk fails, or hangs for Config.DiskTimeout, disconnects from its peers and
+//     closes Failed (rule 19).
 //
 // # Structure
 //

@@ -83,7 +83,7 @@ func (n *Node) watchLeadership() {
 			n.yieldLeadership()
 			now = Leadership{Term: now.Term} // clients must not see this node as the leader
 		}
-		n.publishLeadership(now)
+		n.publishLeadership(n.leadershipDuringStall(now))
 		select {
 		case <-n.raftChanged:
 		case <-tick.C:
@@ -292,6 +292,11 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	if len(reachable) == 0 {
 		return fmt.Errorf("transfer leadership: %w", errNoReachableVoter)
 	}
+	targets := n.withoutStalled(ctx, reachable)
+	if len(targets) == 0 {
+		return errors.New("transfer leadership: the disks of all other reachable voters are stalled")
+	}
+	absent, reachable = absent || len(targets) < len(reachable), targets
 	slices.SortStableFunc(reachable, func(a, b raft.ServerID) int {
 		return cmp.Compare(n.transport.FollowerLastIndex(b), n.transport.FollowerLastIndex(a))
 	})

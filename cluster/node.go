@@ -53,6 +53,7 @@ type Node struct {
 	bootstrap *bootstrapper
 	snapshots *snapshotter
 	installs  *installSpace
+	disk      *diskMonitor
 
 	// running holds the same Raft instance as the raft field, or nil until NewRaft has returned.
 	// Callbacks that Raft can make before then must use this field.

@@ -81,6 +81,7 @@ func (n *Node) open() error {
 	}
 	n.snapshots = n.newSnapshotter()
 	n.installs = &installSpace{log: n.log, free: c.DiskFree, applied: n.machine.applied.Load, ask: n.sendRequest}
+	n.disk = &diskMonitor{disk: n.stores, log: n.log}
 	n.transport = transport.New(n.streams, transport.Options{
 		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
 		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower,
@@ -261,6 +262,7 @@ func (n *Node) run() {
 	n.spawn(n.streams.Serve)
 	n.spawn(n.streams.WatchTrust)
 	n.spawn(n.watchLeadership)
+	n.spawn(n.watchDisk)
 	n.spawn(n.runMembership)
 	n.spawn(func() { n.snapshots.run(n.ctx, n.maintainSnapshots) })
 	n.spawn(n.electAtStart)

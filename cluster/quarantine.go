@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
-	"github.com/warrenmq/warren/cluster/watchdog"
 )
 
 const quarantineMessage = "node is quarantined and will not take part in elections until it has caught up"
@@ -60,32 +59,51 @@ func (n *Node) markIncomplete(lost error) {
 // catchUpTarget is the commit index that a quarantined node must apply before it votes again.
 //
 // An entry that the node acknowledged before its data loss may be committed only later, by a leader
-// that was stalled. The target is therefore the commit index reported catchUpDelay after a leader
-// was first seen. It then stays fixed, because under load a majority with faster disks is always
-// ahead of this node.
+// whose disk is stalled: a leader announces a commit only after its own fsync. The target is
+// therefore the end of the leader's log, catchUpDelay after the leader was first seen. It then
+// stays fixed, because under load a majority with faster disks is always ahead of this node.
 type catchUpTarget struct {
-	seen   time.Time // when a leader was first seen
-	commit uint64    // the index to apply; 0 until it is chosen
+	term   uint64      // the leader's term
+	seen   time.Time   // when the leader was first seen
+	answer chan uint64 // delivers the leader's last index, or 0 on failure; nil unless it was asked
+	commit uint64      // the index to apply; 0 until it is chosen
 }
 
-// catchUpDelay is how long a quarantined node waits before it chooses the commit index to catch up
-// to. It covers two fsyncs of maximum duration: a leader announces a commit only after its own
-// fsync, and an entry may first have to wait for the previous fsync.
-const catchUpDelay = 2 * watchdog.DefaultLimit
+// catchUpDelay is how long a quarantined node follows a leader before it chooses the index to catch
+// up to. A leader that has been replaced without noticing steps down in that time.
+const catchUpDelay = 4 * time.Second
 
 // canEndQuarantine chooses the commit index that a quarantined node must apply, once that choice is
 // due, and reports whether the node has applied it. Only watchLeadership's goroutine calls it.
 func (n *Node) canEndQuarantine() bool {
 	target := &n.catchUp
-	switch commit := n.transport.LeaderCommit(); {
-	case commit == 0 || n.Leadership().Server == "":
+	switch leader := n.Leadership(); {
+	case n.transport.LeaderCommit() == 0 || leader.Server == "":
 		*target = catchUpTarget{}
-	case target.seen.IsZero():
-		target.seen = time.Now()
-	case target.commit == 0 && time.Since(target.seen) >= catchUpDelay:
-		target.commit = commit
+	case target.term != leader.Term:
+		*target = catchUpTarget{term: leader.Term, seen: time.Now()}
+	case target.commit != 0 || time.Since(target.seen) < catchUpDelay:
+	case target.answer == nil:
+		answer := make(chan uint64, 1)
+		target.answer = answer
+		n.spawn(func() { answer <- n.lastIndexOf(leader) })
+	case len(target.answer) > 0:
+		target.commit, target.answer = <-target.answer, nil
 	}
 	return n.raft.hasApplied(target.commit) && n.raft.logEndsInCurrentTerm()
+}
+
+// lastIndexOf asks a leader for the end of its log. It returns 0 if the leader does not answer or
+// its term has ended.
+func (n *Node) lastIndexOf(leader Leadership) uint64 {
+	if leader.Local {
+		return n.raft.LastIndex()
+	}
+	r, err := n.sendRequest(n.ctx, leader.Server, request{Op: opStatus})
+	if err != nil || r.Term != leader.Term {
+		return 0
+	}
+	return r.LastIndex
 }
 
 // maybeEndQuarantine lets the node lead again once its messages are repaired, and vote again once

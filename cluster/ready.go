@@ -25,9 +25,11 @@ func (n *Node) readyLocally() error {
 	if err := n.advertiseErr(); err != nil {
 		return err
 	}
-	switch quarantine := n.quarantineReason(); {
+	switch quarantine, stall := n.quarantineReason(), n.disk.stall(); {
 	case n.Err() != nil:
 		return n.Err()
+	case stall != "":
+		return fmt.Errorf("this node's disk is stalled: %s; the node resumes when the disk does", stall)
 	case n.Removed():
 		return errors.New("this node was removed from the cluster or replaced: stop it, or move its data " +
 			"directory aside and restart it to join as a new member")

@@ -32,6 +32,8 @@ const (
 	opLeaderGone requestOp = 3
 	// opDescribe asks for the node's description; see Node.Describe.
 	opDescribe requestOp = 4
+	// opProbeDisk asks a voter to time an fsync and to report whether it could lead (rule 19).
+	opProbeDisk requestOp = 5
 )
 
 const (
@@ -81,6 +83,9 @@ type replyExtension struct {
 	Description     []byte  `msgpack:"description,omitempty"` // the answer to opDescribe
 	// FreeAfterRefusal is the free disk space of a node that has refused a snapshot for lack of it.
 	FreeAfterRefusal *uint64 `msgpack:"free_after_refusal,omitempty"`
+
+	DiskStall   string        `msgpack:"disk_stall,omitempty"`
+	DiskLatency time.Duration `msgpack:"disk_latency,omitempty"` // the answer to opProbeDisk
 }
 
 type wireResources struct {
@@ -175,6 +180,8 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 		}
 	case opLeaderGone:
 		r.Gone = n.crashes.confirmCrash(ctx, from.Server, q)
+	case opProbeDisk:
+		r = n.probeReply()
 	case opDescribe:
 		r = n.describeReply()
 	default:

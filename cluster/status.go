@@ -86,6 +86,8 @@ type MemberStatus struct {
 	Resources
 	TLS     TLSMode // TLSOff for a release without TLS
 	Warning string  // see Report.Warning
+
+	DiskStall string // the operation that its stalled disk has not finished; "" if there is no stall
 }
 
 // maxWarning limits the bytes of Report.Warning in a status reply, which must fit maxRequest.
@@ -109,6 +111,7 @@ func (n *Node) statusReply() reply {
 	r.extension = replyExtension{MaxFeatureLevel: n.maxFeatureLevel(), Incomplete: n.eligibility.Incomplete.Load(),
 		TLS: n.config.TLS.Mode}
 	r.extension.FreeAfterRefusal = n.installs.freeAfterRefusal()
+	r.extension.DiskStall = n.disk.stall()
 	var warning string
 	if n.config.Report != nil {
 		s := n.config.Report()
@@ -127,6 +130,7 @@ func (n *Node) statusReply() reply {
 // skipNonCommands advances applied over committed entries that never reach the state machine, such
 // as membership changes. An idle cluster would otherwise appear to lag until the next command.
 func (n *Node) skipNonCommands(applied, committed uint64) uint64 {
+	committed = n.stores.Synced(committed) // reading a later entry could wait for its fsync
 	var entry raft.Log
 	for applied < committed && n.stores.Log.GetLog(applied+1, &entry) == nil && entry.Type != raft.LogCommand {
 		applied++
@@ -159,6 +163,7 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 			s.MaxFeatureLevel, s.Incomplete = r.extension.MaxFeatureLevel, r.extension.Incomplete
 			s.TLS, s.Warning = cmp.Or(r.extension.TLS, TLSOff), r.extension.Warning
 			s.Version, s.Commands = r.Member.Version, r.Member.Commands
+			s.DiskStall = r.extension.DiskStall
 			s.Resources = Resources{r.Resources.Alarm, r.Resources.Short, r.Resources.DiskFree, r.Resources.MinDiskFree}
 		})
 	}
@@ -179,6 +184,8 @@ type Stats struct {
 	Quarantined                  bool          // the node cannot lead, because its log or its messages may be incomplete
 	Elections, Syncs             uint64
 	SyncSeconds                  float64
+	DiskStalled                  bool
+	DiskStalls                   uint64 // stalls since this process started
 }
 
 // Stats returns the current statistics.
@@ -187,6 +194,7 @@ func (n *Node) Stats() Stats {
 		CommitIndex: n.raft.CommitIndex(), LastIndex: n.raft.LastIndex(),
 		LogBytes: n.stores.LogBytes(), Elections: n.elections.Load(), Syncs: n.syncs.Load(), SyncSeconds: time.Duration(n.syncTime.Load()).Seconds()}
 	n.snapshots.fillStats(&s)
+	n.disk.fillStats(&s)
 	s.Quarantined = n.quarantineReason() != ""
 	if s.State != "leader" {
 		at := n.raft.LastContact()

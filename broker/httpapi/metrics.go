@@ -116,6 +116,13 @@ var (
 		counter("snapshots_total", "Snapshots taken since this process started.", func(s *cluster.Stats) float64 { return float64(s.Snapshots) }),
 		counter("snapshot_failures_total", "Snapshots that failed since this process started.", func(s *cluster.Stats) float64 { return float64(s.SnapshotFailures) }),
 		counter("raft_elections_total", "Raft term changes observed since this process started.", func(s *cluster.Stats) float64 { return float64(s.Elections) }),
+		gauge("disk_stalled", "1 while this node's disk is stalled, otherwise 0.", func(s *cluster.Stats) float64 {
+			if s.DiskStalled {
+				return 1
+			}
+			return 0
+		}),
+		counter("disk_stalls_total", "Stalls of this node's disk that lasted a second or more.", func(s *cluster.Stats) float64 { return float64(s.DiskStalls) }),
 		counter("raft_log_syncs_total", "Number of fsyncs of this node's Raft log.", func(s *cluster.Stats) float64 { return float64(s.Syncs) }),
 		counter("raft_log_sync_seconds_total", "Time spent in fsyncs of this node's Raft log.", func(s *cluster.Stats) float64 { return s.SyncSeconds }),
 	}

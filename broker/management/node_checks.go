@@ -146,6 +146,8 @@ func problemOf(m *native.MemberStatus) string {
 	switch {
 	case m.State == native.StateUnreachable:
 		return "the node is unreachable"
+	case m.DiskStall != "":
+		return "the node's disk is stalled: " + m.DiskStall
 	case m.Quarantine != "":
 		return "the node is quarantined: " + m.Quarantine
 	}

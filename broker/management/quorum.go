@@ -82,6 +82,8 @@ func quorumWithout(self string, status native.ClusterStatus, target uint64) (q q
 			q.selfVotes = true
 		case m.State == native.StateUnreachable:
 			q.problems = append(q.problems, m.ID+" is unreachable")
+		case m.DiskStall != "":
+			q.problems = append(q.problems, m.ID+" has a stalled disk")
 		case m.Quarantine != "":
 			q.problems = append(q.problems, m.ID+" is quarantined")
 		case m.StateHashIndex < target:

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -19,7 +20,7 @@ func hungDisk(t *testing.T) {
 	nodes := startNodes(t, 3, func(string) vfs.FS {
 		disks = append(disks, vfs.Faulty(vfs.OS{}))
 		return disks[len(disks)-1]
-	})
+	}, func(c *server.Config) { c.Cluster.DiskTimeout = 2 * time.Second })
 	leader, followers := awaitLeader(t, nodes)
 	ch := followers[0].dial(t).Channel(1)
 	q := ch.Queue("q")

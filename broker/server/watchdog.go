@@ -1,12 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -14,9 +16,16 @@ import (
 // timeout (rule 19). Snapshots and message files get a longer timeout, because their writes are
 // large and no confirm waits for them.
 const (
-	defaultDiskTimeout = 2 * time.Second
-	fileTimeoutFactor  = 15 // timeout for snapshots and message files, as a multiple of the disk timeout
+	fileTimeoutFactor = 15              // as a multiple of the disk timeout
+	maxExtraFileTime  = 2 * time.Minute // beyond the disk timeout
 )
+
+// fileTimeout returns the time limit for an operation on any file other than the Raft log and the
+// stable store.
+func fileTimeout(diskTimeout time.Duration) time.Duration {
+	limit := cmp.Or(diskTimeout, cluster.DefaultDiskTimeout)
+	return min(fileTimeoutFactor*limit, limit+maxExtraFileTime)
+}
 
 // Shutdown timeouts, which keep a hung operation from delaying the exit of the process.
 const (
@@ -29,11 +38,7 @@ const (
 // hangs, it returns an error while opening continues in the background, and the caller is expected
 // to exit.
 func (s *Server) openWatched() error {
-	limit := s.config.Cluster.DiskTimeout
-	if limit == 0 {
-		limit = defaultDiskTimeout
-	}
-	s.watch = vfs.NewWatch(s.config.Cluster.Files, fileTimeoutFactor*limit)
+	s.watch = vfs.NewWatch(s.config.Cluster.Files, fileTimeout(s.config.Cluster.DiskTimeout))
 	opened := make(chan error, 1)
 	go func() { opened <- s.open() }()
 	select {

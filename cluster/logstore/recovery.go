@@ -34,7 +34,7 @@ func Open(opt Options) (*Store, error) {
 	if opt.SegmentSize < 4096 || opt.SegmentSize > maxSegment {
 		return nil, fmt.Errorf("raft log: segment size %d is not between 4096 and %d bytes", opt.SegmentSize, int64(maxSegment))
 	}
-	s := &Store{opt: opt, writeMu: newChanMutex(), syncMu: newChanMutex(), dirty: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{})}
+	s := &Store{opt: opt, writeMu: newChanMutex(), syncMu: newChanMutex(), markMu: newChanMutex(), dirty: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{})}
 	if err := s.recover(); err != nil {
 		s.closeFiles()
 		return nil, err

@@ -71,6 +71,15 @@ func newChanMutex() chanMutex { return make(chanMutex, 1) }
 func (l chanMutex) Lock()   { l <- struct{}{} }
 func (l chanMutex) Unlock() { <-l }
 
+func (l chanMutex) TryLock() bool {
+	select {
+	case l <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
 // Store implements raft.LogStore and raft.MonotonicLogStore. All methods are safe for concurrent
 // use, and reads never wait for an fsync. After a failed write or fsync, every later call returns
 // that error, because the state on disk is unknown until the log is reopened.
@@ -87,7 +96,7 @@ type Store struct {
 	// other fsync starts until that holder writes again or unlocks.
 	syncMu chanMutex
 
-	markMu   sync.Mutex // guards mark and markFile
+	markMu   chanMutex // guards mark and markFile
 	mark     mark
 	markFile vfs.File
 

@@ -9,8 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DefaultLimit is the default time limit for one store call.
+// DefaultLimit is the time limit for one store call if Options.Limit is zero. A node sets its own
+// limit; see cluster.DefaultDiskTimeout.
 const DefaultLimit = 2 * time.Second
+
+// maxInterval is the longest time between two checks. A pause of the process, however long, is
+// charged to the disk for at most twice this time.
+const maxInterval = 100 * time.Millisecond
 
 // Options configures a Watchdog. Zero values select the defaults.
 type Options struct {
@@ -97,7 +102,22 @@ func (w *Watchdog) Err() error {
 	return w.err
 }
 
-// watch checks the running calls eight times per Limit, so a hang is detected at most Limit/8 late.
+// Oldest returns the disk operation that has been running for the longest time, and that time
+// without pauses of the process. The duration is zero if none is running.
+func (w *Watchdog) Oldest() (op string, running time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.now()
+	for c := range w.running {
+		if d := now - c.start; d > running && !c.inParts {
+			op, running = c.op, d
+		}
+	}
+	return op, running
+}
+
+// watch checks the running calls at least eight times per Limit, so a hang is detected at most
+// Limit/8 late.
 func (w *Watchdog) watch() {
 	defer w.done.Done()
 	tick := time.NewTicker(w.interval())
@@ -120,7 +140,7 @@ func (w *Watchdog) watch() {
 }
 
 // interval returns the time between two checks.
-func (w *Watchdog) interval() time.Duration { return w.opt.Limit / 8 }
+func (w *Watchdog) interval() time.Duration { return min(w.opt.Limit/8, maxInterval) }
 
 // now returns how long the process has been running, excluding pauses. A tick that is very late
 // means that the whole process was paused, for example by a suspended VM, and that time must not be

@@ -25,6 +25,8 @@ func (s *ClusterStatus) Trouble(m MemberStatus) string {
 		return fmt.Sprintf("is rejected: its release does not support feature level %d", s.FeatureLevel)
 	case m.State == StateUnreachable:
 		return "does not answer"
+	case m.DiskStall != "":
+		return "has a stalled disk: " + m.DiskStall
 	case m.Alarm != "":
 		return fmt.Sprintf("%s (%d MiB free)", m.Alarm, m.DiskFree>>20)
 	case m.Quarantine != "":
@@ -45,7 +47,7 @@ func (s *ClusterStatus) tooOld(m MemberStatus) bool {
 // Advice returns one sentence that describes the cluster's most serious problem and its remedy, or
 // "" if the cluster is healthy.
 func (s *ClusterStatus) Advice() string {
-	var missing, alarms, behind, old []string
+	var missing, stalled, alarms, behind, old []string
 	voters := 0
 	for _, m := range s.Members {
 		if m.State != StateNonvoter {
@@ -57,6 +59,8 @@ func (s *ClusterStatus) Advice() string {
 		switch trouble := s.Trouble(m); {
 		case m.State == StateUnreachable:
 			missing = append(missing, m.ID)
+		case m.DiskStall != "":
+			stalled = append(stalled, fmt.Sprintf("node '%s' %s", m.ID, trouble))
 		case m.Alarm != "":
 			alarms = append(alarms, fmt.Sprintf("node '%s': %s", m.ID, trouble))
 		case trouble != "":
@@ -76,6 +80,8 @@ func (s *ClusterStatus) Advice() string {
 		return fmt.Sprintf("no leader can be elected because a majority is unreachable: start at least %d of %s, "+
 			"or restore network connectivity to them",
 			len(missing)-tolerated, names)
+	case len(stalled) > 0:
+		return strings.Join(stalled, "; ") + "; check the storage: a node resumes when its disk responds"
 	case s.Leader == "":
 		return "there is currently no leader: wait a few seconds for an election; if none succeeds, " +
 			"check that the nodes can reach each other's --raft-addr"

@@ -52,10 +52,13 @@ type MemberStatus struct {
 	ClusterTLS string `json:"cluster_tls,omitempty" msgpack:"cluster_tls"`
 	// Warning names the member's ports that are open to other hosts without a login, and the remedy.
 	Warning string `json:"warning,omitempty" msgpack:"warning"`
+	// DiskStall describes the operation that the member's disk has not finished for a second or
+	// more. It is empty if the disk responds.
+	DiskStall string `json:"disk_stall,omitempty" msgpack:"disk_stall"`
 }
 
 func (m *MemberStatus) fields(c *codec) {
-	outer, ok := c.beginNested(21)
+	outer, ok := c.beginNested(22)
 	if !ok {
 		return
 	}
@@ -80,6 +83,7 @@ func (m *MemberStatus) fields(c *codec) {
 	c.string(&m.Quarantine)
 	c.string(&m.ClusterTLS)
 	c.string(&m.Warning)
+	c.string(&m.DiskStall)
 	c.endNested(outer)
 }
 

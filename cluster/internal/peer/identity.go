@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -39,7 +38,9 @@ type Identity struct {
 	dir      string
 	isMember func(server string) bool
 
-	mu     sync.Mutex             // serializes changes, including the disk write
+	running runningBoots
+
+	mu     diskMutex              // serializes changes, including the disk write
 	record atomic.Pointer[Record] // immutable once stored, so readers never wait for the disk
 }
 
@@ -208,12 +209,12 @@ func (id *Identity) AdoptCluster(cluster string) (adopted, belongs bool, err err
 // process already reported the same counter, the result is boots+1: the copy was taken exactly one
 // start ago.
 func (id *Identity) ObserveBoot(server string, boots uint64, boot [16]byte) (known uint64, err error) {
-	if last := id.Get().Peers[server]; last.Boots == boots && bytes.Equal(last.Boot, boot[:]) {
-		return boots, nil // the common case, in which a handshake does not wait for the disk
+	if known, ok := id.observeRunning(server, boots, boot); ok {
+		return known, nil // the common case, in which a handshake does not wait for the disk
 	}
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	switch last := id.Get().Peers[server]; {
+	switch last := id.lastBoot(server); {
 	case last.Boots > boots:
 		return last.Boots, nil
 	case last.Boots == boots && !bytes.Equal(last.Boot, boot[:]):

@@ -3,9 +3,9 @@ package peer
 import (
 	"errors"
 	"os"
-	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -13,7 +13,9 @@ import (
 
 // Every handshake reads the identity, and the file is rewritten every ten seconds, so reads must
 // not wait for the disk.
-func TestIdentityReadsDoNotWaitForWrites(t *testing.T) {
+func TestIdentityReadsDoNotWaitForWrites(t *testing.T) { synctest.Test(t, readsDuringWrite) }
+
+func readsDuringWrite(t *testing.T) {
 	disk := vfs.Faulty(vfs.NewMem())
 	id, _, err := OpenIdentity(disk, "/data", "n1", nil)
 	if err != nil {
@@ -28,16 +30,14 @@ func TestIdentityReadsDoNotWaitForWrites(t *testing.T) {
 	answer, written := make(chan struct{}), make(chan error, 1)
 	disk.Add(vfs.Rule{Op: vfs.OpSync, Path: "identity.tmp", Count: 1, Hang: answer})
 	go func() { written <- id.Update(func(v *Record) { v.Boots++ }) }()
-	for id.mu.TryLock() { // wait until the update holds the lock
-		id.mu.Unlock()
-		runtime.Gosched()
-	}
+	synctest.Wait() // until the update holds the lock
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
 		id.Get()
 		_, _, _ = id.AdoptCluster("c1")
 		_, _ = id.ObserveBoot("n2", 1, boot)
+		_, _ = id.ObserveBoot("n2", 5, boot) // raised by the same process
 	}()
 	select {
 	case <-read:
@@ -47,6 +47,12 @@ func TestIdentityReadsDoNotWaitForWrites(t *testing.T) {
 	close(answer)
 	if err := <-written; err != nil {
 		t.Error(err)
+	}
+	if known, err := id.ObserveBoot("n2", 3, [16]byte{2}); known != 5 || err != nil {
+		t.Errorf("a restarted old copy got boot counter %d (%v), want the unstored 5", known, err)
+	}
+	if err := id.StoreBoots(); err != nil || id.Get().Peers["n2"].Boots != 5 {
+		t.Errorf("got stored boots %v (%v), want 5", id.Get().Peers, err)
 	}
 	<-read
 }

@@ -3,6 +3,9 @@ package storage
 import (
 	"errors"
 	"io"
+	"os"
+	"path"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -19,6 +22,8 @@ const (
 	logCacheEntries = 64
 	// OpSync is the operation name that Options.Observe receives for an fsync of the segmented log.
 	OpSync = "Sync"
+	// probeFile exists in the data directory while ProbeDisk runs.
+	probeFile = "probe.tmp"
 )
 
 // Stores holds a node's open Raft stores. The watchdog monitors the log and the stable store.
@@ -91,6 +96,26 @@ func (s *Stores) WaitSynced(index uint64) bool {
 	}
 	s.watchdog.Hold()
 	return false
+}
+
+// OldestOperation returns the longest-running disk operation of the log or the stable store, and
+// how long it has been running. The duration is zero if there is none.
+func (s *Stores) OldestOperation() (op string, running time.Duration) { return s.watchdog.Oldest() }
+
+// ProbeDisk writes and fsyncs a temporary file, because an idle disk may be stalled unnoticed. The
+// watchdog times it like an operation of the log, but an error does not fail the node.
+func (s *Stores) ProbeDisk() error {
+	name := path.Join(s.opt.DataDir, probeFile)
+	return s.watchdog.Part("sync "+name, func() error {
+		f, err := s.opt.Files.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o600)
+		if err != nil {
+			return err
+		}
+		if _, err = f.Write([]byte{0}); err == nil {
+			err = f.Sync()
+		}
+		return errors.Join(err, f.Close(), s.opt.Files.Remove(name))
+	})
 }
 
 // LogBytes returns the size of the segmented log, or 0 for a bolt log.

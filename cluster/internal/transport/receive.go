@@ -105,6 +105,9 @@ func (t *Transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPC
 // Deliver passes a heartbeat directly to Raft's heartbeat handler, and queues any other inbound RPC
 // for Run. The response arrives on rpc.RespChan. Deliver fails only if the node is closing.
 func (t *Transport) Deliver(rpc raft.RPC) error {
+	if t.deliverStalled(rpc) {
+		return nil
+	}
 	if heartbeat := t.heartbeat.Load(); heartbeat != nil && isHeartbeat(rpc.Command) {
 		(*heartbeat)(rpc)
 		return nil

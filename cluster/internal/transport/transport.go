@@ -55,6 +55,8 @@ type Options struct {
 type Transport struct {
 	*raft.NetworkTransport // sends outbound RPCs
 
+	Disk DiskState // set by the node
+
 	opt     Options
 	streams *Streams
 
@@ -229,6 +231,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 func (t *Transport) checkReplicate() error {
 	if t.opt.Eligibility.Quarantined.Load() && t.streams.opt.Membership.VoterCount() > 1 {
 		return errQuarantined
+	}
+	if r := t.opt.Raft(); r != nil && t.Disk.HasResigned(r.CurrentTerm()) {
+		return errResigned
 	}
 	return nil
 }
