@@ -31,10 +31,15 @@ type testNode struct {
 }
 
 func startNode(t testing.TB, c Config) *testNode {
+	return startNodeAs(t, c, func(a *testNode) Node { return a })
+}
+
+// startNodeAs is startNode for a test that overrides methods of the node.
+func startNodeAs(t testing.TB, c Config, wrap func(*testNode) Node) *testNode {
 	b := New(c)
 	a := &testNode{t: t, broker: b, machine: fsm.New(fsm.Options{Observer: b}),
 		queue: make(chan func(), 64), changed: make(chan struct{})}
-	b.Attach(a, a.machine)
+	b.Attach(wrap(a), a.machine)
 	ctx, cancel := context.WithCancel(context.Background())
 	var work, committing sync.WaitGroup
 	committing.Go(func() {

@@ -81,7 +81,7 @@ func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, 
 	}
 	r := restore{leadership: l, flow: b.flow, submissions: l.proposer.NewQueue(), abort: abort}
 	if _, err := r.submissions.Call(context.Background(), fsm.BeginRestore{}); err != nil {
-		return x.Summary, r.explain(ctx, err)
+		return x.Summary, abortedByLeader(err)
 	}
 	l.restoring.Store(true)
 	l.endSessions(restoringText, func(*Session) bool { return true })
@@ -95,7 +95,7 @@ func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, 
 	stop := context.AfterFunc(ctx, l.restart)
 	err = r.send(ctx, x)
 	if running := stop(); err != nil || !running {
-		err = r.explain(ctx, err)
+		err = explainAbort(ctx, err)
 	} else {
 		err = r.finish(b.defaultUserOf(id))
 	}
@@ -239,27 +239,27 @@ func (r *restore) waitForFlow(ctx context.Context) error {
 	return nil
 }
 
-// explain returns the error to report for a restore that ended before its last command.
-func (r *restore) explain(ctx context.Context, err error) error {
+// explainAbort returns the error to report for a restore that ended before its last command.
+func explainAbort(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	if lostLeadership(err) {
-		return errorf(NoLeader, "NO_LEADER - the restore was aborted because the leader changed; repeat it")
-	}
-	return err
+	return abortedByLeader(err)
 }
 
 func (r *restore) finish(defaultUser string) error {
 	_, err := r.submissions.Call(context.Background(), fsm.FinishRestore{DefaultUser: defaultUser})
-	if lostLeadership(err) {
+	if err != nil && AsError(err).Code == LeadershipLost {
 		return errorf(LeadershipLost, "LEADERSHIP_LOST - the leader changed while the restore was being committed, so "+
 			"its outcome is unknown: the cluster is either empty or completely restored; repeat the restore if it is empty")
 	}
-	return err
+	return abortedByLeader(err)
 }
 
-func lostLeadership(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && (e.Code == NotLeader || e.Code == LeadershipLost || e.Code == fsm.StaleTerm)
+// abortedByLeader rewords the errors of a lost leadership, and returns others as they are.
+func abortedByLeader(err error) error {
+	if e, ok := errors.AsType[*Error](err); ok && (e.Code == NotLeader || e.Code == LeadershipLost || e.Code == fsm.StaleTerm) {
+		return errorf(NoLeader, "NO_LEADER - the restore was aborted because the leader changed; repeat it")
+	}
+	return err
 }

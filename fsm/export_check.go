@@ -146,11 +146,17 @@ func (c *imageCheck) unique(kind string, vhost uint64, name string) {
 	c.names[key] = true
 }
 
+// wellFormed does not limit the size of arguments, to which apply may have added a queue type.
+func wellFormed(name string, arguments []byte) bool {
+	_, ok := table.Parse(arguments, nil)
+	return ok && len(name) <= MaxNameBytes
+}
+
 // object checks what vhosts, exchanges and queues have in common.
 func (c *imageCheck) object(kind string, number, vhost uint64, name string, arguments []byte) {
 	_, taken := c.vhostOf[number]
 	c.require(!taken && number > 0 && number <= c.LastNumber, kind, name, "has an invalid number")
-	c.require(checkNames(arguments, name).Code == OK, kind, name, "has an invalid name or invalid arguments")
+	c.require(wellFormed(name, arguments), kind, name, "has an invalid name or invalid arguments")
 	c.vhostOf[number] = vhost
 }
 
@@ -158,10 +164,8 @@ func (c *imageCheck) checkGlobals() {
 	c.require(max(c.LastNumber, c.v4.LastUser, c.Index, c.v6.IDOffset, uint64(c.Clock)) <= maxExportNumber &&
 		c.LastStamp <= maxCounter, "cluster", c.Cluster, "has a counter or a clock that is out of range")
 	for _, p := range c.Policies {
-		_, parses := table.Parse(p.Definition, nil)
 		c.unique(fmt.Sprintf("policy (operator: %t)", p.Operator), p.Vhost, p.Name)
-		c.require(checkNames(nil, p.Name).Code == OK && applyToKinds[p.ApplyTo] != 0 && parses,
-			"policy", p.Name, "is invalid")
+		c.require(wellFormed(p.Name, p.Definition) && applyToKinds[p.ApplyTo] != 0, "policy", p.Name, "is invalid")
 	}
 	for _, w := range c.Windows {
 		name := fmt.Sprint(w.Number)
@@ -192,12 +196,12 @@ func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 			c.unique("queue", q.Vhost, q.Name)
 		}
 		c.require(valid && !(q.Durable && q.Exclusive) && t.Last <= maxCounter && (n == 0 || c.Queues[n-1].Number < q.Number) &&
-			msgstore.ValidArrivals(q.Arrivals, c.Clock), "queue", q.Name, "is inconsistent")
+			msgstore.ValidArrivals(q.Arrivals, max(c.Clock, 1)), "queue", q.Name, "is inconsistent")
 	}
 	seen := make(map[bindingKey]bool, len(c.Bindings))
 	for _, b := range c.Bindings {
 		key := bindingKey{b.Source, b.Destination, b.Key, string(b.Arguments)}
-		c.require(!seen[key] && c.vhostOf[b.Source] == c.vhostOf[b.Destination] && checkNames(b.Arguments, b.Key).Code == OK,
+		c.require(!seen[key] && c.vhostOf[b.Source] == c.vhostOf[b.Destination] && wellFormed(b.Key, b.Arguments),
 			"binding", b.Key, "is invalid")
 		seen[key] = true
 	}

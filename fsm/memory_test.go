@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"weak"
@@ -19,7 +20,11 @@ func (m *Machine) verifyMemory() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var total msgstore.MemoryUsage
-	for _, q := range m.state.queues {
+	queues := slices.Clone(m.state.pendingQueues())
+	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
+		queues = append(queues, e.Value.(*queue))
+	}
+	for _, q := range queues {
 		if err := q.messages.VerifyMemory(); err != nil {
 			return fmt.Errorf("queue %d: %w", q.number, err)
 		}

@@ -256,7 +256,8 @@ func advanceSeed(t *testing.T) {
 	set(seed + 1<<32)
 }
 
-func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) {
+// playAgainstModel returns a machine that has applied the history and keeps its messages in files.
+func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) *Machine {
 	m := newModel()
 	m.term = 1
 	var observed Applied
@@ -344,9 +345,13 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 	if a, b := first.state.view().encode(), second.state.view().encode(); len(m.uploads) == 0 && !bytes.Equal(a, b) {
 		t.Fatalf("equal states are encoded as %x and %x", a, b)
 	}
+	if _, err := VerifyExport(bytes.NewReader(exportOf(t, second))); err != nil {
+		t.Fatalf("a reachable state could not be restored: %v", err)
+	}
 	for i, n := range reached.all() {
 		*n += *first.state.counters.all()[i]
 	}
+	return second
 }
 
 // begin starts a log entry in the model. Unless the entry is from a stale term, it advances the

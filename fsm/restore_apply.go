@@ -204,7 +204,7 @@ func (s *state) addPendingQueue(number uint64, messages *msgstore.Queue) {
 
 // exportLimits bounds the messages of an export. Dead-lettering adds headers to properties that may
 // already have their maximum size.
-var exportLimits = msgstore.Limits{Name: MaxNameBytes, Properties: 16 * maxPropertyBytes, Body: MaxBody, Deaths: maxDeaths}
+var exportLimits = msgstore.Limits{Properties: 16 * maxPropertyBytes, Body: MaxBody, Deaths: maxDeaths}
 
 func (s *state) applyRestoreMessages(number uint64, b []byte) error {
 	q := s.storedQueue(s.pending.base + number) // the state itself has no queues

@@ -27,9 +27,7 @@ type FileSource interface {
 // snapshot is the whole state at one index, captured by reference.
 type snapshot struct {
 	msgstore.Snapshot
-	index        uint64
-	featureLevel uint16
-	restoring    bool // a restore was in progress
+	index uint64
 }
 
 // release tells the message store that the snapshot no longer needs the message files. It must be
@@ -105,7 +103,7 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 // capture implements takeSnapshot. The caller must hold m.mu.
 func (m *Machine) capture() *snapshot {
 	files, view := m.files, m.state.view()
-	s := &snapshot{index: view.Index, featureLevel: view.v3.FeatureLevel, restoring: view.v6.Restoring}
+	s := &snapshot{index: view.Index}
 	s.State, s.Files = view.encode, files
 	s.Views = make([]msgstore.QueueView, 0, len(m.state.queues))
 	add := func(q *queue) {

@@ -20,14 +20,17 @@ const maxSequence = 1 << 62
 
 // Limits bounds the fields of a portable message.
 type Limits struct {
-	Name, Properties, Body int // bytes
-	Deaths                 uint8
+	Properties, Body int // bytes
+	Deaths           uint8
 }
 
-// maxRecordOverhead exceeds the size of a record frame without its names, properties and body.
-const maxRecordOverhead = 128
+// maxRecordOverhead exceeds the size of a record frame without its properties and body.
+const maxRecordOverhead = 128 + 2*math.MaxUint16
 
-func (l Limits) frame() int64 { return int64(maxRecordOverhead + 2*l.Name + l.Properties + l.Body) }
+// recordHeadBytes is enough of a record frame for store.Claims.
+const recordHeadBytes = 64
+
+func (l Limits) frame() int64 { return int64(maxRecordOverhead + l.Properties + l.Body) }
 
 // Totals summarizes a queue's messages for the state hash.
 type Totals struct{ Last, Live, Dying, Sum uint64 }
@@ -78,8 +81,7 @@ func (p *portable) decode(b []byte, last uint64, limits Limits) (rest []byte, er
 	case state&slotFixed != 0, dying && state&slotClaimed != 0, !dying && state>>slotReason != 0,
 		notBefore != 0 && state&slotDeferred == 0:
 		problem = "has an invalid state"
-	case max(len(p.Exchange), len(p.RoutingKey)) > limits.Name, len(p.Properties) > limits.Properties,
-		len(p.Body) > limits.Body, p.Deaths > limits.Deaths:
+	case len(p.Properties) > limits.Properties, len(p.Body) > limits.Body, p.Deaths > limits.Deaths:
 		problem = "exceeds a size limit"
 	case contentOf(&p.Record).Digest() != p.Hash:
 		problem = "does not match its hash"
@@ -148,7 +150,7 @@ func (r *QueueReader) Append(b []byte) ([]byte, error) {
 		}
 		r.left, r.files = r.files[0].LiveBytes(), r.files[1:]
 	}
-	head, _ := r.in.Peek(int(min(r.left, maxRecordOverhead)))
+	head, _ := r.in.Peek(int(min(r.left, recordHeadBytes)))
 	sequence, _, ok := store.Claims(head)
 	if !ok {
 		return b, errTruncatedRecord
