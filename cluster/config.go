@@ -97,7 +97,8 @@ type Config struct {
 }
 
 // Timing holds Raft's timeouts. The defaults are 500 ms for Heartbeat and Election and 400 ms for
-// Lease. See also FastTiming.
+// Lease. A leader without a majority stops delivering after Lease, and steps down after twice
+// Heartbeat. See also FastTiming.
 type Timing struct{ Heartbeat, Election, Lease time.Duration }
 
 // Addresses are a node's client addresses.

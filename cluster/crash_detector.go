@@ -39,6 +39,7 @@ type crashDetector struct {
 	streams     *transport.Streams
 	transport   *transport.Transport
 	eligibility *transport.Eligibility
+	reasons     *changeReasons
 	leadership  func() Leadership // Node.Leadership
 	spawn       func(func()) bool
 	sendRequest func(ctx context.Context, server string, q request) (reply, error)
@@ -103,6 +104,7 @@ func (d *crashDetector) checkLeader(l Leadership) {
 		}
 	}
 	d.log.Warn("leader process has exited; starting an election", "leader", peer.NodeID(l.Server), "term", l.Term)
+	d.reasons.leaderExited(l)
 	d.transport.StartElection(d.ctx.Done())
 }
 

@@ -29,7 +29,8 @@
 //
 // Node.run starts the long-lived goroutines, and Close waits for them. Among them, submitProposals
 // and reportOutcomes keep proposals in order, watchLeadership publishes the leadership and ends a
-// quarantine, and runMembership follows gossip and adds members.
+// quarantine, watchMajority deposes a leader that has lost its majority, watchPauses measures the
+// time in which the process does not run, and runMembership follows gossip and adds members.
 //
 // The mutexes in this package are never nested, and none is held across a disk or network
 // operation.

@@ -1,10 +1,6 @@
 package cluster
 
-import (
-	"time"
-
-	"github.com/hashicorp/raft"
-)
+import "time"
 
 // maxElectionDoublings limits how many times the election timeout is doubled.
 const maxElectionDoublings = 3
@@ -13,21 +9,14 @@ const maxElectionDoublings = 3
 // four sequential fsyncs to grant a vote, and the candidate needs as many while its timer is
 // already running. On slow disks, a fixed timeout would end every election before the votes arrive.
 type electionBackoff struct {
-	raft        *raft.Raft
 	base        time.Duration // the configured election timeout
 	lastLedTerm uint64        // the last term that had a leader
 }
 
-// update adjusts the election timeout to the current leadership.
-func (b *electionBackoff) update(now Leadership) {
+// timeout returns the election timeout for the current leadership.
+func (b *electionBackoff) timeout(now Leadership) time.Duration {
 	if now.Server != "" || b.lastLedTerm == 0 {
 		b.lastLedTerm = now.Term
 	}
-	// A running election keeps its timeout; the new value applies to the next election.
-	timeout := b.base << min(now.Term-b.lastLedTerm, maxElectionDoublings)
-	config := b.raft.ReloadableConfig()
-	if config.ElectionTimeout != timeout {
-		config.ElectionTimeout = timeout
-		_ = b.raft.ReloadConfig(config) // cannot fail: the timeout is never below the configured one
-	}
+	return b.base << min(now.Term-b.lastLedTerm, maxElectionDoublings)
 }

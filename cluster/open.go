@@ -63,7 +63,7 @@ func (n *Node) open() error {
 	names := resolve.New(n.ctx, resolve.Options{Lookup: c.lookup, Logger: n.log, Spawn: n.spawn})
 	n.streams = transport.NewStreams(n.ctx, transport.StreamOptions{
 		Listener: listener, Network: c.peerNetwork(names), Identity: n.identity, Book: n.book, BootID: n.boot,
-		Membership: membershipHooks{n}, ProbeTimeout: c.Timing.Election, Logger: n.log,
+		Membership: membershipHooks{n}, ProbeTimeout: 3 * c.Timing.Election, Logger: n.log,
 		TLS: c.TLS.transportOptions(), Spawn: n.spawn,
 	})
 	n.streams.Handle(transport.KindRequest, n.serveRequest)
@@ -85,6 +85,7 @@ func (n *Node) open() error {
 	n.transport = transport.New(n.streams, transport.Options{
 		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
 		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower,
+		HeartbeatTimeout: c.Timing.Heartbeat,
 	})
 	if reason := n.identity.Get().Quarantined; reason != "" {
 		n.eligibility.Quarantined.Store(true)
@@ -105,7 +106,7 @@ func (n *Node) open() error {
 	}
 	n.crashes = &crashDetector{
 		ctx: n.ctx, log: n.log, raft: n.raft, streams: n.streams, transport: n.transport,
-		eligibility: &n.eligibility, leadership: n.Leadership, spawn: n.spawn,
+		eligibility: &n.eligibility, reasons: &n.reasons, leadership: n.Leadership, spawn: n.spawn,
 		sendRequest: n.sendRequest, behind: map[string]uint64{},
 	}
 	n.bootstrap = &bootstrapper{
@@ -227,7 +228,7 @@ func (n *Node) startRaft() (err error) {
 		}
 	}()
 	r, err := raft.NewRaft(n.raftConfig(), n.machine, acceptanceLog{n.stores.Log, &n.accepting},
-		n.stores.Stable, n.stores.RaftSnapshots(), n.transport)
+		&termStore{StableStore: n.stores.Stable}, n.stores.RaftSnapshots(), n.transport)
 	if err == nil {
 		n.raft = &localRaft{Raft: r, self: n.server, lastAtStart: r.LastIndex()}
 		n.running.Store(r)
@@ -263,6 +264,8 @@ func (n *Node) run() {
 	n.spawn(n.streams.WatchTrust)
 	n.spawn(n.watchLeadership)
 	n.spawn(n.watchDisk)
+	n.spawn(n.watchPauses)
+	n.spawn(n.watchMajority)
 	n.spawn(n.runMembership)
 	n.spawn(func() { n.snapshots.run(n.ctx, n.maintainSnapshots) })
 	n.spawn(n.electAtStart)

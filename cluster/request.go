@@ -180,6 +180,9 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 		}
 	case opLeaderGone:
 		r.Gone = n.crashes.confirmCrash(ctx, from.Server, q)
+		if l := n.Leadership(); r.Gone && l.Server == q.Server {
+			n.reasons.leaderExited(l)
+		}
 	case opProbeDisk:
 		r = n.probeReply()
 	case opDescribe:

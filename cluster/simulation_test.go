@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -86,6 +87,7 @@ type machine struct {
 	stable    *stablestore.Store
 	node      *cluster.Node
 	fsm       *recordingFSM
+	changes   changeLog
 	syncGate  atomic.Pointer[chan struct{}] // if set, log fsyncs block until it is closed
 	syncDelay atomic.Int64                  // duration of each log fsync, in nanoseconds
 	voteDelay atomic.Int64                  // duration of each term or vote write, in nanoseconds
@@ -143,7 +145,7 @@ func (s *simulation) start(m *machine) {
 	var err error
 	m.node, err = cluster.Open(cluster.Config{NodeID: m.name, DataDir: "/data", RaftAddr: m.name + ":0", BootstrapExpect: s.size, Files: m.files(), Stable: slowStable{m.stable, &m.voteDelay},
 		Network: s.net.Machine(m.name), Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshotBytes, SnapshotRate: simulatedRate,
-		DiskFree: m.free})
+		DiskFree: m.free, Logger: slog.New(&m.changes)})
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -265,7 +265,7 @@ func (s *Server) shutdown(err error, stop context.CancelFunc, work *sync.WaitGro
 	if err != nil {
 		s.log.Error("node failed; shutting down", "error", err)
 		cancel()
-	} else if transferErr := s.broker.HandOver(within); transferErr != nil && within.Err() == nil {
+	} else if transferErr := s.broker.HandOver(cluster.WithTransferReason(within, "shutdown")); transferErr != nil && within.Err() == nil {
 		s.log.Info("leadership was not transferred before shutdown", "reason", transferErr)
 	}
 	s.ports.close()

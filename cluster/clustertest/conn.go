@@ -129,7 +129,7 @@ func (c *conn) Write(b []byte) (int, error) {
 			return 0, io.ErrClosedPipe
 		}
 		if p.size < window {
-			p.chunks = append(p.chunks, chunk{time.Now().Add(p.n.delay), append([]byte(nil), b...)})
+			p.chunks = append(p.chunks, chunk{time.Now().Add(p.n.latency()), append([]byte(nil), b...)})
 			p.size += len(b)
 			p.wake()
 			p.n.mu.Unlock()

@@ -3,6 +3,7 @@ package clustertest
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"sync"
@@ -17,6 +18,8 @@ type Network struct {
 	listeners map[string]*listener
 	cut       map[[2]string]bool
 	delay     time.Duration
+	jitter    time.Duration
+	random    *rand.Rand // for jitter
 	pipes     map[*pipe]struct{}
 	next      int // last ephemeral port assigned
 }
@@ -38,6 +41,22 @@ func (n *Network) Delay(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = d
+}
+
+// Jitter varies the latency of each later write uniformly by up to d in either direction. The
+// writes of a connection stay in order. With jitter, a dial also takes a round trip, as in TCP.
+func (n *Network) Jitter(d time.Duration, seed uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.jitter, n.random = d, rand.New(rand.NewPCG(seed, 0))
+}
+
+// latency returns the one-way latency of the next write. The caller holds n.mu.
+func (n *Network) latency() time.Duration {
+	if n.jitter <= 0 {
+		return n.delay
+	}
+	return n.delay - n.jitter + time.Duration(n.random.Int64N(int64(2*n.jitter)+1))
 }
 
 // Cut partitions two machines from each other. Existing connections stay open but deliver no data,
@@ -148,6 +167,16 @@ func (m *Machine) Dial(ctx context.Context, address string) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "memory", Addr: addr(address), Err: os.NewSyscallError("connect", err)}
 	}
 	m.n.mu.Lock()
+	if m.n.jitter > 0 {
+		roundTrip := m.n.latency() + m.n.latency()
+		m.n.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return fail(syscall.ETIMEDOUT)
+		case <-time.After(roundTrip):
+		}
+		m.n.mu.Lock()
+	}
 	if m.n.isCut(m.name, to) {
 		m.n.mu.Unlock()
 		select {

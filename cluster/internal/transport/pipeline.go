@@ -11,11 +11,15 @@ import (
 // response frees. The sender would never notice the failure, and the follower would get heartbeats
 // but no entries for the rest of the term.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, to)
+	inner, err := t.replication.AppendEntriesPipeline(id, to)
 	if err != nil {
 		return nil, err
 	}
-	return newPipeline(inner, t.prepareAppend), nil
+	return newPipeline(inner, t.prepareAppend, func(f raft.AppendFuture) {
+		if f.Error() == nil {
+			t.recordAnswer(id, f.Start(), f.Request(), f.Response())
+		}
+	}), nil
 }
 
 // pipeline forwards responses up to and including the first failure and discards the rest, so that
@@ -23,14 +27,15 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 type pipeline struct {
 	raft.AppendPipeline
 	prepare   func(*raft.AppendEntriesRequest) error // called before a request is sent
+	observe   func(raft.AppendFuture)                // called with each response that is forwarded
 	failed    atomic.Bool
 	responses chan raft.AppendFuture
 	closed    chan struct{} // closed by Close, which Raft calls once
 	ended     chan struct{} // closed when forwardResponses returns
 }
 
-func newPipeline(inner raft.AppendPipeline, prepare func(*raft.AppendEntriesRequest) error) *pipeline {
-	p := &pipeline{AppendPipeline: inner, prepare: prepare, responses: make(chan raft.AppendFuture),
+func newPipeline(inner raft.AppendPipeline, prepare func(*raft.AppendEntriesRequest) error, observe func(raft.AppendFuture)) *pipeline {
+	p := &pipeline{AppendPipeline: inner, prepare: prepare, observe: observe, responses: make(chan raft.AppendFuture),
 		closed: make(chan struct{}), ended: make(chan struct{})}
 	go p.forwardResponses()
 	return p
@@ -48,6 +53,7 @@ func (p *pipeline) forwardResponses() {
 		if p.failed.Load() {
 			continue
 		}
+		p.observe(f)
 		if !f.Response().Success {
 			p.failed.Store(true)
 		}

@@ -105,6 +105,7 @@ func (t *Transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPC
 // Deliver passes a heartbeat directly to Raft's heartbeat handler, and queues any other inbound RPC
 // for Run. The response arrives on rpc.RespChan. Deliver fails only if the node is closing.
 func (t *Transport) Deliver(rpc raft.RPC) error {
+	t.observeInbound(rpc.Command)
 	if t.deliverStalled(rpc) {
 		return nil
 	}

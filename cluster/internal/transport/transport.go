@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -47,13 +48,21 @@ type Options struct {
 	// given size in bytes.
 	AcceptSnapshot func(index uint64, size int64) error
 	CheckFollower  func(ctx context.Context, server string, size int64) error
+	// HeartbeatTimeout is how long a leader must be silent before this node grants a pre-vote.
+	HeartbeatTimeout time.Duration
 }
 
 // Transport wraps Raft's network transport. It keeps a quarantined node out of elections (rule 18),
 // records follower contact for the leader lease (rule 10), tracks the commit index that leaders
 // report, and lets the node start an election on demand (rule 21).
 type Transport struct {
-	*raft.NetworkTransport // sends outbound RPCs
+	// Heartbeats and election RPCs have their own pool of connections. If replication could take a
+	// heartbeat's connection, the heartbeat would wait up to three round trips for a new one.
+	*raft.NetworkTransport
+	replication *raft.NetworkTransport // sends entries and snapshots
+
+	// Clock must be kept running by the node.
+	Clock PauseClock
 
 	Disk DiskState // set by the node
 
@@ -69,6 +78,7 @@ type Transport struct {
 	leaderTerm   atomic.Uint64 // highest term of an append or install since startup; 0 if none
 	rate         rateLimiter   // for outbound snapshots
 	retention    retentionLeases
+	terms        termHistory
 
 	mu       sync.Mutex // guards contacts
 	contacts map[raft.ServerID]contact
@@ -76,29 +86,25 @@ type Transport struct {
 
 // New returns a Raft transport over s, and makes it the server for the inbound Raft streams of s.
 func New(s *Streams, opt Options) *Transport {
-	t := &Transport{
-		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	newPool := func() *raft.NetworkTransport {
+		return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: s, MaxPool: maxPool, MaxRPCsInFlight: 2, Timeout: rpcTimeout,
 			Logger: logadapter.Raft(s.opt.Logger),
-		}),
-		opt:      opt,
-		streams:  s,
-		incoming: make(chan raft.RPC),
-		local:    make(chan raft.RPC),
-		rpcs:     make(chan raft.RPC),
-		rate:     rateLimiter{bytesPerSecond: opt.SnapshotRate},
-		contacts: map[raft.ServerID]contact{},
+		})
+	}
+	t := &Transport{
+		NetworkTransport: newPool(),
+		replication:      newPool(),
+		opt:              opt,
+		streams:          s,
+		incoming:         make(chan raft.RPC),
+		local:            make(chan raft.RPC),
+		rpcs:             make(chan raft.RPC),
+		rate:             rateLimiter{bytesPerSecond: opt.SnapshotRate},
+		contacts:         map[raft.ServerID]contact{},
 	}
 	s.serveRaft = t.receive
 	return t
-}
-
-// contact records the latest RPC that a follower answered: its term, when it was sent, and the
-// follower's last log index.
-type contact struct {
-	term uint64
-	sent time.Time
-	last uint64
 }
 
 var (
@@ -106,6 +112,11 @@ var (
 	_ raft.WithPreVote = (*Transport)(nil)
 	_ raft.WithClose   = (*Transport)(nil)
 )
+
+// Close stops both pools of connections.
+func (t *Transport) Close() error {
+	return errors.Join(t.NetworkTransport.Close(), t.replication.Close())
+}
 
 // Consumer returns the channel from which Raft receives inbound RPCs.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
@@ -186,11 +197,17 @@ func (t *Transport) filter(rpc *raft.RPC) bool {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
 			return false
 		}
+		// Followers that were paused together with the leader all time out when they resume.
+		if term := t.opt.Raft().CurrentTerm(); t.HearsLeader(term) {
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.RPCHeader, Term: term}, nil)
+			return false
+		}
 	case *raft.TimeoutNowRequest:
 		if err := t.opt.Eligibility.CheckLead(); err != nil {
 			rpc.Respond(&raft.TimeoutNowResponse{}, err)
 			return false
 		}
+		t.terms.observe(TermSource{t.opt.Raft().CurrentTerm() + 1, string(r.ID), SignTransfer})
 	}
 	return true
 }
@@ -203,29 +220,27 @@ func (t *Transport) observeLeader(term, commit uint64) {
 	}
 }
 
-// AppendEntries sends an append and records the contact with the follower. Pipelined appends bypass
-// this method, but heartbeats use it, which is enough to keep the leader lease valid.
+// AppendEntries sends a heartbeat or an append that is not pipelined, and records the contact with
+// the follower.
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
 	if err := t.prepareAppend(args); err != nil {
 		return err
 	}
-	if err := t.NetworkTransport.AppendEntries(id, to, args, resp); err != nil {
+	pool := t.replication
+	if isHeartbeat(args) {
+		pool = t.NetworkTransport
+	}
+	if err := t.retryDeadConns(func() error { return pool.AppendEntries(id, to, args, resp) }); err != nil {
 		return err
 	}
 	t.retention.recordProgress(id, resp.LastLog)
-	if resp.Term <= args.Term {
-		t.mu.Lock()
-		if c := t.contacts[id]; args.Term > c.term || args.Term == c.term && sent.After(c.sent) {
-			t.contacts[id] = contact{args.Term, sent, resp.LastLog}
-		}
-		t.mu.Unlock()
-	}
+	t.recordAnswer(id, sent, args, resp)
 	return nil
 }
 
 // checkReplicate returns an error if this node must not send anything to its followers. A
-// quarantined leader goes silent, so its lease expires and the others elect the node with the best
+// quarantined leader goes silent, so it steps down and the others elect the node with the best
 // log. A leadership transfer would first replicate this node's incomplete log. A sole voter keeps
 // leading, because no other node can.
 func (t *Transport) checkReplicate() error {
@@ -257,7 +272,10 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 		}
 	}
 	began := time.Now()
-	err := t.NetworkTransport.InstallSnapshot(id, to, args, resp, t.rate.reader(t.streams.ctx, data))
+	err := t.replication.InstallSnapshot(id, to, args, resp, t.rate.reader(t.streams.ctx, data))
+	if err == nil && resp.Term > args.Term {
+		t.terms.observe(TermSource{resp.Term, string(id), SignResponse})
+	}
 	if err == nil && resp.Success {
 		// Append an entry after the snapshot, so that the follower detects and replaces any
 		// conflicting entries it still has.
@@ -267,22 +285,6 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 		t.retention.add(id, args.Term, time.Since(began), s.Lease())
 	}
 	return err
-}
-
-// Contacted reports whether a server answered an RPC of the given term that was sent at or after
-// since.
-func (t *Transport) Contacted(id raft.ServerID, term uint64, since time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	c := t.contacts[id]
-	return c.term == term && !c.sent.Before(since)
-}
-
-// LastContact returns when the latest RPC that a server answered was sent, or the zero time.
-func (t *Transport) LastContact(id raft.ServerID) time.Time {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.contacts[id].sent
 }
 
 // LeaderCommit returns the highest commit index that a leader has reported since startup.
@@ -295,9 +297,17 @@ func (t *Transport) SawLeader() bool { return t.leaderTerm.Load() > 0 }
 // it. term is the current term, and newest the last index of the newest snapshot.
 func (t *Transport) ExpireLeases(term, newest uint64) { t.retention.expire(term, newest) }
 
-// FollowerLastIndex returns the last log index that a follower reported at the latest contact.
-func (t *Transport) FollowerLastIndex(id raft.ServerID) uint64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.contacts[id].last
+// StepDown makes the leader of a term a follower, and does nothing in a later term. It returns
+// false if Raft's main goroutine did not accept the request before giveUp fired.
+func (t *Transport) StepDown(term uint64, giveUp <-chan time.Time) bool {
+	// Raft has no call for this, but a leader steps down for an append of its own term. This one
+	// names no leader.
+	request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term}
+	select {
+	case t.rpcs <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
+		return true
+	case <-giveUp:
+	case <-t.streams.ctx.Done():
+	}
+	return false
 }

@@ -1,0 +1,78 @@
+package transport
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// contact records what this node, as leader, last heard from a follower.
+type contact struct {
+	term      uint64
+	sent      time.Time // when the latest RPC that the follower answered was sent
+	last      uint64    // the follower's last log index in that answer
+	answered  Instant   // when the latest answer arrived
+	roundTrip time.Duration
+}
+
+// recordAnswer records a follower's response to an append that was sent at the given time.
+func (t *Transport) recordAnswer(id raft.ServerID, sent time.Time, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if resp.Term > args.Term {
+		t.terms.observe(TermSource{Term: resp.Term, Server: string(id), Sign: SignResponse})
+		return
+	}
+	now := t.Clock.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.contacts[id]
+	if args.Term < c.term {
+		return
+	}
+	if args.Term > c.term || !sent.Before(c.sent) {
+		c.term, c.sent, c.last = args.Term, sent, resp.LastLog
+	}
+	if c.answered = now; isHeartbeat(args) {
+		c.roundTrip = now.at.Sub(sent)
+	}
+	t.contacts[id] = c
+}
+
+func (t *Transport) contact(id raft.ServerID) contact {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.contacts[id]
+}
+
+// Contacted reports whether a server answered an RPC of the given term that was sent at or after
+// since.
+func (t *Transport) Contacted(id raft.ServerID, term uint64, since time.Time) bool {
+	c := t.contact(id)
+	return c.term == term && !c.sent.Before(since)
+}
+
+// LastContact returns when the latest RPC that a server answered was sent, or the zero time.
+func (t *Transport) LastContact(id raft.ServerID) time.Time { return t.contact(id).sent }
+
+// FollowerLastIndex returns the last log index that a follower reported at the latest contact.
+func (t *Transport) FollowerLastIndex(id raft.ServerID) uint64 { return t.contact(id).last }
+
+// FollowerSilence returns the time since a follower last answered, or since the instant elected if
+// that is later.
+func (t *Transport) FollowerSilence(id raft.ServerID, elected Instant) Silence {
+	if c := t.contact(id); c.answered.at.After(elected.at) {
+		return t.Clock.since(c.answered)
+	}
+	return t.Clock.since(elected)
+}
+
+// RoundTrip returns the longest time that a follower took to answer its latest heartbeat of a term.
+func (t *Transport) RoundTrip(term uint64) (longest time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.contacts {
+		if c.term == term {
+			longest = max(longest, c.roundTrip)
+		}
+	}
+	return longest
+}

@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// TransferLeadership transfers leadership to the most up-to-date reachable voter. The caller should
+// stop proposing first.
+func (n *Node) TransferLeadership(ctx context.Context) error {
+	var reachable []raft.ServerID
+	absent := false
+	term, since := n.raft.CurrentTerm(), time.Now().Add(-n.config.Timing.Heartbeat)
+	for _, s := range n.Voters() {
+		switch {
+		case s == n.server:
+		case n.transport.Contacted(raft.ServerID(s), term, since):
+			reachable = append(reachable, raft.ServerID(s))
+		default:
+			absent = true
+		}
+	}
+	if len(reachable) == 0 {
+		return fmt.Errorf("transfer leadership: %w", errNoReachableVoter)
+	}
+	targets := n.withoutStalled(ctx, reachable)
+	if len(targets) == 0 {
+		return errors.New("transfer leadership: the disks of all other reachable voters are stalled")
+	}
+	absent, reachable = absent || len(targets) < len(reachable), targets
+	slices.SortStableFunc(reachable, func(a, b raft.ServerID) int {
+		return cmp.Compare(n.transport.FollowerLastIndex(b), n.transport.FollowerLastIndex(a))
+	})
+	var transfers []func() raft.Future
+	if !absent {
+		// With all voters reachable, let Raft choose the most up-to-date one first.
+		transfers = append(transfers, n.raft.LeadershipTransfer)
+	}
+	for _, id := range reachable {
+		transfers = append(transfers, func() raft.Future { return n.raft.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
+	}
+	withdraw := n.reasons.stepDown(term, transferReason(ctx))
+	var err error
+	// A follower with missing messages refuses the transfer, so try each follower in turn.
+	for _, transfer := range transfers {
+		if err = n.tryTransfer(ctx, transfer); err == nil {
+			return nil
+		}
+		if ctx.Err() != nil || !n.isLeader() {
+			break
+		}
+	}
+	if n.isLeader() {
+		withdraw()
+	}
+	return fmt.Errorf("transfer leadership: %w", err)
+}
+
+// tryTransfer runs a leadership transfer, retrying while the previous one is still in progress.
+// Raft resolves a transfer's future slightly before it accepts the next transfer.
+func (n *Node) tryTransfer(ctx context.Context, call func() raft.Future) error {
+	for {
+		err := n.callRaft(ctx, call)
+		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+			return err
+		}
+		select {
+		case <-time.After(time.Millisecond):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+var errNoReachableVoter = errors.New("no other voter is reachable")
+
+// transferRoundTrips is the most round trips that a step of a transfer takes: a probe and a new
+// connection of three each with TLS, the request, and one for jitter.
+const transferRoundTrips = 8
+
+// transferAllowance returns the time that a transfer needs on top of the election timeout, which
+// Raft also uses as the limit for each step of a transfer.
+func (n *Node) transferAllowance(term uint64) time.Duration {
+	roundTrip := min(n.transport.RoundTrip(term), n.config.Timing.Heartbeat)
+	return (transferRoundTrips * roundTrip).Truncate(leadershipTick)
+}
+
+// yieldLeadership starts a background leadership transfer, which first replicates this node's log
+// to the successor. watchLeadership keeps calling it while this node leads with messages missing
+// from its state.
+func (n *Node) yieldLeadership() {
+	if n.yielding.Swap(true) {
+		return
+	}
+	n.spawn(func() {
+		defer n.yielding.Store(false)
+		ctx, cancel := context.WithTimeout(n.ctx, configChangeTimeout)
+		defer cancel()
+		if err := n.TransferLeadership(WithTransferReason(ctx, "messages are missing")); err != nil {
+			n.log.Debug("leader with missing messages failed to transfer leadership", "error", err)
+			select {
+			// Wait before retrying: no follower has responded in this term yet, or none may lead.
+			case <-time.After(n.config.Timing.Heartbeat):
+			case <-n.ctx.Done():
+			}
+		}
+	})
+}
