@@ -351,8 +351,9 @@ func (b *Broker) Remove(ctx context.Context, nodeID string) error {
 	return b.node.Remove(ctx, nodeID)
 }
 
-// Self returns this node's member record and the cluster ID.
-func (b *Broker) Self() (cluster.Member, string) { return b.node.Self(), b.node.ClusterID() }
+// Self returns this node's member record and the cluster ID that clients see, which a recovery does
+// not change.
+func (b *Broker) Self() (cluster.Member, string) { return b.node.Self(), b.originalClusterID() }
 
 // serving returns the current leadership if it accepts clients, and nil otherwise.
 func (b *Broker) serving() *leadership {

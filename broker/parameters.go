@@ -89,5 +89,9 @@ func (i *Inspection) Parameters() []fsm.ParameterInfo {
 // ClusterName returns the global parameter cluster_name or, if that is not set, the cluster's ID.
 func (b *Broker) ClusterName() string {
 	value, _ := b.machine.Parameter(0, "", parameter.ClusterName)
-	return cmp.Or(parameter.Text(value), b.node.ClusterID())
+	return cmp.Or(parameter.Text(value), b.originalClusterID())
 }
+
+// originalClusterID returns the ID with which the cluster was formed. Unlike the ID that nodes use
+// among themselves, it survives a recovery, so that clients reconnect to the recovered cluster.
+func (b *Broker) originalClusterID() string { return cmp.Or(b.machine.ClusterID(), b.node.ClusterID()) }

@@ -41,7 +41,7 @@ func (n *Node) runMembership() {
 	tick := time.NewTicker(membershipTick)
 	defer tick.Stop()
 	changed := n.discovery.Changed()
-	advertised, foreign := n.self(), ""
+	advertised, foreign, former := n.self(), "", ""
 	committed := uint64(0)
 	for {
 		n.book.SetAlive(n.discovery.Members())
@@ -58,7 +58,8 @@ func (n *Node) runMembership() {
 			}
 			n.bootstrap.logWaiting()
 		}
-		foreign = n.logForeignNodes(foreign)
+		n.probeSuccessors()
+		foreign, former = n.logForeignNodes(foreign), n.logFormerMembers(former)
 		n.committed.Store(committed) // store the previous pass's commit index, which a slow follower can reach
 		committed = n.transport.LeaderCommit()
 		if n.Leadership().Local {
@@ -86,7 +87,8 @@ func (n *Node) logForeignNodes(previous string) string {
 	mine := n.ClusterID()
 	var nodeIDs []string
 	for _, m := range n.book.Alive() {
-		if mine != "" && m.ClusterID != "" && m.ClusterID != mine {
+		related := peer.Supersedes(mine, m.ClusterID) || peer.Supersedes(m.ClusterID, mine)
+		if mine != "" && m.ClusterID != "" && m.ClusterID != mine && !related {
 			nodeIDs = append(nodeIDs, m.NodeID)
 		}
 	}
@@ -132,16 +134,7 @@ func (n *Node) addMembers() {
 func (n *Node) pollStatus(server string) (r reply, committed uint64, ok bool) {
 	probe := n.probes[server]
 	if probe == nil {
-		probe = &statusProbe{began: time.Now(), committed: n.committed.Load(), reply: make(chan reply, 1)}
-		n.probes[server] = probe
-		n.spawn(func() {
-			defer close(probe.reply)
-			ctx, cancel := context.WithTimeout(n.ctx, probeTimeout)
-			defer cancel()
-			if r, err := n.sendRequest(ctx, server, request{Op: opStatus}); err == nil {
-				probe.reply <- r
-			}
-		})
+		probe = n.startProbe(server)
 	}
 	select {
 	case r, ok = <-probe.reply:
@@ -151,11 +144,38 @@ func (n *Node) pollStatus(server string) (r reply, committed uint64, ok bool) {
 	return r, probe.committed, ok
 }
 
+func (n *Node) startProbe(server string) *statusProbe {
+	probe := &statusProbe{began: time.Now(), committed: n.committed.Load(), reply: make(chan reply, 1)}
+	n.probes[server] = probe
+	n.spawn(func() {
+		defer close(probe.reply)
+		ctx, cancel := context.WithTimeout(n.ctx, probeTimeout)
+		defer cancel()
+		if r, err := n.sendRequest(ctx, server, request{Op: opStatus}); err == nil {
+			probe.reply <- r
+		}
+	})
+	return probe
+}
+
 // wantsToJoin reports whether a node that gossip lists as having no Raft state confirms that in a
 // status request. The request's handshake also makes the node adopt this cluster's ID. A removed
 // node still has Raft state, so it never rejoins by itself.
+//
+// A majority must have answered since the request began. A leader that has just lost its majority
+// would otherwise replicate to the node without being able to commit its membership, and no later
+// leader would add a node that has Raft state.
 func (n *Node) wantsToJoin(m peer.Member) bool {
-	if !m.Empty || m.ClusterID != "" && m.ClusterID != n.ClusterID() {
+	mine := n.ClusterID()
+	if !m.Empty || m.ClusterID != "" && m.ClusterID != mine && !peer.Supersedes(mine, m.ClusterID) {
+		return false
+	}
+	probe := n.probes[m.Server]
+	if probe == nil {
+		n.startProbe(m.Server)
+		return false
+	}
+	if !n.hasMajority(n.raft.CurrentTerm(), probe.began) {
 		return false
 	}
 	r, _, ok := n.pollStatus(m.Server)

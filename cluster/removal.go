@@ -16,6 +16,10 @@ const (
 // sends nothing to a removed server, and a server that was down during its removal still has the
 // old configuration. Either would otherwise wait for a leader forever.
 func (n *Node) watchRemoval() {
+	if n.isSuperseded() {
+		n.retire()
+		return
+	}
 	tick := time.NewTicker(removalCheckInterval)
 	defer tick.Stop()
 	for {
@@ -25,6 +29,8 @@ func (n *Node) watchRemoval() {
 			return
 		}
 		switch {
+		case n.isSuperseded():
+			return
 		case n.Leadership().Server != "":
 			n.removed.Store(false)
 		case !n.isEmpty() && !n.removed.Load() && n.leaderReportsRemoval():
@@ -57,5 +63,6 @@ func (n *Node) leaderReportsRemoval() bool {
 	return removed.Load()
 }
 
-// Removed reports whether the leader has confirmed that this node is no longer a member.
-func (n *Node) Removed() bool { return n.removed.Load() }
+// Removed reports whether this node is no longer a member: the leader has confirmed its removal, or
+// the cluster was recovered without it.
+func (n *Node) Removed() bool { return n.removed.Load() || n.isSuperseded() }

@@ -57,6 +57,7 @@ func (h membershipHooks) VoterCount() int               { return len(h.n.Voters(
 func (h membershipHooks) CheckPeer(m peer.Member) error { return h.n.checkPeerLevel(m) }
 func (h membershipHooks) Joined()                       { h.n.wakeMembership() }
 func (h membershipHooks) Disconnected(server string)    { h.n.crashes.peerDisconnected(server) }
+func (h membershipHooks) Superseded(successor string)   { h.n.recordSuccessor(successor) }
 
 func (h membershipHooks) Outdated(known uint64, seenBy string) {
 	h.n.quarantineOutdated(known, seenBy)

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"time"
 
@@ -32,11 +33,7 @@ func (s *Server) lockDirectory() error {
 	if err := s.config.Cluster.Files.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("create the data directory: %w; choose another --data-dir, or give this user write access", err)
 	}
-	lock, err := files.Lock(filepath.Join(dir, lockFile))
-	for until := time.Now().Add(lockWait); errors.Is(err, vfs.ErrLocked) && time.Now().Before(until); {
-		time.Sleep(lockRetry)
-		lock, err = files.Lock(filepath.Join(dir, lockFile))
-	}
+	lock, err := acquireLock(files, dir)
 	if errors.Is(err, vfs.ErrLocked) {
 		return fmt.Errorf("another process uses the data directory %s; stop that process, or give this node its own --data-dir", dir)
 	}
@@ -45,6 +42,16 @@ func (s *Server) lockDirectory() error {
 	}
 	s.lock = lock
 	return nil
+}
+
+// acquireLock locks a data directory, waiting up to lockWait for another process to release it.
+func acquireLock(files vfs.Locker, dir string) (io.Closer, error) {
+	lock, err := files.Lock(filepath.Join(dir, lockFile))
+	for until := time.Now().Add(lockWait); errors.Is(err, vfs.ErrLocked) && time.Now().Before(until); {
+		time.Sleep(lockRetry)
+		lock, err = files.Lock(filepath.Join(dir, lockFile))
+	}
+	return lock, err
 }
 
 func (s *Server) unlock() error {

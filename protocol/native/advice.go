@@ -8,6 +8,9 @@ import (
 // maxHealthyLag is the number of log entries by which a healthy member may lag under load.
 const maxHealthyLag = 1_000
 
+// formerMemberReason begins the quarantine reason of a node whose cluster was recovered without it.
+const formerMemberReason = "it is a former member"
+
 // Lag returns the number of committed log entries that m has not applied yet, based on the highest
 // commit index that any member reported.
 func (s *ClusterStatus) Lag(m MemberStatus) uint64 {
@@ -47,9 +50,16 @@ func (s *ClusterStatus) tooOld(m MemberStatus) bool {
 // Advice returns one sentence that describes the cluster's most serious problem and its remedy, or
 // "" if the cluster is healthy.
 func (s *ClusterStatus) Advice() string {
-	var missing, stalled, alarms, behind, old []string
+	var missing, stalled, alarms, behind, old, quarantined []string
 	voters := 0
 	for _, m := range s.Members {
+		if m.ID == s.NodeID && strings.HasPrefix(m.Quarantine, formerMemberReason) {
+			return fmt.Sprintf("node %s is idle because %s; move its data directory aside and restart it to join as "+
+				"a new member", m.ID, m.Quarantine)
+		}
+		if m.State == StateQuarantined {
+			quarantined = append(quarantined, m.ID)
+		}
 		if m.State != StateNonvoter {
 			voters++
 		}
@@ -78,10 +88,14 @@ func (s *ClusterStatus) Advice() string {
 			s.FeatureLevel, strings.Join(old, ", "))
 	case s.Leader == "" && len(missing) > tolerated:
 		return fmt.Sprintf("no leader can be elected because a majority is unreachable: start at least %d of %s, "+
-			"or restore network connectivity to them",
-			len(missing)-tolerated, names)
+			"or restore network connectivity to them; if their data is lost for good, stop a surviving node and run "+
+			"warren recover on it", len(missing)-tolerated, names)
 	case len(stalled) > 0:
 		return strings.Join(stalled, "; ") + "; check the storage: a node resumes when its disk responds"
+	case s.Leader == "" && len(missing)+len(quarantined) > tolerated:
+		return fmt.Sprintf("no leader is elected, and too few nodes are healthy (quarantined: %s): start any stopped "+
+			"nodes and wait a minute; if that does not help, stop the node with the newest data and run warren recover on it",
+			strings.Join(quarantined, ", "))
 	case s.Leader == "":
 		return "there is currently no leader: wait a few seconds for an election; if none succeeds, " +
 			"check that the nodes can reach each other's --raft-addr"

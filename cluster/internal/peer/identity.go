@@ -51,8 +51,12 @@ type Record struct {
 	// an empty directory is a new Raft server (rule 4).
 	Incarnation string
 	// ClusterID is "" until the node forms or joins a cluster. It is cleared only if storage is
-	// found corrupt before the node has taken part in that cluster.
+	// found corrupt before the node has taken part in that cluster, and replaced by a recovery.
 	ClusterID string
+	// Recovering is set while a recovery rewrites the Raft configuration. The node must not start.
+	Recovering bool `json:",omitempty"`
+	// SupersededBy is the ID of a recovered cluster that has replaced this node's cluster.
+	SupersededBy string `json:",omitempty"`
 	// Boots is the boot counter. It increases at every start and periodically while the log grows,
 	// which lets peers detect a restored old copy of the directory (rule 18).
 	Boots uint64
@@ -108,6 +112,9 @@ func OpenIdentity(files vfs.FS, dir, nodeID string, isMember func(server string)
 			return nil, false, fmt.Errorf("%s: %w; move the data directory aside and restart the node to join as a new member",
 				path.Join(dir, identityFile), err)
 		}
+		if v.Recovering {
+			return nil, false, fmt.Errorf("the recovery of %s was interrupted: run warren recover again to finish it", dir)
+		}
 		if nodeID != "" && nodeID != v.NodeID {
 			return nil, false, fmt.Errorf("data directory %s belongs to node %q, not %q: a node keeps its ID, so start it "+
 				"with --node-id %s or without --node-id; a different node needs its own directory", dir, v.NodeID, nodeID, v.NodeID)
@@ -115,6 +122,13 @@ func OpenIdentity(files vfs.FS, dir, nodeID string, isMember func(server string)
 	}
 	id.record.Store(&v)
 	return id, isNew, id.Update(func(v *Record) { v.Boots++ })
+}
+
+// IdentityOf returns the identity in dir, given the record that ReadIdentity returned for it.
+func IdentityOf(files vfs.FS, dir string, v Record) *Identity {
+	id := &Identity{files: files, dir: dir, isMember: func(string) bool { return true }}
+	id.record.Store(&v)
+	return id
 }
 
 // checkNoState returns an error if a directory without an identity file holds Raft state. The
@@ -192,12 +206,17 @@ func (id *Identity) updateLocked(edit func(*Record)) error {
 // AdoptCluster stores the cluster ID if the node has none yet. adopted reports whether it did, and
 // belongs whether the node is now part of that cluster.
 func (id *Identity) AdoptCluster(cluster string) (adopted, belongs bool, err error) {
-	if mine := id.Get().ClusterID; mine != "" { // fast path: the ID is already set
+	return id.ReplaceCluster("", cluster)
+}
+
+// ReplaceCluster is like AdoptCluster for a node whose cluster ID is previous.
+func (id *Identity) ReplaceCluster(previous, cluster string) (adopted, belongs bool, err error) {
+	if mine := id.Get().ClusterID; mine != previous { // fast path: the ID is already set
 		return false, mine == cluster, nil
 	}
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	if mine := id.Get().ClusterID; mine != "" {
+	if mine := id.Get().ClusterID; mine != previous {
 		return false, mine == cluster, nil
 	}
 	err = id.updateLocked(func(v *Record) { v.ClusterID = cluster })
@@ -278,8 +297,20 @@ func StoredFeatureLevel(files vfs.FS, dir string) (uint16, error) {
 	return 0, nil
 }
 
-// NewClusterID returns a random cluster ID of 16 hexadecimal digits.
-func NewClusterID() string { return randomHex(8) }
+// ReadIdentity returns the record in dir without writing anything. The error wraps fs.ErrNotExist
+// if there is no identity file.
+func ReadIdentity(files vfs.FS, dir string) (Record, error) {
+	name := path.Join(dir, identityFile)
+	data, err := readFile(files, name)
+	if err != nil {
+		return Record{}, err
+	}
+	v, err := decodeIdentity(data)
+	if err != nil {
+		return v, fmt.Errorf("%s: %w", name, err)
+	}
+	return v, nil
+}
 
 // randomHex returns n random bytes in hexadecimal.
 func randomHex(n int) string {

@@ -22,6 +22,8 @@ type restoreResult struct {
 	unreadable []string // IDs of the unreadable snapshots
 	cause      error    // why a snapshot was unreadable; nil if none was
 	lost       error    // what the state machine could not restore from the snapshot
+
+	configuration raft.Configuration // of the restored snapshot
 }
 
 // missingEntriesError reports that the log lacks entries which this node had acknowledged.
@@ -66,6 +68,7 @@ func (s *Stores) restoreNewest() (found restoreResult, err error) {
 		lost := s.opt.Incomplete()
 		if err == nil && (lost == nil || s.checkRecoverable(lost) == nil) {
 			found.index, found.term, found.lost = meta.Index, meta.Term, lost
+			found.configuration = meta.Configuration
 			continue
 		}
 		if err != nil && !s.isSnapshotCorruption(err) {

@@ -34,6 +34,11 @@ func (s *Streams) serveConn(raw net.Conn) {
 	}
 	kind, from := Kind(tag), h.From.Member()
 	w := welcome{From: peer.ToWire(s.opt.Membership.Self()), Boot: s.opt.BootID}
+	if successor := s.successorOf(from.ClusterID); successor != "" {
+		s.answerFormerMember(c, kind, from, w, successor)
+		refuse()
+		return
+	}
 	handler, reason := s.admit(kind, from, h)
 	if reason == "" {
 		if w.Known, err = s.opt.Identity.ObserveBoot(from.Server, from.Boots, h.Boot); err != nil {
@@ -79,7 +84,11 @@ func (s *Streams) admit(kind Kind, from peer.Member, h hello) (handler Handler, 
 	if from.ClusterID == "" {
 		return nil, "the dialing node belongs to no cluster yet"
 	}
-	adopted, belongs, err := s.opt.Identity.AdoptCluster(from.ClusterID)
+	previous, reason := s.checkAdoption(from.ClusterID)
+	if reason != "" {
+		return nil, reason
+	}
+	adopted, belongs, err := s.opt.Identity.ReplaceCluster(previous, from.ClusterID)
 	if err != nil {
 		return nil, "the accepting node cannot write to its data directory"
 	}
@@ -187,6 +196,9 @@ func (s *Streams) handshake(c net.Conn, server string, kind Kind, self peer.Memb
 	}
 	status, err := readPreface(c, &w)
 	if err != nil {
+		return w, err
+	}
+	if err := s.checkSuperseded(server, w); err != nil {
 		return w, err
 	}
 	if status != statusOK && w.Reason == reasonTLSRequired {

@@ -56,6 +56,8 @@ type Membership interface {
 	Outdated(known uint64, seenBy string)
 	// Disconnected is called when the last inbound Raft connection from a server ends.
 	Disconnected(server string)
+	// Superseded is called when a peer reports that this node's cluster was recovered as successor.
+	Superseded(successor string)
 }
 
 // Handler serves one inbound stream and must close the connection.

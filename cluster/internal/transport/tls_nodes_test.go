@@ -132,3 +132,4 @@ func (everyMember) CheckPeer(peer.Member) error { return nil }
 func (everyMember) Joined()                     {}
 func (everyMember) Outdated(uint64, string)     {}
 func (everyMember) Disconnected(string)         {}
+func (everyMember) Superseded(string)           {}

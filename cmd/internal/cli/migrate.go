@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -11,7 +10,6 @@ import (
 	"math"
 	"net/url"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -200,19 +198,5 @@ func confirmDrain(ctx context.Context, std Streams, plan migrate.Plan) error {
 }
 
 func askToDrain(ctx context.Context, keys io.Reader, screen io.Writer, plan migrate.Plan) error {
-	fmt.Fprintf(screen, "\nCopy the definitions, and move the messages out of %s? [y/N] ", escape(plan.URL, ""))
-	answer := make(chan string, 1)
-	go func() { // a read from a terminal cannot be cancelled; after an interrupt, the process exits
-		line, _ := bufio.NewReader(keys).ReadString('\n')
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case a := <-answer:
-		if a == "y" || a == "yes" {
-			return nil
-		}
-	case <-ctx.Done():
-		fmt.Fprintln(screen)
-	}
-	return errors.New("cancelled; nothing was changed")
+	return confirm(ctx, keys, screen, "Copy the definitions, and move the messages out of "+plan.URL+"?")
 }

@@ -58,6 +58,7 @@ var allowedImports = map[string][]string{
 	"cluster/internal/storage": {
 		"cluster/internal/logadapter", "cluster/internal/peer", "cluster/logstore",
 		"cluster/snapshotstore", "cluster/stablestore", "cluster/watchdog", vfs, raft,
+		"github.com/hashicorp/raft-boltdb/v2", "go.etcd.io/bbolt",
 	},
 	"cluster/internal/transport": {
 		"cluster/connlimit", "cluster/internal/logadapter", "cluster/internal/peer", "cluster/ratelog",
