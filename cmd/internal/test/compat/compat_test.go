@@ -44,14 +44,19 @@ func TestFixturesOpenWithAllState(t *testing.T) {
 	}
 }
 
-func testFixture(t *testing.T, name string, v variant) {
+// readFixture unpacks a fixture into a temporary directory.
+func readFixture(t *testing.T, name string, v variant) (root string, r record) {
 	archive, err := os.ReadFile(v.path(name))
 	check(t, err)
-	root := unpack(t, archive)
+	root = unpack(t, archive)
 	encoded, err := os.ReadFile(filepath.Join(root, recordFile))
 	check(t, err)
-	var r record
 	check(t, json.Unmarshal(encoded, &r))
+	return root, r
+}
+
+func testFixture(t *testing.T, name string, v variant) {
+	root, r := readFixture(t, name, v)
 
 	// Virtual time starts in 2000, so the fixture has the given age whatever the real date is.
 	openAt := func(age time.Duration) *node {
@@ -121,6 +126,7 @@ func open(t *testing.T, dir string, v variant) *node {
 	network := clustertest.NewNetwork()
 	s, err := server.New(server.Config{
 		NativeAddr: "n1:5670",
+		HTTPAddr:   "n1:15672",
 		Logger:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Broker:     broker.Config{LoopbackUsers: []string{}},
 		Cluster: cluster.Config{DataDir: dir, LogStore: v.logStore, SegmentBytes: 1 << 20, BootstrapExpect: 1,

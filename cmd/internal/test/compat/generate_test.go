@@ -57,6 +57,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	defer w.nodes.StopAll()
 	var r record
 
+	writeRestore(t, binary, w)
 	early := w.connect(earlyVhost)
 	for _, step := range scenario {
 		step.write(early)

@@ -1,0 +1,143 @@
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/client"
+)
+
+// faultReader runs a fault once the bytes before it have been read and proposed.
+type faultReader func()
+
+func (f faultReader) Read([]byte) (int, error) {
+	time.Sleep(time.Second)
+	f()
+	return 0, io.EOF
+}
+
+func (c *Cluster) mustStartAll(t *testing.T) {
+	for i := range Nodes {
+		c.mustStart(t, i)
+	}
+}
+
+// awaitServing returns the leader once it serves clients.
+func (c *Cluster) awaitServing(t *testing.T) (leader int) {
+	if !await(time.Minute, func() bool {
+		leader = c.Leader()
+		return leader >= 0 && c.Server(leader).Broker().Where().Serving && len(c.Server(leader).Node().Voters()) == Nodes
+	}) {
+		t.Fatal("no leader serves clients")
+	}
+	return leader
+}
+
+// hasRestored reports whether a node has all messages of withMessages and agrees with the leader.
+func (c *Cluster) hasRestored(i int) bool {
+	m, leader := c.Server(i).Machine(), c.Leader()
+	v, _ := m.Vhost("/")
+	q, _ := m.Queue(v.Number, "q")
+	out, _, err := m.Read(q.Number, 1, 2*messages, 1<<30, nil)
+	if err != nil || len(out) != messages || leader < 0 {
+		return false
+	}
+	_, hash := m.Hash()
+	_, want := c.Server(leader).Machine().Hash()
+	return hash == want
+}
+
+// A restore must survive the failure of a follower. After any other failure the cluster must be
+// empty, and a second restore must succeed. Either result must survive a power cut.
+func TestRestoreUnderFaults(t *testing.T) {
+	var export bytes.Buffer
+	withMessages(t, func(_ context.Context, c *Cluster, _ *client.Connection, _ *client.Channel) {
+		if _, err := c.Server(c.Leader()).Machine().Export(&export); err != nil {
+			t.Fatal(err)
+		}
+	})
+	for name, f := range map[string]restoreFault{
+		"follower restarts": {survives: true, run: func(t *testing.T, c *Cluster, leader int) {
+			c.Crash((leader+1)%Nodes, 0)
+			c.mustStart(t, (leader+1)%Nodes)
+		}},
+		"follower is replaced": {survives: true, run: func(t *testing.T, c *Cluster, leader int) {
+			c.replace(t, (leader+1)%Nodes)
+			time.Sleep(20 * time.Second)
+		}},
+		"leader crashes": {run: func(t *testing.T, c *Cluster, leader int) {
+			c.Crash(leader, 0)
+			c.mustStart(t, leader)
+		}},
+		"leader hands over": {run: func(t *testing.T, c *Cluster, leader int) {
+			if err := c.Server(leader).Broker().HandOver(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}},
+		"power cut": {run: func(t *testing.T, c *Cluster, _ int) { c.cutPower(t) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(scaled(1, 4)) {
+				synctest.Test(t, func(t *testing.T) { restoreUnderFault(t, seed, export.Bytes(), f) })
+			}
+		})
+	}
+}
+
+type restoreFault struct {
+	survives bool // the restore goes on
+	run      func(t *testing.T, c *Cluster, leader int)
+}
+
+func (c *Cluster) cutPower(t *testing.T) {
+	for i := range Nodes {
+		c.Crash(i, 0)
+	}
+	c.mustStartAll(t)
+}
+
+func restoreUnderFault(t *testing.T, seed uint64, export []byte, f restoreFault) {
+	c := NewCluster(seed, logger())
+	c.mustStartAll(t)
+	defer c.Wait()
+	defer func() {
+		for i := range Nodes {
+			_ = c.Stop(i)
+		}
+	}()
+	restore := func(leader int, r io.Reader) error {
+		_, err := c.Server(leader).Broker().Restore(t.Context(), auth.Embedded(""), broker.Client{}, r)
+		return err
+	}
+	leader, random := c.awaitServing(t), rand.New(rand.NewPCG(seed, 0))
+	at := len(export) - random.IntN(len(export)/4) // after the first batch of messages
+	err := restore(leader, io.MultiReader(bytes.NewReader(export[:at]), faultReader(func() {
+		for i := range Nodes {
+			if i == leader || random.IntN(2) == 0 {
+				_ = c.Server(i).Node().Snapshot()
+			}
+		}
+		f.run(t, c, leader)
+	}), bytes.NewReader(export[at:])))
+	if (err == nil) != f.survives {
+		t.Fatalf("seed %d: the restore returned %v", seed, err)
+	}
+	if err != nil {
+		if err := restore(c.awaitServing(t), bytes.NewReader(export)); err != nil {
+			t.Fatalf("seed %d: the second restore: %v", seed, err)
+		}
+	}
+	for _, when := range []string{"after the restore", "after a power cut"} {
+		if !await(2*time.Minute, func() bool { return c.hasRestored(0) && c.hasRestored(1) && c.hasRestored(2) }) {
+			t.Fatalf("seed %d: not all nodes have the restored state %s", seed, when)
+		}
+		c.cutPower(t)
+	}
+}

@@ -1,0 +1,108 @@
+package compat
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/protocol/backupfile"
+)
+
+// writeRestore uses the commands of feature level 4: it restores a backup of another node, which has
+// one queue in the virtual host "/", into the new node w.
+func writeRestore(t *testing.T, binary string, w *writer) {
+	source := startWriter(t, binary, variant{logStore: "segments"})
+	defer source.nodes.StopAll()
+	s := source.endpoint.connect(t, "/")
+	s.queue("restored", nil, "a", "b")
+	large := message("large", nil)
+	large.Body = make([]byte, 600<<10) // takes several commands
+	s.publish("", "restored", large)
+	s.close()
+	file := filepath.Join(t.TempDir(), "backup")
+	for _, args := range [][]string{
+		{"backup", "--to", file, "--servers", source.endpoint.native},
+		{"restore", "--from", file, "--servers", w.endpoint.native},
+	} {
+		if out, err := exec.Command(binary, args...).CombinedOutput(); err != nil {
+			t.Fatalf("warren %s: %v\n%s", args[0], err, out)
+		}
+	}
+}
+
+// TestFixturesCanBeRestored backs up each fixture at its own feature level and restores it into a new
+// node. After a restart, that node must behave like the upgraded fixture.
+func TestFixturesCanBeRestored(t *testing.T) {
+	fixtures, err := os.ReadDir("testdata")
+	check(t, err)
+	for _, fixture := range fixtures {
+		if fixture.IsDir() {
+			t.Run(fixture.Name(), func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) { testRestore(t, fixture.Name(), variants[0]) })
+			})
+		}
+	}
+}
+
+func testRestore(t *testing.T, name string, v variant) {
+	root, r := readFixture(t, name, v)
+	time.Sleep(time.Until(r.Written.Add(time.Minute)))
+	n := open(t, filepath.Join(root, dataDir), v)
+	checkReplay(t, n, r)
+	level := n.Machine().FeatureLevel()
+	var export, file bytes.Buffer
+	index, err := n.Machine().Export(&export)
+	check(t, err)
+	n.stop()
+	w, err := backupfile.NewWriter(&file, backupfile.Header{Index: index, FeatureLevel: level, ExportBytes: uint64(export.Len())})
+	check(t, err)
+	_, err = export.WriteTo(w)
+	check(t, err)
+	check(t, w.Close())
+
+	dir := t.TempDir()
+	n = open(t, dir, v)
+	n.serve()
+	await(t, "a leader", func() bool { return n.Broker().Where().Serving })
+	n.restore(t, &file)
+	n.stop()
+
+	time.Sleep(time.Until(r.Written.Add(50 * time.Minute)))
+	n = open(t, dir, v)
+	n.serve()
+	observe(t, n.endpoint).expect(t, "after a restore", r.Objects)
+	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
+	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
+	if level >= usersLevel {
+		n.inEachVhost(t, checkLogins)
+	}
+	n.inEachImported(t, level, func(s *session) { checkImported(n.Machine(), s) })
+	n.stop()
+
+	time.Sleep(time.Until(r.Written.Add(61 * time.Minute)))
+	n = open(t, dir, v)
+	n.serve()
+	n.inEachVhost(t, checkTimersFired)
+	n.inEachImported(t, level, checkImportedDelays)
+}
+
+func (n *node) restore(t *testing.T, file io.Reader) {
+	transport := &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return n.endpoint.dial(ctx, address) }}
+	response, err := (&http.Client{Transport: transport}).Post("http://guest:guest@"+n.HTTPAddr()+"/api/restore",
+		"application/octet-stream", file)
+	check(t, err)
+	defer response.Body.Close()
+	if body, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusOK {
+		t.Fatalf("restore: %s: %s", response.Status, body)
+	}
+}
