@@ -53,6 +53,7 @@ func (n *Node) retire() {
 	n.log.Error("this node is a former member of a cluster that was recovered without it, and is idle; "+
 		"move its data directory aside and restart it to join as a new member",
 		"cluster", n.ClusterID(), "recovered_as", n.identity.Get().SupersededBy)
+	n.reasons.stepDown(n.raft.CurrentTerm(), "the cluster was recovered without this node")
 	_ = n.raft.Shutdown().Error() // reports no error
 	n.notifyRaftChanged()
 }

@@ -95,7 +95,7 @@ func (s *simulation) expectHealthy(entries []string, machines ...*machine) {
 	}
 }
 
-func inSimulation(t *testing.T, name string, test func(t *testing.T, s *simulation)) {
+func runSimulated(t *testing.T, name string, test func(t *testing.T, s *simulation)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSimulation(t)
@@ -114,7 +114,7 @@ func TestRecoveredNodeAndEmptyNodesFormHealthyCluster(t *testing.T) {
 		{name: "follower with a snapshot", snapshot: true},
 		{name: "empty nodes start first", snapshot: true, last: true},
 	} {
-		inSimulation(t, c.name, func(t *testing.T, s *simulation) {
+		runSimulated(t, c.name, func(t *testing.T, s *simulation) {
 			entries := s.fill("a", 5)
 			survivor := s.leader()
 			if !c.leader {
@@ -153,12 +153,18 @@ func TestRecoveredNodeAndEmptyNodesFormHealthyCluster(t *testing.T) {
 }
 
 // The leader's lease outlasts its majority, so it still contacts nodes that restart empty at once.
+// They then know its cluster ID, and a higher boot counter than the copy that is recovered.
 func TestEmptyNodesThatMetTheOldLeaderJoinAfterRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t)
 		defer s.close()
 		entries := s.fill("a", 3)
 		survivor := s.leader()
+		disk, stable := survivor.disk.Clone(), survivor.stable.Clone()
+		for range 4 { // the boot counter rises every 10 s while the log grows
+			s.fill("lost", 1)
+			<-time.After(11 * time.Second)
+		}
 		empty := s.others(survivor)
 		for _, m := range empty {
 			s.crash(m)
@@ -174,10 +180,14 @@ func TestEmptyNodesThatMetTheOldLeaderJoinAfterRecovery(t *testing.T) {
 		}
 		s.crash(survivor)
 		s.crash(empty[1])
-		s.recoverFrom(survivor)
+		survivor.disk, survivor.stable = disk, stable
+		term := s.recoverFrom(survivor).LastTerm
 		s.start(survivor)
 		s.start(empty[1])
 		s.expectHealthy(entries, s.machines...)
+		if survivor.node.Leadership().Term != term+1 {
+			t.Error("the survivor did not keep leading")
+		}
 	})
 }
 
@@ -313,7 +323,7 @@ func TestRecoverySurvivesCrashAtEveryFileOperation(t *testing.T) {
 		if testing.Short() && c.name != "intact" {
 			continue
 		}
-		inSimulation(t, c.name, func(t *testing.T, s *simulation) {
+		runSimulated(t, c.name, func(t *testing.T, s *simulation) {
 			m, entries := s.stoppedSurvivor()
 			c.prepare(s, m)
 			disk, stable := m.disk, m.stable
@@ -360,7 +370,7 @@ func TestRecoverySurvivesCrashAtEveryFileOperation(t *testing.T) {
 func TestInspectionChangesNothing(t *testing.T) {
 	reads := []vfs.Op{vfs.OpOpen, vfs.OpRead, vfs.OpReadDir, vfs.OpStat, vfs.OpClose}
 	for _, c := range survivorCases {
-		inSimulation(t, c.name, func(t *testing.T, s *simulation) {
+		runSimulated(t, c.name, func(t *testing.T, s *simulation) {
 			m, _ := s.stoppedSurvivor()
 			c.prepare(s, m)
 			found, err := m.inspect(vfs.Hook(m.disk, func(op vfs.Op, name string, size int, call func(int) error) error {

@@ -209,7 +209,8 @@ func (id *Identity) AdoptCluster(cluster string) (adopted, belongs bool, err err
 	return id.ReplaceCluster("", cluster)
 }
 
-// ReplaceCluster is like AdoptCluster for a node whose cluster ID is previous.
+// ReplaceCluster is like AdoptCluster for a node whose cluster ID is previous. It forgets that
+// cluster's boot counters, because the new one may have been recovered from an older copy.
 func (id *Identity) ReplaceCluster(previous, cluster string) (adopted, belongs bool, err error) {
 	if mine := id.Get().ClusterID; mine != previous { // fast path: the ID is already set
 		return false, mine == cluster, nil
@@ -219,7 +220,7 @@ func (id *Identity) ReplaceCluster(previous, cluster string) (adopted, belongs b
 	if mine := id.Get().ClusterID; mine != previous {
 		return false, mine == cluster, nil
 	}
-	err = id.updateLocked(func(v *Record) { v.ClusterID = cluster })
+	err = id.updateLocked(func(v *Record) { v.ClusterID, v.Peers = cluster, nil })
 	return err == nil, err == nil, err
 }
 
