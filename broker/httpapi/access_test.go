@@ -40,6 +40,7 @@ var entries = map[string]struct {
 	"GET /healthz/ready":                {"/healthz/ready", open},
 	"GET /{$}":                          {"/", status},
 	"GET /v1/cluster":                   {"/v1/cluster", status},
+	"GET /v1/diagnostics":               {"/v1/diagnostics", status},
 	"GET /metrics":                      {"/metrics", status},
 	"DELETE /v1/cluster/members/{node}": {members + "FOLLOWER", change},
 }

@@ -44,6 +44,9 @@ type Config struct {
 	Status func(ctx context.Context) (native.ClusterStatus, error)
 	// Barrier waits until this node has applied the entries that the leader has applied.
 	Barrier func(ctx context.Context) error
+	// Diagnostics returns the figures of this node, then those of the members that answer in time.
+	// If it is nil, its endpoint returns 503.
+	Diagnostics func(ctx context.Context) []Diagnostics
 	// Remove removes a member from the cluster. It succeeds only on the leader.
 	Remove func(ctx context.Context, nodeID string) error
 	// Access checks logins, and removes members in place of Remove. If it is nil, no endpoint needs
@@ -83,6 +86,7 @@ func (a *api) routes() []route {
 		{http.MethodGet, "/healthz/ready", a.noLogin, forAnyone(a.ready)},
 		{http.MethodGet, "/{$}", a.statusLogin, forAnyone(a.index)},
 		{http.MethodGet, "/v1/cluster", a.statusLogin, forAnyone(a.cluster)},
+		{http.MethodGet, "/v1/diagnostics", a.statusLogin, forAnyone(a.diagnostics)},
 		{http.MethodGet, "/metrics", a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
 		{http.MethodDelete, "/v1/cluster/members/{node}", a.changeLogin, a.remove},
 	}

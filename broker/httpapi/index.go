@@ -102,6 +102,7 @@ dt{font-family:monospace}
 <dt><a href="/healthz/live">/healthz/live</a><dd>200 unless this node has failed and should be restarted
 <dt><a href="/healthz/ready">/healthz/ready</a><dd>200 when this node is a healthy voter and has caught up, otherwise 503 with the reason
 <dt><a href="/v1/cluster">/v1/cluster</a><dd>members, leader, term, indexes and state hashes, as JSON
+<dt><a href="/v1/diagnostics">/v1/diagnostics</a><dd>each member's clock offset, fsync time, file limit and certificates, as JSON
 <dt><a href="/metrics">/metrics</a><dd>Prometheus metrics
 <dt><a href="/api/overview">/api</a><dd>a subset of RabbitMQ's management API; requires a login
 </dl>

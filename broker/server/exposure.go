@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/cluster"
 )
 
@@ -38,6 +39,29 @@ func (s *Server) exposure() string {
 		anonymous: s.broker.AnonymousAccess() == "any", guest: s.broker.GuestExposed(),
 		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode),
 	}.exposure()
+}
+
+// Exposure returns one line that names the ports that a node of a new cluster with this
+// configuration would open to other hosts without a login, and the remedies, or "" if there are
+// none. A running node reports the same in its status, where stored users count too.
+func (c Config) Exposure() string {
+	b := &c.Broker
+	guest := cmp.Or(b.DefaultPassword, auth.Guest) == auth.Guest
+	local := b.LoopbackUsers
+	if local == nil {
+		local = []string{auth.Guest}
+	}
+	p := reachability{
+		native: c.NativeAddr, amqp: c.AMQPAddr, http: c.HTTPAddr,
+		raft: cmp.Or(c.Cluster.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.Cluster.GossipAddr, cluster.DefaultGossipAddr),
+		anonymous:  b.Anonymous == auth.AnonymousAny || b.Anonymous == "" && guest,
+		guest:      guest && !slices.Contains(local, cmp.Or(b.DefaultUser, auth.Guest)),
+		clusterTLS: cmp.Or(c.NodeTLS.mode(), c.Cluster.TLS.Mode),
+	}
+	if c.ClientTLS.Enabled() {
+		p.amqps = c.ClientTLS.AMQPSAddr
+	}
+	return p.exposure()
 }
 
 func (p reachability) exposure() string {

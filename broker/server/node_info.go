@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"net"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
@@ -17,7 +18,12 @@ import (
 // report.
 func (s *Server) managedNode() management.Node {
 	meter, listeners := nodeinfo.NewMeter(), s.listeners()
-	report := func() nodeinfo.Report { return meter.Report(listeners, s.figures()) }
+	report := func() nodeinfo.Report {
+		r := meter.Report(listeners, s.figures())
+		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self().Clients)
+		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
+		return r
+	}
 	s.node.SetDescription(func() []byte { return report().Encode() })
 	return management.Node{Listeners: listeners, Report: report, Ready: s.ready, Certificates: s.certificates,
 		Others:     func(ctx context.Context) map[string]nodeinfo.Report { return nodeinfo.Collect(ctx, s.node) },

@@ -14,14 +14,15 @@ import (
 // newWeb returns the HTTP server and the relay that forwards management requests to the leader.
 // Health, status and metrics are always served locally.
 func (s *Server) newWeb() (*http.Server, *relay.Web) {
+	node := s.managedNode()
 	own := httpapi.New(httpapi.Config{
 		Live: s.node.Err, Ready: s.ready, Status: s.broker.Status, Barrier: s.node.Barrier, Access: s.broker,
 		Broker: s.broker.Stats, Node: s.node.Stats, Machine: s.machine.Totals, Applied: s.machine.Applied,
-		Version: s.config.Cluster.Version,
+		Version: s.config.Cluster.Version, Diagnostics: s.diagnostics(node),
 	})
 	stopping, stop := context.WithCancel(context.Background())
 	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log,
-		Shovels: s.shovels.runner, Node: s.managedNode(), Stopping: stopping.Done()})
+		Shovels: s.shovels.runner, Node: node, Stopping: stopping.Done()})
 	leader := relay.NewWeb(s.broker, s.node, here, s.log)
 	web := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {

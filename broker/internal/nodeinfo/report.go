@@ -20,6 +20,23 @@ type Report struct {
 	// since the previous report.
 	Rates  map[string]float32 `json:"rates"`
 	Memory Figures            `json:"memory"` // bytes by use; their sum is the figure mem_used
+
+	// Older releases omit these three.
+	Time        time.Time  `json:"time,omitzero"`          // the node's wall clock
+	SyncSeconds float64    `json:"sync_seconds,omitempty"` // total duration of the figure io_sync_count
+	Validity    []Validity `json:"validity,omitempty"`
+
+	// Collect sets ClockOffset to how far Time is ahead of the local clock, within ClockError.
+	ClockOffset, ClockError time.Duration `json:"-"`
+}
+
+// Validity is the period in which a certificate chain is valid. It holds no names, because a report
+// must fit in cluster.MaxDescription.
+type Validity struct {
+	Use       string    `json:"use"`
+	NotBefore time.Time `json:"from"`
+	NotAfter  time.Time `json:"to"`
+	WrongHost bool      `json:"wrong_host,omitempty"` // not valid for an advertised host
 }
 
 // Figures holds numbers under their names in RabbitMQ's management API. A number that the platform
@@ -88,13 +105,18 @@ func Collect(ctx context.Context, c Cluster) map[string]Report {
 			continue
 		}
 		work.Go(func() {
+			asked := time.Now()
 			data, err := c.Describe(ctx, m.Server)
+			halfTrip := time.Since(asked) / 2
 			if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 				return
 			}
 			var r Report
 			if json.Unmarshal(data, &r) != nil {
 				r = Report{Listeners: Advertised(m)}
+			}
+			if !r.Time.IsZero() {
+				r.ClockOffset, r.ClockError = r.Time.Sub(asked.Add(halfTrip)), halfTrip
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -6,6 +6,8 @@ import (
 	"io"
 	"reflect"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/cluster"
 )
@@ -38,6 +40,25 @@ func TestCollectTellsOlderFromStoppedMembers(t *testing.T) {
 	if got := Collect(t.Context(), fakeCluster(report.Encode())); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+}
+
+// distantCluster has members that are 50 ms away, with clocks that are a minute ahead.
+type distantCluster struct{ fakeCluster }
+
+func (distantCluster) Describe(context.Context, string) ([]byte, error) {
+	<-time.After(50 * time.Millisecond)
+	report := Report{Time: time.Now().Add(time.Minute)}
+	<-time.After(50 * time.Millisecond)
+	return report.Encode(), nil
+}
+
+func TestCollectMeasuresClocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := Collect(t.Context(), distantCluster{})["current"]
+		if r.ClockOffset != time.Minute || r.ClockError != 50*time.Millisecond {
+			t.Errorf("got %v ± %v", r.ClockOffset, r.ClockError)
+		}
+	})
 }
 
 func TestMemoryClassesAddUpToMemoryUsed(t *testing.T) {

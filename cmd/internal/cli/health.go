@@ -7,17 +7,24 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/cmd/internal/config"
 )
 
 type health struct {
-	HTTP    string        `name:"http" env:"WARREN_HEALTH_HTTP,WARREN_HTTP_ADDR" default:"127.0.0.1:15672" placeholder:"HOST:PORT" help:"HTTP address of the node."`
+	HTTP    string        `name:"http" env:"WARREN_HEALTH_HTTP,WARREN_HTTP_ADDR" default:"127.0.0.1:15672" placeholder:"HOST:PORT" help:"HTTP address of the node. The default follows WARREN_BIND."`
 	Live    bool          `help:"Check only that the process is alive, not that it knows a leader and has caught up."`
 	Timeout time.Duration `default:"3s" help:"How long to wait for the response."`
 	connectTLS
 }
 
 // Run queries the node's health endpoint and fails on any status other than 200.
-func (h *health) Run(ctx context.Context, std Streams) error {
+func (h *health) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	if !config.IsGiven(command, "http") {
+		h.HTTP = config.OnBoundHost(h.HTTP)
+	}
 	if h.Timeout <= 0 {
 		return usageErrorf("--timeout %v: must be positive", h.Timeout)
 	}

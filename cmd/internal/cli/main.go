@@ -41,6 +41,7 @@ type commands struct {
 	Backup  backupCommand  `cmd:"" destructive:"" help:"Back up a running cluster with --to FILE, or verify a backup."`
 	Restore restoreCommand `cmd:"" destructive:"" help:"Load a backup into an empty running cluster."`
 	Health  health         `cmd:"" help:"Check over HTTP whether a node is ready."`
+	Doctor  doctorCommand  `cmd:"" help:"Check fsync latency, file limits, clocks, peers, certificates and ports, before a start or on a running cluster."`
 	TLS     tlsCommand     `cmd:"" name:"tls" help:"Create and rotate a cluster's certificates and gossip key."`
 	Demo    demoCommand    `cmd:"" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`
 	Bench   bench          `cmd:"" help:"Measure a cluster's throughput and latency."`
@@ -97,6 +98,9 @@ func Main(args []string, std Streams) (status int) {
 	if err != nil {
 		status = 2
 		help := parsedCommand(err)
+		if args[0] == "doctor" { // it accepts the password flag of serve
+			err = config.WithoutPassword(err, args[1:])
+		}
 		if args[0] == "serve" {
 			status, err = exitConfig, config.WithoutPassword(err, args[1:])
 		}
@@ -138,7 +142,7 @@ func runCommand(command *kong.Context, std Streams) error {
 			return err
 		}
 	}
-	if command.Command() != "serve" { // A node logs these warnings itself.
+	if name := command.Command(); name != "serve" && name != "doctor" { // These two report them with the settings.
 		for _, v := range config.UnknownVariables(command, os.Environ()) {
 			if v.Similar != "" {
 				warn(std.Err, v.String())

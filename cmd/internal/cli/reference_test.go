@@ -24,7 +24,7 @@ var sharedFlags = []struct {
 	label, note string
 	flags       any
 }{
-	{"", "All commands except `serve`, `tls`, `demo`, `chaos` and `version` accept these; " +
+	{"", "All commands except `serve`, `cluster local`, `tls`, `demo`, `chaos`, `completion` and `version` accept these; " +
 		"`health` accepts only those for TLS:", new(target)},
 	{"ARGUMENTS", "", new(arguments)},
 	{"BINDING", "", new(binding)},
@@ -86,7 +86,7 @@ func (r *reference) writeCommand(t *testing.T, command *kong.Node) {
 		switch {
 		case f.Help == "":
 			t.Errorf("%s --%s has no help text", command.Path(), f.Name)
-		case command.Name == "serve":
+		case command.Name == "serve", command.Name == "doctor" && f.Group != nil: // settings of a node
 		case f.Name == "json" && f.IsBool():
 			synopsis = append(synopsis, "[--json]")
 		case !shared:
@@ -98,6 +98,9 @@ func (r *reference) writeCommand(t *testing.T, command *kong.Node) {
 	fmt.Fprintf(r, "\n### `%s`\n\n%s\n", strings.Join(synopsis, " "), command.Help)
 	if command.Name == "serve" {
 		r.WriteString("See [Configuration](configuration.md).\n")
+	}
+	if command.Name == "doctor" {
+		r.WriteString("It also accepts the [settings](configuration.md) of `serve`. See [Doctor](doctor.md).\n")
 	}
 	if len(details)+len(own) > 0 {
 		r.WriteString("\n" + strings.Join(details, ""))

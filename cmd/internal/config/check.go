@@ -51,7 +51,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 			items[i] = strings.TrimSpace(items[i])
 		}
 	}
-	s.applyHosts(func(flag string) bool { return isGiven(ctx, flag) })
+	s.applyHosts(func(flag string) bool { return IsGiven(ctx, flag) })
 	return nil
 }
 

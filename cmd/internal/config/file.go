@@ -27,7 +27,7 @@ func (s *Serve) BeforeResolve(ctx *kong.Context) error {
 		s.warnings = append(s.warnings, v.String())
 	}
 	flags := map[string]*kong.Flag{}
-	for _, f := range ctx.Flags() {
+	for _, f := range settingFlags(ctx) {
 		if swallowsPassword(f, fmt.Sprint(ctx.FlagValue(f))) {
 			return fmt.Errorf("--%s %w", f.Name, errStrayPassword)
 		}
@@ -45,7 +45,6 @@ func (s *Serve) BeforeResolve(ctx *kong.Context) error {
 	for _, warning := range file.warnings {
 		s.warnings = append(s.warnings, path+": "+warning)
 	}
-	delete(flags, "help")
 	delete(flags, "config")
 	values := fileValues{}
 	for _, key := range slices.Sorted(maps.Keys(file.values)) {
@@ -56,6 +55,12 @@ func (s *Serve) BeforeResolve(ctx *kong.Context) error {
 	s.warnings = append(s.warnings, values.overridden(ctx, flags, path)...)
 	ctx.AddResolver(values)
 	return nil
+}
+
+// settingFlags returns the flags of Serve. Unlike --help and the other flags of a command that
+// embeds Serve, they have a group.
+func settingFlags(ctx *kong.Context) []*kong.Flag {
+	return slices.DeleteFunc(ctx.Flags(), func(f *kong.Flag) bool { return f.Group == nil })
 }
 
 func readFile(path string) (document, error) {

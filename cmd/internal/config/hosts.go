@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -112,6 +113,16 @@ func (s *Serve) applyAdvertise(c *check, host string, given func(flag string) bo
 		c.add("advertise", "nothing could connect to %s, because the node listens only on loopback (%s); "+
 			"listen on other addresses with --bind 0.0.0.0, or remove --advertise", host, flags)
 	}
+}
+
+// OnBoundHost returns a default listen address with the host in WARREN_BIND, for commands that
+// share a node's environment. It returns address itself if that reaches the node too.
+func OnBoundHost(address string) string {
+	host, err := parseHost(os.Getenv("WARREN_BIND"))
+	if _, port, _ := net.SplitHostPort(address); err == nil && !isWildcard(host) {
+		return net.JoinHostPort(host, port)
+	}
+	return address
 }
 
 var errHasPort = errors.New("must be a host without a port")

@@ -105,3 +105,12 @@ func FuzzParseHost(f *testing.F) {
 		}
 	})
 }
+
+func TestOnBoundHost(t *testing.T) {
+	for bind, want := range map[string]string{"": "127.0.0.1:1", "::": "127.0.0.1:1", "a": "a:1", "fd00::1": "[fd00::1]:1"} {
+		t.Setenv("WARREN_BIND", bind)
+		if got := OnBoundHost("127.0.0.1:1"); got != want {
+			t.Errorf("WARREN_BIND=%s: got %s, want %s", bind, got, want)
+		}
+	}
+}

@@ -30,9 +30,14 @@ func inPath(ctx *kong.Context, flag string) bool {
 	return slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == flag })
 }
 
-// isGiven reports whether a flag was set on the command line, in the environment or in the
+// AnyGiven reports whether any setting of a node was given.
+func AnyGiven(ctx *kong.Context) bool {
+	return slices.ContainsFunc(settingFlags(ctx), func(f *kong.Flag) bool { return IsGiven(ctx, f.Name) })
+}
+
+// IsGiven reports whether a flag was set on the command line, in the environment or in the
 // settings file, even if to its default.
-func isGiven(ctx *kong.Context, flag string) bool {
+func IsGiven(ctx *kong.Context, flag string) bool {
 	return inPath(ctx, flag) || slices.ContainsFunc(ctx.Flags(), func(f *kong.Flag) bool {
 		_, _, set := variable(f)
 		return set && f.Name == flag

@@ -97,6 +97,9 @@ func (p Persistent) freeAddresses() (all []string, err error) {
 			}
 		}
 	}
+	if len(busy) > portsPerNode {
+		busy = append(busy[:portsPerNode], "and more")
+	}
 	if len(busy) > 0 {
 		return nil, fmt.Errorf("cannot listen on %s (%w); stop the process that uses the ports, or move the "+
 			"cluster with --port-offset %d", strings.Join(busy, ", "), err, (p.PortOffset+1000)%MaxPortOffset)

@@ -122,7 +122,7 @@ var allowedImports = map[string][]string{
 	},
 	"broker/server": {
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
-		auth + "/oauth", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
+		auth, auth + "/oauth", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
 		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, "cluster", "fsm", "protocol/...", vfs,
 	},
 

@@ -1,0 +1,116 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/tlsconfig"
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/cluster"
+)
+
+const (
+	// diagnosticsTimeout limits collecting the other members' figures.
+	diagnosticsTimeout = 2 * time.Second
+	// diagnosticsAge is how long collected figures are reused. It bounds the work that clients, who
+	// may be anonymous, can cause on all members.
+	diagnosticsAge = time.Second
+)
+
+// diagnostics returns the function that collects the figures of node and of the other members.
+func (s *Server) diagnostics(node management.Node) func(context.Context) []httpapi.Diagnostics {
+	return cacheDiagnostics(func(ctx context.Context) []httpapi.Diagnostics {
+		all, others := []httpapi.Diagnostics{diagnose(s.node.Self().NodeID, node.Report())}, node.Others(ctx)
+		for _, id := range slices.Sorted(maps.Keys(others)) {
+			all = append(all, diagnose(id, others[id]))
+		}
+		return all
+	})
+}
+
+// cacheDiagnostics runs one collection at a time, and shares its result for diagnosticsAge.
+func cacheDiagnostics(collect func(context.Context) []httpapi.Diagnostics) func(context.Context) []httpapi.Diagnostics {
+	type collection struct {
+		figures []httpapi.Diagnostics
+		at      time.Time
+	}
+	latest := make(chan collection, 1) // empty while a caller holds the value; never closed
+	latest <- collection{}
+	return func(ctx context.Context) []httpapi.Diagnostics {
+		c := <-latest
+		defer func() { latest <- c }()
+		if time.Since(c.at) >= diagnosticsAge {
+			// Other callers get the result too, so this one's disconnection must not cut it short.
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), diagnosticsTimeout)
+			defer cancel()
+			c.figures = collect(ctx)
+			c.at = time.Now()
+		}
+		return c.figures
+	}
+}
+
+func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
+	d := httpapi.Diagnostics{NodeID: id, OpenFiles: r.Figures["fd_used"], OpenFileLimit: r.Figures["fd_total"],
+		Syncs: r.Figures["io_sync_count"], SyncSeconds: r.SyncSeconds, Certificates: asCertificates(r.Validity)}
+	if !r.Time.IsZero() {
+		d.Clock = &httpapi.Clock{OffsetSeconds: r.ClockOffset.Seconds(), ErrorSeconds: r.ClockError.Seconds()}
+	}
+	return d
+}
+
+func asCertificates(list []nodeinfo.Validity) (certificates []httpapi.Certificate) {
+	for _, v := range list {
+		certificates = append(certificates, httpapi.Certificate(v))
+	}
+	return certificates
+}
+
+// validity summarizes the certificates for clients and for other nodes, either of which may be nil.
+// advertised holds the addresses that clients dial.
+func validity(clients *tlsconfig.Store, nodes *tls.Certificate, advertised cluster.Addresses) (list []nodeinfo.Validity) {
+	add := func(use string, wrongHost bool, chain ...*x509.Certificate) {
+		if len(chain) > 0 && chain[0] != nil {
+			first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+			last := slices.MaxFunc(chain, func(a, b *x509.Certificate) int { return a.NotBefore.Compare(b.NotBefore) })
+			list = append(list, nodeinfo.Validity{Use: use, NotBefore: last.NotBefore, NotAfter: first.NotAfter, WrongHost: wrongHost})
+		}
+	}
+	if clients != nil {
+		pair := clients.Certificate()
+		wrongHost := slices.ContainsFunc([]string{advertised.Native, advertised.AMQP, advertised.HTTP}, func(address string) bool {
+			host, _, err := net.SplitHostPort(address)
+			return err == nil && pair.Leaf.VerifyHostname(host) != nil
+		})
+		add("clients", wrongHost, tlsconfig.Chain(pair)...)
+		add("client CA", false, clients.LastRoot())
+	}
+	add("clustering", false, tlsconfig.Chain(nodes)...)
+	return list
+}
+
+// Certificates reads the certificates that a node with this configuration would use.
+func (c Config) Certificates() ([]httpapi.Certificate, error) {
+	clients, _, err := c.ClientTLS.load(nil)
+	if err != nil {
+		return nil, err
+	}
+	c.Cluster.Logger = nil // the result replaces the warnings about expiry
+	if err := c.NodeTLS.configure(&c.Cluster); err != nil {
+		return nil, err
+	}
+	var nodes *tls.Certificate
+	if get := c.Cluster.TLS.Certificate; get != nil {
+		nodes = get()
+	}
+	return asCertificates(validity(clients, nodes, cluster.Addresses{Native: cmp.Or(c.NativeAdvertise, c.NativeAddr),
+		AMQP: cmp.Or(c.AMQPAdvertise, c.AMQPAddr), HTTP: cmp.Or(c.HTTPAdvertise, c.HTTPAddr)})), nil
+}

@@ -1,0 +1,31 @@
+package server
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/httpapi"
+)
+
+func TestDiagnosticsAreCollectedOncePerSecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var collections uint64
+		get := cacheDiagnostics(func(ctx context.Context) []httpapi.Diagnostics {
+			<-ctx.Done() // a member does not answer
+			collections++
+			return []httpapi.Diagnostics{{Syncs: collections}}
+		})
+		var callers sync.WaitGroup
+		for range 100 {
+			callers.Go(func() { get(t.Context()) })
+		}
+		callers.Wait()
+		<-time.After(diagnosticsAge)
+		if got := get(t.Context())[0].Syncs; got != 2 {
+			t.Errorf("the figures were collected %d times, want 2", got)
+		}
+	})
+}

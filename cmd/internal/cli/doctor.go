@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/doctor"
+)
+
+type doctorCommand struct {
+	JSON   bool `name:"json" help:"Print JSON instead of a table."`
+	Strict bool `help:"Fail on warnings too."`
+	adminTarget
+	config.Serve
+}
+
+// Help explains what the command examines.
+func (*doctorCommand) Help() string {
+	return "Give the flags, variables or --config of warren serve. If that node is running, it and its cluster " +
+		"report their own figures; otherwise this host is checked for it. To check a cluster from elsewhere, " +
+		"give --servers or --http."
+}
+
+// Run prints the result of each check, and fails if one has failed.
+func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	if err := d.checkTimeout(); err != nil {
+		return err
+	}
+	login, err := d.credentials()
+	if err != nil {
+		return err
+	}
+	remote := len(d.HTTP) > 0 || config.IsGiven(command, "servers")
+	var results []doctor.Result
+	if !remote || config.AnyGiven(command) {
+		results = d.checkOwnNode(ctx, login, remote, config.IsGiven(command, "data-dir"))
+	}
+	if remote {
+		more, err := d.checkRemote(ctx, login)
+		if err != nil {
+			return err
+		}
+		results = append(results, more...)
+	}
+	if ctx.Err() != nil {
+		return d.explain(ctx.Err())
+	}
+	return d.report(std.Out, results)
+}
+
+// checkOwnNode checks the node that the settings describe. If it is running, the checks of its
+// cluster follow, unless the caller makes them.
+func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) []doctor.Result {
+	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
+	defer cancel()
+	problems := d.Problems()
+	results, settings := doctor.Settings(problems, d.Warnings()), d.Config(nil, "")
+	running := len(problems) == 0 && isNode(ctx, dialAddress(d.HTTPAddr))
+	if running && dirGiven { // the default is relative, so it need not be the node's
+		busy, err := doctor.InUse(d.DataDir)
+		running = busy || err != nil
+	}
+	switch {
+	case !running:
+		return append(results, doctor.Host(ctx, settings, len(problems) == 0)...)
+	case remote:
+		return results
+	}
+	cluster, err := ownNode(settings, login, d.TLS).inspect(ctx)
+	if err != nil {
+		return append(results, doctor.Unreachable(err))
+	}
+	results = append(results, cluster.Check(time.Now())...)
+	if len(cluster.Status.Members) == 0 {
+		results = append(results, doctor.Joining(ctx, settings)...)
+	}
+	return results
+}
+
+// checkRemote checks the cluster in --http or --servers. It returns only usage errors.
+func (d *doctorCommand) checkRemote(ctx context.Context, login *credentials) ([]doctor.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
+	defer cancel()
+	addresses, err := d.givenHTTP()
+	if err != nil {
+		return nil, err
+	}
+	inspect := func(ctx context.Context, address string) (doctor.Cluster, error) {
+		return nodeClient{address: address, login: *login}.inspect(ctx)
+	}
+	if len(addresses) == 0 {
+		if addresses, err = d.servers(); err != nil {
+			return nil, err
+		}
+		inspect = func(ctx context.Context, address string) (doctor.Cluster, error) {
+			cluster, err := inspectNative(ctx, address, login)
+			return cluster, d.explainDial(err)
+		}
+	}
+	cluster, err := firstCluster(ctx, addresses, inspect)
+	if err != nil {
+		return []doctor.Result{doctor.Unreachable(err)}, nil
+	}
+	return cluster.Check(time.Now()), nil
+}
+
+// report prints the results, and returns an error if any counts as a failure.
+func (d *doctorCommand) report(out io.Writer, results []doctor.Result) error {
+	count := map[doctor.Status]int{}
+	for _, r := range results {
+		count[r.Status]++
+	}
+	var failure error
+	if count[doctor.Fail] > 0 || d.Strict && count[doctor.Warn] > 0 {
+		failure = fmt.Errorf("of %d checks, %d failed and %d warned", len(results), count[doctor.Fail], count[doctor.Warn])
+	}
+	if d.JSON {
+		return errors.Join(printJSON(out, struct {
+			OK     bool            `json:"ok"`
+			Checks []doctor.Result `json:"checks"`
+		}{failure == nil, results}), failure)
+	}
+	t := newTable(out, "STATUS", "NODE", "CHECK", "RESULT")
+	for _, r := range results {
+		if r.Node == "" {
+			r.Node = "-"
+		}
+		if r.Remedy != "" {
+			r.Detail += ". Remedy: " + r.Remedy
+		}
+		t.row(r.Status, r.Node, r.Check, r.Detail)
+	}
+	return errors.Join(t.flush(), failure)
+}

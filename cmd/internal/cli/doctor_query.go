@@ -1,0 +1,174 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/doctor"
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+const (
+	// detectTimeout limits finding out whether a node is running.
+	detectTimeout = 3 * time.Second
+	// maxStatusBytes limits a node's response.
+	maxStatusBytes = 1 << 20
+)
+
+// nodeClient reads the /v1 routes of one node.
+type nodeClient struct {
+	address string
+	login   credentials
+	// fallback is the login for a node that refuses a request without one.
+	fallback credentials
+}
+
+// dialAddress returns where this host reaches a listen address. A wildcard listener accepts IPv4
+// even if it is written as ::.
+func dialAddress(listen string) string {
+	if host, port, _ := net.SplitHostPort(listen); host == "" || net.ParseIP(host).IsUnspecified() {
+		return net.JoinHostPort("127.0.0.1", port)
+	}
+	return listen
+}
+
+// isNode reports whether a node serves HTTP at the address. Health checks need no login or TLS.
+func isNode(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, detectTimeout)
+	defer cancel()
+	var live struct{ Status string }
+	return nodeClient{address: address}.get(ctx, "/healthz/live", &live) == nil && live.Status == "live"
+}
+
+// ownNode returns a client of the node with the given settings. What the flags leave open, it takes
+// from the settings: the default user's login, and trust in the node's own certificate.
+func ownNode(settings server.Config, login *credentials, useTLS *bool) nodeClient {
+	n := nodeClient{address: dialAddress(settings.HTTPAddr), login: *login,
+		fallback: credentials{user: settings.Broker.DefaultUser, password: settings.Broker.DefaultPassword}}
+	if useTLS != nil && !*useTLS || !settings.ClientTLS.Enabled() {
+		return n
+	}
+	n.login.tls = cmp.Or(login.tls, &tls.Config{}).Clone()
+	text, _ := readPEM("--tls-cert", settings.ClientTLS.CertFile) // the settings are valid
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if leaf, err := x509.ParseCertificate(block.Bytes); err == nil {
+			trustOnly(n.login.tls, leaf)
+			break
+		}
+	}
+	return n
+}
+
+// trustOnly makes config accept one certificate, whatever address is dialed.
+func trustOnly(config *tls.Config, leaf *x509.Certificate) {
+	config.RootCAs = x509.NewCertPool()
+	config.RootCAs.AddCert(leaf)
+	if len(leaf.DNSNames) > 0 {
+		config.ServerName = leaf.DNSNames[0]
+	} else if len(leaf.IPAddresses) > 0 {
+		config.ServerName = leaf.IPAddresses[0].String()
+	}
+}
+
+// get decodes the JSON at a path into the value that into points to.
+func (n nodeClient) get(ctx context.Context, path string, into any) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, httpURL(n.login.tls, n.address, path), nil)
+	if err != nil {
+		return err
+	}
+	n.login.authorize(request)
+	response, err := doDirect(request, n.login.tls)
+	if err != nil {
+		return fmt.Errorf("no response from %s: %w", n.address, err)
+	}
+	defer response.Body.Close()
+	switch code := response.StatusCode; {
+	case code == http.StatusUnauthorized && n.fallback.user != "" && request.Header.Get("Authorization") == "":
+		n.login.user, n.login.password = n.fallback.user, n.fallback.password
+		return n.get(ctx, path, into)
+	case code == http.StatusNotFound:
+		return fmt.Errorf("%s has no %s; it may run an older release", n.address, path)
+	case code != http.StatusOK:
+		return fmt.Errorf("%s refused the request: %s", n.address, refusalText(response))
+	}
+	if err := json.NewDecoder(io.LimitReader(response.Body, maxStatusBytes)).Decode(into); err != nil {
+		return fmt.Errorf("invalid response from %s: %w", n.address, err)
+	}
+	return nil
+}
+
+// inspect asks the node about its cluster. It needs no leader.
+func (n nodeClient) inspect(ctx context.Context) (c doctor.Cluster, err error) {
+	if err = n.get(ctx, "/v1/cluster", &c.Status); err == nil {
+		c.DiagnosticsErr = n.get(ctx, "/v1/diagnostics", &c.Diagnostics)
+	}
+	return c, err
+}
+
+// inspectNative is like inspect for a native address. The figures come from the HTTP address that
+// the node advertises.
+func inspectNative(ctx context.Context, address string, login *credentials) (c doctor.Cluster, err error) {
+	if c.Status, err = client.StatusOf(ctx, address, append(login.options(), client.WithName("warren tool"))...); err != nil {
+		return c, err
+	}
+	err = errors.New("the node advertises no HTTP address")
+	if i := slices.IndexFunc(c.Status.Members, func(m native.MemberStatus) bool { return m.ID == c.Status.NodeID && m.HTTP != "" }); i >= 0 {
+		err = nodeClient{address: c.Status.Members[i].HTTP, login: *login}.get(ctx, "/v1/diagnostics", &c.Diagnostics)
+	}
+	if err != nil {
+		c.DiagnosticsErr = fmt.Errorf("%w (see --http)", err)
+	}
+	return c, nil
+}
+
+// firstCluster inspects all addresses at once. It returns the first answer that has a leader and
+// figures, or else the best of the others.
+func firstCluster(ctx context.Context, addresses []string,
+	inspect func(context.Context, string) (doctor.Cluster, error)) (doctor.Cluster, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	clusters, failures := make([]doctor.Cluster, len(addresses)), make([]error, len(addresses))
+	var work sync.WaitGroup
+	for i, address := range addresses {
+		work.Go(func() {
+			if clusters[i], failures[i] = inspect(ctx, address); rank(clusters[i]) == fullRank {
+				cancel()
+			}
+		})
+	}
+	work.Wait()
+	if best := slices.MaxFunc(clusters, func(a, b doctor.Cluster) int { return rank(a) - rank(b) }); rank(best) > 0 {
+		return best, nil
+	}
+	return doctor.Cluster{}, cmp.Or(cmp.Or(failures...), errors.New("the response names no node"))
+}
+
+// fullRank is the rank of an answer that no other can improve on.
+const fullRank = 3
+
+// rank orders answers: none, without a leader, without figures, and complete.
+func rank(c doctor.Cluster) int {
+	switch {
+	case c.Status.NodeID == "":
+		return 0
+	case c.Status.Leader == "":
+		return 1
+	case len(c.Diagnostics) == 0:
+		return 2
+	}
+	return fullRank
+}
