@@ -23,21 +23,27 @@ func (b *Broker) RemoveAs(ctx context.Context, id *auth.Identity, client Client,
 		b.audit.Action("member.remove", actorOf(id, client), err,
 			slog.String("name", nodeID), slog.Bool("force", force))
 	}()
-	// Check the local state first, so that a follower names the leader only to administrators.
-	user, err := b.Principal(id)
-	if err != nil {
-		return err
-	}
-	if err := require(user, auth.Administrator); err != nil {
-		return err
-	}
-	if _, _, err := b.permitOnLeader(ctx, id, auth.Administrator); err != nil {
+	if _, err := b.permitClusterChange(ctx, id); err != nil {
 		return err
 	}
 	if !force && b.isRunningFollower(ctx, nodeID) {
 		return fmt.Errorf("remove %s: %w", nodeID, ErrMemberRunning)
 	}
 	return b.Remove(ctx, nodeID)
+}
+
+// permitClusterChange returns the current leadership if the client is an administrator.
+func (b *Broker) permitClusterChange(ctx context.Context, id *auth.Identity) (*leadership, error) {
+	// Check the local state first, so that a follower names the leader only to administrators.
+	user, err := b.Principal(id)
+	if err != nil {
+		return nil, err
+	}
+	if err := require(user, auth.Administrator); err != nil {
+		return nil, err
+	}
+	l, _, err := b.permitOnLeader(ctx, id, auth.Administrator)
+	return l, err
 }
 
 // isRunningFollower leaves out the leader, whose removal is refused even with force.

@@ -75,6 +75,7 @@ type Node struct {
 	leader        Leadership    // the cached leadership, without the leader's addresses
 	leaderChanged chan struct{}
 	reasons       changeReasons
+	handingOver   atomic.Bool // HandOverTo is running
 
 	// Membership.
 	membershipChanged chan struct{}           // wakes runMembership; capacity 1

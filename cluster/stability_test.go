@@ -218,3 +218,17 @@ func TestLeadershipChangesLogTheirReason(t *testing.T) {
 		s.expectLogged(old, "lost leadership: leadership transfer: repair")
 	})
 }
+
+func TestHandOverSucceedsOverSlowLinks(t *testing.T) {
+	inSimulation(t, "to each follower", func(t *testing.T, s *simulation) {
+		_, followers := s.settle()
+		s.slowLinks(1)
+		for _, next := range followers {
+			leader, _ := s.settle()
+			l, err := leader.node.HandOverTo(t.Context(), next.name, func() func() { return func() {} })
+			if err != nil || l.Leader.NodeID != next.name {
+				t.Fatalf("hand over to %s: got %+v, %v", next.name, l, err)
+			}
+		}
+	})
+}

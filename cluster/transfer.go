@@ -33,19 +33,24 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	if len(targets) == 0 {
 		return errors.New("transfer leadership: the disks of all other reachable voters are stalled")
 	}
-	absent, reachable = absent || len(targets) < len(reachable), targets
-	slices.SortStableFunc(reachable, func(a, b raft.ServerID) int {
+	return n.transferToAny(ctx, targets, !absent && len(targets) == len(reachable))
+}
+
+// transferToAny tries the given voters, the most up-to-date one first. all says that they are all
+// the other voters.
+func (n *Node) transferToAny(ctx context.Context, targets []raft.ServerID, all bool) error {
+	slices.SortStableFunc(targets, func(a, b raft.ServerID) int {
 		return cmp.Compare(n.transport.FollowerLastIndex(b), n.transport.FollowerLastIndex(a))
 	})
 	var transfers []func() raft.Future
-	if !absent {
+	if all {
 		// With all voters reachable, let Raft choose the most up-to-date one first.
 		transfers = append(transfers, n.raft.LeadershipTransfer)
 	}
-	for _, id := range reachable {
+	for _, id := range targets {
 		transfers = append(transfers, func() raft.Future { return n.raft.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
 	}
-	withdraw := n.reasons.stepDown(term, transferReason(ctx))
+	withdraw := n.reasons.stepDown(n.raft.CurrentTerm(), transferReason(ctx))
 	var err error
 	// A follower with missing messages refuses the transfer, so try each follower in turn.
 	for _, transfer := range transfers {

@@ -43,6 +43,7 @@ var entries = map[string]struct {
 	"GET /v1/diagnostics":               {"/v1/diagnostics", status},
 	"GET /metrics":                      {"/metrics", status},
 	"DELETE /v1/cluster/members/{node}": {members + "FOLLOWER", change},
+	"POST /v1/cluster/transfer-leader":  {httpapi.TransferLeaderPath, change},
 }
 
 func TestMatrixCoversEveryRoute(t *testing.T) {
@@ -130,8 +131,12 @@ func (w *world) tryRoutes(t *testing.T, c caller, node *webtest.Node, statusLogi
 	}
 	for route, e := range entries {
 		method, _, _ := strings.Cut(route, " ")
-		path, want, part := e.path, 200, ""
+		path, body, want, part := e.path, "", 200, ""
 		switch {
+		case path == httpapi.TransferLeaderPath:
+			if body = naming(w.leader.ID); !c.removes {
+				want = 401
+			}
 		case e.class == status && statusLogin && !c.monitors:
 			want = 401
 		case e.class == change && !c.removes:
@@ -141,7 +146,7 @@ func (w *world) tryRoutes(t *testing.T, c caller, node *webtest.Node, statusLogi
 		case e.class == change:
 			path, want, part = path+"?force=true", 409, "NOT_LEADER"
 		}
-		got := client.Do(method, strings.Replace(path, "FOLLOWER", w.followers[1].ID, 1), "")
+		got := client.Do(method, strings.Replace(path, "FOLLOWER", w.followers[1].ID, 1), body)
 		if got.Status != want || !strings.Contains(got.Body, part) || w.size() != 3 {
 			t.Fatalf("%s on %s by %+v: %d %.300s with %d members left; want %d with %q",
 				route, node.ID, c, got.Status, got.Body, w.size(), want, part)

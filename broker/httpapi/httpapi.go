@@ -89,6 +89,7 @@ func (a *api) routes() []route {
 		{http.MethodGet, "/v1/diagnostics", a.statusLogin, forAnyone(a.diagnostics)},
 		{http.MethodGet, "/metrics", a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
 		{http.MethodDelete, "/v1/cluster/members/{node}", a.changeLogin, a.remove},
+		{http.MethodPost, TransferLeaderPath, a.changeLogin, a.transferLeader},
 	}
 }
 

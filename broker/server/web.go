@@ -23,12 +23,18 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	stopping, stop := context.WithCancel(context.Background())
 	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log,
 		Shovels: s.shovels.runner, Node: node, Stopping: stopping.Done()})
-	leader := relay.NewWeb(s.broker, s.node, here, s.log)
+	leader := relay.NewWeb(s.broker, s.node, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.EscapedPath() == httpapi.TransferLeaderPath {
+			own.ServeHTTP(w, r)
+		} else {
+			here.ServeHTTP(w, r)
+		}
+	}), s.log)
 	web := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
 		case management.Local(path):
 			here.ServeHTTP(w, r)
-		case strings.HasPrefix(path, "/api/"):
+		case strings.HasPrefix(path, "/api/") || path == httpapi.TransferLeaderPath:
 			// Avoid ServeMux, which would rewrite names such as ".." in the path.
 			leader.ServeHTTP(w, r)
 		default:

@@ -21,6 +21,8 @@ type cluster struct {
 	Status clusterStatus `cmd:"" help:"Show the members, the leader and replication progress."`
 	Remove clusterRemove `cmd:"" help:"Permanently remove a failed node from the cluster and its quorum."`
 
+	TransferLeader clusterTransferLeader `cmd:"" help:"Make another node the leader, without losing messages. Clients reconnect."`
+
 	Local clusterLocal `cmd:"" help:"Run a three-node cluster on this host until Ctrl-C. Its data is kept for the next run."`
 }
 
@@ -187,11 +189,11 @@ func (r *clusterRemove) Run(ctx context.Context, std Streams) error {
 		if !r.Force && slices.ContainsFunc(status.Members, func(m native.MemberStatus) bool { return m.ID == r.Node && m.State != native.StateUnreachable }) {
 			return fmt.Errorf("node %s is running: stop it first, or use --force", r.Node)
 		}
-		i := slices.IndexFunc(status.Members, func(m native.MemberStatus) bool { return m.ID == status.Leader })
-		if i < 0 || status.Members[i].HTTP == "" {
-			return errors.New("the leader's HTTP address is unknown: start the leader with --http-addr")
+		leader, err := leaderHTTP(status)
+		if err != nil {
+			return err
 		}
-		if err := r.remove(ctx, status.Members[i].HTTP); err != nil {
+		if err := r.remove(ctx, leader); err != nil {
 			return err
 		}
 		return printLine(std.Out, "removed node %s", r.Node)
@@ -200,29 +202,49 @@ func (r *clusterRemove) Run(ctx context.Context, std Streams) error {
 
 // remove sends the request to the leader's HTTP address.
 func (r *clusterRemove) remove(ctx context.Context, leader string) error {
-	login, err := r.credentials()
-	if err != nil {
-		return err
-	}
 	path := "/v1/cluster/members/" + url.PathEscape(r.Node)
 	if r.Force {
 		path += "?force=true"
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodDelete, httpURL(login.tls, leader, path), nil)
+	return r.changeCluster(ctx, leader, http.MethodDelete, path, nil, io.Discard)
+}
+
+// leaderHTTP returns the leader's HTTP address.
+func leaderHTTP(status native.ClusterStatus) (string, error) {
+	i := slices.IndexFunc(status.Members, func(m native.MemberStatus) bool { return m.ID == status.Leader })
+	if i < 0 || status.Members[i].HTTP == "" {
+		return "", errors.New("the leader's HTTP address is unknown: start the leader with --http-addr")
+	}
+	return status.Members[i].HTTP, nil
+}
+
+// maxChangeResponse limits the response that changeCluster reads, in bytes.
+const maxChangeResponse = 4 << 10
+
+// changeCluster sends one request to a route under /v1, and copies a successful response to result.
+func (t *target) changeCluster(ctx context.Context, address, method, path string, body io.Reader, result io.Writer) error {
+	login, err := t.credentials()
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequestWithContext(ctx, method, httpURL(login.tls, address, path), body)
 	if err != nil {
 		return err
 	}
 	login.authorize(request)
 	response, err := doDirect(request, login.tls)
 	if err != nil {
-		return fmt.Errorf("no response from the leader at %s: %w", leader, err)
+		return fmt.Errorf("no response from the leader at %s: %w", address, err)
 	}
 	defer response.Body.Close()
-	switch {
-	case response.StatusCode == http.StatusNoContent:
-		return nil
-	case response.StatusCode == http.StatusUnauthorized && request.Header.Get("Authorization") == "":
+	switch status := response.StatusCode; {
+	case status == http.StatusOK || status == http.StatusNoContent:
+		_, err := io.Copy(result, io.LimitReader(response.Body, maxChangeResponse))
+		return err
+	case status == http.StatusUnauthorized && request.Header.Get("Authorization") == "":
 		return fmt.Errorf("%s: log in as an administrator with --user or a token", refusalText(response))
+	case status == http.StatusNotFound:
+		return fmt.Errorf("the leader at %s does not support this command: upgrade it", address)
 	}
 	return errors.New(refusalText(response))
 }
