@@ -25,6 +25,15 @@ contents:
     dst: /etc/warren/warren.env
     type: config|noreplace
     file_info: {mode: 0o600}
+  - src: cmd/internal/completion/scripts/warren.bash
+    dst: /usr/share/bash-completion/completions/warren
+    file_info: {mode: 0o644}
+  - src: cmd/internal/completion/scripts/warren.zsh
+    dst: /usr/share/zsh/vendor-completions/_warren
+    file_info: {mode: 0o644}
+  - src: cmd/internal/completion/scripts/warren.fish
+    dst: /usr/share/fish/vendor_completions.d/warren.fish
+    file_info: {mode: 0o644}
   - src: docs/
     dst: /usr/share/doc/warren/docs
     file_info: {mode: 0o644}

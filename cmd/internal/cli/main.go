@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/systemd"
 )
 
 // Streams are the program's standard streams.
@@ -111,6 +112,7 @@ func Main(args []string, std Streams) (status int) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
 	command.BindTo(ctx, (*context.Context)(nil))
+	command.Bind(systemd.TakeSocket())
 	err = runCommand(command, std)
 	var code exitError
 	switch {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net"
 	"strings"
 	"sync"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cmd/internal/chaos/conditions"
 	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/systemd"
 )
 
 type serve struct {
@@ -19,11 +22,23 @@ type serve struct {
 }
 
 // Run runs a node until it receives a signal or fails.
-func (s *serve) Run(ctx context.Context, std Streams) error {
-	node, err := s.open(std, func(*server.Config) {})
+func (s *serve) Run(ctx context.Context, std Streams, socket systemd.Socket) error {
+	log, err := s.check(std)
 	if err != nil {
 		return err
 	}
+	state := &serveState{expect: s.BootstrapExpect.N}
+	stop := state.notify(ctx, socket, s.CloseWithin.Duration, log)
+	defer stop()
+	if !awaitListenName(ctx, s.GossipAddr, log, net.DefaultResolver.LookupHost) {
+		return nil
+	}
+	state.opening.Store(true)
+	node, err := s.open(std, log, func(*server.Config) {})
+	if err != nil {
+		return err
+	}
+	state.node.Store(node)
 	return run(ctx, node)
 }
 
@@ -50,8 +65,8 @@ func run(ctx context.Context, node *server.Server) error {
 	return nil
 }
 
-// open validates the settings and creates the node. change may adjust the configuration first.
-func (s *serve) open(std Streams, change func(*server.Config)) (*server.Server, error) {
+// check validates the settings and returns the node's logger.
+func (s *serve) check(std Streams) (*slog.Logger, error) {
 	log := s.Logger(std.Err)
 	for _, warning := range s.Warnings() {
 		log.Warn("ignored configuration", "detail", warning)
@@ -59,6 +74,11 @@ func (s *serve) open(std Streams, change func(*server.Config)) (*server.Server, 
 	if problems := s.Problems(); len(problems) > 0 {
 		return nil, exitError{exitConfig, errors.New("invalid settings:\n  " + strings.Join(problems, "\n  "))}
 	}
+	return log, nil
+}
+
+// open creates the node. change may adjust the configuration first.
+func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config)) (*server.Server, error) {
 	s.LimitMemory()
 	if err := config.RelaxTimers(); err != nil {
 		log.Warn("cannot set timer slack; CPU use will be higher", "error", err)
@@ -90,7 +110,11 @@ type faultyServe struct {
 
 // Run runs a node like serve, with fault injection enabled.
 func (s *faultyServe) Run(ctx context.Context, std Streams) error {
-	node, err := s.open(std, conditions.File(s.Conditions).Apply)
+	log, err := s.check(std)
+	if err != nil {
+		return err
+	}
+	node, err := s.open(std, log, conditions.File(s.Conditions).Apply)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +17,7 @@ const guestPassword = "guest"
 type Access struct {
 	DefaultPasswordFile string `env:"WARREN_DEFAULT_PASSWORD_FILE" placeholder:"FILE" group:"Clients" help:"File that holds the default user's password, in place of --default-password. It is read at startup."`
 	Anonymous           string `env:"WARREN_ANONYMOUS" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Where native clients and the /v1 routes that make changes are accepted from without a login, with full access: any, loopback or none. If unset, a new cluster with a default password uses loopback, and none once it has another user; a cluster without a password, or upgraded from a release without users, uses any."`
+	AnonymousDefault    string `env:"WARREN_ANONYMOUS_DEFAULT" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Mode to use if --anonymous is unset. A service definition sets this to choose a default that the settings file can change."`
 	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone) or login (users with the monitoring tag). Health checks are always open."`
 	EventAccess         string `env:"WARREN_EVENT_ACCESS" values:"monitoring,permitted" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
 
@@ -23,11 +25,14 @@ type Access struct {
 }
 
 func (s *Serve) checkAccess(c *check) {
-	for _, keyword := range []*string{&s.Anonymous, &s.StatusAccess, &s.EventAccess} {
+	for _, keyword := range []*string{&s.Anonymous, &s.AnonymousDefault, &s.StatusAccess, &s.EventAccess} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
 	if s.Anonymous != "" {
 		c.oneOf("anonymous", s.Anonymous, "any", "loopback", "none")
+	}
+	if s.AnonymousDefault != "" {
+		c.oneOf("anonymous-default", s.AnonymousDefault, "any", "loopback", "none")
 	}
 	c.oneOf("status-access", s.StatusAccess, "open", "login")
 	c.oneOf("event-access", s.EventAccess, "monitoring", "permitted")
@@ -47,7 +52,8 @@ func (s *Serve) checkAccess(c *check) {
 }
 
 func (s *Serve) applyAccess(config *server.Config) {
-	config.Broker.Anonymous, config.Broker.StatusLogin = s.Anonymous, s.StatusAccess == "login"
+	config.Broker.Anonymous = cmp.Or(s.Anonymous, s.AnonymousDefault)
+	config.Broker.StatusLogin = s.StatusAccess == "login"
 	config.Broker.EventsWithoutTag = s.EventAccess == "permitted"
 	if s.filePassword != "" {
 		config.Broker.DefaultPassword = s.filePassword

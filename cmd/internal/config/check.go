@@ -52,6 +52,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 		}
 	}
 	s.applyHosts(func(flag string) bool { return IsGiven(ctx, flag) })
+	s.applyStateDirectory(ctx)
 	return nil
 }
 

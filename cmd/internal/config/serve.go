@@ -8,7 +8,7 @@ type Serve struct {
 	File string `name:"config" env:"WARREN_CONFIG" placeholder:"FILE" group:"Node" help:"TOML or YAML settings file, keyed by flag name. Flags and environment variables override it."`
 
 	NodeID  string `env:"WARREN_NODE_ID" placeholder:"NAME" group:"Node" help:"Stable node name, unique in the cluster. Defaults to the name stored in the data directory, or a generated one."`
-	DataDir string `env:"WARREN_DATA_DIR" default:"./warren-data" group:"Node" help:"Directory for the node's persistent data. Created if missing."`
+	DataDir string `env:"WARREN_DATA_DIR" default:"./warren-data" group:"Node" help:"Directory for the node's persistent data. Created if missing. Under systemd, the default is the unit's StateDirectory."`
 
 	BootstrapExpect Count    `env:"WARREN_BOOTSTRAP_EXPECT" default:"1" group:"Cluster" help:"Number of nodes that form the initial cluster; 1 runs a single node. The cluster forms only once; keep the same value on restarts."`
 	Join            []string `env:"WARREN_JOIN" sep:"," placeholder:"HOST[:PORT]" group:"Cluster" help:"Comma-separated gossip addresses of the cluster's nodes; the port defaults to 5690. The list may include this node, so all nodes can share it."`

@@ -143,6 +143,7 @@ var allowedImports = map[string][]string{
 
 	"cmd/warren": {"cmd/internal/cli"},
 	"cmd/internal/cli": {
+		"cluster/ratelog",
 		"protocol/backupfile",
 		"broker/server", "client", "cmd/internal/...", "fsm", "protocol/native", kong, text, "golang.org/x/term",
 	},
@@ -173,6 +174,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/doctor":           {"broker/httpapi", "broker/server", "protocol/native", vfs, sys},
 	"cmd/internal/localcluster":     {"client", "cluster/loopback", "cmd/internal/pki", "protocol/native", vfs},
 	"cmd/internal/pki":              {"cmd/internal/atomicfile"},
+	"cmd/internal/systemd":          {"cluster/ratelog"},
 	"cmd/internal/units":            {"github.com/dustin/go-humanize", "github.com/xhit/go-str2duration/v2"},
 }
 
