@@ -106,10 +106,12 @@ func (t *Transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *ra
 	}
 	// Check first that the server is reachable. Raft accepts no entries until this call returns,
 	// and Dial would keep retrying a server that has just crashed.
-	if err := t.streams.Probe(string(to)); err != nil {
-		return err
-	}
-	return t.NetworkTransport.TimeoutNow(id, to, args, resp)
+	return t.retryDeadConns(func() error {
+		if err := t.streams.Probe(string(to)); err != nil {
+			return err
+		}
+		return t.NetworkTransport.TimeoutNow(id, to, args, resp)
+	})
 }
 
 // StartElection makes this node a candidate immediately. The caller must have checked the
