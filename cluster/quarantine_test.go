@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -40,5 +42,31 @@ func TestFirstNodeOfGrownClusterRecoversFromPeers(t *testing.T) {
 		}
 		restarted := start(t, first.config)
 		requireRecovered(t, restarted, leaderOf(t, []*testNode{restarted, nodes[1], nodes[2]}))
+	})
+}
+
+// A stalled leader announces no commit, although it may count an entry that the quarantined node
+// acknowledged before its data loss. It also cannot give way to a majority that needs that node.
+func TestRule18QuarantineOutlastsStalledLeader(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		disks := map[string]*vfs.Fault{}
+		for i := range configs {
+			disks[configs[i].NodeID] = vfs.Faulty(vfs.OS{})
+			configs[i].Files = disks[configs[i].NodeID]
+		}
+		nodes := startThree(t, configs)
+		leader := leaderOf(t, nodes)
+		proposeMany(t, leader, 0, 1)
+		follower := nodes[(slices.Index(nodes, leader)+1)%len(nodes)]
+		follower.quarantine("its log is corrupt")
+		resume := make(chan struct{})
+		disks[leader.config.NodeID].Add(vfs.Rule{Op: vfs.OpSync, Count: -1, Hang: resume})
+		leader.Propose([]byte("unannounced"), func(error) {})
+		<-time.After(2 * catchUpDelay)
+		if !follower.Quarantined() || !leader.Leadership().Local {
+			t.Errorf("got quarantined %t and leading %t, want both", follower.Quarantined(), leader.Leadership().Local)
+		}
+		close(resume)
+		eventually(t, "the end of the quarantine", func() bool { return !follower.Quarantined() })
 	})
 }

@@ -110,3 +110,25 @@ func TestRule19LargeBatchIsNotAHang(t *testing.T) {
 		}
 	})
 }
+
+// A long limit must not make a pause of the process look like a stall.
+func TestRule19OldestExcludesPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opt := Options{Limit: time.Minute}
+		running := New(opt)
+		defer running.Close()
+		paused := &Watchdog{opt: opt, running: map[*activeCall]struct{}{}, ticked: time.Now()}
+		h := &hangingStore{release: make(chan struct{})}
+		defer close(h.release)
+		for _, w := range []*Watchdog{running, paused} {
+			go func() { _ = w.Log(h).StoreLog(&raft.Log{}) }()
+		}
+		<-time.After(10 * time.Second)
+		if op, d := running.Oldest(); op != "StoreLogs" || d != 10*time.Second {
+			t.Errorf("got %s for %v, want StoreLogs for 10s", op, d)
+		}
+		if _, d := paused.Oldest(); d > 2*maxInterval {
+			t.Errorf("%v of a pause were charged to the disk", d)
+		}
+	})
+}
