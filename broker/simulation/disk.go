@@ -21,6 +21,7 @@ type gate struct {
 	off     chan struct{} // closed when the process loses access to the disk
 	trip    atomic.Int64  // file operations left until disk access is cut off; 0 means never
 	failing atomic.Bool   // makes the next fsync of the log fail
+	resumes atomic.Int64  // fsyncs block until this time, in Unix nanoseconds
 }
 
 func newGate() *gate { return &gate{off: make(chan struct{})} }
@@ -39,6 +40,20 @@ func (g *gate) close() {
 // tripAfter schedules the loss of disk access, which interrupts whatever the process is writing.
 // Counting from now, file operation number calls is the first to fail.
 func (g *gate) tripAfter(calls int64) { g.trip.Store(calls) }
+
+// stallFor blocks all fsyncs from now on for the given time.
+func (g *gate) stallFor(length time.Duration) { g.resumes.Store(time.Now().Add(length).UnixNano()) }
+
+// sync is pass for an fsync, which first waits for the end of a stall.
+func (g *gate) sync(call func() error) error {
+	if left := time.Until(time.Unix(0, g.resumes.Load())); left > 0 {
+		select {
+		case <-time.After(left):
+		case <-g.off:
+		}
+	}
+	return g.pass(call)
+}
 
 func (g *gate) pass(call func() error) error {
 	if g.trip.Load() > 0 && g.trip.Add(-1) == 0 {
@@ -103,7 +118,7 @@ func (f *files) RemoveAll(name string) error {
 }
 
 func (f *files) SyncDir(name string) error {
-	return f.gate.pass(func() error {
+	return f.gate.sync(func() error {
 		if f.skipSync {
 			return nil
 		}
@@ -138,7 +153,7 @@ func (f *file) Sync() error {
 	if strings.HasPrefix(f.Name(), dataDir+"/log/seg-") {
 		time.Sleep(f.files.sync)
 	}
-	return f.files.gate.pass(func() error {
+	return f.files.gate.sync(func() error {
 		if strings.HasPrefix(f.Name(), dataDir+"/log/") && f.files.gate.failing.CompareAndSwap(true, false) {
 			return syscall.EIO
 		}
@@ -157,12 +172,12 @@ type stable struct {
 }
 
 func (s *stable) Set(key, value []byte) error {
-	_ = s.gate.pass(func() error { return s.Store.Set(key, value) })
+	_ = s.gate.sync(func() error { return s.Store.Set(key, value) })
 	return nil
 }
 
 func (s *stable) SetUint64(key []byte, value uint64) error {
-	_ = s.gate.pass(func() error { return s.Store.SetUint64(key, value) })
+	_ = s.gate.sync(func() error { return s.Store.SetUint64(key, value) })
 	return nil
 }
 

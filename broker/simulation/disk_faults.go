@@ -29,6 +29,17 @@ func (n *Nemesis) failDisk(ctx context.Context, i int) {
 	n.start(i)
 }
 
+// stallDisks blocks the fsyncs of a node, and sometimes of others too. No node may exit.
+func (n *Nemesis) stallDisks(ctx context.Context, i int) {
+	length, others := n.between(500*time.Millisecond, 5*time.Second), n.rand.IntN(3) == 0
+	for _, j := range n.cluster.Up() {
+		if j == i || others && n.rand.IntN(3) > 0 {
+			n.cluster.machines[j].process.gate.stallFor(length)
+		}
+	}
+	pause(ctx, length)
+}
+
 // wipe erases a node's data, and checks that it rejoins as a new server that replaces its old
 // identity among the voters.
 func (n *Nemesis) wipe(ctx context.Context, _ int) {

@@ -9,7 +9,8 @@ import (
 )
 
 // Nemesis injects seeded random faults into a cluster. At most one node at a time is down,
-// partitioned or delayed, except in a power failure, which takes down all nodes (rule 25).
+// partitioned or delayed, except in a power failure or a disk stall, which can affect all nodes
+// (rule 25).
 type Nemesis struct {
 	cluster   *Cluster
 	history   *history.History
@@ -41,6 +42,7 @@ var faults = []struct {
 	{"reset", 2, (*Nemesis).reset},
 	{"clock", 3, (*Nemesis).skewClock},
 	{"disk", 1, (*Nemesis).failDisk},
+	{"stall", 2, (*Nemesis).stallDisks},
 	{"wipe", 1, (*Nemesis).wipe},
 	{"old data", 1, (*Nemesis).restoreOldData},
 	{"rot", 1, (*Nemesis).corrupt},

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -109,6 +110,33 @@ func (inj *injector) hangDisk(ctx context.Context, node int) error {
 	}
 	inj.hold(ctx, 5*time.Second)
 	return m.setConditions(conditions.Conditions{})
+}
+
+// stallDisk blocks the fsyncs of one node, or sometimes of all, for a while. No node may exit, and
+// confirms must continue if only one is stalled. The node whose data is on a tmpfs is spared,
+// because it has a short --disk-timeout.
+func (inj *injector) stallDisk(ctx context.Context, node int) error {
+	nodes, all := inj.cluster.nodes, inj.rand.IntN(3) == 0
+	if nodes[node].disk != nil {
+		node = (node + 1) % len(nodes)
+	}
+	set := func(stall bool) (err error) {
+		for i, m := range nodes {
+			if m.disk == nil && (all || i == node) {
+				err = errors.Join(err, m.setConditions(conditions.Conditions{Stall: stall}))
+			}
+		}
+		return err
+	}
+	if !all {
+		return inj.runMinorityFault(ctx, 5*time.Second, func() error { return set(true) }, func() error { return set(false) })
+	}
+	inj.logf("  the other nodes stall too")
+	if err := set(true); err != nil {
+		return err
+	}
+	inj.hold(ctx, 5*time.Second)
+	return set(false)
 }
 
 // awaitDiskExit waits for a node to exit because of a disk fault, then restarts it with a healthy

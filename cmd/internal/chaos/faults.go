@@ -45,6 +45,7 @@ func (inj *injector) faults() []fault {
 		{"flapping", 2, inj.flap, 0},
 		{"slow link", 2, inj.slowLink, 0},
 		{"slow disk", 2, inj.slowDisk, 0},
+		{"stalled disk", 2, inj.stallDisk, 0},
 		{"hung disk", 2, inj.hangDisk, 0},
 		{"failing disk", 3, inj.failDisk, 0},
 		{"clock jump", 4, inj.jumpClock, 0},

@@ -17,6 +17,7 @@ import (
 type Conditions struct {
 	Fails vfs.Op        `json:"fails,omitempty"` // operation that returns EIO; a failed write stores half its data
 	Hangs bool          `json:"hangs,omitempty"` // file operations block
+	Stall bool          `json:"stall,omitempty"` // only fsyncs block
 	In    string        `json:"in,omitempty"`    // if set, only paths that contain this text fail or hang
 	Slow  time.Duration `json:"slow,omitempty"`  // extra latency of each write and fsync
 	Clock time.Duration `json:"clock,omitempty"` // how far the wall clock is ahead
@@ -71,7 +72,7 @@ func (f File) intercept(op vfs.Op, name string, size int, call func(int) error) 
 	if op == vfs.OpWrite || op == vfs.OpSync {
 		time.Sleep(c.Slow)
 	}
-	for c.Hangs && strings.Contains(name, c.In) {
+	for (c.Hangs || c.Stall && (op == vfs.OpSync || op == vfs.OpSyncDir)) && strings.Contains(name, c.In) {
 		time.Sleep(pollInterval)
 		c = f.get()
 	}
