@@ -70,8 +70,8 @@ func (n *Node) giveWay(running time.Duration) {
 	if _, running = n.stores.OldestOperation(); successor == "" || running < stallThreshold || !n.mayResign(term) {
 		return
 	}
-	n.reasons.stepDown(term, fmt.Sprintf("its disk has been stalled for %v, and node %s can lead",
-		running.Round(stallTick), peer.NodeID(successor)))
+	n.reasons.stepDown(term, fmt.Sprintf("the disk of leader %s was stalled for %v, and %s can lead",
+		peer.NodeID(n.server), running.Round(stallTick), peer.NodeID(successor)))
 	n.transport.Disk.Resign(term)
 	n.notifyRaftChanged()
 	// If this fails, the followers' heartbeat timeout starts the election.

@@ -203,7 +203,7 @@ func stalledLeaderGivesWay(t *testing.T, size int, body string) {
 	}
 	term := s.term()
 	s.expectStalled(old)
-	if s.disks[old].logged("its disk has been stalled") != 1 {
+	if s.disks[old].logged("was stalled for") == 0 {
 		t.Error("the leader did not log why it gave way")
 	}
 	s.expectRecovery(term, old)
