@@ -4,7 +4,8 @@ generates its data.
 
 Without a connection to the cluster, as in helm template, lookup finds nothing and the data is new
 every time. The Secret is immutable so that applying such output fails instead of replacing the
-credentials of a running cluster.
+credentials of a running cluster. Like the volumes, it outlives the release, and so it can also be
+named as an existing Secret later.
 */}}
 {{- define "warren.generatedSecret" -}}
 {{- $ := index . 0 }}
@@ -14,6 +15,8 @@ apiVersion: v1
 kind: Secret
 metadata:
   {{- include "warren.metadata" (list $ $name) | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
 immutable: true
 data:
   {{- with (lookup "v1" "Secret" $.Release.Namespace $name).data }}
