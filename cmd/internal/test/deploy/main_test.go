@@ -1,0 +1,133 @@
+//go:build deploy && linux
+
+package deploy
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const (
+	repository = "../../../.."
+
+	// patience limits every wait.
+	patience = 2 * time.Minute
+
+	// scratchVariable names the directory for temporary files. It is set only in the isolated process.
+	scratchVariable = "DEPLOY_TEST_SCRATCH"
+)
+
+var scratch = os.Getenv(scratchVariable)
+
+// The main thread runs nothing else, so process 1 always stands for the tests' own namespaces.
+func init() { runtime.LockOSThread() }
+
+func TestMain(m *testing.M) {
+	step := isolate
+	if scratch != "" {
+		step = func() error { return runIsolated(m) }
+	}
+	if err := step(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// isolate runs the tests again in new network, mount and PID namespaces. They can then use fixed
+// ports, and the kernel removes their processes, links and mounts however they end.
+func isolate() error {
+	if os.Getenv("WARREN_BINARY") == "" || os.Getuid() != 0 {
+		return errors.New("these tests need WARREN_BINARY and root; run .ci/deploy")
+	}
+	dir, err := os.MkdirTemp("", "warren-deploy-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	cmd := exec.Command(os.Args[0], os.Args[1:]...)
+	cmd.Env = append(os.Environ(), scratchVariable+"="+dir, "TMPDIR="+dir, "HOME="+dir,
+		"KUBECONFIG="+filepath.Join(dir, "kubeconfig"))
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL,
+		Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
+	return cmd.Run()
+}
+
+func runIsolated(m *testing.M) error {
+	if os.Getpid() != 1 {
+		return fmt.Errorf("unset %s", scratchVariable)
+	}
+	if err := syscall.Mount("proc", "/proc", "proc", 0, ""); err != nil {
+		return fmt.Errorf("mount /proc: %w", err)
+	}
+	syscall.Umask(0o022)
+	if err := createBridge(); err != nil {
+		return err
+	}
+	if m.Run() != 0 {
+		return errors.New("the tests failed")
+	}
+	return nil
+}
+
+// output runs a command and returns its standard output. The error includes its standard error.
+func output(cmd *exec.Cmd) (string, error) {
+	var stdout, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	if err := cmd.Run(); err != nil {
+		return stdout.String(), fmt.Errorf("%s: %w\n%s%s", strings.Join(cmd.Args, " "), err, &stdout, &stderr)
+	}
+	return stdout.String(), nil
+}
+
+func run(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	out, err := output(exec.Command(program, args...))
+	check(t, err)
+	return out
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Fatalf("got %v, want an error with %q", err, text)
+	}
+}
+
+// poll waits until condition returns nil, and returns its last error if it never does.
+func poll(condition func() error) error {
+	tick := time.NewTicker(200 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(patience); ; <-tick.C {
+		if err := condition(); err == nil || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+func eventually(t *testing.T, condition func() error) {
+	t.Helper()
+	check(t, poll(condition))
+}
+
+// tail returns the end of a log file.
+func tail(path string) string {
+	text, _ := os.ReadFile(path)
+	return string(text[max(0, len(text)-4000):])
+}
