@@ -129,7 +129,7 @@ func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		r = r.Clone(ctx)
 		// The transport pools connections by host, so the host name encodes the leader's server ID.
 		r.URL.Scheme, r.URL.Host = "http", hex.EncodeToString([]byte(server))
-		w.proxy.ServeHTTP(waitingWriter{rw, giveUp}, r)
+		w.proxy.ServeHTTP(&waitingWriter{ResponseWriter: rw, giveUp: giveUp}, r)
 	}
 }
 

@@ -30,17 +30,22 @@ func (w grantingWriter) SetWriteDeadline(deadline time.Time) error {
 // waitingWriter is a follower's ResponseWriter for a request that it proxies to the leader.
 type waitingWriter struct {
 	http.ResponseWriter
-	giveUp *time.Timer // cancels the request unless the leader's response begins first
+	giveUp   *time.Timer // cancels the request unless the leader's response begins first
+	extended bool        // the leader has granted more time
 }
 
 // Unwrap returns the underlying writer, for http.ResponseController.
-func (w waitingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *waitingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // WriteHeader passes a status to the client, unless the status grants more time.
-func (w waitingWriter) WriteHeader(status int) {
+func (w *waitingWriter) WriteHeader(status int) {
 	if status != http.StatusProcessing {
 		if status >= http.StatusOK {
 			w.giveUp.Stop()
+		}
+		if status >= http.StatusBadRequest && w.extended {
+			// Otherwise net/http would hold the refusal back while it waits for more of the body.
+			w.Header().Set("Connection", "close")
 		}
 		w.ResponseWriter.WriteHeader(status)
 		return
@@ -51,6 +56,7 @@ func (w waitingWriter) WriteHeader(status int) {
 	}
 	granted := time.Duration(milliseconds) * time.Millisecond
 	w.giveUp.Reset(granted)
+	w.extended = true
 	// These calls fail only if the client has disconnected.
 	client, deadline := http.NewResponseController(w.ResponseWriter), time.Now().Add(granted+webGrace)
 	_ = client.SetReadDeadline(deadline)
