@@ -11,13 +11,13 @@ import (
 	"testing"
 )
 
-// backupCommands returns the shell commands in the manual's backup section.
+// backupCommands returns the shell commands of the manual's offline copy.
 func backupCommands(t *testing.T) string {
-	page, err := os.ReadFile("../../../../docs/operating-nodes.md")
+	page, err := os.ReadFile("../../../../docs/backup.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	block := regexp.MustCompile("(?s)## Backup\n.*?```\n(.*?)```").FindSubmatch(page)
+	block := regexp.MustCompile("(?s)## Offline copy\n.*?```\n(.*?)```").FindSubmatch(page)
 	if block == nil {
 		t.Fatal("the manual has no backup commands")
 	}
