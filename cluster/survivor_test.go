@@ -95,16 +95,6 @@ func (s *simulation) expectHealthy(entries []string, machines ...*machine) {
 	}
 }
 
-func runSimulated(t *testing.T, name string, test func(t *testing.T, s *simulation)) {
-	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s := newSimulation(t)
-			defer s.close()
-			test(t, s)
-		})
-	})
-}
-
 func TestRecoveredNodeAndEmptyNodesFormHealthyCluster(t *testing.T) {
 	for _, c := range []struct {
 		name                   string
@@ -114,7 +104,7 @@ func TestRecoveredNodeAndEmptyNodesFormHealthyCluster(t *testing.T) {
 		{name: "follower with a snapshot", snapshot: true},
 		{name: "empty nodes start first", snapshot: true, last: true},
 	} {
-		runSimulated(t, c.name, func(t *testing.T, s *simulation) {
+		inSimulation(t, c.name, func(t *testing.T, s *simulation) {
 			entries := s.fill("a", 5)
 			survivor := s.leader()
 			if !c.leader {
@@ -323,7 +313,7 @@ func TestRecoverySurvivesCrashAtEveryFileOperation(t *testing.T) {
 		if testing.Short() && c.name != "intact" {
 			continue
 		}
-		runSimulated(t, c.name, func(t *testing.T, s *simulation) {
+		inSimulation(t, c.name, func(t *testing.T, s *simulation) {
 			m, entries := s.stoppedSurvivor()
 			c.prepare(s, m)
 			disk, stable := m.disk, m.stable
@@ -370,7 +360,7 @@ func TestRecoverySurvivesCrashAtEveryFileOperation(t *testing.T) {
 func TestInspectionChangesNothing(t *testing.T) {
 	reads := []vfs.Op{vfs.OpOpen, vfs.OpRead, vfs.OpReadDir, vfs.OpStat, vfs.OpClose}
 	for _, c := range survivorCases {
-		runSimulated(t, c.name, func(t *testing.T, s *simulation) {
+		inSimulation(t, c.name, func(t *testing.T, s *simulation) {
 			m, _ := s.stoppedSurvivor()
 			c.prepare(s, m)
 			found, err := m.inspect(vfs.Hook(m.disk, func(op vfs.Op, name string, size int, call func(int) error) error {

@@ -4,6 +4,9 @@
 // moved aside, and the node is first marked as quarantined so that it does not vote with what it
 // has lost (rule 18). If no peer can have the lost data, Open fails.
 //
+// Survey reads the stores of a stopped node in the same way without changing them, and can then
+// replace their Raft configuration for a recovery.
+//
 // The log that Raft sees has these layers, from the top:
 //
 //   - leaderLog overlaps a leader's fsync with replication. A bolt log has an entry cache instead.

@@ -35,7 +35,7 @@ func (n *node) awaitAdvice(want string) {
 // survivor still runs, and a client stays open throughout.
 func TestRecoveryAfterTwoOfThreeDirectoriesAreDestroyed(t *testing.T) {
 	overlap(t)
-	c, a := newCluster(t, 3, append(adminFlags, "--snapshot-age", "1s")...), newAuthority(t)
+	c, a := newCluster(t, 3, append([]string{"--snapshot-age", "1s"}, adminFlags...)...), newAuthority(t)
 	c.startWithUsers(&a)
 	c.Declare("q", "later")
 	waiting := c.Channel()
