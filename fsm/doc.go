@@ -30,6 +30,11 @@
 //   - Draining queue: a deleted queue that still has dying messages.
 //   - Cold start: a start after the whole cluster was down, which drops everything transient.
 //
+// # Restoring a backup
+//
+// An [ExportReader] turns another cluster's export into commands, which load it beside the state
+// until [FinishRestore] makes it the state. See docs/decisions/restore.md.
+//
 // # Concurrency
 //
 // This package starts no goroutines of its own. The lock order is Machine.applying, which keeps
