@@ -79,7 +79,8 @@ func (l *link) signal() {
 type notLeaderError struct {
 	leader  string
 	members []string
-	reason  string // why the node cannot verify the login yet, if that is the cause
+	reason  string // why the node cannot verify the login or accept the client yet, if that is the cause
+	busy    bool   // the node is the leader, but at its connection limit or restoring a backup
 }
 
 func (f *notLeaderError) Error() string {
@@ -132,7 +133,7 @@ func open(ctx context.Context, o *options, addr string, hello []byte) (made *lin
 			}
 			// Overloaded means that the login is throttled, which Dial reports like a refusal.
 			if code := l.hello.Code; retryable(code) && code != native.Overloaded {
-				return nil, &notLeaderError{l.hello.Leader, l.hello.Members, l.hello.Message}
+				return nil, &notLeaderError{leader: l.hello.Leader, members: l.hello.Members, reason: l.hello.Message}
 			}
 			if err := replyError(&l.hello.Reply); err != nil {
 				return nil, err
@@ -155,7 +156,11 @@ func open(ctx context.Context, o *options, addr string, hello []byte) (made *lin
 				return nil, fmt.Errorf("%s: %w", addr, err)
 			}
 			if retryable(r.Code) {
-				return nil, &notLeaderError{leader: l.hello.Leader, members: l.hello.Members}
+				refusal := &notLeaderError{leader: l.hello.Leader, members: l.hello.Members}
+				if r.Code == native.Overloaded {
+					refusal.reason, refusal.busy = r.Message, true
+				}
+				return nil, refusal
 			}
 			if err := replyError(&r); err != nil {
 				return nil, sessionRefusal{err}

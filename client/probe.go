@@ -31,14 +31,17 @@ func has[E error](err error) bool {
 
 // rank orders errors by how much they tell the user; the highest is the most informative.
 func (p failedProbe) rank() int {
+	notLeader, responded := errors.AsType[*notLeaderError](p.err)
 	switch {
 	case has[sessionRefusal](p.err):
-		return 6
+		return 7
 	case has[*Error](p.err):
+		return 6
+	case responded && notLeader.busy:
 		return 5
 	case has[*mismatchError](p.err):
 		return 4
-	case has[*notLeaderError](p.err):
+	case responded:
 		return 3
 	case errors.Is(p.err, errNotNative):
 		return 0

@@ -3,8 +3,10 @@ package simulation
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,6 +66,14 @@ func TestRestoreUnderFaults(t *testing.T) {
 		}
 	})
 	for name, f := range map[string]restoreFault{
+		"client connects": {survives: true, run: func(t *testing.T, c *Cluster, _ int) {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			_, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
+			if !strings.Contains(fmt.Sprint(err), "a restore is in progress") {
+				t.Errorf("dial: %v", err)
+			}
+		}},
 		"follower restarts": {survives: true, run: func(t *testing.T, c *Cluster, leader int) {
 			c.Crash((leader+1)%Nodes, 0)
 			c.mustStart(t, (leader+1)%Nodes)
