@@ -100,7 +100,8 @@ func (s *state) checkEmpty() Result {
 	for _, c := range []struct {
 		kind  string
 		count int
-	}{{"vhosts besides '/'", vhosts}, {"queues", s.byNumber.Len()}, {"exchanges", exchanges},
+	}{{"vhosts besides '/'", vhosts}, {"queues", s.byNumber.Len() - s.countDelayQueues()},
+		{"delay queues", s.countDelayQueues()}, {"exchanges", exchanges},
 		{"bindings", s.bindings.Len()}, {"policies", policies}, {"parameters", parameters}} {
 		if c.count > 0 {
 			found = append(found, fmt.Sprintf("%s: %d", c.kind, c.count))
