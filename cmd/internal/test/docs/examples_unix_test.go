@@ -4,6 +4,8 @@ package docs
 
 import (
 	"context"
+	"math/rand/v2"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -101,7 +103,7 @@ func newShell(t *testing.T) *shell {
 	s.env = append(strings.Fields(s.remap(`
 		WARREN_SERVERS=127.0.0.1:5670 WARREN_NATIVE_ADDR=127.0.0.1:5670 WARREN_AMQP_ADDR=127.0.0.1:5672
 		WARREN_RAFT_ADDR=127.0.0.1:5680 WARREN_GOSSIP_ADDR=127.0.0.1:5690 WARREN_HTTP_ADDR=`+defaultHTTP)),
-		"WARREN_DISK_TIMEOUT=1m", asWarren+"=1", "TMPDIR="+s.dir, "PATH="+s.dir+":"+os.Getenv("PATH"))
+		asWarren+"=1", "TMPDIR="+s.dir, "PATH="+s.dir+":"+os.Getenv("PATH"))
 	t.Cleanup(func() {
 		localcluster.Stop(s.nodes...)
 		if t.Failed() && len(s.nodes) > 0 {
@@ -136,6 +138,10 @@ func (s *shell) runExample(command string) {
 		s.startNode(command)
 		return
 	}
+	if command == "warren cluster local" {
+		s.startLocalCluster(command)
+		return
+	}
 	if variable, ok := strings.CutPrefix(command, "export "); ok {
 		s.env = append(s.env, s.remap(variable))
 		return
@@ -157,17 +163,49 @@ func (s *shell) run(command string) (string, error) {
 	return string(output), err
 }
 
-func (s *shell) startNode(command string) {
+func (s *shell) start(command string) {
 	node := &localcluster.Process{
 		Name: "node " + strconv.Itoa(len(s.nodes)+1), Dir: s.dir, Env: s.env,
 		Path: "sh", Args: []string{"-c", "exec " + s.remap(command)},
 	}
 	s.check(node.Start())
+	s.nodes = append(s.nodes, node)
+}
+
+// startLocalCluster runs warren cluster local on free ports, and sends later examples to it.
+func (s *shell) startLocalCluster(command string) {
+	offset := 0
+	for offset == 0 || !localPortsAreFree(offset) {
+		offset = 500 + rand.IntN(3500) // below the ephemeral range
+	}
+	s.start(command + " --port-offset " + strconv.Itoa(offset))
+	s.addresses[defaultHTTP] = loopbackPort(15672 + offset)
+	s.env = append(s.env, "WARREN_SERVERS="+loopbackPort(5670+offset))
+	s.starting = append(s.starting, defaultHTTP)
+}
+
+func loopbackPort(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+
+func localPortsAreFree(offset int) bool {
+	for _, port := range []int{5670, 5672, 5680, 5690, 15672} {
+		for node := range 3 {
+			l, err := net.Listen("tcp", loopbackPort(port+100*node+offset))
+			if err != nil {
+				return false
+			}
+			_ = l.Close()
+		}
+	}
+	return true
+}
+
+func (s *shell) startNode(command string) {
+	s.start(command)
 	address := defaultHTTP
 	if m := httpFlag.FindStringSubmatch(command); m != nil {
 		address = m[1]
 	}
-	s.nodes, s.starting = append(s.nodes, node), append(s.starting, address)
+	s.starting = append(s.starting, address)
 }
 
 func (s *shell) awaitNodes() {
