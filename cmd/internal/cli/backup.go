@@ -63,7 +63,7 @@ func explainTransfer(ctx context.Context, err error) error {
 type createBackup struct {
 	backupTarget
 	To   string `required:"" nonempty:"" placeholder:"FILE" help:"File to write, readable only by its owner, or - for standard output. An earlier backup is replaced once the new one is verified."`
-	Rate int64  `type:"size" default:"64MiB" help:"Bytes per second to read from the cluster, which limits the effect on clients. The minimum is 1MiB; 0 is unlimited."`
+	Rate int64  `type:"size" default:"32MiB" help:"Bytes per second to read from the cluster, which limits the effect on clients. The minimum is 1MiB; 0 is unlimited."`
 }
 
 // Run writes a backup and verifies it as it arrives.
