@@ -21,6 +21,8 @@ const (
 	transferTimeout = 24 * time.Hour // for a whole backup or restore
 	// transferStallTimeout is how long a client may fail to read a backup or to send one.
 	transferStallTimeout = time.Minute
+	// uploadLinger is how long a client that is still sending has to notice a refusal.
+	uploadLinger = 3 * time.Second
 )
 
 var (
@@ -107,13 +109,22 @@ type restored struct {
 // restore loads the backup file in the request body.
 func (c *call) restore() error {
 	c.w.Header().Set("Connection", "close") // a refusal then does not wait for the rest of the body
+	upload := &uploadReader{body: c.r.Body, connection: http.NewResponseController(c.w)}
+	if err := c.load(upload); err != nil {
+		c.writeError(c.w, err) // the broker has audited a refusal
+		upload.linger()
+	}
+	return nil
+}
+
+func (c *call) load(upload io.Reader) error {
 	if err := (options{}).checkQuery(c.r.URL.RawQuery); err != nil {
 		return err
 	}
 	if err := c.Broker.CheckRestore(c.identity, c.client()); err != nil {
 		return restoreError(err)
 	}
-	file, err := backupfile.NewReader(&uploadReader{body: c.r.Body, connection: http.NewResponseController(c.w)})
+	file, err := backupfile.NewReader(upload)
 	if err != nil {
 		return badRequest("%v", err)
 	}
@@ -150,4 +161,13 @@ func (u *uploadReader) Read(b []byte) (n int, _ error) {
 		}
 	}
 	return n, u.err
+}
+
+// linger sends the response, and discards the body until the client stops sending it. Closing the
+// connection at once would reset it, and the client would see that instead of the response.
+func (u *uploadReader) linger() {
+	if u.err == nil && u.connection.Flush() == nil {
+		_ = u.connection.SetReadDeadline(time.Now().Add(uploadLinger))
+		_, _ = io.Copy(io.Discard, u.body)
+	}
 }

@@ -149,7 +149,7 @@ func TestRestoreThroughAFollower(t *testing.T) {
 			w.Await("an empty cluster", func() bool { return root.Do("GET", "/api/restore", "").Status == 204 })
 			w.Await("no queues", func() bool { return strings.TrimSpace(root.Do("GET", "/api/queues", "").Body) == "[]" })
 		}
-		at := strings.LastIndex(file, "xxxxxxxx")
+		at := strings.Index(file, "xxxxxxxx") // the refusal comes while the client is still sending
 		for bad, want := range map[string]string{
 			"":                            "it is empty",
 			"{}":                          "definitions import",
