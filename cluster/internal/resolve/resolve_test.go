@@ -176,6 +176,7 @@ func TestUnknownNameFails(t *testing.T) {
 					t.Errorf("got %v, want %q", err, want)
 				}
 			}
+			synctest.Wait()
 			if answer == "silent" && w.lookups != 1 {
 				t.Errorf("%d lookups are in flight, want 1", w.lookups)
 			}
