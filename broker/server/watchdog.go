@@ -16,15 +16,14 @@ import (
 // timeout (rule 19). Snapshots and message files get a longer timeout, because their writes are
 // large and no confirm waits for them.
 const (
-	fileTimeoutFactor = 15              // as a multiple of the disk timeout
-	maxExtraFileTime  = 2 * time.Minute // beyond the disk timeout
+	fileTimeoutFactor  = 15 // as a multiple of an explicit disk timeout
+	defaultFileTimeout = 3 * cluster.DefaultDiskTimeout
 )
 
 // fileTimeout returns the time limit for an operation on any file other than the Raft log and the
 // stable store.
 func fileTimeout(diskTimeout time.Duration) time.Duration {
-	limit := cmp.Or(diskTimeout, cluster.DefaultDiskTimeout)
-	return min(fileTimeoutFactor*limit, limit+maxExtraFileTime)
+	return cmp.Or(fileTimeoutFactor*diskTimeout, defaultFileTimeout)
 }
 
 // Shutdown timeouts, which keep a hung operation from delaying the exit of the process.

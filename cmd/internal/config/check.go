@@ -53,6 +53,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	}
 	s.applyHosts(func(flag string) bool { return IsGiven(ctx, flag) })
 	s.applyStateDirectory(ctx)
+	s.diskTimeoutGiven = IsGiven(ctx, "disk-timeout")
 	return nil
 }
 

@@ -34,13 +34,16 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 			RaftAddr: s.RaftAddr, RaftAdvertise: s.AdvertiseRaft, GossipAddr: s.GossipAddr, GossipAdvertise: s.AdvertiseGossip,
 			BootstrapExpect: s.BootstrapExpect.N, Join: s.Join, Timing: timing, MaxFeatureLevel: s.MaxFeatureLevel.Limit,
 			LogStore: s.LogStore, SegmentBytes: s.SegmentSize.Bytes,
-			SnapshotBytes: s.SnapshotLogBytes.Bytes, SnapshotAge: s.SnapshotAge.Duration, SnapshotRate: s.SnapshotRate.Bytes, DiskTimeout: s.DiskTimeout.Duration,
+			SnapshotBytes: s.SnapshotLogBytes.Bytes, SnapshotAge: s.SnapshotAge.Duration, SnapshotRate: s.SnapshotRate.Bytes,
 			Logger: log,
 		},
 		NativeAddr: s.NativeAddr, AMQPAddr: s.AMQPAddr, HTTPAddr: s.HTTPAddr,
 		NativeAdvertise: s.AdvertiseNative, AMQPAdvertise: s.AdvertiseAMQP, HTTPAdvertise: s.AdvertiseHTTP,
 		Memory: server.Divide(s.budget()), MinDiskFree: uint64(s.MinDiskFree.Bytes),
 		CloseWithin: s.CloseWithin.Duration, CollectRecords: s.CollectRecords.N, IndexMemoryMessages: s.IndexMemoryMessages.N, Logger: log,
+	}
+	if s.diskTimeoutGiven {
+		config.Cluster.DiskTimeout = s.DiskTimeout.Duration
 	}
 	config.Broker.DefaultUser, config.Broker.DefaultPassword = s.DefaultUser, s.DefaultPassword
 	config.Broker.ConsumerTimeout = s.ConsumerTimeout.Duration

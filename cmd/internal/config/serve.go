@@ -58,8 +58,9 @@ type Serve struct {
 	LogFormat   string   `env:"WARREN_LOG_FORMAT" values:"text,json" default:"text" group:"Operation" help:"Log format: text or json."`
 	CloseWithin Duration `env:"WARREN_CLOSE_WITHIN" default:"10s" group:"Operation" help:"Time limit for a graceful shutdown on SIGTERM or SIGINT, which transfers leadership and notifies clients. A second signal exits immediately."`
 
-	problems []string // errors found while reading the settings file
-	warnings []string // messages about ignored input
+	problems         []string // errors found while reading the settings file
+	diskTimeoutGiven bool     // an explicit value also sets the timeout for other files
+	warnings         []string // messages about ignored input
 
 	hostProblems []string // errors in --bind and --advertise
 	applied      bool     // AfterApply has run; Kong calls it once more for each struct that embeds Serve

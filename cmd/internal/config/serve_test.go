@@ -44,7 +44,7 @@ func TestDefaultsHaveNoProblems(t *testing.T) {
 		t.Fatal(p)
 	}
 	c := s.Config(nil, "v")
-	if c.NativeAddr != "127.0.0.1:5670" || c.Cluster.SnapshotBytes != 64<<20 || c.Cluster.DiskTimeout != time.Minute ||
+	if c.NativeAddr != "127.0.0.1:5670" || c.Cluster.SnapshotBytes != 64<<20 || c.Cluster.DiskTimeout != 0 ||
 		c.Cluster.BootstrapExpect != 1 || c.Memory.Bodies == 0 || c.CollectRecords != 2000 || c.Cluster.Version != "v" {
 		t.Errorf("%+v", c)
 	}
@@ -181,5 +181,12 @@ func TestKeywordsInTagsAreAccepted(t *testing.T) {
 				t.Errorf("--%s %s: problems %q", f.Name, keyword, problems)
 			}
 		}
+	}
+}
+
+// An explicit timeout reaches the node even if it equals the default, which the node chooses itself.
+func TestExplicitDiskTimeoutIsPassedOn(t *testing.T) {
+	if got := parse(t, "--disk-timeout", "60s").Config(nil, "v").Cluster.DiskTimeout; got != time.Minute {
+		t.Errorf("got %v, want a minute", got)
 	}
 }

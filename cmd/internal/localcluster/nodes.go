@@ -34,10 +34,6 @@ type node struct {
 	native, amqp, http string
 }
 
-// diskTimeout replaces the default --disk-timeout of 2 s. The nodes share one disk, so a stall
-// would make all of them exit, and no service manager would restart them.
-const diskTimeout = "30s"
-
 // New configures a cluster of size nodes in dir, on free loopback ports, without starting it. flags
 // are appended to each node's serve command.
 func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
@@ -45,7 +41,7 @@ func New(executable, dir string, size int, flags ...string) (*Nodes, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newNodes(executable, dir, addresses, append([]string{"--disk-timeout", diskTimeout}, flags...))
+	return newNodes(executable, dir, addresses, flags)
 }
 
 // portsPerNode counts a node's addresses: native, AMQP, HTTP, Raft and gossip, in this order.
