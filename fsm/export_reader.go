@@ -150,7 +150,9 @@ func (x *ExportReader) Next() (Command, error) {
 	b := x.unsent
 	// A batch ends with the message that fills it. It is split only if that message is large.
 	if len(b) > 2*restorePartBytes {
-		x.unsent = b[restorePartBytes:]
+		if x.unsent = b[restorePartBytes:]; len(x.unsent) <= 2*restorePartBytes {
+			x.unsent = bytes.Clone(x.unsent) // the last command must not keep the whole message in memory
+		}
 		return RestorePart{Bytes: b[:restorePartBytes]}, nil
 	}
 	x.unsent = nil
