@@ -80,7 +80,7 @@ func (n *Node) watchLeadership() {
 			n.yieldLeadership()
 			now = Leadership{Term: now.Term} // clients must not see this node as the leader
 		}
-		if !n.awaitsLeaderAfterPause(now) {
+		if !n.awaitsLeader(now) {
 			n.publishLeadership(n.leadershipDuringStall(now))
 		}
 		select {
@@ -96,11 +96,11 @@ func (n *Node) watchLeadership() {
 	}
 }
 
-// awaitsLeaderAfterPause reports whether Raft has forgotten the leader only because this process
-// was paused. The next heartbeat restores it, so clients need not be disconnected.
-func (n *Node) awaitsLeaderAfterPause(now Leadership) bool {
-	return now.Server == "" && n.transport.Clock.RecentPause(n.config.Timing.Heartbeat) > 0 &&
-		n.transport.HearsLeader(now.Term)
+// awaitsLeader reports whether Raft has forgotten the leader only because of a pause of this process
+// or a large entry. The next heartbeat restores it, so clients need not be disconnected.
+func (n *Node) awaitsLeader(now Leadership) bool {
+	return now.Server == "" && n.transport.HearsLeader(now.Term) &&
+		(n.transport.Clock.RecentPause(n.config.Timing.Heartbeat) > 0 || n.transport.LargeEntryAllowance() > 0)
 }
 
 // leaderlessTimeouts is the number of election timeouts without a leader after which a node with

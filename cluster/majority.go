@@ -73,10 +73,11 @@ func (n *Node) watchMajority() {
 // missingMajority returns why this leader has no majority, or "" if it has one.
 func (n *Node) missingMajority(elected transport.Instant) string {
 	voters := n.Voters()
+	limit := stepDownTimeouts*n.config.Timing.Heartbeat + n.transport.LargeEntryAllowance()
 	var silent []string
 	for _, s := range voters {
 		silence := n.transport.FollowerSilence(raft.ServerID(s), elected)
-		if s != n.server && silence.Running >= stepDownTimeouts*n.config.Timing.Heartbeat {
+		if s != n.server && silence.Running >= limit {
 			silent = append(silent, fmt.Sprintf("%s for %v", peer.NodeID(s), rounded(silence.Total)))
 		}
 	}

@@ -232,3 +232,25 @@ func TestHandOverSucceedsOverSlowLinks(t *testing.T) {
 		}
 	})
 }
+
+// Copying a large entry can stop a whole process, on the leader or on both followers at once.
+func TestLargeEntryExtendsTimeoutsForAWhile(t *testing.T) {
+	inSimulation(t, "24 MiB", func(t *testing.T, s *simulation) {
+		leader, followers := s.settle()
+		// Raft reads the last entry for every append, so the log should end with a small one.
+		for _, size := range []int{24 << 20, 1} {
+			if err := s.put(leader, string(make([]byte, size))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.pause(1400*time.Millisecond, followers...)
+		<-time.After(time.Second)
+		s.pause(1100*time.Millisecond, leader)
+		<-time.After(time.Second)
+		s.expectNoChange()
+		<-time.After(30 * time.Second)
+		s.net.Isolate(leader.name, s.names()...)
+		<-time.After(1200 * time.Millisecond)
+		s.expectLogged(leader, "lost leadership: no majority: .*")
+	})
+}

@@ -65,6 +65,7 @@ func (h *termHistory) heardLeader(term uint64, server []byte, now Instant) {
 func (t *Transport) observeInbound(command any) {
 	switch r := command.(type) {
 	case *raft.AppendEntriesRequest:
+		t.large.observe(r.Entries)
 		t.terms.heardLeader(r.Term, r.ID, t.Clock.Now())
 	case *raft.InstallSnapshotRequest:
 		t.terms.heardLeader(r.Term, r.ID, t.Clock.Now())
@@ -95,8 +96,9 @@ func (t *Transport) LeaderSilence(term uint64) (Silence, bool) {
 }
 
 // HearsLeader reports whether the leader of a term has been silent for less than the heartbeat
-// timeout, not counting pauses of this process. Raft's own timer does count them.
+// timeout and the allowance for large entries, not counting pauses of this process. Raft's own timer
+// knows neither.
 func (t *Transport) HearsLeader(term uint64) bool {
 	silence, known := t.LeaderSilence(term)
-	return known && silence.Running < t.opt.HeartbeatTimeout
+	return known && silence.Running < t.opt.HeartbeatTimeout+t.LargeEntryAllowance()
 }

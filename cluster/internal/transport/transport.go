@@ -79,6 +79,7 @@ type Transport struct {
 	rate         rateLimiter   // for outbound snapshots
 	retention    retentionLeases
 	terms        termHistory
+	large        largeEntries
 
 	mu       sync.Mutex // guards contacts
 	contacts map[raft.ServerID]contact
@@ -256,6 +257,7 @@ func (t *Transport) checkReplicate() error {
 // prepareAppend runs before every outbound append. It caps the commit index at the last locally
 // fsynced entry, because a leader replicates entries before its own fsync has finished.
 func (t *Transport) prepareAppend(args *raft.AppendEntriesRequest) error {
+	t.large.observe(args.Entries)
 	args.LeaderCommitIndex = t.opt.Log.Synced(args.LeaderCommitIndex)
 	return t.checkReplicate()
 }
