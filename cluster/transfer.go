@@ -29,7 +29,11 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	if len(reachable) == 0 {
 		return fmt.Errorf("transfer leadership: %w", errNoReachableVoter)
 	}
-	targets := n.withoutStalled(ctx, reachable)
+	targets := reachable
+	// The disk probes must not use up the caller's time.
+	if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > targetProbeWait {
+		targets = n.withoutStalled(ctx, reachable)
+	}
 	if len(targets) == 0 {
 		return errors.New("transfer leadership: the disks of all other reachable voters are stalled")
 	}

@@ -106,12 +106,14 @@ func (t *Transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *ra
 	}
 	// Check first that the server is reachable. Raft accepts no entries until this call returns,
 	// and Dial would keep retrying a server that has just crashed.
-	return t.retryDeadConns(func() error {
-		if err := t.streams.Probe(string(to)); err != nil {
-			return err
+	var unreachable error
+	err := t.retryDeadConns(func() error {
+		if unreachable = t.streams.Probe(string(to)); unreachable != nil {
+			return nil // the probe used a new connection, so there is nothing to retry
 		}
 		return t.NetworkTransport.TimeoutNow(id, to, args, resp)
 	})
+	return cmp.Or(unreachable, err)
 }
 
 // StartElection makes this node a candidate immediately. The caller must have checked the
