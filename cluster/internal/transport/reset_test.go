@@ -66,3 +66,19 @@ func TestRPCIsRetriedAfterConnectionReset(t *testing.T) {
 		})
 	}
 }
+
+// lockedLog is a log whose lock is held by a long write.
+type lockedLog struct {
+	Log
+	t *testing.T
+}
+
+func (l lockedLog) Synced(index uint64) uint64 {
+	l.t.Error("the heartbeat waited for the log")
+	return index
+}
+
+func TestHeartbeatDoesNotWaitForTheLog(t *testing.T) {
+	tr := &Transport{opt: Options{Raft: func() RaftState { return nil }, Log: lockedLog{t: t}, Eligibility: &Eligibility{}}}
+	must(t, tr.prepareAppend(&raft.AppendEntriesRequest{Term: 1}))
+}

@@ -258,7 +258,9 @@ func (t *Transport) checkReplicate() error {
 // fsynced entry, because a leader replicates entries before its own fsync has finished.
 func (t *Transport) prepareAppend(args *raft.AppendEntriesRequest) error {
 	t.large.observe(args.Entries)
-	args.LeaderCommitIndex = t.opt.Log.Synced(args.LeaderCommitIndex)
+	if args.LeaderCommitIndex > 0 { // a heartbeat must not wait for the log
+		args.LeaderCommitIndex = t.opt.Log.Synced(args.LeaderCommitIndex)
+	}
 	return t.checkReplicate()
 }
 
