@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -24,7 +23,7 @@ var noHardLinks = []error{errors.ErrUnsupported, fs.ErrPermission, syscall.EXDEV
 // as a full disk, are left to the stores.
 func checkHardLinks(files vfs.FS, dir string) error {
 	name, link := filepath.Join(dir, "link-check"), filepath.Join(dir, "link-check.2")
-	f, err := files.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o600)
+	f, err := vfs.Create(files, name)
 	if err != nil {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"os"
 	"path"
 	"strconv"
 	"sync"
@@ -159,7 +158,7 @@ func (s *Spool) writeTail() error {
 		return err
 	}
 	name := path.Join(s.opt.Dir, strconv.Itoa(s.created))
-	f, err := s.opt.Files.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	f, err := vfs.Create(s.opt.Files, name)
 	if err != nil {
 		return err
 	}
@@ -184,7 +183,7 @@ func (s *Spool) writeTail() error {
 // read returns a file's entries. It checks the file against the checksum kept in memory first, so
 // it decodes only bytes that writeTail wrote.
 func (s *Spool) read(f file) ([]Entry, error) {
-	in, err := s.opt.Files.OpenFile(f.name, os.O_RDONLY, 0)
+	in, err := vfs.Open(s.opt.Files, f.name)
 	if err != nil {
 		return nil, err
 	}

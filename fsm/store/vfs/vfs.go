@@ -27,6 +27,14 @@ type FS interface {
 	SyncDir(name string) error
 }
 
+// Open opens a file for reading.
+func Open(fs FS, name string) (File, error) { return fs.OpenFile(name, os.O_RDONLY, 0) }
+
+// Create creates or truncates a file that only its owner can read, and opens it for writing.
+func Create(fs FS, name string) (File, error) {
+	return fs.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+}
+
 // ErrLocked reports that a file lock is already held.
 var ErrLocked = errors.New("file is already locked")
 
