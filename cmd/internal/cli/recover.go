@@ -48,16 +48,17 @@ func (c *recoverCommand) Run(ctx context.Context, std Streams) (err error) {
 	if _, err := io.WriteString(std.Out, escape(describeRisks(s), "\n")); err != nil {
 		return err
 	}
-	switch terminal := keyboard(std.In); {
+	switch {
 	case c.DryRun:
 		return printLine(std.Out, "dry run: nothing was changed")
 	case ctx.Err() != nil:
 		return errors.New("interrupted; nothing was changed")
 	case c.Yes:
-	case terminal == nil:
-		return usageErrorf("nothing was changed: a recovery can lose confirmed messages, so confirm it with --yes, or use --dry-run")
 	default:
-		if err := confirm(ctx, terminal, std.Err, "Recover the cluster from "+s.NodeID+"?"); err != nil {
+		err := confirm(ctx, std.In, std.Err, "Recover the cluster from "+s.NodeID+"?")
+		if errors.Is(err, errNoAnswer) {
+			return usageErrorf("nothing was changed: a recovery can lose confirmed messages, so confirm it with --yes, or use --dry-run")
+		} else if err != nil {
 			return err
 		}
 	}

@@ -20,8 +20,9 @@ import (
 
 // survivor is an unpacked fixture whose node is quarantined, and so needs a recovery.
 type survivor struct {
-	t   *testing.T
-	dir string
+	t      *testing.T
+	dir    string
+	answer string // standard input of warren recover
 	record
 }
 
@@ -60,13 +61,13 @@ func contents(t *testing.T, dir string) map[string]string {
 	return found
 }
 
-// expectRecover runs warren recover with "yes" on a pipe. Only if want says that it recovered may
-// anything beside or in the data directory change.
+// expectRecover runs warren recover. Only if want says that it recovered may anything
+// beside or in the data directory change.
 func (s *survivor) expectRecover(status int, want string, args ...string) string {
 	s.t.Helper()
 	before := contents(s.t, filepath.Dir(s.dir))
 	var out bytes.Buffer
-	got := cli.Main(append([]string{"recover"}, args...), cli.Streams{In: strings.NewReader("yes\n"), Out: &out, Err: &out})
+	got := cli.Main(append([]string{"recover"}, args...), cli.Streams{In: strings.NewReader(s.answer), Out: &out, Err: &out})
 	if got != status || !strings.Contains(out.String(), want) || strings.Contains(out.String(), "\x1b") {
 		s.t.Fatalf("%v: status %d, want %d and %q in:\n%s", args, got, status, want, &out)
 	}
@@ -100,7 +101,10 @@ func TestFirstReleaseFixturesCanBeRecovered(t *testing.T) {
 			check(t, os.RemoveAll(filepath.Join(s.dir, "stable")))
 			s.expectRecover(0, "cluster:     "+s.ClusterID, "--data-dir", s.dir, "--dry-run", "--yes")
 			s.expectRecover(2, "confirm it with --yes", "--data-dir", s.dir)
-			s.expectRecover(0, recovered, "--data-dir", s.dir, "--yes")
+			s.answer = "no\n"
+			s.expectRecover(1, "cancelled", "--data-dir", s.dir)
+			s.answer = "Yes\r\n"
+			s.expectRecover(0, recovered, "--data-dir", s.dir)
 			s.expectRecover(0, "nothing to recover", "--data-dir", s.dir, "--yes")
 			s.expectAllState(v)
 		})
