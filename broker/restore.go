@@ -205,16 +205,21 @@ func (r *restore) Complete(_ uint64, result fsm.Result) {
 
 // send returns nil when all commands of the export are applied.
 func (r *restore) send(ctx context.Context, x *fsm.ExportReader) error {
-	for ctx.Err() == nil {
+	for incomplete := false; ctx.Err() == nil; {
+		// A large message may itself raise the memory alarm, and nothing frees that memory before its
+		// last part is applied. So, like a publisher, a restore waits only between messages.
+		if !incomplete {
+			if err := r.waitForFlow(ctx); err != nil {
+				return err
+			}
+		}
 		c, err := x.Next()
 		if err == io.EOF {
 			return r.submissions.Wait(ctx)
 		} else if err != nil {
 			return exportError(err)
 		}
-		if err := r.waitForFlow(ctx); err != nil {
-			return err
-		}
+		_, incomplete = c.(fsm.RestorePart)
 		if err := r.submissions.Submit(ctx, true, proposer.NewSubmission(c, r)); err != nil {
 			return err
 		}
