@@ -10,12 +10,14 @@ import (
 )
 
 // LeaseValid reports whether this node is the leader and has heard from a majority within the lease
-// timeout, measured by the monotonic clock (rule 10).
+// timeout, measured by the monotonic clock (rule 10). Resigning ends the lease, because the
+// successor does not wait for it.
 func (n *Node) LeaseValid() bool {
-	if n.raft.State() != raft.Leader {
+	term := n.raft.CurrentTerm()
+	if n.raft.State() != raft.Leader || n.transport.Disk.HasResigned(term) {
 		return false
 	}
-	return n.hasMajority(n.raft.CurrentTerm(), time.Now().Add(-n.config.Timing.Lease))
+	return n.hasMajority(term, time.Now().Add(-n.config.Timing.Lease))
 }
 
 // hasMajority reports whether a majority of the voters, counting this node, answered an RPC of the

@@ -63,7 +63,12 @@ func (n *Node) watchMajority() {
 		}
 		if reason := n.missingMajority(elected); reason != "" {
 			withdraw := n.reasons.stepDown(term, reason)
-			if !n.transport.StepDown(term, tick.C) {
+			switch {
+			case n.transport.StepDown(term, tick.C):
+			case n.transport.Disk.Stalled.Load(): // clients must not wait for the disk timeout
+				n.transport.Disk.Resign(term)
+				n.notifyRaftChanged()
+			default:
 				withdraw() // Raft is waiting for the disk, and the followers may be back before it is
 			}
 		}

@@ -66,7 +66,7 @@ func (n *Node) mayResign(term uint64) bool {
 // goroutine, which may be waiting for the disk.
 func (n *Node) giveWay(running time.Duration) {
 	term := n.raft.CurrentTerm()
-	successor := n.findSuccessor(running / electionFsyncs)
+	successor, successorTerm := n.findSuccessor(running / electionFsyncs)
 	if _, running = n.stores.OldestOperation(); successor == "" || running < stallThreshold || !n.mayResign(term) {
 		return
 	}
@@ -74,6 +74,9 @@ func (n *Node) giveWay(running time.Duration) {
 		peer.NodeID(n.server), running.Round(stallTick), peer.NodeID(successor)))
 	n.transport.Disk.Resign(term)
 	n.notifyRaftChanged()
+	if successorTerm > term {
+		return // the others have already replaced this node, and an election would depose their leader
+	}
 	// If this fails, the followers' heartbeat timeout starts the election.
 	err := n.transport.TimeoutNow(raft.ServerID(successor), raft.ServerAddress(successor), &raft.TimeoutNowRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.server), Addr: []byte(n.server)},
@@ -84,8 +87,8 @@ func (n *Node) giveWay(running time.Duration) {
 }
 
 // findSuccessor returns a voter that can win an election among the voters whose disk latency is at
-// most limit, or "" if there is none.
-func (n *Node) findSuccessor(limit time.Duration) string {
+// most limit, and its term. server is "" if there is none.
+func (n *Node) findSuccessor(limit time.Duration) (server string, term uint64) {
 	ctx, cancel := context.WithTimeout(n.ctx, limit+successorTimeout)
 	defer cancel()
 	voters := n.Voters()
@@ -105,12 +108,12 @@ func (n *Node) findSuccessor(limit time.Duration) string {
 		if best := healthy[len(healthy)-1]; len(healthy) > len(voters)/2 {
 			for _, p := range healthy {
 				if p.LastTerm == best.LastTerm && p.LastIndex == best.LastIndex && !p.extension.Incomplete {
-					return p.server
+					return p.server, p.Term
 				}
 			}
 		}
 	}
-	return ""
+	return "", 0
 }
 
 // withoutStalled removes the servers with a stalled disk from the targets of a leadership transfer.
@@ -171,7 +174,7 @@ func (n *Node) probeReply() (r reply) {
 	if err != nil {
 		r.Error = err.Error()
 	}
-	r.Quarantined = n.identity.Get().Quarantined
+	r.Term, r.Quarantined = n.raft.CurrentTerm(), n.identity.Get().Quarantined
 	r.LastTerm, r.LastIndex = n.raft.lastLog()
 	r.extension = replyExtension{DiskLatency: latency, DiskStall: n.disk.stall(),
 		Incomplete: n.eligibility.Incomplete.Load()}
