@@ -117,7 +117,8 @@ func (n *Node) findSuccessor(limit time.Duration) (server string, term uint64) {
 }
 
 // withoutStalled removes the servers with a stalled disk from the targets of a leadership transfer.
-// A server that does not answer in time is kept only if none does, since all disks may be slow.
+// A server that does not answer in time is kept only if none that can lead does, since all disks
+// may be slow.
 func (n *Node) withoutStalled(ctx context.Context, targets []raft.ServerID) []raft.ServerID {
 	ctx, cancel := context.WithTimeout(ctx, targetProbeWait)
 	defer cancel()
@@ -130,7 +131,7 @@ func (n *Node) withoutStalled(ctx context.Context, targets []raft.ServerID) []ra
 	for range servers {
 		switch p := <-probes; {
 		case p.extension.DiskStall != "":
-		case p.err == nil && p.extension.DiskLatency < targetProbeWait:
+		case p.err == nil && p.extension.DiskLatency < targetProbeWait && p.Quarantined == "" && !p.extension.Incomplete:
 			prompt = append(prompt, raft.ServerID(p.server))
 		default:
 			unknown = append(unknown, raft.ServerID(p.server))

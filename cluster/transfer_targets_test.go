@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"path"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+func TestTransferPrefersSlowVoterToOneThatCannotLead(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		slowProbe := vfs.Hook(vfs.OS{}, func(op vfs.Op, name string, size int, call func(int) error) error {
+			if op == vfs.OpSync && path.Base(name) == "probe.tmp" {
+				<-time.After(2 * targetProbeWait)
+			}
+			return call(size)
+		})
+		configs[2].Files = slowProbe
+		nodes := startThree(t, configs)
+		if leaderOf(t, nodes) == nodes[2] {
+			<-time.After(time.Second)
+			if err := nodes[2].TransferLeadership(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		<-time.After(time.Second)
+		leader := leaderOf(t, nodes)
+		without(nodes[:2], leader)[0].quarantine("its log is corrupt")
+		if err := leader.TransferLeadership(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the slow voter to lead", func() bool { return nodes[2].Leadership().Local })
+	})
+}
