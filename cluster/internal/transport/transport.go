@@ -199,7 +199,8 @@ func (t *Transport) filter(rpc *raft.RPC) bool {
 			return false
 		}
 		// Followers that were paused together with the leader all time out when they resume.
-		if term := t.opt.Raft().CurrentTerm(); t.HearsLeader(term) {
+		answered, _ := t.Disk.NewLeader() // its lease counts this node before Raft has stored its term
+		if term := t.opt.Raft().CurrentTerm(); t.HearsLeader(max(term, answered)) {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.RPCHeader, Term: term}, nil)
 			return false
 		}
