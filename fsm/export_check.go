@@ -171,6 +171,7 @@ func (c *imageCheck) checkGlobals() {
 		name := fmt.Sprint(w.Number)
 		c.unique("deduplication window", 0, name)
 		c.require(w.First <= maxCounter, "deduplication window", name, "is out of range")
+		c.require(w.First > 0 || len(w.Values) > 0, "deduplication window", name, "was never used")
 	}
 }
 
@@ -179,8 +180,9 @@ func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 		c.object("vhost", v.Number, v.Number, v.Name, nil)
 		c.unique("vhost", 0, v.Name)
 	}
-	for _, e := range c.Exchanges {
+	for n, e := range c.Exchanges {
 		c.object("exchange", e.Number, e.Vhost, e.Name, e.Arguments)
+		c.require(n == 0 || c.Exchanges[n-1].Number < e.Number, "exchange", e.Name, "is out of order")
 		c.unique("exchange", e.Vhost, e.Name)
 	}
 	c.require(len(totals) == len(c.Queues), "cluster", c.Cluster, "has messages without a queue")

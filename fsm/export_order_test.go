@@ -1,0 +1,33 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vmihailenco/msgpack/v5"
+)
+
+// A snapshot would not preserve these states, so a node that restarts would diverge from the others.
+func TestExportsThatASnapshotWouldChangeAreRefused(t *testing.T) {
+	m := richState(t)
+	export := exportOf(t, m)
+	for text, change := range map[string]func(*image){
+		"out of order": func(i *image) { slices.Reverse(i.Exchanges) }, // the order of DropTransient
+		"never used":   func(i *image) { i.Windows = []windowImage{{Number: i.Queues[1].Number, Duplicates: 1}} },
+	} {
+		i, err := decodeImage(m.state.view().encode())
+		if err != nil {
+			t.Fatal(err)
+		}
+		change(i)
+		var state strings.Builder
+		if err := i.eachSection(i.Version, msgpack.NewEncoder(&state).Encode); err != nil { // encode would sort
+			t.Fatal(err)
+		}
+		if _, err := forgeExport(t, export, []byte(state.String())); !strings.Contains(fmt.Sprint(err), text) {
+			t.Errorf("got %v, want %q", err, text)
+		}
+	}
+}
