@@ -141,7 +141,7 @@ func memberStatus(m cluster.MemberStatus) native.MemberStatus {
 	row.StateHash = fmt.Sprintf("%016x", m.StateHash)
 	row.Alarm, row.Short, row.DiskFree, row.MinDiskFree = m.Alarm, m.Short, m.DiskFree, m.MinDiskFree
 	row.MaxFeatureLevel, row.ClusterTLS, row.Warning = m.MaxFeatureLevel, string(m.TLS), m.Warning
-	row.DiskStall = m.DiskStall
+	row.DiskStall, row.StorageProblem = m.DiskStall, m.StorageProblem
 	if row.Quarantine = m.Quarantined; m.Incomplete && m.Quarantined == "" {
 		row.Quarantine = "messages are missing from its state"
 	}

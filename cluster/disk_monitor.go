@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,7 +54,7 @@ func (m *diskMonitor) check() (stalled bool, running time.Duration) {
 			m.began = now.Add(-running)
 			m.stalls++
 		}
-		m.op, m.lastSeen = strings.ToValidUTF8(op[:min(len(op), maxOperationName)], ""), now
+		m.op, m.lastSeen = shorten(op, maxOperationName), now
 	case running == 0 || now.Sub(m.lastSeen) >= stallHold:
 		m.op = ""
 	}

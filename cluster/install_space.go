@@ -94,7 +94,7 @@ func (s *installSpace) err() error {
 }
 
 func missingSpaceError(need, free uint64) error {
-	return fmt.Errorf("this node needs %d MiB of free disk space to install the leader's snapshot, but has "+
+	return fmt.Errorf("the node needs %d MiB of free disk space to install the leader's snapshot, but has "+
 		"%d MiB: enlarge the disk or free space, and it catches up by itself", (need+1<<20-1)>>20, free>>20)
 }
 

@@ -42,8 +42,8 @@ func TestSnapshotWaitsForDiskSpace(t *testing.T) {
 			t.Errorf("Ready returned %v, want %q", err, advice)
 		}
 		for _, m := range leader.node.Status(ctx) {
-			if strings.Contains(m.Warning, advice) != (m.NodeID == behind.name) {
-				t.Errorf("%s has the warning %q", m.NodeID, m.Warning)
+			if strings.Contains(m.StorageProblem, advice) != (m.NodeID == behind.name) {
+				t.Errorf("%s has the problem %q", m.NodeID, m.StorageProblem)
 			}
 		}
 

@@ -81,6 +81,7 @@ type replyExtension struct {
 	TLS             TLSMode `msgpack:"tls,omitempty"`
 	Warning         string  `msgpack:"warning,omitempty"`
 	Description     []byte  `msgpack:"description,omitempty"` // the answer to opDescribe
+	StorageProblem  string  `msgpack:"storage_problem,omitempty"`
 	// FreeAfterRefusal is the free disk space of a node that has refused a snapshot for lack of it.
 	FreeAfterRefusal *uint64 `msgpack:"free_after_refusal,omitempty"`
 

@@ -37,16 +37,16 @@ func TestFailedSnapshotIsReportedUntilOneSucceeds(t *testing.T) {
 		if err := m.node.Snapshot(); err == nil {
 			t.Fatal("the snapshot succeeded")
 		}
-		if got := m.node.Status(t.Context())[0].Warning; !strings.Contains(got, syscall.EMLINK.Error()) {
-			t.Errorf("got the warning %q, want the cause", got)
+		if got := m.node.Status(t.Context())[0].StorageProblem; !strings.Contains(got, syscall.EMLINK.Error()) {
+			t.Errorf("got the problem %q, want the cause", got)
 		}
 		m.fsm.failSnapshots(nil)
 		if err := m.node.Snapshot(); err != nil {
 			t.Fatal(err)
 		}
-		warning, failures := m.node.Status(t.Context())[0].Warning, m.node.Stats().SnapshotFailures
-		if warning != "" || failures != 1 {
-			t.Errorf("got the warning %q and %d failures, want none and 1", warning, failures)
+		problem, failures := m.node.Status(t.Context())[0].StorageProblem, m.node.Stats().SnapshotFailures
+		if problem != "" || failures != 1 {
+			t.Errorf("got the problem %q and %d failures, want none and 1", problem, failures)
 		}
 	})
 }

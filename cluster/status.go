@@ -88,10 +88,15 @@ type MemberStatus struct {
 	Warning string  // see Report.Warning
 
 	DiskStall string // the operation that its stalled disk has not finished; "" if there is no stall
+	// StorageProblem tells why the member cannot take or install a snapshot; "" if it can.
+	StorageProblem string
 }
 
-// maxWarning limits the bytes of Report.Warning in a status reply, which must fit maxRequest.
-const maxWarning = 1024
+// Limits in bytes on the texts of a status reply, which must fit maxRequest.
+const (
+	maxWarning        = 1024
+	maxStorageProblem = 384
+)
 
 // statusReply builds this node's reply to a status request.
 func (n *Node) statusReply() reply {
@@ -112,19 +117,21 @@ func (n *Node) statusReply() reply {
 		TLS: n.config.TLS.Mode}
 	r.extension.FreeAfterRefusal = n.installs.freeAfterRefusal()
 	r.extension.DiskStall = n.disk.stall()
-	var warning string
 	if n.config.Report != nil {
 		s := n.config.Report()
 		r.AppliedIndex, r.StateHash, r.HashIndex = s.AppliedIndex, s.StateHash, s.HashIndex
 		r.AppliedIndex = n.skipNonCommands(r.AppliedIndex, r.CommitIndex)
-		warning = s.Warning
+		r.extension.Warning = shorten(s.Warning, maxWarning)
 		r.Resources = wireResources{Alarm: s.Alarm, Short: s.Short, DiskFree: s.DiskFree, MinDiskFree: s.MinDiskFree}
 	}
 	if err := cmp.Or(n.installs.err(), n.snapshots.err()); err != nil {
-		warning = strings.TrimSuffix(err.Error()+"; "+warning, "; ")
+		r.extension.StorageProblem = shorten(err.Error(), maxStorageProblem)
 	}
-	r.extension.Warning = strings.ToValidUTF8(warning[:min(len(warning), maxWarning)], "")
 	return r
+}
+
+func shorten(text string, bytes int) string {
+	return strings.ToValidUTF8(text[:min(len(text), bytes)], "")
 }
 
 // skipNonCommands advances applied over committed entries that never reach the state machine, such
@@ -163,7 +170,7 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 			s.MaxFeatureLevel, s.Incomplete = r.extension.MaxFeatureLevel, r.extension.Incomplete
 			s.TLS, s.Warning = cmp.Or(r.extension.TLS, TLSOff), r.extension.Warning
 			s.Version, s.Commands = r.Member.Version, r.Member.Commands
-			s.DiskStall = r.extension.DiskStall
+			s.DiskStall, s.StorageProblem = r.extension.DiskStall, r.extension.StorageProblem
 			s.Resources = Resources{r.Resources.Alarm, r.Resources.Short, r.Resources.DiskFree, r.Resources.MinDiskFree}
 		})
 	}

@@ -34,6 +34,8 @@ func (s *ClusterStatus) Trouble(m MemberStatus) string {
 		return fmt.Sprintf("%s (%d MiB free)", m.Alarm, m.DiskFree>>20)
 	case m.Quarantine != "":
 		return "is quarantined until it has recovered from its peers: " + m.Quarantine
+	case m.StorageProblem != "":
+		return "has a storage problem: " + m.StorageProblem
 	case m.State == StateNonvoter:
 		return "is catching up and does not count towards the majority yet"
 	case lag > maxHealthyLag:
@@ -50,7 +52,7 @@ func (s *ClusterStatus) tooOld(m MemberStatus) bool {
 // Advice returns one sentence that describes the cluster's most serious problem and its remedy, or
 // "" if the cluster is healthy.
 func (s *ClusterStatus) Advice() string {
-	var missing, stalled, alarms, behind, old, quarantined []string
+	var missing, stalled, alarms, storage, behind, old, quarantined []string
 	voters := 0
 	for _, m := range s.Members {
 		if m.ID == s.NodeID && strings.HasPrefix(m.Quarantine, formerMemberReason) {
@@ -73,6 +75,8 @@ func (s *ClusterStatus) Advice() string {
 			stalled = append(stalled, fmt.Sprintf("node '%s' %s", m.ID, trouble))
 		case m.Alarm != "":
 			alarms = append(alarms, fmt.Sprintf("node '%s': %s", m.ID, trouble))
+		case m.StorageProblem != "":
+			storage = append(storage, fmt.Sprintf("node '%s': %s", m.ID, m.StorageProblem))
 		case trouble != "":
 			behind = append(behind, m.ID)
 		}
@@ -88,8 +92,8 @@ func (s *ClusterStatus) Advice() string {
 			s.FeatureLevel, strings.Join(old, ", "))
 	case s.Leader == "" && len(missing) > tolerated:
 		return fmt.Sprintf("no leader can be elected because a majority is unreachable: start at least %d of %s, "+
-			"or restore network connectivity to them; if their data is lost for good, stop a surviving node and run "+
-			"warren recover on it", len(missing)-tolerated, names)
+			"or check that their --advertise addresses are reachable; a node with an emptied data directory does not "+
+			"count, so if their data is lost for good, stop a surviving node and run warren recover on it", len(missing)-tolerated, names)
 	case len(stalled) > 0:
 		return strings.Join(stalled, "; ") + "; check the storage: a node resumes when its disk responds"
 	case s.Leader == "" && len(missing)+len(quarantined) > tolerated:
@@ -103,15 +107,17 @@ func (s *ClusterStatus) Advice() string {
 		return "publishing is blocked: " + strings.Join(alarms, "; ")
 	case len(missing) > 0:
 		return fmt.Sprintf("%s is the leader, but there is no answer from %s: start the stopped nodes, or "+
-			"restore network connectivity to them", s.Leader, names)
+			"restore network connectivity to them; if a node is running, its log says why it takes no part", s.Leader, names)
+	case len(storage) > 0:
+		return strings.Join(storage, "; ")
 	case len(behind) > 0:
 		return fmt.Sprintf("%s is the leader; wait for %s to catch up before you stop another node", s.Leader, strings.Join(behind, ", "))
 	}
 	return ""
 }
 
-// Warnings returns the members' warnings, such as open ports, each as "n1, n2: text". Members with
-// the same warning share a line.
+// Warnings returns the members' warnings about open ports, each as "n1, n2: text". Members with the
+// same warning share a line.
 func (s *ClusterStatus) Warnings() []string {
 	var lines []string
 	members := map[string][]string{}

@@ -96,7 +96,8 @@ var golden = []struct {
 	{&ClusterStatusOK{Reply{Head: head}, ClusterStatus{"c", "n", "l", 2, []MemberStatus{{ID: "n", State: "leader",
 		Native: "a", AMQP: "b", HTTP: "h", Raft: "r", Gossip: "g", AppliedIndex: 3, CommitIndex: 4, StateHash: "ff",
 		StateHashIndex: 3, Version: "v", Alarm: "x", Short: "y", DiskFree: 5, MinDiskFree: 6,
-		SupportedFeatureLevel: 9, MaxFeatureLevel: 8, Quarantine: "q", ClusterTLS: "t", Warning: "w", DiskStall: "s"}}, 7}},
+		SupportedFeatureLevel: 9, MaxFeatureLevel: 8, Quarantine: "q", ClusterTLS: "t", Warning: "w", DiskStall: "s",
+		StorageProblem: "p"}}, 7}},
 		"9a 07 01 00 a0 a163 a16e a16c 02 91 dc0016a16ea66c6561646572a161a162a168a172a1670304a2666603a176a178a1790506 09 08 a171 a174 a177 a173 07"},
 }
 

@@ -55,10 +55,12 @@ type MemberStatus struct {
 	// DiskStall describes the operation that the member's disk has not finished for a second or
 	// more. It is empty if the disk responds.
 	DiskStall string `json:"disk_stall,omitempty" msgpack:"disk_stall"`
+	// StorageProblem tells why the member cannot take or install a snapshot, if it cannot.
+	StorageProblem string `json:"storage_problem,omitempty" msgpack:"storage_problem"`
 }
 
 func (m *MemberStatus) fields(c *codec) {
-	outer, ok := c.beginNested(22)
+	outer, ok := c.beginNested(23)
 	if !ok {
 		return
 	}
@@ -84,6 +86,7 @@ func (m *MemberStatus) fields(c *codec) {
 	c.string(&m.ClusterTLS)
 	c.string(&m.Warning)
 	c.string(&m.DiskStall)
+	c.string(&m.StorageProblem)
 	c.endNested(outer)
 }
 

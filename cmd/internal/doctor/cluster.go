@@ -62,7 +62,8 @@ func (c Cluster) judgeMember(m native.MemberStatus) Result {
 	switch trouble := c.Status.Trouble(m); {
 	case m.State == native.StateUnreachable:
 		return result(checkPeers, "%s at %s", trouble, cmp.Or(m.Raft, "an unknown address")).
-			as(Fail, "start the node, or check that "+c.Status.NodeID+" can reach its Raft and gossip ports")
+			as(Fail, "start the node; if it is running, read its log, and check that "+c.Status.NodeID+
+				" can reach the Raft and gossip addresses that it advertises")
 	case m.Alarm != "":
 		return result(checkPeers, "%s", trouble).as(Fail, "publishing is blocked; consume messages, or give the node more memory or disk")
 	case trouble != "":
