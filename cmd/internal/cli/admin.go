@@ -134,6 +134,8 @@ func (t *adminTarget) explainHTTP(err error) error {
 			err, builtInLogin)
 	case badLogin && t.login.user != "" && t.login.password == "":
 		return fmt.Errorf("%w: give the password in WARREN_PASSWORD or with --password-file", err)
+	case status == http.StatusUnauthorized && strings.HasPrefix(err.Error(), "Not administrator"):
+		return fmt.Errorf("%w: this command needs a user with the administrator tag", err)
 	case status != 0 && t.login.tls == nil && strings.Contains(err.Error(), "TLS"):
 		return fmt.Errorf("%w: connect with --tls or --tls-ca", err)
 	case status == 0 && adminapi.Temporary(err):

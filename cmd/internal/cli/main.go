@@ -24,7 +24,7 @@ type Streams struct {
 
 type commands struct {
 	Serve   serve          `cmd:"" help:"Run a broker node."`
-	Cluster cluster        `cmd:"" destructive:"" help:"Show the cluster's status or remove a node."`
+	Cluster cluster        `cmd:"" destructive:"" help:"Show the cluster's status, remove a node, move the leader, or run a local cluster."`
 	Declare declare        `cmd:"" help:"Create an exchange, queue or virtual host unless an identical one exists."`
 	Set     set            `cmd:"" destructive:"" help:"Set a policy, limit, user or permission."`
 	Delete  deleteCommand  `cmd:"" destructive:"" help:"Delete an exchange, queue, policy, limit, user, permission, virtual host or selected messages."`

@@ -18,7 +18,7 @@ type recoverCommand struct {
 	DataDir *string `env:"WARREN_DATA_DIR" placeholder:"DIR" help:"Data directory of the stopped node. Defaults to the one that warren serve would use."`
 	Config  string  `env:"WARREN_CONFIG" placeholder:"FILE" help:"The node's settings file, from which only data-dir is used."`
 	DryRun  bool    `help:"Show what the directory holds and what may be lost, and change nothing."`
-	Yes     bool    `help:"Recover without asking."`
+	Yes     bool    `short:"y" help:"Recover without asking."`
 }
 
 // Help returns the command's detailed help.

@@ -98,6 +98,10 @@ func (s *Serve) applyAdvertise(c *check, host string, given func(flag string) bo
 		case isLoopback(listenHost) && !isLoopback(host):
 			local = append(local, "--"+e.name+"-addr")
 			deliberate = deliberate && given(e.name+"-addr")
+		case isLoopback(listenHost) && isOtherIP(host, listenHost):
+			c.add("advertise", "nothing could connect to %s, because --%s-addr listens on %s; add --bind %[1]s",
+				host, e.name, listenHost)
+			return
 		case port == 0:
 			c.add("advertise", "needs a fixed port, but --%s-addr has port 0", e.name)
 		default:
@@ -113,6 +117,13 @@ func (s *Serve) applyAdvertise(c *check, host string, given func(flag string) bo
 		c.add("advertise", "nothing could connect to %s, because the node listens only on loopback (%s); "+
 			"listen on other addresses with --bind 0.0.0.0, or remove --advertise", host, flags)
 	}
+}
+
+// isOtherIP reports whether two hosts are different IP addresses.
+func isOtherIP(a, b string) bool {
+	x, errA := netip.ParseAddr(a)
+	y, errB := netip.ParseAddr(b)
+	return errA == nil && errB == nil && x.Unmap() != y.Unmap()
 }
 
 // OnBoundHost returns a default listen address with the host in WARREN_BIND, for commands that

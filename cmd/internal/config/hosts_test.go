@@ -69,6 +69,7 @@ func TestHostProblems(t *testing.T) {
 		"--bind :: --advertise 0.0.0.0":               "cannot be dialed",
 		"--bind :: --advertise a --http-addr :0":      "--http-addr has port 0",
 		"--advertise 10.0.0.1":                        "--bind 0.0.0.0",
+		"--advertise 127.0.0.11":                      "add --bind 127.0.0.11",
 		"--bind localhost --advertise a":              "only on loopback",
 		"--advertise a --amqp-addr 0.0.0.0:5672":      "only on loopback (--native-addr, --http-addr",
 		"--bootstrap-expect 3 --join http://a:1/path": "HOST or HOST:PORT",

@@ -46,6 +46,8 @@ func TestInvalidValuesAreExplained(t *testing.T) {
 		`resources: {limits: {memory: 512m}}`:             "less than the 64Mi",
 		`resources: {limits: {memory: 1GB}}`:              "not a quantity",
 		`recover: {claim: data-warren-0}`:                 "needs stopped=true",
+		`{stopped: true, recover: {confirm: true}}`:       "needs recover.claim",
+		`persistence: {size: 50GB}`:                       "size",
 		`podLabels: {app.kubernetes.io/component: other}`: "selects the pods",
 	} {
 		t.Run(values, func(t *testing.T) {

@@ -77,6 +77,9 @@ auto
 {{- if and (not .Values.tls.enabled) (or .Values.tls.required .Values.tls.existingSecret) }}
 {{- fail "tls.required and tls.existingSecret need tls.enabled" }}
 {{- end }}
+{{- if and .Values.recover.confirm (not .Values.recover.claim) }}
+{{- fail "recover.confirm needs recover.claim, the claim of the surviving volume" }}
+{{- end }}
 {{- if and .Values.recover.claim (not (and .Values.stopped .Values.persistence.enabled)) }}
 {{- fail "recover.claim needs stopped=true and a persistent volume; unset it to start the cluster" }}
 {{- end }}
