@@ -91,3 +91,18 @@ func TestNonVotersDoNotMakeAMajority(t *testing.T) {
 		t.Error("a majority must consist of two of the three voters")
 	}
 }
+
+// An export holds a snapshot, so it must end when the receiver stops reading.
+func TestExportEndsWhenTheReceiverHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := New(slog.New(slog.DiscardHandler))
+		r.machine = fsm.New(fsm.Options{})
+		here, there := net.Pipe()
+		defer there.Close()
+		began := time.Now()
+		r.serveExport(cluster.Member{}, here)
+		if took := time.Since(began); took != idleTimeout {
+			t.Errorf("the export ended after %v, want %v", took, idleTimeout)
+		}
+	})
+}

@@ -22,21 +22,27 @@ func (r *Repairer) fetchState(ctx context.Context, server string) error {
 	defer c.Close()
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
-	return r.machine.Replace(idleReader{c})
+	return r.machine.Replace(idleConn{c})
 }
 
-// idleReader fails a read after idleTimeout. A transfer that makes progress may take any time.
-type idleReader struct{ c net.Conn }
+// idleConn fails a read or write after idleTimeout. A transfer that makes progress may take any
+// time.
+type idleConn struct{ conn net.Conn }
 
-func (r idleReader) Read(b []byte) (int, error) {
-	_ = r.c.SetReadDeadline(time.Now().Add(idleTimeout))
-	return r.c.Read(b)
+func (c idleConn) Read(b []byte) (int, error) {
+	_ = c.conn.SetReadDeadline(time.Now().Add(idleTimeout))
+	return c.conn.Read(b)
+}
+
+func (c idleConn) Write(b []byte) (int, error) {
+	_ = c.conn.SetWriteDeadline(time.Now().Add(idleTimeout))
+	return c.conn.Write(b)
 }
 
 // serveExport sends this node's whole state to a peer.
 func (r *Repairer) serveExport(from cluster.Member, c net.Conn) {
 	defer c.Close()
-	if _, err := r.machine.Export(c); err != nil {
+	if _, err := r.machine.Export(idleConn{c}); err != nil {
 		r.log.Warn("failed to send the state to another node", "to", from.NodeID, "error", err)
 	}
 }
