@@ -88,3 +88,14 @@ func FuzzDecodeIdentity(f *testing.F) {
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, data []byte) { _, _ = decodeIdentity(data) })
 }
+
+// The keys that a recovery adds to the identity file stay readable.
+func TestRecoveryFixtures(t *testing.T) {
+	const recovered = "3fa81c07-1-9be04"
+	if v, err := ReadIdentity(vfs.OS{}, "testdata/recovering"); err != nil || !v.Recovering || v.ClusterID != recovered {
+		t.Errorf("got %+v and error %v, want an unfinished recovery", v, err)
+	}
+	if v, err := ReadIdentity(vfs.OS{}, "testdata/superseded"); err != nil || v.SupersededBy != recovered {
+		t.Errorf("got %+v and error %v, want a former member", v, err)
+	}
+}
