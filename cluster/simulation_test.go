@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -91,7 +92,8 @@ type machine struct {
 	syncGate  atomic.Pointer[chan struct{}] // if set, log fsyncs block until it is closed
 	syncDelay atomic.Int64                  // duration of each log fsync, in nanoseconds
 	voteDelay atomic.Int64                  // duration of each term or vote write, in nanoseconds
-	diskFree  atomic.Uint64                 // the free bytes that the node sees; 0 for unknown
+	crashed   atomic.Bool
+	diskFree  atomic.Uint64 // the free bytes that the node sees; 0 for unknown
 }
 
 // files returns the machine's disk with the configured delays.
@@ -112,6 +114,19 @@ func (m *machine) free() (uint64, error) {
 		return free, nil
 	}
 	return 0, errors.ErrUnsupported
+}
+
+// crashingNetwork keeps a crashed node from transferring its leadership while it is closed.
+type crashingNetwork struct {
+	cluster.Network
+	crashed *atomic.Bool
+}
+
+func (n crashingNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if n.crashed.Load() {
+		return nil, net.ErrClosed
+	}
+	return n.Network.Dial(ctx, address)
 }
 
 type simulation struct {
@@ -140,11 +155,12 @@ func newSimulationOf(t *testing.T, size int, snapshotBytes int64) *simulation {
 }
 
 func (s *simulation) start(m *machine) {
+	m.crashed.Store(false)
 	m.fsm = &recordingFSM{}
 	m.stable = m.stable.Reopen()
 	var err error
 	m.node, err = cluster.Open(cluster.Config{NodeID: m.name, DataDir: "/data", RaftAddr: m.name + ":0", BootstrapExpect: s.size, Files: m.files(), Stable: slowStable{m.stable, &m.voteDelay},
-		Network: s.net.Machine(m.name), Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshotBytes, SnapshotRate: simulatedRate,
+		Network: crashingNetwork{s.net.Machine(m.name), &m.crashed}, Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshotBytes, SnapshotRate: simulatedRate,
 		DiskFree: m.free, Logger: slog.New(&m.changes)})
 	if err != nil {
 		s.t.Fatal(err)
@@ -153,6 +169,7 @@ func (s *simulation) start(m *machine) {
 
 // crash simulates a power failure: the process ends and unsynced writes are lost.
 func (s *simulation) crash(m *machine) {
+	m.crashed.Store(true)
 	s.net.Kill(m.name)
 	m.disk.Crash(nil)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
