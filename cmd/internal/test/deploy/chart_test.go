@@ -157,7 +157,8 @@ func TestApplyingTemplatesKeepsCredentials(t *testing.T) {
 		check(t, err)
 		return out
 	}
-	if existing := []string{"--values", "testdata/existing.yaml"}; render(existing...) != render(existing...) {
+	existing := []string{"--values", "testdata/existing.yaml"}
+	if first := render(existing...); render(existing...) != first {
 		t.Error("the output varies although all Secrets exist")
 	}
 
