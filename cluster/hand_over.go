@@ -42,7 +42,7 @@ func (n *Node) HandOverTo(ctx context.Context, nodeID string, pause func() (resu
 		return Leadership{}, err
 	}
 	resume := pause()
-	err = n.transferToAny(ctx, targets, false)
+	err = n.transferToAny(ctx, targets)
 	resume()
 	if err != nil && n.isLeader() {
 		return Leadership{}, err

@@ -75,6 +75,7 @@ type Node struct {
 	leader        Leadership    // the cached leadership, without the leader's addresses
 	leaderChanged chan struct{}
 	reasons       changeReasons
+	transfers     transferAttempts
 	handingOver   atomic.Bool // HandOverTo is running
 
 	// Membership.

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
@@ -51,9 +49,7 @@ func (n *Node) markIncomplete(lost error) {
 	}
 	n.log.Error("messages are missing from the state; node will not serve clients until they are repaired",
 		"missing", lost)
-	if n.raft != nil && n.raft.State() == raft.Leader {
-		n.raft.LeadershipTransfer()
-	}
+	n.notifyRaftChanged() // a leader yields
 }
 
 // catchUpTarget is the commit index that a quarantined node must apply before it votes again.

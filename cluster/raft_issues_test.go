@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -137,6 +138,33 @@ func TestRaftIssue696LeaderWorksAfterFailedTransfer(t *testing.T) {
 			}
 			return err == nil
 		})
+	})
+}
+
+// Repeated transfers to a follower whose replication is stuck must not block Raft's transfer
+// goroutine, because Raft rejects proposals for as long as that runs.
+func TestRepeatedTransferToStuckFollowerLeavesLeaderWorking(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		nodes, faults := startFaulty(t, configs, time.Minute)
+		leader := leaderOf(t, nodes)
+		hung := without(nodes, leader)[0]
+		answer := make(chan struct{})
+		faults[hung].Add(vfs.Rule{Op: vfs.OpSync, Path: "seg-*", Count: -1, Hang: answer})
+		defer close(answer)
+		for range 5 { // fill the pipeline
+			if err := leader.propose(t, "unwritable on the target"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 2 {
+			if err := leader.transferTo(t.Context(), raft.ServerID(hung.server)); err == nil {
+				t.Fatal("leadership was transferred to a node that cannot write")
+			}
+		}
+		synctest.Wait()
+		if err := leader.propose(t, "after"); err != nil {
+			t.Errorf("after two failed transfers: %v", err)
+		}
 	})
 }
 

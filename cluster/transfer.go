@@ -6,24 +6,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
 // TransferLeadership transfers leadership to the most up-to-date reachable voter. The caller should
 // stop proposing first.
 func (n *Node) TransferLeadership(ctx context.Context) error {
 	var reachable []raft.ServerID
-	absent := false
 	term, since := n.raft.CurrentTerm(), time.Now().Add(-n.config.Timing.Heartbeat)
 	for _, s := range n.Voters() {
-		switch {
-		case s == n.server:
-		case n.transport.Contacted(raft.ServerID(s), term, since):
+		if s != n.server && n.transport.Contacted(raft.ServerID(s), term, since) {
 			reachable = append(reachable, raft.ServerID(s))
-		default:
-			absent = true
 		}
 	}
 	if len(reachable) == 0 {
@@ -37,28 +35,19 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	if len(targets) == 0 {
 		return errors.New("transfer leadership: the disks of all other reachable voters are stalled")
 	}
-	return n.transferToAny(ctx, targets, !absent && len(targets) == len(reachable))
+	return n.transferToAny(ctx, targets)
 }
 
-// transferToAny tries the given voters, the most up-to-date one first. all says that they are all
-// the other voters.
-func (n *Node) transferToAny(ctx context.Context, targets []raft.ServerID, all bool) error {
+// transferToAny tries the given voters, the most up-to-date one first.
+func (n *Node) transferToAny(ctx context.Context, targets []raft.ServerID) error {
 	slices.SortStableFunc(targets, func(a, b raft.ServerID) int {
 		return cmp.Compare(n.transport.FollowerLastIndex(b), n.transport.FollowerLastIndex(a))
 	})
-	var transfers []func() raft.Future
-	if all {
-		// With all voters reachable, let Raft choose the most up-to-date one first.
-		transfers = append(transfers, n.raft.LeadershipTransfer)
-	}
-	for _, id := range targets {
-		transfers = append(transfers, func() raft.Future { return n.raft.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
-	}
 	withdraw := n.reasons.stepDown(n.raft.CurrentTerm(), transferReason(ctx))
 	var err error
 	// A follower with missing messages refuses the transfer, so try each follower in turn.
-	for _, transfer := range transfers {
-		if err = n.tryTransfer(ctx, transfer); err == nil {
+	for _, id := range targets {
+		if err = n.transferTo(ctx, id); err == nil {
 			return nil
 		}
 		if ctx.Err() != nil || !n.isLeader() {
@@ -69,6 +58,42 @@ func (n *Node) transferToAny(ctx context.Context, targets []raft.ServerID, all b
 		withdraw()
 	}
 	return fmt.Errorf("transfer leadership: %w", err)
+}
+
+// transferAttempts holds the latest transfer to each voter in one term. The zero value is ready.
+type transferAttempts struct {
+	mu     sync.Mutex
+	term   uint64
+	latest map[raft.ServerID]transferAttempt
+}
+
+type transferAttempt struct {
+	began time.Time
+	index uint64 // the end of the log at that time
+}
+
+// transferTo transfers leadership to one voter, unless replication to it has been stuck since the
+// previous attempt.
+//
+// Raft asks the voter's replication goroutine to catch up through a channel with one slot, and a
+// transfer that times out leaves its request there. The next transfer would block on that channel.
+// Raft rejects all proposals meanwhile, and if the term ends first, in all later terms too.
+func (n *Node) transferTo(ctx context.Context, id raft.ServerID) error {
+	a := &n.transfers
+	a.mu.Lock()
+	if term := n.raft.CurrentTerm(); a.term != term {
+		a.term, a.latest = term, map[raft.ServerID]transferAttempt{}
+	}
+	last, tried := a.latest[id]
+	stuck := tried && !n.transport.Replicated(id, last.index, last.began)
+	if !stuck {
+		a.latest[id] = transferAttempt{time.Now(), n.raft.LastIndex()}
+	}
+	a.mu.Unlock()
+	if stuck {
+		return fmt.Errorf("node %s has not caught up since the previous attempt", peer.NodeID(string(id)))
+	}
+	return n.tryTransfer(ctx, func() raft.Future { return n.raft.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
 }
 
 // tryTransfer runs a leadership transfer, retrying while the previous one is still in progress.

@@ -13,6 +13,11 @@ type contact struct {
 	last      uint64    // the follower's last log index in that answer
 	answered  Instant   // when the latest answer arrived
 	roundTrip time.Duration
+
+	// The latest append, other than a heartbeat, that the follower accepted: when it was sent, and
+	// the follower's last log index after it.
+	replicatedAt    time.Time
+	replicatedIndex uint64
 }
 
 // recordAnswer records a follower's response to an append that was sent at the given time.
@@ -33,6 +38,8 @@ func (t *Transport) recordAnswer(id raft.ServerID, sent time.Time, args *raft.Ap
 	}
 	if c.answered = now; isHeartbeat(args) {
 		c.roundTrip = now.at.Sub(sent)
+	} else if resp.Success {
+		c.replicatedAt, c.replicatedIndex = sent, resp.LastLog
 	}
 	t.contacts[id] = c
 }
@@ -48,6 +55,13 @@ func (t *Transport) contact(id raft.ServerID) contact {
 func (t *Transport) Contacted(id raft.ServerID, term uint64, since time.Time) bool {
 	c := t.contact(id)
 	return c.term == term && !c.sent.Before(since)
+}
+
+// Replicated reports whether a server has the log up to index, according to an append that was sent
+// after since. Heartbeats do not count, because they continue while replication is stuck.
+func (t *Transport) Replicated(id raft.ServerID, index uint64, since time.Time) bool {
+	c := t.contact(id)
+	return c.replicatedAt.After(since) && c.replicatedIndex >= index
 }
 
 // LastContact returns when the latest RPC that a server answered was sent, or the zero time.
