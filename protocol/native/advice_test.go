@@ -17,6 +17,8 @@ func TestAdvice(t *testing.T) {
 	follower := member("n1", StateFollower)
 	held2, held3, former := member("n2", StateQuarantined), member("n3", StateQuarantined), member("n1", StateQuarantined)
 	former.Quarantine = formerMemberReason
+	cramped := n3
+	cramped.StorageProblem = "needs space"
 	for name, c := range map[string]struct {
 		leader  string
 		members []MemberStatus
@@ -25,15 +27,16 @@ func TestAdvice(t *testing.T) {
 		"healthy":           {"n1", []MemberStatus{n1, n2, n3}, ""},
 		"alone":             {"n1", []MemberStatus{n1}, ""},
 		"not formed":        {"", nil, "is not in a cluster yet"},
-		"no majority":       {"", []MemberStatus{follower, gone2, gone3}, "start at least 1 of n2, n3, or restore"},
-		"one of two":        {"", []MemberStatus{follower, gone2}, "start at least 1 of n2, or restore"},
-		"joining ones":      {"", []MemberStatus{follower, gone2, gone3, joining}, "start at least 1 of n2, n3, or restore"},
+		"no majority":       {"", []MemberStatus{follower, gone2, gone3}, "start at least 1 of n2, n3, or check"},
+		"one of two":        {"", []MemberStatus{follower, gone2}, "start at least 1 of n2, or check"},
+		"joining ones":      {"", []MemberStatus{follower, gone2, gone3, joining}, "start at least 1 of n2, n3, or check"},
 		"lost majority":     {"", []MemberStatus{follower, gone2, gone3}, "run warren recover"},
 		"two quarantined":   {"", []MemberStatus{follower, held2, held3}, "run warren recover"},
 		"former member":     {"", []MemberStatus{former, gone2, gone3}, "move its data directory aside"},
 		"election":          {"", []MemberStatus{follower, n2, gone3}, "wait a few seconds for an election"},
 		"one is missing":    {"n1", []MemberStatus{n1, n2, gone3}, "n1 is the leader, but there is no answer from n3: start"},
 		"disk":              {"n1", []MemberStatus{n1, gone2, full}, "blocked: node 'n3': low on disk (7 MiB free)"},
+		"storage":           {"n1", []MemberStatus{n1, n2, cramped}, "node 'n3': needs space"},
 		"one is far behind": {"n1", []MemberStatus{n1, n2, late}, "wait for n3 to catch up"},
 		"one joins":         {"n1", []MemberStatus{n1, n2, n3, joining}, "wait for n4 to catch up"},
 	} {
