@@ -36,10 +36,11 @@ type Options struct {
 type Watchdog struct {
 	opt Options
 
-	mu      sync.Mutex // guards running, spare, err, elapsed and ticked
+	mu      sync.Mutex // guards the fields in this group
 	running map[*activeCall]struct{}
 	spare   []*activeCall // free list, bounded by the peak number of concurrent calls
 	err     error
+	closed  bool
 	elapsed time.Duration // the process's running time, excluding pauses, at the last tick
 	ticked  time.Time
 
@@ -72,8 +73,12 @@ func New(opt Options) *Watchdog {
 	return w
 }
 
-// Close stops the watchdog and waits for a running OnFailure to return.
+// Close stops the watchdog and waits for a running OnFailure to return. Later failures do not call
+// OnFailure.
 func (w *Watchdog) Close() {
+	w.mu.Lock()
+	w.closed = true
+	w.mu.Unlock()
 	w.closeOnce.Do(func() { close(w.stop) })
 	w.done.Wait()
 }
@@ -155,7 +160,7 @@ func (w *Watchdog) fail(err error) {
 		return
 	}
 	w.err = fmt.Errorf("storage is disabled until this node restarts: %w", err)
-	if w.opt.OnFailure != nil {
+	if w.opt.OnFailure != nil && !w.closed {
 		w.done.Add(1)
 		go func(err error) {
 			defer w.done.Done()

@@ -132,3 +132,14 @@ func TestRule19OldestExcludesPauses(t *testing.T) {
 		}
 	})
 }
+
+// Raft's metrics goroutine outlives Shutdown, and may read from a store that is already closed.
+func TestFailureAfterCloseStartsNoGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := New(Options{OnFailure: func(err error) { t.Errorf("OnFailure was called after Close: %v", err) }})
+		w.Close()
+		if err := w.Do("read", func() error { return errors.New("closed") }); err == nil {
+			t.Error("the call did not return its error")
+		}
+	})
+}
