@@ -13,7 +13,7 @@ type ExportHead struct {
 	Bytes        uint64 // the exact length of the export
 }
 
-// ExportIntact is Export for a copy that no other node can mend: it fails if a message is corrupt
+// ExportIntact is like Export, for a copy that cannot be repaired: it fails if a message is corrupt
 // or a restore is in progress. It captures the state, calls open, and writes the export to the
 // writer that open returns.
 func (m *Machine) ExportIntact(open func(ExportHead) (io.Writer, error)) error {

@@ -74,7 +74,7 @@ func (r *localRun) await(pattern string) []string {
 
 func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 	if testing.Short() {
-		t.Skip("starts two clusters")
+		t.Skip("too slow for -short: it starts a cluster of three processes twice")
 	}
 	dir := t.TempDir()
 	r := startLocal(t, dir)
