@@ -83,8 +83,9 @@ func profiles() (list []profile) {
 		add(p)
 	}
 	add(profile{name: "other names only", patterns: uniform(others)})
-	add(profile{name: "unanchored", patterns: uniform(pattern{"e[wr]", func(name string) bool {
-		return strings.Contains(name, "ew") || strings.Contains(name, "er")
+	// A generated name is random and may contain any letters, so "gen-" makes it always match.
+	add(profile{name: "unanchored", patterns: uniform(pattern{"e[wr]|gen-", func(name string) bool {
+		return strings.Contains(name, "ew") || strings.Contains(name, "er") || strings.Contains(name, "gen-")
 	}})})
 	add(profile{name: "negative look-ahead", patterns: uniform(pattern{`^(?!amq\.).*`, func(name string) bool {
 		return !strings.HasPrefix(name, "amq.")
