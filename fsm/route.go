@@ -40,6 +40,10 @@ type router struct {
 	delays    []*exchange // exchanges that delay it, in order of number
 	passed    []*exchange // x-message-deduplication exchanges that have not seen it
 	duplicate []*exchange // x-message-deduplication exchanges that have
+
+	// These are set only in the router of a trace, which must not write to the state.
+	trace  *tracer            // receives the matches in place of queues and exchanges
+	stamps map[*uint64]uint64 // see mark
 }
 
 // origin is the reason why a message is routed.
@@ -63,27 +67,14 @@ const (
 func (s *state) route(e *exchange, key string, properties []byte, from origin) []*queue {
 	r := &s.router
 	r.reset(key, properties)
-	byExchange := e.vhost.settings.DelayByExchange
-	if from == fromPublisher || byExchange && from != fromDelay {
+	if from == fromPublisher || e.vhost.settings.DelayByExchange && from != fromDelay {
 		r.delay = delayOf(properties)
 	}
 	r.visit(e)
 	for i := 0; i < len(r.exchanges); i++ {
-		e, found := r.exchanges[i], false
+		e := r.exchanges[i]
 		e.traffic.reached = r.reached()
-		switch {
-		case r.delay > 0 && (!byExchange || e.kind == delayedMessage):
-			r.delays = append(r.delays, e)
-			continue
-		case e.routes != deduplicating || from == fromMove:
-			found = r.follow(e, properties)
-		case e.window.has(properties, s.clock):
-			r.duplicate = append(r.duplicate, e)
-		default:
-			r.passed = append(r.passed, e)
-			found = r.follow(e, properties)
-		}
-		if !found && e.alternate != "" {
+		if r.pass(e, properties, from, s.clock) {
 			r.visit(e.vhost.exchanges[e.alternate])
 		}
 	}
@@ -91,6 +82,36 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 		slices.SortFunc(r.delays, func(a, b *exchange) int { return cmp.Compare(a.number, b.number) })
 	}
 	return r.queues
+}
+
+// pass routes the message through one exchange at time now, in Unix ms. It reports whether the
+// message must continue to the alternate exchange.
+func (r *router) pass(e *exchange, properties []byte, from origin, now int64) (diverted bool) {
+	found := false
+	switch {
+	case r.delay > 0 && (!e.vhost.settings.DelayByExchange || e.kind == delayedMessage):
+		r.delays = append(r.delays, e)
+		return false
+	case e.routes != deduplicating || from == fromMove:
+		found = r.follow(e, properties)
+	case e.window.has(properties, now):
+		r.duplicate = append(r.duplicate, e)
+	default:
+		r.passed = append(r.passed, e)
+		found = r.follow(e, properties)
+	}
+	return !found && e.alternate != ""
+}
+
+// mark sets a topic node's stamp to value and reports whether that changed it. A trace holds only
+// the read lock, so it keeps its stamps in a map.
+func (r *router) mark(stamp *uint64, value uint64) (changed bool) {
+	if r.stamps == nil {
+		changed, *stamp = *stamp != value, value
+	} else {
+		changed, r.stamps[stamp] = r.stamps[stamp] != value, value
+	}
+	return changed
 }
 
 // reset prepares the router for a new message.
@@ -129,18 +150,18 @@ func (r *router) reach(q *queue) {
 }
 
 func (r *router) take(list bindingList) bool {
+	if r.trace != nil {
+		r.trace.take(list)
+		return len(list) > 0
+	}
 	for _, b := range list {
-		r.takeOne(b)
+		if b.queue != nil {
+			r.reach(b.queue)
+		} else {
+			r.visit(b.exchange)
+		}
 	}
 	return len(list) > 0
-}
-
-func (r *router) takeOne(b *binding) {
-	if b.queue != nil {
-		r.reach(b.queue)
-	} else {
-		r.visit(b.exchange)
-	}
 }
 
 // follow matches the message against the bindings of e and reports whether any matched.
@@ -148,9 +169,14 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 	switch {
 	case e.name == "":
 		for _, key := range r.keys {
-			if q := e.vhost.queues[key]; q != nil {
+			q := e.vhost.queues[key]
+			if q == nil {
+				continue
+			}
+			if found = true; r.trace != nil {
+				r.trace.takeByName(e, q)
+			} else {
 				r.reach(q)
-				found = true
 			}
 		}
 	case e.routes == direct:
@@ -164,25 +190,22 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 	case e.routes == topic && e.topic != nil:
 		for _, key := range r.keys {
 			for _, n := range r.match(e.topic, key) {
-				if n.taken != r.round {
-					n.taken = r.round
+				if len(n.bindings) > 0 && r.mark(&n.taken, r.round) {
 					found = r.take(n.bindings) || found
 				}
 			}
 		}
 	case e.hashing != nil:
 		if b := e.hashing.choose(r.key[0], properties); b != nil {
-			r.takeOne(b)
-			found = true
+			found = r.take(bindingList{b})
 		}
 	case e.routes == headers:
 		if !r.parsed {
 			r.headers, r.parsed = sortHeaders(table.Headers(properties, r.headers[:0])), true
 		}
-		for _, b := range e.from {
+		for i, b := range e.from {
 			if b.criteria.match(r.headers) {
-				r.takeOne(b)
-				found = true
+				found = r.take(e.from[i : i+1])
 			}
 		}
 	}

@@ -77,8 +77,7 @@ func (n *topicNode) prune() {
 // enter adds n to the trie nodes that match the words so far. It also adds n's chain of '#'
 // children, because '#' can match zero words.
 func (r *router) enter(n *topicNode) {
-	for ; n != nil && n.seen != r.step; n = n.hash {
-		n.seen = r.step
+	for ; n != nil && r.mark(&n.seen, r.step); n = n.hash {
 		r.next = append(r.next, n)
 	}
 }
@@ -91,6 +90,9 @@ func (r *router) match(root *topicNode, key string) []*topicNode {
 	words(key, func(word string) {
 		r.nodes, r.next = r.next, r.nodes[:0]
 		r.step++
+		if r.trace != nil && !r.trace.spend(1+len(r.nodes)) {
+			return
+		}
 		for _, n := range r.nodes {
 			if n.parent != nil && n == n.parent.hash {
 				r.enter(n)

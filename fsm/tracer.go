@@ -1,0 +1,272 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// Limits of one trace.
+const (
+	// maxTraceSteps bounds the time for which a trace holds the read lock. A step is one binding, one
+	// condition of a headers binding, one key at an exchange, or one topic node for one word.
+	maxTraceSteps = 250_000
+	maxTraceKeys  = 100 // routing keys, including those in CC and BCC
+
+	maxTracedExchanges     = 100
+	maxTracedQueues        = 200
+	maxTracedRepeats       = 200  // matching bindings that add no copy
+	maxTracedUnmatched     = 200  // bindings that do not match
+	maxTracedUnmatchedEach = 20   // of those, per exchange
+	maxTracedArguments     = 1024 // bytes per binding
+)
+
+// tracer runs a router of its own and records what it matches. It only reads the state.
+type tracer struct {
+	router  router
+	message *Publish
+	now     int64
+	result  Trace
+
+	reached            map[uint64]bool // queues and exchanges by number; true for those that are listed
+	pending            []*exchange     // the exchanges reached, in order; the first ones are listed
+	afterDelay         bool
+	steps              int
+	repeats, unmatched int // bindings listed
+
+	// The exchange that is being passed.
+	current *TracedExchange
+	matched []bool // by index in exchange.from; nil if the exchange is not listed
+}
+
+// newTracer does the work that needs no lock.
+func newTracer(p *Publish) (*tracer, Result) {
+	t := &tracer{message: p, reached: map[uint64]bool{}}
+	r := &t.router
+	r.trace, r.stamps = t, map[*uint64]uint64{}
+	r.reset(p.RoutingKey, p.Properties)
+	if len(r.keys) > maxTraceKeys {
+		return nil, refuse(PreconditionFailed, "the message has %d routing keys with CC and BCC, but a trace takes at most %d",
+			len(r.keys), maxTraceKeys)
+	}
+	r.delay = delayOf(p.Properties)
+	r.headers, r.parsed = sortHeaders(table.Headers(p.Properties, nil)), true
+	t.result.Keys = slices.Clone(r.keys)
+	return t, Result{}
+}
+
+func (t *tracer) run(s *state, now int64) Result {
+	t.now = now
+	e, r := s.checkPublish(t.message, 0, false)
+	switch {
+	case r.Code == AccessRefused:
+		t.stopAt(s.vhosts[t.message.Vhost].exchanges[t.message.Exchange], TraceInternal)
+	case r.Code != OK:
+		return r
+	case e.publishWindow().has(t.message.Properties, now):
+		t.stopAt(e, TraceDuplicate)
+		t.result.Deduplicated++
+	default:
+		t.route(e)
+	}
+	t.result.ExchangeCount = len(t.pending)
+	t.result.Truncated = t.result.Truncated || t.result.Incomplete || len(t.pending) > len(t.result.Exchanges)
+	return Result{}
+}
+
+// stopAt records a message that the first exchange does not route.
+func (t *tracer) stopAt(e *exchange, outcome TraceOutcome) {
+	t.reachExchange(e)
+	t.begin(0)
+	t.current.Outcome = outcome
+	t.listUnmatched(e)
+}
+
+// route passes every exchange that the message reaches now, and then resumes at those that delay it.
+func (t *tracer) route(first *exchange) {
+	t.reachExchange(first)
+	var delaying []int
+	next := 0
+	for ; next < len(t.pending); next++ {
+		if t.pass(next, fromPublisher) {
+			delaying = append(delaying, next)
+		}
+	}
+	if len(delaying) == 0 {
+		return
+	}
+	t.result.Delay, t.router.delay, t.afterDelay = t.router.delay, 0, true
+	for _, i := range delaying {
+		t.pass(i, fromDelay)
+	}
+	for ; next < len(t.pending); next++ {
+		t.pass(next, fromDelay)
+	}
+}
+
+// begin makes the exchange at index i of pending the current one.
+func (t *tracer) begin(i int) {
+	if i < len(t.result.Exchanges) {
+		t.current, t.matched = &t.result.Exchanges[i], make([]bool, len(t.pending[i].from))
+	} else {
+		t.current, t.matched = new(TracedExchange), nil
+	}
+}
+
+// pass routes the message through the exchange at index i of pending, unless that delays it.
+func (t *tracer) pass(i int, from origin) (delayed bool) {
+	e, r := t.pending[i], &t.router
+	if !t.spend(len(r.keys)) || !t.spendOnScan(e) {
+		return false
+	}
+	t.begin(i)
+	r.delays, r.duplicate = r.delays[:0], r.duplicate[:0]
+	diverted := r.pass(e, t.message.Properties, from, t.now)
+	switch x := t.current; {
+	case t.result.Incomplete:
+		return false
+	case len(r.delays) > 0:
+		x.Delays = true
+		return true
+	case len(r.duplicate) > 0:
+		x.Outcome = TraceDuplicate
+		t.result.Deduplicated++
+	case x.MatchedCount > 0:
+		x.Outcome = TraceMatched
+	default:
+		x.Outcome = TraceUnmatched
+	}
+	t.listUnmatched(e)
+	if alternate := e.vhost.exchanges[e.alternate]; diverted && alternate != nil {
+		_, repeat := t.reachExchange(alternate)
+		if a := t.current.Alternate; a != nil {
+			a.Taken, a.Repeat = true, repeat
+		}
+	}
+	return false
+}
+
+// spend counts steps and reports whether the trace may take them.
+func (t *tracer) spend(steps int) bool {
+	t.steps += steps
+	t.result.Incomplete = t.steps > maxTraceSteps
+	return !t.result.Incomplete
+}
+
+// spendOnScan is spend for the exchange types that examine all of their bindings.
+func (t *tracer) spendOnScan(e *exchange) bool {
+	if e.routes != headers {
+		return e.hashing == nil || t.spend(len(e.from))
+	}
+	return !slices.ContainsFunc(e.from, func(b *binding) bool { return !t.spend(len(b.criteria.fields)) })
+}
+
+// take records bindings of the current exchange that match.
+func (t *tracer) take(list bindingList) {
+	for _, b := range list {
+		if !t.spend(1) {
+			return
+		}
+		if t.matched != nil {
+			t.matched[b.at[listFrom]] = true
+		}
+		t.follow(b)
+	}
+}
+
+// takeByName records the implicit binding of the default exchange e to q.
+func (t *tracer) takeByName(e *exchange, q *queue) {
+	t.current.BindingCount++
+	t.follow(&binding{source: e, queue: q, key: q.name})
+}
+
+// follow reaches the destination of b. It lists every binding that first leads to a listed
+// destination, so that the lists form a connected graph.
+func (t *tracer) follow(b *binding) {
+	t.current.MatchedCount++
+	var listed, repeat bool
+	if b.queue != nil {
+		listed, repeat = t.reachQueue(b.queue)
+	} else {
+		listed, repeat = t.reachExchange(b.exchange)
+	}
+	if !listed || t.matched == nil || repeat && t.repeats == maxTracedRepeats {
+		t.result.Truncated = true
+		return
+	}
+	if repeat {
+		t.repeats++
+	}
+	t.list(TracedBinding{BindingInfo: b.info(), Matched: true, Repeat: repeat})
+}
+
+func (t *tracer) listUnmatched(e *exchange) {
+	room := min(maxTracedUnmatchedEach, maxTracedUnmatched-t.unmatched)
+	for i, matched := range t.matched {
+		if matched {
+			continue
+		}
+		if room == 0 {
+			t.result.Truncated = true
+			return
+		}
+		room--
+		t.unmatched++
+		t.list(TracedBinding{BindingInfo: e.from[i].info()})
+	}
+}
+
+func (t *tracer) list(b TracedBinding) {
+	if len(b.Arguments) > maxTracedArguments {
+		b.Arguments, b.ArgumentsOmitted = nil, true
+	}
+	t.current.Bindings = append(t.current.Bindings, b)
+}
+
+func (t *tracer) reachQueue(q *queue) (listed, repeat bool) {
+	if listed, repeat = t.reached[q.number]; repeat {
+		return listed, true
+	}
+	outcome, count := TraceEnqueued, &t.result.Enqueued
+	if q.window.has(t.message.Properties, t.now) {
+		outcome, count = TraceDuplicate, &t.result.Duplicates
+	} else if !q.hasCapacity(1, 1) {
+		outcome, count = TraceFull, &t.result.Full
+	}
+	*count++
+	if listed = len(t.result.Queues) < maxTracedQueues; listed {
+		t.result.Queues = append(t.result.Queues, TracedQueue{q.name, outcome, t.afterDelay})
+	}
+	t.reached[q.number] = listed
+	return listed, false
+}
+
+func (t *tracer) reachExchange(e *exchange) (listed, repeat bool) {
+	if listed, repeat = t.reached[e.number]; repeat {
+		return listed, true
+	}
+	if t.pending == nil {
+		t.result.Exchanges = make([]TracedExchange, 0, maxTracedExchanges) // current points into it
+	}
+	t.pending = append(t.pending, e)
+	if listed = len(t.pending) <= maxTracedExchanges; listed {
+		t.result.Exchanges = append(t.result.Exchanges, TracedExchange{Name: e.name, Type: e.kind, RoutesAs: e.routes,
+			Outcome: TraceStopped, AfterDelay: t.afterDelay, Alternate: e.tracedAlternate(), BindingCount: len(e.from)})
+	}
+	t.reached[e.number] = listed
+	return listed, false
+}
+
+// tracedAlternate returns nil if e has no alternate exchange.
+func (e *exchange) tracedAlternate() *TracedAlternate {
+	if e.alternate == "" {
+		return nil
+	}
+	a := &TracedAlternate{Name: e.alternate, Exists: e.vhost.exchanges[e.alternate] != nil}
+	if arguments, _ := table.Parse(e.arguments, nil); table.Find(arguments, "alternate-exchange") == nil {
+		info := e.info()
+		a.Policy = cmp.Or(info.Policy, info.OperatorPolicy)
+	}
+	return a
+}
