@@ -9,12 +9,15 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-func binding(b *fsm.BindingInfo) object {
-	kind := "queue"
-	if b.Kind == fsm.ToExchange {
-		kind = "exchange"
+func destinationType(kind fsm.DestinationKind) string {
+	if kind == fsm.ToExchange {
+		return "exchange"
 	}
-	return object{"source": b.Source, "vhost": b.Vhost, "destination": b.Destination, "destination_type": kind,
+	return "queue"
+}
+
+func binding(b *fsm.BindingInfo) object {
+	return object{"source": b.Source, "vhost": b.Vhost, "destination": b.Destination, "destination_type": destinationType(b.Kind),
 		"routing_key": b.Key, "arguments": fromTable(b.Arguments), "properties_key": propertiesKey(b.Key, b.Arguments)}
 }
 

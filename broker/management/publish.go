@@ -137,7 +137,7 @@ func (c *call) publication(exchange string) (m broker.Publication, err error) {
 		return m, badRequest("key missing: %s", strings.Join(missing, ", "))
 	}
 	m.Exchange = exchange
-	if m.RoutingKey, err = b.shortText("routing_key"); err != nil {
+	if m.RoutingKey, m.Properties, err = b.envelope(); err != nil {
 		return m, err
 	}
 	if m.Body, err = b.payload(); err != nil {
@@ -146,11 +146,19 @@ func (c *call) publication(exchange string) (m broker.Publication, err error) {
 	if limit := c.Node.MaxMessage; limit > 0 && uint64(len(m.Body)) > limit {
 		return m, badRequest("the payload has %d bytes, but the maximum message size is %d", len(m.Body), limit)
 	}
-	properties, err := b.nested("properties")
-	if err == nil {
-		m.Properties, err = properties.messageProperties()
+	return m, nil
+}
+
+// envelope returns the routing key and the encoded properties of a message.
+func (b body) envelope() (key string, properties []byte, err error) {
+	if key, err = b.shortText("routing_key"); err != nil {
+		return "", nil, err
 	}
-	return m, err
+	fields, err := b.nested("properties")
+	if err == nil {
+		properties, err = fields.messageProperties()
+	}
+	return key, properties, err
 }
 
 func (b body) payload() ([]byte, error) {

@@ -23,7 +23,7 @@ type route struct {
 // routes returns the routing table. The first route that matches the method and the path wins.
 func routes() []route {
 	return slices.Concat(clusterRoutes(), objectRoutes(), vhostRoutes(), parameterRoutes(), userRoutes(),
-		definitionsRoutes(), shovelRoutes(), backupRoutes())
+		definitionsRoutes(), shovelRoutes(), backupRoutes(), traceRoutes())
 }
 
 // objectRoutes returns the routes for connections and for the contents of vhosts.
