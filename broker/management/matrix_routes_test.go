@@ -124,6 +124,8 @@ var objectEntries = []entry{
 	{route: "POST queues/{}/{}/move", path: "queues/vhome/vhome-q/move",
 		body: `{"target":"queue","to":"vhome-moved"}`, allowed: may("wr"), status: 200, prepare: refill},
 	read("queues/{}/{}/bindings", "queues/vhome/vhome-q/bindings", seesContents, "vhome-x"),
+	read("whoami/queues/{}/{}", "whoami/queues/vhome/vhome-q", seesContents, `"configure":`),
+	read("whoami/exchanges/{}/{}", "whoami/exchanges/vhome/vhome-x", seesContents, `"write":`),
 
 	read("exchanges", "exchanges", tagged, ""),
 	read("exchanges/{}", "exchanges/vhome", seesContents, "vhome-x"),

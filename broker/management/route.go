@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker"
 )
 
 const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
@@ -99,6 +101,9 @@ func objectRoutes() []route {
 // userRoutes returns the routes for users and permissions.
 func userRoutes() []route {
 	return []route{
+		{get, "whoami/queues/{}/{}", seeContents, rightsBy((*broker.Session).PermitQueue)},
+		{get, "whoami/exchanges/{}/{}", seeContents, rightsBy((*broker.Session).PermitExchange)},
+
 		{get, "users", administrator, (*call).users},
 		{get, "users/without-permissions", administrator, (*call).usersWithoutPermissions},
 		{post, "users/bulk-delete", administrator, deleteUsersOptions.guard((*call).deleteUsers)},
