@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/auth/websession"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/relay"
 )
@@ -30,7 +31,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 			here.ServeHTTP(w, r)
 		}
 	}), s.log)
-	web := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	routes := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
 		case management.Local(path):
 			here.ServeHTTP(w, r)
@@ -40,7 +41,9 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		default:
 			own.ServeHTTP(w, r)
 		}
-	}))
+	})
+	sessions := websession.Config{Access: s.broker, NodeID: s.node.Self().NodeID, Version: s.config.Cluster.Version}
+	web := httpapi.NewServer(websession.Wrap(sessions, routes))
 	web.RegisterOnShutdown(stop)
 	return web, leader
 }

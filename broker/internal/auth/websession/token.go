@@ -1,0 +1,58 @@
+package websession
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/binary"
+	"time"
+)
+
+const (
+	keyBytes    = 32 // AES-256
+	expiryBytes = 8  // Unix seconds, big-endian, before the credentials
+)
+
+var encoding = base64.RawURLEncoding
+
+// seal encrypts the value of an Authorization header with a new key.
+func seal(credentials string, expires time.Time) (token, key string, err error) {
+	secret := make([]byte, keyBytes)
+	rand.Read(secret) // never fails
+	aead, err := newAEAD(secret)
+	if err != nil {
+		return "", "", err
+	}
+	plain := append(binary.BigEndian.AppendUint64(nil, uint64(expires.Unix())), credentials...)
+	return encoding.EncodeToString(aead.Seal(nil, nil, plain, nil)), encoding.EncodeToString(secret), nil
+}
+
+// unseal returns the credentials in a token, or "" if the token or key is invalid or has expired.
+func unseal(token, key string, now time.Time) string {
+	secret, err := encoding.DecodeString(key)
+	if err != nil {
+		return ""
+	}
+	sealed, err := encoding.DecodeString(token)
+	if err != nil {
+		return ""
+	}
+	aead, err := newAEAD(secret)
+	if err != nil {
+		return ""
+	}
+	plain, err := aead.Open(nil, nil, sealed, nil)
+	if err != nil || len(plain) < expiryBytes || now.Unix() >= int64(binary.BigEndian.Uint64(plain)) {
+		return ""
+	}
+	return string(plain[expiryBytes:])
+}
+
+func newAEAD(secret []byte) (cipher.AEAD, error) {
+	block, err := aes.NewCipher(secret)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
