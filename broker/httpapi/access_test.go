@@ -38,6 +38,8 @@ var entries = map[string]struct {
 }{
 	"GET /healthz/live":                 {"/healthz/live", open},
 	"GET /healthz/ready":                {"/healthz/ready", open},
+	"GET /console/":                     {"/console/main.js", open},
+	"GET /status":                       {"/status", status},
 	"GET /{$}":                          {"/", status},
 	"GET /v1/cluster":                   {"/v1/cluster", status},
 	"GET /v1/diagnostics":               {"/v1/diagnostics", status},

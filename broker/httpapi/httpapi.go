@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/webui"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
@@ -84,7 +85,9 @@ func (a *api) routes() []route {
 	return []route{
 		{http.MethodGet, "/healthz/live", a.noLogin, forAnyone(a.live)},
 		{http.MethodGet, "/healthz/ready", a.noLogin, forAnyone(a.ready)},
-		{http.MethodGet, "/{$}", a.statusLogin, forAnyone(a.index)},
+		{http.MethodGet, "/{$}", a.consoleLogin, forAnyone(a.console)},
+		{http.MethodGet, webui.FilePrefix, a.noLogin, forAnyone(consoleFile)},
+		{http.MethodGet, "/status", a.statusLogin, forAnyone(a.status)},
 		{http.MethodGet, "/v1/cluster", a.statusLogin, forAnyone(a.cluster)},
 		{http.MethodGet, "/v1/diagnostics", a.statusLogin, forAnyone(a.diagnostics)},
 		{http.MethodGet, "/metrics", a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
@@ -122,10 +125,13 @@ func New(c Config) http.Handler {
 			mux.HandleFunc(route.pattern, onlyGet)
 		}
 	}
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		writeError(w, http.StatusNotFound, "not_found", fmt.Sprintf("no endpoint at %.200q; GET / lists the endpoints", r.URL.Path))
-	})
+	mux.HandleFunc("/", notFound)
 	return mux
+}
+
+func notFound(w http.ResponseWriter, r *http.Request) {
+	writeError(w, http.StatusNotFound, "not_found",
+		fmt.Sprintf("no endpoint at %.200q; GET /status lists the endpoints", r.URL.Path))
 }
 
 // onlyGet rejects the other methods at a path that serves GET and HEAD.

@@ -72,6 +72,10 @@ func TestEndpoints(t *testing.T) {
 		{config(), "GET", "/v1/cluster", 200, "\n      \"state\": \"leader\""},
 		{config(), "GET", "/metrics", 200, "warren_raft_term 3"},
 		{config(), "GET", "/", 200, "version v0&lt;1&gt;"},
+		{config(), "GET", "/", 200, `src="console/main.js"`},
+		{config(), "GET", "/status", 200, "version v0&lt;1&gt;"},
+		{config(), "GET", "/console/main.js", 200, "import "},
+		{config(), "GET", "/console/nothing.js", 404, `"code": "not_found"`},
 		{config(), "HEAD", "/healthz/live", 200, ""},
 		{down, "GET", "/healthz/live", 503, `"message": "the disk hangs"`},
 		{down, "GET", "/healthz/ready", 503, `"code": "not_ready"`},
@@ -112,8 +116,8 @@ func TestStatusPage(t *testing.T) {
 	}
 	status := func(leader string, members ...native.MemberStatus) func(context.Context) (native.ClusterStatus, error) {
 		return func(ctx context.Context) (native.ClusterStatus, error) {
-			if end, bounded := ctx.Deadline(); !bounded || time.Until(end) > indexTimeout {
-				t.Error("the status request has no deadline within indexTimeout")
+			if end, bounded := ctx.Deadline(); !bounded || time.Until(end) > statusPageTimeout {
+				t.Error("the status request has no deadline within statusPageTimeout")
 			}
 			return native.ClusterStatus{NodeID: "n1", Leader: leader, Members: members}, nil
 		}
@@ -126,7 +130,7 @@ func TestStatusPage(t *testing.T) {
 		change func(*Config)
 		want   []string
 	}{
-		"healthy": {func(c *Config) { c.Status = healthy }, []string{`http-equiv="refresh"`, "Healthy:", "n1 is the leader", `<a href="http://h:1/">n1</a>`,
+		"healthy": {func(c *Config) { c.Status = healthy }, []string{`http-equiv="refresh"`, "Healthy:", "n1 is the leader", `<a href="http://h:1/status">n1</a>`,
 			"&lt;n2&gt;", "<td>7<td>2<td>", "<th>queues<td>2", "<td>11", "<td>4", `href="/metrics"`}},
 		"no majority":  {func(c *Config) { c.Status, c.Ready = alone, behind }, []string{"start at least 1 of n2, n3", "does not answer", "<td>-<td>-"}},
 		"removed":      {func(c *Config) { c.Status, c.Ready = healthy, behind }, []string{"this node was removed"}},
@@ -136,7 +140,7 @@ func TestStatusPage(t *testing.T) {
 	} {
 		given := config()
 		c.change(&given)
-		page := request(New(given), "GET", "/").Body.String()
+		page := request(New(given), "GET", "/status").Body.String()
 		for _, want := range append(c.want, "</html>") {
 			if !strings.Contains(page, want) {
 				t.Errorf("%s: no %q in\n%s", name, want, page)

@@ -84,6 +84,8 @@ var allowedImports = map[string][]string{
 
 	auth:                        {auth + "/oauth", auth + "/password", auth + "/throttle", "cluster/ratelog", "fsm"},
 	auth + "/httpauth":          {auth},
+	auth + "/websession":        {auth, auth + "/httpauth", netio},
+	"broker/internal/webui":     {},
 	auth + "/oauth":             {"cluster/ratelog", "github.com/coreos/go-oidc/v3/oidc", jose},
 	auth + "/password":          {"golang.org/x/crypto/argon2"},
 	auth + "/throttle":          {},
@@ -117,10 +119,12 @@ var allowedImports = map[string][]string{
 	},
 	"broker/relay": {"broker", netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
+		"broker/internal/webui",
 		"broker", auth, auth + "/httpauth", "cluster", "cluster/connlimit", "fsm", "protocol/native",
 		"github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
+		auth + "/websession",
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
 		auth, auth + "/oauth", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
 		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, "cluster", "fsm", "protocol/...", vfs,

@@ -12,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// indexTimeout limits how long the status page waits for unreachable members. It is short because
-// the page is interactive.
-const indexTimeout = time.Second
+// statusPageTimeout limits how long the status page waits for unreachable members. It is short
+// because the page is interactive.
+const statusPageTimeout = time.Second
 
-// index is the data of the status page. Its size does not depend on the number of queues.
-type index struct {
+// statusPage is the data of the status page. Its size does not depend on the number of queues.
+type statusPage struct {
 	Version string
 	Status  native.ClusterStatus
 	Problem string        // the most important problem, with advice for the operator; "" if healthy
@@ -25,11 +25,20 @@ type index struct {
 	Broker  *broker.Stats // nil if unavailable
 }
 
-// index serves the status page from this node's own view, so it works without a leader.
-func (a *api) index(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), indexTimeout)
+// status serves the status page.
+func (a *api) status(w http.ResponseWriter, r *http.Request) {
+	page := a.statusPage(r.Context())
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
+	w.Header().Set("Cache-Control", "no-store")
+	_ = statusTemplate.Execute(w, page) // fails only if the client has disconnected
+}
+
+// statusPage uses this node's own view, so it works without a leader.
+func (a *api) statusPage(ctx context.Context) *statusPage {
+	ctx, cancel := context.WithTimeout(ctx, statusPageTimeout)
 	defer cancel()
-	page := index{Version: a.Version}
+	page := &statusPage{Version: a.Version}
 	page.Problem = a.problem(ctx, &page.Status)
 	if a.Machine != nil {
 		totals := a.Machine()
@@ -39,10 +48,7 @@ func (a *api) index(w http.ResponseWriter, r *http.Request) {
 		stats := a.Broker()
 		page.Broker = &stats
 	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
-	w.Header().Set("Cache-Control", "no-store")
-	_ = indexPage.Execute(w, &page) // fails only if the client has disconnected
+	return page
 }
 
 // problem fetches the cluster status into status, and returns the most important problem or "".
@@ -70,7 +76,8 @@ func (a *api) problem(ctx context.Context, status *native.ClusterStatus) string 
 	return status.Advice()
 }
 
-var indexPage = template.Must(template.New("index").Parse(`<!doctype html>
+// statusTemplate is the status page. It defines "report", the part that the console's page includes.
+var statusTemplate = template.Must(template.New("status").Parse(`<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
@@ -85,10 +92,10 @@ th,td{text-align:left;padding:.2rem 1.5rem .2rem 0;border-bottom:1px solid #8886
 dt{font-family:monospace}
 </style>
 <h1>Warren</h1>
-{{if .Problem}}<p class="problem">{{.Problem}}{{else}}<p class="healthy">Healthy: all nodes are reachable, and {{.Status.Leader}} is the leader{{end}}.
+{{block "report" .}}{{if .Problem}}<p class="problem">{{.Problem}}{{else}}<p class="healthy">Healthy: all nodes are reachable, and {{.Status.Leader}} is the leader{{end}}.
 {{with .Status.Members}}<table>
 <tr><th>node<th>state<th>applied index<th>lag (entries)<th>problem
-{{range .}}<tr><td>{{if .HTTP}}<a href="http://{{.HTTP}}/">{{.ID}}</a>{{else}}{{.ID}}{{end}}<td>{{.State}}
+{{range .}}<tr><td>{{if .HTTP}}<a href="http://{{.HTTP}}/status">{{.ID}}</a>{{else}}{{.ID}}{{end}}<td>{{.State}}
 {{- if eq .State "unreachable"}}<td>-<td>-{{else}}<td>{{.AppliedIndex}}<td>{{$.Status.Lag .}}{{end}}<td>{{$.Status.Trouble .}}
 {{end}}</table>
 {{end}}<table>
@@ -97,8 +104,9 @@ dt{font-family:monospace}
 {{end}}{{with .Broker}}<tr><th>client connections to this node<td>{{.Connections}}
 <tr><th>alarms<td>{{if .Blocked}}publishing is blocked by a memory or disk alarm{{else}}none{{end}}
 {{end}}</table>
-<p>Reported by {{or .Status.NodeID "this node"}}, version {{.Version}}. This page refreshes every 5 seconds.
+<p>Reported by {{or .Status.NodeID "this node"}}, version {{.Version}}.{{end}} This page refreshes every 5 seconds.
 <dl>
+<dt><a href="/">/</a><dd>the web console; requires a login
 <dt><a href="/healthz/live">/healthz/live</a><dd>200 unless this node has failed and should be restarted
 <dt><a href="/healthz/ready">/healthz/ready</a><dd>200 when this node is a healthy voter and has caught up, otherwise 503 with the reason
 <dt><a href="/v1/cluster">/v1/cluster</a><dd>members, leader, term, indexes and state hashes, as JSON

@@ -1,0 +1,37 @@
+package httpapi
+
+import (
+	"html/template"
+	"net/http"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/webui"
+)
+
+// console serves the console's page. For clients other than browsers, such as curl, the page also
+// holds the status report.
+func (a *api) console(w http.ResponseWriter, r *http.Request) {
+	var report strings.Builder
+	if !fromBrowser(r) {
+		_ = statusTemplate.ExecuteTemplate(&report, "report", a.statusPage(r.Context())) // cannot fail
+	}
+	webui.WritePage(w, template.HTML(report.String()))
+}
+
+// consoleLogin admits every browser, whose page holds no data and shows the login form.
+func (a *api) consoleLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
+	if fromBrowser(r) {
+		return nil, nil
+	}
+	return a.statusLogin(r)
+}
+
+func fromBrowser(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
+
+func consoleFile(w http.ResponseWriter, r *http.Request) {
+	if !webui.ServeFile(w, r) {
+		notFound(w, r)
+	}
+}

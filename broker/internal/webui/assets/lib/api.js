@@ -1,0 +1,101 @@
+// The client of Warren's HTTP API. Paths are relative, as in api/queues, so the console also works
+// behind a proxy that adds a prefix.
+
+/** @import { Json, Query } from './types.js' */
+import { parseExact } from './json.js';
+import { withQuery } from './url.js';
+
+/** The key in localStorage of the sealed login, which is useless without the session's cookie. */
+export const SESSION_KEY = 'warren.session';
+
+const READ_TIMEOUT_MS = 20_000;
+
+/** Dispatches "unauthorized" after a response with status 401. */
+export const apiEvents = new EventTarget();
+
+export class ApiError extends Error {
+  /**
+   * @param {number} status the HTTP status, or 0 if there was no response
+   * @param {string} message
+   */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/**
+ * @typedef {object} Options
+ * @property {Query} [query]
+ * @property {Json | Blob} [body] a Blob is sent unchanged
+ * @property {Record<string, string>} [headers]
+ * @property {AbortSignal} [signal]
+ * @property {boolean} [exact] parse the response with parseExact
+ */
+
+/**
+ * Sends a request, and throws an ApiError unless it succeeds.
+ * @param {string} method
+ * @param {string} target
+ * @param {Options} [options]
+ */
+export async function request(method, target, { query, body, headers, signal } = {}) {
+  // A browser would resolve these segments, even if escaped, and so address another object.
+  if (target.split('/').some((segment) => segment === '.' || segment === '..')) {
+    throw new ApiError(
+      400,
+      'A browser cannot address the names "." and "..". Use the warren command.',
+    );
+  }
+  const limits = [signal, method === 'GET' && AbortSignal.timeout(READ_TIMEOUT_MS)];
+  const response = await fetch(withQuery(target, query), {
+    method,
+    headers: {
+      'Warren-Session': localStorage.getItem(SESSION_KEY) ?? 'none',
+      ...(body !== undefined && { 'Content-Type': 'application/json' }),
+      ...headers,
+    },
+    body: body instanceof Blob ? body : JSON.stringify(body),
+    cache: 'no-store',
+    signal: AbortSignal.any(limits.filter((limit) => limit instanceof AbortSignal)),
+  }).catch(() => {
+    const doubt = method === 'GET' ? '' : ' The request may or may not have taken effect.';
+    throw new ApiError(0, `This node does not answer.${doubt}`);
+  });
+  if (response.ok) return response;
+  if (response.status === 401) apiEvents.dispatchEvent(new Event('unauthorized'));
+  throw new ApiError(response.status, await reason(response));
+}
+
+/** @param {Response} response */
+async function reason(response) {
+  /** @type {{reason?: string, message?: string, detail?: string} | null} */
+  const body = await response.json().catch(() => null);
+  const text =
+    body?.reason ?? body?.message ?? `The server answered with status ${response.status}.`;
+  return body?.detail ? `${text}: ${body.detail}` : text;
+}
+
+/**
+ * @template T
+ * @param {string} method
+ * @param {string} target
+ * @param {Options} [options]
+ * @returns {Promise<T>} the response's JSON, or null if it has no body
+ */
+async function call(method, target, options) {
+  const text = (await (await request(method, target, options)).text()) || 'null';
+  return /** @type {T} */ (options?.exact ? parseExact(text) : JSON.parse(text));
+}
+
+/** @type {<T>(target: string, options?: Options) => Promise<T>} */
+export const get = (target, options) => call('GET', target, options);
+
+/** @type {<T = null>(target: string, body?: Json | Blob, options?: Options) => Promise<T>} */
+export const post = (target, body, options) => call('POST', target, { ...options, body });
+
+/** @type {<T = null>(target: string, body?: Json, options?: Options) => Promise<T>} */
+export const put = (target, body, options) => call('PUT', target, { ...options, body });
+
+/** @type {(target: string, options?: Options) => Promise<null>} */
+export const del = (target, options) => call('DELETE', target, options);

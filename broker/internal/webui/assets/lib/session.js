@@ -1,0 +1,56 @@
+/** @import { Rights, Role, Session, User } from './types.js' */
+import { SESSION_KEY, del, get, post } from './api.js';
+import { path } from './url.js';
+
+const SESSION_PATH = 'v1/session';
+
+/** @returns {Promise<Session>} */
+export function currentSession() {
+  return get(SESSION_PATH);
+}
+
+/**
+ * @param {string} user
+ * @param {string} secret a password or an OAuth 2 token
+ */
+export async function logIn(user, secret) {
+  const bytes = new TextEncoder().encode(`${user}:${secret}`);
+  const headers = { Authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
+  /** @type {{token: string}} */
+  const { token } = await post(SESSION_PATH, undefined, { headers });
+  localStorage.setItem(SESSION_KEY, token);
+  if (!(await currentSession()).user) throw new Error('The console needs a cookie to log you in.');
+}
+
+/** Ends the session in all tabs. Dropping the token suffices if the node is down. */
+export async function logOut() {
+  localStorage.removeItem(SESSION_KEY);
+  await del(SESSION_PATH).catch(() => {});
+}
+
+/**
+ * Reports whether the user's tags include a role. The server enforces roles; this only hides what
+ * it would refuse.
+ * @param {User} user
+ * @param {Role} role
+ */
+export function hasRole(user, role) {
+  return role === 'management' || user.tags.includes(role) || user.tags.includes('administrator');
+}
+
+/**
+ * @param {'queues' | 'exchanges'} kind
+ * @param {string} vhost
+ * @param {string} name
+ * @returns {Promise<Rights>}
+ */
+export function rightsOn(kind, vhost, name) {
+  return get(path`api/whoami/${kind}/${vhost}/${name}`);
+}
+
+/** Returns the names of the vhosts that the user can see. */
+export async function vhostNames() {
+  /** @type {{name: string}[]} */
+  const vhosts = await get('api/vhosts', { query: { columns: 'name', disable_stats: true } });
+  return vhosts.map((vhost) => vhost.name);
+}

@@ -1,0 +1,131 @@
+// Starts the console, and shows the login form or the view that the URL names.
+
+/** @import { Child, Session, User } from './lib/types.js' */
+import { ApiError, SESSION_KEY, apiEvents } from './lib/api.js';
+import { h } from './lib/dom.js';
+import { Page } from './lib/page.js';
+import { currentSession, hasRole, logOut } from './lib/session.js';
+import { findRoute } from './routes.js';
+import { createShell, handleShortcut } from './shell.js';
+import { closeDialogs } from './ui/dialog.js';
+import { heading } from './ui/layout.js';
+import { emptyState, errorState, loadingState } from './ui/states.js';
+import { applyTheme } from './ui/theme.js';
+import { loginView } from './views/login.js';
+
+const root = document.body.insertBefore(h('div'), document.body.firstChild);
+
+/** @type {Session | undefined} */
+let session;
+/** @type {ReturnType<typeof createShell> | undefined} */
+let shell;
+/** @type {Page | undefined} */
+let page;
+let lastSync = 0;
+
+/** Asks the node for the session, and rebuilds the screen if the user or its tags have changed. */
+async function syncSession() {
+  const sync = ++lastSync;
+  const before = session;
+  try {
+    const latest = await currentSession();
+    if (sync !== lastSync) return;
+    session = latest;
+  } catch (error) {
+    if (!before) root.replaceChildren(h('main', {}, errorState(error, syncSession)));
+    return;
+  }
+  if (before && JSON.stringify(before.user) === JSON.stringify(session.user)) return;
+  const expired = !session.user && localStorage.getItem(SESSION_KEY) !== null;
+  if (expired) localStorage.removeItem(SESSION_KEY);
+  showSession(session, expired);
+}
+
+/**
+ * @param {Session} current
+ * @param {boolean} expired
+ */
+function showSession(current, expired) {
+  const { user } = current;
+  shell = user ? createShell({ ...current, user }, endSession) : undefined;
+  root.replaceChildren(shell?.element ?? loginView(current, expired, syncSession));
+  if (!user) {
+    document.title = 'Log in – Warren';
+    root.querySelector('input')?.focus();
+  }
+  void showView();
+}
+
+async function endSession() {
+  page?.close();
+  await logOut();
+  forgetUser();
+}
+
+/** Shows the login form, even if the node is down. */
+function forgetUser() {
+  lastSync++;
+  if (session) showSession((session = { ...session, user: null }), false);
+}
+
+async function showView() {
+  page?.close();
+  closeDialogs();
+  const user = session?.user;
+  if (!session || !user || !shell) return;
+  const { main } = shell;
+  const [, path = '', search = ''] = /^([^?]*)\??(.*)$/s.exec(location.hash) ?? [];
+  const found = findRoute(path);
+  const visit = new Page(
+    { ...session, user },
+    path || '#/',
+    found?.params ?? [],
+    new URLSearchParams(search),
+  );
+  page = visit;
+  shell.select(found?.route.pattern ?? '?');
+  main.replaceChildren(loadingState());
+
+  const content = await renderRoute(found?.route, visit, user).catch((error) =>
+    visit.signal.aborted ? null : errorState(error, () => location.reload()),
+  );
+  if (visit.signal.aborted) return;
+  main.replaceChildren(...h('div', {}, content).childNodes);
+  document.title = [main.querySelector('h1')?.textContent, 'Warren'].filter(Boolean).join(' – ');
+  main.focus({ preventScroll: true });
+  scrollTo(0, 0);
+}
+
+/**
+ * @param {import('./routes.js').Route | undefined} route
+ * @param {Page} visit
+ * @param {User} user
+ * @returns {Promise<Child>}
+ */
+async function renderRoute(route, visit, user) {
+  if (!route) {
+    return [heading('Not found'), emptyState('The console has no page at this address')];
+  }
+  if (route.role && !hasRole(user, route.role)) {
+    return [heading('No access'), emptyState(`This page needs the ${route.role} tag`)];
+  }
+  const view = await route.load().catch((error) => {
+    throw error instanceof TypeError ? new ApiError(0, 'This node does not answer.') : error;
+  });
+  return view.default(visit);
+}
+
+applyTheme();
+addEventListener('keydown', handleShortcut);
+addEventListener('hashchange', () => {
+  void showView();
+  void syncSession();
+});
+// Another tab has logged in or out, or changed the theme.
+addEventListener('storage', ({ key, newValue }) => {
+  if (key !== SESSION_KEY) applyTheme();
+  else if (newValue === null) forgetUser();
+  else void syncSession();
+});
+apiEvents.addEventListener('unauthorized', syncSession);
+void syncSession();

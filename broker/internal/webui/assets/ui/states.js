@@ -1,0 +1,65 @@
+// The loading, empty and error states that all views share.
+
+/** @import { Child } from '../lib/types.js' */
+import { ApiError } from '../lib/api.js';
+import { h } from '../lib/dom.js';
+import { dateTime, errorText } from '../lib/format.js';
+import { button, notice } from './layout.js';
+
+const ERROR_TITLES = new Map([
+  [0, 'No connection'],
+  [401, 'You do not have access to this'],
+  [404, 'Not found'],
+  [503, 'The cluster is unavailable'],
+]);
+
+export function loadingState() {
+  return h('p', { class: 'state loading', role: 'status', 'data-key': 'loading' }, 'Loading…');
+}
+
+/**
+ * @param {string} title
+ * @param {...Child} advice what the user can do next
+ */
+export function emptyState(title, ...advice) {
+  return h(
+    'div',
+    { class: 'state empty', 'data-key': 'empty' },
+    h('strong', {}, title),
+    advice.length > 0 && h('div', {}, advice),
+  );
+}
+
+/**
+ * @param {unknown} error
+ * @param {() => void} retry
+ */
+export function errorState(error, retry) {
+  // Any other error is a defect of the console, which belongs in the browser's log.
+  if (!(error instanceof ApiError)) reportError(error);
+  const status = error instanceof ApiError ? error.status : -1;
+  return h(
+    'div',
+    { class: 'state error', role: 'alert', 'data-key': 'error' },
+    h('strong', {}, ERROR_TITLES.get(status) ?? 'Cannot load this'),
+    h('div', {}, status === 404 ? 'It does not exist, or it was deleted.' : errorText(error)),
+    h(
+      'div',
+      { class: 'actions' },
+      button('Try again', retry),
+      status === 503 && h('a', { class: 'button', href: '#/' }, 'See what is wrong'),
+    ),
+  );
+}
+
+/**
+ * @param {unknown} error
+ * @param {number} loadedAt Unix milliseconds
+ */
+export function staleNotice(error, loadedAt) {
+  return notice(
+    'warning',
+    h('strong', {}, `Showing data from ${dateTime(loadedAt)}. `),
+    errorText(error),
+  );
+}
