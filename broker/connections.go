@@ -295,7 +295,7 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 	}
 	slices.SortFunc(rows, func(a, b ConsumerRow) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue),
-			cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.Session, b.Session))
+			cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Channel, b.Channel))
 	})
 	return rows
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -122,12 +123,9 @@ func (i *Inspection) Totals(v fsm.VhostInfo) (t VhostTotals) {
 	if !i.viewer.SeesVhost(v) {
 		return t
 	}
-	t.Exchanges = len(i.machine.Exchanges(v.Number))
-	for _, q := range i.machine.Queues(v.Number) {
-		t.Queues++
-		t.Messages += q.Messages
-		t.Unacked += min(i.leadership.queueRow(q).Held, q.Messages)
-	}
+	t.Queues, t.Exchanges = i.machine.ObjectCounts(v.Number)
+	values, _ := i.vhostValues(v)
+	t.Messages, t.Unacked = uint64(values.Sum(traffic.Ready, traffic.Unacked)), uint64(values[traffic.Unacked])
 	t.Delayed = i.DelayedTotal(v)
 	return t
 }
@@ -180,6 +178,30 @@ func (i *Inspection) Queues(v fsm.VhostInfo) []QueueRow {
 		rows[n] = i.leadership.queueRow(q)
 	}
 	return rows
+}
+
+// VisitQueues calls visit for each queue of a vhost, in no particular order. The row is valid only
+// during the call. Unlike Queues, it locks the state only for a few queues at a time.
+func (i *Inspection) VisitQueues(v fsm.VhostInfo, visit func(*QueueRow)) {
+	var row QueueRow
+	i.machine.VisitQueues(i.contents(v), func(q fsm.QueueInfo) {
+		row = i.leadership.queueRow(q)
+		visit(&row)
+	})
+}
+
+// VisitBindings is like VisitQueues for bindings, including the implicit ones of the default
+// exchange.
+func (i *Inspection) VisitBindings(v fsm.VhostInfo, visit func(*fsm.BindingInfo)) {
+	var row fsm.BindingInfo
+	i.machine.VisitQueueNames(i.contents(v), func(name string) {
+		row = fsm.BindingInfo{Vhost: v.Name, Destination: name, Kind: fsm.ToQueue, Key: name}
+		visit(&row)
+	})
+	i.machine.VisitBindings(i.contents(v), func(b fsm.BindingInfo) {
+		row = b
+		visit(&row)
+	})
 }
 
 // Queue looks up a queue by name.

@@ -96,21 +96,28 @@ type QueueStatistics struct {
 	Capacity float64
 }
 
-// QueueStatistics measures a queue. Its cost is proportional to the unacknowledged messages.
-func (i *Inspection) QueueStatistics(q *QueueRow) QueueStatistics {
-	var held []fsm.Run
+// QueueTraffic returns QueueStatistics.Traffic alone.
+func (i *Inspection) QueueTraffic(q *QueueRow) *traffic.Report {
 	var v traffic.Values
 	if d := i.leadership.existingDispatcher(q.Number); d != nil {
-		held, v = d.HeldRuns(), d.Traffic()
+		v = d.Traffic()
 	}
 	unacked := min(q.Held, q.Messages)
 	v[traffic.Publish] = int64(q.Next - 1)
 	v[traffic.Ready], v[traffic.Unacked] = int64(q.Messages-unacked), int64(unacked)
-	s := QueueStatistics{Usage: i.machine.QueueUsage(q.Number, held)}
-	s.Traffic = i.report(traffic.Queue, q.Number, i.localTime(s.Usage.Created), v)
+	return i.report(traffic.Queue, q.Number, i.localTime(i.machine.QueueCreated(q.Number)), v)
+}
+
+// QueueStatistics measures a queue. Its cost is proportional to the unacknowledged messages.
+func (i *Inspection) QueueStatistics(q *QueueRow) QueueStatistics {
+	var held []fsm.Run
+	if d := i.leadership.existingDispatcher(q.Number); d != nil {
+		held = d.HeldRuns()
+	}
+	s := QueueStatistics{Traffic: i.QueueTraffic(q), Usage: i.machine.QueueUsage(q.Number, held)}
 	switch {
 	case q.Consumers == 0:
-	case v[traffic.Ready] == 0 && s.Traffic.Previous()[traffic.Ready] == 0: // no message had to wait
+	case s.Traffic.Current[traffic.Ready] == 0 && s.Traffic.Previous()[traffic.Ready] == 0: // no message had to wait
 		s.Capacity = 1
 	default:
 		s.Capacity = max(1-s.Traffic.Rate(traffic.Stalled)/1000, 0)

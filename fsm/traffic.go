@@ -103,7 +103,7 @@ func (m *Machine) ScanExchanges(number uint64, visit func(ExchangeTraffic)) {
 
 // scan describes the objects of a vhost with the lock held, and visits the descriptions without it.
 // A map may be modified between the steps of an iteration, which yields every lasting entry once.
-func scan[Object, Row any](m *Machine, number uint64, objects func(*vhost) map[string]*Object,
+func scan[Key comparable, Object, Row any](m *Machine, number uint64, objects func(*vhost) map[Key]*Object,
 	visit func(Row), describe func(*Object) (row Row, wanted bool)) {
 	var rows []Row
 	flush := func() {

@@ -30,20 +30,6 @@ func (c *call) bindingsOf(v fsm.VhostInfo) []fsm.BindingInfo {
 	return append(list, c.inspection.Bindings(v)...)
 }
 
-// bindingsWhere responds with the bindings in vhosts that satisfy keep.
-func (c *call) bindingsWhere(vhosts []fsm.VhostInfo, keep func(*fsm.BindingInfo) bool) error {
-	items := []object{}
-	for _, v := range vhosts {
-		list := c.bindingsOf(v)
-		for i := range list {
-			if keep(&list[i]) {
-				items = append(items, binding(&list[i]))
-			}
-		}
-	}
-	return c.list(items)
-}
-
 func (c *call) bindings() error {
 	return c.bindingsWhere(c.inspection.Vhosts(), func(*fsm.BindingInfo) bool { return true })
 }

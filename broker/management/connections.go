@@ -26,13 +26,29 @@ func connection(r *broker.ConnectionRow, node string) object {
 		"channels":           r.Channels, "channel_max": r.Client.ChannelMax, "frame_max": r.Client.FrameMax,
 		"timeout": int(r.Client.Heartbeat.Seconds()), "connected_at": r.Connected, "type": "network",
 		"client_properties": fromTable(r.Client.Properties)}
-	name, _ := amqp091.Table(r.Client.Properties).Lookup("connection_name")
+	return withProvidedName(o, &r.Client)
+}
+
+// providedName returns the name that a client gave its connection, or "".
+func providedName(c *broker.Client) string {
+	name, _ := amqp091.Table(c.Properties).Lookup("connection_name")
 	if text, ok := name.Text(); ok {
-		o["user_provided_name"] = string(text)
-	} else if r.Client.Name != "" {
-		o["user_provided_name"] = r.Client.Name
+		return string(text)
+	}
+	return c.Name
+}
+
+// withProvidedName adds to o the name that a client gave its connection, if any, and returns o.
+func withProvidedName(o object, c *broker.Client) object {
+	if name := providedName(c); name != "" {
+		o["user_provided_name"] = name
 	}
 	return o
+}
+
+// matchesClient reports whether a search finds a connection by its names or its user.
+func matchesClient(c *broker.Client, match matcher) bool {
+	return match.anyOf(c.Label(), providedName(c), c.User)
 }
 
 // tlsProtocol converts a version such as "TLS 1.3" to RabbitMQ's spelling, "tlsv1.3".
@@ -49,18 +65,13 @@ func splitHostPort(address string) (host string, port int) {
 
 // connectionsWhere responds with the connections that satisfy keep.
 func (c *call) connectionsWhere(keep func(*broker.ConnectionRow) bool) error {
-	rows := c.inspection.Connections()
-	items := []object{}
-	for i := range rows {
-		if keep(&rows[i]) {
-			o := connection(&rows[i], c.nodeName())
-			if err := c.addConnectionStatistics(o, &rows[i]); err != nil {
-				return err
-			}
-			items = append(items, o)
-		}
-	}
-	return c.list(items)
+	return listing[broker.ConnectionRow]{
+		rows:     rowsWhere(c.inspection.Connections(), keep),
+		name:     func(r *broker.ConnectionRow) string { return r.Client.Label() },
+		matches:  func(r *broker.ConnectionRow, match matcher) bool { return matchesClient(&r.Client, match) },
+		item:     func(r *broker.ConnectionRow) object { return connection(r, c.nodeName()) },
+		complete: func(r *broker.ConnectionRow, o object) error { return c.addConnectionStatistics(o, r) },
+	}.respond(c)
 }
 
 func (c *call) connections() error {
@@ -109,7 +120,7 @@ func channelName(c *broker.Client, number uint32) string {
 // peerDetails identifies a connection in the object of something that it owns.
 func peerDetails(c *broker.Client) object {
 	host, port := splitHostPort(c.Peer)
-	return object{"name": c.Label(), "peer_host": host, "peer_port": port}
+	return withProvidedName(object{"name": c.Label(), "peer_host": host, "peer_port": port}, c)
 }
 
 func channel(r *broker.ChannelRow, node string) object {
@@ -122,18 +133,16 @@ func channel(r *broker.ChannelRow, node string) object {
 
 // channelsWhere responds with the channels that satisfy keep.
 func (c *call) channelsWhere(keep func(*broker.ChannelRow) bool) error {
-	rows := c.inspection.Channels()
-	items := []object{}
-	for i := range rows {
-		if keep(&rows[i]) {
-			o := channel(&rows[i], c.nodeName())
-			if err := c.addChannelStatistics(o, &rows[i]); err != nil {
-				return err
-			}
-			items = append(items, o)
-		}
-	}
-	return c.list(items)
+	name := func(r *broker.ChannelRow) string { return channelName(&r.Client, r.Number) }
+	return listing[broker.ChannelRow]{
+		rows: rowsWhere(c.inspection.Channels(), keep),
+		name: name,
+		matches: func(r *broker.ChannelRow, match matcher) bool {
+			return match.anyOf(name(r), providedName(&r.Client), r.Client.User)
+		},
+		item:     func(r *broker.ChannelRow) object { return channel(r, c.nodeName()) },
+		complete: func(r *broker.ChannelRow, o object) error { return c.addChannelStatistics(o, r) },
+	}.respond(c)
 }
 
 func (c *call) channels() error {
@@ -177,9 +186,10 @@ func consumer(r *broker.ConsumerRow, node string) object {
 	} else if r.SingleActive {
 		status = "single_active"
 	}
+	details := object{"name": channelName(&r.Client, r.Channel), "number": r.Channel, "connection_name": r.Client.Label(),
+		"node": node, "peer_host": host, "peer_port": port, "user": r.Client.User, "vhost": r.Vhost}
 	o := object{"consumer_tag": r.Tag, "queue": object{"name": r.Queue, "vhost": r.Vhost},
-		"channel_details": object{"name": channelName(&r.Client, r.Channel), "number": r.Channel, "connection_name": r.Client.Label(),
-			"node": node, "peer_host": host, "peer_port": port, "user": r.Client.User, "vhost": r.Vhost},
+		"channel_details": withProvidedName(details, &r.Client), "messages_unacknowledged": r.Unacked,
 		"ack_required": !r.AutoAck, "exclusive": r.Exclusive, "active": r.Active, "activity_status": status,
 		"prefetch_count": r.Prefetch, "arguments": fromTable(r.Arguments)}
 	if r.Timeout > 0 {
@@ -199,13 +209,24 @@ func (c *call) consumersWhere(keep func(*broker.ConsumerRow) bool) []object {
 	return items
 }
 
+// listConsumers responds with the consumers that satisfy keep.
+func (c *call) listConsumers(keep func(*broker.ConsumerRow) bool) error {
+	return listing[broker.ConsumerRow]{
+		rows: rowsWhere(c.inspection.Consumers(), keep),
+		matches: func(r *broker.ConsumerRow, match matcher) bool {
+			return match.anyOf(r.Tag, r.Queue) || matchesClient(&r.Client, match)
+		},
+		item: func(r *broker.ConsumerRow) object { return consumer(r, c.nodeName()) },
+	}.respond(c)
+}
+
 func (c *call) consumers() error {
-	return c.list(c.consumersWhere(func(*broker.ConsumerRow) bool { return true }))
+	return c.listConsumers(func(*broker.ConsumerRow) bool { return true })
 }
 
 func (c *call) vhostConsumers() error {
 	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
-	return c.list(c.consumersWhere(func(r *broker.ConsumerRow) bool { return r.Vhost == c.args[0] }))
+	return c.listConsumers(func(r *broker.ConsumerRow) bool { return r.Vhost == c.args[0] })
 }

@@ -120,11 +120,16 @@ func (w *figureWriter) add(o object, r *traffic.Report, span traffic.Span, figur
 // rounded rounds a rate or share to two decimals. Further ones reflect only timer jitter.
 func rounded(x float64) float64 { return math.Round(x*100) / 100 }
 
+// hasCounted reports whether a figure of a group is not zero.
+func hasCounted(r *traffic.Report, group []figure) bool {
+	return slices.ContainsFunc(group, func(f figure) bool { return r.Current.Sum(f.of...) > 0 })
+}
+
 // addMessageStats sets message_stats in o to the groups that have counted something, if any.
 func (w *figureWriter) addMessageStats(o object, r *traffic.Report, groups ...[]figure) {
 	var stats object
 	for _, group := range groups {
-		if !slices.ContainsFunc(group, func(f figure) bool { return r.Current.Sum(f.of...) > 0 }) {
+		if !hasCounted(r, group) {
 			continue
 		}
 		if stats == nil {

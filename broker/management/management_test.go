@@ -24,10 +24,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // node is a running single-node cluster that serves the management API.
 type node struct {
 	*server.Server
-	t *testing.T
+	t testing.TB
 }
 
-func start(t *testing.T, configure ...func(*server.Config)) *node {
+func start(t testing.TB, configure ...func(*server.Config)) *node {
 	t.Helper()
 	c := server.Config{NativeAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", Cluster: cluster.Config{NodeID: "n1",
 		DataDir: t.TempDir(), DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1}}
@@ -354,7 +354,7 @@ func TestPagination(t *testing.T) {
 	}
 }
 
-func dial(t *testing.T, n *node) (*client.Connection, *client.Channel) {
+func dial(t testing.TB, n *node) (*client.Connection, *client.Channel) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

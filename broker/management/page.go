@@ -2,215 +2,159 @@ package management
 
 import (
 	"cmp"
-	"net/url"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
-
-	"github.com/warrenmq/warren/fsm"
 )
 
-const (
-	defaultPageSize = 100 // items per page
-	maxPageSize     = 500
-	maxPattern      = 1024 // maximum length of a name filter, in bytes
-)
+// listing describes a list to respond with. Rows are turned into objects only where the response or
+// its order needs them, so that a page of a long list is cheap.
+type listing[Row any] struct {
+	// rows calls visit for each row. A row need only be valid during that call.
+	rows func(visit func(*Row))
+	// order is the default order, which also breaks ties. If it is nil, the order of rows is.
+	order func(a, b *Row) int
+	// name returns the field "name". It is nil if the items have none.
+	name func(*Row) string
+	// matches reports whether one of the fields that identify a row matches a search.
+	matches func(*Row, matcher) bool
+	// key, if set, returns a function that reads a field without building the item, or nil.
+	key func(field string) func(*Row) sortKey
+	// item returns the fields that are cheap to gather. complete, if set, adds the others.
+	item     func(*Row) object
+	complete func(*Row, object) error
+}
 
-// list responds with items, after applying the query's filter, sort order, columns and pagination.
-func (c *call) list(items []object) error { return c.listLazily(items, nil) }
+// list responds with items, after applying the query's filters, sort order, columns and pagination.
+// A search looks at the field "name" and at the fields in searched.
+func (c *call) list(items []object, searched ...string) error {
+	searched = append(searched, "name")
+	return listing[object]{
+		rows: rowsWhere(items, func(*object) bool { return true }),
+		name: func(o *object) string { name, _ := (*o)["name"].(string); return name },
+		matches: func(o *object, match matcher) bool {
+			return slices.ContainsFunc(searched, func(field string) bool { return match.value((*o)[field]) })
+		},
+		item: func(o *object) object { return *o },
+	}.respond(c)
+}
 
-// listLazily is like list, for items that lack their costly fields. complete adds those in place.
-// It is called only where the response or its order depends on them.
-func (c *call) listLazily(items []object, complete func(object) error) error {
-	q := c.r.URL.Query()
-	page, err := parsePaging(q)
+// rowsWhere returns the listing.rows for the elements of rows that satisfy keep.
+func rowsWhere[Row any](rows []Row, keep func(*Row) bool) func(func(*Row)) {
+	return func(visit func(*Row)) {
+		for i := range rows {
+			if keep(&rows[i]) {
+				visit(&rows[i])
+			}
+		}
+	}
+}
+
+// listEntry is a row that may be part of the response.
+type listEntry[Row any] struct {
+	key       sortKey
+	position  int // in listing.rows
+	row       Row
+	item      object // nil until it is needed
+	completed bool
+}
+
+// respond sends the part of the list that the request's query asks for.
+func (l listing[Row]) respond(c *call) error {
+	q, err := parseListQuery(c.r.URL.Query())
 	if err != nil {
 		return err
 	}
-	total := len(items)
-	if page.filter != nil {
-		items = slices.DeleteFunc(items, func(o object) bool {
-			name, _ := o["name"].(string)
-			return !page.filter(name)
-		})
+	if _, err := c.figures(); err != nil && l.complete != nil { // also if no item is completed
+		return err
 	}
-	if field := q.Get("sort"); field != "" {
-		if !haveFields(items, field) {
-			if err := completeAll(items, complete); err != nil {
-				return err
-			}
-			complete = nil
+	best := smallest[listEntry[Row]]{limit: q.end(), compare: l.comparison(&q)}
+	setKey := l.keySetter(q.sort)
+	var total, filtered int
+	var e listEntry[Row] // declared once, because it escapes to the heap
+	l.rows(func(row *Row) {
+		if total++; err != nil || !l.passes(&q, row) {
+			return
 		}
-		slices.SortStableFunc(items, func(a, b object) int { return compare(fieldAt(a, field), fieldAt(b, field)) })
-		if queryFlag(q, "sort_reverse") {
-			slices.Reverse(items)
-		}
+		filtered++
+		e = listEntry[Row]{position: total, row: *row}
+		err = setKey(&e)
+		best.add(&e)
+	})
+	if err != nil {
+		return err
 	}
-	filtered := len(items)
-	if page.number > 0 {
-		from := min((page.number-1)*page.size, filtered)
-		items = items[from:min(from+page.size, filtered)]
-	}
-	names := q.Get("columns")
-	if names == "" || !haveFields(items, names) {
-		if err := completeAll(items, complete); err != nil {
+	entries := best.sorted()
+	entries = entries[min(q.start(), len(entries)):]
+	items := make([]object, len(entries))
+	for i, e := range entries {
+		if err := l.build(e, q.columns); err != nil {
 			return err
 		}
+		items[i] = e.item
 	}
-	if items = columns(items, names); page.number == 0 {
+	if items = columns(items, q.columns); q.page == 0 {
 		return c.ok(items)
 	}
-	return c.ok(object{"total_count": total, "filtered_count": filtered, "item_count": len(items), "page": page.number,
-		"page_size": page.size, "page_count": max(1, (filtered+page.size-1)/page.size), "items": items})
+	return c.ok(object{"total_count": total, "filtered_count": filtered, "item_count": len(items), "page": q.page,
+		"page_size": q.pageSize, "page_count": max(1, (filtered+q.pageSize-1)/q.pageSize), "items": items})
 }
 
-// haveFields reports whether all items have the top-level fields of the comma-separated names.
-func haveFields(items []object, names string) bool {
-	for name := range strings.SplitSeq(names, ",") {
-		first, _, _ := strings.Cut(name, ".")
-		if slices.ContainsFunc(items, func(o object) bool { _, ok := o[first]; return !ok }) {
+// passes reports whether a row passes the query's filters.
+func (l *listing[Row]) passes(q *listQuery, row *Row) bool {
+	if q.name != nil {
+		name := ""
+		if l.name != nil {
+			name = l.name(row)
+		}
+		if !q.name(name) {
 			return false
 		}
 	}
-	return true
+	return q.search == nil || l.matches(row, q.search)
 }
 
-func completeAll(items []object, complete func(object) error) error {
-	for i := 0; complete != nil && i < len(items); i++ {
-		if err := complete(items[i]); err != nil {
-			return err
+// comparison returns the query's order. It has no ties, so that pages do not overlap.
+func (l *listing[Row]) comparison(q *listQuery) func(a, b *listEntry[Row]) int {
+	return func(a, b *listEntry[Row]) int {
+		if q.reverse {
+			a, b = b, a
 		}
-	}
-	return nil
-}
-
-// one responds with a single object, reduced to the requested columns.
-func (c *call) one(o object) error {
-	return c.ok(columns([]object{o}, c.r.URL.Query().Get("columns"))[0])
-}
-
-// paging holds a query's pagination parameters. number is 0 if no page was requested.
-type paging struct {
-	number, size int
-	filter       func(name string) bool
-}
-
-func parsePaging(q url.Values) (p paging, err error) {
-	if !q.Has("page") {
-		return p, nil
-	}
-	if p.number, err = strconv.Atoi(q.Get("page")); err != nil || p.number < 1 || p.number > 1<<30 {
-		return p, badRequest("page must be a positive integer, not %.40q", q.Get("page"))
-	}
-	p.size = defaultPageSize
-	if text := q.Get("page_size"); text != "" {
-		if p.size, err = strconv.Atoi(text); err != nil || p.size < 1 || p.size > maxPageSize {
-			return p, badRequest("page_size must be an integer between 1 and %d, not %.40q", maxPageSize, text)
+		order := a.key.compare(&b.key)
+		if order == 0 && l.order != nil {
+			order = l.order(&a.row, &b.row)
 		}
+		return cmp.Or(order, cmp.Compare(a.position, b.position))
 	}
-	name := q.Get("name")
-	if len(name) > maxPattern {
-		return p, badRequest("name must not exceed %d bytes", maxPattern)
-	}
-	if name != "" && queryFlag(q, "use_regex") {
-		p.filter, err = nameMatcher(name)
-	} else if name != "" {
-		name = strings.ToLower(name)
-		p.filter = func(n string) bool { return strings.Contains(strings.ToLower(n), name) }
-	}
-	return p, err
 }
 
-// nameMatcher compiles a case-insensitive regular expression. Only one that RE2 refuses, such as
-// one with look-around, is subject to the stricter size limits of fsm.CompilePattern.
-func nameMatcher(expression string) (func(string) bool, error) {
-	if re, err := regexp.Compile("(?i)" + expression); err == nil {
-		return re.MatchString, nil
+// keySetter returns a function that sets an entry's key to the value of a field, which may be "".
+func (l *listing[Row]) keySetter(field string) func(*listEntry[Row]) error {
+	var read func(*Row) sortKey
+	switch {
+	case field == "":
+		read = func(*Row) sortKey { return sortKey{} }
+	case field == "name" && l.name != nil:
+		read = func(row *Row) sortKey { return textKey(l.name(row)) }
+	case l.key != nil:
+		read = l.key(field)
 	}
-	pattern, err := fsm.CompilePattern("(?i)" + expression)
-	if err != nil {
-		return nil, badRequest("name is not a valid regular expression: %v", err)
-	}
-	return pattern.MatchString, nil
-}
-
-// columns reduces each object to the comma-separated fields in names, where dots select nested
-// fields. An empty names keeps all fields.
-func columns(items []object, names string) []object {
-	out := make([]object, len(items)) // non-nil, so that an empty list encodes as []
-	for i, o := range items {
-		if out[i] = o; names != "" {
-			out[i] = object{}
-			for name := range strings.SplitSeq(names, ",") {
-				copyField(out[i], o, strings.Split(name, "."))
-			}
+	return func(e *listEntry[Row]) (err error) {
+		if read != nil {
+			e.key = read(&e.row)
+		} else if err = l.build(e, field); err == nil {
+			e.key = keyOf(fieldAt(e.item, field))
 		}
-	}
-	return out
-}
-
-func copyField(to, from object, path []string) {
-	v, ok := from[path[0]]
-	if !ok {
-		return
-	}
-	inner, nested := v.(object)
-	if len(path) == 1 || !nested {
-		to[path[0]] = v
-		return
-	}
-	next, _ := to[path[0]].(object)
-	if next == nil {
-		next = object{}
-		to[path[0]] = next
-	}
-	copyField(next, inner, path[1:])
-}
-
-// fieldAt returns the named field of an object. Dots in name select nested fields.
-func fieldAt(o object, name string) any {
-	for {
-		first, rest, more := strings.Cut(name, ".")
-		if !more {
-			return o[first]
-		}
-		o, _ = o[first].(object)
-		name = rest
+		return err
 	}
 }
 
-// compare orders strings, booleans and numbers. Values of other types compare as 0.
-func compare(a, b any) int {
-	switch a := a.(type) {
-	case string:
-		b, _ := b.(string)
-		return cmp.Compare(a, b)
-	case bool:
-		b, _ := b.(bool)
-		return cmp.Compare(toFloat(a), toFloat(b))
+// build makes sure that an entry's item has the comma-separated fields, or all fields for "".
+func (l *listing[Row]) build(e *listEntry[Row], fields string) error {
+	if e.item == nil {
+		e.item = l.item(&e.row)
 	}
-	return cmp.Compare(toFloat(a), toFloat(b))
-}
-
-func toFloat(v any) float64 {
-	switch v := v.(type) {
-	case int:
-		return float64(v)
-	case int64:
-		return float64(v)
-	case uint16:
-		return float64(v)
-	case uint32:
-		return float64(v)
-	case uint64:
-		return float64(v)
-	case float64:
-		return v
-	case bool:
-		if v {
-			return 1
-		}
+	if l.complete == nil || e.completed || fields != "" && hasFields(e.item, fields) {
+		return nil
 	}
-	return 0
+	e.completed = true
+	return l.complete(&e.row, e.item)
 }

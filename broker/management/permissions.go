@@ -56,7 +56,7 @@ func (source grantSource) list(c *call, filter string, keep func(*grant) bool) e
 	if err != nil {
 		return err
 	}
-	return c.list(items)
+	return c.list(items, "user", "vhost", "exchange")
 }
 
 // named returns the grants of the vhost, user and optional exchange in the request path. It fails
@@ -107,7 +107,7 @@ func (c *call) topicPermission() error {
 	if err != nil {
 		return err
 	}
-	return c.list(items)
+	return c.list(items, "user", "vhost", "exchange")
 }
 
 // requiredTexts returns the values of string fields that the body must have.

@@ -43,7 +43,7 @@ func (c *call) policyList(operator bool, vhosts ...fsm.VhostInfo) error {
 			items = append(items, policyObject(&rows[i]))
 		}
 	}
-	return c.list(items)
+	return c.list(items, "pattern")
 }
 
 func (c *call) policies(operator bool) error { return c.policyList(operator, c.inspection.Vhosts()...) }

@@ -1,7 +1,9 @@
 package management
 
 import (
+	"cmp"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/warrenmq/warren/broker"
@@ -9,15 +11,18 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// queueObject returns the fields of a queue that need no statistics.
-func (c *call) queueObject(q *broker.QueueRow, node string, w *figureWriter) object {
-	kind := "classic"
+func queueType(q *broker.QueueRow) string {
 	if v, ok := amqp091.Table(q.Arguments).Lookup("x-queue-type"); ok {
 		if text, ok := v.Text(); ok {
-			kind = string(text)
+			return string(text)
 		}
 	}
-	o := object{"name": q.Name, "vhost": q.Vhost, "node": node, "type": kind, "state": "running",
+	return "classic"
+}
+
+// queueObject returns the fields of a queue that need no statistics.
+func (c *call) queueObject(q *broker.QueueRow, node string, w *figureWriter) object {
+	o := object{"name": q.Name, "vhost": q.Vhost, "node": node, "type": queueType(q), "state": "running",
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive, "arguments": fromTable(q.Arguments),
 		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition)}
 	exclusive, active := c.inspection.SoleConsumers(q)
@@ -33,24 +38,25 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 	if err != nil {
 		return err
 	}
-	type queueName struct{ vhost, name string }
-	items, byName, node := []object{}, map[queueName]*broker.QueueRow{}, c.nodeName()
-	for _, v := range vhosts {
-		rows := c.inspection.Queues(v)
-		for i := range rows {
-			if items = append(items, c.queueObject(&rows[i], node, w)); !w.disabled {
-				byName[queueName{v.Name, rows[i].Name}] = &rows[i]
+	node, nodes := c.nodeName(), sync.OnceValue(c.replicas)
+	l := listing[broker.QueueRow]{
+		rows: func(visit func(*broker.QueueRow)) {
+			for _, v := range vhosts {
+				c.inspection.VisitQueues(v, visit)
 			}
-		}
+		},
+		order: func(a, b *broker.QueueRow) int {
+			return cmp.Or(strings.Compare(a.Vhost, b.Vhost), strings.Compare(a.Name, b.Name))
+		},
+		name:    func(q *broker.QueueRow) string { return q.Name },
+		matches: func(q *broker.QueueRow, match matcher) bool { return match(q.Name) },
+		key:     c.queueSortKey,
+		item:    func(q *broker.QueueRow) object { return c.queueObject(q, node, w) },
 	}
-	if w.disabled {
-		return c.list(items)
+	if !w.disabled {
+		l.complete = func(q *broker.QueueRow, o object) error { return c.addQueueStatistics(o, q, w, nodes()) }
 	}
-	nodes := sync.OnceValue(c.replicas)
-	return c.listLazily(items, func(o object) error {
-		q := byName[queueName{o["vhost"].(string), o["name"].(string)}]
-		return c.addQueueStatistics(o, q, w, nodes())
-	})
+	return l.respond(c)
 }
 
 func (c *call) queues() error { return c.queueList(c.inspection.Vhosts()) }

@@ -35,7 +35,7 @@ func (c *call) listVhostLimits(vhosts ...fsm.VhostInfo) error {
 			items = append(items, o)
 		}
 	}
-	return c.list(items)
+	return c.list(items, "vhost")
 }
 
 func (c *call) vhostLimits() error { return c.listVhostLimits(c.inspection.Vhosts()...) }
@@ -55,7 +55,7 @@ func (c *call) listUserLimits(users ...string) error {
 			items = append(items, o)
 		}
 	}
-	return c.list(items)
+	return c.list(items, "user")
 }
 
 func (c *call) userLimits() error { return c.listUserLimits(c.inspection.LimitedUsers()...) }

@@ -52,7 +52,7 @@ func (c *call) shovels() error {
 	for i := range list {
 		items[i] = c.shovelObject(&list[i])
 	}
-	return c.list(items)
+	return c.list(items, "src_queue", "src_exchange", "src_uri", "dest_queue", "dest_exchange", "dest_uri")
 }
 
 // shovel responds with a shovel's status and, for a user who may see parameters, its definition.

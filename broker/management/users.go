@@ -42,7 +42,7 @@ func (c *call) users() error {
 	if err != nil {
 		return err
 	}
-	return c.list(items)
+	return c.list(items, "tags")
 }
 
 func (c *call) usersWithoutPermissions() error {
@@ -58,7 +58,7 @@ func (c *call) usersWithoutPermissions() error {
 	if err != nil {
 		return err
 	}
-	return c.list(items)
+	return c.list(items, "tags")
 }
 
 func (c *call) lookupUser(name string) (object, error) {

@@ -35,7 +35,7 @@ func (c *call) vhosts() error {
 		}
 		items = append(items, o)
 	}
-	return c.list(items)
+	return c.list(items, "description", "tags")
 }
 
 func (c *call) vhost() error {

@@ -1,0 +1,55 @@
+package management
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker"
+)
+
+// queueKeys reads the fields of a queue that its row holds, as queueObject and addQueueStatistics
+// report them.
+var queueKeys = map[string]func(*broker.QueueRow) sortKey{
+	"vhost":       func(q *broker.QueueRow) sortKey { return textKey(q.Vhost) },
+	"type":        func(q *broker.QueueRow) sortKey { return textKey(queueType(q)) },
+	"policy":      func(q *broker.QueueRow) sortKey { return textKey(q.Policy) },
+	"durable":     func(q *broker.QueueRow) sortKey { return boolKey(q.Durable) },
+	"auto_delete": func(q *broker.QueueRow) sortKey { return boolKey(q.AutoDelete) },
+	"exclusive":   func(q *broker.QueueRow) sortKey { return boolKey(q.Exclusive) },
+	"consumers":   func(q *broker.QueueRow) sortKey { return integerKey(int64(q.Consumers)) },
+
+	"messages":                func(q *broker.QueueRow) sortKey { return integerKey(q.Messages) },
+	"messages_ready":          func(q *broker.QueueRow) sortKey { return integerKey(q.Messages - min(q.Held, q.Messages)) },
+	"messages_unacknowledged": func(q *broker.QueueRow) sortKey { return integerKey(min(q.Held, q.Messages)) },
+	"message_bytes":           func(q *broker.QueueRow) sortKey { return integerKey(q.MessageBytes) },
+}
+
+// queueSortKey is the listing.key of queues. It covers queueKeys, the counters and the rates.
+func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
+	if read := queueKeys[field]; read != nil {
+		return read
+	}
+	name, isRate := strings.CutSuffix(field, "_details.rate")
+	name, isCounter := strings.CutPrefix(name, "message_stats.")
+	groups := [][]figure{lengthFigures}
+	if isCounter {
+		groups = [][]figure{enqueueFigures, deliveryFigures}
+	}
+	for _, group := range groups {
+		i := slices.IndexFunc(group, func(f figure) bool { return f.name == name })
+		if i < 0 {
+			continue
+		}
+		return func(q *broker.QueueRow) sortKey {
+			switch r := c.inspection.QueueTraffic(q); {
+			case isCounter && !hasCounted(r, group):
+				return sortKey{}
+			case isRate:
+				return floatKey(rounded(r.Rate(group[i].of...)))
+			default:
+				return integerKey(r.Current.Sum(group[i].of...))
+			}
+		}
+	}
+	return nil
+}
