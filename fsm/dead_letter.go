@@ -139,22 +139,26 @@ func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, q
 
 // Stays reports whether a DeadLetter command for msg, as returned by ReadDying, would currently
 // leave the message in its queue. Asking is cheaper than proposing an entry that has no effect.
-func (m *Machine) Stays(number uint64, msg *Message) bool {
+func (m *Machine) Stays(number uint64, msg *Message) bool { return m.WhyStays(number, msg).Code != OK }
+
+// WhyStays is like Stays, but returns the refusal: QueueFull if a destination is full, NotFound if
+// there is none, and OK if the message would not stay.
+func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 	m.mu.Lock() // routing writes to the objects it visits
 	defer m.mu.Unlock()
 	s := m.state
 	q := s.dying[number]
 	if q == nil || !q.rules.retainDeadLetters {
-		return false
+		return Result{}
 	}
 	reason, ok := q.messages.DeathReason(msg.Sequence)
 	if !ok {
-		return false
+		return Result{}
 	}
 	c := &DeadLetter{Deaths: msg.Deaths, Message: Publish{Exchange: msg.Exchange,
 		RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
 	_, _, stays := s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.clock), uint64(len(msg.Body)))
-	return stays.Code != OK
+	return stays
 }
 
 // DyingQueues returns, in ascending order, the numbers of the queues that have messages awaiting

@@ -69,6 +69,7 @@ func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter,
 	w.addMessageStats(o, s.Traffic, enqueueFigures, deliveryFigures)
 	addIdleSince(o, s.Traffic)
 	addQueueUsage(o, q, &s.Usage)
+	o["drain"] = drainObject(c.inspection.Drain(q, &s))
 	capacity := rounded(s.Capacity)
 	o["consumers"], o["consumer_capacity"], o["consumer_utilisation"] = q.Consumers, capacity, capacity
 	if s.Usage.DeliveryLimit >= 0 {

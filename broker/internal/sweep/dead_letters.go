@@ -27,6 +27,7 @@ type deadLetterRouter struct {
 // unroutable ones do not delay them.
 type queueProgress struct {
 	stuck     fsm.DyingSet  // dead letters that reached no queue
+	refusal   fsm.Result    // the most recent reason for that
 	retryAt   time.Time     // when to retry the dead letters that reached no queue
 	backoff   time.Duration // the last retry delay; 0 if none yet
 	from, to  uint64        // range of sequences left in the current retry; 0 if none is running
@@ -113,7 +114,33 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 		})
 	}
 	work.Wait()
+	dr.publishRetained()
 	return next
+}
+
+// Retained describes the dead letters that stay in their queue because no destination accepts them.
+type Retained struct {
+	Messages uint64
+	Refusal  fsm.Result // the most recent reason; see fsm.Machine.WhyStays
+	RetryAt  time.Time
+}
+
+// Retained returns a queue's retained dead letters as of the last routing step.
+func (s *Sweeper) Retained(queue uint64) Retained {
+	s.retainedMu.Lock()
+	defer s.retainedMu.Unlock()
+	return s.retained[queue]
+}
+
+func (dr *deadLetterRouter) publishRetained() {
+	dr.retainedMu.Lock()
+	defer dr.retainedMu.Unlock()
+	clear(dr.retained)
+	for number, r := range dr.progress {
+		if n := r.stuck.Len(); n > 0 {
+			dr.retained[number] = Retained{Messages: uint64(n), Refusal: r.refusal, RetryAt: r.retryAt}
+		}
+	}
 }
 
 // advance routes one batch of a queue's new dead letters and, if their retry is due, one batch of
@@ -162,30 +189,30 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 	if err != nil {
 		return 0, err
 	}
-	routed, stuck := make(chan uint64, len(dying)), make(chan uint64, len(dying))
+	type outcome struct {
+		sequence uint64
+		result   fsm.Result
+	}
+	outcomes := make(chan outcome, len(dying))
 	for i := range dying {
 		sequence := dying[i].Sequence
 		last = sequence
-		if dr.env.Machine.Stays(number, &dying[i]) {
-			stuck <- sequence
-			continue
-		}
-		if err := dr.submit(ctx, number, &dying[i], func(r fsm.Result) {
-			if r.Code == fsm.OK {
-				routed <- sequence
-			} else {
-				stuck <- sequence
-			}
-		}); err != nil {
+		done := func(r fsm.Result) { outcomes <- outcome{sequence, r} }
+		if refusal := dr.env.Machine.WhyStays(number, &dying[i]); refusal.Code != fsm.OK {
+			done(refusal)
+		} else if err := dr.submit(ctx, number, &dying[i], done); err != nil {
 			return 0, nil // the leadership has ended
 		}
 	}
 	for range dying {
 		select {
-		case sequence := <-routed:
-			r.stuck.Remove(sequence)
-		case sequence := <-stuck:
-			r.stuck.Add(sequence)
+		case o := <-outcomes:
+			if o.result.Code == fsm.OK {
+				r.stuck.Remove(o.sequence)
+			} else {
+				r.stuck.Add(o.sequence)
+				r.refusal = o.result
+			}
 		case <-ctx.Done():
 			return 0, nil
 		}

@@ -3,6 +3,7 @@ package sweep
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -65,6 +66,9 @@ type Sweeper struct {
 	// overdue holds the queues that have an expired deadline but no message to remove, with the time
 	// of their next command. Only expireMessages uses it.
 	overdue map[uint64]int64
+
+	retainedMu sync.Mutex
+	retained   map[uint64]Retained // by queue number
 }
 
 // New returns a Sweeper that does nothing until Start is called.
@@ -78,6 +82,7 @@ func New(env Env) *Sweeper {
 		unused:   newSchedule(),
 		release:  newSchedule(),
 		overdue:  map[uint64]int64{},
+		retained: map[uint64]Retained{},
 	}
 }
 

@@ -75,6 +75,7 @@ var allowedImports = map[string][]string{
 	"broker":                   {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
 	"broker/internal/connio":   {},
 	"broker/internal/dispatch": {"broker/internal/connio", "broker/internal/proposer", traffic, "fsm"},
+	"broker/internal/drain":    {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
 	"broker/internal/flow":     {"cluster", "fsm"},
 	"broker/internal/latency":  {},
 	"broker/internal/netio":    {},
@@ -114,7 +115,7 @@ var allowedImports = map[string][]string{
 	"broker/native": {"broker", auth, netio, traffic, "cluster/ratelog", "fsm", "protocol/native"},
 	"broker/management": {
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
-		"broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
+		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
 		"broker/internal/termhash", traffic, "fsm", "protocol/...", text,
 	},
 	"broker/relay": {"broker", netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},

@@ -1,0 +1,69 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/drain"
+)
+
+// maxOtherDeliveries is how many deliveries to a channel's other consumers are skipped in search of
+// those of one consumer.
+const maxOtherDeliveries = 1024
+
+// Drain explains why a queue's messages are not leaving it. s is the queue's QueueStatistics. The
+// cost depends on the consumers and their prefetch counts, but not on the ready messages.
+func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
+	if q.Messages == 0 && s.Usage.Dying.Messages == 0 {
+		return drain.Report{State: drain.Empty}
+	}
+	l := i.leadership
+	f := drain.Facts{Traffic: s.Traffic, DeadLetters: l.sweeper.Retained(q.Number)}
+	f.DeadLetters.Messages = min(f.DeadLetters.Messages, s.Usage.Dying.Messages)
+	if d := l.existingDispatcher(q.Number); d != nil {
+		f.Obstacles = d.Obstacles()
+		f.NextRetry = i.localTime(f.Obstacles.NextDue)
+		f.Consumers = i.describeConsumers(f.Obstacles.Eligible)
+		f.GroupHolders = i.describeConsumers(f.Obstacles.GroupHolders)
+	}
+	return drain.Diagnose(&f)
+}
+
+func (i *Inspection) describeConsumers(list []*dispatch.Consumer) []drain.Consumer {
+	described, now := make([]drain.Consumer, len(list)), i.leadership.age()
+	for n, dc := range list {
+		c := dc.Sink.(*consumer)
+		described[n] = c.describe(now)
+		if client := &c.channel.session.Client; i.seesClient(client) {
+			described[n].Name = drain.Name{Tag: c.tag, Connection: client.Label()}
+		}
+	}
+	return described
+}
+
+// describe returns the consumer's state, without its name. now is the age of the leadership.
+func (c *consumer) describe(now time.Duration) drain.Consumer {
+	ch := c.channel
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	d := drain.Consumer{Block: c.Block(), Unacked: uint64(c.Unacked())}
+	var old uint64 // the consumer's deliveries from before the window
+	others := 0
+	for e := range ch.unacked.all { // oldest first
+		if old == d.Unacked || others == maxOtherDeliveries {
+			break
+		}
+		if e.consumer != c {
+			others++
+			continue
+		}
+		age := now - e.since
+		if d.Oldest = max(d.Oldest, age); age < drain.Window || d.Block != dispatch.PrefetchFull {
+			break
+		}
+		old++
+	}
+	// If old deliveries use all the credit, nothing was settled since the last of them.
+	d.Stuck = d.Block == dispatch.PrefetchFull && old == d.Unacked
+	return d
+}

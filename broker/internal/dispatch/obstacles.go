@@ -1,0 +1,92 @@
+package dispatch
+
+import "container/heap"
+
+// Obstacles is a snapshot of what keeps a dispatcher from delivering. It does not tell whether any
+// message is waiting.
+type Obstacles struct {
+	// Eligible lists the consumers that may receive the next message, whether or not they can take it.
+	Eligible []*Consumer
+	// Standby is the number of consumers that wait behind a single active consumer.
+	Standby int
+	// Handover is set while a consumer of a higher priority waits for the active one to settle its
+	// deliveries. Eligible then lists the active one, which receives nothing.
+	Handover bool
+
+	HeldGroups   int         // groups whose next message waits for the recipient of earlier ones
+	GroupHolders []*Consumer // those recipients, except gets; they may have been cancelled
+	Aside        int         // messages that were read and wait for their group
+
+	Deferred int   // requeued messages whose retry delay has not ended; may include removed ones
+	NextDue  int64 // when the first delay ends, in Unix ms on the log's clock
+
+	OverBudget bool // the next message waits for the output budget
+	Unreadable bool // the last read of the queue failed
+}
+
+// Obstacles takes the snapshot. Its cost is proportional to the number of consumers.
+func (d *Dispatcher) Obstacles() (o Obstacles) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	o.OverBudget, o.Unreadable = d.overBudget && d.consumers.n > 0, d.readErr != nil
+	if !d.single {
+		o.Eligible = d.consumers.all()
+	} else if d.consumers.n > 0 {
+		next := d.nextActive()
+		if o.Handover = next == nil; o.Handover {
+			next = d.active
+		}
+		o.Eligible, o.Standby = []*Consumer{next}, d.consumers.n-1
+	}
+	if gs := d.groups; gs != nil {
+		o.Aside = gs.aside
+		for h, waiting := range gs.waiting {
+			o.HeldGroups += waiting.Len()
+			if c, ok := h.(*Consumer); ok {
+				o.GroupHolders = append(o.GroupHolders, c)
+			}
+		}
+	}
+	if at, ok := d.firstDeferred(); ok && at > d.env.Clock.Now() {
+		o.Deferred, o.NextDue = len(d.deferred), at
+	}
+	return o
+}
+
+// firstDeferred returns the due time of the first deferred message that is still in the queue. It
+// drops at most deferredSpare removed messages on the way; ok is false if it finds none within
+// those. The caller holds mu.
+func (d *Dispatcher) firstDeferred() (at int64, ok bool) {
+	for range min(len(d.deferred), deferredSpare) {
+		if first := d.deferred[0]; !d.isGone(first.sequence) {
+			return first.at, true
+		}
+		heap.Pop(&d.deferred)
+	}
+	return 0, false
+}
+
+// Block is the reason why a consumer cannot take a message.
+type Block uint8
+
+// The values of a Block.
+const (
+	NotBlocked   Block = iota
+	PrefetchFull       // the consumer's own prefetch count is reached
+	WindowFull         // the limit of its Window is reached
+	NotWritable        // its sink refused the last delivery, and has not recovered
+)
+
+// Block returns why the consumer cannot take a message. The caller holds the window's lock.
+func (c *Consumer) Block() Block {
+	switch {
+	case c.cancelled:
+	case !c.AutoAck && c.Prefetch > 0 && c.unacked >= c.Prefetch:
+		return PrefetchFull
+	case !c.hasCredit():
+		return WindowFull
+	case c.parked.Load():
+		return NotWritable
+	}
+	return NotBlocked
+}

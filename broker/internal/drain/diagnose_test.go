@@ -1,0 +1,19 @@
+package drain
+
+import (
+	"testing"
+
+	"github.com/warrenmq/warren/broker/internal/traffic"
+)
+
+// The tests of the management API produce the other causes on a cluster, which would repair this one.
+func TestUnreadableQueueIsStalledAtOnce(t *testing.T) {
+	f := Facts{Traffic: &traffic.Report{Current: traffic.Values{traffic.Ready: 3}}, Consumers: []Consumer{{}}}
+	if r := Diagnose(&f); r.State != Draining {
+		t.Errorf("a readable queue: got %+v", r)
+	}
+	f.Obstacles.Unreadable = true
+	if r := Diagnose(&f); r.State != Stalled || r.Reasons[0].Cause != Unreadable || r.Reasons[0].Messages != 3 {
+		t.Errorf("an unreadable queue: got %+v", r)
+	}
+}

@@ -1,0 +1,45 @@
+package management
+
+import "github.com/warrenmq/warren/broker/internal/drain"
+
+// drainObject returns the drain field of a queue. It is an object, so that sort and columns
+// can select its parts.
+func drainObject(r drain.Report) object {
+	reasons := make([]drainReason, len(r.Reasons))
+	for i, reason := range r.Reasons {
+		reasons[i] = newDrainReason(reason)
+	}
+	o := object{"state": string(r.State), "severity": r.State.Severity(), "reasons": reasons}
+	if ms := r.OldestUnacked.Milliseconds(); ms > 0 {
+		o["oldest_unacknowledged_ms"] = ms
+	}
+	return o
+}
+
+type drainReason struct {
+	Reason         drain.Cause     `json:"reason"`
+	Stuck          bool            `json:"stuck"`
+	Messages       uint64          `json:"messages"`
+	Consumers      int             `json:"consumers,omitempty"`
+	Groups         int             `json:"groups,omitempty"`
+	NextRetry      int64           `json:"next_retry,omitempty"` // Unix ms
+	Detail         string          `json:"detail,omitempty"`
+	StuckConsumers []stuckConsumer `json:"stuck_consumers,omitempty"`
+}
+
+type stuckConsumer struct {
+	Tag        string `json:"consumer_tag"`
+	Connection string `json:"connection_name"`
+}
+
+func newDrainReason(r drain.Reason) drainReason {
+	out := drainReason{Reason: r.Cause, Stuck: r.Stuck, Messages: r.Messages, Consumers: r.Consumers,
+		Groups: r.Groups, Detail: r.Detail}
+	if !r.RetryAt.IsZero() {
+		out.NextRetry = r.RetryAt.UnixMilli()
+	}
+	for _, name := range r.Examples {
+		out.StuckConsumers = append(out.StuckConsumers, stuckConsumer(name))
+	}
+	return out
+}
