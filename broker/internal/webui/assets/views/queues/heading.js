@@ -1,0 +1,27 @@
+/** @import { Page } from '../../lib/page.js' */
+/** @import { Child } from '../../lib/types.js' */
+import { path } from '../../lib/url.js';
+import { heading, tabs } from '../../ui/layout.js';
+
+/**
+ * Returns the heading and tabs of a queue's views.
+ * @param {Page} _page
+ * @param {string} vhost
+ * @param {string} name
+ * @param {Child} [actions]
+ */
+export function queueHeading(_page, vhost, name, actions) {
+  const overview = path`#/queues/${vhost}/${name}`;
+  // The path has a fifth segment only on the second tab; a queue may be named "messages" too.
+  const browsing = location.hash.split('?')[0].split('/')[4] === 'messages';
+  return [
+    heading(name, { parent: ['Queues', '#/queues'], subtitle: `Queue in vhost ${vhost}`, actions }),
+    tabs(
+      [
+        ['Overview', overview],
+        ['Messages', `${overview}/messages`],
+      ],
+      browsing ? 'Messages' : 'Overview',
+    ),
+  ];
+}
