@@ -1,0 +1,60 @@
+// The columns that all lists of bindings share.
+
+/** @import { Page } from '../../lib/page.js' */
+/** @import { Column } from '../../lib/types.js' */
+/** @import { Binding } from './types.js' */
+import { h } from '../../lib/dom.js';
+import { MISSING } from '../../lib/format.js';
+import { badge, button, keyValues } from '../../ui/layout.js';
+import { exchangeLink, queueLink } from '../../ui/links.js';
+import { unbindDialog } from './dialogs.js';
+
+/** @param {Binding} b */
+export const bindingKey = (b) =>
+  JSON.stringify([b.vhost, b.source, b.destination_type, b.destination, b.properties_key]);
+
+/** @type {Column<Binding>} */
+export const sourceColumn = {
+  label: 'From',
+  sort: 'source',
+  cell: (b) => exchangeLink(b.vhost, b.source),
+};
+
+/** @type {Column<Binding>} */
+export const destinationColumn = {
+  label: 'To',
+  sort: 'destination',
+  cell: (b) =>
+    b.destination_type === 'queue'
+      ? queueLink(b.vhost, b.destination)
+      : [exchangeLink(b.vhost, b.destination), ' ', badge('exchange')],
+};
+
+/**
+ * Returns the columns that follow the ends of a binding.
+ * @param {Page} page
+ * @param {boolean} changeable
+ * @returns {Column<Binding>[]}
+ */
+export function detailColumns(page, changeable) {
+  /** @param {Binding} b */
+  const action = (b) => {
+    if (b.source === '')
+      return badge(
+        'implicit',
+        'neutral',
+        'The default exchange routes to every queue by its name.',
+      );
+    const name = `Unbind ${b.destination} from ${b.source}`;
+    return changeable && button('Unbind', () => unbindDialog(page, b), { kind: 'danger', name });
+  };
+  return [
+    {
+      label: 'Routing key',
+      sort: 'routing_key',
+      cell: (b) => (b.routing_key ? h('code', {}, b.routing_key) : MISSING),
+    },
+    { label: 'Arguments', optional: true, cell: (b) => keyValues(b.arguments) },
+    { label: '', cell: (b) => h('div', { class: 'actions' }, action(b)) },
+  ];
+}

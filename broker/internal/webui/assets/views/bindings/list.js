@@ -1,0 +1,29 @@
+/** @import { View } from '../../lib/page.js' */
+import { path } from '../../lib/url.js';
+import { button, heading } from '../../ui/layout.js';
+import { pagedList } from '../../ui/list.js';
+import { bindingKey, destinationColumn, detailColumns, sourceColumn } from './columns.js';
+import { bindDialog } from './dialogs.js';
+
+/** @type {View} */
+export default function bindings(page) {
+  return [
+    heading('Bindings', {
+      actions: button('Add binding', () => bindDialog(page, {}), { kind: 'primary' }),
+    }),
+    pagedList(page, {
+      noun: 'bindings',
+      path: 'api/bindings',
+      vhostPath: (vhost) => path`api/bindings/${vhost}`,
+      columns: [
+        sourceColumn,
+        destinationColumn,
+        { label: 'Vhost', sort: 'vhost', optional: true, cell: (b) => b.vhost },
+        ...detailColumns(page, true),
+      ],
+      key: bindingKey,
+      advice: 'A binding routes messages from an exchange to a queue or to another exchange.',
+      exact: true,
+    }),
+  ];
+}
