@@ -1,0 +1,99 @@
+/** @import { Page, View } from '../../lib/page.js' */
+/** @import { Exchange } from './types.js' */
+import { del, get } from '../../lib/api.js';
+import { h } from '../../lib/dom.js';
+import { count, plural, rate } from '../../lib/format.js';
+import { rightsOn } from '../../lib/session.js';
+import { path, withQuery } from '../../lib/url.js';
+import { confirmDialog } from '../../ui/dialog.js';
+import { button, facts, grid, heading, keyValues, section } from '../../ui/layout.js';
+import { exchangeLink, exchangeName, link } from '../../ui/links.js';
+import { bindingsSection } from '../bindings/section.js';
+import { TYPES, alternateOf, features } from './kinds.js';
+
+/** @type {View} */
+export default async function exchangeView(page) {
+  const [vhost, shownName] = page.params;
+  const target = path`api/exchanges/${vhost}/${shownName}`;
+  /** @type {(signal: AbortSignal) => Promise<Exchange>} */
+  const load = (signal) => get(target, { signal, exact: true });
+  const [first, rights] = await Promise.all([
+    load(page.signal),
+    rightsOn('exchanges', vhost, shownName),
+  ]);
+  const { name } = first;
+  let latest = first;
+
+  const actions = [
+    h(
+      'a',
+      { class: 'button', href: withQuery('#/routing', { vhost, exchange: shownName }) },
+      'Trace a message',
+    ),
+    rights.configure &&
+      !shownName.startsWith('amq.') &&
+      button('Delete', () => deleteDialog(page, latest), { kind: 'danger' }),
+  ];
+  return [
+    heading(shownName, {
+      parent: ['Exchanges', '#/exchanges'],
+      subtitle: `Exchange in vhost ${vhost}`,
+      actions,
+    }),
+    page.live(
+      async (signal) => (latest = await load(signal)),
+      (x) => grid(section('Details', details(x))),
+    ),
+    bindingsSection(page, { vhost, name, kind: 'source', rights }),
+    name !== '' && bindingsSection(page, { vhost, name, kind: 'destination', rights }),
+  ];
+}
+
+/** @param {Exchange} x */
+function details(x) {
+  const description =
+    x.name === '' ? 'Routes to the queue that is named like the routing key.' : TYPES.get(x.type);
+  const alternate = alternateOf(x);
+  const stats = x.message_stats;
+  /** @type {(total?: number, details?: {rate: number}) => string} */
+  const traffic = (total, details) => `${rate(details?.rate ?? 0)}, ${count(total ?? 0)} in total`;
+  /** @param {string | null} policy */
+  const policyLink = (policy) =>
+    policy && link(withQuery('#/policies', { vhost: x.vhost, search: policy }), policy);
+  return facts([
+    ['Type', [x.type, h('div', { class: 'muted' }, description)]],
+    ['Features', [x.durable && 'durable ', features(x)]],
+    ['Alternate exchange', alternate && exchangeLink(x.vhost, alternate)],
+    ['Arguments', Object.keys(x.arguments).length > 0 && keyValues(x.arguments)],
+    ['Policy', policyLink(x.policy)],
+    ['Operator policy', x.operator_policy],
+    [
+      'Set by policy',
+      Object.keys(x.effective_policy_definition).length > 0 &&
+        keyValues(x.effective_policy_definition),
+    ],
+    ['Messages in', traffic(stats?.publish_in, stats?.publish_in_details)],
+    ['Messages out', traffic(stats?.publish_out, stats?.publish_out_details)],
+    ['Delayed messages', x.messages_delayed > 0 && count(x.messages_delayed)],
+  ]);
+}
+
+/**
+ * @param {Page} page
+ * @param {Exchange} x
+ */
+function deleteDialog(page, { vhost, name, messages_delayed: delayed }) {
+  const lost =
+    delayed > 0 ? `It holds ${plural(delayed, 'delayed message')}, which will be lost.` : '';
+  confirmDialog({
+    title: `Delete exchange ${exchangeName(name)}?`,
+    content: `This also removes all bindings from and to it. Publishing to it will fail. Queues and their messages stay. ${lost}`,
+    typeName: delayed > 0 ? name : undefined,
+    submit: 'Delete',
+    action: async () => {
+      await del(path`api/exchanges/${vhost}/${name}`);
+      if (!page.signal.aborted) location.hash = '#/exchanges';
+      return `Deleted exchange ${name}.`;
+    },
+  });
+}

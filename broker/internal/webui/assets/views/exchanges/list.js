@@ -1,0 +1,51 @@
+/** @import { View } from '../../lib/page.js' */
+/** @import { Column } from '../../lib/types.js' */
+/** @import { Exchange } from './types.js' */
+import { rate } from '../../lib/format.js';
+import { path } from '../../lib/url.js';
+import { button, heading } from '../../ui/layout.js';
+import { exchangeLink } from '../../ui/links.js';
+import { pagedList } from '../../ui/list.js';
+import { declareDialog } from './declare.js';
+import { features } from './kinds.js';
+
+/**
+ * @param {string} label
+ * @param {'publish_in_details' | 'publish_out_details'} field
+ * @returns {Column<Exchange>}
+ */
+const rateColumn = (label, field) => ({
+  label,
+  sort: `message_stats.${field}.rate`,
+  numeric: true,
+  optional: field === 'publish_out_details',
+  cell: (x) => rate(x.message_stats?.[field]?.rate),
+});
+
+/** @type {Column<Exchange>[]} */
+const COLUMNS = [
+  { label: 'Name', sort: 'name', cell: (x) => exchangeLink(x.vhost, x.name) },
+  { label: 'Vhost', sort: 'vhost', cell: (x) => x.vhost },
+  { label: 'Type', sort: 'type', cell: (x) => x.type },
+  { label: 'Features', optional: true, cell: features },
+  rateColumn('In', 'publish_in_details'),
+  rateColumn('Out', 'publish_out_details'),
+];
+
+/** @type {View} */
+export default function exchanges(page) {
+  return [
+    heading('Exchanges', {
+      actions: button('Declare exchange', () => declareDialog(page), { kind: 'primary' }),
+    }),
+    pagedList(page, {
+      noun: 'exchanges',
+      path: 'api/exchanges',
+      vhostPath: (vhost) => path`api/exchanges/${vhost}`,
+      columns: COLUMNS,
+      key: (x) => path`${x.vhost}/${x.name}`,
+      sort: 'name',
+      advice: 'You see the exchanges of the vhosts in which you have permissions.',
+    }),
+  ];
+}
