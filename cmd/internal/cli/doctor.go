@@ -9,6 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/cmd/internal/config"
 	"github.com/warrenmq/warren/cmd/internal/doctor"
 )
@@ -37,7 +38,7 @@ func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Stre
 		return err
 	}
 	remote := len(d.HTTP) > 0 || config.IsGiven(command, "servers")
-	var results []doctor.Result
+	var results []diagnosis.Result
 	if !remote || config.AnyGiven(command) {
 		results = d.checkOwnNode(ctx, login, remote, config.IsGiven(command, "data-dir"))
 	}
@@ -56,7 +57,7 @@ func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Stre
 
 // checkOwnNode checks the node that the settings describe. If it is running, the checks of its
 // cluster follow, unless the caller makes them.
-func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) []doctor.Result {
+func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) []diagnosis.Result {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
 	problems := d.Problems()
@@ -84,46 +85,46 @@ func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, re
 }
 
 // checkRemote checks the cluster in --http or --servers. It returns only usage errors.
-func (d *doctorCommand) checkRemote(ctx context.Context, login *credentials) ([]doctor.Result, error) {
+func (d *doctorCommand) checkRemote(ctx context.Context, login *credentials) ([]diagnosis.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
 	addresses, err := d.givenHTTP()
 	if err != nil {
 		return nil, err
 	}
-	inspect := func(ctx context.Context, address string) (doctor.Cluster, error) {
+	inspect := func(ctx context.Context, address string) (diagnosis.Cluster, error) {
 		return nodeClient{address: address, login: *login}.inspect(ctx)
 	}
 	if len(addresses) == 0 {
 		if addresses, err = d.servers(); err != nil {
 			return nil, err
 		}
-		inspect = func(ctx context.Context, address string) (doctor.Cluster, error) {
+		inspect = func(ctx context.Context, address string) (diagnosis.Cluster, error) {
 			cluster, err := inspectNative(ctx, address, login)
 			return cluster, d.explainDial(err)
 		}
 	}
 	cluster, err := firstCluster(ctx, addresses, inspect)
 	if err != nil {
-		return []doctor.Result{doctor.Unreachable(err)}, nil
+		return []diagnosis.Result{doctor.Unreachable(err)}, nil
 	}
 	return cluster.Check(time.Now()), nil
 }
 
 // report prints the results, and returns an error if any counts as a failure.
-func (d *doctorCommand) report(out io.Writer, results []doctor.Result) error {
-	count := map[doctor.Status]int{}
+func (d *doctorCommand) report(out io.Writer, results []diagnosis.Result) error {
+	count := map[diagnosis.Status]int{}
 	for _, r := range results {
 		count[r.Status]++
 	}
 	var failure error
-	if count[doctor.Fail] > 0 || d.Strict && count[doctor.Warn] > 0 {
-		failure = fmt.Errorf("of %d checks, %d failed and %d warned", len(results), count[doctor.Fail], count[doctor.Warn])
+	if count[diagnosis.Fail] > 0 || d.Strict && count[diagnosis.Warn] > 0 {
+		failure = fmt.Errorf("of %d checks, %d failed and %d warned", len(results), count[diagnosis.Fail], count[diagnosis.Warn])
 	}
 	if d.JSON {
 		return errors.Join(printJSON(out, struct {
-			OK     bool            `json:"ok"`
-			Checks []doctor.Result `json:"checks"`
+			OK     bool               `json:"ok"`
+			Checks []diagnosis.Result `json:"checks"`
 		}{failure == nil, results}), failure)
 	}
 	t := newTable(out, "STATUS", "NODE", "CHECK", "RESULT")

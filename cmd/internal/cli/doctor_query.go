@@ -16,9 +16,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cmd/internal/doctor"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -112,7 +112,7 @@ func (n nodeClient) get(ctx context.Context, path string, into any) error {
 }
 
 // inspect asks the node about its cluster. It needs no leader.
-func (n nodeClient) inspect(ctx context.Context) (c doctor.Cluster, err error) {
+func (n nodeClient) inspect(ctx context.Context) (c diagnosis.Cluster, err error) {
 	if err = n.get(ctx, "/v1/cluster", &c.Status); err == nil {
 		c.DiagnosticsErr = n.get(ctx, "/v1/diagnostics", &c.Diagnostics)
 	}
@@ -121,7 +121,7 @@ func (n nodeClient) inspect(ctx context.Context) (c doctor.Cluster, err error) {
 
 // inspectNative is like inspect for a native address. The figures come from the HTTP address that
 // the node advertises.
-func inspectNative(ctx context.Context, address string, login *credentials) (c doctor.Cluster, err error) {
+func inspectNative(ctx context.Context, address string, login *credentials) (c diagnosis.Cluster, err error) {
 	if c.Status, err = client.StatusOf(ctx, address, append(login.options(), client.WithName("warren tool"))...); err != nil {
 		return c, err
 	}
@@ -138,10 +138,10 @@ func inspectNative(ctx context.Context, address string, login *credentials) (c d
 // firstCluster inspects all addresses at once. It returns the first answer that has a leader and
 // figures, or else the best of the others.
 func firstCluster(ctx context.Context, addresses []string,
-	inspect func(context.Context, string) (doctor.Cluster, error)) (doctor.Cluster, error) {
+	inspect func(context.Context, string) (diagnosis.Cluster, error)) (diagnosis.Cluster, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	clusters, failures := make([]doctor.Cluster, len(addresses)), make([]error, len(addresses))
+	clusters, failures := make([]diagnosis.Cluster, len(addresses)), make([]error, len(addresses))
 	var work sync.WaitGroup
 	for i, address := range addresses {
 		work.Go(func() {
@@ -151,17 +151,17 @@ func firstCluster(ctx context.Context, addresses []string,
 		})
 	}
 	work.Wait()
-	if best := slices.MaxFunc(clusters, func(a, b doctor.Cluster) int { return rank(a) - rank(b) }); rank(best) > 0 {
+	if best := slices.MaxFunc(clusters, func(a, b diagnosis.Cluster) int { return rank(a) - rank(b) }); rank(best) > 0 {
 		return best, nil
 	}
-	return doctor.Cluster{}, cmp.Or(cmp.Or(failures...), errors.New("the response names no node"))
+	return diagnosis.Cluster{}, cmp.Or(cmp.Or(failures...), errors.New("the response names no node"))
 }
 
 // fullRank is the rank of an answer that no other can improve on.
 const fullRank = 3
 
 // rank orders answers: none, without a leader, without figures, and complete.
-func rank(c doctor.Cluster) int {
+func rank(c diagnosis.Cluster) int {
 	switch {
 	case c.Status.NodeID == "":
 		return 0

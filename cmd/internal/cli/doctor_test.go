@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/cmd/internal/doctor"
+	"github.com/warrenmq/warren/broker/diagnosis"
 )
 
 // expectChecks runs warren doctor. Each wanted text must be part of a line "STATUS CHECK: DETAIL".
@@ -19,7 +19,7 @@ func expectChecks(t *testing.T, args []string, want ...string) {
 	out, failure, status := try("", append([]string{"doctor", "--json", "--timeout=1m"}, args...)...)
 	var report struct {
 		OK     bool
-		Checks []doctor.Result
+		Checks []diagnosis.Result
 	}
 	if err := json.Unmarshal([]byte(out), &report); err != nil {
 		t.Fatalf("%q: %v: %s", args, err, failure)
@@ -28,7 +28,7 @@ func expectChecks(t *testing.T, args []string, want ...string) {
 	for _, r := range report.Checks {
 		lines += fmt.Sprintf("%s %s: %s\n", r.Status, r.Check, r.Detail)
 	}
-	failed := slices.ContainsFunc(report.Checks, func(r doctor.Result) bool { return r.Status == doctor.Fail })
+	failed := slices.ContainsFunc(report.Checks, func(r diagnosis.Result) bool { return r.Status == diagnosis.Fail })
 	if report.OK == failed || (status == 1) != failed {
 		t.Errorf("%q: ok is %v and the status %d for:\n%s", args, report.OK, status, lines)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -42,8 +43,8 @@ func InUse(dir string) (bool, error) {
 }
 
 // checkDisk checks the data directory and its file system, and fails if ctx ends first.
-func checkDisk(ctx context.Context, files vfs.FS, dir string, minFree uint64) []Result {
-	done := make(chan []Result, 1)
+func checkDisk(ctx context.Context, files vfs.FS, dir string, minFree uint64) []diagnosis.Result {
+	done := make(chan []diagnosis.Result, 1)
 	go func() { done <- probeDisk(ctx, files, dir, minFree) }()
 	select {
 	case results := <-done:
@@ -54,30 +55,30 @@ func checkDisk(ctx context.Context, files vfs.FS, dir string, minFree uint64) []
 	case results := <-done:
 		return results
 	case <-time.After(cleanupTime):
-		return []Result{result(checkFsync, "the disk of %s did not respond in time", dir).
-			as(Fail, "check the device and the kernel log; a directory named .warren-doctor-* may be left to delete")}
+		return []diagnosis.Result{diagnosis.Found(diagnosis.Fsync, "the disk of %s did not respond in time", dir).
+			As(diagnosis.Fail, "check the device and the kernel log; a directory named .warren-doctor-* may be left to delete")}
 	}
 }
 
-func probeDisk(ctx context.Context, files vfs.FS, dir string, minFree uint64) []Result {
+func probeDisk(ctx context.Context, files vfs.FS, dir string, minFree uint64) []diagnosis.Result {
 	var scratch string
 	existing, found, err := findDirectory(dir)
 	if err == nil {
 		scratch, err = makeScratch(existing, found)
 	}
 	if err != nil {
-		return append([]Result{result(checkDataDir, "%s cannot be used: %v", dir, err).
-			as(Fail, "run this command as the node's user, give that user write access, or choose another --data-dir")},
-			skip("the data directory cannot be used", checkFsync, checkLinks, checkDiskSpace)...)
+		return append([]diagnosis.Result{diagnosis.Found(checkDataDir, "%s cannot be used: %v", dir, err).
+			As(diagnosis.Fail, "run this command as the node's user, give that user write access, or choose another --data-dir")},
+			diagnosis.Skip("the data directory cannot be used", diagnosis.Fsync, checkLinks, diagnosis.DiskSpace)...)
 	}
 	defer os.RemoveAll(scratch)
 	name := filepath.Join(scratch, "probe")
-	results := []Result{describeDirectory(dir, existing, found), probeFsync(ctx, files, name), probeLinks(files, name)}
+	results := []diagnosis.Result{describeDirectory(dir, existing, found), probeFsync(ctx, files, name), probeLinks(files, name)}
 	free, err := vfs.Free(existing)
 	if err != nil {
-		return append(results, skip(err.Error(), checkDiskSpace)...)
+		return append(results, diagnosis.Skip(err.Error(), diagnosis.DiskSpace)...)
 	}
-	return append(results, judgeDiskSpace(free, minFree))
+	return append(results, diagnosis.JudgeDiskSpace(free, minFree))
 }
 
 // findDirectory returns dir if it exists, and otherwise its nearest ancestor that does.
@@ -110,32 +111,32 @@ func makeScratch(dir string, isDataDir bool) (string, error) {
 	return os.MkdirTemp(dir, pattern)
 }
 
-func describeDirectory(dir, existing string, found bool) Result {
-	r := result(checkDataDir, "%s is writable", dir)
+func describeDirectory(dir, existing string, found bool) diagnosis.Result {
+	r := diagnosis.Found(checkDataDir, "%s is writable", dir)
 	if !found {
-		r = result(checkDataDir, "%s can be created", dir)
+		r = diagnosis.Found(checkDataDir, "%s can be created", dir)
 	}
 	switch busy, err := InUse(dir); {
 	case err != nil:
-		return result(checkDataDir, "%v", err).as(Fail, "run this command as the node's user, or give that user its files")
+		return diagnosis.Found(checkDataDir, "%v", err).As(diagnosis.Fail, "run this command as the node's user, or give that user its files")
 	case busy:
-		return result(checkDataDir, "%s is in use by a running process", dir).
-			as(Warn, "to check that node, give all of its settings or --servers; another node needs its own --data-dir")
+		return diagnosis.Found(checkDataDir, "%s is in use by a running process", dir).
+			As(diagnosis.Warn, "to check that node, give all of its settings or --servers; another node needs its own --data-dir")
 	case inMemory(existing):
 		r.Detail += ", but its file system is in memory"
-		return r.as(Warn, "a reboot loses all data; put --data-dir on a disk")
+		return r.As(diagnosis.Warn, "a reboot loses all data; put --data-dir on a disk")
 	}
 	return r
 }
 
-func probeFsync(ctx context.Context, files vfs.FS, name string) Result {
+func probeFsync(ctx context.Context, files vfs.FS, name string) diagnosis.Result {
 	took, err := timeSyncs(ctx, files, name)
 	if err != nil {
-		return result(checkFsync, "%v", err).as(Fail, "check the disk's free space and the kernel log")
+		return diagnosis.Found(diagnosis.Fsync, "%v", err).As(diagnosis.Fail, "check the disk's free space and the kernel log")
 	}
 	slices.Sort(took)
 	p99 := took[(len(took)*99+99)/100-1]
-	return judgeFsync(p99, fmt.Sprintf("median %s, p99 %s in %d fsyncs", milliseconds(took[len(took)/2]), milliseconds(p99), len(took)))
+	return diagnosis.JudgeFsync(p99, fmt.Sprintf("median %s, p99 %s in %d fsyncs", diagnosis.Milliseconds(took[len(took)/2]), diagnosis.Milliseconds(p99), len(took)))
 }
 
 // timeSyncs returns the duration of at least one write and fsync.
@@ -161,14 +162,12 @@ func timeSyncs(ctx context.Context, files vfs.FS, name string) (took []time.Dura
 }
 
 // probeLinks links to the file of the fsync probe.
-func probeLinks(files vfs.FS, name string) Result {
+func probeLinks(files vfs.FS, name string) diagnosis.Result {
 	switch err := files.Link(name, name+"-link"); {
 	case errors.Is(err, fs.ErrNotExist):
-		return skip("no file could be created", checkLinks)[0]
+		return diagnosis.Skip("no file could be created", checkLinks)[0]
 	case err != nil:
-		return result(checkLinks, "%v", err).as(Fail, "snapshots need hard links; put --data-dir on a file system such as ext4 or XFS")
+		return diagnosis.Found(checkLinks, "%v", err).As(diagnosis.Fail, "snapshots need hard links; put --data-dir on a file system such as ext4 or XFS")
 	}
-	return result(checkLinks, "supported")
+	return diagnosis.Found(checkLinks, "supported")
 }
-
-func milliseconds(d time.Duration) string { return fmt.Sprintf("%.1f ms", d.Seconds()*1000) }

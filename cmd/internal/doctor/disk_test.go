@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -41,22 +42,22 @@ func TestDiskVerdicts(t *testing.T) {
 	for _, c := range []struct {
 		disk   faultyDisk
 		check  string
-		status Status
+		status diagnosis.Status
 		detail string
 	}{
-		{faultyDisk{syncTime: time.Millisecond}, checkFsync, OK, "p99 1.0 ms in 200 fsyncs"},
-		{faultyDisk{syncTime: 100 * time.Millisecond}, checkFsync, Warn, "p99 100.0 ms in 10 fsyncs"},
-		{faultyDisk{syncTime: 3 * time.Second}, checkFsync, Fail, "3000.0 ms"},
-		{faultyDisk{syncTime: time.Minute}, checkFsync, Fail, "did not respond"},
-		{faultyDisk{syncErr: syscall.EIO}, checkFsync, Fail, syscall.EIO.Error()},
-		{faultyDisk{}, checkLinks, OK, "supported"},
-		{faultyDisk{linkErr: syscall.EPERM}, checkLinks, Fail, syscall.EPERM.Error()},
+		{faultyDisk{syncTime: time.Millisecond}, diagnosis.Fsync, diagnosis.OK, "p99 1.0 ms in 200 fsyncs"},
+		{faultyDisk{syncTime: 100 * time.Millisecond}, diagnosis.Fsync, diagnosis.Warn, "p99 100.0 ms in 10 fsyncs"},
+		{faultyDisk{syncTime: 3 * time.Second}, diagnosis.Fsync, diagnosis.Fail, "3000.0 ms"},
+		{faultyDisk{syncTime: time.Minute}, diagnosis.Fsync, diagnosis.Fail, "did not respond"},
+		{faultyDisk{syncErr: syscall.EIO}, diagnosis.Fsync, diagnosis.Fail, syscall.EIO.Error()},
+		{faultyDisk{}, checkLinks, diagnosis.OK, "supported"},
+		{faultyDisk{linkErr: syscall.EPERM}, checkLinks, diagnosis.Fail, syscall.EPERM.Error()},
 	} {
 		parent := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			verify(t, find(t, checkDisk(ctx, c.disk, filepath.Join(parent, "a", "b"), 0), "", c.check), c.status, c.detail)
+			expect(t, c.check, c.status, c.detail, checkDisk(ctx, c.disk, filepath.Join(parent, "a", "b"), 0)...)
 			<-time.After(time.Hour) // until a hung probe has ended
 		})
 		if left, _ := os.ReadDir(parent); len(left) > 0 {
@@ -75,13 +76,13 @@ func TestLiveDirectoryIsNotChanged(t *testing.T) {
 	if err := os.Chtimes(dir, now, now); err != nil {
 		t.Fatal(err)
 	}
-	verify(t, find(t, checkDisk(t.Context(), faultyDisk{}, dir, 0), "", checkDataDir), Warn, "in use")
+	expect(t, checkDataDir, diagnosis.Warn, "in use", checkDisk(t.Context(), faultyDisk{}, dir, 0)...)
 	entries, _ := os.ReadDir(dir)
 	if info, err := os.Stat(dir); err != nil || len(entries) != 1 || runtime.GOOS == "linux" && !info.ModTime().Equal(now) {
 		t.Errorf("the directory has changed: %v, %v", entries, err)
 	}
 
 	results := checkDisk(t.Context(), faultyDisk{}, filepath.Join(dir, "lock"), 0)
-	verify(t, find(t, results, "", checkDataDir), Fail, "not a directory")
-	verify(t, find(t, results, "", checkFsync), Skipped, "cannot be used")
+	expect(t, checkDataDir, diagnosis.Fail, "not a directory", results...)
+	expect(t, diagnosis.Fsync, diagnosis.Skipped, "cannot be used", results...)
 }

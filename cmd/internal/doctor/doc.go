@@ -1,7 +1,7 @@
-// Package doctor checks a host before a node starts, and a running cluster.
+// Package doctor checks a host before a node starts.
 //
-// Measuring is separate from judging: the functions in verdicts.go are pure, and serve both cases.
-// The checks change no data, and contact only the addresses that they are given.
+// It measures, and package diagnosis judges. The checks change no data, and contact only the
+// addresses that they are given.
 //
 // Every goroutine is waited for, except a disk probe that outlasts its context, because a hung
 // system call cannot be interrupted.

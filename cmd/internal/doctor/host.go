@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -18,53 +19,67 @@ import (
 // dialTimeout limits resolving a name and connecting to a peer.
 const dialTimeout = 3 * time.Second
 
+// The names of the checks that apply only before a start.
+const (
+	checkSettings  = "settings"
+	checkDataDir   = "data directory"
+	checkLinks     = "hard links"
+	checkListeners = "listen addresses"
+)
+
+// Unreachable returns the result for a cluster whose status cannot be read.
+func Unreachable(err error) diagnosis.Result {
+	return diagnosis.Found(diagnosis.Peers, "cannot read the cluster's status: %v", err).
+		As(diagnosis.Fail, "check that the node runs, and give its address and a login with --servers or --http, --user and the TLS flags")
+}
+
 // Settings reports the problems that keep a node from starting, and the input that it ignores.
-func Settings(problems, warnings []string) (results []Result) {
+func Settings(problems, warnings []string) (results []diagnosis.Result) {
 	for _, p := range problems {
-		results = append(results, result(checkSettings, "%s", p).as(Fail, "correct the setting; warren serve refuses it"))
+		results = append(results, diagnosis.Found(checkSettings, "%s", p).As(diagnosis.Fail, "correct the setting; warren serve refuses it"))
 	}
 	for _, w := range warnings {
-		results = append(results, result(checkSettings, "%s", w).as(Warn, "remove or correct the setting that has no effect"))
+		results = append(results, diagnosis.Found(checkSettings, "%s", w).As(diagnosis.Warn, "remove or correct the setting that has no effect"))
 	}
 	if len(results) == 0 {
-		return []Result{result(checkSettings, "valid")}
+		return []diagnosis.Result{diagnosis.Found(checkSettings, "valid")}
 	}
 	return results
 }
 
 // Host checks whether a node with the configuration would run well in this process's environment.
 // If the settings are not valid, it leaves out the checks that depend on addresses.
-func Host(ctx context.Context, c server.Config, valid bool) []Result {
-	var peers []Result
+func Host(ctx context.Context, c server.Config, valid bool) []diagnosis.Result {
+	var peers []diagnosis.Result
 	var work sync.WaitGroup
 	if valid {
 		work.Go(func() { peers = checkJoin(ctx, c) })
 	}
-	results := append(checkDisk(ctx, vfs.OS{}, c.Cluster.DataDir, c.MinDiskFree), judgeFileLimit(0, vfs.OpenFiles()))
+	results := append(checkDisk(ctx, vfs.OS{}, c.Cluster.DataDir, c.MinDiskFree), diagnosis.JudgeFileLimit(0, vfs.OpenFiles()))
 	work.Wait()
 	if !valid {
-		return append(results, skip("the settings are invalid", checkListeners, checkPeers, checkClock, checkCertificates, checkExposure)...)
+		return append(results, diagnosis.Skip("the settings are invalid", checkListeners, diagnosis.Peers, diagnosis.Clock, diagnosis.Certificates, diagnosis.Exposure)...)
 	}
 	return slices.Concat(results, checkAddresses(ctx, c), peers,
-		skip("only running nodes report their clocks; run this command again after the start", checkClock),
-		checkFiles(c), []Result{judgeExposure(c.Exposure())})
+		diagnosis.Skip("only running nodes report their clocks; run this command again after the start", diagnosis.Clock),
+		checkFiles(c), []diagnosis.Result{diagnosis.JudgeExposure(c.Exposure())})
 }
 
 // Joining checks a running node that is not in a cluster yet, and so has no members to report.
-func Joining(ctx context.Context, c server.Config) []Result {
-	return append(checkJoin(ctx, c), judgeExposure(c.Exposure()))
+func Joining(ctx context.Context, c server.Config) []diagnosis.Result {
+	return append(checkJoin(ctx, c), diagnosis.JudgeExposure(c.Exposure()))
 }
 
-func checkFiles(c server.Config) []Result {
+func checkFiles(c server.Config) []diagnosis.Result {
 	certificates, err := c.Certificates()
 	if err != nil {
-		return []Result{result(checkCertificates, "%v", err).as(Fail, "replace the file")}
+		return []diagnosis.Result{diagnosis.Found(diagnosis.Certificates, "%v", err).As(diagnosis.Fail, "replace the file")}
 	}
-	return judgeCertificates(certificates, time.Now())
+	return diagnosis.JudgeCertificates(certificates, time.Now())
 }
 
 // checkAddresses binds each listen address for a moment, and resolves the advertised hosts.
-func checkAddresses(ctx context.Context, c server.Config) (results []Result) {
+func checkAddresses(ctx context.Context, c server.Config) (results []diagnosis.Result) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout) // the disk may have used up ctx
 	defer cancel()
 	type listener struct{ flag, network, address string }
@@ -76,21 +91,21 @@ func checkAddresses(ctx context.Context, c server.Config) (results []Result) {
 	var free []string
 	for _, l := range listeners {
 		if err := tryListen(ctx, l.network, l.address); err != nil {
-			results = append(results, result(checkListeners, "%v", err).
-				as(Fail, "stop the process that uses the address, or change --bind or --"+l.flag+"-addr"))
+			results = append(results, diagnosis.Found(checkListeners, "%v", err).
+				As(diagnosis.Fail, "stop the process that uses the address, or change --bind or --"+l.flag+"-addr"))
 		}
 		free = append(free, l.address)
 	}
 	if len(results) == 0 {
-		results = append(results, result(checkListeners, "free: %s", strings.Join(slices.Compact(free), ", ")))
+		results = append(results, diagnosis.Found(checkListeners, "free: %s", strings.Join(slices.Compact(free), ", ")))
 	}
 	seen := map[string]bool{}
 	for _, address := range []string{c.NativeAdvertise, c.AMQPAdvertise, c.HTTPAdvertise, c.Cluster.RaftAdvertise, c.Cluster.GossipAdvertise} {
 		if host, _, err := net.SplitHostPort(address); err == nil && !seen[host] {
 			seen[host] = true
 			if _, err := net.DefaultResolver.LookupHost(ctx, host); err != nil {
-				results = append(results, result(checkListeners, "the advertised name does not resolve: %v", err).
-					as(Warn, "correct --advertise, or add the name to DNS"))
+				results = append(results, diagnosis.Found(checkListeners, "the advertised name does not resolve: %v", err).
+					As(diagnosis.Warn, "correct --advertise, or add the name to DNS"))
 			}
 		}
 	}
@@ -111,14 +126,14 @@ func tryListen(ctx context.Context, network, address string) (err error) {
 }
 
 // checkJoin connects to the gossip port of each other node in --join.
-func checkJoin(ctx context.Context, c server.Config) []Result {
+func checkJoin(ctx context.Context, c server.Config) []diagnosis.Result {
 	others := slices.DeleteFunc(slices.Clone(c.Cluster.Join), func(address string) bool {
 		return address == c.Cluster.GossipAddr || address == c.Cluster.GossipAdvertise
 	})
 	if len(others) == 0 {
-		return skip("--join names no other node", checkPeers)
+		return diagnosis.Skip("--join names no other node", diagnosis.Peers)
 	}
-	results := make([]Result, len(others))
+	results := make([]diagnosis.Result, len(others))
 	var work sync.WaitGroup
 	for i, address := range others {
 		work.Go(func() {
@@ -133,15 +148,15 @@ func checkJoin(ctx context.Context, c server.Config) []Result {
 	return results
 }
 
-func judgePeer(address string, took time.Duration, err error) Result {
+func judgePeer(address string, took time.Duration, err error) diagnosis.Result {
 	switch {
 	case err == nil:
-		return result(checkPeers, "%s accepts connections (%s)", address, milliseconds(took))
+		return diagnosis.Found(diagnosis.Peers, "%s accepts connections (%s)", address, diagnosis.Milliseconds(took))
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return result(checkPeers, "%s refuses connections", address).
-			as(Warn, "start that node if it is not running yet; otherwise check its --bind and gossip port")
+		return diagnosis.Found(diagnosis.Peers, "%s refuses connections", address).
+			As(diagnosis.Warn, "start that node if it is not running yet; otherwise check its --bind and gossip port")
 	case errors.As(err, new(*net.DNSError)):
-		return result(checkPeers, "%s does not resolve: %v", address, err).as(Fail, "correct --join, or add the name to DNS")
+		return diagnosis.Found(diagnosis.Peers, "%s does not resolve: %v", address, err).As(diagnosis.Fail, "correct --join, or add the name to DNS")
 	}
-	return result(checkPeers, "%s is unreachable: %v", address, err).as(Fail, "check --join, the route to that host and its firewall")
+	return diagnosis.Found(diagnosis.Peers, "%s is unreachable: %v", address, err).As(diagnosis.Fail, "check --join, the route to that host and its firewall")
 }

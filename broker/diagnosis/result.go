@@ -1,6 +1,9 @@
-package doctor
+package diagnosis
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // Status is the verdict of a check.
 type Status string
@@ -13,19 +16,15 @@ const (
 	Skipped Status = "skipped" // not applicable, or not measurable
 )
 
-// The names of the checks.
+// The names of the checks that apply to a running node.
 const (
-	checkSettings     = "settings"
-	checkDataDir      = "data directory"
-	checkFsync        = "fsync latency"
-	checkLinks        = "hard links"
-	checkDiskSpace    = "disk space"
-	checkFileLimit    = "file limit"
-	checkListeners    = "listen addresses"
-	checkPeers        = "peers"
-	checkClock        = "clock skew"
-	checkCertificates = "certificates"
-	checkExposure     = "unprotected ports"
+	Fsync        = "fsync latency"
+	DiskSpace    = "disk space"
+	FileLimit    = "file limit"
+	Peers        = "peers"
+	Clock        = "clock skew"
+	Certificates = "certificates"
+	Exposure     = "unprotected ports"
 )
 
 // Result is the outcome of one check.
@@ -37,21 +36,24 @@ type Result struct {
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// result returns a passed check.
-func result(check, format string, args ...any) Result {
+// Found returns the finding of a check, with the status OK.
+func Found(check, format string, args ...any) Result {
 	return Result{Check: check, Status: OK, Detail: fmt.Sprintf(format, args...)}
 }
 
-// as returns r with another verdict.
-func (r Result) as(status Status, remedy string) Result {
+// As returns r with another verdict.
+func (r Result) As(status Status, remedy string) Result {
 	r.Status, r.Remedy = status, remedy
 	return r
 }
 
-// skip returns the same reason for each of several checks.
-func skip(reason string, checks ...string) (results []Result) {
+// Skip returns the same reason for each of several checks.
+func Skip(reason string, checks ...string) (results []Result) {
 	for _, check := range checks {
 		results = append(results, Result{Check: check, Status: Skipped, Detail: reason})
 	}
 	return results
 }
+
+// Milliseconds formats a duration for a Result.
+func Milliseconds(d time.Duration) string { return fmt.Sprintf("%.1f ms", d.Seconds()*1000) }

@@ -1,0 +1,38 @@
+package doctor
+
+import (
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/diagnosis"
+)
+
+var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// expect checks that results hold a verdict of the check with the given detail, and a remedy unless
+// the check has passed or was skipped.
+func expect(t *testing.T, check string, status diagnosis.Status, detail string, results ...diagnosis.Result) {
+	t.Helper()
+	harmless := status == diagnosis.OK || status == diagnosis.Skipped
+	if !slices.ContainsFunc(results, func(r diagnosis.Result) bool {
+		return r.Check == check && r.Status == status && strings.Contains(r.Detail, detail) && (r.Remedy == "") == harmless
+	}) {
+		t.Errorf("got %+v, want %q to be %s with %q", results, check, status, detail)
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	expect(t, diagnosis.Peers, diagnosis.OK, "1.0 ms", judgePeer("a:1", time.Millisecond, nil))
+	expect(t, diagnosis.Peers, diagnosis.Warn, "refuses", judgePeer("a:1", 0, &net.OpError{Err: syscall.ECONNREFUSED}))
+	expect(t, diagnosis.Peers, diagnosis.Fail, "does not resolve", judgePeer("a:1", 0, &net.OpError{Err: &net.DNSError{Name: "a"}}))
+	expect(t, diagnosis.Peers, diagnosis.Fail, "unreachable", judgePeer("a:1", 0, os.ErrDeadlineExceeded))
+
+	expect(t, checkSettings, diagnosis.OK, "valid", Settings(nil, nil)...)
+	expect(t, checkSettings, diagnosis.Warn, "ignored", Settings(nil, []string{"ignored"})...)
+	expect(t, checkSettings, diagnosis.Fail, "wrong", Settings([]string{"wrong"}, nil)...)
+}
