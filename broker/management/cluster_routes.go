@@ -7,6 +7,7 @@ func clusterRoutes() []route {
 		{get, "overview", anyTag, (*call).overview},
 		{get, "whoami", anyTag, (*call).whoami},
 		{get, "cluster-name", anyTag, (*call).clusterName},
+		{get, "confirm-latency", monitoring, (*call).confirmLatency},
 		{get, "nodes", monitoring, (*call).nodes},
 		{get, "nodes/{}", monitoring, (*call).node},
 		{get, "nodes/{}/memory", monitoring, (*call).nodeMemory},

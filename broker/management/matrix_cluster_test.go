@@ -5,6 +5,7 @@ func healthEntry(pattern, path string) entry {
 }
 
 var clusterEntries = []entry{
+	read("confirm-latency", "confirm-latency", monitors, "samples"),
 	read("nodes/{}/memory", "nodes/warren@n2/memory", monitors, "heap_objects"),
 	{route: "POST exchanges/{}/{}/publish", path: "exchanges/vhome/vhome-x/publish", body: message("", "{}"),
 		allowed: may("w"), status: 200, prepare: func(*matrix) {}, shows: `"routed":true`},

@@ -73,6 +73,10 @@ type Stats struct {
 
 	Wait   latency.Histogram // from submitting a command to proposing it
 	Commit latency.Histogram // from proposing an entry to applying it
+
+	// Confirm is the time from submitting a publish to delivering its result. One publish of each
+	// entry is timed, and stands for all that the entry confirms.
+	Confirm latency.History
 }
 
 // Node is the part of a Raft node that a Proposer uses.

@@ -2,6 +2,7 @@ package proposer
 
 import (
 	"context"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -23,6 +24,7 @@ type proposal struct {
 	number    uint64
 	waiters   []waiter
 	proposed  time.Time
+	submitted time.Time   // of the publish that is timed for Stats.Confirm; zero if there is none
 	isApplied bool        // guarded by the proposer's mu
 	applied   fsm.Applied // valid once isApplied is set
 }
@@ -208,10 +210,8 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 		}
 	}
 	entry := b.Finish()
-	pr.proposed = time.Now()
-	if since := cut[0].since; !since.IsZero() {
-		p.options.Stats.Wait.Observe(pr.proposed.Sub(since))
-	}
+	pr.proposed, pr.submitted = time.Now(), samplePublish(cut, pr.number)
+	p.options.Stats.Wait.Observe(pr.proposed.Sub(cut[0].since))
 	p.options.Stats.Entries.Add(1)
 	p.options.Stats.Commands.Add(uint64(len(cut)))
 	p.options.Stats.EntryBytes.Add(uint64(len(entry)))
@@ -226,6 +226,19 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 	} else {
 		p.options.Node.Propose(entry, done)
 	}
+}
+
+// samplePublish returns when one publish of an entry was submitted, or the zero Time if it has none.
+// The position varies with the entry's number, because the first publish has waited longest.
+func samplePublish(cut []Submission, number uint64) time.Time {
+	const golden = 0x9e3779b97f4a7c15 // 2^64/φ: its multiples are spread evenly
+	start, _ := bits.Mul64(number*golden, uint64(len(cut)))
+	for i := range cut {
+		if s := &cut[(int(start)+i)%len(cut)]; s.isPublish() {
+			return s.since
+		}
+	}
+	return time.Time{}
 }
 
 // accepted records that Raft assigned a log index to a batch, so that the next batch may be

@@ -126,14 +126,12 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 		p.bytes += subs[i].Size
 		p.uncut += subs[i].Size
 		q.sent++
+		subs[i].since = now
 		subs[i].pipelined = subs[i].isPublish() && q.addPublish(now) && !subs[i].isRPC()
 		p.noteSubmission(&subs[i])
 		if s := subs[i].Settlement; s == nil || s.Kind() != fsm.Acknowledge {
 			q.visible = q.sent
 		}
-	}
-	if len(subs) > 0 {
-		subs[0].since = now
 	}
 	q.compact(len(subs))
 	q.items = append(q.items, subs...)

@@ -30,7 +30,8 @@ func (p *Proposer) DeliverResults() {
 	var pr *proposal
 	user := func(command int) string { return pr.waiters[command].queue.owner.User }
 	for pr = range p.results {
-		p.options.Stats.Commit.Observe(time.Since(pr.proposed))
+		now := time.Now()
+		p.options.Stats.Commit.Observe(now.Sub(pr.proposed))
 		p.options.BeforeResults(&pr.applied)
 		if p.options.Events != nil {
 			p.options.Events(pr.applied.Events, user)
@@ -52,6 +53,9 @@ func (p *Proposer) DeliverResults() {
 			}
 		}
 		p.options.Stats.Confirms.Add(confirmed)
+		if confirmed > 0 {
+			p.options.Stats.Confirm.Observe(now, now.Sub(pr.submitted), confirmed)
+		}
 		p.charge(pr)
 		p.adaptCommandLimit(len(pr.waiters), copies)
 		p.release(pr)

@@ -37,7 +37,7 @@ type Submission struct {
 	Last       bool      // no other command may follow this one in its log entry
 
 	pipelined bool      // a publish whose client does not wait for the confirm
-	since     time.Time // time of submission; set only on the first submission of each Submit call
+	since     time.Time // time of submission
 }
 
 // NewSubmission returns the submission of a command. done may be nil.

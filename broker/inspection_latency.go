@@ -1,0 +1,17 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/latency"
+)
+
+// ConfirmLatency reports how long the publishes that this node accepted took to commit, newest
+// first. It covers all vhosts, and is therefore empty without the monitoring tag.
+func (i *Inspection) ConfirmLatency() []latency.Sample {
+	if !i.viewer.Is(auth.Monitoring) {
+		return nil
+	}
+	return i.leadership.broker.stats.log.Confirm.Samples(time.Now())
+}
