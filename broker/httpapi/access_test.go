@@ -43,6 +43,8 @@ var entries = map[string]struct {
 	"GET /{$}":                          {"/", status},
 	"GET /v1/cluster":                   {"/v1/cluster", status},
 	"GET /v1/diagnostics":               {"/v1/diagnostics", status},
+	"GET /v1/problems":                  {"/v1/problems", status},
+	"GET /v1/events":                    {"/v1/events", status},
 	"GET /metrics":                      {"/metrics", status},
 	"DELETE /v1/cluster/members/{node}": {members + "FOLLOWER", change},
 	"POST /v1/cluster/transfer-leader":  {httpapi.TransferLeaderPath, change},

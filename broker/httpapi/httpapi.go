@@ -48,6 +48,10 @@ type Config struct {
 	// Diagnostics returns the figures of this node, then those of the members that answer in time.
 	// If it is nil, its endpoint returns 503.
 	Diagnostics func(ctx context.Context) []Diagnostics
+	// Problems diagnoses the cluster from this node's view. If it is nil, its endpoint returns 503.
+	Problems func(ctx context.Context) Problems
+	// Events returns the recent changes of the cluster, newest first.
+	Events func() []Event
 	// Remove removes a member from the cluster. It succeeds only on the leader.
 	Remove func(ctx context.Context, nodeID string) error
 	// Access checks logins, and removes members in place of Remove. If it is nil, no endpoint needs
@@ -90,6 +94,8 @@ func (a *api) routes() []route {
 		{http.MethodGet, "/status", a.statusLogin, forAnyone(a.status)},
 		{http.MethodGet, "/v1/cluster", a.statusLogin, forAnyone(a.cluster)},
 		{http.MethodGet, "/v1/diagnostics", a.statusLogin, forAnyone(a.diagnostics)},
+		{http.MethodGet, "/v1/problems", a.statusLogin, forAnyone(a.problems)},
+		{http.MethodGet, "/v1/events", a.statusLogin, forAnyone(a.events)},
 		{http.MethodGet, "/metrics", a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
 		{http.MethodDelete, "/v1/cluster/members/{node}", a.changeLogin, a.remove},
 		{http.MethodPost, TransferLeaderPath, a.changeLogin, a.transferLeader},

@@ -37,14 +37,14 @@ func (s *Server) diagnostics(node management.Node) func(context.Context) []httpa
 }
 
 // cacheDiagnostics runs one collection at a time, and shares its result for diagnosticsAge.
-func cacheDiagnostics(collect func(context.Context) []httpapi.Diagnostics) func(context.Context) []httpapi.Diagnostics {
+func cacheDiagnostics[T any](collect func(context.Context) T) func(context.Context) T {
 	type collection struct {
-		figures []httpapi.Diagnostics
+		figures T
 		at      time.Time
 	}
 	latest := make(chan collection, 1) // empty while a caller holds the value; never closed
 	latest <- collection{}
-	return func(ctx context.Context) []httpapi.Diagnostics {
+	return func(ctx context.Context) T {
 		c := <-latest
 		defer func() { latest <- c }()
 		if time.Since(c.at) >= diagnosticsAge {

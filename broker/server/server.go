@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/internal/definitions"
 	"github.com/warrenmq/warren/broker/internal/listener"
+	"github.com/warrenmq/warren/broker/internal/timeline"
 	"github.com/warrenmq/warren/broker/native"
 	"github.com/warrenmq/warren/broker/relay"
 	"github.com/warrenmq/warren/cluster"
@@ -82,6 +83,7 @@ type Server struct {
 	shovels    *shovels
 	web        *http.Server
 	management *relay.Web // forwards management requests to the leader
+	timeline   *timeline.Timeline
 
 	loader *definitions.Loader // nil without Config.Definitions
 
@@ -199,6 +201,7 @@ func (s *Server) open() (err error) {
 	s.amqp = amqp.NewServer(s.broker, c.AMQP)
 	s.relay = relay.NewServer(s.broker, s.node, s.amqp, c.Logger)
 	s.shovels = newShovels(s.broker, &c)
+	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()
 	return nil
 }
@@ -253,6 +256,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.ports.http != nil {
 		s.ports.http.AdaptHTTP(s.web, isHealthCheck)
 		work.Go(func() { _ = s.web.Serve(s.ports.http) })
+		work.Go(func() { s.feedTimeline(serving) })
 	}
 	return s.stopWithTimeout(s.wait(ctx), func(err error) error { return s.shutdown(err, stop, &work) })
 }

@@ -16,10 +16,11 @@ import (
 // Health, status and metrics are always served locally.
 func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	node := s.managedNode()
+	figures := s.diagnostics(node)
 	own := httpapi.New(httpapi.Config{
 		Live: s.node.Err, Ready: s.ready, Status: s.broker.Status, Barrier: s.node.Barrier, Access: s.broker,
 		Broker: s.broker.Stats, Node: s.node.Stats, Machine: s.machine.Totals, Applied: s.machine.Applied,
-		Version: s.config.Cluster.Version, Diagnostics: s.diagnostics(node),
+		Version: s.config.Cluster.Version, Diagnostics: figures, Problems: s.problems(figures), Events: s.timeline.Events,
 	})
 	stopping, stop := context.WithCancel(context.Background())
 	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log,

@@ -100,6 +100,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/nodeinfo":  {"cluster"},
 	"broker/internal/parameter": {shovel + "/spec", "fsm"},
 	"broker/internal/termhash":  {"protocol/amqp091"},
+	"broker/internal/timeline":  {"broker/httpapi", "protocol/native"},
 	jsontable:                   {"protocol/amqp091"},
 	traffic:                     {},
 	shovel + "/amqpclient":      {netio, shovel + "/spec", "protocol/amqp091"},
@@ -114,6 +115,7 @@ var allowedImports = map[string][]string{
 	"broker/amqp":   {"broker", auth, netio, traffic, "cluster/ratelog", "fsm", "protocol/amqp091"},
 	"broker/native": {"broker", auth, netio, traffic, "cluster/ratelog", "fsm", "protocol/native"},
 	"broker/management": {
+		"broker/internal/latency",
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
 		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
 		"broker/internal/termhash", traffic, "fsm", "protocol/...", text,
@@ -126,6 +128,7 @@ var allowedImports = map[string][]string{
 	},
 	"broker/server": {
 		auth + "/websession",
+		"broker/diagnosis", "broker/internal/timeline",
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
 		auth, auth + "/oauth", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
 		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, "cluster", "fsm", "protocol/...", vfs,
@@ -146,10 +149,12 @@ var allowedImports = map[string][]string{
 
 	"client": {"protocol/native"},
 
+	"broker/diagnosis": {"broker/httpapi", "protocol/native"},
+
 	"cmd/warren": {"cmd/internal/cli"},
 	"cmd/internal/cli": {
 		"cluster/ratelog",
-		"protocol/backupfile",
+		"broker/diagnosis", "protocol/backupfile",
 		"broker/server", "client", "cmd/internal/...", "fsm", "protocol/native", kong, text, "golang.org/x/term",
 	},
 	"cmd/internal/adminapi":   {},
@@ -176,7 +181,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/demo":             {"client", "cmd/internal/bench", "cmd/internal/localcluster"},
 	"cmd/internal/ledger":           {},
 	"cmd/internal/completion":       {kong},
-	"cmd/internal/doctor":           {"broker/httpapi", "broker/server", "protocol/native", vfs, sys},
+	"cmd/internal/doctor":           {"broker/diagnosis", "broker/server", vfs, sys},
 	"cmd/internal/localcluster":     {"client", "cluster/loopback", "cmd/internal/pki", "protocol/native", vfs},
 	"cmd/internal/pki":              {"cmd/internal/atomicfile"},
 	"cmd/internal/systemd":          {"cluster/ratelog"},

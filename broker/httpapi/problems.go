@@ -1,0 +1,61 @@
+package httpapi
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// Severity tells how much attention a Problem or an Event needs.
+type Severity string
+
+// The values of Severity.
+const (
+	Critical Severity = "critical" // a node or the cluster does not work as it should
+	Warning  Severity = "warning"  // it works, but is at risk
+	Info     Severity = "info"     // nothing needs to be done; used only for events
+)
+
+// Problems is the response to GET /v1/problems.
+type Problems struct {
+	Problems []Problem `json:"problems"` // the most serious first
+	// Cluster is the view in which the problems were found.
+	Cluster native.ClusterStatus `json:"cluster"`
+}
+
+// Problem is something that an operator should attend to.
+type Problem struct {
+	Severity Severity `json:"severity"`
+	Summary  string   `json:"summary"`
+	Advice   string   `json:"advice"`
+	Nodes    []string `json:"nodes"`             // the affected nodes; empty for the whole cluster
+	Runbook  string   `json:"runbook,omitempty"` // an anchor in docs/runbook.md
+}
+
+// Event is a change in the cluster that the responding node has observed.
+type Event struct {
+	Time     time.Time `json:"time"` // of the observation, on the responding node's clock
+	Kind     string    `json:"kind"`
+	Severity Severity  `json:"severity"`
+	Node     string    `json:"node,omitempty"` // the node that changed; empty for the whole cluster
+	Summary  string    `json:"summary"`
+}
+
+// problems serves this node's diagnosis of the cluster. It needs no leader, and waits for none.
+func (a *api) problems(w http.ResponseWriter, r *http.Request) {
+	if a.Problems == nil {
+		writeError(w, http.StatusServiceUnavailable, "unavailable", "this node is not part of a cluster")
+		return
+	}
+	writeJSON(w, http.StatusOK, a.Problems(r.Context()))
+}
+
+// events serves the recent events, newest first.
+func (a *api) events(w http.ResponseWriter, _ *http.Request) {
+	events := []Event{}
+	if a.Events != nil {
+		events = append(events, a.Events()...)
+	}
+	writeJSON(w, http.StatusOK, events)
+}

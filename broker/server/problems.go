@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/diagnosis"
+	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// timelineInterval is how often a node asks the members for their status to find events.
+const timelineInterval = 5 * time.Second
+
+// problems returns the function that diagnoses the cluster from this node's view.
+func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) func(context.Context) httpapi.Problems {
+	return cacheDiagnostics(func(ctx context.Context) httpapi.Problems {
+		var c diagnosis.Cluster
+		var work sync.WaitGroup
+		work.Go(func() { c.Diagnostics = figures(ctx) })
+		asked := time.Now()
+		c.Status, _ = s.broker.Status(ctx) // never fails: a silent member is reported as unreachable
+		s.timeline.ObserveStatus(c.Status, asked)
+		var notReady error
+		if s.node.Removed() || isComplete(c.Status) { // otherwise the cause is known, and the check would wait
+			notReady = s.ready(ctx)
+		}
+		work.Wait()
+		if c.Status.Members == nil {
+			c.Status.Members = []native.MemberStatus{}
+		}
+		return httpapi.Problems{Problems: c.Problems(time.Now(), notReady), Cluster: c.Status}
+	})
+}
+
+// isComplete reports whether there is a leader and all members answer.
+func isComplete(s native.ClusterStatus) bool {
+	return s.Leader != "" && !slices.ContainsFunc(s.Members, func(m native.MemberStatus) bool { return m.State == native.StateUnreachable })
+}
+
+// feedTimeline passes this node's observations to its timeline until ctx ends. The leader is watched
+// separately, so that waiting for a silent member does not delay the event of an election.
+func (s *Server) feedTimeline(ctx context.Context) {
+	var work sync.WaitGroup
+	defer work.Wait()
+	work.Go(func() { s.observeMembers(ctx) })
+	for ctx.Err() == nil {
+		changed := s.node.LeadershipChanged()
+		l := s.node.Leadership()
+		s.timeline.ObserveLeader(l.Leader.NodeID, l.Term)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (s *Server) observeMembers(ctx context.Context) {
+	tick := time.NewTicker(timelineInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case asked := <-tick.C:
+			if status, err := s.broker.Status(ctx); err == nil && ctx.Err() == nil {
+				s.timeline.ObserveStatus(status, asked)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
