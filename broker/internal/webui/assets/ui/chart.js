@@ -1,0 +1,222 @@
+// A line chart over time, and the conversion of the API's histories to its points.
+
+/** @import { Details } from '../lib/types.js' */
+import { h, svg, update } from '../lib/dom.js';
+import { MISSING, count, dateTime } from '../lib/format.js';
+
+/** @typedef {[unixMillis: number, value: number | null]} Point null leaves a gap in the line */
+/** @typedef {{name: string, points: Point[]}} Series points are listed oldest first */
+
+/**
+ * @typedef {object} ChartOptions
+ * @property {string} title unique within the view
+ * @property {Series[]} series at most six, without negative values
+ * @property {(value: number) => string} [format]
+ * @property {string} [empty] shown if there is no value
+ * @property {string} [note] explains what is measured
+ */
+
+const WIDTH = 600;
+const HEIGHT = 100;
+const MAX_STEPS = 4;
+
+/**
+ * The time that the user points at. It is kept here because a live region renders its charts again.
+ * @type {{title: string, time: number} | undefined}
+ */
+let cursor;
+addEventListener('hashchange', () => (cursor = undefined));
+
+/**
+ * Returns the query that asks for ten minutes of the given histories.
+ * @param {...('lengths' | 'msg_rates' | 'data_rates' | 'node_stats')} kinds
+ * @returns {Record<string, number>}
+ */
+export function historyQuery(...kinds) {
+  return Object.assign({}, ...kinds.map((kind) => ({ [`${kind}_age`]: 600, [`${kind}_incr`]: 5 })));
+}
+
+/**
+ * Returns the history of a gauge, such as messages_ready_details.
+ * @param {Details | undefined} details
+ * @returns {[number, number][]}
+ */
+export function gaugePoints(details) {
+  return [...(details?.samples ?? [])].reverse().map((s) => [s.timestamp, s.sample]);
+}
+
+/**
+ * Returns the history of a counter, such as publish_details, as its change per second.
+ * @param {Details | undefined} details
+ * @returns {[number, number][]}
+ */
+export function ratePoints(details) {
+  const totals = gaugePoints(details);
+  return totals.slice(1).map(([time, total], i) => {
+    const [earlier, before] = totals[i];
+    return [time, (Math.max(0, total - before) * 1000) / (time - earlier)];
+  });
+}
+
+/**
+ * Returns a card with a chart. Its legend shows the latest values, or those at the time that the
+ * pointer or the arrow keys select. It may be used in a live region.
+ * @param {ChartOptions} options
+ */
+export function chart(options) {
+  const { title, series } = options;
+  const times = [...new Set(series.flatMap((s) => s.points.map(([time]) => time)))];
+  times.sort((a, b) => a - b);
+  const content = () => [
+    h('figcaption', {}, h('h2', {}, title), h('small', { class: 'muted' }, clock(selected()))),
+    legend(options, selected() ?? times.at(-1), selected() !== undefined),
+    values(series).length > 0
+      ? plot(options, times, selected(), select)
+      : h('p', { class: 'chart-empty muted' }, options.empty ?? 'No data in the last ten minutes'),
+    options.note && h('small', { class: 'muted' }, options.note),
+  ];
+  const selected = () =>
+    cursor?.title === title && times.includes(cursor.time) ? cursor.time : undefined;
+  /** @type {Select} */
+  const select = (event, time) => {
+    cursor = time === undefined ? undefined : { title, time };
+    const figure = /** @type {Element} */ (event.currentTarget).closest('figure');
+    if (figure) update(figure, content());
+  };
+  return h('figure', { class: 'card chart', 'aria-label': title, 'data-key': title }, content());
+}
+
+/** @typedef {(event: Event, time: number | undefined) => void} Select */
+
+/** @param {number | undefined} time */
+const clock = (time) => (time === undefined ? '' : dateTime(time).slice(-'00:00:00'.length));
+
+/** @param {Series[]} series */
+const values = (series) => series.flatMap((s) => s.points.flatMap(([, value]) => value ?? []));
+
+/**
+ * @param {ChartOptions} options
+ * @param {number | undefined} time
+ * @param {boolean} announce whether screen readers should read changes
+ */
+function legend({ series, format = count }, time, announce) {
+  const items = series.map(({ name, points }, i) => {
+    const value = points.find(([at]) => at === time)?.[1];
+    return h(
+      'li',
+      {},
+      svg(
+        'svg',
+        { 'aria-hidden': 'true' },
+        svg('path', { class: `series-${i + 1}`, d: 'M1 4H17' }),
+      ),
+      h('span', { class: 'muted' }, name),
+      h('strong', {}, value == null ? MISSING : format(value)),
+    );
+  });
+  return h('ul', { class: 'chart-legend', 'aria-live': announce ? 'polite' : 'off' }, items);
+}
+
+/**
+ * @param {ChartOptions} options
+ * @param {number[]} times ascending, and not empty
+ * @param {number | undefined} selected
+ * @param {Select} select
+ */
+function plot({ title, series, format = count }, times, selected, select) {
+  const [first, last] = [times[0], times[times.length - 1]];
+  const ticks = axisTicks(values(series));
+  /** @param {number} time */
+  const x = (time) => (((time - first) / (last - first || 1)) * WIDTH).toFixed(1);
+  /** @param {number} value */
+  const y = (value) => ((1 - value / ticks[0]) * HEIGHT).toFixed(1);
+  /** @param {Point[]} points */
+  const line = (points) =>
+    points.map(([time, value], i) => {
+      if (value === null) return '';
+      const at = `${x(time)} ${y(value)}`;
+      return points[i - 1]?.[1] == null ? `M${at}h0` : `L${at}`; // h0 draws a lone point
+    });
+
+  const peaks = series.map((s) => `${s.name} peaked at ${format(Math.max(0, ...values([s])))}`);
+  const drawing = svg(
+    'svg',
+    {
+      viewBox: `0 0 ${WIDTH} ${HEIGHT}`,
+      preserveAspectRatio: 'none',
+      tabindex: 0,
+      role: 'img',
+      'aria-label': `${title}: ${peaks.join(', ')}. The arrow keys select a time.`,
+      ...selectionHandlers(times, selected, select),
+    },
+    svg('path', { class: 'rule', d: ticks.map((tick) => `M0 ${y(tick)}H${WIDTH}`).join('') }),
+    series.map((s, i) => svg('path', { class: `series-${i + 1}`, d: line(s.points).join('') })),
+    selected !== undefined && svg('path', { class: 'cursor', d: `M${x(selected)} 0V${HEIGHT}` }),
+  );
+  /** @type {(name: string, labels: string[]) => HTMLElement} */
+  const axis = (name, labels) =>
+    h(
+      'div',
+      { class: name, 'aria-hidden': 'true' },
+      labels.map((label) => h('span', {}, label)),
+    );
+  return h(
+    'div',
+    { class: 'chart-plot' },
+    axis(
+      'y-axis',
+      ticks.map((tick) => format(tick)),
+    ),
+    drawing,
+    axis('x-axis', [first, (first + last) / 2, last].map(clock)),
+  );
+}
+
+/**
+ * @param {number[]} times
+ * @param {number | undefined} selected
+ * @param {Select} select
+ */
+function selectionHandlers(times, selected, select) {
+  const end = times.length - 1;
+  /** @param {PointerEvent} event */
+  const point = (event) => {
+    const box = /** @type {Element} */ (event.currentTarget).getBoundingClientRect();
+    const wanted = times[0] + ((event.clientX - box.left) / box.width) * (times[end] - times[0]);
+    const nearest = times.reduce((a, b) => (Math.abs(b - wanted) < Math.abs(a - wanted) ? b : a));
+    if (nearest !== selected) select(event, nearest);
+  };
+  /** @param {KeyboardEvent} event */
+  const onkeydown = (event) => {
+    if (event.altKey || event.ctrlKey || event.metaKey) return;
+    const at = selected === undefined ? end : times.indexOf(selected);
+    const next = { ArrowLeft: at - 1, ArrowRight: at + 1, Home: 0, End: end }[event.key];
+    if (event.key === 'Escape') clear(event);
+    if (next === undefined) return;
+    event.preventDefault();
+    select(event, times[Math.min(Math.max(next, 0), end)]);
+  };
+  /** @param {Event} event */
+  const clear = (event) => select(event, undefined);
+  return {
+    onpointerdown: point,
+    onpointermove: point,
+    // A finger leaves when it is lifted, and its selection should stay.
+    onpointerleave: (/** @type {PointerEvent} */ e) => e.pointerType !== 'touch' && clear(e),
+    onblur: clear,
+    onkeydown,
+  };
+}
+
+/**
+ * Returns round values for the vertical axis, from at least the highest value down to 0.
+ * @param {number[]} all
+ */
+function axisTicks(all) {
+  const highest = Math.max(...all) || 1;
+  const least = Math.max(highest / MAX_STEPS, all.every(Number.isInteger) ? 1 : 0.1);
+  const magnitude = 10 ** Math.floor(Math.log10(least));
+  const step = magnitude * ([1, 2, 5].find((factor) => factor * magnitude >= least) ?? 10);
+  const steps = Math.ceil(highest / step);
+  return Array.from({ length: steps + 1 }, (_, i) => (steps - i) * step);
+}
