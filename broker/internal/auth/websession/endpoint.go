@@ -2,9 +2,11 @@ package websession
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 )
@@ -12,12 +14,15 @@ import (
 // Path is where a browser logs in (POST), reads its session (GET) and logs out (DELETE).
 const Path = "/v1/session"
 
+var errNoTag = errors.New("the console needs one of the tags management, policymaker, monitoring and administrator")
+
 // Access checks logins against this node's state, so it needs no leader. *broker.Broker implements
 // it.
 type Access interface {
 	httpauth.Authenticator
 	Principal(id *auth.Identity) (*auth.Principal, error)
 	StatusNeedsLogin() bool
+	AuditRefusal(id *auth.Identity, client broker.Client, request string, err error)
 }
 
 // Config holds what Wrap needs. NodeID and Version are shown to users who are logged in.
@@ -112,8 +117,8 @@ func (e *endpoint) user(r *http.Request) (*auth.Principal, *httpauth.Failure) {
 	case err != nil:
 		return nil, httpauth.Unauthorized(err.Error())
 	case !user.Is(auth.Management):
-		return nil, httpauth.Unauthorized(
-			"the console needs one of the tags management, policymaker, monitoring and administrator")
+		e.Access.AuditRefusal(id, broker.Client{Peer: r.RemoteAddr, Protocol: httpauth.Protocol}, r.Method+" "+Path, errNoTag)
+		return nil, httpauth.Unauthorized(errNoTag.Error())
 	}
 	return user, nil
 }

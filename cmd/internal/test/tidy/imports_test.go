@@ -85,7 +85,7 @@ var allowedImports = map[string][]string{
 
 	auth:                        {auth + "/oauth", auth + "/password", auth + "/throttle", "cluster/ratelog", "fsm"},
 	auth + "/httpauth":          {auth},
-	auth + "/websession":        {auth, auth + "/httpauth", netio},
+	auth + "/websession":        {"broker", auth, auth + "/httpauth", netio},
 	"broker/internal/webui":     {},
 	auth + "/oauth":             {"cluster/ratelog", "github.com/coreos/go-oidc/v3/oidc", jose},
 	auth + "/password":          {"golang.org/x/crypto/argon2"},
