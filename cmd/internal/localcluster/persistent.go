@@ -116,7 +116,7 @@ func (p Persistent) printAddresses(nodes *Nodes) {
 	first := nodes.all[0]
 	for _, line := range append(lines, "",
 		"AMQP clients:  amqp://guest:guest@"+first.amqp+"/",
-		"Status page:   http://"+first.http+"/",
+		"Web console:   http://"+first.http+"/",
 		"Commands:      export WARREN_SERVERS="+strings.Join(nodes.Servers(), ","),
 		"",
 		fmt.Sprintf("The cluster is ready. Kill a node to try failover; it restarts after %v. Ctrl-C stops all nodes.",
