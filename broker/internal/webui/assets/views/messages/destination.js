@@ -1,0 +1,82 @@
+// The inputs that say where moved messages go.
+
+/** @import { Field, Paged } from '../../lib/types.js' */
+/** @import { Destination, MoveMode } from './types.js' */
+import { get } from '../../lib/api.js';
+import { h } from '../../lib/dom.js';
+import { path } from '../../lib/url.js';
+import { checkField, selectField, textField } from '../../ui/fields.js';
+import { exchangeName } from '../../ui/links.js';
+
+/**
+ * @param {MoveMode} mode
+ * @param {string} vhost
+ * @returns {Field<Destination>}
+ */
+export function destinationField(mode, vhost) {
+  if (mode === 'redrive') return originField();
+  if (mode === 'move') return namedField(vhost);
+  const element = h('p', {}, 'Deleted messages are not dead-lettered and cannot be restored.');
+  return { element, value: () => ({ target: 'nowhere' }) };
+}
+
+/** @returns {Field<Destination>} */
+function originField() {
+  const target = selectField(
+    'Send dead letters back to',
+    [
+      ['first_queue', 'The queue that first dead-lettered them'],
+      ['first_exchange', 'Their original exchange (other queues may get them again)'],
+    ],
+    { hint: 'They get their original exchange and routing key back, and keep their history.' },
+  );
+  return { element: target.element, value: () => ({ target: target.value(), restore: true }) };
+}
+
+/**
+ * @param {string} vhost
+ * @returns {Field<Destination>}
+ */
+function namedField(vhost) {
+  const kind = selectField('Move to', [
+    ['queue', 'A queue'],
+    ['exchange', 'An exchange'],
+  ]);
+  const queue = textField('Destination queue', { suggest: namesOf('queues', vhost) });
+  const restore = checkField('Restore the original exchange and routing key of dead letters');
+  const exchange = textField('Destination exchange', { suggest: namesOf('exchanges', vhost) });
+  const key = textField('New routing key', { hint: 'Replaces the key of every message.' });
+
+  const showChosen = () => {
+    const toQueue = kind.value() === 'queue';
+    queue.element.hidden = restore.element.hidden = !toQueue;
+    exchange.element.hidden = key.element.hidden = toQueue;
+    queue.control.required = toQueue;
+    exchange.control.required = !toQueue;
+  };
+  kind.control.addEventListener('change', showChosen);
+  showChosen();
+
+  const row = h('div', { class: 'form-row' }, kind.element, queue.element, exchange.element);
+  return {
+    element: h('div', { class: 'stack tight' }, row, restore.element, key.element),
+    value: () =>
+      kind.value() === 'queue'
+        ? { target: 'queue', to: queue.value(), restore: restore.value() }
+        : { target: 'exchange', to: exchange.value(), to_key: key.value() },
+  };
+}
+
+/**
+ * @param {'queues' | 'exchanges'} kind
+ * @param {string} vhost
+ * @returns {(search: string) => Promise<string[]>}
+ */
+function namesOf(kind, vhost) {
+  return async (search) => {
+    const query = { search, page: 1, page_size: 20, columns: 'name', disable_stats: true };
+    /** @type {Paged<{name: string}>} */
+    const { items } = await get(path`api/${kind}/${vhost}`, { query });
+    return items.map(({ name }) => exchangeName(name));
+  };
+}

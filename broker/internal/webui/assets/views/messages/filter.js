@@ -1,0 +1,41 @@
+// The inputs that select messages by routing key and headers.
+
+/** @import { Field } from '../../lib/types.js' */
+/** @import { Filter } from './types.js' */
+import { h } from '../../lib/dom.js';
+import { textField } from '../../ui/fields.js';
+import { button } from '../../ui/layout.js';
+
+/** @type {Filter} */
+export const NO_FILTER = { key: '', headers: [] };
+
+/** @param {Filter} filter */
+export const isFiltered = ({ key, headers }) => key !== '' || headers.length > 0;
+
+/**
+ * @param {Filter} filter
+ * @returns {Field<Filter>}
+ */
+export function filterField(filter) {
+  const key = textField('Routing key', { value: filter.key, placeholder: 'Any, or order.*.paid' });
+  /** @type {Field<string>[]} */
+  const headers = [];
+  const more = button('Add header', () => addHeader('').focus(), { kind: 'quiet' });
+  const element = h('div', { class: 'message-filter' }, key.element, more);
+
+  /** @param {string} value */
+  const addHeader = (value) => {
+    const label = headers.length === 0 ? 'Header' : `Header ${headers.length + 1}`;
+    const field = textField(label, { value, placeholder: 'name=value, or name' });
+    headers.push(field);
+    more.before(field.element);
+    return field.control;
+  };
+  for (const header of filter.headers.length > 0 ? filter.headers : ['']) addHeader(header);
+
+  const value = () => ({
+    key: key.value(),
+    headers: headers.map((field) => field.value()).filter(Boolean),
+  });
+  return { element, value };
+}

@@ -1,0 +1,77 @@
+import type { Json, JsonObject } from '../../lib/types.js';
+
+/** Selects the messages that match the key and all headers. */
+export interface Filter {
+  /** A routing key or topic pattern. The empty string matches any key. */
+  key: string;
+  /** Each is NAME=VALUE or NAME. */
+  headers: string[];
+}
+
+export interface Holder {
+  since: string;
+  /** Absent, like the other optional fields, if the user may not see the connection. */
+  connection?: string;
+  channel?: number;
+  /** Empty for a basic.get. */
+  consumer_tag?: string;
+}
+
+export interface Message {
+  sequence: number;
+  id: string;
+  state: 'ready' | 'held' | 'dying' | 'deferred';
+  /** Why a dying message is dead-lettered. */
+  reason?: string;
+  exchange: string;
+  routing_key: string;
+  redelivered: boolean;
+  /** How often the message was requeued. */
+  delivery_count: number;
+  deaths: number;
+  priority_level: number;
+  expires?: string;
+  not_before?: string;
+  holder?: Holder;
+  properties: { headers?: JsonObject } & { [name: string]: Json };
+  payload: string;
+  payload_encoding: 'string' | 'base64';
+  /** The size of the whole body, of which payload may be a part. */
+  payload_bytes: number;
+}
+
+export interface Peeked {
+  messages: Message[];
+  /** The sequence at which to continue, or 0 at the end of the queue. */
+  next: number;
+}
+
+export type MoveMode = 'redrive' | 'move' | 'delete';
+
+export type Destination = {
+  target: 'queue' | 'exchange' | 'first_queue' | 'first_exchange' | 'nowhere';
+  to?: string;
+  to_key?: string;
+  restore?: boolean;
+};
+
+export type MoveRequest = Destination & {
+  key: string;
+  headers: string[];
+  /** 0 is unlimited, as for next and upto. */
+  limit: number;
+  next: number;
+  upto: number;
+  dry_run?: boolean;
+};
+
+/** The response to one batch of a move, or the sum of several. */
+export interface Tally {
+  matched: number;
+  moved: number;
+  held: number;
+  kept: number;
+  reason?: string;
+  next: number;
+  upto: number;
+}
