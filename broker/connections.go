@@ -219,7 +219,7 @@ func (l *leadership) channels(wanted func(*Client) bool) []ChannelRow {
 			rows = append(rows, ChannelRow{Session: s.Name(), Client: s.Client, Vhost: s.Vhost.Name,
 				Number: ch.ID, Consumers: len(ch.consumers),
 				Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.n, Held: held, Mode: ch.mode,
-				State: state, Unconfirmed: ch.publishes.unconfirmed(),
+				State: state, Unconfirmed: ch.unconfirmed(),
 				Uncommitted: int(ch.publishes.uncommitted.Load()), channel: ch})
 			ch.mu.Unlock()
 		}

@@ -37,6 +37,7 @@ func (s *Session) Enqueue(ctx context.Context, queue string, messages []Publicat
 	}
 	r, err := s.submissions.CallSubmission(ctx, proposer.Submission{Command: c, Size: fsm.Size(c)})
 	s.countPublishes(int(r.Messages))
+	s.meters.totals.routed.Add(r.Messages)
 	return int(r.Messages), err
 }
 

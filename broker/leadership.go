@@ -48,6 +48,7 @@ type leadership struct {
 	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
 
 	statistics        statistics
+	queueOffsets      queueCounters // written before ready is set; see continueQueueCounters
 	parametersChanged chan struct{} // capacity 1; see ParameterWatch
 
 	replies     replies
@@ -79,6 +80,7 @@ func (n *lastNumbers) set(term, batch, session uint64) {
 
 func newLeadership(b *Broker, term uint64) *leadership {
 	batch, session := b.lastNumbers.get(term)
+	b.stats.totals.ledTerm.Store(term)
 	l := &leadership{
 		broker:      b,
 		term:        term,
@@ -181,6 +183,8 @@ func (l *leadership) run() {
 		return
 	}
 	l.updateRateLimits()
+	l.continueQueueCounters()
+	defer l.saveQueueCounters()
 	l.start(func() { l.sampleTraffic(l.context) })
 	l.ready.Store(true)
 	l.broker.log.Info("serving clients", "term", l.term)

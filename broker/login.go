@@ -21,6 +21,7 @@ func (b *Broker) Authenticate(ctx context.Context, l auth.Login) (*auth.Identity
 	defer cancel()
 	id, failure := b.logins.Authenticate(ctx, l)
 	b.reportLogin(&l, id, failure)
+	b.stats.totals.countLogin(&l, failure == nil)
 	return id, failure
 }
 

@@ -33,6 +33,7 @@ type vhostAccount struct {
 // sessionMeters holds the counts of a session.
 type sessionMeters struct {
 	account *vhostAccount
+	totals  *protocolTotals
 	// publishes counts the messages that the session submits, with or without a channel.
 	publishes traffic.Meter
 	socket    atomic.Pointer[clientSocket] // nil unless the front end has called MeterSocket
@@ -58,9 +59,11 @@ func (g *ledger) openSession(s *Session) {
 		g.accounts[s.Vhost.Number] = a
 	}
 	a.sessions++
-	a.Open(&s.meters.publishes)
+	s.meters.totals = s.leadership.broker.stats.totals.of(s.Client.Protocol)
+	a.OpenAlsoIn(&s.meters.totals.traffic, &s.meters.publishes)
 	if s.meters.account = a; !s.operator {
 		g.connectionsOpened.Add(1)
+		s.meters.totals.connectionsOpened.Add(1)
 	}
 }
 
@@ -80,14 +83,17 @@ func (g *ledger) closeSession(s *Session) {
 	}
 	if !s.operator {
 		g.connectionsClosed.Add(1)
+		m.totals.connectionsClosed.Add(1)
 	}
 }
 
 // openChannel starts to count a new channel's traffic.
 func (g *ledger) openChannel(ch *Channel) {
 	ch.serial, ch.opened = g.lastChannel.Add(1), time.Now()
-	if ch.session.meters.account.Open(&ch.meter); !ch.session.operator {
+	m := &ch.session.meters
+	if m.account.OpenAlsoIn(&m.totals.traffic, &ch.meter); !ch.session.operator {
 		g.channelsOpened.Add(1)
+		m.totals.channelsOpened.Add(1)
 	}
 }
 
@@ -95,6 +101,7 @@ func (g *ledger) openChannel(ch *Channel) {
 func (g *ledger) closeChannel(ch *Channel) {
 	if ch.session.meters.account.Close(&ch.meter); !ch.session.operator {
 		g.channelsClosed.Add(1)
+		ch.session.meters.totals.channelsClosed.Add(1)
 	}
 }
 
@@ -144,7 +151,7 @@ func (g *ledger) dropDeleted(exists map[uint64]bool, listed time.Time) {
 // MeterSocket adds the counts of the session's network connection to the statistics. out is the
 // connection's output buffer. A front end calls it once, before it can call Close.
 func (s *Session) MeterSocket(socket *traffic.Socket, out *Outgoing) {
-	s.meters.account.Open(&socket.Meter)
+	s.meters.account.OpenAlsoIn(&s.meters.totals.traffic, &socket.Meter)
 	s.meters.socket.Store(&clientSocket{&socket.Meter, out})
 }
 
@@ -158,8 +165,7 @@ func (s *Session) countPublishes(n int) {
 // of the channel's meter, because the vhost receives the session's count of publishes.
 type publishCounts struct {
 	published   atomic.Int64
-	awaited     atomic.Int64 // publishes that need a confirm
-	answered    atomic.Int64 // the part of awaited that was confirmed or refused
+	answered    atomic.Int64 // the part of traffic.ConfirmRequested that was confirmed or refused
 	uncommitted atomic.Int64
 }
 
@@ -167,7 +173,7 @@ type publishCounts struct {
 // needConfirms is whether CountConfirms will report their outcome.
 func (ch *Channel) CountPublishes(n int, needConfirms bool) {
 	if ch.publishes.published.Add(int64(n)); needConfirms {
-		ch.publishes.awaited.Add(int64(n))
+		ch.meter.Add(traffic.ConfirmRequested, n)
 	}
 }
 
@@ -198,7 +204,7 @@ func (ch *Channel) values() traffic.Values {
 }
 
 // unconfirmed returns the number of publishes that await their confirm.
-func (p *publishCounts) unconfirmed() int {
-	answered := p.answered.Load()
-	return int(max(p.awaited.Load()-answered, 0))
+func (ch *Channel) unconfirmed() int {
+	answered := ch.publishes.answered.Load()
+	return int(max(ch.meter.Values()[traffic.ConfirmRequested]-answered, 0))
 }

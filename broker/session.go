@@ -135,7 +135,7 @@ func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver
 	s.ID = fsm.Session{Term: l.term, Number: l.lastSession}
 	l.statistics.openSession(s)
 	l.sessions[s.ID.Number] = s
-	s.submissions.SetOwner(proposer.Owner{User: client.User, Vhost: s.Vhost.Number})
+	s.submissions.SetOwner(proposer.Owner{User: client.User, Vhost: s.Vhost.Number, Routed: &s.meters.totals.routed})
 	s.reportConnection(fsm.EventConnectionCreated)
 	if !operator {
 		b.stats.connections.Add(1)

@@ -61,6 +61,7 @@ type counters struct {
 	refused, connectionsOpened, connectionsRefused atomic.Uint64
 	apply                                          latency.Histogram
 	log                                            proposer.Stats
+	totals                                         nodeTotals
 }
 
 // countSettled counts n deliveries from one queue that the client settled.

@@ -28,6 +28,7 @@ type applyContext struct {
 	parametersChanged bool
 	events            Events
 	deadlines         []Deadlines
+	deaths            Deaths
 }
 
 // userChanged records that the named user or its permissions changed.

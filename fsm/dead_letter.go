@@ -10,6 +10,7 @@ import (
 // kill takes a rejected, expired or dropped message out of delivery. If the queue has a dead-letter
 // exchange, the message stays until a DeadLetter command routes it; otherwise it is removed.
 func (s *state) kill(q *queue, sequence uint64, reason Reason) {
+	s.countDeaths(q, reason, 1)
 	if !q.rules.deadLetter {
 		q.messages.Remove(sequence)
 		return
@@ -78,6 +79,9 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		s.counters.deadUnrouted++
 	} else {
 		s.counters.deadLettered++
+		if q.rules.retainDeadLetters {
+			s.entry.deaths.Confirmed++
+		}
 	}
 	s.entry.position++
 	q.messages.RemoveDying(c.Sequence)

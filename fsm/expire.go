@@ -26,6 +26,9 @@ func (s *state) applyExpire(c *Expire) Result {
 		kill = func(sequence uint64) { s.kill(q, sequence, Expired) }
 	}
 	n := q.messages.Expire(toStoreRuns(c.Runs), s.clock, kill)
+	if kill == nil {
+		s.countDeaths(q, Expired, n)
+	}
 	s.counters.expired += n
 	return Result{Messages: n}
 }

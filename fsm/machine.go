@@ -37,6 +37,8 @@ type Applied struct {
 	// Deadlines lists the modified queues that have any deadline.
 	Deadlines []Deadlines
 	Events    Events
+	Churn     QueueChurn // of this entry alone
+	Deaths    Deaths
 	// Suspect is set if the entry contained an Audit whose state hash differs from this node's.
 	Suspect *Audit
 	// Replaced is set if a restore or a repair replaced the whole state. Only Index and Term are
@@ -201,6 +203,7 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 		defer m.mu.Unlock()
 		return nil, m.failed
 	}
+	churn := s.churn
 	h, results, err := s.apply(index, term, entry, &m.hashes, m.resultBuffer())
 	m.failed = err
 	m.featureLevel.Store(uint32(s.featureLevel))
@@ -219,7 +222,8 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results,
 		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
 		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,
-		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events()}
+		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events(),
+		Churn: s.churn.since(churn), Deaths: e.deaths}
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)

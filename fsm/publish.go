@@ -241,6 +241,7 @@ func (s *state) applySettle(c *Settle) Result {
 			n = s.rejectRuns(q, c.Runs)
 		} else {
 			n = q.messages.RemoveRuns(toStoreRuns(c.Runs))
+			s.countDeaths(q, Rejected, n)
 		}
 		s.counters.rejected += n
 	case Return:

@@ -44,6 +44,10 @@ func (s *state) countPassage(queues int) {
 // QueueChurn counts the queue declarations that succeeded, and the queues created and deleted.
 type QueueChurn struct{ Declared, Created, Deleted uint64 }
 
+func (c QueueChurn) since(before QueueChurn) QueueChurn {
+	return QueueChurn{c.Declared - before.Declared, c.Created - before.Created, c.Deleted - before.Deleted}
+}
+
 // QueueChurn returns this node's counts since it loaded its state.
 func (m *Machine) QueueChurn() QueueChurn {
 	m.mu.RLock()

@@ -63,6 +63,7 @@ func (c *call) publish() error {
 		case r.Routed == 0:
 			ch.CountUnroutable(true)
 		}
+		ch.CountPublishes(1, true)
 		ch.CountConfirms(1, 0)
 		return c.ok(object{"routed": r.Routed > 0})
 	})

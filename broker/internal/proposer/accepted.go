@@ -2,6 +2,7 @@ package proposer
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,6 +16,8 @@ const (
 type Owner struct {
 	User  string
 	Vhost uint64
+	// Routed, unless nil, counts the queues that the client's publishes reach.
+	Routed *atomic.Uint64
 }
 
 // SetOwner records the queue's client. Call it before the queue is used.

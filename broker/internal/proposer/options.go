@@ -71,6 +71,8 @@ type Options struct {
 type Stats struct {
 	Confirms, Entries, Commands, EntryBytes atomic.Uint64
 
+	LastCommit atomic.Int64 // nanoseconds from proposing the latest entry to applying it
+
 	Wait   latency.Histogram // from submitting a command to proposing it
 	Commit latency.Histogram // from proposing an entry to applying it
 

@@ -36,6 +36,8 @@ func (p *Proposer) DeliverResults() {
 		if p.options.Events != nil {
 			p.options.Events(pr.applied.Events, user)
 		}
+		p.options.Stats.LastCommit.Store(int64(time.Since(pr.proposed)))
+		countRouted(pr)
 		p.countConfirmed(pr)
 		confirmed, copies := uint64(0), 0
 		for i := range pr.waiters {

@@ -9,6 +9,7 @@ import (
 type Meter struct {
 	counts [metered]atomic.Int64
 	heir   atomic.Pointer[Account] // receives all counts once the meter is closed
+	second *Account                // see Account.OpenAlsoIn; guarded by the first account's mu
 }
 
 // Add adds n to one of the metrics up to Writes.
@@ -48,6 +49,9 @@ func (m *Meter) Values() (v Values) {
 	return v
 }
 
+// Closed reports whether an Account has closed the meter, or has begun to.
+func (m *Meter) Closed() bool { return m.heir.Load() != nil }
+
 // Account sums the counts of a changing set of meters, so that the sum never decreases. The zero
 // value is empty. Safe for concurrent use.
 type Account struct {
@@ -66,16 +70,39 @@ func (a *Account) Open(m *Meter) {
 	a.open[m] = struct{}{}
 }
 
+// OpenAlsoIn adds a meter to two accounts; closing it in a closes it in both. Meters must not be
+// opened or closed in second directly.
+func (a *Account) OpenAlsoIn(second *Account, m *Meter) {
+	second.Open(m)
+	a.Open(m)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	m.second = second
+}
+
 // Close moves a meter's counts to the account and forgets the meter. What the meter counts later,
 // such as the result of a publish that was in flight, goes to the account too.
 func (a *Account) Close(m *Meter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	m.heir.Store(a)
-	delete(a.open, m)
-	for i := range m.counts {
-		a.closed[i] += m.counts[i].Swap(0)
+	if m.second != nil {
+		m.second.mu.Lock()
+		defer m.second.mu.Unlock()
 	}
+	m.heir.Store(a)
+	var counts Values
+	for i := range m.counts {
+		counts[i] = m.counts[i].Swap(0)
+	}
+	if a.retire(m, &counts); m.second != nil {
+		m.second.retire(m, &counts)
+	}
+}
+
+// retire replaces a meter by its counts. The caller holds mu.
+func (a *Account) retire(m *Meter, counts *Values) {
+	delete(a.open, m)
+	a.closed.Add(counts)
 }
 
 // Values returns the sum over all meters that were ever added. Its cost is proportional to the

@@ -7,6 +7,7 @@ type Metric uint8
 const (
 	Publish Metric = iota
 	Confirm
+	ConfirmRequested // publishes that need a confirm
 	ReturnUnroutable
 	DropUnroutable
 	Deliver

@@ -73,6 +73,7 @@ var allowedImports = map[string][]string{
 	"cluster/watchdog":      {raft},
 
 	"broker":                   {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
+	"broker/internal/census":   {traffic, "fsm"},
 	"broker/internal/connio":   {},
 	"broker/internal/dispatch": {"broker/internal/connio", "broker/internal/proposer", traffic, "fsm"},
 	"broker/internal/drain":    {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
