@@ -46,6 +46,8 @@ var entries = map[string]struct {
 	"GET /v1/problems":                  {"/v1/problems", status},
 	"GET /v1/events":                    {"/v1/events", status},
 	"GET /metrics":                      {"/metrics", status},
+	"GET /metrics/per-object":           {"/metrics/per-object", status},
+	"GET /metrics/detailed":             {"/metrics/detailed", status},
 	"DELETE /v1/cluster/members/{node}": {members + "FOLLOWER", change},
 	"POST /v1/cluster/transfer-leader":  {httpapi.TransferLeaderPath, change},
 }

@@ -9,11 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/metrics"
 	"github.com/warrenmq/warren/broker/internal/webui"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
@@ -29,8 +28,6 @@ const (
 	statusTimeout = 5 * time.Second
 	// removeTimeout limits checking whether a member is running, and removing it.
 	removeTimeout = 8 * time.Second
-	// maxScrapes limits concurrent requests for /metrics. Further requests get status 503.
-	maxScrapes = 4
 )
 
 // Config supplies the data for the endpoints. Its functions must be safe for concurrent use. Any of
@@ -63,6 +60,8 @@ type Config struct {
 	Node    func() cluster.Stats
 	Machine func() fsm.Totals
 	Applied func() (index, term uint64)
+	// Metrics supplies the metrics that have RabbitMQ's names, and those of single objects.
+	Metrics metrics.Config
 	// Version is shown on the status page and in warren_build_info.
 	Version string
 }
@@ -96,7 +95,9 @@ func (a *api) routes() []route {
 		{http.MethodGet, "/v1/diagnostics", a.statusLogin, forAnyone(a.diagnostics)},
 		{http.MethodGet, "/v1/problems", a.statusLogin, forAnyone(a.problems)},
 		{http.MethodGet, "/v1/events", a.statusLogin, forAnyone(a.events)},
-		{http.MethodGet, "/metrics", a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
+		{http.MethodGet, metrics.Path, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
+		{http.MethodGet, metrics.PerObjectPath, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
+		{http.MethodGet, metrics.DetailedPath, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
 		{http.MethodDelete, "/v1/cluster/members/{node}", a.changeLogin, a.remove},
 		{http.MethodPost, TransferLeaderPath, a.changeLogin, a.transferLeader},
 	}
@@ -108,8 +109,7 @@ func forAnyone(serve http.HandlerFunc) handler {
 }
 
 func newAPI(c Config) *api {
-	return &api{Config: c, origin: http.NewCrossOriginProtection(),
-		metrics: promhttp.HandlerFor(newRegistry(c), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})}
+	return &api{Config: c, origin: http.NewCrossOriginProtection(), metrics: newMetrics(c)}
 }
 
 // New returns the handler for all endpoints. It is safe for concurrent use. Each handler has its

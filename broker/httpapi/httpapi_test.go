@@ -181,7 +181,7 @@ func TestMetrics(t *testing.T) {
 	c := config()
 	node := c.Node
 	c.Node = func() cluster.Stats { calls++; return node() }
-	r := newRegistry(c)
+	r := registryOf(c)
 	if problems, err := testutil.GatherAndLint(r); err != nil || len(problems) > 0 {
 		t.Errorf("%v %v", problems, err)
 	}

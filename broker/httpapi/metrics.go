@@ -9,15 +9,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/metrics"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// newRegistry returns a registry with the metrics of the node, the Go runtime and the process.
-func newRegistry(c Config) *prometheus.Registry {
-	r := prometheus.NewRegistry()
-	r.MustRegister(&collector{Config: c}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return r
+// newMetrics returns the handler for the metrics of the node, the Go runtime and the process.
+func newMetrics(c Config) *metrics.Handler {
+	return metrics.NewHandler(c.Metrics, &collector{Config: c}, collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 }
 
 // collector exports the node's metrics. It calls each Config function once per scrape, so that the

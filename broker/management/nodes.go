@@ -16,8 +16,7 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// nodePrefix turns a node ID into the name@host form that RabbitMQ tools expect.
-const nodePrefix = "warren@"
+const nodePrefix = nodeinfo.NamePrefix
 
 // Times that other nodes get to send their reports. The overview is polled often, and takes only
 // the listeners from them.

@@ -6,12 +6,13 @@ import (
 	"runtime"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/fsm"
 )
 
 // compatibleVersion is the RabbitMQ version that the API reports. Tools use it to choose which
 // endpoints to call.
-const compatibleVersion = "3.13.7"
+const compatibleVersion = nodeinfo.CompatibleVersion
 
 var exchangeTypes = []object{
 	{"name": "direct", "description": "AMQP direct exchange, as per the AMQP specification", "enabled": true},

@@ -56,15 +56,19 @@ func (s *Server) listeners() (list []nodeinfo.Listener) {
 			list = append(list, nodeinfo.Listener{Protocol: protocol, Address: address, Bound: advertised("", l), TLS: withTLS})
 		}
 	}
+	scrapeAddr, scrapePort := self.Clients.HTTP, p.http
+	if p.metrics != nil {
+		scrapeAddr, scrapePort = onHostOf(cmp.Or(self.Clients.HTTP, self.Raft), s.MetricsAddr()), p.metrics
+	}
 	if mode != ClientTLSRequire {
 		add(nodeinfo.AMQP, self.Clients.AMQP, p.amqp, false)
 		add(nodeinfo.HTTP, self.Clients.HTTP, p.http, false)
-		add(nodeinfo.Metrics, self.Clients.HTTP, p.http, false)
+		add(nodeinfo.Metrics, scrapeAddr, scrapePort, false)
 	}
 	if mode != ClientTLSOff {
 		add(nodeinfo.AMQPS, onHostOf(cmp.Or(self.Clients.AMQP, self.Raft), s.AMQPSAddr()), p.amqps, true)
 		add(nodeinfo.HTTPS, self.Clients.HTTP, p.http, true)
-		add(nodeinfo.MetricsTLS, self.Clients.HTTP, p.http, true)
+		add(nodeinfo.MetricsTLS, scrapeAddr, scrapePort, true)
 	}
 	add(nodeinfo.Native, self.Clients.Native, p.native, mode != ClientTLSOff)
 	return append(list, nodeinfo.Listener{Protocol: nodeinfo.Clustering, Address: self.Raft,

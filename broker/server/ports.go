@@ -24,8 +24,8 @@ const httpNotTLS = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Len
 
 // clientPorts holds the listeners for clients. A disabled one is nil.
 type clientPorts struct {
-	native, amqp, amqps, http *listener.Listener
-	certificates              *tlsconfig.Store // nil if TLS is off
+	native, amqp, amqps, http, metrics *listener.Listener
+	certificates                       *tlsconfig.Store // nil if TLS is off
 }
 
 // openPorts loads the TLS files and binds the listeners. The caller closes them after an error.
@@ -63,7 +63,11 @@ func (s *Server) openPorts() error {
 	if p.amqp, err = s.listen(s.config.AMQPAddr, amqpPort); err != nil {
 		return err
 	}
-	p.http, err = s.listen(s.config.HTTPAddr, httpPort)
+	if p.http, err = s.listen(s.config.HTTPAddr, httpPort); err != nil {
+		return err
+	}
+	httpPort.Protocol = "metrics"
+	p.metrics, err = s.listen(s.config.Metrics.Addr, httpPort)
 	return err
 }
 
@@ -108,7 +112,7 @@ func (p *clientPorts) watchCertificates(ctx context.Context) {
 }
 
 func (p *clientPorts) close() {
-	for _, l := range []*listener.Listener{p.native, p.amqp, p.amqps, p.http} {
+	for _, l := range []*listener.Listener{p.native, p.amqp, p.amqps, p.http, p.metrics} {
 		if l != nil {
 			_ = l.Close()
 		}

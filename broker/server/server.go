@@ -44,6 +44,7 @@ type Config struct {
 	OAuth     OAuth     // logins with OAuth 2 tokens
 
 	Definitions Definitions // what to import at startup
+	Metrics     Metrics     // the port and the limits of the Prometheus metrics
 
 	Memory      Memory        // memory limits; see Divide
 	CloseWithin time.Duration // timeout for a graceful stop; 10 s by default
@@ -253,6 +254,8 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.ports.amqps != nil {
 		work.Go(func() { _ = s.relay.Serve(s.ports.amqps) })
 	}
+	web := s.web.Handler // before it is adapted to the HTTP port
+	work.Go(func() { s.serveMetrics(web) })
 	if s.ports.http != nil {
 		s.ports.http.AdaptHTTP(s.web, isHealthCheck)
 		work.Go(func() { _ = s.web.Serve(s.ports.http) })

@@ -20,6 +20,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	own := httpapi.New(httpapi.Config{
 		Live: s.node.Err, Ready: s.ready, Status: s.broker.Status, Barrier: s.node.Barrier, Access: s.broker,
 		Broker: s.broker.Stats, Node: s.node.Stats, Machine: s.machine.Totals, Applied: s.machine.Applied,
+		Metrics: s.metricSources(node.Report),
 		Version: s.config.Cluster.Version, Diagnostics: figures, Problems: s.problems(figures), Events: s.timeline.Events,
 	})
 	stopping, stop := context.WithCancel(context.Background())

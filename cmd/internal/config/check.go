@@ -163,6 +163,7 @@ func (s *Serve) checkAddresses(c *check) {
 		}
 	}
 	s.checkAMQPSAddr(c, usedBy)
+	s.checkMetrics(c, usedBy)
 }
 
 // splitAddress parses HOST:PORT. The port must be a number, not a service name.

@@ -88,6 +88,9 @@ func checkAddresses(ctx context.Context, c server.Config) (results []diagnosis.R
 	if c.ClientTLS.Enabled() {
 		listeners = append(listeners, listener{"amqps", "tcp", c.ClientTLS.AMQPSAddr})
 	}
+	if c.Metrics.Addr != "" {
+		listeners = append(listeners, listener{"metrics", "tcp", c.Metrics.Addr})
+	}
 	var free []string
 	for _, l := range listeners {
 		if err := tryListen(ctx, l.network, l.address); err != nil {

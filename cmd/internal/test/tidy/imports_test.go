@@ -98,6 +98,10 @@ var allowedImports = map[string][]string{
 	"broker/internal/events": {
 		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},
+	"broker/internal/metrics": {
+		"broker/internal/census", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
+		"github.com/prometheus/client_golang/...",
+	},
 	"broker/internal/nodeinfo":  {"cluster"},
 	"broker/internal/parameter": {shovel + "/spec", "fsm"},
 	"broker/internal/termhash":  {"protocol/amqp091"},
@@ -125,9 +129,10 @@ var allowedImports = map[string][]string{
 	"broker/httpapi": {
 		"broker/internal/webui",
 		"broker", auth, auth + "/httpauth", "cluster", "cluster/connlimit", "fsm", "protocol/native",
-		"github.com/prometheus/client_golang/...",
+		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
+		"broker/internal/metrics",
 		auth + "/websession",
 		"broker/diagnosis", "broker/internal/timeline",
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",

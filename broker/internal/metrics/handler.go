@@ -1,0 +1,111 @@
+package metrics
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/warrenmq/warren/broker/internal/census"
+)
+
+// The paths that a Handler serves.
+const (
+	Path          = "/metrics"
+	PerObjectPath = "/metrics/per-object"
+	DetailedPath  = "/metrics/detailed"
+)
+
+// maxScrapes limits concurrent requests. Further requests get status 503.
+const maxScrapes = 4
+
+// IsPath reports whether a Handler serves path.
+func IsPath(path string) bool { return path == Path || path == PerObjectPath || path == DetailedPath }
+
+// Config supplies the data. Its functions must be safe for concurrent use. The metrics of a nil
+// function are omitted.
+type Config struct {
+	Node   func(context.Context) Node
+	Census func() *census.Broker
+	// MaxObjects limits the queues that get series of their own, and separately the connections and
+	// the channels.
+	MaxObjects int
+}
+
+// Handler serves the three paths. It checks no login. Safe for concurrent use.
+type Handler struct {
+	config  Config
+	others  []prometheus.Collector
+	ranking ranking
+	scrapes chan struct{} // semaphore
+
+	duration, size *prometheus.SummaryVec
+}
+
+// NewHandler returns a Handler that also serves other collectors, except at DetailedPath.
+func NewHandler(c Config, others ...prometheus.Collector) *Handler {
+	summary := func(name, help string) *prometheus.SummaryVec {
+		return prometheus.NewSummaryVec(prometheus.SummaryOpts{Name: name, Help: help}, []string{"registry"})
+	}
+	return &Handler{config: c, others: others, scrapes: make(chan struct{}, maxScrapes),
+		duration: summary("telemetry_scrape_duration_seconds", "Time taken by earlier scrapes."),
+		size:     summary("telemetry_scrape_size_bytes", "Size of earlier scrapes as sent, after any compression.")}
+}
+
+// ServeHTTP implements http.Handler.
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	select {
+	case h.scrapes <- struct{}{}:
+		defer func() { <-h.scrapes }()
+	default:
+		http.Error(w, fmt.Sprintf("this node is already serving %d scrapes; try again later", maxScrapes),
+			http.StatusServiceUnavailable)
+		return
+	}
+	began, v := time.Now(), viewOf(r.URL)
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(h.duration, h.size, collectorFunc(func(out chan<- prometheus.Metric) {
+		h.collect(r.Context(), &scrape{v, out})
+	}))
+	if v.endpoint != detailed {
+		registry.MustRegister(h.others...)
+	}
+	counted := &countingWriter{ResponseWriter: w}
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(counted, r)
+	h.duration.WithLabelValues(v.registry()).Observe(time.Since(began).Seconds())
+	h.size.WithLabelValues(v.registry()).Observe(float64(counted.bytes))
+}
+
+func (h *Handler) collect(ctx context.Context, s *scrape) {
+	if h.config.Node != nil {
+		node := h.config.Node(ctx)
+		s.node(&node)
+	}
+	if h.config.Census != nil {
+		c := h.config.Census()
+		s.totals(c)
+		s.queues(ctx, c, &h.ranking, h.config.MaxObjects)
+		s.clients(c, h.config.MaxObjects)
+	}
+}
+
+// collectorFunc is a collector that does not declare its metrics in advance.
+type collectorFunc func(chan<- prometheus.Metric)
+
+func (collectorFunc) Describe(chan<- *prometheus.Desc)       {}
+func (f collectorFunc) Collect(out chan<- prometheus.Metric) { f(out) }
+
+// countingWriter counts the bytes of a response body.
+type countingWriter struct {
+	http.ResponseWriter
+	bytes int
+}
+
+func (w *countingWriter) Write(b []byte) (int, error) {
+	n, err := w.ResponseWriter.Write(b)
+	w.bytes += n
+	return n, err
+}

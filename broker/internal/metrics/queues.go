@@ -1,0 +1,145 @@
+package metrics
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/census"
+	"github.com/warrenmq/warren/broker/internal/traffic"
+)
+
+// headTimeout limits the time in which a scrape reads the timestamps of messages from disk.
+const headTimeout = 300 * time.Millisecond
+
+// The families of the queue gauges.
+const (
+	queueCoarse = "queue_coarse_metrics"
+	queueFine   = "queue_metrics"
+)
+
+type queue = census.Queue
+
+func queueReady(q *queue) float64     { return float64(q.Traffic[traffic.Ready]) }
+func queueUnacked(q *queue) float64   { return float64(q.Traffic[traffic.Unacked]) }
+func queueBytes(q *queue) float64     { return float64(q.Bytes) }
+func queueConsumers(q *queue) float64 { return float64(q.Consumers) }
+func queueCapacity(q *queue) float64  { return q.Capacity }
+
+func queueTraffic(q *queue) *traffic.Values { return &q.Traffic }
+
+// rest returns whole - part. The two are measured at different moments, so part may be larger.
+func rest(whole, part uint64) float64 { return float64(whole - min(whole, part)) }
+
+const (
+	readyHelp     = "Messages that wait for delivery."
+	unackedHelp   = "Messages that were delivered and are not acknowledged yet."
+	bytesHelp     = "Body size of the ready and unacknowledged messages."
+	consumersHelp = "Consumers of the queue."
+	capacityHelp  = "Share of the recent time in which a consumer could take a message."
+	enqueuedHelp  = "Messages added to the queue."
+)
+
+var queueGauges = []figure[queue]{
+	{"rabbitmq_queue_messages_ready", queueCoarse, readyHelp, queueReady},
+	{"rabbitmq_queue_messages_unacked", queueCoarse, unackedHelp, queueUnacked},
+	{"rabbitmq_queue_messages", queueCoarse, "Ready and unacknowledged messages.",
+		func(q *queue) float64 { return float64(q.Messages()) }},
+	{"rabbitmq_queue_consumers", "queue_consumer_count " + queueFine, consumersHelp, queueConsumers},
+	{"rabbitmq_queue_consumer_capacity", queueFine, capacityHelp, queueCapacity},
+	{"rabbitmq_queue_consumer_utilisation", queueFine, capacityHelp, queueCapacity},
+	{"rabbitmq_queue_process_memory_bytes", queueFine, "Heap used by message contents and the index.",
+		func(q *queue) float64 { return float64(q.Usage.Memory) }},
+	{"rabbitmq_queue_messages_bytes", queueFine, bytesHelp, queueBytes},
+	{"rabbitmq_queue_messages_ready_bytes", queueFine, "Body size of the ready messages.",
+		func(q *queue) float64 { return rest(q.Bytes, q.Usage.Held.Bytes) }},
+	{"rabbitmq_queue_messages_unacked_bytes", queueFine, "Body size of the unacknowledged messages.",
+		func(q *queue) float64 { return float64(min(q.Bytes, q.Usage.Held.Bytes)) }},
+	{"rabbitmq_queue_messages_persistent", queueFine, "Messages that survive a restart of the whole cluster.",
+		func(q *queue) float64 { return float64(q.Usage.Persistent.Messages) }},
+	{"rabbitmq_queue_messages_persistent_bytes", queueFine, "Body size of the persistent messages.",
+		func(q *queue) float64 { return float64(q.Usage.Persistent.Bytes) }},
+	{"rabbitmq_queue_messages_ram", queueFine, "Messages that the leader holds in memory.",
+		func(q *queue) float64 { return float64(q.Usage.InMemory.Messages) }},
+	{"rabbitmq_queue_messages_ram_bytes", queueFine, "Body size of the messages in memory.",
+		func(q *queue) float64 { return float64(q.Usage.InMemory.Bytes) }},
+	{"rabbitmq_queue_messages_ready_ram", queueFine, "Ready messages in memory.",
+		func(q *queue) float64 { return rest(q.Usage.InMemory.Messages, q.Usage.HeldInMemory.Messages) }},
+	{"rabbitmq_queue_messages_unacked_ram", queueFine, "Unacknowledged messages in memory.",
+		func(q *queue) float64 { return float64(q.Usage.HeldInMemory.Messages) }},
+	{"rabbitmq_queue_messages_paged_out", queueFine, "Messages that the leader holds only on disk.",
+		func(q *queue) float64 { return rest(q.Messages(), q.Usage.InMemory.Messages) }},
+	{"rabbitmq_queue_messages_paged_out_bytes", queueFine, "Body size of the messages that are only on disk.",
+		func(q *queue) float64 { return rest(q.Bytes, q.Usage.InMemory.Bytes) }},
+}
+
+var (
+	queueDeliveryCounters = deliveryCounters("rabbitmq_queue_", objectDeliveryNames, "queue_delivery_metrics")
+
+	queuePublished = definition{"rabbitmq_queue_messages_published_total", "channel_queue_exchange_metrics", enqueuedHelp}
+	// RabbitMQ 4 added this name for the same count without the label channel.
+	queueExchangePublished = definition{"rabbitmq_queue_exchange_messages_published_total", "queue_exchange_metrics",
+		enqueuedHelp}
+	headTimestamp = definition{"rabbitmq_queue_head_message_timestamp", queueFine,
+		"Timestamp property of the oldest message, if it has one."}
+)
+
+// The series of single queues at Path. Their names differ from RabbitMQ's, whose sums they would
+// otherwise double.
+var (
+	perQueueGauges = []figure[queue]{
+		{"warren_per_queue_messages_ready", "", readyHelp, queueReady},
+		{"warren_per_queue_messages_unacked", "", unackedHelp, queueUnacked},
+		{"warren_per_queue_message_bytes", "", bytesHelp, queueBytes},
+		{"warren_per_queue_consumers", "", consumersHelp, queueConsumers},
+	}
+	perQueueCounters = counters{
+		{"warren_per_queue_published_total", "", enqueuedHelp, sumOf(traffic.Publish)},
+		{"warren_per_queue_delivered_total", "", "Deliveries and successful gets.", allDeliveries},
+		{"warren_per_queue_acked_total", "", "Messages acknowledged by clients.", sumOf(traffic.Ack)},
+		{"warren_per_queue_redelivered_total", "", "Deliveries and gets with the redelivered flag.", sumOf(traffic.Redeliver)},
+	}
+)
+
+// queues writes the metrics of queues, with series for at most limit of them.
+func (s *scrape) queues(ctx context.Context, c *census.Broker, r *ranking, limit int) {
+	chosen, omitted := r.top(time.Now(), c.Queues, s.includesVhost, limit)
+	s.omitted("queue", omitted)
+	list := labelQueues(chosen)
+	counts := trafficOf(list, queueTraffic)
+	if s.endpoint != detailed {
+		writeEach(s, perQueueGauges, list, "vhost", "queue")
+		writeEach(s, perQueueCounters, counts, "vhost", "queue")
+	}
+	if s.endpoint == aggregated {
+		routed := float64(c.Routed[census.AMQP] + c.Routed[census.Native])
+		writeSums(s, queueGauges, c.Queues)
+		writeOne(s, queueDeliveryCounters, allTraffic(c.Traffic[:]))
+		s.single(queuePublished, routed)
+		s.single(queueExchangePublished, routed)
+		return
+	}
+	writeEach(s, queueGauges, list, "vhost", "queue")
+	writeEach(s, queueDeliveryCounters, counts, "vhost", "queue")
+	published, _ := s.metric(queuePublished, "vhost", "queue_vhost", "queue")
+	exchangePublished, _ := s.metric(queueExchangePublished, "vhost", "queue")
+	for _, q := range counts {
+		n, vhost, name := float64(q.object[traffic.Publish]), q.values[0], q.values[1]
+		published(n, vhost, vhost, name)
+		exchangePublished(n, vhost, name)
+	}
+	s.headTimestamps(ctx, c, list)
+}
+
+func (s *scrape) headTimestamps(ctx context.Context, c *census.Broker, list []labelled[queue]) {
+	write, ok := s.metric(headTimestamp, "vhost", "queue")
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, headTimeout)
+	defer cancel()
+	for _, q := range list {
+		if timestamp, ok := c.HeadTimestamp(ctx, q.object); ok {
+			write(float64(timestamp), q.values...)
+		}
+	}
+}

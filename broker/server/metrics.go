@@ -1,0 +1,69 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/metrics"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+)
+
+// Metrics configures the Prometheus metrics.
+type Metrics struct {
+	// Addr is the listen address of an additional port that serves only the metrics. It may be "".
+	Addr string
+	// MaxQueues limits the queues that get series of their own, and separately the connections and
+	// the channels. With zero, the metrics hold only totals.
+	MaxQueues int
+}
+
+const (
+	scrapeReadyTimeout  = 500 * time.Millisecond // for the readiness check of a scrape
+	metricsCloseTimeout = time.Second            // for the scrapes in progress when the node stops
+)
+
+// metricSources connects the metrics to this node. report measures the process.
+func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
+	node := func(ctx context.Context) metrics.Node {
+		ctx, cancel := context.WithTimeout(ctx, scrapeReadyTimeout)
+		defer cancel()
+		ready := s.ready(ctx) == nil
+		self, clusterID := s.broker.Self()
+		applied, _ := s.machine.Applied()
+		_, short := s.broker.Alarm()
+		return metrics.Node{ID: self.NodeID, Version: s.config.Cluster.Version, ClusterName: s.broker.ClusterName(),
+			ClusterID: clusterID, Ready: ready,
+			Report: report(), Raft: s.node.Stats(), Presence: s.node.Presence(), AppliedIndex: applied,
+			MemoryAlarm: strings.Contains(short, "memory"), DiskAlarm: strings.Contains(short, "disk"),
+			LiveHeap: liveHeap(), MaxLiveHeap: s.config.Memory.Live, MinDiskFree: s.disk.minFree}
+	}
+	return metrics.Config{Node: node, Census: s.broker.Census, MaxObjects: max(s.config.Metrics.MaxQueues, 0)}
+}
+
+// serveMetrics serves the metrics port until it is closed. web is the handler of the HTTP port.
+func (s *Server) serveMetrics(web http.Handler) {
+	if s.ports.metrics == nil {
+		return
+	}
+	server := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if metrics.IsPath(r.URL.EscapedPath()) {
+			web.ServeHTTP(w, r)
+		} else {
+			http.Error(w, "this port serves only "+metrics.Path+", "+metrics.PerObjectPath+" and "+metrics.DetailedPath,
+				http.StatusNotFound)
+		}
+	}))
+	s.ports.metrics.AdaptHTTP(server, func(*http.Request) bool { return false })
+	_ = server.Serve(s.ports.metrics)
+	ctx, cancel := context.WithTimeout(context.Background(), metricsCloseTimeout)
+	defer cancel()
+	if server.Shutdown(ctx) != nil {
+		_ = server.Close()
+	}
+}
+
+// MetricsAddr returns the address of the metrics listener, or "" if it is disabled.
+func (s *Server) MetricsAddr() string { return advertised("", s.ports.metrics) }

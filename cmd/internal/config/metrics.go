@@ -1,0 +1,31 @@
+package config
+
+import "github.com/warrenmq/warren/broker/server"
+
+// maxMetricsQueues is the highest value of --metrics-max-queues.
+const maxMetricsQueues = 1_000_000
+
+// Metrics holds the settings for Prometheus metrics.
+type Metrics struct {
+	MetricsAddr      string `env:"WARREN_METRICS_ADDR" placeholder:"HOST:PORT" group:"Addresses" help:"Listen address of an additional port that serves only the metrics, such as :15692 for scrape configurations written for RabbitMQ. --http-addr serves them either way."`
+	MetricsMaxQueues Count  `env:"WARREN_METRICS_MAX_QUEUES" default:"500" group:"Operation" help:"Number of queues that get metrics of their own, largest first; connections and channels have the same limit. With 0, the metrics hold only totals and reveal no names of queues or vhosts."`
+}
+
+func (s *Serve) checkMetrics(c *check, usedBy map[string]string) {
+	c.count("metrics-max-queues", s.MetricsMaxQueues, 0, maxMetricsQueues)
+	if s.MetricsAddr == "" {
+		return
+	}
+	if tls := s.clientTLS(); tls.Enabled() {
+		usedBy[tls.AMQPSAddr] = "amqps"
+	}
+	if _, port, err := splitAddress(s.MetricsAddr); err != nil {
+		c.add("metrics-addr", "%q: %v", s.MetricsAddr, err)
+	} else if other := usedBy[s.MetricsAddr]; other != "" && port != 0 {
+		c.add("metrics-addr", "%s is already used by --%s-addr", s.MetricsAddr, other)
+	}
+}
+
+func (s *Serve) applyMetrics(config *server.Config) {
+	config.Metrics = server.Metrics{Addr: s.MetricsAddr, MaxQueues: s.MetricsMaxQueues.N}
+}
