@@ -1,7 +1,7 @@
 // The columns that all lists of bindings share.
 
 /** @import { Page } from '../../lib/page.js' */
-/** @import { Column } from '../../lib/types.js' */
+/** @import { Child, Column } from '../../lib/types.js' */
 /** @import { Binding } from './types.js' */
 import { h } from '../../lib/dom.js';
 import { MISSING } from '../../lib/format.js';
@@ -9,15 +9,20 @@ import { badge, button, keyValues } from '../../ui/layout.js';
 import { exchangeLink, queueLink } from '../../ui/links.js';
 import { unbindDialog } from './dialogs.js';
 
+const IMPLICIT = 'The default exchange routes to every queue by its name.';
+
 /** @param {Binding} b */
 export const bindingKey = (b) =>
   JSON.stringify([b.vhost, b.source, b.destination_type, b.destination, b.properties_key]);
+
+/** @type {(title: string, content: Child) => Child} */
+const clamped = (title, content) => h('div', { class: 'binding-cell', title }, content);
 
 /** @type {Column<Binding>} */
 export const sourceColumn = {
   label: 'From',
   sort: 'source',
-  cell: (b) => exchangeLink(b.vhost, b.source),
+  cell: (b) => clamped(b.source, exchangeLink(b.vhost, b.source)),
 };
 
 /** @type {Column<Binding>} */
@@ -25,9 +30,12 @@ export const destinationColumn = {
   label: 'To',
   sort: 'destination',
   cell: (b) =>
-    b.destination_type === 'queue'
-      ? queueLink(b.vhost, b.destination)
-      : [exchangeLink(b.vhost, b.destination), ' ', badge('exchange')],
+    clamped(
+      b.destination,
+      b.destination_type === 'queue'
+        ? queueLink(b.vhost, b.destination)
+        : [exchangeLink(b.vhost, b.destination), ' ', badge('exchange')],
+    ),
 };
 
 /**
@@ -39,12 +47,7 @@ export const destinationColumn = {
 export function detailColumns(page, changeable) {
   /** @param {Binding} b */
   const action = (b) => {
-    if (b.source === '')
-      return badge(
-        'implicit',
-        'neutral',
-        'The default exchange routes to every queue by its name.',
-      );
+    if (b.source === '') return badge('implicit', 'neutral', IMPLICIT);
     const name = `Unbind ${b.destination} from ${b.source}`;
     return changeable && button('Unbind', () => unbindDialog(page, b), { kind: 'danger', name });
   };
@@ -52,7 +55,7 @@ export function detailColumns(page, changeable) {
     {
       label: 'Routing key',
       sort: 'routing_key',
-      cell: (b) => (b.routing_key ? h('code', {}, b.routing_key) : MISSING),
+      cell: (b) => (b.routing_key ? clamped(b.routing_key, h('code', {}, b.routing_key)) : MISSING),
     },
     { label: 'Arguments', optional: true, cell: (b) => keyValues(b.arguments) },
     { label: '', cell: (b) => h('div', { class: 'actions' }, action(b)) },

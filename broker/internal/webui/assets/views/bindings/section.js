@@ -51,5 +51,8 @@ export function bindingsSection(page, { vhost, name, kind, rights }) {
     pageSize: PAGE_SIZE,
     exact: true,
   });
-  return section(TEXTS[kind].title, list, { actions: changeable && button('Add binding', bind) });
+  return section(TEXTS[kind].title, list, {
+    actions:
+      changeable && button(kind === 'destination' ? 'Add incoming binding' : 'Add binding', bind),
+  });
 }

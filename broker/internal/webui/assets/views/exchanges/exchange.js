@@ -5,10 +5,12 @@ import { h } from '../../lib/dom.js';
 import { count, plural, rate } from '../../lib/format.js';
 import { rightsOn } from '../../lib/session.js';
 import { path, withQuery } from '../../lib/url.js';
+import { chart, historyQuery, ratePoints } from '../../ui/chart.js';
 import { confirmDialog } from '../../ui/dialog.js';
-import { button, facts, grid, heading, keyValues, section } from '../../ui/layout.js';
-import { exchangeLink, exchangeName, link } from '../../ui/links.js';
+import { badge, button, facts, grid, heading, keyValues, section } from '../../ui/layout.js';
+import { exchangeLink, link } from '../../ui/links.js';
 import { bindingsSection } from '../bindings/section.js';
+import { publishDialog } from '../messages/publish.js';
 import { TYPES, alternateOf, features } from './kinds.js';
 
 /** @type {View} */
@@ -16,7 +18,7 @@ export default async function exchangeView(page) {
   const [vhost, shownName] = page.params;
   const target = path`api/exchanges/${vhost}/${shownName}`;
   /** @type {(signal: AbortSignal) => Promise<Exchange>} */
-  const load = (signal) => get(target, { signal, exact: true });
+  const load = (signal) => get(target, { query: historyQuery('msg_rates'), signal, exact: true });
   const [first, rights] = await Promise.all([
     load(page.signal),
     rightsOn('exchanges', vhost, shownName),
@@ -24,7 +26,9 @@ export default async function exchangeView(page) {
   const { name } = first;
   let latest = first;
 
+  const publish = () => publishDialog({ vhost, exchange: name, onDone: () => page.refresh() });
   const actions = [
+    rights.write && !first.internal && button('Publish message', publish),
     h(
       'a',
       { class: 'button', href: withQuery('#/routing', { vhost, exchange: shownName }) },
@@ -42,11 +46,24 @@ export default async function exchangeView(page) {
     }),
     page.live(
       async (signal) => (latest = await load(signal)),
-      (x) => grid(section('Details', details(x))),
+      (x) => grid(section('Details', details(x)), rates(x)),
     ),
     bindingsSection(page, { vhost, name, kind: 'source', rights }),
     name !== '' && bindingsSection(page, { vhost, name, kind: 'destination', rights }),
   ];
+}
+
+/** @param {Exchange} x */
+function rates({ message_stats: stats }) {
+  return chart({
+    title: 'Message rates',
+    series: [
+      { name: 'In', points: ratePoints(stats?.publish_in_details) },
+      { name: 'Out', points: ratePoints(stats?.publish_out_details) },
+    ],
+    format: rate,
+    empty: 'No messages have passed this exchange.',
+  });
 }
 
 /** @param {Exchange} x */
@@ -55,14 +72,12 @@ function details(x) {
     x.name === '' ? 'Routes to the queue that is named like the routing key.' : TYPES.get(x.type);
   const alternate = alternateOf(x);
   const stats = x.message_stats;
-  /** @type {(total?: number, details?: {rate: number}) => string} */
-  const traffic = (total, details) => `${rate(details?.rate ?? 0)}, ${count(total ?? 0)} in total`;
   /** @param {string | null} policy */
   const policyLink = (policy) =>
     policy && link(withQuery('#/policies', { vhost: x.vhost, search: policy }), policy);
   return facts([
     ['Type', [x.type, h('div', { class: 'muted' }, description)]],
-    ['Features', [x.durable && 'durable ', features(x)]],
+    ['Features', [x.durable && badge('durable'), features(x)]],
     ['Alternate exchange', alternate && exchangeLink(x.vhost, alternate)],
     ['Arguments', Object.keys(x.arguments).length > 0 && keyValues(x.arguments)],
     ['Policy', policyLink(x.policy)],
@@ -72,8 +87,10 @@ function details(x) {
       Object.keys(x.effective_policy_definition).length > 0 &&
         keyValues(x.effective_policy_definition),
     ],
-    ['Messages in', traffic(stats?.publish_in, stats?.publish_in_details)],
-    ['Messages out', traffic(stats?.publish_out, stats?.publish_out_details)],
+    [
+      'Messages',
+      stats && `${count(stats.publish_in ?? 0)} in, ${count(stats.publish_out ?? 0)} out`,
+    ],
     ['Delayed messages', x.messages_delayed > 0 && count(x.messages_delayed)],
   ]);
 }
@@ -86,7 +103,7 @@ function deleteDialog(page, { vhost, name, messages_delayed: delayed }) {
   const lost =
     delayed > 0 ? `It holds ${plural(delayed, 'delayed message')}, which will be lost.` : '';
   confirmDialog({
-    title: `Delete exchange ${exchangeName(name)}?`,
+    title: `Delete exchange ${name}?`,
     content: `This also removes all bindings from and to it. Publishing to it will fail. Queues and their messages stay. ${lost}`,
     typeName: delayed > 0 ? name : undefined,
     submit: 'Delete',

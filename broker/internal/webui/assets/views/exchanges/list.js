@@ -1,6 +1,7 @@
 /** @import { View } from '../../lib/page.js' */
 /** @import { Column } from '../../lib/types.js' */
 /** @import { Exchange } from './types.js' */
+import { h } from '../../lib/dom.js';
 import { rate } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { button, heading } from '../../ui/layout.js';
@@ -26,7 +27,7 @@ const rateColumn = (label, field) => ({
 const COLUMNS = [
   { label: 'Name', sort: 'name', cell: (x) => exchangeLink(x.vhost, x.name) },
   { label: 'Vhost', sort: 'vhost', cell: (x) => x.vhost },
-  { label: 'Type', sort: 'type', cell: (x) => x.type },
+  { label: 'Type', sort: 'type', cell: (x) => h('span', { class: 'exchange-type' }, x.type) },
   { label: 'Features', optional: true, cell: features },
   rateColumn('In', 'publish_in_details'),
   rateColumn('Out', 'publish_out_details'),

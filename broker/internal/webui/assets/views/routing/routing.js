@@ -63,18 +63,8 @@ function route(trace, vhost) {
     summary(trace),
     section('Route', [
       diagram(root),
-      h(
-        'small',
-        { class: 'muted' },
-        LEGEND,
-        trace.truncated && ' This route is too large to show in full.',
-      ),
-      h(
-        'details',
-        { class: 'route-text', open: matchMedia('(width < 52rem)').matches },
-        h('summary', {}, 'The route as text'),
-        outline([root]),
-      ),
+      h('small', { class: 'muted' }, LEGEND, trace.truncated && ' Not every binding is shown.'),
+      h('details', {}, h('summary', {}, 'The route as text'), outline([root])),
     ]),
   ];
 }

@@ -104,7 +104,12 @@ function exchangeNote(x, delay) {
     internal: 'internal',
     stopped: 'not traced',
   };
-  return [type, x.delays && `waits ${duration(delay)}`, outcome[x.outcome]]
+  const delayed = x.type !== x.routes_as && !x.delays;
+  return [
+    delayed ? `delayed ${type}` : type,
+    x.delays && `waits ${duration(delay)}`,
+    outcome[x.outcome],
+  ]
     .filter(Boolean)
     .join(', ');
 }
