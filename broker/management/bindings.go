@@ -30,16 +30,19 @@ func (c *call) bindingsOf(v fsm.VhostInfo) []fsm.BindingInfo {
 	return append(list, c.inspection.Bindings(v)...)
 }
 
-func (c *call) bindings() error {
-	return c.bindingsWhere(c.inspection.Vhosts(), func(*fsm.BindingInfo) bool { return true })
+func (c *call) bindingsIn(vhosts []fsm.VhostInfo) error {
+	hideImplicit := queryFlag(c.r.URL.Query(), "hide_implicit")
+	return c.bindingsWhere(vhosts, func(b *fsm.BindingInfo) bool { return b.Source != "" || !hideImplicit })
 }
+
+func (c *call) bindings() error { return c.bindingsIn(c.inspection.Vhosts()) }
 
 func (c *call) vhostBindings() error {
 	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
 		return err
 	}
-	return c.bindingsWhere([]fsm.VhostInfo{v}, func(*fsm.BindingInfo) bool { return true })
+	return c.bindingsIn([]fsm.VhostInfo{v})
 }
 
 func (c *call) queueBindings() error {

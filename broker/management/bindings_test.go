@@ -8,6 +8,17 @@ import (
 	"github.com/warrenmq/warren/broker/internal/webtest"
 )
 
+func TestImplicitBindingsCanBeHidden(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.root.Must("PUT", "/api/queues/%2F/q", "")
+		w.root.Must("POST", "/api/bindings/%2F/e/amq.direct/q/q", "")
+		for _, path := range []string{"/api/bindings", "/api/bindings/%2F"} {
+			w.root.Expect("GET", path+"?columns=source", "", 200, `[{"source":""},{"source":"amq.direct"}]`)
+			w.root.Expect("GET", path+"?columns=source&hide_implicit=true", "", 200, `[{"source":"amq.direct"}]`)
+		}
+	})
+}
+
 // Field report 26. The first spelling of each key is RabbitMQ's.
 func TestBindingIsFoundByEverySpellingOfItsKey(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

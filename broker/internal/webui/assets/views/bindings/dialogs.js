@@ -119,7 +119,7 @@ export function unbindDialog(page, binding) {
       h(
         'p',
         {},
-        'New messages no longer take this route. Messages that are already in a queue stay there.',
+        'New messages no longer take this route. Messages that are already in a queue stay there. An auto-delete exchange is deleted with its last binding.',
       ),
     ],
     action: async () => {

@@ -9,6 +9,7 @@ import { bindDialog } from './dialogs.js';
 export default function bindings(page) {
   return [
     heading('Bindings', {
+      subtitle: 'The default exchange also routes to every queue by its name.',
       actions: button('Add binding', () => bindDialog(page, {}), { kind: 'primary' }),
     }),
     pagedList(page, {
@@ -22,6 +23,7 @@ export default function bindings(page) {
         ...detailColumns(page, true),
       ],
       key: bindingKey,
+      query: { hide_implicit: true },
       advice: 'A binding routes messages from an exchange to a queue or to another exchange.',
       exact: true,
     }),
