@@ -24,10 +24,17 @@ var queueKeys = map[string]func(*broker.QueueRow) sortKey{
 	"message_bytes":           func(q *broker.QueueRow) sortKey { return integerKey(q.MessageBytes) },
 }
 
-// queueSortKey is the listing.key of queues. It covers queueKeys, the counters and the rates.
+// queueSortKey is the listing.key of queues. It covers queueKeys, the counters, the rates and the
+// severity of the drain state.
 func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
 	if read := queueKeys[field]; read != nil {
 		return read
+	}
+	if field == "drain.severity" {
+		return func(q *broker.QueueRow) sortKey {
+			s := c.inspection.QueueStatistics(q)
+			return integerKey(int64(c.inspection.Drain(q, &s).State.Severity()))
+		}
 	}
 	name, isRate := strings.CutSuffix(field, "_details.rate")
 	name, isCounter := strings.CutPrefix(name, "message_stats.")

@@ -91,6 +91,8 @@ export interface Column<T> {
   sort?: string;
   /** Aligns the column to the right, and sorts it in descending order first. */
   numeric?: boolean;
+  /** Sorts a column that is not numeric in descending order first. */
+  descending?: boolean;
   /** Hides the column at phone width. */
   optional?: boolean;
 }

@@ -65,7 +65,7 @@ function header(column, order, onSort) {
   const field = column.sort;
   if (!field || !onSort) return h('th', props, column.label);
   const sorted = order?.field === field;
-  const descending = sorted ? !order.descending : Boolean(column.numeric);
+  const descending = sorted ? !order.descending : Boolean(column.numeric || column.descending);
   return h(
     'th',
     { ...props, 'aria-sort': sorted && (order.descending ? 'descending' : 'ascending') },

@@ -1,0 +1,119 @@
+// The cards of a queue's page.
+
+/** @import { Details } from '../../lib/types.js' */
+/** @import { Queue } from './types.js' */
+import { h } from '../../lib/dom.js';
+import { bytes, count, dateTime, duration, plural, rate } from '../../lib/format.js';
+import { withQuery } from '../../lib/url.js';
+import { chart, gaugePoints, ratePoints } from '../../ui/chart.js';
+import { facts, keyValues, section, tiles } from '../../ui/layout.js';
+import { connectionLink, link } from '../../ui/links.js';
+import { emptyState } from '../../ui/states.js';
+import { table } from '../../ui/table.js';
+import { consumerColumns, consumerKey } from '../clients/consumer-columns.js';
+import { featureBadges } from './features.js';
+
+const MAX_CONSUMERS = 20;
+
+/** @param {Queue} queue */
+export function totals(queue) {
+  const stats = queue.message_stats;
+  const oldest = queue.drain?.oldest_unacknowledged_ms;
+  return tiles([
+    { label: 'Ready', value: count(queue.messages_ready), note: bytes(queue.message_bytes_ready) },
+    {
+      label: 'Unacked',
+      value: count(queue.messages_unacknowledged),
+      note: oldest !== undefined && `Oldest: ${duration(oldest)}`,
+    },
+    { label: 'Consumers', value: count(queue.consumers) },
+    { label: 'In', value: rate(stats?.publish_details?.rate ?? 0) },
+    { label: 'Out', value: rate(stats?.deliver_get_details?.rate ?? 0) },
+    { label: 'Acked', value: rate(stats?.ack_details?.rate ?? 0) },
+  ]);
+}
+
+/** @param {Queue} queue */
+export function charts(queue) {
+  const stats = queue.message_stats;
+  /** @type {[string, Details | undefined][]} */
+  const counters = [
+    ['In', stats?.publish_details],
+    ['Out', stats?.deliver_get_details],
+    ['Acked', stats?.ack_details],
+    ['Redelivered', stats?.redeliver_details],
+  ];
+  return [
+    chart({
+      title: 'Backlog',
+      series: [
+        { name: 'Ready', points: gaugePoints(queue.messages_ready_details) },
+        { name: 'Unacked', points: gaugePoints(queue.messages_unacknowledged_details) },
+      ],
+    }),
+    chart({
+      title: 'Message rates',
+      format: rate,
+      series: counters.map(([name, details]) => ({ name, points: ratePoints(details) })),
+    }),
+  ];
+}
+
+/** @param {Queue} queue */
+export function settings(queue) {
+  const { vhost, owner_pid_details: owner, effective_policy_definition: definition } = queue;
+  /** @param {string | null} name */
+  const policyLink = (name) => name && link(withQuery('#/policies', { vhost, search: name }), name);
+  const features = featureBadges(queue);
+  return section(
+    'Settings',
+    facts([
+      ['Features', features.length > 0 && features],
+      ['Durable', queue.durable ? 'Yes' : 'No'],
+      ['Owner', owner && connectionLink(owner.name, owner.user_provided_name)],
+      ['Arguments', keyValues(queue.arguments)],
+      ['Policy', policyLink(queue.policy) ?? 'None'],
+      ['Operator policy', policyLink(queue.operator_policy)],
+      ['Effective policy', Object.keys(definition).length > 0 && keyValues(definition)],
+      ['Delivery limit', queue.delivery_limit !== undefined && count(queue.delivery_limit)],
+    ]),
+  );
+}
+
+/** @param {Queue} queue */
+export function storage(queue) {
+  const timestamp = queue.head_message_timestamp;
+  return section(
+    'Contents',
+    facts([
+      ['Messages', `${count(queue.messages)} (${bytes(queue.message_bytes)})`],
+      ['Persistent', count(queue.messages_persistent)],
+      ['Only on disk', count(queue.messages_paged_out)],
+      ['Awaiting dead-lettering', queue.messages_dlx > 0 && count(queue.messages_dlx)],
+      ['Memory', bytes(queue.memory)],
+      ['Timestamp of the oldest', typeof timestamp === 'number' && dateTime(timestamp * 1000)],
+      ['Idle since', queue.idle_since && dateTime(queue.idle_since)],
+      ['Replicas online', `${queue.online.length} of ${queue.members.length}`],
+    ]),
+  );
+}
+
+/** @param {Queue} queue */
+export function consumers({ name, vhost, consumers: total, consumer_details: visible }) {
+  const hidden = total - visible.length;
+  const all = withQuery('#/consumers', { vhost, search: name });
+  return section('Consumers', [
+    total + visible.length === 0 && emptyState('No consumers'),
+    visible.length > 0 &&
+      table({
+        label: 'consumers',
+        columns: consumerColumns('queue'),
+        rows: visible.slice(0, MAX_CONSUMERS),
+        key: consumerKey,
+      }),
+    visible.length > MAX_CONSUMERS &&
+      h('p', {}, link(all, `Show all ${count(visible.length)} consumers`)),
+    hidden > 0 &&
+      h('p', { class: 'muted' }, `Not shown: ${plural(hidden, 'consumer')} of other users.`),
+  ]);
+}

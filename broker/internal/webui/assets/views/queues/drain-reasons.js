@@ -1,0 +1,158 @@
+// The wording of each reason why a queue is not draining.
+
+/** @import { DrainReason } from './types.js' */
+import { dateTime, plural } from '../../lib/format.js';
+
+/**
+ * @typedef {object} Wording
+ * @property {string} label
+ * @property {string} cause
+ * @property {string} advice
+ */
+
+/**
+ * Returns "1 message is" or "2 messages are".
+ * @type {(n: number | undefined, noun: string, one: string, many: string) => string}
+ */
+const subject = (n = 0, noun, one, many) => `${plural(n, noun)} ${n === 1 ? one : many}`;
+
+const FASTER = 'If the backlog keeps growing, add consumers or make them faster.';
+const UNSTICK =
+  'Unless a message takes this long to process, check that the application acknowledges every ' +
+  'message. Closing its connection requeues what it holds.';
+
+/** @type {[reason: string, (r: DrainReason) => Wording][]} */
+const WORDINGS = [
+  [
+    'no_consumer',
+    (r) => ({
+      label: 'No consumer',
+      cause: `${subject(r.messages, 'message', 'is', 'are')} ready, and the queue has no consumer.`,
+      advice: 'Start a consumer, or check that yours uses this queue and vhost.',
+    }),
+  ],
+  [
+    'prefetch_full',
+    (r) => ({
+      label: 'Prefetch full',
+      cause:
+        `${subject(r.consumers, 'consumer', 'has reached its', 'have reached their')} prefetch count` +
+        (r.stuck ? ' and acknowledged nothing for at least 30 s.' : '.'),
+      advice: r.stuck ? UNSTICK : `Each acknowledgement releases the next message. ${FASTER}`,
+    }),
+  ],
+  [
+    'channel_prefetch_full',
+    (r) => ({
+      label: 'Channel prefetch full',
+      cause:
+        `${subject(r.consumers, 'consumer', 'is', 'are')} held back by a channel-wide prefetch count` +
+        (r.stuck ? ', and nothing was delivered for at least 30 s.' : '.'),
+      advice: `Deliveries from other queues on the channel count too. ${r.stuck ? UNSTICK : FASTER}`,
+    }),
+  ],
+  [
+    'consumer_not_reading',
+    (r) => ({
+      label: r.stuck ? 'Not reading' : 'Slow connection',
+      cause:
+        `${subject(r.consumers, 'consumer', 'is', 'are')} not reading deliveries` +
+        (r.stuck ? '.' : ' as fast as Warren sends them.'),
+      advice: r.stuck
+        ? 'Check whether the application or its network is blocked. Warren closes a connection ' +
+          'that reads nothing for 30 s.'
+        : FASTER,
+    }),
+  ],
+  [
+    'output_budget',
+    () => ({
+      label: 'Output memory full',
+      cause: 'The next message is large, and waits for memory that other deliveries use.',
+      advice: 'Look for connections that read large messages slowly.',
+    }),
+  ],
+  [
+    'group_held',
+    (r) => ({
+      label: 'Group held',
+      cause:
+        `${plural(r.messages, 'message')} in ${plural(r.groups ?? 0, 'group')} must wait for the ` +
+        'recipient of earlier messages of the same group.',
+      advice: r.stuck
+        ? UNSTICK
+        : 'A group is delivered to one consumer at a time, to keep its order.',
+    }),
+  ],
+  [
+    'single_active_consumer',
+    (r) => ({
+      label: 'Single active consumer',
+      cause: `${subject(r.consumers, 'consumer', 'stands', 'stand')} by, because only one may be active.`,
+      advice:
+        'Another takes over when the active consumer leaves. One with a higher priority takes over ' +
+        'once the active consumer has acknowledged everything.',
+    }),
+  ],
+  [
+    'unacknowledged',
+    (r) => ({
+      label: 'Not acknowledged',
+      cause: `${subject(r.messages, 'message', 'was', 'were')} delivered, and nothing was acknowledged for at least 30 s.`,
+      advice: UNSTICK,
+    }),
+  ],
+  [
+    'requeue_loop',
+    () => ({
+      label: 'Requeue loop',
+      cause: 'Messages are redelivered repeatedly, and none has left the queue for at least 30 s.',
+      advice:
+        'Find out why the consumer fails. A policy with a delivery limit and a dead-letter ' +
+        'exchange sets such messages aside.',
+    }),
+  ],
+  [
+    'dead_letter_target_full',
+    (r) => ({
+      label: 'Dead-letter queue full',
+      cause: `${subject(r.messages, 'dead letter', 'is', 'are')} retained: ${r.detail}.`,
+      advice: `Drain that queue or raise its length limit. The next attempt is at ${dateTime(r.next_retry)}.`,
+    }),
+  ],
+  [
+    'dead_letter_unroutable',
+    (r) => ({
+      label: 'Dead letters unroutable',
+      cause: `${subject(r.messages, 'dead letter', 'is', 'are')} retained, because the dead-letter exchange is missing or routes to no queue.`,
+      advice: `Declare the exchange and bind a queue to it. The next attempt is at ${dateTime(r.next_retry)}.`,
+    }),
+  ],
+  [
+    'retry_pending',
+    (r) => ({
+      label: 'Retry pending',
+      cause: `${subject(r.messages, 'requeued message', 'waits', 'wait')} for a retry delay.`,
+      advice: `The next one is due at ${dateTime(r.next_retry)}.`,
+    }),
+  ],
+  [
+    'unreadable',
+    () => ({
+      label: 'Unreadable',
+      cause: 'The leader cannot read the queue from its disk.',
+      advice: 'Deliveries resume once another node has repaired it. See the leader’s log.',
+    }),
+  ],
+];
+
+const wordings = new Map(WORDINGS);
+
+/**
+ * Returns the wording of a reason. One from a newer release is shown by its name.
+ * @param {DrainReason} r
+ * @returns {Wording}
+ */
+export function explain(r) {
+  return wordings.get(r.reason)?.(r) ?? { label: r.reason, cause: r.detail ?? '', advice: '' };
+}

@@ -1,0 +1,78 @@
+// Shows why a queue is not draining.
+
+/** @import { Tone } from '../../lib/types.js' */
+/** @import { Drain, DrainReason } from './types.js' */
+import { h } from '../../lib/dom.js';
+import { MISSING } from '../../lib/format.js';
+import { badge, notice } from '../../ui/layout.js';
+import { connectionLink } from '../../ui/links.js';
+import { explain } from './drain-reasons.js';
+
+/** @type {Record<Drain['state'], [label: string, tone: Tone]>} */
+const STATES = {
+  empty: ['Empty', 'neutral'],
+  draining: ['Draining', 'good'],
+  waiting: ['Waiting', 'info'],
+  busy: ['Busy', 'info'],
+  partly_stalled: ['Partly stalled', 'warning'],
+  stalled: ['Stalled', 'danger'],
+};
+
+/**
+ * Returns the label and tone of a state. A queue without consumers is often intended, as for dead
+ * letters, so it is only a warning.
+ * @param {Drain} drain
+ * @returns {[label: string, tone: Tone]}
+ */
+function appearance({ state, reasons }) {
+  const [label, tone] = STATES[state] ?? [state, 'neutral'];
+  const unconsumed = reasons.length === 1 && reasons[0].reason === 'no_consumer';
+  return unconsumed ? ['Not draining', 'warning'] : [label, tone];
+}
+
+/**
+ * Returns a queue's state for a list. Only a stuck reason or a retry delay is named, so that a busy
+ * queue does not look like a stuck one.
+ * @param {Drain | undefined} drain
+ */
+export function drainBadge(drain) {
+  if (!drain) return MISSING;
+  const [label, tone] = appearance(drain);
+  if (drain.state === 'empty') return h('span', { class: 'muted' }, label);
+  const wordings = drain.reasons.map(explain);
+  const named = drain.state !== 'busy' && wordings.length > 0;
+  const title = wordings.map(({ cause }) => cause).join('\n');
+  return badge(named ? wordings[0].label : label, tone, title && `${label}. ${title}`);
+}
+
+/**
+ * Returns a notice with a queue's state, each reason for it, and what to do.
+ * @param {Drain} drain
+ * @param {string} calm is shown if there is no reason
+ */
+export function drainNotice(drain, calm) {
+  const [label, tone] = appearance(drain);
+  const state = h('strong', {}, `${label}. `);
+  const paragraphs = drain.reasons.map((r, i) => reasonText(r, i === 0 && state));
+  const content = paragraphs.length > 0 ? paragraphs : h('p', {}, state, calm);
+  return notice(tone, h('div', { class: 'stack tight' }, content));
+}
+
+/**
+ * @param {DrainReason} reason
+ * @param {Node | false} lead
+ */
+function reasonText(reason, lead) {
+  const { cause, advice } = explain(reason);
+  const links = (reason.stuck_consumers ?? []).map((c, i) => [
+    i > 0 ? ', ' : 'Stuck: ',
+    connectionLink(c.connection_name, c.consumer_tag),
+  ]);
+  return h(
+    'div',
+    { 'data-key': reason.reason },
+    h('p', {}, lead, cause),
+    h('p', {}, advice),
+    links.length > 0 && h('p', {}, links),
+  );
+}

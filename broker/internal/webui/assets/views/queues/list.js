@@ -1,0 +1,83 @@
+/** @import { View } from '../../lib/page.js' */
+/** @import { Column } from '../../lib/types.js' */
+/** @import { QueueRow } from './types.js' */
+import { h } from '../../lib/dom.js';
+import { count, rate } from '../../lib/format.js';
+import { path } from '../../lib/url.js';
+import { button, heading } from '../../ui/layout.js';
+import { queueLink } from '../../ui/links.js';
+import { pagedList } from '../../ui/list.js';
+import { declareDialog } from './declare.js';
+import { drainBadge } from './drain.js';
+import { featureBadges } from './features.js';
+
+/**
+ * @param {string} label
+ * @param {'messages_ready' | 'messages_unacknowledged' | 'consumers'} field
+ * @returns {Column<QueueRow>}
+ */
+const countColumn = (label, field) => ({
+  label,
+  sort: field,
+  numeric: true,
+  optional: field !== 'messages_ready',
+  cell: (q) => figure(q[field], count),
+});
+
+/**
+ * @param {string} label
+ * @param {'publish' | 'deliver_get' | 'ack'} counter
+ * @returns {Column<QueueRow>}
+ */
+const rateColumn = (label, counter) => ({
+  label,
+  sort: `message_stats.${counter}_details.rate`,
+  numeric: true,
+  optional: true,
+  cell: (q) => figure(q.message_stats?.[`${counter}_details`]?.rate ?? 0, rate),
+});
+
+/**
+ * Mutes zeros, so that the queues with messages or traffic stand out.
+ * @type {(value: number, format: (value: number) => string) => HTMLElement}
+ */
+const figure = (value, format) => h('span', { class: value === 0 && 'muted' }, format(value));
+
+/** @type {Column<QueueRow>[]} */
+const columns = [
+  { label: 'Name', sort: 'name', cell: (q) => queueLink(q.vhost, q.name) },
+  { label: 'Vhost', sort: 'vhost', optional: true, cell: (q) => q.vhost },
+  { label: 'Features', optional: true, cell: featureBadges },
+  { label: 'Policy', sort: 'policy', optional: true, cell: (q) => q.policy ?? q.operator_policy },
+  { label: 'State', sort: 'drain.severity', descending: true, cell: (q) => drainBadge(q.drain) },
+  countColumn('Ready', 'messages_ready'),
+  countColumn('Unacked', 'messages_unacknowledged'),
+  countColumn('Consumers', 'consumers'),
+  rateColumn('In', 'publish'),
+  rateColumn('Out', 'deliver_get'),
+  rateColumn('Acked', 'ack'),
+];
+
+const FIELDS = [
+  ...['name', 'vhost', 'type', 'durable', 'auto_delete', 'exclusive', 'arguments', 'drain'],
+  ...['policy', 'operator_policy', 'effective_policy_definition'],
+  ...columns.flatMap((column) => (column.numeric && column.sort) || []),
+];
+
+/** @type {View} */
+export default function queuesView(page) {
+  const declare = () => declareDialog(page.query.get('vhost'));
+  return [
+    heading('Queues', { actions: button('Declare queue', declare, { kind: 'primary' }) }),
+    pagedList(page, {
+      noun: 'queues',
+      path: 'api/queues',
+      vhostPath: (vhost) => path`api/queues/${vhost}`,
+      columns,
+      key: (q) => path`${q.vhost}/${q.name}`,
+      sort: 'name',
+      query: { columns: FIELDS.join() },
+      advice: 'Declare one here, or let an application declare its own.',
+    }),
+  ];
+}

@@ -1,0 +1,100 @@
+// The dialogs that purge and delete a queue. Each reads the counts again before it asks.
+
+/** @import { Page } from '../../lib/page.js' */
+/** @import { Queue } from './types.js' */
+import { del, get } from '../../lib/api.js';
+import { h } from '../../lib/dom.js';
+import { errorText, plural } from '../../lib/format.js';
+import { path } from '../../lib/url.js';
+import { confirmDialog } from '../../ui/dialog.js';
+import { checkField } from '../../ui/fields.js';
+import { toast } from '../../ui/toast.js';
+
+/** @typedef {Pick<Queue, 'messages_ready' | 'messages_unacknowledged' | 'messages_dlx' | 'consumers'>} Counts */
+
+/**
+ * Returns the current counts, or undefined after reporting why there are none.
+ * @param {Page} page
+ * @param {string} target
+ * @returns {Promise<Counts | undefined>}
+ */
+async function currentCounts({ signal }, target) {
+  const columns = 'messages_ready,messages_unacknowledged,messages_dlx,consumers';
+  try {
+    /** @type {Counts} */
+    const counts = await get(target, { query: { columns }, signal });
+    return document.querySelector('dialog') ? undefined : counts; // a double click asks once
+  } catch (error) {
+    if (!signal.aborted) toast(errorText(error), 'danger');
+    return undefined;
+  }
+}
+
+/**
+ * @param {Page} page
+ * @param {string} vhost
+ * @param {string} name
+ */
+export async function purgeDialog(page, vhost, name) {
+  const target = path`api/queues/${vhost}/${name}`;
+  const counts = await currentCounts(page, target);
+  if (!counts) return;
+  const unacked = counts.messages_unacknowledged;
+  confirmDialog({
+    title: `Purge queue ${name}?`,
+    submit: 'Purge',
+    content: [
+      h(
+        'p',
+        {},
+        'This permanently removes ',
+        h('strong', {}, plural(counts.messages_ready, 'ready message')),
+        ', and any that arrive before you confirm. Nothing is dead-lettered.',
+      ),
+      unacked > 0 && h('p', {}, `The queue keeps ${plural(unacked, 'unacknowledged message')}.`),
+    ],
+    action: async () => {
+      await del(`${target}/contents`);
+      page.refresh();
+      return `Purged queue ${name}.`;
+    },
+  });
+}
+
+/**
+ * The conditions that hold when the dialog opens are preselected, so that a message or consumer
+ * that arrives meanwhile prevents the deletion.
+ * @param {Page} page
+ * @param {string} vhost
+ * @param {string} name
+ */
+export async function deleteDialog(page, vhost, name) {
+  const target = path`api/queues/${vhost}/${name}`;
+  const counts = await currentCounts(page, target);
+  if (!counts) return;
+  const { messages_ready: ready, messages_unacknowledged: unacked, consumers } = counts;
+  const messages = ready + unacked + counts.messages_dlx;
+  const ifEmpty = checkField('Only if it has no ready messages', { value: ready === 0 });
+  const ifUnused = checkField('Only if it has no consumers', { value: consumers === 0 });
+  confirmDialog({
+    title: `Delete queue ${name}?`,
+    submit: 'Delete',
+    typeName: messages > 0 ? name : undefined,
+    content: [
+      h(
+        'p',
+        {},
+        'This permanently deletes the queue, its bindings and ',
+        h('strong', {}, plural(messages, 'message')),
+        consumers > 0 ? `, and cancels ${plural(consumers, 'consumer')}.` : '.',
+      ),
+      ifEmpty.element,
+      ifUnused.element,
+    ],
+    action: async () => {
+      await del(target, { query: { 'if-empty': ifEmpty.value(), 'if-unused': ifUnused.value() } });
+      location.hash = '#/queues';
+      return `Deleted queue ${name}.`;
+    },
+  });
+}

@@ -1,0 +1,61 @@
+import type { Details, JsonObject, MessageStats } from '../../lib/types.js';
+import type { Consumer } from '../clients/types.js';
+
+/** One thing that holds a queue's messages back; see docs/statistics.md. */
+export interface DrainReason {
+  reason: string;
+  stuck: boolean;
+  messages: number;
+  consumers?: number;
+  groups?: number;
+  /** Unix time in milliseconds. */
+  next_retry?: number;
+  detail?: string;
+  stuck_consumers?: { consumer_tag: string; connection_name: string }[];
+}
+
+export interface Drain {
+  state: 'empty' | 'draining' | 'waiting' | 'busy' | 'partly_stalled' | 'stalled';
+  reasons: DrainReason[];
+  oldest_unacknowledged_ms?: number;
+}
+
+/** The fields of a queue that the list shows. */
+export interface QueueRow {
+  name: string;
+  vhost: string;
+  type: string;
+  durable: boolean;
+  auto_delete: boolean;
+  exclusive: boolean;
+  arguments: JsonObject;
+  policy: string | null;
+  operator_policy: string | null;
+  effective_policy_definition: JsonObject;
+  messages_ready: number;
+  messages_unacknowledged: number;
+  consumers: number;
+  message_stats?: MessageStats;
+  /** Absent while the leader runs an older release. */
+  drain?: Drain;
+}
+
+export interface Queue extends QueueRow {
+  messages: number;
+  messages_ready_details?: Details;
+  messages_unacknowledged_details?: Details;
+  message_bytes: number;
+  message_bytes_ready: number;
+  messages_persistent: number;
+  messages_paged_out: number;
+  messages_dlx: number;
+  memory: number;
+  consumer_details: Consumer[];
+  delivery_limit?: number;
+  /** Unix time in seconds. */
+  head_message_timestamp?: number;
+  idle_since?: string;
+  members: string[];
+  online: string[];
+  owner_pid_details?: { name: string; user_provided_name?: string };
+}
