@@ -13,7 +13,7 @@ import { MISSING, count, dateTime } from '../lib/format.js';
  * @property {Series[]} series at most six, without negative values
  * @property {(value: number) => string} [format]
  * @property {string} [empty] shown if there is no value
- * @property {string} [note] explains what is measured
+ * @property {string} [note] a few words on what is measured
  */
 
 const WIDTH = 600;
@@ -68,12 +68,16 @@ export function chart(options) {
   const times = [...new Set(series.flatMap((s) => s.points.map(([time]) => time)))];
   times.sort((a, b) => a - b);
   const content = () => [
-    h('figcaption', {}, h('h2', {}, title), h('small', { class: 'muted' }, clock(selected()))),
+    h(
+      'figcaption',
+      {},
+      h('h2', {}, title),
+      h('small', { class: 'muted' }, clock(selected()) || options.note),
+    ),
     legend(options, selected() ?? times.at(-1), selected() !== undefined),
     values(series).length > 0
       ? plot(options, times, selected(), select)
       : h('p', { class: 'chart-empty muted' }, options.empty ?? 'No data in the last ten minutes'),
-    options.note && h('small', { class: 'muted' }, options.note),
   ];
   const selected = () =>
     cursor?.title === title && times.includes(cursor.time) ? cursor.time : undefined;
