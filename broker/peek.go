@@ -29,6 +29,8 @@ type Peek struct {
 	Limit    uint32 // maximum number of messages; 0 for the broker's maximum, which also caps it
 	Truncate uint32 // maximum bytes returned of each body
 	Room     int    // approximate maximum size of the answer; a single message may exceed it
+
+	BodyOffset uint64 // bytes to leave out at the start of each body
 }
 
 // MessageState is the delivery state of a message in a queue.
@@ -58,7 +60,7 @@ type Holder struct {
 
 // PeekedMessage is a message returned by Peek. Its slices must not be modified.
 type PeekedMessage struct {
-	fsm.Kept      // Body is truncated to Peek.Truncate
+	fsm.Kept      // Body is the part that Peek.BodyOffset and Peek.Truncate select
 	BodyBytes int // size of the untruncated body
 	State     MessageState
 	Holder    *Holder // nil unless the message is unacknowledged and not being settled
@@ -72,6 +74,7 @@ type Peeked struct {
 	Messages []PeekedMessage
 	Skipped  uint64 // number of messages skipped so far, at most Peek.Skip
 	Next     uint64 // Peek.From for the next request; 0 at the end of the queue
+	Last     uint64 // sequence of the last message enqueued before the call, even if it has left
 }
 
 // Peek reads messages of a queue, including those waiting to be dead-lettered, without changing
@@ -92,7 +95,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := peekScan{p: p, limit: maxPeeked, budget: maxPeekBytes, out: &Peeked{Next: max(p.From, 1)}}
+	r := peekScan{p: p, limit: maxPeeked, budget: maxPeekBytes, out: &Peeked{Next: max(p.From, 1), Last: info.Next - 1}}
 	if p.Limit > 0 && p.Limit < maxPeeked {
 		r.limit = int(p.Limit)
 	}
@@ -150,8 +153,9 @@ func (r *peekScan) add(m *fsm.Kept) bool {
 		return true
 	}
 	out := PeekedMessage{Kept: *m, BodyBytes: len(m.Body)}
+	rest := m.Body[min(uint64(len(m.Body)), r.p.BodyOffset):]
 	// Copy the slices, which would otherwise pin the whole buffer read from disk.
-	out.Body = bytes.Clone(m.Body[:min(len(m.Body), int(r.p.Truncate))])
+	out.Body = bytes.Clone(rest[:min(len(rest), int(r.p.Truncate))])
 	out.Properties = bytes.Clone(fsm.StripBCC(m.Properties))
 	r.budget -= peekOverhead + len(out.Exchange) + len(out.RoutingKey) + len(out.Properties) + len(out.Body)
 	if r.out.Next = m.Sequence; r.budget < 0 && len(r.out.Messages) > 0 {

@@ -196,20 +196,20 @@ func (c *call) peekMessages() error {
 	}
 	query := c.r.URL.Query()
 	b := body{}
-	for _, name := range []string{"offset", "limit", "truncate", "from"} {
+	for _, name := range []string{"offset", "limit", "truncate", "from", "body_offset"} {
 		if query.Has(name) {
 			b[name] = query.Get(name)
 		}
 	}
 	p := broker.Peek{Queue: q.Name, Filter: filterOf(query.Get("key"), query["header"]), Room: maxMessageBytes}
-	numbers := map[string]int{"offset": 0, "limit": 100, "truncate": defaultPeekBytes, "from": 0}
+	numbers := map[string]int{"offset": 0, "limit": 100, "truncate": defaultPeekBytes, "from": 0, "body_offset": 0}
 	for name := range numbers {
 		if numbers[name], err = b.number(name, numbers[name], 1<<53); err != nil {
 			return err
 		}
 	}
 	p.Skip, p.From, p.Limit = uint64(numbers["offset"]), uint64(numbers["from"]), uint32(min(numbers["limit"], maxMessages))
-	p.Truncate = uint32(min(numbers["truncate"], maxMessageBytes))
+	p.Truncate, p.BodyOffset = uint32(min(numbers["truncate"], maxMessageBytes)), uint64(numbers["body_offset"])
 	return c.withSession(v.Name, func(s *broker.Session) error {
 		got, err := s.Peek(c.ctx, p)
 		if err != nil {
@@ -219,7 +219,7 @@ func (c *call) peekMessages() error {
 		for i := range got.Messages {
 			items[i] = peekedObject(&got.Messages[i])
 		}
-		return c.ok(object{"messages": items, "skipped": got.Skipped, "next": got.Next})
+		return c.ok(object{"messages": items, "skipped": got.Skipped, "next": got.Next, "last": got.Last})
 	})
 }
 
@@ -234,6 +234,9 @@ func peekedObject(m *broker.PeekedMessage) object {
 	}
 	if m.Expires != 0 {
 		o["expires"] = time.UnixMilli(max(m.Expires, -m.Expires)).UTC().Format(time.RFC3339Nano)
+	}
+	if m.State == broker.Deferred && m.NotBefore != 0 {
+		o["not_before"] = time.UnixMilli(m.NotBefore).UTC().Format(time.RFC3339Nano)
 	}
 	if h := m.Holder; h != nil {
 		holder := object{"since": time.UnixMilli(h.Since).UTC().Format(time.RFC3339Nano)}
