@@ -275,13 +275,23 @@ func (m *moveStep) count(matched []fsm.Kept) {
 			continue
 		}
 		if m.Target != TargetNowhere {
-			if _, reason := m.destination(&matched[i]); reason != "" {
+			if reason := m.predictRefusal(&matched[i]); reason != "" {
 				m.keep(1, reason)
 				continue
 			}
 		}
 		m.out.Moved++
 	}
+}
+
+// predictRefusal returns the reason why a message would reach no queue, or "".
+func (m *moveStep) predictRefusal(k *fsm.Kept) string {
+	moved, reason := m.destination(k)
+	if reason != "" || moved.To != 0 {
+		return reason
+	}
+	moved.Message.Vhost = m.session.Vhost.Number
+	return m.session.leadership.broker.machine.CheckMoveRoute(&moved.Message).Message
 }
 
 // destination returns the moved form of a message, or the reason why it cannot be moved.

@@ -165,10 +165,41 @@ func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 	}
 	queues := s.route(e, m.Message.RoutingKey, m.Message.Properties, fromMove)
 	if len(queues)+len(s.router.delays) == 0 {
-		return nil, refuse(NotFound, "no queue for key '%s' of exchange '%s' in vhost '%s'",
-			m.Message.RoutingKey, e.name, q.vhost.name)
+		return nil, noRoute(q.vhost, &m.Message)
 	}
 	return queues, Result{}
+}
+
+func noRoute(v *vhost, p *Publish) Result {
+	return refuse(NotFound, "no queue for key '%s' of exchange '%s' in vhost '%s'", p.RoutingKey, p.Exchange, v.name)
+}
+
+// CheckMoveRoute returns the refusal that a Move of p through its exchange would get because p
+// reaches no queue. It changes nothing and does the bounded work of a Trace. The result is OK if
+// that work does not decide the question, and it ignores length limits.
+func (m *Machine) CheckMoveRoute(p *Publish) Result {
+	t, r := newTracer(p)
+	if r.Code != OK {
+		return Result{} // too many keys to trace, which a Move accepts
+	}
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s := m.state
+	e, r := s.checkPublish(p, 0, false)
+	if r.Code != OK {
+		return r
+	}
+	if !e.vhost.settings.DelayByExchange {
+		t.router.delay = 0 // only a delayed exchange delays a moved message
+	}
+	t.now = s.clock
+	t.route(e)
+	// A move bypasses deduplication, and is routed anew after a delay.
+	got := &t.result
+	if got.Enqueued+got.Full+got.Duplicates+got.Deduplicated > 0 || got.Delay > 0 || got.Incomplete {
+		return Result{}
+	}
+	return noRoute(e.vhost, p)
 }
 
 func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
