@@ -61,7 +61,7 @@ class MoveDialog {
       !sequence && [this.#filter.element, this.#limit.element],
     );
     this.#form = formDialog({
-      title: `${VERBS[mode].verb} ${sequence ? `message ${sequence}` : 'messages'} from ${queue}`,
+      title: `${VERBS[mode].verb} ${sequence ? `message #${sequence}` : 'messages'} from ${queue}`,
       content: [this.#inputs, this.#report],
       submit: 'Count messages',
       action: () => this.#count(),

@@ -41,6 +41,7 @@ export function publishDialog({ vhost, exchange = '', queue, key, headers, onDon
     update(outcome);
     const routingKey = queue ?? keyField.value();
     const table = headersField.value();
+    const hasHeaders = Object.keys(table).length > 0;
     /** @type {{routed: boolean}} */
     const { routed } = await post(path`api/exchanges/${vhost}/${target}/publish`, {
       routing_key: routingKey,
@@ -49,10 +50,15 @@ export function publishDialog({ vhost, exchange = '', queue, key, headers, onDon
       properties: {
         ...properties.value(),
         delivery_mode: persistent.value() ? 2 : 1,
-        ...(Object.keys(table).length > 0 && { headers: table }),
+        ...(hasHeaders && { headers: table }),
       },
     });
-    const trace = withQuery('#/routing', { vhost, exchange: target, key: routingKey });
+    const trace = withQuery('#/routing', {
+      vhost,
+      exchange: target,
+      key: routingKey,
+      headers: hasHeaders && JSON.stringify(table),
+    });
     update(outcome, outcomeNotice(routed, ++published, trace));
     outcome.scrollIntoView({ block: 'nearest' });
     cancelButton.textContent = 'Close';

@@ -44,6 +44,8 @@ export interface Peeked {
   messages: Message[];
   /** The sequence at which to continue, or 0 at the end of the queue. */
   next: number;
+  /** The sequence of the last message enqueued. */
+  last: number;
 }
 
 export type MoveMode = 'redrive' | 'move' | 'delete';

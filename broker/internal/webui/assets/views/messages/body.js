@@ -1,0 +1,127 @@
+// Shows a message's body as JSON, text or a hex dump.
+
+/** @import { Child } from '../../lib/types.js' */
+/** @import { Source } from './peek.js' */
+/** @import { Message } from './types.js' */
+import { h, update } from '../../lib/dom.js';
+import { bytes, errorText } from '../../lib/format.js';
+import { saveFile } from '../../ui/download.js';
+import { button, notice } from '../../ui/layout.js';
+import { decodeText, hexDump, indentJSON, isBinary } from './formats.js';
+import { payloadOf, readBody } from './peek.js';
+import { visible } from './visible.js';
+
+/** The bytes shown at first, and after each "Load more". Only a download has the rest. */
+const SHOWN_BYTES = [64 << 10, 256 << 10, 1 << 20];
+/** Up to 16 Ki characters that end at a line feed if possible. */
+const BLOCK = /.{1,16384}$|.{1,16384}\n|.{1,16384}/gsu;
+
+/** @typedef {'JSON' | 'Text' | 'Hex'} Format */
+
+/**
+ * @param {Source} source
+ * @param {Message} message
+ * @param {AbortSignal} signal
+ */
+export function bodyViewer(source, message, signal) {
+  const size = message.payload_bytes;
+  if (size === 0) return h('p', { class: 'muted' }, 'The body is empty.');
+  const toolbar = h('div', { class: 'toolbar' });
+  const content = h('pre', {
+    class: 'message-body',
+    tabindex: 0,
+    role: 'group',
+    'aria-label': 'Body',
+  });
+  const remarks = h('div', { class: 'toolbar live-status' });
+  const status = h('div', { class: 'live-status' });
+  const element = h('div', { class: 'stack tight' }, toolbar, content, remarks, status);
+  let data = payloadOf(message);
+  /** @type {Format | undefined} */
+  let chosen;
+
+  /** @param {() => Promise<void>} work */
+  const whileBusy = async (work) => {
+    if (element.ariaBusy) return;
+    element.ariaBusy = 'true';
+    update(status, h('progress', { 'aria-label': 'Loading the body' }));
+    try {
+      await work();
+      update(status);
+    } catch (error) {
+      update(status, notice('warning', errorText(error)));
+    }
+    element.ariaBusy = null;
+  };
+  const nextSize = () => SHOWN_BYTES.find((limit) => limit > data.length);
+  const loadMore = () =>
+    whileBusy(async () => {
+      data = await readBody(source, message, data, nextSize() ?? data.length, signal);
+      render();
+    });
+  const download = () =>
+    whileBusy(async () => {
+      const body = await readBody(source, message, data, size, signal);
+      saveFile(
+        new Blob([body], { type: 'application/octet-stream' }),
+        `message-${message.sequence}.bin`,
+      );
+    });
+
+  /** @type {(format: Format, pressed: boolean) => Child} */
+  const formatButton = (format, pressed) => {
+    const onclick = () => {
+      chosen = format;
+      render();
+    };
+    return h(
+      'button',
+      { type: 'button', 'aria-pressed': String(pressed), 'data-key': format, onclick },
+      format,
+    );
+  };
+
+  const render = () => {
+    const truncated = data.length < size;
+    const decoded = decodeText(data, truncated);
+    const json = decoded.valid ? indentJSON(decoded.text, truncated) : undefined;
+    /** @type {Format[]} */
+    const formats = json ? ['JSON', 'Text', 'Hex'] : ['Text', 'Hex'];
+    const format =
+      formats.find((name) => name === chosen) ?? (isBinary(decoded) ? 'Hex' : formats[0]);
+    const text = format === 'Hex' ? hexDump(data) : (format === 'JSON' && json) || decoded.text;
+    content.dataset.format = format;
+    content.replaceChildren(...blocks(text));
+    update(
+      toolbar,
+      h(
+        'div',
+        { class: 'segmented', role: 'group', 'aria-label': 'Format' },
+        formats.map((name) => formatButton(name, name === format)),
+      ),
+      button(`Download ${bytes(size)}`, download),
+    );
+    update(
+      remarks,
+      format === 'Text' &&
+        !decoded.valid &&
+        h('span', {}, 'Not valid UTF-8: \uFFFD replaces the invalid bytes.'),
+      truncated && [
+        h('strong', {}, `Truncated: showing the first ${bytes(data.length)} of ${bytes(size)}.`),
+        nextSize() ? button('Load more', loadMore) : 'Download the body for the rest.',
+      ],
+    );
+  };
+
+  render();
+  if (data.length < size) void loadMore();
+  return element;
+}
+
+/**
+ * Splits a text into elements that the browser lays out only when they are scrolled into view.
+ * @param {string} text
+ */
+function blocks(text) {
+  return Array.from(text.matchAll(BLOCK), ([block]) => h('div', {}, visible(block)));
+}

@@ -1,0 +1,127 @@
+// The message browser. Reading delivers nothing, so the queue stays exactly as it is.
+
+/** @import { Page, View } from '../../lib/page.js' */
+/** @import { Source } from './peek.js' */
+/** @import { Message, MoveMode } from './types.js' */
+import { h } from '../../lib/dom.js';
+import { errorText } from '../../lib/format.js';
+import { rightsOn } from '../../lib/session.js';
+import { button } from '../../ui/layout.js';
+import { exchangeName } from '../../ui/links.js';
+import { emptyState } from '../../ui/states.js';
+import { toast } from '../../ui/toast.js';
+import { queueHeading } from '../queues/heading.js';
+import { detailDialog } from './detail.js';
+import { NO_FILTER, filterField } from './filter.js';
+import { moveDialog } from './move.js';
+import { findMessage } from './peek.js';
+import { publishDialog } from './publish.js';
+import { filterIn, messageResults, sequenceIn } from './results.js';
+
+/** @type {View} */
+export default async function browserView(page) {
+  const [vhost, queue] = page.params;
+  const source = { vhost, queue };
+  const [{ read }, { write }] = await Promise.all([
+    rightsOn('queues', vhost, queue),
+    rightsOn('exchanges', vhost, exchangeName('')),
+  ]);
+  if (!read) {
+    const advice = 'Browsing needs the read permission on this queue.';
+    return [
+      queueHeading(page, vhost, queue),
+      emptyState('You may not read these messages', advice),
+    ];
+  }
+
+  const onDone = () => page.refresh();
+  /** @param {MoveMode} mode */
+  const moveMatching = (mode) => () =>
+    moveDialog({ ...source, mode, filter: filterIn(page), onDone });
+  const actions = [
+    write && button('Publish message', () => publishDialog({ ...source, onDone })),
+    write && button('Redrive', moveMatching('redrive')),
+    button('Move messages', moveMatching('move')),
+    button('Delete messages', moveMatching('delete'), { kind: 'danger' }),
+  ];
+  /** @param {Message} message */
+  const open = (message) => openMessage(page, source, message, write);
+  void openLinkedMessage(page, source, open);
+  return [
+    queueHeading(page, vhost, queue, actions),
+    h('div', { class: 'list stack' }, filterForm(page), messageResults(page, source, open)),
+  ];
+}
+
+/** @param {Page} page */
+function filterForm(page) {
+  let field = filterField(filterIn(page));
+  const apply = () => {
+    const { key, headers } = field.value();
+    page.setQuery({ key, header: headers, from: '' });
+    page.refresh();
+  };
+  const clear = () => {
+    const { element } = field;
+    field = filterField(NO_FILTER);
+    element.replaceWith(field.element);
+    apply();
+  };
+  /** @param {SubmitEvent} event */
+  const onsubmit = (event) => {
+    event.preventDefault();
+    apply();
+  };
+  return h(
+    'form',
+    { class: 'message-filter', role: 'search', onsubmit },
+    field.element,
+    h(
+      'div',
+      { class: 'actions' },
+      h('button', { type: 'submit', class: 'primary' }, 'Filter'),
+      button('Clear', clear),
+    ),
+  );
+}
+
+/**
+ * Shows a message, and names it in the URL meanwhile.
+ * @param {Page} page
+ * @param {Source} source
+ * @param {Message} message
+ * @param {boolean} mayRedrive
+ */
+function openMessage(page, source, message, mayRedrive) {
+  const { sequence, state, deaths } = message;
+  /** @param {MoveMode} mode */
+  const moveThis = (mode) => () => {
+    dialog.close();
+    moveDialog({ ...source, mode, sequence, onDone: () => page.refresh() });
+  };
+  const actions = (state === 'ready' || state === 'deferred') && [
+    button('Delete', moveThis('delete'), { kind: 'danger' }),
+    button('Move', moveThis('move')),
+    mayRedrive && deaths > 0 && button('Redrive', moveThis('redrive')),
+  ];
+  const dialog = detailDialog(source, message, actions);
+  page.setQuery({ message: sequence });
+  dialog.addEventListener('close', () => page.setQuery({ message: '' }));
+}
+
+/**
+ * @param {Page} page
+ * @param {Source} source
+ * @param {(message: Message) => void} open
+ */
+async function openLinkedMessage(page, source, open) {
+  const sequence = sequenceIn(page, 'message');
+  if (sequence === 0) return;
+  try {
+    const message = await findMessage(source, sequence, page.signal);
+    if (message) open(message);
+    else toast(`Message #${sequence} is not in the queue.`, 'warning');
+  } catch (error) {
+    if (!page.signal.aborted) toast(errorText(error), 'danger');
+  }
+}

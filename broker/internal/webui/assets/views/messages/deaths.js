@@ -1,0 +1,89 @@
+// Shows the x-death header. A publisher can set it to anything, so no shape is assumed.
+
+/** @import { Json, JsonObject } from '../../lib/types.js' */
+import { h } from '../../lib/dom.js';
+import { MISSING, dateTime } from '../../lib/format.js';
+import { asText, isObject } from '../../lib/json.js';
+import { path } from '../../lib/url.js';
+import { exchangeName } from '../../ui/links.js';
+import { table } from '../../ui/table.js';
+import { visible } from './visible.js';
+
+const FIELDS = [
+  'queue',
+  'reason',
+  'count',
+  'time',
+  'exchange',
+  'routing-keys',
+  'original-expiration',
+];
+const MAX_ROWS = 200;
+
+const REASONS = new Map([
+  ['rejected', 'Rejected by a consumer'],
+  ['expired', 'Expired'],
+  ['maxlen', 'Queue was full'],
+  ['delivery_limit', 'Delivery limit reached'],
+]);
+
+/** @param {string} reason */
+export const deathReason = (reason) => REASONS.get(reason) ?? reason;
+
+/**
+ * Reports whether deathTable can show everything in a header.
+ * @param {Json | undefined} header
+ * @returns {header is JsonObject[]}
+ */
+export function isDeathHistory(header) {
+  /** @param {Json} entry */
+  const known = (entry) =>
+    isObject(entry) && Object.keys(entry).every((key) => FIELDS.includes(key));
+  return (
+    Array.isArray(header) && header.length > 0 && header.length <= MAX_ROWS && header.every(known)
+  );
+}
+
+/**
+ * @param {string} vhost
+ * @param {JsonObject[]} deaths the latest first
+ */
+export function deathTable(vhost, deaths) {
+  /** @param {Json | undefined} value */
+  const plain = (value) => (value == null ? MISSING : visible(asText(value)));
+  /** @type {(kind: string, name: Json | undefined) => Node | string} */
+  const named = (kind, name) =>
+    typeof name === 'string' && name !== ''
+      ? h('a', { href: path`#/${kind}/${vhost}/${name}` }, visible(name))
+      : plain(name);
+  return table({
+    label: 'Death history',
+    rows: deaths,
+    columns: [
+      { label: 'Queue', cell: ({ queue }) => named('queues', queue) },
+      {
+        label: 'Reason',
+        cell: ({ reason, 'original-expiration': ttl }) => [
+          plain(typeof reason === 'string' ? deathReason(reason) : reason),
+          ttl != null && [' (expiration ', plain(ttl), ' ms)'],
+        ],
+      },
+      { label: 'Times', numeric: true, cell: ({ count }) => plain(count) },
+      {
+        label: 'First time',
+        optional: true,
+        cell: ({ time }) => (typeof time === 'number' ? dateTime(time * 1000) : plain(time)),
+      },
+      {
+        label: 'Exchange',
+        optional: true,
+        cell: ({ exchange }) => named('exchanges', exchange === '' ? exchangeName('') : exchange),
+      },
+      {
+        label: 'Routing keys',
+        optional: true,
+        cell: (death) => [death['routing-keys']].flat().map((key) => h('div', {}, plain(key))),
+      },
+    ],
+  });
+}

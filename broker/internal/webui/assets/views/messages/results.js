@@ -1,0 +1,140 @@
+// The pages of messages that match the URL's filter.
+
+/** @import { Page } from '../../lib/page.js' */
+/** @import { Found, Source } from './peek.js' */
+/** @import { Filter, Message, Peeked } from './types.js' */
+import { h, update } from '../../lib/dom.js';
+import { count, dateTime, plural } from '../../lib/format.js';
+import { button, notice } from '../../ui/layout.js';
+import { emptyState } from '../../ui/states.js';
+import { isFiltered } from './filter.js';
+import { findMessages } from './peek.js';
+import { messageTable } from './rows.js';
+
+/**
+ * @param {Page} page
+ * @returns {Filter}
+ */
+export function filterIn({ query }) {
+  return { key: query.get('key') ?? '', headers: query.getAll('header').filter(Boolean) };
+}
+
+/**
+ * Returns the sequence in a parameter of the URL, or 0.
+ * @param {Page} page
+ * @param {string} name
+ */
+export function sequenceIn({ query }, name) {
+  return /^\d{1,15}$/.test(query.get(name) ?? '') ? Number(query.get(name)) : 0;
+}
+
+/**
+ * Returns the list. It does not poll, since a search may read the queue from disk.
+ * @param {Page} page
+ * @param {Source} source
+ * @param {(message: Message) => void} open
+ */
+export function messageResults(page, source, open) {
+  const progress = h('div', { class: 'live-status' });
+  /** @type {number[]} where the earlier pages start */
+  let earlier = [];
+
+  /** @param {AbortSignal} signal */
+  const load = async (signal) => {
+    const from = sequenceIn(page, 'from');
+    let stopped = false;
+    if (from === 0) earlier = [];
+    update(progress);
+    try {
+      return await findMessages(source, filterIn(page), from, signal, (soFar) => {
+        if (!stopped && !signal.aborted)
+          update(
+            progress,
+            searchProgress(soFar, () => (stopped = true)),
+          );
+        return !stopped;
+      });
+    } finally {
+      if (!signal.aborted) update(progress);
+    }
+  };
+
+  /** @param {number | undefined} from */
+  const go = (from) => {
+    page.setQuery({ from: from || '' });
+    page.refresh();
+  };
+
+  /** @param {Found} found */
+  const render = (found) => {
+    const { messages, next, gaveUp } = found;
+    const from = sequenceIn(page, 'from');
+    const before = earlier;
+    /** @type {(starts: number[], to: number | undefined) => () => void} */
+    const turn = (starts, to) => () => {
+      earlier = starts;
+      go(to);
+    };
+    const pager = h(
+      'nav',
+      { class: 'pager', 'aria-label': 'Pages of messages' },
+      h(
+        'span',
+        { class: 'muted' },
+        `${plural(messages.length, 'message')}, read at ${dateTime(Date.now())}`,
+      ),
+      h(
+        'div',
+        { class: 'actions' },
+        button('Refresh', () => page.refresh()),
+        (from > 0 || next > 0) && [
+          button('First', turn([], 0), { disabled: from === 0 }),
+          button('Previous', turn(before.slice(0, -1), before.at(-1)), {
+            disabled: before.length === 0,
+          }),
+          button(gaveUp ? 'Keep searching' : 'Next', turn([...before, from], next), {
+            disabled: next === 0,
+          }),
+        ],
+      ),
+    );
+    return [
+      pager,
+      gaveUp && notice('info', `The search paused ${position(found)}. Later messages may match.`),
+      messages.length > 0
+        ? messageTable(messages, open)
+        : !gaveUp && nothingFound(filterIn(page), from),
+    ];
+  };
+
+  return [progress, page.live(load, render, { poll: false })];
+}
+
+/** @param {Peeked} found */
+const position = ({ next, last }) => `at message ${count(next)} of ${count(last)}`;
+
+/**
+ * @param {Peeked} soFar
+ * @param {() => void} stop
+ */
+function searchProgress(soFar, stop) {
+  return h(
+    'div',
+    { class: 'toolbar', role: 'status' },
+    h('progress', { value: soFar.next, max: soFar.last, 'aria-label': 'Search' }),
+    `Searching ${position(soFar)}: ${count(soFar.messages.length)} found`,
+    button('Stop', stop),
+  );
+}
+
+/**
+ * @param {Filter} filter
+ * @param {number} from
+ */
+function nothingFound(filter, from) {
+  if (from > 0)
+    return emptyState(isFiltered(filter) ? 'No further messages match' : 'No further messages');
+  if (isFiltered(filter))
+    return emptyState('No messages match', 'A message must match the key and every header.');
+  return emptyState('The queue is empty', 'A delayed message appears here when its delay ends.');
+}

@@ -1,0 +1,87 @@
+// The table of a page of messages.
+
+/** @import { Tone } from '../../lib/types.js' */
+/** @import { Message } from './types.js' */
+import { h } from '../../lib/dom.js';
+import { MISSING, bytes, count } from '../../lib/format.js';
+import { badge, button } from '../../ui/layout.js';
+import { table } from '../../ui/table.js';
+import { decodeText, hexBytes, isBinary } from './formats.js';
+import { payloadOf } from './peek.js';
+import { visible } from './visible.js';
+
+const PREVIEW_BYTES = 200;
+
+/** @type {Record<Message['state'], [label: string, tone: Tone, meaning: string]>} */
+const STATES = {
+  ready: ['Ready', 'neutral', 'Waiting for a consumer'],
+  held: ['Unacknowledged', 'info', 'Delivered, and not yet acknowledged'],
+  deferred: ['Retry pending', 'warning', 'Waiting for its retry delay to end'],
+  dying: ['Dead-lettering', 'danger', 'Waiting to be dead-lettered'],
+};
+
+/** @param {Message} message */
+export const stateBadge = ({ state }) => badge(...STATES[state]);
+
+/**
+ * Returns the deliveries that ended in a requeue, plus the one in progress.
+ * @param {Message} message
+ */
+export const deliveries = ({ delivery_count, state }) => delivery_count + Number(state === 'held');
+
+/**
+ * @param {Message[]} messages
+ * @param {(message: Message) => void} open
+ */
+export function messageTable(messages, open) {
+  /** @param {Message} message */
+  const opener = (message) =>
+    button(`#${message.sequence}`, () => open(message), {
+      kind: 'quiet',
+      name: `Open message #${message.sequence}`,
+    });
+  const element = table({
+    label: 'Messages',
+    rows: messages,
+    key: ({ sequence }) => String(sequence),
+    columns: [
+      { label: 'Message', cell: opener },
+      { label: 'State', cell: stateBadge },
+      {
+        label: 'Routing key',
+        optional: true,
+        cell: ({ routing_key }) => (routing_key ? oneLine(routing_key) : MISSING),
+      },
+      {
+        label: 'Size',
+        numeric: true,
+        optional: true,
+        cell: (message) => bytes(message.payload_bytes),
+      },
+      {
+        label: 'Deliveries',
+        numeric: true,
+        optional: true,
+        cell: (message) => count(deliveries(message)),
+      },
+      { label: 'Deaths', numeric: true, optional: true, cell: (message) => count(message.deaths) },
+      { label: 'Body', cell: preview },
+    ],
+  });
+  element.classList.add('message-rows');
+  return element;
+}
+
+/** @param {string} text */
+const oneLine = (text) => h('div', { class: 'mono one-line' }, visible(text));
+
+/** @param {Message} message */
+function preview(message) {
+  const data = payloadOf(message).subarray(0, PREVIEW_BYTES);
+  if (data.length === 0) return h('span', { class: 'muted' }, 'Empty');
+  const truncated = data.length < message.payload_bytes;
+  const decoded = decodeText(data, truncated);
+  if (isBinary(decoded))
+    return h('div', { class: 'mono one-line' }, badge('Binary'), ' ', hexBytes(data));
+  return oneLine(truncated ? `${decoded.text}…` : decoded.text);
+}
