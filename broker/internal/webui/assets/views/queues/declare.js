@@ -36,7 +36,7 @@ export function declareDialog(preferredVhost) {
       h(
         'small',
         { class: 'muted' },
-        'Every queue is replicated. A type only restricts its arguments as RabbitMQ does.',
+        'Every queue is replicated. A type adds the rules that it has in RabbitMQ.',
       ),
       h('div', { class: 'form-row' }, durable.element, autoDelete.element),
       table.element,

@@ -16,7 +16,7 @@ import { dateTime, plural } from '../../lib/format.js';
  */
 const subject = (n = 0, noun, one, many) => `${plural(n, noun)} ${n === 1 ? one : many}`;
 
-const FASTER = 'If the backlog keeps growing, add consumers or make them faster.';
+const FASTER = 'Add consumers if the backlog keeps growing.';
 const UNSTICK =
   'Unless a message takes this long to process, check that the application acknowledges every ' +
   'message. Closing its connection requeues what it holds.';
@@ -38,13 +38,13 @@ const WORDINGS = [
       cause:
         `${subject(r.consumers, 'consumer', 'has reached its', 'have reached their')} prefetch count` +
         (r.stuck ? ' and acknowledged nothing for at least 30 s.' : '.'),
-      advice: r.stuck ? UNSTICK : `Each acknowledgement releases the next message. ${FASTER}`,
+      advice: r.stuck ? UNSTICK : FASTER,
     }),
   ],
   [
     'channel_prefetch_full',
     (r) => ({
-      label: 'Channel prefetch full',
+      label: 'Prefetch full',
       cause:
         `${subject(r.consumers, 'consumer', 'is', 'are')} held back by a channel-wide prefetch count` +
         (r.stuck ? ', and nothing was delivered for at least 30 s.' : '.'),
@@ -67,7 +67,7 @@ const WORDINGS = [
   [
     'output_budget',
     () => ({
-      label: 'Output memory full',
+      label: 'Output full',
       cause: 'The next message is large, and waits for memory that other deliveries use.',
       advice: 'Look for connections that read large messages slowly.',
     }),
@@ -87,7 +87,7 @@ const WORDINGS = [
   [
     'single_active_consumer',
     (r) => ({
-      label: 'Single active consumer',
+      label: 'Single active',
       cause: `${subject(r.consumers, 'consumer', 'stands', 'stand')} by, because only one may be active.`,
       advice:
         'Another takes over when the active consumer leaves. One with a higher priority takes over ' +
@@ -115,7 +115,7 @@ const WORDINGS = [
   [
     'dead_letter_target_full',
     (r) => ({
-      label: 'Dead-letter queue full',
+      label: 'Dead letters held',
       cause: `${subject(r.messages, 'dead letter', 'is', 'are')} retained: ${r.detail}.`,
       advice: `Drain that queue or raise its length limit. The next attempt is at ${dateTime(r.next_retry)}.`,
     }),
@@ -123,7 +123,7 @@ const WORDINGS = [
   [
     'dead_letter_unroutable',
     (r) => ({
-      label: 'Dead letters unroutable',
+      label: 'Dead letters held',
       cause: `${subject(r.messages, 'dead letter', 'is', 'are')} retained, because the dead-letter exchange is missing or routes to no queue.`,
       advice: `Declare the exchange and bind a queue to it. The next attempt is at ${dateTime(r.next_retry)}.`,
     }),

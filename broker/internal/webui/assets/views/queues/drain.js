@@ -1,10 +1,10 @@
 // Shows why a queue is not draining.
 
 /** @import { Tone } from '../../lib/types.js' */
-/** @import { Drain, DrainReason } from './types.js' */
+/** @import { Drain } from './types.js' */
 import { h } from '../../lib/dom.js';
 import { MISSING } from '../../lib/format.js';
-import { badge, notice } from '../../ui/layout.js';
+import { badge } from '../../ui/layout.js';
 import { connectionLink } from '../../ui/links.js';
 import { explain } from './drain-reasons.js';
 
@@ -31,8 +31,8 @@ function appearance({ state, reasons }) {
 }
 
 /**
- * Returns a queue's state for a list. Only a stuck reason or a retry delay is named, so that a busy
- * queue does not look like a stuck one.
+ * Returns a queue's state for a list. The reason is named only if nothing is being processed, so
+ * that a busy queue does not look like a stuck one.
  * @param {Drain | undefined} drain
  */
 export function drainBadge(drain) {
@@ -40,7 +40,7 @@ export function drainBadge(drain) {
   const [label, tone] = appearance(drain);
   if (drain.state === 'empty') return h('span', { class: 'muted' }, label);
   const wordings = drain.reasons.map(explain);
-  const named = drain.state !== 'busy' && wordings.length > 0;
+  const named = ['stalled', 'waiting'].includes(drain.state) && wordings.length > 0;
   const title = wordings.map(({ cause }) => cause).join('\n');
   return badge(named ? wordings[0].label : label, tone, title && `${label}. ${title}`);
 }
@@ -52,27 +52,24 @@ export function drainBadge(drain) {
  */
 export function drainNotice(drain, calm) {
   const [label, tone] = appearance(drain);
-  const state = h('strong', {}, `${label}. `);
-  const paragraphs = drain.reasons.map((r, i) => reasonText(r, i === 0 && state));
-  const content = paragraphs.length > 0 ? paragraphs : h('p', {}, state, calm);
-  return notice(tone, h('div', { class: 'stack tight' }, content));
-}
-
-/**
- * @param {DrainReason} reason
- * @param {Node | false} lead
- */
-function reasonText(reason, lead) {
-  const { cause, advice } = explain(reason);
-  const links = (reason.stuck_consumers ?? []).map((c, i) => [
+  const wordings = drain.reasons.map(explain);
+  const causes = wordings.map(({ cause }) => cause).join(' ') || calm;
+  const advice = [...new Set(wordings.map((wording) => wording.advice))].join(' ');
+  const stuck = new Map(
+    drain.reasons.flatMap((r) => r.stuck_consumers ?? []).map((c) => [JSON.stringify(c), c]),
+  );
+  const links = [...stuck.values()].map((c, i) => [
     i > 0 ? ', ' : 'Stuck: ',
     connectionLink(c.connection_name, c.consumer_tag),
   ]);
+  // A working queue alternates between states, so they all take one paragraph. The notice has no
+  // role, because screen readers would announce each new count.
+  const working = !drain.reasons.some((r) => r.stuck);
   return h(
     'div',
-    { 'data-key': reason.reason },
-    h('p', {}, lead, cause),
-    h('p', {}, advice),
+    { class: `notice ${tone} stack tight` },
+    h('p', {}, h('strong', {}, `${label}. `), causes, working && ` ${advice}`),
+    !working && h('p', {}, advice),
     links.length > 0 && h('p', {}, links),
   );
 }

@@ -43,12 +43,26 @@ const rateColumn = (label, counter) => ({
  */
 const figure = (value, format) => h('span', { class: value === 0 && 'muted' }, format(value));
 
+/** @param {QueueRow} queue */
+function nameCell(queue) {
+  const policies = [queue.policy, queue.operator_policy].filter((name) => name !== null);
+  return h(
+    'div',
+    { class: 'queue-name' },
+    queueLink(queue.vhost, queue.name),
+    h(
+      'span',
+      { class: 'optional' },
+      featureBadges(queue),
+      policies.map((name) => h('small', { class: 'muted' }, ` Policy: ${name}`)),
+    ),
+  );
+}
+
 /** @type {Column<QueueRow>[]} */
 const columns = [
-  { label: 'Name', sort: 'name', cell: (q) => queueLink(q.vhost, q.name) },
+  { label: 'Name', sort: 'name', cell: nameCell },
   { label: 'Vhost', sort: 'vhost', optional: true, cell: (q) => q.vhost },
-  { label: 'Features', optional: true, cell: featureBadges },
-  { label: 'Policy', sort: 'policy', optional: true, cell: (q) => q.policy ?? q.operator_policy },
   { label: 'State', sort: 'drain.severity', descending: true, cell: (q) => drainBadge(q.drain) },
   countColumn('Ready', 'messages_ready'),
   countColumn('Unacked', 'messages_unacknowledged'),
