@@ -46,6 +46,16 @@ func withProvidedName(o object, c *broker.Client) object {
 	return o
 }
 
+// providedNameKey returns a listing.key for the field that holds the providedName of a row's client.
+func providedNameKey[Row any](field string, client func(*Row) *broker.Client) func(string) func(*Row) sortKey {
+	return func(sort string) func(*Row) sortKey {
+		if sort != field {
+			return nil
+		}
+		return func(r *Row) sortKey { return textKey(providedName(client(r))) }
+	}
+}
+
 // matchesClient reports whether a search finds a connection by its names or its user.
 func matchesClient(c *broker.Client, match matcher) bool {
 	return match.anyOf(c.Label(), providedName(c), c.User)
@@ -69,6 +79,7 @@ func (c *call) connectionsWhere(keep func(*broker.ConnectionRow) bool) error {
 		rows:     rowsWhere(c.inspection.Connections(), keep),
 		name:     func(r *broker.ConnectionRow) string { return r.Client.Label() },
 		matches:  func(r *broker.ConnectionRow, match matcher) bool { return matchesClient(&r.Client, match) },
+		key:      providedNameKey("user_provided_name", func(r *broker.ConnectionRow) *broker.Client { return &r.Client }),
 		item:     func(r *broker.ConnectionRow) object { return connection(r, c.nodeName()) },
 		complete: func(r *broker.ConnectionRow, o object) error { return c.addConnectionStatistics(o, r) },
 	}.respond(c)
@@ -140,6 +151,8 @@ func (c *call) channelsWhere(keep func(*broker.ChannelRow) bool) error {
 		matches: func(r *broker.ChannelRow, match matcher) bool {
 			return match.anyOf(name(r), providedName(&r.Client), r.Client.User)
 		},
+		key: providedNameKey("connection_details.user_provided_name",
+			func(r *broker.ChannelRow) *broker.Client { return &r.Client }),
 		item:     func(r *broker.ChannelRow) object { return channel(r, c.nodeName()) },
 		complete: func(r *broker.ChannelRow, o object) error { return c.addChannelStatistics(o, r) },
 	}.respond(c)
