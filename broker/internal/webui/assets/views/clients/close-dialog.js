@@ -17,7 +17,7 @@ function headerValue(text) {
 }
 
 /**
- * @param {Connection} connection
+ * @param {Pick<Connection, 'name' | 'user' | 'user_provided_name'>} connection
  * @param {() => void} onClosed
  */
 export function closeDialog({ name, user, user_provided_name: provided }, onClosed) {
