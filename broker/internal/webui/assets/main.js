@@ -107,7 +107,8 @@ async function renderRoute(route, visit, user) {
     return [heading('Not found'), emptyState('The console has no page at this address')];
   }
   if (route.role && !hasRole(user, route.role)) {
-    return [heading('No access'), emptyState(`This page needs the ${route.role} tag`)];
+    const tags = [route.role].flat().join(' or ');
+    return [heading('No access'), emptyState(`This page needs the ${tags} tag`)];
   }
   const view = await route.load().catch((error) => {
     throw error instanceof TypeError ? new ApiError(0, 'This node does not answer.') : error;

@@ -7,7 +7,7 @@
  * @typedef {object} Route
  * @property {string} pattern follows "#/"; each * matches one name
  * @property {() => Promise<{default: View}>} load
- * @property {Role} [role] what the user needs beyond the management tag
+ * @property {Role | Role[]} [role] what the user needs beyond the management tag
  * @property {[group: string, label: string]} [menu]
  */
 
@@ -37,7 +37,7 @@ const routes = [
   { pattern: 'vhosts/*', load: () => import('./views/vhosts/vhost.js') },
   { pattern: 'policies', menu: ['Administration', 'Policies'], load: () => import('./views/policies/list.js') },
   { pattern: 'limits', menu: ['Administration', 'Limits'], load: () => import('./views/limits/list.js') },
-  { pattern: 'shovels', role: 'policymaker', menu: ['Administration', 'Shovels'], load: () => import('./views/shovels/list.js') },
+  { pattern: 'shovels', role: ['policymaker', 'monitoring'], menu: ['Administration', 'Shovels'], load: () => import('./views/shovels/list.js') },
   { pattern: 'definitions', role: 'administrator', menu: ['Administration', 'Definitions'], load: () => import('./views/definitions/definitions.js') },
 ];
 

@@ -32,10 +32,11 @@ export async function logOut() {
  * Reports whether the user's tags include a role. The server enforces roles; this only hides what
  * it would refuse.
  * @param {User} user
- * @param {Role} role
+ * @param {Role | Role[]} role of several, any one suffices
  */
 export function hasRole(user, role) {
-  return role === 'management' || user.tags.includes(role) || user.tags.includes('administrator');
+  if (role === 'management' || user.tags.includes('administrator')) return true;
+  return [role].flat().some((tag) => user.tags.includes(tag));
 }
 
 /**

@@ -25,6 +25,7 @@ const TYPING_PAUSE_MS = 200;
  * @property {Query} [query] further parameters, such as columns
  * @property {Child} [advice] shown if the list is empty
  * @property {string} [prefix] of the URL's parameters, if a view has several lists
+ * @property {(rows: T[], signal: AbortSignal) => Promise<T[]>} [extend] adds data from elsewhere
  * @property {number} [pageSize]
  * @property {boolean} [exact] see the API client's option
  */
@@ -65,9 +66,11 @@ export function pagedList(page, options) {
       sort_reverse: order().descending,
     };
     /** @type {Paged<T>} */
-    const result = await get(target, { query, signal, exact });
-    if (result.page <= result.page_count) return result;
-    return get(target, { query: { ...query, page: result.page_count }, signal, exact });
+    let result = await get(target, { query, signal, exact });
+    if (result.page > result.page_count) {
+      result = await get(target, { query: { ...query, page: result.page_count }, signal, exact });
+    }
+    return { ...result, items: (await options.extend?.(result.items, signal)) ?? result.items };
   };
 
   /** @param {Paged<T>} result */

@@ -1,0 +1,69 @@
+/** @import { Page, View } from '../../lib/page.js' */
+/** @import { Column } from '../../lib/types.js' */
+/** @import { LimitsRow } from '../admin/types.js' */
+/** @import { Scope } from './limits.js' */
+import { h } from '../../lib/dom.js';
+import { textField, vhostField } from '../../ui/fields.js';
+import { button, heading, section } from '../../ui/layout.js';
+import { pagedList } from '../../ui/list.js';
+import { suggestNames } from '../admin/lookup.js';
+import { actionsColumn, userLink, vhostLink } from '../admin/parts.js';
+import { LIMITS, clearLimits, editLimits, limitText, limitsDialog } from './limits.js';
+
+/** @type {View} */
+export default function limitsView(page) {
+  const userField = () =>
+    textField('User', { required: true, suggest: (text) => suggestNames('api/users', text) });
+  /** @type {(scope: Scope, owner: typeof userField | typeof vhostField) => HTMLElement | false} */
+  const setButton = (scope, owner) =>
+    page.is('administrator') &&
+    button(`Set ${scope} limits`, () => limitsDialog(page, scope, owner()));
+  return [
+    heading('Limits', { subtitle: 'Caps on what one vhost or one user can use.' }),
+    section('Vhost limits', limitsList(page, 'vhost'), { actions: setButton('vhost', vhostField) }),
+    section('User limits', limitsList(page, 'user'), { actions: setButton('user', userField) }),
+  ];
+}
+
+/**
+ * @param {Page} page
+ * @param {Scope} scope
+ */
+function limitsList(page, scope) {
+  const admin = page.is('administrator');
+  /** @type {Column<LimitsRow>[]} */
+  const columns = [
+    scope === 'vhost'
+      ? { label: 'Vhost', sort: scope, cell: (row) => vhostLink(row.vhost) }
+      : { label: 'User', sort: scope, cell: (row) => (admin ? userLink(row.user) : row.user) },
+  ];
+  for (const limit of LIMITS[scope]) {
+    const sort = `value.${limit.name}`;
+    columns.push({
+      label: limit.label,
+      sort,
+      numeric: true,
+      cell: (row) => limitText(limit, row.value),
+    });
+  }
+  if (admin) {
+    columns.push(
+      actionsColumn(
+        (row) => `limits of ${row[scope]}`,
+        [
+          ['Edit', (row) => editLimits(page, scope, row[scope], row.value)],
+          ['Clear', (row) => clearLimits(page, scope, row[scope], row.value)],
+        ],
+      ),
+    );
+  }
+  const list = pagedList(page, {
+    noun: `${scope} limits`,
+    path: `api/${scope}-limits`,
+    prefix: `${scope}s.`,
+    sort: scope,
+    columns,
+    key: (row) => row[scope],
+  });
+  return h('div', { class: 'admin-short-list' }, list);
+}

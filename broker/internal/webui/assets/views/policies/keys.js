@@ -1,0 +1,33 @@
+// The policy keys that have an effect.
+
+/** @import { Preset } from '../../ui/table-field.js' */
+
+/** @type {Preset[]} */
+// prettier-ignore
+export const OPERATOR_KEYS = [
+  { key: 'message-ttl', type: 'number', label: 'Message TTL', example: 'milliseconds' },
+  { key: 'expires', type: 'number', label: 'Queue expiry', example: 'milliseconds unused' },
+  { key: 'max-length', type: 'number', label: 'Max length', example: 'messages' },
+  { key: 'max-length-bytes', type: 'number', label: 'Max bytes', example: 'bytes' },
+  { key: 'overflow', type: 'string', label: 'Overflow', example: 'drop-head, reject-publish[-dlx]' },
+  { key: 'delivery-limit', type: 'number', label: 'Delivery limit', example: 'redeliveries' },
+  { key: 'consumer-timeout', type: 'number', label: 'Consumer timeout', example: 'milliseconds' },
+];
+
+/** @type {Preset[]} */
+// prettier-ignore
+export const POLICY_KEYS = [
+  ...OPERATOR_KEYS,
+  { key: 'dead-letter-exchange', type: 'string', label: 'Dead-letter exchange', example: 'exchange name' },
+  { key: 'dead-letter-routing-key', type: 'string', label: 'Dead-letter key', example: 'routing key' },
+  { key: 'dead-letter-strategy', type: 'string', label: 'Dead-letter strategy', example: 'at-most-once, at-least-once' },
+  { key: 'delayed-retry-min', type: 'number', label: 'Retry min', example: 'milliseconds' },
+  { key: 'delayed-retry-max', type: 'number', label: 'Retry max', example: 'milliseconds' },
+  { key: 'delayed-retry-multiplier', type: 'number', label: 'Retry multiplier', example: '2' },
+  { key: 'delayed-retry-type', type: 'string', label: 'Retry type', example: 'all, failed, returned, disabled' },
+  { key: 'deduplication-header', type: 'string', label: 'Deduplication header', example: 'header name' },
+  { key: 'deduplication-window', type: 'number', label: 'Deduplication window', example: 'milliseconds' },
+  { key: 'deduplication-size', type: 'number', label: 'Deduplication size', example: 'values remembered' },
+  { key: 'x-message-deduplication', type: 'boolean', label: 'Deduplicate while queued', example: 'true or false' },
+  { key: 'alternate-exchange', type: 'string', label: 'Alternate exchange', example: 'exchange name' },
+];

@@ -1,0 +1,126 @@
+/** @import { Page, View } from '../../lib/page.js' */
+/** @import { Column } from '../../lib/types.js' */
+/** @import { Shovel } from '../admin/types.js' */
+/** @import { Side } from './end-field.js' */
+/** @import { Parameter } from './edit.js' */
+import { del, get } from '../../lib/api.js';
+import { h } from '../../lib/dom.js';
+import { count } from '../../lib/format.js';
+import { path } from '../../lib/url.js';
+import { badge, button, heading } from '../../ui/layout.js';
+import { exchangeName } from '../../ui/links.js';
+import { pagedList } from '../../ui/list.js';
+import { actionsColumn, askDialog, openWith, vhostAndName, vhostLink } from '../admin/parts.js';
+import { editShovel } from './edit.js';
+
+/** @type {View} */
+export default function shovelsView(page) {
+  const mayChange = page.is('policymaker');
+  /** @type {Column<Shovel>[]} */
+  const columns = [
+    { label: 'Name', sort: 'name', cell: (s) => s.name },
+    { label: 'Vhost', sort: 'vhost', optional: true, cell: (s) => vhostLink(s.vhost) },
+    { label: 'State', sort: 'state', cell: stateCell },
+    { label: 'Source', optional: true, cell: (s) => endCell(s, 'src') },
+    { label: 'Destination', optional: true, cell: (s) => endCell(s, 'dest') },
+    {
+      label: 'Moved',
+      sort: 'forwarded',
+      numeric: true,
+      optional: true,
+      cell: (s) => count(s.forwarded),
+    },
+    {
+      label: 'In flight',
+      sort: 'pending',
+      numeric: true,
+      optional: true,
+      cell: (s) => count(s.pending),
+    },
+  ];
+  if (mayChange) {
+    columns.push(
+      actionsColumn(
+        (shovel) => `shovel ${shovel.name} in ${shovel.vhost}`,
+        [
+          ['Edit', (shovel) => openWith(page, loadDefinition(shovel), (p) => editShovel(page, p))],
+          ['Restart', (shovel) => interrupt(page, shovel, 'Restart')],
+          ['Delete', (shovel) => interrupt(page, shovel, 'Delete')],
+        ],
+      ),
+    );
+  }
+  return [
+    heading('Shovels', {
+      actions: mayChange && button('Add shovel', () => editShovel(page), { kind: 'primary' }),
+    }),
+    pagedList(page, {
+      noun: 'shovels',
+      path: 'api/shovels',
+      vhostPath: (vhost) => path`api/shovels/${vhost}`,
+      columns,
+      key: vhostAndName,
+      advice: 'A shovel moves messages between queues, vhosts or brokers.',
+    }),
+  ];
+}
+
+/** @type {(shovel: Shovel) => Promise<Parameter>} */
+const loadDefinition = ({ vhost, name }) =>
+  get(path`api/parameters/shovel/${vhost}/${name}`, { exact: true });
+
+/** @param {Shovel} shovel */
+function stateCell({ state, blocked_status: flow, reason }) {
+  const held = state === 'running' && ['flow', 'blocked'].includes(flow);
+  const tone =
+    state === 'terminated' ? 'danger' : state === 'running' && !held ? 'good' : 'warning';
+  return [badge(held ? flow : state, tone), reason && h('div', {}, h('small', {}, reason))];
+}
+
+/**
+ * @param {Shovel} shovel
+ * @param {Side} side
+ */
+function endCell(shovel, side) {
+  const queue = shovel[`${side}_queue`];
+  const exchange = shovel[`${side}_exchange`];
+  const key = shovel[`${side}_exchange_key`];
+  const uri = shovel[`${side}_uri`];
+  if (!uri) return undefined; // the shovel has not started yet
+  /** @type {(label: string, name: string) => HTMLElement} */
+  const line = (label, name) =>
+    h('div', {}, h('span', { class: 'muted' }, label), ' ', h('bdi', {}, name));
+  return [
+    queue
+      ? line('queue', queue)
+      : exchange === undefined
+        ? line('original exchange', '')
+        : line('exchange', exchangeName(exchange)),
+    key && line('key', key),
+    h('small', { class: 'muted' }, uri),
+  ];
+}
+
+/**
+ * @param {Page} page
+ * @param {Shovel} shovel
+ * @param {'Restart' | 'Delete'} verb
+ */
+function interrupt(page, { vhost, name, src_exchange }, verb) {
+  const restart = verb === 'Restart';
+  askDialog(page, {
+    title: `${verb} the shovel ${name} in ${vhost}?`,
+    content:
+      (restart
+        ? 'It reconnects to its source and destination. '
+        : 'It stops, and its definition is deleted. ') +
+      (src_exchange
+        ? 'It reads an exchange through a temporary queue, and the messages waiting there are lost.'
+        : 'Messages that it has not moved stay in the source queue.'),
+    submit: verb,
+    action: async () => {
+      await del(path`api/shovels/vhost/${vhost}/${name}` + (restart ? '/restart' : ''));
+      return `${restart ? 'Restarted' : 'Deleted'} the shovel ${name}.`;
+    },
+  });
+}

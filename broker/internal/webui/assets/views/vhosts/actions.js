@@ -1,0 +1,116 @@
+/** @import { Page } from '../../lib/page.js' */
+/** @import { Vhost } from '../admin/types.js' */
+import { del, post, put } from '../../lib/api.js';
+import { h } from '../../lib/dom.js';
+import { plural } from '../../lib/format.js';
+import { path } from '../../lib/url.js';
+import { selectField, textArea, textField } from '../../ui/fields.js';
+import { countOf, refuseExisting, requireNamed } from '../admin/lookup.js';
+import { askDialog, editDialog, formRow, leaveFor, openWith, splitTags } from '../admin/parts.js';
+
+/** @type {Map<Vhost['delay_header'], string>} */
+export const DELAY_HEADER = new Map([
+  ['any-exchange', 'on any exchange'],
+  ['delayed-exchanges', 'on delayed exchanges only'],
+]);
+
+/** @type {(name: string, signal?: AbortSignal) => Promise<Vhost>} */
+export const loadVhost = (name, signal) => requireNamed('api/vhosts', 'vhost', name, { signal });
+
+/**
+ * @param {Page} page
+ * @param {Vhost} [existing]
+ */
+export function editVhost(page, existing) {
+  const name = textField('Name', { required: true, hint: 'You get full access to the new vhost.' });
+  const description = textArea('Description', { value: existing?.description, rows: 2 });
+  const tags = textField('Tags', {
+    value: existing?.tags.join(', '),
+    hint: 'Separated by commas.',
+  });
+  const queueType = selectField('Default queue type', ['classic', 'quorum'], {
+    value: existing?.default_queue_type,
+    hint: 'For new queues that are declared without a type.',
+  });
+  const delay = selectField('The header x-delay acts', [...DELAY_HEADER], {
+    value: existing?.delay_header,
+  });
+  editDialog(page, {
+    title: existing ? `Edit the vhost ${existing.name}` : 'Add vhost',
+    content: [
+      !existing && name.element,
+      description.element,
+      tags.element,
+      formRow(queueType, delay),
+    ],
+    submit: existing ? 'Save' : 'Add',
+    action: async () => {
+      const vhost = existing?.name ?? name.value();
+      await (existing ? loadVhost(vhost) : refuseExisting('api/vhosts', 'vhost', vhost));
+      await put(path`api/vhosts/${vhost}`, {
+        description: description.value(),
+        tags: splitTags(tags.value()),
+        delay_header: delay.value(),
+        // The API shows "no default" as classic. Omitting the type keeps either, and resets quorum.
+        ...(queueType.value() === 'quorum' && { default_queue_type: 'quorum' }),
+      });
+      if (!existing) leaveFor(page, path`#/vhosts/${vhost}`);
+      return `${existing ? 'Saved' : 'Added'} the vhost ${vhost}.`;
+    },
+  });
+}
+
+/**
+ * @param {Page} page
+ * @param {Vhost} vhost
+ */
+export function toggleProtection(page, { name, protected_from_deletion: isProtected }) {
+  const target = path`api/vhosts/${name}/deletion/protection`;
+  if (isProtected) {
+    askDialog(page, {
+      title: `Remove the protection of ${name}?`,
+      content: 'Any administrator can then delete the vhost with all its queues and messages.',
+      submit: 'Remove protection',
+      action: () => del(target).then(() => `${name} can now be deleted.`),
+    });
+    return;
+  }
+  editDialog(page, {
+    title: `Protect ${name} from deletion?`,
+    content: h(
+      'p',
+      {},
+      'The vhost cannot be deleted until the protection is removed. Its queues and exchanges still can.',
+    ),
+    submit: 'Protect',
+    action: () => post(target).then(() => `${name} is protected from deletion.`),
+  });
+}
+
+/**
+ * @param {Page} page
+ * @param {string} name
+ */
+export function deleteVhost(page, name) {
+  const contents = Promise.all([
+    loadVhost(name),
+    countOf(path`api/queues/${name}`),
+    countOf(path`api/vhosts/${name}/connections`),
+  ]);
+  openWith(page, contents, ([{ messages = 0, messages_delayed = 0 }, queues, connections]) =>
+    askDialog(page, {
+      title: `Delete the vhost ${name}?`,
+      content:
+        `This deletes ${plural(queues, 'queue')} and ${plural(messages + messages_delayed, 'message')}, ` +
+        'with all exchanges, bindings, policies, shovels, limits and permissions of the vhost. ' +
+        `It closes ${plural(connections, 'connection')}, and cannot be undone.`,
+      typeName: name,
+      submit: 'Delete',
+      action: async () => {
+        await del(path`api/vhosts/${name}`);
+        leaveFor(page, '#/vhosts');
+        return `Deleted the vhost ${name}.`;
+      },
+    }),
+  );
+}
