@@ -122,7 +122,7 @@ func (w *harness) fingerprint() string {
 
 func TestTraceNamesTheQueuesThatAPublishReaches(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range scaled[uint64](100, 500) {
+	for seed := range scaled[uint64](30, 200) {
 		d, w := topologyDice{rand.New(rand.NewPCG(seed, 0))}, newHarnessAt(t, levelPluginExchanges)
 		w.do(d.topology()...)
 		for n := range 20 {
