@@ -7,6 +7,8 @@ import { MISSING, bytes } from '../../lib/format.js';
 import { badge, notice } from '../../ui/layout.js';
 import { channelLink, connectionLink } from '../../ui/links.js';
 
+const MAX_LABEL = 80;
+
 /**
  * The states other than "running".
  * @type {Map<string, {label: string, tone: Tone, cause: string}>}
@@ -50,7 +52,18 @@ export function stateBadge(state) {
  * Returns the client's address in a connection's name, which has the form "client -> node".
  * @param {string} name
  */
-export const clientAddress = (name) => name.split(' -> ')[0];
+const clientAddress = (name) => name.split(' -> ')[0];
+
+/**
+ * Returns the name that a client provided, shortened since it has no length limit, or else the
+ * client's address.
+ * @param {string} name of a connection or a channel
+ * @param {string} [provided]
+ */
+export function clientLabel(name, provided = clientAddress(name)) {
+  const characters = [...provided];
+  return characters.length > MAX_LABEL ? `${characters.slice(0, MAX_LABEL).join('')}…` : provided;
+}
 
 /**
  * @param {Node} link
@@ -63,8 +76,8 @@ const withNote = (link, note) => [link, note && h('div', { class: 'muted' }, h('
  * @param {{name: string, user_provided_name?: string}} connection
  */
 export function connectionCell({ name, user_provided_name: provided }) {
-  const address = clientAddress(name);
-  return withNote(connectionLink(name, provided ?? address), provided && address);
+  const link = connectionLink(name, clientLabel(name, provided));
+  return withNote(link, provided && clientAddress(name));
 }
 
 /**
@@ -73,8 +86,8 @@ export function connectionCell({ name, user_provided_name: provided }) {
  * @param {string} [provided] the name that the client gave the connection
  */
 export function channelCell({ name, number }, provided) {
-  const address = clientAddress(name);
-  return withNote(channelLink(name, `${provided ?? address} (${number})`), provided && address);
+  const link = channelLink(name, `${clientLabel(name, provided)} (${number})`);
+  return withNote(link, provided && clientAddress(name));
 }
 
 /**

@@ -4,7 +4,7 @@ import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
 import { confirmDialog } from '../../ui/dialog.js';
 import { textField } from '../../ui/fields.js';
-import { clientAddress } from './cells.js';
+import { clientLabel } from './cells.js';
 
 /**
  * Returns a header value that is sent as the text in UTF-8. fetch sends a byte for each character,
@@ -30,7 +30,7 @@ export function closeDialog({ name, user, user_provided_name: provided }, onClos
         'p',
         {},
         'Close the connection ',
-        h('strong', {}, h('bdi', {}, provided ?? clientAddress(name))),
+        h('strong', {}, h('bdi', {}, clientLabel(name, provided))),
         ' of user ',
         h('bdi', {}, user),
         '? Its unacknowledged messages are requeued. Its exclusive queues, and auto-delete queues ' +

@@ -6,7 +6,7 @@ import { bytes, count, dateTime, duration } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { chart, historyQuery, ratePoints } from '../../ui/chart.js';
 import { button, facts, grid, heading, keyValues, section, tiles } from '../../ui/layout.js';
-import { byteRate, clientAddress, stateBadge, stateNotice } from './cells.js';
+import { byteRate, clientLabel, stateBadge, stateNotice } from './cells.js';
 import { channelsOf } from './channel-list.js';
 import { closeDialog } from './close-dialog.js';
 
@@ -24,7 +24,7 @@ export default async function connectionView(page) {
   const mayClose = page.is('administrator') || identity.user === page.session.user.name;
   const close = () => closeDialog(identity, () => (location.hash = '#/connections'));
   return [
-    heading(identity.user_provided_name ?? clientAddress(identity.name), {
+    heading(clientLabel(identity.name, identity.user_provided_name), {
       parent: ['Connections', '#/connections'],
       subtitle: identity.name,
       actions: mayClose && button('Close connection', close, { kind: 'danger' }),

@@ -1,6 +1,7 @@
 /** @import { View } from '../../lib/page.js' */
 /** @import { Column } from '../../lib/types.js' */
 /** @import { Connection } from './types.js' */
+import { h } from '../../lib/dom.js';
 import { dateTime } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { badge, heading } from '../../ui/layout.js';
@@ -21,7 +22,10 @@ const columns = [
     label: 'Protocol',
     sort: 'protocol',
     optional: true,
-    cell: (c) => [c.protocol, c.ssl && [' ', badge('TLS', 'info')]],
+    cell: (c) => [
+      h('div', { class: 'client-protocol' }, c.protocol),
+      c.ssl && badge('TLS', 'info'),
+    ],
   },
   { label: 'Channels', sort: 'channels', numeric: true, optional: true, cell: (c) => c.channels },
   {

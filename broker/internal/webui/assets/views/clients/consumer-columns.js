@@ -27,7 +27,12 @@ function status({ activity_status, ack_required, prefetch_count, messages_unackn
 /** @param {Consumer} consumer */
 function options({ ack_required, exclusive, arguments: table }) {
   return [
-    h('div', {}, ack_required ? 'Manual ack' : 'Auto ack', exclusive && ', exclusive'),
+    h(
+      'div',
+      { class: 'consumer-options' },
+      ack_required ? 'Manual ack' : 'Auto ack',
+      exclusive && ', exclusive',
+    ),
     Object.keys(table).length > 0 && keyValues(table),
   ];
 }
