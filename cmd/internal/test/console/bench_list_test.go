@@ -105,9 +105,10 @@ func openRabbitMQ(b *testing.B) *tab {
 	}
 	answers := func() bool { return api.Get(b.Context(), adminapi.Path("overview"), &overview) == nil }
 	await(b, "RabbitMQ's management API", answers)
+	start := time.Now()
 	must(b, api.Do(b.Context(), http.MethodPost, adminapi.Path("definitions"), []byte(benchDefinitions()), nil))
 	await(b, "RabbitMQ's queues", func() bool { return answers() && overview.Totals.Queues == *benchQueues })
-	b.Log("RabbitMQ", overview.Version)
+	b.Logf("RabbitMQ %s declared the queues in %v", overview.Version, time.Since(start).Round(time.Millisecond))
 
 	tab := newTab(b, "http://"+node.HTTP+"/")
 	tab.expectError("") // what RabbitMQ's UI logs is not under test
