@@ -1,0 +1,148 @@
+//go:build deploy
+
+package monitoring
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// cluster is a cluster of warren processes. Its name is the value of the label warren_cluster.
+type cluster struct {
+	name  string
+	nodes *localcluster.Nodes
+	api   *adminapi.Client
+}
+
+func startCluster(t *testing.T, name string, size int) *cluster {
+	binary := os.Getenv("WARREN_BINARY")
+	if binary == "" {
+		t.Fatal("WARREN_BINARY is not set: run .ci/monitoring")
+	}
+	nodes, err := localcluster.New(binary, t.TempDir(), size)
+	check(t, err)
+	t.Cleanup(func() {
+		for _, node := range nodes.Processes() {
+			_ = node.Kill() // some have been killed already
+		}
+	})
+	check(t, nodes.Form(t.Context()))
+	config := adminapi.Config{RetryFor: patience}
+	config.User, config.Password = nodes.Access().Credentials()
+	for _, address := range nodes.HTTP() {
+		config.URLs = append(config.URLs, "http://"+address)
+	}
+	api, err := adminapi.New(config)
+	check(t, err)
+	return &cluster{name, nodes, api}
+}
+
+// leader returns the index of the leader, according to the first running node.
+func (c *cluster) leader() (node int, err error) {
+	running := slices.IndexFunc(c.nodes.Processes(), (*localcluster.Process).Running)
+	response, err := httpClient.Get("http://" + c.nodes.HTTP()[running] + "/v1/cluster")
+	if err != nil {
+		return 0, err
+	}
+	defer response.Body.Close()
+	var status native.ClusterStatus
+	err = json.NewDecoder(response.Body).Decode(&status)
+	for i, node := range c.nodes.Processes() {
+		if node.Name == status.Leader && node.Running() {
+			return i, nil
+		}
+	}
+	return 0, errors.Join(err, errors.New("there is no leader"))
+}
+
+// killLeader returns the HTTP address of the node that it killed.
+func (c *cluster) killLeader(t *testing.T) string {
+	leader := c.awaitLeader(t)
+	check(t, c.nodes.Processes()[leader].Kill())
+	return c.nodes.HTTP()[leader]
+}
+
+func (c *cluster) awaitLeader(t *testing.T) (node int) {
+	eventually(t, func() (err error) {
+		node, err = c.leader()
+		return err
+	})
+	return node
+}
+
+// open declares a queue through a node, on a new connection that lasts until the end of the test.
+func (c *cluster) open(t *testing.T, node int, queue string) *amqp.Channel {
+	t.Helper()
+	var conn *amqp.Connection
+	eventually(t, func() (err error) {
+		conn, err = amqp.Dial(c.nodes.Access().AMQPURL(c.nodes.AMQP()[node]))
+		return err
+	})
+	t.Cleanup(func() { conn.Close() })
+	ch, err := conn.Channel()
+	check(t, err)
+	check(t, ch.Confirm(false))
+	check(t, ch.Qos(prefetch, 0, false))
+	_, err = ch.QueueDeclare(queue, true, false, false, false, nil)
+	check(t, err)
+	return ch
+}
+
+const prefetch = 10
+
+// publish sends a message and waits for its confirm.
+func publish(ctx context.Context, ch *amqp.Channel, queue string) error {
+	confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false,
+		amqp.Publishing{DeliveryMode: amqp.Persistent, Body: make([]byte, 100)})
+	if err == nil {
+		_, err = confirm.WaitContext(ctx)
+	}
+	return err
+}
+
+// fill adds messages to a queue.
+func (c *cluster) fill(t *testing.T, queue string, messages int) {
+	ch := c.open(t, 0, queue)
+	for range messages {
+		check(t, publish(t.Context(), ch, queue))
+	}
+}
+
+// hold starts a consumer that never acknowledges.
+func (c *cluster) hold(t *testing.T, node int, queue string) {
+	_, err := c.open(t, node, queue).Consume(queue, "", false, false, false, false, nil)
+	check(t, err)
+}
+
+// load publishes and consumes up to 100 messages per second through a node, until the test ends or
+// the connection fails.
+func (c *cluster) load(t *testing.T, node int) {
+	const queue = "work"
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait) // runs after the connection has closed
+	ch := c.open(t, node, queue)
+	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
+	check(t, err)
+	running.Go(func() {
+		for d := range deliveries {
+			_ = d.Ack(false) // fails only if the connection has closed
+		}
+	})
+	running.Go(func() {
+		for ticks := time.Tick(10 * time.Millisecond); publish(t.Context(), ch, queue) == nil; {
+			<-ticks
+		}
+	})
+}

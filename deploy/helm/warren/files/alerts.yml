@@ -1,0 +1,224 @@
+# Prometheus alert rules for Warren; see docs/dashboards.md. The target label warren_cluster tells
+# clusters apart. Adjust the thresholds to your workload.
+groups:
+  - name: warren-availability
+    rules:
+      # The last term keeps a cluster known for an hour after service discovery has lost all its
+      # nodes.
+      - alert: WarrenNoLeader
+        expr: |-
+          group by (warren_cluster) (
+            warren_build_info or up{warren_cluster!=""} or last_over_time(warren_build_info{warren_cluster!=""}[1h])
+          )
+          unless on (warren_cluster) warren_raft_state{state="leader"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} has no leader
+          description: No node that Prometheus reaches is the leader. Clients cannot publish or consume without one.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#no-leader
+
+      # The second term finds nodes whose target lacks the warren_cluster label.
+      - alert: WarrenNodeDown
+        expr: |-
+          up{warren_cluster!=""} == 0
+          or up == 0 and on (job, instance) last_over_time(warren_build_info[1d])
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren node {{ $labels.instance }} is down
+          description: Prometheus has been unable to scrape {{ $labels.instance }} for 5 minutes.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-node-is-down
+
+      # A pod that cannot be scheduled has no target, and therefore no series named up.
+      - alert: WarrenNodeMissing
+        expr: |-
+          max by (warren_cluster) (warren_raft_voters and on (job, instance) warren_raft_state{state="leader"} == 1)
+          - count by (warren_cluster) (up{warren_cluster!=""}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} has a voter that is not monitored
+          description: The cluster has {{ $value }} more voters than Prometheus has targets for it.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-node-is-down
+
+      - alert: WarrenNodeNotReady
+        expr: warren_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren node {{ $labels.instance }} is not ready
+          description: '{{ $labels.instance }} is running, but has failed its readiness check for 5 minutes.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-node-is-not-ready
+
+      - alert: WarrenNodeRestarting
+        expr: changes(process_start_time_seconds[30m]) > 3 and on (job, instance) last_over_time(warren_build_info[30m])
+        labels: {severity: warning}
+        annotations:
+          summary: Warren node {{ $labels.instance }} keeps restarting
+          description: '{{ $labels.instance }} has started {{ $value }} times in 30 minutes.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-node-keeps-restarting
+
+      # A cluster of one or two voters never has redundancy, so a voter must also be unreachable.
+      - alert: WarrenRedundancyLost
+        expr: |-
+          max by (warren_cluster) (
+            warren_raft_voters_reachable < warren_raft_voters
+            and warren_raft_voters_reachable <= floor(warren_raft_voters / 2) + 1
+            and on (job, instance) warren_raft_state{state="leader"} == 1
+          )
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} cannot survive another failure
+          description: The leader reaches only {{ $value }} voters, including itself. Losing one more stops the cluster.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#redundancy-is-lost
+
+      - alert: WarrenNodeQuarantined
+        expr: warren_raft_quarantined == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren node {{ $labels.instance }} is quarantined
+          description: '{{ $labels.instance }} cannot lead until it has repaired its data from a peer. Do not stop another node.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-node-is-quarantined
+
+      # Each node that has started recently excuses two elections, so a rolling restart is quiet.
+      - alert: WarrenFrequentElections
+        expr: |-
+          max by (warren_cluster) (increase(warren_raft_elections_total[15m]))
+          > 3 + 2 * sum by (warren_cluster) (
+            time() - process_start_time_seconds < bool 20 * 60 and on (job, instance) warren_build_info
+          )
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} keeps changing its leader
+          description: There were {{ $value | printf "%.0f" }} elections in 15 minutes, more than restarts explain.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#frequent-elections
+
+  - name: warren-resources
+    rules:
+      # Shorter alarms are backpressure.
+      - alert: WarrenPublishersBlocked
+        expr: max by (warren_cluster) (warren_publishers_blocked) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} blocks publishers
+          description: A memory or disk alarm has blocked all publishing for 2 minutes.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#alarms
+
+      - alert: WarrenMemoryHigh
+        expr: warren_memory_used_bytes / (warren_memory_alarm_bytes > 0) > 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren node {{ $labels.instance }} is close to its memory alarm
+          description: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the memory at which it blocks all publishers.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#memory-alarm
+
+      # The last term excludes RabbitMQ nodes, which have the same metrics.
+      - alert: WarrenDiskLow
+        expr: |-
+          rabbitmq_disk_space_available_bytes < 2 * rabbitmq_disk_space_available_limit_bytes
+          and on (job, instance) warren_build_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren node {{ $labels.instance }} is low on disk space
+          description: '{{ $labels.instance }} has {{ $value | humanize1024 }}B free, less than twice the amount at which it blocks all publishers.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-space-is-low
+
+      # The offset requires an hour of history.
+      - alert: WarrenDiskFilling
+        expr: |-
+          predict_linear(rabbitmq_disk_space_available_bytes[1h], 4 * 3600) < rabbitmq_disk_space_available_limit_bytes
+          and rabbitmq_disk_space_available_bytes offset 1h
+          and on (job, instance) warren_build_info
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of Warren node {{ $labels.instance }} is filling
+          description: At the rate of the last hour, {{ $labels.instance }} will block all publishers within 4 hours.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-space-is-low
+
+      - alert: WarrenDiskStalled
+        expr: increase(warren_disk_stalls_total[10m]) > 0 or warren_disk_stalled == 1
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of Warren node {{ $labels.instance }} has stalled
+          description: A disk operation on {{ $labels.instance }} took a second or more in the last 10 minutes.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-disk-is-stalled
+
+      - alert: WarrenSnapshotsFailing
+        expr: increase(warren_snapshot_failures_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Snapshots fail on Warren node {{ $labels.instance }}
+          description: The log and memory use of {{ $labels.instance }} grow until a snapshot succeeds.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#snapshots-fail
+
+      # Client sockets have a lower limit of their own.
+      - alert: WarrenFileDescriptorsLow
+        expr: |-
+          (
+            process_open_fds / process_max_fds > 0.8
+            or rabbitmq_process_open_tcp_sockets / (rabbitmq_process_max_tcp_sockets > 0) > 0.8
+          )
+          and on (job, instance) warren_build_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren node {{ $labels.instance }} is low on file descriptors
+          description: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its limit on open files or client sockets.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#file-descriptors-run-out
+
+  - name: warren-messages
+    rules:
+      - alert: WarrenSlowConfirms
+        expr: histogram_quantile(0.99, sum by (warren_cluster, le) (rate(warren_commit_seconds_bucket[5m]))) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} confirms slowly
+          description: The p99 of the time to commit a log entry is {{ $value | humanizeDuration }}.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#slow-confirms
+
+      # The leader's value is used, because a follower's lags while it is disconnected or
+      # restarting.
+      - alert: WarrenBacklogGrowing
+        expr: |-
+          deriv(
+            max by (warren_cluster) (warren_queue_messages and on (job, instance) warren_raft_state{state="leader"} == 1)[15m:1m]
+          ) > 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The backlog of Warren cluster {{ $labels.warren_cluster }} keeps growing
+          description: The queues have grown for 30 minutes, now by {{ $value | humanize }} messages per second.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-backlog-grows
+
+      # To exempt queues, add a matcher such as {queue!~".*[.]dlq"} to the first metric.
+      - alert: WarrenQueueWithoutConsumer
+        expr: |-
+          max by (warren_cluster, vhost, queue) (warren_per_queue_messages_ready) > 0
+          and max by (warren_cluster, vhost, queue) (warren_per_queue_consumers) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Queue {{ $labels.queue }} in Warren cluster {{ $labels.warren_cluster }} has no consumer
+          description: '{{ $value }} messages wait in virtual host {{ $labels.vhost }}, and the queue has had no consumer for 30 minutes.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-has-no-consumer
+
+      # Every node counts the same messages.
+      - alert: WarrenMessagesDropped
+        expr: |-
+          max by (warren_cluster) (
+            increase(warren_cluster_dead_unrouted_total[10m]) + increase(warren_cluster_delayed_unrouted_total[10m])
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} drops messages
+          description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped

@@ -1,0 +1,1 @@
+../helm/warren/files/alerts.yml

@@ -1,0 +1,25 @@
+# An example Prometheus configuration for Warren; see docs/dashboards.md.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - alerts.yml
+
+scrape_configs:
+  - job_name: warren
+    static_configs:
+      # List every node's --http-addr, not a load balancer. Add an entry for each further cluster.
+      - targets: [n1:15672, n2:15672, n3:15672]
+        labels:
+          warren_cluster: production
+
+    # With --status-access login, a user with the monitoring tag:
+    # basic_auth:
+    #   username: prometheus
+    #   password_file: /etc/prometheus/warren-password
+
+    # With TLS, which uses the same port:
+    # scheme: https
+    # tls_config:
+    #   ca_file: /etc/prometheus/warren-ca.crt

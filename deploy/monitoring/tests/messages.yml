@@ -1,0 +1,125 @@
+# Each message alert fires, and stays quiet in a similar but harmless case.
+# Run: promtool test rules FILE. Node a1 belongs to cluster a, node b1 to cluster b, and so on.
+rule_files: [../alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: cluster a commits slowly, and b quickly
+    interval: 1m
+    input_series:
+      - series: warren_commit_seconds_bucket{warren_cluster="a", job="warren", instance="a1", le="0.1"}
+        values: 0+0x20
+      - series: warren_commit_seconds_bucket{warren_cluster="a", job="warren", instance="a1", le="1"}
+        values: 0+600x20
+      - series: warren_commit_seconds_bucket{warren_cluster="a", job="warren", instance="a1", le="+Inf"}
+        values: 0+600x20
+      - series: warren_commit_seconds_bucket{warren_cluster="b", job="warren", instance="b1", le="0.1"}
+        values: 0+600x20
+      - series: warren_commit_seconds_bucket{warren_cluster="b", job="warren", instance="b1", le="1"}
+        values: 0+600x20
+      - series: warren_commit_seconds_bucket{warren_cluster="b", job="warren", instance="b1", le="+Inf"}
+        values: 0+600x20
+    alert_rule_test:
+      - {alertname: WarrenSlowConfirms, eval_time: 10m, exp_alerts: []}
+      - alertname: WarrenSlowConfirms
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a}
+            exp_annotations:
+              summary: Warren cluster a confirms slowly
+              description: The p99 of the time to commit a log entry is 991ms.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#slow-confirms
+
+  - name: the backlog of a grows across a leader change; b takes one batch while b2 catches up
+    interval: 1m
+    input_series:
+      - series: warren_raft_state{warren_cluster="a", job="warren", instance="a1", state="leader"}
+        values: 1x19 0x30
+      - series: warren_raft_state{warren_cluster="a", job="warren", instance="a2", state="leader"}
+        values: 0x20 1x29
+      - series: warren_queue_messages{warren_cluster="a", job="warren", instance="a1"}
+        values: 0+600x50
+      - series: warren_queue_messages{warren_cluster="a", job="warren", instance="a2"}
+        values: 0+600x50
+      - series: warren_raft_state{warren_cluster="b", job="warren", instance="b1", state="leader"}
+        values: 1x50
+      - series: warren_raft_state{warren_cluster="b", job="warren", instance="b2", state="leader"}
+        values: 0x50
+      - series: warren_queue_messages{warren_cluster="b", job="warren", instance="b1"}
+        values: 0x4 900000x45
+      - series: warren_queue_messages{warren_cluster="b", job="warren", instance="b2"}
+        values: 0+18000x50
+    alert_rule_test:
+      - {alertname: WarrenBacklogGrowing, eval_time: 29m, exp_alerts: []}
+      - alertname: WarrenBacklogGrowing
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a}
+            exp_annotations:
+              summary: The backlog of Warren cluster a keeps growing
+              description: The queues have grown for 30 minutes, now by 10 messages per second.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-backlog-grows
+
+  - name: only one queue has messages and no consumer, across a leader change
+    interval: 1m
+    input_series:
+      - series: warren_per_queue_messages_ready{warren_cluster="a", job="warren", instance="a1", vhost="/", queue="orders"}
+        values: 7x19 stale
+      - series: warren_per_queue_consumers{warren_cluster="a", job="warren", instance="a1", vhost="/", queue="orders"}
+        values: 0x19 stale
+      - series: warren_per_queue_messages_ready{warren_cluster="a", job="warren", instance="a2", vhost="/", queue="orders"}
+        values: _x20 7x20
+      - series: warren_per_queue_consumers{warren_cluster="a", job="warren", instance="a2", vhost="/", queue="orders"}
+        values: _x20 0x20
+      - series: warren_per_queue_messages_ready{warren_cluster="b", job="warren", instance="b1", vhost="/", queue="orders"}
+        values: 7x40
+      - series: warren_per_queue_consumers{warren_cluster="b", job="warren", instance="b1", vhost="/", queue="orders"}
+        values: 1x40
+      - series: warren_per_queue_messages_ready{warren_cluster="b", job="warren", instance="b1", vhost="/", queue="empty"}
+        values: 0x40
+      - series: warren_per_queue_consumers{warren_cluster="b", job="warren", instance="b1", vhost="/", queue="empty"}
+        values: 0x40
+    alert_rule_test:
+      - {alertname: WarrenQueueWithoutConsumer, eval_time: 29m, exp_alerts: []}
+      - alertname: WarrenQueueWithoutConsumer
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a, vhost: /, queue: orders}
+            exp_annotations:
+              summary: Queue orders in Warren cluster a has no consumer
+              description: 7 messages wait in virtual host /, and the queue has had no consumer for 30 minutes.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-has-no-consumer
+
+  - name: cluster a drops a dead letter, b drops a delayed message, and a node of c restarts
+    interval: 1m
+    input_series:
+      - series: warren_cluster_dead_unrouted_total{warren_cluster="a", job="warren", instance="a1"}
+        values: 0x4 1x20
+      - series: warren_cluster_delayed_unrouted_total{warren_cluster="a", job="warren", instance="a1"}
+        values: 0x25
+      - series: warren_cluster_dead_unrouted_total{warren_cluster="a", job="warren", instance="a2"}
+        values: 0x4 1x20
+      - series: warren_cluster_delayed_unrouted_total{warren_cluster="a", job="warren", instance="a2"}
+        values: 0x25
+      - series: warren_cluster_dead_unrouted_total{warren_cluster="b", job="warren", instance="b1"}
+        values: 0x25
+      - series: warren_cluster_delayed_unrouted_total{warren_cluster="b", job="warren", instance="b1"}
+        values: 0x4 1x20
+      - series: warren_cluster_dead_unrouted_total{warren_cluster="c", job="warren", instance="c1"}
+        values: 9x2 stale _ 9x20
+      - series: warren_cluster_delayed_unrouted_total{warren_cluster="c", job="warren", instance="c1"}
+        values: 9x2 stale _ 9x20
+    alert_rule_test:
+      - alertname: WarrenMessagesDropped
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a}
+            exp_annotations:
+              summary: Warren cluster a drops messages
+              description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
+          - exp_labels: {severity: warning, warren_cluster: b}
+            exp_annotations:
+              summary: Warren cluster b drops messages
+              description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
+      - {alertname: WarrenMessagesDropped, eval_time: 20m, exp_alerts: []}
