@@ -97,6 +97,20 @@ serviceMonitor:
   basicAuth: {}
   labels: {}
 
+# The alerts in files/alerts.yml, for this release's cluster. Needs serviceMonitor.
+prometheusRule:
+  enabled: false
+  # Names of alerts to leave out.
+  omit: []
+  labels: {}
+
+# A ConfigMap with files/dashboard.json, for Grafana's dashboard sidecar. The dashboard shows every
+# cluster, so enable it in one release only.
+grafanaDashboard:
+  enabled: false
+  labels:
+    grafana_dashboard: "1"
+
 # Whether pods run on different hosts: preferred, required or none. Use required in production.
 antiAffinity: preferred
 # A podAntiAffinity here replaces antiAffinity.

@@ -49,6 +49,7 @@ func TestInvalidValuesAreExplained(t *testing.T) {
 		`{stopped: true, recover: {confirm: true}}`:       "needs recover.claim",
 		`persistence: {size: 50GB}`:                       "size",
 		`podLabels: {app.kubernetes.io/component: other}`: "selects the pods",
+		`prometheusRule: {enabled: true}`:                 "needs serviceMonitor.enabled",
 	} {
 		t.Run(values, func(t *testing.T) {
 			_, err := template(append(valuesFile(t, values), quick...)...)

@@ -67,6 +67,11 @@ dot. A StatefulSet with more than 52 characters cannot create pods. A hash keeps
 {{- end }}
 {{- end }}
 
+{{/* The value of the metric label warren_cluster. */}}
+{{- define "warren.clusterLabel" -}}
+{{ .Release.Namespace }}/{{ include "warren.fullname" . }}
+{{- end }}
+
 {{- define "warren.releaseLabels" -}}
 app.kubernetes.io/name: {{ include "warren.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

@@ -14,6 +14,13 @@ spec:
     - port: http
       path: /metrics
       interval: {{ quote .Values.serviceMonitor.interval }}
+      relabelings:
+        - targetLabel: warren_cluster
+          replacement: {{ include "warren.clusterLabel" . | quote }}
+        # Unlike its address, a pod's name survives a restart.
+        - targetLabel: instance
+          sourceLabels: [__meta_kubernetes_pod_name, __meta_kubernetes_namespace]
+          separator: "."
       {{- if .Values.tls.required }}
       scheme: https
       tlsConfig:
