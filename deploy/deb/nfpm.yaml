@@ -46,6 +46,15 @@ contents:
   - src: deploy/systemd/warren.service
     dst: /usr/share/doc/warren/deploy/systemd/warren.service
     file_info: {mode: 0o644}
+  - src: deploy/helm/warren/files/alerts.yml
+    dst: /usr/share/doc/warren/deploy/monitoring/alerts.yml
+    file_info: {mode: 0o644}
+  - src: deploy/helm/warren/files/dashboard.json
+    dst: /usr/share/doc/warren/deploy/monitoring/dashboard.json
+    file_info: {mode: 0o644}
+  - src: deploy/monitoring/prometheus.yml
+    dst: /usr/share/doc/warren/deploy/monitoring/prometheus.yml
+    file_info: {mode: 0o644}
 scripts:
   postinstall: deploy/deb/postinst
   preremove: deploy/deb/prerm
