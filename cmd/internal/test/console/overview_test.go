@@ -1,0 +1,104 @@
+//go:build browser
+
+package console
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+
+	"github.com/go-rod/rod/lib/input"
+)
+
+// leaderOf returns the leader that a node knows.
+func (c *cluster) leaderOf(node int) string {
+	var status struct{ Leader string }
+	_, response := c.try(node, "GET", "/v1/cluster", "")
+	must(c.t, json.Unmarshal([]byte(response), &status))
+	return status.Leader
+}
+
+// restartFirstWith restarts n1 with flags that would keep the cluster from forming.
+func (c *cluster) restartFirstWith(flags ...string) {
+	must(c.t, c.Kill("n1"))
+	process := c.Processes()[0]
+	process.Args = append(process.Args, flags...)
+	must(c.t, c.Start("n1"))
+	c.awaitAPI("overview", "object_totals")
+}
+
+func TestOverviewChartsAndReducedPage(t *testing.T) {
+	c := startCluster(t, 1)
+	c.restartFirstWith("--status-access=login")
+	b := c.open(0)
+	b.visit("#/")
+	b.see("Get started", c.AMQP()[0], "Node n1 started", "Node n1 is the leader")
+	b.seeNo("Transfer leadership")
+
+	c.api("PUT", "queues/%2F/"+segment(markup), `{"durable":true}`)
+	for range 7 {
+		c.api("POST", "exchanges/%2F/amq.default/publish",
+			`{"routing_key":`+quote(markup)+`,"payload":"x","payload_encoding":"string","properties":{}}`)
+	}
+	c.awaitAPI("confirm-latency", "p99_seconds")
+	c.awaitAPI("overview?lengths_age=5&lengths_incr=5", `"sample":7`)
+	b.visit("#/")
+	b.see("Ready 7 messages", "Backlog Ready 7 Unacknowledged 0")
+	b.seeNo("Get started", "No publish in the last ten minutes")
+	b.eval(`() => document.querySelector('[aria-label=Backlog] [role=img]').focus()`)
+	b.press(input.Home)
+	b.see("Ready 0 Unacknowledged 0") // ten minutes ago
+	b.press(input.Escape)
+	b.see("Backlog Ready 7")
+
+	b.click("n1")
+	b.see("Node n1", "Role leader", "Goroutines", c.Servers()[0])
+	b.visit("#/nodes/warren@n1")
+	b.see("Role leader")
+	b.visit("#/nodes/" + segment(markup))
+	b.see(markup, "The cluster has no such node")
+
+	// The tab records any request that this user may not make as an error.
+	c.api("PUT", "users/viewer", `{"password":"secret","tags":"management"}`)
+	c.api("PUT", "permissions/%2F/viewer", `{"configure":"","write":"","read":""}`)
+	b = c.openLoginForm(0)
+	b.logIn("viewer", "secret")
+	b.visit("#/")
+	b.see("Ready 7 messages", "Message rates Published")
+	b.until(`() => !document.querySelector('[aria-label*="Published peaked at 0/s"]')`)
+	b.seeNo("Nodes", "Recent events", "Confirm latency")
+}
+
+func TestOverviewExplainsAnAlarm(t *testing.T) {
+	c := startCluster(t, 1)
+	c.restartFirstWith("--min-disk-free=1000TiB")
+	b := c.open(0)
+	b.visit("#/")
+	b.see("Publishing is blocked: node n1 is low on disk", "n1 leader low on disk", "Node n1 blocks publishing")
+}
+
+func TestOverviewTransfersLeadershipAndExplainsAnOutage(t *testing.T) {
+	c := startCluster(t, 3)
+	before := c.leaderOf(0)
+	others := slices.DeleteFunc([]string{"n2", "n3"}, func(id string) bool { return id == before })
+	b := c.open(0)
+	b.expectStatus(503) // a poll may coincide with the change of leader
+	b.visit("#/")
+	b.click("Transfer leadership")
+	b.choose("New leader", others[0])
+	b.see(before + " stops leading")
+	b.submit("Transfer")
+	b.see("The leader changed from "+before+" to "+others[0], others[0]+" leader none")
+	if got := c.leaderOf(0); got != others[0] {
+		t.Errorf("the leader is %s, want %s", got, others[0])
+	}
+
+	must(t, c.Kill("n2"))
+	must(t, c.Kill("n3"))
+	b.see("Node n1 knows no leader")
+	must(t, b.page.Reload())
+	b.see("a majority is unreachable", "Runbook", "No message figures", "n2 unreachable", "Node n3 does not answer")
+	b.seeNo("Transfer leadership")
+	b.click("n2")
+	b.see("Role unreachable", "Start the node")
+}
