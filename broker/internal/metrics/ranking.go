@@ -57,17 +57,21 @@ func (r *ranking) update(now time.Time, queues []census.Queue) map[uint64]peak {
 // those vhosts have.
 func (r *ranking) top(now time.Time, queues []census.Queue, wanted func(vhost string) bool,
 	limit int) (chosen []*census.Queue, omitted int) {
-	peaks := r.update(now, queues)
+	type candidate struct {
+		size, number uint64
+		queue        *census.Queue
+	}
+	peaks, candidates := r.update(now, queues), make([]candidate, 0, len(queues))
 	for i := range queues {
-		if wanted(queues[i].Vhost) {
-			chosen = append(chosen, &queues[i])
+		if q := &queues[i]; wanted(q.Vhost) {
+			candidates = append(candidates, candidate{peaks[q.Number].size, q.Number, q})
 		}
 	}
-	if len(chosen) <= limit {
-		return chosen, 0
-	}
-	slices.SortFunc(chosen, func(a, b *census.Queue) int {
-		return cmp.Or(cmp.Compare(peaks[b.Number].size, peaks[a.Number].size), cmp.Compare(a.Number, b.Number))
+	slices.SortFunc(candidates, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.number, b.number))
 	})
-	return chosen[:limit], len(chosen) - limit
+	for _, c := range candidates[:min(limit, len(candidates))] {
+		chosen = append(chosen, c.queue)
+	}
+	return chosen, len(candidates) - len(chosen)
 }
