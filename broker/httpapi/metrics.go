@@ -28,7 +28,7 @@ type collector struct {
 }
 
 // catchUpTimeout limits how long a scrape waits for a restarted node to catch up.
-const catchUpTimeout = time.Second
+const catchUpTimeout = 500 * time.Millisecond
 
 // hasCaughtUp reports whether this process has caught up with a leader at least once. Until then
 // the replicated counters may be below what the node reported before its restart, and Prometheus
