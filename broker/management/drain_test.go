@@ -281,8 +281,8 @@ func TestDrainWithRetainedDeadLetters(t *testing.T) {
 		o.backlog(ch, "failed", 1, amqp091.Map{"x-max-length": 1, "x-overflow": "reject-publish"})
 		advance(untilStuck)
 		detail := o.drain("q", "stalled dead_letter_target_full").values["drain.reasons.0.detail"]
-		if !strings.Contains(fmt.Sprint(detail), "queue 'failed'") {
-			t.Errorf("the detail %q does not name the full queue", detail)
+		if !strings.HasPrefix(fmt.Sprint(detail), "queue 'failed'") {
+			t.Errorf("the detail %q does not start with the full queue", detail)
 		}
 		ch.Get("failed", true)
 		advance(time.Minute)

@@ -2,6 +2,7 @@ package drain
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
@@ -193,6 +194,6 @@ func (d *diagnosis) checkDeadLetters() {
 	if retained.Refusal.Code == fsm.QueueFull {
 		cause = DeadLetterTargetFull
 	}
-	d.add(Reason{Cause: cause, Stuck: true, Messages: retained.Messages, RetryAt: retained.RetryAt,
-		Detail: retained.Refusal.Message})
+	_, detail, _ := strings.Cut(retained.Refusal.Message, " - ") // omits the name of the code
+	d.add(Reason{Cause: cause, Stuck: true, Messages: retained.Messages, RetryAt: retained.RetryAt, Detail: detail})
 }
