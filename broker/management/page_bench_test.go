@@ -35,6 +35,7 @@ func BenchmarkTenThousandQueues(b *testing.B) {
 		{"last-page", "queues?page=200&page_size=50&sort=name"},
 		{"by-messages", "queues" + page + "&sort=messages&sort_reverse=true"},
 		{"by-rate", "queues" + page + "&sort=message_stats.publish_details.rate&sort_reverse=true"},
+		{"by-state", "queues" + page + "&sort=drain.severity&sort_reverse=true"},
 		{"search", "queues" + page + "&sort=name&search=ERS.12"},
 		{"regex", "queues" + page + "&sort=name&search=12$&use_regex=true"},
 		{"bindings", "bindings" + page + "&sort=destination"},

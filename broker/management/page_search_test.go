@@ -84,8 +84,8 @@ func TestSearchFindsItemsOfEveryList(t *testing.T) {
 			}
 			o.get(test.list + "?page=1&search=green").expect("items=[] filtered_count=0 total_count>1")
 		}
-		o.get("connections?sort=user_provided_name").expect(`0.vhost="blue" 1.vhost="red"`)
-		o.get("channels?sort=connection_details.user_provided_name").expect(`0.vhost="blue" 1.vhost="red"`)
+		o.get("connections?sort=user_provided_name&search=app-").expect(`0.vhost="blue" 1.vhost="red"`)
+		o.get("channels?sort=connection_details.user_provided_name&search=app-").expect(`0.vhost="blue" 1.vhost="red"`)
 		o.get("queues?search=queue-&columns=name").expect(`length=2 0.name="queue-blue"`)
 		o.get("queues?page=1&search=queue-&name=red").expect("filtered_count=1")
 		o.get("bindings?page=1&name=red").expect("filtered_count=0")
