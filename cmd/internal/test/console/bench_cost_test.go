@@ -4,23 +4,42 @@ package console
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/cmd/internal/bench/usage"
 	"github.com/warrenmq/warren/protocol/native"
 )
+
+// pollInterval is how long a view waits before it loads its data again.
+const pollInterval = 5 * time.Second
+
+// speedUpPolls divides the delay of the page's timers for the given milliseconds by a factor.
+const speedUpPolls = `(interval, factor) => {
+	const original = setTimeout;
+	window.setTimeout = (f, delay) => original(f, delay === Number(interval) ? delay / factor : delay);
+}`
+
+// countPolls returns how often the least frequent of the repeated requests was made, or 0.
+const countPolls = `() => {
+	const byURL = Map.groupBy(performance.getEntriesByType('resource'), (entry) => entry.name);
+	const counts = [...byURL.values()].map((entries) => entries.length).filter((n) => n > 1);
+	return counts.length > 0 ? Math.min(...counts) : 0;
+}`
 
 // viewCost holds the measurements made while the console shows one view.
 type viewCost struct {
 	name, fragment string
 
 	idleCores  []float64 // CPU use of the otherwise idle nodes
+	pollRate   []float64 // polls per second meanwhile
 	busyCores  []float64 // CPU use of the nodes under w2
 	throughput []float64 // deliveries per second
 }
@@ -29,9 +48,13 @@ type viewCost struct {
 // console uses a follower, which forwards its requests. Each view takes turns with one that makes
 // no requests.
 //
-// VIEW-cpu-% is the CPU time that the view adds to the idle nodes, as a share of their CPU time
-// under w2. VIEW-throughput is the median ratio of w2's deliveries with and without the view. It is
-// noisy, and includes the browser's own use of the machine.
+// VIEW-cpu-% is the CPU time that the view's polls add to idle nodes, as a share of the nodes' CPU
+// time under w2. To stand out from the nodes' own activity, the view polls faster for this figure,
+// and the result is scaled to the normal interval. That undercounts work whose result a node caches;
+// -speedup 1 does not, but is noisier.
+//
+// VIEW-throughput is the median ratio of w2's deliveries with and without the view, at the normal
+// interval. It is noisy, and includes the browser's own use of the machine.
 func BenchmarkOpenConsole(b *testing.B) {
 	c := startCluster(b, 3)
 	c.api("POST", "definitions", benchDefinitions())
@@ -41,7 +64,6 @@ func BenchmarkOpenConsole(b *testing.B) {
 	for _, v := range views {
 		tab.visit(v.fragment) // loads its modules
 	}
-	// takeTurns runs measure for each view. A view is opened anew, so a window has as many polls as fit.
 	takeTurns := func(measure func(*viewCost)) {
 		for round := range *benchRounds {
 			for i := range views {
@@ -51,12 +73,21 @@ func BenchmarkOpenConsole(b *testing.B) {
 			}
 		}
 	}
+	tab.eval(speedUpPolls, strconv.FormatInt(pollInterval.Milliseconds(), 10), strconv.Itoa(*benchSpeedup))
 	takeTurns(func(v *viewCost) {
+		tab.eval(`() => { performance.clearResourceTimings(); performance.setResourceTimingBufferSize(100000) }`)
 		before, start, end := c.cpuTime(), time.Now(), time.After(*benchWindow)
 		tab.visit(v.fragment)
 		<-end
-		v.idleCores = append(v.idleCores, (c.cpuTime()-before).Seconds()/time.Since(start).Seconds())
+		used, elapsed := (c.cpuTime() - before).Seconds(), time.Since(start).Seconds()
+		polls, err := strconv.ParseFloat(tab.eval(countPolls), 64)
+		if must(b, err); (polls == 0) != (v == none) {
+			b.Fatalf("%s polled %v times in %v", v.name, polls, *benchWindow)
+		}
+		v.idleCores, v.pollRate = append(v.idleCores, used/elapsed), append(v.pollRate, polls/elapsed)
 	})
+	must(b, tab.page.Reload()) // restores the normal interval
+	tab.awaitLoaded()
 	takeTurns(func(v *viewCost) {
 		tab.visit(v.fragment)
 		r := c.runW2()
@@ -65,16 +96,18 @@ func BenchmarkOpenConsole(b *testing.B) {
 
 	b.ReportMetric(0, "ns/op")
 	for _, v := range views {
-		b.Logf("%s: cores when idle %.4f, under w2 %.2f; deliveries/s %.0f", v.name, v.idleCores, v.busyCores, v.throughput)
+		b.Logf("%s: idle, %.4f cores at %.1f polls/s; under w2, %.2f cores and %.0f deliveries/s",
+			v.name, v.idleCores, v.pollRate, v.busyCores, v.throughput)
 		if v == none {
 			continue
 		}
-		var added, ratios []float64
+		var perPoll, ratios []float64
 		for round := range *benchRounds {
-			added = append(added, v.idleCores[round]-none.idleCores[round])
+			perPoll = append(perPoll, (v.idleCores[round]-none.idleCores[round])/v.pollRate[round])
 			ratios = append(ratios, v.throughput[round]/none.throughput[round])
 		}
-		b.ReportMetric(100*median(added)/median(none.busyCores), v.name+"-cpu-%")
+		b.ReportMetric(1000*median(perPoll), v.name+"-cpu-ms/poll")
+		b.ReportMetric(100*median(perPoll)/pollInterval.Seconds()/median(none.busyCores), v.name+"-cpu-%")
 		b.ReportMetric(median(ratios), v.name+"-throughput")
 	}
 }
@@ -93,15 +126,24 @@ func (c *cluster) firstFollower() int {
 	return 0
 }
 
-// cpuTime returns the CPU time of all nodes so far.
-func (c *cluster) cpuTime() time.Duration {
-	var pids []int
+// cpuTime returns the CPU time of all nodes so far. It reads the scheduler's count of each thread,
+// because that of a process has a resolution of 10 ms, which is more than a request takes.
+func (c *cluster) cpuTime() (total time.Duration) {
 	for _, p := range c.Processes() {
-		pids = append(pids, p.PID())
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.PID()))
+		if must(c.t, err); len(threads) == 0 {
+			c.t.Fatal("this benchmark needs Linux's /proc/PID/task/TID/schedstat")
+		}
+		for _, name := range threads {
+			text, err := os.ReadFile(name)
+			must(c.t, err)
+			var running time.Duration
+			_, err = fmt.Sscan(string(text), &running)
+			must(c.t, err)
+			total += running
+		}
 	}
-	u, err := usage.Of(pids)
-	must(c.t, err)
-	return u.CPU
+	return total
 }
 
 // runW2 runs the workload w2 for one window.

@@ -12,10 +12,11 @@ import (
 
 // The sizes of the benchmarks. Each benchmark is one run that reports ratios, so use -benchtime 1x.
 var (
-	benchQueues = flag.Int("queues", 10_000, "number of queues in the benchmarks")
-	benchRounds = flag.Int("rounds", 3, "number of rounds in BenchmarkOpenConsole")
-	benchWindow = flag.Duration("window", 10*time.Second, "length of each measurement in BenchmarkOpenConsole")
-	benchVisits = flag.Int("visits", 9, "number of visits to each console in BenchmarkQueueList")
+	benchQueues  = flag.Int("queues", 10_000, "number of queues in the benchmarks")
+	benchRounds  = flag.Int("rounds", 3, "number of rounds in BenchmarkOpenConsole")
+	benchWindow  = flag.Duration("window", 10*time.Second, "length of each measurement in BenchmarkOpenConsole")
+	benchSpeedup = flag.Int("speedup", 20, "how many times faster BenchmarkOpenConsole polls idle nodes")
+	benchVisits  = flag.Int("visits", 9, "number of visits to each console in BenchmarkQueueList")
 )
 
 // benchQueuePrefix starts the names of the queues in benchDefinitions.
