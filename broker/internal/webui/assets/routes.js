@@ -13,7 +13,7 @@
 
 /** @type {Route[]} */
 // prettier-ignore
-const routes = [
+export const routes = [
   { pattern: '', menu: ['', 'Overview'], load: () => import('./views/overview/overview.js') },
   { pattern: 'nodes/*', role: 'monitoring', load: () => import('./views/overview/node.js') },
 
@@ -40,8 +40,6 @@ const routes = [
   { pattern: 'shovels', role: ['policymaker', 'monitoring'], menu: ['Administration', 'Shovels'], load: () => import('./views/shovels/list.js') },
   { pattern: 'definitions', role: 'administrator', menu: ['Administration', 'Definitions'], load: () => import('./views/definitions/definitions.js') },
 ];
-
-export const menuRoutes = routes.filter((route) => route.menu);
 
 /**
  * Returns the route for a URL's fragment without its query, and the names that it holds.

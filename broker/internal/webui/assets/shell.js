@@ -3,7 +3,7 @@
 /** @import { Session, User } from './lib/types.js' */
 import { h } from './lib/dom.js';
 import { hasRole } from './lib/session.js';
-import { menuRoutes } from './routes.js';
+import { routes } from './routes.js';
 import { button } from './ui/layout.js';
 import { themeChoice } from './ui/theme.js';
 
@@ -13,7 +13,7 @@ import { themeChoice } from './ui/theme.js';
  */
 export function createShell({ user, node_id, version }, onLogOut) {
   const main = h('main', { class: 'stack', tabindex: -1 });
-  const { nav, links } = menu(user);
+  const { nav, links } = createMenu(user);
   const toggle = button('Menu', () => expand(toggle.ariaExpanded !== 'true'));
   toggle.classList.add('menu-toggle');
   /** @param {boolean} open */
@@ -51,13 +51,14 @@ export function logo() {
 }
 
 /** @param {User} user */
-function menu(user) {
+function createMenu(user) {
   const nav = h('nav', { 'aria-label': 'Main' });
   /** @type {Map<string, HTMLAnchorElement>} */
   const links = new Map();
   let lastGroup = '';
-  for (const { pattern, role, menu: [group, label] = ['', ''] } of menuRoutes) {
-    if (role && !hasRole(user, role)) continue;
+  for (const { pattern, role, menu } of routes) {
+    if (!menu || (role && !hasRole(user, role))) continue;
+    const [group, label] = menu;
     if (group !== lastGroup) nav.append(h('span', { class: 'muted' }, group));
     lastGroup = group;
     links.set(pattern, nav.appendChild(h('a', { href: `#/${pattern}` }, label)));

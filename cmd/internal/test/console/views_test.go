@@ -1,0 +1,114 @@
+//go:build browser
+
+package console
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	screenshots = flag.String("screenshots", "", "directory for a screenshot of every view in each theme and width")
+	history     = flag.Duration("history", 0, "how long traffic runs before the screenshots, to fill the charts")
+)
+
+// exampleViews returns a name and a URL for every view, with the objects of runExample.
+func (c *cluster) exampleViews() [][2]string {
+	first := func(list string) string {
+		var items []struct{ Name string }
+		must(c.t, json.Unmarshal([]byte(c.api("GET", list+"?search=billing", "")), &items))
+		return segment(items[0].Name)
+	}
+	return [][2]string{
+		{"overview", "#/"}, {"node", "#/nodes/" + segment("warren@n1")},
+		{"queues", "#/queues"}, {"queue", "#/queues/%2F/emails"}, {"messages", "#/queues/%2F/invoices.dead/messages"},
+		{"exchanges", "#/exchanges"}, {"exchange", "#/exchanges/%2F/orders"}, {"bindings", "#/bindings"},
+		{"routing", "#/routing?vhost=%2F&exchange=orders&key=order.eu.paid"},
+		{"connections", "#/connections"}, {"connection", "#/connections/" + first("connections")},
+		{"channels", "#/channels"}, {"channel", "#/channels/" + first("channels")}, {"consumers", "#/consumers"},
+		{"users", "#/users"}, {"user", "#/users/billing"}, {"vhosts", "#/vhosts"}, {"vhost", "#/vhosts/%2F"},
+		{"policies", "#/policies"}, {"limits", "#/limits"}, {"shovels", "#/shovels"}, {"definitions", "#/definitions"},
+	}
+}
+
+// findDefects lists what is wrong with any view: an error state, a page wider than the window, a
+// value that was not formatted, and controls that a screen reader cannot name.
+const findDefects = `() => {
+	const unnamed = (e) => !(e.ariaLabel || e.labels?.length || e.matches('button, a') && e.textContent.trim());
+	return [
+		document.querySelector('.state.error')?.innerText,
+		document.documentElement.scrollWidth > innerWidth && 'the page scrolls sideways',
+		document.querySelectorAll('h1').length !== 1 && 'the page needs one h1',
+		document.body.innerText.match(/undefined|NaN|\[object /)?.[0],
+		...[...document.querySelectorAll('button, a, input, select, textarea')].filter(unnamed).map((e) => e.outerHTML),
+	].filter(Boolean).join('; ');
+}`
+
+const findUnvisitedRoutes = `async (fragments) => {
+	const { routes, findRoute } = await import('./console/routes.js');
+	const visited = fragments.split(' ').map((fragment) => findRoute(fragment.split('?')[0]).route);
+	return routes.filter((route) => !visited.includes(route)).map((route) => route.pattern).join(' ');
+}`
+
+func TestEveryViewInBothThemesAndWidths(t *testing.T) {
+	c := startCluster(t, 3)
+	c.runExample()
+	<-time.After(*history)
+	b := c.open(0)
+	var fragments []string
+	for _, view := range c.exampleViews() {
+		fragments = append(fragments, view[1])
+		for _, size := range [][2]int{{1280, 900}, {375, 760}} {
+			b.resize(size[0], size[1])
+			b.visit(view[1])
+			if defects := b.eval(findDefects); defects != "" {
+				t.Errorf("%s at %d px: %s", view[1], size[0], defects)
+			}
+			for _, theme := range []string{"light", "dark"} {
+				b.eval(`(theme) => { document.documentElement.dataset.theme = theme }`, theme)
+				if *screenshots != "" {
+					b.screenshot(filepath.Join(*screenshots, fmt.Sprintf("%s-%s-%d.png", view[0], theme, size[0])))
+				}
+			}
+		}
+	}
+	if missing := b.eval(findUnvisitedRoutes, strings.Join(fragments, " ")); missing != "" {
+		t.Errorf("exampleViews lacks %s", missing)
+	}
+}
+
+// A request that the server refuses is an error in the browser's log, so this shows that no view
+// asks for more than its user may see.
+func TestMenuOffersOnlyWhatEachTagAllows(t *testing.T) {
+	c := startCluster(t, 1)
+	c.restartFirstWith("--status-access=login")
+	c.runExample()
+	b := c.openLoginForm(0)
+	const common = "#/ #/queues #/exchanges #/bindings #/routing #/connections #/channels #/consumers "
+	for tag, menu := range map[string]string{
+		"management":    common + "#/vhosts #/policies #/limits",
+		"monitoring":    common + "#/vhosts #/policies #/limits #/shovels",
+		"policymaker":   common + "#/vhosts #/policies #/limits #/shovels",
+		"administrator": common + "#/users #/vhosts #/policies #/limits #/shovels #/definitions",
+	} {
+		c.api("PUT", "users/"+tag, fmt.Sprintf(`{"password_hash":%q,"tags":%q}`, exampleHash, tag))
+		c.api("PUT", "permissions/%2F/"+tag, `{"configure":"","write":"","read":""}`)
+		b.logIn(tag, examplePassword)
+		if got := b.eval(`() => [...document.querySelectorAll('.sidebar nav a')].map((a) => a.hash).join(' ')`); got != menu {
+			t.Errorf("%s has the menu %s, want %s", tag, got, menu)
+		}
+		details := []string{"#/queues/%2F/emails", "#/queues/%2F/emails/messages", "#/exchanges/%2F/orders", "#/vhosts/%2F"}
+		for _, fragment := range append(details, strings.Fields(menu)...) {
+			b.visit(fragment)
+			if defects := b.eval(findDefects); defects != "" {
+				t.Errorf("%s at %s: %s", tag, fragment, defects)
+			}
+		}
+		b.click("Log out")
+	}
+}
