@@ -18,6 +18,16 @@ import (
 // untilStuck is how long a queue must make no progress to be reported as stuck.
 const untilStuck = drain.Window + 2*traffic.Interval
 
+// observeForMinutes is observe for a test that is too long for the race detector.
+// TestDrainWithAHeldGroup runs under it, and takes the same locks.
+func observeForMinutes(t *testing.T, test func(*testing.T, observed)) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("skipped with -short, which is meant for race detection: this test simulates minutes of a cluster")
+	}
+	observe(t, test)
+}
+
 // drain checks the drain field of a queue. want is its state followed by its reasons. In the further
 // assertions, "@." stands for the first reason.
 func (o observed) drain(queue, want string, assertions ...string) fields {
@@ -52,7 +62,7 @@ func paced(f func()) {
 }
 
 func TestDrainWithoutConsumers(t *testing.T) {
-	observe(t, func(t *testing.T, o observed) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
 		ch := o.amqp("/").Channel(1)
 		o.backlog(ch, "idle", 0, nil)
 		o.drain("idle", "empty")
@@ -85,7 +95,7 @@ func TestDrainWithoutConsumers(t *testing.T) {
 func TestDrainTellsBusyFromStuck(t *testing.T) {
 	for cause, global := range map[string]bool{"prefetch_full": false, "channel_prefetch_full": true} {
 		t.Run(cause, func(t *testing.T) {
-			observe(t, func(t *testing.T, o observed) {
+			observeForMinutes(t, func(t *testing.T, o observed) {
 				ch := o.amqp("/").Channel(1)
 				o.backlog(ch, "q", 30, nil)
 				ch.Qos(10, global)
@@ -115,7 +125,7 @@ func TestDrainTellsBusyFromStuck(t *testing.T) {
 }
 
 func TestDrainFindsOneStuckNativeConsumer(t *testing.T) {
-	observe(t, func(t *testing.T, o observed) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
 		ctx, ch := t.Context(), o.amqp("/").Channel(1)
 		o.backlog(ch, "q", 20, nil)
 		conn, err := client.Dial(ctx, []string{o.followers[0].NativeAddr()}, client.WithDialer(o.Dialer("192.0.2.4")),
@@ -141,7 +151,7 @@ func TestDrainFindsOneStuckNativeConsumer(t *testing.T) {
 }
 
 func TestDrainWithAConsumerThatDoesNotRead(t *testing.T) {
-	observe(t, func(t *testing.T, o observed) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
 		const messages = 48
 		ch := o.amqp("/").Channel(1)
 		ch.Queue("q")
@@ -163,7 +173,7 @@ func TestDrainWithAConsumerThatDoesNotRead(t *testing.T) {
 
 // Under a new leader, counters and deliveries start again, which must not look like a stall.
 func TestDrainAfterAFailover(t *testing.T) {
-	observe(t, func(t *testing.T, o observed) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
 		ch := o.amqp("/").Channel(1)
 		ch.Declare(amqptest.Quorum("q"))
 		for range 40 {
@@ -181,7 +191,7 @@ func TestDrainAfterAFailover(t *testing.T) {
 }
 
 func TestDrainWithASingleActiveConsumer(t *testing.T) {
-	observe(t, func(t *testing.T, o observed) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
 		ch := o.amqp("/").Channel(1)
 		o.backlog(ch, "q", 2, amqp091.Map{"x-single-active-consumer": true})
 		ch.Qos(1, false)
@@ -233,7 +243,7 @@ func TestDrainWithAHeldGroup(t *testing.T) {
 }
 
 func TestDrainWithRequeuedMessages(t *testing.T) {
-	observe(t, func(t *testing.T, o observed) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
 		ch := o.amqp("/").Channel(1)
 		o.backlog(ch, "q", 1, amqp091.Map{"x-delayed-retry-min": 60000})
 		ch.Consume("q", "retrying")
@@ -270,7 +280,7 @@ func TestDrainWithRequeuedMessages(t *testing.T) {
 }
 
 func TestDrainWithRetainedDeadLetters(t *testing.T) {
-	observe(t, func(t *testing.T, o observed) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
 		ch := o.amqp("/").Channel(1)
 		o.backlog(ch, "q", 1, amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "failed",
 			"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
