@@ -154,8 +154,15 @@ func TestAdminUsers(t *testing.T) {
 	b.fillPasswords("own")
 	b.submit("Save")
 	c.wantPassword("guest", "own")
+
+	b.click("Edit tags")
+	b.click("administrator")
+	b.click("management")
+	b.click("Save")
+	b.submit("Give up the tag")
+	b.logIn("guest", "own")
 	b.visit("#/users")
-	b.see("Add user")
+	b.see("This page needs the administrator tag")
 }
 
 func TestAdminViewsOfRestrictedUsers(t *testing.T) {

@@ -4,7 +4,7 @@
 /** @import { Page } from '../../lib/page.js' */
 /** @import { Child } from '../../lib/types.js' */
 /** @import { StoredUser } from '../admin/types.js' */
-import { del, get, put } from '../../lib/api.js';
+import { apiEvents, del, get, put } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { logIn, logOut } from '../../lib/session.js';
 import { path } from '../../lib/url.js';
@@ -28,8 +28,8 @@ export function changePassword(page, name) {
   /** @param {string} password */
   const save = async (password) => {
     const { tags } = await loadUser(name);
-    await put(path`api/users/${name}`, { tags, password });
-    if (isSelf(page, name)) await (password ? logIn(name, password) : endOwnSession(page));
+    const change = () => put(path`api/users/${name}`, { tags, password });
+    await (isSelf(page, name) ? changeOwnLogin(page, change, password) : change());
     return `${password ? 'Changed' : 'Removed'} the password of ${name}.`;
   };
   editDialog(page, {
@@ -79,7 +79,7 @@ export function editTags(page, { name, tags: current }) {
         title: 'Give up the administrator tag?',
         content: await lockOutWarning(page, name),
         submit: 'Give up the tag',
-        action: () => save(tags).then(() => endOwnSession(page)),
+        action: () => changeOwnLogin(page, () => save(tags)),
       });
     },
   });
@@ -121,9 +121,9 @@ export function deleteUser(page, name) {
       typeName: warning ? name : undefined,
       submit: 'Delete',
       action: async () => {
-        await del(path`api/users/${name}`);
-        if (isSelf(page, name)) await endOwnSession(page);
-        else leaveFor(page, '#/users');
+        const change = () => del(path`api/users/${name}`);
+        if (isSelf(page, name)) await changeOwnLogin(page, change);
+        else await change().then(() => leaveFor(page, '#/users'));
         return `Deleted the user ${name}.`;
       },
     }),
@@ -151,12 +151,26 @@ async function lockOutWarning(page, name) {
 }
 
 /**
- * Shows the login form.
+ * Makes a change that invalidates the session. It then logs in with the new password, or shows the
+ * login form if there is none. The view stops first, because its requests would be refused.
  * @param {Page} page
+ * @param {() => Promise<unknown>} change
+ * @param {string} [password]
  */
-async function endOwnSession(page) {
+async function changeOwnLogin(page, change, password) {
+  const reopenView = () => dispatchEvent(new Event('hashchange'));
   page.close();
-  await logOut();
+  try {
+    await change();
+    await (password ? logIn(page.session.user.name, password) : logOut());
+  } catch (error) {
+    reopenView();
+    throw error;
+  }
+  if (password) {
+    reopenView();
+    return;
+  }
   history.replaceState(null, '', '#/');
-  location.reload();
+  apiEvents.dispatchEvent(new Event('unauthorized'));
 }
