@@ -25,8 +25,14 @@ export const tagBadges = (tags) =>
     : h(
         'span',
         { class: 'admin-tags' },
-        tags.map((tag) => badge(tag)),
+        tags.map((tag) => badge(tag, 'neutral', tag)),
       );
+
+/**
+ * Returns a summary of the optional columns, which only shows while they are hidden.
+ * @param {...Child} content
+ */
+export const onPhone = (...content) => h('div', { class: 'admin-phone' }, content);
 
 /** @type {(text: string) => string[]} */
 export const splitTags = (text) =>

@@ -16,6 +16,7 @@ import {
   editDialog,
   fixedField,
   formRow,
+  onPhone,
   userLink,
   vhostLink,
 } from './parts.js';
@@ -108,11 +109,18 @@ export function permissionSections(page, owner) {
  * @returns {Column<Grant>[]}
  */
 function columns(page, kind, owner) {
+  /** @param {Grant} grant */
+  const summary = (grant) =>
+    onPhone(kind.patterns.map(([name]) => h('div', {}, `${name} `, patternCell(grant[name]))));
   /** @type {Column<Grant>[]} */
   const list = [
     owner.user === undefined
-      ? { label: 'User', sort: 'user', cell: (grant) => userLink(grant.user) }
-      : { label: 'Vhost', sort: 'vhost', cell: (grant) => vhostLink(grant.vhost) },
+      ? { label: 'User', sort: 'user', cell: (grant) => [userLink(grant.user), summary(grant)] }
+      : {
+          label: 'Vhost',
+          sort: 'vhost',
+          cell: (grant) => [vhostLink(grant.vhost), summary(grant)],
+        },
   ];
   if (kind.topic) list.push({ label: 'Exchange', sort: 'exchange', cell: (g) => g.exchange });
   for (const [name, label] of kind.patterns) {
@@ -130,7 +138,9 @@ function columns(page, kind, owner) {
 
 /** @param {string | undefined} pattern */
 function patternCell(pattern) {
-  return pattern ? h('code', {}, pattern) : h('span', { class: 'muted' }, 'nothing');
+  return pattern
+    ? h('code', { class: 'admin-pattern' }, pattern)
+    : h('span', { class: 'muted' }, 'nothing');
 }
 
 /** @type {(kind: Kind, grant: Grant) => string} */

@@ -7,14 +7,12 @@ import { bytes, dateTime, errorText } from '../../lib/format.js';
 import { vhostNames } from '../../lib/session.js';
 import { path } from '../../lib/url.js';
 import { confirmDialog } from '../../ui/dialog.js';
+import { saveFile } from '../../ui/download.js';
 import { labelled, selectField } from '../../ui/fields.js';
 import { grid, heading, notice, section } from '../../ui/layout.js';
 import { reportView } from './report.js';
 
 const MAX_FILE_BYTES = 64 * 1024 * 1024;
-
-/** How long the browser gets to start saving a download. */
-const DOWNLOAD_MS = 60_000;
 
 /** @type {View} */
 export default async function definitionsView(page) {
@@ -43,9 +41,7 @@ function exportSection(vhosts) {
       dateTime(Date.now()).slice(0, 10),
     ];
     const file = await (await request('GET', definitionsPath(vhost.value()))).blob();
-    const href = URL.createObjectURL(file);
-    h('a', { href, download: `${name.filter(Boolean).join('-')}.json` }).click();
-    setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
+    saveFile(file, `${name.filter(Boolean).join('-')}.json`);
   };
   const secrets = h(
     'p',
@@ -88,7 +84,7 @@ function importSection(page, vhosts, result) {
     });
   };
   const fields = [
-    labelled('File', input, 'You see what would change before anything does.'),
+    labelled('File', input, 'The check lists what would change, and then asks whether to import.'),
     vhost.element,
   ];
   return section('Import', inlineForm(fields, 'Check file', check));

@@ -7,7 +7,7 @@ import { textField, vhostField } from '../../ui/fields.js';
 import { button, heading, section } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
 import { suggestNames } from '../admin/lookup.js';
-import { actionsColumn, userLink, vhostLink } from '../admin/parts.js';
+import { actionsColumn, onPhone, userLink, vhostLink } from '../admin/parts.js';
 import { LIMITS, clearLimits, editLimits, limitText, limitsDialog } from './limits.js';
 
 /** @type {View} */
@@ -31,11 +31,21 @@ export default function limitsView(page) {
  */
 function limitsList(page, scope) {
   const admin = page.is('administrator');
+  const ownerLink = scope === 'vhost' ? vhostLink : admin ? userLink : String;
+  /** @param {LimitsRow} row */
+  const summary = ({ value }) =>
+    onPhone(
+      LIMITS[scope].map(
+        (limit) => limit.name in value && h('div', {}, `${limit.label}: `, limitText(limit, value)),
+      ),
+    );
   /** @type {Column<LimitsRow>[]} */
   const columns = [
-    scope === 'vhost'
-      ? { label: 'Vhost', sort: scope, cell: (row) => vhostLink(row.vhost) }
-      : { label: 'User', sort: scope, cell: (row) => (admin ? userLink(row.user) : row.user) },
+    {
+      label: scope === 'vhost' ? 'Vhost' : 'User',
+      sort: scope,
+      cell: (row) => [ownerLink(row[scope]), summary(row)],
+    },
   ];
   for (const limit of LIMITS[scope]) {
     const sort = `value.${limit.name}`;
@@ -43,6 +53,7 @@ function limitsList(page, scope) {
       label: limit.label,
       sort,
       numeric: true,
+      optional: true,
       cell: (row) => limitText(limit, row.value),
     });
   }

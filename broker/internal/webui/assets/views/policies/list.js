@@ -7,7 +7,7 @@ import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
 import { badge, button, heading, keyValues, section } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
-import { actionsColumn, askDialog, vhostAndName, vhostLink } from '../admin/parts.js';
+import { actionsColumn, askDialog, onPhone, vhostAndName, vhostLink } from '../admin/parts.js';
 import { TARGETS, editPolicy } from './edit.js';
 import { OPERATOR_KEYS, POLICY_KEYS } from './keys.js';
 
@@ -65,9 +65,17 @@ export default function policiesView(page) {
 function policyList(page, kind) {
   /** @type {Column<Policy>[]} */
   const columns = [
-    { label: 'Name', sort: 'name', cell: (p) => p.name },
+    {
+      label: 'Name',
+      sort: 'name',
+      cell: (p) => [p.name, onPhone(h('code', {}, p.pattern), ' in ', vhostLink(p.vhost))],
+    },
     { label: 'Vhost', sort: 'vhost', optional: true, cell: (p) => vhostLink(p.vhost) },
-    { label: 'Pattern', optional: true, cell: (p) => h('code', {}, p.pattern) },
+    {
+      label: 'Pattern',
+      optional: true,
+      cell: (p) => h('code', { class: 'admin-pattern' }, p.pattern),
+    },
     {
       label: 'Applies to',
       optional: true,

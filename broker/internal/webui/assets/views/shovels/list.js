@@ -18,8 +18,11 @@ export default function shovelsView(page) {
   const mayChange = page.is('policymaker');
   /** @type {Column<Shovel>[]} */
   const columns = [
-    { label: 'Name', sort: 'name', cell: (s) => s.name },
-    { label: 'Vhost', sort: 'vhost', optional: true, cell: (s) => vhostLink(s.vhost) },
+    {
+      label: 'Name',
+      sort: 'name',
+      cell: (s) => [s.name, h('div', { class: 'muted' }, 'in ', vhostLink(s.vhost))],
+    },
     { label: 'State', sort: 'state', cell: stateCell },
     { label: 'Source', optional: true, cell: (s) => endCell(s, 'src') },
     { label: 'Destination', optional: true, cell: (s) => endCell(s, 'dest') },
@@ -28,14 +31,10 @@ export default function shovelsView(page) {
       sort: 'forwarded',
       numeric: true,
       optional: true,
-      cell: (s) => count(s.forwarded),
-    },
-    {
-      label: 'In flight',
-      sort: 'pending',
-      numeric: true,
-      optional: true,
-      cell: (s) => count(s.pending),
+      cell: (s) => [
+        count(s.forwarded),
+        s.pending > 0 && h('div', { class: 'muted' }, `${count(s.pending)} in flight`),
+      ],
     },
   ];
   if (mayChange) {
@@ -90,7 +89,9 @@ function endCell(shovel, side) {
   /** @type {(label: string, name: string) => HTMLElement} */
   const line = (label, name) =>
     h('div', {}, h('span', { class: 'muted' }, label), ' ', h('bdi', {}, name));
-  return [
+  return h(
+    'div',
+    { class: 'admin-end' },
     queue
       ? line('queue', queue)
       : exchange === undefined
@@ -98,7 +99,7 @@ function endCell(shovel, side) {
         : line('exchange', exchangeName(exchange)),
     key && line('key', key),
     h('small', { class: 'muted' }, uri),
-  ];
+  );
 }
 
 /**

@@ -25,7 +25,11 @@ export default function usersView(page) {
     },
     { label: 'Tags', cell: (user) => tagBadges(user.tags) },
     { label: 'Vhosts', optional: true, cell: (user) => vhostsCell(user.vhosts ?? []) },
-    { label: 'Limits', optional: true, cell: (user) => keyValues(user.limits) },
+    {
+      label: 'Limits',
+      optional: true,
+      cell: (user) => h('div', { class: 'admin-unbroken' }, keyValues(user.limits)),
+    },
   ];
   return [
     heading('Users', { actions: button('Add user', () => addUser(page), { kind: 'primary' }) }),
