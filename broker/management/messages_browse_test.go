@@ -22,6 +22,16 @@ func TestPeekReadsBodyInParts(t *testing.T) {
 	})
 }
 
+func TestPeekReportsRetryTime(t *testing.T) {
+	n := start(t)
+	n.steps([]step{
+		{"PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-delayed-retry-type":"all","x-delayed-retry-min":3600000}}`, 201, ""},
+		{"POST", "/api/exchanges/%2F/amq.default/publish", `{"routing_key":"q","payload":"","payload_encoding":"string","properties":{}}`, 200, "true"},
+		{"POST", "/api/queues/%2F/q/get", `{"ackmode":"reject_requeue_true"}`, 200, "payload"},
+		{"GET", "/api/queues/%2F/q/messages", "", 200, `"not_before":"2`},
+	})
+}
+
 // A dry run must report the same counts and reason as the move that follows it.
 func TestDryRunPredictsRouting(t *testing.T) {
 	for name, test := range map[string]struct{ request, origin, want string }{
