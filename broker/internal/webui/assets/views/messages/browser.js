@@ -3,9 +3,11 @@
 /** @import { Page, View } from '../../lib/page.js' */
 /** @import { Source } from './peek.js' */
 /** @import { Message, MoveMode } from './types.js' */
+import { get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { errorText } from '../../lib/format.js';
 import { rightsOn } from '../../lib/session.js';
+import { path } from '../../lib/url.js';
 import { button } from '../../ui/layout.js';
 import { exchangeName } from '../../ui/links.js';
 import { emptyState } from '../../ui/states.js';
@@ -22,12 +24,19 @@ import { filterIn, messageResults, sequenceIn } from './results.js';
 export default async function browserView(page) {
   const [vhost, queue] = page.params;
   const source = { vhost, queue };
-  const [{ read }, { write }] = await Promise.all([
+  /** @type {Promise<{exclusive: boolean}>} */
+  const info = get(path`api/queues/${vhost}/${queue}`, {
+    query: { columns: 'exclusive', disable_stats: true },
+  });
+  const [{ exclusive }, { read }, { write }] = await Promise.all([
+    info,
     rightsOn('queues', vhost, queue),
     rightsOn('exchanges', vhost, exchangeName('')),
   ]);
-  if (!read) {
-    const advice = 'Browsing needs the read permission on this queue.';
+  if (!read || exclusive) {
+    const advice = read
+      ? 'The queue is exclusive to the connection that declared it.'
+      : 'Browsing needs the read permission on this queue.';
     return [
       queueHeading(page, vhost, queue),
       emptyState('You may not read these messages', advice),

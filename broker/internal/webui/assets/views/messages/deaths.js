@@ -65,7 +65,7 @@ export function deathTable(vhost, deaths) {
         label: 'Reason',
         cell: ({ reason, 'original-expiration': ttl }) => [
           plain(typeof reason === 'string' ? deathReason(reason) : reason),
-          ttl != null && [' (expiration ', plain(ttl), ' ms)'],
+          ttl != null && h('div', { class: 'muted' }, 'Expiration: ', plain(ttl), ' ms'),
         ],
       },
       { label: 'Times', numeric: true, cell: ({ count }) => plain(count) },

@@ -58,7 +58,7 @@ class MoveDialog {
     update(
       this.#inputs,
       this.#destination.element,
-      !sequence && [this.#filter.element, this.#limit.element],
+      !sequence && [h('h3', {}, 'Which messages'), this.#filter.element, this.#limit.element],
     );
     this.#form = formDialog({
       title: `${VERBS[mode].verb} ${sequence ? `message #${sequence}` : 'messages'} from ${queue}`,
@@ -71,11 +71,11 @@ class MoveDialog {
   open() {
     const { dialog, submitButton } = this.#form;
     submitButton.after(this.#stopButton, this.#confirmation);
-    this.#show(null, 'idle');
+    this.#show(null);
     dialog.addEventListener('close', () => this.#task.abort());
     this.#inputs.addEventListener('input', () => {
       this.#task.abort();
-      this.#show(null, 'idle');
+      this.#show(null);
     });
     // A move has no destination yet.
     if (this.#options.mode !== 'move') submitButton.click();
@@ -83,15 +83,14 @@ class MoveDialog {
 
   /**
    * @param {Child} report
-   * @param {'idle' | 'counting' | 'running'} phase
-   * @param {HTMLButtonElement} [runButton]
+   * @param {{running?: boolean, runButton?: HTMLButtonElement | false}} [state]
    */
-  #show(report, phase, runButton) {
+  #show(report, { running = false, runButton } = {}) {
     const { submitButton, cancelButton } = this.#form;
     update(this.#report, report);
     update(this.#confirmation, runButton);
-    this.#stopButton.hidden = phase === 'idle';
-    this.#inputs.disabled = submitButton.hidden = cancelButton.hidden = phase === 'running';
+    this.#stopButton.hidden = !running;
+    this.#inputs.disabled = submitButton.hidden = cancelButton.hidden = running;
     submitButton.classList.toggle('primary', !runButton);
     if (report) this.#report.scrollIntoView({ block: 'nearest' });
   }
@@ -109,22 +108,20 @@ class MoveDialog {
       upto: sequence,
     };
     let total = NOTHING_MOVED;
-    this.#show(progressReport('Counting…'), 'counting');
+    this.#show(progressReport('Counting…'));
     try {
       for await (total of batches(vhost, queue, { ...request, dry_run: true })) {
         if (signal.aborted) return false;
-        this.#show(progressReport(`Counting… ${count(total.matched)} so far`), 'counting');
+        this.#show(progressReport(`Counting… ${count(total.matched)} so far`));
       }
     } finally {
-      this.#show(null, 'idle');
+      this.#show(null);
     }
     // The run takes no message that arrived after the count, and no more than were counted.
     const counted = { ...request, upto: total.upto, limit: total.moved };
-    this.#show(
-      countReport(mode, total),
-      'idle',
-      total.moved > 0 ? this.#runButton(counted) : undefined,
-    );
+    this.#show(countReport(mode, total), {
+      runButton: total.moved > 0 && this.#runButton(counted),
+    });
     return false;
   }
 
@@ -150,7 +147,7 @@ class MoveDialog {
     const showProgress = () => {
       const { moved } = outcome.total;
       const text = `${count(moved)} of ${count(request.limit)} ${VERBS[mode].done}…`;
-      this.#show(progressReport(text, moved, request.limit), 'running');
+      this.#show(progressReport(text, moved, request.limit), { running: true });
     };
     showProgress();
     this.#stopButton.focus();
@@ -162,7 +159,7 @@ class MoveDialog {
     } catch (error) {
       outcome.error = error;
     }
-    this.#show(outcomeReport(mode, outcome), 'idle');
+    this.#show(outcomeReport(mode, outcome));
     cancelButton.textContent = 'Close';
     cancelButton.focus();
     if (!dialog.open) toast(outcomeSummary(mode, outcome), outcome.error ? 'danger' : 'info');

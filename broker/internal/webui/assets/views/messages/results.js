@@ -35,22 +35,23 @@ export function sequenceIn({ query }, name) {
  * @param {(message: Message) => void} open
  */
 export function messageResults(page, source, open) {
-  const progress = h('div', { class: 'live-status' });
+  const progress = h('div', { class: 'message-search live-status' });
   /** @type {number[]} where the earlier pages start */
   let earlier = [];
 
   /** @param {AbortSignal} signal */
   const load = async (signal) => {
     const from = sequenceIn(page, 'from');
-    let stopped = false;
+    let [stopped, start] = [false, 0];
     if (from === 0) earlier = [];
     update(progress);
     try {
       return await findMessages(source, filterIn(page), from, signal, (soFar) => {
+        start ||= soFar.next; // the sequence of the queue's first message is unknown
         if (!stopped && !signal.aborted)
           update(
             progress,
-            searchProgress(soFar, () => (stopped = true)),
+            searchProgress(soFar, start, () => (stopped = true)),
           );
         return !stopped;
       });
@@ -81,7 +82,7 @@ export function messageResults(page, source, open) {
       h(
         'span',
         { class: 'muted' },
-        `${plural(messages.length, 'message')}, read at ${dateTime(Date.now())}`,
+        `Showing ${plural(messages.length, 'message')}, read at ${dateTime(Date.now())}`,
       ),
       h(
         'div',
@@ -111,17 +112,22 @@ export function messageResults(page, source, open) {
 }
 
 /** @param {Peeked} found */
-const position = ({ next, last }) => `at message ${count(next)} of ${count(last)}`;
+const position = ({ next, last }) => `at #${next} (the newest message is #${last})`;
 
 /**
  * @param {Peeked} soFar
+ * @param {number} start the sequence at which the bar is empty
  * @param {() => void} stop
  */
-function searchProgress(soFar, stop) {
+function searchProgress(soFar, start, stop) {
   return h(
     'div',
     { class: 'toolbar', role: 'status' },
-    h('progress', { value: soFar.next, max: soFar.last, 'aria-label': 'Search' }),
+    h('progress', {
+      value: soFar.next - start,
+      max: soFar.last + 1 - start,
+      'aria-label': 'Search',
+    }),
     `Searching ${position(soFar)}: ${count(soFar.messages.length)} found`,
     button('Stop', stop),
   );

@@ -65,7 +65,11 @@ export function messageTable(messages, open) {
         cell: (message) => count(deliveries(message)),
       },
       { label: 'Deaths', numeric: true, optional: true, cell: (message) => count(message.deaths) },
-      { label: 'Body', cell: preview },
+      {
+        label: 'Body',
+        cell: (message) =>
+          h('div', { class: 'message-preview', onclick: () => open(message) }, preview(message)),
+      },
     ],
   });
   element.classList.add('message-rows');
