@@ -1,12 +1,10 @@
 // The inputs that say where moved messages go.
 
-/** @import { Field, Paged } from '../../lib/types.js' */
+/** @import { Field } from '../../lib/types.js' */
 /** @import { Destination, MoveMode } from './types.js' */
-import { get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
-import { path } from '../../lib/url.js';
 import { checkField, selectField, textField } from '../../ui/fields.js';
-import { exchangeName } from '../../ui/links.js';
+import { suggestNames } from '../bindings/names.js';
 
 /**
  * @param {MoveMode} mode
@@ -42,9 +40,13 @@ function namedField(vhost) {
     ['queue', 'A queue'],
     ['exchange', 'An exchange'],
   ]);
-  const queue = textField('Destination queue', { suggest: namesOf('queues', vhost) });
+  const queue = textField('Destination queue', {
+    suggest: (text) => suggestNames('queues', vhost, text),
+  });
   const restore = checkField('Restore the original exchange and routing key of dead letters');
-  const exchange = textField('Destination exchange', { suggest: namesOf('exchanges', vhost) });
+  const exchange = textField('Destination exchange', {
+    suggest: (text) => suggestNames('exchanges', vhost, text),
+  });
   const key = textField('New routing key', { hint: 'Replaces the key of every message.' });
 
   const showChosen = () => {
@@ -64,19 +66,5 @@ function namedField(vhost) {
       kind.value() === 'queue'
         ? { target: 'queue', to: queue.value(), restore: restore.value() }
         : { target: 'exchange', to: exchange.value(), to_key: key.value() },
-  };
-}
-
-/**
- * @param {'queues' | 'exchanges'} kind
- * @param {string} vhost
- * @returns {(search: string) => Promise<string[]>}
- */
-function namesOf(kind, vhost) {
-  return async (search) => {
-    const query = { search, page: 1, page_size: 20, columns: 'name', disable_stats: true };
-    /** @type {Paged<{name: string}>} */
-    const { items } = await get(path`api/${kind}/${vhost}`, { query });
-    return items.map(({ name }) => exchangeName(name));
   };
 }
