@@ -27,11 +27,14 @@ const speedUpPolls = `(interval, factor) => {
 	window.setTimeout = (f, delay) => original(f, delay === Number(interval) ? delay / factor : delay);
 }`
 
-// countPolls returns how often the least frequent of the repeated requests was made, or 0.
+// countPolls returns how often the view's slowest poll ran, or 0. A request counts as a poll if it
+// was repeated more than half as often as the most frequent one. Each change of view asks for the
+// session.
 const countPolls = `() => {
-	const byURL = Map.groupBy(performance.getEntriesByType('resource'), (entry) => entry.name);
-	const counts = [...byURL.values()].map((entries) => entries.length).filter((n) => n > 1);
-	return counts.length > 0 ? Math.min(...counts) : 0;
+	const requests = performance.getEntriesByType('resource').filter((r) => !r.name.endsWith('/v1/session'));
+	const counts = [...Map.groupBy(requests, (r) => r.name).values()].map((same) => same.length);
+	const polls = counts.filter((n) => n > 1 && n > Math.max(...counts) / 2);
+	return polls.length > 0 ? Math.min(...polls) : 0;
 }`
 
 // viewCost holds the measurements made while the console shows one view.
