@@ -72,7 +72,7 @@ func TestEndpoints(t *testing.T) {
 		{config(), "GET", "/v1/cluster", 200, "\n      \"state\": \"leader\""},
 		{config(), "GET", "/metrics", 200, "warren_raft_term 3"},
 		{config(), "GET", "/", 200, "version v0&lt;1&gt;"},
-		{config(), "GET", "/", 200, `src="console/main.js"`},
+		{config(), "GET", "/", 200, `/main.js"></script>`},
 		{config(), "GET", "/status", 200, "version v0&lt;1&gt;"},
 		{config(), "GET", "/console/main.js", 200, "import "},
 		{config(), "GET", "/console/nothing.js", 404, `"code": "not_found"`},

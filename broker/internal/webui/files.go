@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -54,10 +56,28 @@ var files = sync.OnceValue(func() map[string]file {
 	return all
 })
 
+// versionPrefix starts the optional path segment after FilePrefix that names a version of the files.
+const versionPrefix = "v-"
+
+// version returns a path segment that changes whenever a file does.
+var version = sync.OnceValue(func() string {
+	sum := sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(files())) {
+		fmt.Fprintln(sum, name, files()[name].etag)
+	}
+	return fmt.Sprintf("%s%x", versionPrefix, sum.Sum(nil)[:6])
+})
+
 // ServeFile responds with the file at the request's path. If there is none, it writes nothing and
-// returns false. Browsers revalidate the files, so a reload after an upgrade gets the new console.
+// returns false. Browsers may keep a file of this node's version for ever. A request for another
+// version, as during a rolling upgrade behind a load balancer, gets this version to use once.
 func ServeFile(w http.ResponseWriter, r *http.Request) bool {
-	name := strings.TrimPrefix(r.URL.Path, FilePrefix)
+	name, caching := strings.TrimPrefix(r.URL.Path, FilePrefix), "no-cache"
+	if first, rest, _ := strings.Cut(name, "/"); strings.HasPrefix(first, versionPrefix) {
+		if name = rest; first == version() {
+			caching = "max-age=31536000, immutable"
+		}
+	}
 	f, ok := files()[name]
 	if !ok {
 		return false
@@ -65,7 +85,7 @@ func ServeFile(w http.ResponseWriter, r *http.Request) bool {
 	h := w.Header()
 	restrict(h)
 	h.Set("Content-Type", contentTypes[path.Ext(name)])
-	h.Set("Cache-Control", "no-cache")
+	h.Set("Cache-Control", caching)
 	h.Set("ETag", f.etag)
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(f.content))
 	return true

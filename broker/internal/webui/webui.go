@@ -17,6 +17,11 @@ const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 
 
 var page = template.Must(template.ParseFS(assets, "assets/index.html"))
 
+type pageData struct {
+	Version  string
+	Fallback template.HTML
+}
+
 // WritePage responds with the page that starts the console, which must be served one level above
 // FilePrefix. Clients without JavaScript see fallback.
 func WritePage(w http.ResponseWriter, fallback template.HTML) {
@@ -24,7 +29,7 @@ func WritePage(w http.ResponseWriter, fallback template.HTML) {
 	restrict(h)
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Cache-Control", "no-store")
-	_ = page.Execute(w, fallback) // fails only if the client has disconnected
+	_ = page.Execute(w, pageData{version(), fallback}) // fails only if the client has disconnected
 }
 
 // restrict sets the headers that limit what a browser does with a response.

@@ -32,6 +32,15 @@ func TestFilesAreServedAndRevalidated(t *testing.T) {
 	}
 }
 
+func TestOnlyFilesOfThisVersionAreCachedForEver(t *testing.T) {
+	for directory, want := range map[string]bool{version() + "/": true, "v-0123/": false, "": false} {
+		response, found := get(directory+"lib/dom.js", "")
+		if caching := response.Header().Get("Cache-Control"); !found || strings.Contains(caching, "immutable") != want {
+			t.Errorf("in %q: found is %t, and Cache-Control is %q", directory, found, caching)
+		}
+	}
+}
+
 func TestPageAllowsOnlyItsOwnFiles(t *testing.T) {
 	response := httptest.NewRecorder()
 	WritePage(response, "")
