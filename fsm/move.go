@@ -156,18 +156,27 @@ func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 		}
 		return []*queue{to}, Result{}
 	}
-	e := q.vhost.exchanges[m.Message.Exchange]
-	switch {
-	case e == nil:
-		return nil, noExchange(q.vhost, m.Message.Exchange)
-	case e.internal:
-		return nil, refuse(AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", e.name, q.vhost.name)
+	e, r := moveExchange(q.vhost, m.Message.Exchange)
+	if r.Code != OK {
+		return nil, r
 	}
 	queues := s.route(e, m.Message.RoutingKey, m.Message.Properties, fromMove)
 	if len(queues)+len(s.router.delays) == 0 {
 		return nil, noRoute(q.vhost, &m.Message)
 	}
 	return queues, Result{}
+}
+
+// moveExchange returns the exchange that a message is moved through, or a refusal.
+func moveExchange(v *vhost, name string) (*exchange, Result) {
+	e := v.exchanges[name]
+	switch {
+	case e == nil:
+		return nil, noExchange(v, name)
+	case e.internal:
+		return nil, refuse(AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", e.name, v.name)
+	}
+	return e, Result{}
 }
 
 func noRoute(v *vhost, p *Publish) Result {
@@ -178,25 +187,24 @@ func noRoute(v *vhost, p *Publish) Result {
 // reaches no queue. It changes nothing and does the bounded work of a Trace. The result is OK if
 // that work does not decide the question, and it ignores length limits.
 func (m *Machine) CheckMoveRoute(p *Publish) Result {
-	t, r := newTracer(p)
-	if r.Code != OK {
-		return Result{} // too many keys to trace, which a Move accepts
-	}
+	t := newTracer(p)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.state
-	e, r := s.checkPublish(p, 0, false)
+	v := m.state.vhosts[p.Vhost]
+	if v == nil {
+		return noVhost(p.Vhost)
+	}
+	e, r := moveExchange(v, p.Exchange)
 	if r.Code != OK {
 		return r
 	}
 	if !e.vhost.settings.DelayByExchange {
 		t.router.delay = 0 // only a delayed exchange delays a moved message
 	}
-	t.now = s.clock
-	t.route(e)
-	// A move bypasses deduplication, and is routed anew after a delay.
+	t.route(e, fromMove)
+	// A move bypasses the deduplication of queues, and is routed anew after a delay.
 	got := &t.result
-	if got.Enqueued+got.Full+got.Duplicates+got.Deduplicated > 0 || got.Delay > 0 || got.Incomplete {
+	if got.Enqueued+got.Full+got.Duplicates > 0 || got.Delay > 0 || got.Incomplete {
 		return Result{}
 	}
 	return noRoute(e.vhost, p)

@@ -80,12 +80,14 @@ type TracedQueue struct {
 // byte. The route after a delay is the one that the current state gives. Trace changes nothing, and
 // does a bounded amount of work under the read lock.
 func (m *Machine) Trace(p *Publish, now int64) (Trace, Result) {
-	t, r := newTracer(p)
-	if r.Code != OK {
-		return Trace{}, r
+	t := newTracer(p)
+	if n := len(t.router.keys); n > maxTraceKeys {
+		return Trace{}, refuse(PreconditionFailed,
+			"the message has %d routing keys with CC and BCC, but a trace takes at most %d", n, maxTraceKeys)
 	}
+	t.result.Keys = slices.Clone(t.router.keys)
 	m.mu.RLock()
-	r = t.run(m.state, max(now, m.state.clock))
+	r := t.run(m.state, max(now, m.state.clock))
 	m.mu.RUnlock()
 	t.result.sort()
 	return t.result, r

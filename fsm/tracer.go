@@ -41,19 +41,14 @@ type tracer struct {
 }
 
 // newTracer does the work that needs no lock.
-func newTracer(p *Publish) (*tracer, Result) {
+func newTracer(p *Publish) *tracer {
 	t := &tracer{message: p, reached: map[uint64]bool{}}
 	r := &t.router
 	r.trace, r.stamps = t, map[*uint64]uint64{}
 	r.reset(p.RoutingKey, p.Properties)
-	if len(r.keys) > maxTraceKeys {
-		return nil, refuse(PreconditionFailed, "the message has %d routing keys with CC and BCC, but a trace takes at most %d",
-			len(r.keys), maxTraceKeys)
-	}
 	r.delay = delayOf(p.Properties)
 	r.headers, r.parsed = sortHeaders(table.Headers(p.Properties, nil)), true
-	t.result.Keys = slices.Clone(r.keys)
-	return t, Result{}
+	return t
 }
 
 func (t *tracer) run(s *state, now int64) Result {
@@ -68,7 +63,7 @@ func (t *tracer) run(s *state, now int64) Result {
 		t.stopAt(e, TraceDuplicate)
 		t.result.Deduplicated++
 	default:
-		t.route(e)
+		t.route(e, fromPublisher)
 	}
 	t.result.ExchangeCount = len(t.pending)
 	t.result.Truncated = t.result.Truncated || t.result.Incomplete || len(t.pending) > len(t.result.Exchanges)
@@ -84,12 +79,12 @@ func (t *tracer) stopAt(e *exchange, outcome TraceOutcome) {
 }
 
 // route passes every exchange that the message reaches now, and then resumes at those that delay it.
-func (t *tracer) route(first *exchange) {
+func (t *tracer) route(first *exchange, from origin) {
 	t.reachExchange(first)
 	var delaying []int
 	next := 0
 	for ; next < len(t.pending); next++ {
-		if t.pass(next, fromPublisher) {
+		if t.pass(next, from) {
 			delaying = append(delaying, next)
 		}
 	}
