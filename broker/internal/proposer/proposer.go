@@ -17,6 +17,7 @@ type waiter struct {
 	token   uint64
 	size    int
 	publish bool
+	commit  bool // the command is a transaction
 }
 
 // proposal tracks a log entry from when it is assembled until its results have been delivered.
@@ -152,8 +153,9 @@ filling:
 				break filling
 			}
 			into = append(into, *s)
+			_, commit := s.Command.(*fsm.Transaction)
 			pr.waiters = append(pr.waiters,
-				waiter{queue: q, done: s.Done, token: s.Token, size: s.Size, publish: s.isPublish()})
+				waiter{queue: q, done: s.Done, token: s.Token, size: s.Size, publish: s.isPublish(), commit: commit})
 			bytes += s.Size
 			p.uncut -= s.Size
 			turn += s.Size

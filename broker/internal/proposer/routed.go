@@ -25,9 +25,10 @@ func countRouted(pr *proposal) {
 		}
 		if w.publish {
 			n += newCopies(r)
-		}
-		for j := range r.Parts {
-			n += newCopies(&r.Parts[j])
+		} else if w.commit { // a move has parts too
+			for j := range r.Parts {
+				n += newCopies(&r.Parts[j])
+			}
 		}
 	}
 	flush()
