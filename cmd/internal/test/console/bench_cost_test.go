@@ -8,14 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/protocol/native"
 )
 
 // pollInterval is how long a view waits before it loads its data again.
@@ -113,20 +111,6 @@ func BenchmarkOpenConsole(b *testing.B) {
 		b.ReportMetric(100*median(perPoll)/pollInterval.Seconds()/median(none.busyCores), v.name+"-cpu-%")
 		b.ReportMetric(median(ratios), v.name+"-throughput")
 	}
-}
-
-// firstFollower returns the index of a node that is not the leader.
-func (c *cluster) firstFollower() int {
-	var status native.ClusterStatus
-	_, response := c.try(0, "GET", "/v1/cluster", "")
-	must(c.t, json.Unmarshal([]byte(response), &status))
-	for _, m := range status.Members {
-		if m.State == native.StateFollower {
-			return slices.Index(c.HTTP(), m.HTTP)
-		}
-	}
-	c.t.Fatalf("no follower in %s", response)
-	return 0
 }
 
 // cpuTime returns the CPU time of all nodes so far. It reads the scheduler's count of each thread,

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/protocol/native"
 )
 
 // waitLimit bounds every wait for a condition.
@@ -83,6 +85,20 @@ func (c *cluster) awaitAPI(path, part string) {
 		_, response := c.try(0, "GET", "/api/"+path, "")
 		return strings.Contains(response, part)
 	})
+}
+
+// firstFollower returns the index of a node that is not the leader.
+func (c *cluster) firstFollower() int {
+	var status native.ClusterStatus
+	_, response := c.try(0, "GET", "/v1/cluster", "")
+	must(c.t, json.Unmarshal([]byte(response), &status))
+	for _, m := range status.Members {
+		if m.State == native.StateFollower {
+			return slices.Index(c.HTTP(), m.HTTP)
+		}
+	}
+	c.t.Fatalf("no follower in %s", response)
+	return 0
 }
 
 // channel opens an AMQP connection with the given name to the vhost "/", and a channel on it.
