@@ -62,12 +62,22 @@ func cookieName(r *http.Request) string {
 	return "warren-key" + (&url.URL{Host: r.Host}).Port()
 }
 
+// cookiePath returns the path of the console in the browser's URL. A proxy may serve several
+// clusters under one host, and none of them may get the key to another's credentials.
+func cookiePath(r *http.Request) string {
+	probe := http.Cookie{Name: cookieName(r), Path: r.URL.Query().Get("path")}
+	if !strings.HasPrefix(probe.Path, "/") || probe.Valid() != nil {
+		return "/"
+	}
+	return probe.Path
+}
+
 // setKey stores a session's key in the browser. A negative maxAge, in seconds, deletes it.
 func setKey(w http.ResponseWriter, r *http.Request, key string, maxAge int) {
 	// Behind a proxy that ends TLS, only the origin shows the scheme that the browser uses.
 	secure := r.TLS != nil || netio.TLSFrom(r.Context()) != nil ||
 		strings.HasPrefix(r.Header.Get("Origin"), "https://")
-	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: key, Path: "/", MaxAge: maxAge,
+	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: key, Path: cookiePath(r), MaxAge: maxAge,
 		HttpOnly: true, Secure: secure, SameSite: http.SameSiteStrictMode})
 }
 

@@ -32,7 +32,7 @@ async function syncSession() {
     if (sync !== lastSync) return;
     session = latest;
   } catch (error) {
-    if (!before) root.replaceChildren(h('main', {}, errorState(error, syncSession)));
+    if (!before) root.replaceChildren(h('main', {}, errorState(error, syncSession, 'status')));
     return;
   }
   if (before && JSON.stringify(before.user) === JSON.stringify(session.user)) return;

@@ -5,8 +5,11 @@
 import { parseExact } from './json.js';
 import { withQuery } from './url.js';
 
+/** The console's path. Each cluster behind one proxy has its own, and so its own session. */
+export const BASE_PATH = new URL('.', location.href).pathname;
+
 /** The key in localStorage of the sealed login, which is useless without the session's cookie. */
-export const SESSION_KEY = 'warren.session';
+export const SESSION_KEY = `warren.session:${BASE_PATH}`;
 
 const READ_TIMEOUT_MS = 20_000;
 
@@ -58,13 +61,19 @@ export async function request(method, target, { query, body, headers, signal } =
     body: body instanceof Blob ? body : JSON.stringify(body),
     cache: 'no-store',
     signal: AbortSignal.any(limits.filter((limit) => limit instanceof AbortSignal)),
-  }).catch(() => {
-    const doubt = method === 'GET' ? '' : ' The request may or may not have taken effect.';
-    throw new ApiError(0, `This node does not answer.${doubt}`);
-  });
+  }).catch(() => failUnanswered(method));
   if (response.ok) return response;
   if (response.status === 401) apiEvents.dispatchEvent(new Event('unauthorized'));
   throw new ApiError(response.status, await reason(response));
+}
+
+/**
+ * @param {string} method
+ * @returns {never}
+ */
+function failUnanswered(method) {
+  const doubt = method === 'GET' ? '' : ' The request may or may not have taken effect.';
+  throw new ApiError(0, `This node does not answer.${doubt}`);
 }
 
 /** @param {Response} response */
@@ -84,7 +93,8 @@ async function reason(response) {
  * @returns {Promise<T>} the response's JSON, or null if it has no body
  */
 async function call(method, target, options) {
-  const text = (await (await request(method, target, options)).text()) || 'null';
+  const response = await request(method, target, options);
+  const text = (await response.text().catch(() => failUnanswered(method))) || 'null';
   return /** @type {T} */ (options?.exact ? parseExact(text) : JSON.parse(text));
 }
 

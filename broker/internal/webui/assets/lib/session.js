@@ -1,8 +1,10 @@
 /** @import { Rights, Role, Session, User } from './types.js' */
-import { SESSION_KEY, del, get, post } from './api.js';
+import { BASE_PATH, SESSION_KEY, del, get, post } from './api.js';
 import { path } from './url.js';
 
 const SESSION_PATH = 'v1/session';
+const COOKIE_SCOPE = { path: BASE_PATH };
+const LOGOUT_TIMEOUT_MS = 2000;
 
 /** @returns {Promise<Session>} */
 export function currentSession() {
@@ -17,15 +19,19 @@ export async function logIn(user, secret) {
   const bytes = new TextEncoder().encode(`${user}:${secret}`);
   const headers = { Authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
   /** @type {{token: string}} */
-  const { token } = await post(SESSION_PATH, undefined, { headers });
+  const { token } = await post(SESSION_PATH, undefined, { headers, query: COOKIE_SCOPE });
+  // A token is stored only if it works. One that is too large for a header would fail every request.
+  /** @type {Session} */
+  const session = await get(SESSION_PATH, { headers: { 'Warren-Session': token } });
+  if (!session.user) throw new Error('The console needs a cookie to log you in.');
   localStorage.setItem(SESSION_KEY, token);
-  if (!(await currentSession()).user) throw new Error('The console needs a cookie to log you in.');
 }
 
 /** Ends the session in all tabs. Dropping the token suffices if the node is down. */
 export async function logOut() {
   localStorage.removeItem(SESSION_KEY);
-  await del(SESSION_PATH).catch(() => {});
+  const signal = AbortSignal.timeout(LOGOUT_TIMEOUT_MS);
+  await del(SESSION_PATH, { query: COOKIE_SCOPE, signal }).catch(() => {});
 }
 
 /**

@@ -33,8 +33,9 @@ export function emptyState(title, ...advice) {
 /**
  * @param {unknown} error
  * @param {() => void} retry
+ * @param {string} [diagnosis] the URL of the page that tells why the cluster is unavailable
  */
-export function errorState(error, retry) {
+export function errorState(error, retry, diagnosis = '#/') {
   // Any other error is a defect of the console, which belongs in the browser's log.
   if (!(error instanceof ApiError)) reportError(error);
   const status = error instanceof ApiError ? error.status : -1;
@@ -47,7 +48,7 @@ export function errorState(error, retry) {
       'div',
       { class: 'actions' },
       button('Try again', retry),
-      status === 503 && h('a', { class: 'button', href: '#/' }, 'See what is wrong'),
+      status === 503 && h('a', { class: 'button', href: diagnosis }, 'See what is wrong'),
     ),
   );
 }
