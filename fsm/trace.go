@@ -80,12 +80,21 @@ type TracedQueue struct {
 // byte. The route after a delay is the one that the current state gives. Trace changes nothing, and
 // does a bounded amount of work under the read lock.
 func (m *Machine) Trace(p *Publish, now int64) (Trace, Result) {
+	return m.trace(p, now, false)
+}
+
+// TraceUnique is like Trace, but assumes that p is not a duplicate. It therefore reveals nothing
+// about the headers of earlier messages.
+func (m *Machine) TraceUnique(p *Publish, now int64) (Trace, Result) { return m.trace(p, now, true) }
+
+func (m *Machine) trace(p *Publish, now int64, unique bool) (Trace, Result) {
 	t := newTracer(p)
 	if n := len(t.router.keys); n > maxTraceKeys {
 		return Trace{}, refuse(PreconditionFailed,
 			"the message has %d routing keys with CC and BCC, but a trace takes at most %d", n, maxTraceKeys)
 	}
 	t.result.Keys = slices.Clone(t.router.keys)
+	t.unique = unique
 	m.mu.RLock()
 	r := t.run(m.state, max(now, m.state.clock))
 	m.mu.RUnlock()

@@ -29,6 +29,8 @@ type tracer struct {
 	now     int64
 	result  Trace
 
+	unique bool // the message is assumed not to be a duplicate
+
 	reached            map[uint64]bool // queues and exchanges by number; true for those that are listed
 	pending            []*exchange     // the exchanges reached, in order; the first ones are listed
 	afterDelay         bool
@@ -59,7 +61,7 @@ func (t *tracer) run(s *state, now int64) Result {
 		t.stopAt(s.vhosts[t.message.Vhost].exchanges[t.message.Exchange], TraceInternal)
 	case r.Code != OK:
 		return r
-	case e.publishWindow().has(t.message.Properties, now):
+	case !t.unique && e.publishWindow().has(t.message.Properties, now):
 		t.stopAt(e, TraceDuplicate)
 		t.result.Deduplicated++
 	default:
@@ -117,6 +119,9 @@ func (t *tracer) pass(i int, from origin) (delayed bool) {
 	}
 	t.begin(i)
 	r.delays, r.duplicate = r.delays[:0], r.duplicate[:0]
+	if t.unique {
+		from = fromMove // the origin that exchanges do not deduplicate
+	}
 	diverted := r.pass(e, t.message.Properties, from, t.now)
 	switch x := t.current; {
 	case t.result.Incomplete:
@@ -224,7 +229,7 @@ func (t *tracer) reachQueue(q *queue) (listed, repeat bool) {
 		return listed, true
 	}
 	outcome, count := TraceEnqueued, &t.result.Enqueued
-	if q.window.has(t.message.Properties, t.now) {
+	if !t.unique && q.window.has(t.message.Properties, t.now) {
 		outcome, count = TraceDuplicate, &t.result.Duplicates
 	} else if !q.hasCapacity(1, 1) {
 		outcome, count = TraceFull, &t.result.Full

@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// errSlowFilter ends a filter when its request has ended. A regular expression can take seconds for
+// each row.
+var errSlowFilter = unavailable("the filter did not finish in time; use a simpler one")
+
 // listing describes a list to respond with. Rows are turned into objects only where the response or
 // its order needs them, so that a page of a long list is cheap.
 type listing[Row any] struct {
@@ -71,6 +75,9 @@ func (l listing[Row]) respond(c *call) error {
 	var total, filtered int
 	var e listEntry[Row] // declared once, because it escapes to the heap
 	l.rows(func(row *Row) {
+		if err == nil && (q.name != nil || q.search != nil) && c.ctx.Err() != nil {
+			err = errSlowFilter
+		}
 		if total++; err != nil || !l.passes(&q, row) {
 			return
 		}

@@ -22,7 +22,7 @@ func TestListCompletesOnlyItemsThatMatter(t *testing.T) {
 		{"page=1&use_regex=true&name=^(?!A)&columns=rank", "b2 ", `"items":[{"rank":-2}]`},
 	} {
 		w, completed := httptest.NewRecorder(), ""
-		c := call{w: w, r: httptest.NewRequest(get, "/?"+test.query, nil)}
+		c := call{w: w, r: httptest.NewRequest(get, "/?"+test.query, nil), ctx: t.Context()}
 		err := listing[string]{
 			rows: rowsWhere([]string{"a1", "b2", "a3"}, func(*string) bool { return true }),
 			name: func(name *string) string { return *name },
@@ -42,7 +42,7 @@ func TestListCompletesOnlyItemsThatMatter(t *testing.T) {
 func pageOfIDs(t *testing.T, items []object, query string) (ids []int) {
 	t.Helper()
 	w := httptest.NewRecorder()
-	c := call{w: w, r: httptest.NewRequest(get, "/?columns=id&"+query, nil)}
+	c := call{w: w, r: httptest.NewRequest(get, "/?columns=id&"+query, nil), ctx: t.Context()}
 	var page struct{ Items []struct{ ID int } }
 	if err := c.list(items); err != nil || json.Unmarshal(w.Body.Bytes(), &page) != nil {
 		t.Fatalf("%s: %v %s", query, err, w.Body)
