@@ -28,7 +28,10 @@ func (a *api) consoleLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) 
 	return a.statusLogin(r)
 }
 
-func fromBrowser(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
+// fromBrowser checks the user agent too, because uptime monitors and Java's client accept HTML.
+func fromBrowser(r *http.Request) bool {
+	return strings.Contains(r.Header.Get("Accept"), "text/html") && strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
 
 func consoleFile(w http.ResponseWriter, r *http.Request) {
 	if !webui.ServeFile(w, r) {

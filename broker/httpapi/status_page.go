@@ -106,7 +106,7 @@ dt{font-family:monospace}
 {{end}}</table>
 <p>Reported by {{or .Status.NodeID "this node"}}, version {{.Version}}.{{end}} This page refreshes every 5 seconds.
 <dl>
-<dt><a href="/">/</a><dd>the web console; requires a login
+<dt><a href="./">/</a><dd>the web console; requires a login
 <dt><a href="/healthz/live">/healthz/live</a><dd>200 unless this node has failed and should be restarted
 <dt><a href="/healthz/ready">/healthz/ready</a><dd>200 when this node is a healthy voter and has caught up, otherwise 503 with the reason
 <dt><a href="/v1/cluster">/v1/cluster</a><dd>members, leader, term, indexes and state hashes, as JSON
