@@ -19,6 +19,15 @@ func TestImplicitBindingsCanBeHidden(t *testing.T) {
 	})
 }
 
+func TestBuiltInExchangesCanBeHidden(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.root.Must("PUT", "/api/exchanges/%2F/amqp", `{"type":"direct"}`)
+		for _, path := range []string{"/api/exchanges", "/api/exchanges/%2F"} {
+			w.root.Expect("GET", path+"?columns=name&hide_builtin=true", "", 200, `[{"name":"amqp"}]`)
+		}
+	})
+}
+
 // Field report 26. The first spelling of each key is RabbitMQ's.
 func TestBindingIsFoundByEverySpellingOfItsKey(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

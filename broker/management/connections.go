@@ -229,6 +229,12 @@ func (c *call) listConsumers(keep func(*broker.ConsumerRow) bool) error {
 		matches: func(r *broker.ConsumerRow, match matcher) bool {
 			return match.anyOf(r.Tag, r.Queue) || matchesClient(&r.Client, match)
 		},
+		key: func(field string) func(*broker.ConsumerRow) sortKey {
+			if field != "queue.name" {
+				return nil
+			}
+			return func(r *broker.ConsumerRow) sortKey { return textKey(r.Queue) }
+		},
 		item: func(r *broker.ConsumerRow) object { return consumer(r, c.nodeName()) },
 	}.respond(c)
 }

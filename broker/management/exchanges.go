@@ -2,6 +2,7 @@ package management
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
@@ -24,10 +25,13 @@ func exchange(x *fsm.ExchangeInfo, delayed uint64) object {
 }
 
 func (c *call) exchangeList(vhosts []fsm.VhostInfo) error {
-	items := []object{}
+	items, hideBuiltIn := []object{}, queryFlag(c.r.URL.Query(), "hide_builtin")
 	for _, v := range vhosts {
 		rows, delayed := c.inspection.Exchanges(v), c.inspection.Delayed(v)
 		for i := range rows {
+			if hideBuiltIn && (rows[i].Name == "" || strings.HasPrefix(rows[i].Name, "amq.")) {
+				continue
+			}
 			o := exchange(&rows[i], delayed[rows[i].Name])
 			if err := c.addExchangeStatistics(o, v, rows[i].Name); err != nil {
 				return err

@@ -110,6 +110,7 @@ func (w *figureWriter) add(o object, r *traffic.Report, span traffic.Span, figur
 		if span.Step > 0 {
 			if w.samples += span.Points(); w.samples <= maxSamples {
 				addHistory(details, r.History(span, f.of...))
+				details["sampled_since"] = r.SampledSince().UnixMilli()
 			}
 		}
 		o[f.name], o[f.name+"_details"] = r.Current.Sum(f.of...), details

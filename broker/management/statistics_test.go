@@ -71,6 +71,11 @@ func TestHistories(t *testing.T) {
 			f.expect(fmt.Sprintf("%savg~%v %[1]ssamples.1.timestamp=%.0[3]f", d, f.number(d+"samples.2.sample"),
 				f.number(d+"samples.0.timestamp")-5000))
 		}
+		padded := o.get("queues/%2F/q?lengths_age=600&lengths_incr=5").expect("messages_details.samples.length=121")
+		age := padded.number("messages_details.samples.0.timestamp") - padded.number("messages_details.sampled_since")
+		if age < 25_000 || age > 45_000 {
+			t.Errorf("a leader of about 30 s has samples for %v ms", age)
+		}
 		o.get("connections" + query).expect("0.recv_oct_details.samples.length=3 0.recv_oct_details.avg_rate>100")
 		o.get("exchanges/%2F/amq.default" + query).expect("$.publish_in_details.avg_rate~10")
 		o.get("queues/%2F/q?lengths_age=20").expect("!messages_details.samples")

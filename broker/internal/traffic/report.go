@@ -99,6 +99,14 @@ type Point struct {
 	Value int64
 }
 
+// SampledSince returns the time before which a history has no sample, and repeats the oldest one.
+func (r *Report) SampledSince() time.Time {
+	if len(r.times) == 0 {
+		return r.now
+	}
+	return r.times[0].Add(-Interval / 2)
+}
+
 // History returns past values, newest first, at multiples of the span's step in Unix time. Each is
 // that of the nearest sample, or the current value if there is no sample yet.
 func (r *Report) History(span Span, of ...Metric) []Point {

@@ -2,7 +2,7 @@
 
 /** @import { Child, Session, User } from './lib/types.js' */
 import { ApiError, SESSION_KEY, apiEvents } from './lib/api.js';
-import { h } from './lib/dom.js';
+import { h, replace } from './lib/dom.js';
 import { Page } from './lib/page.js';
 import { currentSession, hasRole, logOut } from './lib/session.js';
 import { findRoute } from './routes.js';
@@ -90,7 +90,7 @@ async function showView() {
     visit.signal.aborted ? null : errorState(error, () => location.reload()),
   );
   if (visit.signal.aborted) return;
-  main.replaceChildren(...h('div', {}, content).childNodes);
+  replace(main, content);
   document.title = [main.querySelector('h1')?.textContent, 'Warren'].filter(Boolean).join(' – ');
   main.focus({ preventScroll: true });
   scrollTo(0, 0);

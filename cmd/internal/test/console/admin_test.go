@@ -144,7 +144,7 @@ func TestAdminPoliciesAndShovels(t *testing.T) {
 	fillShovel()
 	b.refusedAsExisting()
 	b.visit("#/shovels")
-	b.see("running", "queue "+markup)
+	b.see("Running", "queue "+markup)
 	b.seeNo(password)
 
 	b.click("Edit" + row)

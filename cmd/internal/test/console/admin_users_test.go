@@ -201,6 +201,22 @@ func TestAdminViewsOfRestrictedUsers(t *testing.T) {
 		if tag == "monitoring" {
 			b.visit("#/vhosts/closed")
 			b.see("You need a permission in this vhost", "Default queue type")
+			b.visit("#/connections")
+			b.see("All vhosts / closed")
+			b.visit("#/queues")
+			b.see("All vhosts /")
+			b.seeNo("closed")
+		}
+		b.click("Log out")
+	}
+
+	for _, tag := range []string{"management", "monitoring"} {
+		c.api("DELETE", "permissions/%2F/"+tag, "")
+		b.logIn(tag, "secret")
+		for _, fragment := range []string{"#/queues", "#/exchanges"} {
+			b.visit(fragment)
+			b.see("You have no access to any vhost")
+			b.seeNo("Declare")
 		}
 		b.click("Log out")
 	}

@@ -40,7 +40,7 @@ func TestJourney(t *testing.T) {
 		elected = c.leaderOf(follower)
 		return elected != "" && elected != old
 	})
-	b.see(elected+" leader", old+" unreachable", fmt.Sprintf("Node %s does not answer", old))
+	b.see(elected+" Leader", old+" Unreachable", fmt.Sprintf("Node %s does not answer", old))
 	b.visit(messagesView(journeyQueue))
 	b.see(journeyBody)
 }
@@ -147,7 +147,7 @@ func restrictUser(admin, user *tab) {
 	admin.click("Clear permission of " + journeyUser + " in /")
 	admin.submit("Clear")
 	user.visit("#/queues")
-	user.see("No queues")
+	user.see("You have no access to any vhost")
 	user.click("Log out")
 	user.see("User name")
 }

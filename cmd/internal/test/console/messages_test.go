@@ -91,7 +91,7 @@ func TestMessageBrowser(t *testing.T) {
 
 	b := c.open(0)
 	b.visit(messagesView(markup))
-	b.see("#1 Unacknowledged "+markup, "#2 Ready", "Binary 00 ff 41 42", `pay\u{202E}txt.exe\x1B`, "50 messages")
+	b.see("#1 Unacked "+markup, "#2 Ready", "Binary 00 ff 41 42", `pay\u{202E}txt.exe\x1B`, "50 messages")
 	for _, detail := range [][]string{
 		{"#1", "Held by Consumer tag" + markup, "channel 1", "Message ID " + markup, "big 4611686018427387905"},
 		{"#2", `{ "n": 12345678901234567890, "n": 1.0, "s": "\u00e9 ,{", "e": [] }`},

@@ -33,7 +33,7 @@ func TestOverviewChartsAndReducedPage(t *testing.T) {
 	b := c.open(0)
 	b.visit("#/")
 	b.see("Get started", c.AMQP()[0], "Node n1 started", "Node n1 is the leader")
-	b.seeNo("Transfer leadership")
+	b.seeNo("Transfer leadership", "not draining")
 
 	c.api("PUT", "queues/%2F/"+segment(markup), `{"durable":true}`)
 	for range 7 {
@@ -43,18 +43,29 @@ func TestOverviewChartsAndReducedPage(t *testing.T) {
 	c.awaitAPI("confirm-latency", "p99_seconds")
 	c.awaitAPI("overview?lengths_age=5&lengths_incr=5", `"sample":7`)
 	b.visit("#/")
-	b.see("Ready 7 messages", "Backlog Ready 7 Unacknowledged 0")
-	b.seeNo("Get started", "No publish in the last ten minutes")
+	b.see("Ready 7 messages", "Backlog Ready 7 Unacked 0", "Queues that are not draining", markup+" / No consumer 7")
+	b.seeNo("Get started", "No recent publish")
 	b.eval(`() => document.querySelector('[aria-label=Backlog] [role=img]').focus()`)
 	b.press(input.Home)
-	b.see("Ready 0 Unacknowledged 0") // ten minutes ago
+	b.see("Ready 0 Unacked 0")
+	// Home selects the leader's first sample, and not the padding before it.
+	var history struct {
+		Totals struct {
+			Ready struct {
+				Since json.Number `json:"sampled_since"`
+			} `json:"messages_ready_details"`
+		} `json:"queue_totals"`
+	}
+	must(t, json.Unmarshal([]byte(c.api("GET", "overview?lengths_age=5&lengths_incr=5", "")), &history))
+	b.until(`(since) => document.querySelector('[aria-label=Backlog] figcaption small').textContent ===
+		new Date(Math.ceil(since / 5000) * 5000).toLocaleTimeString('sv-SE')`, history.Totals.Ready.Since.String())
 	b.press(input.Escape)
 	b.see("Backlog Ready 7")
 
 	b.click("n1")
-	b.see("Node n1", "Role leader", "Goroutines", c.Servers()[0])
+	b.see("Node n1", "Role Leader", "Goroutines", c.Servers()[0])
 	b.visit("#/nodes/warren@n1")
-	b.see("Role leader")
+	b.see("Role Leader")
 	b.visit("#/nodes/" + segment(markup))
 	b.see(markup, "The cluster has no such node")
 
@@ -74,7 +85,7 @@ func TestOverviewExplainsAnAlarm(t *testing.T) {
 	c.restartFirstWith("--min-disk-free=1000TiB")
 	b := c.open(0)
 	b.visit("#/")
-	b.see("Publishing is blocked: node n1 is low on disk", "n1 leader low on disk", "Node n1 blocks publishing")
+	b.see("Publishing is blocked: node n1 is low on disk", "n1 Leader Low on disk", "Node n1 blocks publishing")
 }
 
 func TestOverviewTransfersLeadershipAndExplainsAnOutage(t *testing.T) {
@@ -88,7 +99,7 @@ func TestOverviewTransfersLeadershipAndExplainsAnOutage(t *testing.T) {
 	b.choose("New leader", others[0])
 	b.see(before + " stops leading")
 	b.submit("Transfer")
-	b.see("The leader changed from "+before+" to "+others[0], others[0]+" leader none")
+	b.see("The leader changed from "+before+" to "+others[0], others[0]+" Leader none")
 	if got := c.leaderOf(0); got != others[0] {
 		t.Errorf("the leader is %s, want %s", got, others[0])
 	}
@@ -97,8 +108,8 @@ func TestOverviewTransfersLeadershipAndExplainsAnOutage(t *testing.T) {
 	must(t, c.Kill("n3"))
 	b.see("Node n1 knows no leader")
 	must(t, b.page.Reload())
-	b.see("a majority is unreachable", "Runbook", "No message figures", "n2 unreachable", "Node n3 does not answer")
+	b.see("a majority is unreachable", "Runbook", "No message figures", "n2 Unreachable", "Node n3 does not answer")
 	b.seeNo("Transfer leadership")
 	b.click("n2")
-	b.see("Role unreachable", "Start the node")
+	b.see("Role Unreachable", "Start the node")
 }

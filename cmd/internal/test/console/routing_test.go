@@ -38,6 +38,8 @@ func TestExchangesAndBindings(t *testing.T) {
 	c.awaitAPI(exchange+"/bindings/destination", `"routing_key":".."`)
 	b.submit("Unbind")
 	c.awaitAPI(exchange+"/bindings/destination", "[]")
+	b.see("No other exchange routes")
+	b.until(`() => document.activeElement.matches('main, main .live')`)
 
 	b.visit("#/bindings")
 	b.click("Add binding")
@@ -52,7 +54,7 @@ func TestExchangesAndBindings(t *testing.T) {
 	b.submit("Bind")
 	c.awaitAPI(exchange+"/bindings/source", `"destination_type":"queue"`)
 	b.control("button", "Unbind "+markup+" from "+name)
-	b.seeNo("implicit")
+	b.seeNo("Implicit")
 
 	b.visit("#/" + exchange)
 	b.click("Publish message")
@@ -61,7 +63,7 @@ func TestExchangesAndBindings(t *testing.T) {
 	c.awaitAPI("queues/%2F/"+segment(markup), `"messages":1`)
 
 	b.visit("#/exchanges/%2F/amq.default")
-	b.see("implicit", markup)
+	b.see("Implicit", markup)
 	b.seeNo("Delete", "Add binding")
 
 	c.api("PUT", "users/viewer", `{"password":"secret","tags":"management"}`)
@@ -75,9 +77,11 @@ func TestExchangesAndBindings(t *testing.T) {
 	b.click("Log out")
 	b.logIn("guest", "guest")
 	b.visit("#/" + exchange)
-	b.click("Delete")
+	b.click("Delete exchange")
 	b.submit("Delete")
-	b.see("Declare exchange")
+	b.see("Declare exchange", "amq.topic")
+	b.click("Hide built-in")
+	b.see("No exchanges")
 	if status, _ := c.try(0, "GET", "/api/"+exchange, ""); status != 404 {
 		t.Errorf("the deleted exchange has status %d", status)
 	}

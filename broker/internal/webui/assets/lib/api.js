@@ -33,6 +33,7 @@ export class ApiError extends Error {
  * @property {Json | Blob} [body] a Blob is sent unchanged
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
+ * @property {boolean} [slow] lifts the time limit of a GET
  * @property {boolean} [exact] parse the response with parseExact
  */
 
@@ -42,7 +43,7 @@ export class ApiError extends Error {
  * @param {string} target
  * @param {Options} [options]
  */
-export async function request(method, target, { query, body, headers, signal } = {}) {
+export async function request(method, target, { query, body, headers, signal, slow } = {}) {
   // A browser would resolve these segments, even if escaped, and so address another object.
   if (target.split('/').some((segment) => segment === '.' || segment === '..')) {
     throw new ApiError(
@@ -50,7 +51,7 @@ export async function request(method, target, { query, body, headers, signal } =
       'A browser cannot address the names "." and "..". Use the warren command.',
     );
   }
-  const limits = [signal, method === 'GET' && AbortSignal.timeout(READ_TIMEOUT_MS)];
+  const limits = [signal, method === 'GET' && !slow && AbortSignal.timeout(READ_TIMEOUT_MS)];
   const response = await fetch(withQuery(target, query), {
     method,
     headers: {

@@ -78,6 +78,16 @@ function nodes(child) {
 }
 
 /**
+ * Is like replaceChildren, but takes a list of any length.
+ * @param {Element} parent
+ * @param {Child} children
+ */
+export function replace(parent, children) {
+  parent.replaceChildren();
+  for (const node of nodes(children)) parent.append(node);
+}
+
+/**
  * Makes parent show children. It changes existing elements instead of replacing them, so focus,
  * selection, scroll positions and open details survive. Siblings are matched by data-key, or else
  * by position. Since a new element may be discarded, its handlers must use event.currentTarget.
@@ -85,6 +95,7 @@ function nodes(child) {
  * @param {...Child} children
  */
 export function update(parent, ...children) {
+  const focused = document.activeElement;
   const wanted = nodes(children);
   const reusable = new Map(identify([...parent.childNodes]));
   const kept = identify(wanted).map(([id, node]) => {
@@ -95,16 +106,16 @@ export function update(parent, ...children) {
   const keep = new Set(kept);
   for (const node of [...parent.childNodes]) if (!keep.has(node)) node.remove();
 
-  const focused = document.activeElement;
   /** @type {Node | null} */
   let next = parent.firstChild;
   for (const node of kept) {
     if (node === next) next = node.nextSibling;
     else parent.insertBefore(node, next);
   }
-  // Moving an element takes its focus away.
+  // Moving an element takes its focus away. The focus of a removed one goes to its region.
   if (focused !== document.activeElement && focused instanceof HTMLElement) {
-    focused.focus({ preventScroll: true });
+    const heir = focused.isConnected ? focused : parent.closest('.live, dialog, main');
+    if (heir instanceof HTMLElement) heir.focus({ preventScroll: true });
   }
 }
 

@@ -70,7 +70,7 @@ export class Page {
   live(load, render, { poll = true } = {}) {
     const status = h('div', { class: 'live-status' });
     const content = h('div', { class: 'stack' }, loadingState());
-    const region = h('div', { class: 'live', 'aria-busy': 'true' }, status, content);
+    const region = h('div', { class: 'live', tabindex: -1, 'aria-busy': 'true' }, status, content);
     let current = new AbortController();
     let loadedAt = 0;
     let timer = 0;

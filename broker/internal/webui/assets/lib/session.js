@@ -6,9 +6,14 @@ const SESSION_PATH = 'v1/session';
 const COOKIE_SCOPE = { path: BASE_PATH };
 const LOGOUT_TIMEOUT_MS = 2000;
 
-/** @returns {Promise<Session>} */
-export function currentSession() {
-  return get(SESSION_PATH);
+/** @type {User | null} */
+let currentUser = null;
+
+export async function currentSession() {
+  /** @type {Session} */
+  const session = await get(SESSION_PATH);
+  currentUser = session.user;
+  return session;
 }
 
 /**
@@ -17,7 +22,9 @@ export function currentSession() {
  */
 export async function logIn(user, secret) {
   const bytes = new TextEncoder().encode(`${user}:${secret}`);
-  const headers = { Authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
+  const headers = {
+    Authorization: `Basic ${btoa(Array.from(bytes, (byte) => String.fromCodePoint(byte)).join(''))}`,
+  };
   /** @type {{token: string}} */
   const { token } = await post(SESSION_PATH, undefined, { headers, query: COOKIE_SCOPE });
   // A token is stored only if it works. One that is too large for a header would fail every request.
@@ -55,8 +62,19 @@ export function rightsOn(kind, vhost, name) {
   return get(path`api/whoami/${kind}/${vhost}/${name}`);
 }
 
-/** Returns the names of the vhosts that the user can see. */
-export async function vhostNames() {
+/**
+ * Returns the names of the vhosts whose queues and exchanges the user can see.
+ * @param {boolean} [every] adds those that the monitoring tag shows without their contents
+ */
+export async function vhostNames(every) {
+  const user = currentUser;
+  if (!every && user && hasRole(user, 'monitoring') && !hasRole(user, 'administrator')) {
+    // Every vhost has this exchange.
+    const query = { columns: 'vhost', search: 'amq.direct', disable_stats: true };
+    /** @type {{vhost: string}[]} */
+    const exchanges = await get('api/exchanges', { query });
+    return [...new Set(exchanges.map(({ vhost }) => vhost))];
+  }
   /** @type {{name: string}[]} */
   const vhosts = await get('api/vhosts', { query: { columns: 'name', disable_stats: true } });
   return vhosts.map((vhost) => vhost.name);

@@ -64,6 +64,8 @@ export interface Sample {
 export interface Details {
   rate: number;
   samples?: Sample[];
+  /** Unix time in milliseconds. Samples before it are padding. */
+  sampled_since?: number;
 }
 
 type Counter =

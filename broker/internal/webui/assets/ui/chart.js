@@ -12,6 +12,7 @@ import { MISSING, count, dateTime } from '../lib/format.js';
  * @property {string} title unique within the view
  * @property {Series[]} series at most six, without negative values
  * @property {(value: number) => string} [format]
+ * @property {boolean} [binary] puts the ticks at powers of two, for bytes
  * @property {string} [empty] shown if there is no value
  * @property {string} [note] a few words on what is measured
  */
@@ -19,6 +20,7 @@ import { MISSING, count, dateTime } from '../lib/format.js';
 const WIDTH = 600;
 const HEIGHT = 100;
 const MAX_STEPS = 4;
+const MIN_SPAN_MS = 60_000;
 
 /**
  * The time that the user points at. It is kept here because a live region renders its charts again.
@@ -37,12 +39,16 @@ export function historyQuery(...kinds) {
 }
 
 /**
- * Returns the history of a gauge, such as messages_ready_details.
+ * Returns the history of a gauge, such as messages_ready_details, without the API's padding.
  * @param {Details | undefined} details
  * @returns {[number, number][]}
  */
 export function gaugePoints(details) {
-  return [...(details?.samples ?? [])].reverse().map((s) => [s.timestamp, s.sample]);
+  const { samples = [], sampled_since = 0 } = details ?? {};
+  return samples
+    .filter((s) => s.timestamp >= sampled_since)
+    .reverse()
+    .map((s) => [s.timestamp, s.sample]);
 }
 
 /**
@@ -77,7 +83,7 @@ export function chart(options) {
     legend(options, selected() ?? times.at(-1), selected() !== undefined),
     values(series).length > 0
       ? plot(options, times, selected(), select)
-      : h('p', { class: 'chart-empty muted' }, options.empty ?? 'No data in the last ten minutes'),
+      : h('p', { class: 'chart-empty muted' }, options.empty ?? 'No data yet'),
   ];
   const selected = () =>
     cursor?.title === title && times.includes(cursor.time) ? cursor.time : undefined;
@@ -127,11 +133,12 @@ function legend({ series, format = count }, time, announce) {
  * @param {number | undefined} selected
  * @param {Select} select
  */
-function plot({ title, series, format = count }, times, selected, select) {
-  const [first, last] = [times[0], times[times.length - 1]];
-  const ticks = axisTicks(values(series));
+function plot({ title, series, binary, format = count }, times, selected, select) {
+  const last = times[times.length - 1];
+  const first = Math.min(times[0], last - MIN_SPAN_MS);
+  const ticks = axisTicks(values(series), binary);
   /** @param {number} time */
-  const x = (time) => (((time - first) / (last - first || 1)) * WIDTH).toFixed(1);
+  const x = (time) => (((time - first) / (last - first)) * WIDTH).toFixed(1);
   /** @param {number} value */
   const y = (value) => ((1 - value / ticks[0]) * HEIGHT).toFixed(1);
   /** @param {Point[]} points */
@@ -151,7 +158,7 @@ function plot({ title, series, format = count }, times, selected, select) {
       tabindex: 0,
       role: 'img',
       'aria-label': `${title}: ${peaks.join(', ')}. The arrow keys select a time.`,
-      ...selectionHandlers(times, selected, select),
+      ...selectionHandlers(first, times, selected, select),
     },
     svg('path', { class: 'rule', d: ticks.map((tick) => `M0 ${y(tick)}H${WIDTH}`).join('') }),
     series.map((s, i) => svg('path', { class: `series-${i + 1}`, d: line(s.points).join('') })),
@@ -177,16 +184,17 @@ function plot({ title, series, format = count }, times, selected, select) {
 }
 
 /**
+ * @param {number} first the time at the left edge
  * @param {number[]} times
  * @param {number | undefined} selected
  * @param {Select} select
  */
-function selectionHandlers(times, selected, select) {
+function selectionHandlers(first, times, selected, select) {
   const end = times.length - 1;
   /** @param {PointerEvent} event */
   const point = (event) => {
     const box = /** @type {Element} */ (event.currentTarget).getBoundingClientRect();
-    const wanted = times[0] + ((event.clientX - box.left) / box.width) * (times[end] - times[0]);
+    const wanted = first + ((event.clientX - box.left) / box.width) * (times[end] - first);
     const nearest = times.reduce((a, b) => (Math.abs(b - wanted) < Math.abs(a - wanted) ? b : a));
     if (nearest !== selected) select(event, nearest);
   };
@@ -215,12 +223,15 @@ function selectionHandlers(times, selected, select) {
 /**
  * Returns round values for the vertical axis, from at least the highest value down to 0.
  * @param {number[]} all
+ * @param {boolean} [binary]
  */
-function axisTicks(all) {
+function axisTicks(all, binary) {
   const highest = Math.max(...all) || 1;
-  const least = Math.max(highest / MAX_STEPS, all.every(Number.isInteger) ? 1 : 0.1);
+  const least = Math.max(highest / MAX_STEPS, binary || all.every(Number.isInteger) ? 1 : 0.1);
   const magnitude = 10 ** Math.floor(Math.log10(least));
-  const step = magnitude * ([1, 2, 5].find((factor) => factor * magnitude >= least) ?? 10);
+  const step = binary
+    ? 2 ** Math.ceil(Math.log2(least))
+    : magnitude * ([1, 2, 5].find((factor) => factor * magnitude >= least) ?? 10);
   const steps = Math.ceil(highest / step);
   return Array.from({ length: steps + 1 }, (_, i) => (steps - i) * step);
 }

@@ -50,10 +50,18 @@ export function formDialog({ title, content, submit, action, danger }) {
     }
   };
 
+  const onclose = () => {
+    dialog.remove();
+    // The button that opened the dialog is gone.
+    if (document.activeElement === document.body) {
+      document.querySelector('main')?.focus({ preventScroll: true });
+    }
+  };
+
   /** @type {HTMLDialogElement} */
   const dialog = h(
     'dialog',
-    { 'aria-labelledby': titleId, onclose: () => dialog.remove() },
+    { 'aria-labelledby': titleId, onclose },
     h(
       'form',
       { class: 'stack', onsubmit },
@@ -65,7 +73,7 @@ export function formDialog({ title, content, submit, action, danger }) {
   );
   document.body.append(dialog);
   dialog.showModal();
-  const firstInput = dialog.querySelector('input[type=text]:not([readonly])');
+  const firstInput = dialog.querySelector('input:is([type=text], [type=number]):not([readonly])');
   if (firstInput instanceof HTMLElement) firstInput.focus();
   else if (danger) cancelButton.focus();
   return { dialog, submitButton, cancelButton };

@@ -1,7 +1,7 @@
 // Labelled form controls.
 
 /** @import { Child, Field } from '../lib/types.js' */
-import { h } from '../lib/dom.js';
+import { h, replace } from '../lib/dom.js';
 import { errorText } from '../lib/format.js';
 import { vhostNames } from '../lib/session.js';
 
@@ -130,7 +130,8 @@ export function vhostField(preferred) {
     h('option', { value: name, selected: name === (preferred || '/') }, name);
   vhostNames().then(
     (names) => {
-      control.replaceChildren(...names.map(option));
+      replace(control, names.map(option));
+      if (names.length === 0) element.append(h('small', {}, 'You have no access to any vhost.'));
       control.dispatchEvent(new Event('change', { bubbles: true }));
     },
     (error) => element.append(h('small', { role: 'alert' }, errorText(error))),

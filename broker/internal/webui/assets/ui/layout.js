@@ -97,12 +97,28 @@ export function tiles(figures) {
 }
 
 /**
- * @param {Child} text
+ * Returns a summary of a table's optional columns, which only shows while they are hidden.
+ * @param {...Child} content
+ */
+export const onPhone = (...content) => h('div', { class: 'on-phone' }, content);
+
+/**
+ * Tells objects of the same name apart while the vhost column is hidden.
+ * @param {string} vhost
+ */
+export const vhostOnPhone = (vhost) => vhost !== '/' && onPhone('in ', vhost);
+
+/**
+ * @param {string} text is shown with a capital first letter
  * @param {Tone} [tone]
  * @param {string} [title] a longer explanation
  */
 export function badge(text, tone = 'neutral', title) {
-  return h('span', { class: `badge ${tone}`, title }, text);
+  return h(
+    'span',
+    { class: `badge ${tone}`, title },
+    text.replace(/^./, (c) => c.toUpperCase()),
+  );
 }
 
 /**
@@ -120,7 +136,7 @@ export function notice(tone, ...content) {
 /**
  * @param {Child} label
  * @param {(event: MouseEvent) => unknown} onclick
- * @param {{kind?: 'primary' | 'danger' | 'quiet', disabled?: boolean, name?: string}} [options]
+ * @param {{kind?: 'primary' | 'danger' | 'quiet' | 'quiet danger', disabled?: boolean, name?: string}} [options]
  *   name replaces the label for screen readers, as in "Delete user alice"
  */
 export function button(label, onclick, { kind, disabled, name } = {}) {

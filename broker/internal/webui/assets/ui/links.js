@@ -1,7 +1,7 @@
 // Links to the views of named objects.
 
 import { h } from '../lib/dom.js';
-import { path } from '../lib/url.js';
+import { path, withQuery } from '../lib/url.js';
 
 /**
  * Returns an exchange's name in URLs and on screen, where the default exchange is amq.default.
@@ -24,3 +24,13 @@ export const connectionLink = (name, text = name) => link(path`#/connections/${n
 
 /** @type {(name: string, text?: string) => HTMLAnchorElement} */
 export const channelLink = (name, text = name) => link(path`#/channels/${name}`, text);
+
+/**
+ * Links to a policy in its list, if there is one.
+ * @param {string} vhost
+ * @param {string | null} name
+ * @param {'' | 'operator.'} [prefix] of that list's URL parameters
+ */
+export const policyLink = (vhost, name, prefix = '') =>
+  name &&
+  link(withQuery('#/policies', { [`${prefix}vhost`]: vhost, [`${prefix}search`]: name }), name);

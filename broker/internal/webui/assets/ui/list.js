@@ -3,11 +3,11 @@
 /** @import { Page } from '../lib/page.js' */
 /** @import { Child, Column, Paged, Query } from '../lib/types.js' */
 import { get } from '../lib/api.js';
-import { h } from '../lib/dom.js';
+import { h, replace } from '../lib/dom.js';
 import { count } from '../lib/format.js';
 import { vhostNames } from '../lib/session.js';
 import { button } from './layout.js';
-import { emptyState } from './states.js';
+import { emptyState, noVhostState } from './states.js';
 import { table } from './table.js';
 
 const PAGE_SIZE = 50;
@@ -19,6 +19,8 @@ const TYPING_PAUSE_MS = 200;
  * @property {string} noun in the plural, such as "queues"
  * @property {string} path the API's list
  * @property {(vhost: string) => string} [vhostPath] the list of one vhost; adds a vhost filter
+ * @property {boolean} [everyVhost] see vhostNames
+ * @property {[label: string, parameter: string]} [toggle] adds a switch for a flag of the API
  * @property {Column<T>[]} columns
  * @property {(row: T) => string} key
  * @property {string} [sort] the field that sorts the list at first
@@ -36,7 +38,16 @@ const TYPING_PAUSE_MS = 200;
  * @param {ListOptions<T>} options
  */
 export function pagedList(page, options) {
-  const { noun, columns, key, vhostPath, exact, prefix = '', pageSize = PAGE_SIZE } = options;
+  const {
+    noun,
+    columns,
+    key,
+    vhostPath,
+    toggle,
+    exact,
+    prefix = '',
+    pageSize = PAGE_SIZE,
+  } = options;
   /** @param {string} name */
   const param = (name) => page.query.get(prefix + name) ?? '';
   /** @param {Query} changes */
@@ -50,14 +61,18 @@ export function pagedList(page, options) {
     descending: !!param('desc'),
   });
 
+  const filter =
+    vhostPath && vhostFilter(param('vhost'), options.everyVhost, (vhost) => change({ vhost }));
+
   /**
    * @param {AbortSignal} signal
-   * @returns {Promise<Paged<T>>}
+   * @returns {Promise<Paged<T> | undefined>} undefined if the user has no vhost
    */
   const load = async (signal) => {
     const target = vhostPath && param('vhost') ? vhostPath(param('vhost')) : options.path;
     const query = {
       ...options.query,
+      ...(toggle && { [toggle[1]]: !!param(toggle[1]) }),
       page: /^[1-9]\d{0,8}$/.test(param('page')) ? param('page') : 1,
       page_size: pageSize,
       search: param('search'),
@@ -67,14 +82,17 @@ export function pagedList(page, options) {
     };
     /** @type {Paged<T>} */
     let result = await get(target, { query, signal, exact });
+    const vhosts = filter?.fill();
+    if (result.total_count === 0 && (await vhosts)?.length === 0) return undefined;
     if (result.page > result.page_count) {
       result = await get(target, { query: { ...query, page: result.page_count }, signal, exact });
     }
     return { ...result, items: (await options.extend?.(result.items, signal)) ?? result.items };
   };
 
-  /** @param {Paged<T>} result */
+  /** @param {Paged<T> | undefined} result */
   const render = (result) => {
+    if (!result) return noVhostState();
     if (result.total_count === 0) return emptyState(`No ${noun}`, options.advice);
     if (result.items.length === 0) return emptyState(`No ${noun} match “${param('search')}”`);
     return [
@@ -94,8 +112,9 @@ export function pagedList(page, options) {
     'div',
     { class: 'toolbar', role: 'search' },
     searchBox(noun, param('search'), (search) => change({ search })),
-    regexSwitch(!!param('regex'), (regex) => change({ regex })),
-    vhostPath && vhostFilter(param('vhost'), (vhost) => change({ vhost })),
+    checkbox('Regex', !!param('regex'), (regex) => change({ regex })),
+    filter?.select,
+    toggle && checkbox(toggle[0], !!param(toggle[1]), (on) => change({ [toggle[1]]: on })),
   );
   return h('div', { class: 'list stack' }, filters, page.live(load, render));
 }
@@ -117,20 +136,23 @@ function searchBox(noun, value, onChange) {
 }
 
 /**
+ * @param {string} label
  * @param {boolean} checked
  * @param {(checked: boolean) => void} onChange
  */
-function regexSwitch(checked, onChange) {
+function checkbox(label, checked, onChange) {
   const input = h('input', { type: 'checkbox', checked });
   input.addEventListener('change', () => onChange(input.checked));
-  return h('label', { class: 'check' }, input, 'Regex');
+  return h('label', { class: 'check' }, input, label);
 }
 
 /**
+ * Returns the choice of a vhost, and a function that loads the choices unless it has some.
  * @param {string} current
+ * @param {boolean | undefined} every
  * @param {(vhost: string) => void} onChange
  */
-function vhostFilter(current, onChange) {
+function vhostFilter(current, every, onChange) {
   /** @param {string} name */
   const option = (name) =>
     h('option', { value: name, selected: name === current }, name || 'All vhosts');
@@ -141,11 +163,16 @@ function vhostFilter(current, onChange) {
     current && option(current),
   );
   select.addEventListener('change', () => onChange(select.value));
-  vhostNames().then(
-    (names) => select.replaceChildren(...[...new Set(['', ...names, current])].map(option)),
-    () => {}, // the list itself reports that the API is unavailable
-  );
-  return select;
+  /** @type {string[] | undefined} */
+  let names;
+  const fill = async () => {
+    if (names?.length) return names;
+    names = await vhostNames(every).catch(() => undefined); // the list's next poll tries again
+    current = select.value;
+    if (names) replace(select, [...new Set(['', ...names, current])].map(option));
+    return names;
+  };
+  return { select, fill };
 }
 
 /**

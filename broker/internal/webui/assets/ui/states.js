@@ -30,6 +30,12 @@ export function emptyState(title, ...advice) {
   );
 }
 
+/** Returns the state for a user without a vhost. The style sheet then hides the view's actions. */
+export function noVhostState() {
+  const advice = 'Queues and exchanges belong to a vhost. An administrator can give you access.';
+  return h('div', { class: 'no-vhost' }, emptyState('You have no access to any vhost', advice));
+}
+
 /**
  * @param {unknown} error
  * @param {() => void} retry

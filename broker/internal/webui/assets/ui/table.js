@@ -21,7 +21,11 @@ import { h } from '../lib/dom.js';
 export function table({ label, columns, rows, key, order, onSort }) {
   /** @param {T} row */
   const cells = (row) =>
-    columns.map((column) => h('td', { class: classes(column) }, column.cell(row)));
+    columns.map((column) => {
+      const cell = h('td', { class: classes(column) }, column.cell(row));
+      if (!column.numeric && hasLongWord(cell)) cell.classList.add('long');
+      return cell;
+    });
   return h(
     'div',
     { class: 'table' },
@@ -44,6 +48,15 @@ export function table({ label, columns, rows, key, order, onSort }) {
       ),
     ),
   );
+}
+
+/**
+ * Only cells with a long word may break inside words. CSS alone would also break short ones.
+ * @param {Node} node
+ * @returns {boolean}
+ */
+function hasLongWord(node) {
+  return node instanceof Text ? /\S{16}/.test(node.data) : [...node.childNodes].some(hasLongWord);
 }
 
 /**

@@ -62,16 +62,3 @@ export async function countOf(list, signal) {
   const result = await get(list, { query: { page: 1, page_size: 1, columns: 'name' }, signal });
   return result.total_count;
 }
-
-/**
- * Returns the names that contain text, to complete an input.
- * @param {string} list
- * @param {string} text
- */
-export async function suggestNames(list, text) {
-  /** @type {Paged<{name: string}>} */
-  const result = await get(list, {
-    query: { page: 1, page_size: 20, columns: 'name', name: text },
-  });
-  return result.items.map((item) => item.name);
-}

@@ -8,9 +8,11 @@ import { MISSING, errorText } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { closeDialogs, confirmDialog, formDialog } from '../../ui/dialog.js';
 import { textField, vhostField } from '../../ui/fields.js';
-import { badge, button } from '../../ui/layout.js';
+import { button } from '../../ui/layout.js';
 import { link } from '../../ui/links.js';
 import { toast } from '../../ui/toast.js';
+
+const DESTRUCTIVE = ['Delete', 'Clear'];
 
 /** @type {(name: string) => HTMLAnchorElement} */
 export const userLink = (name) => link(path`#/users/${name}`, name);
@@ -25,14 +27,8 @@ export const tagBadges = (tags) =>
     : h(
         'span',
         { class: 'admin-tags' },
-        tags.map((tag) => badge(tag, 'neutral', tag)),
+        tags.map((tag) => h('span', { class: 'badge neutral', title: tag }, tag)),
       );
-
-/**
- * Returns a summary of the optional columns, which only shows while they are hidden.
- * @param {...Child} content
- */
-export const onPhone = (...content) => h('div', { class: 'admin-phone' }, content);
 
 /** @type {(text: string) => string[]} */
 export const splitTags = (text) =>
@@ -81,7 +77,10 @@ export function actionsColumn(describe, actions) {
   /** @param {T} row */
   const buttons = (row) =>
     actions.map(([verb, run]) =>
-      button(verb, () => run(row), { kind: 'quiet', name: `${verb} ${describe(row)}` }),
+      button(verb, () => run(row), {
+        kind: DESTRUCTIVE.includes(verb) ? 'quiet danger' : 'quiet',
+        name: `${verb} ${describe(row)}`,
+      }),
     );
   return {
     label: 'Actions',

@@ -7,16 +7,16 @@ import { del, get, put } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
 import { textField, vhostField } from '../../ui/fields.js';
-import { button, notice, section } from '../../ui/layout.js';
+import { button, notice, onPhone, section } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
-import { requireNamed, suggestNames } from './lookup.js';
+import { suggestNames } from '../../ui/names.js';
+import { requireNamed } from './lookup.js';
 import {
   actionsColumn,
   askDialog,
   editDialog,
   fixedField,
   formRow,
-  onPhone,
   userLink,
   vhostLink,
 } from './parts.js';
@@ -94,6 +94,7 @@ export function permissionSections(page, owner) {
           prefix: `${kind.resource}.`,
           columns: columns(page, kind, owner),
           key: (grant) => JSON.stringify([grant.vhost, grant.user, grant.exchange]),
+          sort: owner.user === undefined ? 'user' : 'vhost',
           advice: kind.advice,
         }),
       ),

@@ -18,6 +18,9 @@ export const bindingKey = (b) =>
 /** @type {(title: string, content: Child) => Child} */
 const clamped = (title, content) => h('div', { class: 'binding-cell', title }, content);
 
+/** @param {Binding} b */
+export const keyCell = ({ routing_key: key }) => key && clamped(key, h('code', {}, key));
+
 /** @type {Column<Binding>} */
 export const sourceColumn = {
   label: 'From',
@@ -42,20 +45,24 @@ export const destinationColumn = {
  * Returns the columns that follow the ends of a binding.
  * @param {Page} page
  * @param {boolean} changeable
+ * @param {boolean} [optionalKey] hides the routing key at phone width
  * @returns {Column<Binding>[]}
  */
-export function detailColumns(page, changeable) {
+export function detailColumns(page, changeable, optionalKey) {
   /** @param {Binding} b */
   const action = (b) => {
     if (b.source === '') return badge('implicit', 'neutral', IMPLICIT);
     const name = `Unbind ${b.destination} from ${b.source}`;
-    return changeable && button('Unbind', () => unbindDialog(page, b), { kind: 'danger', name });
+    return (
+      changeable && button('Unbind', () => unbindDialog(page, b), { kind: 'quiet danger', name })
+    );
   };
   return [
     {
       label: 'Routing key',
       sort: 'routing_key',
-      cell: (b) => (b.routing_key ? clamped(b.routing_key, h('code', {}, b.routing_key)) : MISSING),
+      optional: optionalKey,
+      cell: (b) => keyCell(b) || MISSING,
     },
     { label: 'Arguments', optional: true, cell: (b) => keyValues(b.arguments) },
     { label: '', cell: (b) => h('div', { class: 'actions' }, action(b)) },

@@ -9,8 +9,8 @@ import { path } from '../../lib/url.js';
 import { confirmDialog, formDialog } from '../../ui/dialog.js';
 import { selectField, textField, vhostField } from '../../ui/fields.js';
 import { facts, keyValues } from '../../ui/layout.js';
+import { suggestNames } from '../../ui/names.js';
 import { tableField } from '../../ui/table-field.js';
-import { suggestNames } from './names.js';
 
 const KEY_HINT =
   'A topic exchange accepts * for one word and # for any number. A consistent hash exchange takes a weight, such as 1.';
@@ -37,7 +37,9 @@ export function bindDialog(page, fixed) {
     readonly: fixed.source !== undefined,
     required: true,
     suggest: async (text) =>
-      (await suggestNames('exchanges', vhost(), text)).filter((name) => name !== 'amq.default'),
+      (await suggestNames(path`api/exchanges/${vhost()}`, text)).filter(
+        (name) => name !== 'amq.default',
+      ),
   });
   const type = selectField('Destination type', ['queue', 'exchange'], {
     value: fixed.destination_type,
@@ -48,7 +50,7 @@ export function bindDialog(page, fixed) {
       value: fixed.destination,
       readonly: fixed.destination !== undefined,
       required: true,
-      suggest: (text) => suggestNames(`${type.value()}s`, vhost(), text),
+      suggest: (text) => suggestNames(path`api/${type.value()}s/${vhost()}`, text),
     },
   );
   const key = textField('Routing key', { hint: KEY_HINT });

@@ -1,8 +1,8 @@
 /** @import { View } from '../../lib/page.js' */
 import { path } from '../../lib/url.js';
-import { button, heading } from '../../ui/layout.js';
+import { button, heading, onPhone, vhostOnPhone } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
-import { bindingKey, destinationColumn, detailColumns, sourceColumn } from './columns.js';
+import { bindingKey, destinationColumn, detailColumns, keyCell, sourceColumn } from './columns.js';
 import { bindDialog } from './dialogs.js';
 
 /** @type {View} */
@@ -17,12 +17,13 @@ export default function bindings(page) {
       path: 'api/bindings',
       vhostPath: (vhost) => path`api/bindings/${vhost}`,
       columns: [
-        sourceColumn,
-        destinationColumn,
+        { ...sourceColumn, cell: (b) => [sourceColumn.cell(b), vhostOnPhone(b.vhost)] },
+        { ...destinationColumn, cell: (b) => [destinationColumn.cell(b), onPhone(keyCell(b))] },
         { label: 'Vhost', sort: 'vhost', optional: true, cell: (b) => b.vhost },
-        ...detailColumns(page, true),
+        ...detailColumns(page, true, true),
       ],
       key: bindingKey,
+      sort: 'source',
       query: { hide_implicit: true },
       advice: 'A binding routes messages from an exchange to a queue or to another exchange.',
       exact: true,

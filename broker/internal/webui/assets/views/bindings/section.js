@@ -45,6 +45,7 @@ export function bindingsSection(page, { vhost, name, kind, rights }) {
         : path`api/exchanges/${vhost}/${exchangeName(name)}/bindings/${kind}`,
     columns: [outgoing ? destinationColumn : sourceColumn, ...detailColumns(page, changeable)],
     key: bindingKey,
+    sort: outgoing ? 'destination' : 'source',
     advice:
       name === '' ? 'Declare a queue, and this exchange routes to it by name.' : TEXTS[kind].advice,
     prefix: outgoing ? 'out_' : 'in_',

@@ -39,9 +39,9 @@ const activity = [
   countColumn('Consumers', 'consumer_count'),
   countColumn('Unacked', 'messages_unacknowledged'),
   countColumn('Unconfirmed', 'messages_unconfirmed'),
-  rateColumn('Publish', 'publish_details'),
-  rateColumn('Deliver', 'deliver_get_details'),
-  rateColumn('Ack', 'ack_details'),
+  rateColumn('Published', 'publish_details'),
+  rateColumn('Delivered', 'deliver_get_details'),
+  rateColumn('Acked', 'ack_details'),
 ];
 
 const common = {
@@ -57,6 +57,7 @@ export function allChannels(page) {
     ...common,
     path: 'api/channels',
     vhostPath: (vhost) => path`api/vhosts/${vhost}/channels`,
+    everyVhost: true,
     columns: [
       {
         label: 'Channel',

@@ -55,6 +55,7 @@ function describe(c) {
     chart({
       title: 'Data rates',
       format: byteRate,
+      binary: true,
       series: [
         { name: 'From client', points: ratePoints(c.recv_oct_details) },
         { name: 'To client', points: ratePoints(c.send_oct_details) },

@@ -59,6 +59,7 @@ export default function connectionsView(page) {
       noun: 'connections',
       path: 'api/connections',
       vhostPath: (vhost) => path`api/vhosts/${vhost}/connections`,
+      everyVhost: true,
       columns,
       key: (connection) => connection.name,
       sort: 'user_provided_name',

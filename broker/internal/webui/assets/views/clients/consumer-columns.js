@@ -2,7 +2,7 @@
 /** @import { Consumer } from './types.js' */
 import { h } from '../../lib/dom.js';
 import { count } from '../../lib/format.js';
-import { badge, keyValues } from '../../ui/layout.js';
+import { badge, keyValues, vhostOnPhone } from '../../ui/layout.js';
 import { queueLink } from '../../ui/links.js';
 import { channelCell } from './cells.js';
 
@@ -49,7 +49,7 @@ export function consumerColumns(within) {
     within !== 'queue' && {
       label: 'Queue',
       sort: 'queue.name',
-      cell: (c) => queueLink(c.queue.vhost, c.queue.name),
+      cell: (c) => [queueLink(c.queue.vhost, c.queue.name), !within && vhostOnPhone(c.queue.vhost)],
     },
     !within && { label: 'Vhost', sort: 'queue.vhost', optional: true, cell: (c) => c.queue.vhost },
     within !== 'channel' && {

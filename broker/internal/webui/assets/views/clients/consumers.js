@@ -15,6 +15,7 @@ export default function consumersView(page) {
       vhostPath: (vhost) => path`api/consumers/${vhost}`,
       columns: consumerColumns(),
       key: consumerKey,
+      sort: 'queue.name',
       exact: true,
       advice: 'A consumer appears here when a client subscribes to a queue.',
     }),

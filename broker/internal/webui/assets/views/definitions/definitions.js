@@ -40,7 +40,9 @@ function exportSection(vhosts) {
       vhost.value().replace(/[^\w.-]/g, '_'),
       dateTime(Date.now()).slice(0, 10),
     ];
-    const file = await (await request('GET', definitionsPath(vhost.value()))).blob();
+    const file = await (
+      await request('GET', definitionsPath(vhost.value()), { slow: true })
+    ).blob();
     saveFile(file, `${name.filter(Boolean).join('-')}.json`);
   };
   const secrets = h(

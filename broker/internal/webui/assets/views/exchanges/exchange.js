@@ -8,7 +8,7 @@ import { path, withQuery } from '../../lib/url.js';
 import { chart, historyQuery, ratePoints } from '../../ui/chart.js';
 import { confirmDialog } from '../../ui/dialog.js';
 import { badge, button, facts, grid, heading, keyValues, section } from '../../ui/layout.js';
-import { exchangeLink, link } from '../../ui/links.js';
+import { exchangeLink, policyLink } from '../../ui/links.js';
 import { bindingsSection } from '../bindings/section.js';
 import { publishDialog } from '../messages/publish.js';
 import { TYPES, alternateOf, features } from './kinds.js';
@@ -28,7 +28,7 @@ export default async function exchangeView(page) {
 
   const publish = () => publishDialog({ vhost, exchange: name, onDone: () => page.refresh() });
   const actions = [
-    rights.write && !first.internal && button('Publish message', publish),
+    rights.write && !first.internal && button('Publish message', publish, { kind: 'primary' }),
     h(
       'a',
       { class: 'button', href: withQuery('#/routing', { vhost, exchange: shownName }) },
@@ -36,7 +36,7 @@ export default async function exchangeView(page) {
     ),
     rights.configure &&
       !shownName.startsWith('amq.') &&
-      button('Delete', () => deleteDialog(page, latest), { kind: 'danger' }),
+      button('Delete exchange', () => deleteDialog(page, latest), { kind: 'danger' }),
   ];
   return [
     heading(shownName, {
@@ -72,18 +72,15 @@ function details(x) {
     x.name === '' ? 'Routes to the queue that is named like the routing key.' : TYPES.get(x.type);
   const alternate = alternateOf(x);
   const stats = x.message_stats;
-  /** @param {string | null} policy */
-  const policyLink = (policy) =>
-    policy && link(withQuery('#/policies', { vhost: x.vhost, search: policy }), policy);
   return facts([
     ['Type', [x.type, h('div', { class: 'muted' }, description)]],
     ['Features', [x.durable && badge('durable'), features(x)]],
     ['Alternate exchange', alternate && exchangeLink(x.vhost, alternate)],
     ['Arguments', Object.keys(x.arguments).length > 0 && keyValues(x.arguments)],
-    ['Policy', policyLink(x.policy)],
-    ['Operator policy', x.operator_policy],
+    ['Policy', policyLink(x.vhost, x.policy)],
+    ['Operator policy', policyLink(x.vhost, x.operator_policy, 'operator.')],
     [
-      'Set by policy',
+      'Effective policy',
       Object.keys(x.effective_policy_definition).length > 0 &&
         keyValues(x.effective_policy_definition),
     ],

@@ -4,7 +4,7 @@
 import { h } from '../../lib/dom.js';
 import { rate } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
-import { button, heading } from '../../ui/layout.js';
+import { button, heading, vhostOnPhone } from '../../ui/layout.js';
 import { exchangeLink } from '../../ui/links.js';
 import { pagedList } from '../../ui/list.js';
 import { declareDialog } from './declare.js';
@@ -25,8 +25,12 @@ const rateColumn = (label, field) => ({
 
 /** @type {Column<Exchange>[]} */
 const COLUMNS = [
-  { label: 'Name', sort: 'name', cell: (x) => exchangeLink(x.vhost, x.name) },
-  { label: 'Vhost', sort: 'vhost', cell: (x) => x.vhost },
+  {
+    label: 'Name',
+    sort: 'name',
+    cell: (x) => [exchangeLink(x.vhost, x.name), vhostOnPhone(x.vhost)],
+  },
+  { label: 'Vhost', sort: 'vhost', optional: true, cell: (x) => x.vhost },
   { label: 'Type', sort: 'type', cell: (x) => h('span', { class: 'exchange-type' }, x.type) },
   { label: 'Features', optional: true, cell: features },
   rateColumn('In', 'publish_in_details'),
@@ -46,7 +50,8 @@ export default function exchanges(page) {
       columns: COLUMNS,
       key: (x) => path`${x.vhost}/${x.name}`,
       sort: 'name',
-      advice: 'You see the exchanges of the vhosts in which you have permissions.',
+      toggle: ['Hide built-in', 'hide_builtin'],
+      advice: 'Declare one here, or let an application declare its own.',
     }),
   ];
 }

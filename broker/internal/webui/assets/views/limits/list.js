@@ -4,10 +4,10 @@
 /** @import { Scope } from './limits.js' */
 import { h } from '../../lib/dom.js';
 import { textField, vhostField } from '../../ui/fields.js';
-import { button, heading, section } from '../../ui/layout.js';
+import { button, heading, onPhone, section } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
-import { suggestNames } from '../admin/lookup.js';
-import { actionsColumn, onPhone, userLink, vhostLink } from '../admin/parts.js';
+import { suggestNames } from '../../ui/names.js';
+import { actionsColumn, userLink, vhostLink } from '../admin/parts.js';
 import { LIMITS, clearLimits, editLimits, limitText, limitsDialog } from './limits.js';
 
 /** @type {View} */

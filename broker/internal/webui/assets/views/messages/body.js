@@ -3,7 +3,7 @@
 /** @import { Child } from '../../lib/types.js' */
 /** @import { Source } from './peek.js' */
 /** @import { Message } from './types.js' */
-import { h, update } from '../../lib/dom.js';
+import { h, replace, update } from '../../lib/dom.js';
 import { bytes, errorText } from '../../lib/format.js';
 import { saveFile } from '../../ui/download.js';
 import { button, notice } from '../../ui/layout.js';
@@ -91,7 +91,7 @@ export function bodyViewer(source, message, signal) {
       formats.find((name) => name === chosen) ?? (isBinary(decoded) ? 'Hex' : formats[0]);
     const text = format === 'Hex' ? hexDump(data) : (format === 'JSON' && json) || decoded.text;
     content.dataset.format = format;
-    content.replaceChildren(...blocks(text));
+    replace(content, blocks(text));
     update(
       toolbar,
       h(

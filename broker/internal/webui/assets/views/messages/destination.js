@@ -3,8 +3,9 @@
 /** @import { Field } from '../../lib/types.js' */
 /** @import { Destination, MoveMode } from './types.js' */
 import { h } from '../../lib/dom.js';
+import { path } from '../../lib/url.js';
 import { checkField, selectField, textField } from '../../ui/fields.js';
-import { suggestNames } from '../bindings/names.js';
+import { suggestNames } from '../../ui/names.js';
 
 /**
  * @param {MoveMode} mode
@@ -41,11 +42,11 @@ function namedField(vhost) {
     ['exchange', 'An exchange'],
   ]);
   const queue = textField('Destination queue', {
-    suggest: (text) => suggestNames('queues', vhost, text),
+    suggest: (text) => suggestNames(path`api/queues/${vhost}`, text),
   });
   const restore = checkField('Restore the original exchange and routing key of dead letters');
   const exchange = textField('Destination exchange', {
-    suggest: (text) => suggestNames('exchanges', vhost, text),
+    suggest: (text) => suggestNames(path`api/exchanges/${vhost}`, text),
   });
   const key = textField('New routing key', { hint: 'Replaces the key of every message.' });
 

@@ -15,7 +15,7 @@ const PREVIEW_BYTES = 200;
 /** @type {Record<Message['state'], [label: string, tone: Tone, meaning: string]>} */
 const STATES = {
   ready: ['Ready', 'neutral', 'Waiting for a consumer'],
-  held: ['Unacknowledged', 'info', 'Delivered, and not yet acknowledged'],
+  held: ['Unacked', 'info', 'Delivered, and not yet acknowledged'],
   deferred: ['Retry pending', 'warning', 'Waiting for its retry delay to end'],
   dying: ['Dead-lettering', 'danger', 'Waiting to be dead-lettered'],
 };

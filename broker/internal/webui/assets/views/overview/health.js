@@ -41,7 +41,7 @@ export function diagnosis({ problems, cluster }) {
   const nodes = plural(cluster.members.length, 'node answers', 'nodes answer');
   return notice(
     'good',
-    h('strong', {}, 'Healthy. '),
+    h('strong', {}, 'Healthy cluster. '),
     `${nodes}, and ${cluster.leader} is the leader.`,
   );
 }

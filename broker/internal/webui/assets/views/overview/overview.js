@@ -6,16 +6,18 @@ import { heading, section } from '../../ui/layout.js';
 import { emptyState } from '../../ui/states.js';
 import { diagnosis, eventSection, fromLeader, problemList } from './health.js';
 import { loadProcesses, memberTable } from './members.js';
+import { stalledLoader, stalledSection } from './stalled.js';
 import { activity, loadTraffic, totals } from './traffic.js';
 import { transferButton } from './transfer.js';
 
 /** @type {View} */
 export default function overviewView(page) {
   const subtitle = !page.is('monitoring') && 'Your vhosts and your own connections';
+  const loadStalled = stalledLoader();
   return [
     heading('Overview', { subtitle }),
     page.live(
-      (signal) => load(page, signal),
+      (signal) => load(page, loadStalled, signal),
       (data) => render(page, data),
     ),
   ];
@@ -23,31 +25,33 @@ export default function overviewView(page) {
 
 /**
  * @param {Page} page
+ * @param {ReturnType<typeof stalledLoader>} loadStalled
  * @param {AbortSignal} signal
  */
-async function load(page, signal) {
+async function load(page, loadStalled, signal) {
   const monitoring = page.is('monitoring');
   /** @type {Health | undefined} */
   const health = page.session.status_access ? await get('v1/problems', { signal }) : undefined;
   const cluster = health?.cluster;
-  const [traffic, processes, events] = await Promise.all([
+  const [traffic, stalled, processes, events] = await Promise.all([
     fromLeader(cluster, () => loadTraffic(monitoring, signal)),
+    fromLeader(cluster, () => loadStalled(signal)),
     monitoring ? fromLeader(cluster, () => loadProcesses(signal)) : undefined,
     monitoring && health
       ? /** @type {Promise<ClusterEvent[]>} */ (get('v1/events', { signal }))
       : [],
   ]);
-  return { health, traffic, processes: processes?.data, events };
+  return { health, traffic, stalled: stalled.data ?? [], processes: processes?.data, events };
 }
 
 /**
  * @param {Page} page
  * @param {Awaited<ReturnType<typeof load>>} data
  */
-function render(page, { health, traffic, processes, events }) {
+function render(page, { health, traffic, stalled, processes, events }) {
   const own = health?.cluster.members.find((m) => m.id === health.cluster.node_id);
   const figures = traffic.data
-    ? [totals(traffic.data.overview), activity(traffic.data, own?.amqp)]
+    ? [totals(traffic.data.overview), stalledSection(stalled), activity(traffic.data, own?.amqp)]
     : emptyState('No message figures', traffic.failure);
   if (!health) return figures;
   const { problems, cluster } = health;

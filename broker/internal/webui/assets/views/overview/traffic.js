@@ -9,6 +9,7 @@ import { count, duration, plural, rate } from '../../lib/format.js';
 import { chart, gaugePoints, historyQuery, ratePoints } from '../../ui/chart.js';
 import { section, tiles } from '../../ui/layout.js';
 import { link } from '../../ui/links.js';
+import { noVhostState } from '../../ui/states.js';
 
 /** The number of vhosts whose rates are added up for a user without the monitoring tag. */
 const MAX_VHOSTS = 50;
@@ -17,7 +18,7 @@ const MAX_VHOSTS = 50;
 const RATES = [
   ['Published', ['publish_details']],
   ['Delivered', ['deliver_get_details']],
-  ['Acknowledged', ['ack_details']],
+  ['Acked', ['ack_details']],
   ['Redelivered', ['redeliver_details']],
   ['Unroutable', ['return_unroutable_details', 'drop_unroutable_details']],
 ];
@@ -71,7 +72,7 @@ export function totals({ object_totals: objects, queue_totals: messages }) {
   return tiles([
     { label: 'Ready', value: count(messages.messages_ready), note: 'messages', href: '#/queues' },
     {
-      label: 'Unacknowledged',
+      label: 'Unacked',
       value: count(messages.messages_unacknowledged),
       note: 'messages',
       href: '#/queues',
@@ -98,6 +99,7 @@ export function totals({ object_totals: objects, queue_totals: messages }) {
  * @param {string} [amqp] the address at which clients can connect
  */
 export function activity({ overview, counters, latency }, amqp) {
+  if (counters?.length === 0) return noVhostState();
   const { object_totals: objects, queue_totals: messages } = overview;
   const ready = gaugePoints(messages.messages_ready_details);
   const times = ready.map(([time]) => time);
@@ -118,13 +120,13 @@ export function activity({ overview, counters, latency }, amqp) {
       title: 'Message rates',
       series: counters ? rates.filter((_, i) => i < USUAL_RATES || occurred[i]) : [],
       format: rate,
-      empty: 'Each vhost’s page has its rates',
+      empty: counters ? undefined : 'Each vhost’s page has its rates',
     }),
     chart({
       title: 'Backlog',
       series: [
         { name: 'Ready', points: ready },
-        { name: 'Unacknowledged', points: gaugePoints(messages.messages_unacknowledged_details) },
+        { name: 'Unacked', points: gaugePoints(messages.messages_unacknowledged_details) },
       ],
     }),
     latency && latencyChart(latency, times),
@@ -165,7 +167,7 @@ function latencyChart({ samples }, times) {
       { name: 'p99', points: points('p99_seconds') },
     ],
     format: duration,
-    empty: 'No publish in the last ten minutes',
+    empty: 'No recent publish',
     note: 'publish to commit',
   });
 }

@@ -5,9 +5,9 @@
 import { del } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
-import { badge, button, heading, keyValues, section } from '../../ui/layout.js';
+import { badge, button, heading, keyValues, onPhone, section } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
-import { actionsColumn, askDialog, onPhone, vhostAndName, vhostLink } from '../admin/parts.js';
+import { actionsColumn, askDialog, vhostAndName, vhostLink } from '../admin/parts.js';
 import { TARGETS, editPolicy } from './edit.js';
 import { OPERATOR_KEYS, POLICY_KEYS } from './keys.js';
 
@@ -103,6 +103,7 @@ function policyList(page, kind) {
     exact: true,
     columns,
     key: vhostAndName,
+    sort: 'name',
     advice: kind.advice,
   });
 }

@@ -7,7 +7,7 @@ import { bytes, count, dateTime, duration, plural, rate } from '../../lib/format
 import { withQuery } from '../../lib/url.js';
 import { chart, gaugePoints, ratePoints } from '../../ui/chart.js';
 import { facts, keyValues, section, tiles } from '../../ui/layout.js';
-import { connectionLink, link } from '../../ui/links.js';
+import { connectionLink, link, policyLink } from '../../ui/links.js';
 import { emptyState } from '../../ui/states.js';
 import { table } from '../../ui/table.js';
 import { consumerColumns, consumerKey } from '../clients/consumer-columns.js';
@@ -27,8 +27,8 @@ export function totals(queue) {
       note: oldest !== undefined && `Oldest: ${duration(oldest)}`,
     },
     { label: 'Consumers', value: count(queue.consumers) },
-    { label: 'In', value: rate(stats?.publish_details?.rate ?? 0) },
-    { label: 'Out', value: rate(stats?.deliver_get_details?.rate ?? 0) },
+    { label: 'Published', value: rate(stats?.publish_details?.rate ?? 0) },
+    { label: 'Delivered', value: rate(stats?.deliver_get_details?.rate ?? 0) },
     { label: 'Acked', value: rate(stats?.ack_details?.rate ?? 0) },
   ]);
 }
@@ -38,8 +38,8 @@ export function charts(queue) {
   const stats = queue.message_stats;
   /** @type {[string, Details | undefined][]} */
   const counters = [
-    ['In', stats?.publish_details],
-    ['Out', stats?.deliver_get_details],
+    ['Published', stats?.publish_details],
+    ['Delivered', stats?.deliver_get_details],
     ['Acked', stats?.ack_details],
     ['Redelivered', stats?.redeliver_details],
   ];
@@ -62,8 +62,6 @@ export function charts(queue) {
 /** @param {Queue} queue */
 export function settings(queue) {
   const { vhost, owner_pid_details: owner, effective_policy_definition: definition } = queue;
-  /** @param {string | null} name */
-  const policyLink = (name) => name && link(withQuery('#/policies', { vhost, search: name }), name);
   const features = featureBadges(queue);
   return section(
     'Settings',
@@ -72,8 +70,8 @@ export function settings(queue) {
       ['Durable', queue.durable ? 'Yes' : 'No'],
       ['Owner', owner && connectionLink(owner.name, owner.user_provided_name)],
       ['Arguments', keyValues(queue.arguments)],
-      ['Policy', policyLink(queue.policy) ?? 'None'],
-      ['Operator policy', policyLink(queue.operator_policy)],
+      ['Policy', policyLink(vhost, queue.policy) ?? 'None'],
+      ['Operator policy', policyLink(vhost, queue.operator_policy, 'operator.')],
       ['Effective policy', Object.keys(definition).length > 0 && keyValues(definition)],
       ['Delivery limit', queue.delivery_limit !== undefined && count(queue.delivery_limit)],
     ]),

@@ -4,7 +4,7 @@
 import { h } from '../../lib/dom.js';
 import { count, rate } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
-import { button, heading } from '../../ui/layout.js';
+import { button, heading, vhostOnPhone } from '../../ui/layout.js';
 import { queueLink } from '../../ui/links.js';
 import { pagedList } from '../../ui/list.js';
 import { declareDialog } from './declare.js';
@@ -61,14 +61,14 @@ function nameCell(queue) {
 
 /** @type {Column<QueueRow>[]} */
 const columns = [
-  { label: 'Name', sort: 'name', cell: nameCell },
+  { label: 'Name', sort: 'name', cell: (q) => [nameCell(q), vhostOnPhone(q.vhost)] },
   { label: 'Vhost', sort: 'vhost', optional: true, cell: (q) => q.vhost },
   { label: 'State', sort: 'drain.severity', descending: true, cell: (q) => drainBadge(q.drain) },
   countColumn('Ready', 'messages_ready'),
   countColumn('Unacked', 'messages_unacknowledged'),
   countColumn('Consumers', 'consumers'),
-  rateColumn('In', 'publish'),
-  rateColumn('Out', 'deliver_get'),
+  rateColumn('Published', 'publish'),
+  rateColumn('Delivered', 'deliver_get'),
   rateColumn('Acked', 'ack'),
 ];
 

@@ -16,6 +16,7 @@ export interface DrainReason {
 
 export interface Drain {
   state: 'empty' | 'draining' | 'waiting' | 'busy' | 'partly_stalled' | 'stalled';
+  severity: number;
   reasons: DrainReason[];
   oldest_unacknowledged_ms?: number;
 }

@@ -9,6 +9,7 @@ import { describeStep } from './outline.js';
 
 const PADDING = 12;
 const CHARACTER = 7.3; // width in the diagram's monospace font
+const NOTE_CHARACTER = 6.1; // average width in a note, plus its share of the padding
 
 /** @type {Record<Step['state'], string>} */
 const MARKS = { passed: '', stored: '✓ ', dropped: '✕ ', repeat: '↺ ', skipped: '' };
@@ -31,8 +32,8 @@ export function diagram(root) {
  * @param {string} style
  */
 function draw(all, style) {
-  const width = Math.max(...all.map(({ x, width }) => x + width)) + MARGIN;
-  const height = Math.max(...all.map(({ y }) => y)) + NODE_HEIGHT + MARGIN;
+  const width = all.reduce((most, p) => Math.max(most, p.x + p.width), 0) + MARGIN;
+  const height = all.reduce((most, p) => Math.max(most, p.y), 0) + NODE_HEIGHT + MARGIN;
   // The path that is taken is drawn last, because it shares lines with the other bindings.
   const edges = all.toSorted((a, b) => Number(a.step.taken) - Number(b.step.taken)).map(arrow);
   return svg(
@@ -74,7 +75,7 @@ function node({ step, x, y, width }) {
     svg(
       'text',
       { class: 'note', x: x + PADDING, y: y + 37 },
-      shorten(MARKS[step.state] + step.note, 32),
+      shorten(MARKS[step.state] + step.note, Math.floor(width / NOTE_CHARACTER)),
     ),
   );
 }

@@ -6,10 +6,11 @@
 import { h, update } from '../../lib/dom.js';
 import { errorText } from '../../lib/format.js';
 import { isObject, parseExact } from '../../lib/json.js';
+import { path } from '../../lib/url.js';
 import { numberField, textField, vhostField } from '../../ui/fields.js';
 import { notice } from '../../ui/layout.js';
+import { suggestNames } from '../../ui/names.js';
 import { tableField } from '../../ui/table-field.js';
-import { suggestNames } from '../bindings/names.js';
 
 const TYPING_PAUSE_MS = 300;
 
@@ -57,7 +58,7 @@ export function traceForm(page) {
   const exchange = textField('Exchange', {
     value: param('exchange'),
     required: true,
-    suggest: (text) => suggestNames('exchanges', vhost.value(), text),
+    suggest: (text) => suggestNames(path`api/exchanges/${vhost.value()}`, text),
   });
   const key = textField('Routing key', { value: param('key') });
   const headers = tableField('Headers', { value: headersOf(page.query), presets: PRESETS });

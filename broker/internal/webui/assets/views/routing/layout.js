@@ -57,12 +57,13 @@ export function inColumns(root) {
  * @param {Step} root
  */
 export function indented(root) {
-  const [width, indent, rowHeight, stub] = [220, 36, 76, 16];
+  const [right, minWidth, indent, rowHeight, stub] = [272, 148, 28, 76, 10];
   /** @type {Placed[]} */
   const all = [];
   /** @type {(step: Step, parent?: Placed) => void} */
   const visit = (step, parent) => {
     const [x, y] = [parent ? parent.x + indent : MARGIN, MARGIN + all.length * rowHeight];
+    const width = Math.max(minWidth, right - x);
     const edge = parent && {
       start: elbow(parent.x + stub, parent.y + NODE_HEIGHT, y + NODE_HEIGHT / 2),
       label: { x: x + 2, y: y - 20, width },

@@ -59,6 +59,7 @@ export default function shovelsView(page) {
       vhostPath: (vhost) => path`api/shovels/${vhost}`,
       columns,
       key: vhostAndName,
+      sort: 'name',
       advice: 'A shovel moves messages between queues, vhosts or brokers.',
     }),
   ];

@@ -28,14 +28,14 @@ const columns = [
     cell: (v) => count(v.messages_unacknowledged),
   },
   {
-    label: 'Publish',
+    label: 'Published',
     sort: 'message_stats.publish_details.rate',
     numeric: true,
     optional: true,
     cell: (v) => rate(v.message_stats?.publish_details?.rate),
   },
   {
-    label: 'Deliver',
+    label: 'Delivered',
     sort: 'message_stats.deliver_get_details.rate',
     numeric: true,
     optional: true,

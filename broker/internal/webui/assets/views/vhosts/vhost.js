@@ -1,11 +1,11 @@
 /** @import { Page, View } from '../../lib/page.js' */
 /** @import { Vhost } from '../admin/types.js' */
-import { get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { count, rate } from '../../lib/format.js';
+import { vhostNames } from '../../lib/session.js';
 import { path, withQuery } from '../../lib/url.js';
 import { button, facts, grid, heading, section, tiles } from '../../ui/layout.js';
-import { countOf, exactSearch } from '../admin/lookup.js';
+import { countOf } from '../admin/lookup.js';
 import { tagBadges } from '../admin/parts.js';
 import { permissionSections } from '../admin/permissions.js';
 import { limitsSection, loadLimits } from '../limits/limits.js';
@@ -15,7 +15,8 @@ import { DELAY_HEADER, deleteVhost, editVhost, loadVhost, toggleProtection } fro
 export default async function vhostView(page) {
   const [name] = page.params;
   // A missing vhost is one error, not one in each section.
-  const [open] = await Promise.all([seesContents(page, name), loadVhost(name, page.signal)]);
+  const [names] = await Promise.all([vhostNames(), loadVhost(name, page.signal)]);
+  const open = names.includes(name);
   /** @param {string} label */
   const listLink = (label) =>
     h(
@@ -47,20 +48,6 @@ export default async function vhostView(page) {
 }
 
 /**
- * Reports whether the user may list the queues of a vhost that it can see. Only the monitoring tag
- * shows vhosts without their contents, which always include amq.direct.
- * @param {Page} page
- * @param {string} name
- */
-async function seesContents(page, name) {
-  if (page.is('administrator') || !page.is('monitoring')) return true;
-  const query = { columns: 'vhost', ...exactSearch('amq.direct') };
-  /** @type {{vhost: string}[]} */
-  const exchanges = await get('api/exchanges', { query, signal: page.signal });
-  return exchanges.some(({ vhost }) => vhost === name);
-}
-
-/**
  * @param {Vhost} vhost
  * @param {number} connections
  * @param {number | undefined} queues undefined if they are hidden
@@ -77,8 +64,8 @@ function totals(vhost, connections, queues) {
     { label: 'Connections', value: count(connections), href: withQuery('#/connections', query) },
     { label: 'Ready', value: count(vhost.messages_ready), note: delayed },
     { label: 'Unacked', value: count(vhost.messages_unacknowledged) },
-    { label: 'Publish', value: rate(vhost.message_stats?.publish_details?.rate) },
-    { label: 'Deliver', value: rate(vhost.message_stats?.deliver_get_details?.rate) },
+    { label: 'Published', value: rate(vhost.message_stats?.publish_details?.rate) },
+    { label: 'Delivered', value: rate(vhost.message_stats?.deliver_get_details?.rate) },
   ]);
 }
 
@@ -97,7 +84,7 @@ function settings(page, vhost) {
         ['Tags', tagBadges(vhost.tags)],
         ['Default queue type', vhost.default_queue_type],
         ['The header x-delay acts', DELAY_HEADER.get(vhost.delay_header)],
-        ['Protected from deletion', isProtected ? 'yes' : 'no'],
+        ['Protected from deletion', isProtected ? 'Yes' : 'No'],
       ]),
       admin &&
         h(

@@ -1,0 +1,70 @@
+// The overview's list of queues that are not draining.
+
+/** @import { Column, Paged } from '../../lib/types.js' */
+/** @import { Drain, QueueRow } from '../queues/types.js' */
+import { get } from '../../lib/api.js';
+import { count } from '../../lib/format.js';
+import { path } from '../../lib/url.js';
+import { section, vhostOnPhone } from '../../ui/layout.js';
+import { link, queueLink } from '../../ui/links.js';
+import { table } from '../../ui/table.js';
+import { drainBadge } from '../queues/drain.js';
+
+/** @typedef {Pick<QueueRow, 'name' | 'vhost' | 'consumers'> & {messages: number, drain?: Drain}} Row */
+
+/** Sorting by severity makes the leader examine every queue. */
+const INTERVAL_MS = 30_000;
+const SHOWN = 5;
+/** The API ranks a stuck consumer and a missing one alike, so more are loaded than shown. */
+const LOADED = 50;
+
+const QUERY = {
+  columns: 'name,vhost,consumers,messages,drain',
+  sort: 'drain.severity',
+  sort_reverse: true,
+  page: 1,
+  page_size: LOADED,
+};
+
+/** @type {Column<Row>[]} */
+const COLUMNS = [
+  { label: 'Queue', cell: (q) => [queueLink(q.vhost, q.name), vhostOnPhone(q.vhost)] },
+  { label: 'Vhost', optional: true, cell: (q) => q.vhost },
+  { label: 'State', cell: (q) => drainBadge(q.drain) },
+  { label: 'Messages', numeric: true, optional: true, cell: (q) => count(q.messages) },
+];
+
+/**
+ * Returns a function that loads the queues, worst first, and reuses its result for INTERVAL_MS.
+ * Queues without a consumer come last, because that is often intended.
+ * @returns {(signal: AbortSignal) => Promise<Row[]>}
+ */
+export function stalledLoader() {
+  /** @type {Row[]} */
+  let rows = [];
+  let due = 0;
+  return async (signal) => {
+    if (performance.now() < due) return rows;
+    /** @type {Paged<Row>} */
+    const { items } = await get('api/queues', { query: QUERY, signal });
+    due = performance.now() + INTERVAL_MS;
+    rows = items.filter((q) => q.drain?.reasons.some((reason) => reason.stuck));
+    return rows.sort((a, b) => rank(b) - rank(a) || b.messages - a.messages);
+  };
+}
+
+/** @param {Row} queue */
+const rank = ({ drain }) =>
+  drain?.reasons.every((r) => r.reason === 'no_consumer') ? 0 : (drain?.severity ?? 0);
+
+/** @param {Row[]} rows */
+export function stalledSection(rows) {
+  const label = 'Queues that are not draining';
+  const key = (/** @type {Row} */ q) => path`${q.vhost}/${q.name}`;
+  return (
+    rows.length > 0 &&
+    section(label, table({ label, columns: COLUMNS, rows: rows.slice(0, SHOWN), key }), {
+      actions: link('#/queues?sort=drain.severity&desc=true', 'All queues by state'),
+    })
+  );
+}
