@@ -102,7 +102,7 @@ func FuzzListQuery(f *testing.F) {
 	f.Add("page=1073741824&page_size=500&name=a&search=^(?!b)&use_regex=true")
 	f.Fuzz(func(t *testing.T, query string) {
 		w := httptest.NewRecorder()
-		c := call{w: w, r: httptest.NewRequest(get, "/", nil)}
+		c := call{ctx: t.Context(), w: w, r: httptest.NewRequest(get, "/", nil)}
 		c.r.URL = &url.URL{RawQuery: query}
 		err := c.list([]object{{"name": "a", "v": object{"w": 1}}, {"name": "b", "v": nil}, {}})
 		if err != nil && asHTTPError(err).status != 400 || err == nil && !json.Valid(w.Body.Bytes()) {
