@@ -1,8 +1,8 @@
 // Starts the console, and shows the login form or the view that the URL names.
 
 /** @import { Child, Session, User } from './lib/types.js' */
-import { ApiError, SESSION_KEY, apiEvents } from './lib/api.js';
-import { h, replace } from './lib/dom.js';
+import { ApiError, RETRY_MS, SESSION_KEY, apiEvents, isTemporary, retrying } from './lib/api.js';
+import { h, replace, update } from './lib/dom.js';
 import { Page } from './lib/page.js';
 import { currentSession, hasRole, logOut } from './lib/session.js';
 import { findRoute } from './routes.js';
@@ -33,6 +33,7 @@ async function syncSession() {
     session = latest;
   } catch (error) {
     if (!before) root.replaceChildren(h('main', {}, errorState(error, syncSession, 'status')));
+    if (!before && isTemporary(error) && sync === lastSync) setTimeout(syncSession, RETRY_MS);
     return;
   }
   if (before && JSON.stringify(before.user) === JSON.stringify(session.user)) return;
@@ -86,10 +87,16 @@ async function showView() {
   shell.select(found?.route.pattern ?? '?');
   main.replaceChildren(loadingState());
 
-  const content = await renderRoute(found?.route, visit, user).catch((error) =>
-    visit.signal.aborted ? null : errorState(error, () => location.reload()),
+  const content = await retrying(
+    (again) => renderRoute(found?.route, visit, user, again),
+    (error) =>
+      update(
+        main,
+        errorState(error, () => location.reload()),
+      ),
+    () => !visit.signal.aborted,
   );
-  if (visit.signal.aborted) return;
+  if (content === undefined || visit.signal.aborted) return;
   replace(main, content);
   document.title = [main.querySelector('h1')?.textContent, 'Warren'].filter(Boolean).join(' – ');
   main.focus({ preventScroll: true });
@@ -100,9 +107,10 @@ async function showView() {
  * @param {import('./routes.js').Route | undefined} route
  * @param {Page} visit
  * @param {User} user
+ * @param {boolean} again whether an earlier attempt has failed
  * @returns {Promise<Child>}
  */
-async function renderRoute(route, visit, user) {
+async function renderRoute(route, visit, user, again) {
   if (!route) {
     return [heading('Not found'), emptyState('The console has no page at this address')];
   }
@@ -110,8 +118,12 @@ async function renderRoute(route, visit, user) {
     const tags = [route.role].flat().join(' or ');
     return [heading('No access'), emptyState(`This page needs the ${tags} tag`)];
   }
-  const view = await route.load().catch((error) => {
-    throw error instanceof TypeError ? new ApiError(0, 'This node does not answer.') : error;
+  const view = await route.load().catch(async (error) => {
+    if (!(error instanceof TypeError)) throw error;
+    // The browser remembers a failed import, so only a reload helps once the node answers.
+    await currentSession();
+    if (again) location.reload();
+    throw new ApiError(400, 'A file of the console did not load.');
   });
   return view.default(visit);
 }

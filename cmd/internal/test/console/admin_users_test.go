@@ -72,7 +72,7 @@ func TestAdminUsers(t *testing.T) {
 	b.fill("Name", adminName)
 	b.fillPasswords("first")
 	b.click("management")
-	b.choose("Access", "Read only")
+	b.choose("Access", "Consume only")
 	b.choose("Vhost", "/")
 	b.submit("Add")
 	c.wantJSON(patterns, `[{"vhost":"/","configure":"","write":"","read":".*"}]`)

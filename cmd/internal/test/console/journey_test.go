@@ -127,7 +127,7 @@ func restrictUser(admin, user *tab) {
 	admin.fill("Name", journeyUser)
 	admin.fillPasswords("secret")
 	admin.click("management")
-	admin.choose("Access", "Read only")
+	admin.choose("Access", "Consume only")
 	admin.choose("Vhost", "/")
 	admin.submit("Add")
 

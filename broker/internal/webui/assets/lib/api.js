@@ -12,6 +12,7 @@ export const BASE_PATH = new URL('.', location.href).pathname;
 export const SESSION_KEY = `warren.session:${BASE_PATH}`;
 
 const READ_TIMEOUT_MS = 20_000;
+export const RETRY_MS = 2000;
 
 /** Dispatches "unauthorized" after a response with status 401. */
 export const apiEvents = new EventTarget();
@@ -25,6 +26,32 @@ export class ApiError extends Error {
     super(message);
     this.status = status;
   }
+}
+
+/** @param {unknown} error */
+export const isTemporary = (error) =>
+  error instanceof ApiError && (error.status === 0 || error.status >= 429);
+
+/**
+ * Calls load again after each temporary failure, as long as its result is wanted.
+ * @template T
+ * @param {(again: boolean) => Promise<T>} load
+ * @param {(error: unknown) => void} onFailure
+ * @param {() => boolean} wanted
+ * @returns {Promise<T | undefined>} undefined if it has failed for good
+ */
+export async function retrying(load, onFailure, wanted) {
+  for (let again = false; !again || wanted(); again = true) {
+    try {
+      return await load(again);
+    } catch (error) {
+      if (!wanted()) break;
+      onFailure(error);
+      if (!isTemporary(error)) break;
+    }
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+  }
+  return undefined;
 }
 
 /**

@@ -66,3 +66,9 @@ export function errorText(error) {
   const text = error instanceof Error ? error.message : String(error);
   return text.replace(/^[a-z]+ /, (word) => word[0].toUpperCase() + word.slice(1));
 }
+
+/**
+ * Shows white space at either end of a name, which would otherwise look like another name.
+ * @param {string} name
+ */
+export const visibleEnds = (name) => name.replace(/^\s+|\s+$/g, (s) => '␣'.repeat(s.length));

@@ -1,13 +1,12 @@
 /** @import { Child, Query, Role, Session, User } from './types.js' */
 import { errorState, loadingState, staleNotice } from '../ui/states.js';
-import { ApiError } from './api.js';
+import { RETRY_MS, isTemporary } from './api.js';
 import { h, update } from './dom.js';
 import { hasRole } from './session.js';
 import { withQuery } from './url.js';
 
 /** The broker samples its statistics every 5 s, so polling faster would show nothing new. */
 const POLL_MS = 5000;
-const RETRY_MS = 2000;
 
 /** @typedef {(page: Page) => Child | Promise<Child>} View */
 
@@ -65,9 +64,10 @@ export class Page {
    * @template T
    * @param {(signal: AbortSignal) => Promise<T>} load
    * @param {(data: T) => Child} render
-   * @param {{poll?: boolean}} [options] without poll, only refresh() and a failure reload it
+   * @param {{poll?: boolean, advice?: () => Child}} [options] without poll, only refresh() and a
+   *   failure reload it. advice is shown while the data is stale.
    */
-  live(load, render, { poll = true } = {}) {
+  live(load, render, { poll = true, advice } = {}) {
     const status = h('div', { class: 'live-status' });
     const content = h('div', { class: 'stack' }, loadingState());
     const region = h('div', { class: 'live', tabindex: -1, 'aria-busy': 'true' }, status, content);
@@ -86,9 +86,9 @@ export class Page {
 
     /** @param {unknown} error */
     const fail = (error) => {
-      const temporary = error instanceof ApiError && (error.status === 0 || error.status >= 429);
+      const temporary = isTemporary(error);
       const keepContent = temporary && loadedAt > 0;
-      update(status, keepContent && staleNotice(error, loadedAt));
+      update(status, keepContent && staleNotice(error, loadedAt, advice?.()));
       if (!keepContent) {
         loadedAt = 0;
         update(content, errorState(error, reload));

@@ -1,7 +1,8 @@
 // Labelled form controls.
 
 /** @import { Child, Field } from '../lib/types.js' */
-import { h, replace } from '../lib/dom.js';
+import { retrying } from '../lib/api.js';
+import { h, replace, update } from '../lib/dom.js';
 import { errorText } from '../lib/format.js';
 import { vhostNames } from '../lib/session.js';
 
@@ -128,13 +129,22 @@ export function vhostField(preferred) {
   /** @param {string} name */
   const option = (name) =>
     h('option', { value: name, selected: name === (preferred || '/') }, name);
-  vhostNames().then(
-    (names) => {
-      replace(control, names.map(option));
-      if (names.length === 0) element.append(h('small', {}, 'You have no access to any vhost.'));
-      control.dispatchEvent(new Event('change', { bubbles: true }));
-    },
-    (error) => element.append(h('small', { role: 'alert' }, errorText(error))),
+  const problem = element.appendChild(h('small', { class: 'live-status', role: 'alert' }));
+  /** @param {string} text also replaces the browser's message, which would cover it */
+  const explain = (text) => {
+    control.setCustomValidity(text);
+    update(problem, text);
+  };
+  const fill = async () => {
+    const names = await vhostNames();
+    replace(control, names.map(option));
+    explain(names.length === 0 ? 'You have no access to any vhost.' : '');
+    control.dispatchEvent(new Event('change', { bubbles: true }));
+  };
+  void retrying(
+    fill,
+    (error) => explain(errorText(error)),
+    () => element.isConnected,
   );
   return { element, control, value: () => control.value };
 }

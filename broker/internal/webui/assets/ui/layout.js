@@ -2,7 +2,7 @@
 
 /** @import { Child, Json, JsonObject, Tone } from '../lib/types.js' */
 import { h } from '../lib/dom.js';
-import { MISSING } from '../lib/format.js';
+import { MISSING, visibleEnds } from '../lib/format.js';
 import { asText } from '../lib/json.js';
 
 /**
@@ -18,7 +18,7 @@ export function heading(title, { parent, subtitle, actions } = {}) {
       'div',
       {},
       parent && h('a', { class: 'parent', href: parent[1] }, parent[0]),
-      h('h1', {}, title),
+      h('h1', {}, visibleEnds(title)),
       subtitle && h('div', { class: 'muted' }, subtitle),
     ),
     actions && h('div', { class: 'actions' }, actions),

@@ -1,6 +1,7 @@
 // Links to the views of named objects.
 
 import { h } from '../lib/dom.js';
+import { visibleEnds } from '../lib/format.js';
 import { path, withQuery } from '../lib/url.js';
 
 /**
@@ -10,7 +11,7 @@ import { path, withQuery } from '../lib/url.js';
 export const exchangeName = (name) => name || 'amq.default';
 
 /** @type {(href: string, text: string) => HTMLAnchorElement} */
-export const link = (href, text) => h('a', { href }, text);
+export const link = (href, text) => h('a', { href }, visibleEnds(text));
 
 /** @type {(vhost: string, name: string) => HTMLAnchorElement} */
 export const queueLink = (vhost, name) => link(path`#/queues/${vhost}/${name}`, name);

@@ -62,11 +62,13 @@ export function errorState(error, retry, diagnosis = '#/') {
 /**
  * @param {unknown} error
  * @param {number} loadedAt Unix milliseconds
+ * @param {Child} [advice]
  */
-export function staleNotice(error, loadedAt) {
+export function staleNotice(error, loadedAt, advice) {
   return notice(
     'warning',
     h('strong', {}, `Showing data from ${dateTime(loadedAt)}. `),
     errorText(error),
+    advice,
   );
 }

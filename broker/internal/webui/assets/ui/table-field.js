@@ -94,7 +94,7 @@ function newRow(keyText, valueText, initialType, example, onRemove) {
   const entry = () => {
     if (key.value === '' && value.value === '') return undefined;
     if (key.value === '') throw new Error(`The value “${value.value}” has no key.`);
-    return [key.value, parseValue(key.value, value.value, TYPES[type.selectedIndex])];
+    return [key.value, parseValue(key.value, value.value, TYPES[type.selectedIndex], example)];
   };
   return { element: h('div', { class: 'entry' }, key, value, type, remove), key, value, entry };
 }
@@ -112,11 +112,17 @@ function typeOf(value) {
  * @param {string} key
  * @param {string} text
  * @param {ValueType} type
+ * @param {string} [example] of a preset, which may start with its unit
  * @returns {Json}
  */
-function parseValue(key, text, type) {
+function parseValue(key, text, type, example = '') {
   if (type === 'string') return text;
-  const expected = { number: 'a number', boolean: 'true or false', JSON: 'valid JSON' }[type];
+  const unit = /^(milliseconds|bytes)/i.exec(example)?.[0].toLowerCase();
+  const expected = {
+    number: unit ? `a number of ${unit}` : 'a number',
+    boolean: 'true or false',
+    JSON: 'valid JSON',
+  }[type];
   const invalid = `“${key}” must be ${expected}, not “${text}”.`;
   let value;
   try {

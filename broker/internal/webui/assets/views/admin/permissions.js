@@ -40,7 +40,7 @@ export const FULL_ACCESS = { configure: '.*', write: '.*', read: '.*' };
 /** @type {Kind['presets']} */
 export const PRESETS = [
   ['Full access', FULL_ACCESS],
-  ['Read only', { configure: '', write: '', read: '.*' }],
+  ['Consume only', { configure: '', write: '', read: '.*' }],
   ['Publish only', { configure: '', write: '.*', read: '' }],
 ];
 

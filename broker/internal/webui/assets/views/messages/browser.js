@@ -12,7 +12,7 @@ import { button } from '../../ui/layout.js';
 import { exchangeName } from '../../ui/links.js';
 import { emptyState } from '../../ui/states.js';
 import { toast } from '../../ui/toast.js';
-import { queueHeading } from '../queues/heading.js';
+import { queueHeading, redriveNote } from '../queues/heading.js';
 import { detailDialog } from './detail.js';
 import { NO_FILTER, filterField } from './filter.js';
 import { moveDialog } from './move.js';
@@ -49,7 +49,7 @@ export default async function browserView(page) {
     moveDialog({ ...source, mode, filter: filterIn(page), onDone });
   const actions = [
     write && button('Publish message', () => publishDialog({ ...source, onDone })),
-    write && button('Redrive', moveMatching('redrive')),
+    write ? button('Redrive', moveMatching('redrive')) : redriveNote(),
     button('Move messages', moveMatching('move')),
     button('Delete messages', moveMatching('delete'), { kind: 'danger' }),
   ];

@@ -48,7 +48,9 @@ function namedField(vhost) {
   const exchange = textField('Destination exchange', {
     suggest: (text) => suggestNames(path`api/exchanges/${vhost}`, text),
   });
-  const key = textField('New routing key', { hint: 'Replaces the key of every message.' });
+  const key = textField('New routing key', {
+    hint: 'Replaces the key of every message. If it is blank, they get the empty key.',
+  });
 
   const showChosen = () => {
     const toQueue = kind.value() === 'queue';

@@ -77,6 +77,15 @@ export function consoleOf(cluster, member) {
   return other ? `${location.protocol}//${member.http}/` : undefined;
 }
 
+/** @param {Cluster} cluster */
+export function otherConsoles(cluster) {
+  const links = cluster.members.flatMap((member) => {
+    const href = consoleOf(cluster, member);
+    return href ? [' ', link(href, member.id)] : [];
+  });
+  return links.length > 0 && h('p', {}, 'Other consoles:', links);
+}
+
 /** @param {Process | undefined} process */
 function memory(process) {
   const { mem_used: used, mem_limit: limit } = process ?? {};

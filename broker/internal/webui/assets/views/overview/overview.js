@@ -5,7 +5,7 @@ import { h } from '../../lib/dom.js';
 import { heading, section } from '../../ui/layout.js';
 import { emptyState } from '../../ui/states.js';
 import { diagnosis, eventSection, fromLeader, problemList } from './health.js';
-import { loadProcesses, memberTable } from './members.js';
+import { loadProcesses, memberTable, otherConsoles } from './members.js';
 import { stalledLoader, stalledSection } from './stalled.js';
 import { activity, loadTraffic, totals } from './traffic.js';
 import { transferButton } from './transfer.js';
@@ -14,11 +14,17 @@ import { transferButton } from './transfer.js';
 export default function overviewView(page) {
   const subtitle = !page.is('monitoring') && 'Your vhosts and your own connections';
   const loadStalled = stalledLoader();
+  /** @type {Health | undefined} */
+  let health;
   return [
     heading('Overview', { subtitle }),
     page.live(
       (signal) => load(page, loadStalled, signal),
-      (data) => render(page, data),
+      (data) => {
+        health = data.health;
+        return render(page, data);
+      },
+      { advice: () => health && otherConsoles(health.cluster) },
     ),
   ];
 }

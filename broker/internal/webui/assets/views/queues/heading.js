@@ -1,5 +1,6 @@
 /** @import { Page } from '../../lib/page.js' */
 /** @import { Child } from '../../lib/types.js' */
+import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
 import { heading, tabs } from '../../ui/layout.js';
 
@@ -25,3 +26,7 @@ export function queueHeading(_page, vhost, name, actions) {
     ),
   ];
 }
+
+/** Stands in for the button of a user who may read a queue but not publish. */
+export const redriveNote = () =>
+  h('small', { class: 'muted' }, 'Redrive needs the write permission on amq.default.');

@@ -12,7 +12,7 @@ import { moveDialog } from '../messages/move.js';
 import { publishDialog } from '../messages/publish.js';
 import { charts, consumers, settings, storage, totals } from './details.js';
 import { drainNotice } from './drain.js';
-import { queueHeading } from './heading.js';
+import { queueHeading, redriveNote } from './heading.js';
 import { deleteDialog, purgeDialog } from './remove.js';
 
 /** @type {View} */
@@ -88,7 +88,9 @@ function buttons(page, rights, mayPublish) {
   return [
     mayPublish && button('Publish message', () => publishDialog(target), { kind: 'primary' }),
     rights.read && [
-      mayPublish && button('Redrive', () => moveDialog({ ...target, mode: 'redrive' })),
+      mayPublish
+        ? button('Redrive', () => moveDialog({ ...target, mode: 'redrive' }))
+        : redriveNote(),
       button('Move messages', () => moveDialog({ ...target, mode: 'move' })),
       button('Purge', () => purgeDialog(page, vhost, queue), { kind: 'danger' }),
     ],

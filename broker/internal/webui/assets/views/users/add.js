@@ -17,7 +17,7 @@ export function addUser(page) {
   const tags = tagsField([]);
   const presets = new Map(PRESETS);
   const access = selectField('Access', ['None yet', ...presets.keys()], {
-    hint: 'Set narrower patterns on the user’s page.',
+    hint: 'Whoever may consume may also purge. Set narrower patterns on the user’s page.',
   });
   const vhost = vhostField();
   const syncVhost = () => (vhost.control.disabled = !presets.has(access.value()));
