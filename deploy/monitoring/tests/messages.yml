@@ -89,6 +89,32 @@ tests:
               description: 7 messages wait in virtual host /, and the queue has had no consumer for 30 minutes.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-has-no-consumer
 
+  - name: the consumers of one queue stop acknowledging; another is busy, and a third idle
+    interval: 1m
+    input_series:
+      - series: warren_per_queue_messages_unacked{warren_cluster="a", job="warren", instance="a1", vhost="/", queue="stuck"}
+        values: 20x30
+      - series: warren_per_queue_acked_total{warren_cluster="a", job="warren", instance="a1", vhost="/", queue="stuck"}
+        values: 0+60x5 300x25
+      - series: warren_per_queue_messages_unacked{warren_cluster="a", job="warren", instance="a1", vhost="/", queue="busy"}
+        values: 20x30
+      - series: warren_per_queue_acked_total{warren_cluster="a", job="warren", instance="a1", vhost="/", queue="busy"}
+        values: 0+1x30
+      - series: warren_per_queue_messages_unacked{warren_cluster="a", job="warren", instance="a1", vhost="/", queue="idle"}
+        values: 0x30
+      - series: warren_per_queue_acked_total{warren_cluster="a", job="warren", instance="a1", vhost="/", queue="idle"}
+        values: 5x30
+    alert_rule_test:
+      - {alertname: WarrenQueueStalled, eval_time: 20m, exp_alerts: []}
+      - alertname: WarrenQueueStalled
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a, vhost: /, queue: stuck}
+            exp_annotations:
+              summary: Queue stuck in Warren cluster a is stalled
+              description: Consumers hold 20 messages in virtual host /, and have acknowledged none for 15 minutes.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-stalled
+
   - name: cluster a drops a dead letter, b drops a delayed message, and a node of c restarts
     interval: 1m
     input_series:

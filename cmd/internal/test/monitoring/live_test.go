@@ -34,17 +34,18 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	p := startPrometheus(t, loaded, idle)
 	v := view{p, readDashboard(t), loaded}
 
-	t.Log("healthy")
+	t.Log("the nodes are healthy, and the consumers of held acknowledge nothing")
+	const held, idleHeld = "WarrenQueueStalled loaded held", "WarrenQueueStalled idle held"
 	v.awaitFigures(t, 3)
 	view{p, v.dashboard, idle}.awaitFigures(t, 1)
-	p.awaitAlerts(t)
+	p.awaitAlerts(t, held, idleHeld)
 	v.checkVariables(t, "idle", "loaded")
 	checkMetrics(t, p, loaded)
 
 	t.Log("a queue has no consumer")
 	loaded.fill(t, "abandoned", 7)
 	const abandoned = "WarrenQueueWithoutConsumer loaded abandoned"
-	p.awaitAlerts(t, abandoned)
+	p.awaitAlerts(t, held, idleHeld, abandoned)
 	v.awaitData(t)
 
 	t.Log("the leader is killed")
@@ -54,12 +55,12 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	loaded.load(t, survivor)
 	v.awaitFigures(t, 2)
 	v.awaitData(t)
-	p.awaitAlerts(t, abandoned, "WarrenNodeDown loaded "+first, "WarrenRedundancyLost loaded")
+	p.awaitAlerts(t, held, idleHeld, abandoned, "WarrenNodeDown loaded "+first, "WarrenRedundancyLost loaded")
 
 	t.Log("the majority is lost")
 	second := loaded.killLeader(t)
 	last := slices.DeleteFunc(loaded.nodes.HTTP(), func(a string) bool { return a == first || a == second })[0]
-	p.awaitAlerts(t, "WarrenNoLeader loaded", "WarrenNodeNotReady loaded "+last,
+	p.awaitAlerts(t, idleHeld, "WarrenNoLeader loaded", "WarrenNodeNotReady loaded "+last,
 		"WarrenNodeDown loaded "+first, "WarrenNodeDown loaded "+second)
 	eventually(t, func() error { // in "Nodes", 0 is down and 1 is not ready
 		return v.compare(t, figure{"Leader", "No leader", 0, 0}, figure{"Nodes", first, 0, 0}, figure{"Nodes", last, 1, 0})
@@ -74,7 +75,7 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	leader := loaded.awaitLeader(t)
 	loaded.hold(t, leader, "held")
 	loaded.load(t, leader)
-	p.awaitAlerts(t, abandoned)
+	p.awaitAlerts(t, held, idleHeld, abandoned)
 }
 
 // checkMetrics checks the nodes' output with promtool, and that it has every metric of the rules.

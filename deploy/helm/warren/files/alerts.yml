@@ -211,6 +211,17 @@ groups:
           description: '{{ $value }} messages wait in virtual host {{ $labels.vhost }}, and the queue has had no consumer for 30 minutes.'
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-has-no-consumer
 
+      - alert: WarrenQueueStalled
+        expr: |-
+          max by (warren_cluster, vhost, queue) (warren_per_queue_messages_unacked) > 0
+          and sum by (warren_cluster, vhost, queue) (rate(warren_per_queue_acked_total[5m])) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Queue {{ $labels.queue }} in Warren cluster {{ $labels.warren_cluster }} is stalled
+          description: 'Consumers hold {{ $value }} messages in virtual host {{ $labels.vhost }}, and have acknowledged none for 15 minutes.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-stalled
+
       # Every node counts the same messages.
       - alert: WarrenMessagesDropped
         expr: |-
