@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth/oauth/oauthtest"
 	"github.com/warrenmq/warren/broker/internal/auth/websession"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
@@ -28,13 +29,13 @@ type world struct {
 	root      webtest.Client
 }
 
-func inWorld(t *testing.T, test func(*world)) {
+func inWorld(t *testing.T, test func(*world), configure ...func(*server.Config)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t}
-		w.Cluster = webtest.Start(t, w.log.Capture, func(c *server.Config) {
+		w.Cluster = webtest.Start(t, append(configure, w.log.Capture, func(c *server.Config) {
 			c.Broker.StatusLogin, c.Broker.LoopbackUsers = true, []string{"local"}
-		})
+		})...)
 		w.leader, w.followers = w.Roles()
 		w.root = w.Client(remote, w.leader).As(webtest.Root)
 		time.Sleep(5 * time.Second) // until the feature level has risen
@@ -140,5 +141,22 @@ func TestSessionFollowsItsUser(t *testing.T) {
 		if cookie := local.on(onHost).Must("DELETE", websession.Path, "").Header.Get("Set-Cookie"); !strings.Contains(cookie, "Max-Age=0") {
 			t.Errorf("the logout sets the cookie %q", cookie)
 		}
+	})
+}
+
+func TestSessionEndsWithItsOAuthToken(t *testing.T) {
+	issuer := oauthtest.NewTLS(t) // has a real socket, so it runs outside the bubble
+	inWorld(t, func(w *world) {
+		browser := w.Client(remote, w.followers[0])
+		token := issuer.TokenUntil(time.Now().Add(20*time.Second), "bob", "tag:management", "read:*/*")
+		bob := w.logIn(browser.Login("", token)).on(browser)
+		bob.Expect("GET", websession.Path, "", 200, `"name":"bob"`)
+		bob.Expect("GET", "/api/whoami/queues/%2F/q", "", 200, `{"configure":false,"write":false,"read":true}`)
+		w.Await("the token to expire", func() bool {
+			<-time.After(5 * time.Second)
+			return strings.Contains(bob.Do("GET", websession.Path, "").Body, loggedOut)
+		})
+	}, func(c *server.Config) {
+		c.OAuth = server.OAuth{Issuer: issuer.URL, Audience: oauthtest.Audience, CAFile: issuer.CAFile}
 	})
 }
