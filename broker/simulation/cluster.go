@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"path"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,9 @@ import (
 
 // dataDir is the data directory on each simulated machine.
 const dataDir = "data"
+
+// amqpPort is the suffix of each node's AMQP address.
+const amqpPort = ":5672"
 
 // Nodes is the size of the cluster.
 const Nodes = 3
@@ -114,7 +118,7 @@ func (c *Cluster) Start(i int) error {
 				p.presence, err = c.gossip.join(self)
 				return p.presence, err
 			}},
-		NativeAddr: m.name + ":5670", HTTPAddr: m.name + ":15672",
+		NativeAddr: m.name + ":5670", AMQPAddr: m.name + amqpPort, HTTPAddr: m.name + ":15672",
 		Memory: server.Memory{Bodies: bodyMemory}, CollectRecords: collectRecords, Logger: log,
 		Broker: broker.Config{EntryBytes: c.entry, Overlap: true, LoopbackUsers: []string{},
 			ClockError: func() time.Duration { return time.Duration(m.clock.Load()) }},
@@ -285,4 +289,10 @@ func (c *Cluster) Addresses() []string {
 		addresses = append(addresses, m.name+":5670")
 	}
 	return addresses
+}
+
+// DialAMQP connects a client host to the AMQP listener of node i. Unlike the other methods, it is
+// safe for concurrent use.
+func (c *Cluster) DialAMQP(ctx context.Context, host string, i int) (net.Conn, error) {
+	return c.Net.Attach(host).Dial(ctx, c.machines[i].name+amqpPort)
 }
