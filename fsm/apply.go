@@ -29,6 +29,7 @@ type applyContext struct {
 	events            Events
 	deadlines         []Deadlines
 	deaths            Deaths
+	steps             []Step
 }
 
 // userChanged records that the named user or its permissions changed.
@@ -112,6 +113,9 @@ func (s *state) applyNext(d *decoder, ring *hashRing) (Result, error) {
 		case *Audit:
 			s.audit(c, ring)
 			return Result{}, nil
+		case *Steps:
+			s.applySteps(c.List)
+			return Result{}, nil
 		case *RaiseFeatureLevel:
 			return Result{}, s.applyRaiseFeatureLevel(c)
 		}
@@ -174,6 +178,12 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyClientGone(c)
 	case *LeaderStarted:
 		return s.applyLeaderStarted(c)
+	case *LeaderResumed:
+		s.applyLeaderResumed(c)
+	case *OpenSession:
+		s.applyOpenSession(c)
+	case *MarkLate:
+		s.applyMarkLate(c)
 	case *MemberBoots:
 		s.recordBoots(c.Boots)
 	case *DropExclusive:

@@ -1,11 +1,16 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/wire"
+)
 
 // Claim reserves messages of a length-limited queue for delivery (rule 3). A claimed message is not
 // ready: it does not count towards the limits, and neither a publish nor an operator can remove it.
 // The broker delivers it once the Claim is applied. A claim ends when the message is settled or a
-// new leadership starts.
+// LeaderStarted is applied.
 //
 // The fields take effect in this order:
 //
@@ -71,4 +76,26 @@ func (q *queue) claimNext(sequence uint64) {
 		q.pendingClaims--
 		q.messages.Claim(sequence)
 	}
+}
+
+// claimedQueues returns the queues that have claimed messages, in ascending order of number.
+func (s *state) claimedQueues() (queues []*queue) {
+	for _, q := range s.queues {
+		if claimed, _ := q.messages.Claimed(); claimed > 0 {
+			queues = append(queues, q)
+		}
+	}
+	slices.SortFunc(queues, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
+	return queues
+}
+
+// ClaimedQueues returns, in ascending order, the numbers of the queues that have claimed messages.
+// Its cost is proportional to the number of all queues.
+func (m *Machine) ClaimedQueues() (numbers []uint64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, q := range m.state.claimedQueues() {
+		numbers = append(numbers, q.number)
+	}
+	return numbers
 }

@@ -64,6 +64,11 @@ const (
 	OpRestoreImage    Opcode = 82
 	OpRestoreMessages Opcode = 83
 	OpFinishRestore   Opcode = 84
+
+	OpOpenSession   Opcode = 85
+	OpMarkLate      Opcode = 86
+	OpLeaderResumed Opcode = 87
+	OpSteps         Opcode = 88
 )
 
 // Command is one state change, implemented by the command structs of this package. A Batch carries
@@ -263,18 +268,27 @@ type Transaction struct {
 	Operations []Command // *Publish and *Settle only, at most MaxTransactionOperations
 }
 
-// ClientGone ends a session and deletes its exclusive queues and uploads.
+// ClientGone ends a session and deletes its exclusive queues, its uploads and its record.
 type ClientGone struct{ Session Session }
 
-// LeaderStarted is the first command of each new leader. It flags the messages that earlier leaders
-// may have delivered as redelivered (rule 11), drops all uploads and records the boot IDs. Queues
-// that had consumers count as unused from now on. It aborts a restore in progress.
+// LeaderStarted is the first command of a new leader that resumes no sessions. It flags the
+// messages that earlier leaders may have delivered as redelivered (rule 11), drops all claims,
+// uploads and session records, and records the boot IDs. Queues that had consumers count as unused
+// from now on. It aborts a restore in progress.
 //
 // Cold means that the whole cluster was down (rule 13). In that case all queues count as unused
 // from now on, the entry's timestamp is the wall clock, and DropTransient follows.
 type LeaderStarted struct {
 	Leader string
 	Cold   bool
+	Boots  []MemberBoot
+}
+
+// LeaderResumed is the first command of a new leader that resumes sessions. It is like a
+// LeaderStarted without Cold, but keeps the session records, the uploads of recorded sessions, and
+// the claims on messages. Pending claims are cancelled.
+type LeaderResumed struct {
+	Leader string
 	Boots  []MemberBoot
 }
 
@@ -288,8 +302,9 @@ type MemberBoot struct {
 // MemberBoots records boot IDs observed after the start of the term.
 type MemberBoots struct{ Boots []MemberBoot }
 
-// DropExclusive deletes up to Limit exclusive queues from earlier terms. Result.Messages is the
-// number that remain. The broker repeats the command until none remain before it serves clients.
+// DropExclusive deletes up to Limit exclusive queues from earlier terms, except those of recorded
+// sessions. Result.Messages is the number left to delete. The broker repeats the command until none
+// are left before it serves clients.
 type DropExclusive struct{ Limit uint32 }
 
 // DropTransient deletes up to Limit transient objects after a cold start: non-durable exchanges and

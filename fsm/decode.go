@@ -147,6 +147,17 @@ func (d *decoder) command(op Opcode) (Command, error) {
 	case OpLeaderStarted:
 		d.ExpectArray(3)
 		c = &LeaderStarted{Leader: d.Str(), Cold: d.Bool(), Boots: d.boots()}
+	case OpLeaderResumed:
+		d.ExpectArray(2)
+		c = &LeaderResumed{Leader: d.Str(), Boots: d.boots()}
+	case OpOpenSession:
+		d.ExpectArray(3)
+		c = &OpenSession{Session: d.session(), Holder: d.Str()}
+	case OpMarkLate:
+		d.ExpectArray(2)
+		c = &MarkLate{Holder: d.Str(), Late: d.Bool()}
+	case OpSteps:
+		c = &Steps{List: d.steps()}
 	case OpMemberBoots:
 		d.ExpectArray(1)
 		c = &MemberBoots{Boots: d.boots()}

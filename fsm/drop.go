@@ -17,18 +17,22 @@ type orderedList = list.List
 // dropIndex lists the objects that DropExclusive and DropTransient delete in steps, so that the
 // next one is found in constant time.
 type dropIndex struct {
-	exclusive map[uint64]*orderedList // exclusive queues, by the term of their owner
+	exclusive map[uint64]*orderedList // exclusive queues of unrecorded sessions, by the owner's term
 	queues    orderedList             // non-durable queues, including exclusive ones
 	exchanges orderedList             // non-durable exchanges
 }
 
-func (d *dropIndex) addQueue(q *queue) {
+// addQueue adds q. recorded tells whether its owner has a SessionRecord.
+func (d *dropIndex) addQueue(q *queue, recorded bool) {
 	if !q.durable {
 		q.inTransient = d.queues.PushBack(q)
 	}
-	if !q.exclusive {
-		return
+	if q.exclusive && !recorded {
+		d.addExclusive(q)
 	}
+}
+
+func (d *dropIndex) addExclusive(q *queue) {
 	if d.exclusive == nil {
 		d.exclusive = make(map[uint64]*orderedList)
 	}
@@ -44,13 +48,29 @@ func (d *dropIndex) removeQueue(q *queue) {
 	if !q.durable {
 		d.queues.Remove(q.inTransient)
 	}
-	if !q.exclusive {
+	d.removeExclusive(q)
+}
+
+// removeExclusive removes q from d.exclusive if it is listed there.
+func (d *dropIndex) removeExclusive(q *queue) {
+	if q.inExclusive == nil {
 		return
 	}
 	term := d.exclusive[q.owner.Term]
 	term.Remove(q.inExclusive)
+	q.inExclusive = nil
 	if term.Len() == 0 {
 		delete(d.exclusive, q.owner.Term)
+	}
+}
+
+// reindexExclusive rebuilds d.exclusive, in order, for a state without session records.
+func (d *dropIndex) reindexExclusive() {
+	clear(d.exclusive)
+	for e := d.queues.Front(); e != nil; e = e.Next() {
+		if q := e.Value.(*queue); q.exclusive {
+			d.addExclusive(q)
+		}
 	}
 }
 

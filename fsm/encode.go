@@ -25,6 +25,7 @@ func (Release) opcode() Opcode          { return OpRelease }
 func (Transaction) opcode() Opcode      { return OpTransaction }
 func (ClientGone) opcode() Opcode       { return OpClientGone }
 func (LeaderStarted) opcode() Opcode    { return OpLeaderStarted }
+func (LeaderResumed) opcode() Opcode    { return OpLeaderResumed }
 func (MemberBoots) opcode() Opcode      { return OpMemberBoots }
 func (DropExclusive) opcode() Opcode    { return OpDropExclusive }
 func (DropTransient) opcode() Opcode    { return OpDropTransient }
@@ -159,6 +160,10 @@ func (c LeaderStarted) appendTo(b []byte) []byte {
 	return appendBoots(wire.AppendBool(wire.AppendString(wire.AppendArray(b, 3), c.Leader), c.Cold), c.Boots)
 }
 
+func (c LeaderResumed) appendTo(b []byte) []byte {
+	return appendBoots(wire.AppendString(wire.AppendArray(b, 2), c.Leader), c.Boots)
+}
+
 func (c MemberBoots) appendTo(b []byte) []byte { return appendBoots(wire.AppendArray(b, 1), c.Boots) }
 
 func (c DropExclusive) appendTo(b []byte) []byte {
@@ -223,6 +228,10 @@ func Size(c Command) int {
 		return fixed + 20*len(c.Runs)
 	case Claim:
 		return fixed + 20*len(c.Runs)
+	case *Steps:
+		return fixed + maxStepBytes*len(c.List)
+	case Steps:
+		return Size(&c)
 	case *Move:
 		return fixed + c.size()
 	case Move:

@@ -33,7 +33,12 @@ var featureLevels = []featureLevel{
 		OpPutVhostSettings, OpPutParameter, OpDeleteParameter, OpEnqueue, OpPublishEvent}},
 	4: {imageVersion: 6, hashVersion: 7, opcodes: []Opcode{
 		OpBeginRestore, OpRestorePart, OpRestoreImage, OpRestoreMessages, OpFinishRestore}},
+	5: {imageVersion: 7, hashVersion: 8, opcodes: []Opcode{OpOpenSession, OpMarkLate, OpLeaderResumed, OpSteps}},
 }
+
+// LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
+// this level on, a Return always changes the delivery count of a message that it requeues.
+const LevelSessions = 5
 
 // Changes to the meaning of existing commands, and the level at which each takes effect.
 const (

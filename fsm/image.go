@@ -46,6 +46,7 @@ type image struct {
 	v4 sectionV4 // likewise for version 4
 	v5 sectionV5 // and for version 5
 	v6 sectionV6 // and for version 6
+	v7 sectionV7 // and for version 7
 }
 
 type bootImage struct {
@@ -183,7 +184,7 @@ func (s *state) view() *stateView {
 	v.access = s.access.view()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
-	i.v5, i.v6 = s.sectionV5(), s.sectionV6()
+	i.v5, i.v6, i.v7 = s.sectionV5(), s.sectionV6(), s.sectionV7()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}
@@ -238,7 +239,7 @@ func (v *stateView) encode() []byte {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,
 			Durable: e.durable, AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments})
 	}
-	i.Queues = slices.Clone(i.Queues)
+	i.Queues, i.v7.Records = slices.Clone(i.Queues), slices.Clone(i.v7.Records)
 	for n := range i.Queues {
 		i.Queues[n].Arrivals = i.Queues[n].arrivals.Encode()
 	}
@@ -280,6 +281,7 @@ func (i *image) encode() []byte {
 	slices.SortFunc(i.Uploads, func(a, b uploadImage) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})
+	slices.SortFunc(i.v7.Records, func(a, b sessionImage) int { return compareSessions(a.session(), b.session()) })
 	bodies := 0
 	for _, u := range i.Uploads {
 		for _, part := range u.Parts {

@@ -48,6 +48,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err := s.restoreSectionV5(&i.v5); err != nil {
 		return err
 	}
+	s.restoreSectionV7(&i.v7)
 	for _, p := range i.Policies {
 		v := s.vhosts[p.Vhost]
 		matches, reason := s.compilePolicyPattern(p.Pattern)

@@ -39,7 +39,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v5); err != nil || version < 6 {
 		return err
 	}
-	return code(&i.v6)
+	if err := code(&i.v6); err != nil || version < 7 {
+		return err
+	}
+	return code(&i.v7)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -247,6 +247,19 @@ func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 	return 0
 }
 
+// DeliveryCounts returns the Message.DeliveryCount of each of the given messages of a queue, or -1
+// if the message or the queue is gone or the message awaits dead-lettering. It reads no message
+// contents.
+func (m *Machine) DeliveryCounts(queue uint64, sequences []uint64) []int64 {
+	counts := slices.Repeat([]int64{-1}, len(sequences))
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.state.queues[queue]; q != nil {
+		q.messages.DeliveryCounts(sequences, counts)
+	}
+	return counts
+}
+
 func (e *exchange) info() ExchangeInfo {
 	return ExchangeInfo{Number: e.number, Vhost: e.vhost.name, Name: e.name, Type: e.kind, Durable: e.durable,
 		AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments,
@@ -301,7 +314,7 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 }
 
 // Owners returns the sessions that own the oldest limit exclusive queues declared in a term, sorted
-// by session number.
+// by session number. It skips recorded sessions.
 func (m *Machine) Owners(term uint64, limit int) []Session {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

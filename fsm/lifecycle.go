@@ -1,14 +1,12 @@
 package fsm
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // maxBoots limits the number of recorded boot IDs. The oldest are dropped.
 const maxBoots = 256
 
 func (s *state) applyClientGone(c *ClientGone) Result {
+	s.deleteRecord(c.Session)
 	gone := s.sessions[c.Session]
 	if gone == nil {
 		return Result{}
@@ -29,19 +27,29 @@ func (s *state) dropUploads(id Session, c *session) {
 // applyLeaderStarted resets the state that is valid for only one leader's term (rules 7, 11 and
 // 12).
 func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
-	s.leader = string([]byte(c.Leader))
-	s.cursor = dropCursor{}
-	for id, session := range s.sessions {
-		s.dropUploads(id, session)
-	}
-	s.resetQueues(c.Cold)
-	s.recordBoots(c.Boots)
+	s.deleteAllRecords()
+	s.beginLeadership(c.Leader, c.Cold, c.Boots)
+	s.unclaimAll()
 	return Result{}
 }
 
-// resetQueues ends the deliveries, claims and consumers of all queues.
+func (s *state) applyLeaderResumed(c *LeaderResumed) { s.beginLeadership(c.Leader, false, c.Boots) }
+
+// beginLeadership does what LeaderStarted and LeaderResumed have in common.
+func (s *state) beginLeadership(leader string, cold bool, boots []MemberBoot) {
+	s.leader = string([]byte(leader))
+	s.cursor = dropCursor{}
+	for id, session := range s.sessions {
+		if !s.isRecorded(id) {
+			s.dropUploads(id, session)
+		}
+	}
+	s.resetQueues(cold)
+	s.recordBoots(boots)
+}
+
+// resetQueues ends the deliveries, pending claims and consumers of all queues.
 func (s *state) resetQueues(cold bool) {
-	var unclaimed []*queue
 	for _, q := range s.queues {
 		q.redeliveryMark = min(q.mark, q.messages.Last())
 		q.mark = q.redeliveryMark
@@ -49,14 +57,18 @@ func (s *state) resetQueues(cold bool) {
 			q.inUse, q.unusedSince = false, s.clock
 		}
 		q.pendingClaims = 0
-		if claimed, _ := q.messages.Claimed(); claimed > 0 {
-			q.messages.UnclaimAll()
-			unclaimed = append(unclaimed, q)
-		}
 		s.touch(q)
 	}
-	slices.SortFunc(unclaimed, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
-	for _, q := range unclaimed {
+}
+
+// unclaimAll makes all claimed messages ready, and then enforces their queues' length limits.
+func (s *state) unclaimAll() {
+	queues := s.claimedQueues()
+	for _, q := range queues {
+		q.messages.UnclaimAll()
+		s.touch(q)
+	}
+	for _, q := range queues {
 		s.enforceLimits(q)
 	}
 }

@@ -21,6 +21,7 @@ type Applied struct {
 	Term      uint64 // term of the entry
 	Number    uint64 // Header.Number, or 0 if the batch was built in another term (rule 1)
 	Results   []Result
+	Steps     []Step   // the sessions' operations among Results; see Steps
 	Grown     []uint64 // queues that received messages, without duplicates
 	Deleted   []uint64 // queues that were deleted
 	Dying     []uint64 // queues with new messages awaiting dead-lettering, without duplicates
@@ -219,7 +220,7 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 		h.Number = 0 // no proposal waits for a batch that was built in another term
 	}
 	e := &s.entry
-	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results,
+	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results, Steps: e.steps,
 		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
 		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,
 		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events(),

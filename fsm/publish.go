@@ -248,7 +248,8 @@ func (s *state) applySettle(c *Settle) Result {
 		for _, r := range c.Runs {
 			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
 				q.messages.Unclaim(at)
-				if q.messages.CountDelivery(at); q.rules.deliveryLimit >= 0 && int64(q.messages.Deliveries(at)) > q.rules.deliveryLimit {
+				q.messages.CountDelivery(at, s.featureLevel >= LevelSessions)
+				if q.rules.deliveryLimit >= 0 && int64(q.messages.Deliveries(at)) > q.rules.deliveryLimit {
 					s.kill(q, at, DeliveryLimit)
 					s.counters.overDeliveryLimit++
 				} else if wait := q.rules.retry.wait(int64(q.messages.Deliveries(at))); wait > 0 {

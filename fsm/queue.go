@@ -37,7 +37,7 @@ func (s *state) registerQueue(q *queue) {
 		q.vhost.queues[q.name] = q
 	}
 	s.queues[q.number] = q
-	s.drop.addQueue(q)
+	s.drop.addQueue(q, q.exclusive && s.isRecorded(q.owner))
 	if q.exclusive {
 		s.session(q.owner).queues[q.number] = q
 	}

@@ -129,10 +129,10 @@ func (s *state) dispatchRestoring(c Command) Result {
 	var err error
 	p := s.pending
 	switch c := c.(type) {
-	case *LeaderStarted:
+	case *LeaderStarted, *LeaderResumed:
 		s.abortRestore()
 		return s.dispatch(c)
-	case *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone:
+	case *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *OpenSession, *MarkLate:
 		return s.dispatch(c)
 	case *RestorePart:
 		p.received += uint64(len(c.Bytes))

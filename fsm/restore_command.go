@@ -6,7 +6,7 @@ import "github.com/warrenmq/warren/fsm/internal/wire"
 // ExportReader.Next returns, and FinishRestore. They need feature level 4. Until the restore
 // finishes, reads see the earlier state and commands that would change it are refused.
 //
-// LeaderStarted aborts a restore, and so does the refusal of any of its commands after the first.
+// A new leader aborts a restore, and so does the refusal of any of its commands after the first.
 
 // BeginRestore starts a restore. It fails with PreconditionFailed unless the state is empty; see
 // Machine.CheckRestore.

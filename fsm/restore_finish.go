@@ -38,6 +38,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 		s.raiseFeatureLevel(s.featureLevel + 1)
 	}
 	s.resetQueues(true)
+	s.unclaimAll()
 	for _, q := range sortedQueues(s.queues) {
 		if q.exclusive {
 			s.deleteQueue(q)
@@ -112,7 +113,7 @@ func (i *image) keepCluster(target *image) {
 	i.v6.IDOffset = lastID + 1 - target.Index
 	i.Index, i.Term, i.Clock = target.Index, target.Term, max(i.Clock, target.Clock)
 	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
-	i.Cursor, i.Uploads = [2]uint64{}, nil
+	i.Cursor, i.Uploads, i.v7 = [2]uint64{}, nil, sectionV7{}
 	i.v5.Parameters = append(i.v5.Parameters, target.v5.Parameters...) // at most the load record
 }
 

@@ -14,7 +14,7 @@ type state struct {
 	index, term uint64       // the last applied entry
 	clock       int64        // replicated time in Unix ms; never decreases (rule 14)
 	cluster     string       // cluster ID; empty before FoundCluster
-	leader      string       // the leader named by the last LeaderStarted command
+	leader      string       // the leader named by the last LeaderStarted or LeaderResumed
 	boots       []MemberBoot // members' boot IDs in recording order, one per server, at most maxBoots
 	lastNumber  uint64       // last number assigned to a vhost, exchange or queue (rule 2)
 	lastStamp   uint64       // last value assigned to producerRecord.stamp, which orders producers by use
@@ -28,6 +28,7 @@ type state struct {
 	idOffset uint64          // added to the index in message IDs, which keeps them above restored ones
 
 	access     accessState
+	records    map[Session]SessionRecord
 	parameters map[parameterKey]string
 	producers  producers
 	windows    map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
@@ -243,6 +244,7 @@ func newState() *state {
 		refusing:   make(map[uint64]*queue),
 		overfull:   make(map[uint64]*queue),
 		sessions:   make(map[Session]*session),
+		records:    make(map[Session]SessionRecord),
 		windows:    make(map[uint64]*dedupWindow),
 		parameters: make(map[parameterKey]string),
 		userLimits: make(map[string]resourceLimits),

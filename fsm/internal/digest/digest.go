@@ -25,6 +25,7 @@ const (
 	SeedAdoption   = 0x3c6ef372fe94f82b
 	SeedSettings   = 0xa54ff53a5f1d36f1
 	SeedParameter  = 0x510e527fade682d1
+	SeedSession    = 0x9b05688c2b3e6c1f
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

@@ -27,7 +27,8 @@ type slot struct {
 
 // The layout of slot.state.
 const (
-	maxDeliveryCount = 1<<18 - 1 // the delivery count saturates here
+	maxDeliveryCount = 1<<18 - 1 // the highest delivery count
+	deliveryCycle    = 1 << 16   // see Queue.CountDelivery
 	slotClaimed      = 1 << 18   // reserved for or delivered to a consumer of a length-limited queue (rule 3)
 	slotDeferred     = 1 << 19   // the message has a retry delay
 	slotPriority     = 20        // bit offset of the eight-bit code of the message's priority level

@@ -31,7 +31,7 @@ func smallBacklog(t testing.TB, dir string) (*backlog, Options, *testSink) {
 			}
 		}
 		b.queues[1].Remove(2)
-		b.queues[2].CountDelivery(1)
+		b.queues[2].CountDelivery(1, false)
 		sink = newTestSink(t, options.Files, dir)
 		if err := b.snapshot().Persist(sink); err != nil {
 			t.Fatal(err)

@@ -32,7 +32,7 @@ func (b *backlog) step(n int) {
 		for range 14 {
 			m.Remove(1 + r.Uint64N(m.last))
 		}
-		m.CountDelivery(m.last)
+		m.CountDelivery(m.last, false)
 	}
 }
 

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -321,9 +322,26 @@ func (q *Queue) IsTransient(cache *SlotCache, sequence uint64) bool {
 // Deliveries returns the delivery count of a live message.
 func (q *Queue) Deliveries(sequence uint64) uint32 { return q.state(sequence) & maxDeliveryCount }
 
+// DeliveryCounts stores in counts[i] the delivery count of sequences[i], if that message is live.
+// It unpacks each part of the index once, whatever the order of the sequences.
+func (q *Queue) DeliveryCounts(sequences []uint64, counts []int64) {
+	order := make([]int, len(sequences))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(sequences[a], sequences[b]) })
+	var cache SlotCache
+	for _, i := range order {
+		if where, position, ok := q.at(sequences[i]); ok {
+			counts[i] = int64(cache.slots(q.chunks[where])[position].deliveries())
+		}
+	}
+}
+
 // CountDelivery increments the delivery count of a message. It returns false if the message is not
-// live.
-func (q *Queue) CountDelivery(sequence uint64) bool {
+// live. At its maximum the count stays unchanged or, with cycle, repeats its last deliveryCycle
+// values.
+func (q *Queue) CountDelivery(sequence uint64, cycle bool) bool {
 	where, position, ok := q.at(sequence)
 	if !ok {
 		return false
@@ -331,10 +349,11 @@ func (q *Queue) CountDelivery(sequence uint64) bool {
 	c := q.writable(where)
 	s := &c.slots[position]
 	q.version++
-	if s.deliveries() == maxDeliveryCount {
-		return true
+	if s.deliveries() < maxDeliveryCount {
+		q.setState(c, position, s.state+1)
+	} else if cycle {
+		q.setState(c, position, s.state+1-deliveryCycle)
 	}
-	q.setState(c, position, s.state+1)
 	return true
 }
 

@@ -282,7 +282,7 @@ func TestQueueMatchesModel(t *testing.T) {
 			"countDelivery": func(t *rapid.T) {
 				s := sequence.Draw(t, "s")
 				_, ok := slices.BinarySearch(model.live, s)
-				if got := q.CountDelivery(s); got != ok {
+				if got := q.CountDelivery(s, false); got != ok {
 					t.Fatalf("CountDelivery(%d) = %v", s, got)
 				}
 				if ok {

@@ -194,7 +194,7 @@ func change(t *rapid.T, serial *uint64, both ...*backlog) {
 		}
 	case 8:
 		for _, b := range both {
-			b.queues[number].CountDelivery(from)
+			b.queues[number].CountDelivery(from, false)
 		}
 	case 9:
 		if from%4 == 0 {

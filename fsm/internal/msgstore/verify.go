@@ -16,7 +16,7 @@ const (
 	ContentBytes     = contentBytes     // memory overhead of one message's content
 	HeadCacheBytes   = headCacheBytes   // bytes at the head of a queue that stay in memory once written
 	ArrivalStep      = arrivalStep      // accuracy of approximate arrival times, in ms
-	MaxDeliveryCount = maxDeliveryCount // value at which the delivery count saturates
+	MaxDeliveryCount = maxDeliveryCount // the highest delivery count
 )
 
 // IndexLayout returns the number of index chunks on the heap and in pages, and the number of pages.
