@@ -15,7 +15,7 @@ import (
 // for the Raft log run in order on a goroutine of the channel (its worker), and later requests
 // queue behind them.
 type channel struct {
-	*broker.Channel
+	sessionChannel
 	number     uint16
 	connection *connection
 	requests   *broker.Requests
@@ -89,11 +89,11 @@ func (n *connection) openChannel(number uint16) error {
 	if count >= n.channelMax {
 		return amqp091.Errorf(amqp091.NotAllowed, 0, "number of channels opened (%d) has reached the negotiated channel_max (%d)", count, n.channelMax)
 	}
-	b, err := n.session.Channel(uint32(number))
+	b, err := n.session.openChannel(uint32(number))
 	if err != nil {
 		return exceptionOf(err, amqp091.ChannelOpenID)
 	}
-	c := &channel{Channel: b, number: number, connection: n, requests: broker.NewRequests(&n.work, n.waiting, n.waitForCapacity)}
+	c := &channel{sessionChannel: b, number: number, connection: n, requests: broker.NewRequests(&n.work, n.waiting, n.waitForCapacity)}
 	c.context, c.cancel = context.WithCancel(n.context)
 	c.publishing, c.stopPublishing = context.WithCancel(c.context)
 	c.confirms.channel = c
@@ -228,7 +228,7 @@ func (c *channel) stopAccepting() {
 // abortBlockedPublishes abandons a closing channel's publishes if a memory or disk alarm blocks
 // them, so that the close does not wait for the alarm to clear. Other earlier requests still run.
 func (c *channel) abortBlockedPublishes() {
-	if c.connection.server.broker.Blocked() { // if an alarm starts later, the connection's watch goroutine aborts them
+	if c.connection.backend.Blocked() { // if an alarm starts later, the connection's watch goroutine aborts them
 		c.stopPublishing()
 	}
 }
@@ -255,7 +255,7 @@ func (c *channel) close() {
 	if !due {
 		return
 	}
-	c.Channel.Close()
+	c.sessionChannel.Close()
 	c.releaseTransactionBytes()
 	c.abandonUploads()
 	if n.session.Settled(n.context) != nil { // the connection is closing
@@ -277,7 +277,7 @@ func (c *channel) handleClose() {
 	c.closeDone = make(chan struct{})
 	c.requests.Do(0, func() {
 		defer close(c.closeDone)
-		c.Channel.Close()
+		c.sessionChannel.Close()
 		c.releaseTransactionBytes()
 		c.abandonUploads()
 		// Waiting for earlier requests to be applied fails if the connection is closing. Send no

@@ -20,6 +20,7 @@ import (
 // its own goroutine, so that channels do not delay each other.
 type connection struct {
 	server  *Server
+	backend backend
 	conn    net.Conn
 	socket  *traffic.Socket // conn, counting what is read and written
 	reads   *netio.DeadlineReader
@@ -34,7 +35,7 @@ type connection struct {
 	frameMax   uint32 // maximum size of an outgoing frame, in bytes
 	channelMax int
 	heartbeat  time.Duration
-	session    *broker.Session
+	session    session
 
 	// Only the reader goroutine uses these fields.
 	partialBytes  int    // buffered bytes of incomplete message bodies
@@ -65,8 +66,8 @@ type connection struct {
 	finished bool                // the connection has closed, so no more goroutines may start; guarded by mu
 }
 
-func newConnection(s *Server, c net.Conn) *connection {
-	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), channels: map[uint16]*channel{}}
+func newConnection(s *Server, b backend, c net.Conn) *connection {
+	n := &connection{server: s, backend: b, conn: c, waiting: s.broker.NewWaiting(), channels: map[uint16]*channel{}}
 	n.allocateFunc = n.allocate
 	n.socket = &traffic.Socket{Conn: c}
 	n.reads = netio.NewDeadlineReader(n.socket, func() { n.releaseArena(); n.reportUnfinished(); n.waitForCapacity() })
@@ -143,7 +144,7 @@ func (n *connection) drainRequests() {
 	n.draining = true
 	channels := slices.Collect(maps.Values(n.channels))
 	n.mu.Unlock()
-	if n.server.broker.Blocked() { // if an alarm starts later, the watch goroutine aborts the blocked publishes
+	if n.backend.Blocked() { // if an alarm starts later, the watch goroutine aborts the blocked publishes
 		n.abortBlockedPublishes()
 	}
 	for _, c := range channels {
@@ -228,7 +229,7 @@ func (n *connection) send(channel uint16, m amqp091.Method) {
 // operator's request. It also sends connection.blocked and unblocked when alarms change.
 func (n *connection) watch() {
 	for {
-		reason, changed := n.server.broker.Flow()
+		reason, changed := n.backend.Flow()
 		if reason == "" {
 			n.unblock()
 		} else {
@@ -261,7 +262,7 @@ func (n *connection) block(reason string) {
 		n.send(0, &amqp091.ConnectionBlocked{Reason: reason})
 	}
 	n.mu.Unlock()
-	if !n.server.broker.Blocked() { // the alarm may have cleared already, and the watch goroutine would not notice again
+	if !n.backend.Blocked() { // the alarm may have cleared already, and the watch goroutine would not notice again
 		n.unblock()
 	}
 }
@@ -269,8 +270,8 @@ func (n *connection) block(reason string) {
 // blockIfQueued sends connection.blocked if an alarm blocks publishes that are already queued. The
 // client may be waiting for their confirms, so no further publish would trigger the notification.
 func (n *connection) blockIfQueued() {
-	if n.queued.Load() > 0 && n.server.broker.Blocked() {
-		n.block(n.server.broker.ShortOf())
+	if n.queued.Load() > 0 && n.backend.Blocked() {
+		n.block(n.backend.ShortOf())
 	}
 }
 

@@ -14,7 +14,7 @@ func TestClientIsNotLeftBlockedAfterAlarmClears(t *testing.T) {
 	defer client.Close()
 	defer end.Close()
 	b := broker.New(broker.Config{}) // no alarm is active, as if it had just cleared
-	n := &connection{server: &Server{broker: b}, out: broker.NewOutgoing(end, func() {})}
+	n := &connection{backend: directBackend{b}, out: broker.NewOutgoing(end, func() {})}
 	n.peer.blockedNotify = true
 	n.block(b.ShortOf())
 	if n.blocked {

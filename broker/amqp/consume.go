@@ -23,15 +23,15 @@ func rejectKind(requeue bool) fsm.SettleKind {
 // consuming continues; otherwise they stay ordered after requests such as a purge. In a
 // transaction, all settlements stay in order.
 func (c *channel) settle(kind fsm.SettleKind, tag uint64, multiple bool, id amqp091.MethodID) *amqp091.Error {
-	settle := c.SettleTag
-	switch t := c.tx; {
-	case t != nil:
-		settle = t.settle
-	case kind == fsm.Acknowledge || c.connection.session.HeldUp():
-		if settle(kind, tag, multiple) == nil {
+	if c.tx == nil && (kind == fsm.Acknowledge || c.connection.session.HeldUp()) {
+		if c.SettleTag(kind, tag, multiple) == nil {
 			return nil
 		}
 		// The tag may belong to a basic.get that is still queued, so retry after that request.
+	}
+	settle := c.SettleTag
+	if c.tx != nil {
+		settle = c.tx.settle
 	}
 	err := c.runOrEnqueue(0, func() error {
 		if err := settle(kind, tag, multiple); err != nil {
@@ -73,7 +73,7 @@ func (c *channel) consume(ctx context.Context, m *amqp091.BasicConsume) error {
 		return err
 	}
 	consumer := broker.Consumer{Queue: queue, Tag: m.ConsumerTag, AutoAck: m.NoAck, Exclusive: m.Exclusive, Arguments: m.Arguments}
-	if err := consumer.ReadArguments(c.connection.session.Vhost.Name); err != nil {
+	if err := consumer.ReadArguments(c.connection.session.VhostName()); err != nil {
 		return err
 	}
 	return c.Consume(ctx, consumer, started)

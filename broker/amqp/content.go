@@ -113,11 +113,11 @@ func (c *channel) sendPart() error {
 		}
 		m.retained = append(m.retained, part...)
 	}
-	target := broker.Publication{Exchange: m.exchange, RoutingKey: m.key}
+	exchange, key := m.exchange, m.key
 	send := func() error {
-		err := n.session.PermitPublish(&target) // before the body reaches the log
+		err := n.session.permitPublish(exchange, key, nil) // before the body reaches the log
 		if err == nil {
-			err = n.session.BodyPart(c.publishing, upload, offset, total, part, 0, partCompleter{c})
+			err = c.BodyPart(c.publishing, upload, offset, total, part, 0, partCompleter{c})
 		}
 		if err != nil && broker.AsError(err).Code == fsm.AccessRefused {
 			return exceptionOf(err, amqp091.BasicPublishID)
@@ -125,8 +125,8 @@ func (c *channel) sendPart() error {
 		return err
 	}
 	n.flush()
-	if n.server.broker.Blocked() {
-		n.block(n.server.broker.ShortOf())
+	if n.backend.Blocked() {
+		n.block(n.backend.ShortOf())
 	}
 	c.enqueue(len(part), send) // queued so that reading continues while sending the part is blocked or throttled
 	return nil

@@ -12,7 +12,8 @@ import (
 // must then be subtracted exactly once from the connection's count of buffered body bytes, because
 // that count decides which incomplete bodies stay in memory.
 func TestFailingChannelReleasesMessageBytesOnce(t *testing.T) {
-	n := newConnection(&Server{broker: broker.New(broker.Config{})}, nil)
+	b := broker.New(broker.Config{})
+	n := newConnection(&Server{broker: b}, directBackend{b}, nil)
 	n.reader = amqp091.NewReader(bytes.NewReader(amqp091.AppendContent(nil, 1, nil, make([]byte, 5000), amqp091.MinFrameMax)), amqp091.MinFrameMax)
 	c := &channel{connection: n}
 	c.beginMessage(&amqp091.BasicPublish{})

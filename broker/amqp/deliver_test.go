@@ -9,7 +9,8 @@ import (
 // When the broker reports an ack timeout, the channel must fail before the Cancelled callback
 // returns, because the client may close the channel and reuse its number immediately afterwards.
 func TestAckTimeoutFailsChannelSynchronously(t *testing.T) {
-	n := newConnection(&Server{broker: broker.New(broker.Config{})}, nil)
+	b := broker.New(broker.Config{})
+	n := newConnection(&Server{broker: b}, directBackend{b}, nil)
 	c := &channel{number: 1, connection: n, requests: broker.NewRequests(&n.work, n.waiting, func() {}), stopPublishing: func() {}}
 	n.channels[1] = c
 	busy := make(chan struct{})

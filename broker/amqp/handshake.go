@@ -181,7 +181,7 @@ func (n *connection) open(id amqp091.MethodID, args []byte) *closure {
 	if secure := netio.TLSOf(n.conn); secure != nil {
 		c.SetTLS(secure)
 	}
-	s, err := n.server.broker.OpenAs(n.peer.identity, c, m.VirtualHost, n)
+	s, err := n.backend.open(n.context, n.peer.identity, c, m.VirtualHost, n)
 	if err != nil {
 		return &closure{exception: exceptionOf(err, id)}
 	}

@@ -47,7 +47,7 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 			"audit", "login", "peer", n.peerAddr(), "mechanism", amqp091.ShortText(m.Mechanism))
 		return &closure{delay: rejectDelay}
 	}
-	identity, err := n.server.broker.Authenticate(n.context, login)
+	identity, err := n.backend.Authenticate(n.context, login)
 	if err != nil {
 		return n.rejectLogin(m.Mechanism, err)
 	}

@@ -40,9 +40,9 @@ func (c *channel) publish(m incoming) error {
 		c.published++
 		p.Token = c.published
 	}
-	if n.server.broker.Blocked() {
+	if n.backend.Blocked() {
 		n.pinArena()
-		n.block(n.server.broker.ShortOf())
+		n.block(n.backend.ShortOf())
 		return c.publishInOrder(p, m.mandatory, m.retained) // the publish waits in the channel's queue, so reading continues
 	}
 	if m.mandatory || m.upload != 0 || c.tx != nil || c.requests.Busy() || !n.session.LetIn(1) {
@@ -89,7 +89,7 @@ func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retaine
 	if isMandatory && tx == nil {
 		c.pendingMandatory.Add(1)
 	}
-	send := n.session.Publish
+	send := sessionChannel.Publish
 	publish := func() error {
 		if x := c.preparePublish(&p); x != nil {
 			x.Cause = amqp091.BasicPublishID
@@ -98,7 +98,7 @@ func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retaine
 		if tx != nil {
 			return tx.publish(p, isMandatory, done)
 		}
-		err := send(c.publishing, []broker.Publication{p}, done)
+		err := send(c.sessionChannel, c.publishing, []broker.Publication{p}, done)
 		if err == nil && p.Upload != 0 {
 			c.uploads.remove(p.Upload)
 		}
@@ -110,7 +110,7 @@ func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retaine
 		c.enqueueThen(len(body)+len(p.Properties), publish, func() { n.queued.Add(-1); release() })
 		return nil
 	}
-	send = n.session.Submit
+	send = sessionChannel.Submit
 	return c.runOrEnqueue(0, publish)
 }
 
@@ -128,7 +128,7 @@ func (n *connection) flush() {
 	}
 	// Use Submit rather than Publish, which would block the goroutine that reads frames if an alarm
 	// has started since these publishes were admitted.
-	err := n.session.Submit(c.context, n.batch.list, done)
+	err := c.Submit(c.context, n.batch.list, done)
 	clear(n.batch.list)
 	n.batch.list = n.batch.list[:0]
 	if err != nil {
@@ -140,15 +140,16 @@ func (n *connection) flush() {
 // reply-to address. A returned exception closes the channel.
 func (c *channel) preparePublish(p *broker.Publication) *amqp091.Error {
 	n := c.connection
-	if err := n.session.PermitPublish(p); err != nil {
+	if err := n.session.permitPublish(p.Exchange, p.RoutingKey, p.Properties); err != nil {
 		return exceptionOf(err, amqp091.BasicPublishID)
 	}
-	e, ok := n.session.FindExchange(p.Exchange)
-	switch {
-	case !ok:
-		return refuse(amqp091.NotFound, "no exchange '%s' in vhost '%s'", p.Exchange, n.session.Vhost.Name)
-	case e.Internal:
-		return refuse(amqp091.AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", p.Exchange, n.session.Vhost.Name)
+	switch found, internal, err := n.session.LookupExchange(p.Exchange); {
+	case err != nil:
+		return exceptionOf(err, amqp091.BasicPublishID)
+	case !found:
+		return refuse(amqp091.NotFound, "no exchange '%s' in vhost '%s'", p.Exchange, n.session.VhostName())
+	case internal:
+		return refuse(amqp091.AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", p.Exchange, n.session.VhostName())
 	}
 	properties := amqp091.PropertyBytes(p.Properties)
 	if to, ok := properties.Value(amqp091.PropertyReplyTo); ok && string(to) == broker.ReplyQueue {

@@ -105,8 +105,10 @@ func NewServer(b *broker.Broker, c Config) *Server {
 
 // ServeConn takes ownership of c and serves it. It returns once the connection is closed and its
 // resources are released. c.RemoteAddr identifies the client for logins and logs.
-func (s *Server) ServeConn(c net.Conn) {
-	n := newConnection(s, c)
+func (s *Server) ServeConn(c net.Conn) { s.serve(directBackend{s.broker}, c) }
+
+func (s *Server) serve(b backend, c net.Conn) {
+	n := newConnection(s, b, c)
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()

@@ -48,15 +48,12 @@ func (t *transaction) settle(kind fsm.SettleKind, tag uint64, multiple bool) err
 	if len(t.operations) >= fsm.MaxTransactionOperations {
 		return t.tooLarge(0)
 	}
-	held, err := t.channel.Take(tag, multiple)
-	if err != nil {
+	o, ok, err := t.channel.take(tag, multiple)
+	if !ok { // an unknown tag, or tag 0 with multiple set but no unacknowledged deliveries
 		return err
 	}
-	if held.Empty() { // tag 0 with multiple set, but no unacknowledged deliveries
-		t.channel.PutBack(held)
-		return nil
-	}
-	t.operations = append(t.operations, broker.Operation{Settle: true, Kind: kind, Held: held})
+	o.Settle, o.Kind = true, kind
+	t.operations = append(t.operations, o)
 	return nil
 }
 
@@ -105,7 +102,7 @@ func (t *transaction) commit(ctx context.Context) error {
 func (t *transaction) rollback() {
 	for _, o := range t.operations {
 		if o.Settle {
-			t.channel.PutBack(o.Held)
+			t.channel.putBack(o)
 		}
 		t.channel.abandonUpload(o.Upload)
 	}

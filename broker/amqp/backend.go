@@ -1,0 +1,89 @@
+package amqp
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// backend authenticates a connection, opens its session and reports the alarms that apply to it.
+// The exported methods of the interfaces in this file behave as those of broker.Broker,
+// broker.Session and broker.Channel.
+//
+// Methods on the publish and delivery paths take no pointer to a local variable, which an interface
+// call would move to the heap.
+type backend interface {
+	Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError)
+	// open starts a session. Cancelling ctx interrupts the session's calls that take no context.
+	open(ctx context.Context, id *auth.Identity, c broker.Client, vhost string, r broker.Receiver) (session, error)
+
+	Flow() (reason string, changed <-chan struct{})
+	Blocked() bool
+	ShortOf() string
+}
+
+// session is the protocol-independent part of a connection.
+type session interface {
+	VhostName() string
+	openChannel(id uint32) (sessionChannel, error)
+	MeterSocket(socket *traffic.Socket, out *broker.Outgoing)
+	UpdateSecret(ctx context.Context, secret string) error
+	Drained()
+	Settled(ctx context.Context) error
+	Ended() <-chan struct{}
+	Reason() string
+	Close()
+
+	// permitPublish checks the user's permission to publish a message. It may block.
+	permitPublish(exchange, routingKey string, properties []byte) error
+	// LookupExchange reports whether an exchange exists and is internal. It may block.
+	LookupExchange(name string) (found, internal bool, err error)
+	HeldUp() bool
+	LetIn(n int) bool
+	HoldPublish() (release func())
+	Unfinished(bytes int64)
+	DropUpload(upload uint64)
+
+	DeclareExchange(ctx context.Context, e broker.Exchange) error
+	ExchangeExists(ctx context.Context, name string) error
+	DeleteExchange(ctx context.Context, name string, ifUnused bool) error
+	DeclareQueue(ctx context.Context, q broker.Queue) (broker.QueueState, error)
+	QueueExists(ctx context.Context, name string) (broker.QueueState, error)
+	DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (uint64, error)
+	Purge(ctx context.Context, name string) (uint64, error)
+	Bind(ctx context.Context, b broker.Binding) error
+	Unbind(ctx context.Context, b broker.Binding) error
+}
+
+// sessionChannel is the protocol-independent part of a channel.
+type sessionChannel interface {
+	Publish(ctx context.Context, messages []broker.Publication, done broker.Completer) error
+	Submit(ctx context.Context, messages []broker.Publication, done broker.Completer) error
+	BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte, token uint64, done broker.Completer) error
+
+	Qos(count uint32, perChannel bool)
+	Get(ctx context.Context, queue string, autoAck bool, answer func(*broker.Delivery, uint64)) (found bool, err error)
+	Consume(ctx context.Context, want broker.Consumer, started func(tag string)) error
+	ConsumeReplies(tag string, started func(tag string)) (address string, err error)
+	ReplyAddress() string
+	Cancel(ctx context.Context, tag string) error
+	SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error
+	Recover(ctx context.Context) error
+
+	// take removes outstanding deliveries for a transaction and returns an operation that names
+	// them. ok is false if there were none.
+	take(tag uint64, multiple bool) (o broker.Operation, ok bool, err error)
+	// putBack makes the deliveries of an operation from take outstanding again.
+	putBack(o broker.Operation)
+	Commit(ctx context.Context, operations []broker.Operation) (fsm.Result, error)
+
+	SetMode(m broker.Mode)
+	SetUncommitted(publishes int)
+	CountPublishes(n int, needConfirms bool)
+	CountConfirms(confirmed, refused int)
+	CountUnroutable(returned bool)
+	Close()
+}
