@@ -17,7 +17,7 @@ func (m *Machine) Draft() (Draft, error) {
 	full := m.state.view()
 	m.mu.Unlock()
 	v := stateView{image: full.image, exchanges: full.exchanges, bindings: full.bindings, access: full.access}
-	v.Uploads, v.v6 = nil, sectionV6{}
+	v.Uploads, v.v6, v.v7 = nil, sectionV6{}, sectionV7{}
 	v.Queues = slices.DeleteFunc(v.Queues, func(q queueImage) bool { return q.Lingers })
 	empty := make(map[uint64]*msgstore.Queue, len(v.Queues))
 	for n := range v.Queues {

@@ -47,6 +47,8 @@ func samples() []Command {
 		&PublishEvent{"queue.created", []byte{0, 0}},
 		&BeginRestore{}, &RestorePart{[]byte("part")}, &RestoreImage{[]byte("image")},
 		&RestoreMessages{9, []byte("messages")}, &FinishRestore{"guest"},
+		&OpenSession{s, "n1"}, &MarkLate{"n1", true}, &LeaderResumed{"n1", boots},
+		&Steps{[]Step{{s, 1 << 33, 0, 300}, {Session{2, 1}, 1, 300, 1}}}, &Steps{},
 	}
 }
 

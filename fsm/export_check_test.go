@@ -21,7 +21,7 @@ func richState(t failer) *Machine {
 		return Publish{Vhost: 1, Exchange: exchange, RoutingKey: "k", Properties: properties(headers, 2), Body: []byte("body")}
 	}
 	const first = 10 // the number of the first queue
-	commands := append(raiseTo(levelRestore),
+	commands := append(raiseTo(MaxFeatureLevel()),
 		PutQueue{Vhost: 1, Name: "retry", Durable: true, Arguments: drawnRetry},
 		PutQueue{Vhost: 1, Name: "once", Arguments: drawnOnce},
 		PutExchange{Vhost: 1, Name: "later", Type: delayedMessage, Arguments: encodeTable("x-delayed-type", fanout)},
@@ -35,7 +35,7 @@ func richState(t failer) *Machine {
 		Settle{Queue: first, Kind: Return, Runs: []Run{{1, 1}}}, Settle{Queue: first, Kind: Reject, Runs: []Run{{2, 2}}},
 		PutPolicy{Vhost: 1, Name: "p", Pattern: "once", ApplyTo: "all", Definition: encodeTable("max-length", int32(9))},
 		PutUser{Name: "u"}, PutPermission{Vhost: 1, User: "u", Read: ".*"}, PutParameter{Name: "n", Value: "1"},
-		PutVhost{Name: "v"})
+		PutVhost{Name: "v"}, OpenSession{Session{1, 1}, "n1"})
 	for n, r := range applyNextEntry(t, 1, 1000, commands, m) {
 		if r.Code != OK {
 			t.Fatalf("%T: %s", commands[n], r.Message)
@@ -47,7 +47,7 @@ func richState(t failer) *Machine {
 func TestVerifyExportSummarizes(t *testing.T) {
 	m := richState(t)
 	got, err := VerifyExport(bytes.NewReader(exportOf(t, m)))
-	want := ExportSummary{Index: 1, Term: 1, Clock: 1000, FeatureLevel: 4, Hash: m.state.hash(), Vhosts: 2, Exchanges: 17,
+	want := ExportSummary{Index: 1, Term: 1, Clock: 1000, FeatureLevel: MaxFeatureLevel(), Hash: m.state.hash(), Vhosts: 2, Exchanges: 17,
 		Queues: 2, Bindings: 3, Policies: 1, Users: 1, Parameters: 1, Messages: 6, MessageBytes: 20}
 	if err != nil || got != want {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)

@@ -139,6 +139,9 @@ func checkHash(t interface {
 	for user, limits := range s.userLimits {
 		sum += userDigest(user, limits)
 	}
+	for _, r := range s.records {
+		sum += r.digest()
+	}
 	for _, c := range s.sessions {
 		for _, u := range c.uploads {
 			sum += u.sum()

@@ -300,6 +300,7 @@ func (m *model) binding(b *modelBinding) *modelBinding {
 func (m *model) applyLifecycle(c Command) Result {
 	switch c := c.(type) {
 	case *ClientGone:
+		delete(m.records, c.Session)
 		for _, q := range slices.Clone(m.queues) {
 			if q.exclusive && q.owner == c.Session {
 				m.removeQueue(q)
@@ -310,29 +311,14 @@ func (m *model) applyLifecycle(c Command) Result {
 				m.dropUpload(key)
 			}
 		}
-	case *LeaderStarted:
-		m.leader, m.cursor = c.Leader, dropCursor{}
-		clear(m.uploads)
-		clear(m.totals)
-		for _, q := range m.queues {
-			q.redeliveryMark = min(q.mark, q.last)
-			q.mark = q.redeliveryMark
-			if q.inUse || c.Cold {
-				q.inUse, q.since = false, m.clock
-			}
-			q.pendingClaims = 0
-			for i := range q.live {
-				q.live[i].claimed = false
-			}
-			m.enforceLimits(q)
-		}
-		m.recordBoots(c.Boots)
+	case *LeaderStarted, *LeaderResumed, *OpenSession, *MarkLate:
+		return m.applySession(c)
 	case *MemberBoots:
 		m.recordBoots(c.Boots)
 	case *DropExclusive:
 		var earlier []*modelQueue
 		for _, q := range m.queues {
-			if q.exclusive && q.owner.Term < m.term {
+			if q.exclusive && q.owner.Term < m.term && m.records[q.owner] == nil {
 				earlier = append(earlier, q)
 			}
 		}

@@ -323,6 +323,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 			t.Fatalf("Applied.Access = %t, want %t", observed.Access, m.access.changed)
 		}
 		m.checkAccess(t, first)
+		m.checkSessions(t, first)
 		if _, err := second.Apply(m.index, m.term, bytes.Clone(entry)); err != nil {
 			t.Fatal(err)
 		}
@@ -342,6 +343,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 	m.check(t, first)
 	m.check(t, second)
 	m.checkAccess(t, second)
+	m.checkSessions(t, second)
 	if a, b := first.state.view().encode(), second.state.view().encode(); len(m.uploads) == 0 && !bytes.Equal(a, b) {
 		t.Fatalf("equal states are encoded as %x and %x", a, b)
 	}

@@ -25,6 +25,7 @@ type model struct {
 	producers       map[string]*modelProducer
 	uploads         map[modelUpload][]byte
 	totals          map[modelUpload]uint64
+	records         map[Session]*SessionRecord
 	boots           []MemberBoot
 	cursor          dropCursor
 	counters        counters
@@ -120,7 +121,7 @@ type modelUpload struct {
 
 func newModel() *model {
 	m := &model{producers: map[string]*modelProducer{}, uploads: map[modelUpload][]byte{}, totals: map[modelUpload]uint64{}}
-	m.access = newModelAccess()
+	m.access, m.records = newModelAccess(), map[Session]*SessionRecord{}
 	m.putVhost("/")
 	return m
 }

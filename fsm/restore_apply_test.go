@@ -14,7 +14,7 @@ import (
 // newTarget returns an empty machine that can restore.
 func newTarget(t *testing.T) *harness {
 	w := newHarness(t)
-	w.do(raiseTo(levelRestore)...)
+	w.do(raiseTo(MaxFeatureLevel())...)
 	return w
 }
 
@@ -65,7 +65,7 @@ func TestRestoreRefusesOtherChanges(t *testing.T) {
 	for _, c := range samples() {
 		switch c.(type) {
 		case *LeaderStarted, *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *Audit, *RaiseFeatureLevel,
-			*RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:
+			*LeaderResumed, *OpenSession, *MarkLate, *Steps, *RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:
 		default:
 			w.wantRefusal(w.one(c), "a restore is in progress")
 		}

@@ -75,7 +75,7 @@ func describe(t failer, m *Machine) string {
 	var lines []string
 	add := func(values ...any) { lines = append(lines, fmt.Sprintf("%+v", values)) }
 	add(m.Totals().replicated(), m.AccessDefaults(), m.FeatureLevel(), m.LimitedUsers(), m.state.access.adoptions, m.Users())
-	add(m.Permissions(), m.TopicPermissions(), m.Parameters())
+	add(m.Permissions(), m.TopicPermissions(), m.Parameters(), m.SessionRecords())
 	for _, v := range m.Vhosts() {
 		add(v.Name, m.VhostLimits(v.Number), m.VhostSettings(v.Number), m.Delayed(v.Number), m.Bindings(v.Number),
 			m.Policies(v.Number, false), m.Policies(v.Number, true))
@@ -130,8 +130,8 @@ func splitCommands(t *rapid.T, commands []Command) (out []Command) {
 // and with snapshots, restarts and installs at random points. The result must equal the source
 // after an upgrade and a change of leader.
 func TestRestoreEqualsItsSource(t *testing.T) {
-	draws := []func(drawer) Command{drawer.command, drawer.pluginCommand}
-	for _, draw := range draws[:scaled(1, 2)] {
+	draws := []func(drawer) Command{drawer.command, drawer.sessionCommand, drawer.pluginCommand}
+	for _, draw := range draws[:scaled(2, 3)] {
 		rapid.Check(t, func(t *rapid.T) { restoreRandomState(t, playAgainstModel(t, new(counters), draw)) })
 	}
 }

@@ -1,0 +1,194 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+)
+
+// The sessions of newSessionHarness.
+var (
+	recorded   = Session{1, 1}
+	unrecorded = Session{1, 2}
+)
+
+// newSessionHarness returns a machine in which a recorded and an unrecorded session each have an
+// exclusive queue and an upload. The queue "limited" holds "a", which is claimed, and "b".
+func newSessionHarness(t *testing.T) (w *harness, limited uint64) {
+	w = newHarness(t)
+	w.do(raiseTo(LevelSessions)...)
+	limited = w.one(PutQueue{Vhost: 1, Name: "limited", Durable: true, Arguments: encodeTable("x-max-length", int32(1))}).Queue
+	w.do(Claim{Queue: limited, More: 1})
+	w.publish("limited", "a", "b")
+	w.do(PutQueue{Vhost: 1, Name: "recorded", Exclusive: true, Owner: recorded}, part(recorded, 1, 0, 6, "abc"),
+		PutQueue{Vhost: 1, Name: "unrecorded", Exclusive: true, Owner: unrecorded}, part(unrecorded, 1, 0, 6, "abc"),
+		OpenSession{Session: recorded, Holder: "n2"})
+	return w, limited
+}
+
+func (w *harness) queueNames() (names []string) {
+	v, _ := w.Vhost("/")
+	for _, q := range w.Queues(v.Number) {
+		names = append(names, q.Name)
+	}
+	return names
+}
+
+func TestLeaderResumedKeepsWhatRecordedSessionsHold(t *testing.T) {
+	w, limited := newSessionHarness(t)
+	w.is("owners", w.Owners(1, 10), []Session{unrecorded})
+	w.do(Claim{Queue: limited, More: 3, From: 3})
+	w.term++
+	w.do(LeaderResumed{Leader: "n3"})
+	w.reload()
+	w.is("queues left to drop", w.one(DropExclusive{Limit: 10}).Messages, uint64(0))
+	w.is("queues", w.queueNames(), []string{"limited", "recorded"})
+	w.is("uploaded bytes", []uint64{w.UploadBytes(recorded), w.UploadBytes(unrecorded)}, []uint64{3, 0})
+	w.is("messages", w.bodies(limited), "a b")
+	w.is("claimed queues", w.ClaimedQueues(), []uint64{limited})
+	w.is("pending claims", w.Occupancy(limited).Awaited, uint64(0))
+
+	w.do(Settle{Queue: limited, Kind: Unclaim, Runs: w.ClaimedRuns(limited)})
+	w.is("messages after the claim ended", w.bodies(limited), "b")
+	w.do(ClientGone{recorded})
+	w.is("queues at the end", w.queueNames(), []string{"limited"})
+	w.is("records and uploads at the end", len(w.SessionRecords())+w.state.uploads, 0)
+}
+
+func TestLeaderStartedEndsRecordedSessions(t *testing.T) {
+	w, limited := newSessionHarness(t)
+	w.term++
+	w.do(LeaderStarted{Leader: "n3"})
+	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads+len(w.ClaimedQueues()), 0)
+	w.is("messages", w.bodies(limited), "b")
+	w.is("queues left to drop", w.one(DropExclusive{Limit: 1}).Messages, uint64(1))
+	w.is("the oldest is dropped first", w.queueNames(), []string{"limited", "unrecorded"})
+}
+
+func TestMarkLateAffectsExistingRecordsOfOneHolder(t *testing.T) {
+	w, _ := newSessionHarness(t)
+	other, newer := Session{1, 9}, Session{2, 1}
+	w.do(OpenSession{other, "n1"})
+	before := w.state.hash()
+	w.do(MarkLate{"n2", true})
+	w.is("the hash covers the flag", w.state.hash() != before, true)
+	w.do(OpenSession{recorded, "n2"}, OpenSession{newer, "n2"})
+	w.reload()
+	w.is("records", w.SessionRecords(), []SessionRecord{{recorded, "n2", true}, {other, "n1", false}, {newer, "n2", false}})
+	w.do(MarkLate{"n2", false}, ClientGone{newer})
+	w.is("hash after the flag is cleared", w.state.hash(), before)
+}
+
+func TestRestoreEndsTheSessionsOfBothClusters(t *testing.T) {
+	source, _ := newSessionHarness(t)
+	w := newTarget(t)
+	w.do(OpenSession{recorded, "n1"}, OpenSession{Session{1, 7}, "n1"})
+	for _, c := range restoreCommands(t, exportOf(t, source.Machine)) {
+		w.is("restore", w.do(c, Steps{[]Step{{recorded, 1, 0, 1}}})[0].Message, "")
+		w.is("steps", w.observed.Steps, []Step{{recorded, 1, 0, 1}})
+	}
+	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads+len(w.ClaimedQueues()), 0)
+	w.is("queues", w.queueNames(), []string{"limited"})
+}
+
+func TestLeaderResumedAbortsARestore(t *testing.T) {
+	w := newTarget(t)
+	w.do(BeginRestore{}, OpenSession{recorded, "n1"}, LeaderResumed{Leader: "n2"})
+	w.wantRefusal(w.one(FinishRestore{}), "aborted")
+	w.is("records", w.SessionRecords(), []SessionRecord{{recorded, "n1", false}})
+}
+
+func TestStepsReportOnlyEarlierCommands(t *testing.T) {
+	w, _ := newSessionHarness(t)
+	valid := []Step{{recorded, 7, 0, 2}, {unrecorded, 1, 1, 1}}
+	invalid := []Step{{recorded, 1, 0, 3}, {recorded, 1, 2, 1}, {recorded, 1, 0, 0}, {recorded, 1, math.MaxUint32, 2}}
+	before := w.state.hash()
+	w.do(UseQueue{}, UseQueue{}, Steps{slices.Concat(invalid, valid, invalid)})
+	w.is("steps", w.observed.Steps, valid)
+	w.is("hash", w.state.hash(), before)
+	w.do(UseQueue{})
+	w.is("steps of the next entry", len(w.observed.Steps), 0)
+}
+
+func TestReturnChangesTheHighestDeliveryCount(t *testing.T) {
+	const highest = msgstore.MaxDeliveryCount
+	w := newHarness(t)
+	w.do(raiseTo(LevelSessions - 1)...)
+	q := w.queue("q")
+	w.publish("q", "a")
+	requeue := &Settle{Queue: q, Kind: Return, Runs: []Run{{1, 1}}}
+	w.do(slices.Repeat([]Command{requeue}, highest+1)...)
+	w.is("below the level", w.DeliveryCounts(q, []uint64{1}), []int64{highest})
+	w.do(RaiseFeatureLevel{LevelSessions}, &Transaction{[]Command{requeue}})
+	w.reload()
+	w.is("at the level", w.DeliveryCounts(q, []uint64{1}), []int64{196_608})
+	w.is("in a missing queue", w.DeliveryCounts(q+1, []uint64{1}), []int64{-1})
+}
+
+// The golden file is a snapshot stream with session records. Loading it verifies its state hash.
+func TestSessionRecordsGolden(t *testing.T) {
+	const name = "testdata/session-records.golden"
+	if _, err := os.Stat(name); *update && err != nil {
+		w, _ := newSessionHarness(t)
+		w.do(MarkLate{"n2", true}, OpenSession{Session{2, 1}, "n3"})
+		w.is("write", os.WriteFile(name, exportOf(t, w.Machine), 0o644), nil)
+	}
+	stream, err := os.ReadFile(name)
+	w := newHarness(t)
+	if err == nil {
+		err = w.Replace(bytes.NewReader(stream))
+	}
+	w.is("error", err, nil)
+	w.is("records", w.SessionRecords(), []SessionRecord{{recorded, "n2", true}, {Session{2, 1}, "n3", false}})
+	w.is("owners", w.Owners(1, 10), []Session{unrecorded})
+}
+
+// BenchmarkClientGone ends recorded sessions that have one bound exclusive queue each. The time per
+// session must not grow with their number.
+func BenchmarkClientGone(b *testing.B) {
+	for _, sessions := range []uint64{10_000, 100_000} {
+		b.Run(fmt.Sprint(sessions), func(b *testing.B) {
+			open, gone := raiseTo(LevelSessions), []Command{}
+			for n := range sessions {
+				id, name := Session{1, n}, fmt.Sprint(n)
+				open = append(open, OpenSession{id, "n1"}, PutQueue{Vhost: 1, Name: name, Exclusive: true, Owner: id},
+					PutBinding{Vhost: 1, Source: "amq.fanout", Destination: name, Session: id})
+				gone = append(gone, ClientGone{id})
+			}
+			for b.Loop() {
+				b.StopTimer()
+				m := New(Options{})
+				applyNextEntry(b, 1, 0, open, m)
+				b.StartTimer()
+				applyNextEntry(b, 1, 0, gone, m)
+			}
+			b.ReportMetric(float64(b.Elapsed())/float64(b.N)/float64(sessions), "ns/session")
+		})
+	}
+}
+
+// BenchmarkDeliveryCounts looks up all messages of a queue of 1,000,000.
+func BenchmarkDeliveryCounts(b *testing.B) {
+	const count = 1_000_000
+	m := New(Options{})
+	q := mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true})[0].Queue
+	applyNextEntry(b, 1, 0, slices.Repeat([]Command{&Publish{Vhost: 1, RoutingKey: "q"}}, count), m)
+	for name, stride := range map[string]uint64{"ascending": 1, "scattered": 618_033} {
+		sequences := make([]uint64, count)
+		for i := range sequences {
+			sequences[i] = 1 + uint64(i)*stride%count
+		}
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				if slices.Contains(m.DeliveryCounts(q, sequences), -1) {
+					b.Fatal("a message is missing")
+				}
+			}
+		})
+	}
+}
