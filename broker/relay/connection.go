@@ -25,7 +25,7 @@ const maxLeaders = 5
 // leaderChanged is the close reason sent to a client whose leader has been replaced.
 const leaderChanged = "the leader of the cluster has changed; connect again"
 
-// connection is a client connection accepted while this node was not serving as the leader. Its run
+// connection is a client connection that this node could not serve when it accepted it. Its run
 // method reads the protocol header and connects to the leader, and then one goroutine copies data
 // in each direction. Only the goroutine that reads from the leader writes to the client.
 type connection struct {
@@ -67,16 +67,16 @@ func (r *connection) run() {
 	}
 	_ = r.client.SetReadDeadline(time.Time{})
 	for range maxLeaders {
-		upstream, err := r.connectToLeader(s.context)
+		upstream, serve, err := r.connectToLeader(s.context)
 		if err != nil {
 			refusal.AMQPAfterHeader(s.context, r.client, amqp091.ConnectionForced, err.Error())
 			return
 		}
-		if upstream == nil {
+		if serve != nil {
 			s.broker.Greeted(r.client)
 			s.broker.Leave(1)
 			r.sockets--
-			s.front.ServeConn(&clientConn{Conn: r.client, first: header, tls: netio.TLSOf(r.client),
+			serve(&clientConn{Conn: r.client, first: header, tls: netio.TLSOf(r.client),
 				remote: r.client.RemoteAddr(), local: r.client.LocalAddr()})
 			return
 		}
@@ -87,22 +87,25 @@ func (r *connection) run() {
 	refusal.AMQPAfterHeader(s.context, r.client, amqp091.ConnectionForced, "the leader keeps changing; connect again")
 }
 
-// connectToLeader waits for a leader and connects to it. It returns nil, nil if this node has
-// started serving meanwhile.
-func (r *connection) connectToLeader(ctx context.Context) (net.Conn, error) {
+// connectToLeader waits for a leader and connects to it. If this node is to serve the client
+// itself, it returns the function that does so instead of a stream.
+func (r *connection) connectToLeader(ctx context.Context) (upstream net.Conn, serve func(net.Conn), err error) {
 	s := r.server
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	var failed error
 	for {
 		changed := s.broker.Changed()
-		if s.broker.Where().Serving {
-			return nil, nil
+		if serve := s.localFront(); serve != nil {
+			return nil, serve, nil
 		}
 		if at := s.node.Leadership(); at.Server != "" && !at.Local {
 			c, err := r.dial(ctx, at)
 			if err == nil {
-				return c, nil
+				return c, nil, nil
+			}
+			if errors.Is(err, errServeLocally) && s.resuming != nil {
+				return nil, s.resuming.ServeResumable, nil
 			}
 			failed = fmt.Errorf("the leader, node '%s', is unreachable from this node", at.Leader.NodeID)
 			s.log.Debug("failed to relay client to the leader", "leader", at.Leader.NodeID, "error", err)
@@ -118,7 +121,7 @@ func (r *connection) connectToLeader(ctx context.Context) (net.Conn, error) {
 			if s.context.Err() != nil {
 				failed = fmt.Errorf("this node is shutting down; connect to another one")
 			}
-			return nil, failed
+			return nil, nil, failed
 		}
 		retry.Stop()
 	}

@@ -1,6 +1,8 @@
-// Package relay lets AMQP and HTTP clients connect to any node of a cluster. On the leader,
-// [Server] passes a connection to the AMQP front end. On a follower, it forwards the connection's
-// bytes to the leader through the Raft port. [Web] does the same for HTTP requests.
+// Package relay lets AMQP and HTTP clients connect to any node of a cluster. [Server] passes a
+// connection to this node's AMQP front end if that can resume it after a leader change (see
+// [ResumingFront]), or if this node is the leader. Otherwise it forwards the connection's bytes to
+// the leader through the Raft port. A connection that arrives while no leader is known waits for
+// one before this choice is made. [Web] forwards HTTP requests to the leader.
 //
 // # Guarantees
 //

@@ -21,9 +21,15 @@ const maxAddress = 64 // maximum length in bytes of "[address%zone]:port"
 const (
 	statusServing    = 0
 	statusNotServing = 1 // the node is not the leader, is not ready or is at its connection limit
+	// statusServeLocally tells the follower to serve the client itself, as a resumable connection.
+	// It is sent only at a feature level at which every member knows it.
+	statusServeLocally = 2
 )
 
-var errNotServing = errors.New("the leader is not ready to serve clients")
+var (
+	errNotServing   = errors.New("the leader is not ready to serve clients")
+	errServeLocally = errors.New("the leader has asked this node to serve the client itself")
+)
 
 // clientConn is a connection that reports the original client's addresses and TLS details, and
 // replays bytes that were already read from it.
@@ -86,10 +92,13 @@ func introduceClient(upstream, client net.Conn, kind cluster.StreamKind) error {
 	if _, err := io.ReadFull(upstream, status[:]); err != nil {
 		return err
 	}
-	if status[0] != statusServing {
-		return errNotServing
+	switch status[0] {
+	case statusServing:
+		return nil
+	case statusServeLocally:
+		return errServeLocally
 	}
-	return nil
+	return errNotServing
 }
 
 // readIntroduction reads what introduceClient sent.
@@ -144,7 +153,10 @@ func (s *Server) serveRelayed(from cluster.Member, c net.Conn, kind cluster.Stre
 		defer s.broker.Leave(1)
 	}
 	status := byte(statusServing)
-	if !entered || !s.awaitServing() {
+	switch serving := entered && s.awaitServing(); {
+	case s.resumable():
+		status = statusServeLocally
+	case !serving:
 		status = statusNotServing
 	}
 	if _, err := c.Write([]byte{status}); err != nil || status != statusServing {

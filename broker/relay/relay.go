@@ -52,6 +52,17 @@ type Front interface {
 	ServeConn(c net.Conn)
 }
 
+// ResumingFront is a Front that can also serve connections on any node, so that they survive a
+// leader change. While it can, a Server relays no new connections.
+type ResumingFront interface {
+	Front
+	// Resumable reports whether new connections are to be passed to ServeResumable. The answer of a
+	// follower may lag behind that of the leader.
+	Resumable() bool
+	// ServeResumable is like ServeConn, but does not need this node to be the leader.
+	ServeResumable(c net.Conn)
+}
+
 // Broker reports whether this node serves clients and enforces its connection limits.
 // *broker.Broker implements it.
 type Broker interface {
@@ -79,6 +90,8 @@ type Server struct {
 	front  Front
 	log    *slog.Logger
 
+	resuming ResumingFront // front, or nil if it cannot resume connections
+
 	context       context.Context // cancelled by Close
 	cancel        context.CancelFunc
 	dials         chan struct{} // semaphore for dials in progress
@@ -103,6 +116,7 @@ func NewServer(b Broker, n Node, f Front, log *slog.Logger) *Server {
 		log = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{broker: b, node: n, front: f, log: log, dials: make(chan struct{}, maxDials), connections: map[net.Conn]*connection{}, followers: map[string]*follower{}}
+	s.resuming, _ = f.(ResumingFront)
 	s.context, s.cancel = context.WithCancel(context.Background())
 	s.tlsStreams = &tlsDialer{node: n, kind: streamAMQPTLS, orPlain: streamAMQP}
 	s.certStreams = &tlsDialer{node: n, kind: streamAMQPCertificate, orPlain: streamAMQPTLS}
@@ -135,11 +149,27 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// start passes a connection to the front end if this node serves clients, and otherwise starts
+// resumable reports whether new connections are served by the node that accepts them.
+func (s *Server) resumable() bool { return s.resuming != nil && s.resuming.Resumable() }
+
+// localFront returns the function that serves a new connection on this node, or nil if the
+// connection must be relayed or wait for a leader.
+func (s *Server) localFront() func(net.Conn) {
+	serving := s.broker.Where().Serving // first, because a serving leader's Resumable does not lag
+	switch {
+	case s.resumable() && (serving || s.node.Leadership().Server != ""):
+		return s.resuming.ServeResumable
+	case serving:
+		return s.front.ServeConn
+	}
+	return nil
+}
+
+// start passes a connection to the front end if this node can serve it, and otherwise starts
 // relaying it.
 func (s *Server) start(c net.Conn) {
-	serving, sockets := s.broker.Where().Serving, 1
-	if !serving {
+	serve, sockets := s.localFront(), 1
+	if serve == nil {
 		sockets = 2
 	}
 	if !s.broker.Enter(sockets) {
@@ -153,11 +183,11 @@ func (s *Server) start(c net.Conn) {
 		_ = c.Close()
 		return
 	}
-	if serving {
+	if serve != nil {
 		s.connections[c] = nil
 		s.work.Go(func() {
 			defer s.remove(c, 1)
-			s.front.ServeConn(c)
+			serve(c)
 		})
 		return
 	}
