@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -58,11 +59,16 @@ type Cluster struct {
 	// restarts any node that is down.
 	Harm func(context.Context, *Nemesis)
 
+	// failovers makes Run use only AMQP clients, and faults that mostly change the leader.
+	failovers bool
+	events    io.Writer // if not nil, receives the event log of the history of Run
+
 	machines [Nodes]*machine
 	gossip   *gossip
+	timeline *timeline
 	rand     *rand.Rand
 	entry    int            // log entry size limit, from entryBytes
-	ended    sync.WaitGroup // counts the running Server.Run calls
+	ended    sync.WaitGroup // counts the goroutines of all processes
 }
 
 // machine is the state of a node that survives a crash.
@@ -92,6 +98,7 @@ type process struct {
 func NewCluster(seed uint64, log *slog.Logger) *Cluster {
 	c := &Cluster{Net: NewNet(seed), Log: log, gossip: &gossip{present: map[*presence]cluster.Member{}},
 		rand: rand.New(rand.NewPCG(seed, 2)), entry: entryBytes[seed/Nodes%uint64(len(entryBytes))]}
+	c.timeline = c.Net.timeline
 	for i := range c.machines {
 		c.machines[i] = &machine{name: fmt.Sprintf("n%d", i+1), disk: vfs.NewMem(), stable: stablestore.NewMem(),
 			sync: syncTimes[(seed+uint64(i))%Nodes]}
@@ -107,7 +114,7 @@ func (c *Cluster) Start(i int) error {
 	}
 	m.stable = m.stable.Reopen()
 	p := &process{machine: m, gate: newGate(), network: c.Net.Attach(m.name), done: make(chan struct{})}
-	log := c.Log.With("host", m.name)
+	log := slog.New(restoreWatcher{c.Log.Handler(), c.timeline, m.name}).With("host", m.name)
 	config := server.Config{
 		Cluster: cluster.Config{NodeID: m.name, DataDir: dataDir, RaftAddr: fmt.Sprintf("%s:%d", m.name, 5680+m.port), GossipAddr: m.name + ":5690",
 			BootstrapExpect: Nodes, SegmentBytes: segmentBytes, SnapshotBytes: snapshotBytes,
@@ -133,6 +140,8 @@ func (c *Cluster) Start(i int) error {
 	m.process = p
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
+	c.timeline.started(p)
+	c.ended.Go(func() { c.timeline.watch(p) })
 	c.ended.Go(func() {
 		p.err = p.server.Run(ctx)
 		close(p.done)
@@ -146,6 +155,7 @@ func (c *Cluster) Stop(i int) error {
 	if p == nil {
 		return nil
 	}
+	c.timeline.begin(down, p.machine.name, "")
 	p.stop()
 	<-p.done
 	c.detach(p)
@@ -160,6 +170,7 @@ func (c *Cluster) Crash(i int, trip int64) {
 	if p == nil {
 		return
 	}
+	c.timeline.begin(down, p.machine.name, "")
 	if trip > 0 {
 		p.gate.tripAfter(trip)
 		select {
@@ -186,6 +197,7 @@ func (c *Cluster) detach(p *process) {
 // affect snapshots, whose failure a node survives.
 func (c *Cluster) FailSync(i int) {
 	if p := c.machines[i].process; p != nil {
+		c.timeline.begin(down, p.machine.name, "")
 		p.gate.failing.Store(true)
 	}
 }

@@ -34,6 +34,7 @@ func (n *Nemesis) stallDisks(ctx context.Context, i int) {
 	length, others := n.between(500*time.Millisecond, 5*time.Second), n.rand.IntN(3) == 0
 	for _, j := range n.cluster.Up() {
 		if j == i || others && n.rand.IntN(3) > 0 {
+			n.cluster.timeline.lasts(stalled, n.cluster.machines[j].name, length)
 			n.cluster.machines[j].process.gate.stallFor(length)
 		}
 	}

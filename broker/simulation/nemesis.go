@@ -16,16 +16,20 @@ type Nemesis struct {
 	history   *history.History
 	rand      *rand.Rand
 	clients   []string       // hosts whose connections may be reset
+	amqp      *amqpClients   // may be nil
 	lossyNode int            // only this node ever loses data, since earlier corruption can stay undetected
 	Did       map[string]int // number of injected faults, by name
 }
 
-// faults lists the faults that a nemesis can inject, with their relative frequencies.
-var faults = []struct {
+// fault is something that a nemesis can do to node i.
+type fault struct {
 	name   string
-	weight int
+	weight int // relative frequency
 	do     func(n *Nemesis, ctx context.Context, i int)
-}{
+}
+
+// usualFaults lists the faults of a run with all clients.
+var usualFaults = []fault{
 	{"partition", 4, (*Nemesis).partition},
 	{"isolate", 3, (*Nemesis).isolate},
 	{"one-way", 3, (*Nemesis).oneWay},
@@ -50,12 +54,19 @@ var faults = []struct {
 
 // Run injects one random fault after another until ctx ends.
 func (n *Nemesis) Run(ctx context.Context) {
-	total := 0
+	faults, total := usualFaults, 0
+	if n.cluster.failovers {
+		faults = failoverFaults
+	}
 	for _, f := range faults {
 		total += f.weight
 	}
 	for {
 		pause(ctx, n.between(50*time.Millisecond, 1500*time.Millisecond))
+		if n.amqp != nil {
+			n.amqp.Burst(burstLength)
+			pause(ctx, burstLead)
+		}
 		if ctx.Err() != nil {
 			break
 		}
@@ -109,9 +120,10 @@ func (n *Nemesis) between(minimum, maximum time.Duration) time.Duration {
 	return minimum + time.Duration(n.rand.Int64N(int64(maximum-minimum)))
 }
 
-// victim picks the leader half of the time, and a random node otherwise.
+// victim picks the leader half of the time, or more often in a run of failovers, and a random node
+// otherwise.
 func (n *Nemesis) victim() int {
-	if leader := n.cluster.Leader(); leader >= 0 && n.rand.IntN(2) == 0 {
+	if leader := n.cluster.Leader(); leader >= 0 && (n.rand.IntN(2) == 0 || n.cluster.failovers && n.rand.IntN(2) == 0) {
 		return leader
 	}
 	return n.rand.IntN(Nodes)
@@ -256,5 +268,7 @@ func (n *Nemesis) snapshot(_ context.Context, i int) {
 }
 
 func (n *Nemesis) reset(context.Context, int) {
-	n.cluster.Net.Reset(n.clients[n.rand.IntN(len(n.clients))])
+	if len(n.clients) > 0 {
+		n.cluster.Net.Reset(n.clients[n.rand.IntN(len(n.clients))])
+	}
 }

@@ -27,6 +27,8 @@ const windowBytes = 256 << 10
 // once the path heals, and a dial over it blocks until then. It blocks only on channels and timers,
 // so that virtual time can advance. It is safe for concurrent use.
 type Net struct {
+	timeline *timeline // records cuts and latencies
+
 	mu        sync.Mutex // guards the fields below
 	rand      *rand.Rand
 	listeners map[string]*listener     // by address
@@ -39,7 +41,7 @@ type Net struct {
 
 // NewNet returns a network whose packet delays are drawn from seed.
 func NewNet(seed uint64) *Net {
-	return &Net{rand: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*listener{}, cut: map[[2]string]bool{}, latency: map[string]time.Duration{},
+	return &Net{timeline: newTimeline(), rand: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*listener{}, cut: map[[2]string]bool{}, latency: map[string]time.Duration{},
 		conns: map[*conn]struct{}{}, changed: make(chan struct{})}
 }
 
@@ -48,6 +50,7 @@ func (n *Net) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut[[2]string{from, to}] = true
+	n.timeline.begin(cut, from, to)
 	n.wake()
 }
 
@@ -56,6 +59,7 @@ func (n *Net) Late(from string, by time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.latency[from] = by
+	n.timeline.begin(slow, from, "")
 }
 
 // Heal undoes all calls of [Net.Cut] and [Net.Late].
@@ -64,6 +68,7 @@ func (n *Net) Heal() {
 	defer n.mu.Unlock()
 	clear(n.cut)
 	clear(n.latency)
+	n.timeline.end(func(t trouble) bool { return t.kind == cut || t.kind == slow })
 	n.wake()
 }
 
@@ -88,11 +93,14 @@ func (n *Net) delay(from string) time.Duration {
 
 // Reset breaks all connections of a host, as the exit of its process would. A peer behind a cut
 // path notices only after the path heals.
-func (n *Net) Reset(host string) {
+func (n *Net) Reset(host string) { n.reset(func(c *conn) bool { return c.from == host }) }
+
+// reset breaks the connections of which one end matches.
+func (n *Net) reset(match func(*conn) bool) {
 	n.mu.Lock()
 	var broken []*conn
 	for c := range n.conns {
-		if c.from == host {
+		if match(c) {
 			broken = append(broken, c)
 		}
 	}

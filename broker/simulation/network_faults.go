@@ -10,14 +10,19 @@ func (n *Nemesis) cutBoth(a, b string) {
 	n.cluster.Net.Cut(b, a)
 }
 
-// partition cuts a node off from the other nodes, but not from clients.
-func (n *Nemesis) partition(ctx context.Context, i int) {
+// cutOff cuts a node off from the other nodes, but not from clients.
+func (n *Nemesis) cutOff(i int) {
 	names := n.cluster.Names()
 	for j, other := range names {
 		if j != i {
 			n.cutBoth(names[i], other)
 		}
 	}
+}
+
+// partition cuts a node off for a while.
+func (n *Nemesis) partition(ctx context.Context, i int) {
+	n.cutOff(i)
 	n.hold(ctx, 2500*time.Millisecond)
 	n.cluster.Net.Heal()
 }
@@ -65,13 +70,8 @@ func (n *Nemesis) bridge(ctx context.Context, i int) {
 
 // flapping repeatedly partitions a node and heals the network.
 func (n *Nemesis) flapping(ctx context.Context, i int) {
-	names := n.cluster.Names()
 	for range 2 + n.rand.IntN(9) {
-		for _, other := range names {
-			if other != names[i] {
-				n.cutBoth(names[i], other)
-			}
-		}
+		n.cutOff(i)
 		pause(ctx, n.between(50*time.Millisecond, 800*time.Millisecond))
 		n.cluster.Net.Heal()
 		pause(ctx, n.between(10*time.Millisecond, 400*time.Millisecond))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/internal/amqpcheck"
 )
 
 // Timeouts of a run's phases and the polling interval, in virtual time.
@@ -28,6 +29,8 @@ type Report struct {
 	UserChanges int // number of confirmed changes to users and permissions
 	Imports     int // number of confirmed imports of definitions
 	Shovelled   int // number of confirmed messages that shovels had to move
+
+	amqp amqpReport
 }
 
 // Run starts the cluster and runs a client workload while a nemesis injects faults for the given
@@ -37,6 +40,9 @@ type Report struct {
 func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	h := history.New()
 	start := time.Now()
+	if c.events != nil {
+		h.Record(c.events)
+	}
 	defer func() { r.Virtual = time.Since(start) }()
 	for i := range Nodes {
 		if err := c.Start(i); err != nil {
@@ -65,7 +71,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	next := func() *rand.Rand { stream++; return rand.New(rand.NewPCG(seed, stream)) }
 	var admin *administrator
 	var imports *importer
-	if duration > 0 {
+	if duration > 0 && !c.failovers {
 		for i := range 3 {
 			name := fmt.Sprintf("p%d", i+1)
 			n.clients = append(n.clients, name)
@@ -86,6 +92,9 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		admin = w.administer("u1", next())
 		n.clients = append(n.clients, "i1")
 		imports = w.importDefinitions("i1", next())
+	}
+	if duration > 0 {
+		n.amqp = startAMQP(c, h, start, seed)
 		faultCtx, cancel := context.WithTimeout(context.Background(), duration)
 		if c.Harm == nil {
 			n.Run(faultCtx)
@@ -98,6 +107,10 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	r.Did = n.Did
 
 	stopProducing()
+	var amqpResult amqpcheck.Result
+	if n.amqp != nil {
+		amqpResult = n.amqp.finish()
+	}
 	ended := make(chan struct{})
 	go func() { w.publishers.Wait(); close(ended) }()
 	within := time.After(drainTimeout)
@@ -108,7 +121,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		admin, imports = nil, nil // they may still be running
 	}
 	endFaultPhase()
-	if duration > 0 {
+	if duration > 0 && !c.failovers {
 		for i, q := range w.queueNames(func(p plan) bool { return !p.consumed }) {
 			w.Consume(fmt.Sprintf("k%d", i+1), q, next())
 		}
@@ -136,6 +149,9 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	w.consumers.Wait()
 	<-ended
 	c.Wait()
+	if n.amqp != nil {
+		r.amqp = n.amqp.judge(amqpResult)
+	}
 	r.Violations, r.Counts = h.Finish(enqueued)
 	return r
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +19,9 @@ func simulate(t *testing.T, seed uint64, prepare func(*Cluster)) (r Report) {
 	synctest.Test(t, func(t *testing.T) {
 		var differ divergenceLog
 		c := NewCluster(seed, slog.New(divergenceHandler{logger().Handler(), &differ}))
+		if *events {
+			c.events = os.Stderr
+		}
 		if prepare != nil {
 			prepare(c)
 		}
@@ -33,21 +38,55 @@ func TestSeeds(t *testing.T) {
 	if testing.Short() {
 		count = scaled(1, 4)
 	}
+	runSeeds(t, count, 10, func(seed uint64, c *Cluster) {
+		if seed%4 == 2 { // with these seeds, the feature level rises during the faults
+			holdLevelUntilRestart(c)
+		}
+	})
+}
+
+// TestFailovers is like TestSeeds, with only AMQP clients and with more leader changes.
+func TestFailovers(t *testing.T) {
+	count := scaled(2, 12)
+	if testing.Short() {
+		count = 1
+	}
+	runSeeds(t, count, 30, func(_ uint64, c *Cluster) { c.failovers = true })
+}
+
+// runSeeds runs seeds in parallel. Since faults justify closing connections, a broker could pass by
+// closing too many. Therefore, over ten seeds or more, consuming connections must on average survive
+// at least minSurvived leader changes per seed.
+func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluster)) {
+	var mu sync.Mutex
+	total, ran, name := amqpReport{Closed: map[string]int{}}, 0, t.Name()
+	t.Cleanup(func() {
+		t.Logf("%d seeds, %d leader changes; AMQP connections survived one %d times, %d of them with consumers; justified closes: %v",
+			ran, total.LeaderChanges, total.Survived, total.Consuming, total.Closed)
+		if ran >= 10 && total.Consuming < minSurvived*ran {
+			t.Errorf("too few AMQP connections survived a leader change; want %d with consumers per seed", minSurvived)
+		}
+	})
 	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, count)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
-			var prepare func(*Cluster)
-			if seed%4 == 2 { // with these seeds, the feature level rises during the faults
-				prepare = holdLevelUntilRestart
-			}
-			r := simulate(t, seed, prepare)
-			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %v",
+			r := simulate(t, seed, func(c *Cluster) { prepare(seed, c) })
+			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; AMQP %+v; %v",
 				seed, r.Virtual.Round(time.Millisecond),
-				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.Did)
+				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.amqp, r.Did)
 			if len(r.Violations) > 0 {
-				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run TestSeeds -seeds 1 -seed %d -count 10",
-					seed, strings.Join(r.Violations, "\n"), seed)
+				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run '%s$' -seeds 1 -seed %d -count 10",
+					seed, strings.Join(r.Violations, "\n"), name, seed)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			ran++
+			total.LeaderChanges += r.amqp.LeaderChanges
+			total.Survived += r.amqp.Survived
+			total.Consuming += r.amqp.Consuming
+			for why, n := range r.amqp.Closed {
+				total.Closed[why] += n
 			}
 		})
 	}

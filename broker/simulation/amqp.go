@@ -1,0 +1,145 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/internal/amqpcheck"
+)
+
+// The AMQP clients are slow, to keep a run cheap, except in a burst around the start of each fault.
+const (
+	amqpPace     = 400 * time.Millisecond
+	amqpPatience = 45 * time.Second
+	burstLead    = 20 * time.Millisecond // before the fault
+	burstLength  = 40 * time.Millisecond
+)
+
+// amqpClients runs the clients of package amqpcheck on every node, and judges their closes.
+type amqpClients struct {
+	*amqpcheck.Workload
+	cluster *Cluster
+	history *history.History
+	origin  time.Time // of the history
+
+	mu      sync.Mutex
+	relayed map[string]bool // clients that dialled below the feature level of resumable sessions; guarded by mu
+}
+
+// amqpReport holds the figures of the AMQP clients, for one run or several.
+type amqpReport struct {
+	amqpcheck.Counts
+	LeaderChanges int
+	Survived      int            // sum over all connections of the leader changes that they outlived
+	Consuming     int            // the part of Survived that is due to connections with consumers
+	Closed        map[string]int // connections that the broker closed, by justification
+}
+
+// startAMQP starts the clients. It returns nil after recording a violation if that fails.
+func startAMQP(c *Cluster, h *history.History, origin time.Time, seed uint64) *amqpClients {
+	a := &amqpClients{cluster: c, history: h, origin: origin, relayed: map[string]bool{}}
+	a.Workload = amqpcheck.New(amqpcheck.Config{Nodes: Nodes, Dial: a.dial, User: "guest", Password: "guest", Vhost: "/",
+		Seed: seed, History: h, Pace: amqpPace, Patience: amqpPatience, Accepted: a.accepted})
+	ctx, cancel := context.WithTimeout(context.Background(), formTimeout)
+	defer cancel()
+	if err := a.Start(ctx); err != nil {
+		h.Violation("%v", err)
+		return nil
+	}
+	return a
+}
+
+func (a *amqpClients) dial(ctx context.Context, client string, i int) (net.Conn, error) {
+	if !a.cluster.timeline.isResumable(a.cluster.machines[i].name) {
+		a.mu.Lock()
+		a.relayed[client] = true
+		a.mu.Unlock()
+	}
+	return a.cluster.DialAMQP(ctx, client, i)
+}
+
+func (a *amqpClients) accepted(queue string) (uint64, bool) {
+	leader := a.cluster.Leader()
+	if leader < 0 {
+		return 0, false
+	}
+	m := a.cluster.Server(leader).Machine()
+	vhost, _ := m.Vhost("/")
+	q, found := m.Queue(vhost.Number, queue)
+	return q.Next - 1, found
+}
+
+// finish stops the clients after the last fault, and runs their checks.
+func (a *amqpClients) finish() amqpcheck.Result {
+	if len(a.relayedClients()) == 0 { // relayed connections have no records
+		a.compareRecords()
+	}
+	result := a.Finish()
+	a.compareRecords()
+	return result
+}
+
+func (a *amqpClients) relayedClients() map[string]bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return maps.Clone(a.relayed)
+}
+
+// compareRecords waits until every replica has one session record for each open connection.
+func (a *amqpClients) compareRecords() {
+	var state string
+	if !await(drainTimeout, func() bool {
+		want := map[string]int{}
+		for i, n := range a.Open() {
+			if n > 0 && slices.Contains(a.cluster.Up(), i) {
+				want[a.cluster.Server(i).Node().Self().Server] = n
+			}
+		}
+		for _, i := range a.cluster.Up() {
+			got := map[string]int{}
+			for _, r := range a.cluster.Server(i).Machine().SessionRecords() {
+				got[r.Holder]++
+			}
+			if !maps.Equal(got, want) {
+				state = fmt.Sprintf("node %s has %v, want %v", a.cluster.machines[i].name, got, want)
+				return false
+			}
+		}
+		return true
+	}) {
+		a.history.Violation("the session records did not match the open AMQP connections within %v: %s", drainTimeout, state)
+	}
+}
+
+// judge records a violation for each close that no fault justifies. All nodes must have stopped.
+func (a *amqpClients) judge(result amqpcheck.Result) amqpReport {
+	t, relayed := a.cluster.timeline, a.relayedClients()
+	r := amqpReport{Counts: result.Counts, LeaderChanges: -1, Closed: map[string]int{}}
+	for _, l := range t.leaderships {
+		if !l.serving.IsZero() {
+			r.LeaderChanges++
+		}
+	}
+	for _, c := range result.Connections {
+		if r.Survived += t.survived(c); c.Consumes {
+			r.Consuming += t.survived(c)
+		}
+		if !c.Forced {
+			continue
+		}
+		if why := t.justify(c, a.cluster.machines[c.Node].name, !relayed[c.Client]); why != noJustification {
+			r.Closed[why]++
+			continue
+		}
+		a.history.Violation("UNJUSTIFIED CLOSE: connection %s, opened at %.3fs and last served at %.3fs, ended at %.3fs with %d %q; %s",
+			c.Client, c.Opened.Sub(a.origin).Seconds(), c.Served.Sub(a.origin).Seconds(), c.Ended.Sub(a.origin).Seconds(), c.Code, c.Text,
+			t.describe(a.origin, c.Served.Add(-catchUpTime), c.Ended))
+	}
+	return r
+}
