@@ -21,7 +21,7 @@ type cluster struct {
 	Status clusterStatus `cmd:"" help:"Show the members, the leader and replication progress."`
 	Remove clusterRemove `cmd:"" help:"Permanently remove a failed node from the cluster and its quorum."`
 
-	TransferLeader clusterTransferLeader `cmd:"" help:"Make another node the leader, without losing messages. Clients reconnect."`
+	TransferLeader clusterTransferLeader `cmd:"" help:"Make another node the leader, without losing messages. AMQP clients stay connected, and native clients reconnect."`
 
 	Local clusterLocal `cmd:"" help:"Run a three-node cluster on this host until Ctrl-C. Its data is kept for the next run."`
 }

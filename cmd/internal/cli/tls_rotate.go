@@ -72,8 +72,8 @@ func (c *rotateDrop) Run(std Streams) error {
 	if err := a.DropOld(); err != nil {
 		return err
 	}
-	steps := []string{copyToNodes + " AMQP clients that a follower has relayed since before the second " +
-		"stage are disconnected once."}
+	steps := []string{copyToNodes + " AMQP clients stay connected, unless they connected to a follower " +
+		"below feature level 5."}
 	if replaced {
 		steps = append(steps, fmt.Sprintf("Give the new %s to every client.", a.CAFile()))
 	}

@@ -19,7 +19,7 @@ type Serve struct {
 	Advertise string `env:"WARREN_ADVERTISE" placeholder:"HOST" group:"Addresses" help:"Host name or IP address that clients and other nodes dial, with the port of each listener. Defaults to --bind. A flag for one port, such as --advertise-amqp, takes precedence."`
 
 	NativeAddr string `env:"WARREN_NATIVE_ADDR" default:"127.0.0.1:5670" group:"Addresses" help:"Listen address for the native protocol, used by the Go client and the command line."`
-	AMQPAddr   string `name:"amqp-addr" env:"WARREN_AMQP_ADDR" default:"127.0.0.1:5672" group:"Addresses" help:"Listen address for AMQP 0-9-1. Followers relay their clients to the leader."`
+	AMQPAddr   string `name:"amqp-addr" env:"WARREN_AMQP_ADDR" default:"127.0.0.1:5672" group:"Addresses" help:"Listen address for AMQP 0-9-1. Clients may connect to any node, and stay connected when the leader changes."`
 	HTTPAddr   string `name:"http-addr" env:"WARREN_HTTP_ADDR" default:"127.0.0.1:15672" group:"Addresses" help:"Listen address for HTTP: health checks, metrics, cluster status and the management API."`
 	RaftAddr   string `env:"WARREN_RAFT_ADDR" default:"127.0.0.1:5680" group:"Addresses" help:"Listen address for Raft connections from other nodes."`
 	GossipAddr string `env:"WARREN_GOSSIP_ADDR" default:"127.0.0.1:5690" group:"Addresses" help:"Listen address (TCP and UDP) for gossip between nodes."`
