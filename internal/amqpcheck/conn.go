@@ -77,6 +77,7 @@ func (w *Workload) connect(ctx context.Context, name string, node int, consumes 
 	w.opened(node)
 	go func() {
 		defer close(c.done)
+		defer context.AfterFunc(w.running, c.abandon)()
 		c.end(c.read(frames))
 	}()
 	return c

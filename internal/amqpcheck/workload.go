@@ -60,14 +60,14 @@ type Result struct {
 	Connections []Connection
 }
 
-// Workload is a set of AMQP clients. Call Start once, and Finish if it succeeds.
+// Workload is a set of AMQP clients. Call Start once, and then Finish or Stop.
 type Workload struct {
 	config Config
 	ledger *ledger
 
-	producing, consuming         context.Context
-	stopProducing, stopConsuming context.CancelFunc
-	producers, consumers         sync.WaitGroup
+	running, producing, consuming      context.Context // the end of running closes all sockets
+	stop, stopProducing, stopConsuming context.CancelFunc
+	producers, consumers               sync.WaitGroup
 
 	mu         sync.Mutex    // guards the fields below
 	burstEnds  time.Time     // end of the latest burst
@@ -102,8 +102,12 @@ var roles = []role{
 
 // New returns a workload that has not started.
 func New(c Config) *Workload {
-	return &Workload{config: c, ledger: newLedger(c.History), burstBegan: make(chan struct{}),
+	w := &Workload{config: c, ledger: newLedger(c.History), burstBegan: make(chan struct{}),
 		open: make([]int, c.Nodes), unused: map[string]bool{}}
+	w.running, w.stop = context.WithCancel(context.Background())
+	w.producing, w.stopProducing = context.WithCancel(w.running)
+	w.consuming, w.stopConsuming = context.WithCancel(w.running)
+	return w
 }
 
 // Start declares the shared queues and starts the clients. ctx limits only the declarations. The
@@ -112,8 +116,6 @@ func (w *Workload) Start(ctx context.Context) error {
 	if !w.administer(ctx, "ac-setup", declareShared) {
 		return fmt.Errorf("declare the AMQP clients' queues: %w", ctx.Err())
 	}
-	w.producing, w.stopProducing = context.WithCancel(context.Background())
-	w.consuming, w.stopConsuming = context.WithCancel(context.Background())
 	for node := range w.config.Nodes {
 		for i, r := range roles {
 			ctx, group := w.producing, &w.producers
@@ -149,7 +151,7 @@ func (w *Workload) burst() (now bool, next <-chan struct{}) {
 func (w *Workload) Finish() Result {
 	w.stopProducing()
 	w.producers.Wait()
-	for deadline := time.Now().Add(w.config.Patience); w.undrained() != ""; time.Sleep(drainPoll) {
+	for deadline := time.Now().Add(w.config.Patience); w.running.Err() == nil && w.undrained() != ""; time.Sleep(drainPoll) {
 		if time.Now().After(deadline) {
 			w.config.History.Violation("the AMQP consumers had not drained their queues after %v: %s", w.config.Patience, w.undrained())
 			break
@@ -157,13 +159,25 @@ func (w *Workload) Finish() Result {
 	}
 	w.stopConsuming()
 	w.consumers.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), w.config.Patience)
+	ctx, cancel := context.WithTimeout(w.running, w.config.Patience)
 	defer cancel()
-	if !w.administer(ctx, "ac-cleanup", deleteShared) {
+	deleted := w.administer(ctx, "ac-cleanup", deleteShared)
+	if w.running.Err() != nil {
+		return w.result
+	}
+	if !deleted {
 		w.config.History.Violation("the AMQP clients' queues could not be deleted within %v", w.config.Patience)
 	}
 	w.ledger.finish()
 	return w.result
+}
+
+// Stop closes all sockets and waits for the clients, without draining or checking anything. It may
+// be called repeatedly, and during or after Finish.
+func (w *Workload) Stop() {
+	w.stop()
+	w.producers.Wait()
+	w.consumers.Wait()
 }
 
 // Intervals between checks of the queues in Finish, and between attempts to connect.
