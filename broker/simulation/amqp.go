@@ -15,7 +15,8 @@ import (
 
 // The AMQP clients are slow, to keep a run cheap, except in a burst around the start of each fault.
 const (
-	amqpPace     = 400 * time.Millisecond
+	amqpPace     = time.Second
+	failoverPace = 400 * time.Millisecond // in runs without other clients
 	amqpPatience = 45 * time.Second
 	burstLead    = 20 * time.Millisecond // before the fault
 	burstLength  = 40 * time.Millisecond
@@ -44,8 +45,12 @@ type amqpReport struct {
 // startAMQP starts the clients. It returns nil after recording a violation if that fails.
 func startAMQP(c *Cluster, h *history.History, origin time.Time, seed uint64) *amqpClients {
 	a := &amqpClients{cluster: c, history: h, origin: origin, relayed: map[string]bool{}}
+	pace := amqpPace
+	if c.failovers {
+		pace = failoverPace
+	}
 	a.Workload = amqpcheck.New(amqpcheck.Config{Nodes: Nodes, Dial: a.dial, User: "guest", Password: "guest", Vhost: "/",
-		Seed: seed, History: h, Pace: amqpPace, Patience: amqpPatience, Accepted: a.accepted})
+		Seed: seed, History: h, Pace: pace, Patience: amqpPatience, Accepted: a.accepted})
 	ctx, cancel := context.WithTimeout(context.Background(), formTimeout)
 	defer cancel()
 	if err := a.Start(ctx); err != nil {
