@@ -68,9 +68,13 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkReplay(t, n, r)
 	level := n.Machine().FeatureLevel() // the level at which the fixture was written, as the state hashes confirm
 	checkStateAtCrash(t, n.Machine())
+	checkResumableAtCrash(t, n.Machine())
 	n.serve()
 	await(t, "the newest feature level", func() bool { return n.Machine().FeatureLevel() == fsm.MaxFeatureLevel() })
 	observe(t, n.endpoint).expect(t, "after opening", r.Objects)
+	if records := n.Machine().SessionRecords(); len(records) > 0 {
+		t.Errorf("session records outlived a cold start: %+v", records)
+	}
 	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
 	checkAccess(t, n, level)
 	check(t, n.Node().Snapshot())

@@ -58,6 +58,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	var r record
 
 	writeRestore(t, binary, w)
+	writeResumable(t, binary, w, "n2")
 	early := w.connect(earlyVhost)
 	for _, step := range scenario {
 		step.write(early)
@@ -72,6 +73,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	w.kill()
 
 	check(t, w.nodes.StartAll()) // logs the commands that follow a restart of the whole cluster
+	writeResumable(t, binary, w, "n3")
 	early = w.connect(earlyVhost)
 	early.consume("auto-delete")
 	amend(early, "f")

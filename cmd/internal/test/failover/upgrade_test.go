@@ -152,6 +152,7 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 	u.restart(leader, warren)
 	u.awaitLevel(fsm.MaxFeatureLevel())
 	u.awaitStatus(*released, "leads in term")
+	u.expectAMQPToSurviveATransfer()
 	u.verify()
 }
 
@@ -164,6 +165,7 @@ func TestUpgradeUnderANewLeader(t *testing.T) {
 	u.awaitLevel(0)
 	u.restart(u.nodes[2], warren)
 	u.awaitLevel(fsm.MaxFeatureLevel())
+	u.expectAMQPToSurviveATransfer()
 	u.verify()
 }
 
