@@ -4,7 +4,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // BenchmarkDispatch measures reading a queue of 100,000 messages of 256 bytes: each message is taken,
@@ -52,6 +54,38 @@ func BenchmarkPickAmongBlocked(b *testing.B) {
 			b.Fatal("picked a consumer without credit")
 		}
 		d.consumers.advance(c)
-		c.useCredit()
+		c.UseCredit()
+	}
+}
+
+// BenchmarkAdopt measures the time from Adopt to the first delivery behind the adopted messages.
+func BenchmarkAdopt(b *testing.B) {
+	const consumers, each = 10_000, 100
+	for name, arguments := range map[string]amqp091.Map{
+		"plain": nil, "limited": {"x-max-length": int32(1 << 30)}, "groups": {"x-group-key": "g"},
+	} {
+		b.Run(name, func(b *testing.B) {
+			f := newFixtureOf(b, fsm.PutQueue{Arguments: amqptest.Table(b, arguments)})
+			f.publish(consumers*each+1, nil)
+			for b.Loop() {
+				f.d = New(f.env, f.d.queue)
+				a := &adoption{fixture: f}
+				for i := range uint64(consumers) {
+					var held [each]uint64
+					for j := range held {
+						held[j] = i*each + uint64(j) + 1
+					}
+					a.add(&Consumer{Prefetch: each}, held[:]...)
+				}
+				sink := a.add(&Consumer{Prefetch: 1})
+				f.d.Adopt(a.consumers, a.held)
+				f.check(f.env.System.Barrier(b.Context()))
+				f.check(f.d.Flush(b.Context()))
+				if unacked, _ := f.d.Counts(); unacked != consumers*each+1 {
+					b.Fatalf("got %d unacknowledged messages and the deliveries %v", unacked, sink.sequences)
+				}
+				f.d.Close(false)
+			}
+		})
 	}
 }

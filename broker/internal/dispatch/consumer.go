@@ -27,9 +27,12 @@ type Consumer struct {
 	Sink       Sink
 	Dispatcher *Dispatcher
 	AutoAck    bool // the dispatcher acknowledges each delivery itself
-	Exclusive  bool
-	Priority   int64
-	Prefetch   uint32 // limit on unacknowledged deliveries; 0 for none
+	// RemoteAck, with AutoAck, leaves the acknowledgement to the caller, which settles each delivery
+	// like any other. The deliveries still use no credit.
+	RemoteAck bool
+	Exclusive bool
+	Priority  int64
+	Prefetch  uint32 // limit on unacknowledged deliveries; 0 for none
 
 	// The window's lock guards these fields, but parked may be read without it.
 	window    *Window
@@ -57,9 +60,8 @@ func (c *Consumer) deliver(m *fsm.Message, age time.Duration, ackFirst bool) boo
 	if c.cancelled || !c.hasCredit() {
 		return false
 	}
-	if !c.AutoAck {
-		c.useCredit()
-	} else if d := c.Dispatcher; ackFirst {
+	c.UseCredit()
+	if d := c.Dispatcher; ackFirst && c.acksItself() {
 		d.Settle(d.env.System, fsm.Acknowledge, nil, m.Sequence)
 		d.autoAcked = d.env.System.Position()
 	}
@@ -95,16 +97,34 @@ func (c *Consumer) unpark() {
 	c.Dispatcher.Wake()
 }
 
-// useCredit takes the credit for one delivery. The caller holds the window's lock.
-func (c *Consumer) useCredit() {
+// acksItself reports whether the dispatcher acknowledges the consumer's deliveries.
+func (c *Consumer) acksItself() bool { return c.AutoAck && !c.RemoteAck }
+
+// isRemoved reports whether Window.Remove was called for the consumer.
+func (c *Consumer) isRemoved() bool {
+	c.window.mu.Lock()
+	defer c.window.mu.Unlock()
+	return c.cancelled
+}
+
+// UseCredit takes the credit for one delivery. It does nothing for an auto-ack consumer. The caller
+// holds the window's lock.
+func (c *Consumer) UseCredit() {
+	if c.AutoAck {
+		return
+	}
 	c.unacked++
 	c.window.used++
 	c.addCredit(-1)
 }
 
 // ReleaseCredit returns the credit for one delivery. If the window's shared limit had been reached,
-// deliveries to its other consumers resume too. The caller holds the window's lock.
+// deliveries to its other consumers resume too. It does nothing for an auto-ack consumer. The
+// caller holds the window's lock.
 func (c *Consumer) ReleaseCredit() {
+	if c.AutoAck {
+		return
+	}
 	w := c.window
 	c.unacked--
 	w.used--
@@ -115,7 +135,8 @@ func (c *Consumer) ReleaseCredit() {
 	}
 }
 
-// idle reports whether the consumer has no unacknowledged deliveries.
+// idle reports whether the consumer has no unacknowledged deliveries. An auto-ack consumer is always
+// idle, because its client has nothing to settle.
 func (c *Consumer) idle() bool {
 	c.window.mu.Lock()
 	defer c.window.mu.Unlock()

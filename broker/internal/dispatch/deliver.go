@@ -94,7 +94,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 		}
 		d.unacked.add(m.Sequence)
 		d.delivered++
-		if c.AutoAck && !asked {
+		if c.acksItself() && !asked {
 			ackFirst, asked = d.env.Machine.DeduplicatesQueued(d.queue.Number), true
 		}
 		delivered := c.deliver(&m, age, ackFirst)
@@ -107,7 +107,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			continue
 		}
 		d.meter.CountDelivery(c.AutoAck, m.Redelivered)
-		if c.AutoAck && !ackFirst {
+		if c.acksItself() && !ackFirst {
 			autoAcked = append(autoAcked, m.Sequence)
 		}
 	}

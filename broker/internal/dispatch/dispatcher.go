@@ -63,6 +63,7 @@ type Dispatcher struct {
 	deferredLimit int           // length of the deferred heap at which removed messages are pruned
 	unacked       runSet        // delivered messages whose settlement is not applied yet
 	requeuing     runSet        // the part of unacked whose requeue is in flight
+	lastAdopted   uint64        // highest sequence that Adopt made unacknowledged; 0 for none
 	autoAcked     uint64        // position of the last auto-ack command in Env.System
 	groups        *groups       // nil unless the queue has message groups
 

@@ -30,7 +30,10 @@ type fixture struct {
 	index    uint64
 }
 
-func newFixture(t testing.TB) *fixture {
+func newFixture(t testing.TB) *fixture { return newFixtureOf(t, fsm.PutQueue{}) }
+
+// newFixtureOf takes the queue's flags and arguments from declaration.
+func newFixtureOf(t testing.TB, declaration fsm.PutQueue) *fixture {
 	f := &fixture{t: t}
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
@@ -58,9 +61,8 @@ func newFixture(t testing.TB) *fixture {
 		f.proposer.Close()
 		work.Wait()
 	})
-	r, err := f.client.Call(ctx, fsm.PutQueue{Vhost: 1, Name: "q", Durable: true})
-	f.check(err)
-	queue, _ := machine.QueueByNumber(r.Queue)
+	declaration.Vhost, declaration.Name, declaration.Durable = 1, "q", true
+	queue, _ := machine.QueueByNumber(f.call(declaration).Queue)
 	f.d = New(f.env, queue)
 	return f
 }
@@ -78,6 +80,13 @@ func (f *fixture) check(err error) {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+}
+
+func (f *fixture) call(c fsm.Command) fsm.Result {
+	f.t.Helper()
+	r, err := f.client.Call(f.t.Context(), c)
+	f.check(err)
+	return r
 }
 
 func (f *fixture) publish(n int, body []byte) {

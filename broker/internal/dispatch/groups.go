@@ -19,6 +19,7 @@ type groups struct {
 	bySequence map[uint64]*group    // the group of each unacknowledged message, by sequence
 	free       groupHeap            // groups with waiting messages that any consumer may take
 	waiting    map[holder]*groupHeap
+	adopted    []Holding // adopted deliveries whose groups are not known yet, by ascending sequence
 	aside      int       // number of messages that were read but must wait for their group
 	lastPruned time.Time // when pruneAside last ran
 }
@@ -78,6 +79,9 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 		return nil, m
 	}
 	d.readErr = nil
+	if gs.adopted != nil && !gs.assignAdopted() {
+		return nil, m
+	}
 	gs.setAsideRequeued()
 	for d.readErr == nil {
 		if g = gs.oldest(canTake); g != nil {
@@ -219,12 +223,8 @@ func (gs *groups) trackRequeue(sequence uint64, by int) {
 	}
 }
 
-// settled records that a message's settlement was applied. A requeued message returns to its group
-// in the following call of groups.next.
+// settled records that a message's settlement was applied.
 func (gs *groups) settled(sequence uint64, kind fsm.SettleKind) {
-	if kind == fsm.Return { // groups order messages by sequence, not by priority
-		heap.Push(&gs.dispatcher.requeued, sequence)
-	}
 	g := gs.bySequence[sequence]
 	if g == nil {
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// The errors of Join.
+// The errors of Join and Rejoin.
 var (
 	ErrClosed    = errors.New("the dispatcher is closed")
 	ErrExclusive = errors.New("the queue is in exclusive use")
@@ -30,23 +30,11 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 		}
 		d.mu.Lock()
 	}
-	if d.closed {
+	if err := d.admit(c); err != nil {
 		d.mu.Unlock()
-		return ErrClosed
-	}
-	if d.exclusive != nil || c.Exclusive && (d.single || d.consumers.n+d.joining > 0) {
-		d.mu.Unlock()
-		return ErrExclusive
-	}
-	if c.Exclusive {
-		d.exclusive = c
+		return err
 	}
 	d.joining++
-	if !d.present {
-		d.present = true
-		d.submitPresence(true)
-	}
-	d.extendMark(d.cursor)
 	d.mu.Unlock()
 
 	err := d.env.System.Barrier(ctx)
@@ -62,19 +50,53 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 		d.mu.Unlock()
 		return err
 	}
+	d.enlist(c)
+	started()
+	d.startLoop()
+	d.mu.Unlock()
+	d.env.Consumers.Add(1)
+	return nil
+}
+
+// admit checks that a consumer may join, and if so announces it. The caller holds mu.
+func (d *Dispatcher) admit(c *Consumer) error {
+	if d.closed {
+		return ErrClosed
+	}
+	if d.exclusive != nil || c.Exclusive && (d.single || d.consumers.n+d.joining > 0) {
+		return ErrExclusive
+	}
+	if c.Exclusive {
+		d.exclusive = c
+	}
+	d.announce()
+	return nil
+}
+
+// announce submits the consumers' presence and a delivery mark, if needed. The caller holds mu.
+func (d *Dispatcher) announce() {
+	if !d.present {
+		d.present = true
+		d.submitPresence(true)
+	}
+	d.extendMark(max(d.cursor, d.lastAdopted))
+}
+
+// enlist makes an admitted consumer eligible for deliveries. The caller holds mu.
+func (d *Dispatcher) enlist(c *Consumer) {
 	d.expireZeroTTL()
 	d.consumers.add(c)
 	d.countCredit(c)
 	d.balance()
-	started()
+}
+
+// startLoop starts or wakes the delivery loop. The caller holds mu.
+func (d *Dispatcher) startLoop() {
 	if !d.running {
 		d.running = true
 		d.env.Go(d.run)
 	}
-	d.mu.Unlock()
-	d.env.Consumers.Add(1)
 	d.Wake()
-	return nil
 }
 
 // Leave stops deliveries to a consumer. Its unacknowledged deliveries stay unacknowledged. client
@@ -83,11 +105,11 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 // Leave returns two positions that the caller can pass to Queue.WaitFor, each 0 if there is nothing
 // to wait for. deleted is the position in client of the command that deletes an auto-delete queue
 // after its last consumer. autoAcked is the position in Env.System of the last acknowledgement for
-// an auto-ack consumer.
+// an auto-ack consumer without RemoteAck.
 func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAcked uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if c.AutoAck {
+	if c.acksItself() {
 		autoAcked = d.autoAcked
 	}
 	if !d.consumers.remove(c) { // the consumer is still joining, or the dispatcher is closed

@@ -45,16 +45,18 @@ func (d *Dispatcher) readerOf(code uint8) *reader {
 	return r
 }
 
-// readerFor returns the reader of a live message's priority level. The caller holds mu.
-func (d *Dispatcher) readerFor(sequence uint64) *reader {
+// levelOf returns the code of a live message's priority level.
+func (d *Dispatcher) levelOf(sequence uint64) uint8 {
 	if d.levels == nil {
-		return &d.reader
+		return 0
 	}
-	return d.readerOf(d.env.Machine.LevelOf(d.queue.Number, sequence))
+	return d.env.Machine.LevelOf(d.queue.Number, sequence)
 }
 
 // putBack makes a message that was already read deliverable again. The caller holds mu.
-func (d *Dispatcher) putBack(sequence uint64) { heap.Push(&d.readerFor(sequence).requeued, sequence) }
+func (d *Dispatcher) putBack(sequence uint64) {
+	heap.Push(&d.readerOf(d.levelOf(sequence)).requeued, sequence)
+}
 
 // isGone reports whether a message has left the queue or is waiting to be dead-lettered.
 func (d *Dispatcher) isGone(sequence uint64) bool {
@@ -198,10 +200,10 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 		r.buffer = messageLists.Get().(*messageList)
 		var next uint64
 		var err error
-		if d.levels == nil {
-			r.ahead, next, err = machine.Read(number, r.cursor, ReadAheadCount, ReadAheadBytes, *r.buffer)
+		if r.cursor <= d.lastAdopted {
+			r.ahead, next, err = d.readAroundAdopted(r, code)
 		} else {
-			r.ahead, next, err = machine.ReadLevel(number, code, r.cursor, ReadAheadCount, ReadAheadBytes, *r.buffer)
+			r.ahead, next, err = d.readLevel(code, r.cursor, ReadAheadCount, *r.buffer)
 		}
 		if *r.buffer = r.ahead[:0]; err == nil {
 			r.cursor = max(next, r.cursor)
@@ -230,6 +232,14 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 		r.releaseBuffer()
 	}
 	return m, readOK
+}
+
+// readLevel reads up to count messages of one priority level, like Machine.ReadLevel.
+func (d *Dispatcher) readLevel(code uint8, from uint64, count int, into []fsm.Message) ([]fsm.Message, uint64, error) {
+	if d.levels == nil {
+		return d.env.Machine.Read(d.queue.Number, from, count, ReadAheadBytes, into)
+	}
+	return d.env.Machine.ReadLevel(d.queue.Number, code, from, count, ReadAheadBytes, into)
 }
 
 // sequenceHeap is a min-heap of sequence numbers.
@@ -271,6 +281,9 @@ func (d *Dispatcher) nextSize() int {
 // nextSizeIn returns the body size of the next message of one priority level, or 0 if there is
 // none.
 func (d *Dispatcher) nextSizeIn(r *reader, code uint8) int {
+	if r.cursor <= d.lastAdopted && len(r.ahead) == 0 {
+		d.skipAdopted(r, code, 0)
+	}
 	from := r.cursor
 	if len(r.ahead) > 0 {
 		from = r.ahead[0].Sequence

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"container/heap"
 	"context"
 	"math"
 	"slices"
@@ -160,6 +161,13 @@ func (d *Dispatcher) Settled(kind fsm.SettleKind, sequences []uint64, consumers 
 // untrack removes a message from the unacknowledged set, and puts it back if it was requeued. The
 // caller holds mu.
 func (d *Dispatcher) untrack(sequence uint64, kind fsm.SettleKind) {
+	switch {
+	case kind != fsm.Return || d.isUnread(sequence):
+	case d.groups != nil: // groups.next returns the message to its group, which ignores priorities
+		heap.Push(&d.requeued, sequence)
+	default:
+		d.putBack(sequence)
+	}
 	d.unacked.remove(sequence)
 	if d.claims != nil {
 		d.claims.untrackSize(sequence)
@@ -169,7 +177,5 @@ func (d *Dispatcher) untrack(sequence uint64, kind fsm.SettleKind) {
 	}
 	if d.groups != nil {
 		d.groups.settled(sequence, kind)
-	} else if kind == fsm.Return {
-		d.putBack(sequence)
 	}
 }

@@ -1,0 +1,117 @@
+package dispatch
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Holding is a live message that an earlier leader delivered and a client still holds.
+type Holding struct {
+	Sequence uint64
+	Consumer *Consumer // nil for a get; may be a cancelled consumer
+	Window   *Window
+}
+
+// Adopt takes over consumers and unacknowledged deliveries from an earlier leadership, and starts
+// deliveries. Call it at most once, on a new dispatcher, before clients or expiry use the queue. It
+// submits commands to Env.System and Env.Claims, and does not wait for them.
+//
+// consumers is in joining order. The caller has added each to its Window and called UseCredit for
+// each of its deliveries. A consumer that was already removed from its window receives nothing, and
+// the caller must call Leave for it. Without consumers and deliveries, Adopt only releases the
+// earlier leader's claims.
+func (d *Dispatcher) Adopt(consumers []*Consumer, held []Holding) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed {
+		for _, c := range consumers {
+			c.Sink.QueueDeleted()
+		}
+		return
+	}
+	holding := map[*Consumer]bool{}
+	for i, h := range held {
+		d.unacked.add(h.Sequence)
+		d.lastAdopted = max(d.lastAdopted, h.Sequence)
+		if d.single && (i == 0 || h.Consumer != held[i-1].Consumer) {
+			holding[h.Consumer] = true
+		}
+	}
+	if d.groups != nil {
+		d.groups.adopt(held)
+	}
+	for _, c := range consumers {
+		d.consumers.add(c)
+		if c.isRemoved() {
+			continue
+		}
+		d.countCredit(c)
+		if c.Exclusive {
+			d.exclusive = c
+		}
+		if holding[c] {
+			d.active = c
+		}
+	}
+	if d.claims != nil {
+		d.adoptClaims(held)
+	} else {
+		d.dropClaims()
+	}
+	if len(consumers) > 0 {
+		d.env.Consumers.Add(int64(len(consumers)))
+		d.announce()
+		d.startLoop()
+	}
+}
+
+// Rejoin adds a consumer of an earlier leadership, which has no deliveries, as the newest consumer.
+// Unlike Join it does not wait. It fails with ErrExclusive, or with ErrClosed if the queue is
+// deleted or its deletion is in progress.
+func (d *Dispatcher) Rejoin(c *Consumer) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.deleting != nil {
+		return ErrClosed
+	}
+	if err := d.admit(c); err != nil {
+		return err
+	}
+	d.enlist(c)
+	d.env.Consumers.Add(1)
+	d.startLoop()
+	return nil
+}
+
+// adoptClaims takes over the earlier leader's claims. None is pending, because a new leadership
+// cancels those. Held messages keep or get a claim. The other claims count as reserved, so that
+// balance releases only those that the adopted consumers have no credit for. Releasing all of them
+// would let the length limit drop messages that a consumer is about to receive. The caller holds
+// mu.
+func (d *Dispatcher) adoptClaims(held []Holding) {
+	machine, number := d.env.Machine, d.queue.Number
+	var claimed runSet
+	for _, r := range machine.ClaimedRuns(number) {
+		for s := r.From; s <= r.To; s++ {
+			claimed.add(s)
+			if !d.unacked.has(s) {
+				d.claims.reserved++
+			}
+		}
+	}
+	for batch := range slices.Chunk(d.unacked.runs(&claimed), releaseStep) {
+		d.submitClaims(d.claimCommand(&fsm.Claim{Queue: number, Runs: batch}, func(int) {}))
+	}
+	for _, h := range held {
+		d.claims.trackSize(h.Sequence, machine.NextSize(number, d.levelOf(h.Sequence), h.Sequence))
+	}
+	d.balance()
+}
+
+// dropClaims releases the claims of a queue whose length limit was removed. The caller holds mu.
+func (d *Dispatcher) dropClaims() {
+	for batch := range slices.Chunk(d.env.Machine.ClaimedRuns(d.queue.Number), releaseStep) {
+		d.env.Claims.Post(&fsm.Settle{Queue: d.queue.Number, Kind: fsm.Unclaim, Runs: batch})
+	}
+}
