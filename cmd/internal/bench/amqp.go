@@ -31,7 +31,16 @@ type AMQP struct {
 	// External logs in with the client certificate instead of the URL's user.
 	External bool
 
-	opened atomic.Int64 // number of connections opened, which selects the next URL
+	opened       atomic.Int64 // number of connections opened, which selects the next URL
+	disconnected atomic.Int64 // publishers and consumers of the current run that had to reconnect
+}
+
+// countDisconnect records that a client has to reconnect. counted is that client's own flag.
+func (a *AMQP) countDisconnect(counted *bool) {
+	if !*counted {
+		*counted = true
+		a.disconnected.Add(1)
+	}
 }
 
 // Addresses returns the HOST:PORT of each URL, or an error if a URL is invalid.

@@ -27,6 +27,7 @@ type amqpConsumer struct {
 	prefetch   int
 	link       *link
 	deliveries <-chan amqp091.Delivery
+	lost       bool // a connection has been lost
 }
 
 func (c *amqpConsumer) connect(ctx context.Context) error {
@@ -84,6 +85,7 @@ func (c *amqpConsumer) Consume(ctx context.Context, handle func([]byte, bool)) e
 		}
 		if !ok {
 			unacknowledged = 0
+			c.protocol.countDisconnect(&c.lost)
 			c.link.close()
 			if err := c.connect(ctx); err != nil {
 				if ctx.Err() != nil {

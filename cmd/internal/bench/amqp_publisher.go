@@ -34,7 +34,9 @@ type amqpPublisher struct {
 	bodies    [][]byte   // guarded by sendMu, except for confirmed entries
 	published uint64     // guarded by sendMu
 
-	confirmed uint64 // used only by the goroutine that calls Confirmed
+	// The goroutine that calls Confirmed owns these fields.
+	confirmed uint64
+	lost      bool // a connection has been lost
 }
 
 // connect opens a connection and republishes the unconfirmed messages.
@@ -95,6 +97,7 @@ func (p *amqpPublisher) Confirmed(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+		p.protocol.countDisconnect(&p.lost)
 		p.link.close()
 		if err := p.connect(ctx); err != nil {
 			return fmt.Errorf("reconnect: %w", err)

@@ -78,6 +78,7 @@ type run struct {
 	// gap and publisherGap are the longest times without a confirm, in nanoseconds: across all
 	// publishers, and for any single publisher.
 	gap, publisherGap atomic.Int64
+	consumerGap       atomic.Int64 // the same for the deliveries to any single consumer
 
 	mu       sync.Mutex // guards the fields below
 	confirms *hdrhistogram.Histogram

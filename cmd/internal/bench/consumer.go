@@ -25,16 +25,24 @@ func (r *run) openConsumer(ctx context.Context, number int) (func(context.Contex
 
 func (r *run) consume(ctx context.Context, c Consumer, account *ledger.Ledger) {
 	latencies := newHistogram()
+	var last, gap int64 // time of the previous delivery, or 0; longest time between two
 	err := c.Consume(ctx, func(body []byte, redelivered bool) {
 		if s, ok := ledger.Read(body); ok && account.Delivered(s, redelivered) {
 			now := r.now()
 			_ = latencies.RecordValue((now - s.Sent) / 1e3)
+			if last > 0 {
+				gap = max(gap, now-last)
+			}
+			last = now
 			r.lastDelivery.Store(now)
 			r.consumed.Add(1)
 		}
 	})
 	if err != nil {
 		r.fail(err)
+	}
+	if last > 0 { // Deliveries to this consumer may have stopped for good.
+		storeMax(&r.consumerGap, max(gap, r.lastDelivery.Load()-last))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -42,6 +42,10 @@ type Result struct {
 	Lost           uint64  `json:"lost"`
 	GapMS          float64 `json:"gap_ms"`
 	PublisherGapMS float64 `json:"publisher_gap_ms"` // longest confirm gap of one publisher
+	ConsumerGapMS  float64 `json:"consumer_gap_ms"`  // longest delivery gap of one consumer
+	// Disconnected counts the AMQP publishers and consumers that lost their connection or channel
+	// at least once. It is nil for other protocols, whose clients reconnect by themselves.
+	Disconnected *int `json:"disconnected,omitempty"`
 
 	// RestartMS is the time from when all nodes had stopped to the first delivery.
 	RestartMS float64 `json:"restart_to_first_message_ms,omitempty"`
@@ -114,12 +118,13 @@ func (r *run) fill(result *Result) {
 	totals := r.totals()
 	result.Load = r.o.Load
 	if a, ok := r.o.Protocol.(*AMQP); ok {
-		result.CoalesceWrites = new(a.CoalesceWrites)
+		result.CoalesceWrites, result.Disconnected = new(a.CoalesceWrites), new(int(a.disconnected.Swap(0)))
 	}
 	result.Published, result.Confirmed = r.published.Load(), totals.Confirmed
 	result.Errors = r.failed.Load()
 	result.GapMS, result.PublisherGapMS = float64(r.gap.Load())/1e6, float64(r.publisherGap.Load())/1e6
 	if r.o.Consumers > 0 {
+		result.ConsumerGapMS = float64(r.consumerGap.Load()) / 1e6
 		result.Delivered, result.Duplicated, result.Unmarked, result.Lost = totals.Delivered, totals.Duplicated, totals.Unmarked, totals.Lost
 	}
 	r.mu.Lock()

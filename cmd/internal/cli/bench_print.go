@@ -32,7 +32,11 @@ func printResult(out io.Writer, w loadgen.Workload, r loadgen.Result) error {
 		_, err = fmt.Fprintf(out, "delivered %d, lost %d, duplicated %d (%d without the redelivered flag)\n", r.Delivered, r.Lost, r.Duplicated, r.Unmarked)
 	}
 	if r.Load.KillLeader && err == nil {
-		_, err = fmt.Fprintf(out, "longest gap between confirms of one publisher %.0f ms\n", r.PublisherGapMS)
+		_, err = fmt.Fprintf(out, "longest gap between confirms of one publisher %.0f ms, between deliveries to one consumer %.0f ms\n",
+			r.PublisherGapMS, r.ConsumerGapMS)
+	}
+	if n := r.Disconnected; n != nil && (*n > 0 || r.Load.KillLeader) && err == nil {
+		_, err = fmt.Fprintf(out, "%d of %d clients had to reconnect\n", *n, r.Load.Publishers+r.Load.Consumers)
 	}
 	if r.Load.Restart && err == nil {
 		_, err = fmt.Fprintf(out, "first message %.0f ms after restarting all nodes\n", r.RestartMS)
