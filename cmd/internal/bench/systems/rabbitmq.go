@@ -23,8 +23,11 @@ const debianScripts = "/usr/lib/rabbitmq/bin/"
 
 // RabbitMQ returns a RabbitMQ cluster with default settings and no plugins, driven with quorum
 // queues.
-func RabbitMQ() (System, error) {
-	installed, err := findRabbitMQ(debianScripts)
+func RabbitMQ() (System, error) { return RabbitMQFrom("") }
+
+// RabbitMQFrom is like RabbitMQ, but prefers the scripts in a directory unless that is "".
+func RabbitMQFrom(scripts string) (System, error) {
+	installed, err := findRabbitMQ(cmp.Or(scripts, debianScripts))
 	if err != nil {
 		return System{}, err
 	}
@@ -145,7 +148,8 @@ func (r *rabbitMQ) startCluster(ctx context.Context) error {
 		clients = append(clients, addresses[2*i])
 		protocol.URLs = append(protocol.URLs, "amqp://guest:guest@"+addresses[2*i]+"/")
 	}
-	r.Protocol, r.leader = protocol, r.queueLeader
+	r.Protocol, r.AMQP, r.leader = protocol, protocol.URLs, r.queueLeader
+	r.whole = func(ctx context.Context, queue string) error { return r.awaitReplicas(ctx, clients, queue) }
 	return r.form(ctx, clients)
 }
 
@@ -194,7 +198,10 @@ func (r *rabbitMQ) checkMembers(ctx context.Context) error {
 		return err
 	}
 	var status struct {
-		Running []string `json:"running_nodes"`
+		Running  []string `json:"running_nodes"`
+		Versions map[string]struct {
+			RabbitMQ string `json:"rabbitmq_version"`
+		}
 	}
 	if err := json.Unmarshal(out, &status); err != nil {
 		return fmt.Errorf("%w in %s", err, out)
@@ -202,6 +209,7 @@ func (r *rabbitMQ) checkMembers(ctx context.Context) error {
 	if len(status.Running) != Size {
 		return fmt.Errorf("the cluster has the nodes %v, want %d nodes", status.Running, Size)
 	}
+	r.Version = status.Versions[status.Running[0]].RabbitMQ
 	return nil
 }
 
@@ -217,20 +225,48 @@ func (r *rabbitMQ) ctl(ctx context.Context, args ...string) ([]byte, error) {
 	return out, err
 }
 
-// queueLeader returns the node that hosts the leader of a quorum queue.
-func (r *rabbitMQ) queueLeader(ctx context.Context, queue string) (*localcluster.Process, error) {
-	out, err := r.ctl(ctx, "--formatter", "json", "list_queues", "name", "leader")
+// quorumQueue is a row of rabbitmqctl list_queues.
+type quorumQueue struct {
+	Name, Leader string
+	Online       []string // nodes with a running replica
+}
+
+func (r *rabbitMQ) describe(ctx context.Context, queue string) (quorumQueue, error) {
+	out, err := r.ctl(ctx, "--formatter", "json", "list_queues", "name", "leader", "online")
 	if err != nil {
-		return nil, err
+		return quorumQueue{}, err
 	}
-	var queues []struct{ Name, Leader string }
+	var queues []quorumQueue
 	if err := json.Unmarshal(out, &queues); err != nil {
-		return nil, fmt.Errorf("%w in %s", err, out)
+		return quorumQueue{}, fmt.Errorf("%w in %s", err, out)
 	}
 	for _, q := range queues {
 		if q.Name == queue {
-			return r.find(strings.TrimSuffix(q.Leader, "@localhost"))
+			return q, nil
 		}
 	}
-	return nil, fmt.Errorf("queue not found in %s", out)
+	return quorumQueue{}, fmt.Errorf("queue not found in %s", out)
+}
+
+// queueLeader returns the node that hosts the leader of a quorum queue.
+func (r *rabbitMQ) queueLeader(ctx context.Context, queue string) (*localcluster.Process, error) {
+	q, err := r.describe(ctx, queue)
+	if err != nil {
+		return nil, err
+	}
+	return r.find(strings.TrimSuffix(q.Leader, "@localhost"))
+}
+
+// awaitReplicas waits until every node accepts clients and runs a replica of a quorum queue.
+func (r *rabbitMQ) awaitReplicas(ctx context.Context, clients []string, queue string) error {
+	for i, p := range r.nodes {
+		if err := awaitListening(ctx, p, clients[i]); err != nil {
+			return err
+		}
+	}
+	for { // rabbitmqctl takes long enough to need no pause
+		if q, err := r.describe(ctx, queue); err != nil || len(q.Online) == Size {
+			return err
+		}
+	}
 }

@@ -30,11 +30,16 @@ type System struct {
 // Cluster is a running System. Only its Protocol may be used concurrently.
 type Cluster struct {
 	Protocol bench.Protocol
+	AMQP     []string // each node's AMQP URL, if Protocol is AMQP
+	HTTP     []string // each node's HTTP address, for Warren
+	Version  string   // for RabbitMQ
 
 	dir     string
 	nodes   []*localcluster.Process
 	helpers []*localcluster.Process // supporting processes, stopped after the nodes
 	leader  func(ctx context.Context, queue string) (*localcluster.Process, error)
+	// whole waits until all nodes replicate a queue. It is nil for NATS.
+	whole func(ctx context.Context, queue string) error
 }
 
 // newCluster creates an empty cluster and its temporary directory.
@@ -71,11 +76,40 @@ func (c *Cluster) Processes() []int {
 
 // Leader finds the node that leads a queue and returns a function that kills it with SIGKILL.
 func (c *Cluster) Leader(ctx context.Context, queue string) (kill func() error, err error) {
+	node, err := c.LeaderNode(ctx, queue)
+	if err != nil {
+		return nil, err
+	}
+	return func() error { return c.Kill(node) }, nil
+}
+
+// LeaderNode returns the index of the node that leads a queue.
+func (c *Cluster) LeaderNode(ctx context.Context, queue string) (int, error) {
 	p, err := c.leader(ctx, queue)
 	if err != nil {
-		return nil, fmt.Errorf("find the leader of %s: %w", queue, err)
+		return 0, fmt.Errorf("find the leader of %s: %w", queue, err)
 	}
-	return p.Kill, nil
+	return slices.Index(c.nodes, p), nil
+}
+
+// Kill kills a node with SIGKILL and waits for it to exit.
+func (c *Cluster) Kill(node int) error { return c.nodes[node].Kill() }
+
+// Recover starts the nodes that were killed, and waits until all nodes replicate a queue.
+func (c *Cluster) Recover(ctx context.Context, queue string) error {
+	if c.whole == nil {
+		return errors.ErrUnsupported
+	}
+	for _, p := range c.nodes {
+		if !p.Running() {
+			if err := p.Start(); err != nil {
+				return err
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	return c.whole(ctx, queue)
 }
 
 func (c *Cluster) find(name string) (*localcluster.Process, error) {

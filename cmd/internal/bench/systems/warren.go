@@ -2,8 +2,13 @@ package systems
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/adminapi"
 	"github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
@@ -66,7 +71,17 @@ func startWarren(ctx context.Context, c *Cluster, o WarrenOptions) error {
 		for _, address := range all.AMQP() {
 			protocol.URLs = append(protocol.URLs, access.AMQPURL(address))
 		}
-		c.Protocol = protocol
+		c.Protocol, c.AMQP = protocol, protocol.URLs
+	}
+	c.HTTP = all.HTTP()
+	c.whole = func(ctx context.Context, _ string) error {
+		control, err := dial(ctx)
+		if err != nil {
+			return err
+		}
+		defer control.Close(ctx)
+		_, err = all.AwaitHealthy(ctx, control)
+		return err
 	}
 	c.leader = func(ctx context.Context, _ string) (*localcluster.Process, error) {
 		control, err := dial(ctx)
@@ -81,4 +96,47 @@ func startWarren(ctx context.Context, c *Cluster, o WarrenOptions) error {
 		return c.find(status.Leader)
 	}
 	return nil
+}
+
+// Transfer makes a node the leader of a Warren cluster that has neither TLS nor permissions.
+func (c *Cluster) Transfer(ctx context.Context, node int) error {
+	_, err := c.request(ctx, node, http.MethodPost, "/v1/cluster/transfer-leader", fmt.Sprintf(`{"node": %q}`, c.nodes[node].Name))
+	return err
+}
+
+// Allocations returns the number of heap objects that the nodes of such a cluster have allocated,
+// or 0 for another broker.
+func (c *Cluster) Allocations(ctx context.Context) (sum float64, err error) {
+	const series = "go_memstats_mallocs_total"
+	for node := range c.HTTP {
+		page, err := c.request(ctx, node, http.MethodGet, "/metrics", "")
+		if err != nil {
+			return 0, err
+		}
+		var n float64
+		_, value, _ := strings.Cut(page, "\n"+series+" ")
+		if _, err := fmt.Sscan(value, &n); err != nil {
+			return 0, fmt.Errorf("read %s: %w", series, err)
+		}
+		sum += n
+	}
+	return sum, nil
+}
+
+func (c *Cluster) request(ctx context.Context, node int, method, path, body string) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+c.HTTP[node]+path, strings.NewReader(body))
+	if err != nil {
+		return "", err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := adminapi.Direct(request, nil)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s %s: %s: %s", method, path, response.Status, text)
+	}
+	return string(text), err
 }

@@ -175,8 +175,11 @@ var allowedImports = map[string][]string{
 		"client", "cmd/internal/bench/usage", "cmd/internal/ledger", amqp091,
 		"github.com/HdrHistogram/hdrhistogram-go", "github.com/nats-io/nats.go/...",
 	},
-	"cmd/internal/bench/systems": {"client", "cluster/loopback", "cmd/internal/bench", "cmd/internal/localcluster"},
-	"cmd/internal/bench/usage":   {},
+	"cmd/internal/bench/systems": {
+		"client", "cluster/loopback", "cmd/internal/adminapi", "cmd/internal/bench", "cmd/internal/localcluster",
+	},
+	"cmd/internal/bench/ratios": {"cmd/internal/bench/...", amqp091},
+	"cmd/internal/bench/usage":  {},
 	"cmd/internal/chaos": {
 		"broker/history", "client", "cmd/internal/chaos/...", "cmd/internal/localcluster",
 		"protocol/native", vfs, sys,
