@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
-	"github.com/warrenmq/warren/internal/amqpcheck"
+	"github.com/warrenmq/warren/broker/history/amqpcheck"
 )
 
 // The AMQP clients are slow, to keep a run cheap, except in a burst around the start of each fault.

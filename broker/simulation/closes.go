@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/internal/amqpcheck"
+	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

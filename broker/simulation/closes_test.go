@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/internal/amqpcheck"
+	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
-	"github.com/warrenmq/warren/internal/amqpcheck"
+	"github.com/warrenmq/warren/broker/history/amqpcheck"
 )
 
 // Timeouts of a run's phases and the polling interval, in virtual time.

@@ -150,9 +150,9 @@ var allowedImports = map[string][]string{
 	"broker/history":       {},
 	"broker/simulation": {
 		"broker", "broker/history", "broker/server", "client", "cluster", "cluster/stablestore",
-		"fsm", "fsm/store", vfs, "internal/amqpcheck", "protocol/amqp091",
+		"fsm", "fsm/store", vfs, "broker/history/amqpcheck", "protocol/amqp091",
 	},
-	"internal/amqpcheck": {"broker/history", "protocol/amqp091"},
+	"broker/history/amqpcheck": {"broker/history", "protocol/amqp091"},
 
 	"client": {"protocol/native"},
 

@@ -147,7 +147,8 @@ func (ch *channel) consume(queue string, use func(*claim)) {
 		}
 		ch.handleUntil(wait, ch.life.Done(), nil, func() bool { return len(ch.held) > n })
 	}
-	if ch.rand.IntN(2) == 0 { // deliveries outlive their consumer
+	// Deliveries outlive their consumer. A single active consumer would hand over without them.
+	if queue != singleQueue && ch.rand.IntN(2) == 0 {
 		ch.call(&amqp091.BasicCancel{ConsumerTag: "shared"})
 		ch.onDelivery = nil
 		for len(ch.held) > 0 && !ch.failed && ch.rand.IntN(4) > 0 {
