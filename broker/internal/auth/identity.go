@@ -18,6 +18,7 @@ type Identity struct {
 	token  *oauth.Token // of a token user
 }
 
+// identityKind is part of the encoding, so its numbers must not change.
 type identityKind uint8
 
 const (

@@ -102,6 +102,8 @@ var allowedImports = map[string][]string{
 		"broker/internal/census", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
 	},
+	"broker/internal/link/stream": {"cluster"},
+
 	"broker/internal/nodeinfo":  {"cluster"},
 	"broker/internal/parameter": {shovel + "/spec", "fsm"},
 	"broker/internal/termhash":  {"protocol/amqp091"},
