@@ -96,6 +96,14 @@ var allowedImports = map[string][]string{
 	"broker/internal/refusal":   {netio, "protocol/..."},
 	"broker/internal/tlsconfig": {},
 
+	"broker/internal/link": {
+		auth, "broker/internal/link/stream", "fsm", "protocol/amqp091", "github.com/vmihailenco/msgpack/v5",
+	},
+	"broker/internal/receipt": {"broker/internal/link", "fsm"},
+	"broker/internal/holder": {
+		"broker", auth, "broker/internal/connio", "broker/internal/link/...", traffic, "cluster", "fsm", "protocol/amqp091",
+	},
+
 	"broker/internal/events": {
 		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},

@@ -1,0 +1,115 @@
+package link
+
+import (
+	"bytes"
+
+	"github.com/warrenmq/warren/broker/internal/link/stream"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// NewLeaderStream returns the leader's end of a stream, and the Holder at its other end. The
+// holder's messages go to l. drained is called when the stream becomes writable again.
+func NewLeaderStream(id stream.ID, l Leader, drained func()) (*stream.Stream, Holder) {
+	s := stream.New(id, &leaderDecoder{leader: l, drained: drained})
+	return s, remoteHolder{s}
+}
+
+// remoteHolder encodes the leader's messages.
+type remoteHolder struct{ stream *stream.Stream }
+
+func (h remoteHolder) Result(lane, op uint64, o Outcome) {
+	h.stream.Send(lane, func(b []byte) []byte {
+		return appendBytes(appendUints(append(b, typeResult), op, uint64(o.Code), uint64(o.Routed)), o.Message)
+	}, nil)
+}
+
+func (h remoteHolder) Applied(lane, op uint64) {
+	h.stream.Send(lane, func(b []byte) []byte { return appendUints(append(b, typeApplied), op) }, nil)
+}
+
+func (h remoteHolder) Deliver(lane uint64, d Delivery) {
+	m := d.Message
+	h.stream.Send(lane, func(b []byte) []byte {
+		b = appendUints(append(b, typeDeliver), uint64(d.Channel), bit(d.Quorum), d.Tag, d.Queue, d.Consumer,
+			d.Op, d.Ready, d.Origin.Term, d.Origin.Number, m.Sequence, uint64(m.DeliveryCount), bit(m.Redelivered))
+		b = appendBytes(appendBytes(appendBytes(b, m.Exchange), m.RoutingKey), m.Properties)
+		return appendUints(b, uint64(len(m.Body)))
+	}, m.Body)
+}
+
+func (h remoteHolder) Answer(lane uint64, a *Answer) { sendMap(h.stream, lane, typeAnswer, a) }
+func (h remoteHolder) Event(lane uint64, e *Event)   { sendMap(h.stream, lane, typeEvent, e) }
+
+// leaderDecoder decodes a holder's messages.
+type leaderDecoder struct {
+	leader  Leader
+	drained func()
+
+	names      amqp091.Strings
+	publishes  Publishes
+	settlement Settlement
+}
+
+func (d *leaderDecoder) Drained() { d.drained() }
+
+func (d *leaderDecoder) Receive(lane uint64, message []byte) error {
+	if len(message) == 0 {
+		return errMalformed
+	}
+	switch b := message[1:]; message[0] {
+	case typePublish:
+		if len(message) <= stream.LargeMessage { // the messages outlive this call
+			b = bytes.Clone(b)
+		}
+		return d.publish(lane, reader{b: b})
+	case typeSettle:
+		return d.settle(lane, reader{b: b})
+	case typeCredit:
+		r := reader{b: b}
+		credit := int(int32(r.uint()))
+		if err := r.finish(); err != nil {
+			return err
+		}
+		d.leader.Credit(lane, credit)
+		return nil
+	case typeReport:
+		return receiveMap(lane, b, func(_ uint64, r *Report) { d.leader.Report(r) })
+	case typeRequest:
+		return receiveMap(lane, b, d.leader.Request)
+	case typeNotice:
+		return receiveMap(lane, b, d.leader.Notify)
+	}
+	return errMalformed
+}
+
+func (d *leaderDecoder) publish(lane uint64, r reader) error {
+	p := &d.publishes
+	p.First, p.Channel, p.List = r.uint(), uint32(r.uint()), p.List[:0]
+	for len(r.b) > 0 {
+		p.List = append(p.List, Publication{Upload: r.uint(), Offset: r.uint(), Total: r.uint(),
+			Exchange: d.names.String(r.bytes()), RoutingKey: d.names.String(r.bytes()),
+			Properties: r.bytes(), Body: r.bytes()})
+	}
+	defer clear(p.List)
+	if err := r.finish(); err != nil {
+		return err
+	}
+	d.leader.Publish(lane, p)
+	return nil
+}
+
+func (d *leaderDecoder) settle(lane uint64, r reader) error {
+	s := &d.settlement
+	*s = Settlement{Op: r.uint(), Channel: uint32(r.uint()), Kind: fsm.SettleKind(r.uint()), Auto: r.uint() != 0,
+		Tags: s.Tags[:0]}
+	for len(r.b) > 0 {
+		from := r.uint()
+		s.Tags = append(s.Tags, fsm.Run{From: from, To: from + r.uint()})
+	}
+	if r.finish() != nil || s.Kind > fsm.Return {
+		return errMalformed
+	}
+	d.leader.Settle(lane, s)
+	return nil
+}

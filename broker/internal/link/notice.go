@@ -1,0 +1,92 @@
+package link
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// NoticeKind selects what a Notice does. The values are sent between nodes and never change.
+type NoticeKind uint8
+
+// The kinds of notices, with the fields of Notice that each uses.
+const (
+	Close        NoticeKind = iota + 1 // ends the session
+	CloseChannel                       // Channel
+	DropUpload                         // Number
+	Configure                          // Channel, Settings
+	Flush                              // the client waits for the earlier operations
+	Abort                              // Number (a request whose caller has gone); it is still answered
+	Hold                               // a publish is about to be sent; see broker.Session.HoldPublish
+	Release                            // ends one Hold
+	ReplyTaken                         // Origin, Number (its operation), Outcome
+	Count                              // Channel, Counts
+)
+
+// IsAwaited reports whether Holder.Applied answers the notice. Other notices get no answer.
+func (k NoticeKind) IsAwaited() bool { return k >= Close && k <= DropUpload }
+
+// Notice is an operation that cannot fail, and that is harmless to repeat.
+type Notice struct {
+	_msgpack struct{} `msgpack:",omitempty"` //lint:ignore U1000 read by the encoder
+
+	Op       uint64
+	Kind     NoticeKind
+	Channel  uint32
+	Number   uint64
+	Origin   *fsm.Session
+	Outcome  *Outcome
+	Settings *Settings
+	Counts   *Counts
+}
+
+// Settings holds a channel's prefetch counts and mode.
+type Settings struct {
+	Prefetch, Limit        uint32 // for each new consumer, and for the whole channel
+	Confirm, Transactional bool
+}
+
+// Counts holds what only a front end can count. The counters are increments.
+type Counts struct {
+	_msgpack struct{} `msgpack:",omitempty"` //lint:ignore U1000 read by the encoder
+
+	Published, WithConfirms int64 // publishes without and with a confirm
+	Confirmed, Refused      int64
+	Returned, Dropped       int64 // unroutable messages
+	Uncommitted             int64 // current publishes in the channel's transaction
+	Unfinished              int64 // current bytes of the session's incomplete messages
+}
+
+// EventKind selects what an Event reports. The values are sent between nodes and never change.
+type EventKind uint8
+
+// The kinds of events, with the fields of Event that each uses. The first three use lane 0.
+const (
+	Ready      EventKind = iota + 1 // Number (see Invalidate); the reported sessions have resumed or ended
+	Alarm                           // Reason and Short; both are empty once publishes are not blocked
+	Invalidate                      // Number (the new Target.Version)
+	End                             // Reason
+	Gate                            // On: publishes need Admit
+	Cancelled                       // Channel, Tag, Cause, Timeout
+	Expired                         // Channel, Tags: the deliveries timed out and were requeued
+	Restamped                       // Channel, Number (the consumer's ID), Stamp
+	Recorded                        // the session's record is written
+	Receipts                        // Receipts: all that SessionState.After asked for
+)
+
+// Event is a message that the leader sends on its own initiative.
+type Event struct {
+	_msgpack struct{} `msgpack:",omitempty"` //lint:ignore U1000 read by the encoder
+
+	Kind          EventKind
+	Channel       uint32
+	Number        uint64
+	On            bool
+	Reason, Short string
+	Tag           string
+	Cause         uint8 // a broker.Cause
+	Timeout       time.Duration
+	Tags          []fsm.Run
+	Stamp         Stamp
+	Receipts      []Receipt
+}

@@ -1,0 +1,144 @@
+package link
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// RequestKind selects what a Request does. The values are sent between nodes and never change.
+type RequestKind uint8
+
+// The kinds of requests, with the fields of Request that each uses.
+const (
+	Login           RequestKind = iota + 1 // Login; needs no open session
+	Open                                   // Identity, Client, Name (the vhost)
+	UpdateSecret                           // Name (the secret)
+	OpenChannel                            // Channel
+	CheckPublish                           // Publication, without a body
+	Admit                                  // Count, Spare; waits for alarms and rate limits
+	ExchangeExists                         // Name
+	QueueExists                            // Name
+	CountQueue                             // Number, Count (its messages when it was declared)
+	Get                                    // Channel, Name, AutoAck; a message comes as a Delivery
+	Consume                                // Channel, Consumer
+	ConsumeReplies                         // Channel, Name (the tag)
+	Cancel                                 // Channel, Name (the tag)
+	DeclareExchange                        // Exchange
+	DeleteExchange                         // Name, IfUnused
+	DeclareQueue                           // Queue
+	DeleteQueue                            // Name, IfUnused, IfEmpty
+	Purge                                  // Name
+	Bind                                   // Binding
+	Unbind                                 // Binding
+	Commit                                 // Channel, Operations
+)
+
+// HasReceipt reports whether the request writes a command that must not be repeated. Other requests
+// are sent again if their answer is lost.
+func (k RequestKind) HasReceipt() bool { return k >= DeclareExchange && k <= Commit }
+
+// Request is an operation that gets one Answer. The requests of a session may run concurrently, but
+// each starts after the earlier publishes and settlements have been submitted.
+type Request struct {
+	_msgpack struct{} `msgpack:",omitempty"` //lint:ignore U1000 read by the encoder
+
+	Op      uint64
+	Kind    RequestKind
+	Channel uint32
+	Name    string
+
+	IfUnused, IfEmpty, AutoAck bool
+	Number, Count, Spare       uint64
+
+	Identity    []byte // an auth.Identity
+	Login       *auth.Login
+	Client      *Client
+	Exchange    *Exchange
+	Queue       *Queue
+	Binding     *Binding
+	Consumer    *Consumer
+	Publication *Publication
+	Operations  []Operation
+}
+
+// Answer answers a Request. Only the fields that apply to its kind are set.
+type Answer struct {
+	_msgpack struct{} `msgpack:",omitempty"` //lint:ignore U1000 read by the encoder
+
+	Op      uint64
+	Code    fsm.Code
+	Message string
+
+	Name      string // of a queue, or the tag of a consumer
+	Address   string // of a reply consumer
+	Count     uint64 // messages that are ready, were removed, or may be published beyond those requested
+	Consumers uint32
+	Parts     []Outcome // one for each operation of a commit
+
+	Identity   []byte
+	LoginError *auth.LoginError
+	Session    fsm.Session
+	Vhost      fsm.VhostInfo
+	Connected  time.Time
+
+	Target       Target
+	Subscription *Subscription
+}
+
+// Target answers CheckPublish. It holds until the leader sends Invalidate with another Version.
+type Target struct {
+	Found, Internal bool // of the exchange
+	Impersonates    bool // the user may set any user_id
+	Version         uint64
+}
+
+// Operation is a publish or a settlement in a transaction.
+type Operation struct {
+	Publication *Publication // nil for a settlement
+	Kind        fsm.SettleKind
+	Tags        []fsm.Run
+}
+
+// Client mirrors broker.Client.
+type Client struct {
+	Name, Peer, Local, User, Protocol, Mechanism       string
+	TLS, Cipher, CertSubject, CertIssuer, CertValidity string
+
+	Properties []byte
+	ChannelMax uint16
+	FrameMax   uint32
+	Heartbeat  time.Duration
+	Node       string
+}
+
+// Exchange mirrors broker.Exchange.
+type Exchange struct {
+	Name, Kind                    string
+	Durable, AutoDelete, Internal bool
+	Arguments                     []byte
+}
+
+// Queue mirrors broker.Queue.
+type Queue struct {
+	Name                           string
+	Durable, Exclusive, AutoDelete bool
+	Arguments                      []byte
+}
+
+// Binding mirrors broker.Binding.
+type Binding struct {
+	Kind                     fsm.DestinationKind
+	Destination, Source, Key string
+	Arguments                []byte
+}
+
+// Consumer mirrors broker.Consumer.
+type Consumer struct {
+	Queue, Tag         string
+	AutoAck, Exclusive bool
+	Priority           int64
+	Timeout            time.Duration
+	Arguments          []byte
+}
