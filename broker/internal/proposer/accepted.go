@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/fsm"
 )
 
 // Limits on the time that AwaitOthers waits.
@@ -18,6 +20,10 @@ type Owner struct {
 	Vhost uint64
 	// Routed, unless nil, counts the queues that the client's publishes reach.
 	Routed *atomic.Uint64
+	// Session and Progress are set for a resumable session. Progress is called with the number of the
+	// queue's commands that are applied, after their Completers. It must not block.
+	Session  fsm.Session
+	Progress func(finished uint64)
 }
 
 // SetOwner records the queue's client. Call it before the queue is used.

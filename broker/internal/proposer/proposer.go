@@ -60,6 +60,9 @@ type Proposer struct {
 	holding      map[*Queue]struct{} // queues with publishes announced by Hold; guarded by mu
 	linger
 
+	steps    fsm.Steps  // scratch space of Run
+	progress []progress // scratch space of DeliverResults
+
 	results chan *proposal // applied proposals for DeliverResults; never full; closed by Close
 }
 
@@ -202,6 +205,9 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 			size += fsm.Size(s.Command)
 		}
 	}
+	if p.steps.List = appendSteps(p.steps.List[:0], pr, cut); len(p.steps.List) > 0 {
+		size += fsm.Size(&p.steps)
+	}
 	var b fsm.Batch
 	b.Begin(p.options.Term, pr.number, p.options.Clock.Now(), size)
 	for i := range cut {
@@ -210,6 +216,9 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 		} else {
 			b.AppendPublish(&s.Publish)
 		}
+	}
+	if len(p.steps.List) > 0 {
+		b.Append(&p.steps)
 	}
 	entry := b.Finish()
 	pr.proposed, pr.submitted = time.Now(), samplePublish(cut, pr.number)
@@ -331,7 +340,7 @@ func (p *Proposer) Close() {
 				w.done.Complete(w.token, r)
 			}
 		}
-		p.release(pr)
+		p.release(pr, nil)
 	}
 	fail(unknown, fsm.Result{Code: LeadershipLost, Message: leadershipLostText})
 	fail(unwritten, fsm.Result{Code: NotLeader, Message: NotLeaderText})

@@ -94,6 +94,9 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 	if err := p.checkFeatureLevel(subs); err != nil {
 		return err
 	}
+	if wait {
+		q.numberFrom(ctx, subs)
+	}
 	p.mu.Lock()
 	for wait && !p.closed && !q.sealed && !q.hasCapacity() {
 		q.awaitChange(ctx)

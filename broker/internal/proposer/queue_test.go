@@ -122,7 +122,7 @@ func TestBusyQueueReusesMemory(t *testing.T) {
 		f := &proposal{}
 		cut := len(p.cut(nil, f))
 		p.mu.Unlock()
-		p.release(f)
+		p.release(f, nil)
 		submit(cut)
 	}
 	if waiting := len(q.items) - q.head; waiting != 300 || cap(q.items) > 5*waiting {
@@ -142,7 +142,7 @@ func TestTrimReleasesBurstCapacity(t *testing.T) {
 			f := &proposal{}
 			p.cut(nil, f)
 			p.mu.Unlock()
-			p.release(f)
+			p.release(f, nil)
 			p.mu.Lock()
 		}
 		p.mu.Unlock()

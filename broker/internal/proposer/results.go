@@ -60,7 +60,11 @@ func (p *Proposer) DeliverResults() {
 		}
 		p.charge(pr)
 		p.adaptCommandLimit(len(pr.waiters), copies)
-		p.release(pr)
+		p.progress = p.release(pr, p.progress[:0])
+		for _, due := range p.progress {
+			due.queue.owner.Progress(due.finished)
+		}
+		clear(p.progress)
 		p.options.AfterResults(&pr.applied)
 		p.recycle(pr)
 	}
@@ -102,8 +106,9 @@ func (p *Proposer) adaptCommandLimit(commands, copies int) {
 	}
 }
 
-// release ends a proposal and returns its capacity to the submission queues.
-func (p *Proposer) release(pr *proposal) {
+// release ends a proposal and returns its capacity to the submission queues. It appends to due
+// the progress to report if the proposal was applied.
+func (p *Proposer) release(pr *proposal, due []progress) []progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	deadly := pr.applied.Deadly
@@ -121,11 +126,15 @@ func (p *Proposer) release(pr *proposal) {
 		if last && q.watched > 0 {
 			q.wake()
 		}
+		if last && q.owner.Progress != nil && q.finished <= q.sent-q.lost {
+			due = append(due, progress{q, q.finished})
+		}
 	}
 	p.inFlight = slices.DeleteFunc(p.inFlight, func(other *proposal) bool { return other == pr })
 	close(p.ended)
 	p.ended = make(chan struct{})
 	p.ready.Signal()
+	return due
 }
 
 // recycle keeps a finished proposal's memory for reuse.

@@ -33,8 +33,11 @@ type Submission struct {
 	Size       int       // estimated encoded size in bytes
 	Done       Completer // may be nil
 	Token      uint64    // passed to Done
-	Lazy       bool      // the command may wait to share an entry with others, as acknowledgements do
-	Last       bool      // no other command may follow this one in its log entry
+	// Operation, unless 0, is the number that a resumable session gave the command. The log entry names
+	// it, so that the session's holder learns the result even if the leader fails.
+	Operation uint64
+	Lazy      bool // the command may wait to share an entry with others, as acknowledgements do
+	Last      bool // no other command may follow this one in its log entry
 
 	pipelined bool      // a publish whose client does not wait for the confirm
 	since     time.Time // time of submission
