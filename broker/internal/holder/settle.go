@@ -1,0 +1,67 @@
+package holder
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// take removes the deliveries that an AMQP acknowledgement names, and calls found for each. The
+// caller holds the session's mu.
+func (ch *Channel) take(tag uint64, multiple bool, found func(delivery)) error {
+	if tag == 0 && multiple {
+		if !ch.closed {
+			ch.unacked.takeUpTo(ch.lastTag, found)
+		}
+		return nil
+	}
+	var last delivery
+	ok := !ch.closed
+	if ok {
+		last, ok = ch.unacked.take(tag)
+	}
+	if !ok {
+		return &broker.Error{Code: fsm.PreconditionFailed,
+			Message: fmt.Sprintf("PRECONDITION_FAILED - unknown delivery tag %d", tag)}
+	}
+	if multiple {
+		ch.unacked.takeUpTo(tag, found)
+	}
+	found(last)
+	return nil
+}
+
+// SettleTag is broker.Channel.SettleTag.
+func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error {
+	s := ch.session
+	s.mu.Lock()
+	err := ch.take(tag, multiple, func(d delivery) { ch.pushSettlement(kind, false, d) })
+	s.mu.Unlock()
+	s.flush()
+	return err
+}
+
+// pushSettlement adds the settlement of a delivery to the log. It extends the last operation if that
+// is a like settlement that no leader has seen. The caller holds the session's mu.
+func (ch *Channel) pushSettlement(kind fsm.SettleKind, auto bool, d delivery) {
+	s := ch.session
+	last := s.log.tail() - 1
+	op := s.log.at(last)
+	if op == nil || last < s.sent || op.answered ||
+		op.kind != settleOp || op.channel != ch || op.settle != kind || op.auto != auto {
+		op = s.push(settleOp, ch)
+		op.settle, op.auto, op.from = kind, auto, s.settling.tail()
+	}
+	*s.settling.push() = d
+	op.count++
+}
+
+// Recover is broker.Channel.Recover.
+func (ch *Channel) Recover(ctx context.Context) error {
+	if err := ch.SettleTag(fsm.Return, 0, true); err != nil {
+		return err
+	}
+	return ch.session.Settled(ctx)
+}

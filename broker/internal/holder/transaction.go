@@ -1,0 +1,155 @@
+package holder
+
+import (
+	"context"
+	"iter"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Take removes deliveries from the unacknowledged ones for a transaction, selecting them as
+// SettleTag does. The caller passes the result once to Commit or PutBack.
+func (ch *Channel) Take(tag uint64, multiple bool) (ranges []broker.Range, err error) {
+	ch.session.mu.Lock()
+	defer ch.session.mu.Unlock()
+	if ch.taken == nil {
+		ch.taken = map[uint64]delivery{}
+	}
+	err = ch.take(tag, multiple, func(d delivery) {
+		ch.taken[d.tag] = d
+		if last := len(ranges) - 1; last >= 0 && ranges[last].To+1 == d.tag {
+			ranges[last].To = d.tag
+		} else {
+			ranges = append(ranges, broker.Range{From: d.tag, To: d.tag})
+		}
+	})
+	return ranges, err
+}
+
+// PutBack makes deliveries that Take removed unacknowledged again.
+func (ch *Channel) PutBack(ranges []broker.Range) {
+	ch.session.mu.Lock()
+	defer ch.session.mu.Unlock()
+	for d := range ch.takenIn(ranges) {
+		delete(ch.taken, d.tag)
+		ch.unacked.add(d)
+	}
+}
+
+// takenIn yields the deliveries in ranges that Take returned. The caller holds the session's mu.
+func (ch *Channel) takenIn(ranges []broker.Range) iter.Seq[delivery] {
+	return func(yield func(delivery) bool) {
+		for _, r := range ranges {
+			for tag := r.From; tag <= r.To; tag++ {
+				if d, ok := ch.taken[tag]; ok && !yield(d) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Commit is broker.Channel.Commit for operations whose settlements are in Ranges. A transaction
+// takes effect at most once, even if the leader changes.
+func (ch *Channel) Commit(ctx context.Context, operations []broker.Operation) (fsm.Result, error) {
+	var logged []*broker.Operation // all but the direct replies
+	for i := range operations {
+		if o := &operations[i]; !isReply(o) {
+			logged = append(logged, o)
+		}
+	}
+	a, err := ch.session.call(ctx, &call{
+		request: link.Request{Kind: link.Commit, Channel: ch.number},
+		rebuild: func() []link.Operation { return ch.linkOperations(logged) },
+		applied: func(commands []link.Outcome) []link.Outcome { return ch.finishApplied(logged, commands) },
+		accept: func(*link.Answer) {
+			for _, o := range logged {
+				for d := range ch.takenIn(o.Ranges) {
+					delete(ch.taken, d.tag)
+				}
+			}
+		},
+	})
+	if err != nil {
+		if a != nil { // otherwise the outcome is unknown, and the channel is about to close
+			for _, o := range logged {
+				ch.PutBack(o.Ranges)
+			}
+		}
+		return fsm.Result{}, err
+	}
+	parts, outcomes := make([]fsm.Result, len(operations)), a.Parts
+	for i := range operations {
+		if !isReply(&operations[i]) && len(outcomes) > 0 {
+			parts[i] = fsm.Result{Code: outcomes[0].Code, Message: outcomes[0].Message, Routed: outcomes[0].Routed}
+			outcomes = outcomes[1:]
+		}
+	}
+	if len(logged) < len(operations) {
+		err = ch.sendReplies(ctx, operations, parts)
+	}
+	return fsm.Result{Parts: parts}, err
+}
+
+func isReply(o *broker.Operation) bool { return !o.Settle && broker.IsReply(o.Exchange, o.RoutingKey) }
+
+// linkOperations converts a transaction for the current leader. The caller holds the session's mu.
+func (ch *Channel) linkOperations(operations []*broker.Operation) []link.Operation {
+	list := make([]link.Operation, len(operations))
+	for i, o := range operations {
+		if !o.Settle {
+			p := linkPublication(&o.Publication)
+			list[i].Publication = &p
+		}
+		list[i].Kind = o.Kind
+		for d := range ch.takenIn(o.Ranges) {
+			list[i].Tags = link.AppendTag(list[i].Tags, d.leaderTag)
+		}
+	}
+	return list
+}
+
+// finishApplied completes a transaction that an earlier leader has applied. It returns the outcome of
+// each operation, given those of the commands, of which a settlement has one for each of its queues.
+// The deliveries were reported to the new leader, so they are settled again to free their credit.
+// The caller holds the session's mu.
+func (ch *Channel) finishApplied(operations []*broker.Operation, commands []link.Outcome) []link.Outcome {
+	list := make([]link.Outcome, len(operations))
+	next, queues := 0, map[uint64]bool{}
+	for i, o := range operations {
+		if !o.Settle && next < len(commands) {
+			list[i] = commands[next]
+			next++
+		}
+		clear(queues)
+		for d := range ch.takenIn(o.Ranges) {
+			if queues[d.queue] = true; !ch.closed {
+				ch.pushSettlement(fsm.Acknowledge, true, d)
+			}
+		}
+		next += len(queues)
+	}
+	return list
+}
+
+// routedParts records in a transaction's results whether its direct replies were routed.
+type routedParts []fsm.Result
+
+func (p routedParts) Complete(index uint64, r fsm.Result) { p[index].Routed = r.Routed }
+
+// sendReplies sends the direct replies of a committed transaction and waits for their results.
+func (ch *Channel) sendReplies(ctx context.Context, operations []broker.Operation, parts []fsm.Result) error {
+	for i := range operations {
+		if o := &operations[i]; isReply(o) {
+			reply := o.Publication
+			reply.Token = uint64(i)
+			ch.CountPublishes(1, false)
+			if err := ch.Publish(ctx, []broker.Publication{reply}, routedParts(parts)); err != nil {
+				return err
+			}
+		}
+	}
+	return ch.session.Settled(ctx)
+}
