@@ -77,8 +77,17 @@ func (s *Session) LetIn(n int) bool { return !s.underPressure() && s.takeRate(n)
 // updateRateLimits loads the publish rate limits from the replicated state.
 func (l *leadership) updateRateLimits() {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.rates.Store(l.rates.Load().Update(l.broker.machine.PublishRates()))
+	rates := l.rates.Load().Update(l.broker.machine.PublishRates())
+	l.rates.Store(rates)
+	l.mu.Unlock()
+	if rates == nil {
+		return
+	}
+	for _, k := range l.links.currentLinks() {
+		for _, a := range k.list() {
+			a.updateGate(false)
+		}
+	}
 }
 
 // rateLimiters returns the limiters that apply to the session; either may be nil. If the cluster

@@ -14,7 +14,9 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/receipt"
 	"github.com/warrenmq/warren/broker/internal/repair"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/connlimit"
@@ -131,6 +133,9 @@ type Broker struct {
 
 	current     atomic.Pointer[leadership] // the leadership that is starting or serving; nil on a follower
 	lastNumbers lastNumbers
+	holder      atomic.Pointer[link.Local] // of this node's resumable sessions; nil without SetHolder
+	receipts    receipt.Log
+	lastLink    atomic.Uint64 // the last stream.ID.Serial
 	importing   chan struct{} // semaphore for the one open Importer
 	backups     atomic.Int32  // backups in progress; see maxBackups
 
@@ -205,6 +210,10 @@ func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	b.stats.totals.countEntry(&a)
 	if a.Suspect != nil {
 		b.repairer.Suspect(*a.Suspect)
+	}
+	b.receipts.Add(&a)
+	if h := b.holder.Load(); h != nil {
+		(*h).NoteApplied(a.Index)
 	}
 	l := b.current.Load()
 	if l == nil {

@@ -21,6 +21,8 @@ type Delivery struct {
 	Quorum      bool // the queue was declared with x-queue-type quorum
 	Redelivered bool
 	Message     *fsm.Message
+
+	queue, consumer uint64 // the queue's number and consumer.id
 }
 
 // Receiver is the broker's interface for writing to a client connection. Its methods are called
@@ -167,7 +169,7 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 			return
 		}
 		ch.lastTag++
-		if autoAck { // before the answer, so that it precedes what the client publishes in response
+		if autoAck && s.attachment == nil { // before the answer, so that it precedes what the client publishes in response
 			d.Settle(s.submissions, fsm.Acknowledge, nil, m.Sequence)
 		} else {
 			ch.unacked.add(ch.lastTag, unacked{dispatcher: d, sequence: m.Sequence, since: l.age()})
@@ -177,7 +179,7 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 		ch.meter.CountGet(autoAck, m.Redelivered)
 		d.Meter().CountGet(autoAck, m.Redelivered)
 		answer(&Delivery{Channel: ch.ID, Tag: ch.lastTag, Queue: d.Queue().Name, Quorum: d.Quorum(),
-			Redelivered: m.Redelivered, Message: m}, ready)
+			Redelivered: m.Redelivered, Message: m, queue: d.Queue().Number}, ready)
 	})
 	if closed {
 		d.Settle(s.submissions, fsm.Return, nil, r.Sequence)

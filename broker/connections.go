@@ -2,8 +2,10 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,7 +15,9 @@ import (
 )
 
 // Name returns an identifier of the connection that is unique within the cluster.
-func (s *Session) Name() string { return fmt.Sprintf("%d-%d", s.ID.Term, s.ID.Number) }
+func (s *Session) Name() string { return sessionName(s.ID) }
+
+func sessionName(id fsm.Session) string { return fmt.Sprintf("%d-%d", id.Term, id.Number) }
 
 // Label returns the connection's name for operators, in the form "peer -> local".
 func (c *Client) Label() string { return c.Peer + " -> " + c.Local }
@@ -99,10 +103,11 @@ func (b *Broker) CloseSession(name, reason string) error {
 	if l == nil {
 		return b.refusal()
 	}
-	if l.endSessions(reason, func(s *Session) bool { return s.isNamed(name) }) == 0 {
+	n, err := l.endSessions(reason, func(s *Session) bool { return s.isNamed(name) })
+	if n == 0 {
 		return noConnection(name)
 	}
-	return nil
+	return err
 }
 
 func (s *Session) isNamed(name string) bool { return s.Name() == name || s.Client.Label() == name }
@@ -116,14 +121,14 @@ func noConnection(name string) error {
 func (s *Session) CloseConnection(name, reason string) (err error) {
 	defer s.audit("connection.close", &err, slog.String("name", name), slog.String("reason", reason))
 	err = noConnection(name)
-	if s.leadership.endSessions(reason, func(other *Session) bool {
+	if n, endErr := s.leadership.endSessions(reason, func(other *Session) bool {
 		if !other.isNamed(name) {
 			return false
 		}
 		err = s.permitClosing(other.Client.User)
 		return err == nil
-	}) > 0 {
-		return nil
+	}); n > 0 {
+		return endErr
 	}
 	return err
 }
@@ -135,8 +140,8 @@ func (s *Session) CloseConnectionsOf(user, reason string) (err error) {
 	if err := s.permitClosing(user); err != nil {
 		return err
 	}
-	s.leadership.endSessions(reason, func(other *Session) bool { return other.Client.User == user })
-	return nil
+	_, err = s.leadership.endSessions(reason, func(other *Session) bool { return other.Client.User == user })
+	return err
 }
 
 func (s *Session) permitClosing(user string) error {
@@ -146,16 +151,20 @@ func (s *Session) permitClosing(user string) error {
 	return s.require(auth.Administrator)
 }
 
-// endSessions ends the client sessions that match and returns their number.
-func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n int) {
-	for _, s := range l.listSessions() {
-		if !s.operator && matches(s) {
-			l.broker.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
-			s.end(reason)
-			n++
+// endSessions ends the client sessions that match and returns their number. It waits until resumable
+// ones can no longer resume, or the leadership has ended.
+func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n int, err error) {
+	ended := slices.DeleteFunc(l.listSessions(), func(s *Session) bool { return s.operator || !matches(s) })
+	for _, s := range ended {
+		l.broker.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
+		s.end(reason)
+	}
+	for _, s := range ended {
+		if s.attachment != nil && err == nil {
+			err = s.submissions.Wait(context.Background())
 		}
 	}
-	return n
+	return len(ended), err
 }
 
 // Mode describes how a channel's front end handles publishes. It is only shown in listings.
@@ -300,13 +309,13 @@ func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []Consumer
 	return rows
 }
 
-// listSessions returns the sessions, sorted by number.
+// listSessions returns the sessions in the order in which they were opened.
 func (l *leadership) listSessions() []*Session {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	list := make([]*Session, 0, len(l.sessions))
-	for _, n := range sortedKeys(l.sessions) {
-		list = append(list, l.sessions[n])
-	}
+	list := slices.Collect(maps.Values(l.sessions))
+	l.mu.Unlock()
+	slices.SortFunc(list, func(a, b *Session) int {
+		return cmp.Or(cmp.Compare(a.ID.Term, b.ID.Term), cmp.Compare(a.ID.Number, b.ID.Number))
+	})
 	return list
 }

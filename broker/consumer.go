@@ -56,6 +56,7 @@ func (c *Consumer) ReadArguments(vhost string) error {
 // queue's messages.
 type consumer struct {
 	dispatch.Consumer
+	id        uint64 // see link.Subscription; 0 unless the session is resumable
 	tag       string
 	channel   *Channel
 	timeout   time.Duration // acknowledgement timeout; 0 for none
@@ -71,7 +72,7 @@ func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
 	ch, d := c.channel, c.Dispatcher
 	l := ch.session.leadership
 	ch.lastTag++
-	if !c.AutoAck {
+	if !c.AutoAck || c.RemoteAck {
 		if c.timeout > 0 {
 			age = l.age()
 		}
@@ -83,7 +84,8 @@ func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
 		l.broker.stats.redeliveries.Add(1)
 	}
 	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: c.tag, Tag: ch.lastTag,
-		Queue: d.Queue().Name, Quorum: d.Quorum(), Redelivered: m.Redelivered, Message: m})
+		Queue: d.Queue().Name, Quorum: d.Quorum(), Redelivered: m.Redelivered, Message: m,
+		queue: d.Queue().Number, consumer: c.id})
 }
 
 // QueueDeleted implements dispatch.Sink.
@@ -108,15 +110,19 @@ func (l *leadership) joinError(d *dispatch.Dispatcher, err error) error {
 // tag before the first delivery. A duplicate tag or too many consumers fail with NotAllowed, which
 // closes an AMQP connection.
 func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag string)) error {
+	return ch.consume(ctx, want, 0, func(c *consumer) { started(c.tag) })
+}
+
+// consume is Consume for a consumer with an id.
+func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, started func(*consumer)) error {
 	if err := ch.session.permitQueue(auth.Read, want.Queue); err != nil {
 		return err
 	}
-	tag := want.Tag
-	if tag == "" {
-		tag = generateName("amq.ctag-")
+	if want.Tag == "" {
+		want.Tag = generateName("amq.ctag-")
 	}
 	ch.mu.Lock()
-	err := ch.checkNewConsumer(tag)
+	err := ch.checkNewConsumer(want.Tag)
 	ch.mu.Unlock()
 	if err != nil {
 		return err
@@ -128,29 +134,18 @@ func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag 
 	if err := ch.session.deliverPublished(ctx, d); err != nil {
 		return err
 	}
-	c := &consumer{
-		Consumer: dispatch.Consumer{Dispatcher: d, AutoAck: want.AutoAck, Exclusive: want.Exclusive,
-			Priority: want.Priority},
-		tag:       tag,
-		channel:   ch,
-		timeout:   ch.session.leadership.broker.ackTimeout(d.Queue().Number, want.Timeout),
-		arguments: listedArguments(want.Arguments),
-	}
-	c.Sink = c
+	c := ch.newConsumer(d, want, id)
+	c.timeout = ch.session.leadership.broker.ackTimeout(d.Queue().Number, want.Timeout)
 	ch.mu.Lock()
-	if err = ch.checkNewConsumer(tag); err == nil {
+	if err = ch.checkNewConsumer(want.Tag); err == nil {
 		c.Prefetch = ch.prefetch
 		ch.addConsumer(c)
-		if c.timeout > 0 && (ch.minTimeout == 0 || c.timeout < ch.minTimeout) {
-			ch.minTimeout = c.timeout
-			ch.session.leadership.hasTimeouts.Store(true)
-		}
 	}
 	ch.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	if err := d.Join(ctx, &c.Consumer, func() { started(tag) }); err != nil {
+	if err := d.Join(ctx, &c.Consumer, func() { started(c) }); err != nil {
 		ch.mu.Lock()
 		ch.removeConsumer(c)
 		ch.mu.Unlock()
@@ -167,6 +162,29 @@ func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag 
 		ch.revoke(c, true)
 	}
 	return nil
+}
+
+// newConsumer returns a consumer without a prefetch count or timeout.
+func (ch *Channel) newConsumer(d *dispatch.Dispatcher, want Consumer, id uint64) *consumer {
+	c := &consumer{
+		Consumer: dispatch.Consumer{Dispatcher: d, AutoAck: want.AutoAck, Exclusive: want.Exclusive,
+			Priority: want.Priority, RemoteAck: want.AutoAck && ch.session.attachment != nil},
+		id:        id,
+		tag:       want.Tag,
+		channel:   ch,
+		arguments: listedArguments(want.Arguments),
+	}
+	c.Sink = c
+	return c
+}
+
+// noteTimeout records that the channel has a consumer with the given acknowledgement timeout. The
+// caller holds mu.
+func (ch *Channel) noteTimeout(timeout time.Duration) {
+	if timeout > 0 && (ch.minTimeout == 0 || timeout < ch.minTimeout) {
+		ch.minTimeout = timeout
+		ch.session.leadership.hasTimeouts.Store(true)
+	}
 }
 
 // checkNewConsumer returns an error if the channel cannot add a consumer with the given tag. The
@@ -188,6 +206,7 @@ func (ch *Channel) addConsumer(c *consumer) {
 	ch.consumers[c.tag] = c
 	ch.window.Add(&c.Consumer)
 	ch.session.consumers.Add(1)
+	ch.noteTimeout(c.timeout)
 }
 
 // removeConsumer stops deliveries to a consumer and unregisters it, if it is registered. The caller
@@ -247,6 +266,15 @@ func (ch *Channel) notifyCancelled(c Cancellation) {
 	}
 }
 
+// cancelConsumer cancels a consumer on the broker's initiative, and tells the client why.
+func (ch *Channel) cancelConsumer(c *consumer, why Cancellation) {
+	if ch.dropConsumer(c) {
+		ch.session.leave(c)
+		why.Channel, why.ConsumerTag = ch.ID, c.tag
+		ch.notifyCancelled(why)
+	}
+}
+
 // dropConsumer removes a consumer on the broker's initiative and reports whether the client must be
 // told.
 func (ch *Channel) dropConsumer(c *consumer) bool {
@@ -294,7 +322,7 @@ func (ch *Channel) expire(now time.Duration) {
 	}
 	var tags []uint64
 	for e := range ch.unacked.all {
-		if e.consumer == nil || e.consumer.timeout == 0 {
+		if e.consumer == nil || e.consumer.timeout == 0 || e.consumer.AutoAck {
 			continue
 		}
 		if now-e.since < ch.minTimeout {
@@ -306,6 +334,9 @@ func (ch *Channel) expire(now time.Duration) {
 	}
 	for _, tag := range tags {
 		ch.unacked.take(tag, tag, late.add)
+	}
+	if a := ch.session.attachment; a != nil {
+		a.expired(ch.ID, tags)
 	}
 	ch.mu.Unlock()
 	var gone []*consumer

@@ -41,6 +41,7 @@ func (l *leadership) raiseFeatureLevel(ctx context.Context) error {
 		}
 		b.log.Info("raised the cluster feature level", "feature_level", level)
 	}
+	l.startLinks()
 	return l.markNewCluster(ctx)
 }
 

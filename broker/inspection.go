@@ -287,7 +287,7 @@ func (i *Inspection) OwnerClient(q fsm.QueueInfo) (c Client, ok bool) {
 	l := i.leadership
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s := l.sessions[q.Owner.Number]; s != nil && s.ID == q.Owner && i.seesClient(&s.Client) {
+	if s := l.sessions[q.Owner]; s != nil && i.seesClient(&s.Client) {
 		return s.Client, true
 	}
 	return c, false

@@ -79,7 +79,7 @@ func (i *Inspection) ConnectionTraffic(row *ConnectionRow) (r *traffic.Report, p
 	if socket := s.meters.socket.Load(); socket != nil {
 		v, pending = socket.meter.Values(), socket.out.impl().Buffered()
 	}
-	return i.report(traffic.Connection, s.ID.Number, s.Connected, v), pending
+	return i.report(traffic.Connection, s.serial, s.Connected, v), pending
 }
 
 // ChannelTraffic reports the messages that passed a channel.

@@ -17,8 +17,8 @@ import (
 )
 
 // leadership holds everything that lives for one term in which this node is the leader: the
-// proposer, the dispatchers and the sessions. Any change of term ends it and closes every client
-// connection (rule 1).
+// proposer, the dispatchers and the sessions. Any change of term ends it (rule 1). Resumable
+// sessions then continue under the next leadership, and other connections are closed.
 type leadership struct {
 	broker      *Broker
 	term        uint64
@@ -40,7 +40,7 @@ type leadership struct {
 	mu          sync.Mutex
 	closed      bool                            // guarded by mu
 	dispatchers map[uint64]*dispatch.Dispatcher // by queue number; guarded by mu
-	sessions    map[uint64]*Session             // by number; guarded by mu
+	sessions    map[fsm.Session]*Session        // guarded by mu
 	lastSession uint64                          // the last session number; guarded by mu
 
 	anonymous string // the mode of anonymous access that accessChanged last saw
@@ -51,6 +51,7 @@ type leadership struct {
 	queueOffsets      queueCounters // written before ready is set; see continueQueueCounters
 	parametersChanged chan struct{} // capacity 1; see ParameterWatch
 
+	links       links
 	replies     replies
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
@@ -87,12 +88,14 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		began:       time.Now(),
 		failed:      make(chan struct{}),
 		dispatchers: map[uint64]*dispatch.Dispatcher{},
-		sessions:    map[uint64]*Session{},
+		sessions:    map[fsm.Session]*Session{},
 		lastSession: session,
 
 		parametersChanged: make(chan struct{}, 1),
 	}
 	l.context, l.cancel = context.WithCancel(context.Background())
+	l.links.context, l.links.cancel = context.WithCancel(context.Background())
+	l.links.serving, l.links.members = make(chan struct{}), map[string]*member{}
 	l.proposer = proposer.New(proposer.Options{
 		Node:          b.node,
 		Machine:       b.machine,
@@ -152,6 +155,7 @@ func (l *leadership) beforeResults(a *fsm.Applied) {
 	if a.Access {
 		l.accessChanged(a.Users)
 	}
+	l.links.invalidateTargets(a.Access, l.broker.machine.ExchangesVersion())
 	if a.Resources {
 		l.updateRateLimits()
 	}
@@ -187,6 +191,7 @@ func (l *leadership) run() {
 	defer l.saveQueueCounters()
 	l.start(func() { l.sampleTraffic(l.context) })
 	l.ready.Store(true)
+	close(l.links.serving)
 	l.broker.log.Info("serving clients", "term", l.term)
 	l.broker.announce()
 	l.sweeper.Start(l.context, l.start)
@@ -199,7 +204,7 @@ func (l *leadership) run() {
 // it.
 func (l *leadership) fail(err error) {
 	l.failOnce.Do(func() {
-		l.broker.log.Warn("outcome of a log entry is unknown; disconnecting clients", "term", l.term, "error", err)
+		l.broker.log.Warn("outcome of a log entry is unknown; restarting the leadership", "term", l.term, "error", err)
 		close(l.failed)
 	})
 }
@@ -228,6 +233,7 @@ func (l *leadership) close() {
 	for _, d := range dispatchers {
 		d.Close(false)
 	}
+	l.links.cancel()
 }
 
 func (l *leadership) isClosed() bool {

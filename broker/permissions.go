@@ -99,12 +99,14 @@ func (s *Session) PermitPublish(m *Publication) error {
 	}
 	// Consumers trust user_id because the broker has verified it.
 	claimed, ok := amqp091.PropertyBytes(m.Properties).Value(amqp091.PropertyUserID)
-	if ok && string(claimed) != s.Client.User && !s.access().Is(auth.Impersonator) {
+	if ok && string(claimed) != s.Client.User && !s.impersonates() {
 		return errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - user_id property set to '%s' but authenticated user was '%s'", claimed, s.Client.User)
 	}
 	return nil
 }
+
+func (s *Session) impersonates() bool { return s.access().Is(auth.Impersonator) }
 
 // permitUpload checks a part of a large body, whose exchange is not known yet.
 func (s *Session) permitUpload() error {

@@ -41,7 +41,7 @@ func (l *leadership) collectTraffic(record func(traffic.Key, *traffic.Values)) {
 	}
 	for _, s := range l.listSessions() {
 		if socket := s.meters.socket.Load(); socket != nil {
-			put(traffic.Connection, s.ID.Number, socket.meter.Values())
+			put(traffic.Connection, s.serial, socket.meter.Values())
 		}
 		for _, ch := range s.listChannels() {
 			put(traffic.Channel, ch.serial, ch.values())

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
@@ -34,6 +33,9 @@ type Client struct {
 	ChannelMax uint16 // negotiated, as are FrameMax and Heartbeat; 0 if the protocol has no such setting
 	FrameMax   uint32
 	Heartbeat  time.Duration
+
+	// Node is the ID of the node that holds a resumable connection, and "" for other connections.
+	Node string
 }
 
 // Session is one client connection on the leader. It ends with the leadership that accepted it.
@@ -46,14 +48,19 @@ type Session struct {
 	Connected time.Time
 
 	leadership  *leadership
-	operator    bool // opened by Operate; not counted as a connection
+	operator    bool   // opened by Operate; not counted as a connection
+	serial      uint64 // unique within the leadership
 	receiver    Receiver
+	attachment  *attachment // nil unless the session is resumable
 	submissions *proposer.Queue
 	ended       chan struct{} // closed when the session ends
 	blocked     atomic.Int32  // publishes blocked by an alarm
 	rateLimited atomic.Int32  // publishes waiting for a rate limit
 	exchanges   exchangeCache
 	rights      rights
+	// resuming is set while the session, its channels and its consumers are rebuilt after a leader
+	// change. They are then neither reported nor counted as new.
+	resuming atomic.Bool
 
 	consumers   atomic.Int64  // consumers on all channels
 	moveUploads atomic.Uint64 // counter that numbers the large bodies uploaded by Move
@@ -73,77 +80,6 @@ type Session struct {
 	autoAcked uint64
 }
 
-// Open starts a session in a vhost, with full access and without a login. It is for programs that
-// embed the broker; front ends call OpenAs. It fails with NotLeader or NoLeader if this node is not
-// serving.
-func (b *Broker) Open(client Client, vhost string, r Receiver) (*Session, error) {
-	return b.open(auth.Embedded(client.User), client, vhost, r, clientSession)
-}
-
-// OpenAs is Open for a client that has logged in. The session enforces the user's permissions.
-func (b *Broker) OpenAs(id *auth.Identity, client Client, vhost string, r Receiver) (*Session, error) {
-	return b.open(id, client, vhost, r, clientSession)
-}
-
-// OpenWithoutVhost is OpenAs for requests that need no vhost. The user needs a management tag.
-func (b *Broker) OpenWithoutVhost(id *auth.Identity, client Client, r Receiver) (*Session, error) {
-	return b.open(id, client, "", r, managingSession)
-}
-
-// sessionKind is the purpose of a session.
-type sessionKind uint8
-
-const (
-	clientSession   sessionKind = iota
-	managingSession             // a client connection without a vhost
-	operatorSession             // see Operate
-)
-
-func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver, kind sessionKind) (*Session, error) {
-	operator := kind == operatorSession
-	client.User = id.Name
-	l := b.serving()
-	if l == nil {
-		return nil, b.refusal()
-	}
-	s := &Session{Client: client, Connected: time.Now(), operator: operator, leadership: l, receiver: r,
-		replyBudget: connio.NewReplyBudget(b.replyBacklog),
-		submissions: l.proposer.NewQueue(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
-		return nil, b.refusal()
-	}
-	if l.restoring.Load() { // under mu, so that a restore that begins later sees the session
-		return nil, errRestoring()
-	}
-	var ok bool
-	// Look up the vhost and the permissions under mu, so that a concurrent change sees the session.
-	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && (kind == clientSession || vhost != "") {
-		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - vhost %s not found", vhost)
-	}
-	if err := s.grantAccess(id); err != nil {
-		return nil, err
-	}
-	if len(l.sessions) >= maxSessions {
-		return nil, errorf(Overloaded, "OVERLOADED - this node serves at most %d connections", maxSessions)
-	}
-	if err := l.admitConnection(s); err != nil {
-		return nil, err
-	}
-	l.lastSession++
-	s.ID = fsm.Session{Term: l.term, Number: l.lastSession}
-	l.statistics.openSession(s)
-	l.sessions[s.ID.Number] = s
-	s.submissions.SetOwner(proposer.Owner{User: client.User, Vhost: s.Vhost.Number, Routed: &s.meters.totals.routed})
-	s.reportConnection(fsm.EventConnectionCreated)
-	if !operator {
-		b.stats.connections.Add(1)
-		b.stats.connectionsOpened.Add(1)
-	}
-	return s, nil
-}
-
 // Ended returns a channel that is closed when the session ends: because the leadership ended, an
 // operator closed it, its vhost was deleted, or Close was called. The front end must then close the
 // connection and call Close.
@@ -157,35 +93,53 @@ func (s *Session) Reason() string {
 	return s.reason
 }
 
+// end ends the session. With a reason, a resumable session does not resume.
 func (s *Session) end(reason string) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closed {
+	first := !s.closed
+	if first {
 		s.closed, s.reason = true, reason
+		if s.attachment != nil && reason != "" {
+			// Remove the record before anything reacts to the end, such as by requeuing deliveries.
+			s.submissions.Post(fsm.ClientGone{Session: s.ID})
+		}
 		close(s.ended)
 	}
+	s.mu.Unlock()
+	if first && s.attachment != nil && reason != "" {
+		s.leadership.start(s.attachment.awaitEnd)
+	}
+}
+
+func (s *Session) closeChannels() {
+	for _, ch := range s.listChannels() {
+		ch.Close()
+	}
+}
+
+// ownsObjects reports whether the session may have exclusive queues or uploads.
+func (s *Session) ownsObjects() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.owns
 }
 
 // Close ends the session. It closes the channels, requeues their unacknowledged deliveries, and
 // deletes the session's exclusive queues and uploads.
 func (s *Session) Close() {
-	for _, ch := range s.listChannels() {
-		ch.Close()
-	}
+	s.closeChannels()
 	s.submissions.Seal() // stop running requests from creating anything after the cleanup below
-	s.mu.Lock()
-	owns := s.owns
-	s.mu.Unlock()
-	if owns {
-		c := fsm.ClientGone{Session: s.ID}
-		s.submissions.Post(c) // if the leadership has ended, the next leader cleans up
+	if owns := s.ownsObjects(); owns || s.attachment != nil {
+		gone := proposer.NewSubmission(fsm.ClientGone{Session: s.ID}, nil)
+		gone.Lazy = !owns
+		_ = s.submissions.Submit(context.Background(), false, gone) // or else the next leader cleans up
 	}
 	s.end("")
 	l := s.leadership
 	l.statistics.closeSession(s)
 	l.mu.Lock()
-	if l.sessions[s.ID.Number] == s {
-		delete(l.sessions, s.ID.Number)
+	if l.sessions[s.ID] == s {
+		delete(l.sessions, s.ID)
 		s.reportConnection(fsm.EventConnectionClosed)
 	}
 	l.mu.Unlock()
@@ -209,11 +163,16 @@ func (s *Session) Channel(id uint32) (*Channel, error) {
 	case len(s.channels) >= maxChannels:
 		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - a connection may have at most %d channels", maxChannels)
 	}
+	return s.addChannel(id), nil
+}
+
+// addChannel opens a channel without checking any limit. The caller holds mu.
+func (s *Session) addChannel(id uint32) *Channel {
 	ch := newChannel(id, s)
 	s.channels[id] = ch
 	s.reportChannel(fsm.EventChannelCreated, id)
 	s.leadership.broker.stats.channels.Add(1)
-	return ch, nil
+	return ch
 }
 
 func (s *Session) removeChannel(ch *Channel) {

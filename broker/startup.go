@@ -23,6 +23,7 @@ func (l *leadership) begin(ctx context.Context) error {
 	if err := l.system.Barrier(ctx); err != nil {
 		return fmt.Errorf("apply the term's first entry: %w", err)
 	}
+	l.startLinks()
 	boots, cold, err := l.detectColdStart(ctx)
 	if err != nil {
 		return err
@@ -51,9 +52,20 @@ func (l *leadership) begin(ctx context.Context) error {
 			return fmt.Errorf("write the cluster id: %w", err)
 		}
 	}
-	if _, err := l.system.Call(ctx, fsm.LeaderStarted{Leader: b.node.Self().Server, Cold: cold,
-		Boots: boots}); err != nil {
+	var first fsm.Command = fsm.LeaderStarted{Leader: b.node.Self().Server, Cold: cold, Boots: boots}
+	var records []fsm.SessionRecord
+	if !cold {
+		records = b.machine.SessionRecords()
+	}
+	if len(records) > 0 {
+		first = fsm.LeaderResumed{Leader: b.node.Self().Server, Boots: boots}
+	}
+	if _, err := l.system.Call(ctx, first); err != nil {
 		return fmt.Errorf("begin the term: %w", err)
+	}
+	sessions, err := l.collectSessions(ctx, records)
+	if err != nil {
+		return fmt.Errorf("collect the sessions of other nodes: %w", err)
 	}
 	if err := l.repeat(ctx, fsm.DropExclusive{Limit: dropStep}); err != nil {
 		return fmt.Errorf("drop exclusive queues: %w", err)
@@ -66,6 +78,7 @@ func (l *leadership) begin(ctx context.Context) error {
 			return fmt.Errorf("drop transient objects: %w", err)
 		}
 	}
+	l.adopt(sessions)
 	l.renewUnused()
 	return l.prepare(ctx, cold)
 }

@@ -361,8 +361,8 @@ func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (
 	if err != nil {
 		return err
 	}
-	if found {
-		s.leadership.endSessions(fmt.Sprintf("vhost '%s' is deleted", name),
+	if found { // the sessions cannot resume without their vhost, so an error does not matter
+		_, _ = s.leadership.endSessions(fmt.Sprintf("vhost '%s' is deleted", name),
 			func(other *Session) bool { return other.Vhost.Number == info.Number })
 	}
 	return nil

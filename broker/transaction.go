@@ -178,11 +178,13 @@ func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
 	ch.mu.Lock()
 	if o.Held == nil {
 		_, err = ch.takeRanges(o.Ranges, &selected)
+		if ch.session.attachment != nil && selected.n != countTags(o.Ranges) { // the holder has checked the tags
+			err = errRequeued()
+		}
 	} else if ch.consumeHeld(o.Held) {
 		selected = o.Held.deliverySet
 	} else {
-		err = errorf(fsm.PreconditionFailed,
-			"PRECONDITION_FAILED - the deliveries that the transaction settles have been requeued")
+		err = errRequeued()
 	}
 	ch.mu.Unlock()
 	t.settled, t.kinds = append(t.settled, selected), append(t.kinds, o.Kind)
@@ -193,6 +195,18 @@ func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
 			&fsm.Settle{Queue: p.dispatcher.Queue().Number, Kind: o.Kind, Runs: dispatch.ToRuns(p.sequences())})
 	}
 	return err
+}
+
+func countTags(ranges []Range) (n int) {
+	for _, r := range ranges {
+		n += int(r.To-r.From) + 1
+	}
+	return n
+}
+
+func errRequeued() error {
+	return errorf(fsm.PreconditionFailed,
+		"PRECONDITION_FAILED - the deliveries that the transaction settles have been requeued")
 }
 
 // finishCommit tells the dispatchers that a transaction's settlements were applied, which releases

@@ -1,0 +1,105 @@
+package broker
+
+import (
+	"bytes"
+
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/fsm"
+)
+
+var _ Receiver = (*attachment)(nil)
+
+// Deliver implements Receiver.
+func (a *attachment) Deliver(d Delivery) {
+	delivery := linkDelivery(&d)
+	if d.consumer == 0 { // a direct reply, whose slices the link must not retain
+		delivery.Tag, delivery.Message = 0, &fsm.Message{RoutingKey: d.Message.RoutingKey,
+			Properties: d.Message.Properties, Body: bytes.Clone(d.Message.Body)}
+	}
+	a.credit.Add(-int64(delivery.Cost()))
+	a.link.holder.Deliver(a.lane, delivery)
+}
+
+func linkDelivery(d *Delivery) link.Delivery {
+	return link.Delivery{Channel: d.Channel, Quorum: d.Quorum, Tag: d.Tag, Queue: d.queue, Consumer: d.consumer,
+		Message: d.Message}
+}
+
+// Writable implements Receiver.
+func (a *attachment) Writable() bool {
+	if a.canDeliver() {
+		return true
+	}
+	a.stalled.Store(true)
+	return a.canDeliver() // drained may have run before stalled was set
+}
+
+func (a *attachment) canDeliver() bool {
+	select {
+	case <-a.session.ended:
+		return false
+	default:
+		return a.credit.Load() > 0 && a.link.writable()
+	}
+}
+
+// Full implements Receiver. The holder's front end makes gets wait for its own socket.
+func (a *attachment) Full() bool { return !a.link.writable() }
+
+// Cancelled implements Receiver.
+func (a *attachment) Cancelled(c Cancellation) {
+	a.event(&link.Event{Kind: link.Cancelled, Channel: c.Channel, Tag: c.ConsumerTag, Cause: uint8(c.Cause),
+		Timeout: c.Timeout})
+}
+
+// expired tells the holder that a channel's deliveries with the given ascending tags have been
+// requeued.
+func (a *attachment) expired(channel uint32, tags []uint64) {
+	var runs []fsm.Run
+	for _, tag := range tags {
+		runs = link.AppendTag(runs, tag)
+	}
+	if len(runs) > 0 {
+		a.event(&link.Event{Kind: link.Expired, Channel: channel, Tags: runs})
+	}
+}
+
+// drained resumes deliveries if they had to wait.
+func (a *attachment) drained() {
+	if a.stalled.Swap(false) {
+		a.session.Drained()
+	}
+}
+
+// Credit implements link.Leader.
+func (k *memberLink) Credit(lane uint64, bytes int) {
+	if a := k.begin(lane); a != nil {
+		a.handling.Unlock()
+		a.credit.Add(int64(bytes))
+		a.drained()
+	}
+}
+
+// settleRuns settles the deliveries in runs of tags. It ignores tags that are not outstanding: the
+// holder has checked them, so they have timed out since or were settled under an earlier leader.
+// Automatic acknowledgements are not counted as the client's.
+func (ch *Channel) settleRuns(kind fsm.SettleKind, runs []fsm.Run, auto bool) {
+	t := deliverySetPool.Get().(*deliverySet)
+	defer t.recycle()
+	ch.mu.Lock()
+	for _, r := range runs {
+		ch.unacked.take(r.From, r.To, t.add)
+	}
+	if releasesCreditEarly(kind) {
+		t.releaseCredit()
+	}
+	ch.window.UnlockAndClaim()
+	if !auto {
+		ch.settle(kind, t)
+		return
+	}
+	for i := range t.list {
+		p := &t.list[i]
+		p.dispatcher.Settle(ch.session.submissions, kind, nil, p.sequences()...)
+	}
+}

@@ -1,0 +1,146 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+func publicationOf(m *link.Publication) Publication {
+	return Publication{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body,
+		Upload: m.Upload}
+}
+
+// Publish implements link.Leader. It never waits, because the holder bounds what is in flight and
+// asks with link.Admit when publishes must wait.
+func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
+	a := k.begin(lane)
+	if a == nil {
+		return
+	}
+	defer a.handling.Unlock()
+	s, ch := a.session, a.channels[p.Channel]
+	scratch := submissionPool.Get().(*[]proposer.Submission)
+	subs, messages := (*scratch)[:0], 0
+	var replies []int // indexes in p.List
+	for i := range p.List {
+		m, op := &p.List[i], p.First+uint64(i)
+		if refusal := a.permit(ch, m); refusal.Code != fsm.OK {
+			k.holder.Result(lane, op, refusal)
+			if m.Upload != 0 {
+				s.submissions.Post(&fsm.DropUpload{Session: s.ID, Upload: m.Upload})
+			}
+			continue
+		}
+		switch {
+		case m.Total > 0:
+			s.markOwner()
+			part := &fsm.BodyPart{Session: s.ID, Upload: m.Upload, Offset: m.Offset, Total: m.Total, Bytes: m.Body}
+			subs = append(subs, proposer.Submission{Command: part, Size: fsm.Size(part), Done: a, Token: op, Operation: op})
+			continue
+		case IsReply(m.Exchange, m.RoutingKey):
+			replies = append(replies, i)
+		default:
+			subs = append(subs, proposer.Submission{Done: a, Token: op, Operation: op})
+			sub := &subs[len(subs)-1]
+			sub.Publish = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey,
+				Properties: m.Properties, Body: m.Body, Upload: m.Upload, Session: s.ID}
+			sub.Size = fsm.Size(&sub.Publish)
+		}
+		messages++
+	}
+	s.countPublishes(messages)
+	_ = s.submissions.Submit(a.context, false, subs...) // fails only after the leadership has ended
+	clear(subs)
+	*scratch = subs
+	submissionPool.Put(scratch)
+	for _, i := range replies {
+		a.routeReply(p.First+uint64(i), publicationOf(&p.List[i]))
+	}
+	a.endCheck()
+	a.updateGate(false)
+}
+
+// permit returns why a message or part is refused, or a zero Outcome. After a refusal, it discards
+// the channel's later messages, which the holder sent before it knew. The caller holds handling.
+func (a *attachment) permit(ch *attachedChannel, m *link.Publication) link.Outcome {
+	if ch == nil || ch.refused {
+		return link.Outcome{Code: link.Discarded}
+	}
+	var err error
+	if m.Total > 0 {
+		err = a.session.permitUpload()
+	} else {
+		err = a.session.PermitPublish(&Publication{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties})
+	}
+	if err == nil {
+		return link.Outcome{}
+	}
+	ch.refused = true
+	e := AsError(err)
+	return link.Outcome{Code: e.Code, Message: e.Message}
+}
+
+// Complete implements Completer for publishes, whose token is their operation. A publish that the
+// end of the leadership interrupted stays unanswered, so that the holder resolves it.
+func (a *attachment) Complete(op uint64, r fsm.Result) {
+	if r.Code != NotLeader && r.Code != LeadershipLost {
+		a.link.holder.Result(a.lane, op, link.OutcomeOf(&r))
+	}
+}
+
+// check answers link.CheckPublish. The caller holds handling.
+func (a *attachment) check(m *link.Publication) (*link.Answer, error) {
+	s := a.session
+	a.endCheck()
+	a.checked = s.HoldPublish() // a get on another connection must not overtake the publish
+	t := link.Target{Version: s.leadership.links.version.Load(), Impersonates: s.impersonates()}
+	e, found := s.FindExchange(m.Exchange)
+	t.Found, t.Internal = found, e.Internal
+	p := publicationOf(m)
+	return &link.Answer{Target: t}, s.PermitPublish(&p)
+}
+
+// endCheck ends the hold that check began. The caller holds handling.
+func (a *attachment) endCheck() {
+	if a.checked != nil {
+		a.checked()
+		a.checked = nil
+	}
+}
+
+// updateGate tells the holder if the session's publishes have come to need link.Admit and, with
+// mayOpen, also if they no longer do.
+func (a *attachment) updateGate(mayOpen bool) {
+	s := a.session
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.gated && !mayOpen {
+		return
+	}
+	ofUser, ofVhost := s.rateLimiters()
+	gated := ofUser != nil || ofVhost != nil || s.leadership.broker.flow.Pacer().Throttles(s.submissions.Account())
+	if gated != a.gated {
+		a.gated = gated
+		a.event(&link.Event{Kind: link.Gate, On: gated})
+	}
+}
+
+// admit waits until n messages may be published. It returns how many more, up to spare, the rate
+// limits allow at once.
+func (a *attachment) admit(ctx context.Context, n, spare int) (uint64, error) {
+	s := a.session
+	if err := s.waitForFlow(ctx); err != nil {
+		return 0, err
+	}
+	if err := s.waitForRate(ctx, n); err != nil {
+		return 0, err
+	}
+	a.updateGate(true)
+	for spare = max(spare, 0); spare > 0 && !s.takeRate(spare); {
+		spare /= 2
+	}
+	return uint64(spare), nil
+}

@@ -1,0 +1,210 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// A new leader waits this long for a holder with recorded sessions to accept its link, and to report.
+const (
+	holderAnswerWait = 500 * time.Millisecond
+	holderReportWait = 2 * time.Second
+)
+
+// The reasons for which a leader ends a resumable session.
+const (
+	reasonUnreachable = "the leader lost contact with this node; connect again"
+	reasonEnded       = "the connection was closed while the leader changed; connect again"
+	reasonNoReceipts  = "the new leader cannot tell which of the connection's requests took effect; connect again"
+	reasonLate        = "this node reached the new leader too late to keep the connection's deliveries; connect again"
+)
+
+// resumed is a session that has been admitted again, but has no channels yet.
+type resumed struct {
+	*attachment
+	state *link.SessionState
+}
+
+// collectSessions waits for the reports of the holders and admits their sessions. It submits the
+// commands that end the other sessions or mark them as late, which the caller must await before it
+// calls adopt (rule 28).
+func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionRecord) ([]resumed, error) {
+	byHolder := map[string][]fsm.SessionRecord{}
+	for _, r := range records {
+		byHolder[r.Holder] = append(byHolder[r.Holder], r)
+	}
+	l.links.mu.Lock()
+	members := maps.Clone(l.links.members)
+	l.links.mu.Unlock()
+	began := time.Now()
+	var sessions []resumed
+	for _, server := range sortedKeys(byHolder) {
+		m, records := members[server], byHolder[server]
+		if m != nil && slices.ContainsFunc(records, func(r fsm.SessionRecord) bool { return r.Late }) {
+			l.system.Post(fsm.MarkLate{Holder: server, Late: true})
+			continue
+		}
+		k, late := m.awaitReport(ctx, began)
+		switch {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case late:
+			l.broker.log.Warn("serving without a node that has not reported its connections", "node", m.nodeID,
+				"connections", len(records))
+			l.system.Post(fsm.MarkLate{Holder: server, Late: true})
+		case k == nil:
+			for _, r := range records {
+				l.system.Post(fsm.ClientGone{Session: r.Session})
+			}
+		default:
+			sessions = append(sessions, k.readmit(records, false)...)
+		}
+	}
+	return sessions, nil
+}
+
+// awaitReport returns the member's link once it has a report. It returns nil if the member is late,
+// and also if it is gone, as is a nil member.
+func (m *member) awaitReport(ctx context.Context, began time.Time) (k *memberLink, late bool) {
+	if m == nil {
+		return nil, false
+	}
+	for _, limit := range []time.Duration{holderAnswerWait, holderReportWait} {
+		if len(m.first) > 0 { // a report that has arrived counts even if the time is up
+			return <-m.first, false
+		}
+		select {
+		case k := <-m.first:
+			return k, false
+		case <-time.After(time.Until(began.Add(limit))):
+		case <-ctx.Done():
+		}
+		if k := m.current.Load(); k != nil && k.stream != nil && k.stream.Heard().IsZero() {
+			break
+		}
+	}
+	return nil, true
+}
+
+// resumeLate resumes the sessions of a holder that has reported after the leadership began to serve.
+// Their deliveries may have gone to other consumers by then.
+func (l *leadership) resumeLate(k *memberLink) error {
+	records := slices.DeleteFunc(l.broker.machine.SessionRecords(),
+		func(r fsm.SessionRecord) bool { return r.Holder != k.member.server })
+	sessions := k.readmit(records, true)
+	if len(records) > 0 {
+		if _, err := l.system.Call(l.context, fsm.MarkLate{Holder: k.member.server}); err != nil {
+			return err
+		}
+	}
+	l.rejoin(sessions)
+	return nil
+}
+
+// readmit admits the reported sessions that may resume. It ends the others, and those among the
+// holder's records that were not reported.
+func (k *memberLink) readmit(records []fsm.SessionRecord, late bool) (sessions []resumed) {
+	l, report := k.leadership, k.report
+	k.report = nil
+	unclaimed := make(map[fsm.Session]bool, len(records))
+	for _, r := range records {
+		unclaimed[r.Session] = true
+	}
+	after := map[fsm.Session]uint64{}
+	for i := range report.Sessions {
+		if state := &report.Sessions[i]; state.After != 0 {
+			after[state.ID] = state.After
+		}
+	}
+	found := l.broker.receipts.Find(after)
+	for i := range report.Sessions {
+		state := &report.Sessions[i]
+		receipts, complete := found[state.ID]
+		recorded, reason := unclaimed[state.ID], ""
+		switch {
+		case late && k.member.ended:
+			reason = reasonUnreachable
+		case state.After != 0 && !complete:
+			reason = reasonNoReceipts
+		case !recorded && (state.Recorded || len(receipts) > 0 || consumes(state)):
+			reason = reasonEnded
+		case late && holdsAnything(state):
+			reason = reasonLate
+		}
+		a := k.newAttachment(state.Lane)
+		if complete { // also before an End, so that the client is told what took effect
+			a.event(&link.Event{Kind: link.Receipts, Receipts: receipts})
+		}
+		if reason == "" {
+			reason = a.readmit(state, recorded)
+		}
+		if reason != "" {
+			l.broker.log.Info("closing connection", "connection", sessionName(state.ID), "peer", state.Client.Peer,
+				"reason", reason)
+			a.event(&link.Event{Kind: link.End, Reason: reason})
+			continue
+		}
+		delete(unclaimed, state.ID)
+		sessions = append(sessions, resumed{a, state})
+	}
+	for _, r := range records {
+		if unclaimed[r.Session] {
+			l.system.Post(fsm.ClientGone{Session: r.Session})
+		}
+	}
+	return sessions
+}
+
+// readmit gives the attachment the session that a report describes. It returns why the session may
+// not resume, or "".
+func (a *attachment) readmit(state *link.SessionState, recorded bool) (reason string) {
+	a.handling.Lock()
+	defer a.handling.Unlock()
+	s, id := a.newSession(&state.Client), new(auth.Identity)
+	s.ID, s.Connected, s.Vhost, s.owns = state.ID, state.Connected, state.Vhost, true
+	s.resuming.Store(true)
+	if err := id.UnmarshalBinary(state.Identity); err != nil {
+		return err.Error()
+	}
+	if err := s.leadership.readmit(s, id); err != nil {
+		return err.Error()
+	}
+	if !recorded {
+		a.record()
+	}
+	a.updateGate(false)
+	a.link.attach(a)
+	return ""
+}
+
+// consumes reports whether a session has consumers or deliveries, which it can only get once it is
+// recorded.
+func consumes(s *link.SessionState) bool {
+	return slices.ContainsFunc(s.Channels, func(ch link.ChannelState) bool {
+		return len(ch.Holdings)+len(ch.Consumers) > 0 || ch.ReplyAddress != ""
+	})
+}
+
+// holdsAnything reports whether a session has something that others could have taken or missed while
+// it was absent: a delivery, an exclusive consumer or a reply address.
+func holdsAnything(s *link.SessionState) bool {
+	return slices.ContainsFunc(s.Channels, func(ch link.ChannelState) bool {
+		return len(ch.Holdings) > 0 || ch.ReplyAddress != "" ||
+			slices.ContainsFunc(ch.Consumers, func(c link.Subscription) bool { return c.Consumer.Exclusive })
+	})
+}
+
+// endRecords ends the recorded sessions that match.
+func (l *leadership) endRecords(matches func(*fsm.SessionRecord) bool) {
+	for _, r := range l.broker.machine.SessionRecords() {
+		if matches(&r) {
+			l.system.Post(fsm.ClientGone{Session: r.Session})
+		}
+	}
+}

@@ -1,0 +1,218 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// adoption collects the consumers and deliveries of resumed sessions by queue.
+type adoption struct {
+	leadership *leadership
+	queues     map[uint64]*adoptedQueue // by number
+	consumers  []adoptedConsumer        // those that were not retired
+}
+
+type adoptedQueue struct {
+	dispatcher *dispatch.Dispatcher // closed if the queue was deleted
+	deleted    bool
+	consumers  []*dispatch.Consumer
+	held       []dispatch.Holding
+}
+
+type adoptedConsumer struct {
+	*consumer
+	queue    *adoptedQueue
+	stamp    link.Stamp
+	timedOut bool // the previous leader requeued one of its deliveries
+}
+
+// adopt gives the sessions their channels, and the dispatchers their consumers and deliveries. It
+// runs before the leadership serves clients.
+func (l *leadership) adopt(sessions []resumed) {
+	t := l.rebuild(sessions)
+	for _, number := range l.broker.machine.ClaimedQueues() {
+		t.queue(number)
+	}
+	for _, c := range t.consumers {
+		c.queue.consumers = append(c.queue.consumers, &c.Consumer)
+	}
+	for _, number := range sortedKeys(t.queues) {
+		if q := t.queues[number]; !q.deleted {
+			q.dispatcher.Adopt(q.consumers, q.held)
+		}
+	}
+	t.finish(sessions)
+}
+
+// rejoin is adopt for sessions without deliveries, while the leadership is serving. Their consumers
+// become the last of their queues.
+func (l *leadership) rejoin(sessions []resumed) {
+	t := l.rebuild(sessions)
+	for i := range t.consumers {
+		c := &t.consumers[i]
+		s := c.channel.session
+		switch err := c.Dispatcher.Rejoin(&c.Consumer); {
+		case errors.Is(err, dispatch.ErrExclusive):
+			s.end(reasonLate)
+		case err != nil:
+			c.queue.deleted = true
+		default:
+			s.attachment.event(&link.Event{Kind: link.Restamped, Channel: c.channel.ID, Number: c.id,
+				Stamp: l.links.nextStamp()})
+		}
+	}
+	t.finish(sessions)
+}
+
+// rebuild opens the sessions' channels. It holds each attachment's handling until finish, so that a
+// session that ends meanwhile is released only when it is complete.
+func (l *leadership) rebuild(sessions []resumed) *adoption {
+	t := &adoption{leadership: l, queues: map[uint64]*adoptedQueue{}}
+	for _, s := range sessions {
+		s.handling.Lock()
+		for i := range s.state.Channels {
+			if !s.released {
+				t.addChannel(s.attachment, &s.state.Channels[i])
+			}
+		}
+	}
+	slices.SortFunc(t.consumers, func(a, b adoptedConsumer) int { return a.stamp.Compare(b.stamp) })
+	return t
+}
+
+// finish cancels the consumers that the previous leader would have cancelled, or did without the
+// holder hearing of it.
+func (t *adoption) finish(sessions []resumed) {
+	for _, c := range t.consumers {
+		ch := c.channel
+		ch.mu.Lock()
+		c.joined = true
+		ch.mu.Unlock()
+		switch {
+		case c.queue.deleted:
+			ch.cancelConsumer(c.consumer, Cancellation{Cause: QueueGone})
+		case !ch.session.access().Allows(auth.Read, c.Dispatcher.Queue().Name):
+			ch.revoke(c.consumer, true)
+		case c.timedOut:
+			ch.cancelConsumer(c.consumer, Cancellation{Cause: AckTimeout, Timeout: c.timeout})
+		}
+	}
+	for _, s := range sessions {
+		s.session.resuming.Store(false)
+		s.handling.Unlock()
+	}
+}
+
+func (t *adoption) queue(number uint64) *adoptedQueue {
+	q := t.queues[number]
+	if q == nil {
+		q = &adoptedQueue{dispatcher: t.leadership.dispatcher(number)}
+		if q.deleted = q.dispatcher == nil; q.deleted { // its deliveries can still be settled
+			q.dispatcher = dispatch.New(t.leadership.dispatchEnv, fsm.QueueInfo{Number: number})
+			q.dispatcher.Close(false)
+		}
+		t.queues[number] = q
+	}
+	return q
+}
+
+// addChannel opens a channel as a report describes it. The caller holds the attachment's handling.
+func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
+	s, l := a.session, t.leadership
+	s.mu.Lock()
+	ch := s.addChannel(state.Number)
+	s.mu.Unlock()
+	a.channels[ch.ID] = &attachedChannel{Channel: ch, refused: state.Refused}
+	ch.configure(&state.Settings)
+	for i := range state.Consumers { // create the dispatchers before taking the channel's lock
+		t.queue(state.Consumers[i].Number)
+	}
+	counts := t.deliveryCounts(state.Holdings)
+
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.lastTag = state.LastTag
+	if state.ReplyAddress != "" {
+		ch.replies = replyConsumer{tag: state.ReplyTag, address: state.ReplyAddress}
+		l.replies.put(state.ReplyAddress, ch)
+	}
+	consumers := make(map[uint64]*consumer, len(state.Consumers))
+	for i := range state.Consumers {
+		consumers[state.Consumers[i].ID] = t.addConsumer(ch, &state.Consumers[i])
+	}
+	var expired []uint64
+	timedOut := map[uint64]bool{}
+	now, since := l.age(), time.Duration(-1<<63)
+	for i, h := range state.Holdings {
+		if counts[i] >= 0 && counts[i] != int64(h.Count) { // the message has been requeued
+			if !h.Settling {
+				expired, timedOut[h.Consumer] = append(expired, h.Tag), true
+			}
+			continue
+		}
+		q, c := t.queues[h.Queue], consumers[h.Consumer]
+		since = max(since, now-h.Age) // outstanding deliveries must be ordered by age
+		ch.unacked.add(h.Tag, unacked{dispatcher: q.dispatcher, consumer: c, sequence: h.Sequence, since: since})
+		holding := dispatch.Holding{Sequence: h.Sequence, Window: ch.window}
+		if c != nil {
+			holding.Consumer = &c.Consumer
+			c.UseCredit()
+		}
+		if counts[i] >= 0 {
+			q.held = append(q.held, holding)
+		}
+	}
+	a.expired(ch.ID, expired)
+	for _, sub := range state.Consumers {
+		if !sub.Retired {
+			t.consumers = append(t.consumers, adoptedConsumer{consumers[sub.ID], t.queues[sub.Number], sub.Stamp, timedOut[sub.ID]})
+		}
+	}
+}
+
+// addConsumer recreates a consumer. One that is leaving or retired receives nothing. The caller holds
+// the channel's mu.
+func (t *adoption) addConsumer(ch *Channel, sub *link.Subscription) *consumer {
+	c := ch.newConsumer(t.queues[sub.Number].dispatcher, Consumer(sub.Consumer), sub.ID)
+	c.Prefetch, c.timeout = sub.Prefetch, sub.Consumer.Timeout
+	if sub.Retired {
+		ch.window.Add(&c.Consumer)
+		ch.noteTimeout(c.timeout)
+	} else {
+		ch.addConsumer(c)
+	}
+	if sub.Retired || sub.Leaving || !ch.session.access().Allows(auth.Read, sub.Consumer.Queue) {
+		ch.window.Remove(&c.Consumer)
+	}
+	return c
+}
+
+// deliveryCounts returns the current delivery count of each holding's message, or -1 if it is gone.
+func (t *adoption) deliveryCounts(holdings []link.Holding) []int64 {
+	order := make([]int, len(holdings))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(holdings[a].Queue, holdings[b].Queue) })
+	counts := make([]int64, len(holdings))
+	var sequences []uint64
+	for len(order) > 0 {
+		number := holdings[order[0]].Queue
+		for sequences = sequences[:0]; len(sequences) < len(order) && holdings[order[len(sequences)]].Queue == number; {
+			sequences = append(sequences, holdings[order[len(sequences)]].Sequence)
+		}
+		t.queue(number)
+		for i, count := range t.leadership.broker.machine.DeliveryCounts(number, sequences) {
+			counts[order[i]] = count
+		}
+		order = order[len(sequences):]
+	}
+	return counts
+}

@@ -1,0 +1,133 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Open starts a session in a vhost, with full access and without a login. It is for programs that
+// embed the broker; front ends call OpenAs. It fails with NotLeader or NoLeader if this node is not
+// serving.
+func (b *Broker) Open(client Client, vhost string, r Receiver) (*Session, error) {
+	return b.open(auth.Embedded(client.User), client, vhost, r, clientSession)
+}
+
+// OpenAs is Open for a client that has logged in. The session enforces the user's permissions.
+func (b *Broker) OpenAs(id *auth.Identity, client Client, vhost string, r Receiver) (*Session, error) {
+	return b.open(id, client, vhost, r, clientSession)
+}
+
+// OpenWithoutVhost is OpenAs for requests that need no vhost. The user needs a management tag.
+func (b *Broker) OpenWithoutVhost(id *auth.Identity, client Client, r Receiver) (*Session, error) {
+	return b.open(id, client, "", r, managingSession)
+}
+
+// sessionKind is the purpose of a session.
+type sessionKind uint8
+
+const (
+	clientSession   sessionKind = iota
+	managingSession             // a client connection without a vhost
+	operatorSession             // see Operate
+)
+
+func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver, kind sessionKind) (*Session, error) {
+	l := b.serving()
+	if l == nil {
+		return nil, b.refusal()
+	}
+	s := l.newSession(client, r, kind)
+	if err := l.admit(s, id, vhost, kind); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// newSession returns a session that the caller passes to admit or readmit.
+func (l *leadership) newSession(client Client, r Receiver, kind sessionKind) *Session {
+	return &Session{Client: client, Connected: time.Now(), operator: kind == operatorSession, leadership: l,
+		receiver: r, replyBudget: connio.NewReplyBudget(l.broker.replyBacklog),
+		submissions: l.proposer.NewQueue(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
+}
+
+// admit starts a new session, unless the user may not have it or a limit is reached.
+func (l *leadership) admit(s *Session, id *auth.Identity, vhost string, kind sessionKind) error {
+	b := l.broker
+	s.Client.User = id.Name
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return b.refusal()
+	}
+	if l.restoring.Load() { // under mu, so that a restore that begins later sees the session
+		return errRestoring()
+	}
+	var ok bool
+	// Look up the vhost and the permissions under mu, so that a concurrent change sees the session.
+	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && (kind == clientSession || vhost != "") {
+		return errorf(fsm.NotAllowed, "NOT_ALLOWED - vhost %s not found", vhost)
+	}
+	if err := s.grantAccess(id); err != nil {
+		return err
+	}
+	if len(l.sessions) >= maxSessions {
+		return errorf(Overloaded, "OVERLOADED - this node serves at most %d connections", maxSessions)
+	}
+	if err := l.admitConnection(s); err != nil {
+		return err
+	}
+	l.register(s)
+	return nil
+}
+
+// readmit continues a session that an earlier leadership admitted, unless its vhost or its user's
+// access is gone. Limits and changed passwords do not apply, as for any open session.
+func (l *leadership) readmit(s *Session, id *auth.Identity) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed || l.restoring.Load() || l.sessions[s.ID] != nil {
+		return errors.New(reasonEnded)
+	}
+	if v, _ := l.broker.machine.Vhost(s.Vhost.Name); v != s.Vhost {
+		return fmt.Errorf("vhost '%s' is deleted", s.Vhost.Name)
+	}
+	user, err := l.broker.users.Resolve(id)
+	if err != nil {
+		return err
+	}
+	access := user.Access(s.Vhost)
+	if !s.mayStay(access) {
+		return errors.New(s.vhostRefusal())
+	}
+	s.rights.identity.Store(id)
+	s.rights.access.Store(access)
+	l.register(s)
+	return nil
+}
+
+// register adds a session to the leadership, and gives it an ID if it has none. The caller holds mu.
+func (l *leadership) register(s *Session) {
+	l.lastSession++
+	if s.serial = l.lastSession; s.ID == (fsm.Session{}) {
+		s.ID = fsm.Session{Term: l.term, Number: s.serial}
+	}
+	l.statistics.openSession(s)
+	l.sessions[s.ID] = s
+	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.totals.routed}
+	if a := s.attachment; a != nil {
+		a.context, a.cancel = context.WithCancel(l.links.context)
+		owner.Session, owner.Progress = s.ID, a.progress
+	}
+	s.submissions.SetOwner(owner)
+	s.reportConnection(fsm.EventConnectionCreated)
+	if !s.operator {
+		l.broker.stats.connections.Add(1)
+	}
+}
