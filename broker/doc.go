@@ -4,8 +4,11 @@
 //
 // The broker keeps no durable state. Every change is a command in the Raft log, and takes effect
 // only when the state machine (package fsm) has applied it. Sessions, consumers and unacknowledged
-// deliveries last for one leadership: a change of term ends every session, and the next leader
-// redelivers what was not acknowledged (rule 1).
+// deliveries last for one leadership: a change of term ends every session (rule 1).
+//
+// A resumable session has its front end in package holder, on any node. An attachment runs its
+// operations on a Session here, and the next leader rebuilds that Session from the holder's report
+// (rules 26 to 28). The unacknowledged deliveries of other sessions are redelivered.
 //
 // This package owns sessions, channels, delivery tags, transactions, topology requests and the
 // leadership's lifecycle. Its internal packages do the rest:
@@ -16,14 +19,17 @@
 //   - flow throttles and blocks publishers when memory or disk space is short.
 //   - repair replaces a diverged or corrupt state with another node's.
 //   - connio bounds the memory of client connections.
+//   - link carries the messages between holders and the leader, and receipt the outcomes to return.
 //   - traffic counts messages and bytes, and derives rates and histories.
 //
 // # Concurrency
 //
 // Broker.Run starts goroutines for repair and flow control. Each leadership adds those of its
-// proposer, sweeper and dispatchers, one for maintenance and one that samples traffic, and waits
-// for them when it ends. Requests run on the goroutines of the front ends.
+// proposer, sweeper and dispatchers, one for maintenance and one that samples traffic, those of its
+// link to each member, and one for each running request of an attachment. It waits for them when it
+// ends. Other requests run on the goroutines of the front ends.
 //
-// Locks are taken in this order: a dispatcher's, a channel's, and then the proposer's or a
-// Receiver's own. The leadership's lock may be taken under a dispatcher's, never the reverse.
+// Locks are taken in this order: an attachment's handling, a dispatcher's, a channel's, and then
+// the proposer's or a Receiver's own. The leadership's lock may be taken under a dispatcher's,
+// never the reverse.
 package broker
