@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/chaos/closes"
 	"github.com/warrenmq/warren/cmd/internal/chaos/conditions"
 	"github.com/warrenmq/warren/cmd/internal/chaos/network"
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
@@ -38,6 +39,7 @@ type cluster struct {
 	nodes      []*node
 	httpClient *http.Client
 	access     localcluster.Access // how the workload connects
+	faults     faultLog
 }
 
 type node struct {
@@ -74,7 +76,8 @@ func newCluster(executable, dir string, loopback bool) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{net: net}
+	c := new(cluster)
+	c.net = loggedNetwork{net, &c.faults}
 	c.httpClient = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{DisableKeepAlives: true, DialContext: net.Dial}}
 	var join []string
 	for i := range clusterSize {
@@ -130,12 +133,14 @@ func (c *cluster) start(i int) error {
 	if err := c.net.Up(i); err != nil {
 		return err
 	}
+	c.faults.end(i, closes.Down)
 	return c.nodes[i].Start()
 }
 
 // kill terminates a node with SIGKILL.
 func (c *cluster) kill(i int) error {
 	c.net.Down(i)
+	c.faults.end(i, closes.Frozen)
 	c.nodes[i].paused = false
 	return c.nodes[i].Kill()
 }
@@ -146,6 +151,7 @@ func (c *cluster) stop(i int) error {
 	if n.Ended() {
 		return c.kill(i) // reports that the node had already exited
 	}
+	c.faults.begin(i, closes.Down)
 	if err := n.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
@@ -183,11 +189,13 @@ func (c *cluster) awaitStopped(i int) error {
 
 // pause suspends a node's process until resume is called.
 func (c *cluster) pause(i int) error {
+	c.faults.begin(i, closes.Frozen)
 	c.nodes[i].paused = true
 	return c.nodes[i].Signal(localcluster.PauseSignal)
 }
 
 func (c *cluster) resume(i int) error {
+	c.faults.end(i, closes.Frozen)
 	c.nodes[i].paused = false
 	return c.nodes[i].Signal(localcluster.ResumeSignal)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/chaos/closes"
 	"github.com/warrenmq/warren/cmd/internal/chaos/conditions"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -59,7 +60,8 @@ func (c *cluster) smallDiskNode() int {
 // resume when space is freed. A node that uses up its reserved disk space may exit with status
 // exitDisk, and must then recover after a restart.
 func (inj *injector) fillDisk(ctx context.Context, node int) error {
-	m := inj.cluster.nodes[node]
+	m, began := inj.cluster.nodes[node], time.Now()
+	defer inj.cluster.faults.during(node, closes.Disk)()
 	release, err := m.disk.fill()
 	if err != nil {
 		return err
@@ -72,6 +74,7 @@ func (inj *injector) fillDisk(ctx context.Context, node int) error {
 		inj.history.Violation("%s exited with status %d on a full disk; see its log", m.Name, status)
 	}
 	inj.logf("  %s exited; restarting it", m.id)
+	inj.cluster.faults.Begin(node, closes.Down, inj.cluster.faults.current, began) // the time of the exit is unknown
 	inj.cluster.net.Down(node)
 	return inj.rejoin(ctx, node)
 }
@@ -88,6 +91,7 @@ func (inj *injector) failDisk(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
 	bad := conditions.Conditions{Fails: []vfs.Op{vfs.OpWrite, vfs.OpSync}[inj.rand.IntN(2)], In: []string{"/log/", "/messages/", "/snapshots/"}[inj.rand.IntN(3)]}
 	inj.logf("  every %s in %s fails", bad.Fails, bad.In)
+	defer inj.cluster.faults.during(node, closes.Disk)()
 	if err := m.setConditions(bad); err != nil {
 		return err
 	}
@@ -102,6 +106,7 @@ func (inj *injector) failDisk(ctx context.Context, node int) error {
 // has a short --disk-timeout, so it must exit instead of waiting.
 func (inj *injector) hangDisk(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
+	defer inj.cluster.faults.during(node, closes.Disk)()
 	if err := m.setConditions(conditions.Conditions{Hangs: true}); err != nil {
 		return err
 	}
@@ -123,6 +128,11 @@ func (inj *injector) stallDisk(ctx context.Context, node int) error {
 	set := func(stall bool) (err error) {
 		for i, m := range nodes {
 			if m.disk == nil && (all || i == node) {
+				if stall {
+					inj.cluster.faults.begin(i, closes.Disk)
+				} else {
+					inj.cluster.faults.end(i, closes.Disk)
+				}
 				err = errors.Join(err, m.setConditions(conditions.Conditions{Stall: stall}))
 			}
 		}
@@ -143,6 +153,7 @@ func (inj *injector) stallDisk(ctx context.Context, node int) error {
 // disk.
 func (inj *injector) awaitDiskExit(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
+	inj.cluster.faults.begin(node, closes.Down)
 	if status, err := m.Await(diskExitTimeout); err != nil || status != exitDisk {
 		inj.history.Violation("%s did not exit with the disk failure status: got status %d (%v)", m.Name, status, err)
 	}

@@ -63,7 +63,10 @@ func (inj *injector) faults() []fault {
 		faults = append(faults, fault{"packet loss", 3, inj.dropPackets, 0})
 	}
 	for i, f := range faults {
-		faults[i].inject = func(ctx context.Context, node int) error { return inj.checkCrashes(f.inject(ctx, node)) }
+		faults[i].inject = func(ctx context.Context, node int) error {
+			inj.cluster.faults.current = f.name
+			return inj.checkCrashes(f.inject(ctx, node))
+		}
 	}
 	return faults
 }

@@ -35,8 +35,7 @@ func (f *faultActivity) idleSince(t time.Time) bool {
 }
 
 // probe repeatedly checks the queue length limits, publishes a message and measures how long a new
-// consumer waits for it. It uses AMQP, where a leader change closes the connection and so ends the
-// measurement.
+// consumer waits for it.
 func (a *agent) probe() {
 	for generation := 1; a.publishing.Err() == nil; generation++ {
 		name := fmt.Sprintf("%s-%d", a.name, generation)

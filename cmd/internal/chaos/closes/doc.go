@@ -1,0 +1,13 @@
+// Package closes decides whether a cluster was allowed to close a resumable AMQP connection.
+//
+// A [Timeline] records the faults that a run injects and what the nodes log about leaders, pauses
+// and snapshots. A close is justified only by what the timeline holds for the time between the
+// connection's last answered request and the close:
+//
+//   - The connection's node stopped.
+//   - The leader changed, and the node replaced its state by a snapshot or a repair.
+//   - The leader changed while a fault separated it from the node, and the connection consumes.
+//   - The node had no serving leader for about 10 s.
+//
+// The package starts no goroutines.
+package closes

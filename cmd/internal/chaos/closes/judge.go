@@ -1,0 +1,112 @@
+package closes
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// maxWait is the longest time that a new leader waits for the nodes that hold connections.
+	maxWait = 2 * time.Second
+	// minOutage is how long a node must have had no serving leader before it may close connections.
+	// It is below the node's limit of 10 s, because logs show a lost majority with a delay.
+	minOutage = 8 * time.Second
+	// recovery is how long a node may stay behind after a fault. TCP and Raft back off during the
+	// fault, and the node must then catch up with the log.
+	recovery = 2 * time.Second
+	// outageStep is the resolution with which an outage is measured.
+	outageStep = 50 * time.Millisecond
+)
+
+// Close describes a connection that its client did not close.
+type Close struct {
+	Node int
+	// Served is when the client sent the last request that the leader answered, and Ended when it
+	// noticed the close.
+	Served, Ended time.Time
+	Lost          bool // the socket closed without connection.close
+	Consumes      bool // the connection may have held deliveries
+}
+
+// Reason is a kind of justified close.
+type Reason string
+
+// The reasons for which a connection may close.
+const (
+	NodeStopped   Reason = "its node stopped"
+	StateReplaced Reason = "its node replaced its state during a leader change"
+	NodeLate      Reason = "its node was late for a new leader"
+	NoLeader      Reason = "its node had no leader for 10 s"
+)
+
+// Judge returns the reason for a close and the fault behind it. The reason is "" if nothing
+// justifies the close.
+func (t *Timeline) Judge(c Close) (reason Reason, fault string) {
+	if fault, ok := t.in(c.Node, c.Served, c.Ended, Down); ok {
+		return NodeStopped, fault
+	}
+	// A running node sends connection.close, which only the network can lose.
+	if _, ok := t.in(c.Node, c.Served, c.Ended, Network); c.Lost && !ok {
+		return "", ""
+	}
+	changes := t.find(elected, c.Served, c.Ended)
+	if fault, ok := t.in(c.Node, c.Served, c.Ended, replaced); ok && len(changes) > 0 {
+		return StateReplaced, fault
+	}
+	for _, change := range changes {
+		fault, ok := t.separated(c.Node, change.node, change.from, change.to)
+		if ok && c.Consumes && change.node != c.Node {
+			return NodeLate, fault
+		}
+	}
+	if length, fault := t.outage(c); length >= minOutage {
+		return NoLeader, fault
+	}
+	return "", ""
+}
+
+// in reports whether a node was in one of the states at some time between from and to.
+func (t *Timeline) in(node int, from, to time.Time, states ...State) (cause string, ok bool) {
+	for _, p := range slices.Backward(t.spans) {
+		if p.node == node && slices.Contains(states, p.state) && p.overlaps(from, to) {
+			return p.cause, true
+		}
+	}
+	return "", false
+}
+
+// separated reports whether a node may have been unable to reach a leader or to keep up with it, at
+// some time between from and to.
+func (t *Timeline) separated(node, leader int, from, to time.Time) (cause string, ok bool) {
+	from = from.Add(-recovery)
+	if cause, ok = t.in(node, from, to, Network, Frozen, Disk); ok {
+		return cause, true
+	}
+	if cause, ok = t.in(node, from, to, Down, stalled, replaced); ok {
+		return cause, true
+	}
+	if cause, ok = t.in(leader, from, to, Network, Frozen, Disk, stalled); ok {
+		return cause + " of the leader", true
+	}
+	return "", false
+}
+
+// outage returns for how long the node of a connection had no serving leader before the close, and
+// the first fault that it knows for that time.
+func (t *Timeline) outage(c Close) (length time.Duration, cause string) {
+	for at := c.Served; at.Before(c.Ended); at = at.Add(outageStep) {
+		why, out := "no leader", true
+		for _, leader := range t.find(serving, at, at) {
+			if why, out = t.separated(c.Node, leader.node, at, at); !out {
+				break
+			}
+		}
+		if !out {
+			continue
+		}
+		if length += outageStep; cause == "" || cause == "no leader" {
+			cause = why
+		}
+	}
+	return length, cause
+}
