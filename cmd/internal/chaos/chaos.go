@@ -43,12 +43,30 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	if err := r.declare(ctx); err != nil {
 		return report, fmt.Errorf("declare queues: %w", err)
 	}
-	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error { _, err := r.cluster.awaitHealthy(ctx, drainTimeout); return err }); err != nil {
+	resumable, err := r.startResumable(ctx)
+	if err != nil {
+		return report, err
+	}
+	if resumable != nil {
+		defer resumable.Stop()
+		defer context.AfterFunc(ctx, resumable.Stop)()
+		r.injector.burst = resumable.Burst
+	}
+	var survival *Survival
+	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error {
+		_, err := r.cluster.awaitHealthy(ctx, drainTimeout)
+		if resumable == nil {
+			return err
+		}
+		var judgeErr error
+		survival, judgeErr = r.judgeConnections(resumable.Finish())
+		return errors.Join(err, judgeErr)
+	}); err != nil {
 		return report, err
 	}
 	r.reportError("", r.awaitResourcesReleased(ctx, before))
 	report = r.report(r.injector.nemesis)
-	report.Stall = r.injector.stalls.summary()
+	report.Stall, report.Survival = r.injector.stalls.summary(), survival
 	return report, ctx.Err()
 }
 
@@ -56,9 +74,9 @@ func (r *run) report(n *nemesis) Report {
 	return Report{Result: r.finish(), Faults: n.counts, FirstDelivery: r.firstDeliveries.summary()}
 }
 
-// runWorkload runs the clients while n injects faults. It then waits until the cluster is healthy
-// and drains the queues. All clients have disconnected when it returns.
-func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(context.Context) error) error {
+// runWorkload runs the clients while n injects faults. It then calls healed, which must wait until
+// the cluster is healthy, and drains the queues. All clients have disconnected when it returns.
+func (r *run) runWorkload(ctx context.Context, n *nemesis, healed func(context.Context) error) error {
 	r.phases.begin(ctx)
 	defer r.phases.end()
 	for i := range numPublishers {
@@ -85,7 +103,7 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 		return errors.Join(n.err, ctx.Err())
 	}
 	r.logf("all faults healed; %d messages confirmed so far", r.confirmed.Load())
-	r.reportError("after healing: ", awaitHealthy(ctx))
+	r.reportError("after healing: ", healed(ctx))
 	r.stopPublishing()
 	if !waitWithTimeout(&r.publishers, drainTimeout) {
 		r.history.Violation("some publishes were still unanswered %v after healing", drainTimeout)

@@ -4,7 +4,8 @@
 // [Run] injects a seeded random sequence of process, network, disk and clock faults, either into
 // three nodes that it starts or, through shell hooks, into an existing [Target]. [Failover] kills
 // the leader repeatedly and measures how long clients wait. [Abuse] sends bad input to every port
-// and checks that healthy clients are unaffected. Package history decides what is a violation.
+// and checks that healthy clients are unaffected. Packages history, amqpcheck and closes decide what
+// is a violation.
 //
 // The calling goroutine controls the cluster and injects one fault at a time. Each client runs in
 // its own goroutine, and all of them have returned when a run ends. Each mutex in this package

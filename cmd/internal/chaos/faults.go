@@ -24,6 +24,7 @@ type injector struct {
 	cluster  *cluster
 	history  *history.History
 	workload *workload
+	burst    func(time.Duration) // makes clients work at full speed; may be nil
 
 	stalls durations // the longest gap between confirms in each fault that left a majority connected
 }
@@ -65,6 +66,10 @@ func (inj *injector) faults() []fault {
 	for i, f := range faults {
 		faults[i].inject = func(ctx context.Context, node int) error {
 			inj.cluster.faults.current = f.name
+			if inj.burst != nil {
+				inj.burst(burstLength)
+				sleep(ctx, burstLead)
+			}
 			return inj.checkCrashes(f.inject(ctx, node))
 		}
 	}

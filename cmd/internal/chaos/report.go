@@ -26,6 +26,8 @@ type Report struct {
 	// Stall is the longest gap between confirms in each fault that took down or partitioned
 	// one node of a healthy cluster.
 	Stall Summary `json:"standstill"`
+	// Survival is nil for a Target, and for a cluster whose connections are not resumable.
+	Survival *Survival `json:"survival,omitempty"`
 }
 
 // FailoverReport is the result of Failover.

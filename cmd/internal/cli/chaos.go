@@ -150,7 +150,30 @@ func printFaults(std Streams, r runner.Report) error {
 	if w := r.Stall; w.Count > 0 {
 		fmt.Fprintf(std.Out, "\nlongest gap between confirms with one node down or partitioned: median %.0f ms, max %.0f ms (%d samples)\n", w.Median, w.Max, w.Count)
 	}
-	return nil
+	if r.Survival == nil {
+		return nil
+	}
+	return printSurvival(std, r.Survival)
+}
+
+func printSurvival(std Streams, s *runner.Survival) error {
+	fmt.Fprintf(std.Out, "\n%d AMQP connections that never resend made %d publishes and %d transactions, and got %d deliveries\n",
+		s.Connections, s.Counts.Published, s.Counts.Transactions, s.Counts.Delivered)
+	fmt.Fprintf(std.Out, "leader changes: %d; connections survived one %d times (at most %d by one connection)\n",
+		s.LeaderChanges, s.Survived, s.MostSurvived)
+	if len(s.Closed) == 0 {
+		return nil
+	}
+	counts := map[[2]string]int{}
+	for _, c := range s.Closed {
+		counts[[2]string{c.Reason, c.Fault}]++
+	}
+	fmt.Fprintln(std.Out)
+	t := newTable(std.Out, "CLOSED", "BECAUSE", "FAULT")
+	for _, key := range slices.SortedFunc(maps.Keys(counts), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+		t.row(counts[key], key[0], key[1])
+	}
+	return t.flush()
 }
 
 func printFailover(std Streams, r runner.FailoverReport) error { return printGaps(std, r.Gaps) }

@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// maxWait is the longest time that a new leader waits for the nodes that hold connections.
-	maxWait = 2 * time.Second
+	// A new leader waits between 500 ms and maxWait for a node that holds connections. minWait is
+	// lower, because a busy node logs its election late.
+	minWait, maxWait = 300 * time.Millisecond, 2 * time.Second
 	// minOutage is how long a node must have had no serving leader before it may close connections.
 	// It is below the node's limit of 10 s, because logs show a lost majority with a delay.
 	minOutage = 8 * time.Second
@@ -55,7 +56,7 @@ func (t *Timeline) Judge(c Close) (reason Reason, fault string) {
 	}
 	for _, change := range changes {
 		fault, ok := t.separated(c.Node, change.node, change.from, change.to)
-		if ok && c.Consumes && change.node != c.Node {
+		if ok && c.Consumes && change.node != c.Node && change.to.Sub(change.from) >= minWait {
 			return NodeLate, fault
 		}
 	}

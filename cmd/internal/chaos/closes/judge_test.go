@@ -78,6 +78,7 @@ func TestJudge(t *testing.T) {
 		"catching up after a restart": {killed, leads(1, 14), consumer(0, 13.5, 15), NodeLate},
 		"cut-off consumer":            {cut, change, consumer(0, 9.9, 14.2), NodeLate},
 		"cut-off consumer, reset":     {cut, change, lost(consumer(0, 9.9, 14.2)), NodeLate},
+		"leader that did not wait":    {cut, []line{{1, 11, "became leader", 0}, {1, 11.1, "serving clients", 0}}, consumer(0, 9.9, 14.2), ""},
 		"cut-off publisher":           {cut, change, publisher(0, 9.9, 14.2), ""},
 		"cut-off leader, follower":    {cut, change, consumer(2, 9.9, 12), ""},
 		"cut without a change":        {[]fault{{2, Network, 10, 15}}, nil, consumer(2, 9.9, 16), ""},

@@ -193,9 +193,10 @@ var allowedImports = map[string][]string{
 	"cmd/internal/bench/usage":  {},
 	"cmd/internal/chaos": {
 		"broker/history", "client", "cmd/internal/chaos/...", "cmd/internal/localcluster",
-		"protocol/native", vfs, sys,
+		"broker/history/amqpcheck", "protocol/amqp091", "protocol/native", vfs, sys,
 	},
 	"cmd/internal/chaos/abuse":      {"cmd/internal/chaos/clients", "protocol/amqp091"},
+	"cmd/internal/chaos/closes":     {},
 	"cmd/internal/chaos/clients":    {"client", "protocol/amqp091", amqp091},
 	"cmd/internal/chaos/conditions": {"broker/server", vfs},
 	"cmd/internal/chaos/network":    {"cluster", "cluster/loopback", sys},
