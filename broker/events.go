@@ -23,22 +23,29 @@ func (s *Session) eventConnection() events.Connection {
 	return events.Connection{
 		Endpoints: events.Endpoints{Peer: c.Peer, Local: c.Local, Protocol: c.Protocol,
 			Mechanism: c.Mechanism, TLS: c.TLS != ""},
-		ID: s.ID, User: c.User, Vhost: s.Vhost.Name, ProvidedName: c.Name, TLSVersion: c.TLS,
+		ID: s.ID, Node: c.Node, User: c.User, Vhost: s.Vhost.Name, ProvidedName: c.Name, TLSVersion: c.TLS,
 		Cipher: c.Cipher, Properties: c.Properties, ChannelMax: c.ChannelMax, FrameMax: c.FrameMax,
 		Heartbeat: c.Heartbeat, Connected: s.Connected}
 }
 
+// reports returns whether an event about the session, or one of its channels or consumers, is
+// wanted.
+func (s *Session) reports(kind fsm.EventKind) bool {
+	return s.leadership.events.Wants(kind) && !(s.resuming.Load() &&
+		(kind == fsm.EventConnectionCreated || kind == fsm.EventChannelCreated || kind == fsm.EventConsumerCreated))
+}
+
 // reportConnection reports an event about the session, if it counts as a connection.
 func (s *Session) reportConnection(kind fsm.EventKind) {
-	if p := s.leadership.events; p.Wants(kind) && !s.operator {
-		p.Connection(kind, s.eventConnection())
+	if s.reports(kind) && !s.operator {
+		s.leadership.events.Connection(kind, s.eventConnection())
 	}
 }
 
 // reportChannel reports an event about a channel of a connection.
 func (s *Session) reportChannel(kind fsm.EventKind, number uint32) {
-	if p := s.leadership.events; p.Wants(kind) && !s.operator {
-		p.Channel(kind, s.eventConnection(), number)
+	if s.reports(kind) && !s.operator {
+		s.leadership.events.Channel(kind, s.eventConnection(), number)
 	}
 }
 
@@ -46,7 +53,7 @@ func (s *Session) reportChannel(kind fsm.EventKind, number uint32) {
 // channel's mu.
 func (c *consumer) report(kind fsm.EventKind) {
 	s := c.channel.session
-	if p := s.leadership.events; p.Wants(kind) && c.joined {
+	if p := s.leadership.events; s.reports(kind) && c.joined {
 		p.Consumer(kind, s.eventConnection(), events.Consumer{Channel: c.channel.ID, Tag: c.tag,
 			Queue: c.Dispatcher.Queue().Name, AutoAck: c.AutoAck, Exclusive: c.Exclusive,
 			Prefetch: c.Prefetch, Arguments: c.arguments})

@@ -61,10 +61,20 @@ func (g *ledger) openSession(s *Session) {
 	a.sessions++
 	s.meters.totals = s.leadership.broker.stats.totals.of(s.Client.Protocol)
 	a.OpenAlsoIn(&s.meters.totals.traffic, &s.meters.publishes)
-	if s.meters.account = a; !s.operator {
+	if s.meters.account = a; s.countsAsOpened() {
 		g.connectionsOpened.Add(1)
 		s.meters.totals.connectionsOpened.Add(1)
+		s.leadership.broker.stats.connectionsOpened.Add(1)
 	}
+}
+
+// countsAsOpened reports whether what the session opens now is new to its client.
+func (s *Session) countsAsOpened() bool { return !s.operator && !s.resuming.Load() }
+
+// countsAsClosed reports whether what the session closes now is closed for its client. A resumable
+// connection outlives the leadership.
+func (s *Session) countsAsClosed() bool {
+	return !s.operator && (s.Client.Node == "" || s.leadership.context.Err() == nil)
 }
 
 // closeSession passes a session's counts on to its vhost. It may be called more than once.
@@ -81,7 +91,7 @@ func (g *ledger) closeSession(s *Session) {
 	if socket := m.socket.Load(); socket != nil {
 		m.account.Close(socket.meter)
 	}
-	if !s.operator {
+	if s.countsAsClosed() {
 		g.connectionsClosed.Add(1)
 		m.totals.connectionsClosed.Add(1)
 	}
@@ -91,7 +101,7 @@ func (g *ledger) closeSession(s *Session) {
 func (g *ledger) openChannel(ch *Channel) {
 	ch.serial, ch.opened = g.lastChannel.Add(1), time.Now()
 	m := &ch.session.meters
-	if m.account.OpenAlsoIn(&m.totals.traffic, &ch.meter); !ch.session.operator {
+	if m.account.OpenAlsoIn(&m.totals.traffic, &ch.meter); ch.session.countsAsOpened() {
 		g.channelsOpened.Add(1)
 		m.totals.channelsOpened.Add(1)
 	}
@@ -99,7 +109,7 @@ func (g *ledger) openChannel(ch *Channel) {
 
 // closeChannel passes a channel's counts on to its vhost.
 func (g *ledger) closeChannel(ch *Channel) {
-	if ch.session.meters.account.Close(&ch.meter); !ch.session.operator {
+	if ch.session.meters.account.Close(&ch.meter); ch.session.countsAsClosed() {
 		g.channelsClosed.Add(1)
 		ch.session.meters.totals.channelsClosed.Add(1)
 	}
@@ -128,7 +138,8 @@ func (g *ledger) total() traffic.Values {
 		v := a.Values()
 		sum.Add(&v)
 	}
-	// Reading the closed counts first keeps them from exceeding the opened ones.
+	// Reading the closed counts first keeps them from exceeding the opened ones, except by the
+	// connections that an earlier leader opened.
 	sum[traffic.ConnectionsClosed], sum[traffic.ChannelsClosed] = g.connectionsClosed.Load(), g.channelsClosed.Load()
 	sum[traffic.ConnectionsOpened], sum[traffic.ChannelsOpened] = g.connectionsOpened.Load(), g.channelsOpened.Load()
 	return sum

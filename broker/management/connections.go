@@ -14,6 +14,11 @@ import (
 // closedByOperator is the close reason sent to a client if the request has no X-Reason header.
 const closedByOperator = "Closed via management plugin"
 
+// nodeOf returns the name of the node that holds a resumable connection, or else the leader's.
+func (c *call) nodeOf(client *broker.Client) string {
+	return nodePrefix + cmp.Or(client.Node, c.nodeID())
+}
+
 func connection(r *broker.ConnectionRow, node string) object {
 	host, port := splitHostPort(r.Client.Local)
 	peerHost, peerPort := splitHostPort(r.Client.Peer)
@@ -80,7 +85,7 @@ func (c *call) connectionsWhere(keep func(*broker.ConnectionRow) bool) error {
 		name:     func(r *broker.ConnectionRow) string { return r.Client.Label() },
 		matches:  func(r *broker.ConnectionRow, match matcher) bool { return matchesClient(&r.Client, match) },
 		key:      providedNameKey("user_provided_name", func(r *broker.ConnectionRow) *broker.Client { return &r.Client }),
-		item:     func(r *broker.ConnectionRow) object { return connection(r, c.nodeName()) },
+		item:     func(r *broker.ConnectionRow) object { return connection(r, c.nodeOf(&r.Client)) },
 		complete: func(r *broker.ConnectionRow, o object) error { return c.addConnectionStatistics(o, r) },
 	}.respond(c)
 }
@@ -104,7 +109,7 @@ func (c *call) connection() error {
 	rows := c.inspection.Connections()
 	for i := range rows {
 		if rows[i].Client.Label() == c.args[0] || rows[i].Name == c.args[0] {
-			o := connection(&rows[i], c.nodeName())
+			o := connection(&rows[i], c.nodeOf(&rows[i].Client))
 			if err := c.addConnectionStatistics(o, &rows[i]); err != nil {
 				return err
 			}
@@ -153,7 +158,7 @@ func (c *call) channelsWhere(keep func(*broker.ChannelRow) bool) error {
 		},
 		key: providedNameKey("connection_details.user_provided_name",
 			func(r *broker.ChannelRow) *broker.Client { return &r.Client }),
-		item:     func(r *broker.ChannelRow) object { return channel(r, c.nodeName()) },
+		item:     func(r *broker.ChannelRow) object { return channel(r, c.nodeOf(&r.Client)) },
 		complete: func(r *broker.ChannelRow, o object) error { return c.addChannelStatistics(o, r) },
 	}.respond(c)
 }
@@ -177,7 +182,7 @@ func (c *call) channel() error {
 	rows := c.inspection.Channels()
 	for i := range rows {
 		if channelName(&rows[i].Client, rows[i].Number) == c.args[0] {
-			o := channel(&rows[i], c.nodeName())
+			o := channel(&rows[i], c.nodeOf(&rows[i].Client))
 			if err := c.addChannelStatistics(o, &rows[i]); err != nil {
 				return err
 			}
@@ -216,7 +221,7 @@ func (c *call) consumersWhere(keep func(*broker.ConsumerRow) bool) []object {
 	items := []object{}
 	for i := range rows {
 		if keep(&rows[i]) {
-			items = append(items, consumer(&rows[i], c.nodeName()))
+			items = append(items, consumer(&rows[i], c.nodeOf(&rows[i].Client)))
 		}
 	}
 	return items
@@ -235,7 +240,7 @@ func (c *call) listConsumers(keep func(*broker.ConsumerRow) bool) error {
 			}
 			return func(r *broker.ConsumerRow) sortKey { return textKey(r.Queue) }
 		},
-		item: func(r *broker.ConsumerRow) object { return consumer(r, c.nodeName()) },
+		item: func(r *broker.ConsumerRow) object { return consumer(r, c.nodeOf(&r.Client)) },
 	}.respond(c)
 }
 

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -34,6 +35,7 @@ func (e *Endpoints) headers() amqp091.Map {
 type Connection struct {
 	Endpoints
 	ID                 fsm.Session
+	Node               string // the ID of the node that holds it; "" stands for the leader
 	User, Vhost        string
 	ProvidedName       string
 	TLSVersion, Cipher string
@@ -67,7 +69,8 @@ func nodeName(id string) string { return "warren@" + id }
 func (p *Publisher) Connection(kind fsm.EventKind, c Connection) {
 	p.add(kind, len(c.Properties)+len(c.ProvidedName), func() amqp091.Map {
 		h := c.headers()
-		h["name"], h["pid"], h["node"], h["type"] = c.label(), connectionID(c.ID), nodeName(p.env.NodeID), "network"
+		h["name"], h["pid"], h["type"] = c.label(), connectionID(c.ID), "network"
+		h["node"] = nodeName(cmp.Or(c.Node, p.env.NodeID))
 		h["user"], h[actorHeader], h["vhost"] = c.User, c.User, c.Vhost
 		h["ssl_protocol"], h["ssl_cipher"] = c.TLSVersion, c.Cipher
 		h["channel_max"], h["frame_max"] = int64(c.ChannelMax), int64(c.FrameMax)

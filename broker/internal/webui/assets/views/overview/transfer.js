@@ -34,8 +34,9 @@ function ask(page, leader, followers, successor) {
     value: successor,
   });
   const effect =
-    `${leader} stops leading. All clients are disconnected and must reconnect, and unacknowledged ` +
-    'messages are delivered again. No confirmed message is lost, but the charts start again.';
+    `${leader} stops leading. From feature level 5, AMQP connections only pause. Other clients ` +
+    'must reconnect, and their unacknowledged messages are delivered again. No confirmed message ' +
+    'is lost, but the charts start again.';
   confirmDialog({
     title: 'Transfer leadership?',
     content: [h('p', {}, effect), target.element],
