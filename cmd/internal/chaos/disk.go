@@ -61,7 +61,6 @@ func (c *cluster) smallDiskNode() int {
 // exitDisk, and must then recover after a restart.
 func (inj *injector) fillDisk(ctx context.Context, node int) error {
 	m, began := inj.cluster.nodes[node], time.Now()
-	defer inj.cluster.faults.during(node, closes.Disk)()
 	release, err := m.disk.fill()
 	if err != nil {
 		return err
@@ -91,7 +90,6 @@ func (inj *injector) failDisk(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
 	bad := conditions.Conditions{Fails: []vfs.Op{vfs.OpWrite, vfs.OpSync}[inj.rand.IntN(2)], In: []string{"/log/", "/messages/", "/snapshots/"}[inj.rand.IntN(3)]}
 	inj.logf("  every %s in %s fails", bad.Fails, bad.In)
-	defer inj.cluster.faults.during(node, closes.Disk)()
 	if err := m.setConditions(bad); err != nil {
 		return err
 	}
@@ -106,7 +104,6 @@ func (inj *injector) failDisk(ctx context.Context, node int) error {
 // has a short --disk-timeout, so it must exit instead of waiting.
 func (inj *injector) hangDisk(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
-	defer inj.cluster.faults.during(node, closes.Disk)()
 	if err := m.setConditions(conditions.Conditions{Hangs: true}); err != nil {
 		return err
 	}
@@ -128,11 +125,6 @@ func (inj *injector) stallDisk(ctx context.Context, node int) error {
 	set := func(stall bool) (err error) {
 		for i, m := range nodes {
 			if m.disk == nil && (all || i == node) {
-				if stall {
-					inj.cluster.faults.begin(i, closes.Disk)
-				} else {
-					inj.cluster.faults.end(i, closes.Disk)
-				}
 				err = errors.Join(err, m.setConditions(conditions.Conditions{Stall: stall}))
 			}
 		}

@@ -18,12 +18,6 @@ func (l *faultLog) begin(node int, s closes.State) { l.Begin(node, s, l.current,
 
 func (l *faultLog) end(node int, s closes.State) { l.End(node, s, time.Now()) }
 
-// during records that a node is in a state until end is called.
-func (l *faultLog) during(node int, s closes.State) (end func()) {
-	l.begin(node, s)
-	return func() { l.end(node, s) }
-}
-
 // loggedNetwork is a network that records its faults and the exits of nodes.
 type loggedNetwork struct {
 	network.Network

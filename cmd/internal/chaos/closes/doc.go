@@ -5,8 +5,8 @@
 // connection's last answered request and the close:
 //
 //   - The connection's node stopped.
-//   - The leader changed, and the node replaced its state by a snapshot or a repair.
-//   - The leader changed while a fault separated it from the node, and the connection consumes.
+//   - A node replaced its state by a snapshot or a repair, and then became the leader.
+//   - A fault separated a new leader from the node, and the connection consumes.
 //   - The node had no serving leader for about 10 s.
 //
 // The package starts no goroutines.

@@ -12,8 +12,7 @@ const (
 	// minOutage is how long a node must have had no serving leader before it may close connections.
 	// It is below the node's limit of 10 s, because logs show a lost majority with a delay.
 	minOutage = 8 * time.Second
-	// recovery is how long a node may stay behind after a fault. TCP and Raft back off during the
-	// fault, and the node must then catch up with the log.
+	// recovery is how long a node may stay unreachable after a fault, because TCP and dials back off.
 	recovery = 2 * time.Second
 	// outageStep is the resolution with which an outage is measured.
 	outageStep = 50 * time.Millisecond
@@ -35,7 +34,7 @@ type Reason string
 // The reasons for which a connection may close.
 const (
 	NodeStopped   Reason = "its node stopped"
-	StateReplaced Reason = "its node replaced its state during a leader change"
+	StateReplaced Reason = "the new leader had replaced its state"
 	NodeLate      Reason = "its node was late for a new leader"
 	NoLeader      Reason = "its node had no leader for 10 s"
 )
@@ -50,11 +49,10 @@ func (t *Timeline) Judge(c Close) (reason Reason, fault string) {
 	if _, ok := t.in(c.Node, c.Served, c.Ended, Network); c.Lost && !ok {
 		return "", ""
 	}
-	changes := t.find(elected, c.Served, c.Ended)
-	if fault, ok := t.in(c.Node, c.Served, c.Ended, replaced); ok && len(changes) > 0 {
-		return StateReplaced, fault
-	}
-	for _, change := range changes {
+	for _, change := range t.find(elected, c.Served, c.Ended) {
+		if fault, ok := t.in(change.node, c.Served, change.to, replaced); ok {
+			return StateReplaced, fault
+		}
 		fault, ok := t.separated(c.Node, change.node, change.from, change.to)
 		if ok && c.Consumes && change.node != c.Node && change.to.Sub(change.from) >= minWait {
 			return NodeLate, fault
@@ -76,17 +74,14 @@ func (t *Timeline) in(node int, from, to time.Time, states ...State) (cause stri
 	return "", false
 }
 
-// separated reports whether a node may have been unable to reach a leader or to keep up with it, at
-// some time between from and to.
+// separated reports whether a node may have been unable to reach a leader at some time between from
+// and to. A node needs neither its disk nor its replica for that.
 func (t *Timeline) separated(node, leader int, from, to time.Time) (cause string, ok bool) {
 	from = from.Add(-recovery)
-	if cause, ok = t.in(node, from, to, Network, Frozen, Disk); ok {
+	if cause, ok = t.in(node, from, to, Network, Frozen); ok {
 		return cause, true
 	}
-	if cause, ok = t.in(node, from, to, Down, stalled, replaced); ok {
-		return cause, true
-	}
-	if cause, ok = t.in(leader, from, to, Network, Frozen, Disk, stalled); ok {
+	if cause, ok = t.in(leader, from, to, Network, Frozen); ok {
 		return cause + " of the leader", true
 	}
 	return "", false

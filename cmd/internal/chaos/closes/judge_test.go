@@ -75,7 +75,7 @@ func TestJudge(t *testing.T) {
 		"killed leader, new leader":   {killed, change, consumer(1, 9.9, 12), ""},
 		"killed leader, follower":     {killed, change, consumer(2, 9.9, 12), ""},
 		"after the restart":           {killed, change, consumer(0, 14, 15), ""},
-		"catching up after a restart": {killed, leads(1, 14), consumer(0, 13.5, 15), NodeLate},
+		"catching up after a restart": {killed, leads(1, 14), consumer(0, 13.5, 15), ""},
 		"cut-off consumer":            {cut, change, consumer(0, 9.9, 14.2), NodeLate},
 		"cut-off consumer, reset":     {cut, change, lost(consumer(0, 9.9, 14.2)), NodeLate},
 		"leader that did not wait":    {cut, []line{{1, 11, "became leader", 0}, {1, 11.1, "serving clients", 0}}, consumer(0, 9.9, 14.2), ""},
@@ -94,10 +94,11 @@ func TestJudge(t *testing.T) {
 		"briefly no leader":           {[]fault{{0, Down, 10, 30}}, leads(1, 15), publisher(2, 9.9, 20), ""},
 		"starved": {nil, with(line{2, 13, "this process was paused or starved of CPU", 2 * time.Second}),
 			consumer(2, 10, 13), NodeLate},
-		"stalled":                  {nil, with(line{2, 13, "disk stall ended", 2 * time.Second}), consumer(2, 10, 13), NodeLate},
-		"install":                  {nil, with(line{2, 11.2, "restored the state", 0}), publisher(2, 10, 12), StateReplaced},
-		"install without a change": {nil, []line{{2, 11, "restored the state", 0}}, publisher(2, 10, 12), ""},
-		"earlier install":          {nil, with(line{2, 5, "restored the state", 0}), publisher(2, 10, 12), ""},
+		"stalled":                   {nil, with(line{2, 13, "disk stall ended", 2 * time.Second}), consumer(2, 10, 13), ""},
+		"install on the node":       {nil, with(line{2, 10.5, "restored the state", 0}), publisher(2, 10, 12), ""},
+		"install on the new leader": {nil, append([]line{{1, 10.5, "restored the state", 0}}, change...), publisher(2, 10, 12), StateReplaced},
+		"install without a change":  {nil, []line{{2, 11, "restored the state", 0}}, publisher(2, 10, 12), ""},
+		"earlier install":           {nil, append([]line{{1, 5, "restored the state", 0}}, change...), publisher(2, 10, 12), ""},
 	} {
 		if got, fault := timeline(t, c.faults, c.lines).Judge(c.close); got != c.want {
 			t.Errorf("%s: got %q (%s), want %q", name, got, fault, c.want)
@@ -115,7 +116,7 @@ func TestLeaderChanges(t *testing.T) {
 
 // No log makes the timeline claim that a node stopped.
 func FuzzAddLog(f *testing.F) {
-	f.Add([]byte("time=2026-01-01T00:00:01.000Z level=INFO msg=\"disk stall ended\" took=1.5s\ntime=x level=INFO msg=\"\""))
+	f.Add([]byte("time=2026-01-01T00:00:01.000Z level=INFO msg=\"restored the state\" took=1.5s\ntime=x level=INFO msg=\"\""))
 	f.Fuzz(func(t *testing.T, log []byte) {
 		var tl Timeline
 		tl.AddLog(0, log)

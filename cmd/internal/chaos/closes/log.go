@@ -20,12 +20,11 @@ func (t *Timeline) AddLog(node int, log []byte) {
 			exits = append(exits, p.from, p.to)
 		}
 	}
-	// A killed node logs neither the end of its leadership nor that of a stall.
+	// A killed node does not log the end of its leadership.
 	exitBefore := func(at time.Time) {
 		for ; len(exits) > 0 && exits[0].Before(at); exits = exits[1:] {
-			for _, s := range []State{stalled, elected, serving} {
-				t.End(node, s, exits[0])
-			}
+			t.End(node, elected, exits[0])
+			t.End(node, serving, exits[0])
 		}
 	}
 	for line := range bytes.Lines(log) {
@@ -65,11 +64,6 @@ func (t *Timeline) addEvent(node int, message string, at time.Time, took time.Du
 		t.End(node, serving, at)
 	case "this process was paused or starved of CPU":
 		past(Frozen, "CPU starvation")
-	case "disk stalled; node is not ready until it responds":
-		t.Begin(node, stalled, "disk stall", at)
-	case "disk stall ended":
-		t.End(node, stalled, at)
-		past(stalled, "disk stall") // it began before the node detected it
 	case "restored the state":
 		past(replaced, "snapshot install")
 	case "replaced the state with a copy from another node":

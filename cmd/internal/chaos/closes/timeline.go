@@ -13,14 +13,12 @@ const (
 	Down    State = iota // the process is stopping or has exited
 	Network              // its traffic is cut, slowed or dropped
 	Frozen               // the process does not run
-	Disk                 // its disk hangs, fails or is full
 )
 
 // The states that only a node's log shows.
 const (
-	stalled  = iota + Disk + 1 // it has detected a disk stall
-	replaced                   // it installs a snapshot or a repair
-	elected                    // it leads, and does not serve clients yet
+	replaced = iota + Frozen + 1 // it installs a snapshot or a repair
+	elected                      // it leads, and does not serve clients yet
 	serving
 )
 
