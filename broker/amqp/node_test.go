@@ -36,6 +36,10 @@ var common struct {
 // goroutines after the shared node has stopped.
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if *via != "" && *via != "leader" && *via != "follower" {
+		fmt.Fprintf(os.Stderr, "invalid -via %q: use leader or follower\n", *via)
+		os.Exit(2)
+	}
 	if fuzzing() {
 		os.Exit(m.Run())
 	}
@@ -47,7 +51,7 @@ func TestMain(m *testing.M) {
 	}
 	code := m.Run()
 	if common.node != nil {
-		common.node.stop()
+		_ = common.node.stop()
 		_ = os.RemoveAll(common.node.dir)
 	}
 	if err := goleak.Find(); err != nil && code == 0 {
@@ -63,58 +67,35 @@ func fuzzing() bool {
 	return flag.Lookup("test.fuzz").Value.String() != "" || flag.Lookup("test.fuzzworker").Value.String() == "true"
 }
 
-// node is a running node with a data directory.
-type node struct {
-	*server.Server
-	dir    string
-	cancel context.CancelFunc
-	done   chan error
-}
-
-// launch starts a node and waits until it serves.
-func launch(config server.Config) (*node, error) {
-	config.AMQPAddr = "127.0.0.1:0"
-	config.Cluster.RaftAddr, config.Cluster.GossipAddr, config.Cluster.BootstrapExpect = "127.0.0.1:0", "127.0.0.1:0", 1
+// launch starts a node on loopback ports and waits until it serves.
+func launch(way string, config server.Config) (*node, error) {
 	config.Cluster.DiskTimeout = amqptest.Patience
-	s, err := server.New(config)
-	if err != nil {
-		return nil, err
+	if way != "" {
+		config.Cluster.Timing = stableTiming
 	}
-	n := &node{Server: s, dir: config.Cluster.DataDir, done: make(chan error, 1)}
-	var ctx context.Context
-	ctx, n.cancel = context.WithCancel(context.Background())
-	go func() { n.done <- s.Run(ctx) }()
-	for b := s.Broker(); ; {
-		changed := b.Changed()
-		if b.Where().Serving {
-			return n, nil
-		}
-		select {
-		case <-changed:
-		case err := <-n.done:
-			return nil, err
-		}
-	}
-}
-
-func (n *node) stop() {
-	n.cancel()
-	<-n.done
+	return launchVia(way, config, func(c *server.Config, _ string) {
+		c.AMQPAddr, c.Cluster.RaftAddr, c.Cluster.GossipAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	})
 }
 
 // start starts a dedicated node that stops when the test ends.
 func start(t testing.TB, config server.Config) *node {
 	t.Helper()
+	return startVia(t, *via, config)
+}
+
+// startVia is like start, but takes the value of the -via flag as an argument.
+func startVia(t testing.TB, way string, config server.Config) *node {
+	t.Helper()
 	if config.Cluster.DataDir == "" {
 		config.Cluster.DataDir = t.TempDir()
 	}
 	config.CloseWithin = 2 * time.Second
-	n, err := launch(config)
+	n, err := launch(way, config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(sync.OnceFunc(n.cancel))
-	t.Cleanup(func() { n.cancel(); <-n.done; n.done <- nil })
+	t.Cleanup(func() { _ = n.stop() })
 	return n
 }
 
@@ -133,7 +114,7 @@ func shared(t testing.TB) *node {
 				t.Fatal(err)
 			}
 		}
-		common.node, err = launch(config)
+		common.node, err = launch(*via, config)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,9 +135,12 @@ func address(t testing.TB) string {
 }
 
 // serveWithConfig starts an additional front end for the shared node with the given configuration
-// and returns its address.
+// and returns its address. With -via, it starts a dedicated node instead.
 func serveWithConfig(t testing.TB, config amqp.Config) (address string) {
 	t.Helper()
+	if *via != "" {
+		return start(t, server.Config{AMQP: config}).AMQPAddr()
+	}
 	s := amqp.NewServer(shared(t).Broker(), config)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

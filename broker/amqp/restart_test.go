@@ -13,7 +13,7 @@ func TestOnlyDurableStateSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	var config server.Config
 	config.Cluster.DataDir = t.TempDir()
-	node := start(t, config)
+	node := startVia(t, "", config)
 	c := amqptest.Dial(t, node.AMQPAddr())
 	ch := c.Channel(1)
 	ch.Queue("durable")
@@ -35,11 +35,9 @@ func TestOnlyDurableStateSurvivesRestart(t *testing.T) {
 	}
 	ch.Settled(1, 5)
 	ch.MustGet("held")
-	node.cancel()
-	<-node.done
-	node.done <- nil
+	_ = node.stop()
 
-	node = start(t, config)
+	node = startVia(t, "", config)
 	ch = amqptest.Dial(t, node.AMQPAddr()).Channel(1)
 	if ch.Exists("transient") || ch.Exists("exclusive") {
 		t.Error("a transient or exclusive queue survived the restart")

@@ -1,7 +1,6 @@
 package amqp_test
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,26 +36,23 @@ func inVirtualTimeWith(t *testing.T, watermarks broker.Watermarks, test func(t *
 	synctest.Test(t, func(t *testing.T) {
 		network := clustertest.NewNetwork()
 		network.Delay(networkDelay)
-		s, err := server.New(server.Config{AMQPAddr: "n1:5672", Cluster: cluster.Config{NodeID: "n1", DataDir: "data", Files: vfs.NewMem(), Stable: stablestore.NewMem(),
-			SegmentBytes: 1 << 20, RaftAddr: "n1:5680", GossipAddr: "n1:5690", BootstrapExpect: 1, Network: network.Machine("n1"), Discovery: clustertest.NewDirectory().Join},
-			Broker: broker.Config{LoopbackUsers: []string{}, Watermarks: watermarks}})
+		config := server.Config{Cluster: cluster.Config{DataDir: "data", Files: vfs.NewMem(), Stable: stablestore.NewMem(),
+			SegmentBytes: 1 << 20, Discovery: clustertest.NewDirectory().Join},
+			Broker: broker.Config{LoopbackUsers: []string{}, Watermarks: watermarks}}
+		n, err := launchVia(*via, config, func(c *server.Config, name string) {
+			c.AMQPAddr, c.Cluster.RaftAddr, c.Cluster.GossipAddr = name+":5672", name+":5680", name+":5690"
+			c.Cluster.Network = network.Machine(name)
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, stop := context.WithCancel(context.Background())
-		done := make(chan error, 1)
-		go func() { done <- s.Run(ctx) }()
 		t.Cleanup(func() {
-			stop()
-			if err := <-done; err != nil {
+			if err := n.stop(); err != nil {
 				t.Error(err)
 			}
 		})
-		for changed := s.Broker().Changed(); !s.Broker().Where().Serving; changed = s.Broker().Changed() {
-			<-changed
-		}
 		test(t, func() *amqptest.Conn {
-			conn, err := network.Machine("localhost").Dial(t.Context(), "n1:5672")
+			conn, err := network.Machine("localhost").Dial(t.Context(), n.AMQPAddr())
 			if err != nil {
 				t.Fatal(err)
 			}
