@@ -90,6 +90,9 @@ func (n *connection) openChannel(number uint16) error {
 		return amqp091.Errorf(amqp091.NotAllowed, 0, "number of channels opened (%d) has reached the negotiated channel_max (%d)", count, n.channelMax)
 	}
 	b, err := n.session.openChannel(uint32(number))
+	if errors.Is(err, context.Canceled) {
+		return netio.ErrInterrupted
+	}
 	if err != nil {
 		return exceptionOf(err, amqp091.ChannelOpenID)
 	}

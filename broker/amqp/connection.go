@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net"
@@ -92,7 +93,7 @@ func (n *connection) run() {
 	if end == nil {
 		n.server.broker.Greeted(n.conn)
 		n.work.Go(n.watch)
-		end = n.read()
+		end = n.withSessionReason(n.read())
 		if end == disconnected { // stop deliveries to the disconnected client
 			n.stopDeliveries()
 			n.out.Close()
@@ -108,7 +109,7 @@ func (n *connection) run() {
 	// If the session could not be released cleanly, send an exception instead of close-ok, which
 	// would wrongly imply that all of the client's requests were applied.
 	if err := n.release(); err != nil && end.byClient {
-		end = &closure{exception: forcedException(leaderChanged)}
+		end = &closure{exception: n.endException()}
 	}
 	n.finish(end)
 	n.out.Close()
@@ -125,8 +126,8 @@ func (n *connection) run() {
 
 // release closes the session, which cancels its consumers, requeues its unacknowledged deliveries
 // and deletes its exclusive queues. It waits until these changes are applied, so that the client
-// can rely on them once its connection closes. It fails if the leadership ends first; the next
-// leader then cleans up.
+// can rely on them once its connection closes. It fails if the session ends first; a leader
+// then cleans up on its own.
 func (n *connection) release() error {
 	if n.session == nil {
 		return nil
@@ -225,7 +226,7 @@ func (n *connection) send(channel uint16, m amqp091.Method) {
 	n.out.Append(func(b []byte) []byte { return m.AppendFrame(b, channel) })
 }
 
-// watch closes the connection when its session ends, for example on a leader change or at an
+// watch closes the connection when its session ends, for example for lack of a leader or at an
 // operator's request. It also sends connection.blocked and unblocked when alarms change.
 func (n *connection) watch() {
 	for {
@@ -238,11 +239,7 @@ func (n *connection) watch() {
 		}
 		select {
 		case <-n.session.Ended():
-			reason := n.session.Reason()
-			if reason == "" {
-				reason = leaderChanged
-			}
-			n.raise(forcedException(reason))
+			n.raise(n.endException())
 			return
 		case <-changed:
 		case <-n.context.Done():
@@ -253,6 +250,20 @@ func (n *connection) watch() {
 
 // leaderChanged is the close reason sent to clients when the leadership that served them ends.
 const leaderChanged = "the leader of the cluster has changed, connect again"
+
+// endException returns the exception for a session that has ended.
+func (n *connection) endException() *amqp091.Error {
+	return forcedException(cmp.Or(n.session.Reason(), leaderChanged))
+}
+
+// withSessionReason replaces a forced close with the reason why the session ended, if there is one.
+// A request that the end interrupted may report its failure before the watcher does.
+func (n *connection) withSessionReason(end *closure) *closure {
+	if x := end.exception; x != nil && x.Code == amqp091.ConnectionForced && n.session.Reason() != "" {
+		return &closure{exception: n.endException()}
+	}
+	return end
+}
 
 // block sends connection.blocked if the client supports it and is not already marked as blocked.
 func (n *connection) block(reason string) {

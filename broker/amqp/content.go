@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -152,12 +153,13 @@ func (c *channel) finishMessage() error {
 	return c.publish(m)
 }
 
-// partCompleter closes the channel if the state machine rejects a body part.
+// partCompleter closes the channel if the state machine rejects a body part. A discarded part
+// follows a refusal, which has already closed the channel.
 type partCompleter struct{ channel *channel }
 
 // Complete implements broker.Completer.
 func (p partCompleter) Complete(_ uint64, r fsm.Result) {
-	if r.Code != fsm.OK {
+	if r.Code != fsm.OK && r.Code != link.Discarded {
 		p.channel.failAsync(exceptionOfCode(r.Code, r.Message, amqp091.BasicPublishID))
 	}
 }

@@ -2,8 +2,10 @@
 // state machines, and the translation between frames and calls to package broker. Behaviour that
 // all protocols share belongs in package broker. Reply codes and error texts follow RabbitMQ.
 //
-// The front end serves clients only on the leader; package relay forwards connections from
-// followers.
+// A connection has one of two backends. With [Server.ServeConn], it has a broker.Session, which
+// exists only on the leader and ends with the leadership. With [Server.ServeHeld], it has a
+// holder.Session, which works on any node and sees a leader change as a pause. Package relay makes
+// the choice.
 //
 // # Guarantees
 //
@@ -21,6 +23,7 @@
 // has queued requests. The broker calls the broker.Receiver and broker.Completer methods from its
 // own goroutines, so these methods must not block.
 //
-// The lock order is Server.mu, connection.mu, the Outgoing's lock, confirms.mu. The locks
-// channel.mu and uploads.mu are leaves within this package.
+// The lock order is the session's locks, Server.mu, connection.mu, the Outgoing's lock,
+// confirms.mu. The locks channel.mu and uploads.mu are leaves within this package. Of the session's
+// methods, only the Count methods may be called with one of this package's locks held.
 package amqp

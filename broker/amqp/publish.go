@@ -217,8 +217,8 @@ func (c *channel) answer(number uint64, r fsm.Result) {
 	case r.Code < 600:
 		c.failAsync(exceptionOfCode(r.Code, r.Message, amqp091.BasicPublishID))
 	}
-	// Any other code means that the outcome is unknown or the leadership has ended. No confirm is
-	// sent, and the connection is about to close.
+	// Any other code means that the outcome is unknown, the session has ended or an earlier publish
+	// was refused. No confirm is sent, and the connection or the channel is about to close.
 }
 
 // mandatory handles the result of a publish that has the mandatory flag. If the message was routed

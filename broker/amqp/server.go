@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/holder"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -106,6 +107,10 @@ func NewServer(b *broker.Broker, c Config) *Server {
 // ServeConn takes ownership of c and serves it. It returns once the connection is closed and its
 // resources are released. c.RemoteAddr identifies the client for logins and logs.
 func (s *Server) ServeConn(c net.Conn) { s.serve(directBackend{s.broker}, c) }
+
+// ServeHeld is like ServeConn, but opens the connection's session in h. It works on any node, and
+// the connection survives leader changes.
+func (s *Server) ServeHeld(h *holder.Holder, c net.Conn) { s.serve(holderBackend{h}, c) }
 
 func (s *Server) serve(b backend, c net.Conn) {
 	n := newConnection(s, b, c)

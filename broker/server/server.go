@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/internal/definitions"
+	"github.com/warrenmq/warren/broker/internal/holder"
 	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/internal/timeline"
 	"github.com/warrenmq/warren/broker/native"
@@ -80,7 +81,8 @@ type Server struct {
 	broker     *broker.Broker
 	native     *native.Server
 	amqp       *amqp.Server
-	relay      *relay.Server // wraps the AMQP server; on a follower, relays clients to the leader
+	holder     *holder.Holder // keeps the sessions of AMQP connections across leader changes
+	relay      *relay.Server  // passes clients to the AMQP server, or relays them to the leader
 	shovels    *shovels
 	web        *http.Server
 	management *relay.Web // forwards management requests to the leader
@@ -197,10 +199,13 @@ func (s *Server) open() (err error) {
 		node = c.WrapNode(node, s.broker)
 	}
 	s.broker.Attach(node, s.machine)
+	s.holder = holder.New(holder.Options{Node: s.node, Logger: c.Logger,
+		MaxInFlight: c.Broker.MaxInFlight, ReplyMemory: c.Broker.ReplyMemory})
+	s.broker.SetHolder(s.holder)
 	s.native = native.NewServer(s.broker, c.Logger)
 	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger
 	s.amqp = amqp.NewServer(s.broker, c.AMQP)
-	s.relay = relay.NewServer(s.broker, s.node, s.amqp, c.Logger)
+	s.relay = relay.NewServer(s.broker, s.node, &amqpFront{s.amqp, s.holder, s.machine, s.node}, c.Logger)
 	s.shovels = newShovels(s.broker, &c)
 	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()
@@ -241,6 +246,8 @@ func (s *Server) Run(ctx context.Context) error {
 	serving, stop := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() { s.broker.Run(serving) })
+	holding, stopHolder := context.WithCancel(serving)
+	work.Go(func() { s.holder.Run(holding) })
 	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
 	work.Go(func() { s.watchDefinitions(serving) })
@@ -261,11 +268,11 @@ func (s *Server) Run(ctx context.Context) error {
 		work.Go(func() { _ = s.web.Serve(s.ports.http) })
 		work.Go(func() { s.feedTimeline(serving) })
 	}
-	return s.stopWithTimeout(s.wait(ctx), func(err error) error { return s.shutdown(err, stop, &work) })
+	return s.stopWithTimeout(s.wait(ctx), func(err error) error { return s.shutdown(err, stopHolder, stop, &work) })
 }
 
 // shutdown stops all components: gracefully if err is nil, and immediately otherwise.
-func (s *Server) shutdown(err error, stop context.CancelFunc, work *sync.WaitGroup) error {
+func (s *Server) shutdown(err error, stopHolder, stop context.CancelFunc, work *sync.WaitGroup) error {
 	within, cancel := context.WithTimeout(context.Background(), s.config.CloseWithin)
 	defer cancel()
 	s.shovels.stop(within, err == nil) // before the handover, which would interrupt their last confirms
@@ -276,6 +283,8 @@ func (s *Server) shutdown(err error, stop context.CancelFunc, work *sync.WaitGro
 		s.log.Info("leadership was not transferred before shutdown", "reason", transferErr)
 	}
 	s.ports.close()
+	s.holder.BeginShutdown()
+	defer context.AfterFunc(within, stopHolder)() // closing connections wait for their sessions
 	s.native.Close(within)
 	s.amqp.Close(within)
 	s.relay.Close(within)

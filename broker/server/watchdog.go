@@ -50,7 +50,7 @@ func (s *Server) openWatched() error {
 	}
 	go func() {
 		if <-opened == nil {
-			_ = s.shutdown(s.watch.Err(), func() {}, new(sync.WaitGroup))
+			_ = s.shutdown(s.watch.Err(), func() {}, func() {}, new(sync.WaitGroup))
 		}
 		s.watch.Stop()
 	}()
