@@ -33,16 +33,8 @@ const (
 // justify returns why the broker was allowed to close a connection to a node. Only what happened
 // since the connection was last served counts. The timeline must no longer change.
 func (t *timeline) justify(c amqpcheck.Connection, node string, resumable bool) string {
-	since := func(kind troubleKind, start time.Time) bool {
-		return slices.ContainsFunc(t.troubles, func(tr trouble) bool {
-			return tr.kind == kind && tr.node == node && tr.overlaps(start, c.Ended)
-		})
-	}
-	changed := slices.ContainsFunc(t.leaderships, func(l *leadership) bool {
-		return !l.start.After(c.Ended) && l.servedOrEnded(c.Ended).After(c.Served)
-	})
 	switch {
-	case since(down, c.Opened):
+	case t.was(down, node, c.Opened, c.Ended):
 		return nodeDown
 	case !resumable && t.disturbed(c.Served, c.Ended):
 		return notResumable
@@ -50,12 +42,28 @@ func (t *timeline) justify(c amqpcheck.Connection, node string, resumable bool) 
 		return noJustification
 	case c.Consumes && t.wasLate(c, node):
 		return nodeLate
-	case changed && since(restored, c.Served.Add(-catchUpTime)):
+	case t.lostReceipts(c):
 		return stateReplaced
 	case t.unserved(node, c.Served, c.Ended) >= leaderWait:
 		return leaderTooLong
 	}
 	return noJustification
+}
+
+// was reports whether a node had a kind of trouble at some time between start and end.
+func (t *timeline) was(kind troubleKind, node string, start, end time.Time) bool {
+	return slices.ContainsFunc(t.troubles, func(tr trouble) bool {
+		return tr.kind == kind && tr.node == node && tr.overlaps(start, end)
+	})
+}
+
+// lostReceipts reports whether a new leader had skipped log entries, by restoring a snapshot, that
+// could hold unanswered operations of the connection.
+func (t *timeline) lostReceipts(c amqpcheck.Connection) bool {
+	return slices.ContainsFunc(t.leaderships, func(l *leadership) bool {
+		return !l.start.After(c.Ended) && l.servedOrEnded(c.Ended).After(c.Served) &&
+			t.was(restored, l.node, c.Served.Add(-catchUpTime), l.start)
+	})
 }
 
 // disturbed reports whether any node was impaired, or no single leader served, from start to end.
@@ -83,18 +91,18 @@ func (t *timeline) wasLate(c amqpcheck.Connection, node string) bool {
 	})
 }
 
-// impaired reports whether a trouble could keep a node from reaching or following a leader at some
-// time between start and end.
+// impaired reports whether the network was cut or slow between a node and a leader at some time
+// between start and end.
 func (t *timeline) impaired(node, leader string, start, end time.Time) bool {
 	return slices.ContainsFunc(t.troubles, func(tr trouble) bool {
 		between := tr.node == node && tr.peer == leader || tr.node == leader && tr.peer == node
-		affects := between || tr.kind != cut && tr.node == node || tr.kind == slow && tr.node == leader
+		affects := between || tr.kind == slow && (tr.node == node || tr.node == leader)
 		return affects && tr.overlaps(start.Add(-catchUpTime), end)
 	})
 }
 
 // unserved returns for how long between start and end a node had no serving leader that it could
-// follow.
+// reach.
 func (t *timeline) unserved(node string, start, end time.Time) (total time.Duration) {
 	const step = 10 * time.Millisecond
 	for at := end; !at.Before(start); at = at.Add(-step) {

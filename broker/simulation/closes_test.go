@@ -32,8 +32,10 @@ func TestJustify(t *testing.T) {
 		{"cut off for 8 s", during(cut, "n2", "n3", 10, 20), 10.7, 18, true, noJustification},
 		{"cut off for 10 s", during(cut, "n2", "n3", 10, 21), 10.7, 20, true, leaderTooLong},
 		{"no leader for 10 s", nil, 21, 20, true, leaderTooLong},
-		{"snapshot installed", during(restored, "n3", "", 10.15, 10.15), 10.2, 10.2, true, stateReplaced},
-		{"snapshot installed long before", during(restored, "n3", "", 5, 5), 10.2, 10.2, true, noJustification},
+		{"own node stalled", during(stalled, "n3", "", 10, 12), 10.7, 12, false, noJustification},
+		{"own node installed a snapshot", during(restored, "n3", "", 10, 10), 10.2, 10.2, true, noJustification},
+		{"new leader installed a snapshot", during(restored, "n2", "", 10, 10), 10.2, 10.2, true, stateReplaced},
+		{"the same long before", during(restored, "n2", "", 5, 5), 10.2, 10.2, true, noJustification},
 	} {
 		line := &timeline{troubles: test.troubles, leaderships: []*leadership{
 			{span{at(0), at(10)}, "n1", 1, at(0.1)},
