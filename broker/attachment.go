@@ -95,7 +95,12 @@ func (a *attachment) hasEnded() bool {
 	}
 }
 
-func (a *attachment) event(e *link.Event) { a.link.holder.Event(a.lane, e) }
+// event sends an event, unless the leadership has ended and may have been its cause.
+func (a *attachment) event(e *link.Event) {
+	if a.link.leadership.context.Err() == nil {
+		a.link.holder.Event(a.lane, e)
+	}
+}
 
 // record writes the session's record in the background. Every later command of the session follows
 // the record, and so do its deliveries. The caller holds handling.

@@ -219,12 +219,12 @@ func (l *leadership) close() {
 		l.mu.Unlock()
 		return
 	}
+	l.cancel() // first, so that attachments pass on no error that the following steps cause
 	l.closed = true
 	dispatchers, sessions := slices.Collect(maps.Values(l.dispatchers)), slices.Collect(maps.Values(l.sessions))
 	session := l.lastSession
 	l.mu.Unlock()
 	l.ready.Store(false)
-	l.cancel()
 	l.proposer.Close()
 	l.broker.lastNumbers.set(l.term, l.proposer.LastBatch(), session)
 	for _, s := range sessions {

@@ -171,6 +171,9 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 	}
 	a.expired(ch.ID, expired)
 	for _, sub := range state.Consumers {
+		if timedOut[sub.ID] {
+			ch.window.Remove(&consumers[sub.ID].Consumer)
+		}
 		if !sub.Retired {
 			t.consumers = append(t.consumers, adoptedConsumer{consumers[sub.ID], t.queues[sub.Number], sub.Stamp, timedOut[sub.ID]})
 		}
