@@ -69,6 +69,7 @@ func (ch *Channel) markClosed() {
 func (ch *Channel) configure(change func(*link.Settings)) {
 	s := ch.session
 	s.mu.Lock()
+	s.awaitShorterLog()
 	if change(&ch.settings); !ch.closed {
 		settings := ch.settings
 		s.pushNotice(&link.Notice{Kind: link.Configure, Channel: ch.number, Settings: &settings})

@@ -67,9 +67,19 @@ func (s *Session) pushNotice(n *link.Notice) {
 	}
 }
 
-// notify sends a notice.
+// awaitShorterLog waits while the log has too many operations. The caller holds mu, which may be
+// released meanwhile.
+func (s *Session) awaitShorterLog() {
+	for s.log.len() >= maxOperations && s.accepts() && s.awaitChange(s.context) == nil {
+	}
+}
+
+// notify sends a notice. It waits for capacity if the notice is awaited.
 func (s *Session) notify(n *link.Notice) {
 	s.mu.Lock()
+	if n.Kind.IsAwaited() {
+		s.awaitShorterLog()
+	}
 	s.pushNotice(n)
 	s.mu.Unlock()
 	s.flush()

@@ -15,16 +15,17 @@ const (
 	CloseChannel                       // Channel
 	DropUpload                         // Number
 	Configure                          // Channel, Settings
-	Flush                              // the client waits for the earlier operations
-	Abort                              // Number (a request whose caller has gone); it is still answered
 	Hold                               // a publish is about to be sent; see broker.Session.HoldPublish
 	Release                            // ends one Hold
+	Flush                              // the client waits for the earlier operations
+	Abort                              // Number (a request whose caller has gone); it is still answered
 	ReplyTaken                         // Origin, Number (its operation), Outcome
 	Count                              // Channel, Counts
 )
 
-// IsAwaited reports whether Holder.Applied answers the notice. Other notices get no answer.
-func (k NoticeKind) IsAwaited() bool { return k >= Close && k <= DropUpload }
+// IsAwaited reports whether Holder.Applied answers the notice. A client can repeat those at will, so
+// the holder must count them. Other notices get no answer.
+func (k NoticeKind) IsAwaited() bool { return k >= Close && k <= Release }
 
 // Notice is an operation that cannot fail, and that is harmless to repeat.
 type Notice struct {
