@@ -67,7 +67,7 @@ func (d *leaderDecoder) Receive(lane uint64, message []byte) error {
 		return d.settle(lane, reader{b: b})
 	case typeCredit:
 		r := reader{b: b}
-		credit := int(int32(r.uint()))
+		credit := int(int64(r.uint())) // may be negative
 		if err := r.finish(); err != nil {
 			return err
 		}

@@ -103,8 +103,17 @@ func sendMap[T mapMessage](s *stream.Stream, lane uint64, kind byte, m *T) {
 
 // receiveMap decodes a message and passes it to handle.
 func receiveMap[T mapMessage](lane uint64, b []byte, handle func(uint64, *T)) error {
-	m := new(T)
-	if err := msgpack.Unmarshal(b, m); err != nil {
+	decoder := msgpack.GetDecoder()
+	defer msgpack.PutDecoder(decoder)
+	source, m := bytes.NewReader(b), new(T)
+	decoder.Reset(source)
+	// Decode allocates a slice at the length that the message claims, so Skip checks the lengths.
+	err := decoder.Skip()
+	if err == nil {
+		source.Reset(b)
+		err = decoder.Decode(m)
+	}
+	if err != nil {
 		return fmt.Errorf("%w: %w", errMalformed, err)
 	}
 	handle(lane, m)
