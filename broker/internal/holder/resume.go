@@ -166,9 +166,8 @@ func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelSt
 		}
 		state.Holdings = append(state.Holdings, h)
 	}
-	for tag, d := range ch.unacked.byTag {
-		hold(&d, false)
-		ch.unacked.byTag[tag] = d
+	for d := range ch.unacked.all() {
+		hold(d, false)
 	}
 	for tag, d := range ch.taken {
 		hold(&d, true)
