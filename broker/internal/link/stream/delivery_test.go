@@ -150,16 +150,16 @@ func TestWritable(t *testing.T) {
 		f.partition()
 		sent := 0
 		for ; sent < 10; sent++ {
-			f.leader.Send(1, nil, noise)
+			f.leader.Send(uint64(10+sent), nil, noise[:2<<20])
 		}
 		if !f.leader.Writable() {
-			t.Fatal("one lane's large messages made the stream unwritable")
+			t.Fatal("large messages made the stream unwritable")
 		}
 		for ; f.leader.Writable(); sent++ {
 			f.leader.Send(2, nil, noise[:64<<10])
 		}
-		if small := (sent - 10) * 64 << 10; small < 9<<20 || small > 12<<20 {
-			t.Fatalf("unwritable after %d bytes of small messages, want about 12 MiB", small)
+		if small := (sent - 10) * 64 << 10; small < 13<<20 || small > 16<<20 {
+			t.Fatalf("unwritable after %d bytes of small messages, want about 16 MiB", small)
 		}
 		time.Sleep(5 * time.Second)
 		if f.leader.Writable() || f.leader.drains.Load() != 0 {

@@ -36,11 +36,7 @@ type largeMessage struct {
 type largeLane struct {
 	id       uint64
 	messages []largeMessage
-	bytes    int // total size of messages
 }
-
-// load returns how much the lane's large messages count towards maxLoad.
-func (l *largeLane) load() int { return min(l.bytes, maxLoad/4) }
 
 // splitter moves large messages into a backlog piece by piece, taking turns between lanes.
 type splitter struct {
@@ -49,7 +45,7 @@ type splitter struct {
 	inProgress [2]int
 	turns      []*largeLane // lanes whose first message has a slot
 	inFlight   []uint64     // backlog positions at which the unacknowledged pieces end
-	load       int          // the lanes' load, plus the size of all followers
+	held       int          // total size of all followers
 }
 
 func (p *splitter) add(lane uint64, head, body []byte) {
@@ -60,13 +56,6 @@ func (p *splitter) add(lane uint64, head, body []byte) {
 		p.waiting[classOf(size)] = append(p.waiting[classOf(size)], l)
 	}
 	l.messages = append(l.messages, largeMessage{size: size, head: head, body: body})
-	p.resize(l, size)
-}
-
-func (p *splitter) resize(l *largeLane, by int) {
-	p.load -= l.load()
-	l.bytes += by
-	p.load += l.load()
 }
 
 // hold queues a small message's frame behind its lane's large messages. It returns false if the
@@ -78,7 +67,7 @@ func (p *splitter) hold(lane uint64, start, rest []byte) bool {
 	}
 	last := &l.messages[len(l.messages)-1]
 	last.followers = append(append(last.followers, start...), rest...)
-	p.load += len(start) + len(rest)
+	p.held += len(start) + len(rest)
 	return true
 }
 
@@ -135,8 +124,7 @@ func (p *splitter) finish(out *backlog, l *largeLane) {
 	l.messages[0] = largeMessage{}
 	l.messages = l.messages[1:]
 	out.append(m.followers)
-	p.load -= len(m.followers)
-	p.resize(l, -m.size)
+	p.held -= len(m.followers)
 	p.inProgress[classOf(m.size)]--
 	if len(l.messages) == 0 {
 		delete(p.lanes, l.id)

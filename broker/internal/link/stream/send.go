@@ -78,7 +78,7 @@ func (s *Stream) queued() {
 }
 
 // load returns the number of bytes that Writable considers. The caller holds mu.
-func (s *Stream) load() uint64 { return s.out.end - s.out.acked + uint64(s.large.load) }
+func (s *Stream) load() uint64 { return s.out.end - s.out.acked + uint64(s.large.held) }
 
 // write is the writer goroutine. It returns when the stream has ended and has no connection.
 func (s *Stream) write() {

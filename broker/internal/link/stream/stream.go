@@ -100,7 +100,8 @@ func New(id ID, h Handler) *Stream {
 func (s *Stream) ID() ID { return s.id }
 
 // Writable reports whether the caller should send more. It is false once about 16 MiB are queued or
-// unacknowledged, of which one lane's large messages count for at most a quarter.
+// unacknowledged. Queued large messages do not count, because a few of them would stop all lanes; the
+// caller must bound those.
 func (s *Stream) Writable() bool { return !s.full.Load() }
 
 // Heard returns when bytes last arrived, or zero before the first handshake. Time spent in the
