@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
@@ -19,8 +20,8 @@ type attachment struct {
 	context context.Context // of its requests; ends with the attachment
 	cancel  context.CancelFunc
 
-	credit  atomic.Int64 // bytes of deliveries that the holder allows
-	stalled atomic.Bool  // Writable has returned false since the last call of drained
+	spent   connio.RemoteBuffer // cost of the deliveries, less the credit beyond link.InitialCredit
+	stalled atomic.Bool         // Writable has returned false since the last call of drained
 
 	handling       sync.Mutex // held while an operation is handled, and guards the next fields
 	released       bool
@@ -49,7 +50,9 @@ type awaited struct{ position, op uint64 }
 func (k *memberLink) newAttachment(lane uint64) *attachment {
 	a := &attachment{link: k, lane: lane, channels: map[uint32]*attachedChannel{},
 		requests: map[uint64]context.CancelFunc{}}
-	a.credit.Store(link.InitialCredit)
+	if k.stream != nil { // the buffers of this node's clients charge the budget themselves
+		a.spent.Budget = k.leadership.broker.outgoing
+	}
 	return a
 }
 
@@ -232,6 +235,7 @@ func (a *attachment) releaseLocked() {
 	a.released = true
 	a.cancel()
 	a.session.Close()
+	a.spent.Close()
 	a.endCheck()
 	for _, release := range a.holds {
 		release()

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -16,8 +17,13 @@ func (a *attachment) Deliver(d Delivery) {
 		delivery.Tag, delivery.Message = 0, &fsm.Message{RoutingKey: d.Message.RoutingKey,
 			Properties: d.Message.Properties, Body: bytes.Clone(d.Message.Body)}
 	}
-	a.credit.Add(-int64(delivery.Cost()))
-	a.link.holder.Deliver(a.lane, delivery)
+	a.send(delivery)
+}
+
+// send passes a delivery to the holder, and uses credit for it.
+func (a *attachment) send(d link.Delivery) {
+	a.spent.Add(int64(d.Cost()))
+	a.link.holder.Deliver(a.lane, d)
 }
 
 func linkDelivery(d *Delivery) link.Delivery {
@@ -39,12 +45,12 @@ func (a *attachment) canDeliver() bool {
 	case <-a.session.ended:
 		return false
 	default:
-		return a.credit.Load() > 0 && a.link.writable()
+		return a.spent.Bytes() < link.InitialCredit && a.link.writable()
 	}
 }
 
-// Full implements Receiver. The holder's front end makes gets wait for its own socket.
-func (a *attachment) Full() bool { return !a.link.writable() }
+// Full implements Receiver. Gets may exceed the credit by as much as a local client's may buffer.
+func (a *attachment) Full() bool { return a.spent.Bytes() >= connio.MaxBuffered || !a.link.writable() }
 
 // Cancelled implements Receiver.
 func (a *attachment) Cancelled(c Cancellation) {
@@ -75,7 +81,7 @@ func (a *attachment) drained() {
 func (k *memberLink) Credit(lane uint64, bytes int) {
 	if a := k.begin(lane); a != nil {
 		a.handling.Unlock()
-		a.credit.Add(int64(bytes))
+		a.spent.Add(-int64(bytes))
 		a.drained()
 	}
 }

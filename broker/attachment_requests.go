@@ -208,7 +208,7 @@ func (a *attachment) get(ctx context.Context, ch *Channel, r *link.Request) (*li
 	found, err := ch.Get(ctx, r.Name, r.AutoAck, func(d *Delivery, ready uint64) {
 		delivery := linkDelivery(d)
 		delivery.Op, delivery.Ready = r.Op, ready
-		a.link.holder.Deliver(a.lane, delivery)
+		a.send(delivery)
 	})
 	if found {
 		return nil, nil

@@ -179,6 +179,7 @@ func (a *attachment) readmit(state *link.SessionState, recorded bool) (reason st
 		a.record()
 	}
 	a.updateGate(false)
+	a.spent.Add(state.Spent)
 	a.link.attach(a)
 	return ""
 }

@@ -35,18 +35,18 @@ func (b *Budget) Used() int64 { return b.bytes.Load() }
 func (b *Budget) Reserved() int64 { return b.reserved.Load() }
 
 // excess returns the part of a connection's buffered bytes that counts towards reservations.
-func (b *Budget) excess(bytes int) int64 {
-	return min(max(int64(bytes)-minBuffered, 0), b.limit/largeMessageShare)
+func (b *Budget) excess(bytes int64) int64 {
+	return min(max(bytes-minBuffered, 0), b.limit/largeMessageShare)
 }
 
 // Reserve reserves output space for a message of the given size and reports whether it succeeded.
-// Small messages always succeed. The caller calls Release once the message is in an Outgoing, which
-// accounts for it from then on.
+// Small messages always succeed. The caller calls Release once the message is in an Outgoing or a
+// RemoteBuffer, which accounts for it from then on.
 //
 // Outgoing.Writable bounds each connection, but even one large message per connection can exhaust
 // memory if many clients receive one at once.
 func (b *Budget) Reserve(bytes int) bool {
-	size := b.excess(bytes)
+	size := b.excess(int64(bytes))
 	if size == 0 || b.reserved.Add(size)-size <= b.limit {
 		return true
 	}
@@ -59,4 +59,4 @@ func (b *Budget) Reserve(bytes int) bool {
 }
 
 // Release undoes Reserve.
-func (b *Budget) Release(bytes int) { b.reserved.Add(-b.excess(bytes)) }
+func (b *Budget) Release(bytes int) { b.reserved.Add(-b.excess(int64(bytes))) }

@@ -58,7 +58,7 @@ func (o *Outgoing) account() {
 	if change := now - o.charged; o.budget != nil &&
 		(change >= accountingStep || -change >= accountingStep || now == 0 && change != 0) {
 		o.budget.bytes.Add(int64(change))
-		o.budget.reserved.Add(o.budget.excess(now) - o.budget.excess(o.charged))
+		o.budget.reserved.Add(o.budget.excess(int64(now)) - o.budget.excess(int64(o.charged)))
 		o.charged = now
 	}
 }

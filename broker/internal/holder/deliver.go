@@ -2,51 +2,11 @@ package holder
 
 import (
 	"context"
-	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/fsm"
 )
-
-const (
-	// maxWindow is the most bytes of deliveries that may be in flight to a session.
-	maxWindow = 1 << 20
-	// A session's window doubles while it uses half of it within growthInterval.
-	growthInterval = 20 * time.Millisecond
-)
-
-// deliveryCredit tracks how many bytes of deliveries the leader may still send. The window is large
-// only while the client keeps up, because all of it may arrive after the client has stopped reading.
-type deliveryCredit struct {
-	left, window int
-	unsent       int           // credit that is counted in left, but not sent yet
-	granted      time.Duration // when credit was last added
-}
-
-// take returns the credit to send.
-func (c *deliveryCredit) take() (bytes int) {
-	bytes, c.unsent = c.unsent, 0
-	return bytes
-}
-
-// renewCredit lets the leader send more if half of the window is used and the client can take it.
-// The caller holds mu.
-func (s *Session) renewCredit() {
-	c := &s.credit
-	if c.left > c.window/2 || !s.receiver.Writable() { // the front end calls Drained later
-		return
-	}
-	now := s.now()
-	if now-c.granted < growthInterval {
-		c.window = min(2*c.window, maxWindow)
-	} else {
-		c.window = max(c.window/2, link.InitialCredit)
-	}
-	c.unsent += max(c.window-c.left, 0)
-	c.left, c.granted = max(c.window, c.left), now
-	s.holder.outbox.flushLater(s)
-}
 
 // Drained is broker.Session.Drained.
 func (s *Session) Drained() {

@@ -48,6 +48,7 @@ type Holder struct {
 	acceptor    stream.Acceptor
 	maxInFlight int64
 	inFlight    atomic.Int64 // bytes of unanswered publishes
+	growth      atomic.Int64 // bytes by which the delivery windows exceed link.InitialCredit
 	replies     *connio.Budget
 	alarm       alarm
 	outbox      outbox

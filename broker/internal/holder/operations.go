@@ -139,7 +139,7 @@ func (s *Session) sendNext() (more bool) {
 	case notice != nil:
 		leader.Notify(s.lane, notice)
 	}
-	if credit > 0 {
+	if credit != 0 {
 		leader.Credit(s.lane, credit)
 	}
 	return more

@@ -88,7 +88,7 @@ func (s *Session) moveTo(u *uplink) {
 		}
 	}
 	s.awaitsReceipts = s.unansweredAfter() != 0
-	s.credit = deliveryCredit{left: link.InitialCredit, window: link.InitialCredit}
+	s.restartCredit()
 	s.gate.set(false)
 	s.targets.clear()
 }
@@ -142,7 +142,7 @@ func (s *Session) state(now time.Duration) link.SessionState {
 		}
 	}
 	state := link.SessionState{Lane: s.lane, ID: s.id, Recorded: s.recorded, After: s.unansweredAfter(), Identity: s.identity,
-		Client: s.client, Vhost: s.vhost, Connected: s.connected}
+		Client: s.client, Vhost: s.vhost, Connected: s.connected, Spent: int64(link.InitialCredit - s.credit.left)}
 	for _, ch := range s.channels {
 		state.Channels = append(state.Channels, ch.state(settling[ch], now))
 	}

@@ -192,6 +192,7 @@ func (s *Session) endLocked(reason string) {
 		ch.markClosed()
 	}
 	s.calls, s.earlierCalls = nil, nil
+	s.resetWindow()
 	close(s.ended)
 	h := s.holder
 	h.mu.Lock()
@@ -235,6 +236,7 @@ func (s *Session) trim() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replies.forgetSenders()
+	s.trimWindow()
 	if !s.busy {
 		s.log.trim()
 		s.settling.trim()

@@ -9,7 +9,7 @@ import (
 const StreamKind = 24
 
 // InitialCredit is how many bytes of deliveries the leader may send to a session that has just been
-// opened or resumed. See Delivery.Cost.
+// opened. See Delivery.Cost and SessionState.Spent.
 const InitialCredit = 64 << 10
 
 // Leader is the leader's end of a link. Its methods do not wait for the log. The calls for one lane
@@ -20,7 +20,7 @@ type Leader interface {
 	Publish(lane uint64, p *Publishes)
 	// Settle does not retain s.
 	Settle(lane uint64, s *Settlement)
-	// Credit allows further bytes of deliveries.
+	// Credit allows further bytes of deliveries, or fewer if bytes is negative.
 	Credit(lane uint64, bytes int)
 	Request(lane uint64, r *Request)
 	Notify(lane uint64, n *Notice)
@@ -99,11 +99,11 @@ type Delivery struct {
 	Message *fsm.Message
 }
 
-// Cost returns the credit that the delivery uses, in bytes. Gets and replies that await ReplyTaken
-// use none, because their senders bound them.
+// Cost returns the credit that the delivery uses, in bytes. Replies that await ReplyTaken use none,
+// because their senders bound them.
 func (d *Delivery) Cost() int {
 	const overhead = 128
-	if d.Op != 0 {
+	if d.Tag == 0 && d.Op != 0 {
 		return 0
 	}
 	return overhead + len(d.Message.Properties) + len(d.Message.Body)

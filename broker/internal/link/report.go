@@ -25,6 +25,7 @@ type SessionState struct {
 	Vhost     fsm.VhostInfo
 	Connected time.Time
 	Channels  []ChannelState
+	Spent     int64 // how far the session's credit is below InitialCredit, in bytes
 }
 
 // Receipt is the result of Count consecutive operations that took effect, from number First on.
