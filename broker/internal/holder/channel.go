@@ -147,7 +147,9 @@ func (ch *Channel) cancelled(e *link.Event) {
 	if c == nil {
 		return
 	}
-	if ch.retire(c); !ch.closed {
+	// A client that is cancelling the consumer gets only its answer. If the cancel is being repeated,
+	// the first attempt may have auto-deleted the queue.
+	if ch.retire(c); !ch.closed && !c.Leaving {
 		ch.session.receiver.Cancelled(broker.Cancellation{Channel: ch.number, ConsumerTag: e.Tag,
 			Cause: broker.Cause(e.Cause), Timeout: e.Timeout})
 	}
