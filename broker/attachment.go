@@ -25,6 +25,7 @@ type attachment struct {
 
 	handling       sync.Mutex // held while an operation is handled, and guards the next fields
 	released       bool
+	closeOp        uint64 // the holder's link.Close, whose receipt tells the end from a forced one
 	recordPosition uint64 // of the command that records the session, which no client waits for
 	channels       map[uint32]*attachedChannel
 	holds          []func() // see Session.HoldPublish
@@ -209,6 +210,7 @@ func (ch *Channel) configure(s *link.Settings) {
 // close handles the holder's last operation. The caller holds handling.
 func (a *attachment) close(op uint64) {
 	s := a.session
+	a.closeOp = op
 	s.closeChannels()
 	if !s.ownsObjects() { // the client need not wait for the removal of the record
 		if a.answerWhenApplied(op); s.submissions.Position() != a.recordPosition {

@@ -131,7 +131,9 @@ func (s *Session) Close() {
 	s.submissions.Seal() // stop running requests from creating anything after the cleanup below
 	if owns := s.ownsObjects(); owns || s.attachment != nil {
 		gone := proposer.NewSubmission(fsm.ClientGone{Session: s.ID}, nil)
-		gone.Lazy = !owns
+		if gone.Lazy = !owns; s.attachment != nil {
+			gone.Operation = s.attachment.closeOp
+		}
 		_ = s.submissions.Submit(context.Background(), false, gone) // or else the next leader cleans up
 	}
 	s.end("")

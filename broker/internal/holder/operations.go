@@ -114,7 +114,9 @@ func (s *Session) sendNext() (more bool) {
 		case op.kind == callOp:
 			request = s.prepare(s.sent)
 		case op.kind == noticeOp && !(op.answered && op.isAwaited()):
-			notice = op.notice
+			if notice = op.notice; notice.Kind == link.Close {
+				op.after = s.uplink.lastIndex()
+			}
 		case op.answered:
 		case op.kind == publishOp:
 			publishes = true

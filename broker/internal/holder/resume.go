@@ -125,6 +125,10 @@ func (s *Session) applyReceipts(receipts []link.Receipt) {
 				s.answer(c.useReceipt(r))
 			}
 		}
+		if s.closing && r.First+uint64(r.Count) == s.log.tail() { // the close, and so all before it, is applied
+			s.endLocked("")
+			return
+		}
 	}
 	s.awaitsReceipts = false
 	s.holder.outbox.flushLater(s)
