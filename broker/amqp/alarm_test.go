@@ -16,7 +16,8 @@ import (
 // alarmNode is a node whose reported memory usage the test controls.
 type alarmNode struct {
 	*node
-	used atomic.Uint64
+	used  atomic.Uint64
+	probe *amqptest.Conn // a connection that the current alarm has blocked; only with -via
 }
 
 func startAlarmNode(t *testing.T) *alarmNode {
@@ -38,6 +39,7 @@ func (a *alarmNode) setAlarm(t *testing.T, on bool) {
 	for b := a.Broker(); ; {
 		_, changed := b.Flow()
 		if b.Blocked() == on {
+			a.awaitHolder(t, on)
 			return
 		}
 		select {
@@ -45,6 +47,23 @@ func (a *alarmNode) setAlarm(t *testing.T, on bool) {
 		case <-timeout:
 			t.Fatal("timed out waiting for the alarm to change")
 		}
+	}
+}
+
+// awaitHolder waits until the holder, if the tests use one, has learned of a change of the alarm.
+func (a *alarmNode) awaitHolder(t *testing.T, on bool) {
+	t.Helper()
+	switch {
+	case *via != "" && on && a.probe == nil:
+		var ch *amqptest.Channel
+		a.probe, ch = a.dial(t, nil)
+		for a.probe.NextWithin(0, 10*time.Millisecond) == nil {
+			ch.Put("", "nowhere", "probe")
+		}
+	case !on && a.probe != nil:
+		a.probe.Expect(0, amqp091.ConnectionUnblockedID)
+		a.probe.Close()
+		a.probe = nil
 	}
 }
 

@@ -39,7 +39,7 @@ func TestLeaderAlarmBlocksFollowerClients(t *testing.T) {
 // withChannelPerNode starts three nodes and runs a test with one channel through each node.
 func withChannelPerNode(t *testing.T, test func(t *testing.T, channels []*amqptest.Channel)) {
 	t.Helper()
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+	withBothClusters(t, func(t *testing.T, c *testCluster) {
 		var channels []*amqptest.Channel
 		for _, m := range c.members {
 			_, ch := c.dial(m)
@@ -109,7 +109,7 @@ func TestChangesAreVisibleThroughAllNodes(t *testing.T) {
 // Killing a follower deletes the exclusive queues of its clients and requeues their deliveries.
 // Clients of other nodes are unaffected.
 func TestFollowerCrashReleasesItsClients(t *testing.T) {
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+	withBothClusters(t, func(t *testing.T, c *testCluster) {
 		followers := c.followers()
 		lost, inside := c.dial(followers[0])
 		_, safe := c.dial(followers[1])
@@ -203,7 +203,7 @@ func TestConfirmedMessagesSurviveFollowerCrash(t *testing.T) {
 }
 
 func TestConfirmedMessagesSurviveLeaderCrash(t *testing.T) {
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+	withCluster(t, relayed, func(t *testing.T, c *testCluster) {
 		leader, through := c.leader(), c.followers()[0]
 		_, ch := c.dial(through)
 		q := ch.Declare(amqptest.Quorum("q")).Queue
@@ -226,10 +226,10 @@ func TestConfirmedMessagesSurviveLeaderCrash(t *testing.T) {
 	})
 }
 
-// A leader change closes connections with code 320. A consumer that reconnects gets its
+// A leader change closes relayed connections with code 320. A consumer that reconnects gets its
 // unacknowledged messages again.
-func TestLeaderChangeClosesConnections(t *testing.T) {
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+func TestLeaderChangeClosesRelayedConnections(t *testing.T) {
+	withCluster(t, relayed, func(t *testing.T, c *testCluster) {
 		leader, through := c.leader(), c.followers()[0]
 		conn, ch := c.dial(through)
 		q := ch.Queue("q")
@@ -253,7 +253,7 @@ func TestLeaderChangeClosesConnections(t *testing.T) {
 }
 
 func TestAcksSurviveLeaderCrash(t *testing.T) {
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+	withBothClusters(t, func(t *testing.T, c *testCluster) {
 		leader, through := c.leader(), c.followers()[0]
 		conn, ch := c.dial(through)
 		q := ch.Queue("q")
@@ -262,7 +262,6 @@ func TestAcksSurviveLeaderCrash(t *testing.T) {
 		ch.Ack(ch.ExpectBodies("1", "2", "3", "4")[1].Tag, true)
 		ch.Leave() // close-ok means that the acks are applied
 		c.kill(leader)
-		conn.ExpectEnd()
 		_, again := c.dial(through)
 		if got := again.Drain(q); !slices.Equal(got, []string{"3", "4"}) {
 			t.Errorf("got %q, want [3 4]", got)
@@ -306,7 +305,7 @@ func (c *testCluster) others(excluded *member) []*member {
 }
 
 func TestIsolatedLeaderDoesNotConfirm(t *testing.T) {
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+	withBothClusters(t, func(t *testing.T, c *testCluster) {
 		leader, ch, q := isolateLeader(c, func(ch *amqptest.Channel, _ string) { ch.Confirm() })
 		ch.PutWith("", q, "cut off", persistent)
 		for _, m := range readUntilClosed(ch.Conn) {
@@ -331,7 +330,7 @@ func TestIsolatedLeaderDoesNotConfirm(t *testing.T) {
 }
 
 func TestIsolatedLeaderDoesNotAnswerGet(t *testing.T) {
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+	withBothClusters(t, func(t *testing.T, c *testCluster) {
 		_, ch, q := isolateLeader(c, func(*amqptest.Channel, string) {})
 		ch.Send(&amqp091.BasicGet{Queue: q})
 		for _, m := range readUntilClosed(ch.Conn) {
@@ -345,7 +344,7 @@ func TestIsolatedLeaderDoesNotAnswerGet(t *testing.T) {
 // An isolated leader must not deliver messages that the majority may have consumed. All nodes
 // converge after the partition heals.
 func TestIsolatedLeaderDoesNotDeliver(t *testing.T) {
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+	withBothClusters(t, func(t *testing.T, c *testCluster) {
 		leader, ch, q := isolateLeader(c, func(ch *amqptest.Channel, q string) {
 			ch.Qos(1, false)
 			ch.Consume(q, "t")
@@ -388,7 +387,7 @@ func TestIsolatedLeaderDoesNotAnswerAfterAck(t *testing.T) {
 		{1, &amqp091.BasicRecover{Requeue: true}, amqp091.BasicRecoverOkID},
 	} {
 		t.Run(asked.answer.String(), func(t *testing.T) {
-			withCluster(t, nil, func(t *testing.T, c *testCluster) {
+			withBothClusters(t, func(t *testing.T, c *testCluster) {
 				_, ch, _ := isolateLeader(c, func(ch *amqptest.Channel, q string) { ch.MustGet(q) })
 				ch.Ack(1, false)
 				ch.Conn.Send(asked.channel, asked.method)

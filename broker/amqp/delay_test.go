@@ -171,7 +171,7 @@ func TestDelaysSurviveFailover(t *testing.T) {
 	const messages, every, slack = 100, 100 * time.Millisecond, 200 * time.Millisecond
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
 		leader, through := c.leader(), c.followers()[0]
-		conn, ch := c.dial(through)
+		_, ch := c.dial(through)
 		q := ch.Queue("q")
 		ch.Confirm()
 		began := time.Now()
@@ -182,10 +182,8 @@ func TestDelaysSurviveFailover(t *testing.T) {
 		confirmed, leads := time.Since(began), time.Duration(0)
 		for next := 0; next < messages; {
 			d := await(ch, q)
-			if n, err := strconv.Atoi(d.Text()); err != nil || n > next {
+			if n, err := strconv.Atoi(d.Text()); err != nil || n != next {
 				t.Fatalf("got %q, want %d", d.Text(), next)
-			} else if n < next && d.Redelivered {
-				continue // a duplicate: the old leader delivered the message but crashed before committing the delivery
 			}
 			due := time.Duration(next+1) * every
 			// The cluster's clock may run up to 10% fast.
@@ -194,8 +192,7 @@ func TestDelaysSurviveFailover(t *testing.T) {
 			}
 			if next++; next == messages/2 {
 				c.kill(leader)
-				conn.ExpectEnd()
-				_, ch = c.dial(through)
+				c.leader()
 				leads = time.Since(began)
 			}
 		}

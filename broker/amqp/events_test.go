@@ -71,7 +71,7 @@ func TestEventsOfAClient(t *testing.T) {
 		conn.Open(amqptest.Options{Vhost: "v"})
 		w.expect("user.authentication.success", amqp091.Map{"name": "guest", "auth_mechanism": "PLAIN", "ssl": false})
 		created := w.expect("connection.created", amqp091.Map{"user": "guest", "vhost": "v",
-			"protocol": "{0,9,1}", "node": "warren@" + c.leader().name})
+			"protocol": "{0,9,1}", "node": "warren@" + follower.name})
 		ch = conn.Channel(7)
 		channel := w.expect("channel.created", amqp091.Map{"number": int64(7), "connection": created["pid"],
 			"name": fmt.Sprint(created["name"], " (7)")})
@@ -132,7 +132,10 @@ func TestEventsContinueUnderANewLeader(t *testing.T) {
 }
 
 func TestUnwantedEventsWriteNoLogEntry(t *testing.T) {
-	quiet := func(c *server.Config) { c.Broker.AuditEvery = time.Hour }
+	quiet := func(c *server.Config) {
+		c.Broker.AuditEvery = time.Hour
+		relayed(c) // a resumable connection would write its record
+	}
 	withCluster(t, quiet, func(t *testing.T, c *testCluster) {
 		_, ch := c.dial(c.leader())
 		watchEvents(ch, "queue.*", "#")

@@ -117,11 +117,11 @@ func TestGetReservesRoutingKeyGroup(t *testing.T) {
 	}
 }
 
-// After a leader change, single active, exclusive and prioritized consumers are chosen from the
-// clients that reconnect, regardless of the old leader's consumers. When the active consumer
-// cancels, the next one takes over immediately.
+// After a leader change has closed relayed connections, single active, exclusive and prioritized
+// consumers are chosen from the clients that reconnect, regardless of the old leader's consumers.
+// When the active consumer cancels, the next one takes over immediately.
 func TestConsumerRolesResetAfterLeaderChange(t *testing.T) {
-	withCluster(t, nil, func(t *testing.T, c *testCluster) {
+	withCluster(t, relayed, func(t *testing.T, c *testCluster) {
 		leader, through := c.leader(), c.followers()[0]
 		conn, ch := c.dial(through)
 		single := ch.Declare(&amqp091.QueueDeclare{Queue: "single", Durable: true, Arguments: table(t, singleActive)}).Queue

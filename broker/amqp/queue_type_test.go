@@ -169,6 +169,7 @@ func TestHandshakeHasTheClusterName(t *testing.T) {
 		if _, err := admin.PutParameter(t.Context(), "", "cluster_name", `"east"`); err != nil {
 			t.Fatal(err)
 		}
+		c.awaitConvergence() // a node announces the name that it has applied
 		start := amqptest.On(t, c.connect(c.followers()[0])).Start()
 		if got, _ := start.ServerProperties.Lookup("cluster_name"); string(got.Raw) != "east" {
 			t.Errorf("cluster_name is %q, want east", got.Raw)

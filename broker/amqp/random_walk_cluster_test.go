@@ -28,9 +28,9 @@ func (m disconnectTolerantTB) Fatalf(format string, args ...any) {
 
 func (m disconnectTolerantTB) Fatal(args ...any) { m.Fatalf("%s", fmt.Sprint(args...)) }
 
-// Clients send random frames through all three nodes while leadership is transferred. Confirmed
-// messages must survive, no exclusive queue may outlive its connection, and the nodes must
-// converge.
+// Clients send random frames through all three nodes while leadership is transferred. A publisher's
+// messages must be stored once, no exclusive queue may outlive its connection, and the nodes
+// must converge.
 func TestRandomWalkThroughFollowers(t *testing.T) {
 	seed := *walkSeed
 	if seed == 0 {
@@ -64,29 +64,13 @@ func TestRandomWalkThroughFollowers(t *testing.T) {
 		}
 		confirmed := 0
 		for range 2 {
-			leader := c.leader()
-			_, ch := c.dial(c.followers()[0])
-			var trying atomic.Bool
-			var moving sync.WaitGroup
-			sent, settled := publishUntilClosed(ch, "healthy", func(n int) {
-				// A leadership transfer can fail, so retry it until the leader change closes the
-				// connection.
-				if n > 100 && !trying.Swap(true) {
-					moving.Go(func() {
-						_ = leader.process.Broker().HandOver(t.Context())
-						trying.Store(false)
-					})
-				}
-			})
-			moving.Wait()
-			t.Logf("%d sent, %d confirmed", sent, settled)
-			confirmed += settled
+			confirmed += publishDuringTransfer(c, "healthy")
 		}
 		close(end)
 		walking.Wait()
 		c.leader()
 		_, ch = c.dial(c.followers()[0])
-		if n := ch.Look("healthy").MessageCount; int(n) < confirmed {
+		if n := ch.Look("healthy").MessageCount; int(n) != confirmed {
 			t.Errorf("%d messages were confirmed, but the queue has %d", confirmed, n)
 		}
 		for _, q := range []string{"walk0a", "walk0b", "walk0c", "walk0none", "walk1a", "walk1b", "walk1c", "walk1none"} {
@@ -95,4 +79,26 @@ func TestRandomWalkThroughFollowers(t *testing.T) {
 		ch.Call(&amqp091.ChannelFlow{Active: true})
 		c.awaitConvergence()
 	})
+}
+
+// publishDuringTransfer publishes through a follower until the leadership has moved, and returns the
+// number of messages once all are confirmed.
+func publishDuringTransfer(c *testCluster, queue string) (sent int) {
+	leader := c.leader().process
+	_, ch := c.dial(c.followers()[0])
+	ch.Confirm()
+	var trying atomic.Bool
+	var moving sync.WaitGroup
+	for ; sent < 100 || leader.Node().Leadership().Local; advance(time.Millisecond) {
+		ch.PutWith("", queue, "m", persistent)
+		if sent++; sent >= 100 && !trying.Swap(true) { // a transfer can fail, so it is repeated
+			moving.Go(func() {
+				_ = leader.Broker().HandOver(c.t.Context())
+				trying.Store(false)
+			})
+		}
+	}
+	moving.Wait()
+	ch.Settled(1, uint64(sent))
+	return sent
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/clustertest"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // testCluster is three nodes on a simulated network that can be partitioned. Clients run on a
@@ -60,6 +61,20 @@ func withCluster(t *testing.T, config func(*server.Config), test func(t *testing
 	clusterSlots <- struct{}{}
 	defer func() { <-clusterSlots }()
 	synctest.Test(t, func(t *testing.T) { test(t, startCluster(t, config)) })
+}
+
+// relayed keeps a cluster at the last feature level at which followers relay their clients to the
+// leader, and a leader change closes all connections.
+func relayed(config *server.Config) {
+	config.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelSessions - 1))
+}
+
+// withBothClusters runs a test once with resumable connections and once with relayed ones.
+func withBothClusters(t *testing.T, test func(t *testing.T, c *testCluster)) {
+	t.Helper()
+	t.Parallel()
+	t.Run("resumable", func(t *testing.T) { withCluster(t, nil, test) })
+	t.Run("relayed", func(t *testing.T) { withCluster(t, relayed, test) })
 }
 
 func startCluster(t *testing.T, config func(*server.Config)) *testCluster {

@@ -28,11 +28,12 @@ var stableTiming = cluster.Timing{Heartbeat: 30 * time.Second, Election: 30 * ti
 // node is a running leader and, with -via, its follower.
 type node struct {
 	*server.Server
-	follower *server.Server // nil for a single node
-	dir      string
-	cancel   context.CancelFunc // starts stopping all nodes at once
-	running  sync.WaitGroup
-	failures chan error // receives the errors of Run
+	follower  *server.Server // nil for a single node
+	dir       string
+	cancel    context.CancelFunc // starts stopping all nodes at once
+	stopEntry context.CancelFunc // starts stopping the node that clients connect to
+	running   sync.WaitGroup
+	failures  chan error // receives the errors of Run
 }
 
 // launchVia starts a node and waits until it serves. Unless way is empty, it adds a follower.
@@ -49,7 +50,11 @@ func launchVia(way string, config server.Config, locate func(c *server.Config, n
 		locate(&c, name)
 		s, err := server.New(c)
 		if err == nil {
-			n.running.Go(func() { n.failures <- s.Run(ctx) })
+			ctx, stop := context.WithCancel(ctx)
+			if name == "n1" || way == "follower" {
+				n.stopEntry = stop
+			}
+			n.running.Go(func() { defer stop(); n.failures <- s.Run(ctx) })
 		}
 		return s, err
 	}
