@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // count adds the counts of a holder's front end to the statistics. ch is nil if they concern no
@@ -11,6 +12,9 @@ func (a *attachment) count(ch *attachedChannel, c *link.Counts) {
 	s := a.session
 	s.incomplete.partial.Store(c.Unfinished)
 	s.leadership.broker.stats.returned.Add(uint64(c.Returned))
+	if c.Socket != nil {
+		s.countSocket(c.Socket)
+	}
 	meter := &s.meters.publishes
 	if ch != nil {
 		meter = &ch.meter
@@ -22,4 +26,42 @@ func (a *attachment) count(ch *attachedChannel, c *link.Counts) {
 	meter.Add(traffic.Confirm, int(c.Confirmed))
 	meter.Add(traffic.ReturnUnroutable, int(c.Returned))
 	meter.Add(traffic.DropUnroutable, int(c.Dropped))
+}
+
+// countSocket counts the traffic of a resumable session's socket. The caller holds the attachment's
+// handling.
+func (s *Session) countSocket(counts *link.Socket) {
+	if s.meters.socket.Load() == nil {
+		s.MeterSocket(new(traffic.Socket), nil)
+	}
+	socket := s.meters.socket.Load()
+	socket.meter.Add(traffic.Reads, int(counts.Reads))
+	socket.meter.Add(traffic.ReceivedBytes, int(counts.Received))
+	socket.meter.Add(traffic.Writes, int(counts.Writes))
+	socket.meter.Add(traffic.SentBytes, int(counts.Sent))
+	socket.reported.Store(counts.Pending)
+}
+
+// refuse ends a reported session that may not resume. If it is still recorded, no leader has
+// reported it as closed, so refuse does.
+func (a *attachment) refuse(state *link.SessionState, recorded bool, reason string) {
+	loss := link.LostRefused
+	switch reason {
+	case reasonLate, reasonUnreachable:
+		loss = link.LostLate
+	case reasonNoReceipts:
+		loss = link.LostReceipts
+	}
+	a.event(&link.Event{Kind: link.End, Reason: reason, Loss: loss})
+	if !recorded || reason == reasonUnreachable { // the removal of the record may be in flight
+		return
+	}
+	l := a.link.leadership
+	s := &Session{ID: state.ID, Client: Client(state.Client), Vhost: state.Vhost, Connected: state.Connected, leadership: l}
+	s.Client.Node = a.link.member.nodeID
+	for i := range state.Channels {
+		s.reportChannel(fsm.EventChannelClosed, state.Channels[i].Number)
+	}
+	s.reportConnection(fsm.EventConnectionClosed)
+	l.statistics.countClosed(l.broker.stats.totals.of(s.Client.Protocol), 1, len(state.Channels))
 }

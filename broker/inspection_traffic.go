@@ -77,7 +77,7 @@ func (i *Inspection) ConnectionTraffic(row *ConnectionRow) (r *traffic.Report, p
 	s := row.session
 	var v traffic.Values
 	if socket := s.meters.socket.Load(); socket != nil {
-		v, pending = socket.meter.Values(), socket.out.impl().Buffered()
+		v, pending = socket.meter.Values(), socket.pending()
 	}
 	return i.report(traffic.Connection, s.serial, s.Connected, v), pending
 }

@@ -42,8 +42,17 @@ type sessionMeters struct {
 
 // clientSocket is the network connection of a session.
 type clientSocket struct {
-	meter *traffic.Meter
-	out   *Outgoing
+	meter    *traffic.Meter
+	out      *Outgoing    // nil for a resumable session
+	reported atomic.Int64 // what a resumable session's holder last reported as pending
+}
+
+// pending returns the number of bytes that wait to be written.
+func (c *clientSocket) pending() int {
+	if c.out == nil {
+		return int(c.reported.Load())
+	}
+	return c.out.impl().Buffered()
 }
 
 // openSession starts to count a new session's traffic.
@@ -92,9 +101,15 @@ func (g *ledger) closeSession(s *Session) {
 		m.account.Close(socket.meter)
 	}
 	if s.countsAsClosed() {
-		g.connectionsClosed.Add(1)
-		m.totals.connectionsClosed.Add(1)
+		g.countClosed(m.totals, 1, 0)
 	}
+}
+
+func (g *ledger) countClosed(totals *protocolTotals, connections, channels int) {
+	g.connectionsClosed.Add(int64(connections))
+	totals.connectionsClosed.Add(int64(connections))
+	g.channelsClosed.Add(int64(channels))
+	totals.channelsClosed.Add(int64(channels))
 }
 
 // openChannel starts to count a new channel's traffic.
@@ -110,8 +125,7 @@ func (g *ledger) openChannel(ch *Channel) {
 // closeChannel passes a channel's counts on to its vhost.
 func (g *ledger) closeChannel(ch *Channel) {
 	if ch.session.meters.account.Close(&ch.meter); ch.session.countsAsClosed() {
-		g.channelsClosed.Add(1)
-		ch.session.meters.totals.channelsClosed.Add(1)
+		g.countClosed(ch.session.meters.totals, 0, 1)
 	}
 }
 
@@ -163,7 +177,7 @@ func (g *ledger) dropDeleted(exists map[uint64]bool, listed time.Time) {
 // connection's output buffer. A front end calls it once, before it can call Close.
 func (s *Session) MeterSocket(socket *traffic.Socket, out *Outgoing) {
 	s.meters.account.OpenAlsoIn(&s.meters.totals.traffic, &socket.Meter)
-	s.meters.socket.Store(&clientSocket{&socket.Meter, out})
+	s.meters.socket.Store(&clientSocket{meter: &socket.Meter, out: out})
 }
 
 // countPublishes counts messages that the session submits.

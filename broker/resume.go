@@ -147,7 +147,7 @@ func (k *memberLink) readmit(records []fsm.SessionRecord, late bool) (sessions [
 		if reason != "" {
 			l.broker.log.Info("closing connection", "connection", sessionName(state.ID), "peer", state.Client.Peer,
 				"reason", reason)
-			a.event(&link.Event{Kind: link.End, Reason: reason})
+			a.refuse(state, recorded, reason)
 			continue
 		}
 		delete(unclaimed, state.ID)

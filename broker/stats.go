@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/latency"
+	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/cluster"
@@ -34,9 +35,24 @@ type Stats struct {
 	EventsDropped                         uint64 // events that did not fit in the leader's buffer
 	ConnectionsOpened, ConnectionsRefused uint64
 
+	Resumable ResumableStats
+
 	Commit Histogram // from proposing an entry to applying it
 	Apply  Histogram // time to apply one entry, also on followers
 	Wait   Histogram // from submitting a command to proposing it
+}
+
+// ResumableStats describes the AMQP connections that this node holds across leader changes.
+type ResumableStats struct {
+	Held    int    // open connections, including those that are logging in
+	Resumed uint64 // connections that continued under a new leader, once for each change
+	// These count the connections that were closed because they could not resume: no leader served
+	// this node in time; the node was late for a new leader; the leader did not know which requests
+	// had taken effect; or it refused them for another reason.
+	NoLeader, Late, OutcomeUnknown, Refused uint64
+
+	LastPause time.Duration // from the last contact with the previous leader until the next one served
+	Linked    bool          // a leader is serving this node
 }
 
 // Histogram is a snapshot of a latency distribution. Counts[i] is the number of observations above
@@ -92,6 +108,12 @@ func (b *Broker) Stats() Stats {
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
 	s.Blocked = b.flow.Blocked()
+	if local := b.holder.Load(); local != nil {
+		h := (*local).Stats()
+		s.Resumable = ResumableStats{Held: h.Held, Resumed: h.Resumed, LastPause: h.LastPause, Linked: h.Linked,
+			NoLeader: h.Lost[link.LostNoLeader], Late: h.Lost[link.LostLate],
+			OutcomeUnknown: h.Lost[link.LostReceipts], Refused: h.Lost[link.LostRefused]}
+	}
 	if l := b.current.Load(); l != nil {
 		l.mu.Lock()
 		s.Views = int64(len(l.dispatchers))

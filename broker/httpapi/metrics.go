@@ -98,6 +98,7 @@ var (
 	commit    = desc("commit_seconds", "Time from proposing a log entry to Raft until the leader has applied it.")
 	apply     = desc("apply_seconds", "Time to apply one committed log entry to this node's state machine.")
 	wait      = desc("propose_wait_seconds", "Time from submitting a command until its log entry is proposed to Raft.")
+	lost      = desc("connections_not_resumed_total", "AMQP connections on this node that were closed because they could not resume under a leader.", "reason")
 
 	appliedMetrics = []metric[applied]{
 		gauge("raft_applied_index", "Index of the last log entry applied on this node.", func(a *applied) float64 { return float64(a.index) }),
@@ -163,12 +164,16 @@ var (
 		counter("cluster_requeued_total", "Messages requeued after a delivery (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Returned) }),
 	}
 	brokerMetrics = []metric[broker.Stats]{
-		gauge("connections", "Open client connections on this node.", func(s *broker.Stats) float64 { return float64(s.Connections) }),
-		gauge("channels", "Open channels on this node.", func(s *broker.Stats) float64 { return float64(s.Channels) }),
-		gauge("consumers", "Consumers on this node.", func(s *broker.Stats) float64 { return float64(s.Consumers) }),
+		gauge("connections", "Open client connections that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Connections) }),
+		gauge("channels", "Open channels that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Channels) }),
+		gauge("consumers", "Consumers that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Consumers) }),
+		gauge("connections_held", "AMQP connections that this node has accepted and keeps open across leader changes.", func(s *broker.Stats) float64 { return float64(s.Resumable.Held) }),
+		counter("connections_resumed_total", "AMQP connections on this node that continued under a new leader, counted once per leader change.", func(s *broker.Stats) float64 { return float64(s.Resumable.Resumed) }),
+		gauge("connections_last_pause_seconds", "Time from this node's last contact with the previous leader until the current one served its AMQP connections.", func(s *broker.Stats) float64 { return s.Resumable.LastPause.Seconds() }),
+		gauge("leader_link_up", "1 while a leader serves the AMQP connections that this node holds, otherwise 0.", func(s *broker.Stats) float64 { return oneIf(s.Resumable.Linked) }),
 		gauge("queue_views", "Queues for which this node, as the leader, runs a dispatcher.", func(s *broker.Stats) float64 { return float64(s.Views) }),
 		gauge("publishers_blocked", "1 while a memory or disk alarm blocks publishing, otherwise 0.", func(s *broker.Stats) float64 { return oneIf(s.Blocked) }),
-		counter("connections_opened_total", "Client connections accepted by this node.", func(s *broker.Stats) float64 { return float64(s.ConnectionsOpened) }),
+		counter("connections_opened_total", "New client connections that this node admitted as the leader.", func(s *broker.Stats) float64 { return float64(s.ConnectionsOpened) }),
 		counter("connections_refused_total", "Client connections refused by this node.", func(s *broker.Stats) float64 { return float64(s.ConnectionsRefused) }),
 		counter("requests_refused_total", "Client requests that this node answered with an error.", func(s *broker.Stats) float64 { return float64(s.Refused) }),
 		counter("publishes_total", "Messages published by clients of this node.", func(s *broker.Stats) float64 { return float64(s.Publishes) }),
@@ -188,7 +193,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (f *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{buildInfo, raftState, commit, apply, wait} {
+	for _, d := range []*prometheus.Desc{buildInfo, raftState, commit, apply, wait, lost} {
 		ch <- d
 	}
 	describe(ch, appliedMetrics)
@@ -224,6 +229,10 @@ func (f *collector) Collect(ch chan<- prometheus.Metric) {
 	if f.Broker != nil {
 		s := f.Broker()
 		send(ch, brokerMetrics, func() broker.Stats { return s })
+		r := &s.Resumable
+		for reason, n := range map[string]uint64{"no_leader": r.NoLeader, "late": r.Late, "outcome_unknown": r.OutcomeUnknown, "refused": r.Refused} {
+			ch <- prometheus.MustNewConstMetric(lost, prometheus.CounterValue, float64(n), reason)
+		}
 		ch <- histogram(commit, s.Commit)
 		ch <- histogram(apply, s.Apply)
 		ch <- histogram(wait, s.Wait)

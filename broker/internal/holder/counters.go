@@ -4,9 +4,6 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/internal/link"
-	"github.com/warrenmq/warren/broker/internal/traffic"
-
-	"github.com/warrenmq/warren/broker"
 )
 
 // counters collects a front end's counts for the leader's statistics. They are atomic because the
@@ -29,11 +26,15 @@ func (c *counters) add(counter *atomic.Int64, n int) {
 
 // send passes the counts to the leader and resets them.
 func (c *counters) send() {
+	var socket *link.Socket
+	if c.channel == 0 {
+		socket = c.session.socket.Load().take()
+	}
 	c.session.notify(&link.Notice{Kind: link.Count, Channel: c.channel, Counts: &link.Counts{
 		Published: c.published.Swap(0), WithConfirms: c.withConfirms.Swap(0),
 		Confirmed: c.confirmed.Swap(0), Refused: c.refused.Swap(0),
 		Returned: c.returned.Swap(0), Dropped: c.dropped.Swap(0),
-		Uncommitted: c.uncommitted.Load(), Unfinished: c.session.unfinished.Load()}})
+		Uncommitted: c.uncommitted.Load(), Unfinished: c.session.unfinished.Load(), Socket: socket}})
 }
 
 // sendPending calls send if anything was counted since the last time.
@@ -77,6 +78,3 @@ func (ch *Channel) SetUncommitted(publishes int) {
 
 // Unfinished is broker.Session.Unfinished.
 func (s *Session) Unfinished(bytes int64) { s.counters.add(&s.unfinished, int(bytes)) }
-
-// MeterSocket is broker.Session.MeterSocket.
-func (s *Session) MeterSocket(socket *traffic.Socket, out *broker.Outgoing) {}

@@ -52,6 +52,7 @@ type Holder struct {
 	replies     *connio.Budget
 	alarm       alarm
 	outbox      outbox
+	stats       stats
 	stopping    atomic.Bool
 	work        sync.WaitGroup // goroutines of sessions
 
@@ -94,12 +95,16 @@ func (h *Holder) Run(ctx context.Context) {
 	check, trim := time.NewTicker(checkInterval), time.NewTicker(trimInterval)
 	defer check.Stop()
 	defer trim.Stop()
+	meter := time.NewTicker(socketInterval)
+	defer meter.Stop()
 	for {
 		select {
 		case <-h.wake:
 			h.advance()
 		case <-check.C:
 			h.limitPause()
+		case <-meter.C:
+			h.meterSockets()
 		case <-trim.C:
 			for _, s := range h.list() {
 				s.trim()
@@ -154,6 +159,7 @@ func (h *Holder) limitPause() {
 		s.end(reasonNoLeader)
 	}
 	if known > 0 {
+		h.stats.countLoss(link.LostNoLeader, known)
 		h.log.Warn("closed AMQP connections because no leader served them", "connections", known, "waited", limit)
 		u.close() // so that a leader that has the sessions ends them too
 	}

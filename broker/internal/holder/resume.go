@@ -65,8 +65,10 @@ func (h *Holder) continueOn(u *uplink) {
 		s.mu.Unlock()
 		s.flush()
 	}
+	h.stats.countResume(resumed, pause)
 	if resumed > 0 {
-		h.log.Info("resumed AMQP connections on a new leader", "connections", resumed, "term", u.id.Term)
+		h.log.Info("resumed AMQP connections on a new leader", "connections", resumed, "term", u.id.Term,
+			"pause", pause.Round(time.Millisecond))
 	}
 }
 

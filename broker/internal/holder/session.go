@@ -28,6 +28,7 @@ type Session struct {
 	targets    targetCache
 	gate       gate
 	counters   counters
+	socket     atomic.Pointer[socket] // nil until MeterSocket
 	unfinished atomic.Int64
 	inOutbox   atomic.Bool
 
@@ -157,6 +158,7 @@ func (s *Session) Close() {
 	for _, ch := range channels {
 		ch.counters.sendPending()
 	}
+	s.counters.send()
 	s.mu.Lock()
 	for _, ch := range s.channels {
 		ch.markClosed()
@@ -213,6 +215,7 @@ func (s *Session) endError() *broker.Error {
 func (s *Session) handleEvent(e *link.Event) {
 	switch ch := s.channels[e.Channel]; {
 	case e.Kind == link.End:
+		s.holder.stats.countLoss(e.Loss, 1)
 		s.endLocked(e.Reason)
 	case e.Kind == link.Recorded:
 		s.recorded = true

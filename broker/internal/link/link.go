@@ -46,6 +46,7 @@ type Local interface {
 	Attach(id stream.ID, l Leader) (h Holder, ended <-chan struct{}, detach func())
 	// NoteApplied is called with the index of each log entry that this node applies.
 	NoteApplied(index uint64)
+	Stats() Stats
 }
 
 // Outcome is the result of an operation, with the error text if it failed.

@@ -56,6 +56,8 @@ type Counts struct {
 	Returned, Dropped       int64 // unroutable messages
 	Uncommitted             int64 // current publishes in the channel's transaction
 	Unfinished              int64 // current bytes of the session's incomplete messages
+
+	Socket *Socket // only for channel 0
 }
 
 // EventKind selects what an Event reports. The values are sent between nodes and never change.
@@ -66,7 +68,7 @@ const (
 	Ready      EventKind = iota + 1 // Number (see Invalidate); the reported sessions have resumed or ended
 	Alarm                           // Reason and Short; both are empty once publishes are not blocked
 	Invalidate                      // Number (the new Target.Version)
-	End                             // Reason
+	End                             // Reason, Loss
 	Gate                            // On: publishes need Admit
 	Cancelled                       // Channel, Tag, Cause, Timeout
 	Expired                         // Channel, Tags: the deliveries timed out and were requeued
@@ -90,4 +92,5 @@ type Event struct {
 	Tags          []fsm.Run
 	Stamp         Stamp
 	Receipts      []Receipt
+	Loss          Loss
 }

@@ -35,7 +35,7 @@ const (
 var reportedFigures = map[string]definition{
 	"fd_used":       {"rabbitmq_process_open_fds", nodeCoarse, "Open file descriptors."},
 	"fd_total":      {"rabbitmq_process_max_fds", nodeLimits, "Limit on open file descriptors."},
-	"sockets_used":  {"rabbitmq_process_open_tcp_sockets", nodeCoarse, "Sockets used for clients, including relayed ones."},
+	"sockets_used":  {"rabbitmq_process_open_tcp_sockets", nodeCoarse, "Sockets used for clients, including held and relayed ones."},
 	"sockets_total": {"rabbitmq_process_max_tcp_sockets", nodeLimits, "Limit on the sockets for clients."},
 	"mem_limit":     {"rabbitmq_resident_memory_limit_bytes", nodeLimits, "Memory budget of this node (--memory)."},
 	"disk_free":     {"rabbitmq_disk_space_available_bytes", nodeCoarse, "Free space for the data directory."},

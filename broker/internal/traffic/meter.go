@@ -49,6 +49,14 @@ func (m *Meter) Values() (v Values) {
 	return v
 }
 
+// Take returns the current counts and resets them. An Account that holds the meter loses them.
+func (m *Meter) Take() (v Values) {
+	for i := range m.counts {
+		v[i] = m.counts[i].Swap(0)
+	}
+	return v
+}
+
 // Closed reports whether an Account has closed the meter, or has begun to.
 func (m *Meter) Closed() bool { return m.heir.Load() != nil }
 
@@ -90,10 +98,7 @@ func (a *Account) Close(m *Meter) {
 		defer m.second.mu.Unlock()
 	}
 	m.heir.Store(a)
-	var counts Values
-	for i := range m.counts {
-		counts[i] = m.counts[i].Swap(0)
-	}
+	counts := m.Take()
 	if a.retire(m, &counts); m.second != nil {
 		m.second.retire(m, &counts)
 	}
