@@ -42,7 +42,7 @@ type attachment struct {
 // attachedChannel is a channel of an attachment.
 type attachedChannel struct {
 	*Channel
-	refused bool // see link.ChannelState
+	refused uint64 // see link.ChannelState
 }
 
 // awaited says that the operations up to op are applied once the session's commands up to position are.
@@ -182,6 +182,10 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		s.submissions.Post(&fsm.DropUpload{Session: s.ID, Upload: n.Number})
 	case n.Kind == link.Configure && ch != nil && n.Settings != nil:
 		ch.configure(n.Settings)
+	case n.Kind == link.Take && ch != nil:
+		ch.reserve(n.Tags)
+	case n.Kind == link.PutBack && ch != nil:
+		ch.PutBack(ch.takeReserved(n.Tags))
 	case n.Kind == link.Flush:
 		s.submissions.Flush()
 	case n.Kind == link.Abort:

@@ -27,10 +27,10 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 	var replies []int // indexes in p.List
 	for i := range p.List {
 		m, op := &p.List[i], p.First+uint64(i)
-		if refusal := a.permit(ch, m); refusal.Code != fsm.OK {
+		if refusal := a.permit(ch, op, m); refusal.Code != fsm.OK {
 			k.holder.Result(lane, op, refusal)
 			if m.Upload != 0 {
-				s.submissions.Post(&fsm.DropUpload{Session: s.ID, Upload: m.Upload})
+				subs = append(subs, proposer.NewSubmission(&fsm.DropUpload{Session: s.ID, Upload: m.Upload}, nil))
 			}
 			continue
 		}
@@ -65,8 +65,8 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 
 // permit returns why a message or part is refused, or a zero Outcome. After a refusal, it discards
 // the channel's later messages, which the holder sent before it knew. The caller holds handling.
-func (a *attachment) permit(ch *attachedChannel, m *link.Publication) link.Outcome {
-	if ch == nil || ch.refused {
+func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication) link.Outcome {
+	if ch == nil || ch.refused != 0 && op > ch.refused {
 		return link.Outcome{Code: link.Discarded}
 	}
 	var err error
@@ -78,7 +78,7 @@ func (a *attachment) permit(ch *attachedChannel, m *link.Publication) link.Outco
 	if err == nil {
 		return link.Outcome{}
 	}
-	ch.refused = true
+	ch.refused = op
 	e := AsError(err)
 	return link.Outcome{Code: e.Code, Message: e.Message}
 }

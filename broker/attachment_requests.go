@@ -229,23 +229,3 @@ func (c *consumer) subscription() *link.Subscription {
 func (ls *links) nextStamp() link.Stamp {
 	return link.Stamp{Fence: ls.fence, Number: ls.lastStamp.Add(1)}
 }
-
-func commitOperations(ctx context.Context, ch *Channel, list []link.Operation) ([]link.Outcome, error) {
-	operations := make([]Operation, len(list))
-	for i, o := range list {
-		if o.Publication != nil {
-			operations[i].Publication = publicationOf(o.Publication)
-			continue
-		}
-		operations[i].Settle, operations[i].Kind = true, min(o.Kind, fsm.Return)
-		for _, r := range o.Tags {
-			operations[i].Ranges = append(operations[i].Ranges, Range(r))
-		}
-	}
-	r, err := ch.Commit(ctx, operations)
-	parts := make([]link.Outcome, len(r.Parts))
-	for i := range r.Parts {
-		parts[i] = link.OutcomeOf(&r.Parts[i])
-	}
-	return parts, err
-}

@@ -78,6 +78,7 @@ type Channel struct {
 	lastTag    uint64
 	unacked    outstanding        // bounded only by the client's prefetch counts
 	held       map[*Held]struct{} // deliveries settled in an uncommitted transaction
+	reserved   map[uint64]entry   // like held, for the open transaction of a resumable session; by tag
 	window     *dispatch.Window   // tracks how many more deliveries the prefetch counts allow
 	consumers  map[string]*consumer
 	replies    replyConsumer
@@ -216,7 +217,10 @@ func (ch *Channel) Close() {
 			requeued.add(e)
 		}
 	}
-	ch.unacked, ch.held = outstanding{}, nil
+	for _, e := range ch.reserved {
+		requeued.add(e)
+	}
+	ch.unacked, ch.held, ch.reserved = outstanding{}, nil, nil
 	ch.mu.Unlock()
 	// Requeue the deliveries before removing the consumers. The next single active consumer then
 	// waits for the requeues, which preserves message order.

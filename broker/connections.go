@@ -154,6 +154,7 @@ func (s *Session) permitClosing(user string) error {
 // endSessions ends the client sessions that match and returns their number. It waits until resumable
 // ones can no longer resume, or the leadership has ended.
 func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n int, err error) {
+	reason = cmp.Or(reason, "closed by an operator") // no reason would mean that the leadership has ended
 	ended := slices.DeleteFunc(l.listSessions(), func(s *Session) bool { return s.operator || !matches(s) })
 	for _, s := range ended {
 		l.broker.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
@@ -221,7 +222,7 @@ func (l *leadership) channels(wanted func(*Client) bool) []ChannelRow {
 		}
 		for _, ch := range s.listChannels() {
 			ch.mu.Lock()
-			held := 0
+			held := len(ch.reserved)
 			for h := range ch.held {
 				held += h.n
 			}

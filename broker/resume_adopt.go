@@ -152,14 +152,18 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 	now, since := l.age(), time.Duration(-1<<63)
 	for i, h := range state.Holdings {
 		if counts[i] >= 0 && counts[i] != int64(h.Count) { // the message has been requeued
-			if !h.Settling {
+			if h.State == link.Unacked {
 				expired, timedOut[h.Consumer] = append(expired, h.Tag), true
 			}
 			continue
 		}
 		q, c := t.queues[h.Queue], consumers[h.Consumer]
 		since = max(since, now-h.Age) // outstanding deliveries must be ordered by age
-		ch.unacked.add(h.Tag, unacked{dispatcher: q.dispatcher, consumer: c, sequence: h.Sequence, since: since})
+		if u := (unacked{dispatcher: q.dispatcher, consumer: c, sequence: h.Sequence, since: since}); h.State == link.Uncommitted {
+			ch.addReserved(entry{h.Tag, u})
+		} else {
+			ch.unacked.add(h.Tag, u)
+		}
 		holding := dispatch.Holding{Sequence: h.Sequence, Window: ch.window}
 		if c != nil {
 			holding.Consumer = &c.Consumer

@@ -20,17 +20,22 @@ type Held struct {
 // Take removes deliveries from the outstanding ones for a transaction, selecting them as SettleTag
 // does. It takes effect immediately, so settling the same tag again fails.
 func (ch *Channel) Take(tag uint64, multiple bool) (*Held, error) {
-	h := &Held{owner: ch}
+	h := new(Held)
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	if err := ch.take(tag, multiple, &h.deliverySet); err != nil {
 		return nil, err
 	}
+	ch.addHeld(h)
+	return h, nil
+}
+
+// addHeld makes the channel the owner of a set of deliveries. The caller holds mu.
+func (ch *Channel) addHeld(h *Held) {
 	if ch.held == nil {
 		ch.held = map[*Held]struct{}{}
 	}
-	ch.held[h] = struct{}{}
-	return h, nil
+	h.owner, ch.held[h] = ch, struct{}{}
 }
 
 // Empty reports whether the set contains no deliveries.
@@ -178,9 +183,6 @@ func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
 	ch.mu.Lock()
 	if o.Held == nil {
 		_, err = ch.takeRanges(o.Ranges, &selected)
-		if ch.session.attachment != nil && selected.n != countTags(o.Ranges) { // the holder has checked the tags
-			err = errRequeued()
-		}
 	} else if ch.consumeHeld(o.Held) {
 		selected = o.Held.deliverySet
 	} else {
@@ -195,13 +197,6 @@ func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
 			&fsm.Settle{Queue: p.dispatcher.Queue().Number, Kind: o.Kind, Runs: dispatch.ToRuns(p.sequences())})
 	}
 	return err
-}
-
-func countTags(ranges []Range) (n int) {
-	for _, r := range ranges {
-		n += int(r.To-r.From) + 1
-	}
-	return n
 }
 
 func errRequeued() error {

@@ -15,7 +15,7 @@ type Channel struct {
 	counters counters
 
 	closed    bool
-	refused   bool // see link.ChannelState
+	refused   uint64 // see link.ChannelState
 	settings  link.Settings
 	lastTag   uint64
 	unacked   unacked

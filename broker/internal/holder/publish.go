@@ -96,16 +96,17 @@ func (ch *Channel) pushPublish(p link.Publication, token uint64, done broker.Com
 	s.bytes += size
 	s.holder.inFlight.Add(int64(size))
 	if ch.closed { // the leader no longer knows the channel
-		s.completePublish(op, link.Outcome{Code: link.Discarded})
+		s.completePublish(s.log.tail()-1, link.Outcome{Code: link.Discarded})
 		if p.Upload != 0 {
 			s.pushNotice(&link.Notice{Kind: link.DropUpload, Number: p.Upload})
 		}
 	}
 }
 
-// completePublish passes the outcome of a publish to its Completer. It ignores other operations,
-// including nil. The caller holds mu.
-func (s *Session) completePublish(op *operation, o link.Outcome) {
+// completePublish passes the outcome of a publish to its Completer. It ignores other operations. The
+// caller holds mu.
+func (s *Session) completePublish(number uint64, o link.Outcome) {
+	op := s.log.at(number)
 	if op == nil || op.kind != publishOp || op.answered {
 		return
 	}
@@ -113,8 +114,8 @@ func (s *Session) completePublish(op *operation, o link.Outcome) {
 	s.bytes -= size
 	s.holder.inFlight.Add(-int64(size))
 	op.answered, op.publication = true, link.Publication{}
-	if o.Code != fsm.OK && o.Code < broker.NotLeader {
-		op.channel.refused = true
+	if o.Code != fsm.OK && o.Code < broker.NotLeader && (op.channel.refused == 0 || number < op.channel.refused) {
+		op.channel.refused = number
 	}
 	op.done.Complete(op.token, fsm.Result{Code: o.Code, Message: o.Message, Routed: o.Routed})
 }

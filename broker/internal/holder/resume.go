@@ -89,6 +89,12 @@ func (s *Session) moveTo(u *uplink) {
 			s.earlierCalls = append(s.earlierCalls, number)
 		}
 	}
+	for number := s.log.head; number < s.log.tail(); number++ {
+		if op := s.log.at(number); op.kind == noticeOp && op.notice.Tags != nil {
+			// The tags are those of the previous link, and the report will say the same.
+			op.notice = &link.Notice{Op: number, Kind: op.notice.Kind}
+		}
+	}
 	s.awaitsReceipts = s.unansweredAfter() != 0
 	s.restartCredit()
 	s.gate.set(false)
@@ -120,7 +126,7 @@ func (s *Session) applyReceipts(receipts []link.Receipt) {
 		r := &receipts[i]
 		s.recorded = true
 		for number := max(r.First, s.log.head); number < min(r.First+uint64(r.Count), s.log.tail()); number++ {
-			s.completePublish(s.log.at(number), r.Outcome)
+			s.completePublish(number, r.Outcome)
 		}
 		for number := r.First; len(s.calls) > 0 && number < min(r.First+uint64(r.Count), s.log.tail()); number++ {
 			if c := s.calls[number]; c != nil {
@@ -160,10 +166,13 @@ func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelSt
 	state := link.ChannelState{Number: ch.number, Settings: ch.settings, LastTag: ch.lastTag, Refused: ch.refused,
 		ReplyTag: ch.replies.tag, ReplyAddress: ch.replies.address}
 	retired := map[*consumer]bool{}
-	hold := func(d *delivery, settling bool) {
+	hold := func(d *delivery, is link.HoldingState) {
+		if ch.closed {
+			is = link.Settling
+		}
 		d.leaderTag = d.tag
 		h := link.Holding{Tag: d.tag, Queue: d.queue, Sequence: d.sequence, Count: d.count, Age: now - d.at,
-			Settling: settling || ch.closed}
+			State: is}
 		if c := d.consumer; c != nil {
 			if h.Consumer = c.ID; c.Retired && !retired[c] {
 				retired[c] = true
@@ -173,14 +182,14 @@ func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelSt
 		state.Holdings = append(state.Holdings, h)
 	}
 	for d := range ch.unacked.all() {
-		hold(d, false)
+		hold(d, link.Unacked)
 	}
 	for tag, d := range ch.taken {
-		hold(&d, true)
+		hold(&d, link.Uncommitted)
 		ch.taken[tag] = d
 	}
 	for _, d := range settling {
-		hold(d, true)
+		hold(d, link.Settling)
 	}
 	slices.SortFunc(state.Holdings, func(a, b link.Holding) int { return cmp.Compare(a.Tag, b.Tag) })
 	for _, c := range ch.consumers {

@@ -186,7 +186,7 @@ func (s *Session) endLocked(reason string) {
 	}
 	failure := s.endError()
 	for number := s.log.head; number < s.log.tail(); number++ {
-		s.completePublish(s.log.at(number), link.Outcome{Code: failure.Code, Message: failure.Message})
+		s.completePublish(number, link.Outcome{Code: failure.Code, Message: failure.Message})
 	}
 	s.log.pop(s.log.len())
 	s.settling.pop(s.settling.len())

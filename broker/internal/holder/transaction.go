@@ -12,9 +12,11 @@ import (
 // Take removes deliveries from the unacknowledged ones for a transaction, selecting them as
 // SettleTag does. The caller passes the result once to Commit or PutBack.
 func (ch *Channel) Take(tag uint64, multiple bool) (ranges []broker.Range, err error) {
-	ch.session.mu.Lock()
-	defer ch.session.mu.Unlock()
-	if ch.taken == nil {
+	s := ch.session
+	defer s.flush()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.awaitShorterLog(); ch.taken == nil {
 		ch.taken = map[uint64]delivery{}
 	}
 	err = ch.take(tag, multiple, func(d delivery) {
@@ -25,17 +27,36 @@ func (ch *Channel) Take(tag uint64, multiple bool) (ranges []broker.Range, err e
 			ranges = append(ranges, broker.Range{From: d.tag, To: d.tag})
 		}
 	})
+	ch.pushTags(link.Take, ranges)
 	return ranges, err
 }
 
 // PutBack makes deliveries that Take removed unacknowledged again.
 func (ch *Channel) PutBack(ranges []broker.Range) {
-	ch.session.mu.Lock()
-	defer ch.session.mu.Unlock()
+	s := ch.session
+	defer s.flush()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ch.pushTags(link.PutBack, ranges)
 	for d := range ch.takenIn(ranges) {
 		delete(ch.taken, d.tag)
 		ch.unacked.add(d)
 	}
+}
+
+// pushTags adds a notice about taken deliveries to the log. The caller holds the session's mu.
+func (ch *Channel) pushTags(kind link.NoticeKind, ranges []broker.Range) {
+	if tags := ch.leaderTags(ranges); len(tags) > 0 && !ch.closed {
+		ch.session.pushNotice(&link.Notice{Kind: kind, Channel: ch.number, Tags: tags})
+	}
+}
+
+// leaderTags returns the current leader's tags of taken deliveries. The caller holds the session's mu.
+func (ch *Channel) leaderTags(ranges []broker.Range) (tags []fsm.Run) {
+	for d := range ch.takenIn(ranges) {
+		tags = link.AppendTag(tags, d.leaderTag)
+	}
+	return tags
 }
 
 // takenIn yields the deliveries in ranges that Take returned. The caller holds the session's mu.
@@ -103,10 +124,7 @@ func (ch *Channel) linkOperations(operations []*broker.Operation) []link.Operati
 			p := linkPublication(&o.Publication)
 			list[i].Publication = &p
 		}
-		list[i].Kind = o.Kind
-		for d := range ch.takenIn(o.Ranges) {
-			list[i].Tags = link.AppendTag(list[i].Tags, d.leaderTag)
-		}
+		list[i].Kind, list[i].Tags = o.Kind, ch.leaderTags(o.Ranges)
 	}
 	return list
 }
@@ -118,6 +136,11 @@ func (ch *Channel) linkOperations(operations []*broker.Operation) []link.Operati
 func (ch *Channel) finishApplied(operations []*broker.Operation, commands []link.Outcome) []link.Outcome {
 	list := make([]link.Outcome, len(operations))
 	next, queues := 0, map[uint64]bool{}
+	var settled []broker.Range
+	for _, o := range operations {
+		settled = append(settled, o.Ranges...)
+	}
+	ch.pushTags(link.PutBack, settled)
 	for i, o := range operations {
 		if !o.Settle && next < len(commands) {
 			list[i] = commands[next]

@@ -123,7 +123,7 @@ func (u *uplink) lock(lane uint64) *Session {
 
 func (u *uplink) Result(lane, op uint64, o link.Outcome) {
 	if s := u.lock(lane); s != nil {
-		s.completePublish(s.log.at(op), o)
+		s.completePublish(op, o)
 		s.dropAnswered()
 		s.mu.Unlock()
 	}

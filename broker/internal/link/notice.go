@@ -15,6 +15,8 @@ const (
 	CloseChannel                       // Channel
 	DropUpload                         // Number
 	Configure                          // Channel, Settings
+	Take                               // Channel, Tags: a transaction settles the deliveries, so they no longer time out
+	PutBack                            // Channel, Tags: undoes Take
 	Hold                               // a publish is about to be sent; see broker.Session.HoldPublish
 	Release                            // ends one Hold
 	Flush                              // the client waits for the earlier operations
@@ -35,6 +37,7 @@ type Notice struct {
 	Kind     NoticeKind
 	Channel  uint32
 	Number   uint64
+	Tags     []fsm.Run
 	Origin   *fsm.Session
 	Outcome  *Outcome
 	Settings *Settings

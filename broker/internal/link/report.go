@@ -44,7 +44,7 @@ type ChannelState struct {
 	Number   uint32
 	Settings Settings
 	LastTag  uint64
-	Refused  bool // a publish has failed, so later ones are discarded
+	Refused  uint64 // the first publish that has failed, after which the others are discarded; 0 if none
 
 	ReplyTag, ReplyAddress string `msgpack:",omitempty"`
 
@@ -81,8 +81,18 @@ type Holding struct {
 	Consumer        uint64 // a Subscription.ID, or 0 for a get
 	Count           uint32
 	Age             time.Duration // since the delivery, without pauses
-	Settling        bool
+	State           HoldingState
 }
+
+// HoldingState is what the client has done with a delivery.
+type HoldingState uint8
+
+// The values of a HoldingState.
+const (
+	Unacked     HoldingState = iota
+	Settling                 // an unanswered operation settles it
+	Uncommitted              // a transaction settles it
+)
 
 // Holdings has a compact encoding, because a report may list millions of deliveries.
 type Holdings []Holding
@@ -93,7 +103,7 @@ func (list Holdings) MarshalBinary() ([]byte, error) {
 	for i := range list {
 		h := &list[i]
 		b = appendUints(b, h.Tag, h.Queue, h.Sequence, h.Consumer, uint64(h.Count),
-			uint64(max(h.Age, 0)/time.Millisecond), bit(h.Settling))
+			uint64(max(h.Age, 0)/time.Millisecond), uint64(h.State))
 	}
 	return b, nil
 }
@@ -103,7 +113,7 @@ func (list *Holdings) UnmarshalBinary(b []byte) error {
 	r := reader{b: b}
 	for *list = nil; len(r.b) > 0; {
 		*list = append(*list, Holding{Tag: r.uint(), Queue: r.uint(), Sequence: r.uint(), Consumer: r.uint(),
-			Count: uint32(r.uint()), Age: time.Duration(r.uint()) * time.Millisecond, Settling: r.uint() != 0})
+			Count: uint32(r.uint()), Age: time.Duration(r.uint()) * time.Millisecond, State: HoldingState(r.uint())})
 	}
 	return r.finish()
 }

@@ -1,0 +1,71 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// reserve removes the deliveries in runs of tags from the outstanding ones, because a holder's open
+// transaction settles them.
+func (ch *Channel) reserve(runs []fsm.Run) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	for _, r := range runs {
+		ch.unacked.take(r.From, r.To, ch.addReserved)
+	}
+}
+
+// addReserved records a reserved delivery. The caller holds mu.
+func (ch *Channel) addReserved(e entry) {
+	if ch.reserved == nil {
+		ch.reserved = map[uint64]entry{}
+	}
+	ch.reserved[e.tag] = e
+}
+
+// takeReserved returns the reserved deliveries in runs of tags, as Take would have.
+func (ch *Channel) takeReserved(runs []fsm.Run) *Held {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	h := new(Held)
+	for _, r := range runs {
+		for tag := r.From; tag <= min(r.To, ch.lastTag) && len(ch.reserved) > 0; tag++ {
+			if e, ok := ch.reserved[tag]; ok {
+				delete(ch.reserved, tag)
+				h.add(e)
+			}
+		}
+	}
+	ch.addHeld(h)
+	return h
+}
+
+func countTags(runs []fsm.Run) (n int) {
+	for _, r := range runs {
+		n += int(r.To-r.From) + 1
+	}
+	return n
+}
+
+// commitOperations answers link.Commit.
+func commitOperations(ctx context.Context, ch *Channel, list []link.Operation) ([]link.Outcome, error) {
+	operations := make([]Operation, len(list))
+	for i, o := range list {
+		if o.Publication != nil {
+			operations[i].Publication = publicationOf(o.Publication)
+			continue
+		}
+		operations[i] = Operation{Settle: true, Kind: min(o.Kind, fsm.Return), Held: ch.takeReserved(o.Tags)}
+		if operations[i].Held.n != countTags(o.Tags) { // some timed out before the holder took them
+			return nil, errRequeued()
+		}
+	}
+	r, err := ch.Commit(ctx, operations)
+	parts := make([]link.Outcome, len(r.Parts))
+	for i := range r.Parts {
+		parts[i] = link.OutcomeOf(&r.Parts[i])
+	}
+	return parts, err
+}
