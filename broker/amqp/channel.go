@@ -146,17 +146,28 @@ func (c *channel) enqueue(bytes int, request func() error) { c.enqueueThen(bytes
 func (c *channel) enqueueThen(bytes int, request func() error, then func()) {
 	c.requests.Do(bytes, func() {
 		defer then()
-		if c.is(stateOpen) || c.is(stateDraining) {
-			c.handleError(request())
+		if c.hasFailed() {
+			return
+		}
+		err := request()
+		// Later requests may depend on one that the end of the connection has interrupted.
+		if c.handleError(err); err != nil && c.context.Err() != nil {
+			c.markFailed(exceptionOf(err, 0))
 		}
 	})
 }
+
+// hasFailed reports whether the channel runs no more requests.
+func (c *channel) hasFailed() bool { return state(c.state.Load()) >= stateFailing }
 
 // runOrEnqueue runs a request immediately if no earlier request of the channel is queued or
 // running, and enqueues it otherwise. A returned error closes the connection.
 func (c *channel) runOrEnqueue(bytes int, request func() error) error {
 	if c.requests.Busy() {
 		c.enqueue(bytes, request)
+		return nil
+	}
+	if c.hasFailed() { // the last queued request has just failed
 		return nil
 	}
 	var x *amqp091.Error
@@ -261,7 +272,7 @@ func (c *channel) close() {
 	c.sessionChannel.Close()
 	c.releaseTransactionBytes()
 	c.abandonUploads()
-	if n.session.Settled(n.context) != nil { // the connection is closing
+	if !n.awaitApplied() { // the connection is closing
 		return
 	}
 	n.server.log.Debug("closed AMQP channel with an exception", "peer", n.peerAddr(), "channel", c.number, "code", uint16(x.Code), "reason", x.Text)
@@ -285,7 +296,7 @@ func (c *channel) handleClose() {
 		c.abandonUploads()
 		// Waiting for earlier requests to be applied fails if the connection is closing. Send no
 		// close-ok in that case, because it would wrongly imply that they were all applied.
-		if n.session.Settled(n.context) != nil {
+		if !n.awaitApplied() {
 			return
 		}
 		if !c.state.CompareAndSwap(uint32(stateDraining), uint32(stateClosing)) {

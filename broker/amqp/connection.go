@@ -138,6 +138,12 @@ func (n *connection) release() error {
 	return n.session.Settled(ctx)
 }
 
+// awaitApplied waits until the session's requests so far are applied. It returns false if the
+// connection is closing, which may have interrupted some of them.
+func (n *connection) awaitApplied() bool {
+	return n.session.Settled(n.context) == nil && n.context.Err() == nil
+}
+
 // drainRequests waits for the requests received before the connection started closing. Publishes
 // that an alarm blocks are abandoned.
 func (n *connection) drainRequests() {

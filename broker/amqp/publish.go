@@ -45,7 +45,7 @@ func (c *channel) publish(m incoming) error {
 		n.block(n.backend.ShortOf())
 		return c.publishInOrder(p, m.mandatory, m.retained) // the publish waits in the channel's queue, so reading continues
 	}
-	if m.mandatory || m.upload != 0 || c.tx != nil || c.requests.Busy() || !n.session.LetIn(1) {
+	if m.mandatory || m.upload != 0 || c.tx != nil || c.requests.Busy() || c.hasFailed() || !n.session.LetIn(1) {
 		n.pinArena()
 		err := c.publishInOrder(p, m.mandatory, m.retained)
 		n.blockIfQueued() // an alarm may have started meanwhile

@@ -120,8 +120,9 @@ func (c *channel) serveClosing(id amqp091.MethodID) {
 	case amqp091.ChannelCloseID:
 		if c.closeDone == nil { // both sides are closing; send close-ok after the server's close
 			c.requests.Do(0, func() {
-				c.close()
-				n.send(c.number, &amqp091.ChannelCloseOk{})
+				if c.close(); n.context.Err() == nil {
+					n.send(c.number, &amqp091.ChannelCloseOk{})
+				}
 			})
 		}
 	case amqp091.ChannelCloseOkID:
