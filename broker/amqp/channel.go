@@ -90,9 +90,6 @@ func (n *connection) openChannel(number uint16) error {
 		return amqp091.Errorf(amqp091.NotAllowed, 0, "number of channels opened (%d) has reached the negotiated channel_max (%d)", count, n.channelMax)
 	}
 	b, err := n.session.openChannel(uint32(number))
-	if errors.Is(err, context.Canceled) {
-		return netio.ErrInterrupted
-	}
 	if err != nil {
 		return exceptionOf(err, amqp091.ChannelOpenID)
 	}
@@ -152,6 +149,7 @@ func (c *channel) enqueueThen(bytes int, request func() error, then func()) {
 		err := request()
 		// Later requests may depend on one that the end of the connection has interrupted.
 		if c.handleError(err); err != nil && c.context.Err() != nil {
+			c.connection.interrupted.Store(true)
 			c.markFailed(exceptionOf(err, 0))
 		}
 	})

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -141,6 +142,9 @@ func exceptionOf(err error, method amqp091.MethodID) *amqp091.Error {
 			x.Cause = method
 		}
 		return x
+	}
+	if errors.Is(err, context.Canceled) { // connection.withCause puts the reason in its place
+		return forcedException("the connection is closing")
 	}
 	e := broker.AsError(err)
 	return exceptionOfCode(e.Code, e.Message, method)

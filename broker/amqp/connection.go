@@ -56,6 +56,8 @@ type connection struct {
 	queued  atomic.Int64 // number of publishes waiting in the channels' request queues
 	txBytes atomic.Int64 // bytes published in uncommitted transactions
 
+	interrupted atomic.Bool // the end of the connection has made a queued request fail
+
 	deliverable    context.Context // cancelled when the client can no longer receive messages
 	stopDeliveries context.CancelFunc
 
@@ -93,7 +95,7 @@ func (n *connection) run() {
 	if end == nil {
 		n.server.broker.Greeted(n.conn)
 		n.work.Go(n.watch)
-		end = n.withSessionReason(n.read())
+		end = n.read()
 		if end == disconnected { // stop deliveries to the disconnected client
 			n.stopDeliveries()
 			n.out.Close()
@@ -106,6 +108,7 @@ func (n *connection) run() {
 		n.drainRequests()
 	}
 	n.cancel()
+	end = n.withCause(end)
 	// If the session could not be released cleanly, send an exception instead of close-ok, which
 	// would wrongly imply that all of the client's requests were applied.
 	if err := n.release(); err != nil && end.byClient {
@@ -262,11 +265,23 @@ func (n *connection) endException() *amqp091.Error {
 	return forcedException(cmp.Or(n.session.Reason(), leaderChanged))
 }
 
-// withSessionReason replaces a forced close with the reason why the session ended, if there is one.
-// A request that the end interrupted may report its failure before the watcher does.
-func (n *connection) withSessionReason(end *closure) *closure {
-	if x := end.exception; x != nil && x.Code == amqp091.ConnectionForced && n.session.Reason() != "" {
+// withCause replaces a forced close with its cause: the exception that was raised or the reason why
+// the session ended. A request that either has interrupted may report its own failure first. It also
+// withholds close-ok from a client whose requests were interrupted.
+func (n *connection) withCause(end *closure) *closure {
+	forced := end.exception != nil && end.exception.Code == amqp091.ConnectionForced
+	if !forced && !(end.byClient && n.interrupted.Load()) {
+		return end
+	}
+	n.mu.Lock()
+	failure := n.failure
+	n.mu.Unlock()
+	switch {
+	case failure != nil && failure.Code != amqp091.ConnectionForced && end.byClient:
+	case n.session != nil && n.session.Reason() != "":
 		return &closure{exception: n.endException()}
+	case failure != nil:
+		return &closure{exception: failure}
 	}
 	return end
 }

@@ -12,6 +12,17 @@ import (
 
 func defaultCloseWithin(config *server.Config) { config.CloseWithin = 0 }
 
+// stopAndHeal begins to stop an isolated node once its clients' frames have arrived, and then heals
+// the network. The caller must call wait.
+func stopAndHeal(c *testCluster, m *member) (wait func()) {
+	advance(10 * time.Millisecond)
+	var stopping sync.WaitGroup
+	stopping.Go(m.end)
+	advance(10 * time.Millisecond)
+	c.net.Heal()
+	return stopping.Wait
+}
+
 // A shutdown interrupts the bind. The publish behind it must not be confirmed as unroutable.
 func TestNoRequestRunsAfterAnInterruptedOne(t *testing.T) {
 	withCluster(t, defaultCloseWithin, func(t *testing.T, c *testCluster) {
@@ -24,17 +35,38 @@ func TestNoRequestRunsAfterAnInterruptedOne(t *testing.T) {
 		c.isolate(through)
 		ch.Send(&amqp091.QueuePurge{Queue: q, NoWait: true}, &amqp091.QueueBind{Queue: q, Exchange: "amq.fanout", NoWait: true})
 		ch.Put("amq.fanout", "", "m")
-		advance(10 * time.Millisecond)
-		var stopping sync.WaitGroup
-		defer stopping.Wait()
-		stopping.Go(through.end)
-		advance(10 * time.Millisecond)
-		c.net.Heal()
+		defer stopAndHeal(c, through)()
 		for _, m := range readUntilClosed(conn) {
 			t.Errorf("got %s, want only connection.close", amqptest.Describe(m))
 		}
 		conn.Cut()
 	})
+}
+
+// A shutdown interrupts whatever the connection is waiting for, and remains the reason for the close.
+func TestShutdownIsTheReasonForInterruptedRequests(t *testing.T) {
+	t.Parallel()
+	for name, wait := range map[string]func(ch *amqptest.Channel){
+		"exchange lookup": func(ch *amqptest.Channel) { ch.Put("amq.direct", "", "m") },
+		"mandatory":       func(ch *amqptest.Channel) { ch.PutMandatory("amq.direct", "", "m") },
+		"channel.open":    func(ch *amqptest.Channel) { ch.Conn.Send(2, &amqp091.ChannelOpen{}) },
+		"update-secret":   func(ch *amqptest.Channel) { ch.Conn.Send(0, &amqp091.ConnectionUpdateSecret{}) },
+		"close after a request": func(ch *amqptest.Channel) {
+			ch.Send(&amqp091.QueueDeclare{Queue: "a", NoWait: true}, &amqp091.QueueDeclare{Queue: "b", NoWait: true})
+			ch.Conn.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, defaultCloseWithin, func(t *testing.T, c *testCluster) {
+				through := c.followers()[0]
+				conn, ch := c.dial(through)
+				c.isolate(through)
+				wait(ch)
+				defer stopAndHeal(c, through)()
+				conn.ExpectClose(amqp091.ConnectionForced, 0, "broker forced connection closure with reason 'shutdown'")
+			})
+		})
+	}
 }
 
 // Each node has a client with an unacknowledged delivery, whose session needs a leader to close.
@@ -47,6 +79,7 @@ func TestShutdownIsQuick(t *testing.T) {
 		"follower":  {func(c *testCluster) []*member { return c.followers()[:1] }, 500 * time.Millisecond},
 		"leader":    {func(c *testCluster) []*member { return []*member{c.leader()} }, 500 * time.Millisecond},
 		"followers": {(*testCluster).followers, 3 * time.Second},
+		"last node": {func(c *testCluster) []*member { return []*member{c.followers()[0]} }, 3 * time.Second},
 		"all nodes": {func(c *testCluster) []*member { return c.members[:] }, 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -57,6 +90,11 @@ func TestShutdownIsQuick(t *testing.T) {
 					conn.Fill(ch.Queue(m.name), "m")
 					ch.MustGet(m.name)
 					clients = append(clients, conn)
+				}
+				if name == "last node" {
+					for _, m := range c.others(stops[0]) {
+						c.kill(m)
+					}
 				}
 				began := time.Now()
 				var stopping sync.WaitGroup
