@@ -6,12 +6,34 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// mutants are deliberate bugs. Each replaces the text original in file with mutated.
-var mutants = []struct{ name, file, original, mutated string }{
+// mutant is a deliberate bug. It replaces the text original in file with mutated.
+type mutant struct{ name, file, original, mutated string }
+
+// sessionMutants break the resumption of AMQP connections. TestFailovers must detect them.
+var sessionMutants = []mutant{
+	{"publish is resent despite a receipt", "broker/internal/holder/resume.go",
+		"s.completePublish(s.log.at(number), r.Outcome)", ""},
+	{"request is repeated despite a receipt", "broker/internal/holder/resume.go",
+		"s.answer(c.useReceipt(r))", ""},
+	{"direct reply is delivered again", "broker/internal/holder/replies.go",
+		"d.Op <= in.senders[d.Origin].op", "false"},
+	{"delivery is not adopted", "broker/resume_adopt.go",
+		"q.held = append(q.held, holding)", ""},
+	{"message groups are not adopted", "broker/internal/dispatch/adopt.go",
+		"d.groups.adopt(held)", ""},
+	{"late node keeps its deliveries", "broker/resume.go",
+		"late && holdsAnything(state)", "false"},
+	{"new leader does not wait for other nodes", "broker/resume.go",
+		"holderAnswerWait = 500 *", "holderAnswerWait = 5 *"},
+}
+
+// mutants must be detected by TestDirected or TestSeeds.
+var mutants = []mutant{
 	{"log is not fsynced", "cluster/logstore/store.go",
 		"	s.mu.RUnlock()\n	if err := s.opt.Watch(tail.file.Sync);", "	s.mu.RUnlock()\n	if err := error(nil);"},
 	{"leader confirms before its own fsync", "cluster/machine.go",
@@ -42,7 +64,7 @@ var mutants = []struct{ name, file, original, mutated string }{
 
 // TestMutantsMatchSource fails when a source change has made a mutant inapplicable.
 func TestMutantsMatchSource(t *testing.T) {
-	for _, m := range mutants {
+	for _, m := range slices.Concat(mutants, sessionMutants) {
 		source, err := os.ReadFile(filepath.Join("../..", m.file))
 		if err != nil {
 			t.Fatal(err)
@@ -63,7 +85,7 @@ func TestMutants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range mutants {
+	for _, m := range slices.Concat(mutants, sessionMutants) {
 		t.Run(m.name, func(t *testing.T) {
 			original := filepath.Join(root, m.file)
 			source, err := os.ReadFile(original)
@@ -93,12 +115,15 @@ func TestMutants(t *testing.T) {
 				}
 				return found
 			}
-			if finds("-test.run", "^TestDirected$") {
+			test := "^TestSeeds$"
+			if slices.Contains(sessionMutants, m) {
+				test = "^TestFailovers$"
+			} else if finds("-test.run", "^TestDirected$") {
 				return
 			}
 			const step = 4
 			for seed := *first; seed < *first+within; seed += step {
-				if finds("-test.run", "^TestSeeds$", "-seeds", fmt.Sprint(step), "-seed", fmt.Sprint(seed)) {
+				if finds("-test.run", test, "-seeds", fmt.Sprint(step), "-seed", fmt.Sprint(seed)) {
 					return
 				}
 			}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/warrenmq/warren/broker/server"
 )
 
 // faultDuration is the virtual time for which the nemesis injects faults in one run.
@@ -51,7 +53,11 @@ func TestFailovers(t *testing.T) {
 	if testing.Short() {
 		count = 1
 	}
-	runSeeds(t, count, 30, func(_ uint64, c *Cluster) { c.failovers = true })
+	runSeeds(t, count, 30, func(_ uint64, c *Cluster) {
+		c.failovers = true
+		// Only just above the longest pause, which also shortens the wait at the end of a run.
+		c.Configure = func(s *server.Config) { s.Broker.AbandonedAfter = 12 * time.Second }
+	})
 }
 
 // runSeeds runs seeds in parallel. Since faults justify closing connections, a broker could pass by

@@ -48,7 +48,7 @@ func (ch *channel) nextID() string {
 	return fmt.Sprintf("%s.%d", ch.name, ch.published)
 }
 
-// publish sends a mandatory message without waiting for its outcome.
+// publish sends a message without waiting for its outcome.
 func (ch *channel) publish(p *publish) {
 	if p.id == "" {
 		p.id = ch.nextID()
@@ -69,7 +69,8 @@ func (ch *channel) publish(p *publish) {
 	}
 	ch.note("publishes %s to %q with %d bytes", p.id, p.key, size)
 	p.properties.DeliveryMode, p.sent = amqp091.Persistent, time.Now()
-	m := amqp091.BasicPublish{Exchange: []byte(p.exchange), RoutingKey: []byte(p.key), Mandatory: !isReplyAddress(p.key)}
+	mandatory := p.want == returned || !isReplyAddress(p.key) && ch.rand.IntN(4) == 0
+	m := amqp091.BasicPublish{Exchange: []byte(p.exchange), RoutingKey: []byte(p.key), Mandatory: mandatory}
 	ch.conn.write(amqp091.AppendContent(m.AppendFrame(nil, ch.number), ch.number,
 		must(amqp091.AppendProperties(nil, &p.properties)), history.Small(p.id, size), frameMax))
 }
