@@ -3,7 +3,12 @@ package holder
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 )
+
+// alarmCarryOver is how long an alarm outlasts its leader. A new leader serves before it has heard
+// of the other nodes' alarms, and all waiting publishes would get through meanwhile.
+const alarmCarryOver = time.Second
 
 // alarm is the leader's last word on whether publishes are blocked.
 type alarm struct {
@@ -11,18 +16,42 @@ type alarm struct {
 
 	mu            sync.Mutex
 	reason, short string
-	changed       chan struct{} // closed and replaced when the alarm changes
+	changed       chan struct{} // closed and replaced when the alarm changes, or stops being carried over
+	carried       *time.Timer   // clears an alarm that the new leader has not confirmed; may be nil
 }
 
-func (a *alarm) set(reason, short string) {
+// set records an alarm event. first is true for the first one of a link.
+func (a *alarm) set(reason, short string, first bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if reason != a.reason || short != a.short {
-		a.reason, a.short = reason, short
-		a.blocked.Store(reason != "")
-		close(a.changed)
-		a.changed = make(chan struct{})
+	if !first || reason != "" || a.reason == "" {
+		a.setLocked(reason, short)
+		return
 	}
+	if a.carried != nil {
+		a.carried.Stop()
+	}
+	var timer *time.Timer
+	timer = time.AfterFunc(alarmCarryOver, func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if a.carried == timer {
+			a.setLocked("", "")
+		}
+	})
+	a.carried = timer
+}
+
+func (a *alarm) setLocked(reason, short string) {
+	if a.carried != nil {
+		a.carried.Stop()
+	} else if reason == a.reason && short == a.short {
+		return
+	}
+	a.reason, a.short, a.carried = reason, short, nil
+	a.blocked.Store(reason != "")
+	close(a.changed)
+	a.changed = make(chan struct{})
 }
 
 // Flow is broker.Broker.Flow on the leader.

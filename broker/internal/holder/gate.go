@@ -83,8 +83,26 @@ func (s *Session) admit(ctx context.Context, n int) error {
 	if n > 0 {
 		r.Spare = s.gate.nextSpare()
 	}
-	_, err := s.call(ctx, &call{request: r, accept: func(a *link.Answer) { s.gate.admit(a.Count) }})
-	return err
+	for {
+		if _, err := s.call(ctx, &call{request: r, accept: func(a *link.Answer) { s.gate.admit(a.Count) }}); err != nil {
+			return err
+		}
+		// The leader may not know of the alarm yet; see alarmCarryOver.
+		reason, changed := s.holder.Flow()
+		if reason == "" {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-s.ended:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if !s.holder.Blocked() {
+			return nil
+		}
+		r = link.Request{Kind: link.Admit} // the rate limits have counted the messages
+	}
 }
 
 // HoldPublish is broker.Session.HoldPublish.

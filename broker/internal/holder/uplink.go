@@ -160,7 +160,7 @@ func (u *uplink) Event(lane uint64, e *link.Event) {
 		u.raiseVersion(e.Number)
 	case link.Alarm:
 		if !u.hasEnded() {
-			u.holder.alarm.set(e.Reason, e.Short)
+			u.holder.alarm.set(e.Reason, e.Short, !u.ready.Load())
 		}
 	default:
 		if s := u.lock(lane); s != nil {
