@@ -165,6 +165,10 @@ func (k *memberLink) Settle(lane uint64, s *link.Settlement) {
 
 // Notify implements link.Leader.
 func (k *memberLink) Notify(lane uint64, n *link.Notice) {
+	if lane == 0 && n.Kind == link.Count {
+		k.leadership.countAfterClose(n.Number, n.Counts)
+		return
+	}
 	a := k.begin(lane)
 	if a == nil {
 		return

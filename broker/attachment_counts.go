@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
@@ -11,7 +12,6 @@ import (
 func (a *attachment) count(ch *attachedChannel, c *link.Counts) {
 	s := a.session
 	s.incomplete.partial.Store(c.Unfinished)
-	s.leadership.broker.stats.returned.Add(uint64(c.Returned))
 	if c.Socket != nil {
 		s.countSocket(c.Socket)
 	}
@@ -22,6 +22,21 @@ func (a *attachment) count(ch *attachedChannel, c *link.Counts) {
 		ch.publishes.answered.Add(c.Confirmed + c.Refused)
 		ch.publishes.uncommitted.Store(c.Uncommitted)
 	}
+	s.leadership.countOutcomes(meter, c)
+}
+
+// countAfterClose adds the counts of a session that has closed to the totals of its vhost.
+func (l *leadership) countAfterClose(vhost uint64, c *link.Counts) {
+	if account := l.statistics.account(vhost); account != nil && c != nil {
+		var meter traffic.Meter
+		account.OpenAlsoIn(&l.broker.stats.totals.protocols[census.AMQP].traffic, &meter)
+		l.countOutcomes(&meter, c)
+		account.Close(&meter)
+	}
+}
+
+func (l *leadership) countOutcomes(meter *traffic.Meter, c *link.Counts) {
+	l.broker.stats.returned.Add(uint64(c.Returned))
 	meter.Add(traffic.ConfirmRequested, int(c.WithConfirms))
 	meter.Add(traffic.Confirm, int(c.Confirmed))
 	meter.Add(traffic.ReturnUnroutable, int(c.Returned))

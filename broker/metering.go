@@ -131,13 +131,18 @@ func (g *ledger) closeChannel(ch *Channel) {
 
 // vhost returns the counts of a vhost, and when they started. Both are zero if it had no session.
 func (g *ledger) vhost(number uint64) (v traffic.Values, since time.Time) {
-	g.mu.Lock()
-	a := g.accounts[number]
-	g.mu.Unlock()
+	a := g.account(number)
 	if a == nil {
 		return v, since
 	}
 	return a.Values(), a.opened
+}
+
+// account returns the account of a vhost, or nil if it had no session.
+func (g *ledger) account(number uint64) *vhostAccount {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.accounts[number]
 }
 
 // total returns the counts of all vhosts, including deleted ones.

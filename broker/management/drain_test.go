@@ -171,7 +171,7 @@ func TestDrainWithAConsumerThatDoesNotRead(t *testing.T) {
 	})
 }
 
-// Under a new leader, counters and deliveries start again, which must not look like a stall.
+// Under a new leader, counters start again, but deliveries keep their age.
 func TestDrainAfterAFailover(t *testing.T) {
 	observeForMinutes(t, func(t *testing.T, o observed) {
 		ch := o.amqp("/").Channel(1)
@@ -184,6 +184,8 @@ func TestDrainAfterAFailover(t *testing.T) {
 		advance(untilStuck)
 		o.leader.Stop()
 		advance(untilStuck)
+		o.drain("q", "stalled unacknowledged", fmt.Sprint("drain.oldest_unacknowledged_ms>", (untilStuck*3/2).Milliseconds()))
+		ch.Leave()
 		o.drain("q", "stalled no_consumer")
 		o.amqp("/").Channel(1).Consume("q", "after")
 		o.drain("q", "draining")

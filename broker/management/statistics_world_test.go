@@ -55,6 +55,13 @@ func (o observed) get(path string) fields {
 	return f
 }
 
+// getCounted is get, once the follower has also sent the counts of its channels.
+func (o observed) getCounted(path string) fields {
+	o.t.Helper()
+	advance(50 * time.Millisecond)
+	return o.get(path)
+}
+
 // channelPath returns the path of a channel of the only connection.
 func (o observed) channelPath(number int) string {
 	name := o.get("connections").values["0.name"].(string)

@@ -26,15 +26,30 @@ func (c *counters) add(counter *atomic.Int64, n int) {
 
 // send passes the counts to the leader and resets them.
 func (c *counters) send() {
+	s := c.session
 	var socket *link.Socket
 	if c.channel == 0 {
-		socket = c.session.socket.Load().take()
+		socket = s.socket.Load().take()
 	}
-	c.session.notify(&link.Notice{Kind: link.Count, Channel: c.channel, Counts: &link.Counts{
+	n := &link.Notice{Kind: link.Count, Channel: c.channel, Counts: &link.Counts{
 		Published: c.published.Swap(0), WithConfirms: c.withConfirms.Swap(0),
 		Confirmed: c.confirmed.Swap(0), Refused: c.refused.Swap(0),
 		Returned: c.returned.Swap(0), Dropped: c.dropped.Swap(0),
-		Uncommitted: c.uncommitted.Load(), Unfinished: c.session.unfinished.Load(), Socket: socket}})
+		Uncommitted: c.uncommitted.Load(), Unfinished: s.unfinished.Load(), Socket: socket}}
+	s.mu.Lock()
+	open, u, vhost := s.accepts(), s.uplink, s.vhost.Number
+	s.pushNotice(n)
+	s.mu.Unlock()
+	switch {
+	case open:
+		s.flush()
+	case u != nil && n.Counts.Confirmed+n.Counts.Returned+n.Counts.Dropped > 0:
+		// These publishes were in flight when the session closed.
+		n.Channel, n.Number = 0, vhost
+		s.holder.stats.sendingLate.Lock()
+		defer s.holder.stats.sendingLate.Unlock()
+		u.leader.Notify(0, n)
+	}
 }
 
 // sendPending calls send if anything was counted since the last time.

@@ -18,9 +18,11 @@ const (
 	maxLinkSilence = 2 * time.Second
 )
 
-// stats holds the counters behind link.Stats. Its lock is taken last.
+// stats holds the counters behind link.Stats.
 type stats struct {
-	mu     sync.Mutex
+	sendingLate sync.Mutex // serializes the counts of closed sessions, which share lane 0
+
+	mu     sync.Mutex // taken last
 	values link.Stats
 }
 

@@ -22,7 +22,7 @@ const (
 	Flush                              // the client waits for the earlier operations
 	Abort                              // Number (a request whose caller has gone); it is still answered
 	ReplyTaken                         // Origin, Number (its operation), Outcome
-	Count                              // Channel, Counts
+	Count                              // Channel, Counts; on lane 0 for a closed session, with Number (its vhost)
 )
 
 // IsAwaited reports whether Holder.Applied answers the notice. A client can repeat those at will, so

@@ -39,7 +39,7 @@ func (m monitored) check(err error) {
 	}
 }
 
-// amqp opens a connection that a follower relays.
+// amqp opens a connection that a follower holds.
 func (m monitored) amqp() *amqptest.Conn {
 	m.t.Helper()
 	_, followers := m.Roles()
@@ -53,10 +53,10 @@ func (m monitored) amqp() *amqptest.Conn {
 // samples holds the values of a scrape by series, as written, but without the prefix rabbitmq_.
 type samples map[string]float64
 
-// scrape reads a node's metrics, once the frames in flight have arrived.
+// scrape reads a node's metrics, once the frames in flight and channel counts have arrived.
 func (m monitored) scrape(n *webtest.Node, path string) samples {
 	m.t.Helper()
-	<-time.After(50 * time.Millisecond)
+	<-time.After(60 * time.Millisecond)
 	all := samples{}
 	for line := range strings.Lines(m.Client("192.0.2.1", n).As(webtest.Root).Must(http.MethodGet, path, "").Body) {
 		if at := strings.LastIndex(line, " "); line[0] != '#' {

@@ -146,7 +146,8 @@ func TestDeadLettersByReasonAndStrategy(t *testing.T) {
 	})
 }
 
-// Each leader in turn serves the same traffic, until a node has led twice.
+// Each leader in turn serves the same traffic on a new connection, until a node has led twice. The
+// earlier connections resume.
 func TestCountersNeitherFallNorJumpAcrossLeaderChanges(t *testing.T) {
 	monitor(t, 10, func(t *testing.T, m monitored) {
 		last, led := map[string]samples{}, map[string]float64{}
@@ -173,8 +174,8 @@ func TestCountersNeitherFallNorJumpAcrossLeaderChanges(t *testing.T) {
 				}
 				last[n.ID] = now
 			}
-			m.sum("/metrics").expect(t, samples{"queue_messages": 2 * round, "queues": 1, "connections": 1,
-				"queues_created_total": 1, "connections_closed_total": round - 1})
+			m.sum("/metrics").expect(t, samples{"queue_messages": 2 * round, "queues": 1, "connections": round,
+				"queues_created_total": 1, "connections_closed_total": 0, "channels_opened_total": 2 * round})
 			m.check(leader.Broker().HandOver(t.Context()))
 			m.Await("the old leader to step down", func() bool { return !leader.Broker().Where().Serving })
 		}
