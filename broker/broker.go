@@ -235,7 +235,7 @@ func (b *Broker) Run(ctx context.Context) {
 	background.Go(func() { b.repairer.Run(ctx) })
 	background.Go(func() { b.flow.WatchWatermarks(ctx) })
 	background.Go(func() { b.flow.ReportAlarms(ctx) })
-	lastLed := time.Now() // when this node last knew of a leader
+	lastLed, predecessor := time.Now(), "" // when this node last knew of a leader, and of which
 	for ctx.Err() == nil {
 		change := b.node.LeadershipChanged()
 		l := b.node.Leadership()
@@ -246,12 +246,12 @@ func (b *Broker) Run(ctx context.Context) {
 			case <-ctx.Done():
 			}
 			if l.Server != "" {
-				lastLed = time.Now()
+				lastLed, predecessor = time.Now(), l.Server
 			}
 			continue
 		}
-		clean := b.lead(ctx, l, time.Since(lastLed))
-		lastLed = time.Now()
+		clean := b.lead(ctx, l, predecessor, time.Since(lastLed))
+		lastLed, predecessor = time.Now(), l.Server
 		if !clean {
 			select { // pause before retrying, because a leadership transfer may be in progress
 			case <-change:
@@ -263,11 +263,12 @@ func (b *Broker) Run(ctx context.Context) {
 }
 
 // lead serves clients as the leader until the leadership ends. It returns false if serving failed
-// while the node may still be the Raft leader. leaderless is how long the cluster had no leader
-// before this one.
-func (b *Broker) lead(ctx context.Context, at cluster.Leadership, leaderless time.Duration) (clean bool) {
+// while the node may still be the Raft leader. predecessor is the previous leader, if known, and
+// leaderless is how long the cluster had none.
+func (b *Broker) lead(ctx context.Context, at cluster.Leadership, predecessor string,
+	leaderless time.Duration) (clean bool) {
 	l := newLeadership(b, at.Term)
-	l.leaderless = leaderless
+	l.predecessor, l.leaderless = predecessor, leaderless
 	b.current.Store(l)
 	ended := make(chan struct{})
 	go func() {

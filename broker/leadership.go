@@ -23,6 +23,7 @@ type leadership struct {
 	broker      *Broker
 	term        uint64
 	began       time.Time
+	predecessor string        // Raft server ID of the previous leader; "" if unknown
 	leaderless  time.Duration // how long the cluster had no leader before this leadership
 	proposer    *proposer.Proposer
 	system      *proposer.Queue // submission queue for the broker's own commands

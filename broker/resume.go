@@ -11,10 +11,12 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// A new leader waits this long for a holder with recorded sessions to accept its link, and to report.
+// How long a new leader waits for the report of a holder with recorded sessions.
 const (
-	holderAnswerWait = 500 * time.Millisecond
-	holderReportWait = 2 * time.Second
+	// lostLeaderWait applies to the previous leader if it is silent, which is then the likely cause of
+	// the election.
+	lostLeaderWait = 500 * time.Millisecond
+	holderWait     = 2 * time.Second
 )
 
 // The reasons for which a leader ends a resumable session.
@@ -50,7 +52,7 @@ func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionR
 			l.system.Post(fsm.MarkLate{Holder: server, Late: true})
 			continue
 		}
-		k, late := m.awaitReport(ctx, began)
+		k, late := l.awaitReport(ctx, m, began)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -71,25 +73,34 @@ func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionR
 
 // awaitReport returns the member's link once it has a report. It returns nil if the member is late,
 // and also if it is gone, as is a nil member.
-func (m *member) awaitReport(ctx context.Context, began time.Time) (k *memberLink, late bool) {
+func (l *leadership) awaitReport(ctx context.Context, m *member, began time.Time) (k *memberLink, late bool) {
 	if m == nil {
 		return nil, false
 	}
-	for _, limit := range []time.Duration{holderAnswerWait, holderReportWait} {
+	for _, limit := range []time.Duration{lostLeaderWait, holderWait} {
+		select {
+		case <-time.After(time.Until(began.Add(limit))):
+		case <-ctx.Done():
+		case k := <-m.first:
+			return k, false
+		}
 		if len(m.first) > 0 { // a report that has arrived counts even if the time is up
 			return <-m.first, false
 		}
-		select {
-		case k := <-m.first:
-			return k, false
-		case <-time.After(time.Until(began.Add(limit))):
-		case <-ctx.Done():
-		}
-		if k := m.current.Load(); k != nil && k.stream != nil && k.stream.Heard().IsZero() {
+		if m.server == l.predecessor && !l.hasHeard(m) {
 			break
 		}
 	}
 	return nil, true
+}
+
+// hasHeard reports whether a member has answered this leadership, on its link or through Raft.
+func (l *leadership) hasHeard(m *member) bool {
+	if k := m.current.Load(); k != nil && (k.stream == nil || !k.stream.Heard().IsZero()) {
+		return true
+	}
+	node, knows := l.broker.node.(interface{ Heard(server string) time.Time })
+	return knows && node.Heard(m.server).After(l.began)
 }
 
 // resumeLate resumes the sessions of a holder that has reported after the leadership began to serve.

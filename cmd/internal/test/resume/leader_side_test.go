@@ -73,3 +73,17 @@ func TestUncommittedAcknowledgementDoesNotTimeOut(t *testing.T) {
 		expectContents(c.connectTo(newLeader), "q", "rolled back")
 	})
 }
+
+// Each message from the holder takes so long that its link is not up within half a second.
+func TestTransferWaitsForASlowHolder(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch := c.connectTo(third)
+		queueOf(ch, "q", 2, nil)
+		subscribe(ch, "q", 1, "1")
+		c.Net.Late(c.host(third), 400*time.Millisecond)
+		c.transferTo(newLeader)
+		c.awaitServing()
+		ch.Ack(1, false)
+		ch.ExpectBodies("2")
+	})
+}
