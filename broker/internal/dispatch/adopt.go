@@ -44,6 +44,9 @@ func (d *Dispatcher) Adopt(consumers []*Consumer, held []Holding) {
 	for _, c := range consumers {
 		d.consumers.add(c)
 		if c.isRemoved() {
+			if holding[c] && d.active == nil { // its successor must wait for its requeues
+				d.active = c
+			}
 			continue
 		}
 		d.countCredit(c)

@@ -189,6 +189,21 @@ func TestAdoptRestoresTheSingleActiveConsumer(t *testing.T) {
 	})
 }
 
+func TestLeavingActiveConsumerIsRequeuedBeforeAHandover(t *testing.T) {
+	withAdoption(t, amqp091.Map{"x-single-active-consumer": true}, func(a *adoption) {
+		a.publish(2, nil)
+		leaving := &Consumer{}
+		a.add(leaving, 1)
+		high := a.add(&Consumer{Priority: 1})
+		leaving.window.Remove(leaving)
+		a.adopt()
+		a.want(high)
+		a.d.Settle(a.client, fsm.Return, []*Consumer{leaving}, 1)
+		a.d.Leave(leaving, a.client)
+		a.want(high, 1, 2)
+	})
+}
+
 func TestAdoptRestoresGroups(t *testing.T) {
 	withAdoption(t, amqp091.Map{"x-group-key": "g"}, func(a *adoption) {
 		for _, group := range []string{"a", "b", "get", "b", "a", "get", "free"} {
