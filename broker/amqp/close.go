@@ -56,13 +56,13 @@ func (n *connection) closureFor(err error) *closure {
 func (n *connection) finish(e *closure) {
 	switch {
 	case e.byClient:
-		n.send(0, &amqp091.ConnectionCloseOk{})
+		n.sendFinal(&amqp091.ConnectionCloseOk{})
 		n.out.Close()
 		n.linger(lingerTimeout)
 	case e.exception != nil:
 		x := e.exception
 		n.logException(x)
-		n.send(0, closeMethod(x))
+		n.sendFinal(closeMethod(x))
 		if e.framingLost {
 			n.out.Close()
 			n.linger(rejectDelay)
@@ -72,6 +72,12 @@ func (n *connection) finish(e *closure) {
 	case e.delay > 0:
 		n.linger(e.delay)
 	}
+}
+
+// sendFinal sends connection.close or close-ok after any pending confirms, which clients would
+// otherwise ignore.
+func (n *connection) sendFinal(m amqp091.Method) {
+	n.out.AppendBehind(func(b []byte) []byte { return m.AppendFrame(b, 0) })
 }
 
 // logException logs the exception that closes the connection: as a warning if the client caused it,

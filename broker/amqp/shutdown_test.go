@@ -12,14 +12,16 @@ import (
 
 func defaultCloseWithin(config *server.Config) { config.CloseWithin = 0 }
 
-// stopAndHeal begins to stop an isolated node once its clients' frames have arrived, and then heals
-// the network. The caller must call wait.
-func stopAndHeal(c *testCluster, m *member) (wait func()) {
-	advance(10 * time.Millisecond)
+// slowNetwork is a latency at which a request is still on its way to the leader when
+// stopDuringRequest stops its node.
+const slowNetwork = 20 * time.Millisecond
+
+// stopDuringRequest begins to stop a follower just after its clients' frames have arrived. The
+// caller must call wait.
+func stopDuringRequest(m *member) (wait func()) {
+	advance(slowNetwork + slowNetwork/2)
 	var stopping sync.WaitGroup
 	stopping.Go(m.end)
-	advance(10 * time.Millisecond)
-	c.net.Heal()
 	return stopping.Wait
 }
 
@@ -32,14 +34,28 @@ func TestNoRequestRunsAfterAnInterruptedOne(t *testing.T) {
 		ch.Confirm()
 		ch.Put("amq.fanout", "", "unroutable")
 		ch.Settled(1, 1)
-		c.isolate(through)
+		c.net.Delay(slowNetwork)
 		ch.Send(&amqp091.QueuePurge{Queue: q, NoWait: true}, &amqp091.QueueBind{Queue: q, Exchange: "amq.fanout", NoWait: true})
 		ch.Put("amq.fanout", "", "m")
-		defer stopAndHeal(c, through)()
+		defer stopDuringRequest(through)()
 		for _, m := range readUntilClosed(conn) {
 			t.Errorf("got %s, want only connection.close", amqptest.Describe(m))
 		}
 		conn.Cut()
+	})
+}
+
+func TestShutdownConfirmsPublishesInFlight(t *testing.T) {
+	withCluster(t, defaultCloseWithin, func(t *testing.T, c *testCluster) {
+		through := c.followers()[0]
+		conn, ch := c.dial(through)
+		conn.Fill(ch.Queue("q"), "first")
+		ch.Confirm()
+		c.net.Delay(slowNetwork)
+		ch.Put("", "q", "in flight")
+		defer stopDuringRequest(through)()
+		ch.Settled(1, 1)
+		conn.ExpectClose(amqp091.ConnectionForced, 0, "")
 	})
 }
 
@@ -60,9 +76,9 @@ func TestShutdownIsTheReasonForInterruptedRequests(t *testing.T) {
 			withCluster(t, defaultCloseWithin, func(t *testing.T, c *testCluster) {
 				through := c.followers()[0]
 				conn, ch := c.dial(through)
-				c.isolate(through)
+				c.net.Delay(slowNetwork)
 				wait(ch)
-				defer stopAndHeal(c, through)()
+				defer stopDuringRequest(through)()
 				conn.ExpectClose(amqp091.ConnectionForced, 0, "broker forced connection closure with reason 'shutdown'")
 			})
 		})

@@ -30,12 +30,13 @@ type testCluster struct {
 
 // member is one machine of a testCluster. Its data directory survives restarts.
 type member struct {
-	name    string
-	dir     string
-	process *server.Server // nil while the node is down
-	end     func()         // stops the process and waits for it
-	network *processNetwork
-	config  func(*server.Config)
+	name     string
+	dir      string
+	process  *server.Server // nil while the node is down
+	end      func()         // stops the process and waits for it
+	network  *processNetwork
+	config   func(*server.Config)
+	maxLevel *uint16 // the limit that config puts on the feature level, if any
 }
 
 // processNetwork is one process's view of the network. Dials fail once it is disconnected.
@@ -95,7 +96,13 @@ func startCluster(t *testing.T, config func(*server.Config)) *testCluster {
 		c.members[i] = &member{name: fmt.Sprintf("n%d", i+1), dir: t.TempDir(), config: config}
 		c.start(c.members[i])
 	}
-	c.leader()
+	level := fsm.MaxFeatureLevel()
+	if c.members[0].maxLevel != nil {
+		level = *c.members[0].maxLevel
+	}
+	for c.leader().process.Machine().FeatureLevel() < level { // it decides how connections are served
+		<-time.After(5 * time.Millisecond)
+	}
 	return c
 }
 
@@ -108,6 +115,7 @@ func (c *testCluster) start(m *member) {
 	if m.config != nil {
 		m.config(&config)
 	}
+	m.maxLevel = config.Cluster.MaxFeatureLevel
 	s, err := server.New(config)
 	if err != nil {
 		c.t.Fatal(err)
