@@ -189,12 +189,12 @@ func stalledLeaderGivesWay(t *testing.T, size int, body string) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	s.stall(4*stallLength, old) // long enough for the new leader to drop an unresponsive relay
+	s.stall(4*stallLength, old) // long enough for the new leader to drop an unresponsive node
 	if _, err := ch.Publish(t.Context(), "", "q", client.Message{Body: []byte(body)}); err != nil {
 		t.Fatal(err)
 	}
-	s.ch.Conn.ExpectClose(amqp091.ConnectionForced, 0, "")
-	relayed := s.publishThrough(old)
+	s.ch.Look("q") // the AMQP client keeps its connection
+	through := s.publishThrough(old)
 	for _, n := range s.nodes[1:] {
 		s.publishThrough(n)
 	}
@@ -207,7 +207,7 @@ func stalledLeaderGivesWay(t *testing.T, size int, body string) {
 		t.Error("the leader did not log why it gave way")
 	}
 	s.expectRecovery(term, old)
-	relayed.ExpectDepth("q", uint32(size)+1) // the Go client's message is stored once
+	through.ExpectDepth("q", uint32(size)+1) // the Go client's message is stored once
 }
 
 func TestRule19StalledLeaderStaysWithoutSuccessor(t *testing.T) {
@@ -317,7 +317,7 @@ func TestRule19NodeFailsAfterDiskTimeout(t *testing.T) {
 	}
 }
 
-// A follower that stalled before a leader change must still relay its clients to the new leader.
+// A follower that stalled before a leader change must still serve its clients under the new leader.
 func TestRule19StalledFollowerFindsNewLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newStallTest(t, 5)

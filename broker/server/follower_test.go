@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -59,30 +61,61 @@ func connections(t *testing.T, n *member) (list []struct {
 	return list
 }
 
-// A follower relays its clients to the leader, which sees their real addresses. When the leader
-// changes, the connection is closed with CONNECTION_FORCED, and the client can reconnect to the
-// same follower.
-func TestFollowersServeClientsThroughTheLeader(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		nodes := startNodes(t, 3, func(string) vfs.FS { return vfs.OS{} })
-		leader, followers := awaitLeader(t, nodes)
-		tcp := followers[0].connect(t)
-		c := amqptest.On(t, tcp)
-		c.Open(amqptest.Options{})
-		ch := c.Channel(1)
-		ch.Call(&amqp091.QueueDeclare{Queue: "q", Durable: true})
-		want := tcp.LocalAddr().String() + " -> " + followers[0].AMQPAddr()
-		for _, n := range nodes {
-			if list := connections(t, n); len(list) != 1 || list[0].Name != want || list[0].User != "guest" {
-				t.Errorf("%s lists %+v, want %s", n.Broker().Where().NodeID, list, want)
-			}
+// connectThroughFollower connects a client to a follower of a new cluster at a feature level, and
+// checks that all nodes list it with its real addresses.
+func connectThroughFollower(t *testing.T, level uint16) (ch *amqptest.Channel, leader, follower *member) {
+	t.Helper()
+	nodes := startNodes(t, 3, func(string) vfs.FS { return vfs.OS{} },
+		func(c *server.Config) { c.Cluster.MaxFeatureLevel = &level })
+	leader, followers := awaitLeader(t, nodes)
+	tcp := followers[0].connect(t)
+	c := amqptest.On(t, tcp)
+	c.Open(amqptest.Options{})
+	ch = c.Channel(1)
+	ch.Queue("q")
+	want := tcp.LocalAddr().String() + " -> " + followers[0].AMQPAddr()
+	for _, n := range nodes {
+		if list := connections(t, n); len(list) != 1 || list[0].Name != want || list[0].User != "guest" {
+			t.Errorf("%s lists %+v, want %s", n.Broker().Where().NodeID, list, want)
 		}
+	}
+	return ch, leader, followers[0]
+}
+
+// Below the feature level of resumable sessions, a follower relays its clients to the leader. When
+// the leader changes, the connection is closed with CONNECTION_FORCED, and the client can reconnect
+// to the same follower.
+func TestFollowersRelayClientsToTheLeader(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		ch, leader, follower := connectThroughFollower(t, fsm.LevelSessions-1)
 		leader.stop()
-		if code := c.ExpectEnd(); code != amqp091.ConnectionForced {
+		if code := ch.ExpectEnd(); code != amqp091.ConnectionForced {
 			t.Errorf("got close code %d after the leader change, want CONNECTION_FORCED", code)
 		}
-		again := followers[0].dial(t) // may wait for an election
-		again.Channel(1).Call(&amqp091.QueueDeclare{Queue: "q", Passive: true})
+		again := follower.dial(t) // may wait for an election
+		again.Channel(1).Look("q")
 		again.Close()
+	})
+}
+
+func TestFollowersKeepClientsWhenTheLeaderStops(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		ch, leader, _ := connectThroughFollower(t, fsm.LevelSessions)
+		leader.stop()
+		ch.Fill("q", "m")
+		ch.Close()
+	})
+}
+
+// A single node has no successor, so its sessions need no records.
+func TestSingleNodeServesClientsDirectly(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		node := startNodes(t, 1, func(string) vfs.FS { return vfs.OS{} })[0]
+		c := node.dial(t)
+		c.Channel(1).Queue("q")
+		if records := node.Machine().SessionRecords(); len(records) > 0 {
+			t.Errorf("got the session records %+v, want none", records)
+		}
+		c.Close()
 	})
 }
