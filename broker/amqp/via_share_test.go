@@ -1,0 +1,49 @@
+package amqp_test
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// heldFiles lists the test files that a regular run repeats through a holder: those about the state
+// that a holder keeps for a session. With -short, only the first of each list is repeated.
+var heldFiles = map[string][]string{
+	"leader":   {"transaction", "ack", "channel", "confirm", "reply", "queue_lifecycle"},
+	"follower": {"confirm", "transaction", "close", "consume", "prefetch", "publish", "reply", "alarm", "uploads"},
+}
+
+var testDeclaration = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+
+// TestThroughHolder runs a share of the other tests again with -via, in a child process.
+func TestThroughHolder(t *testing.T) {
+	if *via != "" || *against != "" {
+		t.Skip("the flags already say where the tests connect")
+	}
+	t.Parallel()
+	for way, files := range heldFiles {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			if testing.Short() {
+				files = files[:1]
+			}
+			var names []string
+			for _, file := range files {
+				source, err := os.ReadFile(file + "_test.go")
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, match := range testDeclaration.FindAllSubmatch(source, -1) {
+					names = append(names, string(match[1]))
+				}
+			}
+			child := exec.CommandContext(t.Context(), os.Args[0], "-via", way, "-test.short", "-test.timeout", "10m",
+				"-test.run", "^("+strings.Join(names, "|")+")$")
+			if output, err := child.CombinedOutput(); err != nil || len(names) == 0 {
+				t.Errorf("%d tests with -via %s: %v\n%s", len(names), way, err, output)
+			}
+		})
+	}
+}
