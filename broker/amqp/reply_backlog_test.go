@@ -2,6 +2,7 @@ package amqp_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,10 +29,15 @@ func TestDirectRepliesWaitForARequesterThatReadsLate(t *testing.T) {
 			_, err := native.Publish(t.Context(), "", replyTo(responder.MustGet(q)), client.Message{Body: []byte(body(i + 1))})
 			noError(t, err)
 		}
-		for i := range requests {
-			if got := requester.Deliver().Text(); got != body(i) {
-				t.Fatalf("got reply %.8s, want %d", got, i)
+		// Each responder's replies arrive in order. Those of the two may wait on different nodes.
+		next := [2]int{0, 1}
+		for range requests {
+			got := requester.Deliver().Text()
+			from := slices.IndexFunc(next[:], func(i int) bool { return i < requests && got == body(i) })
+			if from < 0 {
+				t.Fatalf("got reply %.8s, want one of %v", got, next)
 			}
+			next[from] += 2
 		}
 	})
 }
