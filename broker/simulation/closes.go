@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	// holderWait is how long a new leader must wait for a node's sessions, and leaderWait how long a
-	// node must wait for a serving leader. Both are slightly below the broker's timeouts.
-	holderWait = 450 * time.Millisecond
-	leaderWait = 9500 * time.Millisecond
+	// How long a new leader must wait for the sessions of its predecessor and of other nodes, and how
+	// long a node must wait for a serving leader. All are slightly below the broker's timeouts.
+	predecessorWait = 450 * time.Millisecond
+	holderWait      = 1950 * time.Millisecond
+	leaderWait      = 9500 * time.Millisecond
 
 	// catchUpTime is how long a node may take to recover from a trouble that has ended.
 	catchUpTime = time.Second
@@ -85,10 +86,23 @@ func (l *leadership) servedOrEnded(limit time.Time) time.Time {
 // wasLate reports whether a new leader waited in vain for the connection's node, which was impaired.
 func (t *timeline) wasLate(c amqpcheck.Connection, node string) bool {
 	return slices.ContainsFunc(t.leaderships, func(l *leadership) bool {
-		waited := l.servedOrEnded(c.Ended)
-		return l.node != node && waited.After(c.Served) && waited.Sub(l.start) >= holderWait &&
-			!l.start.Add(holderWait).After(c.Ended) && t.impaired(node, l.node, l.start, waited)
+		waited, wait := l.servedOrEnded(c.Ended), holderWait
+		if t.preceded(node, l) {
+			wait = predecessorWait
+		}
+		return l.node != node && waited.After(c.Served) && waited.Sub(l.start) >= wait &&
+			!l.start.Add(wait).After(c.Ended) && t.impaired(node, l.node, l.start, waited)
 	})
+}
+
+// preceded reports whether a node was the last to serve before a leadership, or led in between.
+func (t *timeline) preceded(node string, next *leadership) bool {
+	for _, l := range slices.Backward(t.leaderships[:slices.Index(t.leaderships, next)]) {
+		if l.node == node || !l.serving.IsZero() {
+			return l.node == node
+		}
+	}
+	return false
 }
 
 // impaired reports whether the network was cut or slow between a node and a leader at some time

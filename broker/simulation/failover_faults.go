@@ -66,7 +66,7 @@ func (n *Nemesis) impairFollower(ctx context.Context, i int) {
 	}
 	pause(ctx, n.between(0, 200*time.Millisecond))
 	n.transfer(ctx, 0)
-	pause(ctx, n.between(0, 1200*time.Millisecond))
+	pause(ctx, n.between(0, 2800*time.Millisecond))
 	n.cluster.Net.Heal()
 }
 

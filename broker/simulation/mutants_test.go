@@ -17,7 +17,7 @@ type mutant struct{ name, file, original, mutated string }
 // sessionMutants break the resumption of AMQP connections. TestFailovers must detect them.
 var sessionMutants = []mutant{
 	{"publish is resent despite a receipt", "broker/internal/holder/resume.go",
-		"s.completePublish(s.log.at(number), r.Outcome)", ""},
+		"s.completePublish(number, r.Outcome)", ""},
 	{"request is repeated despite a receipt", "broker/internal/holder/resume.go",
 		"s.answer(c.useReceipt(r))", ""},
 	{"direct reply is delivered again", "broker/internal/holder/replies.go",
@@ -29,7 +29,7 @@ var sessionMutants = []mutant{
 	{"late node keeps its deliveries", "broker/resume.go",
 		"late && holdsAnything(state)", "false"},
 	{"new leader does not wait for other nodes", "broker/resume.go",
-		"holderAnswerWait = 500 *", "holderAnswerWait = 5 *"},
+		"= 2 * time.Second", "= 2 * time.Millisecond"},
 }
 
 // mutants must be detected by TestDirected or TestSeeds.
