@@ -6,6 +6,7 @@ import { bytes, count, dateTime, duration } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { chart, historyQuery, ratePoints } from '../../ui/chart.js';
 import { button, facts, grid, heading, keyValues, section, tiles } from '../../ui/layout.js';
+import { NODE_PREFIX } from '../overview/members.js';
 import { byteRate, clientLabel, stateBadge, stateNotice } from './cells.js';
 import { channelsOf } from './channel-list.js';
 import { closeDialog } from './close-dialog.js';
@@ -72,6 +73,7 @@ function details(c) {
     ['User', c.user],
     ['Vhost', c.vhost],
     ['Connected', dateTime(c.connected_at)],
+    ['Node', c.node.replace(NODE_PREFIX, '')],
     ['Protocol', c.protocol],
     ['Login mechanism', c.auth_mechanism],
     ['Heartbeat', c.timeout > 0 ? duration(c.timeout * 1000) : 'Off'],

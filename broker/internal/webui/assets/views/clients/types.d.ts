@@ -6,6 +6,7 @@ export interface Connection {
   user: string;
   vhost: string;
   state: string;
+  node: string;
   protocol: string;
   auth_mechanism: string;
   channels: number;
