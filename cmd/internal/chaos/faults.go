@@ -66,10 +66,6 @@ func (inj *injector) faults() []fault {
 	for i, f := range faults {
 		faults[i].inject = func(ctx context.Context, node int) error {
 			inj.cluster.faults.current = f.name
-			if inj.burst != nil {
-				inj.burst(burstLength)
-				sleep(ctx, burstLead)
-			}
 			return inj.checkCrashes(f.inject(ctx, node))
 		}
 	}
@@ -149,6 +145,7 @@ func (inj *injector) killAll(ctx context.Context, _ int) error {
 }
 
 func (inj *injector) pause(ctx context.Context, node int) error {
+	inj.startBurst(ctx)
 	if err := inj.cluster.pause(node); err != nil {
 		return err
 	}
@@ -159,6 +156,7 @@ func (inj *injector) pause(ctx context.Context, node int) error {
 // restart shuts a node down gracefully and starts it again. A leader transfers leadership before it
 // exits.
 func (inj *injector) restart(ctx context.Context, node int) error {
+	inj.startBurst(ctx)
 	if err := inj.cluster.stop(node); err != nil {
 		inj.history.Violation("%v", err)
 	}
@@ -214,6 +212,7 @@ func (inj *injector) bridge(ctx context.Context, node int) error {
 // flap partitions and reconnects a node several times.
 func (inj *injector) flap(ctx context.Context, node int) error {
 	for range 3 + inj.rand.IntN(8) {
+		inj.startBurst(ctx)
 		if err := inj.cluster.net.Cut(inj.routesOf(node)...); err != nil {
 			return err
 		}
@@ -275,6 +274,7 @@ func (inj *injector) alterData(ctx context.Context, node int, change func(data s
 		inj.reportUnhealthy(ctx, "before "+inj.cluster.nodes[node].id+" lost data", err)
 		return nil
 	}
+	inj.startBurst(ctx)
 	if err := inj.cluster.kill(node); err != nil {
 		return err
 	}

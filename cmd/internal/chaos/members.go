@@ -64,6 +64,7 @@ func (inj *injector) transfer(ctx context.Context, _ int) error {
 	if leader < 0 {
 		return nil
 	}
+	inj.startBurst(ctx)
 	if err := inj.cluster.nodes[leader].Signal(conditions.TransferSignal); err != nil {
 		return err
 	}

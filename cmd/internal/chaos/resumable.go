@@ -26,9 +26,17 @@ const answerTimeout = 3 * longFaultDuration
 // The clients of package amqpcheck work at full speed for burstLength around the start of a fault,
 // which comes burstLead after the start of the burst.
 const (
-	burstLength = 150 * time.Millisecond
-	burstLead   = 20 * time.Millisecond
+	burstLength = 200 * time.Millisecond
+	burstLead   = 50 * time.Millisecond
 )
+
+// startBurst makes the fault that follows find operations in flight.
+func (inj *injector) startBurst(ctx context.Context) {
+	if inj.burst != nil {
+		inj.burst(burstLength)
+		sleep(ctx, burstLead)
+	}
+}
 
 // Survival reports on the AMQP connections that must survive leader changes.
 type Survival struct {

@@ -22,6 +22,7 @@ const healthCheckTimeout = 200 * time.Millisecond
 // waits, and calls end. If possible, it measures the longest gap between confirms meanwhile.
 func (inj *injector) runMinorityFault(ctx context.Context, limit time.Duration, begin, end func() error) error {
 	measurable := inj.canMeasureStall(ctx)
+	inj.startBurst(ctx)
 	if err := begin(); err != nil {
 		return err
 	}
