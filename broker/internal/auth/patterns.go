@@ -18,11 +18,12 @@ const maxPatternsCached = 4096
 
 // matcher is a compiled permission pattern. The zero value matches nothing.
 type matcher struct {
+	text    string
 	all     bool
 	pattern *fsm.Pattern
 }
 
-var matchAll = matcher{all: true}
+var matchAll = matcher{text: MatchAll, all: true}
 
 func (m matcher) matches(name string) bool {
 	return m.all || m.pattern != nil && m.pattern.MatchString(name)
@@ -47,7 +48,7 @@ func (c *patternCache) get(text string) matcher {
 		pattern, _ = fsm.CompilePattern(cmp.Or(text, matchEmpty))
 		c.add(text, pattern)
 	}
-	return matcher{pattern: pattern}
+	return matcher{text: text, pattern: pattern}
 }
 
 // add stores a pattern. If the cache is full, an arbitrary one is evicted.
