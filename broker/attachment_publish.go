@@ -99,6 +99,9 @@ func (a *attachment) check(m *link.Publication) (*link.Answer, error) {
 	t := link.Target{Version: s.leadership.links.version.Load(), Impersonates: s.impersonates()}
 	e, found := s.FindExchange(m.Exchange)
 	t.Found, t.Internal = found, e.Internal
+	if access := s.access(); access.LimitsTopics(m.Exchange) && routesByTopic(&e) {
+		t.LimitsKeys, t.KeyPattern = true, access.KeyPattern(m.Exchange)
+	}
 	p := publicationOf(m)
 	return &link.Answer{Target: t}, s.PermitPublish(&p)
 }

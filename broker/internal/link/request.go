@@ -91,6 +91,8 @@ type Answer struct {
 type Target struct {
 	Found, Internal bool // of the exchange
 	Impersonates    bool // the user may set any user_id
+	LimitsKeys      bool // a topic permission applies; see auth.Access.KeyPattern
+	KeyPattern      string
 	Version         uint64
 }
 
