@@ -157,7 +157,8 @@ func (k *memberLink) Settle(lane uint64, s *link.Settlement) {
 		return
 	}
 	defer a.handling.Unlock()
-	if ch := a.channels[s.Channel]; ch != nil {
+	// A refused publish closes the channel, which requeues what the client settled after it.
+	if ch := a.channels[s.Channel]; ch != nil && (s.Auto || ch.refused == 0 || s.Op < ch.refused) {
 		ch.settleRuns(s.Kind, s.Tags, s.Auto)
 	}
 	a.answerWhenApplied(s.Op)
