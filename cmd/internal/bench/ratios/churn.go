@@ -26,7 +26,7 @@ func measureChurn(ctx context.Context, s settings, t *table) error {
 			return err
 		}
 		for _, clients := range churnClients {
-			for _, p := range placements {
+			for _, p := range s.placements {
 				figures, err := churn(ctx, c.driver(p, leader), c.Processes(), clients, s.duration)
 				if err != nil {
 					return err

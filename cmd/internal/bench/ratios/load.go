@@ -30,7 +30,7 @@ func measureLoad(ctx context.Context, s settings, t *table) error {
 	}
 	for round := range s.rounds {
 		for _, w := range workloads {
-			for _, p := range placements {
+			for _, p := range s.placements {
 				for _, system := range inTurn(all, round) {
 					figures, err := sampleLoad(ctx, system, p, bench.Options{Load: w.Load, Duration: s.duration})
 					if err != nil {

@@ -40,6 +40,7 @@ type settings struct {
 	rounds           int
 	duration         time.Duration
 	workloads        string
+	placements       []placement
 	backlog          int
 	connections      int
 	exclusive        bool
@@ -76,7 +77,7 @@ func run(ctx context.Context, args []string) error {
 		return fmt.Errorf("the first argument must be one of %s", strings.Join(slices.Sorted(maps.Keys(measurements)), ", "))
 	}
 	m := measurements[args[0]]
-	var s settings
+	s := settings{placements: placements}
 	flags := flag.NewFlagSet("ratios "+args[0], flag.ExitOnError)
 	flags.StringVar(&s.warren, "warren", "", "Warren binary to measure")
 	flags.StringVar(&s.baseline, "baseline", "", "earlier Warren binary to compare with")
@@ -84,6 +85,14 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&s.rounds, "rounds", m.rounds, "number of samples of each system")
 	flags.DurationVar(&s.duration, "duration", m.duration, "length of one sample, except in resume")
 	flags.StringVar(&s.workloads, "workloads", "w1,w2,w4,w8", "load: workloads of warren bench")
+	flags.Func("clients", "load, churn: connect only to the leader or to followers", func(name string) error {
+		i := slices.Index([]string{"leader", "followers"}, name)
+		if i < 0 {
+			return errors.New("must be leader or followers")
+		}
+		s.placements = placements[i : i+1]
+		return nil
+	})
 	flags.IntVar(&s.backlog, "backlog", 200_000, "load: messages in a workload that has a backlog")
 	flags.IntVar(&s.connections, "connections", 10_000, "resume: number of connections")
 	flags.BoolVar(&s.exclusive, "exclusive", false, "resume: give each connection an exclusive queue")
