@@ -24,7 +24,8 @@ func (s *Session) deliver(d *link.Delivery) {
 		s.receiveReply(ch, d)
 	case d.Consumer == 0:
 		if c := s.calls[d.Op]; c != nil && c.deliver != nil && !c.abandoned && ch != nil && !ch.closed {
-			c.deliver(d)
+			got := *d // a copy, so that d does not escape to the heap for every delivery
+			c.deliver(&got)
 		}
 		s.answer(&link.Answer{Op: d.Op})
 	case ch != nil && !ch.closed && ch.consumers[d.Consumer] != nil:

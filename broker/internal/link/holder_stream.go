@@ -48,7 +48,23 @@ func (l remoteLeader) Credit(lane uint64, bytes int) {
 
 func (l remoteLeader) Report(r *Report)                { sendMap(l.stream, 0, typeReport, r) }
 func (l remoteLeader) Request(lane uint64, r *Request) { sendMap(l.stream, lane, typeRequest, r) }
-func (l remoteLeader) Notify(lane uint64, n *Notice)   { sendMap(l.stream, lane, typeNotice, n) }
+
+func (l remoteLeader) Notify(lane uint64, n *Notice) {
+	c := n.Counts
+	if n.Kind != Count || c == nil {
+		sendMap(l.stream, lane, typeNotice, n)
+		return
+	}
+	l.stream.Send(lane, func(b []byte) []byte {
+		b = appendUints(append(b, typeCount), n.Op, uint64(n.Channel), bit(c.Socket != nil))
+		b = appendInts(b, c.Published, c.WithConfirms, c.Confirmed, c.Refused, c.Returned, c.Dropped,
+			c.Uncommitted, c.Unfinished)
+		if s := c.Socket; s != nil {
+			b = appendInts(b, s.Reads, s.Received, s.Writes, s.Sent, s.Pending)
+		}
+		return b
+	}, nil)
+}
 
 // holderDecoder decodes the leader's messages.
 type holderDecoder struct {

@@ -67,12 +67,14 @@ func (d *leaderDecoder) Receive(lane uint64, message []byte) error {
 		return d.settle(lane, reader{b: b})
 	case typeCredit:
 		r := reader{b: b}
-		credit := int(int64(r.uint())) // may be negative
+		credit := int(r.int()) // may be negative
 		if err := r.finish(); err != nil {
 			return err
 		}
 		d.leader.Credit(lane, credit)
 		return nil
+	case typeCount:
+		return d.count(lane, reader{b: b})
 	case typeReport:
 		return receiveMap(lane, b, func(_ uint64, r *Report) { d.leader.Report(r) })
 	case typeRequest:
@@ -111,5 +113,21 @@ func (d *leaderDecoder) settle(lane uint64, r reader) error {
 		return errMalformed
 	}
 	d.leader.Settle(lane, s)
+	return nil
+}
+
+// count ignores the rest of the message, to which a later release may append counters.
+func (d *leaderDecoder) count(lane uint64, r reader) error {
+	n := &Notice{Kind: Count, Op: r.uint(), Channel: uint32(r.uint())}
+	hasSocket := r.uint() != 0
+	n.Counts = &Counts{Published: r.int(), WithConfirms: r.int(), Confirmed: r.int(), Refused: r.int(),
+		Returned: r.int(), Dropped: r.int(), Uncommitted: r.int(), Unfinished: r.int()}
+	if hasSocket {
+		n.Counts.Socket = &Socket{Reads: r.int(), Received: r.int(), Writes: r.int(), Sent: r.int(), Pending: r.int()}
+	}
+	if r.failed {
+		return errMalformed
+	}
+	d.leader.Notify(lane, n)
 	return nil
 }

@@ -25,6 +25,7 @@ const (
 	typeDeliver
 	typeAnswer
 	typeEvent
+	typeCount // a Notice of kind Count, which every active connection and channel sends periodically
 )
 
 var errMalformed = errors.New("malformed link message")
@@ -32,6 +33,14 @@ var errMalformed = errors.New("malformed link message")
 func appendUints(b []byte, values ...uint64) []byte {
 	for _, v := range values {
 		b = binary.AppendUvarint(b, v)
+	}
+	return b
+}
+
+// appendInts is meant for values that are rarely negative, since those take ten bytes.
+func appendInts(b []byte, values ...int64) []byte {
+	for _, v := range values {
+		b = binary.AppendUvarint(b, uint64(v))
 	}
 	return b
 }
@@ -62,6 +71,8 @@ func (r *reader) uint() uint64 {
 	r.b = r.b[n:]
 	return v
 }
+
+func (r *reader) int() int64 { return int64(r.uint()) }
 
 // bytes returns a part of the message.
 func (r *reader) bytes() []byte {
