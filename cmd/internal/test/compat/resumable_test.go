@@ -23,12 +23,15 @@ const resumedQueue = "resumed"
 // writeResumable leaves a resumable AMQP connection open on w. Only a cluster of several members
 // has such connections, so the node peer joins, leads for a moment and is removed again.
 func writeResumable(t *testing.T, binary string, w *writer, peer string) {
-	defer localcluster.Stop(w.join(binary, peer))
+	p := w.join(binary, peer)
+	defer localcluster.Stop(p)
 	leadWith := func(node string) {
 		await(t, node+" to take over", func() bool {
-			out, err := exec.Command(binary, "cluster", "transfer-leader", node, "--servers", w.endpoint.native).CombinedOutput()
-			t.Logf("%s", out)
-			return err == nil
+			if p.Ended() {
+				t.Fatal(p.ExitError())
+			}
+			// The writer's log has the reason for a refusal.
+			return exec.Command(binary, "cluster", "transfer-leader", node, "--servers", w.endpoint.native).Run() == nil
 		})
 	}
 	leadWith(peer) // succeeds once the peer is a voter
@@ -62,7 +65,8 @@ func (w *writer) join(binary, id string) *localcluster.Process {
 	own := w.nodes.Processes()[0].Args
 	dir := w.t.TempDir()
 	p := &localcluster.Process{Name: id, Path: binary, Dir: dir, Args: []string{"serve", "--node-id", id,
-		"--data-dir", filepath.Join(dir, "data"), "--join", own[slices.Index(own, "--join")+1], "--min-disk-free", "0"}}
+		"--data-dir", filepath.Join(dir, "data"), "--join", own[slices.Index(own, "--join")+1],
+		"--bootstrap-expect", "3", "--min-disk-free", "0", "--disk-timeout", "1m"}}
 	listeners := []string{"native", "amqp", "http", "raft", "gossip"}
 	addresses, err := loopback.Addresses(len(listeners))
 	check(w.t, err)
