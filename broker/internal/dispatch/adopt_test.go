@@ -2,14 +2,20 @@ package dispatch
 
 import (
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -23,7 +29,7 @@ type adoption struct {
 func withAdoption(t *testing.T, arguments amqp091.Map, test func(a *adoption)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		test(&adoption{fixture: newFixtureOf(t, fsm.PutQueue{Arguments: amqptest.Table(t, arguments)})})
+		test(&adoption{fixture: newFixtureOf(t, fsm.PutQueue{Arguments: amqptest.Table(t, arguments)}, nil)})
 	})
 }
 
@@ -220,6 +226,47 @@ func TestAdoptRestoresGroups(t *testing.T) {
 	})
 }
 
+// fileSink makes a snapshot write message files, and discards the rest.
+type fileSink struct{ raft.DiscardSnapshotSink }
+
+func (*fileSink) Refer(string, [][2]int64) error { return nil }
+
+// The first message is only on disk, and cannot be read. The second is in memory.
+func TestUnreadableAdoptedMessageSuspendsOnlyQueuesWithGroups(t *testing.T) {
+	for _, arguments := range []amqp091.Map{nil, {"x-group-key": "g"}} {
+		synctest.Test(t, func(t *testing.T) {
+			var broken atomic.Bool
+			files := vfs.Hook(vfs.NewMem(), func(op vfs.Op, _ string, size int, call func(int) error) error {
+				if op == vfs.OpRead && broken.Load() {
+					return errors.New("injected read error")
+				}
+				return call(size)
+			})
+			a := &adoption{fixture: newFixtureOf(t, fsm.PutQueue{Arguments: amqptest.Table(t, arguments)}, files)}
+			a.env.Logger, a.env.ReportCorruption = slog.New(slog.DiscardHandler), func() {}
+			a.put(0, "a")
+			snapshot, err := a.env.Machine.FSM().Snapshot()
+			a.check(err)
+			a.check(snapshot.Persist(&fileSink{}))
+			snapshot.Release()
+			a.put(0, "a")
+			broken.Store(true)
+			other, holder := a.add(&Consumer{}), a.add(&Consumer{}, 1)
+			a.adopt()
+			if arguments == nil {
+				a.want(other, 2)
+				return
+			}
+			a.want(other)
+			a.want(holder)
+			broken.Store(false)
+			time.Sleep(corruptionRetry)
+			a.want(holder, 2)
+			a.want(other)
+		})
+	}
+}
+
 func TestAdoptTakesOverClaims(t *testing.T) {
 	limited := amqp091.Map{"x-max-length": int32(10)}
 	stale := func(a *adoption) {
@@ -276,7 +323,7 @@ func TestRemoteAckLeavesDeliveriesOutstanding(t *testing.T) {
 
 func TestRemovedConsumerIsNotExclusiveAndTriggersAutoDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &adoption{fixture: newFixtureOf(t, fsm.PutQueue{AutoDelete: true})}
+		a := &adoption{fixture: newFixtureOf(t, fsm.PutQueue{AutoDelete: true}, nil)}
 		a.publish(1, nil)
 		gone, late := &Consumer{Exclusive: true}, &Consumer{}
 		removed := a.add(gone)

@@ -65,7 +65,7 @@ func BenchmarkAdopt(b *testing.B) {
 		"plain": nil, "limited": {"x-max-length": int32(1 << 30)}, "groups": {"x-group-key": "g"},
 	} {
 		b.Run(name, func(b *testing.B) {
-			f := newFixtureOf(b, fsm.PutQueue{Arguments: amqptest.Table(b, arguments)})
+			f := newFixtureOf(b, fsm.PutQueue{Arguments: amqptest.Table(b, arguments)}, nil)
 			f.publish(consumers*each+1, nil)
 			for b.Loop() {
 				f.d = New(f.env, f.d.queue)

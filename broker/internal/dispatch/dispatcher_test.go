@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -30,14 +31,14 @@ type fixture struct {
 	index    uint64
 }
 
-func newFixture(t testing.TB) *fixture { return newFixtureOf(t, fsm.PutQueue{}) }
+func newFixture(t testing.TB) *fixture { return newFixtureOf(t, fsm.PutQueue{}, nil) }
 
-// newFixtureOf takes the queue's flags and arguments from declaration.
-func newFixtureOf(t testing.TB, declaration fsm.PutQueue) *fixture {
+// newFixtureOf takes the queue's flags and arguments from declaration. files may be nil.
+func newFixtureOf(t testing.TB, declaration fsm.PutQueue, files vfs.FS) *fixture {
 	f := &fixture{t: t}
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
-	machine, clock := fsm.New(fsm.Options{Observer: f}), &proposer.Clock{}
+	machine, clock := fsm.New(fsm.Options{Observer: f, Files: files, Dir: "messages", BodyMemory: 1}), &proposer.Clock{}
 	clock.StartCold(0)
 	f.proposer = proposer.New(proposer.Options{
 		Node: f, Machine: machine, Clock: clock, Pacer: flow.NewPacer(), Stats: &proposer.Stats{},
@@ -60,6 +61,7 @@ func newFixtureOf(t testing.TB, declaration fsm.PutQueue) *fixture {
 		cancel()
 		f.proposer.Close()
 		work.Wait()
+		_ = machine.Close()
 	})
 	declaration.Vhost, declaration.Name, declaration.Durable = 1, "q", true
 	queue, _ := machine.QueueByNumber(f.call(declaration).Queue)
