@@ -43,30 +43,20 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	if err := r.declare(ctx); err != nil {
 		return report, fmt.Errorf("declare queues: %w", err)
 	}
-	resumable, err := r.startResumable(ctx)
-	if err != nil {
+	if r.resumable, err = r.startResumable(ctx); err != nil {
 		return report, err
 	}
-	if resumable != nil {
-		defer resumable.Stop()
-		defer context.AfterFunc(ctx, resumable.Stop)()
-		r.injector.burst = resumable.Burst
+	if r.resumable != nil {
+		defer r.resumable.Stop()
+		defer context.AfterFunc(ctx, r.resumable.Stop)()
+		r.injector.burst = r.resumable.Burst
 	}
-	var survival *Survival
-	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error {
-		_, err := r.cluster.awaitHealthy(ctx, drainTimeout)
-		if resumable == nil {
-			return err
-		}
-		var judgeErr error
-		survival, judgeErr = r.judgeConnections(resumable.Finish())
-		return errors.Join(err, judgeErr)
-	}); err != nil {
+	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error { _, err := r.cluster.awaitHealthy(ctx, drainTimeout); return err }); err != nil {
 		return report, err
 	}
 	r.reportError("", r.awaitResourcesReleased(ctx, before))
 	report = r.report(r.injector.nemesis)
-	report.Stall, report.Survival = r.injector.stalls.summary(), survival
+	report.Stall, report.Survival = r.injector.stalls.summary(), r.survival
 	return report, ctx.Err()
 }
 
@@ -74,9 +64,9 @@ func (r *run) report(n *nemesis) Report {
 	return Report{Result: r.finish(), Faults: n.counts, FirstDelivery: r.firstDeliveries.summary()}
 }
 
-// runWorkload runs the clients while n injects faults. It then calls healed, which must wait until
-// the cluster is healthy, and drains the queues. All clients have disconnected when it returns.
-func (r *run) runWorkload(ctx context.Context, n *nemesis, healed func(context.Context) error) error {
+// runWorkload runs the clients while n injects faults. It then waits until the cluster is healthy
+// and drains the queues. All clients have disconnected when it returns.
+func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(context.Context) error) error {
 	r.phases.begin(ctx)
 	defer r.phases.end()
 	for i := range numPublishers {
@@ -103,10 +93,16 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, healed func(context.C
 		return errors.Join(n.err, ctx.Err())
 	}
 	r.logf("all faults healed; %d messages confirmed so far", r.confirmed.Load())
-	r.reportError("after healing: ", healed(ctx))
+	r.reportError("after healing: ", awaitHealthy(ctx))
 	r.stopPublishing()
 	if !waitWithTimeout(&r.publishers, drainTimeout) {
 		r.history.Violation("some publishes were still unanswered %v after healing", drainTimeout)
+	}
+	if r.resumable != nil { // only now, because the other publishers may saturate the cluster
+		var err error
+		if r.survival, err = r.judgeConnections(r.resumable.Finish()); err != nil {
+			return err
+		}
 	}
 	r.drain(ctx)
 	return ctx.Err()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 )
@@ -36,8 +37,10 @@ type run struct {
 	*workload
 	cluster     *cluster
 	injector    *injector
-	native      *clients.Native // also an element of protocols
-	temporary   bool            // Dir is removed at the end, unless the run failed
+	native      *clients.Native     // also an element of protocols
+	resumable   *amqpcheck.Workload // nil unless connections must survive leader changes
+	survival    *Survival           // the result of resumable
+	temporary   bool                // Dir is removed at the end, unless the run failed
 	historyFile *historyFile
 	begin       time.Time
 	logMu       sync.Mutex // serializes writes to Log
