@@ -13,12 +13,13 @@ import (
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 )
 
-// The AMQP clients are slow, to keep a run cheap, except in a burst around the start of each fault.
+// The AMQP clients are slow, to keep a run cheap, except in a burst around the start of a fault.
 const (
 	amqpPace     = time.Second
 	failoverPace = 400 * time.Millisecond // in runs without other clients
 	amqpPatience = 45 * time.Second
 	burstLead    = 20 * time.Millisecond // before the fault
+	burstEvery   = 4                     // faults, in runs with other clients
 	burstLength  = 40 * time.Millisecond
 )
 
@@ -28,6 +29,7 @@ type amqpClients struct {
 	cluster *Cluster
 	history *history.History
 	origin  time.Time // of the history
+	faults  int       // calls of beforeFault
 
 	mu      sync.Mutex
 	relayed map[string]bool // clients that dialled below the feature level of resumable sessions; guarded by mu
@@ -58,6 +60,14 @@ func startAMQP(c *Cluster, h *history.History, origin time.Time, seed uint64) *a
 		return nil
 	}
 	return a
+}
+
+// beforeFault lets the next fault find operations in flight, if a burst is due.
+func (a *amqpClients) beforeFault(ctx context.Context) {
+	if a.faults++; a.cluster.failovers || a.faults%burstEvery == 1 {
+		a.Burst(burstLength)
+		pause(ctx, burstLead)
+	}
 }
 
 func (a *amqpClients) dial(ctx context.Context, client string, i int) (net.Conn, error) {

@@ -60,8 +60,9 @@ type Cluster struct {
 	Harm func(context.Context, *Nemesis)
 
 	// failovers makes Run use only AMQP clients, and faults that mostly change the leader.
-	failovers bool
-	events    io.Writer // if not nil, receives the event log of the history of Run
+	failovers  bool
+	nativeOnly bool      // makes Run start no AMQP clients
+	events     io.Writer // if not nil, receives the event log of the history of Run
 
 	machines [Nodes]*machine
 	gossip   *gossip

@@ -64,8 +64,7 @@ func (n *Nemesis) Run(ctx context.Context) {
 	for {
 		pause(ctx, n.between(50*time.Millisecond, 1500*time.Millisecond))
 		if n.amqp != nil {
-			n.amqp.Burst(burstLength)
-			pause(ctx, burstLead)
+			n.amqp.beforeFault(ctx)
 		}
 		if ctx.Err() != nil {
 			break

@@ -141,7 +141,10 @@ func expectDetected(t *testing.T, what string, plant func(*Cluster)) {
 		t.Skip("skipped with -short, which is meant for race detection: this test can need dozens of seeds")
 	}
 	for seed := *first; seed < *first+within; seed++ {
-		r := simulate(t, seed, plant)
+		r := simulate(t, seed, func(c *Cluster) {
+			c.nativeOnly = true // so that the checks of native clients must find the bug
+			plant(c)
+		})
 		for _, v := range r.Violations {
 			if strings.Contains(v, what) {
 				t.Logf("found with seed %d: %s", seed, v)

@@ -94,7 +94,9 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		imports = w.importDefinitions("i1", next())
 	}
 	if duration > 0 {
-		n.amqp = startAMQP(c, h, start, seed)
+		if !c.nativeOnly {
+			n.amqp = startAMQP(c, h, start, seed)
+		}
 		faultCtx, cancel := context.WithTimeout(context.Background(), duration)
 		if c.Harm == nil {
 			n.Run(faultCtx)

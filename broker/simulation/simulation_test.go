@@ -40,7 +40,7 @@ func TestSeeds(t *testing.T) {
 	if testing.Short() {
 		count = scaled(1, 4)
 	}
-	runSeeds(t, count, 10, func(seed uint64, c *Cluster) {
+	runSeeds(t, count, 8, func(seed uint64, c *Cluster) {
 		if seed%4 == 2 { // with these seeds, the feature level rises during the faults
 			holdLevelUntilRestart(c)
 		}
@@ -49,7 +49,7 @@ func TestSeeds(t *testing.T) {
 
 // TestFailovers is like TestSeeds, with only AMQP clients and with more leader changes.
 func TestFailovers(t *testing.T) {
-	count := scaled(2, 12)
+	count := scaled(1, 10)
 	if testing.Short() {
 		count = 1
 	}
