@@ -76,16 +76,16 @@ func TestMessagesArriveOnceAndInOrderAcrossBrokenConnections(t *testing.T) {
 					down.send(r)
 					up.send(r)
 				}
-				time.Sleep(time.Duration(r.IntN(8000)) * time.Microsecond)
+				pass(time.Duration(r.IntN(8000)) * time.Microsecond)
 				hosts := []string{"leader", "member"}
 				switch i := r.IntN(2); r.IntN(12) {
 				case 0, 1, 2:
 					f.net.Reset(hosts[i])
 				case 3:
 					f.net.Cut(hosts[i], hosts[1-i])
-					time.Sleep(time.Duration(r.IntN(7000)) * time.Millisecond)
+					pass(time.Duration(r.IntN(7000)) * time.Millisecond)
 					f.net.Heal()
-					time.Sleep(time.Second)
+					pass(time.Second)
 				}
 			}
 			down.check(t)
@@ -108,7 +108,7 @@ func TestLargeMessageDelaysOnlyItsLane(t *testing.T) {
 			f.leader.Send(1+lane, nil, noise)
 		}
 		f.leader.Send(1, nil, []byte("follower"))
-		time.Sleep(3 * time.Millisecond)
+		pass(3 * time.Millisecond)
 		f.leader.Send(5, nil, []byte("small"))
 		f.leader.Send(4, nil, nil)
 		f.leader.Send(6, nil, noise[:2*stream.LargeMessage])
@@ -161,7 +161,7 @@ func TestWritable(t *testing.T) {
 		if small := (sent - 10) * 64 << 10; small < 13<<20 || small > 16<<20 {
 			t.Fatalf("unwritable after %d bytes of small messages, want about 16 MiB", small)
 		}
-		time.Sleep(5 * time.Second)
+		pass(5 * time.Second)
 		if f.leader.Writable() || f.leader.drains.Load() != 0 {
 			t.Fatal("drained during a partition")
 		}
@@ -188,7 +188,7 @@ func TestExchangeNeedsNoExtraWrites(t *testing.T) {
 		if n := f.writes.Swap(0); n != 100 {
 			t.Fatalf("100 requests took %d writes", n)
 		}
-		time.Sleep(time.Minute)
+		pass(time.Minute)
 		if n := f.writes.Load(); n != 60 || f.dials.Load() != 1 {
 			t.Fatalf("an idle minute took %d writes, and there were %d dials", n, f.dials.Load())
 		}

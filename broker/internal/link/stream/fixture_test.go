@@ -121,6 +121,9 @@ func run(t *testing.T, seed uint64, test func(t *testing.T, f *fixture)) {
 	})
 }
 
+// pass lets virtual time pass.
+func pass(d time.Duration) { time.Sleep(d) }
+
 // pair returns both ends of a stream that the member accepts.
 func (f *fixture) pair(id stream.ID) (leader, member *peer) {
 	f.mu.Lock()

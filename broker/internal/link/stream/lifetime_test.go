@@ -41,7 +41,7 @@ func TestEnd(t *testing.T) {
 				f.leader.expectEnd(t, c.leader, atOnce)
 				f.member.expectEnd(t, c.member, atOnce)
 				f.leader.Send(1, nil, noise)
-				time.Sleep(time.Minute)
+				pass(time.Minute)
 				if len(f.member.ended) > 0 {
 					t.Fatal("Ended was called twice")
 				}
@@ -65,7 +65,7 @@ func TestCloseDoesNotWaitForStalledPeer(t *testing.T) {
 		f.connect()
 		f.partition()
 		f.leader.Send(1, nil, noise)
-		time.Sleep(atOnce)
+		pass(atOnce)
 		f.leader.Close()
 		f.leader.expectEnd(t, stream.ErrClosed, 200*time.Millisecond)
 	})
@@ -79,7 +79,7 @@ func TestSilence(t *testing.T) {
 		f.connect()
 		f.partition()
 		cut := time.Now()
-		time.Sleep(silence - time.Second)
+		pass(silence - time.Second)
 		if heard := f.leader.Heard(); len(f.leader.ended)+len(f.member.ended) > 0 || heard.After(cut) || cut.Sub(heard) > time.Second {
 			t.Fatalf("ended early, or heard %v before the partition", cut.Sub(heard))
 		}
@@ -92,7 +92,7 @@ func TestNewStreamIsHeardOften(t *testing.T) {
 	run(t, 1, func(t *testing.T, f *fixture) {
 		f.start(f.leader)
 		for range 100 {
-			time.Sleep(20 * time.Millisecond)
+			pass(20 * time.Millisecond)
 			if quiet := time.Since(f.leader.Heard()); quiet > 250*time.Millisecond {
 				t.Fatalf("silent for %v", quiet)
 			}
@@ -103,7 +103,7 @@ func TestNewStreamIsHeardOften(t *testing.T) {
 func TestSlowReceiveIsNotSilence(t *testing.T) {
 	run(t, 1, func(t *testing.T, f *fixture) {
 		slow := func(lane uint64, _ []byte) error {
-			time.Sleep(time.Duration(lane) * silence)
+			pass(time.Duration(lane) * silence)
 			return nil
 		}
 		f.leader.onReceive, f.member.onReceive = slow, slow
@@ -112,7 +112,7 @@ func TestSlowReceiveIsNotSilence(t *testing.T) {
 			p.Send(2, nil, nil)
 			p.Send(0, nil, noise)
 		}
-		time.Sleep(silence + 2*time.Second)
+		pass(silence + 2*time.Second)
 		if f.dials.Load() != 1 || time.Since(f.leader.Heard()) > time.Second {
 			t.Fatalf("%d dials; last heard %v ago", f.dials.Load(), time.Since(f.leader.Heard()))
 		}
@@ -124,13 +124,13 @@ func TestSlowReceiveIsNotSilence(t *testing.T) {
 
 func TestDialWaitsForReceive(t *testing.T) {
 	run(t, 1, func(t *testing.T, f *fixture) {
-		f.leader.onReceive = func(uint64, []byte) error { time.Sleep(time.Minute); return nil }
+		f.leader.onReceive = func(uint64, []byte) error { pass(time.Minute); return nil }
 		f.member.Send(1, nil, nil)
 		f.member.Send(1, nil, nil)
 		f.connect()
 		f.leader.Close()
 		f.member.expectEnd(t, stream.ErrGone, atOnce)
-		time.Sleep(50 * time.Second)
+		pass(50 * time.Second)
 		if len(f.leader.ended) > 0 {
 			t.Fatal("Dial returned during Receive")
 		}
@@ -143,7 +143,7 @@ func TestDialWaitsForReceive(t *testing.T) {
 
 func TestOnlyHigherIDReplacesStream(t *testing.T) {
 	run(t, 1, func(t *testing.T, f *fixture) {
-		f.member.onReceive = func(uint64, []byte) error { time.Sleep(time.Second); return nil }
+		f.member.onReceive = func(uint64, []byte) error { pass(time.Second); return nil }
 		f.connect()
 		lower, _ := f.pair(stream.ID{Term: 2, Fence: 1, Serial: 9})
 		unknown := newPeer(stream.ID{Term: 9}) // Accept returns nil
@@ -165,7 +165,7 @@ func TestOnlyHigherIDReplacesStream(t *testing.T) {
 		f.start(leader)
 		f.leader.expectEnd(t, stream.ErrGone, atOnce)
 		member.await(t, 1)
-		time.Sleep(atOnce)
+		pass(atOnce)
 		f.member.expectEnd(t, stream.ErrGone, atOnce)
 	})
 }

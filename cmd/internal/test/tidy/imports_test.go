@@ -128,7 +128,10 @@ var allowedImports = map[string][]string{
 		"broker", auth, auth + "/password", jsontable, "broker/internal/parameter", shovel + "/spec", "fsm", text,
 	},
 
-	"broker/amqp":   {"broker", auth, netio, traffic, "cluster/ratelog", "fsm", "protocol/amqp091"},
+	"broker/amqp": {
+		"broker", auth, "broker/internal/holder", "broker/internal/link", netio, traffic, "cluster/ratelog", "fsm",
+		"protocol/amqp091",
+	},
 	"broker/native": {"broker", auth, netio, traffic, "cluster/ratelog", "fsm", "protocol/native"},
 	"broker/management": {
 		"broker/internal/latency",
@@ -143,7 +146,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
-		"broker/internal/metrics",
+		"broker/internal/holder", "broker/internal/metrics",
 		auth + "/websession",
 		"broker/diagnosis", "broker/internal/timeline",
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
@@ -207,6 +210,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/localcluster":     {"client", "cluster/loopback", "cmd/internal/pki", "protocol/native", vfs},
 	"cmd/internal/pki":              {"cmd/internal/atomicfile"},
 	"cmd/internal/systemd":          {"cluster/ratelog"},
+	"testdata/clients/failover":     {amqp091},
 	"cmd/internal/units":            {"github.com/dustin/go-humanize", "github.com/xhit/go-str2duration/v2"},
 }
 
