@@ -73,7 +73,7 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 	if m.Total > 0 {
 		err = a.session.permitUpload()
 	} else {
-		err = a.session.PermitPublish(&Publication{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties})
+		err = a.session.checkPublish(m)
 	}
 	if err == nil {
 		return link.Outcome{}
@@ -81,6 +81,17 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 	ch.refused = op
 	e := AsError(err)
 	return link.Outcome{Code: e.Code, Message: e.Message}
+}
+
+// checkPublish repeats the checks that the holder's front end made with its cache.
+func (s *Session) checkPublish(m *link.Publication) error {
+	if err := s.PermitPublish(&Publication{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties}); err != nil {
+		return err
+	}
+	if _, found := s.FindExchange(m.Exchange); !found {
+		return s.noExchange(m.Exchange)
+	}
+	return nil
 }
 
 // Complete implements Completer for publishes, whose token is their operation. A publish that the

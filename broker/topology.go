@@ -44,9 +44,13 @@ func (s *Session) ExchangeExists(ctx context.Context, name string) error {
 		return err
 	}
 	if _, ok := s.leadership.broker.machine.Exchange(s.Vhost.Number, name); !ok {
-		return errorf(fsm.NotFound, "NOT_FOUND - no exchange '%s' in vhost '%s'", name, s.Vhost.Name)
+		return s.noExchange(name)
 	}
 	return nil
+}
+
+func (s *Session) noExchange(name string) error {
+	return errorf(fsm.NotFound, "NOT_FOUND - no exchange '%s' in vhost '%s'", name, s.Vhost.Name)
 }
 
 // exchangeCache holds the exchanges that a session recently looked up.

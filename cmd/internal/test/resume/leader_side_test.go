@@ -87,3 +87,23 @@ func TestTransferWaitsForASlowHolder(t *testing.T) {
 		ch.ExpectBodies("2")
 	})
 }
+
+// The holder still has the exchange in its cache when the client forwards a message to it.
+func TestNothingFollowsAPublishToADeletedExchange(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch, other := c.connect(), c.connectTo(oldLeader)
+		ch.Put(ch.Exchange("x", "fanout"), "", "cached")
+		ch.Fill(ch.Queue("source"), "message")
+		d := ch.MustGet("source")
+		c.cut(oldLeader, c.holder)
+		other.Call(&amqp091.ExchangeDelete{Exchange: "x"})
+		ch.Put("x", "", "forwarded")
+		ch.Ack(d.Tag, false)
+		ch.Put("", "source", "later")
+		c.pass(inFlight)
+		c.Net.Heal()
+		ch.ExpectClose(amqp091.NotFound, amqp091.BasicPublishID, "no exchange 'x' in vhost '/'")
+		ch.Reopen()
+		expectContents(ch, "source", "message")
+	})
+}
