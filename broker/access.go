@@ -130,7 +130,7 @@ func (ch *Channel) revoke(c *consumer, notify bool) {
 	}
 	ch.session.leave(c)
 	if notify {
-		ch.notifyCancelled(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: ReadRevoked})
+		ch.notifyCancelled(c, Cancellation{Cause: ReadRevoked})
 	}
 }
 

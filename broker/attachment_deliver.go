@@ -57,7 +57,7 @@ func (a *attachment) Cancelled(c Cancellation) {
 	if a.hasEnded() { // the end deletes exclusive queues, and a client does not recover a cancelled consumer
 		return
 	}
-	a.event(&link.Event{Kind: link.Cancelled, Channel: c.Channel, Tag: c.ConsumerTag, Cause: uint8(c.Cause),
+	a.event(&link.Event{Kind: link.Cancelled, Channel: c.Channel, Number: c.consumer, Cause: uint8(c.Cause),
 		Timeout: c.Timeout})
 }
 

@@ -48,6 +48,8 @@ type Cancellation struct {
 	ConsumerTag string
 	Cause       Cause
 	Timeout     time.Duration // the exceeded timeout, if Cause is AckTimeout
+
+	consumer uint64 // consumer.id
 }
 
 // Cause is the reason why the broker cancelled a consumer.

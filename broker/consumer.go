@@ -91,7 +91,7 @@ func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
 // QueueDeleted implements dispatch.Sink.
 func (c *consumer) QueueDeleted() {
 	if ch := c.channel; ch.dropConsumer(c) {
-		ch.notifyCancelled(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: QueueGone})
+		ch.notifyCancelled(c, Cancellation{Cause: QueueGone})
 	}
 }
 
@@ -258,11 +258,12 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 
 // notifyCancelled tells the client that a consumer was cancelled. It does nothing on a closed
 // channel, whose number the client may have reused.
-func (ch *Channel) notifyCancelled(c Cancellation) {
+func (ch *Channel) notifyCancelled(c *consumer, why Cancellation) {
+	why.Channel, why.ConsumerTag, why.consumer = ch.ID, c.tag, c.id
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	if !ch.closed {
-		ch.session.receiver.Cancelled(c)
+		ch.session.receiver.Cancelled(why)
 	}
 }
 
@@ -270,8 +271,7 @@ func (ch *Channel) notifyCancelled(c Cancellation) {
 func (ch *Channel) cancelConsumer(c *consumer, why Cancellation) {
 	if ch.dropConsumer(c) {
 		ch.session.leave(c)
-		why.Channel, why.ConsumerTag = ch.ID, c.tag
-		ch.notifyCancelled(why)
+		ch.notifyCancelled(c, why)
 	}
 }
 
@@ -352,6 +352,6 @@ func (ch *Channel) expire(now time.Duration) {
 	}
 	for _, c := range gone {
 		ch.session.leave(c)
-		ch.notifyCancelled(Cancellation{Channel: ch.ID, ConsumerTag: c.tag, Cause: AckTimeout, Timeout: c.timeout})
+		ch.notifyCancelled(c, Cancellation{Cause: AckTimeout, Timeout: c.timeout})
 	}
 }

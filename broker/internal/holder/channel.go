@@ -143,14 +143,14 @@ func (ch *Channel) retire(c *consumer) {
 // cancelled handles a consumer that the leader cancelled on its own initiative. The caller holds the
 // session's mu.
 func (ch *Channel) cancelled(e *link.Event) {
-	c := ch.byTag[e.Tag]
+	c := ch.consumers[e.Number]
 	if c == nil {
 		return
 	}
 	// A client that is cancelling the consumer gets only its answer. If the cancel is being repeated,
 	// the first attempt may have auto-deleted the queue.
 	if ch.retire(c); !ch.closed && !c.Leaving {
-		ch.session.receiver.Cancelled(broker.Cancellation{Channel: ch.number, ConsumerTag: e.Tag,
+		ch.session.receiver.Cancelled(broker.Cancellation{Channel: ch.number, ConsumerTag: c.Consumer.Tag,
 			Cause: broker.Cause(e.Cause), Timeout: e.Timeout})
 	}
 }

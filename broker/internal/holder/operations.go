@@ -109,7 +109,7 @@ func (s *Session) sendNext() (more bool) {
 	credit := s.credit.take()
 	if len(s.earlierCalls) > 0 {
 		request, s.earlierCalls = s.prepare(s.earlierCalls[0]), s.earlierCalls[1:]
-	} else if op := s.log.at(s.sent); op != nil {
+	} else if op := s.log.at(s.sent); op != nil && !s.closeMustWait() {
 		switch {
 		case op.kind == callOp:
 			request = s.prepare(s.sent)
@@ -128,7 +128,7 @@ func (s *Session) sendNext() (more bool) {
 		s.sent++
 		s.dropAnswered()
 	}
-	more = len(s.earlierCalls) > 0 || s.sent < s.log.tail()
+	more = len(s.earlierCalls) > 0 || s.sent < s.log.tail() && !s.closeMustWait()
 	s.mu.Unlock()
 	switch {
 	case publishes:

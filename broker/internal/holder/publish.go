@@ -93,7 +93,9 @@ func (ch *Channel) pushPublish(p link.Publication, token uint64, done broker.Com
 	op := s.push(publishOp, ch)
 	op.publication, op.token, op.done = p, token, done
 	size := publicationSize(&p)
-	s.bytes += size
+	if s.bytes += size; op.isReply() {
+		s.unansweredReplies++
+	}
 	s.holder.inFlight.Add(int64(size))
 	if ch.closed { // the leader no longer knows the channel
 		s.completePublish(s.log.tail()-1, link.Outcome{Code: link.Discarded})
@@ -111,7 +113,11 @@ func (s *Session) completePublish(number uint64, o link.Outcome) {
 		return
 	}
 	size := publicationSize(&op.publication)
-	s.bytes -= size
+	if s.bytes -= size; op.isReply() {
+		if s.unansweredReplies--; s.closing {
+			s.holder.outbox.flushLater(s)
+		}
+	}
 	s.holder.inFlight.Add(-int64(size))
 	op.answered, op.publication = true, link.Publication{}
 	if o.Code != fsm.OK && o.Code < broker.NotLeader && (op.channel.refused == 0 || number < op.channel.refused) {

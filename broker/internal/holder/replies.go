@@ -27,20 +27,32 @@ type replyConsumer struct {
 type replyInbox struct {
 	senders  map[fsm.Session]lastReply
 	budget   *connio.ReplyBudget // nil until a reply must wait
-	arrivals fifo[arrival]       // replies that wait for the budget; their senders' logs bound them
+	arrivals fifo[arrival]       // replies that wait for the budget, and still count in their senders' logs
+	waiting  map[replyID]bool    // the replies in arrivals
+	bytes    int64               // of arrivals; at most about connio.MaxReplyBacklog
 }
 
+// lastReply holds the highest operations of a sender that have arrived, and that were refused.
 type lastReply struct {
-	op uint64
-	at time.Time
+	op, refused uint64
+	at          time.Time
+}
+
+type replyID struct {
+	origin fsm.Session
+	op     uint64
 }
 
 type arrival struct {
+	replyID
 	channel *Channel
-	origin  fsm.Session
-	op      uint64
 	message *fsm.Message
 }
+
+var (
+	replyRouted  = link.Outcome{Routed: 1}
+	replyRefused = link.Outcome{Code: fsm.QueueFull, Message: "QUEUE_FULL - the requester is not reading its direct replies"}
+)
 
 func replySize(m *fsm.Message) int64 {
 	const overhead = 256
@@ -48,6 +60,9 @@ func replySize(m *fsm.Message) int64 {
 }
 
 func (in *replyInbox) forgetSenders() {
+	if in.arrivals.len() > 0 {
+		return
+	}
 	maps.DeleteFunc(in.senders, func(_ fsm.Session, last lastReply) bool { return time.Since(last.at) > senderMemory })
 }
 
@@ -76,35 +91,39 @@ func (ch *Channel) ReplyAddress() string {
 
 // receiveReply handles a direct reply for a channel, which may be nil. The caller holds mu.
 func (s *Session) receiveReply(ch *Channel, d *link.Delivery) {
-	in, m := &s.replies, d.Message
+	in, m, id := &s.replies, d.Message, replyID{d.Origin, d.Op}
 	wanted := ch != nil && ch.replies.address == m.RoutingKey
-	switch {
+	switch last := in.senders[d.Origin]; {
 	case d.Op == 0: // the sender is not resumable, so the leader has kept the backlog
 		if wanted {
 			ch.deliverReply(m)
 		}
-		return
-	case d.Op <= in.senders[d.Origin].op:
-		s.confirmReply(d.Origin, d.Op, link.Outcome{Routed: 1})
-		return
+	case in.waiting[id]: // a repetition, which admitReplies will answer
+	case d.Op <= last.refused:
+		s.confirmReply(id, replyRefused)
+	case d.Op <= last.op:
+		s.confirmReply(id, replyRouted)
 	case !wanted:
-		s.confirmReply(d.Origin, d.Op, link.Outcome{})
-		return
-	}
-	if in.senders == nil {
-		in.senders = map[fsm.Session]lastReply{}
-	}
-	in.senders[d.Origin] = lastReply{d.Op, time.Now()}
-	if in.arrivals.len()+ch.replies.backlog.len() == 0 && s.receiver.Writable() {
+		s.confirmReply(id, link.Outcome{})
+	case in.arrivals.len()+ch.replies.backlog.len() == 0 && s.receiver.Writable():
 		ch.deliverReply(m)
-		s.confirmReply(d.Origin, d.Op, link.Outcome{Routed: 1})
-		return
+		s.resolveReply(id, replyRouted)
+	case in.bytes >= connio.MaxReplyBacklog:
+		s.resolveReply(id, replyRefused)
+	default:
+		s.deferReply(arrival{id, ch,
+			&fsm.Message{RoutingKey: m.RoutingKey, Properties: bytes.Clone(m.Properties), Body: bytes.Clone(m.Body)}})
 	}
+}
+
+// deferReply keeps a reply until the budget has capacity for it. The caller holds mu.
+func (s *Session) deferReply(a arrival) {
+	in := &s.replies
 	if in.budget == nil {
-		in.budget = connio.NewReplyBudget(s.holder.replies)
+		in.budget, in.waiting = connio.NewReplyBudget(s.holder.replies), map[replyID]bool{}
 	}
-	*in.arrivals.push() = arrival{ch, d.Origin, d.Op,
-		&fsm.Message{RoutingKey: m.RoutingKey, Properties: bytes.Clone(m.Properties), Body: bytes.Clone(m.Body)}}
+	*in.arrivals.push(), in.waiting[a.replyID] = a, true
+	in.bytes += replySize(a.message)
 	if in.arrivals.len() == 1 { // the session has not ended, so the holder is still waiting for its work
 		s.holder.work.Go(s.admitReplies)
 	}
@@ -120,24 +139,46 @@ func (s *Session) admitReplies() {
 		s.mu.Unlock()
 		fits := in.budget.Acquire(context.Background(), s.ended, size)
 		s.mu.Lock()
-		var outcome link.Outcome
+		in.bytes -= size
+		delete(in.waiting, next.replyID)
 		switch r := &next.channel.replies; {
 		case !fits:
-			outcome = link.Outcome{Code: fsm.QueueFull, Message: "QUEUE_FULL - the requester is not reading its direct replies"}
+			s.resolveReply(next.replyID, replyRefused)
 		case r.address != next.message.RoutingKey:
 			in.budget.Release(size)
+			s.resolveReply(next.replyID, link.Outcome{})
 		default:
-			*r.backlog.push(), outcome.Routed = next.message, 1
+			*r.backlog.push() = next.message
 			next.channel.flushReplies()
+			s.resolveReply(next.replyID, replyRouted)
 		}
-		s.confirmReply(next.origin, next.op, outcome)
 	}
 }
 
+// resolveReply remembers that a reply has its outcome, and tells the sender. The caller holds mu.
+func (s *Session) resolveReply(id replyID, o link.Outcome) {
+	in := &s.replies
+	if in.senders == nil {
+		in.senders = map[fsm.Session]lastReply{}
+	}
+	last := in.senders[id.origin]
+	if last.op, last.at = max(last.op, id.op), time.Now(); o.Code != fsm.OK {
+		last.refused = max(last.refused, id.op)
+	}
+	in.senders[id.origin] = last
+	s.confirmReply(id, o)
+}
+
 // confirmReply tells the sender of a reply its outcome. The caller holds mu.
-func (s *Session) confirmReply(origin fsm.Session, op uint64, o link.Outcome) {
-	s.pushNotice(&link.Notice{Kind: link.ReplyTaken, Origin: &origin, Number: op, Outcome: &o})
+func (s *Session) confirmReply(id replyID, o link.Outcome) {
+	s.pushNotice(&link.Notice{Kind: link.ReplyTaken, Origin: &id.origin, Number: id.op, Outcome: &o})
 	s.holder.outbox.flushLater(s)
+}
+
+// closeMustWait reports whether the next operation is the session's close, and replies that precede
+// it are unanswered. The close would leave nobody to repeat them. The caller holds mu.
+func (s *Session) closeMustWait() bool {
+	return s.closing && s.unansweredReplies > 0 && s.sent+1 == s.log.tail() && time.Since(s.closedAt) < maxPause
 }
 
 // flushReplies delivers waiting replies while the connection takes them. The caller holds mu.

@@ -45,24 +45,26 @@ type Session struct {
 	connected time.Time
 	recorded  bool // see link.SessionState
 
-	uplink  *uplink       // the only link whose messages the session accepts; may be nil
-	ready   bool          // operations may be sent on uplink
-	paused  time.Duration // the holder's total when the session last continued
-	closing bool          // Close was called
-	over    bool          // the session has ended
-	reason  string
-	lost    uint64        // the first operation that was unanswered when the session ended
-	changed chan struct{} // closed when operations leave the log; nil without waiters
+	uplink   *uplink       // the only link whose messages the session accepts; may be nil
+	ready    bool          // operations may be sent on uplink
+	paused   time.Duration // the holder's total when the session last continued
+	closedAt time.Time     // when Close was called
+	closing  bool          // Close was called
+	over     bool          // the session has ended
+	reason   string
+	lost     uint64        // the first operation that was unanswered when the session ended
+	changed  chan struct{} // closed when operations leave the log; nil without waiters
 
-	log            fifo[operation] // by number, from the first that is unanswered
-	sent           uint64          // the next operation to send
-	applied        uint64          // the last operation that link.Holder.Applied has covered
-	awaitsReceipts bool            // nothing may be sent until the leader has returned the receipts
-	bytes          int             // of the unanswered publishes
-	busy           bool            // the log was used since the last trim
-	calls          map[uint64]*call
-	earlierCalls   []uint64       // unanswered calls that have left the log and must be sent again
-	settling       fifo[delivery] // the deliveries of unanswered settlements, in order
+	log               fifo[operation] // by number, from the first that is unanswered
+	sent              uint64          // the next operation to send
+	applied           uint64          // the last operation that link.Holder.Applied has covered
+	awaitsReceipts    bool            // nothing may be sent until the leader has returned the receipts
+	bytes             int             // of the unanswered publishes
+	unansweredReplies int             // direct replies among them
+	busy              bool            // the log was used since the last trim
+	calls             map[uint64]*call
+	earlierCalls      []uint64       // unanswered calls that have left the log and must be sent again
+	settling          fifo[delivery] // the deliveries of unanswered settlements, in order
 
 	channels map[uint32]*Channel // including those whose close is unanswered
 	credit   deliveryCredit
@@ -164,7 +166,7 @@ func (s *Session) Close() {
 		ch.markClosed()
 	}
 	s.pushNotice(&link.Notice{Kind: link.Close})
-	s.closing = true
+	s.closing, s.closedAt = true, time.Now()
 	s.mu.Unlock()
 	s.flush()
 }
@@ -239,6 +241,9 @@ func (s *Session) trim() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replies.forgetSenders()
+	if s.closing { // its close may have waited long enough
+		s.holder.outbox.flushLater(s)
+	}
 	s.trimWindow()
 	if !s.busy {
 		s.log.trim()

@@ -73,7 +73,7 @@ const (
 	Invalidate                      // Number (the new Target.Version)
 	End                             // Reason, Loss
 	Gate                            // On: publishes need Admit
-	Cancelled                       // Channel, Tag, Cause, Timeout
+	Cancelled                       // Channel, Number (the consumer's ID), Cause, Timeout
 	Expired                         // Channel, Tags: the deliveries timed out and were requeued
 	Restamped                       // Channel, Number (the consumer's ID), Stamp
 	Recorded                        // the session's record is written
@@ -89,7 +89,6 @@ type Event struct {
 	Number        uint64
 	On            bool
 	Reason, Short string
-	Tag           string
 	Cause         uint8 // a broker.Cause
 	Timeout       time.Duration
 	Tags          []fsm.Run

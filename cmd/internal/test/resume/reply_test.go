@@ -2,11 +2,13 @@ package resume
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -61,4 +63,39 @@ func TestEveryDirectReplyArrivesOnce(t *testing.T) {
 			p.requester.Nothing(time.Second)
 		}
 	})
+}
+
+func TestCloseWaitsForEarlierReplies(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		requester, responder := c.connect(), c.connectTo(newLeader)
+		to := replyAddress(requester, responder, "requests")
+		responder.Confirm()
+		responder.Put("", to, "1")
+		responder.Settled(1, 1)
+		c.interrupt(interruptions[0], func() {
+			responder.Put("", to, "2")
+			responder.Conn.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
+		})
+		responder.Settled(2, 2)
+		responder.Conn.Expect(0, amqp091.ConnectionCloseOkID)
+		requester.ExpectBodies("1", "2")
+	})
+}
+
+// The last reply still waits for memory on the requester's node when its sender repeats it.
+func TestWaitingReplyIsNotConfirmedEarly(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		requester, responder := c.connect(), c.connectTo(newLeader)
+		to := replyAddress(requester, responder, "requests")
+		responder.Confirm()
+		body, sent := strings.Repeat("x", 512<<10), uint64(0)
+		for confirmed := true; confirmed; confirmed = responder.Conn.NextWithin(1, time.Second) != nil {
+			responder.Put("", to, body)
+			sent++
+		}
+		c.transferTo(newLeader)
+		if nacks, _ := responder.Outcomes(sent, sent); len(nacks) != 1 {
+			t.Error("a reply was confirmed although its requester never took it")
+		}
+	}, func(config *server.Config) { config.Broker.ReplyMemory = 1 })
 }
