@@ -3,7 +3,6 @@ package link
 import (
 	"github.com/warrenmq/warren/broker/internal/link/stream"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // NewHolderStream returns the holder's end of a stream, and the Leader at its other end. The
@@ -69,7 +68,7 @@ func (l remoteLeader) Notify(lane uint64, n *Notice) {
 // holderDecoder decodes the leader's messages.
 type holderDecoder struct {
 	holder  Holder
-	names   amqp091.Strings
+	names   names
 	message fsm.Message
 }
 

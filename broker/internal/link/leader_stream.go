@@ -5,7 +5,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/link/stream"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // NewLeaderStream returns the leader's end of a stream, and the Holder at its other end. The
@@ -46,7 +45,7 @@ type leaderDecoder struct {
 	leader  Leader
 	drained func()
 
-	names      amqp091.Strings
+	names      names
 	publishes  Publishes
 	settlement Settlement
 }

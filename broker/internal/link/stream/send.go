@@ -2,6 +2,7 @@ package stream
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 )
@@ -92,6 +93,11 @@ func (s *Stream) write() {
 				return
 			}
 			s.wakeWriter.Wait()
+			// Let the goroutines that are ready to run add their messages to this write. An idle node
+			// has none, so this adds no latency.
+			s.mu.Unlock()
+			runtime.Gosched()
+			s.mu.Lock()
 			continue
 		}
 		s.mu.Unlock()
