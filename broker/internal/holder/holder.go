@@ -134,7 +134,7 @@ func (h *Holder) BeginShutdown() { h.stopping.Store(true) }
 // The reasons for which a holder ends a session.
 const (
 	reasonStopped  = "this node is shutting down; connect to another one"
-	reasonNoLeader = "the cluster has no leader that this node can reach; connect again"
+	reasonNoLeader = "this node has had no contact with a leader for too long; connect again"
 )
 
 // limitPause ends the sessions that have waited too long for a leader.
