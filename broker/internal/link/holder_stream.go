@@ -55,7 +55,7 @@ func (l remoteLeader) Notify(lane uint64, n *Notice) {
 		return
 	}
 	l.stream.Send(lane, func(b []byte) []byte {
-		b = appendUints(append(b, typeCount), n.Op, uint64(n.Channel), bit(c.Socket != nil))
+		b = appendUints(append(b, typeCount), n.Op, uint64(n.Channel), n.Number, bit(c.Socket != nil))
 		b = appendInts(b, c.Published, c.WithConfirms, c.Confirmed, c.Refused, c.Returned, c.Dropped,
 			c.Uncommitted, c.Unfinished)
 		if s := c.Socket; s != nil {

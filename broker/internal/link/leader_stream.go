@@ -117,7 +117,7 @@ func (d *leaderDecoder) settle(lane uint64, r reader) error {
 
 // count ignores the rest of the message, to which a later release may append counters.
 func (d *leaderDecoder) count(lane uint64, r reader) error {
-	n := &Notice{Kind: Count, Op: r.uint(), Channel: uint32(r.uint())}
+	n := &Notice{Kind: Count, Op: r.uint(), Channel: uint32(r.uint()), Number: r.uint()}
 	hasSocket := r.uint() != 0
 	n.Counts = &Counts{Published: r.int(), WithConfirms: r.int(), Confirmed: r.int(), Refused: r.int(),
 		Returned: r.int(), Dropped: r.int(), Uncommitted: r.int(), Unfinished: r.int()}

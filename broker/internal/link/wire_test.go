@@ -111,9 +111,11 @@ func everyMessage(body []byte) []func(Leader, Holder) {
 		func(l Leader, _ Holder) { l.Request(lane, filled[Request]()) },
 		func(l Leader, _ Holder) { l.Notify(lane, filled[Notice]()) },
 		func(l Leader, _ Holder) {
-			l.Notify(lane, &Notice{Op: 9, Kind: Count, Channel: 2, Counts: filled[Counts]()})
+			l.Notify(lane, &Notice{Op: 9, Kind: Count, Number: 9, Channel: 2, Counts: filled[Counts]()})
 		},
-		func(l Leader, _ Holder) { l.Notify(lane, &Notice{Op: 9, Kind: Count, Counts: &Counts{Unfinished: -1}}) },
+		func(l Leader, _ Holder) {
+			l.Notify(lane, &Notice{Op: 9, Kind: Count, Number: 9, Counts: &Counts{Unfinished: -1}})
+		},
 		func(_ Leader, h Holder) { h.Result(lane, 1<<50, *filled[Outcome]()) },
 		func(_ Leader, h Holder) { h.Applied(lane, 1<<50) },
 		func(_ Leader, h Holder) { h.Deliver(lane, delivery) },
@@ -185,7 +187,7 @@ func BenchmarkLink(b *testing.B) {
 	publishes := &Publishes{First: 1, Channel: 1, List: []Publication{m}}
 	delivery := Delivery{Channel: 1, Tag: 1, Message: &fsm.Message{RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}}
 	request := &Request{Op: 1, Kind: OpenChannel, Channel: 1}
-	count := &Notice{Op: 1, Kind: Count, Counts: filled[Counts]()}
+	count := &Notice{Op: 1, Kind: Count, Number: 9, Counts: filled[Counts]()}
 	session := *filled[SessionState]()
 	session.Channels = session.Channels[:1]
 	session.Channels[0].Consumers = session.Channels[0].Consumers[:1]
