@@ -21,7 +21,7 @@ var sessionMutants = []mutant{
 	{"request is repeated despite a receipt", "broker/internal/holder/resume.go",
 		"s.answer(c.useReceipt(r))", ""},
 	{"direct reply is delivered again", "broker/internal/holder/replies.go",
-		"d.Op <= in.senders[d.Origin].op", "false"},
+		"case d.Op <= last.op:", "case false:"},
 	{"delivery is not adopted", "broker/resume_adopt.go",
 		"q.held = append(q.held, holding)", ""},
 	{"message groups are not adopted", "broker/internal/dispatch/adopt.go",
