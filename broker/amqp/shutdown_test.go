@@ -12,7 +12,7 @@ import (
 
 func defaultCloseWithin(config *server.Config) { config.CloseWithin = 0 }
 
-// slowNetwork is a latency at which a request is still on its way to the leader when
+// slowNetwork is a latency at which a request is still in flight to the leader when
 // stopDuringRequest stops its node.
 const slowNetwork = 20 * time.Millisecond
 

@@ -2,7 +2,7 @@ package connio
 
 import "sync/atomic"
 
-// RemoteBuffer counts the bytes that are on their way to a client of another node, or wait in that
+// RemoteBuffer counts the bytes that are in flight to a client of another node, or wait in that
 // node's Outgoing. They count against Budget.Reserve as those of a local Outgoing do. Safe for
 // concurrent use.
 type RemoteBuffer struct {

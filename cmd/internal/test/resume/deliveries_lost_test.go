@@ -12,7 +12,7 @@ import (
 // The tests in this file lose what was in flight between the leader and the holder on the third node.
 
 // onEachLoss runs a test twice. After it calls lose, either the holder's requests or the leader's
-// answers are held up, and failOver then loses them.
+// answers are delayed, and failOver then loses them.
 func onEachLoss(t *testing.T, test func(t *testing.T, c *testCluster, lose func())) {
 	for name, path := range map[string][2]role{"lost request": {third, oldLeader}, "lost answer": {oldLeader, third}} {
 		t.Run(name, func(t *testing.T) {
@@ -202,7 +202,7 @@ func TestTimeoutThatTheHolderMissedCancelsTheConsumer(t *testing.T) {
 	})
 }
 
-// The client does not read during the failover, so deliveries wait in every buffer on their way.
+// The client does not read during the failover, so deliveries wait in every buffer.
 func TestBusyConsumerSeesEveryMessageOnce(t *testing.T) {
 	onEachFailover(t, func(t *testing.T, c *testCluster) {
 		const n = 600
