@@ -18,22 +18,25 @@ var persistent = amqp091.Properties{DeliveryMode: amqp091.Persistent}
 
 func TestLeaderAlarmBlocksFollowerClients(t *testing.T) {
 	var memory atomic.Uint64
-	c := startCluster(t, func(config *server.Config) {
+	limit := func(config *server.Config) {
 		config.Broker.Watermarks = broker.Watermarks{MemoryUsed: memory.Load, MaxMemory: 1000}
-	})
-	conn, ch := c.dial(c.followers()[0])
-	q := ch.Queue("q")
-	ch.Confirm()
-	memory.Store(2000)
-	for !c.leader().process.Broker().Blocked() {
-		ch.Quiet()
 	}
-	ch.Put("", q, "m")
-	expectBlocked(conn)
-	ch.Nothing(100 * time.Millisecond)
-	memory.Store(0)
-	conn.Expect(0, amqp091.ConnectionUnblockedID)
-	ch.Settled(1, 1)
+	withCluster(t, limit, func(t *testing.T, c *testCluster) {
+		conn, ch := c.dial(c.followers()[0])
+		q := ch.Queue("q")
+		ch.Confirm()
+		memory.Store(2000)
+		for !c.leader().process.Broker().Blocked() {
+			advance(networkDelay)
+		}
+		advance(10 * networkDelay) // publishes pass until the follower has heard of the alarm
+		ch.Put("", q, "m")
+		expectBlocked(conn)
+		ch.Nothing(100 * time.Millisecond)
+		memory.Store(0)
+		conn.Expect(0, amqp091.ConnectionUnblockedID)
+		ch.Settled(1, 1)
+	})
 }
 
 // withChannelPerNode starts three nodes and runs a test with one channel through each node.
