@@ -215,6 +215,10 @@ func (c *channel) handleError(err error) {
 		c.connection.raise(exceptionOf(err, 0))
 	case x.Hard():
 		c.connection.raise(x)
+	case c.connection.sessionEnded(): // the likely cause: the session has lost its deliveries and consumers
+		c.connection.interrupted.Store(true)
+		c.connection.raise(c.connection.endException())
+		c.markFailed(x)
 	default:
 		if c.markFailed(x) {
 			c.close()

@@ -260,6 +260,16 @@ func (n *connection) watch() {
 // leaderChanged is the close reason sent to clients when the leadership that served them ends.
 const leaderChanged = "the leader of the cluster has changed, connect again"
 
+// sessionEnded reports whether the session has ended. The watch goroutine may not have noticed yet.
+func (n *connection) sessionEnded() bool {
+	select {
+	case <-n.session.Ended():
+		return true
+	default:
+		return false
+	}
+}
+
 // endException returns the exception for a session that has ended.
 func (n *connection) endException() *amqp091.Error {
 	return forcedException(cmp.Or(n.session.Reason(), leaderChanged))

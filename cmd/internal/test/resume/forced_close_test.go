@@ -23,3 +23,45 @@ func TestForcedCloseCancelsNoConsumer(t *testing.T) {
 		}
 	})
 }
+
+// A session that has ended has no deliveries. Requests that were waiting must not be refused for
+// that, because libraries do not recover a channel that an exception has closed.
+func TestForcedCloseRefusesNoWaitingRequest(t *testing.T) {
+	const connections = 200 // the requests race with connection.close
+	for name, request := range map[string]struct{ prepare, send func(*amqptest.Channel) }{
+		"nack": {
+			func(*amqptest.Channel) {},
+			func(ch *amqptest.Channel) { ch.Nack(1, false, true) }},
+		"transactional ack": {
+			func(ch *amqptest.Channel) { ch.Call(&amqp091.TxSelect{}) },
+			func(ch *amqptest.Channel) { ch.Ack(1, false) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onCluster(t, func(t *testing.T, c *testCluster) {
+				queueOf(c.connectTo(newLeader), "q", connections, nil)
+				var all, publishers []*amqptest.Channel
+				for range connections {
+					ch := c.connectTo(third)
+					ch.MustGet("q")
+					request.prepare(ch)
+					all, publishers = append(all, ch), append(publishers, ch.Conn.Channel(2))
+				}
+				c.isolate(third)
+				for i, ch := range all {
+					// The node reads no further frame until the leader has checked this exchange.
+					publishers[i].Put("amq.direct", "", "m")
+					request.send(ch)
+				}
+				c.transferTo(newLeader)
+				c.awaitServing()
+				c.Net.Heal()
+				for _, ch := range all {
+					ch.Conn.Expect(0, amqp091.ConnectionCloseID)
+					if e := ch.Conn.Waiting(ch.Number); e != nil {
+						t.Fatalf("got %s before connection.close", amqptest.Describe(e.Method))
+					}
+				}
+			})
+		})
+	}
+}
