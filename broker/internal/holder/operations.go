@@ -233,6 +233,9 @@ func (s *Session) awaitChange(ctx context.Context) error {
 func (s *Session) Settled(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.over && s.reason != "" { // operations since the end were dropped without entering the log
+		return s.endError()
+	}
 	target := s.log.tail()
 	if s.log.head < target && s.accepts() {
 		s.pushNotice(&link.Notice{Kind: link.Flush})

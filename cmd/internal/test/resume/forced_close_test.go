@@ -65,3 +65,20 @@ func TestForcedCloseRefusesNoWaitingRequest(t *testing.T) {
 		})
 	}
 }
+
+// The publish waits for the leader to check its exchange, and never reaches the session's log.
+func TestForcedCloseWithholdsCloseOk(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch := c.connectTo(third)
+		ch.Fill(ch.Queue("q"), "m")
+		ch.MustGet("q")
+		c.isolate(third)
+		frames := ch.Message(nil, &amqp091.BasicPublish{Exchange: []byte("amq.direct")},
+			amqptest.Properties(t, amqp091.Properties{}), []byte("lost"))
+		ch.Raw((&amqp091.ConnectionClose{ReplyCode: 200}).AppendFrame(frames, 0))
+		c.transferTo(newLeader)
+		c.awaitServing()
+		c.Net.Heal()
+		ch.Conn.Expect(0, amqp091.ConnectionCloseID)
+	})
+}
