@@ -66,7 +66,8 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 // permit returns why a message or part is refused, or a zero Outcome. After a refusal, it discards
 // the channel's later messages, which the holder sent before it knew. The caller holds handling.
 func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication) link.Outcome {
-	if ch == nil || ch.refused != 0 && op > ch.refused {
+	// An earlier leader may have closed the channel of a reply that was still unanswered.
+	if ch == nil && !IsReply(m.Exchange, m.RoutingKey) || ch != nil && ch.refused != 0 && op > ch.refused {
 		return link.Outcome{Code: link.Discarded}
 	}
 	var err error
@@ -78,7 +79,9 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 	if err == nil {
 		return link.Outcome{}
 	}
-	ch.refused = op
+	if ch != nil {
+		ch.refused = op
+	}
 	e := AsError(err)
 	return link.Outcome{Code: e.Code, Message: e.Message}
 }

@@ -99,3 +99,19 @@ func TestWaitingReplyIsNotConfirmedEarly(t *testing.T) {
 		}
 	}, func(config *server.Config) { config.Broker.ReplyMemory = 1 })
 }
+
+// The old leader closes the responder's channel, but its reply does not reach the requester's node.
+func TestReplyOfAClosedChannelIsRepeated(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		requester, responder := c.connect(), c.connectTo(newLeader)
+		to := replyAddress(requester, responder, "requests")
+		responder.Put("", to, "1")
+		requester.ExpectBodies("1")
+		c.interrupt(interruptions[0], func() {
+			responder.Put("", to, "2")
+			responder.Send(&amqp091.ChannelClose{ReplyCode: 200})
+		})
+		responder.Expect(amqp091.ChannelCloseOkID)
+		requester.ExpectBodies("2")
+	})
+}
