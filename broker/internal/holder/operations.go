@@ -107,7 +107,9 @@ func (s *Session) sendNext() (more bool) {
 	var notice *link.Notice
 	var publishes, settlement bool
 	credit := s.credit.take()
-	if len(s.earlierCalls) > 0 {
+	if in := &s.replies; len(in.taken) > 0 {
+		notice, in.taken = in.taken[0], in.taken[1:]
+	} else if len(s.earlierCalls) > 0 {
 		request, s.earlierCalls = s.prepare(s.earlierCalls[0]), s.earlierCalls[1:]
 	} else if op := s.log.at(s.sent); op != nil && !s.closeMustWait() {
 		switch {
@@ -128,7 +130,7 @@ func (s *Session) sendNext() (more bool) {
 		s.sent++
 		s.dropAnswered()
 	}
-	more = len(s.earlierCalls) > 0 || s.sent < s.log.tail() && !s.closeMustWait()
+	more = len(s.replies.taken)+len(s.earlierCalls) > 0 || s.sent < s.log.tail() && !s.closeMustWait()
 	s.mu.Unlock()
 	switch {
 	case publishes:

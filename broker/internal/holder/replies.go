@@ -30,6 +30,7 @@ type replyInbox struct {
 	arrivals fifo[arrival]       // replies that wait for the budget, and still count in their senders' logs
 	waiting  map[replyID]bool    // the replies in arrivals
 	bytes    int64               // of arrivals; at most about connio.MaxReplyBacklog
+	taken    []*link.Notice      // unsent outcomes of a closing session, whose log ends with its close
 }
 
 // lastReply holds the highest operations of a sender that have arrived, and that were refused.
@@ -171,7 +172,12 @@ func (s *Session) resolveReply(id replyID, o link.Outcome) {
 
 // confirmReply tells the sender of a reply its outcome. The caller holds mu.
 func (s *Session) confirmReply(id replyID, o link.Outcome) {
-	s.pushNotice(&link.Notice{Kind: link.ReplyTaken, Origin: &id.origin, Number: id.op, Outcome: &o})
+	n := &link.Notice{Kind: link.ReplyTaken, Origin: &id.origin, Number: id.op, Outcome: &o}
+	if s.closing { // the close may be waiting for the sender; see closeMustWait
+		s.replies.taken = append(s.replies.taken, n)
+	} else {
+		s.pushNotice(n)
+	}
 	s.holder.outbox.flushLater(s)
 }
 

@@ -115,3 +115,25 @@ func TestReplyOfAClosedChannelIsRepeated(t *testing.T) {
 		requester.ExpectBodies("2")
 	})
 }
+
+// Each close waits for a reply that only the other closing session can answer.
+func TestClosingSessionsAnswerReplies(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		a, b := c.connect(), c.connect()
+		addresses := map[*amqptest.Channel]string{b: replyAddress(a, b, "a"), a: replyAddress(b, a, "b")}
+		c.cut(oldLeader, c.holder)
+		for ch, to := range addresses {
+			ch.Put("", to, "reply")
+			ch.Conn.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
+		}
+		c.pass(inFlight)
+		c.Net.Heal()
+		began := time.Now()
+		for ch := range addresses {
+			ch.Conn.Expect(0, amqp091.ConnectionCloseOkID)
+		}
+		if waited := time.Since(began); waited > time.Second {
+			t.Errorf("the closes took %v", waited)
+		}
+	})
+}
