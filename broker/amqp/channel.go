@@ -274,12 +274,19 @@ func (c *channel) close() {
 	c.sessionChannel.Close()
 	c.releaseTransactionBytes()
 	c.abandonUploads()
-	if !n.awaitApplied() { // the connection is closing
+	if n.awaitApplied() { // otherwise the connection is closing
+		c.sendFailure(x)
+	}
+}
+
+// sendFailure sends channel.close with an exception, unless the channel's last method has been sent.
+func (c *channel) sendFailure(x *amqp091.Error) {
+	if !c.enter(stateClosing) {
 		return
 	}
+	n := c.connection
 	n.server.log.Debug("closed AMQP channel with an exception", "peer", n.peerAddr(), "channel", c.number, "code", uint16(x.Code), "reason", x.Text)
 	n.server.broker.Refused()
-	c.enter(stateClosing)
 	m := amqp091.ChannelClose{ReplyCode: uint16(x.Code), ReplyText: x.ReplyText(), Cause: x.Cause}
 	c.sendFinal(&m)
 }

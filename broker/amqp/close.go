@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,6 +58,7 @@ func (n *connection) closureFor(err error) *closure {
 func (n *connection) finish(e *closure) {
 	switch {
 	case e.byClient:
+		n.sendLateFailures()
 		n.sendFinal(&amqp091.ConnectionCloseOk{})
 		n.out.Close()
 		n.linger(lingerTimeout)
@@ -71,6 +74,22 @@ func (n *connection) finish(e *closure) {
 		n.awaitCloseOk()
 	case e.delay > 0:
 		n.linger(e.delay)
+	}
+}
+
+// sendLateFailures sends the channel exceptions that arose while the connection was closing. The
+// leader drops what follows a refused publish, and close-ok alone would hide that.
+func (n *connection) sendLateFailures() {
+	n.mu.Lock()
+	channels := slices.Collect(maps.Values(n.channels))
+	n.mu.Unlock()
+	for _, c := range channels {
+		c.mu.Lock()
+		x := c.failure
+		c.mu.Unlock()
+		if x != nil && !x.Hard() {
+			c.sendFailure(x)
+		}
 	}
 }
 

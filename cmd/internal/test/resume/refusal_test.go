@@ -26,3 +26,25 @@ func TestAcknowledgementAfterRefusedPublishIsDropped(t *testing.T) {
 		expectContents(ch, "source", "message")
 	})
 }
+
+// The leader drops what follows a refused publish, so close-ok alone would mislead the client.
+func TestRefusalPrecedesConnectionCloseOk(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch, other := c.connect(), c.connectTo(oldLeader)
+		ch.Put(ch.Exchange("x", "fanout"), "", "cached")
+		ch.Fill(ch.Queue("source"), "message")
+		d := ch.MustGet("source")
+		c.cut(oldLeader, c.holder)
+		other.Call(&amqp091.ExchangeDelete{Exchange: "x"})
+		ch.Put("x", "", "forwarded")
+		ch.Ack(d.Tag, false)
+		ch.Conn.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
+		c.pass(inFlight)
+		c.Net.Heal()
+		ch.Conn.Expect(0, amqp091.ConnectionCloseOkID)
+		expectContents(other, "source", "message")
+		if e := ch.Conn.Waiting(ch.Number); e == nil || e.Method.ID() != amqp091.ChannelCloseID {
+			t.Error("close-ok was not preceded by the channel's exception")
+		}
+	})
+}
