@@ -211,10 +211,9 @@ func (c *channel) handleError(err error) {
 	var x *amqp091.Error
 	switch {
 	case err == nil || errors.Is(err, context.Canceled):
-	case !errors.As(err, &x):
+	case !errors.As(err, &x) || x.Hard():
+		c.connection.interrupted.Store(true)
 		c.connection.raise(exceptionOf(err, 0))
-	case x.Hard():
-		c.connection.raise(x)
 	case c.connection.sessionEnded(): // the likely cause: the session has lost its deliveries and consumers
 		c.connection.interrupted.Store(true)
 		c.connection.raise(c.connection.endException())

@@ -56,7 +56,7 @@ type connection struct {
 	queued  atomic.Int64 // number of publishes waiting in the channels' request queues
 	txBytes atomic.Int64 // bytes published in uncommitted transactions
 
-	interrupted atomic.Bool // the end of the connection has made a queued request fail
+	interrupted atomic.Bool // the end of the connection has made a request fail
 
 	deliverable    context.Context // cancelled when the client can no longer receive messages
 	stopDeliveries context.CancelFunc

@@ -2,6 +2,7 @@ package resume
 
 import (
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -79,6 +80,21 @@ func TestForcedCloseWithholdsCloseOk(t *testing.T) {
 		c.transferTo(newLeader)
 		c.awaitServing()
 		c.Net.Heal()
+		ch.Conn.Expect(0, amqp091.ConnectionCloseID)
+	})
+}
+
+// The shutdown interrupts the check of the publish's exchange, and the session then closes normally.
+func TestShutdownWithholdsCloseOk(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch := c.connectTo(third)
+		c.cut(oldLeader, third)
+		frames := ch.Message(nil, &amqp091.BasicPublish{Exchange: []byte("amq.direct")},
+			amqptest.Properties(t, amqp091.Properties{}), []byte("lost"))
+		ch.Raw((&amqp091.ConnectionClose{ReplyCode: 200}).AppendFrame(frames, 0))
+		c.pass(inFlight)
+		time.AfterFunc(inFlight, c.Net.Heal)
+		c.check(c.Stop(c.nodes[third]))
 		ch.Conn.Expect(0, amqp091.ConnectionCloseID)
 	})
 }
