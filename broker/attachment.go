@@ -45,6 +45,12 @@ type attachedChannel struct {
 	refused uint64 // see link.ChannelState
 }
 
+// discards reports whether an operation follows a refused publish. The refusal closes the channel,
+// but the holder sent the operation before it knew.
+func (ch *attachedChannel) discards(op uint64) bool {
+	return ch != nil && ch.refused != 0 && op > ch.refused
+}
+
 // awaited says that the operations up to op are applied once the session's commands up to position are.
 type awaited struct{ position, op uint64 }
 
@@ -157,8 +163,7 @@ func (k *memberLink) Settle(lane uint64, s *link.Settlement) {
 		return
 	}
 	defer a.handling.Unlock()
-	// A refused publish closes the channel, which requeues what the client settled after it.
-	if ch := a.channels[s.Channel]; ch != nil && (s.Auto || ch.refused == 0 || s.Op < ch.refused) {
+	if ch := a.channels[s.Channel]; ch != nil && (s.Auto || !ch.discards(s.Op)) {
 		ch.settleRuns(s.Kind, s.Tags, s.Auto)
 	}
 	a.answerWhenApplied(s.Op)

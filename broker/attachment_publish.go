@@ -63,11 +63,11 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 	a.updateGate(false)
 }
 
-// permit returns why a message or part is refused, or a zero Outcome. After a refusal, it discards
-// the channel's later messages, which the holder sent before it knew. The caller holds handling.
+// permit returns why a message or part is refused or discarded, or a zero Outcome. ch may be nil. The
+// caller holds handling.
 func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication) link.Outcome {
 	// An earlier leader may have closed the channel of a reply that was still unanswered.
-	if ch == nil && !IsReply(m.Exchange, m.RoutingKey) || ch != nil && ch.refused != 0 && op > ch.refused {
+	if ch == nil && !IsReply(m.Exchange, m.RoutingKey) || ch.discards(op) {
 		return link.Outcome{Code: link.Discarded}
 	}
 	var err error

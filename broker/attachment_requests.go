@@ -92,6 +92,8 @@ func (a *attachment) request(r *link.Request) {
 	case r.Kind == link.CheckPublish && r.Publication != nil:
 		answer, err := a.check(r.Publication)
 		a.answer(r, answer, err)
+	case r.Kind.ChangesTopology() && a.channels[r.Channel].discards(r.Op):
+		a.answer(r, &link.Answer{Code: link.Discarded}, nil)
 	default:
 		a.endCheck()
 		ch := a.channels[r.Channel]

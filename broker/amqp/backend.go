@@ -46,7 +46,10 @@ type session interface {
 	HoldPublish() (release func())
 	Unfinished(bytes int64)
 	DropUpload(upload uint64)
+}
 
+// topology declares, checks and deletes exchanges, queues and bindings on behalf of one channel.
+type topology interface {
 	DeclareExchange(ctx context.Context, e broker.Exchange) error
 	ExchangeExists(ctx context.Context, name string) error
 	DeleteExchange(ctx context.Context, name string, ifUnused bool) error
@@ -60,6 +63,8 @@ type session interface {
 
 // sessionChannel is the protocol-independent part of a channel.
 type sessionChannel interface {
+	topology() topology
+
 	Publish(ctx context.Context, messages []broker.Publication, done broker.Completer) error
 	Submit(ctx context.Context, messages []broker.Publication, done broker.Completer) error
 	BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte, token uint64, done broker.Completer) error

@@ -46,6 +46,8 @@ type directChannel struct {
 	session *broker.Session
 }
 
+func (c *directChannel) topology() topology { return c.session }
+
 func (c *directChannel) Publish(ctx context.Context, messages []broker.Publication, done broker.Completer) error {
 	return c.session.Publish(ctx, messages, done)
 }

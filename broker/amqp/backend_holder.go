@@ -37,6 +37,8 @@ func (s holderSession) permitPublish(exchange, routingKey string, properties []b
 
 type holderChannel struct{ *holder.Channel }
 
+func (c holderChannel) topology() topology { return c.Channel }
+
 func (c holderChannel) take(tag uint64, multiple bool) (o broker.Operation, ok bool, err error) {
 	o.Ranges, err = c.Take(tag, multiple)
 	return o, err == nil && len(o.Ranges) > 0, err

@@ -20,17 +20,17 @@ func (c *channel) request(m amqp091.Method) func() error {
 		return func() error { return c.declareExchange(ctx, m) }
 	case *amqp091.ExchangeDelete:
 		return func() error {
-			return c.replyIfOK(c.connection.session.DeleteExchange(ctx, stripLineBreaks(m.Exchange), m.IfUnused), m.NoWait, &amqp091.ExchangeDeleteOk{})
+			return c.replyIfOK(c.topology().DeleteExchange(ctx, stripLineBreaks(m.Exchange), m.IfUnused), m.NoWait, &amqp091.ExchangeDeleteOk{})
 		}
 	case *amqp091.ExchangeBind:
 		b := broker.Binding{Kind: fsm.ToExchange, Destination: stripLineBreaks(m.Destination), Source: stripLineBreaks(m.Source), Key: m.RoutingKey, Arguments: m.Arguments}
 		return func() error {
-			return c.replyIfOK(c.connection.session.Bind(ctx, b), m.NoWait, &amqp091.ExchangeBindOk{})
+			return c.replyIfOK(c.topology().Bind(ctx, b), m.NoWait, &amqp091.ExchangeBindOk{})
 		}
 	case *amqp091.ExchangeUnbind:
 		b := broker.Binding{Kind: fsm.ToExchange, Destination: stripLineBreaks(m.Destination), Source: stripLineBreaks(m.Source), Key: m.RoutingKey, Arguments: m.Arguments}
 		return func() error {
-			return c.replyIfOK(c.connection.session.Unbind(ctx, b), m.NoWait, &amqp091.ExchangeUnbindOk{})
+			return c.replyIfOK(c.topology().Unbind(ctx, b), m.NoWait, &amqp091.ExchangeUnbindOk{})
 		}
 	case *amqp091.QueueDeclare:
 		return func() error { return c.declareQueue(ctx, m) }
@@ -40,7 +40,7 @@ func (c *channel) request(m amqp091.Method) func() error {
 			if err != nil {
 				return err
 			}
-			return c.replyIfOK(c.connection.session.Bind(ctx, b), m.NoWait, &amqp091.QueueBindOk{})
+			return c.replyIfOK(c.topology().Bind(ctx, b), m.NoWait, &amqp091.QueueBindOk{})
 		}
 	case *amqp091.QueueUnbind:
 		return func() error {
@@ -48,7 +48,7 @@ func (c *channel) request(m amqp091.Method) func() error {
 			if err != nil {
 				return err
 			}
-			return c.replyIfOK(c.connection.session.Unbind(ctx, b), false, &amqp091.QueueUnbindOk{})
+			return c.replyIfOK(c.topology().Unbind(ctx, b), false, &amqp091.QueueUnbindOk{})
 		}
 	case *amqp091.QueuePurge:
 		return func() error {
@@ -56,7 +56,7 @@ func (c *channel) request(m amqp091.Method) func() error {
 			if err != nil {
 				return err
 			}
-			count, err := c.connection.session.Purge(ctx, queue)
+			count, err := c.topology().Purge(ctx, queue)
 			return c.replyIfOK(err, m.NoWait, &amqp091.QueuePurgeOk{MessageCount: clamp(count)})
 		}
 	case *amqp091.QueueDelete:
@@ -82,7 +82,7 @@ func (c *channel) replyIfOK(err error, noWait bool, reply amqp091.Method) error 
 }
 
 func (c *channel) declareExchange(ctx context.Context, m *amqp091.ExchangeDeclare) error {
-	s, name := c.connection.session, stripLineBreaks(m.Exchange)
+	s, name := c.topology(), stripLineBreaks(m.Exchange)
 	var err error
 	switch {
 	case name == "":
@@ -97,7 +97,7 @@ func (c *channel) declareExchange(ctx context.Context, m *amqp091.ExchangeDeclar
 }
 
 func (c *channel) declareQueue(ctx context.Context, m *amqp091.QueueDeclare) error {
-	s, name := c.connection.session, stripLineBreaks(m.Queue)
+	s, name := c.topology(), stripLineBreaks(m.Queue)
 	var q broker.QueueState
 	var err error
 	switch {
@@ -122,7 +122,7 @@ func (c *channel) deleteQueue(ctx context.Context, m *amqp091.QueueDelete) error
 	c.mu.Lock()
 	c.deleting = true
 	c.mu.Unlock()
-	count, err := c.connection.session.DeleteQueue(ctx, queue, m.IfUnused, m.IfEmpty)
+	count, err := c.topology().DeleteQueue(ctx, queue, m.IfUnused, m.IfEmpty)
 	err = c.replyIfOK(err, m.NoWait, &amqp091.QueueDeleteOk{MessageCount: clamp(count)})
 	c.mu.Lock()
 	ended := c.deferredCancels

@@ -93,11 +93,6 @@ func (s *Session) call(ctx context.Context, c *call) (*link.Answer, error) {
 	return nil, ctx.Err()
 }
 
-// request is call for a request that needs no functions.
-func (s *Session) request(ctx context.Context, r link.Request) (*link.Answer, error) {
-	return s.call(ctx, &call{request: r})
-}
-
 // answer completes a call. The caller holds mu.
 func (s *Session) answer(a *link.Answer) {
 	c := s.calls[a.Op]

@@ -7,9 +7,25 @@ import (
 	"github.com/warrenmq/warren/broker/internal/link"
 )
 
+// call is Session.call for a request that belongs to the channel. It returns context.Canceled if the
+// leader dropped the request because it had refused an earlier publish, which closes the channel.
+func (ch *Channel) call(ctx context.Context, c *call) (*link.Answer, error) {
+	c.request.Channel = ch.number
+	a, err := ch.session.call(ctx, c)
+	if a != nil && a.Code == link.Discarded {
+		return nil, context.Canceled
+	}
+	return a, err
+}
+
+// request is call for a request that needs no functions.
+func (ch *Channel) request(ctx context.Context, r link.Request) (*link.Answer, error) {
+	return ch.call(ctx, &call{request: r})
+}
+
 // count sends a request that is answered with a number of messages.
-func (s *Session) count(ctx context.Context, r link.Request) (uint64, error) {
-	a, err := s.request(ctx, r)
+func (ch *Channel) count(ctx context.Context, r link.Request) (uint64, error) {
+	a, err := ch.request(ctx, r)
 	if err != nil {
 		return 0, err
 	}
@@ -17,33 +33,33 @@ func (s *Session) count(ctx context.Context, r link.Request) (uint64, error) {
 }
 
 // do sends a request whose answer is only its outcome.
-func (s *Session) do(ctx context.Context, r link.Request) error {
-	_, err := s.request(ctx, r)
+func (ch *Channel) do(ctx context.Context, r link.Request) error {
+	_, err := ch.request(ctx, r)
 	return err
 }
 
 // DeclareExchange is broker.Session.DeclareExchange.
-func (s *Session) DeclareExchange(ctx context.Context, e broker.Exchange) error {
-	return s.do(ctx, link.Request{Kind: link.DeclareExchange, Exchange: (*link.Exchange)(&e)})
+func (ch *Channel) DeclareExchange(ctx context.Context, e broker.Exchange) error {
+	return ch.do(ctx, link.Request{Kind: link.DeclareExchange, Exchange: (*link.Exchange)(&e)})
 }
 
 // ExchangeExists is broker.Session.ExchangeExists.
-func (s *Session) ExchangeExists(ctx context.Context, name string) error {
-	return s.do(ctx, link.Request{Kind: link.ExchangeExists, Name: name})
+func (ch *Channel) ExchangeExists(ctx context.Context, name string) error {
+	return ch.do(ctx, link.Request{Kind: link.ExchangeExists, Name: name})
 }
 
 // DeleteExchange is broker.Session.DeleteExchange.
-func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool) error {
-	return s.do(ctx, link.Request{Kind: link.DeleteExchange, Name: name, IfUnused: ifUnused})
+func (ch *Channel) DeleteExchange(ctx context.Context, name string, ifUnused bool) error {
+	return ch.do(ctx, link.Request{Kind: link.DeleteExchange, Name: name, IfUnused: ifUnused})
 }
 
 // DeclareQueue is broker.Session.DeclareQueue.
-func (s *Session) DeclareQueue(ctx context.Context, q broker.Queue) (broker.QueueState, error) {
+func (ch *Channel) DeclareQueue(ctx context.Context, q broker.Queue) (broker.QueueState, error) {
 	for {
 		c := &call{request: link.Request{Kind: link.DeclareQueue, Queue: (*link.Queue)(&q)}}
-		a, err := s.call(ctx, c)
+		a, err := ch.call(ctx, c)
 		if err == nil && c.receipt != nil { // a receipt has neither the generated name nor the consumers
-			a, err = s.request(ctx, link.Request{Kind: link.CountQueue, Number: c.receipt.Queue, Count: a.Count})
+			a, err = ch.request(ctx, link.Request{Kind: link.CountQueue, Number: c.receipt.Queue, Count: a.Count})
 		}
 		switch {
 		case err != nil:
@@ -61,8 +77,8 @@ func queueState(a *link.Answer) broker.QueueState {
 }
 
 // QueueExists is broker.Session.QueueExists.
-func (s *Session) QueueExists(ctx context.Context, name string) (broker.QueueState, error) {
-	a, err := s.request(ctx, link.Request{Kind: link.QueueExists, Name: name})
+func (ch *Channel) QueueExists(ctx context.Context, name string) (broker.QueueState, error) {
+	a, err := ch.request(ctx, link.Request{Kind: link.QueueExists, Name: name})
 	if err != nil {
 		return broker.QueueState{}, err
 	}
@@ -70,21 +86,21 @@ func (s *Session) QueueExists(ctx context.Context, name string) (broker.QueueSta
 }
 
 // DeleteQueue is broker.Session.DeleteQueue.
-func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (uint64, error) {
-	return s.count(ctx, link.Request{Kind: link.DeleteQueue, Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty})
+func (ch *Channel) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (uint64, error) {
+	return ch.count(ctx, link.Request{Kind: link.DeleteQueue, Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty})
 }
 
 // Purge is broker.Session.Purge.
-func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
-	return s.count(ctx, link.Request{Kind: link.Purge, Name: name})
+func (ch *Channel) Purge(ctx context.Context, name string) (uint64, error) {
+	return ch.count(ctx, link.Request{Kind: link.Purge, Name: name})
 }
 
 // Bind is broker.Session.Bind.
-func (s *Session) Bind(ctx context.Context, b broker.Binding) error {
-	return s.do(ctx, link.Request{Kind: link.Bind, Binding: (*link.Binding)(&b)})
+func (ch *Channel) Bind(ctx context.Context, b broker.Binding) error {
+	return ch.do(ctx, link.Request{Kind: link.Bind, Binding: (*link.Binding)(&b)})
 }
 
 // Unbind is broker.Session.Unbind.
-func (s *Session) Unbind(ctx context.Context, b broker.Binding) error {
-	return s.do(ctx, link.Request{Kind: link.Unbind, Binding: (*link.Binding)(&b)})
+func (ch *Channel) Unbind(ctx context.Context, b broker.Binding) error {
+	return ch.do(ctx, link.Request{Kind: link.Unbind, Binding: (*link.Binding)(&b)})
 }

@@ -56,7 +56,7 @@ type Outcome struct {
 	Message string   `msgpack:",omitempty"`
 }
 
-// Discarded is the code of a publish that had no effect because its channel had failed or closed.
+// Discarded is the code of an operation that had no effect because its channel had failed or closed.
 const Discarded fsm.Code = 620
 
 // OutcomeOf returns the outcome of a command.

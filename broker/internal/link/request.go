@@ -18,26 +18,29 @@ const (
 	OpenChannel                            // Channel
 	CheckPublish                           // Publication, without a body
 	Admit                                  // Count, Spare; waits for alarms and rate limits
-	ExchangeExists                         // Name
-	QueueExists                            // Name
-	CountQueue                             // Number, Count (its messages when it was declared)
+	ExchangeExists                         // Channel, Name
+	QueueExists                            // Channel, Name
+	CountQueue                             // Channel, Number, Count (its messages when it was declared)
 	Get                                    // Channel, Name, AutoAck; a message comes as a Delivery
 	Consume                                // Channel, Consumer
 	ConsumeReplies                         // Channel, Name (the tag)
 	Cancel                                 // Channel, Name (the tag)
-	DeclareExchange                        // Exchange
-	DeleteExchange                         // Name, IfUnused
-	DeclareQueue                           // Queue
-	DeleteQueue                            // Name, IfUnused, IfEmpty
-	Purge                                  // Name
-	Bind                                   // Binding
-	Unbind                                 // Binding
+	DeclareExchange                        // Channel, Exchange
+	DeleteExchange                         // Channel, Name, IfUnused
+	DeclareQueue                           // Channel, Queue
+	DeleteQueue                            // Channel, Name, IfUnused, IfEmpty
+	Purge                                  // Channel, Name
+	Bind                                   // Channel, Binding
+	Unbind                                 // Channel, Binding
 	Commit                                 // Channel, Operations
 )
 
 // HasReceipt reports whether the request writes a command that must not be repeated. Other requests
 // are sent again if their answer is lost.
 func (k RequestKind) HasReceipt() bool { return k >= DeclareExchange && k <= Commit }
+
+// ChangesTopology reports whether the request declares, deletes, purges, binds or unbinds.
+func (k RequestKind) ChangesTopology() bool { return k.HasReceipt() && k != Commit }
 
 // Request is an operation that gets one Answer. The requests of a session may run concurrently, but
 // each starts after the earlier publishes and settlements have been submitted.

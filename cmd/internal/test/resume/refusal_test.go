@@ -48,3 +48,32 @@ func TestRefusalPrecedesConnectionCloseOk(t *testing.T) {
 		}
 	})
 }
+
+// A refused publish closes its channel, so the requests that follow it must have no effect.
+func TestRequestAfterRefusedPublishIsDropped(t *testing.T) {
+	for name, request := range map[string]amqp091.Method{
+		"purge":  &amqp091.QueuePurge{Queue: "q"},
+		"delete": &amqp091.QueueDelete{Queue: "q"},
+		"unbind": &amqp091.QueueUnbind{Queue: "q", Exchange: "amq.fanout"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onCluster(t, func(t *testing.T, c *testCluster) {
+				ch, other := c.connect(), c.connectTo(oldLeader)
+				ch.Fill(ch.Queue("q"), "first")
+				ch.Bind("q", "amq.fanout", "", nil)
+				ch.Put(ch.Exchange("x", "fanout"), "", "cached")
+				ch.Look("q")
+				c.cut(oldLeader, c.holder)
+				other.Call(&amqp091.ExchangeDelete{Exchange: "x"})
+				ch.Put("x", "", "refused")
+				ch.Send(request)
+				c.pass(inFlight)
+				c.Net.Heal()
+				ch.ExpectClose(amqp091.NotFound, amqp091.BasicPublishID, "")
+				ch.Reopen()
+				ch.Put("amq.fanout", "", "second")
+				expectContents(ch, "q", "first", "second")
+			})
+		})
+	}
+}
