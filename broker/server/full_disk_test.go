@@ -73,6 +73,9 @@ func fullDisk(t *testing.T, size int) {
 		}
 		return nil
 	})
+	// The client's node accepts publishes until it has heard of the alarm. The leader sends the
+	// alarm over the link, which takes 1 ms of virtual time.
+	<-time.After(100 * time.Millisecond)
 	ch.Put("", q, "waits")
 	if m := c.Expect(0, amqp091.ConnectionBlockedID).Method.(*amqp091.ConnectionBlocked); m.Reason != "low on disk" {
 		t.Errorf("the reason is %q", m.Reason)
