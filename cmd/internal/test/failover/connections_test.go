@@ -13,22 +13,22 @@ import (
 )
 
 // maxIdleBytes is the most resident memory that a node may use per idle connection with one
-// channel.
-const maxIdleBytes = 40 << 10
+// channel. It is a third above the usual cost on the leader, since garbage makes the figure vary.
+const maxIdleBytes = 52 << 10
 
-// Idle AMQP connections use little memory, both on the leader and on a follower, which holds two
-// sockets for each.
+// Idle AMQP connections use little memory, both on a follower and on the leader, which keeps both
+// ends of their resumable sessions.
 func TestIdleAMQPConnections(t *testing.T) {
-	direct, relayed := 500, 500
+	onLeader, onFollower := 500, 500
 	if *long {
-		direct, relayed = 10_000, 4_000 // fits a limit of 20,000 open files per process
+		onLeader, onFollower = 10_000, 4_000 // fits a limit of 20,000 open files
 	}
 	c := startCluster(t, 3)
 	for _, part := range []struct {
 		name  string
 		node  *node
 		count int
-	}{{"leader", c.Leader(), direct}, {"follower", c.Followers()[0], relayed}} {
+	}{{"leader", c.Leader(), onLeader}, {"follower", c.Followers()[0], onFollower}} {
 		t.Run(part.name, func(t *testing.T) {
 			warmUp := part.node.openIdle(t, 100)
 			before := part.node.RSS()
