@@ -73,10 +73,14 @@ func (v *leakCheck) dial() *amqptest.Conn { return amqptest.Dial(v.t, v.address)
 func (v *leakCheck) verify() {
 	v.t.Helper()
 	v.roundTrip()
+	newFiles := 2 // the node may start a log segment, or open another Raft connection
+	if *via != "" {
+		newFiles *= 2 // the follower runs in this process too
+	}
 	var now usage
 	for until := time.Now().Add(amqptest.Patience); time.Now().Before(until); runtime.Gosched() {
 		now = currentUsage()
-		if now.goroutines <= v.before.goroutines+2 && now.descriptors <= v.before.descriptors+2 && now.heap <= v.before.heap+v.heapSlack {
+		if now.goroutines <= v.before.goroutines+2 && now.descriptors <= v.before.descriptors+newFiles && now.heap <= v.before.heap+v.heapSlack {
 			return
 		}
 	}

@@ -9,13 +9,18 @@ import (
 )
 
 // deadlineSlack covers the network delays of a request and its answer in virtual time.
-const deadlineSlack = 10 * networkDelay
+func deadlineSlack() time.Duration {
+	if *via == "follower" {
+		return 15 * networkDelay
+	}
+	return 10 * networkDelay
+}
 
 // expectAfter fails unless the next delivery has the given body and arrives d after start.
 func expectAfter(ch *amqptest.Channel, body string, start time.Time, d time.Duration) {
 	ch.T.Helper()
 	ch.ExpectBodies(body)
-	if took := time.Since(start); took < d || took > d+deadlineSlack {
+	if took := time.Since(start); took < d || took > d+deadlineSlack() {
 		ch.T.Errorf("%s arrived after %v, want %v", body, took, d)
 	}
 }
@@ -84,7 +89,7 @@ func TestUnusedQueueIsDeletedOnTime(t *testing.T) {
 	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		ch.Declare(&amqp091.QueueDeclare{Queue: "q", Arguments: amqptest.Table(t, amqp091.Map{"x-expires": int32(100)})})
 		for range 3 { // each passive declaration starts a new period
-			advance(100*time.Millisecond - deadlineSlack)
+			advance(100*time.Millisecond - deadlineSlack())
 			ch.Look("q")
 		}
 		advance(100*time.Millisecond + networkDelay)

@@ -56,7 +56,7 @@ func TestGetDoesNotWaitForBlockedPublishers(t *testing.T) {
 		publisher.Put("", q, "blocked")
 		expectBlocked(a)
 		start := time.Now()
-		if d := getter.Get(q, true); d != nil || time.Since(start) > deadlineSlack {
+		if d := getter.Get(q, true); d != nil || time.Since(start) > deadlineSlack() {
 			t.Errorf("got %v after %v, want no message at once", d, time.Since(start))
 		}
 	})
