@@ -31,6 +31,7 @@ type channel struct {
 	lastTag    uint64
 	closing    bool
 
+	onConfirm  func(number uint64, multiple, nack bool) // confirm, unless the script replaces it
 	confirming bool
 	published  int        // number of publishes
 	confirmed  uint64     // highest confirm number
@@ -51,6 +52,7 @@ type delivery struct {
 func (c *conn) open(life context.Context, number uint16, generation int, r *rand.Rand) *channel {
 	ch := &channel{w: c.w, conn: c, name: fmt.Sprintf("%s/%d-%d", c.name, number, generation), number: number,
 		inbox: &inbox{filled: make(chan struct{}, 1)}, rand: r, life: life}
+	ch.onConfirm = ch.confirm
 	c.mu.Lock()
 	c.inboxes[number] = ch.inbox
 	c.mu.Unlock()
@@ -173,9 +175,9 @@ func (ch *channel) handle(e event) {
 	ch.note("gets %v %+v %.40s", e.method.ID(), e.method, e.body)
 	switch m := e.method.(type) {
 	case *amqp091.BasicAck:
-		ch.confirm(m.DeliveryTag, m.Multiple, false)
+		ch.onConfirm(m.DeliveryTag, m.Multiple, false)
 	case *amqp091.BasicNack:
-		ch.confirm(m.DeliveryTag, m.Multiple, true)
+		ch.onConfirm(m.DeliveryTag, m.Multiple, true)
 	case *amqp091.BasicReturn:
 		ch.returned(history.Read(e.body))
 	case *amqp091.BasicDeliver:

@@ -1,6 +1,7 @@
 package amqpcheck
 
 import (
+	"maps"
 	"strings"
 	"time"
 
@@ -14,11 +15,24 @@ func isReplyAddress(key string) bool { return strings.HasPrefix(key, replyQueue)
 // respond answers requests with direct replies. A reply's ID is that of its request, a space and a
 // part that differs if the request is redelivered.
 func respond(ch *channel) {
+	var sent uint64
+	unconfirmed := map[uint64]bool{} // replies to different requesters are confirmed in any order
+	ch.onConfirm = func(number uint64, multiple, nack bool) {
+		if nack || !unconfirmed[number] {
+			ch.violation("got confirm %d (nack: %t) for its direct replies, with %d outstanding", number, nack, len(unconfirmed))
+		}
+		maps.DeleteFunc(unconfirmed, func(n uint64, _ bool) bool { return n == number || multiple && n < number })
+	}
+	ch.call(&amqp091.ConfirmSelect{})
 	ch.consume(requestQueue, func(c *claim) {
 		ch.w.ledger.replying(c)
+		sent++
+		unconfirmed[sent] = true
 		ch.publish(&publish{key: c.replyTo, id: c.id + " " + ch.nextID()})
 		ch.settle(c, ack)
 	})
+	// Closing the channel would discard replies that an alarm blocks.
+	ch.await("a direct reply", func() bool { return len(unconfirmed) == 0 })
 }
 
 // request publishes requests without confirms. Each must be answered, unless a connection that sent
