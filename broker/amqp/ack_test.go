@@ -381,3 +381,29 @@ func TestCancelKeepsDeliveriesUnacked(t *testing.T) {
 		}
 	}
 }
+
+// An ack overtakes queued requests, but must not cover a delivery that one of them requeues.
+func TestMultipleAckSparesQueuedRequeue(t *testing.T) {
+	for name, requeue := range map[string]amqp091.Method{
+		"reject":  &amqp091.BasicReject{DeliveryTag: 1, Requeue: true},
+		"nack":    &amqp091.BasicNack{DeliveryTag: 1, Multiple: true, Requeue: true},
+		"recover": &amqp091.BasicRecoverAsync{Requeue: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			beginInVirtualTime(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+				c.Fill(ch.Queue("q"), "requeued", "other")
+				ch.MustGet("q")
+				ch.MustGet("q")
+				ch.Send(&amqp091.QueueDeclare{Queue: "slow", Durable: true, NoWait: true}, requeue,
+					&amqp091.BasicAck{Multiple: true})
+				want := []string{"requeued"}
+				if name == "recover" {
+					want = append(want, "other")
+				}
+				if got := ch.Drain("q"); !slices.Equal(got, want) {
+					t.Errorf("the queue holds %q, want %q", got, want)
+				}
+			})
+		})
+	}
+}

@@ -38,9 +38,10 @@ type channel struct {
 	txBytes          atomic.Int64 // bytes buffered in the open transaction
 	pendingMandatory atomic.Int32 // mandatory publishes that await their result
 
-	lastQueue string // name of the last declared queue; accessed only by the goroutine that runs the channel's requests
-	confirms  confirms
-	uploads   uploads
+	lastQueue   string // name of the last declared queue; accessed only by the goroutine that runs the channel's requests
+	confirms    confirms
+	uploads     uploads
+	settlements queuedSettlements
 
 	state atomic.Uint32 // one of the state constants; it only advances to later states
 	// closeSent is true once channel.close or close-ok is in the write buffer. No further frame may

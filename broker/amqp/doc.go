@@ -11,11 +11,13 @@
 //
 // The requests of a channel take effect in order. The exception is that acks, and nacks and rejects
 // while publishing is blocked or throttled, overtake queued requests, so that consumers can keep
-// draining queues. Requests received before a channel or connection closes still take effect,
-// except for publishes that a resource alarm blocks. If a forced close interrupts a request, no
-// later request of its channel runs. A channel.close-ok or connection.close-ok means that the
-// earlier acknowledgements are applied (rule 10). A publish whose outcome is unknown gets no
-// confirm, and its connection is closed (rule 6).
+// draining queues. One that covers multiple deliveries never overtakes another settlement.
+//
+// Requests received before a channel or connection closes still take effect, except for publishes
+// that a resource alarm blocks. If a forced close interrupts a request, no later request of its
+// channel runs. A channel.close-ok or connection.close-ok means that the earlier acknowledgements
+// are applied (rule 10). A publish whose outcome is unknown gets no confirm, and its connection is
+// closed (rule 6).
 //
 // # Goroutines and locks
 //

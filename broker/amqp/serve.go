@@ -182,12 +182,12 @@ func (c *channel) serve(id amqp091.MethodID, args []byte) error {
 		if !m.Requeue {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "requeue=false")
 		}
-		c.enqueue(bytes, func() error { return c.recover(true) })
+		c.recover(true)
 	case *amqp091.BasicRecoverAsync:
 		if !m.Requeue {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "requeue=false")
 		}
-		c.enqueue(bytes, func() error { return c.recover(false) })
+		c.recover(false)
 	default:
 		request := c.request(m)
 		if request == nil { // an unsolicited reply, such as channel.close-ok

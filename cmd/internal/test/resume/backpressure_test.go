@@ -184,3 +184,28 @@ func TestThrottlingSlowsOnlyGrowingQueues(t *testing.T) {
 		c.expectPromptService(other)
 	}, roomy, u.configure)
 }
+
+// The reject is queued before the alarm, behind a publish that the alarm then blocks. The ack must
+// neither cover the rejected delivery nor wait for the alarm to clear.
+func TestMultipleAckDuringAlarmRunsQueuedReject(t *testing.T) {
+	var used atomic.Uint64
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch, other := c.connectTo(third), c.connectTo(oldLeader)
+		queueOf(ch, "q", 2, nil)
+		ch.MustGet("q")
+		ch.MustGet("q")
+		c.cut(third, oldLeader) // the declaration waits, and the alarm still reaches the node
+		ch.Send(&amqp091.QueueDeclare{Queue: "slow", Durable: true, NoWait: true})
+		ch.Put("", "slow", "blocked")
+		ch.Nack(1, false, true)
+		c.pass(inFlight)
+		used.Store(2000)
+		ch.Conn.Expect(0, amqp091.ConnectionBlockedID)
+		c.Net.Heal()
+		ch.Ack(2, true)
+		c.expectStored("q", 1)
+		expectContents(other, "q", "1")
+	}, func(config *server.Config) {
+		config.Broker.Watermarks = broker.Watermarks{MemoryUsed: used.Load, MaxMemory: 1000}
+	})
+}

@@ -1,0 +1,123 @@
+package amqp
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// rejectKind maps the requeue flag of basic.reject or basic.nack to the state machine's action:
+// requeue the message or reject it.
+func rejectKind(requeue bool) fsm.SettleKind {
+	if requeue {
+		return fsm.Return
+	}
+	return fsm.Reject
+}
+
+// settle handles basic.ack, basic.nack and basic.reject. In a transaction, they stay in order with
+// the channel's other requests.
+func (c *channel) settle(kind fsm.SettleKind, tag uint64, multiple bool, id amqp091.MethodID) *amqp091.Error {
+	// If this fails, the tag may belong to a basic.get that is still queued, so retry after that.
+	if c.tx == nil && c.mayOvertake(kind, multiple) && c.SettleTag(kind, tag, multiple) == nil {
+		return nil
+	}
+	settle := c.SettleTag
+	if c.tx != nil {
+		settle = c.tx.settle
+	}
+	request := func() error {
+		if err := settle(kind, tag, multiple); err != nil {
+			return exceptionOf(err, id)
+		}
+		return nil
+	}
+	if c.tx == nil && c.requests.Busy() {
+		c.settlements.add(request)
+		request = c.settlements.runNext
+	}
+	var x *amqp091.Error
+	errors.As(c.runOrEnqueue(0, request), &x)
+	return x
+}
+
+// mayOvertake reports whether a settlement may run ahead of the channel's queued requests. An ack
+// may. Nacks and rejects may only while publishes are blocked or throttled, so that consuming
+// continues; otherwise they stay ordered after requests such as a purge.
+//
+// A settlement of multiple deliveries never overtakes another settlement, whose deliveries it could
+// cover. While publishes are blocked or throttled, the queued ones therefore run first.
+func (c *channel) mayOvertake(kind fsm.SettleKind, multiple bool) bool {
+	session := c.connection.session
+	switch {
+	case multiple && c.settlements.recovers.Load() > 0:
+		return false
+	case multiple && !c.settlements.isEmpty():
+		return session.HeldUp() && !c.hasFailed() && c.settlements.runEarly()
+	}
+	return kind == fsm.Acknowledge || session.HeldUp()
+}
+
+// recover queues a request that requeues all unacknowledged deliveries of the channel.
+func (c *channel) recover(sendOk bool) {
+	c.settlements.recovers.Add(1)
+	c.enqueue(0, func() error {
+		if err := c.Recover(c.context); err != nil {
+			return exceptionOf(err, amqp091.BasicRecoverID)
+		}
+		if c.settlements.recovers.Add(-1); sendOk {
+			c.send(&amqp091.BasicRecoverOk{})
+		}
+		return nil
+	})
+}
+
+// queuedSettlements tracks the settlements in a channel's request queue, which bounds their number.
+// Those that a failed channel skips stay in it. Safe for concurrent use.
+type queuedSettlements struct {
+	recovers atomic.Int32 // basic.recover requests, which wait for the log and cannot run early
+
+	mu    sync.Mutex     // held while a settlement runs
+	list  []func() error // those that have not run, in order
+	early int            // those that have run, but whose turn in the queue has not come
+}
+
+// add records a settlement. The caller queues runNext in its place.
+func (q *queuedSettlements) add(settle func() error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.list = append(q.list, settle)
+}
+
+func (q *queuedSettlements) isEmpty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.list) == 0
+}
+
+// runNext runs the settlement whose turn has come, unless it ran early.
+func (q *queuedSettlements) runNext() error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.early > 0 {
+		q.early--
+		return nil
+	}
+	settle := q.list[0]
+	q.list = q.list[1:]
+	return settle()
+}
+
+// runEarly runs the settlements now, and reports whether all succeeded. One that fails has no effect,
+// and runs again in its turn.
+func (q *queuedSettlements) runEarly() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.list) > 0 && q.list[0]() == nil {
+		q.list, q.early = q.list[1:], q.early+1
+	}
+	return len(q.list) == 0
+}
