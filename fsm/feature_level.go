@@ -34,6 +34,7 @@ var featureLevels = []featureLevel{
 	4: {imageVersion: 6, hashVersion: 7, opcodes: []Opcode{
 		OpBeginRestore, OpRestorePart, OpRestoreImage, OpRestoreMessages, OpFinishRestore}},
 	5: {imageVersion: 7, hashVersion: 8, opcodes: []Opcode{OpOpenSession, OpMarkLate, OpLeaderResumed, OpSteps}},
+	6: {imageVersion: 8, hashVersion: 9},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
