@@ -57,8 +57,12 @@ func server(of func(*ServerUsage) float64) func(*Result) float64 {
 var metrics = map[string][]Metric{
 	"w1":  {confirmed, cpu},
 	"w1b": {confirmed, cpu, written},
+	"w1c": {confirmed, cpu, written},
+	"w1d": {confirmed, cpu, written},
 	"w2":  {consumed, cpu},
 	"w2b": {consumed, cpu, written},
+	"w2c": {consumed, cpu, written},
+	"w2d": {consumed, cpu, written},
 	"w3":  {confirmP50, confirmP99},
 	"w4":  {consumed, cpu},
 	"w5":  {endP50, endP99, cores},

@@ -14,8 +14,12 @@ var defaultLoad = Load{Publishers: 4, Size: 256, Window: 1000, Prefetch: 1000, Q
 var Workloads = []Workload{
 	{"w1", "publish with confirms, 256 B", defaultLoad},
 	{"w1b", "publish with confirms, 4 KiB", with(func(l *Load) { l.Size = 4096 })},
+	{"w1c", "publish with confirms, 64 KiB", large(64<<10, 0)},
+	{"w1d", "publish with confirms, 1 MiB", large(1<<20, 0)},
 	{"w2", "publish and consume, 256 B", with(func(l *Load) { l.Consumers, l.Prefetch = 4, 500 })},
 	{"w2b", "publish and consume, 4 KiB", with(func(l *Load) { l.Consumers, l.Prefetch, l.Size = 4, 500, 4096 })},
+	{"w2c", "publish and consume, 64 KiB", large(64<<10, 4)},
+	{"w2d", "publish and consume, 1 MiB", large(1<<20, 4)},
 	{"w3", "one publisher, one message in flight", with(func(l *Load) { l.Publishers, l.Window = 1, 1 })},
 	{"w4", "drain 500,000 messages", with(func(l *Load) { l.Consumers, l.Prefetch, l.Backlog = 4, 500, 500_000 })},
 	{"w5", "end-to-end latency at 2,000 messages/s", with(func(l *Load) { l.Consumers, l.Prefetch, l.Rate = 4, 500, 2000 })},
@@ -35,6 +39,18 @@ func with(change func(*Load)) Load {
 	l := defaultLoad
 	change(&l)
 	return l
+}
+
+// largeInFlight is the number of body bytes that each client of a large-message workload keeps in
+// flight, about as many as a publisher of w1b. The default window would hold gigabytes, and measure
+// the brokers' memory alarms.
+const largeInFlight = 4 << 20
+
+// large returns a load with bodies of the given size, whose window and prefetch fit largeInFlight.
+func large(size, consumers int) Load {
+	return with(func(l *Load) {
+		l.Size, l.Consumers, l.Window, l.Prefetch = size, consumers, largeInFlight/size, largeInFlight/size
+	})
 }
 
 // Named returns the workload with the given name. The empty name selects the default load.
