@@ -22,7 +22,8 @@ type Percentiles struct {
 // include later confirms and deliveries. With a backlog, the consume rate and the server usage
 // cover the time spent consuming it.
 type Result struct {
-	System             string      `json:"system,omitempty"` // set if bench started the cluster
+	System             string      `json:"system,omitempty"`  // set if bench started the cluster
+	Version            string      `json:"version,omitempty"` // of that system, if it is RabbitMQ
 	Workload           string      `json:"workload,omitempty"`
 	ConfirmedPerSecond float64     `json:"confirmed_per_second"`
 	ConsumedPerSecond  float64     `json:"consumed_per_second"`

@@ -191,7 +191,7 @@ func (b *bench) runOnNewCluster(ctx context.Context, std Streams, s systems.Syst
 	}
 	defer cluster.Stop()
 	r, err := b.measure(ctx, std, w, s.Name+" "+w.Name, loadgen.Options{Protocol: cluster.Protocol, Cluster: cluster, Servers: cluster.Processes()})
-	r.System = s.Name
+	r.System, r.Version = s.Name, cluster.Version
 	return r, err
 }
 

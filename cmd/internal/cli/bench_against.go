@@ -59,7 +59,8 @@ func (b *bench) runRounds(ctx context.Context, std Streams, workloads []loadgen.
 					line = strings.TrimPrefix(line+"; "+oneLine(err), "; ")
 				}
 				done++
-				fmt.Fprintf(std.Err, "%s %d/%d %s %s: %s\n", time.Now().Format(time.TimeOnly), done, b.Repeat*len(workloads)*len(all), s.Name, w.Name, line)
+				system := strings.TrimSpace(s.Name + " " + r.Version)
+				fmt.Fprintf(std.Err, "%s %d/%d %s %s: %s\n", time.Now().Format(time.TimeOnly), done, b.Repeat*len(workloads)*len(all), system, w.Name, line)
 			}
 		}
 	}

@@ -17,17 +17,20 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 )
 
-// debianScripts is the directory of the upstream scripts in Debian's package. The wrappers that
-// Debian puts in PATH switch to another user, so these are preferred.
-const debianScripts = "/usr/lib/rabbitmq/bin/"
+// Debian's package puts a wrapper in PATH that switches to another user. The upstream scripts in
+// debianScripts are used in its place.
+const (
+	debianWrapper = "/usr/sbin/rabbitmq-server"
+	debianScripts = "/usr/lib/rabbitmq/bin"
+)
 
 // RabbitMQ returns a RabbitMQ cluster with default settings and no plugins, driven with quorum
-// queues.
+// queues. It runs the first rabbitmq-server in PATH, or else Debian's.
 func RabbitMQ() (System, error) { return RabbitMQFrom("") }
 
 // RabbitMQFrom is like RabbitMQ, but prefers the scripts in a directory unless that is "".
 func RabbitMQFrom(scripts string) (System, error) {
-	installed, err := findRabbitMQ(cmp.Or(scripts, debianScripts))
+	installed, err := findRabbitMQ(scripts)
 	if err != nil {
 		return System{}, err
 	}
@@ -45,7 +48,7 @@ type ManagedRabbitMQ struct {
 // StartManagedRabbitMQ starts a node from the scripts in a directory, or if that is "", from the
 // installation that RabbitMQ uses.
 func StartManagedRabbitMQ(ctx context.Context, scripts string) (ManagedRabbitMQ, error) {
-	installed, err := findRabbitMQ(cmp.Or(scripts, debianScripts))
+	installed, err := findRabbitMQ(scripts)
 	if err != nil {
 		return ManagedRabbitMQ{}, err
 	}
@@ -79,8 +82,24 @@ type rabbitMQ struct {
 	env                   []string
 }
 
-// findRabbitMQ returns an installation, preferring the scripts in a directory to those in PATH.
+// defaultScripts returns the directory of the first rabbitmq-server in PATH. If there is none, or
+// if it is a package's wrapper, it returns the directory of the packaged scripts.
+func defaultScripts(wrapper, packaged string) string {
+	server, found := findProgram("rabbitmq-server")
+	if !found {
+		return packaged
+	}
+	a, errA := os.Stat(server)
+	b, errB := os.Stat(wrapper)
+	if errA == nil && errB == nil && os.SameFile(a, b) {
+		return packaged
+	}
+	return filepath.Dir(server)
+}
+
+// findRabbitMQ returns an installation, preferring the scripts in a directory unless that is "".
 func findRabbitMQ(scripts string) (rabbitMQ, error) {
+	scripts = cmp.Or(scripts, defaultScripts(debianWrapper, debianScripts))
 	server, found := findProgram(filepath.Join(scripts, "rabbitmq-server"), "rabbitmq-server")
 	control, ok := findProgram(filepath.Join(scripts, "rabbitmqctl"), "rabbitmqctl")
 	epmd, hasEPMD := findProgram("epmd")
